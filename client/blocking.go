@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"lock_gulmd/proto/timing"
 )
 
 // callback is a call of OnResult or OnBlocking that has to be made.
@@ -63,7 +65,7 @@ func (q *callbackQueue) push(c callback) {
 	if c.result != nil && c.lock.inCallbacks != 0 {
 		q.push(callback{lock: c.lock}) // in the place of the one before, since it may be about this grant by now
 	}
-	signal(q.wake)
+	timing.WakeUp(q.wake)
 }
 
 // pop removes and returns the callback that has waited longest; without a lock if there is none.

@@ -7,6 +7,7 @@ import (
 	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
 )
 
 // The servers may hold a cached lock in a stronger mode than its caller uses, and an unused lock has no caller at all. This file gives the
@@ -36,7 +37,7 @@ func (c *cache) askFor(l *claim, mode Mode) bool {
 
 func (c *cache) answerLater(l *claim, delay time.Duration) {
 	c.asked = append(c.asked, askedLock{l, time.Now().Add(delay)})
-	signal(c.wake)
+	timing.WakeUp(c.wake)
 }
 
 // answer gives back what no caller uses of a lock, or tells the servers that all of it is in use.

@@ -9,6 +9,7 @@ import (
 	"lock_gulmd/client/internal/rangebook"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // The limits of names, bytes.
@@ -231,7 +232,7 @@ func (ls *Lockspace) remove(err error) {
 	}
 	ls.phase, ls.err = spaceLeft, err
 	if ls.cache != nil {
-		signal(ls.cache.wake)
+		timing.WakeUp(ls.cache.wake)
 	}
 	ls.endRangeCalls()
 	if ls.node.spaces[ls.name] == ls {

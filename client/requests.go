@@ -106,12 +106,3 @@ func denialError(e *gulmv1.Event) error {
 	}
 	return gulmerr.New(err, "%v: %s", err, e.GetDetail())
 }
-
-// signal wakes the receiver of a channel with room for one message, unless a message waits
-// there already.
-func signal(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}

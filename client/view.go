@@ -8,6 +8,7 @@ import (
 	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // ViewPhase says how far the members of a lockspace have come with a new view.
@@ -160,8 +161,8 @@ func (m *membership) run(ls *Lockspace) {
 
 // resume is called when a stream begins.
 func (m *membership) resume() {
-	signal(m.resumed)
-	signal(m.missed)
+	timing.WakeUp(m.resumed)
+	timing.WakeUp(m.missed)
 }
 
 // askAgain requests the present phase if none has arrived. A new stream repeats only views that have changed, and the EnterViews of
@@ -177,7 +178,7 @@ func (m *membership) askAgain(ls *Lockspace) {
 // tell passes a phase on to onView.
 func (m *membership) tell(v View) {
 	m.newest, m.told = &v, true
-	signal(m.wake)
+	timing.WakeUp(m.wake)
 }
 
 // handleViewEvent takes an event of a view.

@@ -7,6 +7,7 @@ import (
 	"lock_gulmd/client/kernel/internal/dlmmaster"
 	"lock_gulmd/client/kernel/internal/nodewait"
 	"lock_gulmd/client/kernel/internal/shrink"
+	"lock_gulmd/proto/timing"
 )
 
 // limits keeps the kernel's locks within the limits of the lock servers.
@@ -49,8 +50,5 @@ func (l *limits) start(master *dlmmaster.Master, waits *nodewait.List) {
 // client.Config.OnShed.
 func (d *DLM) Shed(above uint64) {
 	d.limits.Ask(above)
-	select {
-	case d.limits.shed <- struct{}{}:
-	default:
-	}
+	timing.WakeUp(d.limits.shed)
 }

@@ -3,14 +3,20 @@ package replica
 import (
 	"crypto/tls"
 	"net"
+	"time"
 
 	"lock_gulmd/server/replica/internal/link"
 	"lock_gulmd/server/replica/internal/roster"
 )
 
-// StreamLayer is a net.Listener that can also Dial, and carries connections between servers. Its connections must be
-// authenticated (mutual TLS, server certificates only), since a peer that can open one can commit commands.
-type StreamLayer = link.StreamLayer
+// StreamLayer carries connections between servers. Its connections must be
+// authenticated (mutual TLS, server certificates only), since a peer that can open
+// one can commit commands.
+type StreamLayer interface {
+	net.Listener
+	// Dial connects to the server at address within timeout.
+	Dial(address string, timeout time.Duration) (net.Conn, error)
+}
 
 // Peer is one server of the cluster as configured: its Name, and the RaftAddr at which the others reach it.
 type Peer = roster.Peer

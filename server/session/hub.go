@@ -11,6 +11,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/state"
@@ -267,8 +268,5 @@ func endReason(c state.Command) error {
 type signal chan struct{}
 
 func (s signal) send() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
+	timing.WakeUp(s)
 }

@@ -313,10 +313,7 @@ func (l *Liveness) improve(now time.Time) {
 	if safe && before != StateSafe {
 		l.state, l.safeSince = StateSafe, now
 		l.emit(Change{To: StateSafe, At: time.Now()})
-		select {
-		case l.wake <- struct{}{}:
-		default:
-		}
+		timing.WakeUp(l.wake)
 	}
 }
 

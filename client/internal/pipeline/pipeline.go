@@ -6,6 +6,7 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
 )
 
 // Request is one message to the servers, from when it is queued until it is answered.
@@ -76,10 +77,7 @@ func (p *Pipeline) Wake() <-chan struct{} { return p.wake }
 
 // WakeWriter sends that value, unless one waits already.
 func (p *Pipeline) WakeWriter() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	timing.WakeUp(p.wake)
 }
 
 // Confirmed returns the number up to which all requests have their replies.

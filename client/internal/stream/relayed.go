@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"lock_gulmd/proto/timing"
 )
 
 // relayedShare is the part of timing.Retry.Answer after which a relayed message without a reply brings the next heartbeat forward.
@@ -60,7 +62,7 @@ func (r *relayed) check() {
 			return
 		}
 		r.since, r.reported = time.Time{}, time.Now()
-		signal(r.overdue)
+		timing.WakeUp(r.overdue)
 	}
 	r.armed = false
 }
@@ -92,12 +94,4 @@ func (s relayedStream) RecvMsg(message any) error {
 		s.watch.answered()
 	}
 	return err
-}
-
-// signal wakes the receiver of a channel with room for one element.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -84,10 +84,10 @@ func (k *Keeper) open(ctx context.Context, link route.Link, r *route.Route) *str
 	if link.Conn.GetState() != connectivity.Ready {
 		connecting = min(connectRoundTrips*k.Servers.Latency(), s.retry.Connect)
 	}
-	s.answers = newSilenceTimer(connecting+k.patience(r.Stretch(s.retry.Answer)), func() { signal(s.overdue) })
+	s.answers = newSilenceTimer(connecting+k.patience(r.Stretch(s.retry.Answer)), func() { timing.WakeUp(s.overdue) })
 	s.silence = newSilenceTimer(connecting+k.patience(r.Stretch(k.Live.Deadlines().Attach)), func() {
 		k.Servers.AvoidNetwork()
-		signal(s.overdue)
+		timing.WakeUp(s.overdue)
 	})
 	attaching, attached := context.WithCancel(s.ctx)
 	s.attaching = attaching
@@ -288,7 +288,7 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 		s.silence.reset(s.firstBeat)
 	}
 	if message.GetBeatWanted() {
-		signal(k.beatWanted)
+		timing.WakeUp(k.beatWanted)
 	}
 	s.acknowledge(message.GetBeat())
 	return nil

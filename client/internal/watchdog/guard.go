@@ -13,6 +13,7 @@ import (
 
 	"lock_gulmd/client/internal/live"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
 )
 
 // Config has the settings of client.Config that concern the watchdog, with their defaults.
@@ -105,10 +106,7 @@ func (g *Guard) Note(message *gulmv1.SessionReply) {
 		return
 	}
 	if before := g.paused.Swap(message.GetWatchdogsPaused()); before != message.GetWatchdogsPaused() {
-		select {
-		case g.pauseChanged <- struct{}{}:
-		default:
-		}
+		timing.WakeUp(g.pauseChanged)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -51,10 +52,7 @@ func (s *Store) Remember(clusterID string, addresses []string) {
 	if reflect.DeepEqual(s.listed.Swap(next), next) {
 		return // a failover must not start a process: the system disk may hang
 	}
-	select {
-	case s.changed <- struct{}{}:
-	default:
-	}
+	timing.WakeUp(s.changed)
 }
 
 func (s *Store) run(ctx context.Context) {

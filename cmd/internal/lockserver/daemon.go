@@ -30,6 +30,7 @@ import (
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/boot"
 	"lock_gulmd/proto/logqueue"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
 	"lock_gulmd/server/replica"
 )
@@ -418,10 +419,7 @@ func (d *daemon) serve() (status int, again bool) {
 
 // reload reads the certificates again and has the other files checked, on SIGHUP.
 func (d *daemon) reload() {
-	select {
-	case d.reloads <- struct{}{}:
-	default:
-	}
+	timing.WakeUp(d.reloads)
 	if d.certs == nil {
 		d.log.Info("nothing to reload: development mode has no certificates", "server", d.self.Name)
 		return

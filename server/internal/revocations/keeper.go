@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/timing"
 )
 
 // storeRetry is the pause before File is written again after an error, as on a full disk.
@@ -165,10 +166,7 @@ func (k *Keeper) use(file *identity.Authorities, kept lists) {
 }
 
 func (k *Keeper) wake() {
-	select {
-	case k.changed <- struct{}{}:
-	default:
-	}
+	timing.WakeUp(k.changed)
 }
 
 // Run keeps File up to date until ctx ends.

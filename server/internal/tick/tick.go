@@ -1,4 +1,4 @@
-// Package tick has what the loops of a lock server use to keep time and to wake each other.
+// Package tick has what the loops of a lock server use to keep time.
 package tick
 
 import "time"
@@ -9,13 +9,4 @@ func Later(a, b time.Time) time.Time {
 		return b
 	}
 	return a
-}
-
-// WakeUp wakes the receiver of a channel with room for one element. It does not block:
-// if the channel is full, the receiver is about to wake up.
-func WakeUp(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

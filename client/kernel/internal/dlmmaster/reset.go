@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"lock_gulmd/proto/timing"
 )
 
 // Version 3.1 of the protocol repeats nothing, so messages in both directions may be lost with the kernel's connection to the master. Each
@@ -51,10 +53,7 @@ func (m *Master) endLink(l *link) {
 }
 
 func (s *Space) signalLost() {
-	select {
-	case s.lost <- struct{}{}:
-	default:
-	}
+	timing.WakeUp(s.lost)
 }
 
 func (m *Master) allSpaces() []*Space {

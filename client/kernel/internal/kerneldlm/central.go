@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/dlmmaster"
 	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/timing"
 )
 
 // cluster returns the lock servers as the kernel's DLM is to see them.
@@ -137,10 +138,7 @@ func (c *centralViews) EnterViews(ctx context.Context, onView func(client.View))
 		}
 		c.newest, c.slots, c.alone = v, slots, false
 		c.enterPhase(v, uint32(v.Number*startsPerView))
-		select {
-		case c.told <- struct{}{}:
-		default:
-		}
+		timing.WakeUp(c.told)
 	})
 	if err != nil || !c.space.HasFormer() {
 		return err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -61,10 +62,7 @@ type space struct {
 
 // wake makes run look at the lockspace again.
 func (s *space) wake() {
-	select {
-	case s.news <- struct{}{}:
-	default:
-	}
+	timing.WakeUp(s.news)
 }
 
 // onView is called for each phase of a view.

@@ -85,10 +85,7 @@ func (s *Shrinker) Blocked() {
 }
 
 func (s *Shrinker) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	timing.WakeUp(s.wake)
 }
 
 // Run serves the requests until ctx ends. It leaves its processes running.

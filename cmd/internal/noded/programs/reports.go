@@ -123,10 +123,7 @@ func (k *killReports) report(j killedJob) {
 	if err := smallfile.Replace(k.path(r.ID), data); err != nil {
 		k.log.Warn("report of a killed job will not survive a restart of the node daemon", "process", r.Process, "err", err)
 	}
-	select {
-	case k.added <- struct{}{}:
-	default:
-	}
+	timing.WakeUp(k.added)
 }
 
 func (r killReport) isSame(other killReport) bool { return r.ID == other.ID }

@@ -11,7 +11,6 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/codec"
-	"lock_gulmd/server/internal/tick"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/metrics"
@@ -70,11 +69,11 @@ func New(cfg Config) *Batcher {
 }
 
 // Nudge looks again whether a request that is kept out of the log still has to wait.
-func (b *Batcher) Nudge() { tick.WakeUp(b.wake) }
+func (b *Batcher) Nudge() { timing.WakeUp(b.wake) }
 
 // Submit queues a group of a session of node. It waits while the queue is full.
 func (b *Batcher) Submit(ctx context.Context, node string, g state.Group) error {
-	return b.queue.push(ctx, node, g, func() { tick.WakeUp(b.wake) })
+	return b.queue.push(ctx, node, g, func() { timing.WakeUp(b.wake) })
 }
 
 // Propose writes the queued requests to the log, with as many entries in flight as
@@ -189,7 +188,7 @@ func (b *Batcher) Finish(ctx context.Context) error {
 		if !b.isFull(&w.batch) {
 			b.small.Store(false)
 		}
-		tick.WakeUp(b.wake)
+		timing.WakeUp(b.wake)
 	}
 	return nil
 }

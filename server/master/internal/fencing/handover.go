@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
@@ -25,14 +26,6 @@ const (
 	firstTestLimit = 5 * time.Second
 	maxTestLimit   = 30 * time.Second
 )
-
-// handovers counts those of this server for the fence of one incarnation.
-type handovers struct {
-	incarnation uint64
-	count       int
-	// offered is the server that has last failed to take over, or else this one.
-	offered string
-}
 
 // pauseOrHandOver waits after a failed round, and then lets another server make the next one if that may help. A changed
 // configuration ends both, since it may be what the fence needs.
@@ -57,18 +50,17 @@ func (f *Fencing) pauseOrHandOver(ctx context.Context, log *slog.Logger, l membe
 // passOn offers the mastership to a server that may complete a fence which has failed here. A device that no server reaches
 // causes no election, and one that fails for all of them causes one for each standby. The offer waits until due is closed.
 func (f *Fencing) passOn(ctx context.Context, log *slog.Logger, l member.NodeID, testLimit time.Duration, due <-chan struct{}) {
-	stored, _ := f.FenceHandovers.Load(l.Node)
-	before, _ := stored.(handovers)
-	if before.incarnation != l.Incarnation {
-		before = handovers{incarnation: l.Incarnation, offered: f.Server}
+	before := f.FenceHandovers.Load(l.Node)
+	if before.Incarnation != l.Incarnation {
+		before = tenure.Handovers{Incarnation: l.Incarnation, Offered: f.Server}
 	}
-	if before.count >= maxHandovers {
+	if before.Count >= maxHandovers {
 		return
 	}
 
 	// Each server gets its turn, even if one never manages to take over.
 	servers := f.fencersOf(l.Node)
-	next := slices.Index(servers, before.offered) + 1
+	next := slices.Index(servers, before.Offered) + 1
 	for _, server := range slices.Concat(servers[next:], servers[:next]) {
 		if !f.mayDoBetter(ctx, server, l, testLimit) {
 			continue
@@ -80,11 +72,11 @@ func (f *Fencing) passOn(ctx context.Context, log *slog.Logger, l member.NodeID,
 		if err := f.Offer(ctx, server); err != nil {
 			log.Warn("fence has failed here, and another lock server cannot take over", "peer", server, "err", err)
 			if !errors.Is(err, replica.ErrTransferRefused) {
-				f.FenceHandovers.Store(l.Node, handovers{l.Incarnation, before.count, server})
+				f.FenceHandovers.Store(l.Node, tenure.Handovers{Incarnation: l.Incarnation, Count: before.Count, Offered: server})
 			}
 			continue
 		}
-		f.FenceHandovers.Store(l.Node, handovers{l.Incarnation, before.count + 1, f.Server})
+		f.FenceHandovers.Store(l.Node, tenure.Handovers{Incarnation: l.Incarnation, Count: before.Count + 1, Offered: f.Server})
 		log.Warn("fence has failed here, so the master has handed over", "peer", server)
 		return
 	}

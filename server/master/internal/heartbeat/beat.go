@@ -156,7 +156,7 @@ func (b *Beats) Received(node string, session, number uint64) (silent time.Durat
 	switch {
 	case !c.acknowledged, c.asked: // a login waits for it, or a node that was cut off and whose locks are in doubt soon
 		c.asked = false
-		tick.WakeUp(b.wake)
+		timing.WakeUp(b.wake)
 	case !b.gathering:
 		b.gathering = true
 		b.gathered.Reset(b.ackPause - now.Sub(b.began)%b.ackPause)
@@ -357,7 +357,7 @@ func (b *Beats) Measure(sessions []Watched, slack time.Duration) {
 		sessions[i].Silent = now.Sub(contacts[sessions[i].Number].timerAt(now))
 	}
 	if len(b.pending) > 0 {
-		tick.WakeUp(b.wake) // they may have waited for a session that has ended
+		timing.WakeUp(b.wake) // they may have waited for a session that has ended
 	}
 }
 
@@ -375,7 +375,7 @@ func (b *Beats) AwaitConfirmation() <-chan struct{} {
 	defer b.mu.Unlock()
 	confirmed := make(chan struct{})
 	b.confirming = append(b.confirming, confirmed)
-	tick.WakeUp(b.wake)
+	timing.WakeUp(b.wake)
 	return confirmed
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
 	"lock_gulmd/proto/gulmerr"
@@ -54,11 +53,10 @@ type Tenure struct {
 
 // Lasting is what the terms of one server share.
 type Lasting struct {
-	Counters  Counters
-	Rounds    Rounds
-	Departure Departure
-	// FenceHandovers is, by node, how often this server has handed over after a failed fence. Package fencing owns the values.
-	FenceHandovers sync.Map
+	Counters       Counters
+	Rounds         Rounds
+	Departure      Departure
+	FenceHandovers FenceHandovers
 }
 
 // NewLasting returns what a server has before its first term.

@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"lock_gulmd/server/internal/tick"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/reason"
@@ -47,8 +47,8 @@ func newWakeups() wakeups {
 
 // send wakes the loops for waiting requests.
 func (w wakeups) send() {
-	tick.WakeUp(w.deadlines)
-	tick.WakeUp(w.deadlocks)
+	timing.WakeUp(w.deadlines)
+	timing.WakeUp(w.deadlocks)
 }
 
 // Applied wakes the loops for which a log entry has left something to do; value is its
@@ -59,7 +59,7 @@ func (t *Waiters) Applied(value any) {
 		t.wakeups.send()
 	}
 	if ok && r.Releasing {
-		tick.WakeUp(t.wakeups.releases)
+		timing.WakeUp(t.wakeups.releases)
 	}
 }
 

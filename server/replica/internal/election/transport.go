@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -329,10 +330,7 @@ func (t *Transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 
 // wakeTrust lets the replica look whether doubtful servers have caught up.
 func (t *Transport) wakeTrust() {
-	select {
-	case t.wake <- struct{}{}:
-	default:
-	}
+	timing.WakeUp(t.wake)
 }
 
 // holdBack returns when the answer of a doubtful follower changes nothing any more, since

@@ -36,9 +36,7 @@ type Config struct {
 	NoRedial bool
 }
 
-// StreamLayer carries connections between servers. Its connections must be
-// authenticated (mutual TLS, server certificates only), since a peer that can open
-// one can commit commands.
+// StreamLayer is replica.StreamLayer.
 type StreamLayer interface {
 	net.Listener
 	// Dial connects to the server at address within timeout.

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/server/internal/tick"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica/internal/pathtest"
 	"lock_gulmd/server/replica/internal/roster"
 )
@@ -155,7 +155,7 @@ func TestPaths_ConnectionIsReplacedBeforeItIsClosed(t *testing.T) {
 	dialing, result := make(chan struct{}, 1), make(chan error)
 	defer close(result)
 	d.layer.redial = func(string) error {
-		tick.WakeUp(dialing)
+		timing.WakeUp(dialing)
 		return <-result
 	}
 	d.layer.wg.Go(d.layer.replaceDead)

@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/internal/tick"
 	"lock_gulmd/server/replica/internal/election"
 )
 
@@ -36,7 +35,7 @@ type Failover struct {
 }
 
 // ConnectionEnded makes this server check whether its leader is lost.
-func (f *Failover) ConnectionEnded() { tick.WakeUp(f.wake) }
+func (f *Failover) ConnectionEnded() { timing.WakeUp(f.wake) }
 
 // AwaitElected returns when this server leads, or is connected to its leader and has heard from it after the given
 // time, or when ctx ends.

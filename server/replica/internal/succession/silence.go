@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lock_gulmd/server/internal/tick"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica/internal/election"
 )
 
@@ -62,7 +62,7 @@ func (f *Failover) judgeLeader(of Sighting, silence time.Duration) {
 	}
 	f.leaders.setSilent(silent)
 	if of.Leader == "" || silence >= allowed || !f.Links.IsConnected(of.Leader) {
-		tick.WakeUp(f.wake)
+		timing.WakeUp(f.wake)
 	}
 	// What a majority of trusted servers cannot decide is left to raft's own election.
 	wasPatient := f.isPatient

@@ -1,9 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"go/scanner"
+	"go/token"
 	"os"
+	"slices"
 	"strings"
 )
 
@@ -14,9 +18,9 @@ type changes struct {
 	// added has the numbers of the new and edited lines of each tracked file. untracked has the files that are new as a whole.
 	added     map[string]map[int]bool
 	untracked map[string]bool
-	// removed is the text of all removed lines.
-	removed string
-	// moved caches which function bodies are in removed.
+	// before has the outline of each changed file as it was.
+	before []string
+	// moved caches which function bodies are in before.
 	moved map[string]bool
 }
 
@@ -31,10 +35,33 @@ func (c changes) touch(m *mutant) bool {
 	}
 	moved, known := c.moved[m.body]
 	if !known {
-		moved = strings.Contains(c.removed, m.body)
+		body := outline(m.body)
+		moved = slices.ContainsFunc(c.before, func(file string) bool { return strings.Contains(file, body) })
 		c.moved[m.body] = moved
 	}
 	return !moved
+}
+
+// outline returns the tokens of Go source without what changes when code moves to another package or type: the qualifiers of names,
+// and their case.
+func outline(source string) string {
+	var s scanner.Scanner
+	s.Init(token.NewFileSet().AddFile("", -1, len(source)), []byte(source), nil, 0)
+	var words []string
+	for previous := token.ILLEGAL; ; {
+		_, kind, text := s.Scan()
+		switch {
+		case kind == token.EOF:
+			return strings.Join(words, " ")
+		case kind == token.PERIOD && previous == token.IDENT:
+			words = words[:len(words)-1]
+		case kind == token.IDENT:
+			words = append(words, strings.ToLower(text))
+		case kind != token.SEMICOLON:
+			words = append(words, cmp.Or(text, kind.String()))
+		}
+		previous = kind
+	}
 }
 
 // readChanges compares the work tree with a commit, or with the last release if that is empty.
@@ -61,16 +88,25 @@ func readChanges(ctx context.Context, commit string) (changes, error) {
 	if err != nil {
 		return changes{}, err
 	}
-	c, err := parseDiff(string(diff))
+	c, oldFiles, err := parseDiff(string(diff))
+	if err != nil {
+		return c, err
+	}
+	for _, file := range oldFiles {
+		source, err := git("show", commit+":"+file)
+		if err != nil {
+			return c, err
+		}
+		c.before = append(c.before, outline(string(source)))
+	}
 	for file := range strings.Lines(string(untracked)) {
 		c.untracked[strings.TrimSpace(file)] = true
 	}
-	return c, err
+	return c, nil
 }
 
-func parseDiff(diff string) (changes, error) {
-	c := changes{added: map[string]map[int]bool{}, untracked: map[string]bool{}, moved: map[string]bool{}}
-	var removed strings.Builder
+func parseDiff(diff string) (c changes, oldFiles []string, err error) {
+	c = changes{added: map[string]map[int]bool{}, untracked: map[string]bool{}, moved: map[string]bool{}}
 	var file string
 	var next int // the number of the next added line
 	for line := range strings.Lines(diff) {
@@ -81,15 +117,14 @@ func parseDiff(diff string) (changes, error) {
 		case strings.HasPrefix(line, "@@ "):
 			_, after, _ := strings.Cut(line, " +")
 			if _, err := fmt.Sscanf(after, "%d", &next); err != nil {
-				return c, fmt.Errorf("read the output of git diff: %q: %w", line, err)
+				return c, nil, fmt.Errorf("read the output of git diff: %q: %w", line, err)
 			}
 		case strings.HasPrefix(line, "+"):
 			c.added[file][next] = true
 			next++
-		case strings.HasPrefix(line, "-"):
-			removed.WriteString(line[1:])
+		case strings.HasPrefix(line, "--- ") && strings.HasSuffix(line, ".go\n"):
+			oldFiles = append(oldFiles, strings.TrimSpace(line[len("--- "):]))
 		}
 	}
-	c.removed = removed.String()
-	return c, nil
+	return c, oldFiles, nil
 }

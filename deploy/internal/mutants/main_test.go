@@ -240,3 +240,17 @@ func TestConfinement_HidesProcessesAndNetwork(t *testing.T) {
 		t.Errorf("got status %d and\n%s", cmd.ProcessState.ExitCode(), out)
 	}
 }
+
+func TestOutline_IgnoresOnlyWhatAMoveChanges(t *testing.T) {
+	const before = `{ if r.cfg.limit < 3 { return stop("a") } }`
+	for after, same := range map[string]bool{
+		"{\n// why\nif h.Limit < 3 {\nreturn disk.Stop(\"a\")\n}\n}": true,
+		`{ if r.cfg.lease < 3 { return stop("a") } }`:                false,
+		`{ if r.cfg.limit <= 3 { return stop("a") } }`:               false,
+		`{ if r.cfg.limit < 3 { return stop("A") } }`:                false,
+	} {
+		if got := outline(after) == outline(before); got != same {
+			t.Errorf("%s counts as moved: %v", after, got)
+		}
+	}
+}

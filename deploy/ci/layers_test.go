@@ -15,6 +15,15 @@ const simulator = "server/gulmtest"
 // masterParts has the packages of which server/master consists.
 const masterParts = "server/master/internal"
 
+// parents are packages whose parts do not import them.
+var parents = []string{"server/replica", "cmd/internal/noded"}
+
+// testEquipment is in no shipped binary, like every package whose name ends with "test".
+var testEquipment = []string{
+	"cmd/internal/testbed", "fence/sim", "server/internal/story", "server/internal/property",
+	masterParts + "/logloss/rulemodel", "client/kernel/internal/delegationmodel",
+}
+
 func TestLayers(t *testing.T) {
 	for _, file := range theModule(t).sources {
 		if layerOf(file.pkg) < 0 {
@@ -49,6 +58,11 @@ func TestLayers_planted(t *testing.T) {
 		{masterParts + "/fencing", modulePath + "/" + masterParts + "/logloss", false},
 		{masterParts + "/expiry", modulePath + "/" + masterParts + "/fencing", false},
 		{masterParts + "/batch", modulePath + "/server/master", false},
+		{"server/replica", modulePath + "/server/replica/internal/link", true},
+		{"server/replica/internal/link", modulePath + "/server/replica", false},
+		{"cmd/internal/noded/programs", modulePath + "/cmd/internal/noded", false},
+		{"cmd/internal/noded", modulePath + "/cmd/internal/service/bridge", true},
+		{"cmd/internal/service/bridge", modulePath + "/cmd/internal/lockserver", false},
 		{"ccs", "github.com/spf13/viper", true},
 		{"proto/text", "github.com/spf13/viper", false},
 	} {
@@ -75,6 +89,30 @@ func TestLayers_fenceNodeLinksNoServer(t *testing.T) {
 	}
 }
 
+func TestLayers_daemonsLinkNoTestEquipment(t *testing.T) {
+	for binary, wantSome := range map[string]bool{
+		"./cmd/lock_gulmd": false, "./cmd/gulm_noded": false,
+		"./cmd/gulm_tool": true, // it has the development commands
+	} {
+		linked, err := goList(theModule(t).root, "-json=ImportPath", "-deps", binary)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var development []string
+		for _, p := range linked {
+			switch pkg, own := inModule(p.ImportPath); {
+			case p.ImportPath == "testing", own && (within(pkg, testEquipment...) || strings.HasSuffix(pkg, "test")):
+				t.Errorf("%s links %s", binary, pkg)
+			case within(pkg, "cmd/internal/dev"):
+				development = append(development, pkg)
+			}
+		}
+		if (len(development) > 0) != wantSome {
+			t.Errorf("%s links these development packages: %q", binary, development)
+		}
+	}
+}
+
 // refuseImport returns the rule of ARCHITECTURE.md that an import breaks, or "".
 func refuseImport(pkg, imported string) string {
 	inner, own := inModule(imported)
@@ -96,6 +134,10 @@ func refuseImport(pkg, imported string) string {
 		return "expiry and fencing meet only in the state"
 	case within(pkg, masterParts) && inner == "server/master":
 		return "the parts of the master name what they need from it"
+	case slices.Contains(parents, inner) && within(pkg, inner):
+		return "a part names what it needs from its parent"
+	case within(pkg, "cmd/internal/service") && within(inner, "cmd/internal/lockserver", "cmd/internal/noded"):
+		return "both daemons use the service code"
 	case within(pkg, "client/internal") && inner == "client":
 		return "the parts of client name what they need from it"
 	case within(pkg, "client") && !within(inner, "client", "proto"), within(pkg, "server") && within(inner, "client"):

@@ -126,10 +126,12 @@ func (k *killing) order(o killOrder) {
 		// Whoever waits for the job is to find the line, and a restart in the grace period the record.
 		k.after(append(slices.Clone(k.lines), k.recordInBackground()), func() { k.warn(k.r, o) })
 	case k.afterSearch:
+		// The session has had its SIGTERM, except for the processes that the search has just found.
 		k.warnOlder(k.r, o)
 	case announced && k.wasSearched(k.r):
-		return
+		return // the grace period is running, and has had its search
 	}
+	// Processes may be left that only a search can find.
 	if k.jobs.Has(k.r.LoginID) || k.isInherited(k.r) {
 		k.forJobs, k.forHolders = stronger(k.forJobs, o.signal), stronger(k.forHolders, o.signal)
 	}
@@ -171,6 +173,7 @@ func (k *killing) condemn(order killOrder) []jobtree.Condemned {
 	if len(victims) == 0 {
 		return nil
 	}
+	// A grace period counts from the first announcement. That of a lease gets its own, since SIGKILL must follow it: see isPastGrace.
 	if firstForLease := order.reason == leaseExpiring && e.Reason != leaseExpiring; e.Reason == 0 || firstForLease {
 		e.Reason, e.At = order.reason, boot.Elapsed()
 	}

@@ -27,6 +27,7 @@ func (p *Programs) LogIn(ctx context.Context, r *Record, admit func() error) (*g
 		}
 		return nil, err
 	}
+	// A program counts as a holder once its session is recorded, so that is not done for one that will not learn of it.
 	if r.Session == 0 {
 		if err := cmp.Or(ctx.Err(), admit()); err != nil {
 			return nil, err

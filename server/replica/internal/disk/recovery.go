@@ -31,6 +31,7 @@ func (id *Identity) finishBeginning(d *Disk) error {
 		return err
 	}
 	for _, s := range snapshots {
+		// A new cluster that counts keeps only its own snapshot. Otherwise the old cluster keeps all others.
 		if counts == (s.At.Term == id.Begun.Term) {
 			continue
 		}

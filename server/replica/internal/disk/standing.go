@@ -33,6 +33,7 @@ func OpenStanding(cfg Config, d *Disk, id *Identity) (*election.Standing, error)
 	}
 
 	began, unproven := time.Now(), false
+	// reason says why the disk is doubtful, and stays empty as long as each check passes.
 	old, reason := election.LoadMark(keeper.Load, now)
 	if stopped, none := election.LoadMark(d.Member.TakeMark, now.WithoutBoot()); reason != "" && none == "" {
 		old, reason = stopped, "" // power was lost after a clean stop only

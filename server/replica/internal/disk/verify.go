@@ -134,5 +134,7 @@ func (e ends) newestTerm() uint64 { return max(e.lastTerm, e.snapTerm) }
 // what remains if the process ends while it takes over a snapshot from another server, or
 // of an old copy.
 func (e ends) apart() bool {
-	return e.last > 0 && (e.last < e.snapIndex || e.lastTerm < e.snapTerm || e.termThere != 0 && e.termThere != e.snapTerm)
+	endsBefore := e.last < e.snapIndex || e.lastTerm < e.snapTerm
+	contradicts := e.termThere != 0 && e.termThere != e.snapTerm
+	return e.last > 0 && (endsBefore || contradicts)
 }

@@ -1,6 +1,15 @@
 package link
 
-import "net"
+import (
+	"errors"
+	"net"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/election"
+)
 
 // applyRoster closes the connections of disks that are not in the roster any more. If this
 // server's own disk is not, it ends.
@@ -55,4 +64,32 @@ func (s *Layer) SeverConnections(cause error) {
 	for c := range conns {
 		_ = c.Close()
 	}
+}
+
+const (
+	// redialLimit is how long a follower may take to find out whether its leader's process has ended.
+	redialLimit = 100 * time.Millisecond
+	redialPause = time.Millisecond
+)
+
+// HasEnded reports whether a server's process has ended: it has no connection to this one any more, and its
+// machine refuses new ones.
+func (s *Layer) HasEnded(server string) bool {
+	if s.cfg.NoRedial {
+		return !s.IsConnected(server)
+	}
+	for limit := time.Now().Add(redialLimit); !s.IsConnected(server) && time.Now().Before(limit); {
+		conn, err := s.Dial(raft.ServerAddress(server), redialLimit)
+		if err == nil {
+			_ = conn.Close()
+			return false
+		}
+		if errors.Is(err, syscall.ECONNREFUSED) {
+			return true
+		}
+		if !election.ConnectionEnded(err) || !s.pause(redialPause) { // a process that is ending closes its port last
+			return false
+		}
+	}
+	return false
 }

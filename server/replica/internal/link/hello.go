@@ -131,6 +131,7 @@ func (s *Layer) conclude(conn net.Conn, peer string, h handshake.Hello, ours, th
 		s.reportMismatch(h, theirs, true)
 	}
 
+	// The operator needs the reason that does not end by itself.
 	refusal := ours
 	if theirs.Code != handshake.VerdictOK && (ours.Code == handshake.VerdictOK || ours.Code.IsOrdinary()) {
 		refusal = theirs

@@ -313,6 +313,7 @@ func (s *Layer) Dial(name raft.ServerAddress, timeout time.Duration) (net.Conn, 
 			return nil, err
 		}
 		conn, err = s.dial(want, address, timeout)
+		// A refusal by the right server shows its address, too.
 		if err == nil || errors.Is(err, ErrRefused) && s.registry.Sight(want).Hello.Server == want {
 			s.cfg.Servers.NoteAnswer(want, address)
 			break

@@ -2,17 +2,13 @@ package link
 
 import (
 	"crypto/tls"
-	"errors"
 	"maps"
 	"net"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
-
-	"lock_gulmd/server/replica/internal/election"
 )
 
 const (
@@ -204,32 +200,4 @@ func (c socket) isUnanswered() bool {
 	}
 	isKeepalive := c.info.Notsent_bytes == 0 && c.sinceAck() >= keepalivePeriod/2
 	return c.info.Probes > 0 && c.info.Snd_wnd > 0 && !isKeepalive // there is no route
-}
-
-const (
-	// redialLimit is how long a follower may take to find out whether its leader's process has ended.
-	redialLimit = 100 * time.Millisecond
-	redialPause = time.Millisecond
-)
-
-// HasEnded reports whether a server's process has ended: it has no connection to this one any more, and its
-// machine refuses new ones.
-func (s *Layer) HasEnded(server string) bool {
-	if s.cfg.NoRedial {
-		return !s.IsConnected(server)
-	}
-	for limit := time.Now().Add(redialLimit); !s.IsConnected(server) && time.Now().Before(limit); {
-		conn, err := s.Dial(raft.ServerAddress(server), redialLimit)
-		if err == nil {
-			_ = conn.Close()
-			return false
-		}
-		if errors.Is(err, syscall.ECONNREFUSED) {
-			return true
-		}
-		if !election.ConnectionEnded(err) || !s.pause(redialPause) { // a process that is ending closes its port last
-			return false
-		}
-	}
-	return false
 }

@@ -43,7 +43,9 @@ func (f *Failover) AwaitElected(ctx context.Context, since time.Time) {
 	for {
 		changed := f.leaders.next()
 		now := f.SightLeader()
-		if f.Raft.State() == raft.Leader || now.Leader != "" && now.Heard.After(since) && !f.leaders.isSilent(now.Leader) && f.Links.IsConnected(now.Leader) {
+		heard := now.Leader != "" && now.Heard.After(since)
+		follows := heard && !f.leaders.isSilent(now.Leader) && f.Links.IsConnected(now.Leader)
+		if f.Raft.State() == raft.Leader || follows {
 			return
 		}
 		select {
@@ -86,13 +88,17 @@ func (f *Failover) succeedLeader() {
 			return
 		}
 		lost := f.SightLeader()
-		if !f.Standing.Trusted() || !f.needsLeader(lost) || lost.Leader == "" && f.handover.yields() {
+		if !f.Standing.Trusted() || !f.needsLeader(lost) {
+			continue
+		}
+		if lost.Leader == "" && f.handover.yields() {
 			continue
 		}
 
 		if lost.Leader != last.Leader || lost.Term != last.Term {
 			last, pause = lost, askPause
 		}
+		// The followers ask one after the other, or each would keep its promise for itself.
 		wait := f.turn(lost.Leader, lost.Term) * (standStep + f.Pace.RoundTrips(election.FirstRequest))
 		if f.hasSlowDisk() {
 			wait += askLimit // after all others
@@ -100,6 +106,7 @@ func (f *Failover) succeedLeader() {
 		if !f.sleep(wait) || !f.follows(lost) {
 			continue
 		}
+		// A leader may appear while the promises are collected. TimeoutNow skips raft's pre-vote, and would depose that one.
 		if f.hasMajority(lost) && f.follows(lost) {
 			f.Log.Info("leader lost, standing for election", slog.String("server", f.Server), slog.String("peer", lost.Leader), slog.Uint64("term", lost.Term+1))
 			f.Transport.Ask(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: f.Transport.Header()}})

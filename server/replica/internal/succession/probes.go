@@ -115,7 +115,7 @@ func (pr *Probes) probeOthers() {
 		toLeader := last.paths[leader].Client
 		urgent := isAsked || toLeader.IsFalling() || isLate || !accused.IsZero() || term != last.term
 		for name, p := range last.paths {
-			urgent = urgent || p.Client.IsChanging() && pr.isInTouch(name)
+			urgent = urgent || (p.Client.IsChanging() && pr.isInTouch(name))
 		}
 		period := max(urgentPeriod, probeShare*last.fastest)
 		if isAsked && toLeader == reach.Blocked+1 { // the next probe decides
@@ -123,7 +123,9 @@ func (pr *Probes) probeOthers() {
 		}
 		// An election, and the nodes that reconnect after it, need the CPU more.
 		isQuiet := leader != "" && pr.leaders.sinceTurn() >= urgentPeriod
-		if age := time.Since(last.began); age >= ProbePeriod || age >= period && urgent && isQuiet {
+		age := time.Since(last.began)
+		isDueEarly := age >= period && urgent && isQuiet
+		if age >= ProbePeriod || isDueEarly {
 			pr.probeRound(term, leader != pr.Server)
 		}
 	}
@@ -150,8 +152,9 @@ func (pr *Probes) isInTouch(server string) bool {
 		return leader != ""
 	}
 	c, known := pr.Transport.Contact(server, term)
+	answers := known && time.Since(c.When) < pr.probeContact()
 	// One whose Raft port is blocked too hears no leader, and calls at least once in two elections.
-	return known && time.Since(c.When) < pr.probeContact() || time.Since(pr.Transport.Canvassed(server)) < 3*pr.Election()
+	return answers || time.Since(pr.Transport.Canvassed(server)) < 3*pr.Election()
 }
 
 // probeRound probes all other servers, and publishes the results together so that they can be compared. withRaft is for a
@@ -203,8 +206,9 @@ func (pr *Probes) probePath(ctx context.Context, server string, before probed, w
 			return err
 		})()
 	}
+	// A failure counts only if raft was in touch before and after it. Otherwise it just ends a streak of successes.
 	p.Client = min(before.Client, 0)
-	if ok := client(); ok || wasInTouch && pr.isInTouch(server) {
+	if ok := client(); ok || (wasInTouch && pr.isInTouch(server)) {
 		p.Client = before.Client.After(ok)
 	}
 	return p

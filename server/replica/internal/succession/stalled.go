@@ -68,6 +68,7 @@ func (h *Handover) tryStepAside(l Leadership, lasted time.Duration, write *time.
 			defer h.steppingAside.Store(false)
 			if write != nil {
 				successor, found = h.findHealthySuccessor(l, why, lasted, h.probeDisks(l.Term, lasted/TakeoverWrites))
+				// The write may have ended during the probes. Then this leader stays.
 				found = found && h.Writes.Began.Load() == write
 			}
 			if found && h.MayHandOver(why) {
@@ -85,10 +86,12 @@ func (h *Handover) findHealthySuccessor(l Leadership, why Cause, lasted time.Dur
 	for _, o := range others {
 		c, known := h.Transport.Contact(o.Name, l.Term)
 		isSlow := slices.Contains(slow, o.Name) || TakeoverWrites*h.Transport.Latency(o.Name) > lasted
-		if !known || !c.Trusted || time.Since(c.Asked) >= h.TransferContact+h.Pace.RoundTrips(2) || isSlow {
+		answers := known && time.Since(c.Asked) < h.TransferContact+h.Pace.RoundTrips(2)
+		if !answers || !c.Trusted || isSlow {
 			unhealthy = append(unhealthy, o.Name)
 		}
 	}
+	// This leader cannot write its vote, so the others must be a majority without it.
 	if len(others)-len(unhealthy) <= voters/2 {
 		return "", false
 	}

@@ -24,6 +24,7 @@ groups:
         annotations:
           summary: "Locks are not granted until an operator acts: {{ $labels.kind }}"
           action: "gulm_tool status"
+          manual: "problems.md#{{ $labels.kind }}"
       # Ten minutes in all. The offset keeps a rolling restart from showing as a pending alert.
       - alert: GulmDegraded
         expr: >
@@ -34,6 +35,7 @@ groups:
         annotations:
           summary: "The cluster is degraded: {{ $labels.kind }}"
           action: "gulm_tool status"
+          manual: "problems.md#{{ $labels.kind }}"
       # Servers are scraped at different times, up to a minute apart, so the count alone can be 0 or 2 after a handover.
       # Quick handovers can hide every master from the scrapes; a standby then shows that there is one.
       - alert: GulmNoMaster

@@ -240,15 +240,15 @@ tests:
         alertname: GulmStopped
         exp_alerts:
           - exp_labels: {cluster: c, kind: members_partitioned, severity: critical}
-            exp_annotations: {summary: "Locks are not granted until an operator acts: members_partitioned", action: gulm_tool status}
+            exp_annotations: {summary: "Locks are not granted until an operator acts: members_partitioned", action: gulm_tool status, manual: "problems.md#members_partitioned"}
       - {eval_time: 9m, alertname: GulmDegraded}
       - eval_time: 11m
         alertname: GulmDegraded
         exp_alerts:
           - exp_labels: {cluster: c, kind: unknown, severity: warning}
-            exp_annotations: {summary: "The cluster is degraded: unknown", action: gulm_tool status}
+            exp_annotations: {summary: "The cluster is degraded: unknown", action: gulm_tool status, manual: "problems.md#unknown"}
           - exp_labels: {cluster: c, kind: server_down, severity: warning}
-            exp_annotations: {summary: "The cluster is degraded: server_down", action: gulm_tool status}
+            exp_annotations: {summary: "The cluster is degraded: server_down", action: gulm_tool status, manual: "problems.md#server_down"}
 
   - name: a latency near its limit alerts if it lasts
     interval: 1m

@@ -12,26 +12,24 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/state"
 )
 
-var update = flag.Bool("update", false, "rewrite the generated tables of monitoring.md")
+var update = flag.Bool("update", false, "rewrite the generated table of monitoring.md")
 
-// TestManual_ListsEveryKind: monitoring.md has the kinds of problems and events, which operators alert on.
+// TestManual_ListsEveryKind: monitoring.md has the kinds of events, which operators alert on. server/diagnosis checks the problems.
 func TestManual_ListsEveryKind(t *testing.T) {
 	const page = "../docs/monitoring.md"
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := withTable(t, string(text), "| level | kinds of problems |", problemsByLevel())
-	want = withTable(t, want, "| subject | kinds of events |", eventsBySubject())
+	want := withTable(t, string(text), "| subject | kinds of events |", eventsBySubject())
 	if want == string(text) {
 		return
 	}
 	if !*update {
-		t.Fatal("the tables of monitoring.md are outdated; run: go test -tags e2e ./deploy/monitoring -run Manual -update")
+		t.Fatal("the table of monitoring.md is outdated; run: go test -tags e2e ./deploy/monitoring -run Manual -update")
 	}
 	if err := os.WriteFile(page, []byte(want), 0o600); err != nil {
 		t.Fatal(err)
@@ -50,17 +48,6 @@ func withTable(t *testing.T, page, header string, rows map[string][]string) stri
 		lines = append(lines, fmt.Sprintf("| %s | `%s` |", key, strings.Join(rows[key], "`, `")))
 	}
 	return strings.Replace(page, old, strings.Join(lines, "\n"), 1)
-}
-
-func problemsByLevel() map[string][]string {
-	rows := map[string][]string{}
-	for _, kind := range diagnosis.Kinds() {
-		if kind.Level() != diagnosis.Well {
-			level := "`" + kind.Level().Word() + "`"
-			rows[level] = append(rows[level], string(kind))
-		}
-	}
-	return rows
 }
 
 func eventsBySubject() map[string][]string {

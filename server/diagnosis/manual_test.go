@@ -1,0 +1,168 @@
+package diagnosis
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+var update = flag.Bool("update", false, "rewrite the manual's page of problems")
+
+const (
+	problemsPage  = "../../deploy/docs/problems.md"
+	updateCommand = "go test ./server/diagnosis -run TestManual -update"
+	// generatedMark ends the introduction of the page, which is edited there.
+	generatedMark = "<!-- The rest of this page is written by: " + updateCommand + " -->\n"
+)
+
+// topics are the sections of the page. Each has the kinds that one part of the manual explains.
+var topics = []struct{ heading, link, kinds string }{
+	{"No master", "troubleshooting.md#gulmnomaster", "no_answer no_quorum quorum election election_delayed takeover master_unreached"},
+	{"Power failures", "disaster-recovery.md#recover-from-a-power-failure", "log_loss ahead_of_log not_returned"},
+	{"Failed nodes", "fencing.md#recover-from-a-failed-fence", "fence_pending fence_failed fence_manual fence_needs_server awaits_operator"},
+	{"A fence without effect", "troubleshooting.md#gulmfencelied", "fence_ineffective"},
+	{"Absent nodes", "fencing.md#silent-nodes", "heartbeats_missing lease awaits_boot locks_left node_absent"},
+	{"Machines that are off", "fencing.md#power-on-after-a-fence", "power_on_pending power_on_failed power_on_unsettled power_feed_off machine_off server_off"},
+	{"Delayed logins", "nodes.md#rejoin-after-a-failure", "login_delayed name_conflict node_restart"},
+	{"Paused fencing", "fencing.md#pause-and-resume-fencing", "fencing_paused fencing_paused_by_operator fence_paused watchdog_armed watchdog_withdrawn"},
+	{"Fence devices", "fencing.md#test-fencing", "fence_device fence_not_redundant fence_no_reboot shared_outlet node_watchdog"},
+	{"Missing lock servers", "troubleshooting.md#gulmnospareserver", "server_down server_stopped server_not_ready server_catching_up server_unknown"},
+	{"Changes of lock servers", "servers.md", "server_change server_address"},
+	{
+		"Data directories", "troubleshooting.md#data-directory-errors",
+		"no_cluster empty_data_directory no_quorum_refused servers_refused servers_contradict states_differ log_size",
+	},
+	{"Full disks", "servers.md#full-disk", "disk_nearly_full disk_full no_quorum_disk_full"},
+	{"Latency", "monitoring.md#latency-and-spare-servers", "commit_stalled disk_slow network_slow server_lagging node_slow"},
+	{"Network faults", "networking.md", "client_port_unreachable network_path_down member_silent members_unreachable members_partitioned"},
+	{"Certificates", "certificates.md", "certificate revocations_differ"},
+	{"Faulty settings", "configuration.md#restart-with-faulty-files", "server_settings node_settings"},
+	{"Journals", "troubleshooting.md#gulmjournalnotreplayed", "journal_replay journal_not_replayed journal only_spectators"},
+	{"File systems", "filesystems.md", "mount membership_change node_lockspace node_recovery node_dlm node_fcntl node_withdrawn"},
+	{"Shared storage", "troubleshooting.md#gulmstoragefailing", "node_storage storage_outage node_storage_unknown"},
+	{
+		"Limits", "configuration.md#limits",
+		"max_locks max_resources max_lockspaces max_sessions share_of_limit lock_reserve node_limit queue_limit connection_limit",
+	},
+	{"Dropped log lines", "metrics.md#blocked-logs", "log_dropped node_log_dropped"},
+	{"Other problems", "troubleshooting.md#other-symptoms", "probe node_run_directory node_other unknown"},
+}
+
+// placeholders makes the texts of a rule read like the output for one machine.
+var placeholders = strings.NewReplacer(
+	"{servers} down", servers([]string{"SERVER"})+" down",
+	"{servers} stopped", servers([]string{"SERVER"})+" stopped",
+	"{servers} not ready", servers([]string{"SERVER"})+" not ready",
+	"{servers}", "SERVERS", "{server}", "SERVER", "{start}", "MACHINE", "{nodes}", "NODES", "{node}", "NODE", "{by}", "OTHER-NODE",
+	"{lockspace}", "LOCKSPACE", "{age}", "TIME", "{operator}", "OPERATOR", "{probe}", "PROBE", "{devices}", "DEVICES",
+	"{remedy}", "REMEDY", "{verb}", "start", "{them}", "it",
+)
+
+// TestManual_HasEveryProblem compares the page of problems with the rules.
+func TestManual_HasEveryProblem(t *testing.T) {
+	page, err := os.ReadFile(problemsPage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	introduction, _, _ := strings.Cut(string(page), generatedMark)
+	want := introduction + generatedMark + describeProblems(t) + describeNotices(t)
+	switch {
+	case t.Failed() || want == string(page):
+	case !*update:
+		t.Errorf("%s is outdated; run: %s", problemsPage, updateCommand)
+	default:
+		if err := os.WriteFile(problemsPage, []byte(want), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func describeProblems(t *testing.T) string {
+	t.Helper()
+	missing := slices.DeleteFunc(Kinds(), func(kind Kind) bool { return kind.Level() == Well })
+	var b strings.Builder
+	for _, topic := range topics {
+		fmt.Fprintf(&b, "\n## %s\n", topic.heading)
+		for name := range strings.FieldsSeq(topic.kinds) {
+			i := slices.Index(missing, Kind(name))
+			if i < 0 {
+				t.Fatalf("%s is no problem, or has two topics", name)
+			}
+			missing = slices.Delete(missing, i, i+1)
+			b.WriteString(describeProblem(Kind(name), topic.link))
+		}
+	}
+	if len(missing) > 0 {
+		t.Errorf("add these kinds to a topic: %v", missing)
+	}
+
+	text := placeholders.Replace(b.String())
+	for line := range strings.Lines(text) {
+		if strings.Contains(line, "{") {
+			t.Errorf("unknown placeholder in: %s", line)
+		}
+	}
+	return text
+}
+
+func describeProblem(kind Kind, link string) string {
+	r := (&finding{kind: kind}).rule()
+	lines := []string{titleOf(r.what, r.remedy)}
+	if r.effect != "" {
+		lines = append(lines, "  "+r.effect)
+	}
+	for _, step := range r.steps {
+		lines = append(lines, "  "+step.Text+":", "    "+step.Command)
+	}
+	text := fmt.Sprintf("\n### %s\n\nSeverity: `%s`. [More help](%s).\n%s", kind, r.level.Word(), link, codeBlock(lines...))
+
+	if r.rise != nil {
+		late := (&finding{kind: kind, age: r.rise.after}).rule()
+		text += fmt.Sprintf("\nAfter %s, `%s`:\n%s", duration(r.rise.after), late.level.Word(), codeBlock(titleOf(late.what, late.remedy)))
+	}
+	if w := leaseWordings[kind]; w.what != "" || w.remedy != "" {
+		text += "\nIn a leases-only cluster:\n" + codeBlock(titleOf(cmp.Or(w.what, r.what), cmp.Or(w.remedy, r.remedy)))
+	}
+	return text
+}
+
+// describeNotices shows those of a cluster that has one of each kind.
+func describeNotices(t *testing.T) string {
+	t.Helper()
+	device := func(state string) *gulmv1.DeviceAccess {
+		return &gulmv1.DeviceAccess{Device: "DEVICE", State: state, Nodes: []string{"NODES"}, Reason: "REASON"}
+	}
+	status := &gulmv1.StatusReply{
+		Nodes: []*gulmv1.Node{
+			{Name: "NODES", Address: "192.0.2.1", State: gulmv1.NodeState_NODE_STATE_LOGGED_OUT, Incarnation: 1},
+			{Name: "NODES", Address: "192.0.2.1", State: gulmv1.NodeState_NODE_STATE_LOGGED_OUT},
+		},
+		Servers: []*gulmv1.ServerStatus{
+			{Name: "SERVER", Reachable: true, FenceDevices: []*gulmv1.DeviceAccess{device(DeviceUnreachable), device(DeviceUnknown)}},
+		},
+		KilledJobNodes:        []string{"NODES"},
+		ConfigurationWarnings: []string{"TEXT"},
+	}
+	notices := (&Cluster{Answers: []Answer{{Name: "SERVER", Status: status}}, Best: status, Serving: status}).Notices()
+
+	var b strings.Builder
+	b.WriteString("\n## Notices\n")
+	for _, kind := range NoticeKinds() {
+		i := slices.IndexFunc(notices, func(n Notice) bool { return n.Kind == kind })
+		if i < 0 {
+			t.Fatalf("the example has no notice %s", kind)
+		}
+		fmt.Fprintf(&b, "\n### %s\n%s", kind, codeBlock(notices[i].Text))
+	}
+	return b.String()
+}
+
+func titleOf(what, remedy string) string { return strings.TrimSuffix(what+": "+remedy, ": ") + "." }
+
+func codeBlock(lines ...string) string { return "\n```\n" + strings.Join(lines, "\n") + "\n```\n" }

@@ -23,11 +23,12 @@ check() { # WHAT WANT GOT
 }
 
 # blocks PAGE HEADING [N] prints the code blocks of a section of a page, or only its Nth.
+# A block that names a language, such as output, does not count.
 blocks() {
 	awk -v heading="$2" -v want="${3-}" '
-		/^ *```$/ { code = !code; n += code && inside; next }
+		/^ *```/ { code = !code; commands = code && inside && /```$/; n += commands; next }
 		!code && sub(/^#+ /, "") { inside = $0 == heading }
-		code && inside && (want == "" || n == want) { print; found = 1 }
+		commands && (want == "" || n == want) { print; found = 1 }
 		END { exit !found }' "$1"
 }
 

@@ -19,7 +19,7 @@ import (
 // A program with KeepLocks cannot use it: locks that nothing uses would stay with the node after its end.
 //
 // Requests for NL, or with flags or an owner, go to the servers as ever, and their locks are not kept. Nor is a lock that is unlocked with
-// flags. The servers count a kept lock as held; deploy/docs/client.md lists where that shows.
+// flags. The servers count a kept lock as held; DESIGN.md lists where that shows.
 type Cache struct {
 	// Size is how many unused locks are kept, DefaultCacheSize by default. The one that was not used for the
 	// longest time is given back first.

@@ -27,7 +27,7 @@ type class struct {
 	formerlyPower bool
 }
 
-// catalog classifies agents by their metadata and their source. deploy/docs/fencing.md lists the same.
+// catalog classifies agents by their metadata and their source. deploy/docs/fence-agents.md lists the same.
 var catalog = []class{
 	// PDUs.
 	{kind: KindPower, agents: `apc apc_snmp cdu cyberpower_ssh eaton_snmp eaton_ssh emerson eps epsr2 ipdu lindypdu netio

@@ -55,9 +55,9 @@ func TestCatalog_HasAllInstalledAgents(t *testing.T) {
 	}
 }
 
-// TestCatalog_MatchesTheManual compares both tables of fencing.md with the code.
+// TestCatalog_MatchesTheManual compares both tables of fence-agents.md with the code.
 func TestCatalog_MatchesTheManual(t *testing.T) {
-	text, err := os.ReadFile("../deploy/docs/fencing.md")
+	text, err := os.ReadFile("../deploy/docs/fence-agents.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -123,7 +123,7 @@ func TestHelp_pages(t *testing.T) {
 	for _, global := range []string{"config", "server", "timeout"} {
 		root.PersistentFlags().String(global, "", "")
 	}
-	for _, page := range append(pages, "../../README.md", "../../CONTRIBUTING.md") {
+	for _, page := range append(pages, "../../README.md", "../../CONTRIBUTING.md", "../../deploy/tools/migrate/README.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

@@ -16,21 +16,21 @@ import (
 	"lock_gulmd/server/diagnosis"
 )
 
-// TestReadme_firstOutput compares the README with a real run in a pipe, apart from numbers and alignment.
-func TestReadme_firstOutput(t *testing.T) {
+// TestPages_showRealStatus compares the first page of the manual with a real run in a pipe, apart from numbers and alignment.
+func TestPages_showRealStatus(t *testing.T) {
 	h := newDevHost(t, "tmp")
-	readme, err := os.ReadFile("../../README.md")
+	page, err := os.ReadFile("../../deploy/docs/development.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, want, _ := strings.Cut(string(readme), "```text\n")
+	_, want, _ := strings.Cut(string(page), "```text\n")
 	want, _, _ = strings.Cut(want, "```")
 	h.env = append(h.env, "COLUMNS=")
 	got := h.run(0, "All is well", "--", "gulm_tool", "status")
 
 	varying := regexp.MustCompile(` *\d[\d.]*( m?s\b)? *| +`)
 	if varying.ReplaceAllString(got, " ") != varying.ReplaceAllString(want, " ") || regexp.MustCompile(`.{81}`).MatchString(got) {
-		t.Errorf("the command prints:\n%s\nthe README shows:\n%s", got, want)
+		t.Errorf("the command prints:\n%s\ndevelopment.md shows:\n%s", got, want)
 	}
 }
 

@@ -6,7 +6,7 @@
 #
 # Each is lock server and node, as in the quick start. LAYOUT=dedicated puts the lock servers on three further machines.
 #
-# GFS2 on a shared volume group is installed as in deploy/docs/filesystems.md. Then the node daemon is restarted, a machine reboots, all
+# GFS2 on a shared volume group is installed as in deploy/docs/volumes.md. Then the node daemon is restarted, a machine reboots, all
 # are switched off in order, and all lose their power twice and one stays off. Each time the file system is mounted again without a hand, and
 # only the machine that stays off is fenced. The other stories:
 #

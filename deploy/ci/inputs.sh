@@ -41,8 +41,8 @@ used_by() {
 # pages_of KIND/STORY prints the pages that a story executes. TestInputs_HaveWhatTheStoriesRead compares them with the scripts.
 pages_of() {
 	case $1 in
-	kernel/legs | kernel/newleg | kernel/torn | boot/late) echo filesystems ;;
-	kernel/libdlm) echo recipes ;;
+	kernel/legs | kernel/newleg | kernel/torn | boot/late) echo volumes ;;
+	kernel/libdlm) echo kernel ;;
 	kernel/softdog | boot/sbd) echo fencing ;;
 	boot/guide) echo filesystems certificates ;;
 	boot/procedures | boot/migration) echo moving-from-pacemaker ;;
@@ -50,13 +50,13 @@ pages_of() {
 	procedures/power | procedures/survivor | procedures/alone | procedures/oldbackup | procedures/drill | procedures/spare | procedures/reinitialize)
 		echo disaster-recovery
 		;;
-	procedures/leases | procedures/fencing | procedures/hung | procedures/service) echo services cron leases-only ;;
-	procedures/fencedscripts | procedures/leasedscripts) echo services cron leases-only ;;
+	procedures/leases | procedures/fencing | procedures/hung | procedures/service) echo jobs ;;
+	procedures/fencedscripts | procedures/leasedscripts) echo jobs ;;
 	procedures/node | procedures/switch | procedures/poweroff) echo maintenance ;;
 	procedures/year) echo servers certificates disaster-recovery ;;
 	procedures/nat) echo networking ;;
 	procedures/replace | procedures/maintain | procedures/move | procedures/typo | procedures/bootstrap) echo servers ;;
-	procedures/upgrade) echo upgrading disaster-recovery ;;
+	procedures/upgrade) echo maintenance disaster-recovery ;;
 	esac
 }
 

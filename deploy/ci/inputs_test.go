@@ -58,7 +58,7 @@ func TestInputs_Rules(t *testing.T) {
 		"deploy/ci/kernel/cluster.sh":                "kernel/6.1/nodes/core kernel/6.1/servers/agree",
 		"deploy/ci/kernel/uml-timer.c":               "kernel/6.1/nodes/core kernel/6.1/servers/agree boot/nodes/guide",
 		"deploy/ci/mutants/lock.toml":                "mutants",
-		"deploy/docs/cron.md":                        "procedures/hung manual",
+		"deploy/docs/jobs.md":                        "procedures/hung manual",
 		"deploy/docs/certificates.md":                "boot/nodes/guide manual",
 		"deploy/docs/README.md":                      "manual",
 		"README.md":                                  "readme",

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the commands of deploy/docs/servers.md, maintenance.md, upgrading.md and disaster-recovery.md from the pages. Most stories use a cluster with a
+# Runs the commands of deploy/docs/servers.md, maintenance.md and disaster-recovery.md from the pages. Most stories use a cluster with a
 # history: a node was added, a server replaced, the certificates renewed, and an outlet and a password changed. It needs root.
 #
 #   deploy/ci/procedures.sh             all stories, most of them one to three minutes
@@ -8,7 +8,7 @@
 # Machines are namespaces with default settings. Stand-ins are ssh, systemctl and the PDU. GULM_BIN and GULM_RELEASE_BIN name
 # directories with the binaries of this tree and of the last release, which are built otherwise.
 #
-# The stories of services.md and cron.md boot real systemd with the shipped units, and need cgroup2, D-Bus and Debian's cron.
+# The stories of jobs.md boot real systemd with the shipped units, and need cgroup2, D-Bus and Debian's cron.
 # They mostly sleep, so several can run side by side. LOGS names a directory that receives each story's logs.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."

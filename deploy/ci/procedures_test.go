@@ -16,33 +16,36 @@ func TestProcedures_CoverPages(t *testing.T) {
 		}
 		return string(data)
 	}
-	for page, script := range map[string]string{
-		"servers.md": "procedures/servers.sh", "upgrading.md": "procedures/servers.sh", "disaster-recovery.md": "procedures/disasters.sh",
-		"maintenance.md": "procedures/maintenance.sh",
+	for page, scripts := range map[string][]string{
+		"servers.md": {"servers.sh"}, "upgrading.md": {"servers.sh"}, "disaster-recovery.md": {"disasters.sh"},
+		"maintenance.md": {"maintenance.sh", "servers.sh"},
 	} {
-		stories := text(script)
+		stories := ""
+		for _, script := range scripts {
+			stories += text("procedures/" + script)
+		}
 		for _, block := range commandBlocks(text("../docs/" + page)) {
 			call := "follow " + page + " " + block
 			if !strings.Contains(stories, call) {
-				t.Errorf("no story in %s has: %s", script, call)
+				t.Errorf("no story in %s has: %s", scripts, call)
 			}
 			stories = strings.ReplaceAll(stories, call, "")
 		}
 		for line := range strings.Lines(stories) {
 			if strings.Contains(line, "follow "+page) {
-				t.Errorf("%s: the page has no such block: %s", script, strings.TrimSpace(line))
+				t.Errorf("%s: the page has no such block: %s", scripts, strings.TrimSpace(line))
 			}
 		}
 	}
 }
 
-// commandBlocks returns the heading of each block of a page, with its number in that section.
+// commandBlocks returns the heading of each block of a page, with its number in that section. Output does not count.
 func commandBlocks(page string) (blocks []string) {
 	heading, n, inside := "", 0, false
 	for line := range strings.Lines(page) {
 		switch line = strings.TrimSpace(line); {
 		case strings.HasPrefix(line, "```"):
-			if inside = !inside; inside {
+			if inside = !inside; inside && line != "```text" {
 				n++
 				blocks = append(blocks, fmt.Sprintf("'%s' %d", heading, n))
 			}

@@ -222,7 +222,7 @@ step_racesim() {
 	must_run TestSimulation -tags e2e "${race[@]}" ./server/gulmtest -schedules 15
 }
 
-step_fresh() { run deploy/ci/unprivileged.sh --fresh sh -c 'go build -o bin/ ./cmd/gulm_tool && bin/gulm_tool demo && go test ./...'; }
+step_fresh() { run deploy/ci/unprivileged.sh --fresh sh -c 'go run ./cmd/gulm_tool demo && go test ./...'; }
 
 # It reads the history, so it runs in the clone.
 step_mutants() { run go run ./deploy/internal/mutants; }

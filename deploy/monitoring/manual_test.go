@@ -54,10 +54,10 @@ func TestManual_ListsEveryMetric(t *testing.T) {
 	compare(t, "metrics.md", matches(t, "../docs/metrics.md", "(?m)^\\| `(gulm_\\w+)(?:\\{(.*)\\})?` \\|"), want)
 }
 
-// TestManual_ListsEveryAlert: each alert has a row in metrics.md, with its severity, and a section in troubleshooting.md.
+// TestManual_ListsEveryAlert: each alert has a section in troubleshooting.md, with its severity.
 func TestManual_ListsEveryAlert(t *testing.T) {
 	severities := matches(t, "gulm.rules.yml", `(?s)- alert: (\w+).*?severity: (\w+)`)
-	compare(t, "metrics.md", matches(t, "../docs/metrics.md", `(?m)^\| \[(Gulm\w+)\]\S+ \| (\w+) \|`), severities)
+	compare(t, "troubleshooting.md", matches(t, "../docs/troubleshooting.md", `(?m)^### (Gulm\w+)\n\nSeverity: (\w+)\.`), severities)
 
 	names := matches(t, "gulm.rules.yml", `- alert: (\w+)()`)
 	compare(t, "troubleshooting.md", matches(t, "../docs/troubleshooting.md", `(?m)^### (Gulm\w+)()$`), names)

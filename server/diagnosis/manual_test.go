@@ -16,7 +16,7 @@ var update = flag.Bool("update", false, "rewrite the manual's page of problems")
 
 const (
 	problemsPage  = "../../deploy/docs/problems.md"
-	updateCommand = "go test ./server/diagnosis -run TestManual -update"
+	updateCommand = "go test ./server/diagnosis -run Manual -update"
 	// generatedMark ends the introduction of the page, which is edited there.
 	generatedMark = "<!-- The rest of this page is written by: " + updateCommand + " -->\n"
 )
@@ -25,10 +25,10 @@ const (
 var topics = []struct{ heading, link, kinds string }{
 	{"No master", "troubleshooting.md#gulmnomaster", "no_answer no_quorum quorum election election_delayed takeover master_unreached"},
 	{"Power failures", "disaster-recovery.md#recover-from-a-power-failure", "log_loss ahead_of_log not_returned"},
-	{"Failed nodes", "fencing.md#recover-from-a-failed-fence", "fence_pending fence_failed fence_manual fence_needs_server awaits_operator"},
+	{"Failed nodes", "troubleshooting.md#recover-from-a-failed-fence", "fence_pending fence_failed fence_manual fence_needs_server awaits_operator"},
 	{"A fence without effect", "troubleshooting.md#gulmfencelied", "fence_ineffective"},
-	{"Absent nodes", "fencing.md#silent-nodes", "heartbeats_missing lease awaits_boot locks_left node_absent"},
-	{"Machines that are off", "fencing.md#power-on-after-a-fence", "power_on_pending power_on_failed power_on_unsettled power_feed_off machine_off server_off"},
+	{"Absent nodes", "fence-agents.md#silent-nodes", "heartbeats_missing lease awaits_boot locks_left node_absent"},
+	{"Machines that are off", "fence-agents.md#power-on-after-a-fence", "power_on_pending power_on_failed power_on_unsettled power_feed_off machine_off server_off"},
 	{"Delayed logins", "nodes.md#rejoin-after-a-failure", "login_delayed name_conflict node_restart"},
 	{"Paused fencing", "fencing.md#pause-and-resume-fencing", "fencing_paused fencing_paused_by_operator fence_paused watchdog_armed watchdog_withdrawn"},
 	{"Fence devices", "fencing.md#test-fencing", "fence_device fence_not_redundant fence_no_reboot shared_outlet node_watchdog"},
@@ -39,12 +39,13 @@ var topics = []struct{ heading, link, kinds string }{
 		"no_cluster empty_data_directory no_quorum_refused servers_refused servers_contradict states_differ log_size",
 	},
 	{"Full disks", "servers.md#full-disk", "disk_nearly_full disk_full no_quorum_disk_full"},
-	{"Latency", "monitoring.md#latency-and-spare-servers", "commit_stalled disk_slow network_slow server_lagging node_slow"},
+	{"Latency", "monitoring.md#slow-lock-servers", "commit_stalled disk_slow network_slow server_lagging node_slow"},
 	{"Network faults", "networking.md", "client_port_unreachable network_path_down member_silent members_unreachable members_partitioned"},
 	{"Certificates", "certificates.md", "certificate revocations_differ"},
-	{"Faulty settings", "configuration.md#restart-with-faulty-files", "server_settings node_settings"},
+	{"Faulty settings", "nodes.md#restart-with-faulty-files", "server_settings node_settings"},
 	{"Journals", "troubleshooting.md#gulmjournalnotreplayed", "journal_replay journal_not_replayed journal only_spectators"},
-	{"File systems", "filesystems.md", "mount membership_change node_lockspace node_recovery node_dlm node_fcntl node_withdrawn"},
+	{"File systems", "troubleshooting.md#other-symptoms", "mount membership_change node_lockspace node_recovery node_dlm node_fcntl"},
+	{"Withdrawn file systems", "filesystems.md#recover-from-a-withdrawal", "node_withdrawn"},
 	{"Shared storage", "troubleshooting.md#gulmstoragefailing", "node_storage storage_outage node_storage_unknown"},
 	{
 		"Limits", "configuration.md#limits",

@@ -42,13 +42,13 @@ late() {
 	for m in "${machines[@]}"; do absent["$m"]=shared; done
 	power_on "${machines[@]}" "${dedicated[@]}"
 	each has_status 'waiting for leg 0 of /dev/md0'
-	on fs1 "set -e; $(blocks deploy/docs/filesystems.md 'Start an array whose leg has died')" >>"$dir/install.log"
+	on fs1 "set -e; $(blocks deploy/docs/volumes.md 'Start an array whose leg has died')" >>"$dir/install.log"
 	each writes_files
 	each has_all_files
 	fenced
 }
 
-# install_array follows deploy/docs/filesystems.md: GFS2 on a mirror at /data, and on a volume that needs two disks at /srv.
+# install_array follows deploy/docs/volumes.md: GFS2 on a mirror at /data, and on a volume that needs two disks at /srv.
 install_array() {
 	local options=_netdev,x-systemd.device-timeout=0,x-systemd.mount-timeout=0
 	step "install: GFS2 on Cluster MD, and on a shared volume group"

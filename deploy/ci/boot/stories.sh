@@ -1,7 +1,7 @@
 # What boot.sh does with its machines.
 # shellcheck shell=bash
 
-# install_volume follows deploy/docs/filesystems.md: a file system on a shared volume, and a program that writes to it.
+# install_volume follows deploy/docs/volumes.md: a file system on a shared volume, and a program that writes to it.
 install_volume() {
 	step "install: a shared volume group with GFS2"
 	writer >"$dir/share/writer.service"

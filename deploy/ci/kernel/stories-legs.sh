@@ -97,7 +97,7 @@ dead_leg() {
 	on 1 'mdadm --assemble --run --readonly /dev/md0' >>"$dir/use.log"
 	soon 30 grep -qF 'is running with other legs than its superblock' "$dir/open1.log"
 	on 1 'mdadm --stop /dev/md0; echo 1 >/sys/module/md_mod/parameters/start_ro' >>"$dir/use.log"
-	on 1 "$(blocks deploy/docs/filesystems.md 'Start an array whose leg has died')" >>"$dir/use.log"
+	on 1 "$(blocks deploy/docs/volumes.md 'Start an array whose leg has died')" >>"$dir/use.log"
 	for n in 1 2; do has_opened $n '[_U]'; done
 	on 1 'block_write /dev/md0 1 new'
 	step "that leg returns, and is not used"
@@ -131,11 +131,11 @@ replace_dead_leg() { # LEVEL
 	on 1 "level=$1 md_make; md_open; block_write /dev/md0 1 old; md_close" >>"$dir/use.log"
 	for n in 1 2; do sees $n /dev/ubdd /dev/ubde; done
 	waits_for 1 'waiting for leg 0 of /dev/md0'
-	on 1 "$(blocks deploy/docs/filesystems.md 'Start an array whose leg has died')" >>"$dir/use.log"
+	on 1 "$(blocks deploy/docs/volumes.md 'Start an array whose leg has died')" >>"$dir/use.log"
 	has_opened 1 '[_U]'
 	on 1 'mdadm /dev/md0 --add /dev/ubde' >>"$dir/use.log"
 	soon 120 on 1 'grep -F "[UU]" /proc/mdstat'
-	on 1 "md_close; $(blocks deploy/docs/filesystems.md 'Copy a leg in full' | sed 's/--nodes=4/--nodes=3/; s/sdb/ubdd/; s/sdc/ubde/')" >>"$dir/use.log"
+	on 1 "md_close; $(blocks deploy/docs/volumes.md 'Copy a leg in full' | sed 's/--nodes=4/--nodes=3/; s/sdb/ubdd/; s/sdc/ubde/')" >>"$dir/use.log"
 	each "1 2" md_open >>"$dir/use.log"
 	check "legs of node2" '[UU]' "$(legs_of 2)"
 	on 2 md_close >>"$dir/use.log"

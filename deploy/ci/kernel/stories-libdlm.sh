@@ -1,11 +1,11 @@
-# The example of deploy/docs/recipes.md, taken from the page.
+# The example of deploy/docs/kernel.md, taken from the page.
 # shellcheck shell=bash disable=SC2016,SC2154 # kernel.sh and its other parts set them; the nodes expand commands
 
 libdlm() { # story: the manual's libdlm example runs on two nodes, and the second gets the lock when the first releases it
 	local n libraries=$dir/libdlm/usr/lib/x86_64-linux-gnu
 	download libdlm-dev
 	unpack "$dir/libdlm" libdlm-dev libdlm3
-	sed -n '/^```c$/,/^```$/{/^```/!p}' deploy/docs/recipes.md >"$dir/app.c"
+	sed -n '/^```c$/,/^```$/{/^```/!p}' deploy/docs/kernel.md >"$dir/app.c"
 	cc -Wall -Werror -I "$dir/libdlm/usr/include" -L "$libraries" -o "$dir/bin/app" "$dir/app.c" -ldlm_lt
 
 	start_example 1

@@ -141,7 +141,7 @@ fail_leg() {
 	each "2 3" 'until grep -q U_ /proc/mdstat; do sleep 0.1; done'
 }
 
-# readd_leg follows "Replace a failed leg" in filesystems.md. Only the node that re-adds the leg gathers the bitmaps of all, so it must
+# readd_leg follows "Replace a failed leg" in volumes.md. Only the node that re-adds the leg gathers the bitmaps of all, so it must
 # be the one that copies. After a --remove it would gather none.
 readd_leg() {
 	local copied='until grep -q UU /proc/mdstat; do sleep 0.1; done; mdadm --wait /dev/md0 || true'

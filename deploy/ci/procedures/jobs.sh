@@ -1,4 +1,4 @@
-# The stories of deploy/docs/services.md and cron.md, with real systemd and cron. Three jobs come from those pages: the service
+# The stories of deploy/docs/jobs.md, with real systemd and cron. Three jobs come from that page: the service
 # "worker", the crontab line "report", and the timer's service, which is renamed to "digest" so that it has a lock of its own.
 # shellcheck shell=bash disable=SC2154 # procedures.sh sets bin, dir and source
 # shellcheck disable=SC2029 # the commands for ssh are built here
@@ -16,7 +16,7 @@ job_cluster() {
 		first_day vm1 192.0.2.1 --fence rackpdu port=1 vm2 192.0.2.2 --fence rackpdu port=2 vm3 192.0.2.3 --fence rackpdu port=3
 	else
 		prepare_first_day
-		follow leases-only.md 'A cluster without fence devices' 1
+		follow jobs.md 'A cluster without fence devices' 1
 		cd farm || exit
 	fi
 	join "${hosts[@]}"
@@ -61,10 +61,10 @@ install_jobs() {
 	local job
 	for job in worker report digest; do install "$source/deploy/ci/procedures/writer" "$dir/$1/root/usr/local/bin/$job"; done
 	touch "$dir"/power/{worker,report,digest}.disk "$dir/power/$1.mail"
-	install_block "$1" services.md 'Run a service with standbys' 1
-	install_block "$1" cron.md 'Run a cron job on one host' 1 's/^([0-9*]+ ){5}/@reboot /'
-	install_block "$1" cron.md 'With a systemd timer' 1 s/report/digest/g
-	install_block "$1" cron.md 'With a systemd timer' 2 s/report/digest/g
+	install_block "$1" jobs.md 'Run a service on one host' 1
+	install_block "$1" jobs.md 'Run a cron job on one host' 1 's/^([0-9*]+ ){5}/@reboot /'
+	install_block "$1" jobs.md 'With a systemd timer' 1 s/report/digest/g
+	install_block "$1" jobs.md 'With a systemd timer' 2 s/report/digest/g
 }
 
 # --- observations ---
@@ -118,7 +118,7 @@ invocations() {
 
 start_worker() {
 	local host
-	for host in "${hosts[@]}"; do ssh "$host" "$(blocks "$source/deploy/docs/services.md" 'Run a service with standbys' 2)"; done
+	for host in "${hosts[@]}"; do ssh "$host" "$(blocks "$source/deploy/docs/jobs.md" 'Run a service on one host' 2)"; done
 	one_worker
 }
 
@@ -338,7 +338,7 @@ story_hung() { # a periodic job that hangs is ended and fails; a skipped run suc
 	for host in "${hosts[@]}"; do
 		install_jobs "$host"
 		ssh "$host" "sed -i '/^OnCalendar=/s/[0-9:]*\$/$due/' /etc/systemd/system/digest.timer"
-		ssh "$host" "$(blocks "$source/deploy/docs/cron.md" 'With a systemd timer' 3 | sed s/report/digest/)"
+		ssh "$host" "$(blocks "$source/deploy/docs/jobs.md" 'With a systemd timer' 3 | sed s/report/digest/)"
 	done
 	for host in "${hosts[@]}"; do eventually shows : property "$host" digest.timer LastTriggerUSec; done
 	eventually writes_on digest 'vm[123]'

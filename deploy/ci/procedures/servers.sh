@@ -1,4 +1,4 @@
-# The stories of deploy/docs/servers.md and upgrading.md. Planned work fences no machine and interrupts no lock.
+# The stories of deploy/docs/servers.md, and the upgrade in maintenance.md. Planned work fences no machine and interrupts no lock.
 # shellcheck shell=bash disable=SC2154 # procedures.sh sets dir
 
 story_replace() { # a dead server is replaced at another address; a server is added and removed
@@ -35,10 +35,10 @@ story_upgrade() { # a cluster and a directory of the last release are upgraded, 
 	start_holder
 	cp --remove-destination "$bin"/* "$dir/power/bin/"
 	for name in lk1 lk2 lk3; do
-		follow upgrading.md 'Upgrade the lock servers' 1 $name
+		follow maintenance.md 'Upgrade the lock servers' 1 $name
 		eventually gulm_tool status --check
 	done
-	follow upgrading.md 'Upgrade the lock servers' 2 <<<yes
+	follow maintenance.md 'Upgrade the lock servers' 2 <<<yes
 	healthy lk1 lk2 lk3 fs4
 	holder_undisturbed
 	check "fenced machines" "" "$(fenced)"

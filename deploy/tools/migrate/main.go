@@ -1,5 +1,5 @@
 // Command migrate converts the data directories of release 2a4989d into one for the present lock server. See
-// deploy/docs/migrating.md.
+// README.md.
 //
 // The old state is read by the old code: the tool builds that commit from git history, with the files of the directory
 // reader added, and runs it on copies. The new directory is written by replica.Recover, but without the doubt of

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -80,7 +81,15 @@ func TestReadme(t *testing.T) {
 		return paste(t, dir, readme.code(t, "\nThe module has no public address yet.", ""))
 	}
 
-	expect(paste(t, clone, readme.code(t, "In a clone of this repository:", "")), "All is well")
+	const start = "In a clone of this repository:"
+	demo := paste(t, clone, readme.code(t, start, ""))
+	expect(demo, " 0 unprotected")
+	// Times, tokens and line breaks vary.
+	varying := regexp.MustCompile(`(\s|\b\d[\d.]*)+`)
+	for line := range strings.Lines(strings.ReplaceAll(readme.code(t, start, "text"), "...\n", "")) {
+		expect(varying.ReplaceAllString(demo, " "), varying.ReplaceAllString(line, " "))
+	}
+
 	expect(paste(t, clone, readme.code(t, "\n## Run a job on one machine only\n", "")), "backup with token 1\n")
 	program := readme.code(t, "\n## Locks from your program\n", "go")
 	if lines := strings.Count(strings.ReplaceAll(program, "\n\n", "\n"), "\n"); lines >= 10 {

@@ -204,7 +204,7 @@ class Stream:
 
     def flock(self, handle: int) -> None:
         node, path = self.open_files[handle]
-        # GFS2 blocks even LOCK_NB behind a lock of the same node that another node has tried; see limitations.md.
+        # GFS2 blocks even LOCK_NB behind a lock of the same node that another node has tried; see kernel.md.
         inode = self.inode_of(handle)
         others = [other for other in self.handles_of(node) if other != handle and self.inode_of(other) == inode]
         for other in others:

@@ -171,5 +171,5 @@ func checkRelease(dir string) error {
 		return nil // other errors are reported when the directory is opened
 	}
 	return fmt.Errorf("%s is a data directory of a build before 0.1.0 and was not changed: "+
-		"stop all lock servers and convert it with gulm_migrate (deploy/tools/migrate); see deploy/docs/migrating.md", dir)
+		"stop all lock servers and convert it with gulm_migrate (deploy/tools/migrate); see deploy/tools/migrate/README.md", dir)
 }

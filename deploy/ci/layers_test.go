@@ -101,7 +101,7 @@ func TestLayers_daemonsLinkNoTestEquipment(t *testing.T) {
 		var development []string
 		for _, p := range linked {
 			switch pkg, own := inModule(p.ImportPath); {
-			case p.ImportPath == "testing", own && (within(pkg, testEquipment...) || strings.HasSuffix(pkg, "test")):
+			case own && (within(pkg, testEquipment...) || strings.HasSuffix(pkg, "test")):
 				t.Errorf("%s links %s", binary, pkg)
 			case within(pkg, "cmd/internal/dev"):
 				development = append(development, pkg)

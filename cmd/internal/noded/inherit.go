@@ -135,12 +135,12 @@ func (o origin) choose() choice {
 // chooseAgain is choose after an attempt to take over has failed. It waits for the files if only they were too slow.
 func (o origin) chooseAgain(runDir string, waitForFiles bool) choice {
 	if waitForFiles {
-		return lastgood.Inherit(o, loadPredecessor(runDir), o.Read())
+		return lastgood.Continue(o, loadPredecessor(runDir), o.Read())
 	}
 	time.Sleep(attemptPause)
 	p := loadPredecessor(runDir)
 	c, _ := lastgood.ReadInTime(o, p)
-	return lastgood.Inherit(o, p, c)
+	return lastgood.Continue(o, p, c)
 }
 
 // Predecessor implements lastgood.Daemon.

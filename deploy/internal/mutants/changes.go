@@ -1,13 +1,9 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"go/scanner"
-	"go/token"
 	"os"
-	"slices"
 	"strings"
 )
 
@@ -18,50 +14,19 @@ type changes struct {
 	// added has the numbers of the new and edited lines of each tracked file. untracked has the files that are new as a whole.
 	added     map[string]map[int]bool
 	untracked map[string]bool
-	// before has the outline of each changed file as it was.
-	before []string
-	// moved caches which function bodies are in before.
-	moved map[string]bool
+	// before has the functions of the changed files as they were.
+	before functions
 }
 
-// touch reports whether the mutant is in a changed line, unless its function has only moved.
+// touch reports whether the mutant is in a changed line, unless that has only moved with its function.
 func (c changes) touch(m *mutant) bool {
-	changed := c.untracked[m.file]
 	for line := m.line; line <= m.lastLine; line++ {
-		changed = changed || c.added[m.file][line]
-	}
-	if !changed {
-		return false
-	}
-	moved, known := c.moved[m.body]
-	if !known {
-		body := outline(m.body)
-		moved = slices.ContainsFunc(c.before, func(file string) bool { return strings.Contains(file, body) })
-		c.moved[m.body] = moved
-	}
-	return !moved
-}
-
-// outline returns the tokens of Go source without what changes when code moves to another package or type: the qualifiers of names,
-// and their case.
-func outline(source string) string {
-	var s scanner.Scanner
-	s.Init(token.NewFileSet().AddFile("", -1, len(source)), []byte(source), nil, 0)
-	var words []string
-	for previous := token.ILLEGAL; ; {
-		_, kind, text := s.Scan()
-		switch {
-		case kind == token.EOF:
-			return strings.Join(words, " ")
-		case kind == token.PERIOD && previous == token.IDENT:
-			words = words[:len(words)-1]
-		case kind == token.IDENT:
-			words = append(words, strings.ToLower(text))
-		case kind != token.SEMICOLON:
-			words = append(words, cmp.Or(text, kind.String()))
+		changed := c.untracked[m.file] || c.added[m.file][line]
+		if changed && !c.before.hadLine(m.function, m.body, line-m.bodyLine) {
+			return true
 		}
-		previous = kind
 	}
+	return false
 }
 
 // readChanges compares the work tree with a commit, or with the last release if that is empty.
@@ -97,7 +62,7 @@ func readChanges(ctx context.Context, commit string) (changes, error) {
 		if err != nil {
 			return c, err
 		}
-		c.before = append(c.before, outline(string(source)))
+		c.before.add(source)
 	}
 	for file := range strings.Lines(string(untracked)) {
 		c.untracked[strings.TrimSpace(file)] = true
@@ -106,7 +71,7 @@ func readChanges(ctx context.Context, commit string) (changes, error) {
 }
 
 func parseDiff(diff string) (c changes, oldFiles []string, err error) {
-	c = changes{added: map[string]map[int]bool{}, untracked: map[string]bool{}, moved: map[string]bool{}}
+	c = changes{added: map[string]map[int]bool{}, untracked: map[string]bool{}, before: functions{}}
 	var file string
 	var next int // the number of the next added line
 	for line := range strings.Lines(diff) {

@@ -17,6 +17,8 @@ type mutant struct {
 	name string
 	// function is the name of the enclosing function, and body its source text between the braces.
 	function, body string
+	// bodyLine is the line on which body begins.
+	bodyLine int
 	// line and lastLine are those of the code.
 	line, lastLine int
 	kind           kind
@@ -199,8 +201,9 @@ func (g *generator) statements(list []ast.Stmt) {
 func (g *generator) add(k kind, code ast.Node) *mutant {
 	m := &mutant{
 		file: g.file, kind: k, function: functionName(g.function),
-		body:  g.source[g.offset(g.function.Body.Lbrace):g.offset(g.function.Body.End())],
-		start: g.offset(code.Pos()), end: g.offset(code.End()),
+		bodyLine: 1 + strings.Count(g.source[:g.offset(g.function.Body.Lbrace)], "\n"),
+		body:     g.source[g.offset(g.function.Body.Lbrace):g.offset(g.function.Body.End())],
+		start:    g.offset(code.Pos()), end: g.offset(code.End()),
 		line: g.positions.Position(code.Pos()).Line, lastLine: g.positions.Position(code.End()).Line,
 	}
 	text := []rune(strings.Join(strings.Fields(g.source[m.start:m.end]), " "))

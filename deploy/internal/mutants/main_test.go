@@ -254,3 +254,22 @@ func TestOutline_IgnoresOnlyWhatAMoveChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestHadLine_OnlyInAnEarlierVersionOfTheFunction(t *testing.T) {
+	before := functions{}
+	before.add([]byte("package p\nfunc (r *R) run() {\nr.a()\nr.b()\n}"))
+	for _, c := range []struct {
+		function, body string
+		want           bool
+	}{
+		{"Part.Run", "{\np.A()\np.b()\nc()\n}", true},
+		{"Part.Run", "{\nc()\np.A()\np.b()\n}", false},
+		{"Part.Run", "{\np.a()\np.b()\np.a()\n}", false},
+		{"Part.Run", "{\np.a()\nc()\nd()\n}", false},
+		{"Part.stop", "{\np.a()\np.b()\n}", false},
+	} {
+		if got := before.hadLine(c.function, c.body, 1); got != c.want {
+			t.Errorf("the first statement of %s %q has only moved: %v", c.function, c.body, got)
+		}
+	}
+}

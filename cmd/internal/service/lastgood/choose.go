@@ -31,7 +31,7 @@ func Choose[P, C any](d Daemon[P, C]) C {
 		}
 	}
 	if p := d.Predecessor(known, c); p != nil {
-		return Inherit(d, p, c)
+		return Continue(d, p, c)
 	}
 	return c
 }
@@ -44,9 +44,9 @@ func ReadInTime[P, C any](d Daemon[P, C], p *P) (c C, chosen bool) {
 	return d.Slow(p)
 }
 
-// Inherit returns the configuration with which to continue the work of p: c if it has no fault, else the last good one, else
+// Continue returns the configuration with which to continue the work of p: c if it has no fault, else the last good one, else
 // what can be salvaged of c.
-func Inherit[P, C any](d Daemon[P, C], p *P, c C) C {
+func Continue[P, C any](d Daemon[P, C], p *P, c C) C {
 	c, faulty := d.Judge(p, c)
 	if !faulty {
 		return c

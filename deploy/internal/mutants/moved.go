@@ -1,0 +1,86 @@
+package main
+
+import (
+	"cmp"
+	"go/ast"
+	"go/parser"
+	"go/scanner"
+	"go/token"
+	"strings"
+)
+
+// functions has the bodies of functions by their name in lower case, each as the outlines of its lines.
+type functions map[string][][]string
+
+// add takes the functions of a file. One that cannot be parsed has none, so all its lines count as changed.
+func (f functions) add(source []byte) {
+	file, err := parser.ParseFile(token.NewFileSet(), "", source, parser.SkipObjectResolution)
+	if err != nil {
+		return
+	}
+	for _, declaration := range file.Decls {
+		if d, ok := declaration.(*ast.FuncDecl); ok && d.Body != nil {
+			name, body := outline(d.Name.Name), source[d.Body.Pos()-file.FileStart:d.Body.End()-file.FileStart]
+			f[name] = append(f[name], outlines(string(body)))
+		}
+	}
+}
+
+// hadLine reports whether an earlier version of a function had the line of its body with that index, and had it as often.
+// An earlier version has the same name, and more than half of the lines.
+func (f functions) hadLine(function, body string, index int) bool {
+	lines := outlines(body)
+	now := countLines(lines)
+	for _, earlier := range f[outline(function)] {
+		before := countLines(earlier)
+		shared, all := 0, 0
+		for line, count := range now {
+			shared += min(count, before[line])
+			all += count
+		}
+		if line := lines[index]; 2*shared > all && before[line] >= now[line] {
+			return true
+		}
+	}
+	return false
+}
+
+// countLines leaves out those that have nothing but brackets.
+func countLines(lines []string) map[string]int {
+	counts := map[string]int{}
+	for _, line := range lines {
+		if strings.Trim(line, "(){} ") != "" {
+			counts[line]++
+		}
+	}
+	return counts
+}
+
+func outlines(body string) (lines []string) {
+	for line := range strings.Lines(body) {
+		lines = append(lines, outline(line))
+	}
+	return lines
+}
+
+// outline returns the tokens of Go source without what changes when code moves to another package or type: the qualifiers of names,
+// and their case.
+func outline(source string) string {
+	var s scanner.Scanner
+	s.Init(token.NewFileSet().AddFile("", -1, len(source)), []byte(source), nil, 0)
+	var words []string
+	for previous := token.ILLEGAL; ; {
+		_, kind, text := s.Scan()
+		switch {
+		case kind == token.EOF:
+			return strings.Join(words, " ")
+		case kind == token.PERIOD && previous == token.IDENT:
+			words = words[:len(words)-1]
+		case kind == token.IDENT:
+			words = append(words, strings.ToLower(text))
+		case kind != token.SEMICOLON:
+			words = append(words, cmp.Or(text, kind.String()))
+		}
+		previous = kind
+	}
+}

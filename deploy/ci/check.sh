@@ -93,7 +93,7 @@ step_releases() {
 # The test binary is also the daemons. The tests left out simulate clusters, which takes the detector minutes.
 step_race() {
 	use_race_detector
-	run go test -tags e2e "${race[@]}" -timeout 15m -skip '^Test(Simulation|Doubt|Watchdog)' ./cmd/internal/{noded,lockserver}
+	run go test -tags e2e "${race[@]}" -timeout 15m -skip '^Test(Simulation|Doubt|Watchdog)' ./cmd/internal/{noded,noded/programs,lockserver}
 	run go test -tags e2e "${race[@]}" ./fence ./client/{jobtree,kernel/internal/kerneldlm} ./cmd/internal/{service/secrets,tool,service/reclaim} ./server/{master,rpc/...,session,machine}
 	GULM_SEED=1 must_run TestSimulation -tags e2e "${race[@]}" ./server/gulmtest -schedules 1
 }

@@ -143,7 +143,7 @@ build_release() {
 # test_rest FLAG... tests the packages that have no suite of their own.
 test_rest() {
 	local packages
-	packages=$(go list -tags e2e ./... | grep -vE '/client(/|$)|/cmd/internal/(testbed/agenttest|noded|testbed/e2e)$')
+	packages=$(go list -tags e2e ./... | grep -vE '/client(/|$)|/cmd/internal/(testbed/agenttest|noded|noded/programs|testbed/e2e)$')
 	mapfile -t packages <<<"$packages"
 	run go test -tags e2e -vet=off -timeout 40m "$@" "${packages[@]}"
 }
@@ -190,7 +190,7 @@ step_e2e() {
 		;;
 	nodes)
 		run "${test[@]}" ./client/...
-		run "${test[@]}" ./cmd/internal/noded
+		run "${test[@]}" -p 1 ./cmd/internal/noded{,/programs}
 		;;
 	thresholds) must_run 'TestThresholds_.*' -tags e2e -timeout 25m ./cmd/internal/testbed/e2e ;;
 	blackout) must_run TestBlackout -tags e2e ./cmd/internal/testbed/e2e -skip '^TestBlackout$/^3$' ;;
@@ -214,7 +214,7 @@ step_racesim() {
 		return
 	fi
 	test_rest "${race[@]}"
-	run go test -tags e2e -timeout 30m "${race[@]}" ./cmd/internal/noded
+	run go test -tags e2e -timeout 30m "${race[@]}" -p 1 ./cmd/internal/noded{,/programs}
 	# Too long for -short, but worth the detector's time.
 	must_run 'TestNetworks_LossOfOne|TestDoubt_BlackoutDisturbsNoJob|TestDoubt_JobWithALostGrantIsFenced' \
 		-tags e2e "${race[@]}" -short=false ./cmd/internal/{lockserver,noded}

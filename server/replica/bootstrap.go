@@ -10,8 +10,8 @@ import (
 	"lock_gulmd/server/replica/internal/roster"
 )
 
-// Founding is what an operator vouches for when a cluster is founded by command: the servers Without which that happens, and the
-// Former cluster whose data are given up.
+// Founding is what an operator vouches for when a cluster is founded by command. Without names the servers that need not
+// answer, and Former the cluster whose data are given up.
 type Founding = link.Founding
 
 // FormerClusterError refuses a founding: there are only empty folders, but these Servers

@@ -59,7 +59,7 @@ var _ raft.FSM = (*fsm)(nil)
 // newFSM returns the fsm of a replica that is about to start from its newest snapshot.
 func newFSM(r *Replica, m Machine) *fsm {
 	f := &fsm{machine: m, noCRC: r.cfg.hooks.noCRC, failed: r.hasFailed, fail: r.Fail, stop: r.stop}
-	_, restored, _ := r.disk.NewestSnapshot() // openStanding has read it already
+	_, restored, _ := r.disk.NewestSnapshot() // disk.OpenStanding has read it already
 	f.applied.Store(restored.Index)
 	return f
 }

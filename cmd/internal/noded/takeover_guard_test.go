@@ -127,7 +127,9 @@ func TestTakeOver_GivesUpWithoutLeases(t *testing.T) {
 func TestTakeOver_GuardsLeasesUntilItIsStopped(t *testing.T) {
 	t.Setenv(systemd.NotifyEnv, "")
 	withManualPasses(t, func(d *direct) {
-		a, signals := d.withJob(1000*time.Hour), make(chan os.Signal, 1)
+		a, signals := d.loggedIn(client.ReleaseLocks, 100_000*time.Hour), make(chan os.Signal, 1)
+		pass := d.programs.WitnessGrants(d.recordOf(a), func(*gulmv1.SessionReply) error { return nil })
+		d.must(pass(&gulmv1.SessionReply{Events: []*gulmv1.Event{{}}})) // its lease begins
 		time.AfterFunc(5*attemptPause/2, func() {
 			if !a.ID.InJob().Alive() {
 				d.t.Error("the program is killed while its lease lasts")

@@ -20,7 +20,7 @@ func remakeDir(path string, mode os.FileMode) error {
 }
 
 // killUnrecorded kills the programs and jobs whose record is damaged or gone: their leases are unknown, and the daemon cannot keep
-// their sessions. It knows them by the file in familyDir, which exists only while the record does.
+// their sessions. It knows them by the file in FamilyDir, which exists only while the record does.
 func (p *Programs) killUnrecorded() {
 	families, _ := os.ReadDir(filepath.Join(p.dir, FamilyDir)) // remakeDir has checked it
 	var all []*Record
@@ -39,7 +39,7 @@ func (p *Programs) killUnrecorded() {
 	}
 }
 
-// userOf returns the user of a program. Without a record that is the owner of its file in familyDir, or else nobody.
+// userOf returns the user of a program. Without a record that is the owner of its file in FamilyDir, or else nobody.
 func (p *Programs) userOf(r *Record) int {
 	if r.PID != 0 {
 		return r.UID

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// logoutNote is what a program writes into its file in familyDir if its logout gets no answer; see protocol.md.
+	// logoutNote is what a program writes into its file in FamilyDir if its logout gets no answer; see protocol.md.
 	logoutNote = "logged out\n"
 	// noHoldNote also cancels the minimum hold.
 	noHoldNote = "logged out without hold\n"
@@ -19,6 +19,7 @@ const (
 	LoginIDBytes = 16
 )
 
+// ErrLoggedOut rejects the calls of a program after its logout.
 var ErrLoggedOut = gulmerr.New(gulmerr.ErrNoSession, "this application has logged out")
 
 // logOutAfterJobs records a logout that takes effect when no process keeps the program's locks.

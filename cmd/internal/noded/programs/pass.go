@@ -30,7 +30,7 @@ type pass struct {
 	afterSearch bool
 	// silence is read after the sessions were listed, so that none is of a later session of the node.
 	silence func() nodeSilence
-	// jobCount is programs.crowd before step 1.
+	// jobCount is Programs.crowd before step 1.
 	jobCount int
 	notices  *notice.Sender
 }
@@ -111,7 +111,7 @@ func collect(signalled <-chan *killing, count int) []*killing {
 	return done
 }
 
-// inBackground starts a part of a kill, for which finishKills waits.
+// inBackground starts a part of a kill, for which FinishKills waits.
 func (p *Programs) inBackground(do func()) {
 	p.background.Add(1)
 	go func() {

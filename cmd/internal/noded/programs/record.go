@@ -58,9 +58,9 @@ type Record struct {
 	// forgotten ends the watcher, and unwatched is closed then.
 	unwatched <-chan struct{}
 	forgotten context.CancelFunc
-	// saving is held while its file is written or removed. It is taken after programs.mu.
+	// saving is held while its file is written or removed. It is taken after Programs.mu.
 	saving sync.Mutex
-	// killing is held while a kill is announced, so that no signal overtakes that. It is taken before programs.mu.
+	// killing is held while a kill is announced, so that no signal overtakes that. It is taken before Programs.mu.
 	killing sync.Mutex
 	// judged counts the passes that hold killing or wait for it.
 	judged  atomic.Int32

@@ -14,7 +14,7 @@ import (
 // maxSearchRest bounds the pause between two searches for a session that has processes left, such as one that SIGKILL cannot end.
 const maxSearchRest = 10 * time.Second
 
-// remains is what the searches know of a session that is being ended. programs.mu guards it.
+// remains is what the searches know of a session that is being ended. Programs.mu guards it.
 type remains struct {
 	// holders had its lock descriptor in a search. So those that the search at SIGTERM has found need none at SIGKILL.
 	holders map[jobtree.Process]bool

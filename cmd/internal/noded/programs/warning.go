@@ -9,7 +9,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/proc"
 )
 
-// warning is the SIGTERM of a session. record.killing guards it.
+// warning is the SIGTERM of a session. Record.killing guards it.
 type warning struct {
 	// sent is when the latest one was sent; zero if this process has sent none.
 	sent proc.BirthMark

@@ -1,5 +1,5 @@
 // Package serverconf has the settings of lock_gulmd, for the daemon and for programs that fence as it does. It does not
-// link the server, so the defaults and checks that depend on that are in package daemon.
+// link the server, so the defaults and checks that depend on that are in package lockserver.
 package serverconf
 
 import (

@@ -55,6 +55,7 @@ func (f CopiedFiles) Save(name string, data []byte) error {
 	return nil
 }
 
+// CopyKey returns the key of the copy of a small file.
 func CopyKey(name string) []byte { return []byte("gulm/" + name) }
 
 // addDoubt notes what this disk may have forgotten.

@@ -51,6 +51,7 @@ type Disk struct {
 	lostFile string
 }
 
+// Open locks a data directory and opens its stores. It returns ErrLocked if another process uses it.
 func Open(cfg Config, rl hclog.Logger) (*Disk, error) {
 	if cfg.Memory != nil {
 		d, err := OpenMemory(cfg.Memory)
@@ -112,7 +113,7 @@ func (d *Disk) openStores(cfg Config, rl hclog.Logger, closers *closeList) error
 	if err := d.openLog(cfg); err != nil {
 		return fmt.Errorf("log: %w", err)
 	}
-	closers.add(func() error { return d.File.Close() }) // switchStore may replace it
+	closers.add(func() error { return d.File.Close() }) // SwitchStore may replace it
 
 	var snaps raft.SnapshotStore
 	err = lendInode(cfg.Dir, func() (err error) {

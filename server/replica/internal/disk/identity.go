@@ -39,12 +39,14 @@ type Identity struct {
 // since the roster is durable before raft hears from another server.
 func (id *Identity) IsEmpty() bool { return id.Roster.Cluster == "" }
 
+// RawGeneration returns Generation as bytes.
 func (id *Identity) RawGeneration() (g storage.Generation) {
 	b, _ := hex.DecodeString(id.Generation)
 	copy(g[:], b)
 	return g
 }
 
+// RawStartIDs returns StartIDs as bytes.
 func (id *Identity) RawStartIDs() []storage.StartID {
 	out := make([]storage.StartID, len(id.StartIDs))
 	for i, s := range id.StartIDs {
@@ -54,6 +56,7 @@ func (id *Identity) RawStartIDs() []storage.StartID {
 	return out
 }
 
+// Save returns when the identity is durable.
 func (id *Identity) Save(f storage.SmallFiles) error {
 	return storage.SaveJSON(f, IdentityFile, id)
 }
@@ -211,6 +214,7 @@ func (id *Identity) recordStart(d *Disk) error {
 	return errors.Join(d.Stable.Set(GenerationKey, []byte(id.Generation)), d.Log.Set(GenerationKey, []byte(id.Generation)))
 }
 
+// OpenLedger reads what this server knows of the disks of the others.
 func OpenLedger(d *Disk) (*handshake.Ledger, error) {
 	l := handshake.NewLedger(d.Files)
 	b, err := d.Files.Load(handshake.PeersFile)

@@ -23,6 +23,7 @@ const (
 	switchBatch = 4 << 20
 )
 
+// OtherStore returns the log store that is not the given one.
 func OtherStore(store string) string {
 	if store == LogStoreWAL {
 		return LogStoreBolt

@@ -41,6 +41,7 @@ func (d *Disk) NewestSnapshot() (newest string, at storage.Position, err error) 
 	return all[0].Name, all[0].At, nil
 }
 
+// ReadHistory returns which entries the log and the snapshots hold.
 func (d *Disk) ReadHistory() (*storage.History, error) {
 	first, err := d.Log.FirstIndex()
 	if err != nil {

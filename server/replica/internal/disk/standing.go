@@ -86,7 +86,7 @@ func (d *Disk) isLone() bool {
 }
 
 // NewestServers returns the newest list of servers in the log and snapshots, and its place there. An
-// entry that cannot be read is reported by verifyData.
+// entry that cannot be read is reported by VerifyData.
 func (d *Disk) NewestServers() (storage.Position, raft.Configuration) {
 	last, err := d.Log.LastIndex()
 	for i := last; err == nil && i > 0; i-- {

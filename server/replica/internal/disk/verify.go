@@ -100,6 +100,7 @@ type ends struct {
 	termThere             uint64 // of the log's entry snapIndex, 0 if it has none
 }
 
+// ReadEnds returns where the log and the newest snapshot end.
 func (d *Disk) ReadEnds() (e ends, err error) {
 	if e.first, err = d.Log.FirstIndex(); err != nil {
 		return e, err

@@ -38,6 +38,7 @@ type Founding struct {
 	Former string
 }
 
+// Found draws the first roster; see replica.Replica.Found.
 func (s *Layer) Found(f Founding) error {
 	s.Founding.Lock()
 	defer s.Founding.Unlock()
@@ -172,6 +173,7 @@ func (s *Layer) followRoster() {
 	}
 }
 
+// RefreshRoster takes over the roster of the machine if that is newer.
 func (s *Layer) RefreshRoster() error {
 	if s.cfg.Roster == nil || !s.registry.IsMember() {
 		return nil

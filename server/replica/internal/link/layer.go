@@ -75,6 +75,7 @@ type Advertised string
 func (Advertised) Network() string  { return "raft" }
 func (a Advertised) String() string { return string(a) }
 
+// NewLayer returns a layer that accepts no connection until Start.
 func NewLayer(cfg Config, r *roster.Registry, l *handshake.Ledger, fail func(error), ended func()) *Layer {
 	s := &Layer{
 		cfg:      cfg,
@@ -353,6 +354,7 @@ func (s *Layer) greet(conn net.Conn, path, want string, timeout time.Duration) (
 	return tracked, nil
 }
 
+// SeveredErr returns the cause of SeverConnections, nil before that.
 func (s *Layer) SeveredErr() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -24,6 +24,7 @@ type Directory struct {
 	addresses map[string][]string
 }
 
+// NewDirectory returns the directory of the servers that are configured at a start.
 func NewDirectory(peers []Peer) *Directory {
 	d := &Directory{addresses: map[string][]string{}}
 	d.Set(peers)

@@ -57,7 +57,7 @@ func (r *Registry) recallServers() {
 		r.standing.ChangesWait.Store(r.record.ChangesWait)
 	}
 	r.listed, _ = r.disk.NewestServers()
-	_, snapshot, _ := r.disk.NewestSnapshot() // openStanding has read it already
+	_, snapshot, _ := r.disk.NewestSnapshot() // disk.OpenStanding has read it already
 	r.standing.ServersCommitted.Store(r.listed == r.committed || r.listed.Index <= max(firstList, snapshot.Index))
 }
 

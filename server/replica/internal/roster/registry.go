@@ -40,6 +40,7 @@ type Registry struct {
 	listed, committed storage.Position
 }
 
+// NewRegistry reads the membership record, and keeps it up to date through st. The caller sets Bootstrap.
 func NewRegistry(cfg Config, d *disk.Disk, id *disk.Identity, st *election.Standing) (*Registry, error) {
 	record, err := d.Member.Load()
 	if err != nil {
@@ -82,6 +83,7 @@ func (r *Registry) rosterLocked() handshake.Roster {
 	return r.id.Roster
 }
 
+// Hello returns what this server shows to another one.
 func (r *Registry) Hello(target string) handshake.Hello {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -103,6 +103,7 @@ type Sighting struct {
 	Heard  time.Time // newest message of the leader that was answered
 }
 
+// SightLeader returns what this server knows of its leader now.
 func (lo *Local) SightLeader() Sighting {
 	_, leader := lo.Raft.LeaderWithID()
 	s := Sighting{Term: lo.Raft.CurrentTerm(), Heard: lo.LastContact()}

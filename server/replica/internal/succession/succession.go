@@ -1,6 +1,6 @@
 // Package succession decides which server leads next, and when.
 //
-// Its rule: a leader is replaced only if a majority has lost it, or if it hands over for a Cause. No promise of the cluster
+// Its rule: a leader is replaced only if a majority has lost it, or if it hands over for a Cause. No guarantee of the cluster
 // depends on that choice, because the package only makes a server stand for election, and package election decides the vote.
 //
 // Each part uses only those above it:

@@ -73,6 +73,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 		return nil, err
 	}
 	login.Replaces = e.cfg.Master.Replaces(login.LoginRequest, callerAddress(ctx))
+	e.cfg.Machine.View(func(s *state.State) { login.Expiry = s.ExpiryOfLogin(&login.LoginRequest) }) // Apply does so only from level 5
 
 	earlier := e.nodeState(req.GetNode())
 	result, err := e.cfg.Master.Do(ctx, login)

@@ -114,6 +114,9 @@ func (e *Edge) attach(ctx context.Context, term uint64, a *gulmv1.Attach) (*sess
 		attached.ValuesLost = s.Locks().Counters().ValuesLost
 		attached.LostTokens = s.LostTokens()
 		attached.ExpiryMs = found.Expiry
+		if found.Expiry > a.GetExpiryMs() { // an older master may have raised it beyond a lease
+			attached.ExpiryMs = s.WithinLeases(found.Node, found.Expiry)
+		}
 		if attached.Doubt {
 			box = e.cfg.Hub.Attach(found.Number, session.Message{Index: a.GetSeenIndex()})
 			return

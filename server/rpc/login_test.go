@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/member"
+	"lock_gulmd/server/retained"
 	"lock_gulmd/server/state"
 )
 
@@ -133,4 +134,26 @@ func TestLogin_RecordsPromisedExpiry(t *testing.T) {
 			t.Errorf("recorded %d ms, promised %d ms, want %d", s.Expiry, reply.GetExpiryMs(), want)
 		}
 	})
+}
+
+// If the entry with the longer time is lost, the next master ends the lease on time.
+func TestLogin_RaisesNoExpiryBeyondALeaseDuringAnUpgrade(t *testing.T) {
+	for lease, want := range map[uint32]int64{4000: 4000, 9000: 6000} {
+		withRigAt(t, 4, func(t *testing.T, r *rig) {
+			req := loginOf("n1", 1)
+			login := state.Login{LoginRequest: member.LoginRequest{Node: "n1", BootID: "boot", LoginID: member.LoginID(req.GetLoginId()), Expiry: 3000}}
+			a := &gulmv1.Attach{Node: "n1", Session: r.commit(login).Login.Number, LoginId: req.GetLoginId()}
+			r.ask(a, state.Request{Op: state.OpJoin, Name: []byte("jobs"), Policy: retained.PolicyLease, Lease: lease})
+			if reply, err := r.Login(r.as("node/n1"), req); reply.GetExpiryMs() != want {
+				t.Errorf("lease %d: a repeated login is told %d ms, want %d: %v", lease, reply.GetExpiryMs(), want, err)
+			}
+
+			login.Expiry = 6000 // as a master of release 0.4.0 commits it
+			r.commit(login)
+			sent, err := r.talk("n1", a)
+			if len(sent) == 0 || sent[0].GetAttached().GetExpiryMs() != want {
+				t.Errorf("lease %d: a new stream is told %v, want %d ms: %v", lease, sent, want, err)
+			}
+		})
+	}
 }

@@ -27,6 +27,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/identity/authority"
+	"lock_gulmd/server/codec"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/master"
@@ -52,7 +53,10 @@ type noPeers struct{ net.Listener }
 func (noPeers) Dial(string, time.Duration) (net.Conn, error) { return nil, net.ErrClosed }
 
 // withRig runs a test in a synctest bubble, once the server is master.
-func withRig(t *testing.T, test func(*testing.T, *rig)) {
+func withRig(t *testing.T, test func(*testing.T, *rig)) { withRigAt(t, codec.Newest, test) }
+
+// withRigAt is withRig for a cluster of a level.
+func withRigAt(t *testing.T, level uint32, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t}
 		nodes := `unfenced = ["web"]`
@@ -70,6 +74,7 @@ func withRig(t *testing.T, test func(*testing.T, *rig)) {
 
 		hub, cluster := session.NewHub(0), func() *ccs.Config { return config }
 		m := machine.New(hub.Deliver)
+		m.Level = level
 		log, err := replica.Open(replica.Config{
 			Cluster: "safe", Server: "lk1", Servers: []replica.Peer{{Name: "lk1", RaftAddr: "127.0.1.1:40041"}}, Level: m.Level,
 			Memory: replica.NewMemory(), Stream: noPeers{bufconn.Listen(1)}, Digest: m.Digest, Fatal: func(err error) { t.Error(err) },

@@ -174,7 +174,9 @@ func (s *State) login(c Login, index uint64, stamp int64) Result {
 	if c.Flags.Has(member.Server) {
 		limit = 0
 	}
-	c.Expiry = s.expiryOfLogin(&c.LoginRequest)
+	if s.Level() >= liveExpiryLevel {
+		c.Expiry = s.ExpiryOfLogin(&c.LoginRequest)
+	}
 	session, why := s.members.Login(c.LoginRequest, index, stamp, limit)
 	if why == reason.FenceLied && s.members.NoteLie(c.Node) {
 		s.note(Event{Kind: FenceLied, NodeID: member.NodeID{Node: c.Node, Incarnation: before.Incarnation}, By: before.Fence.By})

@@ -146,30 +146,30 @@ func (s *State) leastLease(session lock.Session) uint32 {
 	return uint32(min(max(x.Expiry, 0), lock.MaxLease+1))
 }
 
-// liveExpiryLevel is the level from which a running client takes a longer expiry time.
+// liveExpiryLevel is the level from which Apply limits a longer expiry time by the leases. Below it only the master does.
 const liveExpiryLevel = 5
 
 // raiseExpiry gives each node a longer expiry time.
 func (s *State) raiseExpiry(expiry int64) {
 	for _, n := range s.members.Nodes() {
-		s.members.RaiseExpiry(n.Name, s.withinLeases(n.Name, expiry))
+		s.members.RaiseExpiry(n.Name, s.WithinLeases(n.Name, expiry))
 	}
 }
 
-// withinLeases limits a raised expiry time to the node's shortest lease. If the entry with the raise is lost, a master still ends
+// WithinLeases limits a raised expiry time to the node's shortest lease. If the entry with the raise is lost, a master still ends
 // that lease on time, and the node must have given up its locks by then.
-func (s *State) withinLeases(node string, expiry int64) int64 {
+func (s *State) WithinLeases(node string, expiry int64) int64 {
 	for _, l := range s.LeasesJoined(node) {
 		expiry = min(expiry, int64(l.Time))
 	}
 	return expiry
 }
 
-// expiryOfLogin returns the expiry time for a login. One that is repeated raises that of its session.
-func (s *State) expiryOfLogin(req *member.LoginRequest) int64 {
+// ExpiryOfLogin returns the expiry time for a login. One that is repeated raises that of its session.
+func (s *State) ExpiryOfLogin(req *member.LoginRequest) int64 {
 	repeats := func(x *member.Session) bool { return x.LoginID == req.LoginID }
-	if s.Level() >= liveExpiryLevel && s.members.FirstSession(req.Node, repeats) != nil {
-		return s.withinLeases(req.Node, req.Expiry)
+	if s.members.FirstSession(req.Node, repeats) != nil {
+		return s.WithinLeases(req.Node, req.Expiry)
 	}
 	return req.Expiry
 }

@@ -110,6 +110,9 @@ func TestConfig_FoundersMustAgree(t *testing.T) {
 		if n := len(said); n > 6 {
 			t.Errorf("it says so %d times in a minute", n)
 		}
+		if why := w.status("lk3").GetRefusalReasons(); !strings.Contains(why["lk1"]+why["lk2"], "heartbeat_rate") {
+			t.Errorf("the reasons are %q", why)
+		}
 		if why := w.status("lk3").GetRefusals(); len(why) == 0 || !strings.Contains(why[0], "heartbeat_rate") {
 			t.Errorf("its status says %q", why)
 		}

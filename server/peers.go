@@ -289,14 +289,21 @@ func (p *peers) noteRefusal(m replica.Mismatch, keys []string) {
 	p.refusals[m.Peer] = now
 }
 
-// currentRefusals describes the peers that refuse this server or are refused, one sentence each. Both
-// servers of a pair use the same words.
-func (p *peers) currentRefusals() []string {
+// currentRefusals has a sentence for each of refusalReasons. Both servers of a pair use the same words.
+func (p *peers) currentRefusals() (out []string) {
+	reasons := p.refusalReasons()
+	for _, peer := range slices.Sorted(maps.Keys(reasons)) {
+		out = append(out, diagnosis.RefusalText(p.opt.Name, peer, reasons[peer]))
+	}
+	return out
+}
+
+// refusalReasons says, by peer, why it refuses this server or is refused.
+func (p *peers) refusalReasons() map[string]string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var out []string
-	for _, peer := range slices.Sorted(maps.Keys(p.refusals)) {
-		r := p.refusals[peer]
+	out := map[string]string{}
+	for peer, r := range p.refusals {
 		if time.Since(r.at) > refusalPeriod {
 			continue
 		}
@@ -304,7 +311,7 @@ func (p *peers) currentRefusals() []string {
 		if len(r.keys) > 0 {
 			text = "their files differ in " + strings.Join(r.keys, ", ") + "; make them the same, and restart the one that was wrong"
 		}
-		out = append(out, diagnosis.RefusalText(p.opt.Name, peer, text))
+		out[peer] = text
 	}
 	return out
 }

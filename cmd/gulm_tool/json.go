@@ -1,6 +1,7 @@
 package main
 
 import (
+	"maps"
 	"time"
 
 	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
@@ -129,6 +130,8 @@ type serverJSON struct {
 	KeyID string `json:"key_id"`
 	// Refusals say why it and other servers reject each other.
 	Refusals []string `json:"refusals"`
+	// RefusalReasons has the same reasons by the name of the other server.
+	RefusalReasons map[string]string `json:"refusal_reasons"`
 	// Revocations is null in development mode, and for a server of 0.3.0 or earlier.
 	Revocations *revocationsJSON `json:"revocations"`
 	// DiskLatencyUs is the time of a sync, NetworkLatencyUs that of a round trip from the master, in microseconds; 0 if unknown.
@@ -166,6 +169,7 @@ func (v *view) serverToJSON(a *diagnosis.Answer) serverJSON {
 	out := serverJSON{
 		Name: a.Name, Address: a.Address, LastContactMs: -1, LoggedOut: known.GetLoggedOut(), NoVote: known.GetNoVote(),
 		DifferingFiles: []string{}, ConfigurationWarnings: []string{}, Refusals: []string{}, FenceDevices: wirejson.List(known.GetFenceDevices()),
+		RefusalReasons: map[string]string{},
 	}
 	disk, network := v.Latency(a)
 	out.DiskLatencyUs, out.NetworkLatencyUs = disk.Microseconds(), network.Microseconds()
@@ -197,6 +201,7 @@ func (v *view) serverToJSON(a *diagnosis.Answer) serverJSON {
 	out.DataLost = s.GetDataLost()
 	out.KeyID = s.GetKeyId()
 	out.Refusals = append(out.Refusals, s.GetRefusals()...)
+	maps.Copy(out.RefusalReasons, s.GetRefusalReasons())
 	out.Revocations = wirejson.Optional(s.GetRevocations())
 	return out
 }

@@ -23,3 +23,22 @@ func TestBootstrap_MissingServerIsNoDiskFault(t *testing.T) {
 		}
 	}
 }
+
+func TestBootstrap_NeedsNoSentenceOfAServerThatSendsFields(t *testing.T) {
+	answers := healthy()
+	for i, a := range answers {
+		wait := diagnosis.KindEmptyDirectory.Wait("reworded", 0)
+		wait.Step, wait.StepServer = "answer", "lk3"
+		answers[i].Status = &gulmv1.StatusReply{Server: a.Name, Quorum: 2, Waits: []*gulmv1.Wait{wait}}
+	}
+	stop(&answers[2], errors.New("no route to host"))
+	want := func(text string) {
+		t.Helper()
+		if got := fmt.Sprintf("%+v", diagnosis.New(answers).Problems(time.Now())); !strings.Contains(got, text) {
+			t.Errorf("no %q in %s", text, got)
+		}
+	}
+	want("correct their addresses")
+	answers[1].Status.Refusals, answers[1].Status.RefusalReasons = []string{"reworded"}, map[string]string{"lk1": "their files differ"}
+	want("lk1 and lk2: their files differ")
+}

@@ -215,27 +215,3 @@ func (c *Cluster) Spare() int {
 	}
 	return max(0, len(c.Answers)-len(c.Missing())-len(c.Impaired())-c.Quorum())
 }
-
-// Refusals returns why servers refuse each other, as all of them report it. They report it for some
-// seconds longer, so it does not count once both take part.
-func (c *Cluster) Refusals() []string {
-	if c.Serving != nil && len(c.Missing()) == 0 {
-		return nil
-	}
-	var out []string
-	for _, a := range c.Answers {
-		out = append(out, a.Status.GetRefusals()...)
-	}
-	slices.Sort(out)
-	return slices.DeleteFunc(slices.Compact(out), c.isOver)
-}
-
-// isOver reports whether both servers of a refusal take part.
-func (c *Cluster) isOver(refusal string) bool {
-	pair, _, _ := cutRefusal(refusal)
-	one, other, _ := strings.Cut(pair, " and ")
-	takesPart := func(name string) bool {
-		return slices.ContainsFunc(c.Answers, func(a Answer) bool { return a.Name == name && c.takesPart(&a) })
-	}
-	return c.Serving != nil && takesPart(one) && takesPart(other)
-}

@@ -159,11 +159,11 @@ func isSaid(all []finding, node, text string) bool {
 func (c *Cluster) reasons(skipRecords bool) (out []string) {
 	var order []string
 	pairs, records := sides{}, ofKind(c.Waits(), KindEmptyDirectory)
-	for _, text := range c.Refusals() {
-		pair, why, ok := cutRefusal(text)
+	for _, r := range c.refusals() {
+		pair, why := r.one+" and "+r.other, r.why
 		switch {
-		case !ok:
-			out = append(out, text)
+		case why == "":
+			out = append(out, r.text)
 		case skipRecords && slices.ContainsFunc(records, func(w *gulmv1.Wait) bool { return strings.Contains(w.GetText(), why) }):
 		case pairs[why] == nil:
 			order, pairs[why] = append(order, why), []string{pair}

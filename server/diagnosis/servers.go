@@ -70,8 +70,10 @@ func (c *Cluster) noMaster() finding {
 		return f
 	case lost, answering-len(empty) < quorum && (len(empty) < answering || len(c.Refusals()) == 0):
 		f := finding{kind: KindNoCluster, values: []string{"{servers}", list(empty, "and")}}
-		f.details = distinct(ofKind(c.Waits(), KindEmptyDirectory))
-		if !lost && len(empty) == answering && !slices.ContainsFunc(f.details, func(text string) bool { return !awaitsAnswer(text) }) {
+		records := ofKind(c.Waits(), KindEmptyDirectory)
+		f.details = distinct(records)
+		hasOtherCause := func(w *gulmv1.Wait) bool { return w.GetStep() != stepAnswer && !awaitsAnswer(w.GetText()) }
+		if !lost && len(empty) == answering && !slices.ContainsFunc(records, hasOtherCause) {
 			remedy = "start the other lock servers, or correct their addresses, so that the cluster bootstraps"
 			f.details = append(f.details, "To correct an address, edit nodes.ccs in the operator's directory, run gulm_tool cert bundle, and join each machine again")
 		}
@@ -209,13 +211,14 @@ func (c *Cluster) unknownServers() (all []finding) {
 	return all
 }
 
-// awaitsAnswer reports whether the text of a KindEmptyDirectory is about a server that does not answer; see Wait.text.
+// awaitsAnswer recognizes stepAnswer in the text of a server up to release 0.4.0.
 func awaitsAnswer(text string) bool { return strings.Contains(text, " to answer") }
 
 // Values of gulmv1.Wait.Step.
 const (
 	stepAdd         = "add"
 	stepReplaceDisk = "replace_disk"
+	stepAnswer      = "answer"
 	stepCatchUp     = "catch_up"
 )
 

@@ -100,6 +100,8 @@ type Config struct {
 	Connect func(server string) (*grpc.ClientConn, error)
 	// Refusals describes the other servers that refuse this one or are refused by it.
 	Refusals func() []string
+	// RefusalReasons has the reasons in those sentences, by server. It may be nil.
+	RefusalReasons func() map[string]string
 	// Credentials returns the present credentials of this server. nil is development mode:
 	// connections are not encrypted and clients are not authenticated.
 	Credentials func() *identity.Credentials
@@ -195,7 +197,7 @@ func (e *Edge) newModel() *status.Model {
 		Server: cfg.Server, Version: cfg.Version, Level: func() uint32 { return cfg.Machine.Level },
 		Machine: cfg.Machine, Master: cfg.Master, Replica: cfg.Replica, Hub: cfg.Hub, Addresses: cfg.Addresses,
 		Cluster: cfg.Cluster, Configured: cfg.Configured, Warnings: cfg.Warnings, KeyID: e.keyID,
-		Refusals: cfg.Refusals, Faults: cfg.Faults, LogQueues: cfg.LogQueues,
+		Refusals: cfg.Refusals, RefusalReasons: cfg.RefusalReasons, Faults: cfg.Faults, LogQueues: cfg.LogQueues,
 		Credentials: cfg.Credentials, CertificateEnds: e.certificates.ends,
 	}
 	if cfg.Revocations != nil {

@@ -144,7 +144,7 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer, build func(*
 // addFlags adds the common flags to a command and all its subcommands.
 func (e *Env) addFlags(root *cobra.Command) {
 	flags := root.PersistentFlags()
-	flags.StringVar(&e.Config, "config", "", "directory `DIR` with cluster.ccs, nodes.ccs and fence.ccs (default $GULM_CONFIG, else /etc/gulm)")
+	flags.StringVar(&e.Config, "config", "", "directory `DIR` with cluster.ccs, nodes.ccs and fence.ccs (default $GULM_CONFIG, else the current one if it is an operator's directory, else /etc/gulm)")
 	flags.StringSliceVar(&e.Hosts, "server", nil, "lock server to contact first, as `HOST[:PORT]`; repeatable (default: from the configuration)")
 	flags.BoolVar(&e.JSON, "json", false, "print JSON instead of text")
 	duration.Var(flags, &e.Timeout, "timeout", DefaultTimeout, "timeout `D` for the whole command")

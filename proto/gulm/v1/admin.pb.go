@@ -210,9 +210,11 @@ type StatusReply struct {
 	Breaker *Breaker `protobuf:"bytes,60,opt,name=breaker,proto3" json:"breaker,omitempty"`
 	// Counters of this process, by name; they begin at 0 when it starts.
 	Counters map[string]uint64 `protobuf:"bytes,61,rep,name=counters,proto3" json:"counters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Why this server and others refuse each other at the moment, one sentence for each pair. Tools group them by
-	// the reason, so the form is fixed: "lock servers A and B refuse each other: REASON", with the names in order.
+	// Why this server and others refuse each other at the moment, one sentence for each pair. Tools up to release 0.4.0
+	// read it, so the form is fixed: "lock servers A and B refuse each other: REASON", with the names in order.
 	Refusals []string `protobuf:"bytes,80,rep,name=refusals,proto3" json:"refusals,omitempty"`
+	// The same reasons by the name of the other server. Servers up to release 0.4.0 send none.
+	RefusalReasons map[string]string `protobuf:"bytes,211,rep,name=refusal_reasons,json=refusalReasons,proto3" json:"refusal_reasons,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// True if this server is the master and grants nothing, since committed entries may be lost.
 	InDoubt bool `protobuf:"varint,81,opt,name=in_doubt,json=inDoubt,proto3" json:"in_doubt,omitempty"`
 	// Nodes of which a fence device did not answer lately, or is wired to another machine.
@@ -483,6 +485,13 @@ func (x *StatusReply) GetCounters() map[string]uint64 {
 func (x *StatusReply) GetRefusals() []string {
 	if x != nil {
 		return x.Refusals
+	}
+	return nil
+}
+
+func (x *StatusReply) GetRefusalReasons() map[string]string {
+	if x != nil {
+		return x.RefusalReasons
 	}
 	return nil
 }
@@ -5327,7 +5336,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"\x13gulm/v1/admin.proto\x12\agulm.v1\x1a\x12gulm/v1/core.proto\x1a\x12gulm/v1/lock.proto\x1a\x13gulm/v1/types.proto\"%\n" +
 	"\rStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\x9b\r\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xb2\x0e\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12'\n" +
@@ -5365,7 +5374,8 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\funused_locks\x18! \x01(\x04R\vunusedLocks\x12*\n" +
 	"\abreaker\x18< \x01(\v2\x10.gulm.v1.BreakerR\abreaker\x12>\n" +
 	"\bcounters\x18= \x03(\v2\".gulm.v1.StatusReply.CountersEntryR\bcounters\x12\x1a\n" +
-	"\brefusals\x18P \x03(\tR\brefusals\x12\x19\n" +
+	"\brefusals\x18P \x03(\tR\brefusals\x12R\n" +
+	"\x0frefusal_reasons\x18\xd3\x01 \x03(\v2(.gulm.v1.StatusReply.RefusalReasonsEntryR\x0erefusalReasons\x12\x19\n" +
 	"\bin_doubt\x18Q \x01(\bR\ainDoubt\x12#\n" +
 	"\rfaulty_fences\x18R \x03(\tR\ffaultyFences\x12.\n" +
 	"\x13certificate_ends_ms\x18S \x01(\x03R\x11certificateEndsMs\x12$\n" +
@@ -5384,7 +5394,10 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x10killed_job_nodes\x18\xd2\x01 \x03(\tR\x0ekilledJobNodes\x1a;\n" +
 	"\rCountersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x7f\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1aA\n" +
+	"\x13RefusalReasonsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x7f\n" +
 	"\x10RevocationStatus\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x18\n" +
 	"\aentries\x18\x02 \x01(\x04R\aentries\x12!\n" +
@@ -5787,7 +5800,7 @@ func file_gulm_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 74)
+var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 75)
 var file_gulm_v1_admin_proto_goTypes = []any{
 	(JournalState)(0),               // 0: gulm.v1.JournalState
 	(MountState)(0),                 // 1: gulm.v1.MountState
@@ -5865,126 +5878,128 @@ var file_gulm_v1_admin_proto_goTypes = []any{
 	(*ClusterEvent)(nil),            // 73: gulm.v1.ClusterEvent
 	(*TunnelFrame)(nil),             // 74: gulm.v1.TunnelFrame
 	nil,                             // 75: gulm.v1.StatusReply.CountersEntry
-	(ServerRole)(0),                 // 76: gulm.v1.ServerRole
-	(*Node)(nil),                    // 77: gulm.v1.Node
-	(*Fence)(nil),                   // 78: gulm.v1.Fence
-	(*Wait)(nil),                    // 79: gulm.v1.Wait
-	(*Resource)(nil),                // 80: gulm.v1.Resource
-	(*RangeFile)(nil),               // 81: gulm.v1.RangeFile
-	(Policy)(0),                     // 82: gulm.v1.Policy
-	(NodeState)(0),                  // 83: gulm.v1.NodeState
-	(*FenceAttempt)(nil),            // 84: gulm.v1.FenceAttempt
-	(ViewPhase)(0),                  // 85: gulm.v1.ViewPhase
-	(*ViewMember)(nil),              // 86: gulm.v1.ViewMember
-	(*LocksRequest)(nil),            // 87: gulm.v1.LocksRequest
+	nil,                             // 76: gulm.v1.StatusReply.RefusalReasonsEntry
+	(ServerRole)(0),                 // 77: gulm.v1.ServerRole
+	(*Node)(nil),                    // 78: gulm.v1.Node
+	(*Fence)(nil),                   // 79: gulm.v1.Fence
+	(*Wait)(nil),                    // 80: gulm.v1.Wait
+	(*Resource)(nil),                // 81: gulm.v1.Resource
+	(*RangeFile)(nil),               // 82: gulm.v1.RangeFile
+	(Policy)(0),                     // 83: gulm.v1.Policy
+	(NodeState)(0),                  // 84: gulm.v1.NodeState
+	(*FenceAttempt)(nil),            // 85: gulm.v1.FenceAttempt
+	(ViewPhase)(0),                  // 86: gulm.v1.ViewPhase
+	(*ViewMember)(nil),              // 87: gulm.v1.ViewMember
+	(*LocksRequest)(nil),            // 88: gulm.v1.LocksRequest
 }
 var file_gulm_v1_admin_proto_depIdxs = []int32{
-	76, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
+	77, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
 	5,  // 1: gulm.v1.StatusReply.servers:type_name -> gulm.v1.ServerStatus
-	77, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
-	78, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
-	79, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
+	78, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
+	79, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
+	80, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
 	24, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
 	75, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
-	17, // 7: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
-	69, // 8: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
-	4,  // 9: gulm.v1.StatusReply.revocations:type_name -> gulm.v1.RevocationStatus
-	6,  // 10: gulm.v1.ServerStatus.fence_devices:type_name -> gulm.v1.DeviceAccess
-	80, // 11: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
-	81, // 12: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
-	14, // 13: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
-	17, // 14: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
-	18, // 15: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
-	19, // 16: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
-	82, // 17: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
-	0,  // 18: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
-	1,  // 19: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
-	31, // 20: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
-	32, // 21: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
-	33, // 22: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
-	36, // 23: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
-	83, // 24: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
-	78, // 25: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
-	78, // 26: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
-	37, // 27: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
-	38, // 28: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
-	84, // 29: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
-	41, // 30: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
-	37, // 31: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
-	42, // 32: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
-	38, // 33: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
-	53, // 34: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	56, // 35: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
-	54, // 36: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
-	53, // 37: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
-	54, // 38: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
-	53, // 39: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	59, // 40: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
-	62, // 41: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
-	69, // 42: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
-	82, // 43: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
-	70, // 44: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
-	85, // 45: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
-	86, // 46: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
-	86, // 47: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
-	73, // 48: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
-	2,  // 49: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
-	11, // 50: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
-	87, // 51: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
-	15, // 52: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
-	20, // 53: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
-	22, // 54: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
-	9,  // 55: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
-	7,  // 56: gulm.v1.AdminService.DropValues:input_type -> gulm.v1.DropValuesRequest
-	25, // 57: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
-	27, // 58: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
-	29, // 59: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
-	34, // 60: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
-	39, // 61: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
-	43, // 62: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
-	45, // 63: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
-	47, // 64: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
-	55, // 65: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
-	57, // 66: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
-	49, // 67: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
-	51, // 68: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
-	60, // 69: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
-	63, // 70: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
-	65, // 71: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
-	67, // 72: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
-	71, // 73: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
-	74, // 74: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
-	3,  // 75: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
-	12, // 76: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
-	13, // 77: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
-	16, // 78: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
-	21, // 79: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
-	23, // 80: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
-	10, // 81: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
-	8,  // 82: gulm.v1.AdminService.DropValues:output_type -> gulm.v1.DropValuesReply
-	26, // 83: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
-	28, // 84: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
-	30, // 85: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
-	35, // 86: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
-	40, // 87: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
-	44, // 88: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
-	46, // 89: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
-	48, // 90: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
-	56, // 91: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
-	58, // 92: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
-	50, // 93: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
-	52, // 94: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
-	61, // 95: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
-	64, // 96: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
-	66, // 97: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
-	68, // 98: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
-	72, // 99: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
-	74, // 100: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
-	75, // [75:101] is the sub-list for method output_type
-	49, // [49:75] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	76, // 7: gulm.v1.StatusReply.refusal_reasons:type_name -> gulm.v1.StatusReply.RefusalReasonsEntry
+	17, // 8: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
+	69, // 9: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
+	4,  // 10: gulm.v1.StatusReply.revocations:type_name -> gulm.v1.RevocationStatus
+	6,  // 11: gulm.v1.ServerStatus.fence_devices:type_name -> gulm.v1.DeviceAccess
+	81, // 12: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
+	82, // 13: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
+	14, // 14: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
+	17, // 15: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
+	18, // 16: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
+	19, // 17: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
+	83, // 18: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
+	0,  // 19: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
+	1,  // 20: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
+	31, // 21: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
+	32, // 22: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
+	33, // 23: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
+	36, // 24: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
+	84, // 25: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
+	79, // 26: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
+	79, // 27: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
+	37, // 28: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
+	38, // 29: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
+	85, // 30: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
+	41, // 31: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
+	37, // 32: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
+	42, // 33: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
+	38, // 34: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
+	53, // 35: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	56, // 36: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
+	54, // 37: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
+	53, // 38: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
+	54, // 39: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
+	53, // 40: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	59, // 41: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
+	62, // 42: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
+	69, // 43: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
+	83, // 44: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
+	70, // 45: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
+	86, // 46: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
+	87, // 47: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
+	87, // 48: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
+	73, // 49: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
+	2,  // 50: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
+	11, // 51: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
+	88, // 52: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
+	15, // 53: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
+	20, // 54: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
+	22, // 55: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
+	9,  // 56: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
+	7,  // 57: gulm.v1.AdminService.DropValues:input_type -> gulm.v1.DropValuesRequest
+	25, // 58: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
+	27, // 59: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
+	29, // 60: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
+	34, // 61: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
+	39, // 62: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
+	43, // 63: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
+	45, // 64: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
+	47, // 65: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
+	55, // 66: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
+	57, // 67: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
+	49, // 68: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
+	51, // 69: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
+	60, // 70: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
+	63, // 71: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
+	65, // 72: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
+	67, // 73: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
+	71, // 74: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
+	74, // 75: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
+	3,  // 76: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
+	12, // 77: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
+	13, // 78: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
+	16, // 79: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
+	21, // 80: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
+	23, // 81: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
+	10, // 82: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
+	8,  // 83: gulm.v1.AdminService.DropValues:output_type -> gulm.v1.DropValuesReply
+	26, // 84: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
+	28, // 85: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
+	30, // 86: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
+	35, // 87: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
+	40, // 88: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
+	44, // 89: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
+	46, // 90: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
+	48, // 91: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
+	56, // 92: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
+	58, // 93: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
+	50, // 94: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
+	52, // 95: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
+	61, // 96: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
+	64, // 97: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
+	66, // 98: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
+	68, // 99: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
+	72, // 100: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
+	74, // 101: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
+	76, // [76:102] is the sub-list for method output_type
+	50, // [50:76] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_admin_proto_init() }
@@ -6002,7 +6017,7 @@ func file_gulm_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_admin_proto_rawDesc), len(file_gulm_v1_admin_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   74,
+			NumMessages:   75,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

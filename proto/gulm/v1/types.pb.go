@@ -1925,7 +1925,7 @@ type Wait struct {
 	// One of the kinds in package server/diagnosis, such as "max_locks". A reader treats a kind
 	// that it does not know as a warning.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// One sentence, for display. Only one form is read: "server NAME to answer", from a server with an empty data directory.
+	// One sentence, for display. Tools up to release 0.4.0 read one form: "server NAME to answer", from a server with an empty data directory.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	// The node, lockspace and lock server concerned; each may be empty. A lock server's waits
 	// that name itself count even if another one is the master.
@@ -1935,7 +1935,8 @@ type Wait struct {
 	// For how long it has lasted, 0 if that is not known.
 	AgeMs int64 `protobuf:"varint,6,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	// For the kind server_change: what the master is doing, and with which lock server. The steps are "add", "replace_disk",
-	// "catch_up", "remove" and "move". Servers up to release 0.4.0 set neither field.
+	// "catch_up", "remove" and "move". A server with an empty data directory has the step "answer" for each server that it
+	// waits for. Servers up to release 0.4.0 set neither field.
 	Step          string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
 	StepServer    string `protobuf:"bytes,8,opt,name=step_server,json=stepServer,proto3" json:"step_server,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -96,6 +96,12 @@ func (r *Registry) Waits() []string {
 	return out
 }
 
-// answerWait begins the sentences of Status.Waits about a server that does not answer. The diagnosis of every release
-// chooses its remedy by these words.
+// answerWait begins the sentences of Status.Waits about a server that does not answer. Tools up to release 0.4.0
+// choose their remedy by these words.
 func answerWait(server string) string { return "server " + server + " to answer" }
+
+// AwaitedServer returns the server of an answerWait, and false for another sentence.
+func AwaitedServer(wait string) (server string, ok bool) {
+	server, _, _ = strings.Cut(strings.TrimPrefix(wait, "server "), " ")
+	return server, strings.HasPrefix(wait, answerWait(server))
+}

@@ -66,3 +66,11 @@ func TestAnswerWait(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestAwaitedServer(t *testing.T) {
+	for wait, want := range map[string]bool{answerWait("lk2") + ": why": true, "server lk2 is new, and has to answer": false} {
+		if server, ok := AwaitedServer(wait); ok != want || server != "lk2" {
+			t.Errorf("%q: %q, %v", wait, server, ok)
+		}
+	}
+}

@@ -38,6 +38,9 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 		Refusals: m.cfg.Refusals(), Level: m.cfg.Level(), ClusterId: s.Cluster, KeyId: m.cfg.KeyID(), DataLost: s.DataLost,
 		ClusterLeaseMs: m.cfg.Cluster().Lock.ClusterLease.Milliseconds(),
 	}
+	if m.cfg.RefusalReasons != nil {
+		reply.RefusalReasons = m.cfg.RefusalReasons()
+	}
 	reply.Configuration, reply.DifferingFiles = m.cfg.Configured()
 	if !scope.LeasesOnly {
 		reply.ConfigurationWarnings = m.otherWarnings()

@@ -45,6 +45,8 @@ type Config struct {
 
 	// Refusals describes the other servers that refuse this one or are refused by it.
 	Refusals func() []string
+	// RefusalReasons has the reasons in those sentences, by server. It may be nil.
+	RefusalReasons func() map[string]string
 	// Faults returns those of the daemon's own files; may be nil.
 	Faults func() []string
 	// LogQueues are the queues of the daemon's log, if any.

@@ -68,7 +68,11 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 		case s.Cluster == "":
 			kind = diagnosis.KindEmptyDirectory
 		}
-		out = append(out, serverWait(kind, s.Server, text))
+		w := serverWait(kind, s.Server, text)
+		if server, awaited := replica.AwaitedServer(text); awaited {
+			w.Step, w.StepServer = "answer", server
+		}
+		out = append(out, w)
 	}
 	for _, w := range m.cfg.Master.ServerChanges() {
 		w.Kind = string(diagnosis.KindServerChange)

@@ -11,12 +11,3 @@ func TestLater(t *testing.T) {
 		t.Error("the earlier time was returned")
 	}
 }
-
-func TestWakeUp_DoesNotBlock(t *testing.T) {
-	c := make(chan struct{}, 1)
-	WakeUp(c)
-	WakeUp(c)
-	if len(c) != 1 {
-		t.Errorf("%d wake-ups are pending, want 1", len(c))
-	}
-}

@@ -99,7 +99,7 @@ func (f *Failover) succeedLeader() {
 			last, pause = lost, askPause
 		}
 		// The followers ask one after the other, or each would keep its promise for itself.
-		wait := f.turn(lost.Leader, lost.Term) * (standStep + f.Pace.RoundTrips(election.FirstRequest))
+		wait := time.Duration(f.turn(lost.Leader, lost.Term)) * (standStep + f.Pace.RoundTrips(election.FirstRequest))
 		if f.hasSlowDisk() {
 			wait += askLimit // after all others
 		}

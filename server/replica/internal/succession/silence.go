@@ -66,7 +66,7 @@ func (f *Failover) judgeLeader(of Sighting, silence time.Duration) {
 	}
 	// What a majority of trusted servers cannot decide is left to raft's own election.
 	wasPatient := f.isPatient
-	f.isPatient = of.Leader != "" && silence < 2*allowed+f.turn(of.Leader, of.Term)*allowed/turnShare+f.Pace.Succession()
+	f.isPatient = of.Leader != "" && silence < 2*allowed+time.Duration(f.turn(of.Leader, of.Term))*allowed/turnShare+f.Pace.Succession()
 	switch {
 	case f.isPatient:
 		f.setTimeouts(f.Pace.Patience())
@@ -81,7 +81,7 @@ func (f *Failover) judgeLeader(of Sighting, silence time.Duration) {
 
 // turn returns this server's place among the followers of a leader. It is another one in
 // the next term, so that no server wins all elections.
-func (f *Failover) turn(leader string, term uint64) time.Duration {
+func (f *Failover) turn(leader string, term uint64) int {
 	var followers []string
 	for _, srv := range f.Raft.GetConfiguration().Configuration().Servers {
 		if srv.Suffrage == raft.Voter && string(srv.ID) != leader {
@@ -92,7 +92,7 @@ func (f *Failover) turn(leader string, term uint64) time.Duration {
 	if place < 0 {
 		return 0 // it has no vote
 	}
-	return time.Duration((place + int(term%uint64(len(followers)))) % len(followers))
+	return (place + int(term%uint64(len(followers)))) % len(followers)
 }
 
 // RaftTimeouts returns raft's heartbeat and election timeouts for a leader that may be silent for so long.

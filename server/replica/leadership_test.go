@@ -96,7 +96,7 @@ func TestLeader_SettlesOnlyItsOwnTerm(t *testing.T) {
 func TestLeadership_ReportsANewTermWithoutTheLossBetween(t *testing.T) {
 	withLeader(t, 1, nil, func(t *testing.T, c *cluster, m *member) {
 		// This watcher is woken only when the server leads again.
-		late := &Replica{raft: m.r.raft, transport: m.r.transport, stop: m.r.stop, leadership: make(chan Leadership, 1), notify: make(chan bool)}
+		late := &Replica{succession: m.r.succession, stop: m.r.stop, leadership: make(chan Leadership, 1), notify: make(chan bool)}
 		go late.watchLeadership()
 		first := <-late.Leadership()
 		m.r.StepDown(first.Term)

@@ -375,6 +375,11 @@ func (c *Cluster) ShutdownServer(ctx context.Context, name string, force bool) e
 		return err
 	}
 	c.mu.Lock()
+	if c.servers[name].server != s {
+		// It was killed meanwhile. A second Close would wait on a mutex, and simulated time stands still during such a wait.
+		c.mu.Unlock()
+		return nil
+	}
 	c.servers[name].server = nil
 	c.mu.Unlock()
 	c.closeServer(s)

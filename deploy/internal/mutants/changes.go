@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path"
 	"strings"
 )
 
@@ -22,7 +23,7 @@ type changes struct {
 func (c changes) touch(m *mutant) bool {
 	for line := m.line; line <= m.lastLine; line++ {
 		changed := c.untracked[m.file] || c.added[m.file][line]
-		if changed && !c.before.hadLine(m.function, m.body, line-m.bodyLine) {
+		if changed && !c.before.hadLine(path.Dir(m.file), m.function, m.body, line-m.bodyLine) {
 			return true
 		}
 	}
@@ -62,7 +63,7 @@ func readChanges(ctx context.Context, commit string) (changes, error) {
 		if err != nil {
 			return c, err
 		}
-		c.before.add(source)
+		c.before.add(path.Dir(file), source)
 	}
 	for file := range strings.Lines(string(untracked)) {
 		c.untracked[strings.TrimSpace(file)] = true

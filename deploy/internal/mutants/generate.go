@@ -201,7 +201,7 @@ func (g *generator) statements(list []ast.Stmt) {
 func (g *generator) add(k kind, code ast.Node) *mutant {
 	m := &mutant{
 		file: g.file, kind: k, function: functionName(g.function),
-		bodyLine: 1 + strings.Count(g.source[:g.offset(g.function.Body.Lbrace)], "\n"),
+		bodyLine: g.positions.Position(g.function.Body.Lbrace).Line,
 		body:     g.source[g.offset(g.function.Body.Lbrace):g.offset(g.function.Body.End())],
 		start:    g.offset(code.Pos()), end: g.offset(code.End()),
 		line: g.positions.Position(code.Pos()).Line, lastLine: g.positions.Position(code.End()).Line,

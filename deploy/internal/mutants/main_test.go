@@ -257,7 +257,7 @@ func TestOutline_IgnoresOnlyWhatAMoveChanges(t *testing.T) {
 
 func TestHadLine_OnlyInAnEarlierVersionOfTheFunction(t *testing.T) {
 	before := functions{}
-	before.add([]byte("package p\nfunc (r *R) run() {\nr.a()\nr.b()\n}"))
+	before.add("p", []byte("package p\nfunc (r *R) run() {\nr.a()\nr.b()\n}"))
 	for _, c := range []struct {
 		function, body string
 		want           bool
@@ -266,9 +266,10 @@ func TestHadLine_OnlyInAnEarlierVersionOfTheFunction(t *testing.T) {
 		{"Part.Run", "{\nc()\np.A()\np.b()\n}", false},
 		{"Part.Run", "{\np.a()\np.b()\np.a()\n}", false},
 		{"Part.Run", "{\np.a()\nc()\nd()\n}", false},
+		{"R.run", "{\nr.b()\nother.a()\n}", false},
 		{"Part.stop", "{\np.a()\np.b()\n}", false},
 	} {
-		if got := before.hadLine(c.function, c.body, 1); got != c.want {
+		if got := before.hadLine("p", c.function, c.body, 1); got != c.want {
 			t.Errorf("the first statement of %s %q has only moved: %v", c.function, c.body, got)
 		}
 	}

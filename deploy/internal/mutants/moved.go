@@ -6,14 +6,23 @@ import (
 	"go/parser"
 	"go/scanner"
 	"go/token"
+	"slices"
 	"strings"
 )
 
-// functions has the bodies of functions by their name in lower case, each as the outlines of its lines.
-type functions map[string][][]string
+// functions has earlier versions of functions, by the outline of their name.
+type functions map[string][]version
+
+// version is a function as it was.
+type version struct {
+	// dir is that of its package, and name includes its receiver.
+	dir, name string
+	// lines are the outlines of its body.
+	lines []string
+}
 
 // add takes the functions of a file. One that cannot be parsed has none, so all its lines count as changed.
-func (f functions) add(source []byte) {
+func (f functions) add(dir string, source []byte) {
 	file, err := parser.ParseFile(token.NewFileSet(), "", source, parser.SkipObjectResolution)
 	if err != nil {
 		return
@@ -21,18 +30,22 @@ func (f functions) add(source []byte) {
 	for _, declaration := range file.Decls {
 		if d, ok := declaration.(*ast.FuncDecl); ok && d.Body != nil {
 			name, body := outline(d.Name.Name), source[d.Body.Pos()-file.FileStart:d.Body.End()-file.FileStart]
-			f[name] = append(f[name], outlines(string(body)))
+			f[name] = append(f[name], version{dir: dir, name: functionName(d), lines: outlines(string(body))})
 		}
 	}
 }
 
-// hadLine reports whether an earlier version of a function had the line of its body with that index, and had it as often.
-// An earlier version has the same name, and more than half of the lines.
-func (f functions) hadLine(function, body string, index int) bool {
+// hadLine reports whether a function has come from another package or type, where it had the line of its body with that index, and
+// had it as often. Its version there has the same name, and more than half of the lines.
+func (f functions) hadLine(dir, function, body string, index int) bool {
+	versions := f[outline(function)]
+	if slices.ContainsFunc(versions, func(v version) bool { return v.dir == dir && v.name == function }) {
+		return false // it was edited in place, where another qualifier or order is a real change
+	}
 	lines := outlines(body)
 	now := countLines(lines)
-	for _, earlier := range f[outline(function)] {
-		before := countLines(earlier)
+	for _, earlier := range versions {
+		before := countLines(earlier.lines)
 		shared, all := 0, 0
 		for line, count := range now {
 			shared += min(count, before[line])

@@ -271,3 +271,27 @@ func TestSuccessor_CanBeElectedAndWouldStay(t *testing.T) {
 		}
 	}
 }
+
+func TestProbes_BlameOnlyTheRunningProcessOfAServerInTouch(t *testing.T) {
+	withProbedCluster(t, func(t *testing.T, p *probedCluster) {
+		path := [2]string{p.a.name, p.b.name}
+		want := func(what string, after time.Duration, blamed bool) {
+			if time.Sleep(after); p.a.r.succession.Probes.CannotReach(p.b.name) != blamed {
+				t.Errorf("%s: want it to be blamed: %v", what, blamed)
+			}
+		}
+		p.closed.Store(path, true)
+		want("a closed port", 10*time.Second, true)
+		p.kill(p.b.name)
+		p.start(p.b.name).layer.Ask(p.a.name)
+		want("the next process", time.Millisecond, false)
+		want("its closed port", 10*time.Second, true)
+
+		p.kill(p.b.name)
+		time.Sleep(10 * time.Second)
+		p.closed.Clear()
+		want("an open port of a silent server", 10*time.Second, false)
+		p.closed.Store(path, true)
+		want("a closed port of a silent server", 10*time.Second, false)
+	})
+}

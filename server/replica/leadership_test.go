@@ -9,6 +9,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/server/replica/internal/disk"
+	"lock_gulmd/server/replica/internal/succession"
 )
 
 // withLeader runs a test in a bubble with the leader of n servers.
@@ -182,4 +185,94 @@ func TestChangeOfServers_ForgetsTheOldDisk(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestStepDown_PassesTheGivenTermAndItsOwn(t *testing.T) {
+	withLeader(t, 1, nil, func(t *testing.T, c *cluster, m *member) {
+		for _, term := range []uint64{100, 1} {
+			before := m.r.Status().Term
+			m.r.StepDown(term)
+			time.Sleep(10 * time.Second)
+			if now := c.leader().r.Status().Term; now <= max(term, before) {
+				t.Errorf("StepDown(%d) leads from term %d to %d", term, before, now)
+			}
+		}
+	})
+}
+
+func TestTransferLeadership_OnlyOnTheLeader(t *testing.T) {
+	withLeader(t, 3, nil, func(t *testing.T, c *cluster, m *member) {
+		c.establish()
+		if err := c.others(m)[0].r.TransferLeadership(t.Context()); !errors.Is(err, ErrNotLeader) {
+			t.Errorf("on a follower: %v", err)
+		}
+		must(t, m.r.TransferLeadership(t.Context()))
+		if time.Sleep(time.Second); !m.r.OtherLed().Equal(time.Now()) {
+			t.Error("the former leader has not noticed its successor")
+		}
+		closed := m.r
+		c.stop(m.name)
+		if err := closed.TransferLeadership(t.Context()); !errors.Is(err, ErrStopped) {
+			t.Errorf("after Close: %v", err)
+		}
+	})
+}
+
+func TestAwaitElected_WaitsForALeaderThatIsHeardAndConnected(t *testing.T) {
+	withLeader(t, 2, nil, func(t *testing.T, c *cluster, leader *member) {
+		c.establish()
+		follower := c.others(leader)[0]
+		want := func(what string, m *member, since time.Time, waits bool) {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+			defer cancel()
+			if m.r.AwaitElected(ctx, since); (ctx.Err() != nil) != waits {
+				t.Errorf("%s: want a wait: %v", what, waits)
+			}
+		}
+		later := time.Now().Add(time.Hour)
+		want("the leader", leader, later, false)
+		want("a follower", follower, time.Time{}, false)
+		want("a follower without recent news", follower, later, true)
+		c.wire.isolate(leader.name, follower.name)
+		time.Sleep(follower.r.pace.Allowed() * 5 / 4)
+		want("a follower of a silent leader", follower, time.Time{}, true)
+	})
+}
+
+func TestShownLog_IsNotOursIfItIsEmptyOrOursIsUnreadable(t *testing.T) {
+	withLeader(t, 1, nil, func(t *testing.T, c *cluster, leader *member) {
+		c.establish()
+		c.configure(append(c.peers, Peer{Name: "lk2", RaftAddr: "lk2"})...)
+		c.members["lk2"] = &member{name: "lk2", disk: NewMemory()}
+		c.admit("lk2", c.start("lk2").id.Generation)
+		c.stop("lk2")
+		r := leader.r
+		must(t, r.Feed(t.Context(), "lk2"))
+		for _, hasEntries := range []bool{false, true} {
+			c.stop("lk2")
+			r.StepDown(0)
+			c.leader()
+			c.start("lk2")
+			time.Sleep(20 * time.Second)
+			if end, ok := r.ShownLog("lk2"); !ok || end.Ours != hasEntries {
+				t.Errorf("with entries: %v: %+v, %v", hasEntries, end, ok)
+			}
+		}
+		unreadable := &Replica{succession: r.succession, transport: r.transport, registry: r.registry, disk: &disk.Disk{Log: endlessLog{}}}
+		if end, _ := unreadable.ShownLog("lk2"); end.Ours {
+			t.Error("an unreadable log has the other's entries")
+		}
+	})
+}
+
+func TestLastContact_IsTheNewerOfTwoSources(t *testing.T) {
+	withLeader(t, 2, nil, func(t *testing.T, c *cluster, leader *member) {
+		c.establish()
+		synctest.Wait()
+		r := c.others(leader)[0].r
+		r.catchUp.heard.Store(&succession.Sighting{Heard: time.Now().Add(-time.Hour)})
+		if got := r.lastContact(); !got.Equal(r.raft.LastContact()) {
+			t.Errorf("the leader was last heard at %v, want %v", got, r.raft.LastContact())
+		}
+	})
 }

@@ -5,6 +5,8 @@ package replica
 import (
 	"bytes"
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -51,5 +53,30 @@ func TestCompareDisks_SaysWhatDiffers(t *testing.T) {
 		if !strings.Contains(v.Text, "server lk2 runs on a restored or copied disk ("+want+")") {
 			t.Errorf("start %d: %s", starts, v.Text)
 		}
+	}
+}
+
+func TestRemedy_NeedsABackupOnlyWithoutOtherServers(t *testing.T) {
+	for want, servers := range map[string][]Peer{"recover --from-file": peersAt("lk1"), "server replace lk1": peersAt("lk1", "lk2")} {
+		if got := (Config{Server: "lk1", Servers: servers}).remedy(); !strings.Contains(got, want) {
+			t.Errorf("%d servers: %s", len(servers), got)
+		}
+	}
+}
+
+func TestOpen_RejectsADirectoryThatNeedsTheMigration(t *testing.T) {
+	onEachFileStore(t, func(t *testing.T, store string) {
+		s := newUsedServerOn(t, "lk1", store)
+		s.now.write(t, s.dir)
+		must(t, os.WriteFile(filepath.Join(s.dir, "stable.bolt"), nil, 0o600))
+		if _, err := Open(s.config(&countingHandler{}), &tape{}); err == nil || !strings.Contains(err.Error(), "gulm_migrate") {
+			t.Errorf("opened with %v", err)
+		}
+	})
+}
+
+func TestOpen_NamesADirectoryThatCannotBeCreated(t *testing.T) {
+	if _, err := disk.Open(disk.Config{Dir: "/dev/null/data"}, nil); err == nil || !strings.Contains(err.Error(), "data directory: mkdir") {
+		t.Errorf("opened with %v", err)
 	}
 }

@@ -101,9 +101,14 @@ func TestStart_EachSignOfDamageSuffices(t *testing.T) {
 		"a damaged ledger":          {refused, func(u *usedDisk) { must(t, u.Files.Save(handshake.PeersFile, []byte("{"))) }},
 		"no ledger":                 {doubtful, func(u *usedDisk) { u.loseFile(handshake.PeersFile) }},
 		"snapshot beyond the log":   {doubtful, func(u *usedDisk) { u.snapshot(u.sealed(), 2, 15) }},
-		"vote of another disk":      {doubtful, func(u *usedDisk) { must(t, u.Stable.Set(disk.GenerationKey, []byte("other"))) }},
-		"term older than the log":   {doubtful, func(u *usedDisk) { must(t, u.Stable.SetUint64([]byte(storage.TermKey), 1)) }},
-		"term older than the vote":  {doubtful, func(u *usedDisk) { must(t, storage.StoreVote(u.Stable, 3, []byte("lk2"))) }},
+		"snapshot of a later term, and no entry for it": {doubtful, func(u *usedDisk) {
+			u.snapshot(u.sealed(), 3, 5)
+			must(t, errors.Join(u.Log.DeleteRange(1, 5), u.Stable.SetUint64([]byte(storage.TermKey), 3)))
+		}},
+		"only a snapshot":          {harmless, func(u *usedDisk) { u.snapshot(u.sealed(), 2, 10); must(t, u.Log.DeleteRange(1, 10)) }},
+		"vote of another disk":     {doubtful, func(u *usedDisk) { must(t, u.Stable.Set(disk.GenerationKey, []byte("other"))) }},
+		"term older than the log":  {doubtful, func(u *usedDisk) { must(t, u.Stable.SetUint64([]byte(storage.TermKey), 1)) }},
+		"term older than the vote": {doubtful, func(u *usedDisk) { must(t, storage.StoreVote(u.Stable, 3, []byte("lk2"))) }},
 		"vote of an earlier start": {doubtful, func(u *usedDisk) {
 			old := maps.Clone(u.mem.data.Stable)
 			u.restart()

@@ -154,6 +154,10 @@ func TestLogin_RaisesNoExpiryBeyondALeaseDuringAnUpgrade(t *testing.T) {
 			if len(sent) == 0 || sent[0].GetAttached().GetExpiryMs() != want {
 				t.Errorf("lease %d: a new stream is told %v, want %d ms: %v", lease, sent, want, err)
 			}
+			a.ExpiryMs = 6000
+			if sent, err = r.talk("n1", a); len(sent) == 0 || sent[0].GetAttached().GetExpiryMs() != 6000 {
+				t.Errorf("lease %d: a node that has the longer time already is told %v: %v", lease, sent, err)
+			}
 		})
 	}
 }

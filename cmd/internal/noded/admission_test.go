@@ -256,3 +256,13 @@ func TestAdmission_IdleFeederNeedsAcknowledgedHeartbeats(t *testing.T) {
 		d.t.Error("no login was held back")
 	})
 }
+
+func TestLogin_IsRepeatedAtTheUsersLimit(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		d.forwarder.share = 1
+		d.must(d.tryLogin(d.loggedIn(client.ReleaseLocks, 0), &gulmv1.Program{}))
+		if err := d.tryLogin(d.newApplicant(), &gulmv1.Program{}); !errors.Is(err, client.ErrLimit) {
+			d.t.Errorf("a second application: %v", err)
+		}
+	})
+}

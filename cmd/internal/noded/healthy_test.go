@@ -8,6 +8,9 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+
+	"lock_gulmd/cmd/internal/knownservers"
+	"lock_gulmd/cmd/internal/testbed/sleepertest"
 )
 
 // TestDaemon_NeedsOnlyWhatLocksNeed: without a directory for temporary files, and although no process that it starts
@@ -47,4 +50,16 @@ func TestDaemon_RemembersServers(t *testing.T) {
 	a.reads(t, "out")
 	b.reads(t, "held")
 	f.noneFenced()
+}
+
+func TestDaemon_RecordsServersForTheNextBoot(t *testing.T) {
+	dir := t.TempDir()
+	f := newServers(t, 1, "n1")
+	m, err := f.AddMachine("n1")
+	f.Must(err)
+	args := append(m.NodeCommand().Args, "--state-dir", dir)
+	f.start("n1", nil, args[0], args[1:]...)
+	f.awaitNode("n1")
+	cluster := args[slices.Index(args, "--cluster")+1]
+	sleepertest.AwaitKernel(t, "the record of the lock servers", func() bool { return len(knownservers.Peek(dir, cluster, nil).Servers) == 1 })
 }

@@ -193,3 +193,22 @@ func TestShutdown_KillsOnlyProgramsThatReleaseTheirLocks(t *testing.T) {
 		d.wantFate("the one that keeps them", keeping.Sleeper, sleepertest.Spared)
 	})
 }
+
+func TestStop_CutsAHoldShortOnlyWithAMaster(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		a := d.loggedIn(client.ReleaseLocks, 0)
+		_, err := d.local.Hold(a.ctx, &gulmv1.HoldRequest{LoginId: a.loginID, HoldMs: time.Hour.Milliseconds()})
+		d.must(err)
+		d.n1.end(a.sim)
+		if time.Sleep(time.Second); d.neededBy() != "" {
+			d.t.Error("a finished job delays the stop")
+		}
+		if starting := (&nodeDaemon{programs: d.programs, forwarder: &forwarder{}}); starting.neededBy() == "" {
+			d.t.Error("a daemon that is not logged in may leave the hold behind")
+		}
+		d.cluster.KillServer("lk1")
+		if time.Sleep(time.Second); d.neededBy() == "" {
+			d.t.Error("a daemon without a master may leave the hold behind")
+		}
+	})
+}

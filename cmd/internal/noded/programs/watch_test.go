@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"slices"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -13,6 +14,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/testbed/sleepertest"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -93,4 +95,17 @@ func TestSession_EndsOnlyIfTheWorkHasEnded(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestInspect_NamesOnlyStoppedPrograms(t *testing.T) {
+	withManualPasses(t, func(d *direct) {
+		stopped := d.loggedIn(client.ReleaseLocks, 0)
+		d.loggedIn(client.ReleaseLocks, 0)
+		stopped.ID.InJob().Signal(syscall.SIGSTOP)
+		defer stopped.ID.InJob().Signal(syscall.SIGCONT)
+		sleepertest.AwaitKernel(d.t, "the stop", stopped.ID.IsStopped)
+		if got, want := d.programs.Inspect(), d.programs.Find(stopped.loginID).Session; !slices.Equal(got, []uint64{want}) {
+			d.t.Errorf("sessions %v are stopped, want %d", got, want)
+		}
+	})
 }

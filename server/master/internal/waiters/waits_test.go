@@ -10,6 +10,7 @@ import (
 
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/retained"
+	"lock_gulmd/server/state"
 )
 
 // TestTiming_Deadlines: a request is denied exactly when its timeout is over.
@@ -26,4 +27,13 @@ func TestTiming_Deadlines(t *testing.T) {
 			t.Error("not over when the time is")
 		}
 	})
+}
+
+func TestApplied_WakesTheReleaseOnlyIfLocksAreLeft(t *testing.T) {
+	for _, left := range []bool{false, true} {
+		w := New(nil, nil, nil)
+		if w.Applied(state.Result{Releasing: left}); (len(w.wakeups.releases) > 0) != left {
+			t.Errorf("locks are left: %v, but %d wake-ups", left, len(w.wakeups.releases))
+		}
+	}
 }

@@ -1,0 +1,100 @@
+//go:build e2e
+
+package replica
+
+import (
+	"errors"
+	"syscall"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"lock_gulmd/server/replica/internal/disk"
+	"lock_gulmd/server/replica/internal/roster"
+	"lock_gulmd/server/replica/internal/storage"
+)
+
+// unsavedFiles fails each write, and endlessLog each question about its ends.
+type (
+	unsavedFiles struct{ storage.SmallFiles }
+	endlessLog   struct{ storage.Log }
+)
+
+func (unsavedFiles) Save(string, []byte) error { return syscall.EIO }
+func (endlessLog) FirstIndex() (uint64, error) { return 0, syscall.EIO }
+func (endlessLog) LastIndex() (uint64, error)  { return 0, syscall.EIO }
+
+func TestRegistry_BeginStopsAtTheFirstError(t *testing.T) {
+	for _, failing := range []string{"", "identity", "snapshot"} {
+		u := newUsedDisk(t)
+		r, err := roster.NewRegistry(u.cfg.forRoster(), u.Disk, u.id, u.standing)
+		must(t, err)
+		if failing == "identity" {
+			u.Files.Inner = unsavedFiles{u.Files.Inner}
+		}
+		err = r.Begin(Roster{Cluster: "new"}, 9, func() error { return map[string]error{"snapshot": syscall.EIO}[failing] })
+		if begun := r.Roster().Cluster == "new"; begun != (failing == "") || begun != (err == nil) {
+			t.Errorf("failing part %q: begun: %v, %v", failing, begun, err)
+		}
+	}
+}
+
+func TestUnreadableLog_IsNotTakenForAnEmptyOne(t *testing.T) {
+	u := newUsedDisk(t)
+	good := u.Log
+	r := &Replica{cfg: u.cfg, disk: u.Disk, id: u.id}
+	u.id.Bootstrapped, u.id.Roster.Version = false, 0
+	conf := raft.DefaultConfig()
+	conf.LocalID = "lk1"
+	resume := func() error { return r.resumeFounding(conf, good, u.Stable, u.Snaps) }
+	read := func() error { return r.Commands(1, func(uint64, []byte) error { return nil }) }
+	must(t, errors.Join(resume(), read()))
+
+	u.Log = endlessLog{good}
+	if resumed, read := resume(), read(); !errors.Is(resumed, syscall.EIO) || !errors.Is(read, syscall.EIO) {
+		t.Errorf("bootstrap: %v; recovery: %v", resumed, read)
+	}
+	delete(u.mem.data.Logs, 5)
+	if u.Log = good; read() == nil {
+		t.Error("a recovery skips an unreadable entry")
+	}
+	conf.LocalID = ""
+	if resume() == nil {
+		t.Error("an error of raft's bootstrap is ignored")
+	}
+}
+
+// unreadFiles fails each read, and unreadVote the first one of the vote's term.
+type (
+	unreadFiles struct{ storage.SmallFiles }
+	unreadVote  struct {
+		raft.StableStore
+		failed bool
+	}
+)
+
+func (unreadFiles) Remove(string) error         { return nil }
+func (unreadFiles) Load(string) ([]byte, error) { return nil, syscall.EIO }
+
+func (s *unreadVote) GetUint64(key []byte) (uint64, error) {
+	if string(key) == storage.VoteTermKey && !s.failed {
+		s.failed = true
+		return 0, syscall.EIO
+	}
+	return s.StableStore.GetUint64(key)
+}
+
+func TestOpen_FailsOnAReadError(t *testing.T) {
+	for what, fault := range map[string]func(*disk.Disk){
+		"vote":              func(d *disk.Disk) { d.Stable = &unreadVote{StableStore: d.Stable} },
+		"membership record": func(d *disk.Disk) { d.Member.Files = unreadFiles{d.Member.Files} },
+	} {
+		withLeader(t, 1, nil, func(t *testing.T, c *cluster, m *member) {
+			c.stop(m.name)
+			c.tune = func(cfg *Config) { cfg.hooks.faults = fault }
+			if _, err := c.open(m.name); !errors.Is(err, syscall.EIO) {
+				t.Errorf("unreadable %s: %v", what, err)
+			}
+		})
+	}
+}

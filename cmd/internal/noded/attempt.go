@@ -25,7 +25,7 @@ func (o origin) takeOver(c choice, signals chan os.Signal, log *slog.Logger) err
 		if err == nil || loggedIn {
 			return err
 		}
-		p, unguarded := programs.Open(c.RunDir, nil, nil, log)
+		p, unguarded := programs.Open(c.RunDir, nil, programsKernel{linux{}}, log)
 		if unguarded != nil {
 			return errors.Join(err, fmt.Errorf("leased jobs are not supervised: %w", unguarded))
 		}
@@ -60,7 +60,7 @@ func (o origin) attempt(c choice, signals chan os.Signal, log *slog.Logger) (log
 		return false, errUnusable
 	}
 	c.simulatedBoot, c.inherits = o.simulatedBoot, c.inherited != nil
-	d, err := newDaemon(c.Settings, linux{c.RunDir, log}, log)
+	d, err := newDaemon(c.Settings, linux{runDir: c.RunDir, log: log}, log)
 	if err != nil {
 		return false, err
 	}
@@ -132,7 +132,7 @@ func (o origin) guardAfterStop(log *slog.Logger) {
 		return
 	}
 	defer unlock()
-	if p, err := programs.Open(left.runDir, nil, nil, log); err == nil {
+	if p, err := programs.Open(left.runDir, nil, programsKernel{linux{}}, log); err == nil {
 		p.Close()
 		if p.HasLostLocks() { // else a delay of the next process could get the node fenced
 			p.FinishKills(programs.KillTimeout)

@@ -349,7 +349,7 @@ func TestRestart_GoesOnWithoutAnUnusedDLM(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, s.inherits = range []bool{false, true} {
-		d, err := newDaemon(s, nil, slog.New(slog.DiscardHandler))
+		d, err := newDaemon(s, linux{}, slog.New(slog.DiscardHandler))
 		if (err == nil) != s.inherits {
 			t.Fatalf("inherits: %v: %v", s.inherits, err)
 		}

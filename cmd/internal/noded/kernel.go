@@ -1,7 +1,6 @@
 package noded
 
 import (
-	"context"
 	"log/slog"
 	"net"
 
@@ -13,10 +12,9 @@ import (
 
 // kernel is what the daemon asks the operating system. A simulated machine has another one.
 type kernel interface {
+	proc.Kernel
 	// listen creates a socket. The credentials tell which process is at the other end of a connection.
 	listen(s *socket) (net.Listener, credentials.TransportCredentials, error)
-	// AwaitEnd returns when a process has ended, or with an error when ctx ends.
-	AwaitEnd(ctx context.Context, p proc.Process) error
 	// stopKind says why the daemon is asked to end.
 	stopKind() stopKind
 }
@@ -28,6 +26,7 @@ func (k programsKernel) ShutsDown() bool { return k.stopKind() == stopForShutdow
 
 // linux is the kernel of a real machine.
 type linux struct {
+	proc.Linux
 	runDir string
 	log    *slog.Logger
 }
@@ -38,5 +37,3 @@ func (k linux) listen(s *socket) (net.Listener, credentials.TransportCredentials
 }
 
 func (linux) stopKind() stopKind { return askStopKind() }
-
-func (linux) AwaitEnd(ctx context.Context, p proc.Process) error { return p.AwaitEnd(ctx) }

@@ -14,7 +14,6 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/proto/boot"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
 )
@@ -43,7 +42,7 @@ func (l lockName) options() client.JoinOptions {
 }
 
 // apps are the applications of a room. None looks at its lock after the grant: it may write at any time until it is told to
-// stop, its machine loses power, or its lease ends. So a second grant meanwhile is a write after the lock has moved.
+// stop, is killed, or its machine loses power. So a second grant meanwhile is a write after the lock has moved.
 type apps struct {
 	// fs judges the file system, and disk the other locks. Their incarnations are boots, since the servers may lose theirs.
 	disk, fs *gulmtest.Disk
@@ -77,9 +76,11 @@ type app struct {
 	over   chan struct{}
 	// wants has the locks that a mount is to take. It is nil for other applications.
 	wants chan lockName
+	// careful: it watches its lease itself. That is set before its login.
+	careful bool
 	// direct: it has a direct login. fails: it ends by a crash or a withdrawal.
 	direct, fails atomic.Bool
-	// leaseRuns reports whether it may still write under its lease, nil without one. The mutex of apps guards it.
+	// leaseRuns reports whether it may still write, and is nil unless it watches its own lease. The mutex of apps guards it.
 	leaseRuns func() bool
 }
 
@@ -115,6 +116,7 @@ func (w *room) startApp(node string, l lockName, rnd *rand.Rand, run func(*room,
 	}
 	u.name = u.host.Name()
 	u.ask, u.cancel = context.WithCancel(m.ctx)
+	w.handleSignals(u)
 	w.apps.mu.Lock()
 	defer w.apps.mu.Unlock()
 	w.apps.all = append(w.apps.all, u)
@@ -127,6 +129,21 @@ func (w *room) startApp(node string, l lockName, rnd *rand.Rand, run func(*room,
 		}
 	})
 	return u
+}
+
+// handleSignals lets most applications ignore SIGTERM, so that only SIGKILL keeps them from the next holder.
+func (w *room) handleSignals(u *app) {
+	u.machine.mu.Lock()
+	defer u.machine.mu.Unlock()
+	u.onTerm = func() {}
+	if u.rnd != nil && u.rnd.IntN(4) == 0 {
+		u.onTerm = u.cancel
+	}
+	u.onKill = func() {
+		u.host.Crash()
+		u.cancel()
+		time.Sleep(time.Nanosecond) // it tells the disk before the daemon can see its end
+	}
 }
 
 // appsThat returns those that run and match, the oldest first.
@@ -169,32 +186,23 @@ func (w *room) released(u *app) { w.apps.disk.Released(u.machine.holder(u.name),
 
 // write relies on the lock of a program until that is to stop.
 func (w *room) write(u *app) {
-	var leaseRuns func() bool
-	if u.lock.space == leasedSpace {
-		leaseRuns = u.machine.leaseGuard()
-	}
-	w.granted(w.apps.disk, u, u.lock, leaseRuns)
+	w.granted(w.apps.disk, u, u.lock, nil)
 	<-u.ask.Done()
 	w.released(u)
-}
-
-// leaseGuard stands in for guardLeases, which needs the real clock and real processes. The result reports whether a job that
-// starts now would still run.
-func (m *machine) leaseGuard() func() bool {
-	first, _, _ := client.Silence(m.runDir)
-	expiries := m.expiries.Load()
-	return func() bool {
-		session, silence, known := client.Silence(m.runDir)
-		silence += m.sinceBoot(0)() - boot.Elapsed()
-		return known && session == first && m.expiries.Load() == expiries && silence < deckLease-deckExpiry/6
-	}
 }
 
 // login logs an application in through the node daemon.
 func (u *app) login(ctx context.Context, onEnd client.ProgramEnd) (ok bool) {
 	var err error
-	u.node, err = u.machine.dial(ctx, u.simulated, u.name, onEnd, 0)
+	u.node, err = u.machine.boot.Dial(ctx, u.machine.asProgram(u.simulated, u.name, onEnd, 0), u.askForKill)
 	return err == nil
+}
+
+// askForKill has the node daemon end an application before its lease does.
+func (u *app) askForKill(cfg *client.Config) {
+	if !u.careful {
+		cfg.Lease = u.lock.options().Lease
+	}
 }
 
 // acquire returns nil if the lock is not granted.
@@ -212,6 +220,9 @@ func (w *room) holdLock(u *app) {
 	how := oneOf(u.rnd, append([]string{"", ""}, muteWays...)...)
 	if !u.login(u.ask, client.ReleaseLocks) || u.acquire(u.ask) == nil {
 		return
+	}
+	if how == "children" {
+		defer u.machine.end(u.machine.fork(u.simulated))
 	}
 	if how != "" {
 		muteHolders[how](&u.job)
@@ -232,6 +243,7 @@ func (w *room) longLeaseStep(s step) bool {
 func (u *app) runOptions(more ...client.RunOption) []client.RunOption {
 	cfg := client.Config{BootID: "local", Machine: u.machine.name, Container: new(bool), Probes: []client.Probe{}, Log: slog.New(slog.DiscardHandler)}
 	u.machine.asProgram(u.simulated, u.name, client.ReleaseLocks, 0)(&cfg)
+	u.askForKill(&cfg)
 	return append([]client.RunOption{client.WithConfig(cfg), client.WithLockspace(u.lock.space, u.lock.options())}, more...)
 }
 

@@ -93,6 +93,7 @@ func newRoom(s *simulation) *room {
 		opt.ClusterLease, opt.FenceServers = deckLease, false
 	}
 	s.downtime, s.retryPause = 200, 500*time.Millisecond // most of the CPU time goes into new connections
+	s.exitTime, s.searchTime = upTo(s.seed.Rand("exit"), 50), upTo(s.seed.Rand("search"), 100)
 	s.build(opt, 0)
 	s.log.Info("shape", "servers", opt.Servers, "combined", opt.Combined, "leases", w.leasesOnly)
 

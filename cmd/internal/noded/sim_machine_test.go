@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
@@ -45,8 +44,6 @@ type machine struct {
 	dog *simDog
 	// incarnation is that of the daemon's newest login, 0 before the first.
 	incarnation atomic.Uint64
-	// expiries counts how often the daemon has learned that its session is over. It kills all jobs then.
-	expiries atomic.Int64
 
 	mu        sync.Mutex
 	processes map[string]*simulated // by host
@@ -54,19 +51,6 @@ type machine struct {
 	daemon    *daemonRun            // nil while none runs
 	// killed are node daemons whose goroutines have not noticed yet that they are dead.
 	killed sync.WaitGroup
-}
-
-// simulated is a process of a local program.
-type simulated struct {
-	proc.Process
-	// host has its connections. work stands for its threads and those of its children, which may
-	// outlive it.
-	host, work *gulmtest.Host
-	ended      chan struct{}
-	// Guarded by the machine's mu.
-	endedAt     time.Time
-	connections int
-	lastClosed  time.Time
 }
 
 // daemonRun is one process of the node daemon.
@@ -104,45 +88,12 @@ func (m *machine) listen(s *socket) (net.Listener, credentials.TransportCredenti
 	return l, simCredentials{insecure.NewCredentials(), m, s}, err
 }
 
-// AwaitEnd implements kernel.
-func (m *machine) AwaitEnd(ctx context.Context, p proc.Process) error {
-	if m.sim.fault == connectionEnd {
-		return m.awaitDisconnect(ctx, m.byPID(p.PID))
-	}
-	select {
-	case <-m.byPID(p.PID).ended:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 // stopKind implements kernel.
 func (m *machine) stopKind() stopKind {
 	if isClosed(m.shutdown) {
 		return stopForShutdown
 	}
 	return stopUnmanaged
-}
-
-// sinceBoot is the machine's clock as processes in a time namespace see it, ahead by offset.
-func (m *machine) sinceBoot(offset time.Duration) func() time.Duration {
-	if m.sim.fault != timeNamespace {
-		offset = 0 // the library subtracts it
-	}
-	return func() time.Duration { return time.Since(m.booted) + time.Minute + offset }
-}
-
-// byPID returns a process of this boot, nil if there is none.
-func (m *machine) byPID(pid int) *simulated {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, p := range m.processes {
-		if p.PID == pid {
-			return p
-		}
-	}
-	return nil
 }
 
 // simCredentials name the process at the other end of a simulated connection.
@@ -262,16 +213,17 @@ func (m *machine) runDaemon(ctx context.Context) (loggedOut bool) {
 		return false
 	}
 	defer unlock()
+	alive, kill := context.WithCancel(ctx)
+	defer kill()
 	log := m.sim.log.With("host", m.name)
-	d, err := newDaemon(m.dog.plug(&Settings{Cluster: "sim", Name: m.name, RunDir: m.runDir, SessionsPerUser: 1024, simulatedBoot: m.name}), m, log)
+	settings := m.dog.plug(&Settings{Cluster: "sim", Name: m.name, RunDir: m.runDir, SessionsPerUser: 1024, simulatedBoot: m.name})
+	d, err := newDaemon(settings, daemonKernel{m, alive}, log)
 	if err != nil {
 		m.sim.t.Errorf("%v", err)
 		return false
 	}
 	defer d.programs.Close()
 
-	alive, kill := context.WithCancel(ctx)
-	defer kill()
 	stop := context.AfterFunc(ctx, m.host.PowerOff)
 	defer func() {
 		if stop() && ctx.Err() != nil { // the end of ctx has reached alive first, and serve would never return
@@ -295,7 +247,7 @@ func (m *machine) runDaemon(ctx context.Context) (loggedOut bool) {
 		cfg.Probes = own.Probes[len(own.Probes)-1:] // the others look at the real machine
 		cfg.SinceBoot, cfg.Dialer = m.sinceBoot(0), m.sim.cluster.Dialer(m.host.Name())
 		cfg.PauseMin, cfg.PauseMax = m.sim.retryPause, m.sim.retryPause
-		cfg.Socket, cfg.OnExpired = m.socket(), func() { m.expiries.Add(1) }
+		cfg.Socket, cfg.OnExpired = m.socket(), own.OnExpired
 	})
 	if err != nil {
 		return false
@@ -311,7 +263,6 @@ func (m *machine) runDaemon(ctx context.Context) (loggedOut bool) {
 		if err == nil {
 			return d.stop != stopForRestart
 		}
-		m.expiries.Add(1)
 		log.Info("node daemon ended", "err", err)
 	case <-alive.Done():
 	}
@@ -354,29 +305,6 @@ func (run *daemonRun) logoutFirst(ctx context.Context) {
 		_ = run.programs.EndSession(ctx, r)
 	}
 	_ = run.forwarder.node.Logout(ctx)
-}
-
-// start starts a process.
-func (m *machine) start() *simulated {
-	pid := int(m.sim.pids.Add(1))
-	p := &simulated{Process: proc.Process{PID: firstPID + pid, UID: os.Getuid(), Started: uint64(pid)}, ended: make(chan struct{})}
-	name := fmt.Sprintf("%s-%d", m.name, pid)
-	p.host, p.work = m.sim.cluster.Net.Host(name), m.sim.cluster.Net.Host(name+"-work")
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.processes[name] = p
-	return p
-}
-
-// end ends a process. Its children may go on.
-func (m *machine) end(p *simulated) {
-	p.host.Crash()
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if !isClosed(p.ended) {
-		p.endedAt = time.Now()
-		close(p.ended)
-	}
 }
 
 // dial logs a process in as a program. The clock of its time namespace is ahead by offset.

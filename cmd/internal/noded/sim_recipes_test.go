@@ -72,7 +72,7 @@ func (w *room) useSlot(u *app) {
 // serve is a coprocess. At its grant, it sends a check to each earlier one that still runs. Only with a lease can there be
 // one, and only if that holds on.
 func (r *recipes) serve(w *room, u *app) {
-	u.lock = lockName{leasedSpace, oneOf(u.rnd, "x", "y", "z")}
+	u.lock, u.careful = lockName{leasedSpace, oneOf(u.rnd, "x", "y", "z")}, true
 	_ = client.RunLocked(u.ask, u.lock.name, func(ctx context.Context) error { // it fails if its machine does
 		r.mu.Lock()
 		for earlier, lock := range r.served {
@@ -86,7 +86,9 @@ func (r *recipes) serve(w *room, u *app) {
 		}
 		r.served[u] = client.LockFrom(ctx)
 		r.mu.Unlock()
-		w.write(u)
+		w.granted(w.apps.disk, u, u.lock, func() bool { return client.LockFrom(ctx).Valid() == nil })
+		<-u.ask.Done()
+		w.released(u)
 		return nil
 	}, u.runOptions()...)
 }
@@ -120,6 +122,7 @@ func (r *recipes) note(w *room, l client.Leader) {
 
 // watch judges each result at the moment when the next one replaces it, or the watcher ends.
 func (r *recipes) watch(w *room, u *app) {
+	u.careful = true
 	var newest uint64
 	var believed atomic.Uint64
 	defer context.AfterFunc(u.ask, func() { r.checkFresh(w, u, believed.Load()) })()

@@ -85,6 +85,8 @@ type simulation struct {
 	downtime int
 	// retryPause is the time between two attempts of a daemon or a program to reach a master, 0 for the default.
 	retryPause time.Duration
+	// exitTime is how long a process outlives SIGKILL, and searchTime how long a search of all processes takes.
+	exitTime, searchTime time.Duration
 	// rest is the workload's Rest.
 	rest time.Duration
 	// calm: no more disturbances, and no program leaves locks to the next one.
@@ -393,30 +395,6 @@ var disturbances = []disturbance{
 		time.Sleep(3 * time.Second)
 		return true
 	}},
-}
-
-func (p *simulated) pause() {
-	p.host.Pause()
-	p.work.Pause()
-}
-
-func (p *simulated) resume() {
-	p.work.Resume()
-	p.host.Resume()
-}
-
-// running returns the processes that have not ended, by pid.
-func (m *machine) running() []*simulated {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	var all []*simulated
-	for _, p := range m.processes {
-		if !isClosed(p.ended) {
-			all = append(all, p)
-		}
-	}
-	slices.SortFunc(all, func(a, b *simulated) int { return a.PID - b.PID })
-	return all
 }
 
 // pick returns the program in a random slot, nil if none runs there at present.

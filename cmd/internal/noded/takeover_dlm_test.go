@@ -34,7 +34,7 @@ func TestRestart_FailsWithoutADLMThatIsInUse(t *testing.T) {
 	if os.Getenv(inside) != "" {
 		withOrphanedDir(t, func(o orphanedDir) {
 			o.put("", "kernel.json", "{")
-			d, err := newDaemon(&Settings{RunDir: o.dir, KernelDLM: true, inherits: true}, nil, slowKillLog(0))
+			d, err := newDaemon(&Settings{RunDir: o.dir, KernelDLM: true, inherits: true}, linux{}, slowKillLog(0))
 			if err == nil {
 				d.programs.Close()
 				o.t.Error("the daemon goes on without the DLM")

@@ -146,7 +146,7 @@ func TestTakeOver_GuardsLeasesUntilItIsStopped(t *testing.T) {
 func TestNewDaemon_LeavesNoGuardAfterAnError(t *testing.T) {
 	withOrphanedDir(t, func(o orphanedDir) {
 		o.put("", "kernel.json", "{")
-		if _, err := newDaemon(&Settings{RunDir: o.dir, KernelDLM: true}, nil, slowKillLog(0)); err == nil {
+		if _, err := newDaemon(&Settings{RunDir: o.dir, KernelDLM: true}, linux{}, slowKillLog(0)); err == nil {
 			o.t.Error("no error for a damaged state of the DLM")
 		}
 	})
@@ -222,7 +222,7 @@ func TestStart_GuardsLeasesAtOnceBesideAFIFO(t *testing.T) {
 	withOrphanedDir(t, func(o orphanedDir) {
 		leased, began := o.leave(&programs.Record{Lease: programs.LeaseDeadlines{Term: 1, Kill: 2}}), time.Now()
 		o.must(syscall.Mkfifo(filepath.Join(o.dir, programs.RecordDir, "01"), 0o600))
-		p, err := programs.Open(o.dir, nil, nil, slowKillLog(programs.GuardPeriod/2))
+		p, err := programs.Open(o.dir, nil, programsKernel{linux{}}, slowKillLog(programs.GuardPeriod/2))
 		o.must(err)
 		p.Close()
 		if took, reports, got := time.Since(began), unsentKills(o.dir), leased.Fate(); took > programs.GuardPeriod || reports != 1 || got != syscall.SIGKILL {
@@ -284,7 +284,7 @@ func TestStart_KillsTheHoldersOfEveryDamagedRecord(t *testing.T) {
 			defer f.Close()
 			o.must(syscall.Flock(int(f.Fd()), syscall.LOCK_SH))
 			holder := sleepertest.Start(o.t, f)
-			p, err := programs.Open(o.dir, nil, nil, slowKillLog(0))
+			p, err := programs.Open(o.dir, nil, programsKernel{linux{}}, slowKillLog(0))
 			o.must(err)
 			p.Close()
 			left, _ := filepath.Glob(filepath.Join(o.dir, "*", "01"))

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/testbed/sleepertest"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/boot"
@@ -33,6 +34,11 @@ type direct struct {
 }
 
 var nodeSession = DaemonSession{Number: 7, Expiry: 6 * time.Second}
+
+// realKernel is that of this machine, which keeps running.
+type realKernel struct{ proc.Linux }
+
+func (realKernel) ShutsDown() bool { return false }
 
 // willingServers accept every call.
 type willingServers struct{}
@@ -51,7 +57,7 @@ func withManualPasses(t *testing.T, test func(*direct)) {
 	writeProof(t, dir)
 	synctest.Test(t, func(t *testing.T) {
 		d := &direct{t: t, log: slog.New(slog.DiscardHandler)}
-		p, err := Open(dir, willingServers{}, nil, d.log)
+		p, err := Open(dir, willingServers{}, realKernel{}, d.log)
 		d.must(err)
 		defer p.Close()
 		p.Cancel() // guardLeases would read the clock of the real host

@@ -4,9 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/proto/boot"
 )
 
 // minHold is the minimum time for which a session outlives the start of its job; see client.WithMinHold.
@@ -17,12 +15,12 @@ type minHold struct {
 	For time.Duration `json:"for"`
 }
 
-// left returns how long the hold still lasts: 0 to For.
-func (h minHold) left() time.Duration {
+// left returns how long the hold still lasts at a time since boot: 0 to For.
+func (h minHold) left(now time.Duration) time.Duration {
 	if h.For == 0 {
 		return 0
 	}
-	return max(h.For-max(boot.Elapsed()-h.Since, 0), 0)
+	return max(h.For-max(now-h.Since, 0), 0)
 }
 
 // setHold records the hold of a program. After an error it keeps the earlier one.
@@ -62,7 +60,7 @@ func (p *Programs) dropHolds(job jobtree.Condemned) (changed []*Record) {
 func (p *Programs) holdLeft(r *Record) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return r.Hold.left()
+	return r.Hold.left(p.kernel.SinceBoot())
 }
 
 // HoldForServers returns the milliseconds for which the servers are to retain the locks of a program after its logout.
@@ -79,7 +77,7 @@ func (p *Programs) awaitHold(r *Record) bool {
 	if left == 0 || p.ServersHold {
 		return true
 	}
-	if daemon, _, known := client.Silence(p.dir); known && daemon != r.Daemon {
+	if daemon, _, known := p.kernel.Silence(p.dir); known && daemon != r.Daemon {
 		return true // its locks have gone with that session of the node
 	}
 	r.finished.Store(true)

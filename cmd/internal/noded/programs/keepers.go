@@ -59,9 +59,9 @@ func (p *Programs) outwaitFamily(r *Record) bool {
 	scanned, scanPause, logged := time.Now(), logoutPatience, false
 	return p.awaitFamily(r, func(keepers []jobtree.Named) bool {
 		if len(keepers) == 0 { // only a scan of /proc names those that have nothing but the descriptor
-			holders = slices.DeleteFunc(slices.Clone(holders), func(h jobtree.Named) bool { return !h.Alive() })
+			holders = slices.DeleteFunc(slices.Clone(holders), func(h jobtree.Named) bool { return !p.kernel.IsAlive(h.Process) })
 			if len(holders) == 0 && time.Since(scanned) > scanPause {
-				holders, scanned, scanPause = jobtree.Holders(r.descriptor(), 0, 0), time.Now(), min(4*scanPause, time.Minute)
+				holders, scanned, scanPause = p.findHolders(r), time.Now(), min(4*scanPause, time.Minute)
 			}
 			keepers = holders
 		}
@@ -72,6 +72,13 @@ func (p *Programs) outwaitFamily(r *Record) bool {
 		p.setKeepers(r, keepers)
 		return true
 	})
+}
+
+// findHolders searches for the processes that have the lock descriptor of a program, and returns them by PID.
+func (p *Programs) findHolders(r *Record) (holders []jobtree.Named) {
+	p.kernel.FindHolders([]jobtree.Descriptor{{Suffix: r.descriptor(), Found: func(h jobtree.Named) { holders = append(holders, h) }}})
+	slices.SortFunc(holders, func(a, b jobtree.Named) int { return a.PID - b.PID })
+	return holders
 }
 
 // deferLogout reports whether processes keep the locks of a program that logs out after its jobs. Its watcher then ends the session.

@@ -10,7 +10,6 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/notice"
-	"lock_gulmd/proto/boot"
 	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/jobname"
@@ -175,7 +174,7 @@ func (k *killing) condemn(order killOrder) []jobtree.Condemned {
 	}
 	// A grace period counts from the first announcement. That of a lease gets its own, since SIGKILL must follow it: see isPastGrace.
 	if firstForLease := order.reason == leaseExpiring && e.Reason != leaseExpiring; e.Reason == 0 || firstForLease {
-		e.Reason, e.At = order.reason, boot.Elapsed()
+		e.Reason, e.At = order.reason, k.kernel.SinceBoot()
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -264,7 +263,7 @@ func (k *killing) sendKill(order killOrder) {
 	done := k.jobs.Signal(k.r.LoginID, unix.SIGKILL) // first: their processes are found by their living ancestors
 	for _, other := range k.outsideJobs(k.r, order) {
 		if !slices.Contains(done, other) {
-			other.Signal(unix.SIGKILL)
+			k.kernel.Signal(other, unix.SIGKILL)
 		}
 	}
 }
@@ -283,7 +282,7 @@ func (p *Programs) isAtWork(r *Record) bool {
 	p.mu.Lock()
 	loggedIn := p.byID[r.LoginID] == r && !r.LoggedOut
 	p.mu.Unlock()
-	return loggedIn && p.noteOf(r) == "" && r.process().InJob().Alive()
+	return loggedIn && p.noteOf(r) == "" && p.kernel.IsAlive(r.process().InJob())
 }
 
 // killLostJobs kills the jobs of a program whose session is over: others may have its locks, and nothing else tells a command.

@@ -13,6 +13,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/testbed/sleepertest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -233,7 +234,7 @@ func TestWarning_ContinuesAStoppedProcessOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		sleepertest.AwaitKernel(t, "the stop", s.ID.IsStopped)
-		if w.send([]jobtree.Process{s.ID.InJob()}); s.ID.IsStopped() == warned {
+		if w.send(proc.Linux{}, []jobtree.Process{s.ID.InJob()}); s.ID.IsStopped() == warned {
 			t.Errorf("the process is warned: %v, want %v", !warned, warned)
 		}
 	}

@@ -9,8 +9,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client"
-	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -106,7 +104,7 @@ func (p *Programs) guardAll() {
 	p.startKill(guarded, func(k *killing) {
 		silence := k.silence()
 		k.guard(silence.lasts, silence.known && silence.session != k.r.Daemon)
-		k.guardMaxTime(boot.Elapsed()) // afterwards: leases are more urgent
+		k.guardMaxTime(p.kernel.SinceBoot()) // afterwards: leases are more urgent
 	})
 }
 
@@ -119,7 +117,7 @@ type nodeSilence struct {
 }
 
 func (p *Programs) readSilence() nodeSilence {
-	session, silence, known := client.Silence(p.dir)
+	session, silence, known := p.kernel.Silence(p.dir)
 	if !known {
 		silence = math.MaxInt64
 	}
@@ -202,5 +200,5 @@ func (k *killing) enforceLeases(silence time.Duration, reason gulmv1.KillReason)
 // kill has been reported, and the rest of a job would keep other hosts from repeating it.
 func (p *Programs) isPastGrace(r *Record, lease LeaseDeadlines) bool {
 	e := p.endingOf(r)
-	return e.Reason == leaseExpiring && boot.Elapsed()-e.At >= lease.Kill-lease.Term
+	return e.Reason == leaseExpiring && p.kernel.SinceBoot()-e.At >= lease.Kill-lease.Term
 }

@@ -67,7 +67,7 @@ func TestLease_Deadlines(t *testing.T) {
 func TestLease_IsOverWithoutAProofOfLife(t *testing.T) {
 	dir := proctest.MemoryDir(t)
 	synctest.Test(t, func(t *testing.T) {
-		p, err := Open(dir, willingServers{}, nil, slog.New(slog.DiscardHandler))
+		p, err := Open(dir, willingServers{}, realKernel{}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}

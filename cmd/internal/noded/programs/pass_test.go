@@ -70,7 +70,7 @@ func TestPass_SearchesOnceForAllJobs(t *testing.T) {
 		"end of the session": {func(d *direct) { d.programs.KillAllJobs() }, syscall.SIGKILL},
 		"cleanup after a stop": {func(d *direct) {
 			d.must(os.Remove(filepath.Join(d.programs.dir, "proof")))
-			p, err := Open(d.programs.dir, nil, nil, d.log)
+			p, err := Open(d.programs.dir, nil, realKernel{}, d.log)
 			d.must(err)
 			p.Close()
 		}, syscall.SIGKILL},
@@ -85,7 +85,7 @@ func TestPass_SearchesOnceForAllJobs(t *testing.T) {
 			for _, s := range processes {
 				d.wantFate(name+": a process", s, c.want)
 			}
-			if got := len(openKillReports(d.programs.dir, d.log).pending); got != jobs {
+			if got := len(openKillReports(d.programs.dir, boot.Elapsed, d.log).pending); got != jobs {
 				d.t.Errorf("%s: %d reports for %d jobs", name, got, jobs)
 			}
 		})
@@ -223,7 +223,7 @@ func TestPass_NextProcessContinuesAfterTheWarning(t *testing.T) {
 		if saved := next.byID[r.LoginID]; saved.Ending.Reason != leaseExpiring || saved.Hold.For != 0 {
 			d.t.Errorf("the record has %+v and %+v", saved.Ending, saved.Hold)
 		}
-		if got := len(openKillReports(d.programs.dir, d.log).pending); got != 1 {
+		if got := len(openKillReports(d.programs.dir, boot.Elapsed, d.log).pending); got != 1 {
 			d.t.Errorf("%d reports, want 1", got)
 		}
 

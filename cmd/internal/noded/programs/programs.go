@@ -50,10 +50,9 @@ type Servers interface {
 	Pace(ctx context.Context, calls int) error
 }
 
-// Kernel is what the watchers of programs ask the operating system.
+// Kernel is what this package asks the operating system.
 type Kernel interface {
-	// AwaitEnd returns when a process has ended, or with an error when ctx ends.
-	AwaitEnd(ctx context.Context, p proc.Process) error
+	proc.Kernel
 	// ShutsDown reports whether the machine is shutting down.
 	ShutsDown() bool
 }
@@ -89,7 +88,7 @@ type Programs struct {
 }
 
 // Open reads the records in a run directory, and guards their leases from now on. A caller that wants no more than that passes
-// nil for s and k.
+// nil for s.
 func Open(dir string, s Servers, k Kernel, log *slog.Logger) (*Programs, error) {
 	p := &Programs{dir: dir, servers: s, kernel: k, Log: log, leasedLimit: maxLeased, byID: map[string]*Record{}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
@@ -98,7 +97,7 @@ func Open(dir string, s Servers, k Kernel, log *slog.Logger) (*Programs, error) 
 			return nil, err
 		}
 	}
-	p.killed = openKillReports(dir, log)
+	p.killed = openKillReports(dir, k.SinceBoot, log)
 	if err := p.load(); err != nil {
 		return nil, err
 	}

@@ -52,7 +52,7 @@ func TestForget_LeavesNoFileAndSparesANewLogin(t *testing.T) {
 // TestPrograms_FullRunDirectory: a program that cannot be recorded is told why, and can log in when there is space again.
 func TestPrograms_FullRunDirectory(t *testing.T) {
 	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
-	p, err := Open(dir, nil, nil, log)
+	p, err := Open(dir, nil, realKernel{}, log)
 	if err != nil {
 		t.Fatal(err)
 	}

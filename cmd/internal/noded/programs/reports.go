@@ -16,7 +16,6 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/smallfile"
@@ -59,9 +58,10 @@ type KillSender func(context.Context, *gulmv1.ReportKillRequest) error
 // killReports keeps the reports of killed jobs until the servers have committed them. Most jobs are killed while no server is
 // reachable, and the daemon's session may not survive that, so a report belongs to no session and to no process.
 type killReports struct {
-	dir   string
-	log   *slog.Logger
-	added chan struct{}
+	dir       string
+	sinceBoot func() time.Duration
+	log       *slog.Logger
+	added     chan struct{}
 
 	mu sync.Mutex
 	// pending has at most maxKillReports, the oldest first.
@@ -70,8 +70,8 @@ type killReports struct {
 
 // openKillReports takes over the reports of earlier processes. It does not fail: the daemon must guard leases even if it cannot
 // store reports.
-func openKillReports(runDir string, log *slog.Logger) *killReports {
-	k := &killReports{dir: filepath.Join(runDir, KilledDir), log: log, added: make(chan struct{}, 1)}
+func openKillReports(runDir string, sinceBoot func() time.Duration, log *slog.Logger) *killReports {
+	k := &killReports{dir: filepath.Join(runDir, KilledDir), sinceBoot: sinceBoot, log: log, added: make(chan struct{}, 1)}
 	_ = remakeDir(k.dir, 0o700) // report logs the consequence
 	files, _ := os.ReadDir(k.dir)
 	for _, f := range files {
@@ -106,7 +106,7 @@ func (k *killReports) report(j killedJob) {
 	clip := func(name string) []byte { return []byte(name[:min(len(name), maxKillText)]) }
 	r := killReport{
 		ID: binary.BigEndian.Uint64(sum[:]), Lockspace: clip(j.Lockspace), Lock: clip(j.Lock), Process: text.Clip(j.Process, maxKillText),
-		Reason: j.Reason, At: boot.Elapsed(),
+		Reason: j.Reason, At: k.sinceBoot(),
 	}
 
 	k.mu.Lock()
@@ -152,7 +152,7 @@ func (k *killReports) flush(ctx context.Context, send KillSender) error {
 	k.mu.Unlock()
 	for _, r := range all {
 		err := send(ctx, &gulmv1.ReportKillRequest{
-			Id: r.ID, Lockspace: r.Lockspace, Lock: r.Lock, Process: r.Process, Reason: r.Reason, AgeMs: (boot.Elapsed() - r.At).Milliseconds(),
+			Id: r.ID, Lockspace: r.Lockspace, Lock: r.Lock, Process: r.Process, Reason: r.Reason, AgeMs: (k.sinceBoot() - r.At).Milliseconds(),
 		})
 		if err != nil {
 			return err

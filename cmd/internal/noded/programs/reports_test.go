@@ -14,11 +14,14 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
 
-func reportsIn(dir string) *killReports { return openKillReports(dir, slog.New(slog.DiscardHandler)) }
+func reportsIn(dir string) *killReports {
+	return openKillReports(dir, boot.Elapsed, slog.New(slog.DiscardHandler))
+}
 
 // flushedLocks returns the locks that the pending reports name.
 func flushedLocks(k *killReports) (locks []string) {

@@ -64,7 +64,7 @@ func (p *Programs) searchRemains(claims []*killing) (sessions []*Record) {
 
 	var marks sync.WaitGroup
 	marks.Go(func() { p.jobs.Search(logins) })
-	jobtree.FindHolders(descriptors)
+	p.kernel.FindHolders(descriptors)
 	marks.Wait()
 
 	p.mu.Lock()
@@ -84,7 +84,7 @@ func (p *Programs) addHolder(r *Record, holder jobtree.Process, signal unix.Sign
 		return
 	}
 	if signal == unix.SIGKILL && p.endingOf(r).Reason != 0 {
-		holder.Signal(signal)
+		p.kernel.Signal(holder, signal)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -100,7 +100,7 @@ func (p *Programs) holders(r *Record) (alive []jobtree.Process) {
 	found := slices.Collect(maps.Keys(r.remains.holders))
 	p.mu.Unlock()
 	for _, holder := range found {
-		if holder.Alive() {
+		if p.kernel.IsAlive(holder) {
 			alive = append(alive, holder)
 			continue
 		}

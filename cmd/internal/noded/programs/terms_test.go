@@ -291,7 +291,7 @@ func TestMinHold_countsFromTheStart(t *testing.T) {
 		{minHold{now - time.Hour, 3 * time.Hour}, time.Hour, 2 * time.Hour},
 		{minHold{now + 9*time.Hour, time.Hour}, time.Hour, time.Hour}, // a record of an earlier boot
 	} {
-		if left := c.hold.left(); left < c.least || left > c.most {
+		if left := c.hold.left(boot.Elapsed()); left < c.least || left > c.most {
 			t.Errorf("%+v: %v left, want %v to %v", c.hold, left, c.least, c.most)
 		}
 	}

@@ -23,18 +23,18 @@ func (p *Programs) warn(r *Record, order killOrder) {
 	defer r.killing.Unlock()
 	known := slices.Concat(p.jobs.Signal(r.LoginID, 0), p.outsideJobs(r, order))
 	r.warning.sent = proc.MarkBirths()
-	r.warning.send(known)
+	r.warning.send(p.kernel, known)
 }
 
 // warnOlder sends SIGTERM to the processes that only the search has found. It spares those that the job has started since, in order
 // to clean up. The caller holds r.killing.
 func (p *Programs) warnOlder(r *Record, order killOrder) {
 	known := slices.Concat(p.jobs.Signal(r.LoginID, 0), p.outsideJobs(r, order))
-	r.warning.send(slices.DeleteFunc(known, func(other jobtree.Process) bool { return !r.warning.sent.IsAfter(other) }))
+	r.warning.send(p.kernel, slices.DeleteFunc(known, func(other jobtree.Process) bool { return !r.warning.sent.IsAfter(other) }))
 }
 
 // send signals no process twice.
-func (w *warning) send(to []jobtree.Process) {
+func (w *warning) send(kernel proc.Kernel, to []jobtree.Process) {
 	if w.got == nil {
 		w.got = map[jobtree.Process]bool{}
 	}
@@ -42,10 +42,10 @@ func (w *warning) send(to []jobtree.Process) {
 	for _, process := range to {
 		if !w.got[process] {
 			w.got[process], warned = true, append(warned, process)
-			process.Signal(unix.SIGTERM)
+			kernel.Signal(process, unix.SIGTERM)
 		}
 	}
 	for _, stopped := range warned {
-		stopped.Signal(unix.SIGCONT)
+		kernel.Signal(stopped, unix.SIGCONT)
 	}
 }

@@ -21,6 +21,7 @@ import (
 
 // endingKernel is a kernel on which every process ends in a moment.
 type endingKernel struct {
+	proc.Linux
 	shutsDown bool
 }
 

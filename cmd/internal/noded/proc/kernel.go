@@ -1,0 +1,49 @@
+package proc
+
+import (
+	"context"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
+	"lock_gulmd/proto/boot"
+)
+
+// Kernel is the clock and the processes of a machine. The simulator has its own.
+type Kernel interface {
+	// SinceBoot returns the time since the boot, which means the same to the daemon's next process.
+	SinceBoot() time.Duration
+	// Silence is client.Silence by that clock.
+	Silence(runDir string) (session uint64, silence time.Duration, known bool)
+	// IsAlive reports whether a process has not ended. A stopped one is alive.
+	IsAlive(p jobtree.Process) bool
+	// AwaitEnd returns when a process has ended, or with an error when ctx ends.
+	AwaitEnd(ctx context.Context, p Process) error
+	// Signal sends a signal, unless the process has ended. It does not wait for the effect.
+	Signal(p jobtree.Process, signal unix.Signal)
+	// FindHolders is jobtree.FindHolders. It may take any time.
+	FindHolders(descriptors []jobtree.Descriptor)
+}
+
+// Linux is the Kernel of this machine.
+type Linux struct{}
+
+// SinceBoot implements Kernel.
+func (Linux) SinceBoot() time.Duration { return boot.Elapsed() }
+
+// Silence implements Kernel.
+func (Linux) Silence(runDir string) (uint64, time.Duration, bool) { return client.Silence(runDir) }
+
+// IsAlive implements Kernel.
+func (Linux) IsAlive(p jobtree.Process) bool { return p.Alive() }
+
+// AwaitEnd implements Kernel.
+func (Linux) AwaitEnd(ctx context.Context, p Process) error { return p.AwaitEnd(ctx) }
+
+// Signal implements Kernel.
+func (Linux) Signal(p jobtree.Process, signal unix.Signal) { p.Signal(signal) }
+
+// FindHolders implements Kernel.
+func (Linux) FindHolders(descriptors []jobtree.Descriptor) { jobtree.FindHolders(descriptors) }

@@ -1,0 +1,215 @@
+//go:build e2e
+
+package noded
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/gulmtest"
+)
+
+// simulated is a process of a local program.
+type simulated struct {
+	proc.Process
+	// host has its connections. work stands for its threads and those of its children, which may
+	// outlive it.
+	host, work *gulmtest.Host
+	ended      chan struct{}
+
+	// The machine's mu guards the rest.
+
+	// descriptorOf is the process whose lock descriptor it has: itself or its parent.
+	descriptorOf *simulated
+	// onTerm handles SIGTERM, and is nil if that ends the process. onKill is called before a signal ends it.
+	onTerm, onKill func()
+	endedAt        time.Time
+	connections    int
+	lastClosed     time.Time
+}
+
+// start starts a process.
+func (m *machine) start() *simulated {
+	pid := int(m.sim.pids.Add(1))
+	p := &simulated{Process: proc.Process{PID: firstPID + pid, UID: os.Getuid(), Started: uint64(pid)}, ended: make(chan struct{})}
+	p.descriptorOf, p.onKill = p, func() {}
+	name := fmt.Sprintf("%s-%d", m.name, pid)
+	p.host, p.work = m.sim.cluster.Net.Host(name), m.sim.cluster.Net.Host(name+"-work")
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.processes[name] = p
+	return p
+}
+
+// end ends a process. Its children may go on.
+func (m *machine) end(p *simulated) {
+	p.host.Crash()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !isClosed(p.ended) {
+		p.endedAt = time.Now()
+		close(p.ended)
+	}
+}
+
+// byPID returns a process of this boot, nil if there is none.
+func (m *machine) byPID(pid int) *simulated {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.processes {
+		if p.PID == pid {
+			return p
+		}
+	}
+	return nil
+}
+
+// AwaitEnd implements kernel.
+func (m *machine) AwaitEnd(ctx context.Context, p proc.Process) error {
+	if m.sim.fault == connectionEnd {
+		return m.awaitDisconnect(ctx, m.byPID(p.PID))
+	}
+	select {
+	case <-m.byPID(p.PID).ended:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// sinceBoot is the machine's clock as processes in a time namespace see it, ahead by offset.
+func (m *machine) sinceBoot(offset time.Duration) func() time.Duration {
+	if m.sim.fault != timeNamespace {
+		offset = 0 // the library subtracts it
+	}
+	return func() time.Duration { return time.Since(m.booted) + time.Minute + offset }
+}
+
+func (p *simulated) pause() {
+	p.host.Pause()
+	p.work.Pause()
+}
+
+func (p *simulated) resume() {
+	p.work.Resume()
+	p.host.Resume()
+}
+
+// running returns the processes that have not ended, by pid.
+func (m *machine) running() []*simulated {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var all []*simulated
+	for _, p := range m.processes {
+		if !isClosed(p.ended) {
+			all = append(all, p)
+		}
+	}
+	slices.SortFunc(all, func(a, b *simulated) int { return a.PID - b.PID })
+	return all
+}
+
+// fork starts a child that inherits the lock descriptor of a process, and its reaction to signals.
+func (m *machine) fork(parent *simulated) *simulated {
+	child := m.start()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	child.descriptorOf, child.onTerm, child.onKill = parent, parent.onTerm, parent.onKill
+	return child
+}
+
+// daemonKernel is the kernel as one process of the node daemon sees it. It leaves the real processes of directed tests to Linux.
+type daemonKernel struct {
+	*machine
+	// alive ends with that process. Its goroutines outlive it, but must signal nothing.
+	alive context.Context
+}
+
+func (k daemonKernel) SinceBoot() time.Duration { return k.sinceBoot(0)() }
+
+// Silence reads the time in the file itself, since client.Silence subtracts it from the real clock.
+func (k daemonKernel) Silence(runDir string) (uint64, time.Duration, bool) {
+	session, _, known := client.Silence(runDir)
+	proof, err := os.ReadFile(filepath.Join(runDir, "proof"))
+	if !known || err != nil {
+		return 0, 0, false
+	}
+	return session, k.SinceBoot() - time.Duration(binary.LittleEndian.Uint64(proof[8:])), true
+}
+
+func (k daemonKernel) IsAlive(id jobtree.Process) bool {
+	if id.PID < firstPID {
+		return id.Alive()
+	}
+	p := k.byPID(id.PID)
+	return p != nil && p.Started == id.Started && !isClosed(p.ended)
+}
+
+func (k daemonKernel) Signal(id jobtree.Process, signal unix.Signal) {
+	if k.alive.Err() != nil || !k.IsAlive(id) {
+		return
+	}
+	if id.PID < firstPID {
+		id.Signal(signal)
+		return
+	}
+	p := k.byPID(id.PID)
+	k.mu.Lock()
+	onTerm, onKill := p.onTerm, p.onKill
+	k.mu.Unlock()
+	k.sim.log.Info("signal", "process", p.host.Name(), "signal", signal)
+	k.sim.hit(unix.SignalName(signal))
+	end := func() {
+		onKill()
+		k.end(p)
+	}
+	switch signal {
+	case unix.SIGCONT:
+		p.resume()
+	case unix.SIGKILL:
+		time.AfterFunc(k.sim.exitTime, end)
+	case unix.SIGTERM:
+		if onTerm == nil {
+			onTerm = end
+		}
+		go func() {
+			if p.work.Await(k.ctx) == nil { // the signal stays pending while the process is stopped
+				onTerm()
+			}
+		}()
+	}
+}
+
+func (k daemonKernel) FindHolders(descriptors []jobtree.Descriptor) {
+	timing.Sleep(k.alive, k.sim.searchTime)
+	for _, d := range descriptors {
+		// A simulated process has no table of open files, so the record says whose descriptor is meant.
+		var r programs.Record
+		data, err := os.ReadFile(filepath.Join(k.runDir, programs.RecordDir, filepath.Base(d.Suffix)))
+		if err != nil || json.Unmarshal(data, &r) != nil {
+			continue
+		}
+		if r.PID < firstPID {
+			jobtree.FindHolders([]jobtree.Descriptor{d})
+			continue
+		}
+		for _, p := range k.running() {
+			if locked(&k.mu, func() bool { return p.descriptorOf.PID == r.PID }) {
+				d.Found(jobtree.Named{Process: p.InJob(), Name: p.host.Name()})
+			}
+		}
+	}
+}

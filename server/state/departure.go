@@ -5,7 +5,15 @@ import "lock_gulmd/server/member"
 // departureLevel is the level from which the state has member.Node.Departure.
 const departureLevel = 3
 
+// presumedLevel is the level from which a presumed login gives no machine its first departure: it may be only a lock server.
+const presumedLevel = 5
+
 func (s *State) noteDeparture(x *member.Session, how member.Departure) {
+	n, _ := s.members.Node(x.Node)
+	mayBeNoNode := x.LoginID == forgottenLogin() && n.Departure == member.NoDeparture
+	if mayBeNoNode && s.Level() >= presumedLevel {
+		return
+	}
 	if s.Level() >= departureLevel {
 		s.members.NoteDeparture(x, how)
 	}

@@ -250,3 +250,21 @@ func TestDoubt_journals(t *testing.T) {
 	}
 	c.survives()
 }
+
+func TestDoubt_PresumedLoginIsNoFirstDeparture(t *testing.T) {
+	for level, ofServer := range map[uint32]member.Departure{4: member.FailedDeparture, 5: member.NoDeparture} {
+		c := newClusterAt(t, level)
+		c.enter("present")
+		c.must(state.Logout{Session: c.enter("former")})
+		c.openDoubt(1000, "server")
+		c.expire("present")
+		for _, name := range []string{"server", "former"} {
+			c.must(state.Expire{Term: 1000, NodeID: member.NodeID{Node: name}})
+		}
+		for name, want := range map[string]member.Departure{"server": ofServer, "present": member.FailedDeparture, "former": member.FailedDeparture} {
+			if got := c.nodeOf(name).Departure; got != want {
+				t.Errorf("level %d: the departure of %s is %d, want %d", level, name, got, want)
+			}
+		}
+	}
+}

@@ -89,6 +89,10 @@ func TestProblems(t *testing.T) {
 			failed(func(n *gulmv1.Node) { n.AheadOfLog, n.NeededForQuorum = true, true }),
 			"fs03 has seen lost log entries, and cannot be fenced automatically: reset it.", diagnosis.Stopped,
 		},
+		"ahead of the log, with only a watchdog and a lease": {
+			failed(func(n *gulmv1.Node) { n.AheadOfLog, n.OnlyWatchdog, n.NoAgents = true, true, true }),
+			"fs03 has seen lost log entries, and cannot be fenced automatically: reset it.", diagnosis.Stopped,
+		},
 		"ahead of the log, without a fence method or a login": {
 			func(all []diagnosis.Answer) {
 				all[0].Status.Nodes[0] = &gulmv1.Node{Name: "fs03", AheadOfLog: true, NoFenceMethod: true}

@@ -36,6 +36,9 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 	if n.GetAheadOfLog() && n.GetNoFenceMethod() {
 		return []finding{{kind: KindAheadOfLog, node: n.GetName(), details: []string{"The configuration has no fence method for it"}}}
 	}
+	if n.GetAheadOfLog() && n.GetOnlyWatchdog() {
+		return []finding{{kind: KindAheadOfLog, node: n.GetName(), details: []string{"Its watchdog is no proof of a fence during possible log loss"}}}
+	}
 	expired := n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED
 	if !expired && !n.GetAwaitsOperator() && n.GetAwaitsBoot() == 0 {
 		return nil

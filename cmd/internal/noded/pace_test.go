@@ -5,6 +5,8 @@ package noded
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"net"
 	"strings"
 	"sync"
@@ -13,8 +15,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/test/bufconn"
 
@@ -88,6 +92,52 @@ func TestPace_allQueriesCount(t *testing.T) {
 	if took := time.Since(began); took < seconds*time.Second {
 		t.Errorf("the calls have passed within %v", took)
 	}
+}
+
+// oneRequest is a stream with an empty request, which its caller ends at the first reply.
+type oneRequest struct {
+	grpc.ServerStream
+	ctx      context.Context
+	received bool
+}
+
+func (s *oneRequest) Context() context.Context { return s.ctx }
+
+func (*oneRequest) SendMsg(any) error { return io.ErrClosedPipe }
+
+func (s *oneRequest) RecvMsg(any) error {
+	if s.received {
+		return io.EOF
+	}
+	s.received = true
+	return nil
+}
+
+func TestPace_callThatCannotWaitIsRejected(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		f, a := d.forwarder, d.newApplicant()
+		admitAll := func(s grpc.ServerStream, _ *forward.Frame) (grpc.ServerStream, error) { return s, nil }
+		query := func(ctx context.Context) error {
+			return f.query(ctx, func(context.Context, gulmv1.CoreServiceClient) error { return nil })
+		}
+		target, _ := metadata.FromOutgoingContext(forward.RelayTo(a.ctx, f.node.Servers()[0]))
+		for what, call := range map[string]func(context.Context) error{
+			"query":         query,
+			"relayed query": func(ctx context.Context) error { return query(metadata.NewIncomingContext(ctx, target)) },
+			"stream": func(ctx context.Context) error {
+				return f.forward(gulmv1.CoreService_Watch_FullMethodName, admitAll)(nil, &oneRequest{ctx: ctx})
+			},
+		} {
+			f.pacer.bucket = rate.NewLimiter(rate.Every(time.Hour), 1)
+			for _, rejected := range []bool{false, true} {
+				ctx, cancel := context.WithTimeout(a.ctx, time.Second)
+				if err := call(ctx); strings.Contains(fmt.Sprint(err), "calls per second") != rejected {
+					d.t.Errorf("%s, with an empty bucket: %v: %v", what, rejected, err)
+				}
+				cancel()
+			}
+		}
+	})
 }
 
 func TestRelay_followersLeaveRoom(t *testing.T) {

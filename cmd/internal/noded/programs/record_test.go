@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -110,5 +111,22 @@ func TestRemakeDir_RepairsTypeAndPermissions(t *testing.T) {
 		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != want || !info.IsDir() {
 			t.Errorf("%s becomes %v, %v", name, info, err)
 		}
+	}
+}
+
+// Without their records, all programs would be killed as damaged.
+func TestOpen_FailsIfTheRecordsCannotBeListed(t *testing.T) {
+	dir := t.TempDir()
+	var usual syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &usual); err != nil {
+		t.Fatal(err)
+	}
+	lowered := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: usual.Max})
+	_, opened := Open(dir, nil, realKernel{}, slog.New(slog.DiscardHandler))
+	if err := errors.Join(lowered, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &usual)); err != nil {
+		t.Fatal(err)
+	}
+	if !errors.Is(opened, syscall.EMFILE) || !strings.Contains(opened.Error(), filepath.Join(dir, RecordDir)) {
+		t.Errorf("opened with %v", opened)
 	}
 }

@@ -31,9 +31,9 @@ type lockName struct{ space, name string }
 
 func (l lockName) String() string { return l.space + "/" + l.name }
 
-func (l lockName) options() client.JoinOptions {
+func (l lockName) options(lease time.Duration) client.JoinOptions {
 	if l.space == leasedSpace {
-		return client.JoinOptions{Policy: client.PolicyLease, Lease: deckLease}
+		return client.JoinOptions{Policy: client.PolicyLease, Lease: lease}
 	}
 	if l.space == longSpace {
 		return client.JoinOptions{Policy: client.PolicyLease, Lease: deckLongLease}
@@ -70,6 +70,10 @@ type app struct {
 	name string
 	lock lockName
 	rnd  *rand.Rand
+	// lease is that of leasedSpace.
+	lease time.Duration
+	// untold is the lock of one that listens for callbacks, until the first.
+	untold atomic.Pointer[client.Lock]
 	// ask ends when it is to give up its locks. over is closed when it has ended.
 	ask    context.Context
 	cancel context.CancelFunc
@@ -110,7 +114,7 @@ func (w *room) startApp(node string, l lockName, rnd *rand.Rand, run func(*room,
 	if m == nil {
 		return nil
 	}
-	u := &app{job: job{simulated: m.start(), machine: m}, lock: l, rnd: rnd, over: make(chan struct{})}
+	u := &app{job: job{simulated: m.start(), machine: m}, lock: l, lease: w.lease, rnd: rnd, over: make(chan struct{})}
 	if l.space == mountedSpace {
 		u.wants = make(chan lockName, 8)
 	}
@@ -201,13 +205,13 @@ func (u *app) login(ctx context.Context, onEnd client.ProgramEnd) (ok bool) {
 // askForKill has the node daemon end an application before its lease does.
 func (u *app) askForKill(cfg *client.Config) {
 	if !u.careful {
-		cfg.Lease = u.lock.options().Lease
+		cfg.Lease = u.lock.options(u.lease).Lease
 	}
 }
 
 // acquire returns nil if the lock is not granted.
 func (u *app) acquire(ctx context.Context, options ...client.Option) *client.Lock {
-	space, err := u.node.Join(ctx, u.lock.space, u.lock.options())
+	space, err := u.node.Join(ctx, u.lock.space, u.lock.options(u.lease))
 	if err != nil {
 		return nil
 	}
@@ -218,8 +222,23 @@ func (u *app) acquire(ctx context.Context, options ...client.Option) *client.Loc
 // holdLock is a program that may become unable to speak while it has its lock.
 func (w *room) holdLock(u *app) {
 	how := oneOf(u.rnd, append([]string{"", ""}, muteWays...)...)
-	if !u.login(u.ask, client.ReleaseLocks) || u.acquire(u.ask) == nil {
+	if !u.login(u.ask, client.ReleaseLocks) {
 		return
+	}
+	l := u.acquire(u.ask)
+	if l == nil {
+		return
+	}
+	if how == "" {
+		u.untold.Store(l)
+		w.running.Go(func() {
+			select {
+			case <-l.Blocking():
+				w.hit("holder told")
+				u.untold.Store(nil)
+			case <-u.ask.Done():
+			}
+		})
 	}
 	if how == "children" {
 		defer u.machine.end(u.machine.fork(u.simulated))
@@ -244,7 +263,7 @@ func (u *app) runOptions(more ...client.RunOption) []client.RunOption {
 	cfg := client.Config{BootID: "local", Machine: u.machine.name, Container: new(bool), Probes: []client.Probe{}, Log: slog.New(slog.DiscardHandler)}
 	u.machine.asProgram(u.simulated, u.name, client.ReleaseLocks, 0)(&cfg)
 	u.askForKill(&cfg)
-	return append([]client.RunOption{client.WithConfig(cfg), client.WithLockspace(u.lock.space, u.lock.options())}, more...)
+	return append([]client.RunOption{client.WithConfig(cfg), client.WithLockspace(u.lock.space, u.lock.options(u.lease))}, more...)
 }
 
 // runLocked is a job with a minimum hold, which ends by itself or when it is told to.
@@ -309,6 +328,7 @@ func (m *machine) mayHaveSession(p *simulated) bool {
 func (w *room) loginDirectly(u *app) {
 	m := u.machine
 	u.direct.Store(true)
+	w.applyDefects() // to its host
 	var err error
 	u.node, err = m.boot.Dial(m.ctx, func(cfg *client.Config) {
 		cfg.PauseMin, cfg.PauseMax = w.retryPause, w.retryPause
@@ -344,9 +364,7 @@ func (w *room) failDirectStep(s step) bool {
 	if u == nil {
 		return false
 	}
-	w.power.mu.Lock()
-	w.power.faulty[u.machine] = true
-	w.power.mu.Unlock()
+	w.excuse(u.machine.name)
 	if s.rnd.IntN(2) == 0 {
 		w.log.Info("stopped", "process", u.name)
 		u.pause()
@@ -463,8 +481,8 @@ func (w *room) lastGrants() map[lockName]grant {
 	return locked(&w.apps.mu, func() map[lockName]grant { return maps.Clone(w.apps.last) })
 }
 
-// contend asks for each lock that was ever granted, from another machine than its last holder, until done. A request that has
-// ended without a grant is repeated.
+// contend asks for each lock that was ever granted, from a sound machine that is not its last holder if possible, until done.
+// A request that has ended without a grant is repeated.
 func (w *room) contend(what string, done func() bool) {
 	w.log.Info("all locks are requested", "until", what)
 	began, asking, next := time.Now(), map[lockName]*app{}, time.Now()
@@ -477,13 +495,17 @@ func (w *room) contend(what string, done func() bool) {
 			if u := asking[l]; !last.at.Before(began) || u != nil && !isClosed(u.over) {
 				continue
 			}
-			i := slices.IndexFunc(w.nodes, func(name string) bool { return name != last.node && w.isLoggedIn(name) })
+			nodes := slices.DeleteFunc(slices.Clone(w.nodes), w.defects.has)
+			if others := without(nodes, last.node); len(others) > 0 {
+				nodes = others
+			}
+			i := slices.IndexFunc(nodes, w.isLoggedIn)
 			switch {
 			case i < 0:
 			case l.space == mountedSpace:
-				asking[l] = w.changeFile(w.nodes[i], l)
+				asking[l] = w.changeFile(nodes[i], l)
 			default:
-				asking[l] = w.startApp(w.nodes[i], l, nil, (*room).tryLock)
+				asking[l] = w.startApp(nodes[i], l, nil, (*room).tryLock)
 			}
 		}
 		return done()

@@ -89,7 +89,7 @@ func (d *simDog) start() (stop func()) {
 		for ; ctx.Err() == nil; timing.Sleep(ctx, 250*time.Millisecond) {
 			if d.expired() {
 				m.sim.hit("reset by the watchdog")
-				m.boot.Node().Kill()
+				m.sim.guard.reset(m)
 			}
 		}
 	})
@@ -109,6 +109,8 @@ type guard struct {
 	found testing.TB
 	// operator acts before and during the outages of play.
 	operator func()
+	// reset is what a watchdog does.
+	reset func(*machine)
 	// booting is held during Workload.Boot, which is not safe for concurrent use.
 	booting sync.Mutex
 
@@ -131,7 +133,7 @@ func guarded(t *testing.T, found testing.TB, seed *gulmtest.Seed, f fault, opt g
 		if found == nil {
 			g.found = t
 		}
-		s.guard = g
+		s.guard, g.reset = g, func(m *machine) { m.boot.Node().Kill() }
 		opt.Nodes, opt.Agent, opt.Fencer, opt.Settings = 2, fence.WatchdogAgent, g, "fence_start_delay = 15.0"
 		s.start(opt, 0)
 		defer s.close()

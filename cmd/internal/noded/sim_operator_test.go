@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -30,6 +31,10 @@ const statusPeriod = time.Second
 type operator struct {
 	// gaveUp: the cluster is stuck, and the test has failed.
 	gaveUp atomic.Bool
+	// pauses counts the steps for which fencing stays paused.
+	pauses atomic.Int32
+	// raise is the most by which steps have made the expiry time longer, in nanoseconds.
+	raise atomic.Int64
 	// named has since when the present master asks for help with a node. Only operate uses it.
 	named map[string]time.Time
 	// unaccounted has since when it waits for a node after possible log loss, without asking for help. Only operate uses it.
@@ -81,7 +86,7 @@ func (w *room) connect() (*grpc.ClientConn, error) {
 	}
 	address := w.cluster.Config.Servers()[slices.Index(w.servers, name)].CoreAddr
 	conn, err := grpc.NewClient("passthrough:///"+address,
-		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(w.cluster.Dialer("operator")))
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(w.cluster.Dialer(name+"-operator")))
 	if err == nil {
 		o.conns[master] = conn
 		context.AfterFunc(w.ctx, func() { _ = conn.Close() })
@@ -165,8 +170,11 @@ func (w *room) operate() {
 	}
 }
 
-// isUnsettled reports whether a node has failed, or has yet to return.
+// isUnsettled reports whether a sound node has failed, or has yet to return.
 func (w *room) isUnsettled(n *gulmv1.Node) bool {
+	if w.defects.has(n.GetName()) {
+		return false
+	}
 	return n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED || slices.Contains(w.nodes, n.GetName()) && !w.isLoggedIn(n.GetName())
 }
 
@@ -178,7 +186,8 @@ func asksForOperator(n *gulmv1.Node) bool {
 // watchDoubt checks that possible log loss ends by itself, unless the status asks for an operator.
 func (w *room) watchDoubt(status *gulmv1.StatusReply) {
 	since := w.operator.unaccounted
-	if status.GetBreaker().GetPaused() || slices.ContainsFunc(status.GetNodes(), asksForOperator) {
+	limit := max(w.lease, 12*time.Second) + 8*deckExpiry // the lease or fence_start_delay, and the fences of the other machines
+	if w.mayBeSlow() || status.GetBreaker().GetPaused() || slices.ContainsFunc(status.GetNodes(), asksForOperator) {
 		clear(since)
 	}
 	for _, n := range status.GetNodes() {
@@ -187,8 +196,8 @@ func (w *room) watchDoubt(status *gulmv1.StatusReply) {
 			delete(since, name)
 		case since[name].IsZero():
 			since[name] = time.Now()
-		case time.Since(since[name]) > deckDoubtLimit:
-			w.stuck("one master has waited %v for %s, and does not ask for an operator", deckDoubtLimit, name)
+		case time.Since(since[name]) > limit:
+			w.stuck("one master has waited %v for %s, and does not ask for an operator", limit, name)
 		}
 	}
 }
@@ -196,21 +205,22 @@ func (w *room) watchDoubt(status *gulmv1.StatusReply) {
 // obey resumes fencing, and resets or acknowledges a machine that the status has been naming for a while. During possible log loss
 // it leaves a machine with a lease alone.
 func (w *room) obey(status *gulmv1.StatusReply) {
-	if status.GetBreaker().GetPaused() {
+	if status.GetBreaker().GetPaused() && w.operator.pauses.Load() == 0 {
 		_, err := callMaster(w, gulmv1.AdminServiceClient.ResumeFencing, &gulmv1.ResumeFencingRequest{Operator: "operator"})
 		w.log.Info("operator resumes fencing", "err", err)
 	}
-	named := w.operator.named
+	named, advised := w.operator.named, w.advisedAcks(status)
 	for _, n := range status.GetNodes() {
-		name, patience := n.GetName(), deckLease+2*deckExpiry // until only a long lease is left
+		name, patience := n.GetName(), w.lease+2*deckExpiry // until only a long lease is left
 		if m := w.live(name); m != nil && n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && n.GetIncarnation() == m.incarnation.Load() {
 			w.checkBlame(m, "expired")
 		}
-		if asksForOperator(n) {
+		asked := asksForOperator(n) || advised[name]
+		if asked {
 			patience = 2 * deckExpiry
 		}
 		switch {
-		case !asksForOperator(n) && (!n.GetNoAgents() || status.GetInDoubt()):
+		case !asked && (!n.GetNoAgents() || status.GetInDoubt()):
 			delete(named, name)
 		case named[name].IsZero():
 			named[name] = time.Now()
@@ -220,6 +230,22 @@ func (w *room) obey(status *gulmv1.StatusReply) {
 			return // the status is out of date
 		}
 	}
+}
+
+var ackCommand = regexp.MustCompile(`gulm_tool ack (\w+)`)
+
+// advisedAcks returns the machines that the diagnosis tells an eager operator to acknowledge.
+func (w *room) advisedAcks(status *gulmv1.StatusReply) map[string]bool {
+	if !w.eager {
+		return nil
+	}
+	names := map[string]bool{}
+	for _, p := range diagnosis.New([]diagnosis.Answer{{Name: status.GetServer(), Status: status}}).All(time.Now()) {
+		for _, match := range ackCommand.FindAllStringSubmatch(fmt.Sprint(p.Title, " ", p.Steps), -1) {
+			names[match[1]] = true
+		}
+	}
+	return names
 }
 
 // reset switches a machine off and acknowledges that. If quorum needs the machine, its reboot must suffice.
@@ -245,19 +271,6 @@ func (w *room) fence(name, by string) {
 	w.powerOff(name, time.Second)
 }
 
-// checkBlame fails the test if a running machine is treated as failed although no disk has lost anything.
-func (w *room) checkBlame(m *machine, what string) {
-	p := &w.power
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	// Until its login, the servers cannot tell a new boot from the one that has failed.
-	mayBeUnheard := m.incarnation.Load() == 0 && min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*deckExpiry
-	if p.forgetful == "" && p.lostAt.IsZero() && !p.faulty[m] && !mayBeUnheard {
-		p.faulty[m] = true // once is enough
-		w.t.Errorf("%s is %s at %v, although it runs and no log entries were lost", m.name, what, time.Since(p.began))
-	}
-}
-
 // watchDead checks that the locks of dead machines move in time, lets those boot whose locks have, and reports whether none is left.
 func (w *room) watchDead(status *gulmv1.StatusReply, failover bool) bool {
 	p, left := &w.power, 0
@@ -279,7 +292,7 @@ func (w *room) watchDead(status *gulmv1.StatusReply, failover bool) bool {
 			continue
 		}
 		left++
-		if waited := locked(&p.mu, func() time.Duration { return d.count(failover, explains(status, n)) }); waited > deckLease+2*statusPeriod {
+		if waited := locked(&p.mu, func() time.Duration { return d.count(failover, w.mayBeSlow() || explains(status, n)) }); waited > max(w.lease, 4*deckExpiry)+2*statusPeriod {
 			w.stuck("%s is dead, and after %v with a master and without a reason in the status it still has %s", name, waited, kept)
 		}
 	}

@@ -36,7 +36,7 @@ type power struct {
 	unknown string
 	// lostAt is when entries were lost, zero if none were.
 	lostAt time.Time
-	// faulty has the boots that were cut off, or on which a direct login has stopped or crashed, which is a reason to fence them.
+	// faulty has the boots that may be fenced; see excuse.
 	faulty map[*machine]bool
 }
 
@@ -51,6 +51,9 @@ func newPower() power {
 func (w *room) keepPowered() {
 	for ; w.ctx.Err() == nil; timing.Sleep(w.ctx, 200*time.Millisecond) {
 		w.startMachines()
+		if len(w.defects.list()) > 0 {
+			w.excuseIsolated()
+		}
 	}
 }
 
@@ -71,12 +74,18 @@ func (w *room) startMachines() {
 		if w.ctx.Err() != nil || w.staysOffLocked(name) || p.held[name] > 0 || time.Now().Before(p.offUntil[name]) {
 			continue
 		}
-		if isServer && c.Server(name) == nil {
+		if s := c.Server(name); s != nil && isClosed(s.Done()) && s.Err() != nil {
+			if w.hit("server stopped by itself"); p.lostAt.IsZero() {
+				w.t.Errorf("%s has stopped although no log entries were lost: %v", name, s.Err())
+			}
+			c.KillServer(name)
+		}
+		if isServer && c.Server(name) == nil && p.held[serverOn(name)] == 0 {
 			if err := c.TryStartServer(name); err != nil {
 				w.stuck("server %s does not start: %v", name, err)
 			}
 		}
-		if c.Node(name) != nil && w.work.Boot(name) {
+		if (slices.Contains(w.nodes, name) || name == w.spare.Name) && w.work.Boot(name) {
 			w.log.Info("boot", "machine", name)
 		}
 	}
@@ -89,6 +98,9 @@ func (w *room) staysOff(name string) bool {
 func (w *room) staysOffLocked(name string) bool {
 	return w.power.dead[name] != nil || name == w.spare.Name && w.power.retired
 }
+
+// serverOn is the name by which hold keeps only the lock server of a machine from starting.
+func serverOn(machine string) string { return "server on " + machine }
 
 // hold keeps a machine from starting until the result is called.
 func (p *power) hold(name string) (release func()) {
@@ -134,6 +146,11 @@ func (p *power) mayCut(name string) bool {
 	return locked(&p.mu, func() bool { return name != p.forgetful && name != p.unknown })
 }
 
+// hasUnknown reports whether the addition of a node is lost. safety.md assumes that such a node reaches the servers.
+func (p *power) hasUnknown() bool {
+	return locked(&p.mu, func() bool { return p.unknown != "" })
+}
+
 // cut is powerOff for a step, and reports whether it was allowed.
 func (w *room) cut(name string, length time.Duration) bool {
 	if !w.power.mayCut(name) {
@@ -155,13 +172,17 @@ func (w *room) shutDown(name string) bool {
 		u.stop()
 	}
 	timing.Sleep(m.ctx, 2*deckExpiry)
+	w.shutDownServer(name)
+	w.powerOff(name, 0)
+	return true
+}
+
+func (w *room) shutDownServer(name string) {
 	if w.cluster.Server(name) != nil {
 		ctx, cancel := context.WithTimeout(w.ctx, deckExpiry)
 		defer cancel()
-		_ = w.cluster.ShutdownServer(ctx, name, true) // without quorum it just loses power
+		_ = w.cluster.ShutdownServer(ctx, name, true) // without quorum the caller just kills it
 	}
-	w.powerOff(name, 0)
-	return true
 }
 
 // retireSpare shuts the spare node down, and leaves it off.
@@ -184,28 +205,6 @@ func (w *room) deathStep(s step) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.dead[s.node] = &death{machine: m}
-	return true
-}
-
-// cutOffStep separates a node daemon from the lock servers, mostly for longer than the expiry time.
-func (w *room) cutOffStep(s step) bool {
-	m, p := w.live(s.node), &w.power
-	if m == nil || slices.Contains(w.servers, s.node) || !p.mayCut(s.node) {
-		return false
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.faulty[m] = true
-	end := time.Now().Add(upTo(s.rnd, int(2*deckLease.Milliseconds())))
-	w.running.Go(func() {
-		// Again and again, since a loss of entries heals the network.
-		for ; time.Now().Before(end) && m.ctx.Err() == nil; timing.Sleep(m.ctx, 200*time.Millisecond) {
-			w.cluster.Net.Partition([]string{s.node}, w.servers)
-		}
-		for _, server := range w.servers {
-			w.cluster.Net.Heal(s.node, server)
-		}
-	})
 	return true
 }
 
@@ -236,6 +235,10 @@ func (w *room) blackoutStep(s step) (done bool) {
 // machine with a node, and f may stop servers.
 func (w *room) loseEntries(rnd *rand.Rand, f func()) {
 	c, p := w.cluster, &w.power
+	if w.defects.wiped() != "" || w.defects.disturb() && !w.within(deckExpiry, w.serversAgree) {
+		f()
+		return
+	}
 	w.await("all lock servers to have the log", w.serversAgree)
 	order := gulmtest.Deal(rnd, w.servers, len(w.servers))
 	if i := slices.Index(order, c.Master()); i >= 0 {
@@ -245,7 +248,11 @@ func (w *room) loseEntries(rnd *rand.Rand, f func()) {
 	quorum := order[:len(order)/2+1]
 	forgetful := quorum[len(quorum)-1]
 	disk, process := c.CopyDisk(forgetful), c.Server(forgetful)
-	c.Net.Partition(order[len(quorum):], quorum)
+	others := order[len(quorum):]
+	heal := w.damage(&defect{
+		apply: func() { c.Net.Partition(others, quorum) },
+		undo:  w.separate(others, quorum, true, true).undo,
+	})
 	p.mu.Lock()
 	p.forgetful = forgetful
 	p.mu.Unlock()
@@ -269,10 +276,15 @@ func (w *room) loseEntries(rnd *rand.Rand, f func()) {
 		d.waited = 0 // its expiry may be lost
 	}
 	p.mu.Unlock()
-	c.Net.HealAll()
+	heal()
+	if p.hasUnknown() {
+		w.repair(func(d *defect) bool { return d.isolates })
+	}
 	release()
-	if len(quorum) > 1 { // the former master would bring the entries back
-		defer p.hold(order[0])()
+	if len(quorum) > 1 { // the rest of that quorum would bring the entries back
+		for _, name := range without(quorum, forgetful) {
+			defer p.hold(name)()
+		}
 		w.within(5*deckExpiry, func() bool { return c.Master() != "" })
 	}
 }

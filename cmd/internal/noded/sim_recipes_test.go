@@ -16,11 +16,7 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
-const (
-	deckSlots = 2
-	// deckNews is how long a watcher may rely on an answer, with a margin for the timers.
-	deckNews = deckExpiry*2/3 + 10*time.Millisecond
-)
+const deckSlots = 2
 
 // recipes is what the checks of coprocesses and elections know. The disk checks the slots, like any other lock.
 type recipes struct {
@@ -37,7 +33,9 @@ type recipes struct {
 func (w *room) runRecipes(ctx context.Context) {
 	rnd := w.seed.Rand("recipes")
 	r := &recipes{served: map[*app]*client.Lock{}, leaders: map[uint64]client.Leader{}, began: map[uint64]time.Time{}}
-	kinds := oneOf(rnd, [][]func(*room, *app){nil, nil, {(*room).useSlot, (*room).useSlot}, {r.serve, r.serve, r.serve}, {r.lead, r.watch}}...)
+	kinds := map[string][]func(*room, *app){
+		"slots": {(*room).useSlot, (*room).useSlot}, "coprocesses": {r.serve, r.serve, r.serve}, "leaders": {r.lead, r.watch},
+	}[w.recipe]
 	l := lockName{oneOf(rnd, fencedSpace, leasedSpace), "recipe"}
 	if w.leasesOnly {
 		l.space = leasedSpace
@@ -145,10 +143,11 @@ func (r *recipes) watch(w *room, u *app) {
 
 // checkFresh fails if a watcher believes in a leader long after a later one has begun. believed is 0 for none.
 func (r *recipes) checkFresh(w *room, u *app, believed uint64) {
+	limit := w.longestExpiry()*2/3 + 10*time.Millisecond // for so long a watcher may rely on an answer, with a margin for the timers
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for token, began := range r.began {
-		if believed != 0 && token > believed && time.Since(began) > deckNews {
+		if believed != 0 && token > believed && time.Since(began) > limit {
 			w.t.Errorf("%s takes token %d for the leader's, %v after token %d began to lead", u.name, believed, time.Since(began), token)
 		}
 	}

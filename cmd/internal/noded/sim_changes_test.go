@@ -1,0 +1,128 @@
+//go:build e2e
+
+package noded
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"lock_gulmd/ccs"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/replica"
+)
+
+// These steps are actions of the operator.
+
+func (w *room) expireStep(s step) bool {
+	if !w.power.mayCut(s.node) {
+		return false
+	}
+	w.excuse(s.node)
+	_, err := callMaster(w, gulmv1.AdminServiceClient.ForceExpire, &gulmv1.ForceExpireRequest{Node: s.node, Operator: "operator", Reason: "step"})
+	return err == nil
+}
+
+var fenceRetryPause = regexp.MustCompile(`fence_retry_pause = \d+`)
+
+func (w *room) settingStep(s step) bool {
+	return w.configure(func(files ccs.Source) (ccs.Source, error) {
+		files.Cluster = fenceRetryPause.ReplaceAll(files.Cluster, fmt.Append(nil, "fence_retry_pause = ", 2+s.rnd.IntN(9)))
+		return files, nil
+	})
+}
+
+func (w *room) withoutSpare(files ccs.Source) (ccs.Source, error) {
+	return ccs.RemoveNode(files, w.spare.Name)
+}
+
+// spareStep adds the spare node and boots it, or shuts it down and removes it.
+func (w *room) spareStep(step) bool {
+	p := &w.power
+	if !locked(&p.mu, func() bool { return p.retired }) {
+		return w.retireSpare() && w.configure(w.withoutSpare)
+	}
+	if !w.configure(func(files ccs.Source) (ccs.Source, error) { return ccs.AddNode(files, w.spare) }) {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.retired = false
+	if p.forgetful != "" {
+		p.unknown = w.spare.Name
+	}
+	return true
+}
+
+var allowedMisses = regexp.MustCompile(`allowed_misses = \d+`)
+
+// expiryStep stays within the lease, beyond which no job could start.
+func (w *room) expiryStep(s step) bool {
+	expiry := min(oneOf(s.rnd, deckExpiry, 2*deckExpiry, 4*deckExpiry), w.lease)
+	w.operator.raise.Store(max(w.operator.raise.Load(), int64(expiry-deckExpiry)))
+	return w.configure(func(files ccs.Source) (ccs.Source, error) {
+		files.Cluster = allowedMisses.ReplaceAll(files.Cluster, fmt.Append(nil, "allowed_misses = ", int(3*expiry/deckExpiry)-1))
+		return files, nil
+	})
+}
+
+// longestExpiry returns the longest expiry time that a node may have.
+func (w *room) longestExpiry() time.Duration {
+	return deckExpiry + time.Duration(w.operator.raise.Load())
+}
+
+// replaceDiskStep empties the data directory of a lock server, if no other disk is bad. The operator admits the new one later.
+func (w *room) replaceDiskStep(s step) bool {
+	name, p := w.anyServer(s), &w.power
+	isHonest := locked(&p.mu, func() bool { return p.forgetful == "" && p.lostAt.IsZero() })
+	if len(w.servers) == 1 || !isHonest || w.defects.wiped() != "" || !w.serversAgree() {
+		return false
+	}
+	w.log.Info("disk wiped", "server", name)
+	w.cluster.WipeServer(name)
+	repair := w.damage(&defect{at: []string{name}, lasts: true, emptyDisk: true, undo: func() {}})
+	w.running.Go(func() {
+		for pause := anyOrder(s.rnd, time.Second, 20*time.Second); timing.Sleep(w.ctx, pause); pause = 2 * time.Second {
+			if w.admitDisk(name) {
+				w.hit("new disk admitted")
+				repair()
+				return
+			}
+		}
+	})
+	return true
+}
+
+// admitDisk runs gulm_tool server replace if the status advises it, and reports whether the server has its vote again.
+func (w *room) admitDisk(name string) bool {
+	master, server := w.cluster.Server(w.cluster.Master()), w.cluster.Server(name)
+	if master == nil || server == nil {
+		return false
+	}
+	votes := func(p replica.PeerStatus) bool { return p.Name == name && p.Voter }
+	if s := server.Status(); s.AppliedIndex > 0 && !s.Doubtful && slices.ContainsFunc(master.Status().Peers, votes) {
+		return true
+	}
+	if !strings.Contains(fmt.Sprint(w.cluster.Diagnose().All(time.Now())), "gulm_tool server replace "+name) {
+		return false
+	}
+	req := &gulmv1.ReplaceServerRequest{Server: name, Operator: "operator"}
+	shown, err := callMaster(w, gulmv1.AdminServiceClient.ReplaceServer, req)
+	if err == nil {
+		req.Generation = shown.GetGeneration()
+		_, err = callMaster(w, gulmv1.AdminServiceClient.ReplaceServer, req)
+	}
+	w.log.Info("operator admits a disk", "server", name, "err", err)
+	return false
+}
+
+// unreplacedDisk names a server whose empty disk is the only defect of the cluster.
+func (w *room) unreplacedDisk() string {
+	if len(w.defects.list()) > 1 {
+		return ""
+	}
+	return w.defects.wiped()
+}

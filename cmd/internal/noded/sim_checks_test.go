@@ -1,0 +1,166 @@
+//go:build e2e
+
+package noded
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/state"
+)
+
+// excuse notes that safety.md allows the present boot of a node to be fenced.
+func (w *room) excuse(name string) {
+	if m := w.machine(name); m != nil {
+		w.power.mu.Lock()
+		defer w.power.mu.Unlock()
+		w.power.faulty[m] = true
+	}
+}
+
+// excuseIsolated excuses the nodes that defects keep from reaching a working majority of the lock servers.
+func (w *room) excuseIsolated() {
+	working := slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool {
+		s := w.cluster.Server(name)
+		return s == nil || w.defects.has(name) || s.Status().Doubtful
+	})
+	noMajority := len(working) <= len(w.servers)/2 && slices.ContainsFunc(w.servers, w.defects.isolate)
+	for _, name := range w.all {
+		if noMajority || w.defects.isolate(name) {
+			w.excuse(name)
+		}
+	}
+}
+
+// checkBlame fails the test if a running machine is treated as failed although no disk has lost anything.
+func (w *room) checkBlame(m *machine, what string) {
+	p := &w.power
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	// Until its login, the servers cannot tell a new boot from the one that has failed.
+	mayBeUnheard := m.incarnation.Load() == 0 && (w.mayBeSlow() || w.defects.has(m.name) || min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*deckExpiry)
+	if p.forgetful == "" && p.lostAt.IsZero() && !p.faulty[m] && !mayBeUnheard {
+		p.faulty[m] = true // once is enough
+		w.t.Errorf("%s is %s at %v, although it runs and no log entries were lost", m.name, what, time.Since(p.began))
+	}
+}
+
+// mayBeSlow reports whether only deckLimit bounds the work of the servers.
+func (w *room) mayBeSlow() bool {
+	return w.watchdogs || w.defects.disturb() || w.longestExpiry() > deckExpiry
+}
+
+// resetByWatchdog is legal for any machine that has been without a master, or with a slow one.
+func (w *room) resetByWatchdog(m *machine) {
+	p := &w.power
+	if !locked(&p.mu, func() bool { return p.noMasterAt.After(m.booted.Add(deckExpiry)) }) && !w.defects.disturb() {
+		w.checkBlame(m, "reset by its watchdog")
+	}
+	w.powerOff(m.name, time.Second)
+}
+
+// expect fails the test unless a check stops complaining.
+func (w *room) expect(what string, complaint func() string) {
+	for began := time.Now(); !w.isBroken(); time.Sleep(min(time.Since(began)+100*time.Millisecond, 5*time.Second)) {
+		wrong := complaint()
+		if wrong == "" {
+			return
+		}
+		if time.Since(began) > deckLimit {
+			w.stuck("waited %v in vain for %s: %s", deckLimit, what, wrong)
+		}
+	}
+}
+
+// untoldHolder names an application on a sound machine that blocks a request, and has had no callback.
+func (w *room) untoldHolder() string {
+	listing, err := readAll(callMaster(w, gulmv1.AdminServiceClient.Locks, &gulmv1.LocksRequest{Contended: true}))
+	if err != nil {
+		return err.Error()
+	}
+	wanted := map[lockName]bool{}
+	for _, part := range listing {
+		for _, r := range part.GetResources() {
+			wanted[lockName{r.GetLockspace(), string(r.GetName())}] = true
+		}
+	}
+	for _, u := range w.appsThat(func(u *app) bool { return u.untold.Load() != nil && !w.defects.has(u.machine.name) }) {
+		if l := u.untold.Load(); l != nil && l.Valid() == nil && wanted[u.lock] {
+			return fmt.Sprintf("%s holds %v", u.name, u.lock)
+		}
+	}
+	return ""
+}
+
+// leftover names what a sound node or the master still keeps of an application.
+func (w *room) leftover() (left string) {
+	for _, name := range w.nodes {
+		m := w.live(name)
+		if m == nil || w.defects.has(name) {
+			continue
+		}
+		if run := locked(&m.mu, func() *daemonRun { return m.daemon }); run != nil && len(run.programs.List()) > 0 {
+			return fmt.Sprintf("the daemon of %s has %v", name, run.programs.List())
+		}
+	}
+	master := w.cluster.Server(w.cluster.Master())
+	if master == nil {
+		return "there is no master"
+	}
+	master.View(func(st *state.State) {
+		for _, x := range st.Members().Sessions() {
+			if x.Program.Daemon != 0 && w.isLoggedIn(x.Node) && !w.defects.has(x.Node) {
+				left = fmt.Sprintf("the master has session %d of %s", x.Number, x.Node)
+			}
+		}
+	})
+	return left
+}
+
+// unequalReplica names a sound lock server whose state is inconsistent, or not that of the others.
+func (w *room) unequalReplica() string {
+	digests := map[uint64][2]uint64{}
+	for _, name := range slices.DeleteFunc(slices.Clone(w.servers), w.defects.has) {
+		s := w.cluster.Server(name)
+		if s == nil {
+			return name + " is down"
+		}
+		var err error
+		s.View(func(st *state.State) {
+			own := [2]uint64{st.Digest(), st.Locks().Digest()}
+			if other, known := digests[st.Index()]; known && other != own {
+				w.stuck("the state of %s differs from another at index %d", name, st.Index())
+			}
+			digests[st.Index()], err = own, st.Check()
+		})
+		if err != nil {
+			return fmt.Sprintf("%s: %v", name, err)
+		}
+	}
+	if len(digests) > 1 && !w.defects.isolate(w.cluster.Master()) { // a master with a majority stays, even if it misses a server
+		return fmt.Sprint("indexes and digests: ", digests)
+	}
+	return ""
+}
+
+// falseStatus names a problem that the status of a repaired cluster still shows, or a missing server that it does not show.
+func (w *room) falseStatus() string {
+	problems := slices.DeleteFunc(w.cluster.Diagnose().All(time.Now()), func(p diagnosis.Problem) bool {
+		return p.Node == w.spare.Name && w.staysOff(p.Node)
+	})
+	asksForMount := func(p diagnosis.Problem) bool { return p.Kind == diagnosis.KindNoReplay }
+	isDown := func(name string) bool { return w.cluster.Server(name) == nil }
+	switch {
+	case len(problems) == 0 && slices.ContainsFunc(w.servers, isDown):
+		return "all is well without a lock server"
+	case slices.ContainsFunc(problems, asksForMount) && len(w.defects.list()) == 0:
+		w.changeFile(w.nodes[0], lockName{mountedSpace, "a"})
+		return "a mount does not end the wait for a replay"
+	case len(problems) > 0 && len(w.defects.list()) == 0:
+		return fmt.Sprintf("%s: %s", problems[0].Kind, problems[0].What)
+	}
+	return ""
+}

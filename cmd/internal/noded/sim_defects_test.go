@@ -1,0 +1,351 @@
+//go:build e2e
+
+package noded
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lock_gulmd/fence/sim"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/gulmtest"
+)
+
+// defect is a part that stays broken until it is repaired.
+type defect struct {
+	// at are the machines that have it.
+	at []string
+	// isolates: it may keep these machines from reaching others in time.
+	isolates bool
+	// apply is called again after each repair, since undo may repair other defects of its kind as well. It may be nil.
+	apply, undo func()
+	// aftermath is how long it can delay the servers after its repair.
+	aftermath time.Duration
+	// lasts: no timer ends it.
+	lasts bool
+	// emptyDisk: its repair needs a majority of the other servers.
+	emptyDisk bool
+}
+
+// disturbs reports whether a lock server has the defect. That of a node must not delay the servers.
+func (d *defect) disturbs() bool {
+	return slices.ContainsFunc(d.at, func(name string) bool { return strings.HasPrefix(name, "lk") })
+}
+
+// defects are those of a room.
+type defects struct {
+	// changing is held while defects are applied or undone. It is taken before all other mutexes.
+	changing sync.Mutex
+
+	mu     sync.Mutex
+	active []*defect
+	// settled is when the repaired ones have no effect any more.
+	settled time.Time
+}
+
+func (all *defects) list() []*defect {
+	return locked(&all.mu, func() []*defect { return slices.Clone(all.active) })
+}
+
+func (all *defects) onlyLasting() bool {
+	return !slices.ContainsFunc(all.list(), func(d *defect) bool { return !d.lasts })
+}
+
+// disturb reports whether a defect may be delaying the servers.
+func (all *defects) disturb() bool {
+	return slices.ContainsFunc(all.list(), (*defect).disturbs) || locked(&all.mu, func() bool { return time.Now().Before(all.settled) })
+}
+
+func (all *defects) has(machine string) bool {
+	return slices.ContainsFunc(all.list(), func(d *defect) bool { return slices.Contains(d.at, machine) })
+}
+
+func (all *defects) isolate(machine string) bool {
+	return slices.ContainsFunc(all.list(), func(d *defect) bool { return d.isolates && slices.Contains(d.at, machine) })
+}
+
+// wiped returns the server with an empty disk, "" for none.
+func (all *defects) wiped() string {
+	for _, d := range all.list() {
+		if d.emptyDisk {
+			return d.at[0]
+		}
+	}
+	return ""
+}
+
+// breaks returns a step that causes a defect, unless cause returns nil.
+func breaks(cause func(*room, step) *defect) func(*room, step) bool {
+	return func(w *room, s step) bool {
+		d := cause(w, s)
+		if d == nil {
+			return false
+		}
+		if d.isolates && w.power.hasUnknown() {
+			d.undo()
+			w.applyDefects()
+			return false
+		}
+		d.lasts = s.length == 0
+		w.log.Info("defect", "what", s.what, "at", d.at)
+		repair := w.damage(d)
+		w.running.Go(func() {
+			if !d.lasts && timing.Sleep(w.ctx, s.length) {
+				repair()
+			}
+		})
+		return true
+	}
+}
+
+func (w *room) damage(d *defect) (repair func()) {
+	w.defects.mu.Lock()
+	w.defects.active = append(w.defects.active, d)
+	w.defects.mu.Unlock()
+	w.applyDefects()
+	return func() { w.repair(func(other *defect) bool { return other == d }) }
+}
+
+func (w *room) applyDefects() { w.repair(func(*defect) bool { return false }) }
+
+// repair ends the defects that match, and applies the others.
+func (w *room) repair(match func(*defect) bool) {
+	all := &w.defects
+	all.changing.Lock()
+	defer all.changing.Unlock()
+	w.excuseIsolated()
+	for _, d := range all.list() {
+		if !match(d) {
+			continue
+		}
+		w.log.Info("repair", "at", d.at)
+		d.undo()
+		all.mu.Lock()
+		all.active = slices.DeleteFunc(all.active, func(other *defect) bool { return other == d })
+		if end := time.Now().Add(d.aftermath + 2*deckExpiry); d.disturbs() && end.After(all.settled) {
+			all.settled = end
+		}
+		all.mu.Unlock()
+	}
+	for _, d := range all.list() {
+		if d.apply != nil {
+			d.apply()
+		}
+	}
+}
+
+// repairMajority repairs a random majority of the lock servers, and one node if none of them is one. All else stays broken.
+func (w *room) repairMajority() {
+	rnd := w.seed.Rand("majority")
+	sound := gulmtest.Deal(rnd, without(w.servers, w.defects.wiped()), len(w.servers)/2+1)
+	if !w.combined {
+		sound = append(sound, oneOf(rnd, w.nodes...))
+	}
+	w.log.Info("a majority is repaired", "machines", sound)
+	w.repair(func(d *defect) bool { return len(without(d.at, sound...)) < len(d.at) })
+	w.seed.Campaign.Sometimes.Add("defect left", len(w.defects.list()))
+}
+
+func without(names []string, gone ...string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(gone, name) })
+}
+
+// anyServer returns the master for half of the steps.
+func (w *room) anyServer(s step) string {
+	other := oneOf(s.rnd, w.servers...)
+	return cmp.Or(oneOf(s.rnd, w.cluster.Master(), other), other)
+}
+
+func (w *room) anyMachine(s step) string { return oneOf(s.rnd, s.node, w.anyServer(s)) }
+
+// hostsOf returns the hosts by which machines talk to others.
+func (w *room) hostsOf(machines ...string) (hosts []string) {
+	for _, name := range machines {
+		hosts = append(hosts, name, name+"-noded")
+	}
+	w.apps.mu.Lock()
+	defer w.apps.mu.Unlock()
+	for _, u := range w.apps.all {
+		if u.direct.Load() && slices.Contains(machines, u.machine.name) {
+			hosts = append(hosts, u.name)
+		}
+	}
+	return hosts
+}
+
+// silentOrReset chooses between a firewall that drops and one that rejects.
+func silentOrReset(s step) []gulmtest.CutOption {
+	return oneOf(s.rnd, nil, nil, []gulmtest.CutOption{gulmtest.Reset})
+}
+
+// separate cuts the machines at from others, in the given directions.
+func (w *room) separate(at, others []string, out, in bool, how ...gulmtest.CutOption) *defect {
+	net := w.cluster.Net
+	eachLink := func(do func(from, to string)) {
+		for _, a := range w.hostsOf(at...) {
+			for _, b := range w.hostsOf(without(others, at...)...) {
+				if out {
+					do(a, b)
+				}
+				if in {
+					do(b, a)
+				}
+			}
+		}
+	}
+	return &defect{
+		at: at, isolates: true, undo: func() { eachLink(net.HealOneWay) },
+		apply: func() { eachLink(func(from, to string) { net.CutOneWay(from, to, how...) }) },
+	}
+}
+
+func (w *room) cutOff(s step) *defect {
+	return w.separate([]string{oneOf(s.rnd, s.node, w.anyMachine(s))}, w.all, true, true, silentOrReset(s)...)
+}
+
+func (w *room) cutLink(s step) *defect {
+	server, way := w.anyServer(s), s.rnd.IntN(3)
+	return w.separate([]string{oneOf(s.rnd, without(w.all, server)...)}, []string{server}, way != 0, way != 1, silentOrReset(s)...)
+}
+
+func (w *room) partition(s step) *defect {
+	return w.separate(gulmtest.Deal(s.rnd, w.all, len(w.all)/2), w.all, true, true, silentOrReset(s)...)
+}
+
+// closePort is a defect of a server by which some machines cannot use a port of others.
+func (w *room) closePort(s step, server string, from, to []string, port string) *defect {
+	net, how := w.cluster.Net, silentOrReset(s)
+	return &defect{at: []string{server}, isolates: true, undo: net.UnblockPorts, aftermath: time.Minute / 2, apply: func() {
+		for _, host := range w.hostsOf(from...) {
+			for _, name := range to {
+				net.BlockPort(host, name+port, how...)
+				net.DropConnections(host, name+port, how...)
+			}
+		}
+	}}
+}
+
+func (w *room) closeRaftPort(s step) *defect {
+	server := w.anyServer(s)
+	from, to := []string{server}, without(w.servers, server)
+	if len(to) == 0 {
+		return nil
+	}
+	if s.rnd.IntN(2) == 0 {
+		from, to = to, from
+	}
+	return w.closePort(s, server, from, to, ":40041")
+}
+
+func (w *room) closeClientPort(s step) *defect {
+	server := w.anyServer(s)
+	return w.closePort(s, server, without(w.all, server), []string{server}, ":40040")
+}
+
+func (w *room) delayLinks(s step) *defect {
+	net, one, roundTrip := w.cluster.Net, []string{w.anyMachine(s)}, anyOrder(s.rnd, 20*time.Millisecond, 2*deckExpiry)
+	at := oneOf(s.rnd, one, one, w.all)
+	w.log.Info("round trip", "is", roundTrip)
+	return &defect{
+		at: at, isolates: roundTrip > deckExpiry/12, aftermath: 10 * roundTrip,
+		apply: func() { net.SetRoundTrip(roundTrip, at...) }, undo: func() { net.SetRoundTrip(0, at...) },
+	}
+}
+
+func (w *room) dropLargePackets(s step) *defect {
+	net, name := w.cluster.Net, w.anyMachine(s)
+	return &defect{at: []string{name}, isolates: true, apply: func() { net.DropLargePackets(name) }, undo: net.RepairUplinks}
+}
+
+func (w *room) blockNewConnections(s step) *defect {
+	net, name, how := w.cluster.Net, w.anyMachine(s), silentOrReset(s)
+	return &defect{at: []string{name}, isolates: true, apply: func() { net.BlockNewConnections(name, how...) }, undo: net.RepairUplinks}
+}
+
+func (w *room) slowDisks(s step) *defect {
+	one, syncTime := []string{w.anyServer(s)}, anyOrder(s.rnd, 20*time.Millisecond, 3*deckExpiry)
+	at := oneOf(s.rnd, one, one, w.servers)
+	w.log.Info("sync time", "is", syncTime)
+	set := func(d time.Duration) {
+		for _, name := range at {
+			w.cluster.SetSyncTime(name, d)
+		}
+	}
+	return &defect{at: at, aftermath: syncTime, apply: func() { set(syncTime) }, undo: func() { set(0) }}
+}
+
+func (w *room) hasSwitch() bool { return !w.leasesOnly && !w.watchdogs }
+
+func (w *room) cutFenceRoute(s step) *defect {
+	c, name := w.cluster, w.anyServer(s)
+	if !w.hasSwitch() {
+		return nil
+	}
+	return &defect{
+		at: []string{name}, aftermath: time.Minute, apply: func() { c.SetFenceRoute(name, false) }, undo: func() { c.SetFenceRoute(name, true) },
+	}
+}
+
+// breakFenceDevice counts as a defect of all servers, so that any majority gets its repair.
+func (w *room) breakFenceDevice(s step) *defect {
+	if !w.hasSwitch() {
+		return nil
+	}
+	b := oneOf(s.rnd, sim.Behaviour{}, sim.Behaviour{Fail: -1}, sim.Behaviour{Fail: -1}, sim.Behaviour{Hang: true})
+	b.Delay = anyOrder(s.rnd, 100*time.Millisecond, 15*time.Second)
+	power := w.cluster.Power
+	return &defect{at: w.servers, aftermath: 3 * time.Minute, apply: func() { power.Set(s.node, b) }, undo: func() { power.Set(s.node, sim.Behaviour{}) }}
+}
+
+// pauseFencing leaves it to the operator to resume.
+func (w *room) pauseFencing(step) *defect {
+	pauses := &w.operator.pauses
+	pauses.Add(1)
+	if _, err := callMaster(w, gulmv1.AdminServiceClient.PauseFencing, &gulmv1.PauseFencingRequest{Operator: "operator", Reason: "step"}); err != nil {
+		pauses.Add(-1)
+		return nil
+	}
+	return &defect{at: w.servers, undo: func() { pauses.Add(-1) }}
+}
+
+// stopServer kills the process of a lock server, or shuts it down.
+func (w *room) stopServer(s step) *defect {
+	name := w.anyServer(s)
+	if !w.power.mayCut(name) {
+		return nil
+	}
+	release := w.power.hold(serverOn(name))
+	if s.rnd.IntN(2) == 0 {
+		w.shutDownServer(name)
+	}
+	w.cluster.KillServer(name)
+	return &defect{at: []string{name}, undo: release}
+}
+
+func (w *room) switchOff(s step) *defect {
+	name := w.anyMachine(s)
+	release := w.power.hold(name)
+	if !w.cut(name, 0) {
+		release()
+		return nil
+	}
+	return &defect{at: []string{name}, undo: release}
+}
+
+// pauseDaemons stops their traffic, but not their timers. A restart ends it.
+func (w *room) pauseDaemons(s step) *defect {
+	name := w.anyMachine(s)
+	hosts := []string{name, name + "-noded"}
+	for _, host := range hosts {
+		w.cluster.Net.Host(host).Pause()
+	}
+	return &defect{at: []string{name}, isolates: true, undo: func() {
+		for _, host := range hosts {
+			w.cluster.Net.Host(host).Resume()
+		}
+	}}
+}

@@ -1,0 +1,53 @@
+//go:build e2e
+
+package noded
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"lock_gulmd/server/gulmtest"
+)
+
+const ms = time.Millisecond
+
+// fixedSchedules have shown a fault, or reach what a few random ones would not.
+var fixedSchedules = []struct {
+	name string
+	// reaches is an event without which it would show nothing.
+	reaches  string
+	schedule schedule
+}{
+	{"a fenced lock server is no failed node", "fenced by the servers", schedule{1, layout{lockServers: 3, lease: 12000 * ms}, []step{
+		{what: "server stopped", node: "n1", patient: true, length: 40000 * ms, pause: 2000 * ms},
+		{what: "blackout", node: "n1"},
+	}}},
+	{"the status asks for what no watchdog can prove", "fenced by the operator", schedule{1, layout{lockServers: 1, watchdogs: true, eager: true, lease: 4000 * ms}, []step{
+		{what: "long lease", node: "n1", patient: true, pause: 1000 * ms},
+		{what: "exit", node: "n1", lost: true, pause: 100 * ms},
+		{what: "long lease", node: "n1", lost: true, pause: 1000 * ms},
+		{what: "daemon restart", node: "n1", patient: true, pause: 4000 * ms},
+		{what: "death", node: "n1"},
+	}}},
+	{"leased jobs are killed across a restart", "SIGKILL", schedule{1, layout{lockServers: 1, leasesOnly: true, lease: 4000 * ms}, []step{
+		{what: "lock", node: "n1", choices: 1, patient: true},
+		{what: "lock", node: "n1", choices: 2},
+		{what: "lock", node: "n1", choices: 3},
+		{what: "crowd of jobs", node: "n1", pause: 1000 * ms},
+		{what: "cut off", node: "n1", choices: 1, length: 10000 * ms, pause: 2500 * ms},
+		{what: "daemon restart", node: "n1"},
+	}}},
+}
+
+func TestSimulation_fixedSchedules(t *testing.T) {
+	for _, f := range fixedSchedules {
+		t.Run(f.name, func(t *testing.T) {
+			campaign := &gulmtest.Campaign{}
+			if taken, faults := f.schedule.run(t, campaign); len(faults) > 0 {
+				t.Errorf("after the steps %q:\n%s", taken, strings.Join(faults, "\n"))
+			}
+			campaign.Sometimes.Require(t, f.reaches)
+		})
+	}
+}

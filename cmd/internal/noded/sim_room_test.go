@@ -1,0 +1,196 @@
+//go:build e2e
+
+package noded
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/fence"
+)
+
+const (
+	// deckExpiry is short, since the cost of a schedule grows with its simulated time.
+	deckExpiry = 3 * time.Second
+	// deckLimit bounds each wait for the cluster to recover. A fence that hangs can keep its node out for 155 s.
+	deckLimit = 5 * time.Minute
+	// deckLongLease is far beyond that.
+	deckLongLease = time.Hour
+)
+
+// room is the machines of one schedule, with their power, their applications and their operator.
+type room struct {
+	*simulation
+	// ctx ends with the schedule, and running waits for what it has started.
+	ctx     context.Context
+	running sync.WaitGroup
+
+	layout
+	// servers and nodes overlap in the layout of the quick start. all has each machine once.
+	servers, nodes, all []string
+	// spare is the node that steps add and remove. It is not among nodes.
+	spare ccs.Node
+	// taken are the kinds of the steps that were possible.
+	taken []string
+
+	power    power
+	defects  defects
+	apps     apps
+	operator operator
+}
+
+func newRoom(s *simulation, l layout) *room {
+	w := &room{simulation: s, layout: l, power: newPower(), apps: newApps(s.seed.N), operator: newOperator()}
+	opt := l.clusterOptions()
+	if l.watchdogs {
+		s.guard = &guard{outage: &outage{simulation: s}, found: s.t, reset: w.resetByWatchdog}
+		s.guard.change = func(s *Settings) { s.WatchdogFeedIdle = !slices.Contains(w.servers, s.Name) } // as the status advises
+		opt.Agent, opt.Fencer = fence.WatchdogAgent, s.guard
+	}
+	s.downtime, s.retryPause = 200, 500*time.Millisecond // most of the CPU time goes into new connections
+	s.exitTime, s.searchTime = upTo(s.seed.Rand("exit"), 50), upTo(s.seed.Rand("search"), 100)
+	s.build(opt, 0)
+	s.log.Info("layout", "is", l)
+
+	c, names := s.cluster, l.nodeNames()
+	spare, _ := c.Config.Node(names[len(names)-1])
+	w.servers, w.nodes, w.spare = c.Config.Lock.Servers, names[:len(names)-1], *spare
+	w.all = slices.Compact(slices.Sorted(slices.Values(slices.Concat(w.servers, names))))
+	if l.witness {
+		c.Edit(func(files ccs.Source) (ccs.Source, error) {
+			method := fmt.Appendf(nil, "power { switch { port = %q } }", w.servers[len(w.servers)-1])
+			files.Nodes = bytes.ReplaceAll(files.Nodes, method, nil)
+			return files, nil
+		})
+	}
+	if !l.withSpare {
+		c.Edit(w.withoutSpare)
+		w.power.retired = true
+	}
+	c.Power.PowerOff = func(name string) { w.fence(name, "the servers") }
+	return w
+}
+
+// play takes the steps, and makes all checks.
+func (w *room) play(steps []step) {
+	ctx, cancel := context.WithCancel(context.Background())
+	w.ctx = ctx
+	defer w.close()
+	defer w.end(cancel)
+	w.running.Go(w.keepPowered)
+	w.running.Go(w.operate)
+	restarting, endRecipes := context.WithCancel(ctx)
+	defer endRecipes()
+	w.running.Go(func() { w.runRecipes(restarting) })
+
+	w.await("the bootstrap", w.serversAgree) // it needs all servers
+	if from := slices.IndexFunc(steps, func(s step) bool { return s.lost }); from >= 0 {
+		to := from
+		for to < len(steps) && steps[to].lost {
+			to++
+		}
+		w.take(steps[:from])
+		w.loseEntries(w.seed.Rand("loss"), func() { w.take(steps[from:to]) })
+		steps = steps[to:]
+	}
+	w.take(steps)
+
+	// A lock that the servers have forgotten or moved too early shows only when another machine asks for it.
+	w.contend("the end of the passing defects", w.defects.onlyLasting)
+	w.repairMajority()
+	since := time.Now()
+	if slices.ContainsFunc(w.all, w.defects.isolate) { // its applications must run until their locks can have moved
+		since = since.Add(w.lease + w.longestExpiry())
+	}
+	w.contend("the cluster to recover", func() bool { return w.isCalmSince(since) })
+	w.expect("the holders that block a request to be told", w.untoldHolder)
+	endRecipes()
+	time.Sleep(time.Millisecond) // for those that it is starting
+	w.stopApps()
+	since = time.Now()
+	w.contend("every lock to be granted again", func() bool { return w.allGrantedSince(since) })
+	w.stopApps()
+	w.expect("the end of all sessions of applications", w.leftover)
+	w.expect("the replacement of a disk", w.unreplacedDisk)
+	w.expect("equal replicas", w.unequalReplica)
+	w.expect("a true status", w.falseStatus)
+	w.apps.disk.Check(w.t)
+	w.apps.fs.Check(w.t)
+}
+
+func (w *room) take(steps []step) {
+	for _, s := range steps {
+		w.log.Info("fault", "step", s)
+		if s.patient {
+			w.within(2*deckExpiry, func() bool { return w.cluster.Master() != "" && (w.isLoggedIn(s.node) || w.staysOff(s.node)) })
+		}
+		i := slices.IndexFunc(deck, func(c card) bool { return c.what == s.what })
+		if i < 0 {
+			w.stuck("the deck has no step %q", s.what)
+			return
+		}
+		s.rnd = rand.New(rand.NewPCG(s.choices, 0))
+		if deck[i].do(w, s) {
+			w.hit(s.what)
+			w.taken = append(w.taken, s.what)
+		}
+		time.Sleep(s.pause)
+	}
+}
+
+// end switches everything off.
+func (w *room) end(cancel context.CancelFunc) {
+	cancel()
+	w.seed.Campaign.Hours.Add(time.Since(w.power.began))
+	for _, name := range w.all {
+		w.powerOff(name, 0)
+	}
+	w.repair(func(*defect) bool { return true })
+	w.running.Wait()
+}
+
+// within reports whether ok became true in time.
+func (w *room) within(limit time.Duration, ok func() bool) bool {
+	for began := time.Now(); !ok(); time.Sleep(100 * time.Millisecond) {
+		if time.Since(began) > limit {
+			return false
+		}
+	}
+	return true
+}
+
+// await fails the test unless ok becomes true. It does not wait for a cluster that is known to be broken.
+func (w *room) await(what string, ok func() bool) {
+	if !w.within(deckLimit, func() bool { return w.isBroken() || ok() }) {
+		w.stuck("waited %v in vain for %s", deckLimit, what)
+	}
+}
+
+func (w *room) isBroken() bool {
+	return w.operator.gaveUp.Load() || len(w.apps.disk.Violations())+len(w.apps.fs.Violations()) > 0
+}
+
+// live returns the present boot of a node, nil if it is off or shuts down.
+func (w *room) live(name string) *machine {
+	if m := w.machine(name); m != nil && m.ctx.Err() == nil && !isClosed(m.shutdown) {
+		return m
+	}
+	return nil
+}
+
+func (w *room) isLoggedIn(name string) bool {
+	m := w.live(name)
+	return m != nil && m.incarnation.Load() != 0
+}
+
+func locked[T any](mu *sync.Mutex, f func() T) T {
+	mu.Lock()
+	defer mu.Unlock()
+	return f()
+}

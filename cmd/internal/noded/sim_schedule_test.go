@@ -1,0 +1,206 @@
+//go:build e2e
+
+package noded
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"lock_gulmd/server/gulmtest"
+)
+
+// schedule is all that happens to a room. It prints as Go source.
+type schedule struct {
+	// seed is for what the layout and the steps leave open.
+	seed   uint64
+	layout layout
+	steps  []step
+}
+
+// layout is the cluster of a schedule.
+type layout struct {
+	lockServers int
+	// combined: the lock servers are nodes too. With witness the last one is not, and has no fence method.
+	combined, witness bool
+	// At most one of these is set. Otherwise a power switch fences.
+	leasesOnly, watchdogs bool
+	// withSpare: the spare node is configured from the start.
+	withSpare bool
+	// eager: the operator follows any advice to acknowledge a machine, and not only if the servers need help.
+	eager bool
+	// recipe is a key in runRecipes, or empty.
+	recipe string
+	lease  time.Duration
+}
+
+// step is a card with all its choices.
+type step struct {
+	what string
+	// node is the machine that it concerns, if it concerns a node.
+	node string
+	// choices is the seed of rnd, which is nil until the step is taken.
+	choices uint64
+	rnd     *rand.Rand
+	// patient: it waits a while for a master and for the login of its node.
+	patient bool
+	// lost: one disk loses the log entries that are written meanwhile. Such steps are adjacent.
+	lost bool
+	// length is that of a defect. With 0 it lasts, unless repairMajority ends it. pause follows the step.
+	length, pause time.Duration
+}
+
+// clusterOptions gives at least two nodes and the spare one.
+func (l layout) clusterOptions() gulmtest.ClusterOptions {
+	opt := gulmtest.ClusterOptions{
+		Servers: l.lockServers, Nodes: max(3-l.nodesOnServers(), 1), Combined: l.combined, FenceServers: l.combined && !l.witness && !l.leasesOnly,
+		HeartbeatRate: deckExpiry / 3, Settings: "fence_start_delay = 8.0 fence_retry_pause = 1 fence_rehearsal_interval = 20",
+	}
+	if l.leasesOnly {
+		opt.ClusterLease = l.lease
+	}
+	return opt
+}
+
+func (l layout) nodesOnServers() int {
+	switch {
+	case l.witness:
+		return l.lockServers - 1
+	case l.combined:
+		return l.lockServers
+	}
+	return 0
+}
+
+// nodeNames returns the spare node last.
+func (l layout) nodeNames() (names []string) {
+	for i := range l.nodesOnServers() {
+		names = append(names, fmt.Sprint("lk", i+1))
+	}
+	for i := range l.clusterOptions().Nodes {
+		names = append(names, fmt.Sprint("n", i+1))
+	}
+	return names
+}
+
+func drawSchedule(seed *gulmtest.Seed) schedule {
+	l := drawLayout(seed.Rand("layout"))
+	return schedule{seed.N, l, drawSteps(seed.Rand("steps"), l.nodeNames())}
+}
+
+func drawLayout(rnd *rand.Rand) layout {
+	l := layout{
+		lockServers: oneOf(rnd, 1, 1, 1, 1, 1, 3, 3, 3, 3, 3, 4, 5), // the cost grows with their number
+		combined:    rnd.IntN(2) == 0, leasesOnly: rnd.IntN(4) == 0, withSpare: rnd.IntN(3) == 0, eager: rnd.IntN(3) == 0,
+		recipe: oneOf(rnd, "", "", "", "slots", "coprocesses", "leaders"),
+		lease:  oneOf(rnd, 4*time.Second, 4*time.Second, 12*time.Second, 12*time.Second, 40*time.Second),
+	}
+	l.witness = l.combined && l.lockServers >= 3 && rnd.IntN(3) == 0
+	l.watchdogs = !l.leasesOnly && rnd.IntN(6) == 0
+	l.eager = l.eager || l.watchdogs // a watchdog often proves nothing
+	return l
+}
+
+// drawSteps uses only some kinds, so that those meet often. Half of the steps concern the same node as the one before, since most
+// faults need several on one machine.
+func drawSteps(rnd *rand.Rand, nodes []string) []step {
+	work := someCards(rnd, workCards, 0.7)
+	faults := slices.Concat(someCards(rnd, eventCards, oneOf(rnd, 0.2, 0.5, 1)), someCards(rnd, defectCards, oneOf(rnd, 0, 0.15, 0.5)))
+	steps, node := make([]step, oneOf(rnd, 6, 12, 12, 20)), ""
+	from := rnd.IntN(len(steps))
+	to, loses := from+rnd.IntN(len(steps)-from), rnd.IntN(2) == 0
+	for i := range steps {
+		if node == "" || rnd.IntN(2) == 0 {
+			node = oneOf(rnd, nodes...)
+		}
+		cards := faults
+		if i < 2 || rnd.IntN(5) < 2 {
+			cards = work
+		}
+		steps[i] = step{
+			what: oneOf(rnd, cards...).what, node: node, choices: rnd.Uint64N(1e6), patient: rnd.IntN(4) > 0, lost: loses && from <= i && i <= to,
+			pause: time.Duration(oneOf(rnd, 0, 10, 100, 100, 300, 300, 1000, 4000)) * time.Millisecond,
+		}
+		if slices.ContainsFunc(defectCards, func(c card) bool { return c.what == steps[i].what }) && rnd.IntN(3) > 0 {
+			steps[i].length = anyOrder(rnd, time.Second/2, time.Minute)
+		}
+	}
+	return steps
+}
+
+// someCards returns about a share of the kinds, each as often as its weight. Only a share of 0 gives none.
+func someCards(rnd *rand.Rand, kinds []card, share float64) (cards []card) {
+	certain := rnd.IntN(len(kinds))
+	for i, c := range kinds {
+		if rnd.Float64() < share || i == certain && share > 0 {
+			cards = append(cards, slices.Repeat([]card{c}, c.weight)...)
+		}
+	}
+	return cards
+}
+
+// anyOrder draws a time for which each order of magnitude is equally likely.
+func anyOrder(rnd *rand.Rand, least, most time.Duration) time.Duration {
+	return time.Duration(float64(least) * math.Pow(float64(most)/float64(least), rnd.Float64())).Round(time.Millisecond)
+}
+
+func (s schedule) String() string {
+	text := fmt.Sprintf("schedule{%d, layout%v, []step{\n", s.seed, s.layout)
+	for _, step := range s.steps {
+		text += fmt.Sprintf("\t%v,\n", step)
+	}
+	return text + "}}"
+}
+
+func (l layout) String() string { return literal(l) }
+
+func (s step) String() string { return literal(s) }
+
+// literal returns the fields of a struct that are set, as Go source.
+func literal(x any) string {
+	var fields []string
+	for field, value := range reflect.ValueOf(x).Fields() {
+		switch {
+		case value.IsZero():
+		case field.Type == reflect.TypeFor[time.Duration]():
+			fields = append(fields, fmt.Sprintf("%s: %d * ms", field.Name, time.Duration(value.Int()).Milliseconds()))
+		case value.Kind() == reflect.String:
+			fields = append(fields, fmt.Sprintf("%s: %q", field.Name, value))
+		default:
+			fields = append(fields, fmt.Sprintf("%s: %v", field.Name, value))
+		}
+	}
+	return "{" + strings.Join(fields, ", ") + "}"
+}
+
+// shrink removes steps and options for as long as the schedule still fails.
+func shrink(s schedule, fails func(schedule) bool) schedule {
+	try := func(change func(*schedule)) bool {
+		next := s
+		next.steps = slices.Clone(s.steps)
+		if change(&next); next.String() == s.String() || !fails(next) {
+			return false
+		}
+		s = next
+		return true
+	}
+	try(func(s *schedule) { s.layout.recipe = "" })
+	try(func(s *schedule) {
+		for i := range s.steps {
+			s.steps[i].lost = false
+		}
+	})
+	for _, size := range []int{4, 1, 1} { // one removal can make another possible
+		for i := 0; i+size <= len(s.steps); {
+			if !try(func(s *schedule) { s.steps = slices.Delete(s.steps, i, i+size) }) {
+				i += size
+			}
+		}
+	}
+	try(func(s *schedule) { s.layout.withSpare = false })
+	return s
+}

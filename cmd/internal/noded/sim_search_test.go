@@ -1,0 +1,119 @@
+//go:build e2e
+
+package noded
+
+import (
+	"flag"
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/gulmtest"
+)
+
+var shrinks = flag.Bool("shrink", true, "shrink a schedule of TestSimulation_anySteps that fails")
+
+// TestSimulation_anySteps draws a cluster and steps from one deck. The checks are listed in server/gulmtest/DESIGN.md.
+func TestSimulation_anySteps(t *testing.T) {
+	campaign, pairs := gulmtest.NewCampaign(t), map[[2]string]int{}
+	if *schedules >= 200 { // a few schedules do not deal every card
+		campaign.Expect("entries lost", "fenced by the servers", "locks of a dead machine moved", "slot taken", "leader seen",
+			"SIGKILL", "reset by the watchdog", "defect left", "holder told")
+		for _, c := range deck {
+			campaign.Expect(c.what)
+		}
+	}
+	for seed := range campaign.Seeds(*schedules) {
+		s := drawSchedule(seed)
+		taken, faults := s.run(t, campaign)
+		for pair := range pairsOf(taken) {
+			pairs[pair]++
+		}
+		if len(faults) > 0 {
+			s.report(t, faults)
+		}
+	}
+	logPairs(t, pairs)
+}
+
+// run plays a schedule, and returns the kinds of step that it has taken and the faults that it has found.
+func (s schedule) run(t *testing.T, campaign *gulmtest.Campaign) (taken, faults []string) {
+	synctest.Test(t, func(t *testing.T) {
+		found := &gulmtest.Recorder{TB: t}
+		defer func() {
+			if r := recover(); r != nil && r != found {
+				panic(r)
+			}
+			faults = found.Errors
+		}()
+		w := newRoom(newSimulation(found, &gulmtest.Seed{N: s.seed, Campaign: campaign}, proctest.MemoryDir(t), "", true), s.layout)
+		w.play(s.steps)
+		taken = w.taken
+	})
+	return taken, faults
+}
+
+// report fails the test with a short schedule that has the same kind of fault.
+func (s schedule) report(t *testing.T, faults []string) {
+	numbers := regexp.MustCompile(`\S*\d\S*`)
+	kind := func(faults []string) string {
+		first, _, _ := strings.Cut(strings.Join(faults, "\n"), "\n")
+		return numbers.ReplaceAllString(first, "")
+	}
+	if *shrinks && !*simLog {
+		t.Logf("shrinking seed %d: %s", s.seed, faults[0]) // in case the time runs out
+		s = shrink(s, func(shorter schedule) bool {
+			_, again := shorter.run(t, &gulmtest.Campaign{})
+			return kind(again) == kind(faults)
+		})
+	}
+	t.Errorf("%s\nthe schedule, for fixedSchedules:\n%v", strings.Join(faults, "\n"), s)
+}
+
+// pairsOf returns the pairs of different kinds.
+func pairsOf(kinds []string) map[[2]string]bool {
+	pairs := map[[2]string]bool{}
+	for _, a := range kinds {
+		for _, b := range kinds {
+			if a < b {
+				pairs[[2]string{a, b}] = true
+			}
+		}
+	}
+	return pairs
+}
+
+// logPairs prints in how many schedules each kind has met each kind above it.
+func logPairs(t *testing.T, pairs map[[2]string]int) {
+	text := fmt.Sprintf("%d of %d pairs of kinds have met:", len(pairs), len(deck)*(len(deck)-1)/2)
+	for i, a := range deck {
+		text += fmt.Sprintf("\n%30s", a.what)
+		for _, b := range deck[:i] {
+			text += fmt.Sprintf(" %3d", pairs[[2]string{min(a.what, b.what), max(a.what, b.what)}])
+		}
+	}
+	if !t.Failed() && *schedules > 1 {
+		t.Log(text)
+	}
+}
+
+func TestShrink_KeepsOnlyWhatTheFaultNeeds(t *testing.T) {
+	s := schedule{seed: 7, layout: layout{lockServers: 3, recipe: "slots", withSpare: true}}
+	for _, c := range deck {
+		s.steps = append(s.steps, step{what: c.what, lost: true, pause: time.Second})
+	}
+	got := shrink(s, func(s schedule) bool {
+		return strings.Contains(s.String(), "orphan") && strings.Contains(s.String(), "blackout")
+	})
+	const want = `schedule{7, layout{lockServers: 3}, []step{
+	{what: "orphan", pause: 1000 * ms},
+	{what: "blackout", pause: 1000 * ms},
+}}`
+	if got.String() != want {
+		t.Errorf("shrunk to %v", got)
+	}
+}

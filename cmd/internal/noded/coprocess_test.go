@@ -228,7 +228,7 @@ func TestRun_SlotsWithHoldsAndNesting(t *testing.T) {
 // With leases only, the locks of an expired node are not retained.
 func TestLeader_IsUnsureDuringTheLeaseOfAFailedNode(t *testing.T) {
 	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 600")
-	f.run("n1", "read line", "--announce", "one")
+	f.run("n1", "echo leads; read line", "--announce", "one").reads(t, "leads")
 	watcher := f.start("watcher", []string{f.socket("n2")}, "gulm_tool", "leader", "--watch", "job")
 	watcher.reads(t, "leader 1 n1 one")
 	f.procs["n1"].End(syscall.SIGKILL)
@@ -242,7 +242,7 @@ func TestLeader_IsUnsureDuringTheLeaseOfAFailedNode(t *testing.T) {
 
 func TestLeader_WatcherOutlastsTheSessionOfItsNode(t *testing.T) {
 	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 6")
-	f.run("n1", "read line", "--announce", "one")
+	f.run("n1", "echo leads; read line", "--announce", "one").reads(t, "leads")
 	watcher := f.start("watcher", []string{f.socket("n1")}, "gulm_tool", "leader", "--watch", "job")
 	watcher.reads(t, "leader 1 n1 one")
 	f.procs["n1"].End(syscall.SIGKILL)

@@ -1,8 +1,10 @@
 package gulmtest
 
 import (
+	"context"
 	"time"
 
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
 	"lock_gulmd/server/replica"
 )
@@ -17,17 +19,28 @@ func (c *Cluster) SetSyncTime(name string, d time.Duration) {
 func (h *serverHost) open(opt server.Options) (*server.Server, error) {
 	opened := make(chan struct{})
 	defer close(opened)
+	slow, hurry := context.WithCancel(context.Background())
 	tune := opt.Tune
 	opt.Tune = func(cfg *replica.Config) {
 		cfg.DelayWrites(func() time.Duration {
-			if !isClosed(opened) {
-				return 0
+			if d := time.Duration(h.syncTime.Load()); d > 0 && isClosed(opened) {
+				timing.Sleep(slow, d)
 			}
-			return time.Duration(h.syncTime.Load())
+			return 0
 		})
 		if tune != nil {
 			tune(cfg)
 		}
 	}
-	return server.Open(opt)
+	s, err := server.Open(opt)
+	if err != nil {
+		hurry()
+		return nil, err
+	}
+	// raft never answers the calls that wait behind a write when it stops. A real process ends with them, but a bubble cannot.
+	go func() {
+		<-s.Done()
+		time.AfterFunc(longestSync, hurry)
+	}()
+	return s, nil
 }

@@ -99,7 +99,7 @@ func (r *Replica) mayRecover(saved bool) error {
 	switch {
 	case s.Failed != nil:
 		return s.Failed
-	case s.Leading, s.Leader != "":
+	case s.Leading, s.Leader != "" && !r.succession.Failover.LostLeader(s.Leader): // raft names a lost one for some seconds
 		return errors.New("the cluster has a master: admit new disks with gulm_tool server replace NAME")
 	case saved && r.registry.IsMember():
 		return fmt.Errorf("server %s has data: recover from these, or stop it, move its data directory away and start it again", self)

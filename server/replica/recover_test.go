@@ -153,6 +153,24 @@ func TestRecover_refused(t *testing.T) {
 	})
 }
 
+// The status says at once that there is no master, while raft still names the one that has ended.
+func TestRecover_rightAfterTheLeaderHasEnded(t *testing.T) {
+	withLeader(t, 3, nil, func(t *testing.T, c *cluster, leader *member) {
+		c.establish()
+		survivor, other := c.others(leader)[0].r, c.others(leader)[1]
+		c.kill(other.name)
+		rec := recovery(survivor, leader.name, other.name)
+		for _, r := range []*Replica{survivor, leader.r} {
+			if err := r.Recover(rec); err == nil || !strings.Contains(err.Error(), "has a master") {
+				t.Fatalf("while the leader runs: %v", err)
+			}
+		}
+		c.kill(leader.name)
+		time.Sleep(100 * time.Millisecond)
+		must(t, survivor.Recover(rec))
+	})
+}
+
 // An empty server begins a new cluster with a saved image.
 func TestRecover_saved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

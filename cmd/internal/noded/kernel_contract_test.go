@@ -128,11 +128,11 @@ func (k kernelUnderTest) checkClock(t *testing.T) {
 		t.Error("the silence is known before the first heartbeat")
 	}
 	const session, pause = 7, 20 * time.Millisecond
-	sent := k.SinceBoot()
+	sent := k.Uptime()
 	proof := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, session), uint64(sent))
 	putFile(t, filepath.Join(k.runDir, "proof"), binary.LittleEndian.AppendUint32(proof, crc32.ChecksumIEEE(proof)))
 	time.Sleep(pause)
-	if got, silence, known := k.Silence(k.runDir); !known || got != session || silence < pause || silence > k.SinceBoot()-sent {
+	if got, silence, known := k.Silence(k.runDir); !known || got != session || silence < pause || silence > k.Uptime()-sent {
 		t.Errorf("session %d has been silent for %v (known: %v), want session %d and %v or more", got, silence, known, session, pause)
 	}
 }

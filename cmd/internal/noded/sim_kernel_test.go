@@ -138,7 +138,7 @@ type daemonKernel struct {
 	alive context.Context
 }
 
-func (k daemonKernel) SinceBoot() time.Duration { return k.sinceBoot(0)() }
+func (k daemonKernel) Uptime() time.Duration { return k.sinceBoot(0)() }
 
 // Silence reads the time in the file itself, since client.Silence subtracts it from the real clock.
 func (k daemonKernel) Silence(runDir string) (uint64, time.Duration, bool) {
@@ -147,7 +147,7 @@ func (k daemonKernel) Silence(runDir string) (uint64, time.Duration, bool) {
 	if !known || err != nil {
 		return 0, 0, false
 	}
-	return session, k.SinceBoot() - time.Duration(binary.LittleEndian.Uint64(proof[8:])), true
+	return session, k.Uptime() - time.Duration(binary.LittleEndian.Uint64(proof[8:])), true
 }
 
 func (k daemonKernel) IsAlive(id jobtree.Process) bool {

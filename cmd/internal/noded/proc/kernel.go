@@ -13,8 +13,8 @@ import (
 
 // Kernel is the clock and the processes of a machine. The simulator has its own.
 type Kernel interface {
-	// SinceBoot returns the time since the boot, which means the same to the daemon's next process.
-	SinceBoot() time.Duration
+	// Uptime returns the time since the boot, which means the same to the daemon's next process.
+	Uptime() time.Duration
 	// Silence is client.Silence by that clock.
 	Silence(runDir string) (session uint64, silence time.Duration, known bool)
 	// IsAlive reports whether a process has not ended. A stopped one is alive.
@@ -30,8 +30,8 @@ type Kernel interface {
 // Linux is the Kernel of this machine.
 type Linux struct{}
 
-// SinceBoot implements Kernel.
-func (Linux) SinceBoot() time.Duration { return boot.Elapsed() }
+// Uptime implements Kernel.
+func (Linux) Uptime() time.Duration { return boot.Elapsed() }
 
 // Silence implements Kernel.
 func (Linux) Silence(runDir string) (uint64, time.Duration, bool) { return client.Silence(runDir) }

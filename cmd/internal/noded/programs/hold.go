@@ -60,7 +60,7 @@ func (p *Programs) dropHolds(job jobtree.Condemned) (changed []*Record) {
 func (p *Programs) holdLeft(r *Record) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return r.Hold.left(p.kernel.SinceBoot())
+	return r.Hold.left(p.kernel.Uptime())
 }
 
 // HoldForServers returns the milliseconds for which the servers are to retain the locks of a program after its logout.

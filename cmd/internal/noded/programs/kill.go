@@ -174,7 +174,7 @@ func (k *killing) condemn(order killOrder) []jobtree.Condemned {
 	}
 	// A grace period counts from the first announcement. That of a lease gets its own, since SIGKILL must follow it: see isPastGrace.
 	if firstForLease := order.reason == leaseExpiring && e.Reason != leaseExpiring; e.Reason == 0 || firstForLease {
-		e.Reason, e.At = order.reason, k.kernel.SinceBoot()
+		e.Reason, e.At = order.reason, k.kernel.Uptime()
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()

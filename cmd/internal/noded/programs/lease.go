@@ -104,7 +104,7 @@ func (p *Programs) guardAll() {
 	p.startKill(guarded, func(k *killing) {
 		silence := k.silence()
 		k.guard(silence.lasts, silence.known && silence.session != k.r.Daemon)
-		k.guardMaxTime(p.kernel.SinceBoot()) // afterwards: leases are more urgent
+		k.guardMaxTime(p.kernel.Uptime()) // afterwards: leases are more urgent
 	})
 }
 
@@ -200,5 +200,5 @@ func (k *killing) enforceLeases(silence time.Duration, reason gulmv1.KillReason)
 // kill has been reported, and the rest of a job would keep other hosts from repeating it.
 func (p *Programs) isPastGrace(r *Record, lease LeaseDeadlines) bool {
 	e := p.endingOf(r)
-	return e.Reason == leaseExpiring && p.kernel.SinceBoot()-e.At >= lease.Kill-lease.Term
+	return e.Reason == leaseExpiring && p.kernel.Uptime()-e.At >= lease.Kill-lease.Term
 }

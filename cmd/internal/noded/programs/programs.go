@@ -97,7 +97,7 @@ func Open(dir string, s Servers, k Kernel, log *slog.Logger) (*Programs, error) 
 			return nil, err
 		}
 	}
-	p.killed = openKillReports(dir, k.SinceBoot, log)
+	p.killed = openKillReports(dir, k.Uptime, log)
 	if err := p.load(); err != nil {
 		return nil, err
 	}

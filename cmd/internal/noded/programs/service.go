@@ -152,7 +152,7 @@ func (s Service) Hold(ctx context.Context, req *gulmv1.HoldRequest) (*gulmv1.Hol
 	if ms < 0 || ms > int64(math.MaxInt64/time.Millisecond) {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "hold_ms is %d, which is negative or too large", ms)
 	}
-	return &gulmv1.HoldReply{}, s.Programs.setHold(r, minHold{s.Programs.kernel.SinceBoot(), time.Duration(ms) * time.Millisecond})
+	return &gulmv1.HoldReply{}, s.Programs.setHold(r, minHold{s.Programs.kernel.Uptime(), time.Duration(ms) * time.Millisecond})
 }
 
 // Enclosing implements gulmv1.LocalServiceServer.

@@ -48,7 +48,7 @@ func (p *Programs) setTerms(r *Record, job string, lease LeaseDeadlines, req *gu
 		r.Terms.Exec = cmp.Or(exec, r.Terms.Exec)
 		if ms := req.GetMaxTimeMs(); ms != 0 {
 			const century = 100 * 365 * 24 * time.Hour // keeps sums from overflowing
-			until := p.kernel.SinceBoot() + time.Duration(min(ms, century.Milliseconds()))*time.Millisecond
+			until := p.kernel.Uptime() + time.Duration(min(ms, century.Milliseconds()))*time.Millisecond
 			r.Terms.Until = min(until, cmp.Or(r.Terms.Until, math.MaxInt64))
 		}
 	})

@@ -17,8 +17,7 @@ type functions map[string][]version
 type version struct {
 	// dir is that of its package, and name includes its receiver.
 	dir, name string
-	// lines are the outlines of its body.
-	lines []string
+	body      string
 }
 
 // add takes the functions of a file. One that cannot be parsed has none, so all its lines count as changed.
@@ -30,22 +29,22 @@ func (f functions) add(dir string, source []byte) {
 	for _, declaration := range file.Decls {
 		if d, ok := declaration.(*ast.FuncDecl); ok && d.Body != nil {
 			name, body := outline(d.Name.Name), source[d.Body.Pos()-file.FileStart:d.Body.End()-file.FileStart]
-			f[name] = append(f[name], version{dir: dir, name: functionName(d), lines: outlines(string(body))})
+			f[name] = append(f[name], version{dir: dir, name: functionName(d), body: string(body)})
 		}
 	}
 }
 
-// hadLine reports whether a function has come from another package or type, where it had the line of its body with that index, and
-// had it as often. Its version there has the same name, and more than half of the lines.
+// hadLine reports whether a function is unchanged, or has come from another package or type where it had the line of its body with
+// that index, and had it as often. Its version there has the same name, and more than half of the lines.
 func (f functions) hadLine(dir, function, body string, index int) bool {
 	versions := f[outline(function)]
-	if slices.ContainsFunc(versions, func(v version) bool { return v.dir == dir && v.name == function }) {
-		return false // it was edited in place, where another qualifier or order is a real change
+	if i := slices.IndexFunc(versions, func(v version) bool { return v.dir == dir && v.name == function }); i >= 0 {
+		return versions[i].body == body // within its type, another qualifier or order is a real change
 	}
 	lines := outlines(body)
 	now := countLines(lines)
 	for _, earlier := range versions {
-		before := countLines(earlier.lines)
+		before := countLines(outlines(earlier.body))
 		shared, all := 0, 0
 		for line, count := range now {
 			shared += min(count, before[line])

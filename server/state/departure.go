@@ -9,10 +9,10 @@ const departureLevel = 3
 const presumedLevel = 5
 
 func (s *State) noteDeparture(x *member.Session, how member.Departure) {
-	n, _ := s.members.Node(x.Node)
-	mayBeNoNode := x.LoginID == forgottenLogin() && n.Departure == member.NoDeparture
-	if mayBeNoNode && s.Level() >= presumedLevel {
-		return
+	if x.LoginID == forgottenLogin() && s.Level() >= presumedLevel {
+		if n, _ := s.members.Node(x.Node); n.Departure == member.NoDeparture {
+			return
+		}
 	}
 	if s.Level() >= departureLevel {
 		s.members.NoteDeparture(x, how)

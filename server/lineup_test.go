@@ -260,6 +260,28 @@ func TestServers_WaitsForAMajority(t *testing.T) {
 	})
 }
 
+// TestServers_RestartedServerReachesAVoterThatIsToBeRemoved: it has the longer log, and needs that vote.
+func TestServers_RestartedServerReachesAVoterThatIsToBeRemoved(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Spares: 1}, func(t *testing.T, w *world) {
+		w.awaitServers()
+		dies := w.Master()
+		leaves, stays := w.others(dies)[0], w.others(dies)[1]
+		w.change(adding("lk4")) // which is not installed yet
+		w.change(removing(leaves))
+		time.Sleep(2 * time.Second)
+		w.KillServer(leaves)
+		w.boot("n1")
+		w.KillServer(dies)
+		w.KillServer(stays)
+
+		w.StartServer(stays)
+		w.StartServer(leaves)
+		if master := w.AwaitMaster(15 * time.Second); master != stays {
+			t.Errorf("%s is master, want %s", master, stays)
+		}
+	})
+}
+
 // TestServers_MinorityChangesNothing: a master that is cut off from the others takes no word, and
 // the others go on with the change that it had begun.
 func TestServers_MinorityChangesNothing(t *testing.T) {

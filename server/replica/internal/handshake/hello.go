@@ -41,8 +41,9 @@ const (
 	fieldFormer            // name of the cluster that the server belonged to
 	fieldLevel             // level, release
 
-	fieldUnused = 9  // nothing uses locks on the machine of a server with an empty disk; no value
-	fieldDir    = 10 // the data directory
+	fieldUnused  = 9  // nothing uses locks on the machine of a server with an empty disk; no value
+	fieldDir     = 10 // the data directory
+	fieldAddress = 11 // where the server listens
 )
 
 // Limits of names and of the configuration digest, in bytes.
@@ -82,6 +83,7 @@ type Hello struct {
 	Level   uint32 // as in Config
 	Release string
 	Dir     string // the data directory, for display; at most maxName bytes are sent
+	Address string // where other servers reach it; empty from release 0.4.0 and earlier
 }
 
 // VerdictCode says why a connection is refused.
@@ -180,6 +182,9 @@ func (h Hello) appendFields(b []byte) []byte {
 	if h.Dir != "" {
 		field(fieldDir, []byte(h.Dir[:min(len(h.Dir), MaxName)]))
 	}
+	if h.Address != "" {
+		field(fieldAddress, []byte(h.Address))
+	}
 	return b
 }
 
@@ -261,6 +266,8 @@ func (h *Hello) setField(number byte, value *cursor) {
 		h.Host = string(value.b)
 	case fieldDir:
 		h.Dir = strings.ToValidUTF8(string(value.b), "?")
+	case fieldAddress:
+		h.Address = string(value.b)
 	case fieldFormer:
 		h.Former = string(value.b)
 	case fieldUnused:

@@ -143,6 +143,7 @@ func (s *Layer) conclude(conn net.Conn, peer string, h handshake.Hello, ours, th
 	switch refusal.Code {
 	case handshake.VerdictOK:
 		s.identify(conn, h)
+		s.cfg.Servers.Introduce(roster.Peer{Name: h.Server, RaftAddr: h.Address})
 		s.Met(h.Server, h.Starts)
 		return nil
 	case handshake.VerdictUnfounded, handshake.VerdictNewServer:

@@ -103,6 +103,9 @@ func (r *Registry) Hello(target string) handshake.Hello {
 		Release:    r.cfg.Release,
 		Dir:        r.cfg.Dir,
 	}
+	if own := r.cfg.Servers.AddressesOf(r.cfg.Server); len(own) > 0 {
+		h.Address = own[0]
+	}
 	if h.Roster.Cluster == "" {
 		h.Unused = r.cfg.Node == nil || !r.cfg.Node()
 		if h.Unused && r.cfg.Seen != nil {

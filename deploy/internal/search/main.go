@@ -88,7 +88,7 @@ func run(ctx context.Context, out io.Writer, exact bool, only string, args []str
 	}
 	deal(targets, seed)
 	fmt.Fprintf(out, "searching for %v with GULM_SEED=%d\n", limit, seed)
-	s := &search{targets: targets, exact: exact, corpus: filepath.Join(cache, "fuzz", "lock_gulmd"), out: out}
+	s := &search{targets: targets, exact: exact, corpus: filepath.Join(cache, "fuzz", "lock_gulmd"), out: out, reached: reach{}}
 	s.run(ctx, limit)
 	slices.SortFunc(targets, func(a, b *target) int { return strings.Compare(a.String(), b.String()) })
 	return errors.Join(s.report(), context.Cause(ctx))

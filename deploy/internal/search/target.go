@@ -24,9 +24,9 @@ type target struct {
 	seeds *rand.Rand
 
 	// The search's mutex guards these. A target that has failed or was skipped does not run again.
-	spent                    time.Duration
-	passed                   int
-	running, failed, skipped bool
+	spent                     time.Duration
+	passed                    int
+	reserved, failed, skipped bool
 }
 
 func (t *target) isFuzz() bool { return strings.HasPrefix(t.name, "Fuzz") }
@@ -68,10 +68,9 @@ func (t *target) fuzz(ctx context.Context, limit time.Duration, corpus string) o
 	return outcome{skipped: t.wasSkipped(out)}
 }
 
-// tryNewSeed runs a seeded test once. exact says that its binary has the seeded runtime.
-func (t *target) tryNewSeed(ctx context.Context, exact bool) outcome {
-	// Tests count up from the seed, and some convert it to int.
-	seed := fmt.Sprint("GULM_SEED=", 1<<20+t.seeds.IntN(1<<30))
+// trySeed runs a seeded test once. exact says that its binary has the seeded runtime.
+func (t *target) trySeed(ctx context.Context, first int, exact bool) outcome {
+	seed := fmt.Sprint("GULM_SEED=", first)
 	args, flags := []string{"-test.timeout=10m", "-test.run=^" + t.name + "$"}, ""
 	if exact {
 		args = append(args, "-test.cpu=1", "-test.parallel=1")
@@ -81,7 +80,7 @@ func (t *target) tryNewSeed(ctx context.Context, exact bool) outcome {
 	if err != nil {
 		return outcome{output: out, replay: fmt.Sprintf("%s go test -count=1 -tags %s%s %s -run '^%s$'", seed, t.tags(), flags, t.dir, t.name)}
 	}
-	return outcome{skipped: t.wasSkipped(out)}
+	return outcome{output: out, skipped: t.wasSkipped(out)}
 }
 
 func (t *target) wasSkipped(out string) bool { return strings.Contains(out, "--- SKIP: "+t.name+" ") }

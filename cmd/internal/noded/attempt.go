@@ -11,7 +11,6 @@ import (
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/cmd/internal/service/lastgood"
-	"lock_gulmd/cmd/internal/service/systemd"
 )
 
 // attemptPause is the time between two attempts to take over.
@@ -25,7 +24,7 @@ func (o origin) takeOver(c choice, signals chan os.Signal, log *slog.Logger) err
 		if err == nil || loggedIn {
 			return err
 		}
-		p, unguarded := programs.Open(c.RunDir, nil, programsKernel{linux{}}, log)
+		p, unguarded := programs.Open(c.RunDir, nil, programsKernel{o.kernel}, log)
 		if unguarded != nil {
 			return errors.Join(err, fmt.Errorf("leased jobs are not supervised: %w", unguarded))
 		}
@@ -43,7 +42,7 @@ func (o origin) takeOver(c choice, signals chan os.Signal, log *slog.Logger) err
 		go func() { next <- o.chooseAgain(runDir, slow) }() // not awaited: files may block
 		select {
 		case <-signals:
-			if askStopKind() != stopForRestart {
+			if o.kernel.stopKind() != stopForRestart {
 				p.KillLeased()
 			}
 			p.Close()
@@ -60,7 +59,7 @@ func (o origin) attempt(c choice, signals chan os.Signal, log *slog.Logger) (log
 		return false, errUnusable
 	}
 	c.simulatedBoot, c.inherits = o.simulatedBoot, c.inherited != nil
-	d, err := newDaemon(c.Settings, linux{runDir: c.RunDir, log: log}, log)
+	d, err := newDaemon(c.Settings, o.kernel, log)
 	if err != nil {
 		return false, err
 	}
@@ -91,7 +90,7 @@ func (o origin) attempt(c choice, signals chan os.Signal, log *slog.Logger) (log
 	if d.loggedOut {
 		forget()
 	}
-	if restarts := os.Getenv(systemd.NotifyEnv) != "" || bridge.For() != 0; err != nil && !restarts {
+	if err != nil && !o.kernel.restarts() {
 		d.programs.KillLeased()
 	}
 	return true, err
@@ -132,7 +131,7 @@ func (o origin) guardAfterStop(log *slog.Logger) {
 		return
 	}
 	defer unlock()
-	if p, err := programs.Open(left.runDir, nil, programsKernel{linux{}}, log); err == nil {
+	if p, err := programs.Open(left.runDir, nil, programsKernel{o.kernel}, log); err == nil {
 		p.Close()
 		if p.HasLostLocks() { // else a delay of the next process could get the node fenced
 			p.FinishKills(programs.KillTimeout)

@@ -38,8 +38,8 @@ func inOutageWith(t *testing.T, f fault, servers int, test func(o *outage)) {
 	for seed := range gulmtest.Seeds(t, 1) {
 		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
-			s := newSimulation(t, seed, dir, f, false)
-			s.start(gulmtest.ClusterOptions{Servers: servers, Nodes: 2, Settings: "fence_start_delay = 45.0"}, 0)
+			s := newSimulation(t, seed, dir, f)
+			s.start(gulmtest.ClusterOptions{Servers: servers, Nodes: 2, Settings: "fence_start_delay = 45.0"})
 			defer s.close()
 			time.Sleep(5 * time.Second) // the node daemons log in
 			test(&outage{s, t})

@@ -43,8 +43,8 @@ func withResident(t *testing.T, lease time.Duration, test func(r *resident)) {
 	for seed := range gulmtest.Seeds(t, 1) {
 		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
-			s := newSimulation(t, seed, dir, "", false)
-			s.start(gulmtest.ClusterOptions{Servers: 1, Nodes: 2, ClusterLease: lease}, 0)
+			s := newSimulation(t, seed, dir, "")
+			s.start(gulmtest.ClusterOptions{Servers: 1, Nodes: 2, ClusterLease: lease})
 			defer s.close()
 			time.Sleep(5 * time.Second) // the node daemons log in
 			r := &resident{outage: &outage{s, t}, process: s.machine("n1").start()}
@@ -89,7 +89,7 @@ func (r *resident) wantSessions(want int) {
 	time.Sleep(45 * time.Second)
 	r.wantFenced(false)
 	m := r.machine("n1")
-	d := locked(&m.mu, func() *daemonRun { return m.daemon })
+	d := m.serving()
 	if records := d.programs.List(); len(records) != want {
 		r.t.Errorf("the node daemon has %d records, want %d", len(records), want)
 	}

@@ -39,12 +39,9 @@ func (o *outage) wantNoTrace() {
 	o.cluster.StartServer("lk1")
 	time.Sleep(2 * time.Minute)
 	o.wantFenced(false)
-	m := o.machine("n1")
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.daemon == nil {
+	if d := o.machine("n1").serving(); d == nil {
 		o.t.Error("n1 has no node daemon")
-	} else if left, err := m.daemon.programs.List(), m.daemon.failure(); len(left) > 0 || err != nil {
+	} else if left, err := d.programs.List(), d.failure(); len(left) > 0 || err != nil {
 		o.t.Errorf("the node daemon still has %v; its failure: %v", left, err)
 	}
 }

@@ -56,9 +56,10 @@ func findPredecessor(runDir string) *predecessor {
 	return p
 }
 
-// origin is where the settings of this process come from.
+// origin is where the settings of this process come from, and the machine on which it runs.
 type origin struct {
-	flags *pflag.FlagSet
+	kernel kernel
+	flags  *pflag.FlagSet
 	// badFlags is the error of the command line, nil for none.
 	badFlags      error
 	simulatedBoot string

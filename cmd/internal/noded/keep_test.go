@@ -24,9 +24,9 @@ func inKeeping(t *testing.T, opt gulmtest.ClusterOptions, test func(*keeping)) {
 	for seed := range gulmtest.Seeds(t, 1) {
 		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
-			k := &keeping{newSimulation(t, seed, dir, "", false), t}
+			k := &keeping{newSimulation(t, seed, dir, ""), t}
 			opt.Servers, opt.Nodes = max(opt.Servers, 1), 2
-			k.start(opt, 0)
+			k.start(opt)
 			defer k.close()
 			time.Sleep(5 * time.Second) // the node daemons log in
 			test(k)

@@ -1,20 +1,28 @@
 package noded
 
 import (
-	"log/slog"
+	"context"
 	"net"
+	"os"
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/service/bridge"
+	"lock_gulmd/cmd/internal/service/systemd"
 )
 
 // kernel is what the daemon asks the operating system. A simulated machine has another one.
 type kernel interface {
 	proc.Kernel
-	// listen creates a socket. The credentials tell which process is at the other end of a connection.
-	listen(s *socket) (net.Listener, credentials.TransportCredentials, error)
+	// connect is client.Dial over the machine's network.
+	connect(ctx context.Context, cfg client.Config) (*client.Node, error)
+	// listen creates a socket of a daemon. The credentials tell which process is at the other end of a connection.
+	listen(d *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error)
+	// restarts reports whether another process follows if the daemon fails.
+	restarts() bool
 	// stopKind says why the daemon is asked to end.
 	stopKind() stopKind
 }
@@ -25,15 +33,17 @@ type programsKernel struct{ kernel }
 func (k programsKernel) ShutsDown() bool { return k.stopKind() == stopForShutdown }
 
 // linux is the kernel of a real machine.
-type linux struct {
-	proc.Linux
-	runDir string
-	log    *slog.Logger
+type linux struct{ proc.Linux }
+
+func (linux) connect(ctx context.Context, cfg client.Config) (*client.Node, error) {
+	return client.Dial(ctx, cfg)
 }
 
-func (k linux) listen(s *socket) (net.Listener, credentials.TransportCredentials, error) {
-	l, err := s.listen(k.runDir, k.log)
+func (linux) listen(d *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error) {
+	l, err := s.listen(d.settings.RunDir, d.log)
 	return l, peerCredentials{insecure.NewCredentials(), s}, err
 }
 
 func (linux) stopKind() stopKind { return askStopKind() }
+
+func (linux) restarts() bool { return os.Getenv(systemd.NotifyEnv) != "" || bridge.For() != 0 }

@@ -56,8 +56,8 @@ func realKernel(t *testing.T) kernelUnderTest {
 }
 
 func simulatedKernel(t *testing.T) kernelUnderTest {
-	s := newSimulation(t, &gulmtest.Seed{Campaign: gulmtest.NewCampaign(t)}, t.TempDir(), "", false)
-	s.build(gulmtest.ClusterOptions{}, 0)
+	s := newSimulation(t, &gulmtest.Seed{Campaign: gulmtest.NewCampaign(t)}, t.TempDir(), "")
+	s.build(gulmtest.ClusterOptions{})
 	t.Cleanup(s.cluster.Close)
 	m := &machine{sim: s, ctx: t.Context(), name: "n1", runDir: s.dir, booted: time.Now(), processes: map[string]*simulated{}}
 	return kernelUnderTest{daemonKernel{m, t.Context()}, m.runDir, func(login string) (proc.Process, func()) {

@@ -53,7 +53,7 @@ func (all *listeners) retry(s *socket, err error) {
 }
 
 func (all *listeners) add(s *socket) error {
-	l, creds, err := all.d.kernel.listen(s)
+	l, creds, err := all.d.kernel.listen(all.d, s)
 	if err != nil {
 		return err
 	}

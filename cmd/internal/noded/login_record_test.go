@@ -96,8 +96,8 @@ func TestCall_WaitsForTheMasterOnASlowLink(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, 1) {
 		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
-			s := newSimulation(t, seed, dir, "", false)
-			s.start(gulmtest.ClusterOptions{Servers: 1, Nodes: 2, HeartbeatRate: 10 * time.Second, AllowedMisses: 4}, 0)
+			s := newSimulation(t, seed, dir, "")
+			s.start(gulmtest.ClusterOptions{Servers: 1, Nodes: 2, HeartbeatRate: 10 * time.Second, AllowedMisses: 4})
 			defer s.close()
 			time.Sleep(5 * time.Second) // the node daemons log in
 			synctest.Wait()
@@ -181,7 +181,7 @@ type failingSocket struct {
 	name string
 }
 
-func (k failingSocket) listen(s *socket) (net.Listener, credentials.TransportCredentials, error) {
+func (k failingSocket) listen(_ *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error) {
 	if s.name == k.name {
 		return nil, nil, syscall.ENOSPC
 	}

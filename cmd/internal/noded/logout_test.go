@@ -19,8 +19,8 @@ func TestLogout_WithoutServersReleasesKeptLocks(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, 1) {
 		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
-			s := newSimulation(t, seed, dir, "", false)
-			s.start(gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, 0)
+			s := newSimulation(t, seed, dir, "")
+			s.start(gulmtest.ClusterOptions{Servers: 1, Nodes: 2})
 			defer s.close()
 			time.Sleep(5 * time.Second) // the node daemons log in
 

@@ -103,7 +103,7 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	lenient := flags.Bool("lenient", false, settings.LenientUsage)
 	logins := flags.Bool(loginsFlag, false, "")
 	_ = flags.MarkHidden(loginsFlag)
-	o := origin{flags: flags, badFlags: settings.ParseFlags(flags, args), simulatedBoot: simulatedBoot}
+	o := origin{kernel: linux{}, flags: flags, badFlags: settings.ParseFlags(flags, args), simulatedBoot: simulatedBoot}
 	if o.badFlags == nil && flags.NArg() > 0 {
 		o.badFlags = fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}
@@ -173,16 +173,22 @@ func (o origin) run(c choice, log *slog.Logger) error {
 	if bridge.For() == 0 {
 		bridge.Relieve(c.RunDir, reliefLimit)
 	}
-	unlock, err := lockFolder(c.RunDir)
+	unlock, err := c.claimRunDir()
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	if c.inherited == nil { // a record is then of an earlier boot or login, and would pass for that of this one
-		_ = lastgood.Remove(recordDirOf(c.RunDir))
-	}
 	go bridgeSignals(received, signals, c.RunDir, log) // not awaited: the start of a bridge may need a daemon
 	return o.takeOver(c, signals, log)
+}
+
+// claimRunDir is lockFolder for a daemon that starts.
+func (c *choice) claimRunDir() (unlock func(), err error) {
+	unlock, err = lockFolder(c.RunDir)
+	if err == nil && c.inherited == nil { // a record is then of an earlier boot or login, and would pass for that of this one
+		_ = lastgood.Remove(recordDirOf(c.RunDir))
+	}
+	return unlock, err
 }
 
 // pidFile, in the run directory, is locked by the daemon.
@@ -306,7 +312,7 @@ func (d *nodeDaemon) login(certificates lastgood.Certificates, signals chan os.S
 		case <-over:
 		}
 	})
-	node, err := client.Dial(ctx, cfg)
+	node, err := d.kernel.connect(ctx, cfg)
 	close(over)
 	waiting.Wait()
 	if stopped && err != nil {

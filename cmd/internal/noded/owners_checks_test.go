@@ -205,7 +205,7 @@ func (o *owners) sessionsLeft() []string {
 }
 
 func (h *ownerHost) recordsLeft() (found []string) {
-	run := locked(&h.mu, func() *daemonRun { return h.daemon })
+	run := h.serving()
 	if run == nil {
 		return []string{h.name + " has no node daemon"}
 	}

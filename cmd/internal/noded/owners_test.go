@@ -32,7 +32,7 @@ func TestNothingOutlivesItsOwner(t *testing.T) {
 			for seed := range gulmtest.Seeds(t, *schedules) {
 				dir := proctest.MemoryDir(t)
 				synctest.Test(t, func(t *testing.T) {
-					o := &owners{simulation: newSimulation(t, seed, dir, "", false), leasesOnly: kind == "leases", reported: map[string]int{}}
+					o := &owners{simulation: newSimulation(t, seed, dir, ""), leasesOnly: kind == "leases", reported: map[string]int{}}
 					o.run()
 				})
 			}
@@ -78,7 +78,7 @@ func (o *owners) run() {
 	if o.leasesOnly {
 		opt.ClusterLease = ownersLease
 	}
-	o.build(opt, 0)
+	o.build(opt)
 	defer o.close()
 	for _, name := range o.cluster.NodeNames() {
 		o.hosts = append(o.hosts, o.bootHost(name))

@@ -23,9 +23,12 @@ const (
 	fencedSpace  = "fenced"
 	leasedSpace  = "leased"
 	longSpace    = "long"
-	mountedSpace = "fs"
+	mountedSpace = "gfs"
 	fsJournals   = 6
 )
+
+// appClock is by how much the time namespace of the applications is ahead.
+const appClock = -20 * time.Second
 
 type lockName struct{ space, name string }
 
@@ -74,6 +77,8 @@ type app struct {
 	lease time.Duration
 	// untold is the lock of one that listens for callbacks, until the first.
 	untold atomic.Pointer[client.Lock]
+	// held is the lock that acquire has got.
+	held atomic.Pointer[client.Lock]
 	// ask ends when it is to give up its locks. over is closed when it has ended.
 	ask    context.Context
 	cancel context.CancelFunc
@@ -84,6 +89,8 @@ type app struct {
 	careful bool
 	// direct: it has a direct login. fails: it ends by a crash or a withdrawal.
 	direct, fails atomic.Bool
+	// mounted: it has got a journal.
+	mounted atomic.Bool
 	// leaseRuns reports whether it may still write, and is nil unless it watches its own lease. The mutex of apps guards it.
 	leaseRuns func() bool
 }
@@ -198,7 +205,7 @@ func (w *room) write(u *app) {
 // login logs an application in through the node daemon.
 func (u *app) login(ctx context.Context, onEnd client.ProgramEnd) (ok bool) {
 	var err error
-	u.node, err = u.machine.boot.Dial(ctx, u.machine.asProgram(u.simulated, u.name, onEnd, 0), u.askForKill)
+	u.node, err = u.machine.boot.Dial(ctx, u.machine.asProgram(u.simulated, u.name, onEnd, appClock), u.askForKill)
 	return err == nil
 }
 
@@ -216,6 +223,7 @@ func (u *app) acquire(ctx context.Context, options ...client.Option) *client.Loc
 		return nil
 	}
 	l, _ := space.Lock(ctx, u.lock.name, client.EX, options...)
+	u.held.Store(l)
 	return l
 }
 
@@ -261,7 +269,7 @@ func (w *room) longLeaseStep(s step) bool {
 // runOptions returns the options with which RunLocked takes the lock of an application, followed by more.
 func (u *app) runOptions(more ...client.RunOption) []client.RunOption {
 	cfg := client.Config{BootID: "local", Machine: u.machine.name, Container: new(bool), Probes: []client.Probe{}, Log: slog.New(slog.DiscardHandler)}
-	u.machine.asProgram(u.simulated, u.name, client.ReleaseLocks, 0)(&cfg)
+	u.machine.asProgram(u.simulated, u.name, client.ReleaseLocks, appClock)(&cfg)
 	u.askForKill(&cfg)
 	return append([]client.RunOption{client.WithConfig(cfg), client.WithLockspace(u.lock.space, u.lock.options(u.lease))}, more...)
 }
@@ -320,7 +328,7 @@ func (w *room) leaveOrphan(u *app) {
 
 // mayHaveSession returns false if the node daemon has ended the session of a program.
 func (m *machine) mayHaveSession(p *simulated) bool {
-	run := locked(&m.mu, func() *daemonRun { return m.daemon })
+	run := m.serving()
 	return run == nil || slices.ContainsFunc(run.programs.List(), func(r *programs.Record) bool { return r.PID == p.PID })
 }
 
@@ -351,6 +359,45 @@ func (w *room) loginDirectly(u *app) {
 	}
 }
 
+// workerStep starts a program that takes, converts and caches locks and byte ranges in all modes. The cluster's disk judges it.
+func (w *room) workerStep(s step) bool {
+	return !w.leasesOnly && w.startApp(s.node, lockName{}, s.rnd, func(_ *room, u *app) {
+		if !u.login(u.ask, client.ReleaseLocks) {
+			return
+		}
+		alive := oneOf(u.rnd, u.ask, u.machine.ctx) // it is killed, or finishes its round
+		defer context.AfterFunc(alive, u.host.Crash)()
+		defer time.AfterFunc(anyOrder(u.rnd, time.Second, time.Minute), u.stop).Stop()
+		w.work.Work(alive, u.ask, gulmtest.Process{Boot: u.machine.boot, Host: u.work, Name: u.name}, u.node)
+		if u.ask.Err() == nil && u.node.Err() != nil {
+			w.checkBlame(u.machine, "without the session of an application")
+		}
+		_ = u.node.Logout(alive)
+	}) != nil
+}
+
+// disturbApp does something for a while to an application that has no heartbeats of its own.
+func (w *room) disturbApp(s step, begin, end func(*app)) bool {
+	u := w.target(s, func(u *app) bool { return !u.direct.Load() })
+	if u == nil {
+		return false
+	}
+	begin(u)
+	w.running.Go(func() {
+		timing.Sleep(w.ctx, anyOrder(s.rnd, 10*time.Millisecond, 20*time.Second))
+		end(u)
+	})
+	return true
+}
+
+func (w *room) stopAppStep(s step) bool { return w.disturbApp(s, (*app).pause, (*app).resume) }
+
+func (w *room) cutAppStep(s step) bool {
+	net := w.cluster.Net
+	cut := func(u *app) { net.Partition([]string{u.name}, []string{u.machine.host.Name()}, gulmtest.Reset) }
+	return w.disturbApp(s, cut, func(u *app) { net.Heal(u.name, u.machine.host.Name()) })
+}
+
 func (w *room) exitStep(s step) bool {
 	u := w.target(s, func(*app) bool { return true })
 	if u != nil {
@@ -375,100 +422,6 @@ func (w *room) failDirectStep(s step) bool {
 	u.host.Crash()
 	u.cancel()
 	return true
-}
-
-func isMount(u *app) bool { return u.wants != nil }
-
-func (w *room) withdrawStep(s step) bool {
-	u := w.target(s, isMount)
-	if u != nil {
-		u.fails.Store(true)
-		u.stop()
-	}
-	return u != nil
-}
-
-func (w *room) mountStep(s step) bool {
-	return !w.leasesOnly && w.changeFile(s.node, lockName{mountedSpace, oneOf(s.rnd, "a", "b", "c")}) != nil
-}
-
-// changeFile lets a node take a lock of the file system, which it mounts if necessary.
-func (w *room) changeFile(node string, l lockName) *app {
-	mounts := w.appsThat(func(u *app) bool { return u.machine.name == node && isMount(u) })
-	if len(mounts) == 0 {
-		mounts = append(mounts, w.startApp(node, l, nil, (*room).mount))
-	}
-	u := mounts[0]
-	if u != nil && len(u.wants) < cap(u.wants) {
-		u.wants <- l
-	}
-	return u
-}
-
-// mount is a file system. It writes a record into its journal for each lock, and flushes them only when it unmounts.
-func (w *room) mount(u *app) {
-	m, fs, me := u.machine, w.apps.fs, u.machine.holder(u.name)
-	if !u.login(m.ctx, client.FenceNode) {
-		return
-	}
-	defer func() { _ = u.node.Logout(m.ctx) }() // it fails with the machine
-	replay := func(ctx context.Context, r client.Recovery) error {
-		if err := fs.BeginReplay(me, r.JID, r.Node); err != nil {
-			return err
-		}
-		if !timing.Sleep(ctx, 50*time.Millisecond) {
-			_ = fs.EndReplay(me, r.JID, false) // the disk has ended that of a dead machine
-			return ctx.Err()
-		}
-		return fs.EndReplay(me, r.JID, true)
-	}
-	space, err := u.node.Join(u.ask, mountedSpace, client.JoinOptions{})
-	if err != nil {
-		return
-	}
-	mount, err := space.Mount(u.ask, client.MountOptions{Journals: fsJournals, OnRecover: replay})
-	if err != nil {
-		return
-	}
-	jid := mount.JID()
-	fs.Mounted(me, jid, mount.First())
-	if mount.First() {
-		for i := range fsJournals {
-			_ = replay(m.ctx, client.Recovery{JID: i}) // these fail with the machine
-		}
-		_ = mount.OthersMayMount(m.ctx)
-	}
-
-	var requests sync.WaitGroup
-	asked := map[lockName]bool{}
-	for u.ask.Err() == nil {
-		select {
-		case <-u.ask.Done():
-		case l := <-u.wants:
-			if asked[l] {
-				continue
-			}
-			asked[l] = true
-			requests.Go(func() {
-				if _, err := space.Lock(u.ask, l.name, client.EX); err == nil {
-					w.granted(fs, u, l, nil)
-					_ = fs.Record(me, jid, l.String(), gulmtest.EX)
-				}
-			})
-		}
-	}
-	requests.Wait()
-	if u.fails.Load() {
-		fs.Withdrew(me, jid)
-		_ = mount.Withdraw(m.ctx)
-		return
-	}
-	for l := range asked {
-		_ = fs.Flush(me, jid, l.String())
-		fs.Released(me, l.String())
-	}
-	fs.Unmounted(me, jid)
-	_ = mount.Unmount(m.ctx)
 }
 
 func (w *room) stopApps() {
@@ -523,3 +476,6 @@ func (w *room) tryLock(u *app) {
 func (w *room) allGrantedSince(t time.Time) bool {
 	return !slices.ContainsFunc(slices.Collect(maps.Values(w.lastGrants())), func(g grant) bool { return g.at.Before(t) })
 }
+
+// muteWays are the keys of muteHolders, in a fixed order.
+var muteWays = []string{"exec", "stopped", "children"}

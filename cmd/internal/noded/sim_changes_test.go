@@ -13,6 +13,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica"
+	"lock_gulmd/server/state"
 )
 
 // These steps are actions of the operator.
@@ -74,17 +75,53 @@ func (w *room) longestExpiry() time.Duration {
 	return deckExpiry + time.Duration(w.operator.raise.Load())
 }
 
-// replaceDiskStep empties the data directory of a lock server, if no other disk is bad. The operator admits the new one later.
-func (w *room) replaceDiskStep(s step) bool {
+// replaceDiskStep empties the data directory of a lock server.
+func (w *room) replaceDiskStep(s step) bool { return w.renewServer(s, w.cluster.WipeServer) }
+
+// readdServerStep removes a lock server from the configuration, and later adds it with an empty data directory. Three must remain.
+func (w *room) readdServerStep(s step) bool {
+	return len(w.servers) > 3 && w.renewServer(s, func(name string) {
+		for !w.isRemoved(name) && timing.Sleep(w.ctx, time.Second) {
+			w.configure(func(files ccs.Source) (ccs.Source, error) { return ccs.RemoveServers(files, name) })
+		}
+		w.hit("server removed")
+		defer w.power.hold(serverOn(name))()
+		w.cluster.WipeServer(name)
+		for !w.isListed(name) && timing.Sleep(w.ctx, anyOrder(s.rnd, time.Second, 20*time.Second)) {
+			w.configure(func(files ccs.Source) (ccs.Source, error) { return ccs.AddServers(files, name) })
+		}
+	})
+}
+
+// isListed reports whether there is a master whose configuration has a lock server.
+func (w *room) isListed(name string) (listed bool) {
+	if master := w.cluster.Server(w.cluster.Master()); master != nil {
+		master.View(func(st *state.State) { listed = slices.Contains(st.Configuration().Servers, name) })
+	}
+	return listed
+}
+
+// isRemoved reports whether there is a master that has forgotten the disk and the vote of a lock server.
+func (w *room) isRemoved(name string) (removed bool) {
+	master := w.cluster.Server(w.cluster.Master())
+	if master == nil || slices.ContainsFunc(master.Status().Peers, func(p replica.PeerStatus) bool { return p.Name == name }) {
+		return false
+	}
+	master.View(func(st *state.State) { removed = !st.Disks().Has(name) })
+	return removed
+}
+
+// renewServer lets wipe take the disk of a lock server, if no other disk is bad. The operator admits the new one later.
+func (w *room) renewServer(s step, wipe func(server string)) bool {
 	name, p := w.anyServer(s), &w.power
 	isHonest := locked(&p.mu, func() bool { return p.forgetful == "" && p.lostAt.IsZero() })
-	if len(w.servers) == 1 || !isHonest || w.defects.wiped() != "" || !w.serversAgree() {
+	if len(w.servers) < 3 || !isHonest || w.defects.wiped() != "" || !w.serversAgree() {
 		return false
 	}
 	w.log.Info("disk wiped", "server", name)
-	w.cluster.WipeServer(name)
 	repair := w.damage(&defect{at: []string{name}, lasts: true, emptyDisk: true, undo: func() {}})
 	w.running.Go(func() {
+		wipe(name)
 		for pause := anyOrder(s.rnd, time.Second, 20*time.Second); timing.Sleep(w.ctx, pause); pause = 2 * time.Second {
 			if w.admitDisk(name) {
 				w.hit("new disk admitted")

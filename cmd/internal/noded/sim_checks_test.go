@@ -8,7 +8,9 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
 
@@ -29,10 +31,67 @@ func (w *room) excuseIsolated() {
 	})
 	noMajority := len(working) <= len(w.servers)/2 && slices.ContainsFunc(w.servers, w.defects.isolate)
 	for _, name := range w.all {
-		if noMajority || w.defects.isolate(name) {
+		if noMajority || w.defects.isolate(name) && len(w.reachedBy(name, working)) <= len(w.servers)/2 {
 			w.excuse(name)
 		}
 	}
+}
+
+// reachedBy returns those of the servers from which no defect of its machine keeps a node.
+func (w *room) reachedBy(node string, servers []string) []string {
+	for _, d := range w.defects.list() {
+		if !d.isolates || !slices.Contains(d.at, node) {
+			continue
+		}
+		if d.only == "" {
+			return nil
+		}
+		servers = without(servers, d.only)
+	}
+	return servers
+}
+
+// checkTold fails the test if an application still takes its lock for valid after the servers have expired its silent node (S5).
+func (w *room) checkTold() {
+	master := w.cluster.Server(w.cluster.Master())
+	if master == nil || locked(&w.power.mu, func() bool { return !w.power.lostAt.IsZero() }) {
+		return
+	}
+	for _, u := range w.appsThat(func(u *app) bool { return u.held.Load() != nil }) {
+		var n member.Node
+		master.View(func(st *state.State) { n, _ = st.Members().Node(u.machine.name) })
+		if n.State == member.Expired && !n.Fence.Alive && n.Incarnation == u.node.Incarnation() && u.held.Load().Valid() == nil {
+			w.stuck("the lock of %s is valid, although its node is expired", u.name)
+		}
+	}
+}
+
+// checkAdvice reads the status of all servers while there is no master. It may not keep advising a wait for the election, nor the
+// start of a server while all run.
+func (w *room) checkAdvice() {
+	const period, patience = 5 * time.Second, 9
+	for repeats := 0; timing.Sleep(w.ctx, period); repeats++ {
+		if wrong := w.emptyAdvice(); wrong == "" {
+			repeats = 0
+		} else if repeats >= patience {
+			w.stuck("for %v the status has said: %s", patience*period, wrong)
+		}
+	}
+}
+
+func (w *room) emptyAdvice() string {
+	if w.cluster.Master() != "" {
+		return ""
+	}
+	status := w.cluster.Diagnose()
+	allRun := !slices.ContainsFunc(status.Answers, func(a diagnosis.Answer) bool { return a.Err != nil })
+	for _, p := range status.All(time.Now()) {
+		startsServer := slices.ContainsFunc(p.Steps, func(s diagnosis.Step) bool { return s.Command == "systemctl start lock_gulmd" })
+		if allRun && startsServer || p.Kind == diagnosis.KindElection && p.Level == diagnosis.Handled {
+			return p.What + ": " + p.Remedy
+		}
+	}
+	return ""
 }
 
 // checkBlame fails the test if a running machine is treated as failed although no disk has lost anything.
@@ -102,7 +161,7 @@ func (w *room) leftover() (left string) {
 		if m == nil || w.defects.has(name) {
 			continue
 		}
-		if run := locked(&m.mu, func() *daemonRun { return m.daemon }); run != nil && len(run.programs.List()) > 0 {
+		if run := m.serving(); run != nil && len(run.programs.List()) > 0 {
 			return fmt.Sprintf("the daemon of %s has %v", name, run.programs.List())
 		}
 	}

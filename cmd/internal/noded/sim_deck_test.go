@@ -5,6 +5,7 @@ package noded
 import (
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"lock_gulmd/proto/timing"
 )
@@ -23,12 +24,16 @@ var workCards = []card{
 	{"lock", 4, starts((*room).holdLock)},
 	{"job", 3, starts((*room).runLocked)},
 	{"crowd of jobs", 1, (*room).crowdStep},
+	{"worker", 3, (*room).workerStep},
 	{"long lease", 2, (*room).longLeaseStep},
 	{"orphan", 2, starts((*room).leaveOrphan)},
 	{"direct login", 2, starts((*room).loginDirectly)},
 	{"mount", 4, (*room).mountStep},
 	{"exit", 2, (*room).exitStep},
 	{"withdrawal", 1, (*room).withdrawStep},
+	{"mount crashes", 1, (*room).crashMountStep},
+	{"application stopped", 1, (*room).stopAppStep},
+	{"application cut off", 1, (*room).cutAppStep},
 	{"direct login stops or crashes", 2, (*room).failDirectStep},
 }
 
@@ -36,6 +41,8 @@ var workCards = []card{
 var eventCards = []card{
 	{"daemon restart", 1, (*room).daemonRestartStep},
 	{"daemon restart later", 1, later((*room).daemonRestartStep)},
+	{"daemon asked to stop", 1, (*room).stopDaemonStep},
+	{"connections reset", 1, (*room).resetStep},
 	{"clean reboot", 1, func(w *room, s step) bool { return w.shutDown(s.node) }},
 	{"power cycle", 2, func(w *room, s step) bool { return w.cut(s.node, upTo(s.rnd, 1000)) }},
 	{"death", 2, (*room).deathStep},
@@ -44,6 +51,7 @@ var eventCards = []card{
 	{"blackout", 2, (*room).blackoutStep},
 	{"expiry time changed", 1, (*room).expiryStep},
 	{"disk replaced", 1, (*room).replaceDiskStep},
+	{"server removed and added", 3, (*room).readdServerStep},
 	{"setting changed", 1, (*room).settingStep},
 	{"node added or removed", 2, (*room).spareStep},
 	{"node expired by the operator", 1, (*room).expireStep},
@@ -66,11 +74,38 @@ var defectCards = []card{
 	{"server stopped", 2, breaks((*room).stopServer)},
 	{"machine off", 2, breaks((*room).switchOff)},
 	{"daemons paused", 1, breaks((*room).pauseDaemons)},
+	{"settings file faulty", 2, breaks((*room).breakSettings)},
 }
 
 func (w *room) daemonRestartStep(s step) bool {
 	m := w.live(s.node)
 	return m != nil && m.tryKillDaemon()
+}
+
+// stopDaemonStep is a restart by the service manager, or a plain SIGTERM.
+func (w *room) stopDaemonStep(s step) bool {
+	m := w.live(s.node)
+	if m == nil {
+		return false
+	}
+	if run := locked(&m.mu, func() *daemonRun { return m.daemon }); run != nil && s.rnd.IntN(2) == 0 {
+		run.restarting.Store(true)
+	}
+	return m.stopDaemon()
+}
+
+// resetStep ends the connections of a machine a few times, so that a reset can hit the recovery from the one before.
+func (w *room) resetStep(s step) bool {
+	name := w.anyMachine(s)
+	for range oneOf(s.rnd, 1, 2, 3) {
+		for _, host := range w.hostsOf(name) {
+			for _, other := range w.hostsOf(without(w.all, name)...) {
+				w.cluster.Net.Break(host, other)
+			}
+		}
+		time.Sleep(upTo(s.rnd, 100))
+	}
+	return true
 }
 
 func (w *room) crowdStep(s step) (started bool) {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"lock_gulmd/cmd/internal/service/lastgood"
 	"lock_gulmd/fence/sim"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
@@ -21,6 +22,8 @@ type defect struct {
 	at []string
 	// isolates: it may keep these machines from reaching others in time.
 	isolates bool
+	// only, if set, is the one lock server from which it keeps their nodes.
+	only string
 	// apply is called again after each repair, since undo may repair other defects of its kind as well. It may be nil.
 	apply, undo func()
 	// aftermath is how long it can delay the servers after its repair.
@@ -209,7 +212,9 @@ func (w *room) cutOff(s step) *defect {
 
 func (w *room) cutLink(s step) *defect {
 	server, way := w.anyServer(s), s.rnd.IntN(3)
-	return w.separate([]string{oneOf(s.rnd, without(w.all, server)...)}, []string{server}, way != 0, way != 1, silentOrReset(s)...)
+	d := w.separate([]string{oneOf(s.rnd, without(w.all, server)...)}, []string{server}, way != 0, way != 1, silentOrReset(s)...)
+	d.only = server
+	return d
 }
 
 func (w *room) partition(s step) *defect {
@@ -219,7 +224,7 @@ func (w *room) partition(s step) *defect {
 // closePort is a defect of a server by which some machines cannot use a port of others.
 func (w *room) closePort(s step, server string, from, to []string, port string) *defect {
 	net, how := w.cluster.Net, silentOrReset(s)
-	return &defect{at: []string{server}, isolates: true, undo: net.UnblockPorts, aftermath: time.Minute / 2, apply: func() {
+	return &defect{at: []string{server}, isolates: true, only: server, undo: net.UnblockPorts, aftermath: time.Minute / 2, apply: func() {
 		for _, host := range w.hostsOf(from...) {
 			for _, name := range to {
 				net.BlockPort(host, name+port, how...)
@@ -348,4 +353,24 @@ func (w *room) pauseDaemons(s step) *defect {
 			w.cluster.Net.Host(host).Resume()
 		}
 	}}
+}
+
+// breakSettings lasts for one boot at most, and often restarts the daemon. Without the last good settings that may cost the machine.
+func (w *room) breakSettings(s step) *defect {
+	m := w.live(s.node)
+	if m == nil || !w.isLoggedIn(s.node) || !w.power.mayCut(s.node) {
+		return nil
+	}
+	write := func(typo string) {
+		m.mu.Lock()
+		m.typo = typo
+		m.mu.Unlock()
+		m.writeSettings()
+	}
+	write(oneOf(s.rnd, `servers = [`, `servers = []`, `name = "stranger"`, `log_level = "loud"`, `no_such_key = 1`))
+	unrecorded := s.rnd.IntN(4) == 0 && lastgood.Remove(recordDirOf(m.runDir)) == nil
+	if s.rnd.IntN(4) > 0 {
+		m.killDaemon()
+	}
+	return &defect{at: []string{s.node}, isolates: unrecorded, undo: func() { write("") }}
 }

@@ -42,7 +42,7 @@ func (d *simDog) plug(s *Settings) *Settings {
 	d.unplug()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	s.Watchdog, s.WatchdogFeedIdle = filepath.Join(s.RunDir, fmt.Sprint("dog", len(d.pipes))), true
+	s.Watchdog, s.WatchdogFeedIdle = d.path(len(d.pipes)), true
 	err := unix.Mkfifo(s.Watchdog, 0o600)
 	if err == nil {
 		d.pipe, err = unix.Open(s.Watchdog, unix.O_RDWR|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
@@ -53,6 +53,10 @@ func (d *simDog) plug(s *Settings) *Settings {
 	d.pipes = append(d.pipes, d.pipe)
 	d.machine.sim.guard.configure(s)
 	return s
+}
+
+func (d *simDog) path(pipe int) string {
+	return filepath.Join(d.machine.runDir, fmt.Sprint("dog", pipe))
 }
 
 func (d *simDog) unplug() {
@@ -107,12 +111,8 @@ func (d *simDog) start() (stop func()) {
 type guard struct {
 	*outage
 	found testing.TB
-	// operator acts before and during the outages of play.
-	operator func()
 	// reset is what a watchdog does.
 	reset func(*machine)
-	// booting is held during Workload.Boot, which is not safe for concurrent use.
-	booting sync.Mutex
 
 	mu sync.Mutex
 	// change, if not nil, changes the settings of the next node daemons.
@@ -128,14 +128,14 @@ func guarded(t *testing.T, found testing.TB, seed *gulmtest.Seed, f fault, opt g
 	t.Helper()
 	dir := proctest.MemoryDir(t)
 	synctest.Test(t, func(t *testing.T) {
-		s := newSimulation(t, seed, dir, f, true)
-		g := &guard{outage: &outage{s, t}, found: found, operator: func() {}, writers: map[*machine]int{}}
+		s := newSimulation(t, seed, dir, f)
+		g := &guard{outage: &outage{s, t}, found: found, writers: map[*machine]int{}}
 		if found == nil {
 			g.found = t
 		}
 		s.guard, g.reset = g, func(m *machine) { m.boot.Node().Kill() }
 		opt.Nodes, opt.Agent, opt.Fencer, opt.Settings = 2, fence.WatchdogAgent, g, "fence_start_delay = 15.0"
-		s.start(opt, 0)
+		s.start(opt)
 		defer s.close()
 		time.Sleep(5 * time.Second) // the node daemons log in
 		test(g)

@@ -23,7 +23,7 @@ var fixedSchedules = []struct {
 		{what: "server stopped", node: "n1", patient: true, length: 40000 * ms, pause: 2000 * ms},
 		{what: "blackout", node: "n1"},
 	}}},
-	{"the status asks for what no watchdog can prove", "fenced by the operator", schedule{1, layout{lockServers: 1, watchdogs: true, eager: true, lease: 4000 * ms}, []step{
+	{"the status asks for what no watchdog can prove", "fenced by the operator", schedule{1, layout{lockServers: 1, watchdogs: true, feedsIdle: true, eager: true, lease: 4000 * ms}, []step{
 		{what: "long lease", node: "n1", patient: true, pause: 1000 * ms},
 		{what: "exit", node: "n1", lost: true, pause: 100 * ms},
 		{what: "long lease", node: "n1", lost: true, pause: 1000 * ms},
@@ -37,6 +37,30 @@ var fixedSchedules = []struct {
 		{what: "crowd of jobs", node: "n1", pause: 1000 * ms},
 		{what: "cut off", node: "n1", choices: 1, length: 10000 * ms, pause: 2500 * ms},
 		{what: "daemon restart", node: "n1"},
+	}}},
+	{"a daemon takes over with a faulty file", "takeover with faulty settings", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
+		{what: "lock", node: "n1", patient: true, pause: 1000 * ms},
+		{what: "settings file faulty", node: "n1", length: 10000 * ms, pause: 1000 * ms},
+		{what: "daemon restart", node: "n1"},
+	}}},
+	{"a machine is fenced for a lost grant", "fenced by the servers", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
+		{what: "worker", node: "n2", patient: true, pause: 1000 * ms},
+		{what: "lock", node: "n1", patient: true, lost: true, pause: 1000 * ms},
+	}}},
+	{"applications and their machines end in every way", "locks of a dead machine moved", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
+		{what: "worker", node: "n1", patient: true},
+		{what: "worker", node: "n2", choices: 1, patient: true},
+		{what: "orphan", node: "n1", pause: 1000 * ms},
+		{what: "application cut off", node: "n2", pause: 1000 * ms},
+		{what: "application stopped", node: "n2", pause: 1000 * ms},
+		{what: "daemon asked to stop", node: "n2", pause: 1000 * ms},
+		{what: "mount", node: "n2", pause: 1000 * ms},
+		{what: "death", node: "n1", pause: 10000 * ms},
+		{what: "mount crashes", node: "n2"},
+	}}},
+	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
+		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
+		{what: "server removed and added", node: "lk1"},
 	}}},
 }
 

@@ -4,6 +4,7 @@ package noded
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -11,6 +12,7 @@ import (
 
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
+	"lock_gulmd/server/replica"
 )
 
 // power says which machines of a room are off. All others are started, also after a fence.
@@ -51,6 +53,7 @@ func newPower() power {
 func (w *room) keepPowered() {
 	for ; w.ctx.Err() == nil; timing.Sleep(w.ctx, 200*time.Millisecond) {
 		w.startMachines()
+		w.checkTold()
 		if len(w.defects.list()) > 0 {
 			w.excuseIsolated()
 		}
@@ -81,7 +84,7 @@ func (w *room) startMachines() {
 			c.KillServer(name)
 		}
 		if isServer && c.Server(name) == nil && p.held[serverOn(name)] == 0 {
-			if err := c.TryStartServer(name); err != nil {
+			if err := c.TryStartServer(name); err != nil && (!errors.Is(err, replica.ErrRemoved) || w.defects.wiped() != name) {
 				w.stuck("server %s does not start: %v", name, err)
 			}
 		}
@@ -139,6 +142,7 @@ func (w *room) killNode(name string) {
 		}
 	}
 	w.cluster.Node(name).Kill()
+	w.cluster.Disk.Fenced(name, w.cluster.Node(name).Incarnation())
 }
 
 // mayCut reports whether a step may switch a machine off.

@@ -50,12 +50,12 @@ func newRoom(s *simulation, l layout) *room {
 	opt := l.clusterOptions()
 	if l.watchdogs {
 		s.guard = &guard{outage: &outage{simulation: s}, found: s.t, reset: w.resetByWatchdog}
-		s.guard.change = func(s *Settings) { s.WatchdogFeedIdle = !slices.Contains(w.servers, s.Name) } // as the status advises
+		s.guard.change = func(s *Settings) { s.WatchdogFeedIdle = l.feedsIdle && !slices.Contains(w.servers, s.Name) } // as the status advises
 		opt.Agent, opt.Fencer = fence.WatchdogAgent, s.guard
 	}
 	s.downtime, s.retryPause = 200, 500*time.Millisecond // most of the CPU time goes into new connections
 	s.exitTime, s.searchTime = upTo(s.seed.Rand("exit"), 50), upTo(s.seed.Rand("search"), 100)
-	s.build(opt, 0)
+	s.build(opt)
 	s.log.Info("layout", "is", l)
 
 	c, names := s.cluster, l.nodeNames()
@@ -85,6 +85,7 @@ func (w *room) play(steps []step) {
 	defer w.end(cancel)
 	w.running.Go(w.keepPowered)
 	w.running.Go(w.operate)
+	w.running.Go(w.checkAdvice)
 	restarting, endRecipes := context.WithCancel(ctx)
 	defer endRecipes()
 	w.running.Go(func() { w.runRecipes(restarting) })
@@ -122,6 +123,7 @@ func (w *room) play(steps []step) {
 	w.expect("a true status", w.falseStatus)
 	w.apps.disk.Check(w.t)
 	w.apps.fs.Check(w.t)
+	w.cluster.Disk.Check(w.t)
 }
 
 func (w *room) take(steps []step) {
@@ -173,7 +175,7 @@ func (w *room) await(what string, ok func() bool) {
 }
 
 func (w *room) isBroken() bool {
-	return w.operator.gaveUp.Load() || len(w.apps.disk.Violations())+len(w.apps.fs.Violations()) > 0
+	return w.operator.gaveUp.Load() || len(w.apps.disk.Violations())+len(w.apps.fs.Violations())+len(w.cluster.Disk.Violations()) > 0
 }
 
 // live returns the present boot of a node, nil if it is off or shuts down.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/server/gulmtest"
+	"lock_gulmd/server/replica"
 )
 
 // schedule is all that happens to a room. It prints as Go source.
@@ -29,10 +30,16 @@ type layout struct {
 	combined, witness bool
 	// At most one of these is set. Otherwise a power switch fences.
 	leasesOnly, watchdogs bool
+	// feedsIdle is watchdog_feed_idle.
+	feedsIdle bool
+	// shortLog: a server that lags soon needs a snapshot.
+	shortLog bool
 	// withSpare: the spare node is configured from the start.
 	withSpare bool
 	// eager: the operator follows any advice to acknowledge a machine, and not only if the servers need help.
 	eager bool
+	// planted is a fault of the product that the schedule must find.
+	planted fault
 	// recipe is a key in runRecipes, or empty.
 	recipe string
 	lease  time.Duration
@@ -63,6 +70,11 @@ func (l layout) clusterOptions() gulmtest.ClusterOptions {
 	if l.leasesOnly {
 		opt.ClusterLease = l.lease
 	}
+	if l.shortLog {
+		opt.Tune = func(cfg *replica.Config) {
+			cfg.MaxInFlight, cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.SnapshotInterval = 16, 32, 40, time.Second
+		}
+	}
 	return opt
 }
 
@@ -89,7 +101,11 @@ func (l layout) nodeNames() (names []string) {
 
 func drawSchedule(seed *gulmtest.Seed) schedule {
 	l := drawLayout(seed.Rand("layout"))
-	return schedule{seed.N, l, drawSteps(seed.Rand("steps"), l.nodeNames())}
+	steps := drawSteps(seed.Rand("steps"), l.nodeNames())
+	if slices.ContainsFunc(steps, func(s step) bool { return s.lost }) {
+		l.shortLog = false // a server that has only snapshots of lost entries needs a new disk, which would be the second bad one
+	}
+	return schedule{seed.N, l, steps}
 }
 
 func drawLayout(rnd *rand.Rand) layout {
@@ -102,6 +118,7 @@ func drawLayout(rnd *rand.Rand) layout {
 	l.witness = l.combined && l.lockServers >= 3 && rnd.IntN(3) == 0
 	l.watchdogs = !l.leasesOnly && rnd.IntN(6) == 0
 	l.eager = l.eager || l.watchdogs // a watchdog often proves nothing
+	l.feedsIdle, l.shortLog = l.watchdogs && rnd.IntN(2) == 0, rnd.IntN(4) == 0
 	return l
 }
 
@@ -202,5 +219,6 @@ func shrink(s schedule, fails func(schedule) bool) schedule {
 		}
 	}
 	try(func(s *schedule) { s.layout.withSpare = false })
+	try(func(s *schedule) { s.layout.shortLog = false })
 	return s
 }

@@ -4,8 +4,8 @@ package noded
 
 import (
 	"flag"
-	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -19,7 +19,7 @@ var shrinks = flag.Bool("shrink", true, "shrink a schedule of TestSimulation_any
 
 // TestSimulation_anySteps draws a cluster and steps from one deck. The checks are listed in server/gulmtest/DESIGN.md.
 func TestSimulation_anySteps(t *testing.T) {
-	campaign, pairs := gulmtest.NewCampaign(t), map[[2]string]int{}
+	campaign, pairs := gulmtest.NewCampaign(t), &gulmtest.Sometimes{}
 	if *schedules >= 200 { // a few schedules do not deal every card
 		campaign.Expect("entries lost", "fenced by the servers", "locks of a dead machine moved", "slot taken", "leader seen",
 			"SIGKILL", "reset by the watchdog", "defect left", "holder told")
@@ -30,14 +30,45 @@ func TestSimulation_anySteps(t *testing.T) {
 	for seed := range campaign.Seeds(*schedules) {
 		s := drawSchedule(seed)
 		taken, faults := s.run(t, campaign)
-		for pair := range pairsOf(taken) {
-			pairs[pair]++
-		}
+		countPairs(pairs, taken)
 		if len(faults) > 0 {
 			s.report(t, faults)
 		}
 	}
-	logPairs(t, pairs)
+	if !t.Failed() {
+		t.Logf("pairs: %v", pairs) // for deploy/internal/search
+	}
+}
+
+// countPairs counts each pair of different kinds once.
+func countPairs(pairs *gulmtest.Sometimes, kinds []string) {
+	kinds = slices.Compact(slices.Sorted(slices.Values(kinds)))
+	for i, a := range kinds {
+		for _, b := range kinds[:i] {
+			pairs.Hit(a + " + " + b)
+		}
+	}
+}
+
+// TestSimulation_finds the faults that it is there to find.
+func TestSimulation_finds(t *testing.T) {
+	proctest.Long(t)
+	const tries = 400
+	for _, f := range []fault{connectionEnd, daemonFirst, timeNamespace} {
+		t.Run(string(f), func(t *testing.T) {
+			for n := range uint64(tries) {
+				s := drawSchedule(&gulmtest.Seed{N: n})
+				if s.layout.planted = f; s.layout.lockServers > 1 { // they cost more
+					continue
+				}
+				if _, faults := s.run(t, &gulmtest.Campaign{}); len(faults) > 0 {
+					t.Logf("found with seed %d: %s", n, faults[0])
+					return
+				}
+			}
+			t.Errorf("not found with %d seeds", tries)
+		})
+	}
 }
 
 // run plays a schedule, and returns the kinds of step that it has taken and the faults that it has found.
@@ -50,7 +81,7 @@ func (s schedule) run(t *testing.T, campaign *gulmtest.Campaign) (taken, faults 
 			}
 			faults = found.Errors
 		}()
-		w := newRoom(newSimulation(found, &gulmtest.Seed{N: s.seed, Campaign: campaign}, proctest.MemoryDir(t), "", true), s.layout)
+		w := newRoom(newSimulation(found, &gulmtest.Seed{N: s.seed, Campaign: campaign}, proctest.MemoryDir(t), s.layout.planted), s.layout)
 		w.play(s.steps)
 		taken = w.taken
 	})
@@ -72,33 +103,6 @@ func (s schedule) report(t *testing.T, faults []string) {
 		})
 	}
 	t.Errorf("%s\nthe schedule, for fixedSchedules:\n%v", strings.Join(faults, "\n"), s)
-}
-
-// pairsOf returns the pairs of different kinds.
-func pairsOf(kinds []string) map[[2]string]bool {
-	pairs := map[[2]string]bool{}
-	for _, a := range kinds {
-		for _, b := range kinds {
-			if a < b {
-				pairs[[2]string{a, b}] = true
-			}
-		}
-	}
-	return pairs
-}
-
-// logPairs prints in how many schedules each kind has met each kind above it.
-func logPairs(t *testing.T, pairs map[[2]string]int) {
-	text := fmt.Sprintf("%d of %d pairs of kinds have met:", len(pairs), len(deck)*(len(deck)-1)/2)
-	for i, a := range deck {
-		text += fmt.Sprintf("\n%30s", a.what)
-		for _, b := range deck[:i] {
-			text += fmt.Sprintf(" %3d", pairs[[2]string{min(a.what, b.what), max(a.what, b.what)}])
-		}
-	}
-	if !t.Failed() && *schedules > 1 {
-		t.Log(text)
-	}
 }
 
 func TestShrink_KeepsOnlyWhatTheFaultNeeds(t *testing.T) {

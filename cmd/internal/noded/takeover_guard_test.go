@@ -75,7 +75,7 @@ func originWithoutFiles(t *testing.T, runDir string) origin {
 	if err := flags.Parse([]string{"--config", t.TempDir(), "--run-dir", runDir}); err != nil {
 		t.Fatal(err)
 	}
-	return origin{flags: flags}
+	return origin{kernel: linux{}, flags: flags}
 }
 
 // slowKillLog makes each pass with a victim take a time, as a slow search would. The report follows the line in the log.

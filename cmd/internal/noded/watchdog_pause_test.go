@@ -182,22 +182,6 @@ func TestPause_KeepsTheIdleMode(t *testing.T) {
 	})
 }
 
-// TestSimulation_pauses: an operator pauses and resumes at random during the faults of TestSimulation_watchdogs.
-func TestSimulation_pauses(t *testing.T) {
-	for seed := range gulmtest.Seeds(t, *schedules) {
-		guarded(t, nil, seed, "", gulmtest.ClusterOptions{Servers: []int{1, 3}[seed.Rand("servers").IntN(2)]}, func(g *guard) {
-			rnd := seed.Rand("operator")
-			feedsIdle := rnd.IntN(2) == 0
-			g.restart(func(s *Settings) { s.WatchdogFeedIdle = feedsIdle })
-			g.operator = func() {
-				_ = []func() error{g.cluster.PauseFencing, g.cluster.ResumeFencing}[rnd.IntN(2)]() // there may be no pause to end
-				time.Sleep(upTo(rnd, 20))
-			}
-			g.play()
-		})
-	}
-}
-
 func TestPause_FailedProbeStillResets(t *testing.T) {
 	withWatchdogs(t, gulmtest.ClusterOptions{}, func(g *guard) {
 		j := g.hold(client.FenceNode)

@@ -3,17 +3,12 @@
 package noded
 
 import (
-	"context"
-	"errors"
 	"os"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -285,14 +280,6 @@ func TestWatchdog_ArmedAgainAfterAWithdrawal(t *testing.T) {
 	}
 }
 
-// TestSimulation_watchdogs: machines change between idle and holding while they are cut off, daemons are killed and servers
-// lose entries. A machine whose locks can move has been reset.
-func TestSimulation_watchdogs(t *testing.T) {
-	for seed := range gulmtest.Seeds(t, *schedules) {
-		guarded(t, nil, seed, "", gulmtest.ClusterOptions{Servers: []int{1, 3}[seed.Rand("servers").IntN(2)]}, (*guard).play)
-	}
-}
-
 func TestSimulation_findsAFedHolder(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, 1) {
 		found := &gulmtest.Recorder{TB: t}
@@ -308,106 +295,15 @@ func TestSimulation_findsAFedHolder(t *testing.T) {
 	}
 }
 
-// play runs one schedule.
-func (g *guard) play() {
-	ctx, cancel := context.WithCancel(context.Background())
-	var jobs sync.WaitGroup
-	defer jobs.Wait()
-	defer g.close()
-	defer cancel()
-	c, rnd := g.cluster, g.seed.Rand("faults")
-	for _, name := range c.NodeNames() {
-		jobs.Go(func() { g.keepWriting(ctx, name) })
-	}
-	var killers sync.WaitGroup
-	defer killers.Wait()
-	outages := []string{"blackout", "entries lost", "machine cut off", "machine cut off", "machine cut off"}
-	kills := gulmtest.Deal(rnd, []bool{true, false}, len(outages))
-	for i, what := range gulmtest.Deal(rnd, outages, len(outages)) {
-		pause, name, kill, away := upTo(rnd, 15_000), c.NodeNames()[rnd.IntN(2)], upTo(rnd, 20_000), upTo(rnd, 50_000)
-		g.planned(what, "machine", name, "length", away, "pause", pause)
-		time.Sleep(pause)
-		if kills[i] {
-			g.planned("daemon killed", "machine", name, "after", kill)
-			killers.Go(func() {
-				time.Sleep(kill)
-				g.whenPossible("daemon killed", name, (*machine).tryKillDaemon)
-			})
-		}
-		g.causeOutage(what, g.machine(name), away)
-		c.Await(10*time.Minute, "all lock servers", func() bool { // LoseEntries starts the last one after an election
-			return !slices.ContainsFunc(c.Config.Lock.Servers, func(name string) bool { return c.Server(name) == nil })
-		})
-	}
-}
-
-// causeOutage keeps a machine from the lock servers in one of three ways.
-func (g *guard) causeOutage(what string, m *machine, away time.Duration) {
-	g.operator()
-	switch what {
-	case "blackout":
-		g.cluster.Blackout(away, 0)
-	case "entries lost":
-		g.cluster.LoseEntries(func() {
-			g.operator()
-			time.Sleep(away / 20)
-		})
-	default:
-		g.cutOff(m.name)
-		g.operator()
-		time.Sleep(away)
+func TestWatchdog_CutOffResetsOnlyTheMachineWithAnOrphan(t *testing.T) {
+	withWatchdogs(t, gulmtest.ClusterOptions{}, func(g *guard) {
+		g.hold(client.KeepLocks).exit()
+		g.write(g.machine("n1"), 1)
+		g.cutOff("n1")
+		g.cutOff("n2")
+		time.Sleep(45 * time.Second)
 		g.cluster.Net.HealAll()
-	}
-	g.hit(what)
-	if away > 30*time.Second && m.ctx.Err() == nil {
-		g.hit("outage survived")
-	}
-}
-
-// keepWriting boots a machine whenever it is off, and runs jobs on it with idle times between them.
-func (g *guard) keepWriting(ctx context.Context, name string) {
-	var keeper *machine // has an orphan
-	for rnd := g.seed.Rand("jobs of " + name); ctx.Err() == nil; timing.Sleep(ctx, time.Duration(rnd.IntN(20_000))*time.Millisecond) {
-		length, leaves := upTo(rnd, 10_000), rnd.IntN(4) == 0
-		g.booting.Lock()
-		g.work.Boot(name)
-		g.booting.Unlock()
-		if m := g.machine(name); m.ctx.Err() == nil && g.writeOnce(m, length, leaves, keeper == m) {
-			keeper = m
-		} else {
-			keeper = nil
-		}
-	}
-}
-
-// writeOnce runs a job that does not look at its lock again. It reports whether the machine's work on the lock goes on after it.
-func (g *guard) writeOnce(m *machine, length time.Duration, leaves, kept bool) (keeps bool) {
-	j := &job{simulated: m.start(), machine: m}
-	var err error
-	if j.node, err = m.dial(m.ctx, j.simulated, "job", client.KeepLocks, 0); err != nil {
-		m.end(j.simulated)
-		return kept
-	}
-	defer j.exit()
-	var lock *client.Lock
-	space, err := j.node.Join(m.ctx, "jobs", client.JoinOptions{})
-	if err == nil {
-		lock, err = space.Lock(m.ctx, m.name, client.EX)
-	}
-	if err != nil {
-		return kept
-	}
-	if !kept {
-		g.write(m, 1)
-	}
-	timing.Sleep(m.ctx, length)
-	if leaves {
-		g.hit("lock left to the machine")
-		return true
-	}
-	g.write(m, -1)
-	if err := lock.Unlock(); err == nil || errors.Is(err, client.ErrLost) {
-		_ = j.node.Logout(m.ctx) // the daemon goes on with it
-	}
-	return false
+		g.wantFence()
+		g.wantReset("n2", false)
+	})
 }

@@ -1,0 +1,124 @@
+//go:build e2e
+
+package noded
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/gulmtest"
+)
+
+func isMount(u *app) bool { return u.wants != nil }
+
+func (w *room) withdrawStep(s step) bool {
+	u := w.target(s, isMount)
+	if u != nil {
+		u.fails.Store(true)
+		u.stop()
+	}
+	return u != nil
+}
+
+func (w *room) mountStep(s step) bool {
+	return !w.leasesOnly && w.changeFile(s.node, lockName{mountedSpace, oneOf(s.rnd, "a", "b", "c")}) != nil
+}
+
+// changeFile lets a node take a lock of the file system, which it mounts if necessary.
+func (w *room) changeFile(node string, l lockName) *app {
+	mounts := w.appsThat(func(u *app) bool { return u.machine.name == node && isMount(u) })
+	if len(mounts) == 0 {
+		mounts = append(mounts, w.startApp(node, l, nil, (*room).mount))
+	}
+	u := mounts[0]
+	if u != nil && len(u.wants) < cap(u.wants) {
+		u.wants <- l
+	}
+	return u
+}
+
+// mount is a file system. It writes a record into its journal for each lock, and flushes them only when it unmounts.
+func (w *room) mount(u *app) {
+	m, fs, me := u.machine, w.apps.fs, u.machine.holder(u.name)
+	if !u.login(m.ctx, client.FenceNode) {
+		return
+	}
+	defer func() { _ = u.node.Logout(m.ctx) }() // it fails with the machine
+	replay := func(ctx context.Context, r client.Recovery) error {
+		if err := fs.BeginReplay(me, r.JID, r.Node); err != nil {
+			return err
+		}
+		if !timing.Sleep(ctx, 50*time.Millisecond) {
+			_ = fs.EndReplay(me, r.JID, false) // the disk has ended that of a dead machine
+			return ctx.Err()
+		}
+		return fs.EndReplay(me, r.JID, true)
+	}
+	space, err := u.node.Join(u.ask, mountedSpace, client.JoinOptions{})
+	if err != nil {
+		return
+	}
+	mount, err := space.Mount(u.ask, client.MountOptions{Journals: fsJournals, OnRecover: replay})
+	if err != nil {
+		return
+	}
+	jid := mount.JID()
+	fs.Mounted(me, jid, mount.First())
+	u.mounted.Store(true)
+	if mount.First() {
+		for i := range fsJournals {
+			_ = replay(m.ctx, client.Recovery{JID: i}) // these fail with the machine
+		}
+		_ = mount.OthersMayMount(m.ctx)
+	}
+
+	var requests sync.WaitGroup
+	asked := map[lockName]bool{}
+	for u.ask.Err() == nil {
+		select {
+		case <-u.ask.Done():
+		case l := <-u.wants:
+			if asked[l] {
+				continue
+			}
+			asked[l] = true
+			requests.Go(func() {
+				if _, err := space.Lock(u.ask, l.name, client.EX); err == nil {
+					w.granted(fs, u, l, nil)
+					_ = fs.Record(me, jid, l.String(), gulmtest.EX)
+				}
+			})
+		}
+	}
+	requests.Wait()
+	if isClosed(u.ended) { // its kernel writes on
+		<-m.ctx.Done()
+		return
+	}
+	if u.fails.Load() {
+		fs.Withdrew(me, jid)
+		_ = mount.Withdraw(m.ctx)
+		return
+	}
+	for l := range asked {
+		_ = fs.Flush(me, jid, l.String())
+		fs.Released(me, l.String())
+	}
+	fs.Unmounted(me, jid)
+	_ = mount.Unmount(m.ctx)
+}
+
+// crashMountStep kills the application of a file system, for which its node must be fenced.
+func (w *room) crashMountStep(s step) bool {
+	u := w.target(s, func(u *app) bool { return u.mounted.Load() })
+	if u == nil || !w.power.mayCut(u.machine.name) {
+		return false
+	}
+	w.excuse(u.machine.name)
+	u.exit()
+	u.cancel()
+	return true
+}

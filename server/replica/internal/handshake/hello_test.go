@@ -26,6 +26,7 @@ func TestHelloRoundTrip(t *testing.T) {
 	long := Hello{
 		Cluster: strings.Repeat("c", MaxName), Server: strings.Repeat("s", MaxName), Target: strings.Repeat("t", MaxName),
 		Starts: storage.MaxStartIDs, StartIDs: make([]storage.StartID, storage.MaxStartIDs), Digest: strings.Repeat("d", MaxDigest),
+		Address: strings.Repeat("a", MaxName),
 	}
 	if _, err := ReadHello(bytes.NewReader(EncodeMessage(KindHello, long.Encode()))); err != nil {
 		t.Errorf("the longest hello is refused: %v", err)

@@ -109,12 +109,13 @@ func (d *Directory) Found(found Peer) {
 	}
 }
 
-// Introduce takes the address that a member gives for itself, unless one is known. A server that is to be removed keeps its vote for
+// Introduce takes the address that a member gives for itself, unless it is configured. A server that is to be removed keeps its vote for
 // some time, but is not in the configuration with which the others start.
 func (d *Directory) Introduce(member Peer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if member.RaftAddr != "" && len(d.addresses[member.Name]) == 0 {
+	configured := slices.ContainsFunc(d.peers, func(p Peer) bool { return p.Name == member.Name })
+	if member.RaftAddr != "" && !configured {
 		d.addresses[member.Name] = []string{member.RaftAddr}
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"testing"
 )
 
-func TestIntroduce_OnlyFillsAGap(t *testing.T) {
+func TestIntroduce_YieldsToTheConfiguration(t *testing.T) {
 	d := NewDirectory([]Peer{{"configured", "a:1"}})
-	for _, member := range []Peer{{"configured", "b:1"}, {"leaving", "c:1"}, {"older", ""}} {
+	for _, member := range []Peer{{"configured", "b:1"}, {"leaving", "d:1"}, {"leaving", "c:1"}, {"older", ""}} {
 		d.Introduce(member)
 	}
 	for name, want := range map[string][]string{"configured": {"a:1"}, "leaving": {"c:1"}, "older": nil} {

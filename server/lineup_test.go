@@ -282,6 +282,23 @@ func TestServers_RestartedServerReachesAVoterThatIsToBeRemoved(t *testing.T) {
 	})
 }
 
+func TestServers_StopBeforeTheRemovalIsNoFailure(t *testing.T) {
+	bubble(t, growing, func(t *testing.T, w *world) {
+		w.awaitServers()
+		leaves := w.others(w.Master())[0]
+		w.change(adding("lk4")) // which is not installed yet
+		w.change(removing(leaves))
+		time.Sleep(2 * time.Second)
+		if err := w.ShutdownServer(t.Context(), leaves, true); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(3 * w.Config.Expiry())
+		w.checkNoneExpired()
+		w.StartServer("lk4")
+		w.awaitLineup()
+	})
+}
+
 // TestServers_MinorityChangesNothing: a master that is cut off from the others takes no word, and
 // the others go on with the change that it had begun.
 func TestServers_MinorityChangesNothing(t *testing.T) {

@@ -65,7 +65,13 @@ func (e *Edge) Enter(ctx context.Context, req *gulmv1.EnterRequest) (*gulmv1.Ent
 
 // Leave logs a server out, unless the cluster would lose its quorum.
 func (e *Edge) Leave(ctx context.Context, req *gulmv1.LeaveRequest) (*gulmv1.LeaveReply, error) {
-	if err := e.checkServer(ctx, req.GetServer()); err != nil {
+	check := e.checkServer
+	e.cfg.Machine.View(func(s *state.State) {
+		if s.Disks().Has(req.GetServer()) { // one that waits for its removal is not configured, but still logged in
+			check = checkName
+		}
+	})
+	if err := check(ctx, req.GetServer()); err != nil {
 		return nil, err
 	}
 	if err := e.LetGo(ctx, req.GetServer(), req.GetForce()); err != nil {

@@ -28,6 +28,8 @@ const (
 	// hearsayLimit is the same for a standby to which only other standbys cannot connect. They do not know whether it was
 	// running, so they must have probed it again since it came back.
 	hearsayLimit = 8 * time.Second
+	// lastingMaster is how long a master must stay to end the wait for one. Otherwise failing elections would always look new.
+	lastingMaster = 5 * time.Second
 )
 
 // serverWaits returns what this server waits for, and what it knows of the others. Records that name this
@@ -91,6 +93,7 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 		}
 	}
 	m.history.setAges(out)
+	m.history.ageOutage(out)
 	out = slices.DeleteFunc(out, func(w *gulmv1.Wait) bool { return hearsay[w] && w.GetAgeMs() < hearsayLimit.Milliseconds() })
 
 	logSize, logLimit := m.cfg.Replica.LogSize()
@@ -118,6 +121,24 @@ type waitHistory struct {
 	began map[[2]string]time.Time
 	// standing has the numbers that should have moved at the last look, and since when they have not.
 	standing map[standstill]time.Time
+	// outageBegan and outageSeen are the first and the last sight of the newest time without a lasting master.
+	outageBegan, outageSeen time.Time
+}
+
+// ageOutage gives a wait for a master the time since the last one that has lasted.
+func (h *waitHistory) ageOutage(present []*gulmv1.Wait) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, w := range present {
+		if kind := diagnosis.Kind(w.GetKind()); kind != diagnosis.KindQuorum && kind != diagnosis.KindTakeover {
+			continue
+		}
+		if time.Since(h.outageSeen) > lastingMaster {
+			h.outageBegan = time.Now()
+		}
+		h.outageSeen = time.Now()
+		w.AgeMs = max(w.GetAgeMs(), time.Since(h.outageBegan).Milliseconds())
+	}
 }
 
 // setAges gives the present waits their ages, and forgets those that have ended.

@@ -15,9 +15,8 @@ jobs:
     timeout-minutes: 120
     container:
       image: golang:1.26-bookworm
-      # --init: tests wait for orphaned processes to be reaped.
-      # --shm-size: simulated machines keep their run directories there.
-      options: --init --shm-size 1g
+      # As in ci.yml.
+      options: --privileged --init --tmpfs /dev/shm:exec
     steps:
       - uses: actions/checkout@v4
         with:

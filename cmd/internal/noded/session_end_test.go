@@ -99,7 +99,7 @@ func TestKilledAgent_FailsTheNodeUnlessItShutsDown(t *testing.T) {
 			d.t.Error("the heartbeats go on")
 		}
 		close(d.n1.shutdown)
-		if !(programsKernel{processKernel{daemonKernel{machine: d.n1}, &daemonRun{}}}).ShutsDown() {
+		if !(programsKernel{processKernel{daemonKernel{d.n1, d.n1.ctx}, &daemonRun{}}}).ShutsDown() {
 			d.t.Error("the watchers do not learn of the shutdown")
 		}
 	})

@@ -75,6 +75,8 @@ type app struct {
 	rnd  *rand.Rand
 	// lease is that of leasedSpace.
 	lease time.Duration
+	// leased: it was started for a lock in leasedSpace.
+	leased bool
 	// untold is the lock of one that listens for callbacks, until the first.
 	untold atomic.Pointer[client.Lock]
 	// held is the lock that acquire has got.
@@ -125,7 +127,7 @@ func (w *room) startApp(node string, l lockName, rnd *rand.Rand, run func(*room,
 	if l.space == mountedSpace {
 		u.wants = make(chan lockName, 8)
 	}
-	u.name = u.host.Name()
+	u.name, u.leased = u.host.Name(), l.space == leasedSpace
 	u.ask, u.cancel = context.WithCancel(m.ctx)
 	w.handleSignals(u)
 	w.apps.mu.Lock()

@@ -78,13 +78,13 @@ func (w *room) longestExpiry() time.Duration {
 // replaceDiskStep empties the data directory of a lock server.
 func (w *room) replaceDiskStep(s step) bool { return w.renewServer(s, w.cluster.WipeServer) }
 
-// readdServerStep removes a lock server from the configuration, and later adds it with an empty data directory. Three must remain.
+// readdServerStep removes a lock server from the configuration, and later adds it with an empty data directory. Three must remain, and
+// a witness would lose its entry as a node.
 func (w *room) readdServerStep(s step) bool {
-	return len(w.servers) > 3 && w.renewServer(s, func(name string) {
+	return len(w.servers) > 3 && !w.witness && w.renewServer(s, func(name string) {
 		for !w.isRemoved(name) && timing.Sleep(w.ctx, time.Second) {
 			w.configure(func(files ccs.Source) (ccs.Source, error) { return ccs.RemoveServers(files, name) })
 		}
-		w.hit("server removed")
 		defer w.power.hold(serverOn(name))()
 		w.cluster.WipeServer(name)
 		for !w.isListed(name) && timing.Sleep(w.ctx, anyOrder(s.rnd, time.Second, 20*time.Second)) {

@@ -66,7 +66,9 @@ func (k processKernel) connect(ctx context.Context, own client.Config) (*client.
 
 func (k processKernel) listen(d *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error) {
 	k.mu.Lock()
-	k.process.nodeDaemon, d.programs.NoCgroup = d, jobtree.CgroupsOff
+	if k.process.nodeDaemon == nil {
+		k.process.nodeDaemon, d.programs.NoCgroup = d, jobtree.CgroupsOff
+	}
 	k.mu.Unlock()
 	if k.alive.Err() != nil {
 		return nil, nil, k.alive.Err()
@@ -96,7 +98,7 @@ func (m *machine) run(ctx context.Context) {
 	powered, off := context.WithCancel(ctx)
 	daemon.Go(func() {
 		for powered.Err() == nil {
-			if m.runDaemon(powered) && isClosed(m.shutdown) {
+			if m.keptDown.Load() == 0 && m.runDaemon(powered) && isClosed(m.shutdown) {
 				return
 			}
 			timing.Sleep(powered, time.Duration(100+restarts.IntN(m.sim.downtime))*time.Millisecond)

@@ -43,7 +43,8 @@ var eventCards = []card{
 	{"daemon restart later", 1, later((*room).daemonRestartStep)},
 	{"daemon asked to stop", 1, (*room).stopDaemonStep},
 	{"connections reset", 1, (*room).resetStep},
-	{"clean reboot", 1, func(w *room, s step) bool { return w.shutDown(s.node) }},
+	{"node stalled", 1, (*room).stallStep},
+	{"clean reboot", 1, func(w *room, s step) bool { return w.shutDown(s.node, oneOf(s.rnd, 0, upTo(s.rnd, 10_000))) }},
 	{"power cycle", 2, func(w *room, s step) bool { return w.cut(s.node, upTo(s.rnd, 1000)) }},
 	{"death", 2, (*room).deathStep},
 	{"failover", 1, (*room).failoverStep},
@@ -74,6 +75,7 @@ var defectCards = []card{
 	{"server stopped", 2, breaks((*room).stopServer)},
 	{"machine off", 2, breaks((*room).switchOff)},
 	{"daemons paused", 1, breaks((*room).pauseDaemons)},
+	{"daemon down", 1, breaks((*room).keepDaemonDown)},
 	{"settings file faulty", 2, breaks((*room).breakSettings)},
 }
 
@@ -105,6 +107,27 @@ func (w *room) resetStep(s step) bool {
 		}
 		time.Sleep(upTo(s.rnd, 100))
 	}
+	return true
+}
+
+// stallStep stops all processes of a node, too briefly for a fence. The applications continue before their daemon.
+func (w *room) stallStep(s step) bool {
+	m := w.live(s.node)
+	if m == nil {
+		return false
+	}
+	processes := m.running()
+	m.host.Pause()
+	for _, p := range processes {
+		p.pause()
+	}
+	time.Sleep(anyOrder(s.rnd, 100*time.Millisecond, deckExpiry/3))
+	for _, p := range processes {
+		p.resume()
+	}
+	time.Sleep(upTo(s.rnd, 50))
+	m.host.Resume()
+	time.Sleep(deckExpiry / 3) // two stalls must not add up
 	return true
 }
 

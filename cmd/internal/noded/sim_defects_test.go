@@ -358,7 +358,7 @@ func (w *room) pauseDaemons(s step) *defect {
 // breakSettings lasts for one boot at most, and often restarts the daemon. Without the last good settings that may cost the machine.
 func (w *room) breakSettings(s step) *defect {
 	m := w.live(s.node)
-	if m == nil || !w.isLoggedIn(s.node) || !w.power.mayCut(s.node) {
+	if m == nil || !w.isLoggedIn(s.node) || !w.power.mayCut(s.node) || w.power.hasUnknown() {
 		return nil
 	}
 	write := func(typo string) {
@@ -373,4 +373,15 @@ func (w *room) breakSettings(s step) *defect {
 		m.killDaemon()
 	}
 	return &defect{at: []string{s.node}, isolates: unrecorded, undo: func() { write("") }}
+}
+
+// keepDaemonDown spares a machine with leased applications, which nothing else would kill.
+func (w *room) keepDaemonDown(s step) *defect {
+	m := w.live(s.node)
+	if m == nil || len(w.appsThat(func(u *app) bool { return u.machine == m && u.leased })) > 0 {
+		return nil
+	}
+	m.keptDown.Add(1)
+	m.killDaemon()
+	return &defect{at: []string{s.node}, isolates: true, undo: func() { m.keptDown.Add(-1) }}
 }

@@ -58,6 +58,9 @@ var fixedSchedules = []struct {
 		{what: "death", node: "n1", pause: 10000 * ms},
 		{what: "mount crashes", node: "n2"},
 	}}},
+	{"masters that fail at once are no brief election", "links delayed", schedule{12, layout{lockServers: 3, lease: 12000 * ms}, []step{
+		{what: "links delayed", node: "n1", choices: 431833, patient: true, length: 60000 * ms},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

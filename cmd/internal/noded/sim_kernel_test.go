@@ -36,7 +36,6 @@ type simulated struct {
 	descriptorOf *simulated
 	// onTerm handles SIGTERM, and is nil if that ends the process. onKill is called before a signal ends it.
 	onTerm, onKill func()
-	endedAt        time.Time
 	connections    int
 	lastClosed     time.Time
 }
@@ -60,7 +59,6 @@ func (m *machine) end(p *simulated) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !isClosed(p.ended) {
-		p.endedAt = time.Now()
 		close(p.ended)
 	}
 }

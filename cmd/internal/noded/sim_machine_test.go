@@ -40,6 +40,8 @@ type machine struct {
 	dog *simDog
 	// incarnation is that of the daemon's newest login, 0 before the first and after a logout.
 	incarnation atomic.Uint64
+	// keptDown counts the reasons for which no node daemon starts.
+	keptDown atomic.Int32
 
 	mu        sync.Mutex
 	processes map[string]*simulated // by host

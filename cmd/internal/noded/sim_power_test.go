@@ -164,14 +164,16 @@ func (w *room) cut(name string, length time.Duration) bool {
 	return true
 }
 
-// shutDown stops the applications of a machine, its daemon and its lock server, and then lets it boot.
-func (w *room) shutDown(name string) bool {
+// shutDown stops the applications of a machine, its daemon and its lock server, and then lets it boot. The applications end
+// lag after the daemon has got its signal.
+func (w *room) shutDown(name string, lag time.Duration) bool {
 	m := w.live(name)
 	if m == nil || !w.power.mayCut(name) {
 		return false
 	}
 	defer w.power.hold(name)()
 	close(m.shutdown)
+	timing.Sleep(m.ctx, lag)
 	for _, u := range w.appsThat(func(u *app) bool { return u.machine == m }) {
 		u.stop()
 	}
@@ -193,7 +195,7 @@ func (w *room) shutDownServer(name string) {
 func (w *room) retireSpare() bool {
 	p := &w.power
 	defer p.hold(w.spare.Name)()
-	down := w.shutDown(w.spare.Name)
+	down := w.shutDown(w.spare.Name, 0)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.retired = down

@@ -4,6 +4,7 @@ package noded
 
 import (
 	"flag"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -103,6 +104,16 @@ func (s schedule) report(t *testing.T, faults []string) {
 		})
 	}
 	t.Errorf("%s\nthe schedule, for fixedSchedules:\n%v", strings.Join(faults, "\n"), s)
+}
+
+func TestSimulation_seedFixesTheSchedule(t *testing.T) {
+	draw := func(seed uint64) string {
+		s := drawSchedule(&gulmtest.Seed{N: seed})
+		return fmt.Sprint(s.layout, s.steps)
+	}
+	if first, again, other := draw(1), draw(1), draw(2); again != first || other == first {
+		t.Errorf("seed 1 gives %s and %s, seed 2 gives %s", first, again, other)
+	}
 }
 
 func TestShrink_KeepsOnlyWhatTheFaultNeeds(t *testing.T) {

@@ -303,6 +303,7 @@ func TestWatchdog_CutOffResetsOnlyTheMachineWithAnOrphan(t *testing.T) {
 		g.cutOff("n2")
 		time.Sleep(45 * time.Second)
 		g.cluster.Net.HealAll()
+		time.Sleep(30 * time.Second) // n2 logs in again
 		g.wantFence()
 		g.wantReset("n2", false)
 	})

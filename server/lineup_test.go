@@ -262,7 +262,7 @@ func TestServers_WaitsForAMajority(t *testing.T) {
 
 // TestServers_RestartedServerReachesAVoterThatIsToBeRemoved: it has the longer log, and needs that vote.
 func TestServers_RestartedServerReachesAVoterThatIsToBeRemoved(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{Spares: 1}, func(t *testing.T, w *world) {
+	bubble(t, growing, func(t *testing.T, w *world) {
 		w.awaitServers()
 		dies := w.Master()
 		leaves, stays := w.others(dies)[0], w.others(dies)[1]

@@ -159,7 +159,8 @@ step_install() { run deploy/ci/install.sh; }
 step_simulation() {
 	must_run 'TestSimulation|TestSimulation_badDisks|TestSimulation_partialFaults|TestSimulation_singleFault' -tags e2e ./server/gulmtest -schedules 90
 	must_run TestSimulation_nextLevel -tags e2e,nextlevel ./server/gulmtest -schedules 30
-	must_run TestSimulation_anySteps -tags e2e ./cmd/internal/noded -schedules 500
+	# Fixed seeds should give fixed runs. The search tries other orders of goroutines.
+	must_run TestSimulation_anySteps -tags e2e -overlay "$(go run ./deploy/internal/seeded)" -cpu 1 -parallel 1 ./cmd/internal/noded -schedules 500
 	must_run TestS4_EveryRequestIsAppliedOnce -tags e2e ./server -seeds 20
 }
 

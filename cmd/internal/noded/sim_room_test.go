@@ -22,6 +22,8 @@ const (
 	deckLimit = 5 * time.Minute
 	// deckLongLease is far beyond that.
 	deckLongLease = time.Hour
+	// recordTime is how long new lock servers may lack their membership records. safety.md excepts a power failure in that time.
+	recordTime = 2 * time.Second
 )
 
 // room is the machines of one schedule, with their power, their applications and their operator.
@@ -91,6 +93,9 @@ func (w *room) play(steps []step) {
 	w.running.Go(func() { w.runRecipes(restarting) })
 
 	w.await("the bootstrap", w.serversAgree) // it needs all servers
+	if len(w.servers) > 1 {
+		time.Sleep(recordTime)
+	}
 	if from := slices.IndexFunc(steps, func(s step) bool { return s.lost }); from >= 0 {
 		to := from
 		for to < len(steps) && steps[to].lost {

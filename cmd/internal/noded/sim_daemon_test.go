@@ -61,6 +61,9 @@ func (k processKernel) connect(ctx context.Context, own client.Config) (*client.
 	if err == nil {
 		k.incarnation.Store(node.Incarnation())
 	}
+	if isClosed(k.shutdown) { // a stand-in gets its signal when it has logged in
+		offer(k.process.signals, syscall.SIGTERM)
+	}
 	return node, err
 }
 
@@ -143,9 +146,6 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 		return false
 	}
 	defer unlock()
-	if isClosed(m.shutdown) {
-		offer(run.signals, syscall.SIGTERM)
-	}
 
 	ended := make(chan error, 1)
 	m.killed.Go(func() { ended <- o.takeOver(c, run.signals, log) })

@@ -34,6 +34,8 @@ var (
 	otherRole = regexp.MustCompile(`^(ca|node|(?:admin|observer|node)-.*)\.key`)
 	// configCopy matches what editors, package managers and gulm_tool make of the configuration's file names.
 	configCopy = regexp.MustCompile(`\.ccs|cluster\.conf`)
+	// pemBlock matches a certificate, whose padded last line can by chance read like the setting of a password.
+	pemBlock = regexp.MustCompile(`-----BEGIN [A-Z0-9 ]+-----[A-Za-z0-9+/=\s]*-----END`)
 )
 
 // Exposed returns the secrets that other users can access. It changes nothing, and omits what the caller cannot see.
@@ -151,7 +153,7 @@ func (s *survey) addLeftover(path string) {
 		s.add(path, "a private key", byOwner)
 	case hasKey(text) || strings.HasPrefix(name, sealingKey):
 		s.add(path, "a private key", perhapsByServer)
-	case !ccs.HasSecrets(text):
+	case !ccs.HasSecrets(pemBlock.ReplaceAll(text, nil)):
 	case configCopy.MatchString(name) || bytes.Contains(text, []byte("fence_devices")):
 		s.add(path, "a fence password", perhapsByServer)
 	case s.Accepted != nil: // otherwise it may be a password script, which needs another command

@@ -121,6 +121,7 @@ func TestRestrict(t *testing.T) {
 		{"data/config.key", "x", "644", "600"},
 		{"data/", "", "755", "700"},
 
+		{"etc/gulm/other.pem", "-----BEGIN CERTIFICATE-----\nAB/passwd==\n-----END CERTIFICATE-----\n", "644", "644"},
 		{"etc/gulm/job.env", "DB_PASSWORD=x", "640", "640 warning"},
 		{"etc/gulm/.git/", "", "755", "755 warning"},
 		{"etc/cluster/cluster.conf", `<fencedevice passwd="x"/>`, "644", "644 warning"},

@@ -166,7 +166,7 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 	if d := m.serving(); d != nil {
 		d.programs.Close() // not all of it: a logout outlasts its context
 	} else {
-		<-ended
+		log.Info("node daemon ended before its login", "err", <-ended)
 	}
 	return false
 }

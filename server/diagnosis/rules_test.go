@@ -151,6 +151,26 @@ func TestProblems_longElection(t *testing.T) {
 	}
 }
 
+func TestProblems_electionIsLongIfTheOthersAreNoQuorum(t *testing.T) {
+	for odd := range healthy() {
+		for others, want := range map[time.Duration]diagnosis.Level{time.Minute: diagnosis.Stopped, time.Second: diagnosis.Handled} {
+			answers := healthy()
+			for _, a := range answers {
+				a.Status.Role, a.Status.Quorate = gulmv1.ServerRole_SERVER_ROLE_PENDING, false
+				a.Status.Waits = []*gulmv1.Wait{diagnosis.KindQuorum.Wait("quorum", others)}
+			}
+			answers[odd].Status.Waits[0].AgeMs = (time.Minute - others).Milliseconds()
+			c := diagnosis.New(answers)
+			if c.Best == answers[odd].Status {
+				want = diagnosis.Stopped
+			}
+			if got := c.Problems(time.Now()); got[0].Level != want {
+				t.Errorf("all but server %d wait for %v: %+v", odd, others, got)
+			}
+		}
+	}
+}
+
 // TestProblems_nodeDaemonWithoutStream: its session is unimportant, but what it waits for is unknown without a stream.
 // Its applications have none of their own while they are stopped.
 func TestProblems_nodeDaemonWithoutStream(t *testing.T) {

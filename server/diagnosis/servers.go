@@ -84,11 +84,24 @@ func (c *Cluster) noMaster() finding {
 	case len(c.Refusals()) > 0:
 		return finding{kind: KindRefusedQuorum, details: c.reasons(false)}
 	}
-	f := finding{kind: KindElection}
-	for _, w := range ofKind(waitsOf(c.Best), KindQuorum, KindTakeover) {
-		f.age = max(f.age, ageOf(w))
+	return finding{kind: KindElection, age: c.electionAge()}
+}
+
+// electionAge returns for how long there has been no master. Best may have just restarted, so the time also counts for which so many
+// servers have been waiting that the others are no quorum.
+func (c *Cluster) electionAge() time.Duration {
+	waited := func(s *gulmv1.StatusReply) (age time.Duration) {
+		for _, w := range ofKind(waitsOf(s), KindQuorum, KindTakeover) {
+			age = max(age, ageOf(w))
+		}
+		return age
 	}
-	return f
+	var ages []time.Duration
+	for _, a := range c.Answers {
+		ages = append(ages, waited(a.Status))
+	}
+	slices.Sort(ages)
+	return max(waited(c.Best), ages[len(ages)/2])
 }
 
 // missingServers names the lock servers that take no part although a master serves.

@@ -217,7 +217,7 @@ func (w *room) obey(status *gulmv1.StatusReply) {
 		}
 		asked := asksForOperator(n) || advised[name]
 		if asked {
-			patience = 2 * deckExpiry
+			patience = 2 * w.longestExpiry() // a reboot may count only after most of an expiry time
 		}
 		switch {
 		case !asked && (!n.GetNoAgents() || status.GetInDoubt()):

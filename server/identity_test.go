@@ -358,6 +358,9 @@ func TestS8_NodesSpeakForThemselvesOnly(t *testing.T) {
 		if _, err := peer.Leave(ctx, &gulmv1.LeaveRequest{Server: "lk1", Force: true}); !is(err, gulmerr.ErrPermission) {
 			t.Errorf("lk2 logged lk1 out: %v", err)
 		}
+		if _, err := peer.Leave(ctx, &gulmv1.LeaveRequest{Server: "lk2", Force: true}); !is(err, gulmerr.ErrUnknownNode) {
+			t.Errorf("a server that is not in the cluster logged out: %v", err)
+		}
 		if _, err := gulmv1.NewAdminServiceClient(s.as(s.ca.issue("gulm://safe/admin/alice"))).ForceExpire(ctx,
 			&gulmv1.ForceExpireRequest{Node: "n1", Reason: "test"}); err != nil {
 			t.Errorf("admin: %v", err)

@@ -303,6 +303,36 @@ func TestStart_RepairsTheRunDirectory(t *testing.T) {
 	unlock()
 }
 
+func TestStart_DeletesOnlyARecordThatNoProcessNeeds(t *testing.T) {
+	for name, c := range map[string]struct {
+		inherited    *predecessor
+		locked, kept bool
+	}{
+		"a first start":           {},
+		"a takeover":              {inherited: &predecessor{}, kept: true},
+		"beside a running daemon": {locked: true, kept: true},
+	} {
+		withOrphanedDir(t, func(o orphanedDir) {
+			record := filepath.Join(recordDirOf(o.dir), "record")
+			o.must(os.Mkdir(filepath.Dir(record), 0o700))
+			o.must(os.WriteFile(record, nil, 0o600))
+			if c.locked {
+				unlock, err := lockFolder(o.dir)
+				o.must(err)
+				defer unlock()
+			}
+			start := choice{reading: reading{Settings: &Settings{RunDir: o.dir}}, inherited: c.inherited}
+			unlock, err := start.claimRunDir()
+			if err == nil {
+				unlock()
+			}
+			if _, gone := os.Stat(record); (err != nil) != c.locked || (gone == nil) != c.kept {
+				o.t.Errorf("%s: %v; the record: %v", name, err, gone)
+			}
+		})
+	}
+}
+
 func TestStart_SaysWhyItDoesNotRun(t *testing.T) {
 	empty, orphaned := t.TempDir(), orphanedDir{t, t.TempDir()}
 	orphaned.leave(&programs.Record{})

@@ -136,6 +136,7 @@ func TestTakeOver_GuardsLeasesUntilItIsStopped(t *testing.T) {
 			}
 			signals <- syscall.SIGTERM
 		})
+		d.must(os.RemoveAll(recordDirOf(d.n1.runDir))) // else the second attempt would have settings
 		c := choice{reading: reading{Settings: &Settings{RunDir: d.n1.runDir}}, unusable: true}
 		d.must(originWithoutFiles(d.t, d.n1.runDir).takeOver(c, signals, d.log))
 		d.wantFate("the program", a.Sleeper, syscall.SIGKILL)

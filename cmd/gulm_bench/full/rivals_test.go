@@ -116,7 +116,10 @@ func testCompare(t *testing.T, running bench.Extras) {
 	var rows []bench.Row
 	must(t, json.Unmarshal(out.Bytes(), &rows))
 	var compared []string
-	for _, row := range rows {
+	if idle := rows[len(rows)-1]; !strings.HasSuffix(idle.Measured, "% of a core") || len(idle.Rivals) != len(running.Rivals) {
+		t.Errorf("the last row is not the idle cost of all services: %+v", idle)
+	}
+	for _, row := range rows[:len(rows)-1] {
 		if !strings.HasSuffix(row.Work, "UnlockWait") {
 			if row.Rival != "-" || len(row.Rivals) > 0 || strings.Contains(row.Measured+row.Target, " x") {
 				t.Errorf("a feature is compared with a rival: %+v", row)

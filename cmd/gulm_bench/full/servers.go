@@ -70,6 +70,9 @@ func startServers(ctx context.Context, dir string, p program) (*servers, error) 
 // Name implements bench.Service.
 func (s *servers) Name() string { return s.name }
 
+// ServersCPU implements bench.Rival.
+func (s *servers) ServersCPU() (time.Duration, error) { return s.cluster.ServersCPU() }
+
 // addresses returns where the servers take clients.
 func (s *servers) addresses() (all []string) {
 	for _, m := range s.machines {

@@ -22,6 +22,8 @@ type Rival interface {
 	// Queues reports whether waiters are served in order. If they poll instead, the last holder usually takes the
 	// lock again, and the rate of a contended lock says nothing about hand-offs.
 	Queues() bool
+	// ServersCPU returns the CPU time that all servers have used.
+	ServersCPU() (time.Duration, error)
 	// Close ends all servers and removes their data.
 	Close() error
 }
@@ -121,7 +123,8 @@ them the same workloads in alternating rounds. Without an argument it runs all o
 Every caller waits for its unlock, and has its own session up to 16. Rates are medians of the rounds.
 A ratio divides lock_gulmd's rate by the fastest other service's, round by round: the median, with
 the minimum and maximum in brackets. Asynchronous unlock and local hand-off have rows of their own,
-without a ratio. Failover is compared with etcd only, whose client then retries after 100 ms.`
+without a ratio. The ratio of the idle servers' CPU time is to etcd's, and lower is better. Failover
+is compared with etcd only, whose client then retries after 100 ms.`
 
 func compareCommand(env *tool.Env, extras Extras) *cobra.Command {
 	s := suite{extent: usualExtent, place: place{env: env, local: true}}
@@ -147,7 +150,7 @@ func compareCommand(env *tool.Env, extras Extras) *cobra.Command {
 				return errNoExtras
 			}
 			s.kills, s.others = failovers, failovers
-			if err := s.run(cmd.Context(), rivals, s.runContests, s.runFeatures, s.runOutages); err != nil {
+			if err := s.run(cmd.Context(), rivals, s.runContests, s.runFeatures, s.runIdle, s.runOutages); err != nil {
 				return err
 			}
 			return show(env, s.rows, s.print)

@@ -58,17 +58,11 @@ func masterPercent(ctx context.Context, servers *localServers, length time.Durat
 	if err != nil {
 		return nil, err
 	}
-	before, _, err := servers.Used(master)
+	percents, err := measureIdle(ctx, []cpuClock{servers.Process(master).CPU}, 1, length)
 	if err != nil {
 		return nil, err
 	}
-	began := time.Now()
-	if err := sleep(ctx, length); err != nil {
-		return nil, err
-	}
-	after, _, err := servers.Used(master)
-	percent := (after - before).Seconds() / time.Since(began).Seconds() * 100
-	return &percent, err
+	return &percents[0][0], nil
 }
 
 // Held is what many held locks cost.
@@ -107,7 +101,7 @@ func measureHeld(ctx context.Context, service *gulm, servers *localServers, coun
 	}
 
 	for _, name := range servers.Servers {
-		_, memory, err := servers.Used(name)
+		memory, err := servers.Memory(name)
 		if err != nil {
 			return nil, err
 		}

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"syscall"
-	"time"
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
@@ -92,22 +91,15 @@ func (s *localServers) Restart(server string) error {
 	return err
 }
 
-// Used returns the processor time that the process of a server has used, and its resident memory in bytes.
-func (s *localServers) Used(server string) (processor time.Duration, memory int64, err error) {
+// Memory returns the resident memory of a server's process in bytes.
+func (s *localServers) Memory(server string) (int64, error) {
 	stat, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(s.Process(server).Pid()), "stat"))
 	if err != nil {
-		return 0, 0, err
+		return 0, err
 	}
-	const userTicks, systemTicks, residentPages = 14, 15, 24
-	fields := proctext.StatFields(string(stat))
-	var values [3]int64
-	for i, field := range []int{userTicks, systemTicks, residentPages} {
-		if values[i], err = strconv.ParseInt(fields[field], 10, 64); err != nil {
-			return 0, 0, err
-		}
-	}
-	const tick = 10 * time.Millisecond
-	return time.Duration(values[0]+values[1]) * tick, values[2] * int64(os.Getpagesize()), nil
+	const residentPages = 24
+	pages, err := strconv.ParseInt(proctext.StatFields(string(stat))[residentPages], 10, 64)
+	return pages * int64(os.Getpagesize()), err
 }
 
 // Close kills the servers and removes their folder.

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
 )
 
@@ -69,4 +70,15 @@ func TestProbes_ReportWorkThatNeedsAFence(t *testing.T) {
 			t.Errorf("%s has failed: %v", name, err)
 		}
 	}
+}
+
+func TestWatchdog_SessionsCountWithoutADLM(t *testing.T) {
+	withDirect(t, func(d *direct) {
+		daemon := &nodeDaemon{programs: d.programs}
+		idle := daemon.holds()
+		d.loggedIn(client.ReleaseLocks, 0)
+		if busy := daemon.holds(); idle || !busy {
+			d.t.Errorf("it may hold locks: %v without an application, and %v with one", idle, busy)
+		}
+	})
 }

@@ -11,7 +11,7 @@ import (
 
 	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/jobname"
-	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/state"
 )
 
@@ -70,7 +70,7 @@ func (s *Server) eventsAfter(index uint64) (events []newEvent) {
 // servers only the master at the time of the event does.
 func (s *Server) runAlerts(ctx context.Context) {
 	index, ok := s.firstEvent(ctx)
-	for ; ok; ok = timing.Sleep(ctx, eventPeriod) {
+	for ; ok; ok = poll.Sleep(ctx, eventPeriod) {
 		events := s.eventsAfter(index)
 		if len(events) == state.MaxEvents {
 			s.log.Warn("alert program is too slow, events may have been skipped", "server", s.opt.Name, "file", s.opt.AlertProgram)

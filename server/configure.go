@@ -28,7 +28,10 @@ func (s *Server) writeFirstConfiguration(ctx context.Context) {
 	for timing.Sleep(ctx, configurationPeriod) {
 		has := false
 		s.machine.View(func(st *state.State) { has = st.Configuration().Version > 0 })
-		if has || !s.master.Serving() {
+		if has {
+			return
+		}
+		if !s.master.Serving() {
 			continue
 		}
 

@@ -7,7 +7,7 @@ import (
 
 	"lock_gulmd/proto/boot"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -37,7 +37,7 @@ func (s *Server) announceStart(ctx context.Context) {
 
 	pause := rolePeriod
 	var login uint64 // a log index at which this server was logged in
-	for entered := false; timing.Sleep(ctx, pause); {
+	for entered := false; poll.Sleep(ctx, pause); {
 		st := s.replica.Status()
 		switch {
 		case s.leaving.Load(), entered && s.isLoggedIn(login), st.Leading, st.Leader == "":

@@ -10,8 +10,8 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/dial"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/addresses"
+	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/replica"
 )
 
@@ -53,7 +53,7 @@ func (s *Server) followMoves(ctx context.Context) {
 		book.Recall(stored.Servers)
 	}
 	logged := map[string]addresses.Place{}
-	for more := true; more; more = timing.Sleep(ctx, searchPeriod) {
+	for more := true; more; more = poll.Sleep(ctx, searchPeriod) {
 		found := book.Search(ctx, s.answersAt)
 		displaced := book.Displaced()
 		for name, p := range found {

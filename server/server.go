@@ -14,8 +14,8 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/codec"
+	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/internal/revocations"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/master"
@@ -356,7 +356,7 @@ func (s *Server) watchRole(ctx context.Context) {
 			s.edge.SetServing(role == master.Serving)
 			last = role
 		}
-		if !timing.Sleep(ctx, rolePeriod) {
+		if !poll.Sleep(ctx, rolePeriod) {
 			return
 		}
 	}
@@ -364,7 +364,7 @@ func (s *Server) watchRole(ctx context.Context) {
 
 // checkCertificates ends the connections of callers and servers whose certificates are revoked.
 func (s *Server) checkCertificates(ctx context.Context) {
-	for timing.Sleep(ctx, certificatePeriod) {
+	for poll.Sleep(ctx, certificatePeriod) {
 		s.edge.CheckCertificates()
 		s.replica.VerifyPeers()
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/poll"
 )
 
 const (
@@ -26,7 +26,7 @@ type agentWarnings struct {
 
 // checkAgents keeps s.agents up to date until ctx ends. Agents can take seconds, so no status waits for them.
 func (s *Server) checkAgents(ctx context.Context) {
-	for timing.Sleep(ctx, configurationPeriod) {
+	for poll.Sleep(ctx, configurationPeriod) {
 		now, last := s.configuration.now(), s.agents.Load()
 		if last == nil || last.config != now || len(last.list) > 0 && time.Since(last.at) > agentsPeriod {
 			s.agents.Store(&agentWarnings{now, s.opt.CheckAgents(ctx, now), time.Now()})
@@ -52,7 +52,7 @@ func (s *Server) awaitWarnings(ctx context.Context) []ccs.Fault {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	for {
-		if all, complete := s.warnings(); complete || !timing.Sleep(ctx, configurationPeriod) {
+		if all, complete := s.warnings(); complete || !poll.Sleep(ctx, configurationPeriod) {
 			return all
 		}
 	}

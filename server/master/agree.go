@@ -9,6 +9,7 @@ import (
 
 	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
@@ -128,7 +129,7 @@ func (t *term) awaitAgreement(from uint64) error {
 // the term ends.
 func (t *term) watchAgreement(ctx context.Context) error {
 	told := map[string]bool{}
-	for timing.Sleep(ctx, t.m.cfg.CheckInterval) {
+	for poll.Sleep(ctx, t.m.cfg.CheckInterval) {
 		c := t.compareStates(0)
 		if len(c.differ) > 0 && !c.agreed() {
 			return errDisagreement

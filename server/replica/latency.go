@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/replica/internal/succession"
 	"lock_gulmd/server/replica/internal/writes"
 )
@@ -29,7 +30,7 @@ func (r *Replica) measureDisk() {
 	var samples []time.Duration
 	var seen uint64
 	source := &r.writes
-	for r.sleep(syncPeriod) {
+	for r.sleep(poll.Pause(syncPeriod)) {
 		if r.guard.Room.Space().Full() { // its write waits for space, which says nothing about its speed
 			continue
 		}
@@ -52,7 +53,7 @@ func (r *Replica) measureDisk() {
 
 // followExpiry copies the expiry time into the pace. Config.Expiry waits for the machine, which timeouts must not do.
 func (r *Replica) followExpiry() {
-	for r.sleep(time.Second) {
+	for r.sleep(poll.Pause(time.Second)) {
 		r.pace.SetExpiry(r.cfg.Expiry())
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -22,7 +23,7 @@ const (
 // start would have to apply much of the log.
 func (r *Replica) limitLog() {
 	var nextSnapshot time.Time
-	for r.sleep(sizePoll) {
+	for r.sleep(poll.Pause(sizePoll)) {
 		space, limit := r.guard.Room.Space(), r.cfg.MaxLog
 		if space.Level != SpaceUnknown && space.Free < r.cfg.MinFree {
 			limit = min(limit, 2*storage.SegmentSize)

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/replica/internal/storage"
 )
 
@@ -37,7 +38,7 @@ func (r *Replica) Free() (uint64, error) {
 
 // watchRoom measures the free space, and lets a server with a full disk continue when there is enough.
 func (r *Replica) watchRoom() {
-	for r.sleep(roomPoll) {
+	for r.sleep(poll.Pause(roomPoll)) {
 		now := r.measureRoom()
 		needed := r.guard.Room.Space().Needed
 		if needed == 0 || now.Level != SpaceUnknown && (now.Free < needed || now.Inodes < inodesNeeded) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/roster"
@@ -153,7 +154,7 @@ func (s *Layer) followRoster() {
 		select {
 		case <-s.closed:
 			return
-		case <-time.After(RosterPoll):
+		case <-time.After(poll.Pause(RosterPoll)):
 		}
 
 		if err := s.RefreshRoster(); err != nil {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
+
+	"lock_gulmd/server/internal/poll"
 )
 
 const (
@@ -50,7 +52,7 @@ func (s *Layer) replaceDead() {
 		if s.cfg.Servers.SeveralNetworks() {
 			period = s.cfg.HeartbeatTimeout / checksPerSilence
 		}
-		if !s.pause(period) {
+		if !s.pause(poll.Pause(period)) {
 			return
 		}
 		all := s.sockets(before)

@@ -8,13 +8,15 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/replica/internal/election"
 )
 
 const (
 	// checksPerTimeout is how often a follower looks for its leader within
-	// HeartbeatTimeout.
+	// HeartbeatTimeout, and calmChecks the same while isCalm.
 	checksPerTimeout = 20
+	calmChecks       = 6
 	// turnShare: followers let raft elect one after the other, in steps of this part of the
 	// silence. If two did so at once, each would vote for itself.
 	turnShare = 5
@@ -24,15 +26,16 @@ const (
 // explain. raft's own timer knows nothing of delays and fires at a random time within two
 // timeouts: while there is a leader it is only the last resort. A leader watches its own disk.
 func (f *Failover) watchLeader() {
-	interval := f.HeartbeatTimeout / checksPerTimeout
 	checked := time.Now()
-	var delay time.Duration
+	var delay, silence time.Duration
 	var last Sighting
 	var stalled stall
 	for {
-		select {
-		case <-time.After(interval):
-		case <-f.Stop:
+		interval := f.HeartbeatTimeout / checksPerTimeout
+		if f.isCalm(last) {
+			interval = poll.Pause(f.HeartbeatTimeout / calmChecks)
+		}
+		if !f.sleep(interval) {
 			return
 		}
 		passed := time.Since(checked)
@@ -41,16 +44,25 @@ func (f *Failover) watchLeader() {
 
 		// A silence that ended was a delay, unless another leader ended it.
 		now, seen := f.SightLeader(), late
-		if now.Leader != "" && now.Leader == last.Leader && now.Term == last.Term {
-			seen = max(seen, now.Heard.Sub(last.Heard))
+		if now.Leader != "" && now.Leader == last.Leader && now.Term == last.Term && now.Heard.After(last.Heard) {
+			seen = max(seen, silence)
 		}
 		delay, last = election.AdaptDelay(delay, seen, passed), now
 		f.Pace.Adapt(delay)
 
 		// What came while this process did not run is still to be read.
-		f.judgeLeader(now, checked.Sub(now.Heard)-late)
+		silence = checked.Sub(now.Heard)
+		f.judgeLeader(now, silence-late)
 		f.handover.checkStall(&stalled, interval)
 	}
+}
+
+// isCalm reports whether no decision can become due within half of HeartbeatTimeout.
+func (f *Failover) isCalm(of Sighting) bool {
+	if of.Leader == "" {
+		return f.LeadershipNow().Leading && f.Writes.Began.Load() == nil
+	}
+	return time.Since(of.Heard) < f.HeartbeatTimeout/2 && f.Links.IsConnected(of.Leader)
 }
 
 // judgeLeader has the leader replaced if it was silent for too long.

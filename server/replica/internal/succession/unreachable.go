@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"strings"
 	"time"
+
+	"lock_gulmd/server/internal/poll"
 )
 
 const (
@@ -27,7 +29,7 @@ func (h *Handover) WatchNodes(missesNodes func() bool) { h.missesNodes.Store(&mi
 // since the leader opens its connections.
 func (h *Handover) watchDeafness() {
 	served := time.Now() // when no node was known to need another master
-	for h.sleep(reachPoll) {
+	for h.sleep(poll.Pause(reachPoll)) {
 		l := h.LeadershipNow()
 		v := h.probes.ReachView(l)
 		failing, better := v.Failing(h.Server), v.Successors()

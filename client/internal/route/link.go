@@ -38,7 +38,7 @@ func (l *Locator) open(addr string) (*connection, error) {
 	c.users.Store(1)
 	var err error
 	c.Conn, err = l.Connect(Way{Addr: addr}, grpc.WithUnaryInterceptor(c.call), grpc.WithStreamInterceptor(c.stream),
-		withKeepalive(max(keepaliveTimeout, cmp.Or(l.Expiry(), unknownExpiry))))
+		l.withKeepalive(max(keepaliveTimeout, cmp.Or(l.Expiry(), unknownExpiry))))
 	return c, err
 }
 

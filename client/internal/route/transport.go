@@ -27,7 +27,10 @@ const (
 	keepaliveTimeout = 5 * time.Second
 )
 
-func withKeepalive(timeout time.Duration) grpc.DialOption {
+func (l *Locator) withKeepalive(timeout time.Duration) grpc.DialOption {
+	if l.cfg.Local { // a Unix socket cannot break unnoticed, and each check would wake the node daemon
+		return grpc.EmptyDialOption{}
+	}
 	return grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: timeout, PermitWithoutStream: true})
 }
 
@@ -52,7 +55,7 @@ func (l *Locator) Connect(w Way, more ...grpc.DialOption) (*grpc.ClientConn, err
 		grpc.WithInitialWindowSize(windowBytes),
 		grpc.WithInitialConnWindowSize(windowBytes),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(dial.MaxReply)),
-		withKeepalive(keepaliveTimeout),
+		l.withKeepalive(keepaliveTimeout),
 		dial.WithRetry(l.Retry()),
 	}
 	if cfg.Intercept != nil {

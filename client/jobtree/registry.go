@@ -392,12 +392,21 @@ func (r *Registry) Signal(login string, s syscall.Signal) (got []Process) {
 // KillOverdue is Signal with SIGKILL for the jobs of a session whose deadline a silence has reached. It reports whether there are any.
 func (r *Registry) KillOverdue(login string, silence time.Duration) (some bool) {
 	for _, e := range r.of(login) {
-		if e.Deadline != 0 && silence >= e.Deadline {
+		if e.isOverdue(silence) {
 			r.signal(e, syscall.SIGKILL)
 			some = true
 		}
 	}
 	return some
+}
+
+// HasOverdue reports whether KillOverdue would find a job of any session.
+func (r *Registry) HasOverdue(silence time.Duration) bool {
+	return slices.ContainsFunc(r.all(), func(e *entry) bool { return e.isOverdue(silence) })
+}
+
+func (e *entry) isOverdue(silence time.Duration) bool {
+	return e.Deadline != 0 && silence >= e.Deadline
 }
 
 // Leased returns how many jobs have a deadline.

@@ -25,6 +25,8 @@ const (
 	masterPeriod = 5 * time.Millisecond
 	// stoppedPeriod is how often the daemon looks which programs are stopped, or have noted a logout.
 	stoppedPeriod = 2 * time.Second
+	// pausePerProgram stretches that period for more than 100 programs, since a look costs system calls for each.
+	pausePerProgram = 20 * time.Millisecond
 )
 
 // forwarder is the service on the socket: it answers what concerns this machine and forwards the rest to
@@ -95,14 +97,9 @@ func (f *forwarder) connectAhead(addr string) {
 
 // inspectPrograms obeys the notes of programs, and tells the servers which ones are stopped, for display.
 func (f *forwarder) inspectPrograms(ctx context.Context) {
-	for tick := time.NewTicker(stoppedPeriod); ; {
-		select {
-		case <-ctx.Done():
-			tick.Stop()
-			return
-		case <-tick.C:
-		}
+	for pause := stoppedPeriod; timing.Sleep(ctx, pause); {
 		f.node.ShowStopped(f.programs.Inspect())
+		pause = max(stoppedPeriod, time.Duration(len(f.programs.List()))*pausePerProgram)
 	}
 }
 

@@ -81,13 +81,18 @@ func askStopKind() stopKind {
 // goes on: their machine would be fenced. Without systemd a second signal ends it at once, and its
 // sessions last until the node expires.
 func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
-	tick := time.NewTicker(stopPeriod)
-	defer tick.Stop()
 	alive := time.NewTicker(watchdogPeriod)
 	defer alive.Stop()
 	var stopping time.Time
 	for {
+		// While its locks are held and it is not stopping, the daemon has nothing to check.
+		lost := d.forwarder.node.Lost()
+		var check <-chan time.Time
+		if !stopping.IsZero() || d.forwarder.node.Valid() != nil {
+			lost, check = nil, time.After(stopPeriod)
+		}
 		select {
+		case <-lost:
 		case err := <-failed:
 			return err
 		case <-signals:
@@ -111,7 +116,7 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 			if !stopping.IsZero() && d.stop == stopUnmanaged && os.Getenv(systemd.NotifyEnv) != "" && d.learnStop() {
 				return nil
 			}
-		case <-tick.C:
+		case <-check:
 			if err := d.forwarder.node.Err(); err != nil {
 				notify(fmt.Sprintf("WATCHDOG_USEC=%d", stopWatchdog.Microseconds()))
 				d.programs.KillAllJobs()

@@ -214,3 +214,57 @@ func TestLastKill_OutlastsABusyPassAndItsOwn(t *testing.T) {
 		d.wantFate("the program", a.Sleeper, syscall.SIGKILL)
 	})
 }
+
+// silentKernel is a machine whose node has been silent for a given time.
+type silentKernel struct {
+	realKernel
+	session uint64
+	lasts   time.Duration
+}
+
+func (k silentKernel) Silence(string) (uint64, time.Duration, bool) { return k.session, k.lasts, true }
+
+func TestGuard_StartsAPassOnlyAtADeadline(t *testing.T) {
+	const lease, term, kill = 11 * time.Second, 8 * time.Second, 10 * time.Second
+	for name, c := range map[string]struct {
+		start func(*direct)
+		dueAt time.Duration
+	}{
+		"an application": {func(d *direct) { d.loggedIn(client.ReleaseLocks, lease) }, term},
+		"a job":          {func(d *direct) { d.withJob(lease) }, term},
+		"a command":      {func(d *direct) { d.withCommand(lease) }, kill},
+		"a command in a crowd": {func(d *direct) {
+			d.withCommand(lease)
+			for range GuardPeriod / leadPerJob {
+				d.loggedIn(client.ReleaseLocks, 0)
+			}
+		}, kill - GuardPeriod},
+	} {
+		withManualPasses(t, func(d *direct) {
+			c.start(d)
+			for silence, want := range map[time.Duration]bool{c.dueAt - 1: false, c.dueAt: true} {
+				d.programs.kernel = silentKernel{session: nodeSession.Number, lasts: silence}
+				if got := d.programs.mayBeDue(); got != want {
+					d.t.Errorf("%s after a silence of %v: due is %v", name, silence, got)
+				}
+			}
+		})
+	}
+}
+
+func TestGuard_StartsAPassWithoutSilence(t *testing.T) {
+	for name, change := range map[string]func(*Record){
+		"an earlier session":   func(r *Record) { r.Daemon-- },
+		"the maximum run time": func(r *Record) { r.Terms.Until = 1 },
+		"a grace period":       func(r *Record) { r.Ending.Reason = leaseExpiring },
+	} {
+		withManualPasses(t, func(d *direct) {
+			r := d.programs.Find(d.withJob(0).loginID)
+			before := d.programs.mayBeDue()
+			d.must(d.programs.update(r, func() { change(r) }))
+			if after := d.programs.mayBeDue(); before || !after {
+				d.t.Errorf("%s: due is %v before, and %v afterwards", name, before, after)
+			}
+		})
+	}
+}

@@ -3,6 +3,7 @@ package programs
 import (
 	"context"
 	"encoding/hex"
+	"os"
 	"path/filepath"
 
 	"lock_gulmd/proto/gulmerr"
@@ -52,7 +53,11 @@ func (p *Programs) awaitLogout(ctx context.Context, r *Record) error {
 
 // noteOf returns the logout that a program has noted, "" for none.
 func (p *Programs) noteOf(r *Record) string {
-	content, _ := smallfile.Read(filepath.Join(p.dir, FamilyDir, r.LoginID), smallfile.Line) // an unreadable note releases nothing
+	path := filepath.Join(p.dir, FamilyDir, r.LoginID)
+	if info, err := os.Stat(path); err != nil || info.Size() == 0 { // the usual case, with one system call
+		return ""
+	}
+	content, _ := smallfile.Read(path, smallfile.Line) // an unreadable note releases nothing
 	if note := string(content); note == logoutNote || note == noHoldNote {
 		return note
 	}
@@ -68,6 +73,7 @@ func (p *Programs) obeyNote(r *Record) bool {
 	if note == noHoldNote {
 		_ = p.setHold(r, minHold{}) // it fails if the logout has arrived after all
 	}
+	p.jobs.ReleaseParent(r.LoginID)
 	p.logOutAfterJobs(r)
 	return true
 }

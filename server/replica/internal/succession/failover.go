@@ -29,13 +29,17 @@ type Failover struct {
 
 	began    time.Time
 	wake     chan struct{} // the leader may be lost
+	disturb  chan struct{} // watchLeader is needed at its short interval
 	promises promises
 	// isPatient: raft's own timeouts are out of reach. Only watchLeader uses it.
 	isPatient bool
 }
 
 // ConnectionEnded makes this server check whether its leader is lost.
-func (f *Failover) ConnectionEnded() { timing.WakeUp(f.wake) }
+func (f *Failover) ConnectionEnded() {
+	timing.WakeUp(f.wake)
+	timing.WakeUp(f.disturb)
+}
 
 // AwaitElected returns when this server leads, or is connected to its leader and has heard from it after the given
 // time, or when ctx ends.
@@ -48,6 +52,7 @@ func (f *Failover) AwaitElected(ctx context.Context, since time.Time) {
 		if f.Raft.State() == raft.Leader || follows {
 			return
 		}
+		timing.WakeUp(f.disturb) // its next check ends this wait
 		select {
 		case <-changed:
 		case <-ctx.Done():

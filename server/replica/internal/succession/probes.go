@@ -124,7 +124,7 @@ func (pr *Probes) probeOthers() {
 		}
 		// An election, and the nodes that reconnect after it, need the CPU more.
 		isQuiet := leader != "" && pr.leaders.sinceTurn() >= urgentPeriod
-		age := time.Since(last.began)
+		age := time.Since(last.began).Round(reachPoll) // or jitter would cost a whole poll
 		isDueEarly := age >= period && urgent && isQuiet
 		if age >= ProbePeriod || isDueEarly {
 			pr.probeRound(term, leader != pr.Server)

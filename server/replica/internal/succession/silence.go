@@ -14,9 +14,10 @@ import (
 
 const (
 	// checksPerTimeout is how often a follower looks for its leader within
-	// HeartbeatTimeout, and calmChecks the same while isCalm.
+	// HeartbeatTimeout.
 	checksPerTimeout = 20
-	calmChecks       = 6
+	// calmShare: a silence of up to this part of HeartbeatTimeout is the usual pause between two messages.
+	calmShare = 5
 	// turnShare: followers let raft elect one after the other, in steps of this part of the
 	// silence. If two did so at once, each would vote for itself.
 	turnShare = 5
@@ -26,43 +27,62 @@ const (
 // explain. raft's own timer knows nothing of delays and fires at a random time within two
 // timeouts: while there is a leader it is only the last resort. A leader watches its own disk.
 func (f *Failover) watchLeader() {
+	short := f.HeartbeatTimeout / checksPerTimeout
 	checked := time.Now()
-	var delay, silence time.Duration
+	var delay time.Duration
 	var last Sighting
 	var stalled stall
 	for {
-		interval := f.HeartbeatTimeout / checksPerTimeout
-		if f.isCalm(last) {
-			interval = poll.Pause(f.HeartbeatTimeout / calmChecks)
+		var interval time.Duration
+		calm, rested := f.isCalm(last), false
+		if calm {
+			interval, rested = f.rest()
 		}
-		if !f.sleep(interval) {
-			return
+		if !rested {
+			interval += short
+			if !f.sleep(short) {
+				return
+			}
 		}
 		passed := time.Since(checked)
 		checked = checked.Add(passed)
 		late := passed - interval
 
-		// A silence that ended was a delay, unless another leader ended it.
+		// A silence that ended was a delay, unless another leader ended it. A rest spans several messages, and shows no silence.
 		now, seen := f.SightLeader(), late
-		if now.Leader != "" && now.Leader == last.Leader && now.Term == last.Term && now.Heard.After(last.Heard) {
-			seen = max(seen, silence)
+		sameLeader := now.Leader != "" && now.Leader == last.Leader && now.Term == last.Term
+		if sameLeader && (!calm || late > short) {
+			seen = max(seen, now.Heard.Sub(last.Heard))
 		}
 		delay, last = election.AdaptDelay(delay, seen, passed), now
 		f.Pace.Adapt(delay)
 
 		// What came while this process did not run is still to be read.
-		silence = checked.Sub(now.Heard)
-		f.judgeLeader(now, silence-late)
+		f.judgeLeader(now, checked.Sub(now.Heard)-late)
 		f.handover.checkStall(&stalled, interval)
 	}
 }
 
-// isCalm reports whether no decision can become due within half of HeartbeatTimeout.
+// isCalm reports whether this server has just heard its leader, or leads and waits for no write.
 func (f *Failover) isCalm(of Sighting) bool {
 	if of.Leader == "" {
 		return f.LeadershipNow().Leading && f.Writes.Began.Load() == nil
 	}
-	return time.Since(of.Heard) < f.HeartbeatTimeout/2 && f.Links.IsConnected(of.Leader)
+	return time.Since(of.Heard) < f.HeartbeatTimeout/calmShare && f.Links.IsConnected(of.Leader)
+}
+
+// rest waits for the next wake-up that the server has anyway. It returns how long it meant to wait, and false if it was disturbed.
+func (f *Failover) rest() (planned time.Duration, undisturbed bool) {
+	began := time.Now()
+	planned = poll.Pause(min(reachPoll, f.HeartbeatTimeout/calmShare))
+	select {
+	case <-time.After(planned):
+		return planned, true
+	case <-f.disturb:
+	case <-f.leaders.next():
+	case <-f.Stop:
+	}
+	return min(planned, time.Since(began)), false
 }
 
 // judgeLeader has the leader replaced if it was silent for too long.

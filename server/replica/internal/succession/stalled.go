@@ -17,7 +17,7 @@ import (
 // long for its own write, measured by the disks of its followers. So it stays when all disks are slow.
 const TakeoverWrites = 8
 
-// stall is the write that watchLeader has found in progress at its last check.
+// stall is the last write that watchLeader has found in progress.
 type stall struct {
 	write *time.Time
 	// lasted is the sum of the planned intervals between the checks. A process that was paused does not blame its disk.
@@ -27,8 +27,11 @@ type stall struct {
 // checkStall lets a leader step aside whose write lasts too long. It is called once in each interval.
 func (h *Handover) checkStall(s *stall, interval time.Duration) {
 	write := h.Writes.Began.Load()
-	if write == nil || write != s.write || h.NoStallWatch {
-		*s = stall{write: write}
+	if write == nil || h.NoStallWatch {
+		return
+	}
+	if write != s.write {
+		*s = stall{write: write, lasted: min(time.Since(*write), interval)}
 		return
 	}
 	s.lasted += interval

@@ -39,7 +39,7 @@ func New(local *Local) *Succession {
 	s.Handover = &Handover{Local: local, probes: s.Probes}
 	s.Failover = &Failover{
 		Local: local, leaders: s.Leaders, probes: s.Probes, handover: s.Handover,
-		began: time.Now(), wake: make(chan struct{}, 1), promises: promises{asked: map[string]bool{}},
+		began: time.Now(), wake: make(chan struct{}, 1), disturb: make(chan struct{}, 1), promises: promises{asked: map[string]bool{}},
 	}
 	return s
 }

@@ -43,7 +43,7 @@ func compareDaemons(b *testing.B, lease time.Duration) {
 	}
 	defer func() { must(errors.Join(crowds[0].close(ctx), crowds[1].close(ctx))) }()
 
-	idle, err := measureIdle(ctx, clocks, rounds, 10*slice) // as long as gRPC's keepalive time
+	idle, err := measureIdle(ctx, clocks, rounds, 20*slice) // the period in which a daemon inspects 1,000 applications
 	must(err)
 	var perPair [2][]float64
 	for range rounds {

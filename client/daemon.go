@@ -143,7 +143,7 @@ func (n *Node) openProof(reply *gulmv1.LoginReply) error {
 
 	r, err := live.NewProofReader(n.cfg.Socket, reply.GetDaemon(), n.cfg.SinceBoot)
 	if err != nil {
-		return fmt.Errorf("client: the node daemon's proof of life is missing; mount the directory of the socket, not the socket alone: %w", err)
+		return fmt.Errorf("client: the node daemon's liveness file is missing; mount the directory of the socket, not the socket alone: %w", err)
 	}
 	n.live.RelyOn(r)
 	n.closeProof = r.Close
@@ -272,7 +272,7 @@ func (n *Node) ForgetProgram(uint64, bool) error {
 }
 
 // errNoDaemon rejects calls that only the node daemon makes.
-var errNoDaemon = fmt.Errorf("client: only the node daemon, which sets Config.RunDir, has programs: %w", ErrInvalid)
+var errNoDaemon = fmt.Errorf("client: only the node daemon, which sets Config.RunDir, has applications: %w", ErrInvalid)
 
 // ShowKeepers says which processes keep the locks of this node daemon's finished applications, for up to 1024 sessions. The
 // servers show them from the next heartbeat on. The caller does not change them any more.

@@ -119,12 +119,12 @@ func (n *Node) startJoin(ctx context.Context, name string, opts JoinOptions) (ls
 	case n.err != nil:
 		return nil, nil, n.err
 	case opts.Cache != nil && n.cfg.OnEnd == KeepLocks:
-		return nil, nil, gulmerr.New(ErrInvalid, "a program with KeepLocks cannot have a Cache: locks that nothing uses would stay with the node after its end")
+		return nil, nil, gulmerr.New(ErrInvalid, "an application with KeepLocks cannot have a Cache: locks that nothing uses would stay with the node after its end")
 	case old != nil && (old.phase == spaceLeaving || old.joinAbandoned):
 		return nil, old.answered, nil
 	case old != nil:
 		return nil, nil, gulmerr.New(ErrInUse,
-			"this session has joined it already: use that Lockspace, or log in again with Dial for a part of the program on its own")
+			"this session has joined it already: use that Lockspace, or log in again with Dial for a part of the application on its own")
 	}
 
 	ls = &Lockspace{node: n, name: name, onBlocking: opts.OnBlocking, onResult: opts.OnResult, valueLen: opts.ValueLen, answered: make(chan struct{}), queued: map[string][]*claim{}}

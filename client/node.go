@@ -376,9 +376,9 @@ func (n *Node) reportState(c live.Change) {
 	case EventSafe:
 		n.log.Info("locks are safe")
 	case EventJeopardy:
-		n.log.Warn("no proof of life lately", "err", e.Err)
+		n.log.Warn("locks are in jeopardy", "err", e.Err)
 	case EventLost:
-		n.log.Error("locks are in doubt", "err", e.Err)
+		n.log.Error("locks are lost", "err", e.Err)
 	case EventExpired:
 		n.log.Error("session is over", "err", e.Err)
 	}

@@ -167,7 +167,7 @@ func service(s *gulmv1.Session) string {
 		words[0] = "unimportant"
 	}
 	if p := s.GetProgram(); p != nil {
-		words[0] = "program"
+		words[0] = "application"
 		if p.GetOnEnd() != gulmv1.ProgramEnd_PROGRAM_END_RELEASE {
 			words = append(words, locks.OnEnd(p))
 		}

@@ -9,7 +9,7 @@ license: none chosen yet
 changelog: changelog.yaml
 description: |-
   node daemon of the cluster lock manager
-  Logs a machine in to the lock servers, so that its programs can use locks,
+  Logs a machine in to the lock servers, so that applications can use locks,
   and controls the kernel's DLM for cluster file systems.
 depends: [gulm-tools, passwd]
 recommends: [nftables]

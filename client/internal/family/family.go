@@ -39,7 +39,7 @@ const Dir = "families"
 func (m *Family) Open(socket string) error {
 	f, err := os.Open(m.path(socket))
 	if err != nil {
-		return fmt.Errorf("client: child processes could not keep the locks of this program: %w", err)
+		return fmt.Errorf("client: child processes could not keep the locks of this application: %w", err)
 	}
 	if err := lockFamily(f); err != nil {
 		_ = f.Close()
@@ -80,7 +80,7 @@ func (m *Family) Inherit(cmd *exec.Cmd) {
 // KeepOverExec passes the file to the program that replaces this one.
 func (m *Family) KeepOverExec() error {
 	if !m.ofDaemon {
-		return fmt.Errorf("client: only the node daemon keeps the locks of a program that becomes another one: %w", gulmerr.ErrInvalid)
+		return fmt.Errorf("client: only the node daemon keeps the locks of an application that executes another binary: %w", gulmerr.ErrInvalid)
 	}
 	if err := keepOpen(m.file); err != nil {
 		return fmt.Errorf("client: cannot pass on %s: %w", m.file.Name(), err)

@@ -26,14 +26,14 @@ func (c *command) announceAlone() {
 	for killed := j; killed != nil && job.GetLeaseMs() != 0; killed = killed.outer {
 		killed.session.CancelHold()
 	}
-	j.session.Log.Error("job is killed, its lock is in doubt", "lockspace", j.Lockspace, "resource", j.Lock)
+	j.session.Log.Error("job is killed, its lock is lost", "lockspace", j.Lockspace, "resource", j.Lock)
 
 	stderr, _ := c.cmd.Stderr.(*os.File) // another writer need not be safe for concurrent use
 	raw, err := stderr.SyscallConn()
 	if err != nil {
 		return
 	}
-	line := fmt.Appendf(nil, "gulm: killing the job under lock %s in lockspace %q: its lock is in doubt\n", jobname.Quote(j.Lock), j.Lockspace)
+	line := fmt.Appendf(nil, "gulm: killing the job under lock %s in lockspace %q: its lock is lost\n", jobname.Quote(j.Lock), j.Lockspace)
 	go func() { // not awaited: it may block. File.Write would end this process if its own standard error is a broken pipe
 		_ = raw.Control(func(fd uintptr) { _, _ = syscall.Write(int(fd), line) })
 	}()

@@ -28,6 +28,6 @@ type Change struct {
 
 // Package client exports and documents these errors.
 var (
-	ErrLost   = errors.New("locks are in doubt: no lock server has answered for too long")
+	ErrLost   = errors.New("locks are lost: no lock server has answered for too long")
 	ErrClosed = errors.New("node is closed")
 )

@@ -114,7 +114,7 @@ func (h *watchdogHost) inspect(path string, timeout time.Duration) (Info, error)
 	info := Info{ResetWithin: 2 * timeout}
 	switch mode := stat.Mode(); {
 	case mode&fs.ModeNamedPipe != 0:
-		info.Warning = "it is a named pipe: locks are safe only if the program that reads it resets this machine in time"
+		info.Warning = "it is a named pipe: locks are safe only if the process that reads it resets this machine in time"
 	case mode&fs.ModeSocket != 0:
 		info.ResetWithin, err = 2*muxTimeout, h.checkFirstDevice()
 		if filepath.Base(path) != muxSocket {

@@ -111,7 +111,7 @@ func TestCommand_IsToldOnlyIfItsLockIsInDoubt(t *testing.T) {
 	f.Kill("lk1")
 	f.procs["n2"].Signal(syscall.SIGSTOP) // so the library kills the commands
 	for _, p := range jobs {
-		f.WaitLog(p.Command, `in lockspace "jobs": its lock is in doubt`)
+		f.WaitLog(p.Command, `in lockspace "jobs": its lock is lost`)
 	}
 	f.procs["n2"].Signal(syscall.SIGCONT)
 	for _, node := range f.Nodes {

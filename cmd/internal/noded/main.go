@@ -154,7 +154,7 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	if err == nil {
 		return ExitOK
 	}
-	log.Error("node daemon ends", "err", err)
+	log.Error("node daemon exits", "err", err)
 	if errors.Is(err, errUnusable) {
 		return ExitConfig
 	}

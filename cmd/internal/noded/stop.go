@@ -97,7 +97,7 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 			return err
 		case <-signals:
 			if !stopping.IsZero() && d.stop == stopUnmanaged {
-				d.log.Warn("node daemon ends while programs need it: start it again before the node expires", "dur", d.forwarder.node.Expiry())
+				d.log.Warn("node daemon exits while applications need it: start it again before the node expires", "dur", d.forwarder.node.Expiry())
 				d.stop = stopForRestart
 				return nil
 			}
@@ -107,7 +107,7 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 				return nil
 			}
 			if needed := d.neededBy(); needed != "" {
-				d.log.Warn("node daemon is still needed and ends after these programs", "reason", needed)
+				d.log.Warn("node daemon is still needed and exits after these applications", "reason", needed)
 				notify("STATUS=still needed by " + needed)
 			}
 		case <-alive.C:
@@ -150,7 +150,7 @@ func (d *nodeDaemon) refuseStop() {
 	if d.stop != stopByOperator || needed == "" {
 		return
 	}
-	d.log.Error("stop refused, programs need the node daemon: without it this machine would be fenced", "reason", needed)
+	d.log.Error("stop refused, applications need the node daemon: without it this machine would be fenced", "reason", needed)
 	if _, err := systemd.Ask(askTimeout, "start", "--no-block", unit); err != nil {
 		d.log.Error("node daemon is not started again: start it before the node expires", "err", err)
 	}

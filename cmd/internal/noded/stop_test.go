@@ -130,7 +130,7 @@ func TestStop_refusedWhileNeeded(t *testing.T) {
 
 	noded = f.startUnit(s, "n1")
 	a.End(syscall.SIGKILL)
-	f.eventually("end of the program", func() bool { return strings.Contains(noded.Log.String(), "program has ended") })
+	f.eventually("end of the program", func() bool { return strings.Contains(noded.Log.String(), "application has ended") })
 	f.eventually("the daemon to forget the program", func() bool { // it logs the end first
 		records, err := os.ReadDir(filepath.Join(f.runDir("n1"), programs.RecordDir))
 		return err == nil && len(records) == 0

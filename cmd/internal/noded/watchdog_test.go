@@ -115,7 +115,7 @@ func TestSystemd_watchdogMux(t *testing.T) {
 	}
 
 	s.does("stop", "job")
-	f.eventually("the end of the program's session", s.logged(s.daemonLog, "session of a program has ended"))
+	f.eventually("the end of the program's session", s.logged(s.daemonLog, "session of an application has ended"))
 	s.does("restart", unit)
 	s.does("stop", unit)
 	s.does("start", unit)

@@ -69,7 +69,7 @@ finds its slot, 1 to N, in $GULM_SLOT. A run without the flag uses slot 1.
 With --announce VALUE, "gulm_tool leader LOCK" prints that value on any node while the job has the
 lock. Such a run raises no alert by waiting.
 
-With --coprocess there is no command: the lock belongs to the calling program, which gulm_noded
+With --coprocess there is no command: the lock belongs to the calling process, which gulm_noded
 treats as the job. Once it has the lock, this tool prints "locked TOKEN SLOT". It answers each input
 line "check" with "valid" or "invalid REASON". It releases the lock at the line "release", at the
 end of its input, or when the caller exits. It then exits with 0 if the lock was still valid, and
@@ -169,7 +169,7 @@ func Command(env *tool.Env) *cobra.Command {
 	flags.BoolVar(&j.commandOnly, "command-only", false, "only the command keeps the lock, not its descendants (like flock -o)")
 	flags.IntVar(&j.slots, "slots", 1, "let up to `N` jobs have the lock at a time, at most 100")
 	flags.StringVar(&j.announce, "announce", "", "tell `VALUE`, such as an address, to the watchers of the lock")
-	flags.BoolVar(&j.coprocess, "coprocess", false, "hold the lock for the calling program instead of running a command")
+	flags.BoolVar(&j.coprocess, "coprocess", false, "hold the lock for the calling process instead of running a command")
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(flagError(cmd, err)) })
 	return cmd
 }

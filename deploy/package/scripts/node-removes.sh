@@ -5,7 +5,7 @@ case $1 in
 remove | 0)
 	if [ -d /run/systemd/system ]; then
 		if ! systemctl stop gulm_noded; then
-			echo "gulm_noded is needed: end the programs and unmount the file systems that journalctl -u gulm_noded names" >&2
+			echo "gulm_noded is needed: stop the applications and unmount the file systems that journalctl -u gulm_noded names" >&2
 			exit 1
 		fi
 		systemctl stop gulm-logins || true # it may be masked

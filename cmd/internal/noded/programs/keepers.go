@@ -67,7 +67,7 @@ func (p *Programs) outwaitFamily(r *Record) bool {
 		}
 		if len(keepers) > 0 && !logged {
 			logged = true
-			p.Log.Info("program has ended, its children keep its locks", "process", r, "session", p.Session(r))
+			p.Log.Info("application has ended, its children keep its locks", "process", r, "session", p.Session(r))
 		}
 		p.setKeepers(r, keepers)
 		return true

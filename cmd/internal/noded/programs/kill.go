@@ -34,7 +34,7 @@ var killReasons = map[gulmv1.KillReason]struct {
 	leaseExpiring: {"its lease is expiring because no lock server answers", true},
 	sessionOver:   {"its session is over", true},
 	unsupervised:  {"no node daemon is left to supervise its lease", true},
-	lockInDoubt:   {"its lock is in doubt", true},
+	lockInDoubt:   {"its lock is lost", true},
 	maxTimeOver:   {"it has exceeded its maximum run time", false},
 	shuttingDown:  {"the machine shuts down", false},
 	recordDamaged: {"its record is damaged", false},

@@ -187,7 +187,7 @@ func (p *Programs) forget(r *Record) {
 	defer r.saving.Unlock()
 	for _, folder := range []string{FamilyDir, RecordDir} { // in this order; see killUnrecorded
 		if err := os.Remove(filepath.Join(p.dir, folder, r.LoginID)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			p.Log.Warn("record of an ended program is not removed", "err", err)
+			p.Log.Warn("record of an ended application is not removed", "err", err)
 		}
 	}
 }

@@ -135,7 +135,7 @@ func (p *Programs) loggedOut(r *Record) {
 	}
 	r.LoggedOut = true
 	if err := p.save(r); err != nil {
-		p.Log.Warn("logout of a program is not recorded", "process", r, "err", err)
+		p.Log.Warn("logout of an application is not recorded", "process", r, "err", err)
 	}
 	r.forgotten()
 	p.watch(r)

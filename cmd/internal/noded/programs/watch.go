@@ -41,7 +41,7 @@ func (p *Programs) watch(r *Record) {
 			return // it has logged out, or this process ends
 		}
 		if err != nil {
-			p.Log.Error("cannot see when a program ends: its locks stay held", "process", r, "err", err)
+			p.Log.Error("cannot see when an application ends: its locks stay held", "process", r, "err", err)
 			return
 		}
 		if p.obeyNote(r) {
@@ -70,7 +70,7 @@ func (p *Programs) end(r *Record) {
 		err := p.EndSession(p.ctx, r)
 		if err == nil {
 			if !p.hasLoggedOut(r) {
-				p.Log.Info("session of a program has ended", "process", r, "session", p.Session(r))
+				p.Log.Info("session of an application has ended", "process", r, "session", p.Session(r))
 			}
 			p.forget(r)
 			return
@@ -89,7 +89,7 @@ func (p *Programs) end(r *Record) {
 func (p *Programs) fail(r *Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.Log.Error("program has ended without a logout, and its work may go on: the node is to be fenced", "process", r, "session", r.Session)
+	p.Log.Error("application has ended without a logout, and its work may continue: the node is to be fenced", "process", r, "session", r.Session)
 	p.failed = append(p.failed, r.String())
 }
 

@@ -28,8 +28,8 @@ func expireCommand(env *tool.Env) *cobra.Command {
 retained until it has been fenced. You are asked to type the node's name unless --yes is given.
 In a leases-only cluster, its jobs are killed and the end of its leases takes the place of the fence.
 
-A watchdog that is withdrawn for "gulm_tool fence pause" fences nothing. The command says so if the
-node has no other fence method. Resume fencing first, because an expired node cannot renew it.`,
+A watchdog that is suspended for "gulm_tool fence pause" fences nothing. The command says so if the
+node has no other fence method. Resume fencing first, because an expired node cannot resume it.`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if strings.TrimSpace(reason) == "" {
@@ -101,7 +101,7 @@ func whyUnfenceable(n *gulmv1.Node) string {
 	if !hasWithdrawn(n) || !n.GetOnlyWatchdog() || n.GetNoAgents() {
 		return ""
 	}
-	return fmt.Sprintf("%s cannot be fenced: it has withdrawn its watchdog for a pause of fencing, and has no other fence method. "+
+	return fmt.Sprintf("%s cannot be fenced: it has suspended its watchdog for a pause of fencing, and has no other fence method. "+
 		"Its locks stay retained until you reboot it, or power it off and run gulm_tool ack %s", tool.Line(n.GetName()), escape.Operands(n.GetName()))
 }
 

@@ -79,7 +79,7 @@ func printNode(w io.Writer, n *gulmv1.Node, waiting []string) error {
 		{"fence:", fence},
 	}
 	if hasWithdrawn(n) {
-		rows = append(rows, []string{"watchdog:", "withdrawn for a pause of fencing"})
+		rows = append(rows, []string{"watchdog:", "suspended for a pause of fencing"})
 	}
 	if n.GetAwaitsOperator() {
 		rows = append(rows, []string{"operator:", tool.AwaitsOperator(n)})

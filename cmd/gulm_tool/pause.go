@@ -22,9 +22,9 @@ func pauseCommand(env *tool.Env) *cobra.Command {
 		Short:   "Pause automatic expiry and fencing",
 		Long: `Pauses automatic expiry and fencing until "gulm_tool fence resume", for example during network
 maintenance. If a node fails during the pause, its locks stay held. You can still expire a node
-manually, but fence_watchdog cannot fence a node that has withdrawn its watchdog.
+manually, but fence_watchdog cannot fence a node that has suspended its watchdog.
 
-Nodes withdraw their watchdogs and keep feeding them, so that an outage does not reset them. The
+Nodes suspend their watchdogs and keep feeding them, so that an outage does not reset them. The
 command waits for that until --timeout, and then names the nodes that will still reset: those that
 are cut off or run release 0.3.0 or older, and all of them until the lock servers are upgraded.
 Fencing is paused in that case too. The exit status is then 0, or 5 with --fail-if-reset.
@@ -54,7 +54,7 @@ application with FenceNode exits without a logout.`,
 		},
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`TEXT` to record as the reason (required)")
-	cmd.Flags().BoolVar(&strict, "fail-if-reset", false, "fail if a node has not withdrawn its watchdog")
+	cmd.Flags().BoolVar(&strict, "fail-if-reset", false, "fail if a node has not suspended its watchdog")
 	return cmd
 }
 
@@ -68,11 +68,11 @@ func resumeCommand(env *tool.Env) *cobra.Command {
 expired and fenced. If any node is missing, you are asked to type the cluster's name unless --yes
 is given.
 
-Nodes renew the watchdogs that they have withdrawn. The command waits for that until --timeout, and
+Nodes resume the watchdogs that they have suspended. The command waits for that until --timeout, and
 then names the nodes that have not, because fence_watchdog cannot fence them.
 
 The lock servers also pause fencing automatically when too many nodes disappear at once
-(breaker_nodes, breaker_percent and breaker_window in cluster.ccs). That pause withdraws no watchdog,
+(breaker_nodes, breaker_percent and breaker_window in cluster.ccs). That pause suspends no watchdog,
 and ends when the nodes return. If you end it, all missing nodes are fenced at once.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -116,9 +116,9 @@ func printPause(env *tool.Env, result pausedJSON) error {
 	}
 	spared := slices.DeleteFunc(result.Withdrawn, func(node string) bool { return slices.Contains(result.WillReset, node) })
 	_, err := fmt.Fprint(env.Stdout, "automatic fencing is paused until gulm_tool fence resume\n",
-		aboutNodes("these nodes have withdrawn their watchdogs and keep feeding them: %s\n", spared),
+		aboutNodes("these nodes have suspended their watchdogs and keep feeding them: %s\n", spared),
 		aboutNodes("WARNING: these nodes will still reset if they are cut off: %s\n"+
-			"To withdraw its watchdog, a node must reach the master, and it and all lock servers must be newer "+
+			"To suspend its watchdog, a node must reach the master, and it and all lock servers must be newer "+
 			"than 0.3.0. Repeat this command, or stop gulm_noded on these nodes before the work.\n", result.WillReset),
 		aboutNodes("WARNING: sbd will still reset these nodes if they lose its disks: %s\n", result.SBD))
 	return err
@@ -128,14 +128,14 @@ func printPause(env *tool.Env, result pausedJSON) error {
 func reportResume(ctx context.Context, env *tool.Env) error {
 	_, nodes, err := awaitWatchdogs(ctx, env, hasWithdrawn)
 	if err != nil {
-		return fmt.Errorf("fencing is resumed, but watchdogs may still be withdrawn; see gulm_tool status: %w", err)
+		return fmt.Errorf("fencing is resumed, but watchdogs may still be suspended; see gulm_tool status: %w", err)
 	}
 	result := summarizePause(false, nodes)
 	if env.JSON {
 		return env.PrintJSON(result)
 	}
 	_, err = fmt.Fprint(env.Stdout, "automatic fencing is resumed\n",
-		aboutNodes("WARNING: these nodes have not renewed their watchdogs: %s\n"+
+		aboutNodes("WARNING: these nodes have not resumed their watchdogs: %s\n"+
 			"fence_watchdog cannot fence them; see gulm_tool status.\n", result.Withdrawn))
 	return err
 }

@@ -20,7 +20,7 @@ var leaseWordings = map[Kind]wording{
 	KindPausedForWork:     {effect: leasesGoOn},
 	KindNameConflict:      {remedy: "rename one if both run, or wait until the leases of the earlier one expire"},
 	KindProbe:             {remedy: "repair that before the node is expired"},
-	KindWatchdogWithdrawn: {what: "{node} has not renewed its watchdog", effect: noWatchdog},
+	KindWatchdogWithdrawn: {what: "{node} has not resumed its watchdog", effect: noWatchdog},
 	KindNodeWatchdog:      {what: "The watchdog of {node} is not armed", effect: noWatchdog},
 	KindLogDropped:        {effect: locksGoOn},
 	KindNodeLog:           {effect: locksGoOn},

@@ -333,11 +333,11 @@ var rules = map[Kind]rule{
 	},
 	KindWatchdogArmed: {
 		level: Warning, what: "{node} will still reset if it is cut off", remedy: "stop its node daemon before the work",
-		effect: "Fencing is paused, but the node has not withdrawn its watchdog.",
+		effect: "Fencing is paused, but the node has not suspended its watchdog.",
 	},
 	KindWatchdogWithdrawn: {
 		level: Warning, what: "{node} cannot be fenced by its watchdog", remedy: "reconnect or reboot it",
-		effect: "It has withdrawn the watchdog for a pause of fencing, and has not renewed it. Without another fence method, its locks stay retained if it fails.",
+		effect: "It has suspended the watchdog for a pause of fencing, and has not resumed it. Without another fence method, its locks stay retained if it fails.",
 	},
 	KindSharedOutlet: {
 		level: Warning, what: "Nodes have the same outlet", remedy: "correct the plug or the address in nodes.ccs",

@@ -246,7 +246,7 @@ func (n promiser) repeatPromise(p promise) bool {
 }
 
 // errVoidWatchdog is the alarm of an armed watchdog that the servers cannot record.
-var errVoidWatchdog = errors.New("an earlier process has withdrawn its watchdog, which lasts until the node logs out or all lock servers are upgraded")
+var errVoidWatchdog = errors.New("an earlier process has suspended its watchdog, which lasts until the node logs out or all lock servers are upgraded")
 
 // logIn logs in again with a promise, which ends the given withdrawal. The same login ID finds the session. Below
 // PromiseLevel it starts a new one if the session has ended meanwhile.
@@ -276,10 +276,10 @@ func (n promiser) withdrawForPause(ctx context.Context) (recorded bool, err erro
 		return false, err
 	}
 	if !n.withdrawal.isActive() {
-		n.Log.Warn("watchdog is withdrawn while fencing is paused: an outage does not reset this machine")
+		n.Log.Warn("watchdog is suspended while fencing is paused: an outage does not reset this machine")
 	}
 	if err := n.withdrawal.begin(n.Number); err != nil {
-		n.Log.Warn("withdrawal of the watchdog is not recorded: a crash of this process during an outage resets the machine", "err", err)
+		n.Log.Warn("suspension of the watchdog is not recorded: a crash of this process during an outage resets the machine", "err", err)
 	}
 	_, err = n.logIn(ctx, promise{use: gulmv1.WatchdogUse_WATCHDOG_USE_PAUSED}, 0)
 	return err == nil, err
@@ -295,7 +295,7 @@ func (n promiser) announce(ctx context.Context, p promise) (recorded bool, err e
 		return false, err
 	}
 	if renews {
-		n.Log.Info("watchdog is renewed: an outage resets this machine again")
+		n.Log.Info("watchdog is resumed: an outage resets this machine again")
 	}
 	note := n.idle.expect()
 	reply, err := n.logIn(ctx, p, n.knownWithdrawal.Load())

@@ -22,7 +22,7 @@ pause() {
 	: >"$dir/switch.log"
 	for m in "${machines[@]}"; do : >"$dir/$m.log"; done
 	gulm --timeout 60s fence pause --reason "switch maintenance" | tee "$dir/pause.log"
-	grep -q 'keep feeding them: fs1, fs2, fs3$' "$dir/pause.log" || die "not all nodes have withdrawn their watchdogs"
+	grep -q 'keep feeding them: fs1, fs2, fs3$' "$dir/pause.log" || die "not all nodes have suspended their watchdogs"
 	everywhere partition
 	sleep 60
 	on fs2 'systemctl restart --no-block gulm_noded'
@@ -30,7 +30,7 @@ pause() {
 	sleep 120
 	everywhere reconnect
 	gulm --timeout 120s fence resume --yes | tee "$dir/resume.log"
-	! grep -q WARNING "$dir/resume.log" || die "not all nodes have renewed their watchdogs"
+	! grep -q WARNING "$dir/resume.log" || die "not all nodes have resumed their watchdogs"
 	sleep $((EXPIRY + 2 * watchdog_timeout))
 	for m in "${machines[@]}"; do ! has_reset "$m" || die "$m was reset"; done
 	each writes

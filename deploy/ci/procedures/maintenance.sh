@@ -70,7 +70,7 @@ story_switch() { # the only switch is replaced while the nodes stay logged in
 	watched_cluster
 	start_holder
 	follow maintenance.md 'Maintain a switch' 1
-	shows 'withdrawn for a pause' gulm_tool nodeinfo fs4
+	shows 'suspended for a pause' gulm_tool nodeinfo fs4
 	switch_outage
 	follow maintenance.md 'Maintain a switch' 2
 	await_nodes lk1 lk2 lk3 fs4

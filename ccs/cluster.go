@@ -165,7 +165,7 @@ func Keys() []Key {
 	keys := []Key{
 		{Name: "servers", Doc: "names of the lock servers in rank order", Default: "none, required", Range: "1, 3, 4 or 5 names"},
 		{Name: "durability", Doc: "what a reply means: synced to disk on a majority of servers", Default: `"disk"`, Range: `"disk"`},
-		{Name: commandKey, Doc: "program of the site that fences the node that it gets as its argument, in the place of all fence methods", Default: "none", Range: "absolute path"},
+		{Name: commandKey, Doc: "executable of the site that fences the node that it gets as its argument, in the place of all fence methods", Default: "none", Range: "absolute path"},
 	}
 	for _, s := range lockSettings {
 		keys = append(keys, Key{
@@ -230,7 +230,7 @@ var oldLockKeys = map[string]string{
 	"prealloc_lkrqs":         "remove it: memory is allocated on demand; max_requests_in_flight limits it",
 	"new_connection_timeout": "remove it: the time for a login is fixed",
 	"master_scan_delay":      "remove it: the servers elect their master themselves",
-	"fence_bin":              "use fence_command if it is a program of your own, else remove it: lock_gulmd runs the agents of fence.ccs itself",
+	"fence_bin":              "use fence_command if it is an executable of your own, else remove it: lock_gulmd runs the agents of fence.ccs itself",
 	"post_join_delay":        "use fence_start_delay: the time that nodes have to come back after a start of the whole cluster",
 	"run_as":                 "remove it: choose the user in the service file (User= of systemd)",
 	"lock_dir":               "remove it: there are no pid files; state is kept in the data directory of lock_gulmd",

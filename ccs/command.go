@@ -21,7 +21,7 @@ func (l *loader) readCommand(s *section, it item) {
 	case !ok:
 		return
 	case strings.ContainsAny(path, " \t\r\n"):
-		l.fault(s.file, it.line, fmt.Sprintf("%s contains white space", it.key), "write the path of a program only; it gets the name of the node as its argument")
+		l.fault(s.file, it.line, fmt.Sprintf("%s contains white space", it.key), "write the path of an executable only; it gets the name of the node as its argument")
 	case !filepath.IsAbs(path) || filepath.Clean(path) != path:
 		l.fault(s.file, it.line, fmt.Sprintf("%s = %s is not an absolute path", it.key, quote(path)), `write it in full, as in "/usr/local/sbin/fence_site"`)
 	default:

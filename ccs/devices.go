@@ -97,7 +97,7 @@ func (l *loader) readAgent(s *section, it item) string {
 		l.fault(s.file, it.line, fmt.Sprintf("the agent of fence device %q is empty", s.name), `write agent = "fence_ipmilan", or the agent that fits the device`)
 	case strings.ContainsAny(agent, " \t\r\n"):
 		l.fault(s.file, it.line, fmt.Sprintf("the agent of fence device %q contains white space", s.name),
-			"write only the program's name; agents get parameters, no arguments")
+			"write only the executable's name; agents get parameters, no arguments")
 	case strings.Contains(agent, "/") && !filepath.IsAbs(agent):
 		l.fault(s.file, it.line, fmt.Sprintf("the agent %q is a relative path", agent), "write a bare name or an absolute path")
 	}

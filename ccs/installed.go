@@ -168,7 +168,7 @@ func (c *agentCheck) programs(d *Device, m fence.Metadata) {
 		if !neededPrograms[p.Name] && p.Name != login || path == "" || c.runner.Installed(path) == nil {
 			continue
 		}
-		c.warn(FenceFile, d.line, fmt.Sprintf("%s needs the program %s, which is not installed on this machine (fence device %q)", agentName(d.Agent), path, d.Name),
+		c.warn(FenceFile, d.line, fmt.Sprintf("%s needs the executable %s, which is not installed on this machine (fence device %q)", agentName(d.Agent), path, d.Name),
 			fmt.Sprintf("install it, or set %s", p.Name))
 		return
 	}

@@ -140,30 +140,30 @@ func (s sealer) open(sealed, place string) (string, error) {
 	}
 	full, err := s.aead.Open(nil, nil, data, []byte(place))
 	if err != nil {
-		return "", errors.New("was sealed for another cluster, device or parameter, or in a comment")
+		return "", errors.New("was encrypted for another cluster, device or parameter, or in a comment")
 	}
 	return strings.TrimRight(string(full), "\x00"), nil
 }
 
 // open returns a sealed secret; ok is false after a fault.
 func (l *loader) open(s *section, it item) (secret string, ok bool) {
-	const cure = "write the secret itself, it is sealed when the configuration is applied"
+	const cure = "write the secret itself, it is encrypted when the configuration is applied"
 	if l.keyless {
-		l.warn(s.file, it.line, fmt.Sprintf("the value of %q is sealed, and this machine does not have the key of the cluster yet", it.key), cure)
+		l.warn(s.file, it.line, fmt.Sprintf("the value of %q is encrypted, and this machine does not have the key of the cluster yet", it.key), cure)
 		return "", true
 	}
 	if l.key == nil {
-		l.fault(s.file, it.line, fmt.Sprintf("the value of %q is sealed, and the key of the cluster is missing", it.key), cure)
+		l.fault(s.file, it.line, fmt.Sprintf("the value of %q is encrypted, and the key of the cluster is missing", it.key), cure)
 		return "", false
 	}
 	box, err := newSealer(l.key)
 	if err != nil {
-		l.fault(s.file, it.line, fmt.Sprintf("the value of %q is sealed, and %v", it.key, err), "restore the key, or "+cure)
+		l.fault(s.file, it.line, fmt.Sprintf("the value of %q is encrypted, and %v", it.key, err), "restore the key, or "+cure)
 		return "", false
 	}
 	secret, err = box.open(it.val.text, sealPlace(s, it.key))
 	if err != nil && l.accepted {
-		l.warn(s.file, it.line, fmt.Sprintf("the value of %q is sealed with a key that is lost, so fencing with it fails", it.key), cure)
+		l.warn(s.file, it.line, fmt.Sprintf("the value of %q is encrypted with a key that is lost, so fencing with it fails", it.key), cure)
 		return "", true
 	}
 	if err != nil {

@@ -86,11 +86,11 @@ func TestParse_sealedSecretOpensOnlyInItsPlace(t *testing.T) {
 		key            []byte
 		fault          string
 	}{
-		{name: "no key", fault: `fence.ccs:2: the value of "passwd" is sealed, and the key of the cluster is missing; write the secret itself`},
-		{name: "short key", key: testKey[1:], fault: `fence.ccs:2: the value of "passwd" is sealed, and the key for secrets has 31 bytes, not 32`},
-		{name: "other key", key: otherKey, fault: `fence.ccs:2: the value of "passwd" was sealed for another cluster, device or parameter`},
-		{name: "renamed device", key: testKey, old: "pdu  {", new: "pdu3 {", fault: `fence.ccs:2: the value of "passwd" was sealed for another`},
-		{name: "other parameter", key: testKey, old: `login = "gulm"`, new: "secret = " + pdu, fault: `fence.ccs:2: the value of "secret" was sealed for another`},
+		{name: "no key", fault: `fence.ccs:2: the value of "passwd" is encrypted, and the key of the cluster is missing; write the secret itself`},
+		{name: "short key", key: testKey[1:], fault: `fence.ccs:2: the value of "passwd" is encrypted, and the key for secrets has 31 bytes, not 32`},
+		{name: "other key", key: otherKey, fault: `fence.ccs:2: the value of "passwd" was encrypted for another cluster, device or parameter`},
+		{name: "renamed device", key: testKey, old: "pdu  {", new: "pdu3 {", fault: `fence.ccs:2: the value of "passwd" was encrypted for another`},
+		{name: "other parameter", key: testKey, old: `login = "gulm"`, new: "secret = " + pdu, fault: `fence.ccs:2: the value of "secret" was encrypted for another`},
 		{name: "damaged", key: testKey, old: pdu, new: `"sealed:no base64"`, fault: `fence.ccs:2: the value of "passwd" is damaged`},
 		{name: "new name of the parameter", key: testKey, old: "passwd =", new: "password ="},
 	} {

@@ -147,7 +147,7 @@ func TestRehearsal(t *testing.T) {
 		if w.Power.Asked("n2") != 0 {
 			t.Error("a node that is not there was rehearsed")
 		}
-		if len(w.logs.find("fence rehearsal alarm")) != 0 {
+		if len(w.logs.find("fence device test alarm")) != 0 {
 			t.Error("alarm")
 		}
 	})
@@ -177,7 +177,7 @@ func TestRehearsal_alarms(t *testing.T) {
 		if all := rehearse("n1"); len(all) != 1 || !strings.Contains(all[0].GetAlarm(), "reports off, but the node is alive") {
 			t.Errorf("wrong outlet: %v", all)
 		}
-		if len(w.logs.find("fence rehearsal alarm", "node=n1")) == 0 || len(w.logs.find("fence rehearsal alarm", "node=n2")) == 0 {
+		if len(w.logs.find("fence device test alarm", "node=n1")) == 0 || len(w.logs.find("fence device test alarm", "node=n2")) == 0 {
 			t.Error("the alarms are not in the log")
 		}
 		if nodes := w.status(w.Master()).GetFaultyFences(); !slices.Equal(nodes, []string{"n1", "n2"}) {
@@ -295,7 +295,7 @@ func TestAccessIsGivenBackAfterAReboot(t *testing.T) {
 				t.Fatalf("ledger has %+v", o)
 			}
 			waits := strings.Join(w.status(w.Master()).GetWaitingFor(), "; ")
-			if !strings.Contains(waits, "gulm_tool ack n1") || len(w.logs.find("fence rehearsal alarm", "node=n1")) == 0 {
+			if !strings.Contains(waits, "gulm_tool ack n1") || len(w.logs.find("fence device test alarm", "node=n1")) == 0 {
 				t.Errorf("status says %q", waits)
 			}
 

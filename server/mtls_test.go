@@ -223,7 +223,7 @@ func TestRenewedCertificateIsShown(t *testing.T) {
 				break
 			}
 		}
-		if c.logs.find("certificate ends soon") == nil {
+		if c.logs.find("certificate expires soon") == nil {
 			t.Error("the log does not warn")
 		}
 		if err := n.Logout(t.Context()); err != nil {

@@ -303,7 +303,7 @@ func (s *Server) fatal(err error) {
 		return
 	}
 	if !errors.Is(err, replica.ErrRecovered) {
-		s.log.Error("server cannot go on", "server", s.opt.Name, "err", err)
+		s.log.Error("server cannot continue", "server", s.opt.Name, "err", err)
 	}
 	s.closeDone(err)
 }

@@ -20,7 +20,7 @@ import (
 // know.
 func (w *world) unknownCommands() []string {
 	var said []string
-	for _, e := range w.logs.find("server cannot go on") {
+	for _, e := range w.logs.find("server cannot continue") {
 		if strings.Contains(e.Attrs["err"], "was written by another version") {
 			said = append(said, e.Attrs["host"]+": "+e.Attrs["err"])
 		}

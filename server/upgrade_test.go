@@ -69,7 +69,7 @@ func (w *world) refusesProgram(server string, older, newer uint32) {
 	default:
 		// It ends if its own log shows the upgrade, else the others refuse it.
 		w.Await(time.Minute, "the old program to say what to install", func() bool {
-			said := append(w.logs.find("server cannot go on", "host="+server), w.logs.find("servers refuse each other", "host="+server)...)
+			said := append(w.logs.find("server cannot continue", "host="+server), w.logs.find("servers refuse each other", "host="+server)...)
 			for _, e := range said {
 				if strings.Contains(e.Attrs["err"], remedy) {
 					return true

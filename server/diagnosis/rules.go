@@ -49,7 +49,7 @@ const (
 )
 
 // noSpare is the effect of a slow lock server.
-const noSpare = "A failover may take so long that nodes lose their locks, so this server is not counted as a spare."
+const noSpare = "A failover may take so long that nodes lose their locks, so this server adds no fault tolerance."
 
 // mayStillWrite is the effect of a fence that does not succeed. The servers do not know all locks of a node, such as those that the
 // kernels manage, so they never say that it has none.
@@ -223,7 +223,7 @@ var rules = map[Kind]rule{
 	KindClientPort: {
 		level: Warning, service: NotRedundant, what: "New connections to lock server {server} fail",
 		remedy: "check the firewalls and the MTU between the lock servers",
-		effect: "Established connections may still work, but a failover needs new ones, so this server is not counted as a spare.",
+		effect: "Established connections may still work, but a failover needs new ones, so this server adds no fault tolerance.",
 	},
 	KindPathDown: {level: Warning, what: "A redundant network is down", remedy: "repair it before the other one fails"},
 

@@ -18,7 +18,7 @@ func gauge(name, help string, labels ...string) *prometheus.Desc {
 var (
 	buildInfo       = gauge("build_info", "Version of this server, always 1.", "version", "server", "log_store")
 	serverRole      = gauge("server_role", "1 for the role that this server has, 0 for the others.", "role")
-	spareServers    = gauge("failure_tolerance", "Lock servers that may fail before locks stop; slow and unreachable ones are no spares. Master only.")
+	spareServers    = gauge("failure_tolerance", "Lock servers that may fail before locks stop; slow and unreachable ones do not count. Master only.")
 	servers         = gauge("servers_configured", "Lock servers in the configuration.")
 	term            = gauge("term", "Current Raft term of this server.")
 	commitIndex     = gauge("log_commit_index", "Newest log entry that a majority has on disk.")

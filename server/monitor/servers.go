@@ -13,9 +13,9 @@ import (
 var (
 	diskLatency     = gauge("disk_latency_seconds", "Sustained duration of a sync on this server, also while it is idle.")
 	networkLatency  = gauge("network_latency_seconds", "Sustained round trip to another lock server. Master only.", "peer")
-	latencyLimit    = gauge("latency_limit_seconds", "Disk or network latency above which a lock server is not counted as a spare.")
+	latencyLimit    = gauge("latency_limit_seconds", "Disk or network latency above which a lock server adds no fault tolerance.")
 	deviceReachable = gauge("fence_device_reachable",
-		"1 if a lock server reached a fence device in its last rehearsal, 0 if not. Absent if that is unknown. Master only.", "server", "device")
+		"1 if a lock server reached a fence device in its last device test, 0 if not. Absent if that is unknown. Master only.", "server", "device")
 )
 
 // collectLatencies leaves out those that are unknown.

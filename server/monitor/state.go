@@ -43,7 +43,7 @@ var (
 	nodeProbes      = gauge("node_probes_failing", "Probes that a node reports as failing. Master only.", "node")
 	fencePending    = gauge("fence_pending_since_timestamp_seconds", "When a node failed whose fence is pending. Absent for others.", "node")
 	methodReady     = gauge("fence_method_ready",
-		"1 if all devices of a fence method answered the last rehearsal, and none said off. Only of nodes that are logged in.", "node", "method")
+		"1 if all devices of a fence method answered the last device test, and none said off. Only of nodes that are logged in.", "node", "method")
 	fencingPaused = gauge("fencing_paused_since_timestamp_seconds", "When automatic fencing was paused. Absent while it is not.", "by")
 	journals      = gauge("journals", "Journals by state.", "lockspace", "state")
 	journalDirty  = gauge("journal_dirty_since_timestamp_seconds",

@@ -368,5 +368,5 @@ func (r *Replica) checkRemoved(from uint64) {
 		r.stopAndKeep(fmt.Errorf("%w: %w", lost, err))
 		return
 	}
-	r.stopAndKeep(fmt.Errorf("%w: start it again, it then goes on with what the others know", lost))
+	r.stopAndKeep(fmt.Errorf("%w: start it again, it then catches up from the other servers", lost))
 }

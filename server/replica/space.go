@@ -56,7 +56,7 @@ func (r *Replica) watchRoom() {
 func (r *Replica) measureRoom() Space {
 	now := r.disk.Measure(r.cfg.WarnFree)
 	if before := r.guard.Room.SetMeasured(now); now.Level == SpaceLow && before.Level != SpaceLow {
-		r.log.Warn("little space left in the data folder", slog.String("dir", r.disk.Name), slog.Uint64("free_mib", now.Free>>20),
+		r.log.Warn("little space left in the data directory", slog.String("dir", r.disk.Name), slog.Uint64("free_mib", now.Free>>20),
 			slog.Uint64("free_inodes", now.Inodes))
 	}
 	return now

@@ -147,7 +147,7 @@ func (e *Edge) CheckCertificates() {
 		if known.ends.Sub(now) < identity.WarnBefore && known.ends.After(now.Add(-identity.WarnBefore)) && now.Sub(known.logged) >= certificateLogPeriod {
 			known.logged = now
 			c.newest[id] = known
-			e.log.Warn("certificate ends soon", "caller", id.String(), "expires", known.ends)
+			e.log.Warn("certificate expires soon", "caller", id.String(), "expires", known.ends)
 		}
 	}
 }

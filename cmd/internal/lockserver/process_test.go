@@ -75,7 +75,7 @@ func TestSecondServer_IsRejected(t *testing.T) {
 	other, err := f.AddMachine("other")
 	f.Must(err)
 	for want, p := range map[string]*proctest.Command{
-		"data folder is in use":          proctest.Start(t, first.ServerCommand("--core-listen", other.Core, "--raft-listen", other.Raft, "--http-listen", other.HTTP)),
+		"data directory is in use":       proctest.Start(t, first.ServerCommand("--core-listen", other.Core, "--raft-listen", other.Raft, "--http-listen", other.HTTP)),
 		"is lock_gulmd running already?": proctest.Start(t, first.ServerCommand("--data-dir", other.DataDir)),
 	} {
 		p.Exits(ExitFailed)

@@ -224,7 +224,7 @@ func (p *Plan) nameWhatLacks() {
 		p.warn("the directory lacks the key (%s) of these passwords, so those of the other copy are used, which may be outdated: %s", ccs.KeyFile, some(borrowed, ", "))
 	}
 	if len(lost) > 0 {
-		p.warn(`the directory lacks the key (%s) of these sealed passwords: %s. If fencing fails, write them into the files and run "gulm_tool config apply ./"`, ccs.KeyFile, some(lost, ", "))
+		p.warn(`the directory lacks the key (%s) of these encrypted passwords: %s. If fencing fails, write them into the files and run "gulm_tool config apply ./"`, ccs.KeyFile, some(lost, ", "))
 	}
 	p.Warnings = append(p.Warnings, missingSecretFiles(source)...)
 }

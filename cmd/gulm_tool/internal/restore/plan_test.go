@@ -100,7 +100,7 @@ func TestChoose(t *testing.T) {
 		"old backup, other ID":      {2, 2, func(b *Backup, _ *Directory) { b.Versions, b.ClusterID = nil, "other" }, "", "another cluster"},
 		"old backup, other servers": {1, 0, func(b *Backup, _ *Directory) { b.Versions, b.Nodes = nil, []string{"x"} }, "", "another cluster"},
 		"old directory, plain":      {3, 0, oldDirectory, "", "backup first [] [the directory lacks the key"},
-		"old directory, sealed":     {2, 3, oldDirectory, "", "sealed passwords: pdu/password"},
+		"old directory, sealed":     {2, 3, oldDirectory, "", "encrypted passwords: pdu/password"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			b, d := backupAt(t, tt.backup), directoryAt(t, tt.dir)

@@ -312,7 +312,7 @@ func (x *explainer) extra() []term {
 		never("own pause", "a master process that was stopped restarts every deadline", settingRate),
 		never("next round", fmt.Sprintf("if no method succeeds, all are tried again after a pause of %v, doubled each time up to %v",
 			tool.Millis(s.GetFencePauseMs()), tool.Millis(s.GetFencePauseMaxMs())), "fence_retry_pause, fence_retry_pause_max"),
-		never("device", "agents of one device wait for each other: for the fences of other nodes, or a rehearsal that is under way", "fence_rehearsal_interval"),
+		never("device", "agents of one device wait for each other: for the fences of other nodes, or a device test that is under way", "fence_rehearsal_interval"),
 		never("breaker", "if many nodes vanish at once, or an operator says so, fencing is paused: gulm_tool fence resume",
 			"breaker_nodes, breaker_percent, breaker_window"),
 		never("unknown outlet", "an outlet that is off and was never seen on proves nothing: another method or an operator must confirm the fence; "+

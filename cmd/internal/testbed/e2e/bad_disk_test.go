@@ -417,7 +417,7 @@ func (f *badDiskFarm) masterOf(a, b string) string {
 func (f *badDiskFarm) checkLives(holder *writer) {
 	f.T.Helper()
 	for _, p := range f.Procs {
-		if strings.Contains(p.Log.String(), "doubt opened") {
+		if strings.Contains(p.Log.String(), "possible log loss: committed") {
 			f.T.Log("the servers went on in doubt")
 			return
 		}

@@ -128,7 +128,7 @@ func (e *Expiry) forgetVanished(ctx context.Context, over []member.NodeID) error
 	}
 	result, err := e.Do(ctx, state.ForgetVanished{Term: e.Number, Nodes: over})
 	if err == nil && result.Reason != reason.None {
-		err = fmt.Errorf("change of the breaker is refused: %w", gulmerr.ErrStaleTerm)
+		err = fmt.Errorf("change of the automatic pause is refused: %w", gulmerr.ErrStaleTerm)
 	}
 	return err
 }
@@ -190,7 +190,7 @@ func (e *Expiry) changeBreaker(ctx context.Context, c state.Command, message, wh
 	case err != nil:
 		return err
 	case result.Reason == reason.StaleTerm:
-		return fmt.Errorf("change of the breaker is refused: %w", gulmerr.ErrStaleTerm)
+		return fmt.Errorf("change of the automatic pause is refused: %w", gulmerr.ErrStaleTerm)
 	case result.Reason == reason.None:
 		e.Counters.CountBreaker(c)
 		e.Log.Warn(message, "reason", why)

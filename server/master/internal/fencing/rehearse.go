@@ -112,7 +112,7 @@ func (f *Fencing) rehearseUntil(ctx, patience context.Context, l member.NodeID) 
 	}
 	plan, ok := f.Cluster().RehearsalPlan(l.Node)
 	if !ok {
-		f.Log.Error("fence rehearsal: node has no fence methods in the configuration", "node", l.Node, "incarnation", l.Incarnation)
+		f.Log.Error("fence device test: node has no fence methods in the configuration", "node", l.Node, "incarnation", l.Incarnation)
 		return nil, gulmerr.New(gulmerr.ErrUnknownNode, "node %s has no fence methods in the configuration", l.Node)
 	}
 	select {
@@ -259,17 +259,17 @@ func (f *Fencing) recordRehearsal(ctx context.Context, l member.NodeID, plan fen
 			x.Alarm = alarmOf(x)
 		}
 		if x.Alarm == "" {
-			log.Info("fence rehearsal", "method", x.Method, "device", x.Outlet.Device, "agent", x.Agent, "outcome", string(x.Power), "dur", x.Duration)
+			log.Info("fence device test", "method", x.Method, "device", x.Outlet.Device, "agent", x.Agent, "outcome", string(x.Power), "dur", x.Duration)
 			continue
 		}
-		log.Error("fence rehearsal alarm", "method", x.Method, "device", x.Outlet.Device, "agent", x.Agent, "outcome", string(x.Power),
+		log.Error("fence device test alarm", "method", x.Method, "device", x.Outlet.Device, "agent", x.Agent, "outcome", string(x.Power),
 			"dur", x.Duration, "err", x.Alarm)
 	}
 
 	seen.Outlets = append(seen.Outlets, withdrawals(plan, answers)...)
 	if _, err := f.Do(ctx, seen); err != nil {
 		if ctx.Err() == nil {
-			log.Warn("fence rehearsal is not in the ledger", "err", err)
+			log.Warn("fence device test is not in the ledger", "err", err)
 		}
 		return err
 	}

@@ -147,7 +147,7 @@ func (t *Doubt) look(ctx context.Context, d *state.Doubt) error {
 	if err != nil || result.Reason == reason.InUse { // a machine was found ahead meanwhile
 		return err
 	}
-	if err := tenure.Refused(result.Reason, "end of the doubt"); err != nil {
+	if err := tenure.Refused(result.Reason, "end of possible log loss"); err != nil {
 		return err
 	}
 	t.Log.Warn("locks are granted again", "reason", why, "dur", time.Since(t.waitsSince))

@@ -21,8 +21,8 @@ const (
 
 // Why a disk is refused. Package replica describes them.
 var (
-	ErrLocked  = errors.New("data folder is in use")
-	ErrDamaged = errors.New("data folder damaged")
+	ErrLocked  = errors.New("data directory is in use")
+	ErrDamaged = errors.New("data directory damaged")
 	ErrRemoved = errors.New("this server was removed from the cluster")
 )
 

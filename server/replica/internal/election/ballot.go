@@ -394,7 +394,7 @@ func (s *ballots) begin(l *raft.Log) {
 		return
 	}
 
-	s.cfg.Log.Error("committed entries may be lost, doubt opened",
+	s.cfg.Log.Error("possible log loss: committed entries may be lost",
 		slog.String("server", s.cfg.Server), slog.Uint64("term", l.Term), slog.Any("absent", won.absent))
 	if s.cfg.DoubtCommand != nil {
 		l.Type, l.Data = raft.LogCommand, storage.Seal(s.cfg.DoubtCommand(l.Term, won.absent))

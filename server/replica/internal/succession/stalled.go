@@ -144,7 +144,7 @@ func (h *Handover) stepAside(term uint64, successor, reason string) {
 		return
 	}
 
-	h.Log.Warn("master cannot write and steps aside", slog.String("server", h.Server), slog.String("peer", successor), slog.String("reason", reason))
+	h.Log.Warn("master cannot write and hands over", slog.String("server", h.Server), slog.String("peer", successor), slog.String("reason", reason))
 	h.Transport.Resign(term, successor)
 	select {
 	case h.Notify <- false:

@@ -24,9 +24,12 @@ func expireCommand(env *tool.Env) *cobra.Command {
 		Example: "  gulm_tool expire fs01 --reason \"hangs since 12:40, ticket 311\"",
 		Aliases: []string{"forceexpire"},
 		Short:   "Declare a logged-in node failed, so that it is fenced",
-		Long: `Expires NODE even though it still sends heartbeats, for example because it hangs. Its locks are
+		Long: `Expires NODE even if it still sends heartbeats, for example because it hangs. Its locks are
 retained until it has been fenced. You are asked to type the node's name unless --yes is given.
 In a leases-only cluster, its jobs are killed and the end of its leases takes the place of the fence.
+
+Use it also for a dead machine that is still logged in, such as one that does not boot after a power
+failure. The cluster then fences it without waiting for fence_start_delay.
 
 A watchdog that is suspended for "gulm_tool fence pause" fences nothing. The command says so if the
 node has no other fence method. Resume fencing first, because an expired node cannot resume it.`,

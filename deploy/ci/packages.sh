@@ -131,7 +131,7 @@ printf '%s\0' "$dir"/packages/*.deb | xargs -0 -n 1 -P 0 lintian --fail-on error
 
 step "names that belong to Pacemaker, corosync and the fence agents"
 for package in "$dir"/packages/*.deb; do dpkg-deb --fsys-tarfile "$package" | tar -t; done >"$dir/files"
-check "such files" "" "$(grep -E '/(s?bin|man8)/fence_|libcmap\.so|resource\.d/(heartbeat|pacemaker)' "$dir/files" | grep -vw fence_node || true)"
+check "such files, but for one in a private directory" ./usr/lib/gulm/libcmap.so.4 "$(grep -E '/(s?bin|man8)/fence_|libcmap\.so|resource\.d/(heartbeat|pacemaker)' "$dir/files" | grep -vw fence_node || true)"
 
 step "conventions of Red Hat and SUSE"
 rpm --dbpath "$dir/rpmdb" -qlpR "$dir"/packages/*.rpm >"$dir/files"

@@ -40,7 +40,7 @@ func TestUnits_TouchNoClusterFileSystem(t *testing.T) {
 	// These examine paths below /proc, /sys, /dev and /usr/lib/modules only.
 	harmless = append(harmless, "ProtectKernelTunables", "ProtectKernelModules", "ProtectKernelLogs", "ProtectControlGroups")
 	withPaths := strings.Fields("ExecStartPre ExecStart ExecReload ExecStop ExecStopPost Environment EnvironmentFile LoadCredential")
-	local := strings.Fields("/bin /sbin /usr/bin /usr/sbin /usr/libexec /usr/local/lib/gulm /etc/default /var/lib/gulm /dev /sys")
+	local := strings.Fields("/bin /sbin /usr/bin /usr/sbin /usr/libexec /usr/lib/gulm /usr/local/lib/gulm /etc/default /var/lib/gulm /dev /sys")
 
 	services, _ := filepath.Glob("../systemd/*.service")
 	dropIns, _ := filepath.Glob("../systemd/*.conf")

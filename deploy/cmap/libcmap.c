@@ -3,7 +3,7 @@
  * clustered bitmap, and exits if there is no answer. So do fsck.ocfs2 and tunefs.ocfs2 before they write.
  * This library answers these three without corosync: the name is that of the kernel's DLM, which gulm_noded has set.
  *
- * Where corosync runs with the same cluster name, it is not needed. Elsewhere install it for them alone, in a
+ * The package gulm-noded has it in /usr/lib/gulm. Without the package, install it for them alone, in a
  * directory that the dynamic linker does not search, and never in /usr/local/lib or /usr/lib:
  *
  *   mkdir -p /usr/local/lib/gulm

@@ -4,9 +4,11 @@
 #   deploy/package/build.sh [VERSION] FOLDER        the default VERSION is in cmd/internal/version/VERSION
 #
 # The same sources and VERSION give the same packages. MAINTAINER="NAME <ADDRESS>" is who answers for them,
-# ARCH another architecture of Go than this machine's.
+# ARCH another architecture of Go than this machine's. Without a C compiler for it, the library for Cluster MD is left out.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+# shellcheck source=compiler.sh
+. deploy/package/compiler.sh
 if (($# == 1)) && [[ ! $1 =~ ^(-|[0-9]+\.[0-9]+\.) ]]; then
 	set -- "$(<cmd/internal/version/VERSION)" "$1"
 fi
@@ -57,6 +59,16 @@ for daemon in lock_gulmd gulm_noded; do
 done
 cat deploy/package/scripts/server-installed.sh >>"$FILES/lock_gulmd.posttrans"
 
+cp deploy/package/gulm-noded.yaml "$FILES/"
+compiler=$(compiler_for "$ARCH")
+if command -v "$compiler" >/dev/null; then
+	"$compiler" -shared -fPIC -O2 -s -Wall -D_FORTIFY_SOURCE=2 -Wl,-z,relro,-z,now,-soname,libcmap.so.4,--version-script=deploy/cmap/libcmap.map \
+		-o "$FILES/libcmap.so.4" deploy/cmap/libcmap.c -ldl
+else
+	echo "warning: $compiler is not installed, so gulm-noded lacks the library that Cluster MD and fsck.ocfs2 need" >&2
+	sed -i '/src: libcmap/d' "$FILES/gulm-noded.yaml"
+fi
+
 # Each page goes to the package of its program.
 go run ./deploy/tools/manual "$tools" "$FILES/pages"
 while read -ra pages; do
@@ -77,4 +89,4 @@ PAGES
 (cd deploy/package && go build -o "$FILES/package" .)
 ln -s "$PWD/deploy" "$FILES/deploy"
 cd "$FILES" # the descriptions name files from here
-./package "$out" deploy/package/{lock-gulmd,gulm-noded,gulm-tools}.yaml
+./package "$out" deploy/package/lock-gulmd.yaml gulm-noded.yaml deploy/package/gulm-tools.yaml

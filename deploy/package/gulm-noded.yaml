@@ -11,7 +11,7 @@ description: |-
   node daemon of the cluster lock manager
   Logs a machine in to the lock servers, so that applications can use locks,
   and controls the kernel's DLM for cluster file systems.
-depends: [gulm-tools, passwd]
+depends: [gulm-tools, libc6, passwd]
 recommends: [nftables]
 scripts:
   preinstall: deploy/package/scripts/account.sh
@@ -29,6 +29,11 @@ contents:
   - {dst: /usr/libexec/gulm, type: dir}
   - {src: deploy/systemd/sbd-stop, dst: /usr/libexec/gulm/sbd-stop, file_info: {mode: 0755}}
   - {src: deploy/systemd/cluster-md-start, dst: /usr/libexec/gulm/cluster-md-start, file_info: {mode: 0755}}
+  # The dynamic linker does not search this directory, so corosync keeps its own library.
+  - {dst: /usr/lib/gulm, type: dir}
+  - {src: libcmap.so.4, dst: /usr/lib/gulm/libcmap.so.4, file_info: {mode: 0644}, packager: deb}
+  - {src: libcmap.so.4, dst: /usr/lib/gulm/libcmap.so.4, file_info: {mode: 0755}, packager: rpm}
+  - {src: deploy/cmap/mdadm, dst: /usr/libexec/gulm/mdadm, file_info: {mode: 0755}}
   - {src: deploy/systemd/lvmshared@.service, dst: /lib/systemd/system/lvmshared@.service}
   - {src: deploy/udev/70-gulm-dlm.rules, dst: /lib/udev/rules.d/70-gulm-dlm.rules}
   - {src: deploy/udev/70-gulm-lvm.rules, dst: /lib/udev/rules.d/70-gulm-lvm.rules}

@@ -4,7 +4,7 @@
 #   deploy/package/release.sh [VERSION] FOLDER        the default VERSION is in cmd/internal/version/VERSION
 #
 # The folder gets the sources, static programs, Debian and RPM packages, the release notes and SHA256SUMS. The same commit
-# gives the same files. ARCHS="amd64 arm64" are the architectures, MAINTAINER="NAME <ADDRESS>" is who answers for them.
+# and C compiler give the same files. ARCHS="amd64 arm64" are the architectures, MAINTAINER="NAME <ADDRESS>" is who answers for them.
 # It sets no tag and sends nothing anywhere.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -37,6 +37,14 @@ if [[ ! -e $notes ]]; then
 	echo "the last commit has no $notes" >&2
 	exit 1
 fi
+# shellcheck source=compiler.sh
+. deploy/package/compiler.sh
+for arch in ${ARCHS:-amd64 arm64}; do
+	if ! command -v "$(compiler_for "$arch")" >/dev/null; then
+		echo "the packages for $arch need the C compiler $(compiler_for "$arch"): install it, or set ARCHS" >&2
+		exit 1
+	fi
+done
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH
 

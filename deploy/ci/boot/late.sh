@@ -52,12 +52,10 @@ late() {
 install_array() {
 	local options=_netdev,x-systemd.device-timeout=0,x-systemd.mount-timeout=0
 	step "install: GFS2 on Cluster MD, and on a shared volume group"
-	cc -shared -fPIC "-Wl,-soname,libcmap.so.4,--version-script=deploy/cmap/libcmap.map" -o "$dir/share/libcmap.so.4" deploy/cmap/libcmap.c
-	cp deploy/cmap/mdadm "$dir/share/"
 	mkdir "$dir/share/synced"
 	file_writer >"$dir/share/writer.service"
 	{
-		each on 'set -e; install -D -t /usr/local/lib/gulm /share/libcmap.so.4; install /share/mdadm /usr/local/sbin/
+		each on 'set -e; ln -s /usr/libexec/gulm/mdadm /usr/local/sbin/mdadm
 			systemctl enable --now lvmlockd lvmlocks'
 		on fs1 'set -e
 			mdadm --create /dev/md0 --run --assume-clean --bitmap=clustered --nodes=4 --level=1 --size=512M --raid-devices=2 /dev/ubdb /dev/ubdc

@@ -9,11 +9,10 @@ with_ocfs2() {
 	DEBIAN_FRONTEND=noninteractive chroot "$root" apt-get install -qy --no-install-recommends ocfs2-tools
 	rm "$root/usr/sbin/policy-rc.d"
 	sed -i 's/^O2CB_ENABLED=.*/O2CB_ENABLED=true/' "$root/etc/default/o2cb"
-	mkdir -p "$root/etc/ocfs2" "$root/usr/local/lib/gulm"
+	mkdir -p "$root/etc/ocfs2"
 	chroot "$root" o2cb add-cluster ocfs2
 	for m in "${machines[@]}"; do chroot "$root" o2cb add-node --ip "$subnet.${number[$m]}" ocfs2 "$m"; done
 	echo 'KERNEL=="ubdb", SYMLINK+="sdb"' >"$root/etc/udev/rules.d/70-shared.rules"
-	cc -shared -fPIC "-Wl,-soname,libcmap.so.4,--version-script=deploy/cmap/libcmap.map" -o "$root/usr/local/lib/gulm/libcmap.so.4" deploy/cmap/libcmap.c
 }
 
 o2cb() {

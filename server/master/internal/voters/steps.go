@@ -9,7 +9,7 @@ import (
 
 	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/replica"
@@ -69,7 +69,7 @@ func DescribeSteps(r tenure.Reader, self string, t *Arranger) []*gulmv1.Wait {
 // follows from the state and from the servers that have a vote, so a new master goes on where the
 // last one stopped.
 func (t *Arranger) ArrangeServers(ctx context.Context) error {
-	for poll.Sleep(ctx, stepPeriod) {
+	for timing.Sleep(ctx, stepPeriod) {
 		t.followConfiguration(ctx)
 		for t.takeStep(ctx) {
 		}

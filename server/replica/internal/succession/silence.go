@@ -34,8 +34,8 @@ func (f *Failover) watchLeader() {
 	var stalled stall
 	for {
 		var interval time.Duration
-		calm, rested := f.isCalm(last), false
-		if calm {
+		rested := false
+		if f.isCalm(last) {
 			interval, rested = f.rest()
 		}
 		if !rested {
@@ -48,11 +48,10 @@ func (f *Failover) watchLeader() {
 		checked = checked.Add(passed)
 		late := passed - interval
 
-		// A silence that ended was a delay, unless another leader ended it. A rest spans several messages, and shows no silence.
+		// A silence that ended was a delay, unless another leader ended it. A rest spans several messages, so it does not count.
 		now, seen := f.SightLeader(), late
-		sameLeader := now.Leader != "" && now.Leader == last.Leader && now.Term == last.Term
-		if sameLeader && (!calm || late > short) {
-			seen = max(seen, now.Heard.Sub(last.Heard))
+		if now.Leader != "" && now.Leader == last.Leader && now.Term == last.Term {
+			seen = max(seen, now.Heard.Sub(last.Heard)-(interval-short))
 		}
 		delay, last = election.AdaptDelay(delay, seen, passed), now
 		f.Pace.Adapt(delay)

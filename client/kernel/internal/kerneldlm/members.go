@@ -138,13 +138,14 @@ func (s *space) removeMember(m member, gone []client.ViewMember, now client.Node
 		s.failed = gulmerr.New(gulmerr.ErrWrongState, "node %s has failed while the kernel was assigning the journals of %s: only a new mount "+
 			"replays them, so this machine has to be fenced, too", gone[i].Node, s.name)
 		return s.failed
-	case m.Known && !canReport:
-		s.note.Kept = append(s.note.Kept, m)
-		fallthrough
 	default:
 		if p := s.notes.Peers[m.Number]; p != nil && p.Incarnation == m.Incarnation {
 			p.Failed = true
 		}
+	}
+	// The kernel has the member until the next start. Even after a clean leave, its node may fail or reboot before that.
+	if m.Known && !canReport {
+		s.note.Kept = append(s.note.Kept, m)
 	}
 	if err := s.rmdir(s.entry(m.Number)); err != nil {
 		return err

@@ -84,7 +84,7 @@ type spaceNote struct {
 	Slotless bool `json:"slotless,omitempty"`
 	// Members are the entries in nodes.
 	Members []member `json:"members,omitempty"`
-	// Kept are failed members whose entry in comms must stand until the kernel has removed them.
+	// Kept are former members without a slot, whose entry in comms must stand until the kernel has removed them.
 	Kept []member `json:"kept,omitempty"`
 	// Unreported are the numbers of withdrawn members that the kernel must not find in comms when it removes them.
 	Unreported []int `json:"unreported,omitempty"`

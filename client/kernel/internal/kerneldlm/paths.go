@@ -89,8 +89,10 @@ func (c *Controller) keepsFailed() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, note := range c.notes.Lockspaces {
-		if len(note.Kept) > 0 {
-			return true
+		for _, m := range note.Kept {
+			if p := c.notes.Peers[m.Number]; p != nil && p.Failed {
+				return true
+			}
 		}
 	}
 	return false

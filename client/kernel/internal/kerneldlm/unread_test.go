@@ -3,6 +3,7 @@
 package kerneldlm
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"testing"
@@ -108,6 +109,35 @@ func TestUnreadStart_Limits(t *testing.T) {
 			began := time.Now()
 			if err := s.awaitRead(); err != nil || time.Since(began) != c.want {
 				t.Errorf("%s: waits for %v, want %v: %v", name, time.Since(began), c.want, err)
+			}
+		})
+	}
+}
+
+// The kernel has a member that has left until its next start, and would report it if its entry in comms were gone by then.
+func TestLeave_WithoutASlotKeepsTheEntryUntilTheStart(t *testing.T) {
+	for name, c := range map[string]struct{ started, slots, kept bool }{
+		"without a slot":        {started: true, kept: true},
+		"with a slot":           {started: true, slots: true},
+		"unknown to the kernel": {},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newWorld(t, 2).machines[1]
+			m.w.startAll()
+			synctest.Wait()
+			left := member{Number: 2, Incarnation: 1, Known: c.started}
+			s := &space{Controller: m.daemon, name: "data", note: &spaceNote{Run: stopped, Slots: c.slots, Members: []member{left}}}
+			s.mu.Lock()
+			s.notes.Lockspaces["data"] = s.note
+			err := errors.Join(s.addPeer(2, 1, m.w.addresses(2)), s.removeMember(left, nil, client.NodeInfo{}))
+			s.notes.Peers[2].Failed = true // as a later view would say
+			err = errors.Join(err, s.removePeers())
+			s.mu.Unlock()
+			if kept := s.notes.Peers[2] != nil; err != nil || kept != c.kept {
+				t.Errorf("%s: the entry is kept: %v, %v", name, kept, err)
+			}
+			if err := s.noteProgress(membersDone); err != nil || s.notes.Peers[2] != nil {
+				t.Errorf("%s: the entry stays after the start: %v", name, err)
 			}
 		})
 	}

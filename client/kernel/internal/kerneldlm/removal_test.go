@@ -17,6 +17,7 @@ func TestRemoveMember_ReportsOnlyWhatCanBeReplayed(t *testing.T) {
 		hidden     = "reported by hiding it"
 		failed     = "reported as failed"
 		kept       = "kept in comms"
+		keptAlive  = "kept in comms, and not marked as failed"
 		fenced     = "this node is fenced"
 	)
 	used, joining := member{Known: true, Recovered: true}, member{Known: true}
@@ -32,7 +33,7 @@ func TestRemoveMember_ReportsOnlyWhatCanBeReplayed(t *testing.T) {
 		"withdrawn":                   {member: used, withdrawn: true, hasSlots: true, want: hidden},
 		"withdrawn without slots":     {member: used, withdrawn: true, want: fenced},
 		"withdrawn with a new slot":   {member: joining, withdrawn: true, hasSlots: true, want: hidden},
-		"withdrawn while joining":     {member: joining, withdrawn: true, want: unreported},
+		"withdrawn while joining":     {member: joining, withdrawn: true, want: keptAlive},
 		"withdrawn before a start":    {member: member{}, withdrawn: true, hasSlots: true, want: unreported},
 		"withdrawn from another user": {member: used, withdrawn: true, hasSlots: true, notGFS2: true, want: unreported},
 	} {
@@ -50,6 +51,8 @@ func TestRemoveMember_ReportsOnlyWhatCanBeReplayed(t *testing.T) {
 				got = fenced
 			case len(s.note.Unreported) > 0:
 				got = hidden
+			case s.note.keeps(2) && !s.notes.Peers[2].Failed:
+				got = keptAlive
 			case s.note.keeps(2):
 				got = kept
 			case s.notes.Peers[2].Failed:

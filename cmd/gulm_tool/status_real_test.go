@@ -57,6 +57,9 @@ func TestReal_configurationWarnings(t *testing.T) {
 	_, address, _ := realServer(t)
 	dir := t.TempDir()
 	eventually(t, "the first version", succeeded, "config", "pull", dir, "--server", address)
+	if again := run("config", "pull", dir, "--server", address); !succeeded(again) {
+		t.Errorf("a pull over unchanged files: %+v", again)
+	}
 	replaceIn(t, dir, "fence.ccs", "fence_devices {", `fence_devices { pdu { agent = "fence_mistyped" }`)
 	applied := run("config", "apply", dir, "--yes", "--json", "--server", address)
 	status := eventually(t, "the status", succeeded, "status", "--check", "--server", address)

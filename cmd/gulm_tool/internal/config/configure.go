@@ -73,6 +73,7 @@ func (c *configurer) ask(ctx context.Context, request *gulmv1.ConfigureRequest) 
 	ctx, cancel := c.env.Limit(ctx)
 	defer cancel()
 	request = proto.Clone(request).(*gulmv1.ConfigureRequest)
+	request.Operator = tool.Operator() // without certificates, even a dry run needs it
 	request.Files = &gulmv1.ConfigurationFiles{Packed: sourceOf(request.GetFiles()).Pack()}
 	var reply *gulmv1.ConfigureReply
 	err := c.cluster.Master(ctx, tool.Call{Again: request.GetDryRun(), Do: func(ctx context.Context, conn *grpc.ClientConn) (err error) {
@@ -116,7 +117,7 @@ func (c *configurer) apply(ctx context.Context, request *gulmv1.ConfigureRequest
 	if c.comment != "" {
 		request.Comment = c.comment
 	}
-	request.Operator, request.DryRun = tool.Operator(), true
+	request.DryRun = true
 	plan, err := c.ask(ctx, request)
 	if err != nil {
 		return 0, err

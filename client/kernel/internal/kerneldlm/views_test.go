@@ -256,6 +256,7 @@ func (s *membership) ConfirmView(_ context.Context, v client.View, journal int) 
 func (s *membership) LeaveViews(ctx context.Context, withdrawn bool) error {
 	s.m.w.mu.Lock()
 	if !s.g.has(s.m) {
+		delete(s.g.joining, s.m.number) // as view.Table.Leave does
 		s.m.w.mu.Unlock()
 		return nil
 	}

@@ -63,3 +63,39 @@ func TestPace_LostLeaderIsReplacedInTurn(t *testing.T) {
 		})
 	}
 }
+
+// A calm follower checks its leader less often, which must not delay a failover.
+func TestPace_SilenceIsNoticedOnTimeWheneverItBegins(t *testing.T) {
+	const check = DefaultHeartbeatTimeout / 20
+	for offset := time.Duration(0); offset < 200*time.Millisecond; offset += 25 * time.Millisecond {
+		withLeader(t, 2, nil, func(t *testing.T, c *cluster, leader *member) {
+			follower := c.others(leader)[0]
+			s := follower.r.succession
+			time.Sleep(time.Second + offset)
+			c.wire.isolate(leader.name, follower.name)
+			synctest.Wait()
+			time.Sleep(time.Until(s.SightLeader().Heard.Add(DefaultHeartbeatTimeout - time.Millisecond)))
+			early := s.Failover.LostLeader(leader.name)
+			time.Sleep(check + 2*time.Millisecond)
+			if onTime := s.Failover.LostLeader(leader.name); early || !onTime {
+				t.Errorf("offset %v: the leader is lost before the timeout: %v, and one check after it: %v", offset, early, onTime)
+			}
+		})
+	}
+}
+
+func TestAwaitElected_EndsWithinOneCheckOfAMessage(t *testing.T) {
+	withLeader(t, 2, nil, func(t *testing.T, c *cluster, leader *member) {
+		follower := c.others(leader)[0].r
+		for range 10 {
+			time.Sleep(time.Second + 7*time.Millisecond)
+			began := time.Now()
+			time.AfterFunc(time.Millisecond, func() { c.propose(leader, "news") })
+			follower.AwaitElected(t.Context(), began)
+			if took := time.Since(began); took > DefaultHeartbeatTimeout/20 {
+				t.Errorf("the wait ends after %v", took)
+			}
+		}
+		time.Sleep(time.Second) // for the last proposal
+	})
+}

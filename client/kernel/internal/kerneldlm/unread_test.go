@@ -142,3 +142,14 @@ func TestLeave_WithoutASlotKeepsTheEntryUntilTheStart(t *testing.T) {
 		})
 	}
 }
+
+func TestKeepsFailed_OnlyForTheEntryOfAFailedNode(t *testing.T) {
+	for entry, want := range map[*peer]bool{nil: false, {}: false, {Failed: true}: true} {
+		c := &Controller{notes: &notes{}}
+		c.notes.Peers = map[int]*peer{2: entry}
+		c.notes.Lockspaces = map[string]*spaceNote{"data": {Kept: []member{{Number: 2}}}}
+		if got := c.keepsFailed(); got != want {
+			t.Errorf("with the entry %+v: %v", entry, got)
+		}
+	}
+}

@@ -113,7 +113,9 @@ image() {
 without_packages() {
 	local root=$1 p
 	install "$dir"/bin/* "$root/usr/sbin/"
-	install -D -t "$root/usr/libexec/gulm" "$dir"/libexec/* deploy/systemd/{sbd-stop,cluster-md-start}
+	install -D -t "$root/usr/libexec/gulm" "$dir"/libexec/* deploy/systemd/{sbd-stop,cluster-md-start} deploy/cmap/mdadm
+	mkdir -p "$root/usr/lib/gulm"
+	cc -shared -fPIC "-Wl,-soname,libcmap.so.4,--version-script=deploy/cmap/libcmap.map" -o "$root/usr/lib/gulm/libcmap.so.4" deploy/cmap/libcmap.c
 	install -m 644 deploy/systemd/*.service "$root/etc/systemd/system/"
 	mkdir "$root/etc/systemd/system/lock_gulmd.service.d"
 	printf '[Service]\nSupplementaryGroups=disk\n' >"$root/etc/systemd/system/lock_gulmd.service.d/sbd.conf"

@@ -16,7 +16,7 @@ packages() {
 
 	step "packages: install them beside pacemaker, sbd and fence-agents, and remove the lock server's"
 	on fs3 'set -ex; . /share/intact
-		rm -r /usr/libexec/gulm
+		rm -r /usr/libexec/gulm /usr/lib/gulm
 		dpkg -i /share/new/*.deb
 		intact lock-gulmd gulm-noded gulm-tools
 		/usr/libexec/gulm/fence_watchdog -o metadata | grep "own watchdog"

@@ -3,6 +3,8 @@ package ccs
 import (
 	"bytes"
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -158,4 +160,23 @@ func manySecrets(t testing.TB, n int) Source {
 	}
 	src.Key = testKey
 	return src
+}
+
+func TestLoad_warnsOfASecretThatItLeavesOut(t *testing.T) {
+	for want, l := range map[string]*loader{"does not have the key": {keyless: true}, "a key that is lost": {key: otherKey, accepted: true}} {
+		sealed := mustSeal(t, baseSource(t))
+		l.dir = t.TempDir()
+		for name, text := range map[string][]byte{ClusterFile: sealed.Cluster, NodesFile: sealed.Nodes, FenceFile: sealed.Fence} {
+			if err := os.WriteFile(filepath.Join(l.dir, name), text, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		cfg, err := l.load()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(cfg.Warnings()); !strings.Contains(got, want) {
+			t.Errorf("the warnings lack %q: %s", want, got)
+		}
+	}
 }

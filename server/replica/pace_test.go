@@ -99,3 +99,19 @@ func TestAwaitElected_EndsWithinOneCheckOfAMessage(t *testing.T) {
 		time.Sleep(time.Second) // for the last proposal
 	})
 }
+
+func TestPace_SilenceThatEndsCountsAsADelay(t *testing.T) {
+	withLeader(t, 2, nil, func(t *testing.T, c *cluster, leader *member) {
+		const silence = DefaultHeartbeatTimeout * 2 / 3
+		follower := c.others(leader)[0]
+		time.Sleep(time.Second)
+		before := follower.r.MasterSilence()
+		c.wire.block(leader.name, follower.name)
+		time.Sleep(silence)
+		c.wire.heal()
+		time.Sleep(time.Second)
+		if after := follower.r.MasterSilence(); before != DefaultHeartbeatTimeout || after < 2*silence {
+			t.Errorf("the leader may be silent for %v before, and for %v afterwards", before, after)
+		}
+	})
+}

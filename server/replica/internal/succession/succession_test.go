@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/server/replica/internal/reach"
+	"lock_gulmd/server/replica/internal/writes"
 )
 
 func TestOtherLed_IsTheEndOfAnotherLeadership(t *testing.T) {
@@ -53,4 +54,18 @@ func TestProbe_FailureIsVoidIfTheLinkWasTooSlow(t *testing.T) {
 			t.Errorf("%+v: %d", c, got)
 		}
 	}
+}
+
+// Neither an earlier write nor a pause of the process counts against the disk.
+func TestStall_NewWriteCountsForAtMostOneInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := &Handover{Local: &Local{Writes: new(writes.Timer)}}
+		for age, want := range map[time.Duration]time.Duration{time.Millisecond: time.Millisecond, time.Minute: time.Second} {
+			s := stall{write: new(time.Time), lasted: time.Hour}
+			h.Writes.Began.Store(new(time.Now().Add(-age)))
+			if h.checkStall(&s, time.Second); s.lasted != want {
+				t.Errorf("a write that began %v ago counts for %v, want %v", age, s.lasted, want)
+			}
+		}
+	})
 }

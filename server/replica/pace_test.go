@@ -115,3 +115,22 @@ func TestPace_SilenceThatEndsCountsAsADelay(t *testing.T) {
 		}
 	})
 }
+
+// Nodes that call during a handover are sent on to that server.
+func TestStatus_NamesTheSuccessorUntilItLeads(t *testing.T) {
+	withLeader(t, 2, nil, func(t *testing.T, c *cluster, leader *member) {
+		c.establish()
+		c.wire.setDelay(20*time.Millisecond, storetest.Rand(t, 1, 1))
+		result := make(chan error, 1)
+		go func() { result <- leader.r.TransferLeadership(t.Context()) }()
+		named := false
+		for range 2000 {
+			time.Sleep(time.Millisecond)
+			named = named || leader.r.Status().Successor == c.others(leader)[0].name
+		}
+		must(t, <-result)
+		if after := leader.r.Status().Successor; !named || after != "" {
+			t.Errorf("the successor is named meanwhile: %v, and is %q afterwards", named, after)
+		}
+	})
+}

@@ -17,10 +17,12 @@ import (
 )
 
 // The first round spends about this much time on a mutant in the tests of its own package, and in those of each other package.
-// Most mutants are noticed by then. The second round has no limit, so that the result does not depend on the machine's speed.
+// Most mutants are noticed by then. The next round keeps the rest from exhausting one package before they have met the likely tests of
+// the others. The last round has no limit, so that the result does not depend on the machine's speed.
 const (
 	ownBudget   = 4 * time.Second
 	otherBudget = time.Second
+	nextBudget  = 8 * time.Second
 )
 
 // hunt looks for a test that notices each mutant.
@@ -74,9 +76,12 @@ func (h *hunt) run(ctx context.Context, suites []*suite) error {
 		}
 		return 0
 	}
-	rounds := []func(*suite, *target) time.Duration{own, func(*suite, *target) time.Duration { return otherBudget }}
+	each := func(budget time.Duration) func(*suite, *target) time.Duration {
+		return func(*suite, *target) time.Duration { return budget }
+	}
+	rounds := []func(*suite, *target) time.Duration{own, each(otherBudget)}
 	if !h.quick {
-		rounds = append(rounds, func(*suite, *target) time.Duration { return math.MaxInt64 })
+		rounds = append(rounds, each(nextBudget), each(math.MaxInt64))
 	}
 	for _, budget := range rounds {
 		for _, s := range suites {

@@ -42,8 +42,10 @@ type breaker struct {
 	gone map[member.NodeID]time.Time
 	// calmSince is since when few enough nodes are missing; zero while too many are.
 	calmSince time.Time
-	// plannedAt is when a look last found an operator's pause, zero if none has in this term.
+	// plannedAt is when a look last found an operator's pause or its end, zero if none has in this term.
 	plannedAt time.Time
+	// planned: the last look found such a pause. The next one can be a slow commit later.
+	planned bool
 }
 
 // census counts the nodes of a look.
@@ -150,9 +152,11 @@ func (e *Expiry) mayExpire(ctx context.Context, l *look) (bool, error) {
 	// A new master cannot tell earlier: by then every missing node would be late.
 	calm := !tooMany && time.Since(e.breaker.calmSince) > max(c.longest, e.Settings.Expiry)
 	pausedByBreaker := b.Paused && b.Operator == ""
-	if b.Paused && !pausedByBreaker {
+	planned := b.Paused && !pausedByBreaker
+	if planned || e.breaker.planned {
 		e.breaker.plannedAt = time.Now()
 	}
+	e.breaker.planned = planned
 	// The operator may resume the moment that the network is back, before the nodes have reconnected.
 	reconnecting := time.Since(e.breaker.plannedAt) <= max(c.longest, e.Settings.Expiry)
 

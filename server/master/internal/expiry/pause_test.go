@@ -26,6 +26,7 @@ func TestPause_IsFollowedByTheLongestAllowedSilence(t *testing.T) {
 				r.Apply(state.PauseFencing{Term: r.Number, Operator: operator, Reason: "test"})
 				r.Want("during the pause", mayExpire(), false)
 				if operator != "" {
+					time.Sleep(rigtest.Expiry / 2) // a slow commit delays the next look
 					r.Apply(state.ResumeFencing{Term: r.Number, Operator: operator})
 				}
 				r.WantWait("the pause of "+operator, want, func() { r.Await("its end", mayExpire) })

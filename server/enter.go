@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 
 	"lock_gulmd/proto/boot"
@@ -68,14 +69,21 @@ func (s *Server) announceStart(ctx context.Context) {
 }
 
 // isLoggedIn reports whether this server's copy of the state has it logged in with its
-// present boot, or does not reach to the log index of its login yet. It is always true if servers are not fenced, since
-// they then need no login.
+// present boot, or does not reach to the log index of its login yet. Servers that are not fenced need a login only after a logout,
+// which can commit although Leave has given up.
 func (s *Server) isLoggedIn(login uint64) (known bool) {
 	cluster := s.configuration.now()
 	s.machine.View(func(st *state.State) {
 		n, _ := st.Members().Node(s.opt.Name)
 		_, in := st.Members().ServerSession(s.opt.Name)
-		known = !cluster.Lock.FenceServers || st.Index() < login || in && n.State == member.LoggedIn && n.BootID == s.opt.BootID
+		switch {
+		case st.Index() < login:
+			known = true
+		case cluster.Lock.FenceServers:
+			known = in && n.State == member.LoggedIn && n.BootID == s.opt.BootID
+		default:
+			known = !slices.Contains(st.ServersLeft(), s.opt.Name)
+		}
 	})
 	return known
 }

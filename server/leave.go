@@ -27,12 +27,15 @@ const (
 func (s *Server) Leave(ctx context.Context, force bool) error {
 	s.awaitSuccessor(ctx)
 	s.leaving.Store(true)
-	err := s.sendLeave(ctx, force)
-	if err != nil && !force {
+	if force {
+		s.endService(ctx, s.leaveInTime(ctx, true))
+		return nil
+	}
+	if err := s.sendLeave(ctx, false); err != nil {
 		s.leaving.Store(false)
 		return err
 	}
-	s.endService(ctx, err)
+	s.endService(ctx, nil)
 	return nil
 }
 
@@ -51,7 +54,7 @@ func (s *Server) Stop(ctx context.Context, shutdown bool) {
 		defer cancel()
 	}
 	s.leaving.Store(true)
-	err := s.sendLeave(ctx, false)
+	err := s.leaveInTime(ctx, false)
 	needed := func() bool {
 		if errors.Is(err, gulmerr.ErrLastQuorum) {
 			return shutdown || gulmerr.Meta(err, gulmerr.MetaCatchingUp) != ""
@@ -62,10 +65,10 @@ func (s *Server) Stop(ctx context.Context, shutdown bool) {
 		s.log.Info("lock server is still needed and stops later", "server", s.opt.Name, "reason", err.Error())
 	}
 	for needed() && timing.Sleep(patience, leavePause) {
-		err = s.sendLeave(ctx, false)
+		err = s.leaveInTime(ctx, false)
 	}
 	if errors.Is(err, gulmerr.ErrLastQuorum) {
-		err = s.sendLeave(ctx, true)
+		err = s.leaveInTime(ctx, true)
 	}
 	s.endService(ctx, err)
 }
@@ -88,6 +91,18 @@ func (s *Server) awaitSuccessor(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, successorWait)
 	defer cancel()
 	s.replica.AwaitSuccessor(ctx)
+}
+
+// leaveInTime is sendLeave for a server that stops in any case. A master's own logout waits for its disk, until Close at the latest.
+func (s *Server) leaveInTime(ctx context.Context, force bool) error {
+	result := make(chan error, 1)
+	go func() { result <- s.sendLeave(ctx, force) }()
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 func (s *Server) sendLeave(ctx context.Context, force bool) error {

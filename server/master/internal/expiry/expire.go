@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -43,9 +44,9 @@ type Expiry struct {
 	// suspectsItself reports, for a bounded time, that nodes may be silent because they cannot reach this server.
 	suspectsItself func() bool
 
-	// expiring is held from stopping the acknowledgements of a node until its expiry has a result, so that
-	// one expiry does not resume what another has stopped.
-	expiring sync.Mutex
+	// expiring is held by Force, and from a look until all that it has decided has a result. So one expiry does not resume the
+	// acknowledgements that another has stopped.
+	expiring *semaphore.Weighted
 
 	// breaker and verdicts, which are about cut networks by lockspace, are used by the loop ExpireLate only.
 	breaker  breaker
@@ -62,7 +63,10 @@ type Expiry struct {
 // New returns the Expiry of a term. suspectsItself reports, for a bounded time, that nodes may be silent because
 // they cannot reach this server.
 func New(t *tenure.Tenure, arrivals expected, streams Streams, suspectsItself func() bool) *Expiry {
-	return &Expiry{Tenure: t, arrivals: arrivals, sessionReports: newSessionReports(), streams: streams, suspectsItself: suspectsItself}
+	return &Expiry{
+		Tenure: t, arrivals: arrivals, sessionReports: newSessionReports(), streams: streams, suspectsItself: suspectsItself,
+		expiring: semaphore.NewWeighted(1),
+	}
 }
 
 // WatchStalls notices when this server itself stood still. It waits for the clock only,
@@ -135,10 +139,11 @@ func (l *look) of(node string) []heartbeat.Watched {
 // expireSuspects looks once, and expires what is late if a majority confirms that this
 // server is the master.
 func (e *Expiry) expireSuspects(ctx context.Context) error {
-	l := e.look()
-	if e.suspectsItself() {
+	l := e.look() // also during Force, since the acknowledgements of other nodes depend on it
+	if e.suspectsItself() || !e.expiring.TryAcquire(1) {
 		return nil
 	}
+	defer e.expiring.Release(1)
 	if err := e.endSessions(ctx, l.ended); err != nil {
 		return err
 	}
@@ -170,12 +175,11 @@ func (e *Expiry) expireSuspects(ctx context.Context) error {
 // expireSuspect expires a node, unless a heartbeat has arrived while the majority was asked. Later ones are not
 // acknowledged, so that the node is not told that it is safe and then expired.
 func (e *Expiry) expireSuspect(ctx context.Context, s *suspect) error {
-	e.expiring.Lock()
-	defer e.expiring.Unlock()
 	why := fmt.Sprintf("%s was silent for %v", describe(&s.session), s.silent.Round(time.Millisecond))
 	switch {
 	case s.unreachable != "":
 		why = s.unreachable
+		s.all = e.Sessions(s.node.Name) // a login since the look does not prevent this expiry
 		e.Beats.ForceStopAcks(s.all)
 	case s.whole && !e.Beats.StopAcksOfSilent(s.limit, s.all):
 		return nil

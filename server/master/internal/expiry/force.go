@@ -2,6 +2,7 @@ package expiry
 
 import (
 	"context"
+	"errors"
 
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/master/internal/tenure"
@@ -20,20 +21,28 @@ func (e *Expiry) Force(ctx context.Context, node, operator, why string) (member.
 		return member.NodeID{}, gulmerr.New(gulmerr.ErrUnknownNode, "node %s has never logged in", node)
 	}
 
-	e.expiring.Lock()
-	defer e.expiring.Unlock()
+	if err := e.expiring.Acquire(ctx, 1); err != nil {
+		return member.NodeID{}, err
+	}
+	defer e.expiring.Release(1)
+	if e.Ctx.Err() != nil { // the next term acknowledges the node
+		return member.NodeID{}, gulmerr.NotMaster("", "")
+	}
 	all := e.Sessions(node)
 	id := member.NodeID{Node: node, Incarnation: n.Incarnation}
 	e.Beats.ForceStopAcks(all)
-	result, err := e.Do(ctx, state.Expire{
+	result, err := e.Do(e.Ctx, state.Expire{
 		Term: e.Number, NodeID: id, Seen: ^uint64(0), Reason: "forced: " + why, Operator: operator, Heard: e.lastHeardAt(all),
 		Alive: true,
 	})
+	if errors.Is(err, gulmerr.ErrUnavailable) {
+		// The entry may still commit, and an acknowledgement would renew leases that count from Heard. The term is ending.
+		return id, err
+	}
 	if err == nil {
 		err = tenure.Refused(result.Reason, "node %s, which is %v", node, n.State)
 	}
 	if err != nil {
-		// If the outcome is unknown the term ends soon, and all deadlines with it.
 		e.Beats.ResumeAcks(all)
 		return id, err
 	}

@@ -50,7 +50,6 @@ func (e *Expiry) commitLeaseEnd(ctx context.Context, log *slog.Logger, end state
 	err := e.Verify(ctx)
 	var result state.Result
 	if err == nil {
-		// With the term's context: the worker's own ends as soon as this is applied.
 		result, err = e.Do(e.Ctx, end)
 	}
 

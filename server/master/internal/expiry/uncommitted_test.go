@@ -113,3 +113,56 @@ func TestForce_RejectionLeavesTheNodeAcknowledged(t *testing.T) {
 		})
 	}
 }
+
+func TestExpiry_NeverRunsBesideAnother(t *testing.T) {
+	for name, expire := range map[string]func(*rig) error{
+		"forced": func(r *rig) error {
+			_, err := r.Force(r.Within(time.Second), "n1", "alice", "test")
+			return err
+		},
+		"silent": func(r *rig) error { return r.expireSuspects(r.Within(time.Second)) },
+	} {
+		onRig(t, 1, func(r *rig) {
+			r.Holder("n1")
+			r.Must(r.expireSuspects(r.Ctx))
+			time.Sleep(2 * rigtest.Expiry)
+			r.Must(r.expiring.Acquire(r.Ctx, 1))
+			r.Want(name+": waits until its deadline", errors.Is(expire(r), context.DeadlineExceeded), name == "forced")
+			r.Want(name+": meanwhile", r.StateOf("n1"), member.LoggedIn)
+			r.expiring.Release(1)
+			r.Must(expire(r))
+			r.Want(name+": afterwards", r.StateOf("n1"), member.Expired)
+			r.Want(name+": the next one may begin", r.expiring.TryAcquire(1), true)
+		})
+	}
+}
+
+func TestForce_UnknownOutcomeResumesNoAcknowledgement(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		number := r.Holder("n1")
+		r.Term.Leader = &failingOnce{Leader: r.Term.Leader, err: gulmerr.ErrUnavailable}
+		r.Want("succeeds", rigtest.Succeeds(r.Force(r.Ctx, "n1", "alice", "test")), false)
+		r.Want("gets acknowledgements", r.GetsAcks(number), false)
+	})
+}
+
+func TestForce_ProposesNothingAfterItsTerm(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Holder("n1")
+		old := r.Expiry
+		r.Elect()
+		_, err := old.Force(r.Ctx, "n1", "alice", "test")
+		r.Want("sent to the master", errors.Is(err, gulmerr.ErrNotMaster), true)
+	})
+}
+
+func TestUnreachable_ExpiryCoversALoginSinceTheLook(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		first := r.Holder("n1")
+		s := &suspect{node: *r.Record("n1"), all: []uint64{first}, seen: ^uint64(0), unreachable: "test"}
+		late := r.Login("n1")
+		r.Want("before", r.GetsAcks(late), true)
+		r.Must(r.expireSuspect(r.Ctx, s))
+		r.Want("afterwards", r.GetsAcks(late), false)
+	})
+}

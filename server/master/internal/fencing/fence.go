@@ -284,8 +284,6 @@ func attemptText(a fence.Attempt) string {
 // it ends first, the fence stays pending and the next master fences the node again.
 func (f *Fencing) commitProof(ctx context.Context, log *slog.Logger, proof state.FenceSucceeded) {
 	for {
-		// With the term's context: the worker is stopped as soon as the proof is applied,
-		// which may be before its result arrives here.
 		result, err := f.Do(f.Ctx, proof)
 		if err == nil {
 			if result.Reason == reason.None {

@@ -44,7 +44,6 @@ func (t *Doubt) claimReboot(ctx context.Context, m state.Machine) (rebooted bool
 		}
 	})
 	if recorded {
-		// The entry may be committed after the caller has given up, and then the refusal has to end as well.
 		if _, err := t.Do(t.Ctx, state.AheadRebooted{Term: t.Number, Machine: m}); err != nil {
 			return false, err
 		}

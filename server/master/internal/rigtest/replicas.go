@@ -127,12 +127,12 @@ func (c replicas) Offer(ctx context.Context, server string) error {
 	return c.r.Replica.OfferLeadership(ctx, server)
 }
 
-func (c replicas) Do(ctx context.Context, command state.Command) (state.Result, error) {
+func (c replicas) Do(_ context.Context, command state.Command) (state.Result, error) {
 	f, err := c.r.Propose(command)
 	if err != nil {
 		return state.Result{}, err
 	}
-	value, _, err := f.Wait(ctx)
+	value, _, err := f.Wait(c.r.Term.Ctx)
 	result, _ := value.(state.Result)
 	return result, err
 }

@@ -1,0 +1,39 @@
+//go:build e2e
+
+package master
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/master/internal/rigtest"
+	"lock_gulmd/server/state"
+)
+
+func TestCommit_OutcomeIsUnknownIfTheTermEndsFirst(t *testing.T) {
+	onRig(t, 3, func(r *rig) {
+		time.AfterFunc(rigtest.Latency/2, r.cancel)
+		_, err := r.m.Do(r.T.Context(), state.ContinueRelease{})
+		r.Want("unknown", errors.Is(err, gulmerr.ErrUnavailable), true)
+	})
+}
+
+func TestOffer_ThatIsGivenUpBlocksNoHandover(t *testing.T) {
+	onRig(t, 3, func(r *rig) {
+		r.Want("succeeds", r.Term.Offer(r.Within(rigtest.Latency/2), r.Standbys[0]) == nil, false)
+		r.Must(r.Term.Transfer(r.T.Context()))
+	})
+}
+
+func TestServers_LogoutIsNotJudgedBetweenTwoTerms(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		logOut := func() error {
+			return r.m.LogOutServer(r.Ctx, r.Term.Server, func([]string) error { return gulmerr.ErrLastQuorum })
+		}
+		r.Want("judged during a term", errors.Is(logOut(), gulmerr.ErrLastQuorum), true)
+		r.m.serving.Store(nil)
+		r.Want("sent to the master afterwards", errors.Is(logOut(), gulmerr.ErrNotMaster), true)
+	})
+}

@@ -224,7 +224,10 @@ func (u *app) acquire(ctx context.Context, options ...client.Option) *client.Loc
 	if err != nil {
 		return nil
 	}
-	l, _ := space.Lock(ctx, u.lock.name, client.EX, options...)
+	l, err := space.Lock(ctx, u.lock.name, client.EX, options...)
+	if err != nil && len(options) == 0 && timing.Sleep(ctx, time.Second) && u.node.Valid() == nil {
+		u.machine.sim.t.Errorf("the request of %s has failed, although its session continues: %v", u.name, err)
+	}
 	u.held.Store(l)
 	return l
 }
@@ -260,8 +263,9 @@ func (w *room) holdLock(u *app) {
 }
 
 // longLeaseStep starts a program with a lease that outlasts the schedule. No other machine wants its lock, so nothing may wait for it.
+// At level 4, possible log loss does.
 func (w *room) longLeaseStep(s step) bool {
-	return !w.leasesOnly && w.startApp(s.node, lockName{longSpace, s.node}, s.rnd, func(_ *room, u *app) {
+	return !w.leasesOnly && !w.upgrades && w.startApp(s.node, lockName{longSpace, s.node}, s.rnd, func(_ *room, u *app) {
 		if u.login(u.ask, client.ReleaseLocks) && u.acquire(u.ask) != nil {
 			<-u.ask.Done()
 		}

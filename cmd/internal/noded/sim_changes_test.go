@@ -12,6 +12,8 @@ import (
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/codec"
+	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
@@ -25,6 +27,18 @@ func (w *room) expireStep(s step) bool {
 	w.excuse(s.node)
 	_, err := callMaster(w, gulmv1.AdminServiceClient.ForceExpire, &gulmv1.ForceExpireRequest{Node: s.node, Operator: "operator", Reason: "step"})
 	return err == nil
+}
+
+// fenceByHandStep switches a machine off and acknowledges that, although the status has not asked for it.
+func (w *room) fenceByHandStep(s step) bool {
+	name := w.anyMachine(s)
+	defer w.power.hold(name)()
+	if !w.cut(name, 0) {
+		return false
+	}
+	time.Sleep(anyOrder(s.rnd, 100*time.Millisecond, 2*deckExpiry))
+	w.acknowledge(name)
+	return true
 }
 
 var fenceRetryPause = regexp.MustCompile(`fence_retry_pause = \d+`)
@@ -73,6 +87,29 @@ func (w *room) expiryStep(s step) bool {
 // longestExpiry returns the longest expiry time that a node may have.
 func (w *room) longestExpiry() time.Duration {
 	return deckExpiry + time.Duration(w.operator.raise.Load())
+}
+
+// upgradeStep restarts one lock server after the other with the newest program, beside the following steps, and then finishes the upgrade.
+func (w *room) upgradeStep(s step) bool {
+	w.running.Go(func() {
+		for _, name := range gulmtest.Deal(s.rnd, w.servers, len(w.servers)) {
+			w.cluster.InstallLevel(name, codec.Newest)
+			for !w.power.mayCut(name) && w.ctx.Err() == nil {
+				time.Sleep(time.Second)
+			}
+			release := w.power.hold(serverOn(name))
+			w.shutDownServer(name)
+			w.crashServer(name, 0)
+			release()
+			timing.Sleep(w.ctx, anyOrder(s.rnd, time.Second/2, 5*time.Second))
+		}
+		for timing.Sleep(w.ctx, time.Second) { // also after a success, which may be lost
+			if _, err := callMaster(w, gulmv1.AdminServiceClient.FinishUpgrade, &gulmv1.FinishUpgradeRequest{Operator: "operator", Level: codec.Newest}); err == nil {
+				w.hit("upgrade finished")
+			}
+		}
+	})
+	return true
 }
 
 // replaceDiskStep empties the data directory of a lock server.

@@ -9,6 +9,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -66,13 +67,36 @@ func (w *room) checkTold() {
 	}
 }
 
+// checkNoRequests fails the test if an expired node can still be granted a lock. The node must be off, so that it cannot have returned.
+func (w *room) checkNoRequests(n *gulmv1.Node, listing []*gulmv1.LocksReply) {
+	if n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED || w.upgrades { // level 4 keeps such requests
+		return
+	}
+	isRequest := func(l *gulmv1.Lock) bool {
+		return l.GetNode() == n.GetName() && l.GetQueue() != gulmv1.Queue_QUEUE_GRANTED
+	}
+	for _, part := range listing {
+		for _, r := range part.GetResources() {
+			if slices.ContainsFunc(r.GetLocks(), isRequest) {
+				w.stuck("%s is expired, and still waits for %s/%s", n.GetName(), r.GetLockspace(), r.GetName())
+			}
+		}
+	}
+}
+
 // checkAdvice reads the status of all servers while there is no master. It may not keep advising a wait for the election, nor the
-// start of a server while all run.
+// start of a server while all run. A majority of new processes cannot know how long the wait has lasted.
 func (w *room) checkAdvice() {
 	const period, patience = 5 * time.Second, 9
+	first := map[string]*server.Server{}
+	isSame := func(name string) bool { return w.cluster.Server(name) == first[name] }
 	for repeats := 0; timing.Sleep(w.ctx, period); repeats++ {
-		if wrong := w.emptyAdvice(); wrong == "" {
+		restarted := slices.DeleteFunc(slices.Clone(w.servers), isSame)
+		if wrong := w.emptyAdvice(); wrong == "" || len(restarted) > len(w.servers)/2 {
 			repeats = 0
+			for _, name := range restarted {
+				first[name] = w.cluster.Server(name)
+			}
 		} else if repeats >= patience {
 			w.stuck("for %v the status has said: %s", patience*period, wrong)
 		}
@@ -94,16 +118,16 @@ func (w *room) emptyAdvice() string {
 	return ""
 }
 
-// checkBlame fails the test if a running machine is treated as failed although no disk has lost anything.
+// checkBlame fails the test if a running machine is treated as failed although no disk has lost anything since its boot.
 func (w *room) checkBlame(m *machine, what string) {
 	p := &w.power
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// Until its login, the servers cannot tell a new boot from the one that has failed.
 	mayBeUnheard := m.incarnation.Load() == 0 && (w.mayBeSlow() || w.defects.has(m.name) || min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*deckExpiry)
-	if p.forgetful == "" && p.lostAt.IsZero() && !p.faulty[m] && !mayBeUnheard {
+	if p.forgetful == "" && m.booted.After(p.lostAt) && !p.faulty[m] && !mayBeUnheard {
 		p.faulty[m] = true // once is enough
-		w.t.Errorf("%s is %s at %v, although it runs and no log entries were lost", m.name, what, time.Since(p.began))
+		w.t.Errorf("%s is %s at %v, although it runs and no log entries were lost since its boot", m.name, what, time.Since(p.began))
 	}
 }
 

@@ -50,9 +50,12 @@ var eventCards = []card{
 	{"failover", 1, (*room).failoverStep},
 	{"failover later", 2, later((*room).failoverStep)},
 	{"blackout", 2, (*room).blackoutStep},
+	{"outage", 1, (*room).outageStep},
+	{"machine fenced by hand", 1, (*room).fenceByHandStep},
 	{"expiry time changed", 1, (*room).expiryStep},
 	{"disk replaced", 1, (*room).replaceDiskStep},
 	{"server removed and added", 3, (*room).readdServerStep},
+	{"rolling upgrade", 1, (*room).upgradeStep},
 	{"setting changed", 1, (*room).settingStep},
 	{"node added or removed", 2, (*room).spareStep},
 	{"node expired by the operator", 1, (*room).expireStep},
@@ -77,7 +80,13 @@ var defectCards = []card{
 	{"daemons paused", 1, breaks((*room).pauseDaemons)},
 	{"daemon down", 1, breaks((*room).keepDaemonDown)},
 	{"settings file faulty", 2, breaks((*room).breakSettings)},
+	{"server keeps crashing", 2, breaks((*room).loopServer)},
+	{"daemon keeps crashing", 1, breaks((*room).loopDaemon)},
+	{"machine keeps rebooting", 2, breaks((*room).loopMachine)},
 }
+
+// lastSteps need an election or a fence. One of them follows the last repair, since most lasting defects harm nothing before that.
+var lastSteps = []string{"outage", "outage", "outage", "death", "failover", "clean reboot"}
 
 func (w *room) daemonRestartStep(s step) bool {
 	m := w.live(s.node)

@@ -93,6 +93,9 @@ func breaks(cause func(*room, step) *defect) func(*room, step) bool {
 			w.applyDefects()
 			return false
 		}
+		if s.flaps && d.apply != nil {
+			w.flap(d, drawPeriod(s))
+		}
 		d.lasts = s.length == 0
 		w.log.Info("defect", "what", s.what, "at", d.at)
 		repair := w.damage(d)

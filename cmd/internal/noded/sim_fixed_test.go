@@ -61,6 +61,19 @@ var fixedSchedules = []struct {
 	{"masters that fail at once are no brief election", "links delayed", schedule{12, layout{lockServers: 3, lease: 12000 * ms}, []step{
 		{what: "links delayed", node: "n1", choices: 431833, patient: true, length: 60000 * ms},
 	}}},
+	{"the operator repeats an expiry that a slow disk delays", "fenced by the servers", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
+		{what: "lock", node: "n1", patient: true, pause: 1000 * ms},
+		{what: "disks slow", node: "n1", choices: 672835, length: 10000 * ms},
+		{what: "node expired by the operator", node: "n1"},
+		{what: "node expired by the operator", node: "n1"},
+	}}},
+	{"an upgrade outlasts parts that come and go", "upgrade finished", schedule{1, layout{lockServers: 1, upgrades: true, lease: 4000 * ms}, []step{
+		{what: "lock", node: "n1", patient: true},
+		{what: "daemon keeps crashing", node: "n1", length: 20000 * ms},
+		{what: "cut off", node: "n2", flaps: true, length: 20000 * ms},
+		{what: "rolling upgrade", node: "n1"},
+		{what: "outage", node: "n1", last: true},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

@@ -56,6 +56,7 @@ func newOperator() operator {
 // death is a machine that stays off.
 type death struct {
 	machine *machine
+	at      time.Time
 	// waited is for how long a master has kept its locks without naming a reason.
 	waited time.Duration
 }
@@ -232,7 +233,10 @@ func (w *room) obey(status *gulmv1.StatusReply) {
 	}
 }
 
-var ackCommand = regexp.MustCompile(`gulm_tool ack (\w+)`)
+var (
+	ackCommand  = regexp.MustCompile(`gulm_tool ack (\w+)`)
+	unfenceable = regexp.MustCompile(`node (\w+) cannot be fenced now`)
+)
 
 // advisedAcks returns the machines that the diagnosis tells an eager operator to acknowledge.
 func (w *room) advisedAcks(status *gulmv1.StatusReply) map[string]bool {
@@ -244,6 +248,10 @@ func (w *room) advisedAcks(status *gulmv1.StatusReply) map[string]bool {
 		for _, match := range ackCommand.FindAllStringSubmatch(fmt.Sprint(p.Title, " ", p.Steps), -1) {
 			names[match[1]] = true
 		}
+	}
+	// The advice is to start such a node, or else to acknowledge it.
+	for _, match := range unfenceable.FindAllStringSubmatch(fmt.Sprint(status.GetWaitingFor()), -1) {
+		names[match[1]] = names[match[1]] || w.defects.has(match[1])
 	}
 	return names
 }
@@ -257,9 +265,13 @@ func (w *room) reset(n *gulmv1.Node) {
 	defer p.hold(name)()
 	w.fence(name, "the operator")
 	if !n.GetNeededForQuorum() {
-		_, err := callMaster(w, gulmv1.AdminServiceClient.AcknowledgeFence, &gulmv1.AcknowledgeFenceRequest{Node: name, Operator: "operator"})
-		w.log.Info("operator acknowledges", "machine", name, "err", err)
+		w.acknowledge(name)
 	}
+}
+
+func (w *room) acknowledge(name string) {
+	_, err := callMaster(w, gulmv1.AdminServiceClient.AcknowledgeFence, &gulmv1.AcknowledgeFenceRequest{Node: name, Operator: "operator"})
+	w.log.Info("operator acknowledges", "machine", name, "err", err)
 }
 
 func (w *room) fence(name, by string) {
@@ -330,6 +342,7 @@ func (w *room) keptFor(status *gulmv1.StatusReply, n *gulmv1.Node) string {
 	if err != nil {
 		return "locks that cannot be listed"
 	}
+	w.checkNoRequests(n, listing)
 	for _, part := range listing {
 		for _, r := range part.GetResources() {
 			awaitsReplay := r.GetLockspace() == mountedSpace && len(status.GetDirtyJournals()) > 0

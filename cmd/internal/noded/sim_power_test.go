@@ -71,7 +71,7 @@ func (w *room) startMachines() {
 	}
 	for _, name := range w.all {
 		isServer := slices.Contains(w.servers, name)
-		if isServer && time.Since(p.masterAt) > 3*deckExpiry {
+		if isServer && w.quorumNeedsLocked(p.dead[name]) {
 			delete(p.dead, name)
 		}
 		if w.ctx.Err() != nil || w.staysOffLocked(name) || p.held[name] > 0 || time.Now().Before(p.offUntil[name]) {
@@ -92,6 +92,16 @@ func (w *room) startMachines() {
 			w.log.Info("boot", "machine", name)
 		}
 	}
+}
+
+// quorumNeedsLocked reports whether a dead lock server has to return. Defective servers may elect masters that never last.
+func (w *room) quorumNeedsLocked(d *death) bool {
+	p := &w.power
+	if d == nil {
+		return false
+	}
+	sound := slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool { return p.dead[name] != nil || w.defects.has(name) })
+	return time.Since(p.masterAt) > 3*deckExpiry || len(sound) <= len(w.servers)/2 && time.Since(d.at) > time.Minute
 }
 
 func (w *room) staysOff(name string) bool {
@@ -210,21 +220,27 @@ func (w *room) deathStep(s step) bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.dead[s.node] = &death{machine: m}
+	p.dead[s.node] = &death{machine: m, at: time.Now()}
 	return true
 }
 
 // failoverStep kills the process of the master.
 func (w *room) failoverStep(s step) bool {
-	name, p := w.cluster.Master(), &w.power
+	name := w.cluster.Master()
+	return name != "" && w.crashServer(name, upTo(s.rnd, 1000))
+}
+
+// crashServer kills the process of a lock server for at least some time, and reports whether that was allowed.
+func (w *room) crashServer(name string, length time.Duration) bool {
+	p := &w.power
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// The other servers would reject a disk that has lost a start of its server.
-	if name == "" || name == p.forgetful && len(w.servers) > 1 {
+	if w.cluster.Server(name) == nil || name == p.forgetful && len(w.servers) > 1 {
 		return false
 	}
-	p.offUntil[name] = time.Now().Add(upTo(s.rnd, 1000))
-	w.log.Info("master killed", "server", name)
+	p.offUntil[name] = time.Now().Add(length)
+	w.log.Info("server killed", "server", name)
 	w.cluster.KillServer(name)
 	return true
 }
@@ -233,6 +249,21 @@ func (w *room) failoverStep(s step) bool {
 func (w *room) blackoutStep(s step) (done bool) {
 	for _, name := range oneOf(s.rnd, gulmtest.Deal(s.rnd, w.servers, 1), gulmtest.Deal(s.rnd, w.all, 2), w.servers, w.all) {
 		done = w.cut(name, upTo(s.rnd, 5000)) || done
+	}
+	return done
+}
+
+// outageStep cuts the power of all lock servers, and of most other machines. One machine may be late.
+func (w *room) outageStep(s step) (done bool) {
+	late := oneOf(s.rnd, "", s.node)
+	for _, name := range w.all {
+		length := upTo(s.rnd, 1000)
+		if name == late {
+			length = anyOrder(s.rnd, time.Second, 30*time.Second)
+		}
+		if slices.Contains(w.servers, name) || s.rnd.IntN(3) > 0 {
+			done = w.cut(name, length) || done
+		}
 	}
 	return done
 }

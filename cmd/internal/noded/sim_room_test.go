@@ -96,6 +96,10 @@ func (w *room) play(steps []step) {
 	if len(w.servers) > 1 {
 		time.Sleep(recordTime)
 	}
+	var last []step
+	if n := len(steps) - 1; n >= 0 && steps[n].last {
+		steps, last = steps[:n], steps[n:]
+	}
 	if from := slices.IndexFunc(steps, func(s step) bool { return s.lost }); from >= 0 {
 		to := from
 		for to < len(steps) && steps[to].lost {
@@ -110,6 +114,7 @@ func (w *room) play(steps []step) {
 	// A lock that the servers have forgotten or moved too early shows only when another machine asks for it.
 	w.contend("the end of the passing defects", w.defects.onlyLasting)
 	w.repairMajority()
+	w.take(last)
 	since := time.Now()
 	if slices.ContainsFunc(w.all, w.defects.isolate) { // its applications must run until their locks can have moved
 		since = since.Add(w.lease + w.longestExpiry())

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"lock_gulmd/server/codec"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/replica"
 )
@@ -38,6 +39,8 @@ type layout struct {
 	withSpare bool
 	// eager: the operator follows any advice to acknowledge a machine, and not only if the servers need help.
 	eager bool
+	// upgrades: the cluster starts at the level before the newest.
+	upgrades bool
 	// planted is a fault of the product that the schedule must find.
 	planted fault
 	// recipe is a key in runRecipes, or empty.
@@ -57,6 +60,10 @@ type step struct {
 	patient bool
 	// lost: one disk loses the log entries that are written meanwhile. Such steps are adjacent.
 	lost bool
+	// last: it follows repairMajority. Only the last step can have it.
+	last bool
+	// flaps: its defect comes and goes.
+	flaps bool
 	// length is that of a defect. With 0 it lasts, unless repairMajority ends it. pause follows the step.
 	length, pause time.Duration
 }
@@ -69,6 +76,9 @@ func (l layout) clusterOptions() gulmtest.ClusterOptions {
 	}
 	if l.leasesOnly {
 		opt.ClusterLease = l.lease
+	}
+	if l.upgrades {
+		opt.Level = codec.Newest - 1
 	}
 	if l.shortLog {
 		opt.Tune = func(cfg *replica.Config) {
@@ -105,6 +115,7 @@ func drawSchedule(seed *gulmtest.Seed) schedule {
 	if slices.ContainsFunc(steps, func(s step) bool { return s.lost }) {
 		l.shortLog = false // a server that has only snapshots of lost entries needs a new disk, which would be the second bad one
 	}
+	l.upgrades = slices.ContainsFunc(steps, func(s step) bool { return s.what == "rolling upgrade" })
 	return schedule{seed.N, l, steps}
 }
 
@@ -142,9 +153,12 @@ func drawSteps(rnd *rand.Rand, nodes []string) []step {
 			what: oneOf(rnd, cards...).what, node: node, choices: rnd.Uint64N(1e6), patient: rnd.IntN(4) > 0, lost: loses && from <= i && i <= to,
 			pause: time.Duration(oneOf(rnd, 0, 10, 100, 100, 300, 300, 1000, 4000)) * time.Millisecond,
 		}
-		if slices.ContainsFunc(defectCards, func(c card) bool { return c.what == steps[i].what }) && rnd.IntN(3) > 0 {
-			steps[i].length = anyOrder(rnd, time.Second/2, time.Minute)
+		if slices.ContainsFunc(defectCards, func(c card) bool { return c.what == steps[i].what }) {
+			steps[i].length, steps[i].flaps = oneOf(rnd, 0, anyOrder(rnd, time.Second/2, time.Minute)), rnd.IntN(4) == 0
 		}
+	}
+	if rnd.IntN(3) > 0 {
+		steps = append(steps, step{what: oneOf(rnd, lastSteps...), node: oneOf(rnd, nodes...), choices: rnd.Uint64N(1e6), patient: true, last: true})
 	}
 	return steps
 }

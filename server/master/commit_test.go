@@ -37,3 +37,14 @@ func TestServers_LogoutIsNotJudgedBetweenTwoTerms(t *testing.T) {
 		r.Want("sent to the master afterwards", errors.Is(logOut(), gulmerr.ErrNotMaster), true)
 	})
 }
+
+// That ends the loops of a failed term, which no longer hears the nodes.
+func TestCommit_ProposesNothingForACallerThatHasGivenUp(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		for limit, entries := range map[time.Duration]uint64{0: 0, time.Second: 1} {
+			before := r.State().Index()
+			r.Want("succeeds", rigtest.Succeeds(r.Term.Do(r.Within(limit), state.ContinueRelease{})), entries > 0)
+			r.Want("entries", r.State().Index()-before, entries)
+		}
+	})
+}

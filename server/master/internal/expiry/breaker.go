@@ -135,6 +135,14 @@ func (e *Expiry) forgetVanished(ctx context.Context, over []member.NodeID) error
 	return err
 }
 
+// notePause records whether a look has found an operator's pause.
+func (b *breaker) notePause(planned bool) {
+	if planned || b.planned {
+		b.plannedAt = time.Now()
+	}
+	b.planned = planned
+}
+
 // mayExpire decides whether nodes may be expired now: not while fencing is paused, nor for an expiry time after an
 // operator's pause, and not if too many are missing, which pauses it. It also ends a pause when few enough
 // have been missing for long enough.
@@ -152,11 +160,6 @@ func (e *Expiry) mayExpire(ctx context.Context, l *look) (bool, error) {
 	// A new master cannot tell earlier: by then every missing node would be late.
 	calm := !tooMany && time.Since(e.breaker.calmSince) > max(c.longest, e.Settings.Expiry)
 	pausedByBreaker := b.Paused && b.Operator == ""
-	planned := b.Paused && !pausedByBreaker
-	if planned || e.breaker.planned {
-		e.breaker.plannedAt = time.Now()
-	}
-	e.breaker.planned = planned
 	// The operator may resume the moment that the network is back, before the nodes have reconnected.
 	reconnecting := time.Since(e.breaker.plannedAt) <= max(c.longest, e.Settings.Expiry)
 

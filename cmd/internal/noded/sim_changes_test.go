@@ -25,7 +25,8 @@ func (w *room) expireStep(s step) bool {
 		return false
 	}
 	w.excuse(s.node)
-	_, err := callMaster(w, gulmv1.AdminServiceClient.ForceExpire, &gulmv1.ForceExpireRequest{Node: s.node, Operator: "operator", Reason: "step"})
+	req := &gulmv1.ForceExpireRequest{Node: s.node, Operator: "operator", Reason: "step"}
+	_, err := callWithin(w, anyOrder(s.rnd, 10*ms, callLimit), gulmv1.AdminServiceClient.ForceExpire, req) // the operator may interrupt it
 	return err == nil
 }
 

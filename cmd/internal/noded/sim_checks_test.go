@@ -67,6 +67,20 @@ func (w *room) checkTold() {
 	}
 }
 
+// checkLeases fails the test if the servers would end a lease of an expired machine before its daemon does. A second writer would
+// show that only if the machine were also cut off at the right moment.
+func (w *room) checkLeases(m *machine, leases []*gulmv1.Lease) {
+	_, silence, known := daemonKernel{machine: m}.Silence(m.runDir)
+	if !known || locked(&w.power.mu, func() bool { return !m.booted.After(w.power.lostAt) }) {
+		return
+	}
+	for _, l := range leases {
+		if used := time.Duration(l.GetTimeMs()-l.GetLeftMs()) * ms; l.GetLeftMs() >= 0 && used > silence+ms {
+			w.stuck("the servers have counted %v of a lease of %s, and its daemon %v", used, m.name, silence)
+		}
+	}
+}
+
 // checkNoRequests fails the test if an expired node can still be granted a lock. The node must be off, so that it cannot have returned.
 func (w *room) checkNoRequests(n *gulmv1.Node, listing []*gulmv1.LocksReply) {
 	if n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED || w.upgrades { // level 4 keeps such requests

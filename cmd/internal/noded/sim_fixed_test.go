@@ -61,7 +61,7 @@ var fixedSchedules = []struct {
 	{"masters that fail at once are no brief election", "links delayed", schedule{12, layout{lockServers: 3, lease: 12000 * ms}, []step{
 		{what: "links delayed", node: "n1", choices: 431833, patient: true, length: 60000 * ms},
 	}}},
-	{"the operator repeats an expiry that a slow disk delays", "fenced by the servers", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
+	{"the operator repeats an expiry that a slow disk delays", "disks slow", schedule{1, layout{lockServers: 1, leasesOnly: true, lease: 12000 * ms}, []step{
 		{what: "lock", node: "n1", patient: true, pause: 1000 * ms},
 		{what: "disks slow", node: "n1", choices: 672835, length: 10000 * ms},
 		{what: "node expired by the operator", node: "n1"},
@@ -73,6 +73,13 @@ var fixedSchedules = []struct {
 		{what: "cut off", node: "n2", flaps: true, length: 20000 * ms},
 		{what: "rolling upgrade", node: "n1"},
 		{what: "outage", node: "n1", last: true},
+	}}},
+	{"an interrupted expiry renews no lease", "disks slow", schedule{518, layout{lockServers: 1, combined: true, leasesOnly: true, eager: true, recipe: "coprocesses", lease: 4000 * ms}, []step{
+		{what: "worker", node: "n1", choices: 771703, patient: true, pause: 300 * ms},
+		{what: "direct login stops or crashes", node: "n1", choices: 593041, patient: true, pause: 300 * ms},
+		{what: "disks slow", node: "n1", choices: 96427, patient: true, pause: 1000 * ms},
+		{what: "mount", node: "lk1", choices: 538837, patient: true, pause: 100 * ms},
+		{what: "node expired by the operator", node: "n1", choices: 671876, patient: true, pause: 300 * ms},
 	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},

@@ -24,8 +24,12 @@ import (
 	"lock_gulmd/server/diagnosis"
 )
 
-// statusPeriod is how often the operator reads the status.
-const statusPeriod = time.Second
+const (
+	// statusPeriod is how often the operator reads the status.
+	statusPeriod = time.Second
+	// callLimit is the longest that the operator waits for an answer.
+	callLimit = 2 * time.Second
+)
 
 // operator does what the status says, and judges the cluster by what gulm_tool can show.
 type operator struct {
@@ -64,9 +68,15 @@ type death struct {
 // callMaster makes a call of gulm_tool.
 func callMaster[Req, Reply any](
 	w *room, call func(gulmv1.AdminServiceClient, context.Context, Req, ...grpc.CallOption) (Reply, error), req Req,
+) (Reply, error) {
+	return callWithin(w, callLimit, call, req)
+}
+
+func callWithin[Req, Reply any](
+	w *room, limit time.Duration, call func(gulmv1.AdminServiceClient, context.Context, Req, ...grpc.CallOption) (Reply, error), req Req,
 ) (reply Reply, err error) {
-	ctx, cancel := context.WithTimeout(w.ctx, 2*time.Second)
-	time.AfterFunc(2*time.Second, cancel) // the caller may read a stream
+	ctx, cancel := context.WithTimeout(w.ctx, limit)
+	time.AfterFunc(limit, cancel) // the caller may read a stream
 	conn, err := w.connect()
 	if err != nil {
 		return reply, err
@@ -215,6 +225,7 @@ func (w *room) obey(status *gulmv1.StatusReply) {
 		name, patience := n.GetName(), w.lease+2*deckExpiry // until only a long lease is left
 		if m := w.live(name); m != nil && n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && n.GetIncarnation() == m.incarnation.Load() {
 			w.checkBlame(m, "expired")
+			w.checkLeases(m, n.GetLeases())
 		}
 		asked := asksForOperator(n) || advised[name]
 		if asked {

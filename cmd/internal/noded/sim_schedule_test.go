@@ -157,8 +157,13 @@ func drawSteps(rnd *rand.Rand, nodes []string) []step {
 			steps[i].length, steps[i].flaps = oneOf(rnd, 0, anyOrder(rnd, time.Second/2, time.Minute)), rnd.IntN(4) == 0
 		}
 	}
+	if rnd.IntN(5) == 0 { // slow commits let the other steps overlap
+		slow := step{what: "disks slow", node: node, choices: rnd.Uint64N(1e6), patient: true, lost: steps[2].lost, pause: time.Second}
+		steps = slices.Insert(steps, 2, slow)
+	}
 	if rnd.IntN(3) > 0 {
-		steps = append(steps, step{what: oneOf(rnd, lastSteps...), node: oneOf(rnd, nodes...), choices: rnd.Uint64N(1e6), patient: true, last: true})
+		last := step{what: oneOf(rnd, lastSteps...), node: oneOf(rnd, nodes...), choices: rnd.Uint64N(1e6), patient: true, last: true}
+		steps = slices.Concat(steps, []step{last})
 	}
 	return steps
 }

@@ -5,6 +5,7 @@ package noded
 import (
 	"context"
 	"flag"
+	"io"
 	"log/slog"
 	"math/rand/v2"
 	"os"
@@ -84,8 +85,12 @@ func (s *simulation) start(opt gulmtest.ClusterOptions) {
 
 // build is start, but leaves all machines off.
 func (s *simulation) build(opt gulmtest.ClusterOptions) {
-	if *simLog && s.log.Handler() == slog.DiscardHandler {
-		s.log = slog.New(slog.NewTextHandler(os.Stderr, nil))
+	if s.log.Handler() == slog.DiscardHandler {
+		out := io.Discard // the lines are still made, since -simlog must not change the run
+		if *simLog {
+			out = os.Stderr
+		}
+		s.log = slog.New(slog.NewTextHandler(out, nil))
 	}
 	opt.Log = s.log
 	s.cluster = gulmtest.NewCluster(s.t, s.seed.N, opt)

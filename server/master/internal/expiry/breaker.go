@@ -42,7 +42,7 @@ type breaker struct {
 	gone map[member.NodeID]time.Time
 	// calmSince is since when few enough nodes are missing; zero while too many are.
 	calmSince time.Time
-	// plannedAt is when a look last found an operator's pause or its end, zero if none has in this term.
+	// plannedAt is the time of the newest look after one that found an operator's pause, zero if there was none in this term.
 	plannedAt time.Time
 	// planned: the last look found such a pause. The next one can be a slow commit later.
 	planned bool
@@ -137,7 +137,7 @@ func (e *Expiry) forgetVanished(ctx context.Context, over []member.NodeID) error
 
 // notePause records whether a look has found an operator's pause.
 func (b *breaker) notePause(planned bool) {
-	if planned || b.planned {
+	if b.planned {
 		b.plannedAt = time.Now()
 	}
 	b.planned = planned

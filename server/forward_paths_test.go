@@ -48,3 +48,40 @@ func TestForward_IdleNodeFindsAnotherPath(t *testing.T) {
 		}
 	}
 }
+
+// TestForward_AvoidsStandbyWithTheSameFault: a node loses its link to the master together with some standbys, as on a shared machine or
+// switch. Those still name the master, and may even hear it.
+func TestForward_AvoidsStandbyWithTheSameFault(t *testing.T) {
+	cuts := map[string]func(w *world, host, master string){
+		"to the master":   func(w *world, host, master string) { w.Net.CutOneWay(host, master) },
+		"from the master": func(w *world, host, master string) { w.Net.CutOneWay(master, host) },
+		"client port": func(w *world, host, master string) {
+			w.Net.BlockPort(host, master+":40040")
+			w.Net.DropConnections(host, master+":40040")
+		},
+	}
+	for _, servers := range []int{3, 5} {
+		for name, cut := range cuts {
+			t.Run(fmt.Sprintf("%d servers/%s", servers, name), func(t *testing.T) {
+				bubble(t, gulmtest.ClusterOptions{Servers: servers, Nodes: 8}, func(t *testing.T, w *world) {
+					var nodes []*user
+					for _, name := range w.NodeNames() { // each at another time between two heartbeats
+						nodes = append(nodes, w.boot(name))
+						time.Sleep(expiry / 36)
+					}
+					master := w.Master()
+					for _, host := range append(w.NodeNames(), w.others(master)[:servers/2]...) {
+						cut(w, host, master)
+					}
+					time.Sleep(2 * expiry)
+					for i, n := range nodes {
+						if events := n.received(client.EventJeopardy); len(events) > 0 {
+							t.Errorf("the locks of n%d were in jeopardy: %v", i+1, events[0].Err)
+						}
+					}
+					w.checkNoneExpired()
+				})
+			})
+		}
+	}
+}

@@ -5,13 +5,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"google.golang.org/grpc"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -23,18 +21,15 @@ import (
 
 // Locate returns the name of this server, its role, and the master if it is known.
 func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.LocateReply, error) {
+	cannotForward := e.cfg.Replica.CannotReach
 	if req.GetLost() {
-		if caller(ctx).Role&identity.Node != 0 {
-			e.cfg.Replica.NodeMissesLeader()
-		}
-		limited, cancel := context.WithTimeout(ctx, master.LocateHold(e.cfg.Cluster()))
-		defer cancel()
-		e.cfg.Master.AwaitTakeover(limited, time.Now())
+		answered := e.checkMaster(ctx) // the probes are older than the fault that the caller has met
+		cannotForward = func(leader string) bool { return leader != answered }
 	}
 	s := e.cfg.Replica.Status()
 	reply := &gulmv1.LocateReply{
 		Cluster: e.cfg.Cluster().Name, Server: e.cfg.Server, Role: wire.Role(e.cfg.Master.Role(s)), Servers: e.servers(),
-		Level: e.cfg.Machine.ClusterLevel(), CannotForward: e.cfg.Replica.CannotReach(s.Leader),
+		Level: e.cfg.Machine.ClusterLevel(), CannotForward: cannotForward(s.Leader),
 		ClusterId: s.Cluster, KeyId: e.keyID(),
 	}
 	for _, server := range reply.Servers {

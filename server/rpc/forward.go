@@ -6,11 +6,13 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/server/master"
 )
 
 // forwardable has the calls that a standby forwards to the master for nodes that do not reach it.
@@ -70,6 +72,29 @@ func (e *Edge) masterToForward(ctx context.Context, method string) (master strin
 		return s.Leader, nil
 	}
 	return "", errNoMaster
+}
+
+// checkMaster is for a caller that misses the master. It waits briefly for one, and returns its name if it is this server or
+// answers on the connection for forwarded calls. Hearing the master proves less, since a link may fail in one direction.
+func (e *Edge) checkMaster(ctx context.Context) (answered string) {
+	if caller(ctx).Role&identity.Node != 0 {
+		e.cfg.Replica.NodeMissesLeader()
+	}
+	ctx, cancel := context.WithTimeout(ctx, master.LocateHold(e.cfg.Cluster()))
+	defer cancel()
+	e.cfg.Master.AwaitTakeover(ctx, time.Now())
+	s := e.cfg.Replica.Status()
+	if s.Leading || s.Leader == "" {
+		return s.Leader
+	}
+	err := e.forwarder.Call(ctx, e.target(s.Leader), func(ctx context.Context, conn *grpc.ClientConn) error {
+		_, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
+		return err
+	})
+	if err != nil {
+		return ""
+	}
+	return s.Leader
 }
 
 // origin returns what the master has to know of a call that this server forwards.

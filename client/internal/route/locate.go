@@ -340,7 +340,7 @@ func (s *Search) findFor(ctx context.Context, r *Route, round Round) (Way, error
 // AfterFailure updates the route when a way has failed: to the master that its error names, if any.
 func (l *Locator) AfterFailure(r *Route, failed Way, err error) {
 	r.Redirected = false
-	r.Next, r.lost = Way{}, errors.Is(err, gulmerr.ErrUnavailable)
+	r.Next, r.lost = Way{}, failed.Forwards || errors.Is(err, gulmerr.ErrUnavailable)
 	if errors.Is(err, gulmerr.ErrSessionTaken) { // by an abandoned attach that came late, so the way is good
 		r.Next = failed
 		return

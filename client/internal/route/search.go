@@ -111,6 +111,12 @@ func (s *Search) Take(w Way) (Link, error) {
 // Answered reports whether a server has answered in the newest round.
 func (s *Search) Answered(addr string) bool { return s.heard.answered(addr) }
 
+// CanForward reports whether a server has said in the newest round that it reaches a master.
+func (s *Search) CanForward(addr string) bool {
+	reply := s.heard.answers[addr].reply
+	return reply.GetMaster() != nil && !reply.GetCannotForward()
+}
+
 // IsMaster reports whether a server has called itself the master in the newest round.
 func (s *Search) IsMaster(addr string) bool { return s.heard.answers[addr].isMaster() }
 

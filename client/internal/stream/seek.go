@@ -67,15 +67,17 @@ func (r *runner) seekAnswer(ctx context.Context, s *stream) route.Way {
 	return route.Way{}
 }
 
-// isBetter reports whether the newest round has found another master, or a way around a server that does not answer.
+// isBetter reports whether the newest round has found another master, or a way around a server that does not answer or cannot forward.
 func (r *runner) isBetter(found, present route.Way) bool {
 	switch {
 	case found.Addr == present.Addr:
 		return false
 	case !present.Forwards:
 		return true
+	case found.Forwards && r.search.CanForward(found.Addr):
+		return !r.search.CanForward(present.Addr) // else the master is slow, through any standby
 	case found.Forwards:
-		return !r.search.Answered(present.Addr) // else the master is slow, through any standby
+		return !r.search.Answered(present.Addr)
 	}
 	return r.search.IsMaster(found.Addr)
 }

@@ -24,7 +24,7 @@ func (w *room) excuse(name string) {
 	}
 }
 
-// excuseIsolated excuses the nodes that defects keep from reaching a working majority of the lock servers.
+// excuseIsolated excuses the nodes that defects keep from reaching any of a working majority of the lock servers.
 func (w *room) excuseIsolated() {
 	working := slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool {
 		s := w.cluster.Server(name)
@@ -32,7 +32,7 @@ func (w *room) excuseIsolated() {
 	})
 	noMajority := len(working) <= len(w.servers)/2 && slices.ContainsFunc(w.servers, w.defects.isolate)
 	for _, name := range w.all {
-		if noMajority || w.defects.isolate(name) && len(w.reachedBy(name, working)) <= len(w.servers)/2 {
+		if noMajority || w.defects.isolate(name) && (len(working) <= len(w.servers)/2 || len(w.reachedBy(name, working)) == 0) {
 			w.excuse(name)
 		}
 	}

@@ -16,8 +16,8 @@ import (
 	"lock_gulmd/server/replica"
 )
 
-// serverGone cuts the power of all machines, starts all servers but the last, and boots the nodes. The
-// returned channel gets for each of them after which time it has a lock.
+// serverGone cuts the power of all machines, starts a bare majority of the servers, then all others but the last, and boots
+// the nodes. The returned channel gets for each of them after which time it has a lock.
 func serverGone(w *world) (gone string, served <-chan time.Duration) {
 	w.t.Helper()
 	w.awaitServers()
@@ -26,11 +26,14 @@ func serverGone(w *world) (gone string, served <-chan time.Duration) {
 	}
 	w.cutAllPower()
 
-	last := len(w.servers()) - 1
-	for _, s := range w.servers()[:last] {
+	quorum, last := len(w.servers())/2+1, len(w.servers())-1
+	for _, s := range w.servers()[:quorum] {
 		w.StartServer(s)
 	}
 	w.AwaitMaster(time.Minute)
+	for _, s := range w.servers()[quorum:last] {
+		w.StartServer(s)
+	}
 
 	began, out := time.Now(), make(chan time.Duration, len(w.NodeNames()))
 	for _, node := range w.NodeNames() {
@@ -127,19 +130,17 @@ func nodeOnALockServersMachine(w *world) {
 	w.StartServer(machine)
 	w.AwaitMaster(time.Minute)
 	x := b.startLock("x", client.EX)
-	time.Sleep(time.Minute)
-	w.StartServer(master)
-	time.Sleep(startDelay)
+	time.Sleep(time.Minute + startDelay)
 	if text := strings.Join(w.status(w.Master()).GetWaitingFor(), "; "); x.answered() || !strings.Contains(text, "fence of node "+machine) {
 		w.t.Fatalf("the other node has an answer: %v; the master waits for %q", x.answered(), text)
 	}
 
-	// The fence would cost the quorum, so an operator reboots the machine.
-	stop := w.rebooting(machine, 20*time.Second)
-	defer stop()
-	w.Node("n1").Kill()
-	w.PowerOffServer(machine)
-	x.granted(10 * time.Minute)
+	// The fence would cost the quorum until the third server is back.
+	w.StartServer(master)
+	x.granted(time.Minute)
+	if w.Server(machine) != nil {
+		w.t.Errorf("the lock has moved, although %s was not fenced", machine)
+	}
 }
 
 // TestForgottenByAll_holderIsFenced: all servers lose the same log entries with their power, and all answer

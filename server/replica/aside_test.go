@@ -426,3 +426,24 @@ func TestAside_FullDisk(t *testing.T) {
 		logs[m.name].err.Store(nil)
 	})
 }
+
+// TestAside_ConfirmationsDoNotPileUp: raft's heartbeats stop if its queue of confirmations is full during a write.
+func TestAside_ConfirmationsDoNotPileUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disks := slowDisks{}
+		c := newCluster(t, 3, disks.tune)
+		defer c.close()
+		m := c.settledLeader()
+		c.kill(c.others(m)[0].name)
+		for range 4 { // one write follows the other
+			disks[m.name].stallOnce(8 * time.Second)
+			_, err := m.r.Propose([]byte("stalled"))
+			must(t, err)
+			for began := time.Now(); time.Since(began) < 7500*time.Millisecond; time.Sleep(time.Millisecond) {
+				must(t, m.r.VerifyLeader(within(t, time.Second)))
+			}
+		}
+		time.Sleep(8 * time.Second)
+		must(t, m.r.VerifyLeader(within(t, time.Millisecond)))
+	})
+}

@@ -18,6 +18,10 @@ import (
 // maxBarriers is how many barriers may wait beside the commands.
 const maxBarriers = 16
 
+// maxVerifying is below the 64 confirmations that raft can queue during a write. If that queue is full, the next answer of a
+// follower blocks the heartbeats to it.
+const maxVerifying = 48
+
 // Future is a proposed command on its way.
 type Future struct {
 	data  []byte // nil: a barrier
@@ -232,11 +236,14 @@ func (r *Replica) VerifyLeader(ctx context.Context) error {
 // verifyOnce asks raft, which answers on the goroutine that writes the log. Its heartbeats continue during a write, and their
 // answers prove as much: so a slow disk on the leader does not cost the nodes their locks.
 func (r *Replica) verifyOnce(ctx context.Context, since time.Time) error {
-	done := r.startRaftCall(r.raft.VerifyLeader)
+	place := r.verifying
+	var done <-chan error
 	poll := time.NewTicker(writes.Poll)
 	defer poll.Stop()
 	for {
 		select {
+		case place <- struct{}{}:
+			place, done = nil, r.startRaftCall(r.raft.VerifyLeader, func() { <-r.verifying })
 		case err := <-done:
 			return err
 		case <-ctx.Done():
@@ -258,22 +265,24 @@ func (r *Replica) confirmedSince(since time.Time) bool {
 
 func (r *Replica) callRaft(ctx context.Context, call func() raft.Future) error {
 	select {
-	case err := <-r.startRaftCall(call):
+	case err := <-r.startRaftCall(call, func() {}):
 		return err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// startRaftCall makes a call to raft. The channel gets its result.
-func (r *Replica) startRaftCall(call func() raft.Future) <-chan error {
+// startRaftCall makes a call to raft. The channel gets its result, and ended is called even if no one reads that.
+func (r *Replica) startRaftCall(call func() raft.Future, ended func()) <-chan error {
 	done := make(chan error, 1)
 	if !r.inflight.beginOperation(&r.ops) {
+		ended()
 		done <- ErrStopped
 		return done
 	}
 	r.wg.Go(func() {
 		defer r.ops.done()
+		defer ended()
 		done <- r.translateError(call().Error())
 	})
 	return done

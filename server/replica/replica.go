@@ -53,9 +53,11 @@ type Replica struct {
 	queue  chan *Future
 	issued chan *Future
 	// intake has one token, which is taken to give raft a command or a change of the servers. It is closed when the newest command has its answer.
-	intake   chan chan struct{}
-	ops      opCount // what raft still owes an answer
-	inflight admission
+	intake chan chan struct{}
+	ops    opCount // what raft still owes an answer
+	// verifying has an element for each of those that is a confirmation of the leader.
+	verifying chan struct{}
+	inflight  admission
 
 	succession *succession.Succession
 	caughtUp   atomic.Bool // see isReplaying
@@ -143,6 +145,7 @@ func openOnDisk(cfg Config, m Machine, d *disk.Disk, rl *raftlog.Logger) (*Repli
 		queue:      make(chan *Future, cfg.MaxInFlight+maxBarriers),
 		issued:     make(chan *Future, cfg.MaxInFlight+maxBarriers),
 		leadership: make(chan Leadership, 1),
+		verifying:  make(chan struct{}, maxVerifying),
 		notify:     make(chan bool, 8),
 		stop:       make(chan struct{}),
 		intake:     make(chan chan struct{}, 1),

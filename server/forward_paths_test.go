@@ -85,3 +85,32 @@ func TestForward_AvoidsStandbyWithTheSameFault(t *testing.T) {
 		}
 	}
 }
+
+// TestBlockedMaster_HandsOverForTheApplicationsOfANode: the master still hears a node daemon, whose applications need another connection.
+func TestBlockedMaster_HandsOverForTheApplicationsOfANode(t *testing.T) {
+	for _, blocked := range []string{"master", "node", "nothing"} {
+		t.Run(blocked, func(t *testing.T) {
+			bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+				n1, master := w.boot("n1"), w.Master()
+				if host, found := map[string]string{"master": master, "node": "n1"}[blocked]; found {
+					w.Net.BlockNewConnections(host)
+				}
+				time.Sleep(4 * expiry)
+				if w.Master() != master {
+					t.Fatal("the master has changed although it served everyone")
+				}
+				conn, err := n1.node.Connect(n1.node.Master())
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer conn.Close()
+				conn.Connect()
+				time.Sleep(4 * expiry)
+				if changed := w.Master() != master; changed != (blocked == "master") {
+					t.Errorf("the master was %s, and is %s", master, w.Master())
+				}
+				w.checkNoneExpired()
+			})
+		})
+	}
+}

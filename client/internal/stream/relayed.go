@@ -6,12 +6,17 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
+	"lock_gulmd/client/internal/route"
 	"lock_gulmd/proto/timing"
 )
 
 // relayedShare is the part of timing.Retry.Answer after which a relayed message without a reply brings the next heartbeat forward.
 const relayedShare = 4
+
+// blockedPause is the length of a round of ReportBlocked, and of the pause after it. A standby remembers a question for 4 s.
+const blockedPause = time.Second
 
 // relayed watches the streams that the node daemon relays to the master. Its own stream may carry only heartbeats, and would
 // notice a silent master up to one interval later. Not every relayed message has a reply, so a missing one only causes a heartbeat.
@@ -33,6 +38,31 @@ type relayed struct {
 // WatchRelayed returns the option for a connection on which other streams lead to the master.
 func (k *Keeper) WatchRelayed() grpc.DialOption {
 	return grpc.WithChainStreamInterceptor(k.relayed.open)
+}
+
+// ReportBlocked asks the other servers for the master for as long as such a connection cannot be opened, and returns when it is closed.
+// A master that still gets the heartbeats learns only from them that the node's applications are locked out.
+func (k *Keeper) ReportBlocked(conn *grpc.ClientConn, addr string) {
+	for state := conn.GetState(); state != connectivity.Shutdown && !k.Local; state = conn.GetState() {
+		ctx, cancel := context.WithCancel(context.Background())
+		var asking sync.WaitGroup
+		if state == connectivity.TransientFailure { // which lasts through all further attempts
+			asking.Go(func() { k.keepAsking(ctx, addr) })
+		}
+		conn.WaitForStateChange(ctx, state)
+		cancel()
+		asking.Wait()
+	}
+}
+
+func (k *Keeper) keepAsking(ctx context.Context, addr string) {
+	search := k.Servers.NewSearch()
+	defer search.Reset()
+	for timing.Sleep(ctx, blockedPause) {
+		if k.Master() == addr {
+			_, _ = search.Find(ctx, route.Round{Lost: true, Limit: blockedPause, Rest: blockedPause}) // the node's own stream follows a handover
+		}
+	}
 }
 
 func (r *relayed) sent() {

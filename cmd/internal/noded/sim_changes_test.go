@@ -156,6 +156,9 @@ func (w *room) renewServer(s step, wipe func(server string)) bool {
 	if len(w.servers) < 3 || !isHonest || w.defects.wiped() != "" || !w.serversAgree() {
 		return false
 	}
+	p.mu.Lock()
+	p.renewed = true
+	p.mu.Unlock()
 	w.log.Info("disk wiped", "server", name)
 	repair := w.damage(&defect{at: []string{name}, lasts: true, emptyDisk: true, undo: func() {}})
 	w.running.Go(func() {

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/timing"
-	"lock_gulmd/server"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -96,40 +94,6 @@ func (w *room) checkNoRequests(n *gulmv1.Node, listing []*gulmv1.LocksReply) {
 			}
 		}
 	}
-}
-
-// checkAdvice reads the status of all servers while there is no master. It may not keep advising a wait for the election, nor the
-// start of a server while all run. A majority of new processes cannot know how long the wait has lasted.
-func (w *room) checkAdvice() {
-	const period, patience = 5 * time.Second, 9
-	first := map[string]*server.Server{}
-	isSame := func(name string) bool { return w.cluster.Server(name) == first[name] }
-	for repeats := 0; timing.Sleep(w.ctx, period); repeats++ {
-		restarted := slices.DeleteFunc(slices.Clone(w.servers), isSame)
-		if wrong := w.emptyAdvice(); wrong == "" || len(restarted) > len(w.servers)/2 {
-			repeats = 0
-			for _, name := range restarted {
-				first[name] = w.cluster.Server(name)
-			}
-		} else if repeats >= patience {
-			w.stuck("for %v the status has said: %s", patience*period, wrong)
-		}
-	}
-}
-
-func (w *room) emptyAdvice() string {
-	if w.cluster.Master() != "" {
-		return ""
-	}
-	status := w.cluster.Diagnose()
-	allRun := !slices.ContainsFunc(status.Answers, func(a diagnosis.Answer) bool { return a.Err != nil })
-	for _, p := range status.All(time.Now()) {
-		startsServer := slices.ContainsFunc(p.Steps, func(s diagnosis.Step) bool { return s.Command == "systemctl start lock_gulmd" })
-		if allRun && startsServer || p.Kind == diagnosis.KindElection && p.Level == diagnosis.Handled {
-			return p.What + ": " + p.Remedy
-		}
-	}
-	return ""
 }
 
 // checkBlame fails the test if a running machine is treated as failed although no disk has lost anything since its boot.

@@ -5,6 +5,7 @@ package noded
 import (
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"time"
 
 	"lock_gulmd/proto/timing"
@@ -24,6 +25,7 @@ var workCards = []card{
 	{"lock", 4, starts((*room).holdLock)},
 	{"job", 3, starts((*room).runLocked)},
 	{"crowd of jobs", 1, (*room).crowdStep},
+	{"many leased locks", 1, (*room).manyLeasesStep},
 	{"worker", 3, (*room).workerStep},
 	{"long lease", 2, (*room).longLeaseStep},
 	{"orphan", 2, starts((*room).leaveOrphan)},
@@ -145,6 +147,15 @@ func (w *room) crowdStep(s step) (started bool) {
 		own := s
 		own.rnd = rand.New(rand.NewPCG(s.rnd.Uint64(), 0))
 		started = starts((*room).runLocked)(w, own)
+	}
+	return started
+}
+
+// manyLeasesStep gives each application a lock of its own, so that all their leases end together.
+func (w *room) manyLeasesStep(s step) (started bool) {
+	for i := range oneOf(s.rnd, 3, 10, 30) {
+		own := rand.New(rand.NewPCG(s.rnd.Uint64(), 0))
+		started = w.startApp(s.node, lockName{leasedSpace, strconv.Itoa(i)}, own, (*room).holdLock) != nil
 	}
 	return started
 }

@@ -18,6 +18,8 @@ import (
 
 // defect is a part that stays broken until it is repaired.
 type defect struct {
+	// what is the kind of step that has caused it, "" if it is part of another step.
+	what string
 	// at are the machines that have it.
 	at []string
 	// isolates: it may keep these machines from reaching others in time.
@@ -67,6 +69,14 @@ func (all *defects) has(machine string) bool {
 	return slices.ContainsFunc(all.list(), func(d *defect) bool { return slices.Contains(d.at, machine) })
 }
 
+func (all *defects) include(kinds ...string) bool {
+	return slices.ContainsFunc(all.list(), func(d *defect) bool { return slices.Contains(kinds, d.what) })
+}
+
+func (all *defects) areAmong(kinds ...string) bool {
+	return !slices.ContainsFunc(all.list(), func(d *defect) bool { return !slices.Contains(kinds, d.what) })
+}
+
 func (all *defects) isolate(machine string) bool {
 	return slices.ContainsFunc(all.list(), func(d *defect) bool { return d.isolates && slices.Contains(d.at, machine) })
 }
@@ -96,7 +106,7 @@ func breaks(cause func(*room, step) *defect) func(*room, step) bool {
 		if s.flaps && d.apply != nil {
 			w.flap(d, drawPeriod(s))
 		}
-		d.lasts = s.length == 0
+		d.what, d.lasts = s.what, s.length == 0
 		w.log.Info("defect", "what", s.what, "at", d.at)
 		repair := w.damage(d)
 		w.running.Go(func() {

@@ -43,6 +43,8 @@ type operator struct {
 	named map[string]time.Time
 	// unaccounted has since when it waits for a node after possible log loss, without asking for help. Only operate uses it.
 	unaccounted map[string]time.Time
+	// announced is the shortest countdown of the present possible log loss. Only operate uses it.
+	announced announcement
 
 	mu sync.Mutex
 	// conns are the connections to the processes that have been master.
@@ -95,7 +97,7 @@ func (w *room) connect() (*grpc.ClientConn, error) {
 	if conn := o.conns[master]; conn != nil {
 		return conn, nil
 	}
-	address := w.cluster.Config.Servers()[slices.Index(w.servers, name)].CoreAddr
+	address, _, _ := strings.Cut(w.cluster.Config.Servers()[slices.Index(w.servers, name)].CoreAddr, ",")
 	conn, err := grpc.NewClient("passthrough:///"+address,
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(w.cluster.Dialer(name+"-operator")))
 	if err == nil {
@@ -169,6 +171,8 @@ func (w *room) operate() {
 			clear(o.unaccounted)
 		}
 		w.watchDoubt(status)
+		w.checkCauseOfDoubt()
+		w.checkCountdown(status)
 		calm := w.watchDead(status, failover) && !status.GetInDoubt() && !slices.ContainsFunc(status.GetNodes(), w.isUnsettled)
 		o.mu.Lock()
 		o.status = status
@@ -197,7 +201,7 @@ func asksForOperator(n *gulmv1.Node) bool {
 // watchDoubt checks that possible log loss ends by itself, unless the status asks for an operator.
 func (w *room) watchDoubt(status *gulmv1.StatusReply) {
 	since := w.operator.unaccounted
-	limit := max(w.lease, 12*time.Second) + 8*deckExpiry // the lease or fence_start_delay, and the fences of the other machines
+	limit := max(w.lease, w.startDelay()+4*time.Second) + 8*deckExpiry // the lease or fence_start_delay, and the fences of the other machines
 	if w.mayBeSlow() || status.GetBreaker().GetPaused() || slices.ContainsFunc(status.GetNodes(), asksForOperator) {
 		clear(since)
 	}
@@ -262,7 +266,7 @@ func (w *room) advisedAcks(status *gulmv1.StatusReply) map[string]bool {
 	}
 	// The advice is to start such a node, or else to acknowledge it.
 	for _, match := range unfenceable.FindAllStringSubmatch(fmt.Sprint(status.GetWaitingFor()), -1) {
-		names[match[1]] = names[match[1]] || w.defects.has(match[1])
+		names[match[1]] = names[match[1]] || w.defects.has(match[1]) || w.staysOff(match[1])
 	}
 	return names
 }

@@ -38,6 +38,10 @@ type power struct {
 	unknown string
 	// lostAt is when entries were lost, zero if none were.
 	lostAt time.Time
+	// serverOffAt is when a lock server was last shut down or lost power.
+	serverOffAt time.Time
+	// renewed: a lock server has got an empty disk.
+	renewed bool
 	// faulty has the boots that may be fenced; see excuse.
 	faulty map[*machine]bool
 }
@@ -134,6 +138,7 @@ func (w *room) powerOff(name string, length time.Duration) {
 	w.log.Info("power off", "machine", name)
 	p.offUntil[name] = time.Now().Add(length)
 	if slices.Contains(w.servers, name) {
+		p.serverOffAt = time.Now()
 		w.cluster.PowerOffServer(name)
 	}
 	if w.cluster.Node(name) != nil {
@@ -198,6 +203,9 @@ func (w *room) shutDownServer(name string) {
 		ctx, cancel := context.WithTimeout(w.ctx, deckExpiry)
 		defer cancel()
 		_ = w.cluster.ShutdownServer(ctx, name, true) // without quorum the caller just kills it
+		w.power.mu.Lock()
+		defer w.power.mu.Unlock()
+		w.power.serverOffAt = time.Now()
 	}
 }
 
@@ -253,12 +261,12 @@ func (w *room) blackoutStep(s step) (done bool) {
 	return done
 }
 
-// outageStep cuts the power of all lock servers, and of most other machines. One machine may be late.
+// outageStep cuts the power of all lock servers, and of most other machines. Some may be late.
 func (w *room) outageStep(s step) (done bool) {
 	late := oneOf(s.rnd, "", s.node)
 	for _, name := range w.all {
 		length := upTo(s.rnd, 1000)
-		if name == late {
+		if name == late || s.rnd.IntN(6) == 0 {
 			length = anyOrder(s.rnd, time.Second, 30*time.Second)
 		}
 		if slices.Contains(w.servers, name) || s.rnd.IntN(3) > 0 {

@@ -35,6 +35,10 @@ type layout struct {
 	feedsIdle bool
 	// shortLog: a server that lags soon needs a snapshot.
 	shortLog bool
+	// slowBoot: fence_start_delay is far longer than the expiry time, as it is by default.
+	slowBoot bool
+	// twoNetworks: each machine has two addresses. A defect hits both.
+	twoNetworks bool
 	// withSpare: the spare node is configured from the start.
 	withSpare bool
 	// eager: the operator follows any advice to acknowledge a machine, and not only if the servers need help.
@@ -72,7 +76,8 @@ type step struct {
 func (l layout) clusterOptions() gulmtest.ClusterOptions {
 	opt := gulmtest.ClusterOptions{
 		Servers: l.lockServers, Nodes: max(3-l.nodesOnServers(), 1), Combined: l.combined, FenceServers: l.combined && !l.witness && !l.leasesOnly,
-		HeartbeatRate: deckExpiry / 3, Settings: "fence_start_delay = 8.0 fence_retry_pause = 1 fence_rehearsal_interval = 20",
+		HeartbeatRate: deckExpiry / 3, TwoNetworks: l.twoNetworks,
+		Settings: fmt.Sprintf("fence_start_delay = %.1f fence_retry_pause = 1 fence_rehearsal_interval = 20", l.startDelay().Seconds()),
 	}
 	if l.leasesOnly {
 		opt.ClusterLease = l.lease
@@ -86,6 +91,13 @@ func (l layout) clusterOptions() gulmtest.ClusterOptions {
 		}
 	}
 	return opt
+}
+
+func (l layout) startDelay() time.Duration {
+	if l.slowBoot {
+		return 40 * time.Second
+	}
+	return 8 * time.Second
 }
 
 func (l layout) nodesOnServers() int {
@@ -130,6 +142,7 @@ func drawLayout(rnd *rand.Rand) layout {
 	l.watchdogs = !l.leasesOnly && rnd.IntN(6) == 0
 	l.eager = l.eager || l.watchdogs // a watchdog often proves nothing
 	l.feedsIdle, l.shortLog = l.watchdogs && rnd.IntN(2) == 0, rnd.IntN(4) == 0
+	l.slowBoot, l.twoNetworks = rnd.IntN(3) == 0, rnd.IntN(8) == 0
 	return l
 }
 
@@ -160,6 +173,11 @@ func drawSteps(rnd *rand.Rand, nodes []string) []step {
 	if rnd.IntN(5) == 0 { // slow commits let the other steps overlap
 		slow := step{what: "disks slow", node: node, choices: rnd.Uint64N(1e6), patient: true, lost: steps[2].lost, pause: time.Second}
 		steps = slices.Insert(steps, 2, slow)
+	}
+	if rnd.IntN(3) == 0 { // the steps after it hit a cluster that is still recovering
+		at := 2 + rnd.IntN(len(steps)-2)
+		outage := step{what: "outage", node: steps[at-1].node, choices: rnd.Uint64N(1e6), patient: true, lost: steps[at].lost, pause: 2 * deckExpiry}
+		steps = slices.Insert(steps, at, outage)
 	}
 	if rnd.IntN(3) > 0 {
 		last := step{what: oneOf(rnd, lastSteps...), node: oneOf(rnd, nodes...), choices: rnd.Uint64N(1e6), patient: true, last: true}

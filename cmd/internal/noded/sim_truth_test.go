@@ -1,0 +1,145 @@
+//go:build e2e
+
+package noded
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/state"
+)
+
+// These checks compare what the status says during the steps with the truth.
+
+// untruth is a kind of false statement.
+type untruth struct {
+	what string
+	// patience is for how long the status may make it, since the servers learn the truth late.
+	patience time.Duration
+	isIn     func(*room, overview, diagnosis.Problem) bool
+}
+
+// overview is one status of all lock servers.
+type overview struct {
+	problems             []diagnosis.Problem
+	allAnswer, hasMaster bool
+}
+
+var (
+	fenceWords  = regexp.MustCompile(`(?i)\bfenc(e|ing)`)
+	fenceDenial = regexp.MustCompile(`without a fence|no fence|no machine is fenced|nothing is expired or fenced`)
+)
+
+var untruths = []untruth{
+	{"the election is brief", 45 * time.Second, func(_ *room, r overview, p diagnosis.Problem) bool {
+		return !r.hasMaster && p.Kind == diagnosis.KindElection && p.Level == diagnosis.Handled
+	}},
+	{"a running server needs a start", 0, func(_ *room, r overview, p diagnosis.Problem) bool { return r.allAnswer && startsServer(p) }},
+	{"a sound server is catching up", 20 * time.Second, func(w *room, r overview, p diagnosis.Problem) bool {
+		return r.hasMaster && p.Kind == diagnosis.KindCatchingUp && w.defects.areAmong("no fence route", "fence device faulty", "fencing paused", "machine off", "server stopped")
+	}},
+	{"a cluster with leases only fences", 0, func(w *room, _ overview, p diagnosis.Problem) bool {
+		isPause := p.Kind == diagnosis.KindPausedForWork || p.Kind == diagnosis.KindPaused // the command has that word
+		return w.leasesOnly && !isPause && fenceWords.MatchString(fenceDenial.ReplaceAllString(p.What+" "+p.Remedy, ""))
+	}},
+	{"a machine is to stay off and to start", 0, func(_ *room, r overview, p diagnosis.Problem) bool {
+		startsIt := func(s diagnosis.Step) bool { return s.Command == startCommand && strings.Contains(s.Text, p.Node) }
+		return p.Node != "" && strings.Contains(fmt.Sprint(p.Remedy, p.Steps), "stays off") &&
+			slices.ContainsFunc(r.problems, func(other diagnosis.Problem) bool {
+				return other.Kind != p.Kind && slices.ContainsFunc(other.Steps, startsIt)
+			})
+	}},
+}
+
+const startCommand = "systemctl start lock_gulmd"
+
+func startsServer(p diagnosis.Problem) bool {
+	return slices.ContainsFunc(p.Steps, func(s diagnosis.Step) bool { return s.Command == startCommand })
+}
+
+// checkAdvice keeps looking for untruths. Their time starts again when most servers have restarted, since those cannot know how
+// long a wait has lasted.
+func (w *room) checkAdvice() {
+	since, first := map[string]time.Time{}, map[string]*server.Server{}
+	isSame := func(name string) bool { return w.cluster.Server(name) == first[name] }
+	for timing.Sleep(w.ctx, deckExpiry) {
+		if restarted := slices.DeleteFunc(slices.Clone(w.servers), isSame); len(restarted) > len(w.servers)/2 {
+			clear(since)
+			for _, name := range restarted {
+				first[name] = w.cluster.Server(name)
+			}
+		}
+		r := w.readStatus()
+		for _, u := range untruths {
+			i := slices.IndexFunc(r.problems, func(p diagnosis.Problem) bool { return u.isIn(w, r, p) })
+			if i < 0 {
+				delete(since, u.what)
+				continue
+			}
+			if since[u.what].IsZero() {
+				since[u.what] = time.Now()
+			}
+			if time.Since(since[u.what]) >= u.patience {
+				w.stuck("the status says that %s: %v\n    all problems: %v", u.what, r.problems[i], r.problems)
+			}
+		}
+	}
+}
+
+func (w *room) readStatus() overview {
+	status := w.cluster.Diagnose()
+	return overview{
+		problems: status.All(time.Now()), hasMaster: w.cluster.Master() != "",
+		allAnswer: !slices.ContainsFunc(status.Answers, func(a diagnosis.Answer) bool { return a.Err != nil }),
+	}
+}
+
+// checkCauseOfDoubt applies the table of safety.md: one missing server of four or five is no reason to suspect a loss.
+func (w *room) checkCauseOfDoubt() {
+	master := w.cluster.Server(w.cluster.Master())
+	isHonest := locked(&w.power.mu, func() bool { return w.power.lostAt.IsZero() && !w.power.renewed })
+	if master == nil || len(w.servers) < 4 || w.upgrades || !isHonest {
+		return
+	}
+	var d state.Doubt
+	master.View(func(st *state.State) { d = *st.Doubt() })
+	if d.Opened != 0 && d.Opened == d.Term && len(d.Absent) < 2 {
+		w.stuck("log loss is suspected, although the election has missed only %v", d.Absent)
+	}
+}
+
+var fenceBegins = regexp.MustCompile(`\(begins in (\w+)\)`)
+
+// announcement is a time at which the fences after possible log loss are to begin.
+type announcement struct {
+	left time.Duration
+	at   time.Time
+}
+
+// checkCountdown fails the test if the time until these fences starts again, although no lock server's machine has been off or shut down.
+func (w *room) checkCountdown(status *gulmv1.StatusReply) {
+	last := &w.operator.announced
+	if !status.GetInDoubt() || locked(&w.power.mu, func() bool { return !w.power.serverOffAt.Before(last.at) }) {
+		*last = announcement{}
+	}
+	match := fenceBegins.FindStringSubmatch(fmt.Sprint(status.GetWaitingFor()))
+	if match == nil {
+		return
+	}
+	left, err := time.ParseDuration(match[1])
+	switch {
+	case err != nil:
+		w.stuck("%v", err)
+	case last.at.IsZero() || left < last.left:
+		*last = announcement{left, time.Now()}
+	case left > last.left+timing.MinClockStep+statusPeriod && !w.defects.include("disks slow", "links delayed"): // the log has the time in steps
+		w.stuck("the fences were to begin in %v, and now in %v", last.left, left)
+	}
+}

@@ -52,6 +52,7 @@ func TestRemedies_agree(t *testing.T) {
 	leases := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) { s.ClusterLeaseMs = 30_000 }
 	server, daemon := &gulmv1.Session{Server: true}, &gulmv1.Session{}
 	silent := node(&gulmv1.Node{Name: "lk3", State: gulmv1.NodeState_NODE_STATE_LOGGED_IN, Sessions: []*gulmv1.Session{daemon}})
+	needed := node(&gulmv1.Node{Name: "lk3", Server: true, State: gulmv1.NodeState_NODE_STATE_EXPIRED, NeededForQuorum: true})
 	addingByField := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
 		s.Waits = append(s.Waits, &gulmv1.Wait{Kind: string(diagnosis.KindServerChange), Text: "other words", Step: "add", StepServer: "lk3"})
 	}
@@ -74,6 +75,8 @@ func TestRemedies_agree(t *testing.T) {
 		"two dead machines":       {[]change{down(2), absent("fs4")}, "start lock_gulmd.*start gulm_noded", "wait"},
 		"not expired yet":         {[]change{down(2), silent}, "start it.*no contact", "wait"},
 		"running machine":         {[]change{absent("lk3")}, "start its node daemon", "the machine"},
+		"needed, another is down": {[]change{down(1), needed}, "start another lock server, unless one is booting", "reboot"},
+		"needed, all others run":  {[]change{noVote(1), needed}, "reboot it", "start"},
 		"many absent":             {[]change{absent("fs4"), absent("fs5")}, "journalctl.*fs5 failed[^.]*: start", "journalctl.*journalctl"},
 		"old server is back":      {[]change{noVote(2), refuses("lk3"), adding}, "stop the wrong one", "wait"},
 		"new server":              {[]change{noVote(2), adding}, "changing: wait", "start"},

@@ -152,8 +152,7 @@ func (w *room) isRemoved(name string) (removed bool) {
 // renewServer lets wipe take the disk of a lock server, if no other disk is bad. The operator admits the new one later.
 func (w *room) renewServer(s step, wipe func(server string)) bool {
 	name, p := w.anyServer(s), &w.power
-	isHonest := locked(&p.mu, func() bool { return p.forgetful == "" && p.lostAt.IsZero() })
-	if len(w.servers) < 3 || !isHonest || w.defects.wiped() != "" || !w.serversAgree() {
+	if len(w.servers) < 3 || !p.isHonest() || w.defects.wiped() != "" || !w.serversAgree() {
 		return false
 	}
 	p.mu.Lock()

@@ -55,6 +55,8 @@ var eventCards = []card{
 	{"outage", 1, (*room).outageStep},
 	{"machine fenced by hand", 1, (*room).fenceByHandStep},
 	{"expiry time changed", 1, (*room).expiryStep},
+	{"all machines shut down", 1, (*room).shutDownAllStep},
+	{"most disks lost", 3, (*room).recoverStep},
 	{"disk replaced", 1, (*room).replaceDiskStep},
 	{"server removed and added", 3, (*room).readdServerStep},
 	{"rolling upgrade", 1, (*room).upgradeStep},

@@ -47,7 +47,7 @@ type operator struct {
 	announced announcement
 
 	mu sync.Mutex
-	// conns are the connections to the processes that have been master.
+	// conns are the connections to the processes of lock servers.
 	conns map[*server.Server]*grpc.ClientConn
 	// status is the newest one.
 	status *gulmv1.StatusReply
@@ -79,29 +79,28 @@ func callWithin[Req, Reply any](
 ) (reply Reply, err error) {
 	ctx, cancel := context.WithTimeout(w.ctx, limit)
 	time.AfterFunc(limit, cancel) // the caller may read a stream
-	conn, err := w.connect()
+	conn, err := w.connect(w.cluster.Master())
 	if err != nil {
 		return reply, err
 	}
 	return call(gulmv1.NewAdminServiceClient(conn), ctx, req)
 }
 
-func (w *room) connect() (*grpc.ClientConn, error) {
-	o, name := &w.operator, w.cluster.Master()
-	master := w.cluster.Server(name)
+func (w *room) connect(name string) (*grpc.ClientConn, error) {
+	o, process := &w.operator, w.cluster.Server(name)
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if master == nil || w.ctx.Err() != nil {
-		return nil, errors.New("there is no master")
+	if process == nil || w.ctx.Err() != nil {
+		return nil, errors.New("the server does not run")
 	}
-	if conn := o.conns[master]; conn != nil {
+	if conn := o.conns[process]; conn != nil {
 		return conn, nil
 	}
 	address, _, _ := strings.Cut(w.cluster.Config.Servers()[slices.Index(w.servers, name)].CoreAddr, ",")
 	conn, err := grpc.NewClient("passthrough:///"+address,
 		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(w.cluster.Dialer(name+"-operator")))
 	if err == nil {
-		o.conns[master] = conn
+		o.conns[process] = conn
 		context.AfterFunc(w.ctx, func() { _ = conn.Close() })
 	}
 	return conn, err

@@ -165,6 +165,17 @@ func (p *power) mayCut(name string) bool {
 	return locked(&p.mu, func() bool { return name != p.forgetful && name != p.unknown })
 }
 
+// isHonest reports whether no disk has lost entries, or is about to.
+func (p *power) isHonest() bool {
+	return locked(&p.mu, func() bool { return p.forgetful == "" && p.lostAt.IsZero() })
+}
+
+func (p *power) noteLoss() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.lostAt = time.Now()
+}
+
 // hasUnknown reports whether the addition of a node is lost. safety.md assumes that such a node reaches the servers.
 func (p *power) hasUnknown() bool {
 	return locked(&p.mu, func() bool { return p.unknown != "" })
@@ -195,6 +206,26 @@ func (w *room) shutDown(name string, lag time.Duration) bool {
 	timing.Sleep(m.ctx, 2*deckExpiry)
 	w.shutDownServer(name)
 	w.powerOff(name, 0)
+	return true
+}
+
+// shutDownAllStep is what a UPS does: it shuts all machines down in no order, and switches them on together.
+func (w *room) shutDownAllStep(s step) bool {
+	var down sync.WaitGroup
+	for _, name := range w.all {
+		if !w.power.mayCut(name) {
+			continue
+		}
+		defer w.power.hold(name)()
+		delay, lag := upTo(s.rnd, 3000), oneOf(s.rnd, 0, upTo(s.rnd, 3000))
+		down.Go(func() {
+			if time.Sleep(delay); !w.shutDown(name, lag) {
+				w.shutDownServer(name)
+				w.powerOff(name, 0)
+			}
+		})
+	}
+	down.Wait()
 	return true
 }
 
@@ -280,7 +311,7 @@ func (w *room) outageStep(s step) (done bool) {
 // machine with a node, and f may stop servers.
 func (w *room) loseEntries(rnd *rand.Rand, f func()) {
 	c, p := w.cluster, &w.power
-	if w.defects.wiped() != "" || w.defects.disturb() && !w.within(deckExpiry, w.serversAgree) {
+	if !p.isHonest() || w.defects.wiped() != "" || w.defects.disturb() && !w.within(deckExpiry, w.serversAgree) {
 		f()
 		return
 	}

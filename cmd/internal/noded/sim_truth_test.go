@@ -130,7 +130,7 @@ func (w *room) checkCountdown(status *gulmv1.StatusReply) {
 		*last = announcement{}
 	}
 	match := fenceBegins.FindStringSubmatch(fmt.Sprint(status.GetWaitingFor()))
-	if match == nil {
+	if match == nil || !w.clusterOptions().FenceServers { // without a login of its own, a server cannot tell a crash from a power failure
 		return
 	}
 	left, err := time.ParseDuration(match[1])

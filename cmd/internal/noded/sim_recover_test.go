@@ -1,0 +1,72 @@
+//go:build e2e
+
+package noded
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/replica"
+)
+
+// recoverStep loses the disks of all lock servers but one, and follows disaster-recovery.md. It returns when all servers have a
+// vote again, so the next steps meet the fences of the recovery.
+func (w *room) recoverStep(s step) bool {
+	if len(w.servers) < 3 || w.upgrades || !w.power.isHonest() || w.defects.disturb() || !w.serversAgree() {
+		return false
+	}
+	survivor := w.anyServer(s)
+	lost := without(w.servers, survivor)
+	w.log.Info("disks lost", "servers", lost)
+	w.power.noteLoss()
+	for _, name := range lost {
+		if s.rnd.IntN(2) == 0 {
+			w.powerOff(name, upTo(s.rnd, 5000))
+		}
+		w.cluster.WipeServer(name)
+	}
+	time.Sleep(anyOrder(s.rnd, time.Second, 20*time.Second))
+	w.expect("the recovery", func() string { return w.recoverFrom(survivor, lost) })
+
+	recovered := time.Now()
+	w.running.Go(func() {
+		for !w.isCalmSince(recovered) && timing.Sleep(w.ctx, 100*ms) { // the recovery may fence any boot until then
+			w.power.noteLoss()
+		}
+	})
+	w.await("the admission of the new disks", w.allVote)
+	return true
+}
+
+// recoverFrom runs gulm_tool recover, and returns why that has failed.
+func (w *room) recoverFrom(survivor string, lost []string) string {
+	process := w.cluster.Server(survivor)
+	conn, err := w.connect(survivor)
+	if err != nil {
+		return err.Error()
+	}
+	ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
+	defer cancel()
+	stream, err := gulmv1.NewAdminServiceClient(conn).RecoverCluster(ctx)
+	if err != nil {
+		return err.Error()
+	}
+	_ = stream.Send(&gulmv1.RecoverClusterRequest{Off: lost, Operator: "operator"}) // the reply has the error
+	if reply, err := stream.CloseAndRecv(); err != nil || len(reply.GetUnconfirmed()) > 0 {
+		return fmt.Sprint(reply.GetReasons(), err)
+	}
+	<-process.Done()
+	w.cluster.KillServer(survivor)
+	return ""
+}
+
+// allVote reports whether there is a master that counts each lock server.
+func (w *room) allVote() bool {
+	master := w.cluster.Server(w.cluster.Master())
+	lacksVote := func(p replica.PeerStatus) bool { return !p.Voter }
+	return master != nil && len(slices.DeleteFunc(master.Status().Peers, lacksVote)) == len(w.servers)
+}

@@ -114,3 +114,33 @@ func TestBlockedMaster_HandsOverForTheApplicationsOfANode(t *testing.T) {
 		})
 	}
 }
+
+// TestForward_NoDetourToASlowMaster: each change of streams loses heartbeats, for which a slow link leaves no time.
+func TestForward_NoDetourToASlowMaster(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		w.boot("n1")
+		for range 6 { // from the second time on, the standbys have connections
+			w.Net.SetRoundTrip(expiry/6, w.Master())
+			time.Sleep(expiry / 2)
+			w.Net.SetRoundTrip(0, w.Master())
+			time.Sleep(2 * expiry)
+		}
+		if detours := w.logs.find("master does not answer, a standby forwards the stream to it"); len(detours) > 0 {
+			t.Errorf("the stream was forwarded %d times", len(detours))
+		}
+	})
+}
+
+// TestForward_DistantStandby: no standby gets an answer of the master as quickly as a search needs it.
+func TestForward_DistantStandby(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{HeartbeatRate: 10 * time.Second}, func(t *testing.T, w *world) {
+		n1 := w.boot("n1")
+		w.Net.SetRoundTrip(600*time.Millisecond, w.Master())
+		time.Sleep(time.Minute)
+		w.Net.Partition([]string{"n1"}, []string{w.Master()})
+		time.Sleep(time.Minute)
+		if events := n1.received(client.EventJeopardy); len(events) > 0 {
+			t.Errorf("the locks were in jeopardy: %v", events)
+		}
+	})
+}

@@ -51,7 +51,7 @@ func (r *runner) seekAnswer(ctx context.Context, s *stream) route.Way {
 			wasSilent, began := s.silence.isOver(), time.Now()
 			r.limitPatience()
 			w, err := r.search.FindAround(ctx, &r.route, s.Addr)
-			if err == nil {
+			if err == nil && r.mayHelp(w) {
 				newest, isBetter = w, wasSilent || r.isBetter(w, s.Way)
 			} else if wasSilent && ctx.Err() == nil {
 				r.report(err)
@@ -65,6 +65,12 @@ func (r *runner) seekAnswer(ctx context.Context, s *stream) route.Way {
 		}
 	}
 	return route.Way{}
+}
+
+// mayHelp is false for a standby to which the master has become just as slow, since the change would only cost heartbeats. A standby's
+// check proves nothing if the master's answers always take longer than that, and a node whose locks are lost tries anything.
+func (r *runner) mayHelp(w route.Way) bool {
+	return !w.Forwards || r.search.CanForward(w.Addr) || r.Servers.Latency() > r.Servers.Retry().Hold || r.Live.Check() != nil
 }
 
 // isBetter reports whether the newest round has found another master, or a way around a server that does not answer or cannot forward.

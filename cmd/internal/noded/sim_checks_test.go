@@ -210,7 +210,9 @@ func (w *room) unequalReplica() string {
 // falseStatus names a problem that the status of a repaired cluster still shows, or a missing server that it does not show.
 func (w *room) falseStatus() string {
 	problems := slices.DeleteFunc(w.cluster.Diagnose().All(time.Now()), func(p diagnosis.Problem) bool {
-		return p.Node == w.spare.Name && w.staysOff(p.Node)
+		// At level 4, a dedicated lock server stays a failed node after its fence.
+		isOfLevel4 := w.upgrades && p.Kind == diagnosis.KindAbsent && !slices.Contains(w.nodeNames(), p.Node)
+		return isOfLevel4 || p.Node == w.spare.Name && w.staysOff(p.Node)
 	})
 	asksForMount := func(p diagnosis.Problem) bool { return p.Kind == diagnosis.KindNoReplay }
 	isDown := func(name string) bool { return w.cluster.Server(name) == nil }

@@ -15,6 +15,9 @@ const (
 	claimPeriod = 5 * time.Second
 	// claimLogPeriod is the time in which a conflict about one name is logged only once.
 	claimLogPeriod = time.Minute
+	// loginExpiries is for how many expiry times a machine that has rebooted is spared. The first passes until the earlier boot
+	// has lost its locks. A node daemon that keeps crashing would never complete its login.
+	loginExpiries = 3
 )
 
 // Conflict says whether two machines use the name of one node.
@@ -45,6 +48,8 @@ type Claim struct {
 	first, last time.Time
 	// firstSame and lastSame are the same for attempts from the same machine.
 	firstSame, lastSame time.Time
+	// sparedUntil is the end of loginExpiries. It is zero before the first attempt from the same machine.
+	sparedUntil time.Time
 	// copied: the incarnation sent messages after that, so the hardware is a copy.
 	copied bool
 	logged time.Time
@@ -87,6 +92,9 @@ func (x *claims) record(log *slog.Logger, n *member.Node, req *member.LoginReque
 	if c.incarnation != n.Incarnation || now.Sub(c.last) > claimPeriod {
 		c = Claim{incarnation: n.Incarnation, first: now, logged: before.logged}
 	}
+	if before.incarnation == n.Incarnation && now.Sub(before.last) <= claimLogPeriod { // pauses between attempts gain no time
+		c.sparedUntil = before.sparedUntil
+	}
 	if c.expired != expired {
 		c.expired, c.first = expired, now
 	}
@@ -116,6 +124,16 @@ func (x *claims) record(log *slog.Logger, n *member.Node, req *member.LoginReque
 	return c
 }
 
+// spare starts the time for the login of a machine that has rebooted, unless that has started.
+func (x *claims) spare(node string, expiry time.Duration) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if c := x.byNode[node]; c.sparedUntil.IsZero() {
+		c.sparedUntil = time.Now().Add(loginExpiries * expiry)
+		x.byNode[node] = c
+	}
+}
+
 // log logs the conflict, if there is one.
 func (c *Claim) log(log *slog.Logger) {
 	switch c.Conflict {
@@ -136,11 +154,11 @@ func (x *claims) of(node string) (Claim, bool) {
 }
 
 // HasRebooted reports whether the machine of an incarnation has booted since, so that its next
-// login ends the incarnation and no fence is needed.
+// login ends the incarnation and no fence is needed. It is false again if that login takes too long.
 func (a *Arrivals) HasRebooted(id member.NodeID) bool {
 	c, lately := a.claims.of(id.Node)
 	same := c.incarnation == id.Incarnation && !c.copied && time.Since(c.lastSame) <= claimPeriod
-	return lately && same && a.Settings.TrustReboot
+	return lately && same && a.Settings.TrustReboot && time.Now().Before(c.sparedUntil)
 }
 
 // needsFence reports whether a machine wants to log in with the name of a node and can do so only

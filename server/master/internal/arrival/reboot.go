@@ -38,6 +38,9 @@ func (a *Arrivals) Replaces(req member.LoginRequest, address string) uint64 {
 		return 0
 	}
 	c := a.claims.record(a.Log, &n, &req, address, sameMachine, a.Beats.LastMessage(sessions))
+	if sameMachine && c.sparedUntil.IsZero() {
+		a.claims.spare(n.Name, a.LongestExpiry())
+	}
 	if c.Conflict != NoConflict || !a.Settings.TrustReboot || !a.locksLost(&n, sessions, c.first) {
 		return 0
 	}

@@ -276,3 +276,13 @@ func TestWatchdog_ProvesNothingForAnUnrecordedLoss(t *testing.T) {
 		r.Want("ahead", r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Watchdog, time.Duration(0))
 	})
 }
+
+func TestFence_WaitsOnlySoLongForALoginThatNeverCompletes(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		l := r.Fail("n1")
+		for began := time.Now(); time.Since(began) < 5*rigtest.Expiry; time.Sleep(time.Second) {
+			r.Replaces(r.Reboot("n1"), "")
+			r.Want("the fence waits", r.fenceBlocked(l) == blockedByBoot, time.Since(began) < 3*rigtest.Expiry)
+		}
+	})
+}

@@ -253,11 +253,16 @@ func (pr *Probes) ReachView(l Leadership) reach.View {
 		Master: pr.Server, Voters: voters, Checked: !accused.IsZero() && !last.began.Before(accused),
 		Reports: map[string]reach.Report{pr.Server: pr.ReachReport()},
 	}
+	var missing []string
 	for _, o := range others {
-		if c, known := pr.Transport.Contact(o.Name, l.Term); known && c.Counts && time.Since(c.When) < reportLeases*pr.probeContact() {
+		switch c, known := pr.Transport.Contact(o.Name, l.Term); {
+		case !known || time.Since(c.When) >= reportLeases*pr.probeContact():
+			missing = append(missing, o.Name)
+		case c.Counts:
 			v.Reports[o.Name] = c.Reach
 		}
 	}
+	v.AddMissing(missing)
 	return v
 }
 

@@ -89,6 +89,11 @@ var defectCards = []card{
 	{"machine keeps rebooting", 2, breaks((*room).loopMachine)},
 }
 
+// minorityDefects are those of one lock server. Many schedules end with as many as the quorum allows.
+var minorityDefects = []string{
+	"Raft port closed", "Raft port closed", "client port closed", "no fence route", "machine off", "disks slow", "new connections blocked", "server keeps crashing",
+}
+
 // lastSteps need an election or a fence. One of them follows the last repair, since most lasting defects harm nothing before that.
 var lastSteps = []string{"outage", "outage", "outage", "death", "failover", "clean reboot"}
 

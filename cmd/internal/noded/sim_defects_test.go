@@ -157,7 +157,15 @@ func (w *room) repair(match func(*defect) bool) {
 // repairMajority repairs a random majority of the lock servers, and one node if none of them is one. All else stays broken.
 func (w *room) repairMajority() {
 	rnd := w.seed.Rand("majority")
-	sound := gulmtest.Deal(rnd, without(w.servers, w.defects.wiped()), len(w.servers)/2+1)
+	order := without(gulmtest.Deal(rnd, w.servers, len(w.servers)), w.defects.wiped())
+	if rnd.IntN(4) > 0 { // the newest defects stay
+		for _, d := range w.defects.list() {
+			if len(d.at) == 1 && slices.Contains(order, d.at[0]) {
+				order = append(without(order, d.at[0]), d.at[0])
+			}
+		}
+	}
+	sound := order[:len(w.servers)/2+1]
 	if !w.combined {
 		sound = append(sound, oneOf(rnd, w.nodes...))
 	}

@@ -123,7 +123,7 @@ func (l layout) nodeNames() (names []string) {
 
 func drawSchedule(seed *gulmtest.Seed) schedule {
 	l := drawLayout(seed.Rand("layout"))
-	steps := drawSteps(seed.Rand("steps"), l.nodeNames())
+	steps := drawSteps(seed.Rand("steps"), l.nodeNames(), (l.lockServers-1)/2)
 	if slices.ContainsFunc(steps, func(s step) bool { return s.lost }) {
 		l.shortLog = false // a server that has only snapshots of lost entries needs a new disk, which would be the second bad one
 	}
@@ -148,10 +148,10 @@ func drawLayout(rnd *rand.Rand) layout {
 
 // drawSteps uses only some kinds, so that those meet often. Half of the steps concern the same node as the one before, since most
 // faults need several on one machine.
-func drawSteps(rnd *rand.Rand, nodes []string) []step {
+func drawSteps(rnd *rand.Rand, nodes []string, minority int) []step {
 	work := someCards(rnd, workCards, 0.7)
 	faults := slices.Concat(someCards(rnd, eventCards, oneOf(rnd, 0.2, 0.5, 1)), someCards(rnd, defectCards, oneOf(rnd, 0, 0.15, 0.5)))
-	steps, node := make([]step, oneOf(rnd, 6, 12, 12, 20)), ""
+	steps, node := make([]step, oneOf(rnd, 3, 6, 12, 12, 20)), ""
 	from := rnd.IntN(len(steps))
 	to, loses := from+rnd.IntN(len(steps)-from), rnd.IntN(2) == 0
 	for i := range steps {
@@ -179,7 +179,11 @@ func drawSteps(rnd *rand.Rand, nodes []string) []step {
 		outage := step{what: "outage", node: steps[at-1].node, choices: rnd.Uint64N(1e6), patient: true, lost: steps[at].lost, pause: 2 * deckExpiry}
 		steps = slices.Insert(steps, at, outage)
 	}
-	if rnd.IntN(3) > 0 {
+	for range oneOf(rnd, 0, minority, minority) {
+		lasting := step{what: oneOf(rnd, minorityDefects...), node: oneOf(rnd, nodes...), choices: rnd.Uint64N(1e6), patient: true, pause: upTo(rnd, 2000)}
+		steps = slices.Concat(steps, []step{lasting})
+	}
+	if rnd.IntN(6) > 0 {
 		last := step{what: oneOf(rnd, lastSteps...), node: oneOf(rnd, nodes...), choices: rnd.Uint64N(1e6), patient: true, last: true}
 		steps = slices.Concat(steps, []step{last})
 	}

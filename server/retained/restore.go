@@ -38,7 +38,7 @@ func (e *Entry) check() error {
 		return fmt.Errorf("it waits for %#x, and its hold ends at %d", e.Until, e.HoldUntil)
 	case e.Until&^every != 0 && e.Until != Hold:
 		return fmt.Errorf("it waits for %#x, which is unknown", e.Until)
-	case e.Until&Blocked&^e.Policy.OnFailure() != 0:
+	case e.Until&(Fence|Operator)&^e.Policy.OnFailure() != 0: // Boot follows a shutdown under any policy
 		return fmt.Errorf("it waits for %#x under policy %d, whose failures wait for %#x", e.Until, e.Policy, e.Policy.OnFailure())
 	case e.JID < NoJournal || e.Until&Journal != 0 && e.JID == NoJournal:
 		return fmt.Errorf("it names journal %d and waits for %#x", e.JID, e.Until)

@@ -3,11 +3,14 @@
 package noded
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/codec"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -63,6 +66,27 @@ func (w *room) checkTold() {
 			w.stuck("the lock of %s is valid, although its node is expired", u.name)
 		}
 	}
+}
+
+// checkSnapshot fails the test unless a snapshot of the master's present state would load. It skips the log index that it has checked
+// before, and returns the one that it has checked now.
+func (w *room) checkSnapshot(checked uint64) uint64 {
+	master := w.cluster.Server(w.cluster.Master())
+	if master == nil {
+		return checked
+	}
+	master.View(func(st *state.State) {
+		if st.Index() == checked {
+			return
+		}
+		checked = st.Index()
+		var snapshot bytes.Buffer
+		written := codec.WriteSnapshot(&snapshot, st)
+		if loaded, err := codec.ReadSnapshot(&snapshot); err != nil || loaded.Digest() != st.Digest() {
+			w.stuck("a snapshot does not restore the state: %v", errors.Join(written, err))
+		}
+	})
+	return checked
 }
 
 // checkLeases fails the test if the servers would end a lease of an expired machine before its daemon does. A second writer would

@@ -81,6 +81,15 @@ var fixedSchedules = []struct {
 		{what: "mount", node: "lk1", choices: 538837, patient: true, pause: 100 * ms},
 		{what: "node expired by the operator", node: "n1", choices: 671876, patient: true, pause: 300 * ms},
 	}}},
+	{"orphans wait for a boot", "orphan", schedule{1, layout{lockServers: 1, withSpare: true, lease: 4000 * ms}, []step{
+		{what: "orphan", node: "n3", choices: 779047, patient: true, pause: 300 * ms},
+		{what: "node added or removed", node: "n1", pause: 1000 * ms},
+	}}},
+	{"one server is left", "most disks lost", schedule{1, layout{lockServers: 3, combined: true, lease: 4000 * ms}, []step{
+		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
+		{what: "most disks lost", node: "lk1", pause: 1000 * ms},
+		{what: "all machines shut down", node: "lk1"},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

@@ -55,9 +55,10 @@ func newPower() power {
 
 // keepPowered starts whatever is down and may run.
 func (w *room) keepPowered() {
-	for ; w.ctx.Err() == nil; timing.Sleep(w.ctx, 200*time.Millisecond) {
+	for checked := uint64(0); w.ctx.Err() == nil; timing.Sleep(w.ctx, 200*time.Millisecond) {
 		w.startMachines()
 		w.checkTold()
+		checked = w.checkSnapshot(checked)
 		if len(w.defects.list()) > 0 {
 			w.excuseIsolated()
 		}

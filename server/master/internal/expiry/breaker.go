@@ -42,7 +42,7 @@ type breaker struct {
 	gone map[member.NodeID]time.Time
 	// calmSince is since when few enough nodes are missing; zero while too many are.
 	calmSince time.Time
-	// plannedAt is the time of the newest look after one that found an operator's pause, zero if there was none in this term.
+	// plannedAt is the latest time until which an operator's pause may have lasted, zero if there was none in this term.
 	plannedAt time.Time
 	// planned: the last look found such a pause. The next one can be a slow commit later.
 	planned bool

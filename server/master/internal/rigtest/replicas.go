@@ -127,7 +127,10 @@ func (c replicas) Offer(ctx context.Context, server string) error {
 	return c.r.Replica.OfferLeadership(ctx, server)
 }
 
-func (c replicas) Do(_ context.Context, command state.Command) (state.Result, error) {
+func (c replicas) Do(ctx context.Context, command state.Command) (state.Result, error) {
+	if err := ctx.Err(); err != nil {
+		return state.Result{}, err
+	}
 	f, err := c.r.Propose(command)
 	if err != nil {
 		return state.Result{}, err

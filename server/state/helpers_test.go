@@ -52,7 +52,7 @@ func (c *cluster) do(command state.Command) state.Result {
 	c.Helper()
 	c.next++
 	r := c.Apply(c.next, int64(c.next)*10, command)
-	if err := c.Check(); err != nil {
+	if err := loads(c.State); err != nil {
 		c.Fatalf("after %T %+v: %v", command, command, err)
 	}
 	return r
@@ -232,6 +232,21 @@ func reread(s *state.State) (*state.State, error) {
 		return nil, err
 	}
 	return codec.ReadSnapshot(&b)
+}
+
+// loads checks a state, and that a server could start from it: restoring rejects more than Check does.
+func loads(s *state.State) error {
+	if err := s.Check(); err != nil {
+		return err
+	}
+	img := s.Clone().Image()
+	for f := range s.Locks().Ranges().Walk() {
+		own := *f
+		ownSlices(reflect.ValueOf(&own).Elem())
+		img.RangeFiles = append(img.RangeFiles, own)
+	}
+	_, err := state.FromImage(img, s.Locks().Walk)
+	return err
 }
 
 // decoded sends a command through the log.

@@ -100,6 +100,30 @@ func TestFromImage_refuses(t *testing.T) {
 	}
 }
 
+// TestFromImage_shutDownWithOrphans: orphans wait for a boot under every policy, but never for the condition of another policy.
+func TestFromImage_shutDownWithOrphans(t *testing.T) {
+	for _, join := range []state.Request{{}, {Policy: retained.PolicyManual}, {Policy: retained.PolicyLease, Lease: 10}} {
+		c := newCluster(t, state.Limits{})
+		session, orphan := c.must(login("a", "boot1", 1)).Login.Number, lockOn("r", lock.EX)
+		join.Op, join.Name, orphan.Flags = state.OpJoin, []byte("app"), lock.Persistent
+		c.ask(session, join)
+		c.ask(session, orphan)
+		c.must(state.Logout{Session: session, Shutdown: true})
+		c.restart()
+		if n := c.RetainedBy("a", retained.Boot); n != 1 {
+			t.Fatalf("policy %d: %d locks wait for a boot, want 1", join.Policy, n)
+		}
+
+		c.Retained().All()[0].Until |= (retained.Fence | retained.Operator) &^ join.Policy.OnFailure()
+		_, loading := reread(c.State)
+		for _, err := range []error{loading, c.Check()} {
+			if want := "whose failures wait for"; err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("policy %d: error %v, want %q", join.Policy, err, want)
+			}
+		}
+	}
+}
+
 // TestFromImage_hugeNumbers: sessions are found again under the highest numbers.
 func TestFromImage_hugeNumbers(t *testing.T) {
 	const huge = uint64(1)<<63 - 5

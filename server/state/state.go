@@ -122,6 +122,9 @@ func (s *State) Seen(session uint64) uint64 {
 
 // Check returns what is inconsistent in the state, nil if nothing is.
 func (s *State) Check() error {
+	if err := s.retained.Check(); err != nil {
+		return err
+	}
 	if err := s.locks.Check(); err != nil {
 		return err
 	}

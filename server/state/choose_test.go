@@ -25,6 +25,10 @@ type chooser struct {
 	// joins are the lockspaces that sessions join, nodes all that may log in.
 	joins []state.Request
 	nodes []string
+	// topics make most requests of anyCommand, which adds about calm requests to each other command, and flags to each login.
+	topics []func(s *state.State, session uint64, r *state.Request)
+	calm   int
+	flags  member.SessionFlags
 }
 
 // newChooser is for all kinds of lockspaces.

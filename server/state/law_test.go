@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/codec"
 	"lock_gulmd/server/internal/property"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
@@ -199,6 +200,64 @@ func TestLaw_everything(t *testing.T) {
 			t.Errorf("retained locks were %s %d times", what, reached[what])
 		}
 	}
+}
+
+// TestLaw_everyStateLoads: a server can start from a snapshot that is taken after any command, at any level.
+func TestLaw_everyStateLoads(t *testing.T) {
+	proctest.Gate(t)
+	t.Parallel()
+	reached := map[string]int{}
+	first := proctest.FirstSeed(t, 0)
+	for seed := first; seed-first < 5**logs; seed++ {
+		if err := playAnything(seed, reached); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+	}
+	t.Logf("%v", reached)
+	if !proctest.Full() || !proctest.FixedSeeds() {
+		return // too few logs for the rare cases
+	}
+	everyRequest(t, reached)
+	for number := range byte(99) { // asking the codec makes a new command fail here until it is drawn; 99 is that of the tag nextlevel
+		_, c, err := codec.Decode([]byte{number, 0})
+		if _, isBatch := c.(*state.Batch); err == nil && !isBatch && reached[fmt.Sprintf("%T", c)] == 0 {
+			t.Errorf("no %T had an effect", c)
+		}
+	}
+}
+
+// playAnything plays a log of anyCommand, until a state does not load.
+func playAnything(seed uint64, reached map[string]int) error {
+	s, choose := state.New(), newChooser(seeded(seed))
+	realApply(s, state.BeginTerm{Term: 1, Server: "s1"})
+	realApply(s, state.RaiseLevel{Term: 1, Level: 1 + uint32(seed%uint64(codec.Newest))})
+	if s.Level() >= 3 && choose.pick(6) == 0 {
+		choose.joins = choose.joins[len(choose.joins)-2:] // only leases
+		realApply(s, state.Configure{Term: 1, ClusterLease: 20, Configuration: state.Configuration{Version: 1, Files: []byte("f"), Servers: []string{"a"}}})
+	}
+	choose.narrow()
+	for i := range 500 {
+		c := choose.anyCommand(s)
+		result := realApply(s, c)
+		note(reached, c, result)
+		if len(result.Replies) == 1 && result.Replies[0].Outcome == lock.Refused && i%50 != 49 {
+			continue // for speed: what a refused request may have changed is still there after the next command
+		}
+		err := loads(s)
+		if err == nil && choose.pick(1000) == 0 {
+			s.Recover(s.Index()+1, 1, choose.recovery(s))
+			err = loads(s)
+		}
+		if err == nil && i%50 == 49 { // the encoding costs more than all the rest
+			r := replicas{a: s, b: s}
+			err = r.restore()
+			s = r.b
+		}
+		if err != nil {
+			return fmt.Errorf("level %d, command %d, %T %+v: %w", s.Level(), i, c, c, err)
+		}
+	}
+	return nil
 }
 
 // TestLaw_findsReleases: the random logs find what is released too early or for the wrong event.

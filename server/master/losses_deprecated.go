@@ -77,7 +77,7 @@ func (m *Master) Refuse(ctx context.Context, node, _ string, expiry time.Duratio
 	if err != nil {
 		return err
 	}
-	if err := t.doubt.MarkAhead(ctx, state.Machine{Node: node}, expiry); err != nil {
+	if err := t.doubt.MarkAhead(state.Machine{Node: node}, expiry); err != nil {
 		return err
 	}
 	return t.doubt.Rejection(ctx, node, gulmerr.ErrNodeExpired)

@@ -12,7 +12,7 @@ import (
 func TestS5_NewSessionOfARefusedNodeIsNotAcknowledged(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.Holder("n1")
-		r.Must(r.doubt.MarkAhead(r.Ctx, state.Machine{Node: "n1"}, 0))
+		r.Must(r.doubt.MarkAhead(state.Machine{Node: "n1"}, 0))
 		inFlight := r.Apply(state.Login{LoginRequest: r.Request("n1", "boot")}).Login.Number
 		r.m.LoggedIn("n1", inFlight)
 		r.Want("the refused node", r.GetsAcks(inFlight), false)
@@ -23,7 +23,7 @@ func TestS5_NewSessionOfARefusedNodeIsNotAcknowledged(t *testing.T) {
 func TestLogin_EndsTheRefusalOfAFencedIncarnation(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.Holder("n1")
-		r.Must(r.doubt.MarkAhead(r.Ctx, state.Machine{Node: "n1"}, 0))
+		r.Must(r.doubt.MarkAhead(state.Machine{Node: "n1"}, 0))
 		r.Expire("n1")
 		r.Acknowledge("n1")
 		next := r.Apply(state.Login{LoginRequest: r.Request("n1", "next boot")}).Login.Number

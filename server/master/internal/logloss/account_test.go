@@ -74,7 +74,7 @@ func TestAccount_ReportIsVoidOnceTheMachineIsAhead(t *testing.T) {
 		r.openDoubt()
 		r.Must(r.checkLogin(r.seen("boot", 0, 0)))
 		r.Want("waits after the report", r.waitsForN1(), false)
-		r.Must(r.MarkAhead(r.Ctx, bootOfN1("boot"), 0))
+		r.Must(r.MarkAhead(bootOfN1("boot"), 0))
 		time.Sleep(rigtest.Expiry + time.Second)
 		r.Want("rebooted", rigtest.First(r.claimReboot(r.Ctx, bootOfN1("next boot"))), true)
 		r.Want("waits before the new boot reports", r.waitsForN1(), true)
@@ -172,7 +172,7 @@ func TestExpired_AttachesAgainOnlyIfTheDoubtWaitsForIt(t *testing.T) {
 	for _, waits := range []bool{false, true} {
 		onRig(t, 1, func(r *rig) {
 			session := r.expiredUnder("n1", retained.PolicyLease)
-			r.Must(r.MarkAhead(r.Ctx, state.Machine{Node: "n2"}, 0))
+			r.Must(r.MarkAhead(state.Machine{Node: "n2"}, 0))
 			if waits {
 				r.openDoubt()
 			}

@@ -117,7 +117,7 @@ func (t *Doubt) check(ctx context.Context, r report, kind error) error {
 	})
 	switch {
 	case lost:
-		if err := t.MarkAhead(ctx, r.machine, r.expiry); err != nil {
+		if err := t.MarkAhead(r.machine, r.expiry); err != nil {
 			return err
 		}
 	case !ahead:
@@ -151,8 +151,9 @@ func (t *Doubt) Rejection(ctx context.Context, node string, kind error) error {
 	return gulmerr.New(kind, "node %s must stop all I/O and reboot, since %s", node, sawLoss)
 }
 
-// MarkAhead records that a machine is ahead, and stops acknowledging its node. expiry is as in report.
-func (t *Doubt) MarkAhead(ctx context.Context, m state.Machine, expiry time.Duration) error {
+// MarkAhead records that a machine is ahead, and stops acknowledging its node. expiry is as in report. It takes no context,
+// since the evidence counts even if the machine has given up its call.
+func (t *Doubt) MarkAhead(m state.Machine, expiry time.Duration) error {
 	if len(m.BootID) > member.MaxBootID || len(m.Hardware) > member.MaxHardware {
 		m = state.Machine{Node: m.Node}
 	}
@@ -163,7 +164,7 @@ func (t *Doubt) MarkAhead(ctx context.Context, m state.Machine, expiry time.Dura
 		_, recorded = s.Doubt().AheadOf(m.Node)
 	})
 	if records && !recorded {
-		result, err := t.Do(ctx, state.FoundAhead{Term: t.Number, Machine: m})
+		result, err := t.Do(t.Ctx, state.FoundAhead{Term: t.Number, Machine: m})
 		if err == nil && result.Reason != reason.WrongState { // else another call was faster
 			err = tenure.Refused(result.Reason, "node %s, which has seen lost log entries", m.Node)
 		}
@@ -180,7 +181,7 @@ func (t *Doubt) MarkAhead(ctx context.Context, m state.Machine, expiry time.Dura
 	t.mu.Unlock()
 	t.View(func(s *state.State) { t.refuse(s, m.Node, sawLoss, expiry) })
 	if !records && !marked && !inDoubt {
-		return t.invalidateValues(ctx) // no end of a doubt will do that
+		return t.invalidateValues(t.Ctx) // no end of a doubt will do that
 	}
 	return nil
 }

@@ -306,7 +306,7 @@ func TestAhead_IsNeverAccounted(t *testing.T) {
 
 func TestAhead_RebootCountsAfterTheToldExpiry(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		r.Must(r.MarkAhead(r.Ctx, state.Machine{Node: "n1", BootID: "boot", Hardware: boot.NamedHardware("n1")}, 2*rigtest.Expiry))
+		r.Must(r.MarkAhead(state.Machine{Node: "n1", BootID: "boot", Hardware: boot.NamedHardware("n1")}, 2*rigtest.Expiry))
 		for _, admitted := range []bool{false, true} {
 			time.Sleep(rigtest.Expiry + time.Second)
 			r.Want("admitted", r.checkLogin(r.seen("next boot", 0, 0)) == nil, admitted)
@@ -318,7 +318,7 @@ func TestAhead_OlderContainerProvesNoReboot(t *testing.T) {
 	for _, container := range []bool{false, true} {
 		onRig(t, 1, func(r *rig) {
 			hardware := boot.NamedHardware("n1")
-			r.Must(r.MarkAhead(r.Ctx, state.Machine{Node: "n1", BootID: "boot", Hardware: hardware}, 0))
+			r.Must(r.MarkAhead(state.Machine{Node: "n1", BootID: "boot", Hardware: hardware}, 0))
 			time.Sleep(rigtest.Expiry + time.Second)
 			err := r.CheckLogin(r.Ctx, &gulmv1.LoginRequest{Node: "n1", BootId: "next boot", Hardware: hardware, Container: container})
 			r.Want("admitted", err == nil, !container)
@@ -426,5 +426,13 @@ func TestAhead_DoesNotOutlastTheLeaseOfANewLeasesOnlyCluster(t *testing.T) {
 			r.Want("ends early", !r.current().Open() && time.Since(began) < time.Minute, false)
 		}
 		r.Want("open", r.current().Open(), false)
+	})
+}
+
+func TestAhead_IsRecordedAlthoughTheCallHasEnded(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		lost := r.seen("boot", r.loseAndElect(), lostIndex)
+		r.Want("admitted", r.CheckLogin(r.Within(0), &gulmv1.LoginRequest{Node: "n1", BootId: "boot", Machine: lost}) == nil, false)
+		r.Want("ahead", r.IsAhead(r.State(), "n1"), true)
 	})
 }

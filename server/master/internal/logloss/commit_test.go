@@ -68,14 +68,14 @@ func TestResolveDoubt_EndsWithAFailedCommit(t *testing.T) {
 	for name, prepare := range map[string]func(*rig){
 		"invalidation": func(r *rig) { r.openDoubt("n1", "n2", "n3", "n4"); failNext[state.InvalidateValues](r) },
 		"end":          func(r *rig) { r.openDoubt("n1", "n2", "n3", "n4"); failNext[state.CloseDoubt](r) },
-		"expiry":       func(r *rig) { r.Must(r.MarkAhead(r.Ctx, bootOfN1("boot"), 0)); failNext[state.Expire](r) },
+		"expiry":       func(r *rig) { r.Must(r.MarkAhead(bootOfN1("boot"), 0)); failNext[state.Expire](r) },
 		"required fence": func(r *rig) {
 			r.expiredUnder("n1", retained.PolicyLease)
-			r.Must(r.MarkAhead(r.Ctx, bootOfN1("boot"), 0))
+			r.Must(r.MarkAhead(bootOfN1("boot"), 0))
 			failNext[state.RequireFence](r)
 		},
 		"reboot": func(r *rig) {
-			r.Must(r.MarkAhead(r.Ctx, bootOfN1("lost boot"), 0))
+			r.Must(r.MarkAhead(bootOfN1("lost boot"), 0))
 			r.Enter("n1")
 			failNext[state.AheadRebooted](r)
 		},
@@ -102,7 +102,7 @@ func TestEnded_OnlyWhenTheStateHasClosedTheDoubt(t *testing.T) {
 		ends, fails bool
 	}{
 		"nothing":            {func(*rig) {}, true, false},
-		"a machine is ahead": {func(r *rig) { r.Must(r.MarkAhead(r.Ctx, state.Machine{Node: "added"}, 0)) }, false, false},
+		"a machine is ahead": {func(r *rig) { r.Must(r.MarkAhead(state.Machine{Node: "added"}, 0)) }, false, false},
 		"a later term":       {(*rig).supersede, false, true},
 	} {
 		onRig(t, 1, func(r *rig) {
@@ -134,7 +134,7 @@ func TestMarkAhead_SucceedsOnlyIfTheStateHasTheRecord(t *testing.T) {
 		onRig(t, 1, func(r *rig) {
 			beforeNext(r, func(c state.FoundAhead) error { return meanwhile(r, c) })
 			recorded := name == "nothing" || name == "a faster call"
-			r.Want(name+": succeeds", r.MarkAhead(r.Ctx, bootOfN1("boot"), 0) == nil, recorded)
+			r.Want(name+": succeeds", r.MarkAhead(bootOfN1("boot"), 0) == nil, recorded)
 			r.Want(name+": ahead", r.isAhead(), recorded)
 		})
 	}

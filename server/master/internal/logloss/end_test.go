@@ -22,7 +22,7 @@ func TestEnded_FollowsEachDoubtOfATerm(t *testing.T) {
 		time.Sleep(rigtest.Expiry + time.Second)
 		for _, node := range []string{"n1", "n2"} {
 			r.Want("ended without a doubt", isClosed(r.Ended()), true)
-			r.Must(r.MarkAhead(r.Ctx, state.Machine{Node: node}, 0))
+			r.Must(r.MarkAhead(state.Machine{Node: node}, 0))
 			ended := r.Ended()
 			r.Want("ended while "+node+" is ahead", isClosed(ended), false)
 			r.Acknowledge(node)
@@ -44,7 +44,7 @@ func TestEnd_ByTheMissingLogsSparesOnlyRunningNodes(t *testing.T) {
 		r.Want("open", r.current().Open(), false)
 		r.Want("acknowledged", []bool{r.GetsAcks(running), r.GetsAcks(expired)}, []bool{true, false})
 
-		r.Must(r.MarkAhead(r.Ctx, bootOfN1("boot"), 0))
+		r.Must(r.MarkAhead(bootOfN1("boot"), 0))
 		r.refuseUnknown(r.State(), "n1")
 		r.spareUnknown()
 		r.Want("acknowledged while it is ahead", r.GetsAcks(running), false)

@@ -37,7 +37,7 @@ func TestReboot_ResumesAcknowledgementsOnlyForTheNewBoot(t *testing.T) {
 	} {
 		onRig(t, 1, func(r *rig) {
 			session := r.Holder("n1", func(req *member.LoginRequest) { req.BootID = x.loggedIn })
-			r.Must(r.MarkAhead(r.Ctx, bootOfN1("boot"), 0))
+			r.Must(r.MarkAhead(bootOfN1("boot"), 0))
 			if x.expired {
 				r.Expire("n1")
 			}
@@ -55,7 +55,7 @@ func TestReboot_ResumesAcknowledgementsOnlyForTheNewBoot(t *testing.T) {
 func TestReboot_AbandonedClaimDelaysTheExpiryForALimitedTime(t *testing.T) {
 	for _, told := range []time.Duration{0, 3 * rigtest.Expiry} {
 		onRig(t, 1, func(r *rig) {
-			r.Must(r.MarkAhead(r.Ctx, bootOfN1("boot"), told))
+			r.Must(r.MarkAhead(bootOfN1("boot"), told))
 			r.Want("admitted at once", r.checkLogin(r.seen("next boot", 0, 0)) == nil, false)
 			r.WantWait("the expiry", 2*max(told, rigtest.Expiry), r.awaitExpiry)
 		})
@@ -67,7 +67,7 @@ func TestReboot_LockServerProvesNoneFromTheSameBootOrAContainer(t *testing.T) {
 		onRig(t, 1, func(r *rig) {
 			entered.Server, entered.Hardware = "n1", boot.NamedHardware("n1")
 			r.Apply(entered)
-			r.Must(r.MarkAhead(r.Ctx, bootOfN1("boot"), 0))
+			r.Must(r.MarkAhead(bootOfN1("boot"), 0))
 			r.WantWait("the expiry", rigtest.Expiry, r.awaitExpiry)
 			r.Want("ahead", r.isAhead(), true)
 		})
@@ -77,8 +77,8 @@ func TestReboot_LockServerProvesNoneFromTheSameBootOrAContainer(t *testing.T) {
 func TestReboot_EndsWhatOnlyTheTermKnows(t *testing.T) {
 	atLevel3(t, func(r *rig) {
 		r.Holder("n1")
-		r.Must(r.MarkAhead(r.Ctx, bootOfN1("boot"), 0))
-		r.Must(r.MarkAhead(r.Ctx, state.Machine{Node: "n1"}, 0)) // another process names no boot
+		r.Must(r.MarkAhead(bootOfN1("boot"), 0))
+		r.Must(r.MarkAhead(state.Machine{Node: "n1"}, 0)) // another process names no boot
 		r.Want("the first boot is admitted", r.checkLogin(r.seen("boot", 0, 0)) == nil, false)
 		time.Sleep(rigtest.Expiry + time.Second)
 		r.Must(r.checkLogin(r.seen("next boot", 0, 0)))
@@ -92,7 +92,7 @@ func TestAhead_IsRecordedDespiteAnOversizedDescription(t *testing.T) {
 		{Node: "n1", Hardware: strings.Repeat("x", member.MaxHardware+1)},
 	} {
 		onRig(t, 1, func(r *rig) {
-			r.Must(r.MarkAhead(r.Ctx, m, 0))
+			r.Must(r.MarkAhead(m, 0))
 			r.Want("ahead", r.isAhead(), true)
 			r.Acknowledge("n1")
 			r.Want("ahead after its acknowledgement", r.isAhead(), false)
@@ -104,7 +104,7 @@ func TestReboot_OnlyAnotherBootDelaysTheExpiry(t *testing.T) {
 	for caller, want := range map[string]member.State{"boot": member.Expired, "next boot": member.LoggedIn} {
 		onRig(t, 1, func(r *rig) {
 			r.Holder("n1")
-			r.Must(r.MarkAhead(r.Ctx, bootOfN1("boot"), 0))
+			r.Must(r.MarkAhead(bootOfN1("boot"), 0))
 			r.Want("admitted", r.checkLogin(r.seen(caller, 0, 0)) == nil, false)
 			time.Sleep(rigtest.Expiry + time.Second)
 			r.Must(r.expireRefused(r.Ctx))

@@ -73,7 +73,7 @@ func TestRefused_WhatFollowsAnExpiryTimeLater(t *testing.T) {
 				prepare(r)
 			}
 			r.openDoubt()
-			r.Must(r.MarkAhead(r.Ctx, bootOfN1("boot"), 0))
+			r.Must(r.MarkAhead(bootOfN1("boot"), 0))
 			step := func() error { return r.expireRefused(r.Ctx) }
 			r.Want(name+": at once", r.actions(step), "")
 			time.Sleep(rigtest.Expiry + time.Second)

@@ -96,7 +96,7 @@ func TestRefusal_OutlastsARevocableExpiryOnlyIfTheMachineIsAhead(t *testing.T) {
 			r.Join(number, retained.PolicyLease, 2*rigtest.Expiry)
 			r.refuseUnknown(r.State(), "n1")
 			if x.ahead {
-				r.Must(r.MarkAhead(r.Ctx, bootOfN1("earlier boot"), 0))
+				r.Must(r.MarkAhead(bootOfN1("earlier boot"), 0))
 			}
 			r.Apply(state.Expire{Term: r.Number, NodeID: rigtest.N1, Seen: ^uint64(0), Revocable: true})
 			r.Must(r.expireRefused(r.Ctx))
@@ -150,7 +150,7 @@ func TestRefusal_DoesNotExpireTheNextIncarnation(t *testing.T) {
 func TestRefusal_DoesNotEndBetweenItsVerdictAndTheExpiry(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		number := r.Holder("n1")
-		r.Must(r.MarkAhead(r.Ctx, bootOfN1("earlier boot"), 0))
+		r.Must(r.MarkAhead(bootOfN1("earlier boot"), 0))
 		time.Sleep(rigtest.Expiry + time.Second)
 		r.beforeNextCommit(func() {
 			ctx, cancel := context.WithTimeout(r.Ctx, time.Second)
@@ -206,7 +206,7 @@ func TestRefusal_ExpiresANodeThatKeepsCalling(t *testing.T) {
 func TestReboot_IsNotUndoneByCallsThatOverlapIt(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		number := r.Holder("n1")
-		r.Must(r.MarkAhead(r.Ctx, bootOfN1("earlier boot"), 0))
+		r.Must(r.MarkAhead(bootOfN1("earlier boot"), 0))
 		time.Sleep(rigtest.Expiry + time.Second)
 		ctx, cancel := context.WithCancel(r.Ctx)
 		r.beforeNextCommit(cancel)

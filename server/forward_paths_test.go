@@ -131,6 +131,21 @@ func TestForward_NoDetourToASlowMaster(t *testing.T) {
 	})
 }
 
+// TestForward_OnlyADistantStandbyIsLeft: its check of the master times out, although the node's own latency has been low.
+func TestForward_OnlyADistantStandbyIsLeft(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{HeartbeatRate: 10 * time.Second}, func(t *testing.T, w *world) {
+		n1, master := w.boot("n1"), w.Master()
+		distant := w.others(master)[0]
+		w.Net.SetDelay(distant, master, 600*time.Millisecond, 0)
+		time.Sleep(time.Minute)
+		w.onlyReaches("n1", distant)
+		time.Sleep(time.Minute)
+		if events := n1.received(client.EventLost); len(events) > 0 {
+			t.Errorf("the locks were lost: %v", events)
+		}
+	})
+}
+
 // TestForward_DistantStandby: no standby gets an answer of the master as quickly as a search needs it.
 func TestForward_DistantStandby(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{HeartbeatRate: 10 * time.Second}, func(t *testing.T, w *world) {

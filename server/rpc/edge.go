@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+	"golang.org/x/sync/singleflight"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
@@ -127,6 +128,8 @@ type Edge struct {
 	end     context.CancelFunc
 	// certificates are those of callers.
 	certificates *certificates
+	// masterCalls lets all nodes that miss the master share one call to it.
+	masterCalls singleflight.Group
 	// forwarder forwards calls to the master, by its name.
 	forwarder     *forward.Forwarder
 	kernelQueries kernelQueries

@@ -12,6 +12,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master"
 )
 
@@ -87,14 +88,26 @@ func (e *Edge) checkMaster(ctx context.Context) (answered string) {
 	if s.Leading || s.Leader == "" {
 		return s.Leader
 	}
-	err := e.forwarder.Call(ctx, e.target(s.Leader), func(ctx context.Context, conn *grpc.ClientConn) error {
+	select {
+	case result := <-e.masterCalls.DoChan(s.Leader, func() (any, error) { return e.answersQuickly(s.Leader), nil }):
+		if quickly, _ := result.Val.(bool); quickly {
+			return s.Leader
+		}
+	case <-ctx.Done():
+	}
+	return ""
+}
+
+// answersQuickly calls the master. The call outlasts the question of a node, so that a slow connection is open for the next one.
+func (e *Edge) answersQuickly(name string) bool {
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(e.closing, timing.ForRetry(e.cfg.Cluster().Expiry()).Slow)
+	defer cancel()
+	err := e.forwarder.Call(ctx, e.target(name), func(ctx context.Context, conn *grpc.ClientConn) error {
 		_, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
 		return err
 	})
-	if err != nil {
-		return ""
-	}
-	return s.Leader
+	return err == nil && time.Since(began) < master.LocateHold(e.cfg.Cluster())
 }
 
 // origin returns what the master has to know of a call that this server forwards.

@@ -67,10 +67,15 @@ func (r *runner) seekAnswer(ctx context.Context, s *stream) route.Way {
 	return route.Way{}
 }
 
-// mayHelp is false for a standby to which the master has become just as slow, since the change would only cost heartbeats. A standby's
-// check proves nothing if the master's answers always take longer than that, and a node whose locks are lost tries anything.
+// mayHelp is false for a standby to which the master has become just as slow, since the change would only cost heartbeats.
 func (r *runner) mayHelp(w route.Way) bool {
-	return !w.Forwards || r.search.CanForward(w.Addr) || r.Servers.Latency() > r.Servers.Retry().Hold || r.Live.Check() != nil
+	if !w.Forwards || r.search.CanForward(w.Addr) {
+		return true
+	}
+	alwaysSlow := r.Servers.Latency() > r.Servers.Retry().Hold // no standby's check can succeed in time
+	// A heartbeat interval and three of the longest round trips have passed, so the present way is more than slow.
+	isCut := r.Live.Age() > r.Live.Beat+r.Servers.Expiry()/2
+	return alwaysSlow || isCut
 }
 
 // isBetter reports whether the newest round has found another master, or a way around a server that does not answer or cannot forward.

@@ -256,9 +256,10 @@ func (pr *Probes) ReachView(l Leadership) reach.View {
 	var missing []string
 	for _, o := range others {
 		switch c, known := pr.Transport.Contact(o.Name, l.Term); {
+		case known && !c.Counts:
 		case !known || time.Since(c.When) >= reportLeases*pr.probeContact():
 			missing = append(missing, o.Name)
-		case c.Counts:
+		default:
 			v.Reports[o.Name] = c.Reach
 		}
 	}

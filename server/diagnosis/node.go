@@ -72,14 +72,12 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 		x.kind = KindFencePaused
 	case n.GetNeededForQuorum():
 		x.kind = KindFenceNeedsServer
-		switch {
-		case len(c.Answers) == 1:
+		x.values = []string{"{remedy}", "start another lock server, unless one is booting"}
+		if len(c.silentServers()) == 0 {
 			x.values, x.steps = []string{"{remedy}", "reboot it"}, []Step{asAdmin("If this remains after its reboot, acknowledge that", ackCommand)}
-		case len(c.silentServers()) == 0:
-			x.values = []string{"{remedy}", "reboot it, unless another lock server is about to become ready"}
-			x.steps = []Step{{Text: "If another lock server does not become ready, its log has the cause", Command: logCommand}}
-		default:
-			x.values = []string{"{remedy}", "start another lock server, unless one is booting"}
+			if len(c.Answers) > 1 {
+				x.values = []string{"{remedy}", "reboot it, unless another lock server is about to become ready"}
+			}
 		}
 	case asksOperator(f):
 		x.kind = KindFenceManual

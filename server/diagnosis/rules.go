@@ -244,7 +244,12 @@ var rules = map[Kind]rule{
 	},
 	KindFenceNeedsServer: {
 		level: Stopped, what: "{node} failed and is not fenced, since its lock server is needed", remedy: "{remedy}",
-		steps: []Step{{Text: "On another lock server", Command: startCommand}, whyItExits}, explains: ofFailedNode, effect: mayStillWrite,
+		explains: ofFailedNode, effect: mayStillWrite,
+		steps: []Step{
+			{Text: "On another lock server", Command: startCommand},
+			whyItExits,
+			asAdmin("If none can be started, reboot {node}. If this remains afterwards, acknowledge that", ackCommand),
+		},
 	},
 	KindFenceManual: {
 		level: Stopped, what: "{node} failed", remedy: "switch it off manually, and acknowledge the fence", steps: []Step{acknowledge}, explains: ofFailedNode,

@@ -43,6 +43,8 @@ type operator struct {
 	named map[string]time.Time
 	// unaccounted has since when it waits for a node after possible log loss, without asking for help. Only operate uses it.
 	unaccounted map[string]time.Time
+	// rebooted has the incarnation of each node for which the operator has last reset its machine. Only operate uses it.
+	rebooted map[string]uint64
 	// announced is the shortest countdown of the present possible log loss. Only operate uses it.
 	announced announcement
 
@@ -56,7 +58,9 @@ type operator struct {
 }
 
 func newOperator() operator {
-	return operator{named: map[string]time.Time{}, unaccounted: map[string]time.Time{}, conns: map[*server.Server]*grpc.ClientConn{}}
+	return operator{
+		named: map[string]time.Time{}, unaccounted: map[string]time.Time{}, rebooted: map[string]uint64{}, conns: map[*server.Server]*grpc.ClientConn{},
+	}
 }
 
 // death is a machine that stays off.
@@ -270,12 +274,18 @@ func (w *room) advisedAcks(status *gulmv1.StatusReply) map[string]bool {
 	return names
 }
 
-// reset switches a machine off and acknowledges that. If quorum needs the machine, its reboot must suffice.
+// reset switches a machine off and acknowledges that. If quorum needs the machine, its reboot must suffice, unless the
+// servers know no earlier boot with which they could compare it.
 func (w *room) reset(n *gulmv1.Node) {
 	name, p := n.GetName(), &w.power
 	if locked(&p.mu, func() bool { return name == p.forgetful }) {
 		return
 	}
+	if n.GetNeededForQuorum() && n.GetBootId() == "" && w.operator.rebooted[name] == n.GetIncarnation() {
+		w.acknowledge(name)
+		return
+	}
+	w.operator.rebooted[name] = n.GetIncarnation()
 	defer p.hold(name)()
 	w.fence(name, "the operator")
 	if !n.GetNeededForQuorum() {

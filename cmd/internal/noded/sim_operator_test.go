@@ -275,13 +275,14 @@ func (w *room) advisedAcks(status *gulmv1.StatusReply) map[string]bool {
 }
 
 // reset switches a machine off and acknowledges that. If quorum needs the machine, its reboot must suffice, unless the
-// servers know no earlier boot with which they could compare it.
+// servers know no earlier boot with which they could compare it, or no node daemon logs in there.
 func (w *room) reset(n *gulmv1.Node) {
 	name, p := n.GetName(), &w.power
 	if locked(&p.mu, func() bool { return name == p.forgetful }) {
 		return
 	}
-	if n.GetNeededForQuorum() && n.GetBootId() == "" && w.operator.rebooted[name] == n.GetIncarnation() {
+	provesReboot := n.GetBootId() != "" && slices.Contains(w.nodes, name)
+	if n.GetNeededForQuorum() && !provesReboot && w.operator.rebooted[name] == n.GetIncarnation() {
 		w.acknowledge(name)
 		return
 	}

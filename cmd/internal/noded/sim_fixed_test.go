@@ -85,6 +85,13 @@ var fixedSchedules = []struct {
 		{what: "orphan", node: "n3", choices: 779047, patient: true, pause: 300 * ms},
 		{what: "node added or removed", node: "n1", pause: 1000 * ms},
 	}}},
+	{"leases only, and the first configuration is lost", "entries lost", schedule{40507, layout{lockServers: 1, combined: true, leasesOnly: true, recipe: "coprocesses", lease: 12000 * ms}, []step{
+		{what: "direct login stops or crashes", node: "n2", choices: 312569, patient: true},
+		{what: "direct login", node: "n2", choices: 935398, lost: true, pause: 300 * ms},
+		{what: "disks slow", node: "n2", choices: 642367, patient: true, pause: 1000 * ms},
+		{what: "blackout", node: "n2", choices: 809422, pause: 4000 * ms},
+		{what: "failover", node: "lk1", choices: 407494, patient: true, last: true},
+	}}},
 	{"one server is left", "most disks lost", schedule{1, layout{lockServers: 3, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "most disks lost", node: "lk1", pause: 1000 * ms},

@@ -66,7 +66,8 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 	}
 	out.Unaccounted = m.cfg.Master.Unaccounted(s, name)
 	m.addWatchdog(s, out)
-	out.AheadOfLog = s.ClusterLease() == 0 && slices.Contains(m.cfg.Master.Ahead(s), name)
+	fences := s.ClusterLease() == 0 && !m.cfg.Cluster().LeasesOnly() // the state may have lost its first configuration
+	out.AheadOfLog = fences && slices.Contains(m.cfg.Master.Ahead(s), name)
 	n, known := s.Members().Node(name)
 	if n.State == member.Expired || out.GetAheadOfLog() {
 		_, planned := m.cfg.Cluster().FencePlan(name)

@@ -232,6 +232,7 @@ func (w *room) shutDownAllStep(s step) bool {
 
 func (w *room) shutDownServer(name string) {
 	if w.cluster.Server(name) != nil {
+		w.cluster.Net.Host(name).Resume() // systemd sends SIGCONT with SIGTERM
 		ctx, cancel := context.WithTimeout(w.ctx, deckExpiry)
 		defer cancel()
 		_ = w.cluster.ShutdownServer(ctx, name, true) // without quorum the caller just kills it

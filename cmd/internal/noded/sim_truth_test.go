@@ -126,11 +126,17 @@ type announcement struct {
 // checkCountdown fails the test if the time until these fences starts again, although no lock server's machine has been off or shut down.
 func (w *room) checkCountdown(status *gulmv1.StatusReply) {
 	last := &w.operator.announced
-	if !status.GetInDoubt() || locked(&w.power.mu, func() bool { return !w.power.serverOffAt.Before(last.at) }) {
+	// Without a login from its present boot, a server cannot tell a crash from a power failure.
+	knowsItsBoot := slices.ContainsFunc(w.operator.status.GetNodes(), func(n *gulmv1.Node) bool {
+		m := w.live(n.GetName())
+		return n.GetName() == status.GetServer() && m != nil && n.GetIncarnation() == m.incarnation.Load() &&
+			n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && slices.ContainsFunc(n.GetSessions(), (*gulmv1.Session).GetServer)
+	})
+	if !status.GetInDoubt() || !knowsItsBoot || locked(&w.power.mu, func() bool { return !w.power.serverOffAt.Before(last.at) }) {
 		*last = announcement{}
 	}
 	match := fenceBegins.FindStringSubmatch(fmt.Sprint(status.GetWaitingFor()))
-	if match == nil || !w.clusterOptions().FenceServers { // without a login of its own, a server cannot tell a crash from a power failure
+	if match == nil {
 		return
 	}
 	left, err := time.ParseDuration(match[1])

@@ -255,12 +255,11 @@ func (pr *Probes) ReachView(l Leadership) reach.View {
 	}
 	var missing []string
 	for _, o := range others {
-		switch c, known := pr.Transport.Contact(o.Name, l.Term); {
-		case known && !c.Counts:
-		case !known || time.Since(c.When) >= reportLeases*pr.probeContact():
-			missing = append(missing, o.Name)
-		default:
+		c, known := pr.Transport.Contact(o.Name, l.Term)
+		if known && c.Counts && time.Since(c.When) < reportLeases*pr.probeContact() {
 			v.Reports[o.Name] = c.Reach
+		} else if !known || c.Counts {
+			missing = append(missing, o.Name)
 		}
 	}
 	v.AddMissing(missing)

@@ -79,7 +79,7 @@ func TestProblems(t *testing.T) {
 		},
 		"needed for the quorum": {
 			failed(func(n *gulmv1.Node) { n.NeededForQuorum = true }),
-			"fs03 failed and is not fenced, since its lock server is needed: reboot it, unless another lock server is about to become ready.", diagnosis.Stopped,
+			"fs03 failed and is not fenced, since its lock server is needed: wait until another lock server is ready.", diagnosis.Stopped,
 		},
 		"ahead of the log": {
 			failed(func(n *gulmv1.Node) { n.AheadOfLog = true }),

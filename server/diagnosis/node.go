@@ -72,12 +72,13 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 		x.kind = KindFencePaused
 	case n.GetNeededForQuorum():
 		x.kind = KindFenceNeedsServer
-		x.values = []string{"{remedy}", "start another lock server, unless one is booting"}
-		if len(c.silentServers()) == 0 {
+		switch {
+		case len(c.Answers) == 1:
 			x.values, x.steps = []string{"{remedy}", "reboot it"}, []Step{asAdmin("If this remains after its reboot, acknowledge that", ackCommand)}
-			if len(c.Answers) > 1 {
-				x.values = []string{"{remedy}", "reboot it, unless another lock server is about to become ready"}
-			}
+		case len(c.silentServers()) == 0:
+			x.values, x.steps = []string{"{remedy}", "wait until another lock server is ready"}, resetDespiteQuorum
+		default:
+			x.values = []string{"{remedy}", "start another lock server, unless one is booting"}
 		}
 	case asksOperator(f):
 		x.kind = KindFenceManual

@@ -65,8 +65,14 @@ const keptValuesCount = `Kept values count until you run "gulm_tool drop-values 
 
 // Steps that several rules share.
 var (
-	whyItExits     = Step{Text: "If it runs already or exits again, its log has the cause, such as an address behind NAT", Command: logCommand}
-	acknowledge    = asAdmin("Make sure that {node} is off and stays off, then acknowledge the fence", ackCommand)
+	whyItExits  = Step{Text: "If it runs already or exits again, its log has the cause, such as an address behind NAT", Command: logCommand}
+	acknowledge = asAdmin("Make sure that {node} is off and stays off, then acknowledge the fence", ackCommand)
+	// resetDespiteQuorum is the last resort for a failed machine whose lock server is needed.
+	resetDespiteQuorum = []Step{
+		asAdmin("If no other server can become ready, {node} needs a reset. That stops the lock service until it has booted, so first protect nodes with a watchdog", "gulm_tool fence pause --reason reset"),
+		asAdmin("Reset {node}, make sure that it has booted, and resume fencing", "gulm_tool fence resume"),
+		asAdmin("If this problem remains, acknowledge the reset", ackCommand),
+	}
 	serverLogs     = []Step{{Text: "On each lock server", Command: logCommand}}
 	serverLog      = []Step{{Text: "On {server}", Command: logCommand}}
 	electionLogs   = []Step{{Text: "If this persists, check the log on each lock server", Command: logCommand}}
@@ -245,11 +251,7 @@ var rules = map[Kind]rule{
 	KindFenceNeedsServer: {
 		level: Stopped, what: "{node} failed and is not fenced, since its lock server is needed", remedy: "{remedy}",
 		explains: ofFailedNode, effect: mayStillWrite,
-		steps: []Step{
-			{Text: "On another lock server", Command: startCommand},
-			whyItExits,
-			asAdmin("If none can be started, reboot {node}. If this remains afterwards, acknowledge that", ackCommand),
-		},
+		steps: append([]Step{{Text: "On another lock server", Command: startCommand}, whyItExits}, resetDespiteQuorum...),
 	},
 	KindFenceManual: {
 		level: Stopped, what: "{node} failed", remedy: "switch it off manually, and acknowledge the fence", steps: []Step{acknowledge}, explains: ofFailedNode,

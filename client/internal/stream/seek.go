@@ -73,8 +73,9 @@ func (r *runner) mayHelp(w route.Way) bool {
 		return true
 	}
 	alwaysSlow := r.Servers.Latency() > r.Servers.Retry().Hold // no standby's check can succeed in time
-	// A heartbeat interval and three of the longest round trips have passed, so the present way is more than slow.
-	isCut := r.Live.Age() > r.Live.Beat+r.Servers.Expiry()/2
+	// A heartbeat interval and three of the longest round trips have passed, so the present way is more than slow. With few
+	// allowed misses the locks would be lost by then.
+	isCut := r.Live.Age() > min(r.Live.Beat+r.Servers.Expiry()/2, r.Live.Deadlines().Lost-r.Servers.Expiry()/12)
 	return alwaysSlow || isCut
 }
 

@@ -14,7 +14,8 @@ type View struct {
 }
 
 // AddMissing supplies the reports of voters that do not answer the master. If a standby cannot connect to the master either, but
-// steadily reaches such a server, the fault is the master's, and the two can vote without it.
+// steadily reaches such a server, the fault is the master's, and the two can vote without it. The path back to that standby
+// is assumed, since the master's own probes may fail by the same fault. It takes three separate faults to make that wrong.
 func (v View) AddMissing(servers []string) {
 	witnesses := v.from(v.Master, -Steady, Dead)
 	for _, server := range servers {

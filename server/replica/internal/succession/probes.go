@@ -253,16 +253,11 @@ func (pr *Probes) ReachView(l Leadership) reach.View {
 		Master: pr.Server, Voters: voters, Checked: !accused.IsZero() && !last.began.Before(accused),
 		Reports: map[string]reach.Report{pr.Server: pr.ReachReport()},
 	}
-	var missing []string
 	for _, o := range others {
-		c, known := pr.Transport.Contact(o.Name, l.Term)
-		if known && c.Counts && time.Since(c.When) < reportLeases*pr.probeContact() {
+		if c, known := pr.Transport.Contact(o.Name, l.Term); known && c.Counts && time.Since(c.When) < reportLeases*pr.probeContact() {
 			v.Reports[o.Name] = c.Reach
-		} else if !known || c.Counts {
-			missing = append(missing, o.Name)
 		}
 	}
-	v.AddMissing(missing)
 	return v
 }
 

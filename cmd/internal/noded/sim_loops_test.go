@@ -12,8 +12,8 @@ import (
 
 // These defects come and go. They find the waits that a faulty part can restart.
 
-// restartSec is that of lock_gulmd.service. Without it, a crashed master behind a closed Raft port stands again before it is missed.
-const restartSec = 500 * time.Millisecond
+// restartPause is the RestartSec of lock_gulmd.service. Without it, a crashed master behind a closed Raft port stands again before it is missed.
+const restartPause = 500 * time.Millisecond
 
 // drawPeriod returns a time on either side of the expiry time and of fence_start_delay.
 func drawPeriod(s step) time.Duration { return anyOrder(s.rnd, time.Second, 20*time.Second) }
@@ -53,7 +53,7 @@ func (w *room) flap(d *defect, period time.Duration) {
 
 func (w *room) loopServer(s step) *defect {
 	name := w.anyServer(s)
-	return &defect{at: []string{name}, undo: w.repeat(drawPeriod(s), func() { w.crashServer(name, restartSec) })}
+	return &defect{at: []string{name}, undo: w.repeat(drawPeriod(s), func() { w.crashServer(name, restartPause) })}
 }
 
 func (w *room) loopDaemon(s step) *defect {

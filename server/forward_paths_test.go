@@ -160,9 +160,9 @@ func TestForward_DistantStandby(t *testing.T) {
 	})
 }
 
-// TestBlockedMaster_StaysIfNoSuccessorCouldWin: its successor cannot ask it for a vote, and the third server has none after its
-// reboot. A handover would only interrupt the nodes that are still served.
-func TestBlockedMaster_StaysIfNoSuccessorCouldWin(t *testing.T) {
+// TestBlockedMaster_RepeatsNoFailedHandover: its successor cannot ask it for a vote, and the third server has none after its
+// reboot. The master cannot know that, but each attempt interrupts the nodes that it still serves.
+func TestBlockedMaster_RepeatsNoFailedHandover(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		n1, master := w.boot("n1"), w.Master()
 		third := w.others(master)[0]
@@ -177,8 +177,35 @@ func TestBlockedMaster_StaysIfNoSuccessorCouldWin(t *testing.T) {
 		defer conn.Close()
 		conn.Connect()
 		time.Sleep(8 * expiry)
-		if ended := n1.received(client.EventDisconnected); len(ended) > 0 {
-			t.Errorf("the node's stream has ended: %v", ended)
+		if attempts := w.logs.find("master is unreachable and hands over"); len(attempts) > 1 {
+			t.Errorf("%d attempts", len(attempts))
 		}
+		w.checkNoneExpired()
 	})
+}
+
+// TestBlockedMaster_HandsOverWithTheVoteOfAServerThatItMisses: its successor cannot ask it for a vote, so the third server decides.
+func TestBlockedMaster_HandsOverWithTheVoteOfAServerThatItMisses(t *testing.T) {
+	for _, runs := range []bool{true, false} {
+		bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+			n1, master := w.boot("n1"), w.Master()
+			third := w.others(master)[0]
+			time.Sleep(expiry)
+			w.Net.BlockNewConnections(master)
+			if w.KillServer(third); runs {
+				w.StartServer(third)
+			}
+			time.Sleep(4 * expiry)
+			conn, err := n1.node.Connect(n1.node.Master())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			conn.Connect()
+			time.Sleep(4 * expiry)
+			if lost := n1.received(client.EventLost); (w.Master() != master) != runs || len(lost) > 0 {
+				t.Errorf("the third server runs: %t; the master was %s, and is %s; lost locks: %v", runs, master, w.Master(), lost)
+			}
+		})
+	}
 }

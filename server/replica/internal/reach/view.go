@@ -5,12 +5,29 @@ import "slices"
 // View is what a master knows at one moment.
 type View struct {
 	Master string
-	// Reports has those of the master and of the standbys that answer it and could vote.
+	// Reports has those of the master and of the standbys that answer it and could vote, and those of AddMissing.
 	Reports map[string]Report
 	// Voters is the number of all servers with a vote.
 	Voters int
 	// Checked: the master has probed the others since a standby began to fail to reach it.
 	Checked bool
+}
+
+// AddMissing supplies the reports of voters that do not answer the master. If a standby cannot connect to the master either, but
+// steadily reaches such a server, the fault is the master's, and the two can vote without it. The path back to that standby
+// is assumed, since the master's own probes may fail by the same fault. It takes three separate faults to make that wrong.
+func (v View) AddMissing(servers []string) {
+	witnesses := v.from(v.Master, -Steady, Dead)
+	for _, server := range servers {
+		var inferred Report
+		inferred.Set(v.Master, Path{Client: Dead, NoRaft: true})
+		for _, witness := range witnesses {
+			if p := v.Reports[witness].To(server); p.Client == Steady && !p.NoRaft {
+				inferred.Set(witness, p)
+				v.Reports[server] = inferred
+			}
+		}
+	}
 }
 
 // from returns, sorted, the servers whose streak to a server lies between two bounds.

@@ -253,11 +253,16 @@ func (pr *Probes) ReachView(l Leadership) reach.View {
 		Master: pr.Server, Voters: voters, Checked: !accused.IsZero() && !last.began.Before(accused),
 		Reports: map[string]reach.Report{pr.Server: pr.ReachReport()},
 	}
+	var missing []string
 	for _, o := range others {
-		if c, known := pr.Transport.Contact(o.Name, l.Term); known && c.Counts && time.Since(c.When) < reportLeases*pr.probeContact() {
+		c, known := pr.Transport.Contact(o.Name, l.Term)
+		if known && c.Counts && time.Since(c.When) < reportLeases*pr.probeContact() {
 			v.Reports[o.Name] = c.Reach
+		} else if known && c.Counts { // it may have lost its vote since, but a failed handover ends this term and is not repeated
+			missing = append(missing, o.Name)
 		}
 	}
+	v.AddMissing(missing)
 	return v
 }
 

@@ -69,9 +69,9 @@ var (
 	acknowledge = asAdmin("Make sure that {node} is off and stays off, then acknowledge the fence", ackCommand)
 	// resetDespiteQuorum is the last resort for a failed machine whose lock server is needed.
 	resetDespiteQuorum = []Step{
-		asAdmin("If no other server can become ready, {node} needs a reset. That stops the lock service until it has booted, so first protect nodes with a watchdog", "gulm_tool fence pause --reason reset"),
+		asAdmin("If no other server can become ready, {node} needs a reset. That stops the lock service until it has booted, and counts as possible log loss. So first protect nodes with a watchdog", "gulm_tool fence pause --reason reset"),
 		asAdmin("Reset {node}, make sure that it has booted, and resume fencing", "gulm_tool fence resume"),
-		asAdmin("If this problem remains, acknowledge the reset", ackCommand),
+		asAdmin("Only if you have reset {node} and this problem remains, acknowledge the reset", ackCommand),
 	}
 	serverLogs     = []Step{{Text: "On each lock server", Command: logCommand}}
 	serverLog      = []Step{{Text: "On {server}", Command: logCommand}}

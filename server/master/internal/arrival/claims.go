@@ -124,12 +124,13 @@ func (x *claims) record(log *slog.Logger, n *member.Node, req *member.LoginReque
 	return c
 }
 
-// spare starts the time for the login of a machine that has rebooted, unless that has started.
+// spare starts the time for the login of a machine that has rebooted, unless that has started. However short the expiry time is,
+// it leaves room for the next attempt.
 func (x *claims) spare(node string, expiry time.Duration) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if c := x.byNode[node]; c.sparedUntil.IsZero() {
-		c.sparedUntil = time.Now().Add(loginExpiries * expiry)
+		c.sparedUntil = time.Now().Add(max(loginExpiries*expiry, claimPeriod))
 		x.byNode[node] = c
 	}
 }

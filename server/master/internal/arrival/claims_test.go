@@ -4,6 +4,8 @@ package arrival
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/rigtest"
@@ -34,4 +36,16 @@ func TestClaim_WaitsForTheLongestExpiryOfTheSessionsWithHeartbeats(t *testing.T)
 		r.Apply(state.Login{LoginRequest: program})
 		r.WantWait("the login", timing.LostSilence(2*rigtest.Expiry), func() { r.Await("the login", func() bool { return r.claim("n1") }) })
 	})
+}
+
+func TestClaim_SparesARebootedMachineUntilItsNextAttempt(t *testing.T) {
+	for expiry, want := range map[time.Duration]time.Duration{300 * time.Millisecond: claimPeriod, time.Minute: 3 * time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			x := claims{byNode: map[string]Claim{}}
+			x.spare("n1", expiry)
+			if got := time.Until(x.byNode["n1"].sparedUntil); got != want {
+				t.Errorf("with an expiry time of %v it is spared for %v, want %v", expiry, got, want)
+			}
+		})
+	}
 }

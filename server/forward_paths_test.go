@@ -146,6 +146,28 @@ func TestForward_OnlyADistantStandbyIsLeft(t *testing.T) {
 	})
 }
 
+// TestForward_DistantStandbyPreventsTheExpiry: with the default expiry time the node takes that standby too late for its
+// applications, since it cannot tell a cut from a master that has become slow. It must still be in time for the master.
+func TestForward_DistantStandbyPreventsTheExpiry(t *testing.T) {
+	for _, roundTrip := range []time.Duration{expiry / 20, expiry / 10, expiry / 6} {
+		for phase := range time.Duration(3) {
+			t.Run(fmt.Sprint(roundTrip, "/", int(phase)), func(t *testing.T) {
+				bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+					w.boot("n1")
+					master := w.Master()
+					distant := w.others(master)[0]
+					w.Net.SetDelay(distant, master, roundTrip/2, 0)
+					w.Net.SetDelay(master, distant, roundTrip/2, 0)
+					time.Sleep(2*expiry + phase*expiry/12)
+					w.onlyReaches("n1", distant)
+					time.Sleep(3 * expiry)
+					w.checkNoneExpired()
+				})
+			})
+		}
+	}
+}
+
 // TestForward_DistantStandby: no standby gets an answer of the master as quickly as a search needs it.
 func TestForward_DistantStandby(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{HeartbeatRate: 10 * time.Second}, func(t *testing.T, w *world) {
@@ -179,6 +201,9 @@ func TestBlockedMaster_RepeatsNoFailedHandover(t *testing.T) {
 		time.Sleep(8 * expiry)
 		if attempts := w.logs.find("master is unreachable and hands over"); len(attempts) > 1 {
 			t.Errorf("%d attempts", len(attempts))
+		}
+		if lost := n1.received(client.EventLost); w.Master() != master || len(lost) > 0 {
+			t.Errorf("the master was %s, and is %q; lost locks: %v", master, w.Master(), lost)
 		}
 		w.checkNoneExpired()
 	})

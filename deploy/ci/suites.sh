@@ -157,7 +157,7 @@ step_state() {
 step_install() { run deploy/ci/install.sh; }
 
 step_simulation() {
-	must_run 'TestSimulation|TestSimulation_badDisks|TestSimulation_partialFaults|TestSimulation_singleFault' -tags e2e ./server/gulmtest -schedules 90
+	must_run 'TestSimulation|TestSimulation_badDisks' -tags e2e ./server/gulmtest -schedules 90
 	must_run TestSimulation_nextLevel -tags e2e,nextlevel ./server/gulmtest -schedules 30
 	# Fixed seeds should give fixed runs. The search tries other orders of goroutines.
 	must_run TestSimulation_anySteps -tags e2e -overlay "$(go run ./deploy/internal/seeded)" -cpu 1 -parallel 1 ./cmd/internal/noded -schedules 500

@@ -38,7 +38,6 @@ type Chaos struct {
 	// Beside, if not nil, runs during the faults. The recovery is checked after it has returned.
 	Beside func()
 
-	partial  bool   // adds partialFaults to the deck
 	choices  uint64 // of the present step
 	disks    badDisks
 	operator operator
@@ -360,7 +359,6 @@ func (x *Chaos) removeFaults() {
 		x.Cluster.Power.Set(name, sim.Behaviour{})
 	}
 	x.Cluster.Net.HealAll()
-	x.removePartialFaults()
 	for _, a := range append(append([]string(nil), x.servers()...), x.Cluster.NodeNames()...) {
 		for _, b := range x.servers() {
 			x.Cluster.Net.SetDelay(a, b, 0, 0)

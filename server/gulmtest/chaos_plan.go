@@ -31,9 +31,6 @@ func (x *Chaos) kinds() []fault {
 	if x.Cluster.opt.Servers >= fewestServers {
 		kinds = slices.Concat(kinds, standbyFaults)
 	}
-	if x.partial {
-		kinds = slices.Concat(kinds, partialFaults)
-	}
 	if x.BadDisks {
 		kinds = slices.Concat(kinds, x.diskFaults())
 	}

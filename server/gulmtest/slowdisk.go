@@ -9,6 +9,9 @@ import (
 	"lock_gulmd/server/replica"
 )
 
+// syncAfterStop is the longest that a slow write continues after its server has stopped.
+const syncAfterStop = 1500 * time.Millisecond
+
 // SetSyncTime makes each write of a server's log, term or vote take d, also after a restart. Zero repairs the disk.
 func (c *Cluster) SetSyncTime(name string, d time.Duration) {
 	c.servers[name].syncTime.Store(int64(d))
@@ -40,7 +43,7 @@ func (h *serverHost) open(opt server.Options) (*server.Server, error) {
 	// raft never answers the calls that wait behind a write when it stops. A real process ends with them, but a bubble cannot.
 	go func() {
 		<-s.Done()
-		time.AfterFunc(longestSync, hurry)
+		time.AfterFunc(syncAfterStop, hurry)
 	}()
 	return s, nil
 }

@@ -165,11 +165,11 @@ func (w *room) appsThat(match func(*app) bool) []*app {
 	return slices.DeleteFunc(all, func(u *app) bool { return u.ask.Err() != nil || !match(u) })
 }
 
-// target returns a matching application for a step: one of its node, else any, else nil.
+// target returns a matching application for a step: one of its node, else any, else nil. It is never a probe.
 func (w *room) target(s step, match func(*app) bool) *app {
-	all := w.appsThat(func(u *app) bool { return u.machine.name == s.node && match(u) })
-	if len(all) == 0 {
-		all = w.appsThat(match)
+	all := w.appsThat(func(u *app) bool { return u.lock.name != probeLock && match(u) })
+	if own := slices.DeleteFunc(slices.Clone(all), func(u *app) bool { return u.machine.name != s.node }); len(own) > 0 {
+		all = own
 	}
 	if len(all) == 0 {
 		return nil
@@ -242,6 +242,7 @@ func (w *room) holdLock(u *app) {
 	if l == nil {
 		return
 	}
+	w.watchForLoss(u, l)
 	if how == "" {
 		u.untold.Store(l)
 		w.running.Go(func() {
@@ -352,6 +353,7 @@ func (w *room) loginDirectly(u *app) {
 		return
 	}
 	if l := u.acquire(u.ask); l != nil {
+		w.watchForLoss(u, l)
 		var leaseRuns func() bool
 		if u.lock.space == leasedSpace { // nothing else stops it
 			leaseRuns = func() bool { return l.Valid() == nil }

@@ -3,6 +3,7 @@
 package noded
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -21,11 +22,12 @@ import (
 // These steps are actions of the operator.
 
 func (w *room) expireStep(s step) bool {
-	if !w.power.mayCut(s.node) {
+	name := cmp.Or(w.named(s), s.node)
+	if !w.power.mayCut(name) {
 		return false
 	}
-	w.excuse(s.node)
-	req := &gulmv1.ForceExpireRequest{Node: s.node, Operator: "operator", Reason: "step"}
+	w.excuse(name)
+	req := &gulmv1.ForceExpireRequest{Node: name, Operator: "operator", Reason: "step"}
 	_, err := callWithin(w, anyOrder(s.rnd, 10*ms, callLimit), gulmv1.AdminServiceClient.ForceExpire, req) // the operator may interrupt it
 	return err == nil
 }
@@ -37,7 +39,7 @@ func (w *room) fenceByHandStep(s step) bool {
 	if !w.cut(name, 0) {
 		return false
 	}
-	time.Sleep(anyOrder(s.rnd, 100*time.Millisecond, 2*deckExpiry))
+	time.Sleep(anyOrder(s.rnd, 100*time.Millisecond, 2*w.expiry()))
 	w.acknowledge(name)
 	return true
 }
@@ -77,17 +79,17 @@ var allowedMisses = regexp.MustCompile(`allowed_misses = \d+`)
 
 // expiryStep stays within the lease, beyond which no job could start.
 func (w *room) expiryStep(s step) bool {
-	expiry := min(oneOf(s.rnd, deckExpiry, 2*deckExpiry, 4*deckExpiry), w.lease)
-	w.operator.raise.Store(max(w.operator.raise.Load(), int64(expiry-deckExpiry)))
+	expiry := min(w.expiry()*oneOf[time.Duration](s.rnd, 1, 2, 4), w.lease)
+	w.operator.raise.Store(max(w.operator.raise.Load(), int64(expiry-w.expiry())))
 	return w.configure(func(files ccs.Source) (ccs.Source, error) {
-		files.Cluster = allowedMisses.ReplaceAll(files.Cluster, fmt.Append(nil, "allowed_misses = ", int(3*expiry/deckExpiry)-1))
+		files.Cluster = allowedMisses.ReplaceAll(files.Cluster, fmt.Append(nil, "allowed_misses = ", int(3*expiry/w.expiry())-1))
 		return files, nil
 	})
 }
 
 // longestExpiry returns the longest expiry time that a node may have.
 func (w *room) longestExpiry() time.Duration {
-	return deckExpiry + time.Duration(w.operator.raise.Load())
+	return w.expiry() + time.Duration(w.operator.raise.Load())
 }
 
 // upgradeStep restarts one lock server after the other with the newest program, beside the following steps, and then finishes the upgrade.

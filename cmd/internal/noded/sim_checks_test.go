@@ -27,6 +27,9 @@ func (w *room) excuse(name string) {
 
 // excuseIsolated excuses the nodes that defects keep from reaching any of a working majority of the lock servers.
 func (w *room) excuseIsolated() {
+	if !w.harm.possible.Load() {
+		return
+	}
 	working := slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool {
 		s := w.cluster.Server(name)
 		return s == nil || w.defects.has(name) || s.Status().Doubtful
@@ -126,7 +129,7 @@ func (w *room) checkBlame(m *machine, what string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// Until its login, the servers cannot tell a new boot from the one that has failed.
-	mayBeUnheard := m.incarnation.Load() == 0 && (w.mayBeSlow() || w.defects.has(m.name) || min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*deckExpiry)
+	mayBeUnheard := m.incarnation.Load() == 0 && (w.mayBeSlow() || w.defects.has(m.name) || min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*w.expiry())
 	if p.forgetful == "" && m.booted.After(p.lostAt) && !p.faulty[m] && !mayBeUnheard {
 		p.faulty[m] = true // once is enough
 		w.t.Errorf("%s is %s at %v, although it runs and no log entries were lost since its boot", m.name, what, time.Since(p.began))
@@ -135,13 +138,14 @@ func (w *room) checkBlame(m *machine, what string) {
 
 // mayBeSlow reports whether only deckLimit bounds the work of the servers.
 func (w *room) mayBeSlow() bool {
-	return w.watchdogs || w.defects.disturb() || w.longestExpiry() > deckExpiry
+	return w.watchdogs || w.defects.disturb() || w.longestExpiry() > w.expiry()
 }
 
 // resetByWatchdog is legal for any machine that has been without a master, or with a slow one.
 func (w *room) resetByWatchdog(m *machine) {
 	p := &w.power
-	if !locked(&p.mu, func() bool { return p.noMasterAt.After(m.booted.Add(deckExpiry)) }) && !w.defects.disturb() {
+	wasLeft := locked(&p.mu, func() bool { return p.noMasterAt.After(m.booted.Add(w.expiry())) }) || w.defects.disturb()
+	if !wasLeft || !w.harm.possible.Load() {
 		w.checkBlame(m, "reset by its watchdog")
 	}
 	w.powerOff(m.name, time.Second)
@@ -200,6 +204,22 @@ func (w *room) leftover() (left string) {
 			if x.Program.Daemon != 0 && w.isLoggedIn(x.Node) && !w.defects.has(x.Node) {
 				left = fmt.Sprintf("the master has session %d of %s", x.Number, x.Node)
 			}
+		}
+	})
+	return left
+}
+
+// unusedState names what the master still stores although no application runs. Defective machines and retained locks may keep some.
+func (w *room) unusedState() (left string) {
+	master := w.cluster.Server(w.cluster.Master())
+	if master == nil || len(w.defects.list()) > 0 {
+		return ""
+	}
+	master.View(func(st *state.State) {
+		c, jobs := st.Locks().Counts(), st.Jobs()
+		holds, _ := st.Holds()
+		if len(st.Retained().All()) == 0 && c.Locks+c.Ranges.Ranges+c.Ranges.Waiting+len(jobs)+holds > 0 {
+			left = fmt.Sprintf("%+v, the jobs %v and %d minimum holds", c, jobs, holds)
 		}
 	})
 	return left

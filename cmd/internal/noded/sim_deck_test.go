@@ -20,12 +20,17 @@ type card struct {
 
 var deck = slices.Concat(workCards, eventCards, defectCards)
 
+func isAmong(cards []card, what string) bool {
+	return slices.ContainsFunc(cards, func(c card) bool { return c.what == what })
+}
+
 // workCards start and end applications.
 var workCards = []card{
 	{"lock", 4, starts((*room).holdLock)},
 	{"job", 3, starts((*room).runLocked)},
 	{"crowd of jobs", 1, (*room).crowdStep},
 	{"many leased locks", 1, (*room).manyLeasesStep},
+	{"locks on all nodes", 1, (*room).allLockStep},
 	{"worker", 3, (*room).workerStep},
 	{"long lease", 2, (*room).longLeaseStep},
 	{"orphan", 2, starts((*room).leaveOrphan)},
@@ -163,6 +168,18 @@ func (w *room) manyLeasesStep(s step) (started bool) {
 	for i := range oneOf(s.rnd, 3, 10, 30) {
 		own := rand.New(rand.NewPCG(s.rnd.Uint64(), 0))
 		started = w.startApp(s.node, lockName{leasedSpace, strconv.Itoa(i)}, own, (*room).holdLock) != nil
+	}
+	return started
+}
+
+// allLockStep gives each node a lock that has its name.
+func (w *room) allLockStep(s step) (started bool) {
+	for _, node := range w.nodes {
+		l := lockName{oneOf(s.rnd, fencedSpace, fencedSpace, leasedSpace), node}
+		if w.leasesOnly {
+			l.space = leasedSpace
+		}
+		started = w.startApp(node, l, rand.New(rand.NewPCG(s.rnd.Uint64(), 0)), (*room).holdLock) != nil || started
 	}
 	return started
 }

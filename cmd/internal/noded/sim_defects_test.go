@@ -32,6 +32,8 @@ type defect struct {
 	aftermath time.Duration
 	// lasts: no timer ends it.
 	lasts bool
+	// flaps: it comes and goes.
+	flaps bool
 	// emptyDisk: its repair needs a majority of the other servers.
 	emptyDisk bool
 }
@@ -103,7 +105,7 @@ func breaks(cause func(*room, step) *defect) func(*room, step) bool {
 			w.applyDefects()
 			return false
 		}
-		if s.flaps && d.apply != nil {
+		if d.flaps = s.flaps && d.apply != nil; d.flaps {
 			w.flap(d, drawPeriod(s))
 		}
 		d.what, d.lasts = s.what, s.length == 0
@@ -142,7 +144,7 @@ func (w *room) repair(match func(*defect) bool) {
 		d.undo()
 		all.mu.Lock()
 		all.active = slices.DeleteFunc(all.active, func(other *defect) bool { return other == d })
-		if end := time.Now().Add(d.aftermath + 2*deckExpiry); d.disturbs() && end.After(all.settled) {
+		if end := time.Now().Add(d.aftermath + 2*w.expiry()); d.disturbs() && end.After(all.settled) {
 			all.settled = end
 		}
 		all.mu.Unlock()
@@ -158,7 +160,7 @@ func (w *room) repair(match func(*defect) bool) {
 func (w *room) repairMajority() {
 	rnd := w.seed.Rand("majority")
 	order := without(gulmtest.Deal(rnd, w.servers, len(w.servers)), w.defects.wiped())
-	if rnd.IntN(4) > 0 { // the newest defects stay
+	if !w.anyMajority {
 		for _, d := range w.defects.list() {
 			if len(d.at) == 1 && slices.Contains(order, d.at[0]) {
 				order = append(without(order, d.at[0]), d.at[0])
@@ -178,13 +180,36 @@ func without(names []string, gone ...string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(gone, name) })
 }
 
-// anyServer returns the master for half of the steps.
+// anyServer returns the master for half of the steps that name no server.
 func (w *room) anyServer(s step) string {
 	other := oneOf(s.rnd, w.servers...)
-	return cmp.Or(oneOf(s.rnd, w.cluster.Master(), other), other)
+	return cmp.Or(w.named(s), oneOf(s.rnd, w.cluster.Master(), other), other)
 }
 
-func (w *room) anyMachine(s step) string { return oneOf(s.rnd, s.node, w.anyServer(s)) }
+func (w *room) anyMachine(s step) string {
+	return cmp.Or(w.named(s), oneOf(s.rnd, s.node, w.anyServer(s)))
+}
+
+// named returns the one machine that a step names, "" for none.
+func (w *room) named(s step) string {
+	switch s.at {
+	case atMaster:
+		return w.cluster.Master()
+	case atStandby:
+		return without(w.servers, w.cluster.Master())[0]
+	case atAll:
+		return ""
+	}
+	return s.at
+}
+
+// oneOrAll chooses all for a third of the steps that leave it open.
+func oneOrAll(s step, one string, all []string) []string {
+	if s.at == atAll || s.at == "" && s.rnd.IntN(3) == 0 {
+		return all
+	}
+	return []string{one}
+}
 
 // hostsOf returns the hosts by which machines talk to others.
 func (w *room) hostsOf(machines ...string) (hosts []string) {
@@ -261,7 +286,7 @@ func (w *room) closeRaftPort(s step) *defect {
 	if len(to) == 0 {
 		return nil
 	}
-	if s.rnd.IntN(2) == 0 {
+	if s.choices%2 == 0 {
 		from, to = to, from
 	}
 	return w.closePort(s, server, from, to, ":40041")
@@ -273,11 +298,9 @@ func (w *room) closeClientPort(s step) *defect {
 }
 
 func (w *room) delayLinks(s step) *defect {
-	net, one, roundTrip := w.cluster.Net, []string{w.anyMachine(s)}, anyOrder(s.rnd, 20*time.Millisecond, 2*deckExpiry)
-	at := oneOf(s.rnd, one, one, w.all)
-	w.log.Info("round trip", "is", roundTrip)
+	net, at, roundTrip := w.cluster.Net, oneOrAll(s, w.anyMachine(s), w.all), s.delay
 	return &defect{
-		at: at, isolates: roundTrip > deckExpiry/12, aftermath: 10 * roundTrip,
+		at: at, isolates: roundTrip > w.expiry()/12, aftermath: 10 * roundTrip,
 		apply: func() { net.SetRoundTrip(roundTrip, at...) }, undo: func() { net.SetRoundTrip(0, at...) },
 	}
 }
@@ -293,9 +316,7 @@ func (w *room) blockNewConnections(s step) *defect {
 }
 
 func (w *room) slowDisks(s step) *defect {
-	one, syncTime := []string{w.anyServer(s)}, anyOrder(s.rnd, 20*time.Millisecond, 3*deckExpiry)
-	at := oneOf(s.rnd, one, one, w.servers)
-	w.log.Info("sync time", "is", syncTime)
+	at, syncTime := oneOrAll(s, w.anyServer(s), w.servers), s.delay
 	set := func(d time.Duration) {
 		for _, name := range at {
 			w.cluster.SetSyncTime(name, d)

@@ -59,11 +59,11 @@ var fixedSchedules = []struct {
 		{what: "mount crashes", node: "n2"},
 	}}},
 	{"masters that fail at once are no brief election", "links delayed", schedule{12, layout{lockServers: 3, lease: 12000 * ms}, []step{
-		{what: "links delayed", node: "n1", choices: 431833, patient: true, length: 60000 * ms},
+		{what: "links delayed", node: "n1", at: atAll, patient: true, length: 60000 * ms, delay: 1835 * ms},
 	}}},
 	{"the operator repeats an expiry that a slow disk delays", "disks slow", schedule{1, layout{lockServers: 1, leasesOnly: true, lease: 12000 * ms}, []step{
 		{what: "lock", node: "n1", patient: true, pause: 1000 * ms},
-		{what: "disks slow", node: "n1", choices: 672835, length: 10000 * ms},
+		{what: "disks slow", node: "n1", length: 10000 * ms, delay: 8939 * ms},
 		{what: "node expired by the operator", node: "n1"},
 		{what: "node expired by the operator", node: "n1"},
 	}}},
@@ -77,7 +77,7 @@ var fixedSchedules = []struct {
 	{"an interrupted expiry renews no lease", "disks slow", schedule{518, layout{lockServers: 1, combined: true, leasesOnly: true, eager: true, recipe: "coprocesses", lease: 4000 * ms}, []step{
 		{what: "worker", node: "n1", choices: 771703, patient: true, pause: 300 * ms},
 		{what: "direct login stops or crashes", node: "n1", choices: 593041, patient: true, pause: 300 * ms},
-		{what: "disks slow", node: "n1", choices: 96427, patient: true, pause: 1000 * ms},
+		{what: "disks slow", node: "n1", patient: true, pause: 1000 * ms, delay: 466 * ms},
 		{what: "mount", node: "lk1", choices: 538837, patient: true, pause: 100 * ms},
 		{what: "node expired by the operator", node: "n1", choices: 671876, patient: true, pause: 300 * ms},
 	}}},
@@ -88,9 +88,15 @@ var fixedSchedules = []struct {
 	{"leases only, and the first configuration is lost", "entries lost", schedule{40507, layout{lockServers: 1, combined: true, leasesOnly: true, recipe: "coprocesses", lease: 12000 * ms}, []step{
 		{what: "direct login stops or crashes", node: "n2", choices: 312569, patient: true},
 		{what: "direct login", node: "n2", choices: 935398, lost: true, pause: 300 * ms},
-		{what: "disks slow", node: "n2", choices: 642367, patient: true, pause: 1000 * ms},
+		{what: "disks slow", node: "n2", patient: true, pause: 1000 * ms, delay: 563 * ms},
 		{what: "blackout", node: "n2", choices: 809422, pause: 4000 * ms},
 		{what: "failover", node: "lk1", choices: 407494, patient: true, last: true},
+	}}},
+	{"a blocked master cannot give a rebooted server its vote", "blocked master stopped", schedule{2, layout{lockServers: 3, lease: 4000 * ms}, []step{
+		{what: "lock", node: "n1", patient: true, pause: 2000 * ms},
+		{what: "machine off", node: "n1", at: atStandby, length: 1000 * ms},
+		{what: "new connections blocked", node: "n1", at: atMaster, pause: 2000 * ms},
+		{what: "power cycle", node: "n2"},
 	}}},
 	{"one server is left", "most disks lost", schedule{1, layout{lockServers: 3, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
@@ -105,12 +111,15 @@ var fixedSchedules = []struct {
 
 func TestSimulation_fixedSchedules(t *testing.T) {
 	for _, f := range fixedSchedules {
-		t.Run(f.name, func(t *testing.T) {
-			campaign := &gulmtest.Campaign{}
-			if taken, faults := f.schedule.run(t, campaign); len(faults) > 0 {
-				t.Errorf("after the steps %q:\n%s", taken, strings.Join(faults, "\n"))
-			}
-			campaign.Sometimes.Require(t, f.reaches)
-		})
+		t.Run(f.name, func(t *testing.T) { f.schedule.require(t, f.reaches) })
 	}
+}
+
+// require fails the test if the schedule finds a fault, or does not reach an event.
+func (s schedule) require(t *testing.T, reaches string) {
+	campaign := &gulmtest.Campaign{}
+	if taken, faults := s.run(t, campaign); len(faults) > 0 {
+		t.Errorf("after the steps %q:\n%s", taken, strings.Join(faults, "\n"))
+	}
+	campaign.Sometimes.Require(t, reaches)
 }

@@ -45,6 +45,8 @@ type operator struct {
 	unaccounted map[string]time.Time
 	// rebooted has the incarnation of each node for which the operator has last reset its machine. Only operate uses it.
 	rebooted map[string]uint64
+	// blockedSince is since when the master has needed stopBlockedMaster, zero if it does not. Only operate uses it.
+	blockedSince time.Time
 	// announced is the shortest countdown of the present possible log loss. Only operate uses it.
 	announced announcement
 
@@ -169,6 +171,9 @@ func (w *room) operate() {
 			continue
 		}
 		failover := status.GetTerm() != o.status.GetTerm()
+		if status.GetInDoubt() && o.status.GetInDoubt() && status.GetServer() != o.status.GetServer() {
+			w.hit("new master during possible log loss")
+		}
 		if failover {
 			clear(o.named)
 			clear(o.unaccounted)
@@ -184,6 +189,7 @@ func (w *room) operate() {
 		}
 		o.mu.Unlock()
 		wasCalm = calm
+		w.stopBlockedMaster(status)
 		w.obey(status)
 	}
 }
@@ -204,7 +210,7 @@ func asksForOperator(n *gulmv1.Node) bool {
 // watchDoubt checks that possible log loss ends by itself, unless the status asks for an operator.
 func (w *room) watchDoubt(status *gulmv1.StatusReply) {
 	since := w.operator.unaccounted
-	limit := max(w.lease, w.startDelay()+4*time.Second) + 8*deckExpiry // the lease or fence_start_delay, and the fences of the other machines
+	limit := max(w.lease, w.startDelay()+4*time.Second) + 8*w.expiry() // the lease or fence_start_delay, and the fences of the other machines
 	if w.mayBeSlow() || status.GetBreaker().GetPaused() || slices.ContainsFunc(status.GetNodes(), asksForOperator) {
 		clear(since)
 	}
@@ -229,7 +235,7 @@ func (w *room) obey(status *gulmv1.StatusReply) {
 	}
 	named, advised := w.operator.named, w.advisedAcks(status)
 	for _, n := range status.GetNodes() {
-		name, patience := n.GetName(), w.lease+2*deckExpiry // until only a long lease is left
+		name, patience := n.GetName(), w.lease+2*w.expiry() // until only a long lease is left
 		if m := w.live(name); m != nil && n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && n.GetIncarnation() == m.incarnation.Load() {
 			w.checkBlame(m, "expired")
 			w.checkLeases(m, n.GetLeases())
@@ -248,6 +254,31 @@ func (w *room) obey(status *gulmv1.StatusReply) {
 			w.reset(n)
 			return // the status is out of date
 		}
+	}
+}
+
+// stopBlockedMaster follows limitations.md: a master that can make no connections may stay while a rebooted server lacks its vote.
+// The status must name it, and its stop must end the problem.
+func (w *room) stopBlockedMaster(status *gulmv1.StatusReply) {
+	name, since := status.GetServer(), &w.operator.blockedSince
+	isNamed := slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool {
+		return x.GetKind() == string(diagnosis.KindClientPort) && x.GetServer() == name
+	})
+	isBlocked := slices.ContainsFunc(w.defects.list(), func(d *defect) bool {
+		return (d.what == "new connections blocked" || d.what == "large packets dropped") && d.lasts && slices.Contains(d.at, name)
+	})
+	lacksVote := slices.ContainsFunc(w.servers, func(other string) bool {
+		s := w.cluster.Server(other)
+		return s != nil && s.Status().Doubtful
+	})
+	switch {
+	case !isNamed || !isBlocked || !lacksVote:
+		*since = time.Time{}
+	case since.IsZero():
+		*since = time.Now()
+	case time.Since(*since) > time.Minute:
+		w.hit("blocked master stopped")
+		breaks((*room).stopServer)(w, step{what: "server stopped", at: name, rnd: w.seed.Rand("blocked master")})
 	}
 }
 
@@ -329,7 +360,7 @@ func (w *room) watchDead(status *gulmv1.StatusReply, failover bool) bool {
 			continue
 		}
 		left++
-		if waited := locked(&p.mu, func() time.Duration { return d.count(failover, w.mayBeSlow() || explains(status, n)) }); waited > max(w.lease, 4*deckExpiry)+2*statusPeriod {
+		if waited := locked(&p.mu, func() time.Duration { return d.count(w.expiry(), failover, w.mayBeSlow() || explains(status, n)) }); waited > max(w.lease, 4*w.expiry())+2*statusPeriod {
 			w.stuck("%s is dead, and after %v with a master and without a reason in the status it still has %s", name, waited, kept)
 		}
 	}
@@ -337,9 +368,9 @@ func (w *room) watchDead(status *gulmv1.StatusReply, failover bool) bool {
 }
 
 // count adds a period of the operator to waited, and returns that.
-func (d *death) count(failover, explained bool) time.Duration {
+func (d *death) count(expiry time.Duration, failover, explained bool) time.Duration {
 	switch {
-	case failover && d.waited < 2*deckExpiry: // it may not be expired yet, and a new master gives it the full time
+	case failover && d.waited < 2*expiry: // it may not be expired yet, and a new master gives it the full time
 		d.waited = 0
 	case failover: // the log has the time in steps
 		d.waited -= timing.MinClockStep

@@ -106,7 +106,7 @@ func (w *room) quorumNeedsLocked(d *death) bool {
 		return false
 	}
 	sound := slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool { return p.dead[name] != nil || w.defects.has(name) })
-	return time.Since(p.masterAt) > 3*deckExpiry || len(sound) <= len(w.servers)/2 && time.Since(d.at) > time.Minute
+	return time.Since(p.masterAt) > 3*w.expiry() || len(sound) <= len(w.servers)/2 && time.Since(d.at) > time.Minute
 }
 
 func (w *room) staysOff(name string) bool {
@@ -204,7 +204,7 @@ func (w *room) shutDown(name string, lag time.Duration) bool {
 	for _, u := range w.appsThat(func(u *app) bool { return u.machine == m }) {
 		u.stop()
 	}
-	timing.Sleep(m.ctx, 2*deckExpiry)
+	timing.Sleep(m.ctx, 2*w.expiry())
 	w.shutDownServer(name)
 	w.powerOff(name, 0)
 	return true
@@ -233,7 +233,7 @@ func (w *room) shutDownAllStep(s step) bool {
 func (w *room) shutDownServer(name string) {
 	if w.cluster.Server(name) != nil {
 		w.cluster.Net.Host(name).Resume() // systemd sends SIGCONT with SIGTERM
-		ctx, cancel := context.WithTimeout(w.ctx, deckExpiry)
+		ctx, cancel := context.WithTimeout(w.ctx, w.expiry())
 		defer cancel()
 		_ = w.cluster.ShutdownServer(ctx, name, true) // without quorum the caller just kills it
 		w.power.mu.Lock()
@@ -313,7 +313,7 @@ func (w *room) outageStep(s step) (done bool) {
 // machine with a node, and f may stop servers.
 func (w *room) loseEntries(rnd *rand.Rand, f func()) {
 	c, p := w.cluster, &w.power
-	if !p.isHonest() || w.defects.wiped() != "" || w.defects.disturb() && !w.within(deckExpiry, w.serversAgree) {
+	if !p.isHonest() || w.defects.wiped() != "" || w.defects.disturb() && !w.within(w.expiry(), w.serversAgree) {
 		f()
 		return
 	}
@@ -363,7 +363,7 @@ func (w *room) loseEntries(rnd *rand.Rand, f func()) {
 		for _, name := range without(quorum, forgetful) {
 			defer p.hold(name)()
 		}
-		w.within(5*deckExpiry, func() bool { return c.Master() != "" })
+		w.within(5*w.expiry(), func() bool { return c.Master() != "" })
 	}
 }
 

@@ -43,6 +43,7 @@ type room struct {
 
 	power    power
 	defects  defects
+	harm     harm
 	apps     apps
 	operator operator
 }
@@ -88,6 +89,7 @@ func (w *room) play(steps []step) {
 	w.running.Go(w.keepPowered)
 	w.running.Go(w.operate)
 	w.running.Go(w.checkAdvice)
+	w.running.Go(w.probeNodes)
 	restarting, endRecipes := context.WithCancel(ctx)
 	defer endRecipes()
 	w.running.Go(func() { w.runRecipes(restarting) })
@@ -106,6 +108,7 @@ func (w *room) play(steps []step) {
 			to++
 		}
 		w.take(steps[:from])
+		w.harm.possible.Store(true)
 		w.loseEntries(w.seed.Rand("loss"), func() { w.take(steps[from:to]) })
 		steps = steps[to:]
 	}
@@ -128,6 +131,7 @@ func (w *room) play(steps []step) {
 	w.contend("every lock to be granted again", func() bool { return w.allGrantedSince(since) })
 	w.stopApps()
 	w.expect("the end of all sessions of applications", w.leftover)
+	w.expect("the end of all locks and jobs", w.unusedState)
 	w.expect("the replacement of a disk", w.unreplacedDisk)
 	w.expect("equal replicas", w.unequalReplica)
 	w.expect("a true status", w.falseStatus)
@@ -140,7 +144,7 @@ func (w *room) take(steps []step) {
 	for _, s := range steps {
 		w.log.Info("fault", "step", s)
 		if s.patient {
-			w.within(2*deckExpiry, func() bool { return w.cluster.Master() != "" && (w.isLoggedIn(s.node) || w.staysOff(s.node)) })
+			w.within(2*w.expiry(), func() bool { return w.cluster.Master() != "" && (w.isLoggedIn(s.node) || w.staysOff(s.node)) })
 		}
 		i := slices.IndexFunc(deck, func(c card) bool { return c.what == s.what })
 		if i < 0 {
@@ -148,7 +152,7 @@ func (w *room) take(steps []step) {
 			return
 		}
 		s.rnd = rand.New(rand.NewPCG(s.choices, 0))
-		if deck[i].do(w, s) {
+		if w.judge(s); deck[i].do(w, s) {
 			w.hit(s.what)
 			w.taken = append(w.taken, s.what)
 		}
@@ -159,6 +163,7 @@ func (w *room) take(steps []step) {
 // end switches everything off.
 func (w *room) end(cancel context.CancelFunc) {
 	cancel()
+	w.harm.possible.Store(true)
 	w.seed.Campaign.Hours.Add(time.Since(w.power.began))
 	for _, name := range w.all {
 		w.powerOff(name, 0)

@@ -37,12 +37,16 @@ type layout struct {
 	shortLog bool
 	// slowBoot: fence_start_delay is far longer than the expiry time, as it is by default.
 	slowBoot bool
+	// usualExpiry: the expiry time is the default, and twice deckExpiry.
+	usualExpiry bool
 	// twoNetworks: each machine has two addresses. A defect hits both.
 	twoNetworks bool
 	// withSpare: the spare node is configured from the start.
 	withSpare bool
 	// eager: the operator follows any advice to acknowledge a machine, and not only if the servers need help.
 	eager bool
+	// anyMajority: repairMajority chooses at random. Otherwise it leaves the servers with the newest defects broken.
+	anyMajority bool
 	// upgrades: the cluster starts at the level before the newest.
 	upgrades bool
 	// planted is a fault of the product that the schedule must find.
@@ -57,6 +61,8 @@ type step struct {
 	what string
 	// node is the machine that it concerns, if it concerns a node.
 	node string
+	// at is the machine or lock server that it hits: a name, atMaster, atStandby or atAll. If it is empty, choices decides.
+	at string
 	// choices is the seed of rnd, which is nil until the step is taken.
 	choices uint64
 	rnd     *rand.Rand
@@ -70,13 +76,18 @@ type step struct {
 	flaps bool
 	// length is that of a defect. With 0 it lasts, unless repairMajority ends it. pause follows the step.
 	length, pause time.Duration
+	// delay is the round trip of delayed links, or the sync time of slow disks.
+	delay time.Duration
 }
+
+// Values of step.at. Only delayed links and slow disks know atAll.
+const atMaster, atStandby, atAll = "master", "standby", "all"
 
 // clusterOptions gives at least two nodes and the spare one.
 func (l layout) clusterOptions() gulmtest.ClusterOptions {
 	opt := gulmtest.ClusterOptions{
 		Servers: l.lockServers, Nodes: max(3-l.nodesOnServers(), 1), Combined: l.combined, FenceServers: l.combined && !l.witness && !l.leasesOnly,
-		HeartbeatRate: deckExpiry / 3, TwoNetworks: l.twoNetworks,
+		HeartbeatRate: l.expiry() / 3, TwoNetworks: l.twoNetworks,
 		Settings: fmt.Sprintf("fence_start_delay = %.1f fence_retry_pause = 1 fence_rehearsal_interval = 20", l.startDelay().Seconds()),
 	}
 	if l.leasesOnly {
@@ -91,6 +102,14 @@ func (l layout) clusterOptions() gulmtest.ClusterOptions {
 		}
 	}
 	return opt
+}
+
+// expiry is the expiry time at the start.
+func (l layout) expiry() time.Duration {
+	if l.usualExpiry {
+		return 2 * deckExpiry
+	}
+	return deckExpiry
 }
 
 func (l layout) startDelay() time.Duration {
@@ -124,6 +143,10 @@ func (l layout) nodeNames() (names []string) {
 func drawSchedule(seed *gulmtest.Seed) schedule {
 	l := drawLayout(seed.Rand("layout"))
 	steps := drawSteps(seed.Rand("steps"), l.nodeNames(), (l.lockServers-1)/2)
+	if rnd := seed.Rand("single fault"); rnd.IntN(5) == 0 {
+		l.usualExpiry, l.lease = true, max(l.lease, 4*deckExpiry)
+		steps = slices.Concat(drawSingleFault(rnd, l), steps)
+	}
 	if slices.ContainsFunc(steps, func(s step) bool { return s.lost }) {
 		l.shortLog = false // a server that has only snapshots of lost entries needs a new disk, which would be the second bad one
 	}
@@ -142,7 +165,7 @@ func drawLayout(rnd *rand.Rand) layout {
 	l.watchdogs = !l.leasesOnly && rnd.IntN(6) == 0
 	l.eager = l.eager || l.watchdogs // a watchdog often proves nothing
 	l.feedsIdle, l.shortLog = l.watchdogs && rnd.IntN(2) == 0, rnd.IntN(4) == 0
-	l.slowBoot, l.twoNetworks = rnd.IntN(3) == 0, rnd.IntN(8) == 0
+	l.slowBoot, l.twoNetworks, l.anyMajority = rnd.IntN(3) == 0, rnd.IntN(8) == 0, rnd.IntN(4) == 0
 	return l
 }
 
@@ -166,7 +189,7 @@ func drawSteps(rnd *rand.Rand, nodes []string, minority int) []step {
 			what: oneOf(rnd, cards...).what, node: node, choices: rnd.Uint64N(1e6), patient: rnd.IntN(4) > 0, lost: loses && from <= i && i <= to,
 			pause: time.Duration(oneOf(rnd, 0, 10, 100, 100, 300, 300, 1000, 4000)) * time.Millisecond,
 		}
-		if slices.ContainsFunc(defectCards, func(c card) bool { return c.what == steps[i].what }) {
+		if isAmong(defectCards, steps[i].what) {
 			steps[i].length, steps[i].flaps = oneOf(rnd, 0, anyOrder(rnd, time.Second/2, time.Minute)), rnd.IntN(4) == 0
 		}
 	}
@@ -187,7 +210,35 @@ func drawSteps(rnd *rand.Rand, nodes []string, minority int) []step {
 		last := step{what: oneOf(rnd, lastSteps...), node: oneOf(rnd, nodes...), choices: rnd.Uint64N(1e6), patient: true, last: true}
 		steps = slices.Concat(steps, []step{last})
 	}
+	for i, s := range steps {
+		if limit, has := longestDelays[s.what]; has {
+			steps[i].delay = anyOrder(rnd, 20*time.Millisecond, limit)
+		}
+	}
 	return steps
+}
+
+var longestDelays = map[string]time.Duration{"links delayed": 2 * deckExpiry, "disks slow": 3 * deckExpiry}
+
+// drawSingleFault gives one bearable fault time to do harm, and then takes the status at its word. Other steps follow each other too
+// quickly for that.
+func drawSingleFault(rnd *rand.Rand, l layout) []step {
+	node := oneOf(rnd, l.nodeNames()...)
+	s := step{node: node, choices: rnd.Uint64N(1e6), patient: true, pause: noticeTime}
+	for s.what == "" || !l.isBearable(s) {
+		s.what = oneOf(rnd, slices.Concat(eventCards, defectCards, defectCards)...).what
+	}
+	if isAmong(defectCards, s.what) {
+		s.length, s.flaps = noticeTime+3*l.expiry(), rnd.IntN(4) == 0
+	}
+	if limit := l.bearableDelay(s.what); limit > 0 {
+		s.delay = oneOf(rnd, limit, anyOrder(rnd, 20*time.Millisecond, limit))
+	}
+	return []step{
+		{what: "locks on all nodes", node: node, choices: rnd.Uint64N(1e6), patient: true, pause: 2*time.Second + upTo(rnd, 4000)},
+		s,
+		{what: "server stopped", node: node, choices: rnd.Uint64N(1e6), length: l.expiry(), pause: 2 * l.expiry()},
+	}
 }
 
 // someCards returns about a share of the kinds, each as often as its weight. Only a share of 0 gives none.

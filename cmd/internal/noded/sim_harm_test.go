@@ -1,0 +1,105 @@
+//go:build e2e
+
+package noded
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/server/diagnosis"
+)
+
+// These checks demand that one ordinary fault harms no application. They hold from the start of a schedule until a step goes beyond that.
+
+// noticeTime is long enough for the status to show a defect.
+const noticeTime = 30 * time.Second
+
+// harm says whether the steps so far may have cost an application its locks, or a machine its power.
+type harm struct {
+	// possible never becomes false again.
+	possible atomic.Bool
+	// faultAt is the time of the newest step that was no work, zero before the first. Only take uses it.
+	faultAt time.Time
+}
+
+var (
+	// harmfulWork ends an application in a way that gets its machine fenced.
+	harmfulWork = []string{"mount crashes", "direct login stops or crashes"}
+	// bearableAlways and bearableWithStandby are the steps that S6, S10 or networking.md call harmless, if they are the only fault.
+	bearableAlways = []string{
+		"links delayed", "disks slow", "new connections blocked", "large packets dropped", "no fence route", "fence device faulty", "fencing paused",
+		"connections reset", "daemon restart", "setting changed", "expiry time changed", "node added or removed",
+	}
+	bearableWithStandby = []string{
+		"one link cut", "client port closed", "Raft port closed", "server stopped", "failover", "clean reboot", "disk replaced", "server removed and added",
+	}
+)
+
+// judge is called before each step.
+func (w *room) judge(s step) {
+	if !w.harm.possible.Load() && !w.isHarmless(s) {
+		w.log.Info("harm is possible from here on")
+		w.harm.possible.Store(true)
+	}
+	if !isAmong(workCards, s.what) {
+		w.harm.faultAt = time.Now()
+	}
+}
+
+func (w *room) isHarmless(s step) bool {
+	switch {
+	case isAmong(workCards, s.what):
+		return !slices.Contains(harmfulWork, s.what)
+	case w.harm.faultAt.IsZero():
+		return w.isBearable(s)
+	case s.what != "server stopped" || time.Since(w.harm.faultAt) < noticeTime || !w.promisesSpare():
+		return false
+	}
+	w.hit("spare server stopped")
+	return true
+}
+
+// isBearable reports whether a healthy cluster must take a step without harm.
+func (l layout) isBearable(s step) bool {
+	if s.delay > l.bearableDelay(s.what) {
+		return false
+	}
+	return slices.Contains(bearableAlways, s.what) || (l.lockServers >= 3 && slices.Contains(bearableWithStandby, s.what))
+}
+
+// bearableDelay returns 0 for a kind of step that has no delay.
+func (l layout) bearableDelay(what string) time.Duration {
+	return map[string]time.Duration{"links delayed": l.expiry() / 6, "disks slow": l.expiry() / 4}[what]
+}
+
+// promisesSpare reports whether the status says that any one lock server may fail, and can know that.
+func (w *room) promisesSpare() bool {
+	isUnsteady := func(d *defect) bool { return d.flaps }
+	if slices.ContainsFunc(w.defects.list(), isUnsteady) || slices.ContainsFunc(w.all, w.hasHiddenDefect) {
+		return false
+	}
+	return slices.ContainsFunc(w.cluster.Diagnose().Problems(time.Now()), func(p diagnosis.Problem) bool {
+		return strings.Contains(p.Effect, "Quorum survives ")
+	})
+}
+
+// hasHiddenDefect reports whether a node without a lock server has a defect of its network. Only lock servers probe each other,
+// so the status cannot know that.
+func (w *room) hasHiddenDefect(name string) bool {
+	return !slices.Contains(w.servers, name) && w.defects.isolate(name)
+}
+
+// watchForLoss fails the test if an application is told that a lock is lost while no harm is possible.
+func (w *room) watchForLoss(u *app, l *client.Lock) {
+	held := l.Context()
+	context.AfterFunc(held, func() {
+		if errors.Is(context.Cause(held), client.ErrLost) && u.ask.Err() == nil && !w.harm.possible.Load() {
+			w.stuck("%s has lost its lock to a fault that must be harmless", u.name)
+		}
+	})
+}

@@ -1,0 +1,86 @@
+//go:build e2e
+
+package noded
+
+import (
+	"slices"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/diagnosis"
+)
+
+const (
+	// falseWellLimit is for how long the status may name no problem while a node cannot run a job. It covers the time that the
+	// servers need to notice a defect.
+	falseWellLimit = 16 * time.Second
+	// harmlessJobLimit is how long a job may take while no harm is possible, whatever the status says.
+	harmlessJobLimit = time.Minute
+	probeLock        = "probe"
+)
+
+// probeNodes keeps running a job with a free lock on one node after the other.
+func (w *room) probeNodes() {
+	for i := 0; timing.Sleep(w.ctx, deckExpiry); i++ {
+		if m := w.live(w.nodes[i%len(w.nodes)]); m != nil && w.isLoggedIn(m.name) {
+			w.probe(m)
+		}
+	}
+}
+
+// probe returns when a boot has completed a job, has ended, or has an excuse.
+func (w *room) probe(m *machine) {
+	l := lockName{fencedSpace, probeLock}
+	if w.leasesOnly {
+		l.space = leasedSpace
+	}
+	began, explainedAt, done := time.Now(), time.Now(), make(chan struct{})
+	for w.live(m.name) == m && !w.hasHiddenDefect(m.name) && w.ctx.Err() == nil {
+		u := w.startApp(m.name, l, nil, func(_ *room, u *app) {
+			if u.runFreeJob() {
+				close(done)
+			}
+		})
+		if u == nil {
+			return
+		}
+		for !isClosed(u.over) && !w.hasHiddenDefect(m.name) && timing.Sleep(w.ctx, time.Second) && !isClosed(done) {
+			if !w.statusIsWell() {
+				explainedAt = time.Now()
+			}
+			if time.Since(explainedAt) > falseWellLimit {
+				w.stuck("the status has named no problem for %v, while %s could not run a job", falseWellLimit, m.name)
+			}
+			if time.Since(began) > harmlessJobLimit && !w.harm.possible.Load() {
+				w.stuck("%s has run no job for %v, after a fault that must be harmless", m.name, harmlessJobLimit)
+			}
+			if time.Since(began) > 2*harmlessJobLimit { // the other nodes need their turns
+				u.cancel()
+				return
+			}
+		}
+		if u.cancel(); isClosed(done) {
+			w.hit("job with a free lock")
+			return
+		}
+		timing.Sleep(w.ctx, time.Second)
+	}
+}
+
+// runFreeJob reports whether it has got its lock. NL conflicts with nothing, not even with what an earlier boot has left.
+func (u *app) runFreeJob() bool {
+	if !u.login(u.ask, client.ReleaseLocks) {
+		return false
+	}
+	space, err := u.node.Join(u.ask, u.lock.space, u.lock.options(u.lease))
+	if err == nil {
+		_, err = space.Lock(u.ask, u.lock.name, client.NL)
+	}
+	return err == nil
+}
+
+func (w *room) statusIsWell() bool {
+	isAbsent := func(p diagnosis.Problem) bool { return p.Kind == diagnosis.KindAbsent && p.Node == w.spare.Name }
+	return len(slices.DeleteFunc(w.readStatus().problems, isAbsent)) == 0
+}

@@ -91,6 +91,8 @@ type app struct {
 	careful bool
 	// direct: it has a direct login. fails: it ends by a crash or a withdrawal.
 	direct, fails atomic.Bool
+	// awaitsKill: it writes under a lease, which only the node daemon enforces.
+	awaitsKill atomic.Bool
 	// mounted: it has got a journal.
 	mounted atomic.Bool
 	// leaseRuns reports whether it may still write, and is nil unless it watches its own lease. The mutex of apps guards it.
@@ -200,6 +202,7 @@ func (w *room) released(u *app) { w.apps.disk.Released(u.machine.holder(u.name),
 // write relies on the lock of a program until that is to stop.
 func (w *room) write(u *app) {
 	w.granted(w.apps.disk, u, u.lock, nil)
+	u.awaitsKill.Store(u.lock.space == leasedSpace)
 	<-u.ask.Done()
 	w.released(u)
 }
@@ -235,6 +238,9 @@ func (u *app) acquire(ctx context.Context, options ...client.Option) *client.Loc
 // holdLock is a program that may become unable to speak while it has its lock.
 func (w *room) holdLock(u *app) {
 	how := oneOf(u.rnd, append([]string{"", ""}, muteWays...)...)
+	if how == "children" && u.leased && w.layout.searchTime > deckExpiry/12 { // nodes.md: the search for an orphan can outlast the margin of a lease
+		how = "exec"
+	}
 	if !u.login(u.ask, client.ReleaseLocks) {
 		return
 	}

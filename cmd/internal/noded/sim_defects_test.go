@@ -373,9 +373,13 @@ func (w *room) stopServer(s step) *defect {
 	return &defect{at: []string{name}, undo: release}
 }
 
+// switchOff cuts the power of a machine. For odd choices it shuts a node down first.
 func (w *room) switchOff(s step) *defect {
 	name := w.anyMachine(s)
 	release := w.power.hold(name)
+	if s.choices%2 == 1 {
+		w.shutDown(name, oneOf(s.rnd, 0, upTo(s.rnd, 3000)))
+	}
 	if !w.cut(name, 0) {
 		release()
 		return nil

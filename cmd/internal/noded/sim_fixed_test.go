@@ -30,7 +30,7 @@ var fixedSchedules = []struct {
 		{what: "daemon restart", node: "n1", patient: true, pause: 4000 * ms},
 		{what: "death", node: "n1"},
 	}}},
-	{"leased jobs are killed across a restart", "SIGKILL", schedule{1, layout{lockServers: 1, leasesOnly: true, lease: 4000 * ms}, []step{
+	{"leased jobs are killed across a restart", "SIGKILL", schedule{1, layout{lockServers: 1, leasesOnly: true, lease: 4000 * ms, searchTime: 100 * ms}, []step{
 		{what: "lock", node: "n1", choices: 1, patient: true},
 		{what: "lock", node: "n1", choices: 2},
 		{what: "lock", node: "n1", choices: 3},
@@ -97,6 +97,10 @@ var fixedSchedules = []struct {
 		{what: "machine off", node: "n1", at: atStandby, length: 1000 * ms},
 		{what: "new connections blocked", node: "n1", at: atMaster, pause: 2000 * ms},
 		{what: "power cycle", node: "n2"},
+	}}},
+	{"a blocked master stays for its own node", "blocked master stopped", schedule{1, layout{lockServers: 3, combined: true, lease: 4000 * ms}, []step{
+		{what: "new connections blocked", node: "lk1", at: atMaster, patient: true},
+		{what: "locks on all nodes", node: "lk1", pause: 45000 * ms},
 	}}},
 	{"one server is left", "most disks lost", schedule{1, layout{lockServers: 3, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},

@@ -257,8 +257,8 @@ func (w *room) obey(status *gulmv1.StatusReply) {
 	}
 }
 
-// stopBlockedMaster follows limitations.md: a master that can make no connections may stay while a rebooted server lacks its vote.
-// The status must name it, and its stop must end the problem.
+// stopBlockedMaster follows limitations.md: a master that can make no connections stays for the sake of its own node, or while a
+// rebooted server lacks its vote. The status must name it, and its stop must end the problem.
 func (w *room) stopBlockedMaster(status *gulmv1.StatusReply) {
 	name, since := status.GetServer(), &w.operator.blockedSince
 	isNamed := slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool {
@@ -271,13 +271,15 @@ func (w *room) stopBlockedMaster(status *gulmv1.StatusReply) {
 		s := w.cluster.Server(other)
 		return s != nil && s.Status().Doubtful
 	})
+	mayStay := lacksVote || w.isLoggedIn(name)
 	switch {
-	case !isNamed || !isBlocked || !lacksVote:
+	case !isNamed || !isBlocked || !mayStay:
 		*since = time.Time{}
 	case since.IsZero():
 		*since = time.Now()
-	case time.Since(*since) > time.Minute:
+	case time.Since(*since) > noticeTime:
 		w.hit("blocked master stopped")
+		w.harm.possible.Store(true)
 		breaks((*room).stopServer)(w, step{what: "server stopped", at: name, rnd: w.seed.Rand("blocked master")})
 	}
 }

@@ -58,6 +58,7 @@ func (w *room) keepPowered() {
 	for checked := uint64(0); w.ctx.Err() == nil; timing.Sleep(w.ctx, 200*time.Millisecond) {
 		w.startMachines()
 		w.checkTold()
+		w.checkKills()
 		checked = w.checkSnapshot(checked)
 		if len(w.defects.list()) > 0 {
 			w.excuseIsolated()

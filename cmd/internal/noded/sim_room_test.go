@@ -57,7 +57,7 @@ func newRoom(s *simulation, l layout) *room {
 		opt.Agent, opt.Fencer = fence.WatchdogAgent, s.guard
 	}
 	s.downtime, s.retryPause = 200, 500*time.Millisecond // most of the CPU time goes into new connections
-	s.exitTime, s.searchTime = upTo(s.seed.Rand("exit"), 50), upTo(s.seed.Rand("search"), 100)
+	s.exitTime, s.searchTime = upTo(s.seed.Rand("exit"), 50), l.searchTime
 	s.build(opt)
 	s.log.Info("layout", "is", l)
 

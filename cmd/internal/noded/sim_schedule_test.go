@@ -54,6 +54,8 @@ type layout struct {
 	// recipe is a key in runRecipes, or empty.
 	recipe string
 	lease  time.Duration
+	// searchTime is how long a node daemon needs to search all processes of its machine.
+	searchTime time.Duration
 }
 
 // step is a card with all its choices.
@@ -161,6 +163,7 @@ func drawLayout(rnd *rand.Rand) layout {
 		recipe: oneOf(rnd, "", "", "", "slots", "coprocesses", "leaders"),
 		lease:  oneOf(rnd, 4*time.Second, 4*time.Second, 12*time.Second, 12*time.Second, 40*time.Second),
 	}
+	l.searchTime = anyOrder(rnd, 3*time.Millisecond, 3*time.Second)
 	l.witness = l.combined && l.lockServers >= 3 && rnd.IntN(3) == 0
 	l.watchdogs = !l.leasesOnly && rnd.IntN(6) == 0
 	l.eager = l.eager || l.watchdogs // a watchdog often proves nothing

@@ -34,6 +34,7 @@ type overview struct {
 
 var (
 	fenceWords  = regexp.MustCompile(`(?i)\bfenc(e|ing)`)
+	textGap     = regexp.MustCompile(`\S  +\S| [,;:)]| \.(\s|$)|\( |\(\)|%!|<nil>|\{[a-z]+\}`)
 	fenceDenial = regexp.MustCompile(`without a fence|no fence|no machine is fenced|nothing is expired or fenced`)
 )
 
@@ -47,7 +48,11 @@ var untruths = []untruth{
 	}},
 	{"a cluster with leases only fences", 0, func(w *room, _ overview, p diagnosis.Problem) bool {
 		isPause := p.Kind == diagnosis.KindPausedForWork || p.Kind == diagnosis.KindPaused // the command has that word
-		return w.leasesOnly && !isPause && fenceWords.MatchString(fenceDenial.ReplaceAllString(p.What+" "+p.Remedy, ""))
+		return w.leasesOnly && !isPause && fenceWords.MatchString(fenceDenial.ReplaceAllString(p.Title+" "+p.Effect, ""))
+	}},
+	{"a value is missing", 0, func(_ *room, _ overview, p diagnosis.Problem) bool {
+		hasGap := func(s diagnosis.Step) bool { return textGap.MatchString(s.Text) || textGap.MatchString(s.Command) }
+		return textGap.MatchString(p.Title) || textGap.MatchString(p.Effect) || slices.ContainsFunc(p.Steps, hasGap)
 	}},
 	{"a machine is to stay off and to start", 0, func(_ *room, r overview, p diagnosis.Problem) bool {
 		startsIt := func(s diagnosis.Step) bool { return s.Command == startCommand && strings.Contains(s.Text, p.Node) }

@@ -76,9 +76,14 @@ func (t *target) trySeed(ctx context.Context, first int, exact bool) outcome {
 		args = append(args, "-test.cpu=1", "-test.parallel=1")
 		flags = ` -overlay "$(go run ` + seededTool + `)" -vet=off -cpu 1 -parallel 1`
 	}
+	// The seeded runtime reads only the first seed, so a later schedule would run in another order when it is repeated alone.
+	count := ""
+	if t.name == simulator {
+		args, count = append(args, "-schedules=1"), " -schedules 1"
+	}
 	out, err := t.execute(ctx, []string{seed}, args...)
 	if err != nil {
-		return outcome{output: out, replay: fmt.Sprintf("%s go test -count=1 -tags %s%s %s -run '^%s$'", seed, t.tags(), flags, t.dir, t.name)}
+		return outcome{output: out, replay: fmt.Sprintf("%s go test -count=1 -tags %s%s %s -run '^%s$'%s", seed, t.tags(), flags, t.dir, t.name, count)}
 	}
 	return outcome{output: out, skipped: t.wasSkipped(out)}
 }

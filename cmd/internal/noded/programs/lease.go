@@ -48,9 +48,6 @@ func newLeaseDeadlines(lease, expiry time.Duration) LeaseDeadlines {
 	return LeaseDeadlines{kill - min(endGrace, kill/endShare), kill}
 }
 
-// isEnding reports whether a silence has reached the first deadline.
-func (d LeaseDeadlines) isEnding(silence time.Duration) bool { return d.Kill != 0 && silence >= d.Term }
-
 func killMargin(expiry time.Duration) time.Duration { return expiry - timing.LostSilence(expiry) }
 
 // withLead returns the silence by which SIGKILL is due on a node with so many jobs.
@@ -99,28 +96,6 @@ func (p *Programs) guardLeases() {
 			p.guardAll()
 		}
 	}
-}
-
-// mayBeDue is false only if guardAll would give no order. A pass costs a goroutine and system calls for each session.
-func (p *Programs) mayBeDue() bool {
-	crowd := p.crowd()
-	if crowd == 0 {
-		return false
-	}
-	silence, now := p.readSilence(), p.kernel.Uptime()
-	lasts := withLead(silence.lasts, crowd)
-	if p.jobs.HasOverdue(lasts) {
-		return true
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, r := range p.byID {
-		leaseEnds := r.Lease.isEnding(lasts) || r.Terms.Exec.Lease.isEnding(lasts)
-		if leaseEnds || r.Terms.isOverdue(now) || r.Ending.Reason != 0 || r.Daemon != silence.session {
-			return true
-		}
-	}
-	return false
 }
 
 // guardAll starts a pass over the sessions that have a deadline or a job.

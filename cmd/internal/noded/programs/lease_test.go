@@ -255,6 +255,7 @@ func TestGuard_StartsAPassOnlyAtADeadline(t *testing.T) {
 func TestGuard_StartsAPassWithoutSilence(t *testing.T) {
 	for name, change := range map[string]func(*Record){
 		"an earlier session":   func(r *Record) { r.Daemon-- },
+		"a later session":      func(r *Record) { r.Daemon++ },
 		"the maximum run time": func(r *Record) { r.Terms.Until = 1 },
 		"a grace period":       func(r *Record) { r.Ending.Reason = leaseExpiring },
 	} {
@@ -267,4 +268,21 @@ func TestGuard_StartsAPassWithoutSilence(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestGuard_ReadsTheRecordsOnlyAfterTheirUse(t *testing.T) {
+	withManualPasses(t, func(d *direct) {
+		d.loggedIn(client.ReleaseLocks, 0)
+		p := d.programs
+		p.kernel = silentKernel{session: nodeSession.Number, lasts: time.Minute}
+		if p.mayBeDue() {
+			d.t.Error("a pass is due without a lease")
+		}
+		if kept := p.mu.outlook; kept == nil || p.mayBeDue() || p.mu.outlook != kept {
+			d.t.Error("the records were read again, although nothing has used them")
+		}
+		if d.loggedIn(client.ReleaseLocks, 11*time.Second); !p.mayBeDue() {
+			d.t.Error("no pass is due for the lease of a new session")
+		}
+	})
 }

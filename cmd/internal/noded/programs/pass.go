@@ -45,10 +45,7 @@ func (p *Programs) kill(sessions []*Record, decide judge) {
 
 // crowd returns the number of sessions, or of leased jobs if that is larger. Unlike jobs, sessions remain after their kill in an outage.
 func (p *Programs) crowd() int {
-	leased := p.jobs.Leased()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return max(len(p.byID), leased)
+	return max(p.outlook().records, p.jobs.Leased())
 }
 
 // startKill is kill in the background.

@@ -79,7 +79,7 @@ type Programs struct {
 	// background counts the goroutines of inBackground.
 	background atomic.Int32
 
-	mu   sync.Mutex
+	mu   recordsMutex
 	byID map[string]*Record
 	// failed are programs that have ended although their end means the failure of the node.
 	failed []string

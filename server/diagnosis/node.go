@@ -241,3 +241,11 @@ func (c *Cluster) isIn(name string, state gulmv1.NodeState) bool {
 		return n.GetName() == name && n.GetState() == state
 	})
 }
+
+// wasFenced is false for a node whose expiry has ended without a fence, although the protocol gives that the same state.
+func (c *Cluster) wasFenced(name string) bool {
+	return slices.ContainsFunc(c.Best.GetNodes(), func(n *gulmv1.Node) bool {
+		timedOut := n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_LEASE_ENDED
+		return n.GetName() == name && n.GetState() == gulmv1.NodeState_NODE_STATE_FENCED && !timedOut
+	})
+}

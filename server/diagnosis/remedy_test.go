@@ -56,6 +56,9 @@ func TestRemedies_agree(t *testing.T) {
 	addingByField := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
 		s.Waits = append(s.Waits, &gulmv1.Wait{Kind: string(diagnosis.KindServerChange), Text: "other words", Step: "add", StepServer: "lk3"})
 	}
+	ended := func(how gulmv1.FenceState) change {
+		return node(&gulmv1.Node{Name: "lk3", Server: true, State: gulmv1.NodeState_NODE_STATE_FENCED, Fence: &gulmv1.Fence{State: how}})
+	}
 	restored := func(outcome string) change {
 		return node(&gulmv1.Node{
 			Name: "lk3", Server: true, Unaccounted: true, State: gulmv1.NodeState_NODE_STATE_EXPIRED,
@@ -73,6 +76,8 @@ func TestRemedies_agree(t *testing.T) {
 		"a start ends the fence":  {[]change{down(2), unfenceable(server)}, "start it", "stays off"},
 		"dead machine":            {[]change{down(2), absent("lk3")}, "start lock_gulmd.*Node lk3 failed", "gulm_noded|offline"},
 		"two dead machines":       {[]change{down(2), absent("fs4")}, "start lock_gulmd.*start gulm_noded", "wait"},
+		"fenced machine":          {[]change{down(2), ended(gulmv1.FenceState_FENCE_STATE_SUCCEEDED)}, "After its fence, lk3 may still be booting", "stays off"},
+		"timed out, no fence":     {[]change{down(2), ended(gulmv1.FenceState_FENCE_STATE_LEASE_ENDED)}, "start it", "fence|booting"},
 		"not expired yet":         {[]change{down(2), silent}, "start it.*no contact", "wait"},
 		"running machine":         {[]change{absent("lk3")}, "start its node daemon", "the machine"},
 		"needed, another is down": {[]change{down(1), needed}, "start another lock server, unless one is booting.*fence pause.*Reset lk3.*ack lk3", "wait until"},

@@ -69,7 +69,7 @@ var (
 	acknowledge = asAdmin("Make sure that {node} is off and stays off, then acknowledge the fence", ackCommand)
 	// resetDespiteQuorum is the last resort for a failed machine whose lock server is needed.
 	resetDespiteQuorum = []Step{
-		asAdmin("If no other server can become ready, {node} needs a reset. That stops the lock service until it has booted, and counts as possible log loss. So first protect nodes with a watchdog", "gulm_tool fence pause --reason reset"),
+		asAdmin("If no other server can become ready, {node} needs a reset. That stops the lock service until it has booted, and can count as possible log loss. So first protect nodes with a watchdog", "gulm_tool fence pause --reason reset"),
 		asAdmin("Reset {node}, make sure that it has booted, and resume fencing", "gulm_tool fence resume"),
 		asAdmin("Only if you have reset {node} and this problem remains, acknowledge the reset", ackCommand),
 	}

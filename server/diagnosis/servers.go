@@ -147,7 +147,7 @@ func (c *Cluster) missingServers() []finding {
 			f.details = append(f.details, "Start "+name+" only with an empty data directory",
 				fmt.Sprintf(`If it is new, run "ssh root@%s gulm_tool join - <%[1]s.bundle" in the operator's directory instead`, name))
 		}
-		if c.isIn(name, gulmv1.NodeState_NODE_STATE_FENCED) {
+		if c.wasFenced(name) {
 			f.details = append(f.details, "After its fence, "+name+" may still be booting")
 		}
 	}

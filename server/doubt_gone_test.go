@@ -82,7 +82,7 @@ func TestDoubt_serverGoneIsFencedAtOnce(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Nodes: 2, FenceServers: true}, func(t *testing.T, w *world) {
 		gone, served := serverGone(w)
 		time.Sleep(10 * time.Second)
-		if text := strings.Join(w.status(w.Master()).GetWaitingFor(), "\n"); !strings.Contains(text, "to fence "+gone+" at once: gulm_tool expire NAME") {
+		if text := strings.Join(w.status(w.Master()).GetWaitingFor(), "\n"); !strings.Contains(text, "to fence "+gone+" at once: gulm_tool expire --reason TEXT "+gone) {
 			t.Errorf("status says %q", text)
 		}
 		_, err := w.admin(w.Master()).ForceExpire(t.Context(), &gulmv1.ForceExpireRequest{Node: gone, Reason: "broken", Operator: "root"})

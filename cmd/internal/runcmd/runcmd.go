@@ -92,7 +92,7 @@ Exit status:
 
 // Remedies for the commands that talk only to the node daemon. The general ones are about lock servers and their certificates.
 const (
-	daemonAdvice = "systemctl status gulm_noded shows whether the node daemon runs and reaches the lock servers"
+	daemonAdvice = "systemctl status gulm_noded shows whether the node daemon runs, and gulm_tool status whether the lock servers grant locks"
 	socketAdvice = "check in gulm_noded.toml which users may use this socket and lockspace"
 )
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -32,7 +33,7 @@ func (t *Doubt) Describe(s *state.State) string {
 	}
 	if ahead := t.Ahead(s); len(ahead) > 0 {
 		text += fmt.Sprintf("; node %s has seen lost entries and must be reset: unless it is fenced automatically, "+
-			"reboot it, or power it off and run gulm_tool ack NAME", strings.Join(ahead, ", "))
+			"reboot it, or power it off and run gulm_tool ack %s", strings.Join(ahead, ", "), operand(ahead))
 	}
 	if nodes = slices.DeleteFunc(nodes, func(node string) bool { return t.IsAhead(s, node) }); len(nodes) == 0 {
 		return text
@@ -109,10 +110,18 @@ func remedies(s *state.State, nodes []string) (text string) {
 		}
 	}
 	if len(loggedIn) > 0 {
-		text += fmt.Sprintf("; to fence %s at once: gulm_tool expire NAME --reason TEXT", strings.Join(loggedIn, ", "))
+		text += fmt.Sprintf("; to fence %s at once: gulm_tool expire --reason TEXT %s", strings.Join(loggedIn, ", "), operand(loggedIn))
 	}
 	if len(others) > 0 {
-		text += fmt.Sprintf("; if %s is off: gulm_tool ack NAME", strings.Join(others, ", "))
+		text += fmt.Sprintf("; if %s is off: gulm_tool ack %s", strings.Join(others, ", "), operand(others))
 	}
 	return text
+}
+
+// operand returns the last argument of a command that takes one of the nodes: a placeholder if there are several.
+func operand(nodes []string) string {
+	if len(nodes) > 1 {
+		return "NAME"
+	}
+	return escape.Operands(nodes...)
 }

@@ -56,6 +56,8 @@ type apps struct {
 	last map[lockName]grant
 	// grants counts them. It stands in for the tokens, which are not checked here.
 	grants uint64
+	// holds has the newest minimum hold of each lock.
+	holds map[lockName]minimumHold
 }
 
 type grant struct {
@@ -64,7 +66,7 @@ type grant struct {
 }
 
 func newApps(seed uint64) apps {
-	return apps{disk: gulmtest.NewDisk(seed), fs: gulmtest.NewDisk(seed), last: map[lockName]grant{}}
+	return apps{disk: gulmtest.NewDisk(seed), fs: gulmtest.NewDisk(seed), last: map[lockName]grant{}, holds: map[lockName]minimumHold{}}
 }
 
 // app is an application.
@@ -75,6 +77,8 @@ type app struct {
 	rnd  *rand.Rand
 	// lease is that of leasedSpace.
 	lease time.Duration
+	// minHold is set before its login.
+	minHold time.Duration
 	// leased: it was started for a lock in leasedSpace.
 	leased bool
 	// untold is the lock of one that listens for callbacks, until the first.
@@ -201,6 +205,8 @@ func (w *room) released(u *app) { w.apps.disk.Released(u.machine.holder(u.name),
 
 // write relies on the lock of a program until that is to stop.
 func (w *room) write(u *app) {
+	w.checkHold(u)
+	w.noteHold(u, u.minHold)
 	w.granted(w.apps.disk, u, u.lock, nil)
 	u.awaitsKill.Store(u.lock.space == leasedSpace)
 	<-u.ask.Done()
@@ -289,12 +295,13 @@ func (u *app) runOptions(more ...client.RunOption) []client.RunOption {
 
 // runLocked is a job with a minimum hold, which ends by itself or when it is told to.
 func (w *room) runLocked(u *app) {
-	hold, length := oneOf(u.rnd, 0, time.Second, 4*time.Second), oneOf(u.rnd, 0, time.Second, time.Hour, time.Hour)
+	u.minHold = oneOf(u.rnd, 0, time.Second, 4*time.Second)
+	length := oneOf(u.rnd, 0, time.Second, time.Hour, time.Hour)
 	_ = client.RunLocked(u.ask, u.lock.name, func(context.Context) error { // it fails if its machine does
 		defer time.AfterFunc(length, u.cancel).Stop()
 		w.write(u)
 		return nil
-	}, u.runOptions(client.WithMinHold(hold))...)
+	}, u.runOptions(client.WithMinHold(u.minHold))...)
 }
 
 // leaveOrphan is a program that leaves its lock to the machine, where the work goes on. Another one releases it later.

@@ -94,17 +94,17 @@ func (w *room) longestExpiry() time.Duration {
 
 // upgradeStep restarts one lock server after the other with the newest program, beside the following steps, and then finishes the upgrade.
 func (w *room) upgradeStep(s step) bool {
+	if w.operator.upgrading.Swap(true) { // a second one could finish the upgrade during a rollback
+		return false
+	}
 	w.running.Go(func() {
 		for _, name := range gulmtest.Deal(s.rnd, w.servers, len(w.servers)) {
-			w.cluster.InstallLevel(name, codec.Newest)
-			for !w.power.mayCut(name) && w.ctx.Err() == nil {
-				time.Sleep(time.Second)
+			w.install(s, name, codec.Newest)
+			if s.rnd.IntN(3) == 0 {
+				w.hit("server rolled back")
+				w.install(s, name, codec.Newest-1)
+				w.install(s, name, codec.Newest)
 			}
-			release := w.power.hold(serverOn(name))
-			w.shutDownServer(name)
-			w.crashServer(name, 0)
-			release()
-			timing.Sleep(w.ctx, anyOrder(s.rnd, time.Second/2, 5*time.Second))
 		}
 		for timing.Sleep(w.ctx, time.Second) { // also after a success, which may be lost
 			if _, err := callMaster(w, gulmv1.AdminServiceClient.FinishUpgrade, &gulmv1.FinishUpgradeRequest{Operator: "operator", Level: codec.Newest}); err == nil {
@@ -113,6 +113,19 @@ func (w *room) upgradeStep(s step) bool {
 		}
 	})
 	return true
+}
+
+// install restarts a lock server with the program of a level, and pauses.
+func (w *room) install(s step, name string, level uint32) {
+	w.cluster.InstallLevel(name, level)
+	for !w.power.mayCut(name) && w.ctx.Err() == nil {
+		time.Sleep(time.Second)
+	}
+	release := w.power.hold(serverOn(name))
+	w.shutDownServer(name)
+	w.crashServer(name, 0)
+	release()
+	timing.Sleep(w.ctx, anyOrder(s.rnd, time.Second/2, 5*time.Second))
 }
 
 // replaceDiskStep empties the data directory of a lock server.

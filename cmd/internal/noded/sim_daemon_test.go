@@ -214,6 +214,7 @@ func (m *machine) serving() *nodeDaemon {
 
 // stopDaemon sends SIGTERM to the node daemon, and reports whether there is one.
 func (m *machine) stopDaemon() bool {
+	m.stops.Add(1)
 	if d := m.serving(); d != nil && m.sim.fault == daemonFirst {
 		m.killed.Go(func() { d.logoutFirst(m.ctx) })
 		return true

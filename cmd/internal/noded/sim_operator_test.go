@@ -35,6 +35,8 @@ const (
 type operator struct {
 	// gaveUp: the cluster is stuck, and the test has failed.
 	gaveUp atomic.Bool
+	// upgrading: a step has begun the rolling upgrade.
+	upgrading atomic.Bool
 	// pauses counts the steps for which fencing stays paused.
 	pauses atomic.Int32
 	// raise is the most by which steps have made the expiry time longer, in nanoseconds.

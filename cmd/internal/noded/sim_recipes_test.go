@@ -59,12 +59,13 @@ func (w *room) writeAWhile(u *app) {
 
 // useSlot writes to the block of its slot, so more than deckSlots holders would be two writers of one block.
 func (w *room) useSlot(u *app) {
+	u.minHold = oneOf(u.rnd, 0, time.Second)
 	_ = client.RunLocked(u.ask, u.lock.name, func(ctx context.Context) error { // it fails if its machine does
 		w.hit("slot taken")
 		u.lock.name = jobname.Slots(u.lock.name, deckSlots)[client.SlotFrom(ctx)-1]
 		w.writeAWhile(u)
 		return nil
-	}, u.runOptions(client.WithSlots(deckSlots), client.WithMinHold(oneOf(u.rnd, 0, time.Second)))...)
+	}, u.runOptions(client.WithSlots(deckSlots), client.WithMinHold(u.minHold))...)
 }
 
 // serve is a coprocess. At its grant, it sends a check to each earlier one that still runs. Only with a lease can there be

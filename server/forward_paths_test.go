@@ -150,15 +150,15 @@ func TestForward_OnlyADistantStandbyIsLeft(t *testing.T) {
 // applications, since it cannot tell a cut from a master that has become slow. It must still be in time for the master.
 func TestForward_DistantStandbyPreventsTheExpiry(t *testing.T) {
 	for _, roundTrip := range []time.Duration{expiry / 20, expiry / 10, expiry / 6} {
-		for phase := range time.Duration(3) {
-			t.Run(fmt.Sprint(roundTrip, "/", int(phase)), func(t *testing.T) {
+		for _, phase := range []time.Duration{0, expiry / 12, expiry / 6} {
+			t.Run(fmt.Sprint(roundTrip, "/", phase), func(t *testing.T) {
 				bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 					w.boot("n1")
 					master := w.Master()
 					distant := w.others(master)[0]
 					w.Net.SetDelay(distant, master, roundTrip/2, 0)
 					w.Net.SetDelay(master, distant, roundTrip/2, 0)
-					time.Sleep(2*expiry + phase*expiry/12)
+					time.Sleep(2*expiry + phase)
 					w.onlyReaches("n1", distant)
 					time.Sleep(3 * expiry)
 					w.checkNoneExpired()

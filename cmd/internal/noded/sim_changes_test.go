@@ -79,7 +79,7 @@ var allowedMisses = regexp.MustCompile(`allowed_misses = \d+`)
 
 // expiryStep stays within the lease, beyond which no job could start.
 func (w *room) expiryStep(s step) bool {
-	expiry := min(w.expiry()*oneOf[time.Duration](s.rnd, 1, 2, 4), w.lease)
+	expiry := min(oneOf(s.rnd, w.expiry(), 2*w.expiry(), 4*w.expiry()), w.lease)
 	w.operator.raise.Store(max(w.operator.raise.Load(), int64(expiry-w.expiry())))
 	return w.configure(func(files ccs.Source) (ccs.Source, error) {
 		files.Cluster = allowedMisses.ReplaceAll(files.Cluster, fmt.Append(nil, "allowed_misses = ", int(3*expiry/w.expiry())-1))

@@ -33,7 +33,7 @@ func (t *Doubt) Describe(s *state.State) string {
 	}
 	if ahead := t.Ahead(s); len(ahead) > 0 {
 		text += fmt.Sprintf("; node %s has seen lost entries and must be reset: unless it is fenced automatically, "+
-			"reboot it, or power it off and run gulm_tool ack %s", strings.Join(ahead, ", "), operand(ahead))
+			"reboot it, or power it off and run gulm_tool ack %s", strings.Join(ahead, ", "), escape.Operands(operand(ahead)))
 	}
 	if nodes = slices.DeleteFunc(nodes, func(node string) bool { return t.IsAhead(s, node) }); len(nodes) == 0 {
 		return text
@@ -110,10 +110,10 @@ func remedies(s *state.State, nodes []string) (text string) {
 		}
 	}
 	if len(loggedIn) > 0 {
-		text += fmt.Sprintf("; to fence %s at once: gulm_tool expire --reason TEXT %s", strings.Join(loggedIn, ", "), operand(loggedIn))
+		text += fmt.Sprintf("; to fence %s at once: gulm_tool expire --reason TEXT %s", strings.Join(loggedIn, ", "), escape.Operands(operand(loggedIn)))
 	}
 	if len(others) > 0 {
-		text += fmt.Sprintf("; if %s is off: gulm_tool ack %s", strings.Join(others, ", "), operand(others))
+		text += fmt.Sprintf("; if %s is off: gulm_tool ack %s", strings.Join(others, ", "), escape.Operands(operand(others)))
 	}
 	return text
 }
@@ -123,5 +123,5 @@ func operand(nodes []string) string {
 	if len(nodes) > 1 {
 		return "NAME"
 	}
-	return escape.Operands(nodes...)
+	return nodes[0]
 }

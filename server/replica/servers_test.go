@@ -268,6 +268,37 @@ func TestServers_LoneVoterInDoubt(t *testing.T) {
 	})
 }
 
+// TestServers_NewcomerOfALoneVoterLosesPower: its list of servers has one voter too, but its term must not jump. Raft asks it for no
+// vote, so a leader would never learn that term, and would be deposed by each of its answers.
+func TestServers_NewcomerOfALoneVoterLosesPower(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		defer c.close()
+		leader := c.leader()
+		c.propose(leader, "a")
+		c.establish()
+		c.configure(peersAt("lk1", "lk2")...)
+		c.members["lk2"] = &member{name: "lk2", disk: NewMemory()}
+		c.start("lk2")
+		disk, err := leader.r.ShowDisk("lk2")
+		must(t, err)
+		c.admit("lk2", disk.Generation)
+		must(t, leader.r.raft.AddNonvoter("lk2", "lk2", 0, 0).Error())
+		time.Sleep(10 * time.Second)
+		term := leader.r.Status().Term
+		if got := c.members["lk2"].r.Status().Term; got != term {
+			t.Fatalf("the new server is in term %d, and the leader in %d", got, term)
+		}
+
+		c.powerCut("lk2", 0)
+		c.start("lk2")
+		time.Sleep(10 * time.Second)
+		if s := leader.r.Status(); !s.Leading || s.Term != term {
+			t.Errorf("the leader of term %d is in term %d, and leads: %t", term, s.Term, s.Leading)
+		}
+	})
+}
+
 // TestServers_AwayDuringChanges: a server that was away while others came and went is enough to
 // elect a master, with one of those that it does not know.
 func TestServers_AwayDuringChanges(t *testing.T) {

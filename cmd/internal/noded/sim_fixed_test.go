@@ -107,6 +107,11 @@ var fixedSchedules = []struct {
 		{what: "most disks lost", node: "lk1", pause: 1000 * ms},
 		{what: "all machines shut down", node: "lk1"},
 	}}},
+	{"watchdogs reset a machine while its server is being added", "reset by the watchdog", schedule{392525631, layout{
+		lockServers: 3, combined: true, witness: true, watchdogs: true, eager: true, anyMajority: true, lease: 4000 * ms, searchTime: 143 * ms,
+	}, []step{
+		{what: "most disks lost", node: "lk2", choices: 531411, patient: true, pause: 10 * ms},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

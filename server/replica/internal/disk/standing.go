@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -66,7 +67,7 @@ func OpenStanding(cfg Config, d *Disk, id *Identity) (*election.Standing, error)
 		}
 	}
 
-	if err := now.Raise(d.Stable, old, !now.Trusted && d.isLone()); err != nil {
+	if err := now.Raise(d.Stable, old, !now.Trusted && d.loneVoter() == cfg.Server); err != nil {
 		return nil, errors.Join(err, keeper.Close())
 	}
 	err = keeper.Save(now.Encode())
@@ -79,10 +80,14 @@ func OpenStanding(cfg Config, d *Disk, id *Identity) (*election.Standing, error)
 	return election.NewStanding(keeper, now, reason, unproven, began), nil
 }
 
-// isLone reports whether this server is the only one with a vote.
-func (d *Disk) isLone() bool {
-	_, servers := d.NewestServers()
-	return countVoters(servers) == 1
+// loneVoter returns the only server with a vote, "" if there are several or none. It is another one while this server is being added.
+func (d *Disk) loneVoter() string {
+	_, all := d.NewestServers()
+	voters := slices.DeleteFunc(slices.Clone(all.Servers), func(s raft.Server) bool { return s.Suffrage != raft.Voter })
+	if len(voters) != 1 {
+		return ""
+	}
+	return string(voters[0].ID)
 }
 
 // NewestServers returns the newest list of servers in the log and snapshots, and its place there. An
@@ -100,16 +105,6 @@ func (d *Disk) NewestServers() (storage.Position, raft.Configuration) {
 		return storage.Position{}, raft.Configuration{}
 	}
 	return storage.Position{Term: snaps[0].Term, Index: snaps[0].ConfigurationIndex}, snaps[0].Configuration
-}
-
-func countVoters(c raft.Configuration) int {
-	n := 0
-	for _, srv := range c.Servers {
-		if srv.Suffrage == raft.Voter {
-			n++
-		}
-	}
-	return n
 }
 
 // openKeeper opens the place of the mark and fills in the boot ID.
@@ -183,7 +178,7 @@ func (d *Disk) holdsServers(id *Identity, end storage.Position) (bool, error) {
 		return id.Roster.Version == 0, nil
 	case r.Generation == id.Generation && !end.Before(r.Servers):
 		return true, nil
-	case d.isLone():
+	case d.loneVoter() != "":
 		return false, d.Damaged("the disk is an old one, or an old copy: other servers have a vote since")
 	}
 	return false, nil

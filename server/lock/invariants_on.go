@@ -16,6 +16,9 @@ type sampled struct{ calls int }
 // stays in proportion to the calls.
 func (t *Table) mustHold() {
 	const always, each = 512, 16
+	if t.retained.Thawing() { // ReleaseRetained follows within the same command, and checks
+		return
+	}
 	t.sampled.calls++
 	if n := t.locks.Used(); n > always && t.sampled.calls < n/each {
 		return

@@ -203,14 +203,14 @@ func (t *Table) Open(s Session, id member.NodeID) {
 // node with the same successor takes each of them over when it requests it. With "" it leaves none, but
 // those that it was about to take over stay with the node.
 func (t *Table) SetSuccessor(s Session, successor string) {
-	if invariants {
-		defer t.mustHold()
-	}
 	o := t.session(s)
 	if o == nil {
 		return
 	}
 	if successor == "" && t.converting > 0 { // without a walk over the session's locks
+		if invariants { // only here: a table that is being restored gets its successors before its lockspaces
+			defer t.mustHold()
+		}
 		touched := t.endLocks(o, func(l *lockRecord) fate {
 			if l.isTakenOver() {
 				return retain

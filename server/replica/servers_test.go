@@ -268,27 +268,32 @@ func TestServers_LoneVoterInDoubt(t *testing.T) {
 	})
 }
 
-// TestServers_NewcomerOfALoneVoterLosesPower: its list of servers has one voter too, but its term must not jump. Raft asks it for no
-// vote, so a leader would never learn that term, and would be deposed by each of its answers.
+// addWithoutVote returns a new server that has the log, but no vote.
+func (c *cluster) addWithoutVote(leader *member, name string) *member {
+	c.propose(leader, "a")
+	c.establish()
+	c.configure(peersAt(append(c.voters(), name)...)...)
+	c.members[name] = &member{name: name, disk: NewMemory()}
+	c.start(name)
+	disk, err := leader.r.ShowDisk(name)
+	must(c.t, err)
+	c.admit(name, disk.Generation)
+	must(c.t, leader.r.raft.AddNonvoter(raft.ServerID(name), raft.ServerAddress(name), 0, 0).Error())
+	time.Sleep(10 * time.Second)
+	if got, want := c.members[name].r.Status().Term, leader.r.Status().Term; got != want {
+		c.t.Fatalf("the new server is in term %d, and the leader in %d", got, want)
+	}
+	return c.members[name]
+}
+
+// TestServers_NewcomerOfALoneVoterLosesPower: its list of servers has one voter too, but its term must not jump.
 func TestServers_NewcomerOfALoneVoterLosesPower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		defer c.close()
 		leader := c.leader()
-		c.propose(leader, "a")
-		c.establish()
-		c.configure(peersAt("lk1", "lk2")...)
-		c.members["lk2"] = &member{name: "lk2", disk: NewMemory()}
-		c.start("lk2")
-		disk, err := leader.r.ShowDisk("lk2")
-		must(t, err)
-		c.admit("lk2", disk.Generation)
-		must(t, leader.r.raft.AddNonvoter("lk2", "lk2", 0, 0).Error())
-		time.Sleep(10 * time.Second)
+		c.addWithoutVote(leader, "lk2")
 		term := leader.r.Status().Term
-		if got := c.members["lk2"].r.Status().Term; got != term {
-			t.Fatalf("the new server is in term %d, and the leader in %d", got, term)
-		}
 
 		c.powerCut("lk2", 0)
 		c.start("lk2")
@@ -297,6 +302,31 @@ func TestServers_NewcomerOfALoneVoterLosesPower(t *testing.T) {
 			t.Errorf("the leader of term %d is in term %d, and leads: %t", term, s.Term, s.Leading)
 		}
 	})
+}
+
+// TestServers_NewerTermWithoutVote: no election tells the voters of that term, so the leader must take it from an answer.
+func TestServers_NewerTermWithoutVote(t *testing.T) {
+	for _, voters := range []int{1, 3} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, voters, nil)
+			defer c.close()
+			newcomer := c.addWithoutVote(c.leader(), "lk4")
+			ahead := newcomer.r.Status().Term + 1_000_000
+			newcomer.r.transport.Ask(raft.RPC{Command: &raft.RequestVoteRequest{
+				RPCHeader: newcomer.r.transport.Header(), Term: ahead, LeadershipTransfer: true,
+			}})
+
+			time.Sleep(20 * time.Second)
+			leader := c.leader()
+			term := leader.r.Status().Term
+			c.propose(leader, "b")
+			time.Sleep(10 * time.Second)
+			if s := leader.r.Status(); !s.Leading || s.Term != term || term < ahead {
+				t.Errorf("%d voters: the leader of term %d is in term %d, and leads: %t; the new server was in %d", voters, term, s.Term, s.Leading, ahead)
+			}
+			c.agree([]string{"a", "b"})
+		})
+	}
 }
 
 // TestServers_AwayDuringChanges: a server that was away while others came and went is enough to

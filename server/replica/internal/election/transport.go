@@ -237,10 +237,22 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if err := t.ahead.append(id, target, args, resp); err != nil {
 		return err
 	}
-	if c, ok := t.Contact(string(id), args.Term); !ok || c.Counts || resp.Term > args.Term {
+	if resp.Term > args.Term {
+		t.adoptTerm(id, resp.Term)
+		return nil
+	}
+	if c, ok := t.Contact(string(id), args.Term); !ok || c.Counts {
 		return nil
 	}
 	return t.holdBack(id, args, resp)
+}
+
+// adoptTerm takes the newer term of a server without a vote. raft steps down for it, but learns terms only in elections, in which
+// that server has no part. So it would depose each later leader too.
+func (t *Transport) adoptTerm(id raft.ServerID, term uint64) {
+	if voters, _ := t.Others(); !slices.ContainsFunc(voters, func(p Peer) bool { return p.Name == string(id) }) {
+		go t.RaiseTerm(term) // raft waits for the caller when it stops
+	}
 }
 
 // greet returns when a follower has shown its log in this term, which it must do before it takes anything, or is in a newer term.

@@ -233,19 +233,15 @@ func (c *Cluster) journals(now time.Time) (all []finding) {
 
 // isFailed reports whether a node is expired and not fenced.
 func (c *Cluster) isFailed(name string) bool {
-	return c.isIn(name, gulmv1.NodeState_NODE_STATE_EXPIRED)
-}
-
-func (c *Cluster) isIn(name string, state gulmv1.NodeState) bool {
 	return slices.ContainsFunc(c.Best.GetNodes(), func(n *gulmv1.Node) bool {
-		return n.GetName() == name && n.GetState() == state
+		return n.GetName() == name && n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED
 	})
 }
 
-// wasFenced is false for a node whose expiry has ended without a fence, although the protocol gives that the same state.
+// wasFenced reports whether a fence device has ended the last incarnation of a node.
 func (c *Cluster) wasFenced(name string) bool {
 	return slices.ContainsFunc(c.Best.GetNodes(), func(n *gulmv1.Node) bool {
-		timedOut := n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_LEASE_ENDED
-		return n.GetName() == name && n.GetState() == gulmv1.NodeState_NODE_STATE_FENCED && !timedOut
+		return n.GetName() == name && n.GetState() == gulmv1.NodeState_NODE_STATE_FENCED &&
+			n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_SUCCEEDED
 	})
 }

@@ -78,6 +78,7 @@ func TestRemedies_agree(t *testing.T) {
 		"two dead machines":       {[]change{down(2), absent("fs4")}, "start lock_gulmd.*start gulm_noded", "wait"},
 		"fenced machine":          {[]change{down(2), ended(gulmv1.FenceState_FENCE_STATE_SUCCEEDED)}, "After its fence, lk3 may still be booting", "stays off"},
 		"timed out, no fence":     {[]change{down(2), ended(gulmv1.FenceState_FENCE_STATE_LEASE_ENDED)}, "start it", "fence|booting"},
+		"acknowledged, no fence":  {[]change{down(2), ended(gulmv1.FenceState_FENCE_STATE_ACKNOWLEDGED)}, "start it", "fence|booting"},
 		"not expired yet":         {[]change{down(2), silent}, "start it.*no contact", "wait"},
 		"running machine":         {[]change{absent("lk3")}, "start its node daemon", "the machine"},
 		"needed, another is down": {[]change{down(1), needed}, "start another lock server, unless one is booting.*fence pause.*Reset lk3.*ack lk3", "wait until"},

@@ -119,8 +119,9 @@ type serverHost struct {
 	boots  int             // boots of the machine, without the first
 	level  uint32          // of its program
 
-	syncTime     atomic.Int64 // see SetSyncTime
-	noFenceRoute atomic.Bool  // see SetFenceRoute
+	syncTime     atomic.Int64   // see SetSyncTime
+	diskError    atomic.Uintptr // see SetDiskError
+	noFenceRoute atomic.Bool    // see SetFenceRoute
 }
 
 // NewCluster makes a cluster whose servers lk1, lk2, ... are not started yet and

@@ -2,6 +2,7 @@ package gulmtest
 
 import (
 	"context"
+	"syscall"
 	"time"
 
 	"lock_gulmd/proto/timing"
@@ -17,7 +18,19 @@ func (c *Cluster) SetSyncTime(name string, d time.Duration) {
 	c.servers[name].syncTime.Store(int64(d))
 }
 
-// open starts a server whose disk obeys SetSyncTime. The writes of the start itself take no time: the caller holds the
+// SetDiskError makes a server's writes of log entries and snapshots fail, also after a restart. Zero repairs the disk.
+func (c *Cluster) SetDiskError(name string, errno syscall.Errno) {
+	c.servers[name].diskError.Store(uintptr(errno))
+}
+
+func (h *serverHost) diskFault() error {
+	if errno := syscall.Errno(h.diskError.Load()); errno != 0 {
+		return errno
+	}
+	return nil
+}
+
+// open starts a server whose disk obeys SetSyncTime and SetDiskError. The writes of the start itself take no time: the caller holds the
 // cluster's mutex, and the bubble's clock stands still while a goroutine waits for that.
 func (h *serverHost) open(opt server.Options) (*server.Server, error) {
 	opened := make(chan struct{})
@@ -31,6 +44,7 @@ func (h *serverHost) open(opt server.Options) (*server.Server, error) {
 			}
 			return 0
 		})
+		cfg.FailWrites(h.diskFault)
 		if tune != nil {
 			tune(cfg)
 		}

@@ -106,10 +106,10 @@ func (w *Workload) run(ctx context.Context, boot *Boot) {
 	var all sync.WaitGroup
 	all.Go(func() { w.watch(ctx, n) })
 	if w.Views {
-		all.Go(func() { w.takePart(ctx, boot, n) })
+		all.Go(func() { w.TakePart(ctx, ctx, boot.process(), n) })
 	}
 	if w.Values {
-		all.Go(func() { w.useValues(ctx, boot, n) })
+		all.Go(func() { w.UseValues(ctx, boot, n) })
 	}
 	if w.KernelPace > 0 {
 		all.Go(func() { w.useKernelCalls(ctx, boot, n) })

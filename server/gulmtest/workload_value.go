@@ -10,12 +10,12 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
-// valueResources is how many resources useValues works with.
+// valueResources is how many resources UseValues works with.
 const valueResources = 3
 
-// useValues reads and writes value blocks until the boot or the session ends. Each writer stores its fencing token, so a
+// UseValues reads and writes value blocks until the boot or the session ends. Each writer stores its fencing token, so a
 // block that is read as valid must not be below one whose write was acknowledged before the lock was requested.
-func (w *Workload) useValues(ctx context.Context, boot *Boot, n *client.Node) {
+func (w *Workload) UseValues(ctx context.Context, boot *Boot, n *client.Node) {
 	ls, err := n.Join(ctx, "values", client.JoinOptions{KeepValues: true})
 	rnd := w.Seed.Rand("values of " + boot.Node().Name + boot.bootID)
 	for ls != nil && ctx.Err() == nil && !sessionEnded(err) {

@@ -15,7 +15,7 @@ import (
 // look at it by a member that goes on in another one.
 type participant struct {
 	w    *Workload
-	boot *Boot
+	host *Host
 	ls   *client.Lockspace
 	h    Holder
 
@@ -27,35 +27,37 @@ type participant struct {
 // nearViews is how many views before and after its own a member looks at.
 const nearViews = 4
 
-// takePart enters and leaves the views of a lockspace until the boot or its session ends.
-func (w *Workload) takePart(ctx context.Context, boot *Boot, n *client.Node) {
-	rnd := w.Seed.Rand(fmt.Sprintf("views %s/%s", boot.Node().Name, boot.bootID))
-	for ctx.Err() == nil && !sessionEnded(n.Err()) {
-		timing.Sleep(ctx, time.Duration(rnd.IntN(5000))*time.Millisecond)
+// TakePart enters and leaves the views of a lockspace until ctx or the session ends. When ask ends it leaves for good.
+func (w *Workload) TakePart(ctx, ask context.Context, process Process, n *client.Node) {
+	boot := process.Boot
+	rnd := w.Seed.Rand(fmt.Sprintf("views %s/%s%s", boot.Node().Name, boot.bootID, process.Name))
+	for ask.Err() == nil && !sessionEnded(n.Err()) {
+		timing.Sleep(ask, time.Duration(rnd.IntN(5000))*time.Millisecond)
 		stay := time.Duration(5+rnd.IntN(40)) * time.Second
-		ls, err := n.Join(ctx, "members", client.JoinOptions{})
+		ls, err := n.Join(ask, "members", client.JoinOptions{})
 		if err != nil {
 			continue
 		}
-		p := &participant{w: w, boot: boot, ls: ls, h: boot.holder(n)}
+		p := &participant{w: w, host: process.Host, ls: ls, h: boot.holder(n)}
 		if err := ls.EnterViews(ctx, func(v client.View) { p.follow(ctx, v) }); err != nil {
 			return
 		}
 		select {
-		case <-ctx.Done():
-			return
+		case <-ask.Done():
 		case <-w.mountsKept():
 			<-ctx.Done()
 			return
 		case <-time.After(stay):
 		}
-		p.leave(ctx)
+		if ctx.Err() == nil {
+			p.leave(ctx)
+		}
 	}
 }
 
 // follow does what a phase asks for.
 func (p *participant) follow(ctx context.Context, v client.View) {
-	if p.boot.Await(ctx) != nil || !p.act(v) {
+	if p.host.Await(ctx) != nil || !p.act(v) {
 		return
 	}
 	for ctx.Err() == nil && p.ls.ConfirmView(ctx, v, client.NoJournal) != nil {
@@ -110,7 +112,7 @@ func (p *participant) start(v client.View) {
 
 // leave ends the membership.
 func (p *participant) leave(ctx context.Context) {
-	if p.boot.Await(ctx) != nil {
+	if p.host.Await(ctx) != nil {
 		return
 	}
 	p.mu.Lock()

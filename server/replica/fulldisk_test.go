@@ -6,14 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/hashicorp/raft"
 
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/disk"
@@ -122,17 +119,7 @@ func TestFullDisk_IsNoPartOfAMajority(t *testing.T) {
 func TestFullDisk_Quota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var exceeded atomic.Bool
-		c := newCluster(t, 1, func(cfg *Config) {
-			cfg.hooks.faults = func(d *disk.Disk) {
-				d.Log = fullDisk{d.Log, &exceeded, syscall.EDQUOT}
-				d.Probe = func(uint64) error {
-					if exceeded.Load() {
-						return syscall.EDQUOT
-					}
-					return nil
-				}
-			}
-		})
+		c := newCluster(t, 1, func(cfg *Config) { cfg.FailWrites(failIf(&exceeded, syscall.EDQUOT)) })
 		defer c.close()
 		m := c.leader()
 		exceeded.Store(true)
@@ -148,19 +135,6 @@ func TestFullDisk_Quota(t *testing.T) {
 		exceeded.Store(false)
 		c.propose(c.leader(), "b")
 	})
-}
-
-// fullSnaps refuses snapshots while full is set.
-type fullSnaps struct {
-	raft.SnapshotStore
-	full *atomic.Bool
-}
-
-func (s fullSnaps) Create(v raft.SnapshotVersion, index, term uint64, conf raft.Configuration, confIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
-	if s.full.Load() {
-		return nil, &os.PathError{Op: "mkdir", Path: "snapshot", Err: syscall.ENOSPC}
-	}
-	return s.SnapshotStore.Create(v, index, term, conf, confIndex, t)
 }
 
 func TestFullDisk_SnapshotDoesNotFit(t *testing.T) {

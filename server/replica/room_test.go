@@ -5,7 +5,6 @@ package replica
 import (
 	"context"
 	"errors"
-	"os"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -16,23 +15,17 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/server/replica/internal/disk"
-	"lock_gulmd/server/replica/internal/storage"
 	"lock_gulmd/server/replica/internal/storetest"
 )
 
-// fullDisk refuses entries while full is set.
-type fullDisk struct {
-	storage.Log
-	full *atomic.Bool
-	err  syscall.Errno
-}
-
-func (d fullDisk) StoreLogs(logs []*raft.Log) error {
-	if d.full.Load() {
-		return &os.PathError{Op: "write", Path: "log", Err: d.err}
+// failIf returns a fault for FailWrites.
+func failIf(set *atomic.Bool, err error) func() error {
+	return func() error {
+		if set.Load() {
+			return err
+		}
+		return nil
 	}
-	return d.Log.StoreLogs(logs)
 }
 
 // fullCluster has disks that can be made full.
@@ -42,16 +35,7 @@ func fullCluster(t *testing.T, n int) (*cluster, map[string]*atomic.Bool) {
 		if full[cfg.Server] == nil {
 			full[cfg.Server] = &atomic.Bool{}
 		}
-		f := full[cfg.Server]
-		cfg.hooks.faults = func(d *disk.Disk) {
-			d.Log, d.Snaps = fullDisk{d.Log, f, syscall.ENOSPC}, fullSnaps{d.Snaps, f}
-			d.Free = func() (Space, error) {
-				if f.Load() {
-					return Space{Inodes: 1 << 20}, nil
-				}
-				return Space{Free: 1 << 40, Inodes: 1 << 20}, nil
-			}
-		}
+		cfg.FailWrites(failIf(full[cfg.Server], syscall.ENOSPC))
 	}), full
 }
 

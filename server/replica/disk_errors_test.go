@@ -4,8 +4,11 @@ package replica
 
 import (
 	"errors"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -97,4 +100,42 @@ func TestOpen_FailsOnAReadError(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestWriteErrors_rebootedServerCountsInstead: the faulty server is restarted within each lease. If it kept its vote, the leader would
+// stay without a commit, and the rebooted one could never catch up.
+func TestWriteErrors_rebootedServerCountsInstead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		broken := map[string]*atomic.Bool{"lk1": {}, "lk2": {}, "lk3": {}}
+		c := newCluster(t, 3, func(cfg *Config) { cfg.FailWrites(failIf(broken[cfg.Server], syscall.EIO)) })
+		defer c.close()
+		leader := c.leader()
+		c.propose(leader, "a")
+		c.establish()
+		faulty, rebooted := c.others(leader)[0], c.others(leader)[1]
+
+		broken[faulty.name].Store(true)
+		c.powerCut(rebooted.name, 0)
+		_, err := leader.r.Propose([]byte("b"))
+		must(t, err)
+		c.start(rebooted.name)
+		for range 100 {
+			time.Sleep(300 * time.Millisecond)
+			if faulty.r.hasFailed() {
+				c.kill(faulty.name)
+				c.start(faulty.name)
+			}
+		}
+		if s := rebooted.r.Status(); s.Doubtful {
+			t.Fatalf("the rebooted server has no vote: %s", s.DoubtReason)
+		}
+		if s := faulty.r.Status(); !s.Doubtful {
+			t.Error("the faulty server has a vote")
+		}
+
+		c.kill(faulty.name)
+		broken[faulty.name].Store(false)
+		c.start(faulty.name)
+		c.awaitTrust()
+	})
 }

@@ -114,6 +114,12 @@ func (s *Standing) Trust(term uint64) (changed bool) {
 	return changed
 }
 
+// Distrust takes the vote from a server whose disk has failed, until a later start has caught up. Otherwise each start would
+// answer heartbeats for a moment, and keep a leader in office that can commit nothing.
+func (s *Standing) Distrust() {
+	s.change(func(m *Mark) { m.Trusted, m.Pledged, s.reason = false, false, "its disk has failed" })
+}
+
 // confirm records an acknowledgement that counted, or a majority's for this leader.
 func (s *Standing) confirm() {
 	s.mu.Lock()

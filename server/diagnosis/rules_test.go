@@ -171,6 +171,23 @@ func TestProblems_electionIsLongIfTheOthersAreNoQuorum(t *testing.T) {
 	}
 }
 
+// TestProblems_electionIsLongIfTheTakeoverIs: the standbys of a master that cannot commit have no wait of their own.
+func TestProblems_electionIsLongIfTheTakeoverIs(t *testing.T) {
+	for elected := range healthy() {
+		for age, want := range map[time.Duration]diagnosis.Level{time.Minute: diagnosis.Stopped, time.Second: diagnosis.Handled} {
+			answers := healthy()
+			for _, a := range answers {
+				a.Status.Role = gulmv1.ServerRole_SERVER_ROLE_STANDBY
+			}
+			answers[elected].Status.Role = gulmv1.ServerRole_SERVER_ROLE_ARBITRATING
+			answers[elected].Status.Waits = []*gulmv1.Wait{diagnosis.KindTakeover.Wait("takeover", age)}
+			if got := headline(answers); got.Level != want {
+				t.Errorf("server %d takes over for %v: %+v", elected, age, got)
+			}
+		}
+	}
+}
+
 // TestProblems_nodeDaemonWithoutStream: its session is unimportant, but what it waits for is unknown without a stream.
 // Its applications have none of their own while they are stopped.
 func TestProblems_nodeDaemonWithoutStream(t *testing.T) {

@@ -97,11 +97,15 @@ func (c *Cluster) electionAge() time.Duration {
 		return age
 	}
 	var ages []time.Duration
+	longest := waited(c.Best)
 	for _, a := range c.Answers {
 		ages = append(ages, waited(a.Status))
+		if len(ofKind(waitsOf(a.Status), KindTakeover)) > 0 { // its standbys wait for nothing
+			longest = max(longest, waited(a.Status))
+		}
 	}
 	slices.Sort(ages)
-	return max(waited(c.Best), ages[len(ages)/2])
+	return max(longest, ages[len(ages)/2])
 }
 
 // missingServers names the lock servers that take no part although a master serves.

@@ -23,6 +23,7 @@ const (
 	fencedSpace  = "fenced"
 	leasedSpace  = "leased"
 	longSpace    = "long"
+	manualSpace  = "manual"
 	mountedSpace = "gfs"
 	fsJournals   = 6
 )
@@ -40,6 +41,9 @@ func (l lockName) options(lease time.Duration) client.JoinOptions {
 	}
 	if l.space == longSpace {
 		return client.JoinOptions{Policy: client.PolicyLease, Lease: deckLongLease}
+	}
+	if l.space == manualSpace {
+		return client.JoinOptions{Policy: client.PolicyManual}
 	}
 	return client.JoinOptions{}
 }
@@ -395,6 +399,36 @@ func (w *room) workerStep(s step) bool {
 		}
 		_ = u.node.Logout(alive)
 	}) != nil
+}
+
+func (w *room) manualLockStep(s step) bool {
+	return !w.leasesOnly && w.startApp(s.node, lockName{manualSpace, oneOf(s.rnd, "a", "b")}, s.rnd, (*room).holdLock) != nil
+}
+
+// membersStep lets all nodes enter and leave the views of a lockspace, as they do for the kernels' DLM.
+func (w *room) membersStep(step) bool {
+	return w.startEverywhere(client.FenceNode, func(u *app) {
+		w.work.TakePart(u.machine.ctx, u.ask, gulmtest.Process{Boot: u.machine.boot, Host: u.work, Name: u.name}, u.node)
+	})
+}
+
+// valuesStep lets all nodes pass value blocks on.
+func (w *room) valuesStep(step) bool {
+	return w.startEverywhere(client.ReleaseLocks, func(u *app) { w.work.UseValues(u.ask, u.machine.boot, u.node) })
+}
+
+// startEverywhere starts an application that needs fencing on each node, and reports whether there was one.
+func (w *room) startEverywhere(onEnd client.ProgramEnd, work func(*app)) (started bool) {
+	run := func(_ *room, u *app) {
+		if u.login(u.ask, onEnd) {
+			work(u)
+			_ = u.node.Logout(u.machine.ctx) // it fails with the machine
+		}
+	}
+	for _, node := range w.nodes {
+		started = !w.leasesOnly && w.startApp(node, lockName{}, nil, run) != nil || started
+	}
+	return started
 }
 
 // disturbApp does something for a while to an application that has no heartbeats of its own.

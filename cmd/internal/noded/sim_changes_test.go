@@ -63,6 +63,7 @@ func (w *room) spareStep(step) bool {
 	if !locked(&p.mu, func() bool { return p.retired }) {
 		return w.retireSpare() && w.configure(w.withoutSpare)
 	}
+	w.backup = nil // a restore would not fence this node
 	if !w.configure(func(files ccs.Source) (ccs.Source, error) { return ccs.AddNode(files, w.spare) }) {
 		return false
 	}

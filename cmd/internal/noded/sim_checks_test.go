@@ -139,7 +139,8 @@ func (w *room) checkBlame(m *machine, what string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// Until its login, the servers cannot tell a new boot from the one that has failed.
-	mayBeUnheard := m.incarnation.Load() == 0 && (w.mayBeSlow() || w.defects.has(m.name) || min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*w.expiry())
+	mayBeUnheard := m.incarnation.Load() == 0 &&
+		(w.distrustsReboots || w.mayBeSlow() || w.defects.has(m.name) || min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*w.expiry())
 	if p.forgetful == "" && m.booted.After(p.lostAt) && !p.faulty[m] && !mayBeUnheard {
 		p.faulty[m] = true // once is enough
 		w.t.Errorf("%s is %s at %v, although it runs and no log entries were lost since its boot", m.name, what, time.Since(p.began))

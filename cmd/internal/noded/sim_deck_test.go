@@ -36,6 +36,9 @@ var workCards = []card{
 	{"orphan", 2, starts((*room).leaveOrphan)},
 	{"direct login", 2, starts((*room).loginDirectly)},
 	{"mount", 4, (*room).mountStep},
+	{"manual lock", 1, (*room).manualLockStep},
+	{"view members", 2, (*room).membersStep},
+	{"value writers", 1, (*room).valuesStep},
 	{"exit", 2, (*room).exitStep},
 	{"withdrawal", 1, (*room).withdrawStep},
 	{"mount crashes", 1, (*room).crashMountStep},
@@ -62,6 +65,8 @@ var eventCards = []card{
 	{"expiry time changed", 1, (*room).expiryStep},
 	{"all machines shut down", 1, (*room).shutDownAllStep},
 	{"most disks lost", 3, (*room).recoverStep},
+	{"backup", 1, (*room).backupStep},
+	{"all disks lost", 2, (*room).restoreStep},
 	{"disk replaced", 1, (*room).replaceDiskStep},
 	{"server removed and added", 3, (*room).readdServerStep},
 	{"rolling upgrade", 1, (*room).upgradeStep},
@@ -81,10 +86,16 @@ var defectCards = []card{
 	{"large packets dropped", 1, breaks((*room).dropLargePackets)},
 	{"new connections blocked", 1, breaks((*room).blockNewConnections)},
 	{"disks slow", 2, breaks((*room).slowDisks)},
+	{"disk full", 2, breaks((*room).fillDisk)},
+	{"all disks full", 1, breaks((*room).fillAllDisks)},
+	{"disk fails", 2, breaks((*room).failDisk)},
+	{"disk hangs", 2, breaks((*room).hangDisk)},
 	{"no fence route", 2, breaks((*room).cutFenceRoute)},
 	{"fence device faulty", 1, breaks((*room).breakFenceDevice)},
+	{"fence acts late", 2, breaks((*room).delayFenceDevice)},
 	{"fencing paused", 1, breaks((*room).pauseFencing)},
 	{"server stopped", 2, breaks((*room).stopServer)},
+	{"all servers asked to stop", 1, breaks((*room).askServersToStop)},
 	{"machine off", 2, breaks((*room).switchOff)},
 	{"daemons paused", 1, breaks((*room).pauseDaemons)},
 	{"daemon down", 1, breaks((*room).keepDaemonDown)},
@@ -97,6 +108,7 @@ var defectCards = []card{
 // minorityDefects are those of one lock server. Many schedules end with as many as the quorum allows.
 var minorityDefects = []string{
 	"Raft port closed", "Raft port closed", "client port closed", "no fence route", "machine off", "disks slow", "new connections blocked", "server keeps crashing",
+	"disk full", "disk fails", "disk hangs",
 }
 
 // lastSteps need an election or a fence. One of them follows the last repair, since most lasting defects harm nothing before that.

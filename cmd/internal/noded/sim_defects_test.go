@@ -71,6 +71,10 @@ func (all *defects) has(machine string) bool {
 	return slices.ContainsFunc(all.list(), func(d *defect) bool { return slices.Contains(d.at, machine) })
 }
 
+func (all *defects) hasKind(machine, kind string) bool {
+	return slices.ContainsFunc(all.list(), func(d *defect) bool { return d.what == kind && slices.Contains(d.at, machine) })
+}
+
 func (all *defects) include(kinds ...string) bool {
 	return slices.ContainsFunc(all.list(), func(d *defect) bool { return slices.Contains(kinds, d.what) })
 }
@@ -315,16 +319,6 @@ func (w *room) blockNewConnections(s step) *defect {
 	return &defect{at: []string{name}, isolates: true, apply: func() { net.BlockNewConnections(name, how...) }, undo: net.RepairUplinks}
 }
 
-func (w *room) slowDisks(s step) *defect {
-	at, syncTime := oneOrAll(s, w.anyServer(s), w.servers), s.delay
-	set := func(d time.Duration) {
-		for _, name := range at {
-			w.cluster.SetSyncTime(name, d)
-		}
-	}
-	return &defect{at: at, aftermath: syncTime, apply: func() { set(syncTime) }, undo: func() { set(0) }}
-}
-
 func (w *room) hasSwitch() bool { return !w.leasesOnly && !w.watchdogs }
 
 func (w *room) cutFenceRoute(s step) *defect {
@@ -337,13 +331,26 @@ func (w *room) cutFenceRoute(s step) *defect {
 	}
 }
 
-// breakFenceDevice counts as a defect of all servers, so that any majority gets its repair.
 func (w *room) breakFenceDevice(s step) *defect {
 	if !w.hasSwitch() {
 		return nil
 	}
 	b := oneOf(s.rnd, sim.Behaviour{}, sim.Behaviour{Fail: -1}, sim.Behaviour{Fail: -1}, sim.Behaviour{Hang: true})
 	b.Delay = anyOrder(s.rnd, 100*time.Millisecond, 15*time.Second)
+	return w.misbehave(s, b)
+}
+
+// delayFenceDevice lets the commands for an outlet take effect although their agent was ended.
+func (w *room) delayFenceDevice(s step) *defect {
+	if !w.hasSwitch() {
+		return nil
+	}
+	delay := anyOrder(s.rnd, time.Second, 15*time.Second)
+	return w.misbehave(s, sim.Behaviour{Delay: delay, Late: true, Lands: true, OnDelay: oneOf(s.rnd, 0, delay), OnFails: s.rnd.IntN(4) == 0})
+}
+
+// misbehave counts as a defect of all servers, so that any majority gets its repair.
+func (w *room) misbehave(s step, b sim.Behaviour) *defect {
 	power := w.cluster.Power
 	return &defect{at: w.servers, aftermath: 3 * time.Minute, apply: func() { power.Set(s.node, b) }, undo: func() { power.Set(s.node, sim.Behaviour{}) }}
 }
@@ -371,6 +378,38 @@ func (w *room) stopServer(s step) *defect {
 	}
 	w.cluster.KillServer(name)
 	return &defect{at: []string{name}, undo: release}
+}
+
+// askServersToStop runs gulm_tool shutdown for all lock servers at once. Those that quorum needs must refuse.
+func (w *room) askServersToStop(step) *defect {
+	if len(w.servers) < 3 || !w.power.isHonest() {
+		return nil
+	}
+	d, asking := &defect{}, sync.WaitGroup{}
+	var mu sync.Mutex
+	var releases []func()
+	for _, name := range w.servers {
+		release := w.power.hold(serverOn(name))
+		asking.Go(func() {
+			if !w.shutDownServerIf(name, false) {
+				release()
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			d.at, releases = append(d.at, name), append(releases, release)
+		})
+	}
+	asking.Wait()
+	d.undo = func() {
+		for _, release := range releases {
+			release()
+		}
+	}
+	if len(d.at) == 0 {
+		return nil
+	}
+	return d
 }
 
 // switchOff cuts the power of a machine. For odd choices it shuts a node down first.

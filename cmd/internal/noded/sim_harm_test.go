@@ -33,10 +33,12 @@ var (
 	// bearableAlways and bearableWithStandby are the steps that S6, S10 or networking.md call harmless, if they are the only fault.
 	bearableAlways = []string{
 		"links delayed", "disks slow", "new connections blocked", "large packets dropped", "no fence route", "fence device faulty", "fencing paused",
+		"fence acts late", "backup",
 		"connections reset", "daemon restart", "setting changed", "expiry time changed", "node added or removed",
 	}
 	bearableWithStandby = []string{
 		"one link cut", "client port closed", "Raft port closed", "server stopped", "failover", "clean reboot", "disk replaced", "server removed and added",
+		"all servers asked to stop", "disk full", "disk fails", "disk hangs",
 	}
 )
 

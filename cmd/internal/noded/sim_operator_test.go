@@ -59,11 +59,16 @@ type operator struct {
 	status *gulmv1.StatusReply
 	// calmAt is when the status last showed no failure, having shown none before either.
 	calmAt time.Time
+	// failoverAt is when the status first showed the present term.
+	failoverAt time.Time
+	// acknowledged has the machines for which gulm_tool ack has ever run.
+	acknowledged map[string]bool
 }
 
 func newOperator() operator {
 	return operator{
 		named: map[string]time.Time{}, unaccounted: map[string]time.Time{}, rebooted: map[string]uint64{}, conns: map[*server.Server]*grpc.ClientConn{},
+		acknowledged: map[string]bool{},
 	}
 }
 
@@ -186,6 +191,9 @@ func (w *room) operate() {
 		calm := w.watchDead(status, failover) && !status.GetInDoubt() && !slices.ContainsFunc(status.GetNodes(), w.isUnsettled)
 		o.mu.Lock()
 		o.status = status
+		if failover {
+			o.failoverAt = time.Now()
+		}
 		if calm && wasCalm {
 			o.calmAt = time.Now()
 		}
@@ -316,7 +324,12 @@ func (w *room) reset(n *gulmv1.Node) {
 	if locked(&p.mu, func() bool { return name == p.forgetful }) {
 		return
 	}
-	provesReboot := n.GetBootId() != "" && slices.Contains(w.nodes, name)
+	if n.GetAwaitsOperator() && n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED {
+		w.hit("manual locks released")
+		w.acknowledgeFailure(name, n.GetFence().GetIncarnation())
+		return
+	}
+	provesReboot := n.GetBootId() != "" && !w.distrustsReboots && slices.Contains(w.nodes, name)
 	if n.GetNeededForQuorum() && !provesReboot && w.operator.rebooted[name] == n.GetIncarnation() {
 		w.acknowledge(name)
 		return
@@ -329,8 +342,15 @@ func (w *room) reset(n *gulmv1.Node) {
 	}
 }
 
-func (w *room) acknowledge(name string) {
-	_, err := callMaster(w, gulmv1.AdminServiceClient.AcknowledgeFence, &gulmv1.AcknowledgeFenceRequest{Node: name, Operator: "operator"})
+func (w *room) acknowledge(name string) { w.acknowledgeFailure(name, 0) }
+
+// acknowledgeFailure takes 0 for whichever incarnation has failed.
+func (w *room) acknowledgeFailure(name string, incarnation uint64) {
+	w.operator.mu.Lock()
+	w.operator.acknowledged[name] = true
+	w.operator.mu.Unlock()
+	req := &gulmv1.AcknowledgeFenceRequest{Node: name, Incarnation: incarnation, Operator: "operator"}
+	_, err := callMaster(w, gulmv1.AdminServiceClient.AcknowledgeFence, req)
 	w.log.Info("operator acknowledges", "machine", name, "err", err)
 }
 

@@ -42,6 +42,8 @@ type power struct {
 	serverOffAt time.Time
 	// renewed: a lock server has got an empty disk.
 	renewed bool
+	// frail has the lock servers that have had a disk for which they may stop.
+	frail []string
 	// faulty has the boots that may be fenced; see excuse.
 	faulty map[*machine]bool
 }
@@ -80,16 +82,18 @@ func (w *room) startMachines() {
 		if isServer && w.quorumNeedsLocked(p.dead[name]) {
 			delete(p.dead, name)
 		}
-		if w.ctx.Err() != nil || w.staysOffLocked(name) || p.held[name] > 0 || time.Now().Before(p.offUntil[name]) {
+		if w.ctx.Err() != nil || w.staysOffLocked(name) || p.held[name] > 0 || time.Now().Before(p.offUntil[name]) || w.isSwitchedOff(name) {
 			continue
 		}
 		if s := c.Server(name); s != nil && isClosed(s.Done()) && s.Err() != nil {
-			if w.hit("server stopped by itself"); p.lostAt.IsZero() {
+			if w.hit("server stopped by itself"); p.lostAt.IsZero() && !slices.Contains(p.frail, name) {
 				w.t.Errorf("%s has stopped although no log entries were lost: %v", name, s.Err())
 			}
 			c.KillServer(name)
+			p.offUntil[name] = time.Now().Add(restartPause)
+			continue
 		}
-		if isServer && c.Server(name) == nil && p.held[serverOn(name)] == 0 {
+		if isServer && c.Server(name) == nil && p.held[serverOn(name)] == 0 && !w.defects.hasKind(name, "disk hangs") {
 			if err := c.TryStartServer(name); err != nil && (!errors.Is(err, replica.ErrRemoved) || w.defects.wiped() != name) {
 				w.stuck("server %s does not start: %v", name, err)
 			}
@@ -231,16 +235,22 @@ func (w *room) shutDownAllStep(s step) bool {
 	return true
 }
 
-func (w *room) shutDownServer(name string) {
-	if w.cluster.Server(name) != nil {
-		w.cluster.Net.Host(name).Resume() // systemd sends SIGCONT with SIGTERM
-		ctx, cancel := context.WithTimeout(w.ctx, w.expiry())
-		defer cancel()
-		_ = w.cluster.ShutdownServer(ctx, name, true) // without quorum the caller just kills it
-		w.power.mu.Lock()
-		defer w.power.mu.Unlock()
-		w.power.serverOffAt = time.Now()
+// shutDownServer leaves it to the caller to kill a server that has no quorum.
+func (w *room) shutDownServer(name string) { w.shutDownServerIf(name, true) }
+
+// shutDownServerIf reports whether a server has logged out and stopped.
+func (w *room) shutDownServerIf(name string, force bool) bool {
+	if w.cluster.Server(name) == nil {
+		return false
 	}
+	w.cluster.Net.Host(name).Resume() // systemd sends SIGCONT with SIGTERM
+	ctx, cancel := context.WithTimeout(w.ctx, w.expiry())
+	defer cancel()
+	err := w.cluster.ShutdownServer(ctx, name, force)
+	w.power.mu.Lock()
+	defer w.power.mu.Unlock()
+	w.power.serverOffAt = time.Now()
+	return err == nil
 }
 
 // retireSpare shuts the spare node down, and leaves it off.
@@ -345,7 +355,7 @@ func (w *room) loseEntries(rnd *rand.Rand, f func()) {
 		w.powerOff(name, 0)
 	}
 	if !fenced {
-		c.SetDisk(forgetful, disk)
+		w.giveBack(forgetful, disk)
 		w.hit("entries lost")
 	}
 	w.log.Info("entries up to here are lost", "server", forgetful)
@@ -366,6 +376,18 @@ func (w *room) loseEntries(rnd *rand.Rand, f func()) {
 		}
 		w.within(5*w.expiry(), func() bool { return c.Master() != "" })
 	}
+}
+
+// giveBack lets the disk of a server return to an older copy.
+func (w *room) giveBack(name string, older *replica.Memory) {
+	if !w.keepsVote {
+		w.cluster.SetDisk(name, older)
+		return
+	}
+	w.cluster.ChangeDisk(name, func(disk *replica.Memory) {
+		disk.Revert(replica.PartLog, older)
+		disk.Revert(replica.PartSnapshots, older)
+	})
 }
 
 // serversAgree reports whether all lock servers run, and have applied the same entries.

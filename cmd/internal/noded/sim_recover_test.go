@@ -16,11 +16,43 @@ import (
 // recoverStep loses the disks of all lock servers but one, and follows disaster-recovery.md. It returns when all servers have a
 // vote again, so the next steps meet the fences of the recovery.
 func (w *room) recoverStep(s step) bool {
-	if len(w.servers) < 3 || w.upgrades || !w.power.isHonest() || w.defects.disturb() || !w.serversAgree() {
+	if len(w.servers) < 3 || !w.mayLoseDisks() {
 		return false
 	}
 	survivor := w.anyServer(s)
-	lost := without(w.servers, survivor)
+	w.loseDisks(s, survivor, without(w.servers, survivor), nil)
+	return true
+}
+
+// restoreStep is recoverStep for all disks, with the newest backup.
+func (w *room) restoreStep(s step) bool {
+	time.Sleep(recordTime) // play does not wait for that of a single server
+	if !w.mayLoseDisks() || w.backup == nil && !w.backupStep(s) {
+		return false
+	}
+	w.loseDisks(s, w.anyServer(s), w.servers, w.backup)
+	return true
+}
+
+// backupStep runs gulm_tool state save.
+func (w *room) backupStep(step) bool {
+	parts, err := readAll(callMaster(w, gulmv1.AdminServiceClient.SaveState, &gulmv1.SaveStateRequest{}))
+	if err != nil {
+		return false
+	}
+	w.backup = nil
+	for _, part := range parts {
+		w.backup = append(w.backup, part.GetData()...)
+	}
+	return true
+}
+
+func (w *room) mayLoseDisks() bool {
+	return !w.upgrades && w.power.isHonest() && !w.defects.disturb() && w.serversAgree()
+}
+
+// loseDisks wipes the disks of lost, and rebuilds the cluster on a server: from a backup, or with nil from its own state.
+func (w *room) loseDisks(s step, survivor string, lost []string, backup []byte) {
 	w.log.Info("disks lost", "servers", lost)
 	w.power.noteLoss()
 	for _, name := range lost {
@@ -30,7 +62,7 @@ func (w *room) recoverStep(s step) bool {
 		w.cluster.WipeServer(name)
 	}
 	time.Sleep(anyOrder(s.rnd, time.Second, 20*time.Second))
-	w.expect("the recovery", func() string { return w.recoverFrom(survivor, lost) })
+	w.expect("the recovery", func() string { return w.recoverFrom(survivor, lost, backup) })
 
 	recovered := time.Now()
 	w.running.Go(func() {
@@ -39,11 +71,10 @@ func (w *room) recoverStep(s step) bool {
 		}
 	})
 	w.await("the admission of the new disks", w.allVote)
-	return true
 }
 
 // recoverFrom runs gulm_tool recover, and returns why that has failed.
-func (w *room) recoverFrom(survivor string, lost []string) string {
+func (w *room) recoverFrom(survivor string, lost []string, backup []byte) string {
 	process := w.cluster.Server(survivor)
 	conn, err := w.connect(survivor)
 	if err != nil {
@@ -55,7 +86,8 @@ func (w *room) recoverFrom(survivor string, lost []string) string {
 	if err != nil {
 		return err.Error()
 	}
-	_ = stream.Send(&gulmv1.RecoverClusterRequest{Off: lost, Operator: "operator"}) // the reply has the error
+	_ = stream.Send(&gulmv1.RecoverClusterRequest{Off: lost, Operator: "operator", Saved: backup != nil}) // the reply has the error
+	_ = stream.Send(&gulmv1.RecoverClusterRequest{Data: backup})
 	if reply, err := stream.CloseAndRecv(); err != nil || len(reply.GetUnconfirmed()) > 0 {
 		return fmt.Sprint(reply.GetReasons(), err)
 	}

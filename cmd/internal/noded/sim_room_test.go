@@ -40,6 +40,8 @@ type room struct {
 	spare ccs.Node
 	// taken are the kinds of the steps that were possible.
 	taken []string
+	// backup is the newest saved state, nil if there is none or a node was added since.
+	backup []byte
 
 	power    power
 	defects  defects
@@ -90,6 +92,7 @@ func (w *room) play(steps []step) {
 	w.running.Go(w.operate)
 	w.running.Go(w.checkAdvice)
 	w.running.Go(w.probeNodes)
+	w.running.Go(w.watchOutlets)
 	restarting, endRecipes := context.WithCancel(ctx)
 	defer endRecipes()
 	w.running.Go(func() { w.runRecipes(restarting) })
@@ -135,6 +138,8 @@ func (w *room) play(steps []step) {
 	w.expect("the replacement of a disk", w.unreplacedDisk)
 	w.expect("equal replicas", w.unequalReplica)
 	w.expect("a true status", w.falseStatus)
+	w.expect("a status that names the defective machines", w.misnamedMachine)
+	w.expect("a master that stays", w.youngTerm)
 	w.apps.disk.Check(w.t)
 	w.apps.fs.Check(w.t)
 	w.cluster.Disk.Check(w.t)

@@ -49,6 +49,16 @@ type layout struct {
 	anyMajority bool
 	// upgrades: the cluster starts at the level before the newest.
 	upgrades bool
+	// powersOn: the power switch leaves a machine off until it gets a second command.
+	powersOn bool
+	// keepsVote: a disk that loses log entries keeps its term and vote.
+	keepsVote bool
+	// otherServerFencing inverts fence_servers, which is otherwise "yes" only if each lock server is a node.
+	otherServerFencing bool
+	// distrustsReboots: trust_reboot is "no".
+	distrustsReboots bool
+	// settings are further lines of cluster.ccs.
+	settings string
 	// planted is a fault of the product that the schedule must find.
 	planted fault
 	// recipe is a key in runRecipes, or empty.
@@ -88,9 +98,13 @@ const atMaster, atStandby, atAll = "master", "standby", "all"
 // clusterOptions gives at least two nodes and the spare one.
 func (l layout) clusterOptions() gulmtest.ClusterOptions {
 	opt := gulmtest.ClusterOptions{
-		Servers: l.lockServers, Nodes: max(3-l.nodesOnServers(), 1), Combined: l.combined, FenceServers: l.combined && !l.witness && !l.leasesOnly,
-		HeartbeatRate: l.expiry() / 3, TwoNetworks: l.twoNetworks,
-		Settings: fmt.Sprintf("fence_start_delay = %.1f fence_retry_pause = 1 fence_rehearsal_interval = 20", l.startDelay().Seconds()),
+		Servers: l.lockServers, Nodes: max(3-l.nodesOnServers(), 1), Combined: l.combined,
+		FenceServers:  !l.leasesOnly && (l.combined && !l.witness) != l.otherServerFencing,
+		HeartbeatRate: l.expiry() / 3, TwoNetworks: l.twoNetworks, PowerOn: l.powersOn,
+		Settings: fmt.Sprintf("fence_start_delay = %.1f fence_retry_pause = 1 fence_rehearsal_interval = 20 %s", l.startDelay().Seconds(), l.settings),
+	}
+	if l.distrustsReboots {
+		opt.Settings += ` trust_reboot = "no"`
 	}
 	if l.leasesOnly {
 		opt.ClusterLease = l.lease
@@ -169,8 +183,14 @@ func drawLayout(rnd *rand.Rand) layout {
 	l.eager = l.eager || l.watchdogs // a watchdog often proves nothing
 	l.feedsIdle, l.shortLog = l.watchdogs && rnd.IntN(2) == 0, rnd.IntN(4) == 0
 	l.slowBoot, l.twoNetworks, l.anyMajority = rnd.IntN(3) == 0, rnd.IntN(8) == 0, rnd.IntN(4) == 0
+	l.powersOn, l.keepsVote = !l.leasesOnly && !l.watchdogs && rnd.IntN(2) == 0, rnd.IntN(2) == 0
+	l.otherServerFencing, l.distrustsReboots = !l.witness && rnd.IntN(3) == 0, rnd.IntN(6) == 0
+	l.settings = strings.Join(slices.DeleteFunc(slices.Clone(otherSettings), func(string) bool { return rnd.IntN(5) > 0 }), " ")
 	return l
 }
+
+// otherSettings are far from their defaults.
+var otherSettings = []string{`replace_servers = "auto"`, `breaker_nodes = 1`, `max_requests_in_flight = 2`, `lt_high_locks = 2`}
 
 // drawSteps uses only some kinds, so that those meet often. Half of the steps concern the same node as the one before, since most
 // faults need several on one machine.
@@ -315,5 +335,7 @@ func shrink(s schedule, fails func(schedule) bool) schedule {
 	}
 	try(func(s *schedule) { s.layout.withSpare = false })
 	try(func(s *schedule) { s.layout.shortLog = false })
+	try(func(s *schedule) { s.layout.powersOn = false })
+	try(func(s *schedule) { s.layout.settings = "" })
 	return s
 }

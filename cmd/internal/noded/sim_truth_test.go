@@ -106,6 +106,54 @@ func (w *room) readStatus() overview {
 	}
 }
 
+var (
+	// plainDefects are those of which the status must tell, if they are steady.
+	plainDefects = []string{"Raft port closed", "client port closed", "no fence route", "cut off"}
+	// localDefects are plain, and cannot be taken for the defect of another machine.
+	localDefects = []string{"server stopped", "all servers asked to stop", "machine off", "disk full", "disk fails", "disk hangs"}
+)
+
+// misnamedMachine returns a machine with a plain defect that the status does not name, or a sound one that it does.
+func (w *room) misnamedMachine() string {
+	if len(w.defects.list()) == 0 {
+		return ""
+	}
+	status := w.cluster.Diagnose()
+	problems := status.All(time.Now())
+	text := fmt.Sprint(problems, status.Notices())
+	for _, d := range w.defects.list() {
+		isPlain := slices.Contains(plainDefects, d.what) || slices.Contains(localDefects, d.what)
+		isUnused := d.what == "Raft port closed" && d.at[0] == w.cluster.Master() // a master opens all connections itself
+		if isPlain && !isUnused && !d.flaps && d.at[0] != w.spare.Name && !strings.Contains(text, d.at[0]) {
+			return fmt.Sprintf("%s has the defect %q, and the status says %s", d.at[0], d.what, text)
+		}
+	}
+	if !w.defects.areAmong(localDefects...) || w.upgrades {
+		return ""
+	}
+	for _, p := range problems {
+		isBlamed := func(name string) bool {
+			return name != w.spare.Name && !w.defects.has(name) && strings.Contains(p.What, name)
+		}
+		if p.Kind != diagnosis.KindNoReplay && slices.ContainsFunc(w.all, isBlamed) {
+			return fmt.Sprintf("a sound machine is named in %v", p)
+		}
+	}
+	return ""
+}
+
+// steadyTerm is how long the last master of a schedule must stay in office beside defective lock servers.
+const steadyTerm = 25 * time.Second
+
+// youngTerm complains while the defective minority may still be causing elections.
+func (w *room) youngTerm() string {
+	age := locked(&w.operator.mu, func() time.Duration { return time.Since(w.operator.failoverAt) })
+	if age > steadyTerm || !slices.ContainsFunc(w.defects.list(), (*defect).disturbs) {
+		return ""
+	}
+	return fmt.Sprintf("the term is %v old", age)
+}
+
 // checkCauseOfDoubt applies the table of safety.md: one missing server of four or five is no reason to suspect a loss.
 func (w *room) checkCauseOfDoubt() {
 	master := w.cluster.Server(w.cluster.Master())

@@ -1,0 +1,51 @@
+//go:build e2e
+
+package noded
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"lock_gulmd/fence"
+	"lock_gulmd/fence/sim"
+	"lock_gulmd/proto/timing"
+)
+
+// With layout.powersOn, a fenced machine stays off until the master or the operator switches its outlet on.
+
+func (w *room) isSwitchedOff(name string) bool { return w.powersOn && w.cluster.Power.Off(name) }
+
+// watchOutlets switches a machine on that has been off for a while. The master must have done that, unless it has an excuse.
+func (w *room) watchOutlets() {
+	since := map[string]time.Time{}
+	for w.powersOn && timing.Sleep(w.ctx, statusPeriod) {
+		for _, name := range w.all {
+			switch {
+			case !w.isSwitchedOff(name):
+				delete(since, name)
+			case since[name].IsZero():
+				since[name] = time.Now()
+			case time.Since(since[name]) > noticeTime:
+				w.checkOutlet(name, since[name])
+				w.hit("switched on by the operator")
+				_ = w.cluster.Power.PowerOn(w.ctx, sim.Plan(name), fence.Feed{}, true, fence.Hooks{}) // it is repeated
+				delete(since, name)
+			}
+		}
+	}
+}
+
+func (w *room) checkOutlet(name string, offSince time.Time) {
+	p := &w.power
+	if !p.isHonest() || locked(&p.mu, func() bool { return p.noMasterAt.After(offSince) }) {
+		return
+	}
+	if problems := w.readStatus().problems; !strings.Contains(fmt.Sprint(problems), name) {
+		w.stuck("%s is off after its fence, and the status does not name it: %v", name, problems)
+	}
+	isAcknowledged := locked(&w.operator.mu, func() bool { return w.operator.acknowledged[name] })
+	if !w.mayBeSlow() && !w.upgrades && !isAcknowledged && name != w.spare.Name && w.isSwitchedOff(name) {
+		w.stuck("%s is still off, %v after its fence", name, time.Since(offSince))
+	}
+}

@@ -43,6 +43,8 @@ const (
 	WaitRunDirectory WaitKind = "node_run_directory"
 	// waitSlow: heartbeats are acknowledged late. Only the library reports it.
 	waitSlow WaitKind = "node_slow"
+	// waitBlocked: the node daemon cannot open the connection for its applications. Only the library reports it.
+	waitBlocked WaitKind = "node_connections"
 )
 
 // NodeWait is something that a node waits for, and that the lock servers cannot see themselves.
@@ -73,7 +75,16 @@ func (n *Node) addReports(beat *gulmv1.SessionRequest, now time.Time) {
 	if alarm := n.guard.Alarm(); alarm.Err != nil {
 		first = report.Wait{Kind: string(WaitWatchdog), Text: alarm.Err.Error(), Since: alarm.Since}
 	}
-	n.reports.AddTo(beat, now, first, report.Wait{Kind: string(WaitLog), Text: logqueue.Of(n.cfg.Log).Warning()}, n.slowAnswers())
+	n.reports.AddTo(beat, now, first, report.Wait{Kind: string(WaitLog), Text: logqueue.Of(n.cfg.Log).Warning()}, n.slowAnswers(), n.blockedConnection())
+}
+
+// blockedConnection returns a wait without a text unless a connection of Connect cannot be opened.
+func (n *Node) blockedConnection() report.Wait {
+	b := n.stream.Blocked()
+	if b == nil {
+		return report.Wait{}
+	}
+	return report.Wait{Kind: string(waitBlocked), Text: "it cannot open a second connection to " + b.Addr, Since: b.Since}
 }
 
 // slowAnswers returns a wait without a text unless the master answers too slowly for a harmless failover.

@@ -481,6 +481,10 @@ var rules = map[Kind]rule{
 		level: Warning, fromNode: true, what: "The master answers {node} slowly", remedy: "reduce the load on the network, or raise the expiry time",
 		effect: "The node may lose its locks in a failover.",
 	},
+	KindNodeConnections: {
+		level: Warning, fromNode: true, what: "New connections from {node} to the master fail", remedy: "check the firewalls and the MTU on that path",
+		effect: "Its heartbeats still arrive, but its applications can neither get nor release locks.",
+	},
 	KindNodeStorage: {
 		level: Stopped, fromNode: true, what: "Shared storage does not answer on {node}", remedy: "restore its paths to the storage",
 		effect: "The node keeps its locks, so other nodes may be blocked. It is not expired automatically.",

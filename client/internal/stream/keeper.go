@@ -55,6 +55,8 @@ type Keeper struct {
 	// beatWanted has an element when the next heartbeat is not to wait for its interval.
 	beatWanted chan struct{}
 	relayed    relayed
+	// blocked is nil unless a connection for applications cannot be opened.
+	blocked atomic.Pointer[Blockage]
 }
 
 // New returns a Keeper that has no stream before Run.

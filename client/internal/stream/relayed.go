@@ -55,11 +55,28 @@ func (k *Keeper) ReportBlocked(conn *grpc.ClientConn, addr string) {
 	}
 }
 
+// Blockage is a connection of ReportBlocked that cannot be opened.
+type Blockage struct {
+	Addr  string
+	Since time.Time
+}
+
+// Blocked returns the blockage of the connection to the server with the stream, nil if there is none.
+func (k *Keeper) Blocked() *Blockage {
+	if b := k.blocked.Load(); b != nil && b.Addr == k.Master() {
+		return b
+	}
+	return nil
+}
+
 func (k *Keeper) keepAsking(ctx context.Context, addr string) {
 	search := k.Servers.NewSearch()
 	defer search.Reset()
+	own := &Blockage{Addr: addr, Since: time.Now()}
+	defer k.blocked.CompareAndSwap(own, nil)
 	for timing.Sleep(ctx, blockedPause) {
 		if k.Master() == addr {
+			k.blocked.Store(own)
 			_, _ = search.Find(ctx, route.Round{Lost: true, Limit: blockedPause, Rest: blockedPause}) // the node's own stream follows a handover
 		}
 	}

@@ -112,6 +112,12 @@ var fixedSchedules = []struct {
 	}, []step{
 		{what: "most disks lost", node: "lk2", choices: 531411, patient: true, pause: 10 * ms},
 	}}},
+	{"a node opens no connections after that for its heartbeats", "blocked node repaired", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
+		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 1000 * ms},
+		{what: "disk full", at: "lk1", length: 8000 * ms, pause: 100 * ms},
+		{what: "server stopped", at: "lk1", length: 500 * ms, pause: 6000 * ms},
+		{what: "new connections blocked", at: "n1", pause: 50000 * ms},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

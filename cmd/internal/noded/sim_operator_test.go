@@ -200,6 +200,7 @@ func (w *room) operate() {
 		o.mu.Unlock()
 		wasCalm = calm
 		w.stopBlockedMaster(status)
+		w.repairBlockedNode(status)
 		w.obey(status)
 	}
 }
@@ -291,6 +292,17 @@ func (w *room) stopBlockedMaster(status *gulmv1.StatusReply) {
 		w.hit("blocked master stopped")
 		w.harm.possible.Store(true)
 		breaks((*room).stopServer)(w, step{what: "server stopped", at: name, rnd: w.seed.Rand("blocked master")})
+	}
+}
+
+// repairBlockedNode repairs the network of a node of which the status has been saying that its applications cannot reach the master.
+func (w *room) repairBlockedNode(status *gulmv1.StatusReply) {
+	for _, x := range status.GetWaits() {
+		if x.GetKind() != string(diagnosis.KindNodeConnections) || time.Duration(x.GetAgeMs())*ms < noticeTime || w.defects.has(status.GetServer()) {
+			continue
+		}
+		w.hit("blocked node repaired")
+		w.repair(func(d *defect) bool { return d.isolates && slices.Contains(d.at, x.GetNode()) })
 	}
 }
 

@@ -36,7 +36,7 @@ func (w *room) probe(m *machine) {
 		l.space = leasedSpace
 	}
 	began, explainedAt, done := time.Now(), time.Now(), make(chan struct{})
-	for w.live(m.name) == m && !w.hasHiddenDefect(m.name) && w.ctx.Err() == nil {
+	for w.live(m.name) == m && w.ctx.Err() == nil {
 		u := w.startApp(m.name, l, nil, func(_ *room, u *app) {
 			if u.runFreeJob() {
 				close(done)
@@ -45,7 +45,7 @@ func (w *room) probe(m *machine) {
 		if u == nil {
 			return
 		}
-		for !isClosed(u.over) && !w.hasHiddenDefect(m.name) && timing.Sleep(w.ctx, time.Second) && !isClosed(done) {
+		for !isClosed(u.over) && timing.Sleep(w.ctx, time.Second) && !isClosed(done) {
 			if !w.statusIsWell() {
 				explainedAt = time.Now()
 			}

@@ -4,6 +4,7 @@ package noded
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
@@ -81,6 +82,8 @@ type app struct {
 	rnd  *rand.Rand
 	// lease is that of leasedSpace.
 	lease time.Duration
+	// limited is operator.hasLimited.
+	limited *atomic.Bool
 	// minHold is set before its login.
 	minHold time.Duration
 	// leased: it was started for a lock in leasedSpace.
@@ -133,7 +136,7 @@ func (w *room) startApp(node string, l lockName, rnd *rand.Rand, run func(*room,
 	if m == nil {
 		return nil
 	}
-	u := &app{job: job{simulated: m.start(), machine: m}, lock: l, lease: w.lease, rnd: rnd, over: make(chan struct{})}
+	u := &app{job: job{simulated: m.start(), machine: m}, lock: l, lease: w.lease, limited: &w.operator.hasLimited, rnd: rnd, over: make(chan struct{})}
 	if l.space == mountedSpace {
 		u.wants = make(chan lockName, 8)
 	}
@@ -238,7 +241,8 @@ func (u *app) acquire(ctx context.Context, options ...client.Option) *client.Loc
 		return nil
 	}
 	l, err := space.Lock(ctx, u.lock.name, client.EX, options...)
-	if err != nil && len(options) == 0 && timing.Sleep(ctx, time.Second) && u.node.Valid() == nil {
+	isRejected := u.limited.Load() && errors.Is(err, client.ErrLimit)
+	if err != nil && !isRejected && len(options) == 0 && timing.Sleep(ctx, time.Second) && u.node.Valid() == nil {
 		u.machine.sim.t.Errorf("the request of %s has failed, although its session continues: %v", u.name, err)
 	}
 	u.held.Store(l)
@@ -338,7 +342,7 @@ func (w *room) leaveOrphan(u *app) {
 	}
 
 	// Also a request that was given up may have left an orphan.
-	heir := &app{job: job{simulated: m.start(), machine: m}, name: u.name, lock: u.lock}
+	heir := &app{job: job{simulated: m.start(), machine: m}, name: u.name, lock: u.lock, limited: u.limited}
 	defer m.end(heir.simulated)
 	if !heir.login(m.ctx, onEnd) {
 		return

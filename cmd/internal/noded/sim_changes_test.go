@@ -132,6 +132,23 @@ func (w *room) install(s step, name string, level uint32) {
 // replaceDiskStep empties the data directory of a lock server.
 func (w *room) replaceDiskStep(s step) bool { return w.renewServer(s, w.cluster.WipeServer) }
 
+// rollBackDiskStep starts a lock server with a copy of its data directory from before its last start. The operator empties it later.
+func (w *room) rollBackDiskStep(s step) bool {
+	length := anyOrder(s.rnd, time.Second, 30*time.Second)
+	return w.renewServer(s, func(name string) {
+		old := w.cluster.CopyDisk(name)
+		if w.crashServer(name, 0) && w.within(w.expiry(), w.serversAgree) {
+			release := w.power.hold(serverOn(name))
+			w.cluster.KillServer(name)
+			w.cluster.SwapDisk(name, old.PutInto(w.cluster.CopyDisk(name)))
+			release()
+			w.hit("old disk started")
+			timing.Sleep(w.ctx, length)
+		}
+		w.cluster.WipeServer(name)
+	})
+}
+
 // readdServerStep removes a lock server from the configuration, and later adds it with an empty data directory. Three must remain, and
 // a witness would lose its entry as a node.
 func (w *room) readdServerStep(s step) bool {
@@ -168,7 +185,7 @@ func (w *room) isRemoved(name string) (removed bool) {
 // renewServer lets wipe take the disk of a lock server, if no other disk is bad. The operator admits the new one later.
 func (w *room) renewServer(s step, wipe func(server string)) bool {
 	name, p := w.anyServer(s), &w.power
-	if len(w.servers) < 3 || !p.isHonest() || w.defects.wiped() != "" || !w.serversAgree() {
+	if len(w.servers) < 3 || !w.hasSoundDisks() || w.defects.wiped() != "" || !w.serversAgree() {
 		return false
 	}
 	p.mu.Lock()

@@ -4,6 +4,7 @@ package noded
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -86,7 +87,11 @@ func (w *room) mount(u *app) {
 			}
 			asked[l] = true
 			requests.Go(func() {
-				if _, err := space.Lock(u.ask, l.name, client.EX); err == nil {
+				_, err := space.Lock(u.ask, l.name, client.EX)
+				for errors.Is(err, client.ErrLimit) && timing.Sleep(u.ask, time.Second) {
+					_, err = space.Lock(u.ask, l.name, client.EX)
+				}
+				if err == nil {
 					w.granted(fs, u, l, nil)
 					_ = fs.Record(me, jid, l.String(), gulmtest.EX)
 				}

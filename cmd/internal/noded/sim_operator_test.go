@@ -37,6 +37,8 @@ type operator struct {
 	gaveUp atomic.Bool
 	// upgrading: a step has begun the rolling upgrade.
 	upgrading atomic.Bool
+	// hasLimited: a step has lowered a limit, so requests may be rejected.
+	hasLimited atomic.Bool
 	// pauses counts the steps for which fencing stays paused.
 	pauses atomic.Int32
 	// raise is the most by which steps have made the expiry time longer, in nanoseconds.
@@ -201,6 +203,7 @@ func (w *room) operate() {
 		wasCalm = calm
 		w.stopBlockedMaster(status)
 		w.repairBlockedNode(status)
+		w.raiseLimit(status)
 		w.obey(status)
 	}
 }

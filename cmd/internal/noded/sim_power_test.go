@@ -176,6 +176,17 @@ func (p *power) isHonest() bool {
 	return locked(&p.mu, func() bool { return p.forgetful == "" && p.lostAt.IsZero() })
 }
 
+// hasSoundDisks is isHonest, but gives the cluster some time to get over an earlier loss. Only one disk may be bad at a time.
+func (w *room) hasSoundDisks() bool {
+	p := &w.power
+	if p.isHonest() {
+		return true
+	}
+	isOver := func() bool { return w.isCalmSince(locked(&p.mu, func() time.Time { return p.lostAt })) && w.serversAgree() }
+	mayEnd := locked(&p.mu, func() bool { return p.forgetful == "" && p.unknown == "" })
+	return mayEnd && w.within(2*w.startDelay(), isOver)
+}
+
 func (p *power) noteLoss() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -324,7 +335,7 @@ func (w *room) outageStep(s step) (done bool) {
 // machine with a node, and f may stop servers.
 func (w *room) loseEntries(rnd *rand.Rand, f func()) {
 	c, p := w.cluster, &w.power
-	if !p.isHonest() || w.defects.wiped() != "" || w.defects.disturb() && !w.within(w.expiry(), w.serversAgree) {
+	if !w.hasSoundDisks() || w.defects.wiped() != "" || w.defects.disturb() && !w.within(w.expiry(), w.serversAgree) {
 		f()
 		return
 	}

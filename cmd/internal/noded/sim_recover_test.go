@@ -48,7 +48,7 @@ func (w *room) backupStep(step) bool {
 }
 
 func (w *room) mayLoseDisks() bool {
-	return !w.upgrades && w.power.isHonest() && !w.defects.disturb() && w.serversAgree()
+	return !w.upgrades && w.hasSoundDisks() && !w.defects.disturb() && w.serversAgree()
 }
 
 // loseDisks wipes the disks of lost, and rebuilds the cluster on a server: from a backup, or with nil from its own state.

@@ -17,13 +17,14 @@ func openLocks(t *lock.Table, x *member.Session) {
 
 // endPrograms ends the programs of a node daemon that is about to end itself. If the machine shuts
 // down, programs that did not want their locks to be released leave them behind, until the machine
-// has booted. Refused with InUse if there are others, or one still has a file system mounted.
+// has booted. Refused with InUse if there are others, or one still has a file system mounted or is in a view.
 func (s *State) endPrograms(daemon uint64, shutdown bool, stamp int64) reason.Reason {
 	programs := s.members.Programs(daemon)
 	for _, number := range programs {
 		x, _ := s.members.Session(number)
 		mounts := s.journals.Mounts(func(m *journal.Mount) bool { return m.Session == number })
-		if shutdown && (x.Program.OnEnd == member.ReleaseLocks || len(mounts) > 0) {
+		isInView := s.Level() >= shutdownViewLevel && s.views.IsMember(number)
+		if shutdown && (x.Program.OnEnd == member.ReleaseLocks || len(mounts) > 0 || isInView) {
 			return reason.InUse
 		}
 	}

@@ -20,6 +20,9 @@ const (
 // withdrawnViewLevel is the level from which a session that withdraws its mount also withdraws from the view.
 const withdrawnViewLevel = 5
 
+// shutdownViewLevel is the level from which a program in a view keeps its machine from logging out for a shutdown.
+const shutdownViewLevel = 5
+
 // Views returns the views of lockspaces, for reading only.
 func (s *State) Views() *view.Table { return &s.views }
 

@@ -40,6 +40,24 @@ func TestView_MemberCannotLeaveUnnoticed(t *testing.T) {
 	}
 }
 
+// The process may run until the power is off, so the other members must not continue without it.
+func TestView_MemberBlocksShutdown(t *testing.T) {
+	for level, want := range map[uint32]reason.Reason{4: reason.None, 5: reason.InUse} {
+		c, req := raisedTo(t, level), login("a", "boot1", 2)
+		req.Program = member.Program{Daemon: c.enter("a"), OnEnd: member.FenceNode}
+		session, shutdown := c.must(req).Login.Number, state.Logout{Session: req.Program.Daemon, Shutdown: true}
+		c.expect(session, state.Request{Op: state.OpJoin, Name: []byte(c.Locks().Space(1).Name)}, reason.None)
+		c.expect(session, state.Request{Op: state.OpEnterView}, reason.None)
+		if got := c.apply(shutdown).Reason; got != want {
+			t.Fatalf("level %d: the shutdown ends with %v, want %v", level, got, want)
+		}
+		if want == reason.InUse {
+			c.expect(session, state.Request{Op: state.OpLeaveView}, reason.None)
+			c.must(shutdown)
+		}
+	}
+}
+
 func TestView_WaitsForEndOfDoubt(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		c := newCluster(t, state.Limits{})

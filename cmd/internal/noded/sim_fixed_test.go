@@ -118,6 +118,18 @@ var fixedSchedules = []struct {
 		{what: "server stopped", at: "lk1", length: 500 * ms, pause: 6000 * ms},
 		{what: "new connections blocked", at: "n1", pause: 50000 * ms},
 	}}},
+	{"machines shut down before their view members", "member started", schedule{25000261, layout{
+		lockServers: 3, combined: true, witness: true, shortLog: true, slowBoot: true, eager: true, lease: 12000 * ms, searchTime: 6 * ms,
+	}, []step{
+		{what: "view members", node: "n1", choices: 649852, pause: 8000 * ms},
+		{what: "all machines shut down", node: "lk1", choices: 456374, patient: true, pause: 4000 * ms},
+	}}},
+	{"a lock server cannot write its log while another one reboots", "server stopped by itself", schedule{1, layout{lockServers: 3, lease: 12000 * ms}, []step{
+		{what: "locks on all nodes", node: "n1", patient: true, pause: 1000 * ms},
+		{what: "disk fails", at: "lk2", pause: 5000 * ms},
+		{what: "machine off", at: "lk1", length: 500 * ms, pause: 1000 * ms},
+		{what: "exit", node: "n1", pause: 5000 * ms},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

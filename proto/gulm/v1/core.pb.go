@@ -1122,8 +1122,8 @@ type LogoutRequest struct {
 	LoginId []byte                 `protobuf:"bytes,2,opt,name=login_id,json=loginId,proto3" json:"login_id,omitempty"`
 	// The session is that of a node daemon, and its machine shuts down. Programs with PROGRAM_END_KEEP
 	// or PROGRAM_END_FENCE leave their locks behind, which are retained until the machine has booted,
-	// or an operator acknowledges that it is off. IN_USE if there are other programs, or file systems
-	// are still mounted.
+	// or an operator acknowledges that it is off. IN_USE if there are other programs, or one is still
+	// in a view or has a file system mounted.
 	Shutdown bool `protobuf:"varint,3,opt,name=shutdown,proto3" json:"shutdown,omitempty"`
 	// The node daemon ends the session of a program that has not logged out: Program.on_end says what
 	// becomes of its locks.

@@ -10,6 +10,7 @@ import (
 
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 )
 
@@ -52,6 +53,19 @@ func (c *Cluster) ConfigDir() string {
 // IsAdmin reports whether the lock servers are called with an administrator's certificate.
 func (c *Cluster) IsAdmin() bool {
 	return c.credential != nil && c.credential.ID.Role == identity.Admin
+}
+
+// checkAdmin returns the gulmerr.ErrPermission that an admin-only operation is certain to get, so that nobody confirms it in
+// vain. The node daemon relays no such operation, and servers in development mode allow all.
+func (c *Cluster) checkAdmin(operation string) error {
+	switch {
+	case c.socket != "":
+		return gulmerr.New(gulmerr.ErrPermission, "permission denied: the node daemon does not relay the operation %s", operation)
+	case c.credential == nil, c.IsAdmin():
+		return nil
+	}
+	id := c.credential.ID
+	return gulmerr.New(gulmerr.ErrPermission, "permission denied: the certificate %s/%s does not allow the operation %s", id.Role, id.Name, operation)
 }
 
 // OperatorDir returns the operator's directory of this cluster, in which its certificates were issued, if the command

@@ -56,8 +56,8 @@ type Acknowledgement struct {
 // acknowledge shows the pending fence of a node, given by name or address, lets the operator confirm by typing the
 // node's name unless sure, and acknowledges the fence on the master. Errors:
 // gulmerr.ErrUnknownNode; gulmerr.ErrNotPending if no fence is pending or not the one
-// that was shown; gulmerr.ErrCanceled if the operator did not confirm; those of Cluster
-// and Master.
+// that was shown; gulmerr.ErrCanceled if the operator did not confirm; those of Cluster,
+// checkAdmin and Master.
 func (e *Env) acknowledge(ctx context.Context, node string, sure bool) error {
 	c, err := e.Cluster()
 	if err != nil {
@@ -75,6 +75,9 @@ func (e *Env) acknowledge(ctx context.Context, node string, sure bool) error {
 	}
 	printPending(out, shown)
 	if !sure {
+		if err := c.checkAdmin("AcknowledgeFence"); err != nil {
+			return fmt.Errorf("acknowledge the fence of %s: %w", node, err)
+		}
 		if err := e.confirm(out, shown); err != nil {
 			return err
 		}

@@ -20,6 +20,16 @@ func TestMayAsk_AnotherMachineNeedsACertificate(t *testing.T) {
 	}
 }
 
+func TestCheckAdmin_WithoutACertificate(t *testing.T) {
+	development, relayed := &Cluster{}, &Cluster{socket: "node.sock"}
+	if err := development.checkAdmin("AcknowledgeFence"); err != nil {
+		t.Errorf("development mode: %v", err)
+	}
+	if err := relayed.checkAdmin("AcknowledgeFence"); !errors.Is(err, gulmerr.ErrPermission) {
+		t.Errorf("through the node daemon: %v", err)
+	}
+}
+
 func TestMayRetry_NotIfAChangeMayHaveBeenApplied(t *testing.T) {
 	for err, want := range map[error]bool{
 		gulmerr.ErrNotMaster: true, &Unreachable{Why: io.EOF}: true,

@@ -33,6 +33,8 @@ type finding struct {
 	machines []string
 	// endsAtStart: the failed machine was only a lock server, so starting that server makes its fence unnecessary.
 	endsAtStart bool
+	// fenceIsDue: the servers are about to fence the machine, which would undo a start of its lock server.
+	fenceIsDue bool
 	// yields: other findings say what to do with all its machines, so it has no remedy.
 	yields bool
 }

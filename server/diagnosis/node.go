@@ -89,7 +89,13 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 		x.values = []string{"{devices}", deviceNames(x.reports)}
 	}
 	x.endsAtStart = expired && wasOnlyServer(n) && !c.Best.GetInDoubt()
+	x.fenceIsDue = x.kind == KindFence && !x.endsAtStart && c.hasServersToFence()
 	return []finding{x}
+}
+
+// hasServersToFence reports whether a fence can proceed without the lock servers that are missing.
+func (c *Cluster) hasServersToFence() bool {
+	return c.Serving != nil && len(c.Answers)-len(c.Missing()) >= c.Quorum() && !c.lacksMajority()
 }
 
 // mayHoldMore reports whether a node may have locks that the servers do not count: lost ones, or those that the kernels manage.

@@ -11,6 +11,7 @@ type precedence uint8
 const (
 	independent precedence = iota // it agrees with any other remedy
 	keepOff
+	awaitFence
 	removeCause // of a lock server's absence
 	startServer
 	afterwards
@@ -29,6 +30,8 @@ var precedences = map[Kind]precedence{
 
 func (f *finding) precedence() precedence {
 	switch {
+	case f.fenceIsDue:
+		return awaitFence
 	case f.rule().remedy == "wait":
 		return onlyWait
 	case f.endsAtStart:

@@ -37,6 +37,12 @@ func TestRemedies_agree(t *testing.T) {
 	unfenceable := func(sessions ...*gulmv1.Session) change {
 		return node(&gulmv1.Node{Name: "lk3", Server: true, State: gulmv1.NodeState_NODE_STATE_EXPIRED, Fence: &gulmv1.Fence{Rounds: 5}, Sessions: sessions})
 	}
+	fencing := func(sessions ...*gulmv1.Session) change {
+		return node(&gulmv1.Node{Name: "lk3", Server: true, State: gulmv1.NodeState_NODE_STATE_EXPIRED, Fence: &gulmv1.Fence{Rounds: 1}, Sessions: sessions})
+	}
+	slowFence := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
+		s.Waits = append(s.Waits, &gulmv1.Wait{Kind: string(diagnosis.KindFence), Node: "lk3", AgeMs: 10 * minute})
+	}
 	refuses := func(name string) change {
 		return func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
 			s.Refusals = []string{diagnosis.RefusalText("lk1", name, "stop the wrong one")}
@@ -49,6 +55,9 @@ func TestRemedies_agree(t *testing.T) {
 		all[2].Status.Waits = []*gulmv1.Wait{{Kind: string(diagnosis.KindEmptyDirectory), Server: "lk3"}}
 	}
 	doubt := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) { s.InDoubt = true }
+	alone := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
+		s.Quorum, s.Servers[1].NoVote, s.Servers[2].NoVote = 1, true, true
+	}
 	leases := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) { s.ClusterLeaseMs = 30_000 }
 	server, daemon := &gulmv1.Session{Server: true}, &gulmv1.Session{}
 	silent := node(&gulmv1.Node{Name: "lk3", State: gulmv1.NodeState_NODE_STATE_LOGGED_IN, Sessions: []*gulmv1.Session{daemon}})
@@ -74,6 +83,11 @@ func TestRemedies_agree(t *testing.T) {
 		"must stay off, log loss": {[]change{down(2), unfenceable(server, daemon), doubt}, "stays off", "start"},
 		"one of two stays off":    {[]change{down(1), down(2), unfenceable(server, daemon)}, "start lk2.*On lk2 systemctl", "start them"},
 		"a start ends the fence":  {[]change{down(2), unfenceable(server)}, "start it", "stays off"},
+		"being fenced":            {[]change{down(2), fencing(server, daemon)}, "lk3 is down.*One more failure loses quorum.*is being fenced: wait", "start"},
+		"slow fence":              {[]change{down(2), fencing(server, daemon), slowFence}, "check its fence devices.*lk3 is down", "start"},
+		"fenced unless started":   {[]change{down(2), fencing(server)}, "start it", "wait"},
+		"fenced, but no quorum":   {[]change{down(1), down(2), fencing(server, daemon)}, "start them.*Quorum needs 2", "wait"},
+		"fenced, but no majority": {[]change{doubt, alone, down(1), down(2), fencing(server, daemon)}, "start them", "fenced: wait"},
 		"dead machine":            {[]change{down(2), absent("lk3")}, "start lock_gulmd.*Node lk3 failed", "gulm_noded|offline"},
 		"two dead machines":       {[]change{down(2), absent("fs4")}, "start lock_gulmd.*start gulm_noded", "wait"},
 		"fenced machine":          {[]change{down(2), ended(gulmv1.FenceState_FENCE_STATE_SUCCEEDED)}, "After its fence, lk3 may still be booting", "stays off"},

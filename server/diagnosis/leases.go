@@ -18,7 +18,7 @@ var leaseWordings = map[Kind]wording{
 	KindElection:          {effect: leasesRunOut},
 	KindPaused:            {effect: leasesGoOn},
 	KindPausedForWork:     {effect: leasesGoOn},
-	KindNameConflict:      {remedy: "rename one if both run, or wait until the leases of the earlier one expire"},
+	KindNameConflict:      {remedy: "wait until the leases of the earlier boot expire, or rename one if both run"},
 	KindProbe:             {remedy: "repair that before the node is expired"},
 	KindWatchdogWithdrawn: {what: "{node} has not resumed its watchdog", effect: noWatchdog},
 	KindNodeWatchdog:      {what: "The watchdog of {node} is not armed", effect: noWatchdog},

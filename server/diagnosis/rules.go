@@ -318,7 +318,10 @@ var rules = map[Kind]rule{
 	},
 
 	// Nodes that are logged in.
-	KindNameConflict: {level: Warning, what: "Two machines may use the name {node}", remedy: "rename one, or wait for the fence of the earlier boot"},
+	KindNameConflict: {
+		level: Warning, what: "{node} has restarted without proof of a reboot, or two machines use its name",
+		remedy: "wait for the fence of the earlier boot, or rename one if both run",
+	},
 	KindSilent: {
 		level: Handled, what: "The master has no contact with the sessions of {nodes}", remedy: "wait",
 		effect: "If a node's heartbeats do not resume, it is expired.",

@@ -27,7 +27,7 @@ story_year() { # five servers and back, a new witness, a longer expiry time, a t
 	holder_was_fenced
 	healthy lk1 lk2 fs4
 	grep -E '^(!|\.\.)' "$dir/advice" | sort -u
-	check "misleading advice" "" "$(grep -E 'cannot be fenced|gulm_tool ack [a-z]|holds no locks|Two machines|mount the right disk|start the missing nodes' "$dir/advice" | sort -u)"
+	check "misleading advice" "" "$(grep -E 'cannot be fenced|gulm_tool ack [a-z]|holds no locks|without proof of a reboot|mount the right disk|start the missing nodes' "$dir/advice" | sort -u)"
 }
 
 story_lostwitness() { # one machine survives, and continues without the other and without the witness

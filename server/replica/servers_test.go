@@ -7,6 +7,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -327,6 +328,39 @@ func TestServers_NewerTermWithoutVote(t *testing.T) {
 			c.agree([]string{"a", "b"})
 		})
 	}
+}
+
+// TestServers_NewerTermOfADistantVoter: the two others complete each election before its answer arrives.
+func TestServers_NewerTermOfADistantVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var distant atomic.Value
+		c := newCluster(t, 3, func(cfg *Config) {
+			cfg.hooks.send = func(to string, _ any) error {
+				if name := distant.Load(); name == to || name == cfg.Server {
+					time.Sleep(30 * time.Millisecond)
+				}
+				return nil
+			}
+		})
+		defer c.close()
+		leader := c.leader()
+		c.establish()
+		far := c.others(leader)[0]
+		distant.Store(far.name)
+		c.stop(far.name)
+		c.propose(leader, "a") // so that it cannot be elected itself
+		c.wire.isolate(far.name, "lk1", "lk2", "lk3")
+		c.start(far.name)
+		ahead := leader.r.Status().Term + 1_000_000
+		far.r.transport.RaiseTerm(ahead)
+		c.wire.heal()
+
+		time.Sleep(20 * time.Second)
+		if term := c.leader().r.Status().Term; term < ahead {
+			t.Errorf("the leader is in term %d, and the distant server in %d", term, ahead)
+		}
+		c.agree([]string{"a"})
+	})
 }
 
 // TestServers_AwayDuringChanges: a server that was away while others came and went is enough to

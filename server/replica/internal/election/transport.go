@@ -237,22 +237,15 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if err := t.ahead.append(id, target, args, resp); err != nil {
 		return err
 	}
-	if resp.Term > args.Term {
-		t.adoptTerm(id, resp.Term)
-		return nil
+	// raft steps down for a newer term, but takes it only from an answer that arrives during an election. A server that is far
+	// ahead, and is distant or has no vote, would depose each later leader too.
+	if resp.Term > args.Term+1 {
+		go t.RaiseTerm(resp.Term) // raft waits for this call when it stops
 	}
-	if c, ok := t.Contact(string(id), args.Term); !ok || c.Counts {
+	if c, ok := t.Contact(string(id), args.Term); !ok || c.Counts || resp.Term > args.Term {
 		return nil
 	}
 	return t.holdBack(id, args, resp)
-}
-
-// adoptTerm takes the newer term of a server without a vote. raft steps down for it, but learns terms only in elections, in which
-// that server has no part. So it would depose each later leader too.
-func (t *Transport) adoptTerm(id raft.ServerID, term uint64) {
-	if voters, _ := t.Others(); !slices.ContainsFunc(voters, func(p Peer) bool { return p.Name == string(id) }) {
-		go t.RaiseTerm(term) // raft waits for the caller when it stops
-	}
 }
 
 // greet returns when a follower has shown its log in this term, which it must do before it takes anything, or is in a newer term.
@@ -348,7 +341,7 @@ func (t *Transport) wakeTrust() {
 // holdBack returns when the answer of a doubtful follower changes nothing any more, since
 // all entries in the request are committed, or when it has become trusted. A leader that
 // only doubtful followers hear must not go on as if it had a majority: it is told of a
-// newer term.
+// newer term. So is one that commits nothing without them; see stall.
 func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	var last uint64
 	if n := len(args.Entries); n > 0 && resp.Success {

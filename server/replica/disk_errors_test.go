@@ -4,6 +4,7 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -102,40 +103,58 @@ func TestOpen_FailsOnAReadError(t *testing.T) {
 	}
 }
 
-// TestWriteErrors_rebootedServerCountsInstead: the faulty server is restarted within each lease. If it kept its vote, the leader would
-// stay without a commit, and the rebooted one could never catch up.
+// TestWriteErrors_rebootedServerCountsInstead: the faulty server stores nothing, but answers heartbeats and votes. It would keep a leader
+// in office that can commit nothing, so that the rebooted one could never catch up.
 func TestWriteErrors_rebootedServerCountsInstead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		broken := map[string]*atomic.Bool{"lk1": {}, "lk2": {}, "lk3": {}}
-		c := newCluster(t, 3, func(cfg *Config) { cfg.FailWrites(failIf(broken[cfg.Server], syscall.EIO)) })
-		defer c.close()
-		leader := c.leader()
-		c.propose(leader, "a")
-		c.establish()
-		faulty, rebooted := c.others(leader)[0], c.others(leader)[1]
+	for name, x := range map[string]struct{ servers, missed int }{"entries": {3, 0}, "snapshots": {3, 100}, "two of five reboot": {5, 0}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				broken := map[string]*atomic.Bool{"lk1": {}, "lk2": {}, "lk3": {}, "lk4": {}, "lk5": {}}
+				c := newCluster(t, x.servers, func(cfg *Config) {
+					cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs, cfg.MaxInFlight = 20, time.Second, 16, 8
+					cfg.FailWrites(failIf(broken[cfg.Server], syscall.EIO))
+					cfg.DoubtCommand = func(uint64, []string) []byte {
+						t.Error("log loss is suspected, although all servers vote")
+						return nil
+					}
+				})
+				defer c.close()
+				leader := c.leader()
+				c.establish()
+				faulty, rebooted := c.others(leader)[0], c.others(leader)[1:1+x.servers/2]
+				c.stop(faulty.name)
+				for i := range x.missed {
+					c.propose(leader, fmt.Sprint(i))
+				}
+				time.Sleep(5 * time.Second)
 
-		broken[faulty.name].Store(true)
-		c.powerCut(rebooted.name, 0)
-		_, err := leader.r.Propose([]byte("b"))
-		must(t, err)
-		c.start(rebooted.name)
-		for range 100 {
-			time.Sleep(300 * time.Millisecond)
-			if faulty.r.hasFailed() {
-				c.kill(faulty.name)
+				broken[faulty.name].Store(true)
 				c.start(faulty.name)
-			}
-		}
-		if s := rebooted.r.Status(); s.Doubtful {
-			t.Fatalf("the rebooted server has no vote: %s", s.DoubtReason)
-		}
-		if s := faulty.r.Status(); !s.Doubtful {
-			t.Error("the faulty server has a vote")
-		}
+				c.keepRestarting(faulty, 5*time.Second)
+				for _, m := range rebooted {
+					c.powerCut(m.name, 0)
+				}
+				_, err := leader.r.Propose([]byte("b"))
+				must(t, err)
+				for _, m := range rebooted {
+					c.start(m.name)
+				}
+				c.keepRestarting(faulty, 15*time.Second)
+				if s := rebooted[0].r.Status(); s.Doubtful {
+					t.Fatalf("the rebooted server has no vote: %s", s.DoubtReason)
+				}
+				c.propose(c.leaderBut(faulty), "c")
+			})
+		})
+	}
+}
 
-		c.kill(faulty.name)
-		broken[faulty.name].Store(false)
-		c.start(faulty.name)
-		c.awaitTrust()
-	})
+// keepRestarting starts a server again whenever it has failed, well within a leader's lease.
+func (c *cluster) keepRestarting(m *member, length time.Duration) {
+	for began := time.Now(); time.Since(began) < length; time.Sleep(300 * time.Millisecond) {
+		if m.r.hasFailed() {
+			c.kill(m.name)
+			c.start(m.name)
+		}
+	}
 }

@@ -156,7 +156,7 @@ func openOnDisk(cfg Config, m Machine, d *disk.Disk, rl *raftlog.Logger) (*Repli
 	r.guard = guard.New(cfg.forGuard(), r.Fail)
 	r.succession = r.newSuccession()
 	st.Fail = r.guard.Poison
-	r.guard.Room, r.guard.Leads, r.guard.Broken = &st.Room, r.leads, st.Distrust
+	r.guard.Room, r.guard.Leads = &st.Room, r.leads
 	r.measureRoom()
 	r.fsm = newFSM(r, m)
 

@@ -45,7 +45,7 @@ func OpenStanding(cfg Config, d *Disk, id *Identity) (*election.Standing, error)
 	if reason == "" {
 		now.Trusted, now.Pledged = old.Trusted, old.Pledged && old.VoteTerm == now.VoteTerm && old.Vote == now.Vote
 		if !old.Trusted {
-			reason = "it had not caught up when it was last stopped, or its disk had failed"
+			reason = "it had not caught up when it was last stopped"
 		}
 	}
 

@@ -103,6 +103,9 @@ func (s *ballots) join(request any, p plan, pre bool, others []Peer, voters int)
 			ballots: s, pre: pre, plan: p, candidate: s.standing.answer(p.term, nil), voters: voters,
 			answers: map[string]vote{}, gone: map[string]bool{}, decided: make(chan struct{}),
 		}
+		if pre {
+			b.candidate = s.standing.answerPreVote(p.term)
+		}
 		for _, o := range others {
 			b.others = append(b.others, o.Name)
 		}

@@ -36,6 +36,14 @@ type Standing struct {
 	reason    string    // why the server is doubtful
 	unproven  bool      // the disk may have forgotten who has a vote
 	confirmed time.Time // last acknowledgement that counted, or the start
+	stall     stall
+}
+
+// stall is the last term that this server has given up because it could commit nothing without doubtful servers. An ordinary
+// election would leave those without a vote again, so it helps with none until a time, or until it has an entry of a later term.
+type stall struct {
+	term  uint64
+	until time.Time
 }
 
 // NewStanding returns the standing of a server that started at began. keeper must have the mark m already.
@@ -114,12 +122,6 @@ func (s *Standing) Trust(term uint64) (changed bool) {
 	return changed
 }
 
-// Distrust takes the vote from a server whose disk has failed, until a later start has caught up. Otherwise each start would
-// answer heartbeats for a moment, and keep a leader in office that can commit nothing.
-func (s *Standing) Distrust() {
-	s.change(func(m *Mark) { m.Trusted, m.Pledged, s.reason = false, false, "its disk has failed" })
-}
-
 // confirm records an acknowledgement that counted, or a majority's for this leader.
 func (s *Standing) confirm() {
 	s.mu.Lock()
@@ -184,6 +186,25 @@ func (s *Standing) answer(term uint64, addr []byte) answerNote {
 		Unproven: s.unproven,
 		Space:    space,
 	}
+}
+
+// answerPreVote is answer for a pre-vote, which decides the kind of an election.
+func (s *Standing) answerPreVote(term uint64) answerNote {
+	n := s.answer(term, nil)
+	n.Trusted = n.Trusted && !s.isStalled()
+	return n
+}
+
+func (s *Standing) noteStall(term uint64, length time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stall = stall{term, time.Now().Add(length)}
+}
+
+func (s *Standing) isStalled() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mark.End.Term <= s.stall.term && time.Now().Before(s.stall.until)
 }
 
 // isStart reports whether id belongs to the present start of this server.

@@ -2,7 +2,6 @@ package election
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -45,6 +44,8 @@ type Transport struct {
 	latencies  latencies
 	roundTrips roundTrips
 	heartbeats heartbeats
+	// snapshots is the number of those that are being sent.
+	snapshots atomic.Int32
 	// resigned is the newest term that this server has given up while raft, which waits for the disk, still leads it;
 	// nil if there was none.
 	resigned atomic.Pointer[Resignation]
@@ -361,8 +362,11 @@ func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, 
 			return nil
 		case r.CommitIndex() >= last, c.Counts && c.Match >= last:
 			return nil
-		case time.Now().After(limit):
-			return fmt.Errorf("entry %d is not committed after %v", last, t.cfg.RPCTimeout)
+		case time.Now().After(limit) && t.snapshots.Load() == 0: // a server that is receiving one could not vote
+			t.cfg.Log.Warn("leadership given up, the servers with a vote store no entries", slog.String("server", t.cfg.Server), slog.Uint64("term", args.Term))
+			t.standing.noteStall(args.Term, headStart*max(t.cfg.ElectionTimeout, t.Pace().Allowed()))
+			resp.Term = args.Term + 1
+			return nil
 		}
 
 		select {
@@ -405,7 +409,9 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	noted := *args
 	noted.RPCHeader = withNote(args.RPCHeader, requestNote{}.encode())
 	end := t.latencies.begin(id)
+	t.snapshots.Add(1)
 	err := t.NetworkTransport.InstallSnapshot(id, target, &noted, resp, data)
+	t.snapshots.Add(-1)
 	end(false) // its duration says little about the disk
 	if err != nil {
 		t.awaitReturn(id, args.Term)
@@ -430,7 +436,7 @@ func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 // Promises asks a server for its vote in the election that this one is about to begin.
 func (t *Transport) Promises(id raft.ServerID, args *raft.RequestPreVoteRequest) bool {
 	var resp raft.RequestPreVoteResponse
-	if err := t.askPreVote(id, raft.ServerAddress(id), args, electNow, &resp); err != nil {
+	if t.standing.isStalled() || t.askPreVote(id, raft.ServerAddress(id), args, electNow, &resp) != nil {
 		return false
 	}
 	n, err := takeAnswerNote(&resp.RPCHeader)

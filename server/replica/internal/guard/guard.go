@@ -33,7 +33,6 @@ type Guard struct {
 	err      atomic.Pointer[error]
 	synced   func(time.Duration) // see Config
 	Writing  func([]*raft.Log)   // called with entries that this server is about to write as the leader
-	Broken func() // called when a store has returned an error while raft runs, before fail
 
 	// Of a full disk: see waitForRoom.
 	log   *slog.Logger
@@ -55,7 +54,7 @@ type Config struct {
 func New(cfg Config, fail func(error)) *Guard {
 	return &Guard{
 		limit: cfg.StallLimit, noPoison: cfg.NoPoison, fail: fail, released: make(chan struct{}), log: cfg.Log,
-		synced: cfg.Synced, Writing: func([]*raft.Log) {}, Broken: func() {}, dir: cfg.Dir, Room: &Room{},
+		synced: cfg.Synced, Writing: func([]*raft.Log) {}, dir: cfg.Dir, Room: &Room{},
 	}
 }
 
@@ -139,9 +138,6 @@ func (g *Guard) CallOnce(op string, f func() error) error {
 	err := f()
 	done()
 	if err != nil && !storage.Absent(err) && !storage.IsFull(err) {
-		if g.Running.Load() && !g.noPoison {
-			g.Broken()
-		}
 		g.Poison(fmt.Errorf("%s: %w", op, err))
 	}
 	if perr := g.Poisoned(); perr != nil {

@@ -71,10 +71,6 @@ func (all *defects) has(machine string) bool {
 	return slices.ContainsFunc(all.list(), func(d *defect) bool { return slices.Contains(d.at, machine) })
 }
 
-func (all *defects) hasKind(machine, kind string) bool {
-	return slices.ContainsFunc(all.list(), func(d *defect) bool { return d.what == kind && slices.Contains(d.at, machine) })
-}
-
 func (all *defects) include(kinds ...string) bool {
 	return slices.ContainsFunc(all.list(), func(d *defect) bool { return slices.Contains(kinds, d.what) })
 }

@@ -12,7 +12,7 @@ import (
 
 // These are the defects of the lock servers' disks.
 
-// hangTime is how long a write to a hanging disk takes. A server gives up before that, and its next start would hang too.
+// hangTime is how long a write to a hanging disk takes. A server gives up before that.
 const hangTime = 2 * replica.DefaultStoreStallLimit
 
 func (w *room) slowDisks(s step) *defect {

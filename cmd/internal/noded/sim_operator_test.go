@@ -184,8 +184,10 @@ func (w *room) operate() {
 			w.hit("new master during possible log loss")
 		}
 		if failover {
-			clear(o.named)
 			clear(o.unaccounted)
+		}
+		if failover && !w.defects.include("server keeps crashing") { // then no master may last until the operator acts
+			clear(o.named)
 		}
 		w.watchDoubt(status)
 		w.checkCauseOfDoubt()

@@ -93,7 +93,7 @@ func (w *room) startMachines() {
 			p.offUntil[name] = time.Now().Add(restartPause)
 			continue
 		}
-		if isServer && c.Server(name) == nil && p.held[serverOn(name)] == 0 && !w.defects.hasKind(name, "disk hangs") {
+		if isServer && c.Server(name) == nil && p.held[serverOn(name)] == 0 {
 			if err := c.TryStartServer(name); err != nil && (!errors.Is(err, replica.ErrRemoved) || w.defects.wiped() != name) {
 				w.stuck("server %s does not start: %v", name, err)
 			}

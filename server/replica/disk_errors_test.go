@@ -149,6 +149,38 @@ func TestWriteErrors_rebootedServerCountsInstead(t *testing.T) {
 	}
 }
 
+// TestSlowWrites_leaderStaysWhileAnotherServerReboots: the slow server needs longer than RPCTimeout for an entry that waits behind another.
+func TestSlowWrites_leaderStaysWhileAnotherServerReboots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var slow atomic.Value
+		c := newCluster(t, 3, func(cfg *Config) {
+			cfg.DelayWrites(func() time.Duration {
+				if slow.Load() == cfg.Server {
+					return 8 * time.Second
+				}
+				return 0
+			})
+		})
+		defer c.close()
+		leader := c.leader()
+		c.establish()
+		term, rebooted := leader.r.Status().Term, c.others(leader)[1]
+		slow.Store(c.others(leader)[0].name)
+		c.powerCut(rebooted.name, 0)
+		for _, command := range []string{"a", "b"} {
+			_, err := leader.r.Propose([]byte(command))
+			must(t, err)
+			time.Sleep(100 * time.Millisecond)
+		}
+		c.start(rebooted.name)
+		c.awaitTrust()
+		slow.Store("")
+		if s := leader.r.Status(); !s.Leading || s.Term != term {
+			t.Errorf("the leader of term %d is in term %d, and leads: %t", term, s.Term, s.Leading)
+		}
+	})
+}
+
 // keepRestarting starts a server again whenever it has failed, well within a leader's lease.
 func (c *cluster) keepRestarting(m *member, length time.Duration) {
 	for began := time.Now(); time.Since(began) < length; time.Sleep(300 * time.Millisecond) {

@@ -172,6 +172,18 @@ func (f *followers) heardWithin(peers []Peer, term uint64, d time.Duration) int 
 	return n
 }
 
+// stored returns a number that grows while followers that count store entries up to an index.
+func (f *followers) stored(term, index uint64) (sum uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, c := range f.known {
+		if c.Counts && f.term == term {
+			sum += min(c.Match, index)
+		}
+	}
+	return sum
+}
+
 // age is how long this server has been in the given term as its leader.
 func (f *followers) age(term uint64) time.Duration {
 	f.mu.Lock()

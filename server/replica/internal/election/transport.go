@@ -342,15 +342,18 @@ func (t *Transport) wakeTrust() {
 // holdBack returns when the answer of a doubtful follower changes nothing any more, since
 // all entries in the request are committed, or when it has become trusted. A leader that
 // only doubtful followers hear must not go on as if it had a majority: it is told of a
-// newer term. So is one that commits nothing without them; see stall.
+// newer term. So is one whose other followers have stopped storing entries; see stall.
 func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	var last uint64
 	if n := len(args.Entries); n > 0 && resp.Success {
 		last = args.Entries[n-1].Index
 	}
 
-	limit := time.Now().Add(t.cfg.RPCTimeout)
+	stored, progressAt := t.stored(args.Term, last), time.Now()
 	for {
+		if now := t.stored(args.Term, last); now > stored || t.snapshots.Load() > 0 {
+			stored, progressAt = max(stored, now), time.Now()
+		}
 		r := t.raft.Load()
 		c, ok := t.Contact(string(id), args.Term)
 		switch {
@@ -362,9 +365,9 @@ func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, 
 			return nil
 		case r.CommitIndex() >= last, c.Counts && c.Match >= last:
 			return nil
-		case time.Now().After(limit) && t.snapshots.Load() == 0: // a server that is receiving one could not vote
+		case time.Since(progressAt) > t.cfg.RPCTimeout:
 			t.cfg.Log.Warn("leadership given up, the servers with a vote store no entries", slog.String("server", t.cfg.Server), slog.Uint64("term", args.Term))
-			t.standing.noteStall(args.Term, headStart*max(t.cfg.ElectionTimeout, t.Pace().Allowed()))
+			t.standing.noteStall(args.Term, t.cfg.Expiry()/2) // over before an election in doubt is possible
 			resp.Term = args.Term + 1
 			return nil
 		}

@@ -182,7 +182,9 @@ func (w *room) hasSoundDisks() bool {
 	if p.isHonest() {
 		return true
 	}
-	isOver := func() bool { return w.isCalmSince(locked(&p.mu, func() time.Time { return p.lostAt })) && w.serversAgree() }
+	isOver := func() bool {
+		return w.isCalmSince(locked(&p.mu, func() time.Time { return p.lostAt })) && w.serversAgree()
+	}
 	mayEnd := locked(&p.mu, func() bool { return p.forgetful == "" && p.unknown == "" })
 	return mayEnd && w.within(2*w.startDelay(), isOver)
 }

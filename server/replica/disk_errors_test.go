@@ -5,6 +5,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -147,6 +148,30 @@ func TestWriteErrors_rebootedServerCountsInstead(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestWriteErrors_faultyServerStopsWinning: it can store its vote but no entry. After each start it stands before the only other
+// server that can win, which has rebooted.
+func TestWriteErrors_faultyServerStopsWinning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		broken := map[string]*atomic.Bool{"lk1": {}, "lk2": {}, "lk3": {}}
+		c := newCluster(t, 3, func(cfg *Config) { cfg.FailWrites(failIf(broken[cfg.Server], syscall.EIO)) })
+		defer c.close()
+		rebooted := c.leader()
+		c.establish()
+		faulty, behind := c.others(rebooted)[0], c.others(rebooted)[1]
+		c.stop(behind.name)
+		c.propose(rebooted, "a")
+
+		broken[faulty.name].Store(true)
+		c.powerCut(rebooted.name, 0)
+		c.start(behind.name)
+		c.start(rebooted.name)
+		c.keepRestarting(faulty, 15*time.Second)
+		if got := behind.tape.got(); !slices.Contains(got, "a") {
+			t.Errorf("no leader has lasted: the server that was behind has %q", got)
+		}
+	})
 }
 
 // TestSlowWrites_leaderStaysWhileAnotherServerReboots: the slow server needs longer than RPCTimeout for an entry that waits behind another.

@@ -217,6 +217,13 @@ func (s *Standing) End() storage.Position {
 	return s.mark.End
 }
 
+// stoodInVain reports whether the newest vote is for this server, which has no entry of that term.
+func (s *Standing) stoodInVain(server string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mark.Vote == HashName([]byte(server)) && s.mark.VoteTerm > s.mark.End.Term
+}
+
 // voteTerm returns the newest term in which this server has voted.
 func (s *Standing) voteTerm() uint64 {
 	s.mu.Lock()

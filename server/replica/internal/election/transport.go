@@ -30,6 +30,9 @@ const CommitPoll = 2 * time.Millisecond
 // returnPoll is how often it is checked whether a follower answers again.
 const returnPoll = 50 * time.Millisecond
 
+// errGivesWay fails the pre-votes of a server before Transport.standsFrom.
+var errGivesWay = errors.New("this server leaves the election to the others, since its last one has led to nothing")
+
 // Transport is raft's network transport without its heartbeat fast path, and
 // with a record of what each follower has answered. It keeps the acknowledgements
 // and votes of doubtful servers out of raft's majorities.
@@ -44,6 +47,9 @@ type Transport struct {
 	latencies  latencies
 	roundTrips roundTrips
 	heartbeats heartbeats
+	// standsFrom is zero unless this server's last start ended as a candidate, or as a leader without an entry. It may be unable
+	// to lead, and would win again after each restart, so it leaves the election to the others until then.
+	standsFrom time.Time
 	// snapshots is the number of those that are being sent.
 	snapshots atomic.Int32
 	// resigned is the newest term that this server has given up while raft, which waits for the disk, still leads it;
@@ -91,6 +97,9 @@ func NewTransport(cfg Config, s raft.StreamLayer, st *Standing, rl hclog.Logger,
 		stop:     make(chan struct{}),
 	}
 
+	if st.stoodInVain(cfg.Server) {
+		t.standsFrom = time.Now().Add(headStart * cfg.ElectionTimeout)
+	}
 	t.ahead.send, t.ahead.crew = t.append, newCrew(t.stop)
 	t.ahead.committed = func() uint64 {
 		if r := t.raft.Load(); r != nil {
@@ -191,8 +200,12 @@ func ConnectionEnded(err error) bool {
 
 func (t *Transport) beforeSend(id raft.ServerID, rpc any) error {
 	// A server with a full disk must not collect promises, nor keep an election in doubt waiting for it.
-	if _, asks := rpc.(*raft.RequestPreVoteRequest); asks && t.standing.Room.Space().Full() {
+	_, asks := rpc.(*raft.RequestPreVoteRequest)
+	if asks && t.standing.Room.Space().Full() {
 		return guard.ErrDiskFull
+	}
+	if asks && time.Now().Before(t.standsFrom) {
+		return errGivesWay
 	}
 	if t.cfg.Send == nil {
 		return nil

@@ -107,12 +107,16 @@ func TestOpen_FailsOnAReadError(t *testing.T) {
 // TestWriteErrors_rebootedServerCountsInstead: the faulty server stores nothing, but answers heartbeats and votes. It would keep a leader
 // in office that can commit nothing, so that the rebooted one could never catch up.
 func TestWriteErrors_rebootedServerCountsInstead(t *testing.T) {
-	for name, x := range map[string]struct{ servers, missed int }{"entries": {3, 0}, "snapshots": {3, 100}, "two of five reboot": {5, 0}} {
+	for name, x := range map[string]struct {
+		servers, missed int
+		heartbeat       time.Duration
+	}{"entries": {3, 0, 0}, "snapshots": {3, 100, 0}, "two of five reboot": {5, 0, 0}, "late elections": {3, 0, 3 * time.Second}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				broken := map[string]*atomic.Bool{"lk1": {}, "lk2": {}, "lk3": {}, "lk4": {}, "lk5": {}}
 				c := newCluster(t, x.servers, func(cfg *Config) {
 					cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs, cfg.MaxInFlight = 20, time.Second, 16, 8
+					cfg.HeartbeatTimeout = x.heartbeat
 					cfg.FailWrites(failIf(broken[cfg.Server], syscall.EIO))
 					cfg.DoubtCommand = func(uint64, []string) []byte {
 						t.Error("log loss is suspected, although all servers vote")
@@ -140,7 +144,7 @@ func TestWriteErrors_rebootedServerCountsInstead(t *testing.T) {
 				for _, m := range rebooted {
 					c.start(m.name)
 				}
-				c.keepRestarting(faulty, 15*time.Second)
+				c.keepRestarting(faulty, 15*time.Second+3*x.heartbeat)
 				if s := rebooted[0].r.Status(); s.Doubtful {
 					t.Fatalf("the rebooted server has no vote: %s", s.DoubtReason)
 				}

@@ -191,7 +191,9 @@ func (s *Standing) answer(term uint64, addr []byte) answerNote {
 // answerPreVote is answer for a pre-vote, which decides the kind of an election.
 func (s *Standing) answerPreVote(term uint64) answerNote {
 	n := s.answer(term, nil)
-	n.Trusted = n.Trusted && !s.isStalled()
+	if s.isStalled() {
+		n.Trusted, n.Silent = false, 0 // the latter rules out an election in doubt, which the stall alone must not cause
+	}
 	return n
 }
 
@@ -217,11 +219,12 @@ func (s *Standing) End() storage.Position {
 	return s.mark.End
 }
 
-// stoodInVain reports whether the newest vote is for this server, which has no entry of that term.
+// stoodInVain reports whether the newest vote is for this server, which has no entry of that term. A doubtful server
+// does not count: after a power failure the others need its log, and wait only briefly for it.
 func (s *Standing) stoodInVain(server string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.mark.Vote == HashName([]byte(server)) && s.mark.VoteTerm > s.mark.End.Term
+	return s.mark.Trusted && s.mark.Vote == HashName([]byte(server)) && s.mark.VoteTerm > s.mark.End.Term
 }
 
 // voteTerm returns the newest term in which this server has voted.

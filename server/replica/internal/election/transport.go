@@ -50,8 +50,9 @@ type Transport struct {
 	// standsFrom is zero unless this server's last start ended as a candidate, or as a leader without an entry. It may be unable
 	// to lead, and would win again after each restart, so it leaves the election to the others until then.
 	standsFrom time.Time
-	// snapshots is the number of those that are being sent.
+	// snapshots is the number of those that are being sent, and installed counts those that have succeeded.
 	snapshots atomic.Int32
+	installed atomic.Uint64
 	// resigned is the newest term that this server has given up while raft, which waits for the disk, still leads it;
 	// nil if there was none.
 	resigned atomic.Pointer[Resignation]
@@ -204,7 +205,7 @@ func (t *Transport) beforeSend(id raft.ServerID, rpc any) error {
 	if asks && t.standing.Room.Space().Full() {
 		return guard.ErrDiskFull
 	}
-	if asks && time.Now().Before(t.standsFrom) {
+	if asks && time.Now().Before(t.standsFrom) && t.standing.stoodInVain(t.cfg.Server) {
 		return errGivesWay
 	}
 	if t.cfg.Send == nil {
@@ -362,10 +363,12 @@ func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, 
 		last = args.Entries[n-1].Index
 	}
 
-	stored, progressAt := t.stored(args.Term, last), time.Now()
+	var progress uint64
+	progressAt := time.Now()
 	for {
-		if now := t.stored(args.Term, last); now > stored || t.snapshots.Load() > 0 {
-			stored, progressAt = max(stored, now), time.Now()
+		sendsSnapshot := t.snapshots.Load() > 0 // its receiver could not vote
+		if now := t.stored(args.Term, last) + t.installed.Load(); now > progress {
+			progress, progressAt = now, time.Now()
 		}
 		r := t.raft.Load()
 		c, ok := t.Contact(string(id), args.Term)
@@ -378,9 +381,9 @@ func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, 
 			return nil
 		case r.CommitIndex() >= last, c.Counts && c.Match >= last:
 			return nil
-		case time.Since(progressAt) > t.cfg.RPCTimeout:
+		case time.Since(progressAt) > t.cfg.RPCTimeout && !sendsSnapshot:
 			t.cfg.Log.Warn("leadership given up, the servers with a vote store no entries", slog.String("server", t.cfg.Server), slog.Uint64("term", args.Term))
-			t.standing.noteStall(args.Term, t.cfg.Expiry()/2) // over before an election in doubt is possible
+			t.standing.noteStall(args.Term, headStart*max(t.cfg.ElectionTimeout, t.Pace().Allowed()))
 			resp.Term = args.Term + 1
 			return nil
 		}
@@ -427,6 +430,9 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 	end := t.latencies.begin(id)
 	t.snapshots.Add(1)
 	err := t.NetworkTransport.InstallSnapshot(id, target, &noted, resp, data)
+	if err == nil && resp.Success {
+		t.installed.Add(1)
+	}
 	t.snapshots.Add(-1)
 	end(false) // its duration says little about the disk
 	if err != nil {

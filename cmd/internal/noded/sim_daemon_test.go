@@ -125,6 +125,7 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 	defer kill()
 	run := &daemonRun{given: m.dog.plug(m.newSettings()), signals: make(chan os.Signal, 1), kill: kill, over: make(chan struct{})}
 	defer close(run.over)
+	m.earlierStops.Store(m.stops.Load())
 	m.setDaemon(run)
 	defer m.setDaemon(nil)
 	m.writeSettings()

@@ -8,7 +8,7 @@ import "time"
 type minimumHold struct {
 	machine *machine
 	until   time.Time
-	// incarnation and stops are those of the machine when the job began.
+	// incarnation and stops are the machine's incarnation and earlierStops when the job began.
 	incarnation uint64
 	stops       int32
 }
@@ -21,7 +21,7 @@ func (w *room) noteHold(u *app, length time.Duration) {
 	m := u.machine
 	w.apps.mu.Lock()
 	defer w.apps.mu.Unlock()
-	w.apps.holds[u.lock] = minimumHold{m, time.Now().Add(length), m.incarnation.Load(), m.stops.Load()}
+	w.apps.holds[u.lock] = minimumHold{m, time.Now().Add(length), m.incarnation.Load(), m.earlierStops.Load()}
 }
 
 // checkHold is called before a grant is recorded. It fails the test if the hold of the job before has ended early, although its

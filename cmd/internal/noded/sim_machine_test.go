@@ -40,8 +40,8 @@ type machine struct {
 	dog *simDog
 	// incarnation is that of the daemon's newest login, 0 before the first and after a logout.
 	incarnation atomic.Uint64
-	// stops counts how often a node daemon was asked to stop.
-	stops atomic.Int32
+	// stops counts how often a node daemon was asked to stop. earlierStops is that number at the start of the newest one.
+	stops, earlierStops atomic.Int32
 	// keptDown counts the reasons for which no node daemon starts.
 	keptDown atomic.Int32
 

@@ -227,7 +227,7 @@ func asksForOperator(n *gulmv1.Node) bool {
 func (w *room) watchDoubt(status *gulmv1.StatusReply) {
 	since := w.operator.unaccounted
 	limit := max(w.lease, w.startDelay()+4*time.Second) + 8*w.expiry() // the lease or fence_start_delay, and the fences of the other machines
-	if w.mayBeSlow() || status.GetBreaker().GetPaused() || slices.ContainsFunc(status.GetNodes(), asksForOperator) {
+	if w.mayBeSlow() || status.GetBreaker().GetPaused() || slices.ContainsFunc(status.GetNodes(), asksForOperator) || awaitsPowerOn(status) {
 		clear(since)
 	}
 	for _, n := range status.GetNodes() {
@@ -423,7 +423,7 @@ func (d *death) count(expiry time.Duration, failover, explained bool) time.Durat
 
 // explains reports whether the status names a reason for which the locks of a node stay.
 func explains(status *gulmv1.StatusReply, n *gulmv1.Node) bool {
-	return status.GetInDoubt() || status.GetBreaker().GetPaused() || asksForOperator(n) ||
+	return status.GetInDoubt() || status.GetBreaker().GetPaused() || asksForOperator(n) || awaitsPowerOn(status) ||
 		slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool {
 			return x.GetKind() == string(diagnosis.KindNotReturned) && x.GetNode() == n.GetName()
 		})

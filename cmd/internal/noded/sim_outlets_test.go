@@ -4,17 +4,25 @@ package noded
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/sim"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/diagnosis"
 )
 
 // With layout.powersOn, a fenced machine stays off until the master or the operator switches its outlet on.
 
 func (w *room) isSwitchedOff(name string) bool { return w.powersOn && w.cluster.Power.Off(name) }
+
+// awaitsPowerOn reports whether a fence waits for the end of an earlier power-on, which could undo it.
+func awaitsPowerOn(status *gulmv1.StatusReply) bool {
+	return slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool { return x.GetKind() == string(diagnosis.KindPowerOnLate) })
+}
 
 // watchOutlets switches a machine on that has been off for a while. The master must have done that, unless it has an excuse.
 func (w *room) watchOutlets() {

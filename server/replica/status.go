@@ -234,7 +234,7 @@ func (r *Replica) peerStatus(l Leadership) []PeerStatus {
 		}
 		if c, ok := r.transport.Contact(p.Name, l.Term); ok && l.Leading {
 			p.LastContact, p.MatchIndex = time.Since(c.When), c.Match
-			p.Doubtful, p.Counts = !c.Trusted, c.Counts
+			p.Doubtful, p.Counts, p.Behind = !c.Trusted, c.Counts, !c.Current
 			p.Applied, p.Digest, p.Node = c.Applied, c.Digest, c.Node
 			p.SeenTerm, p.SeenIndex = c.Seen.Term, c.Seen.Index
 		}

@@ -130,6 +130,13 @@ var fixedSchedules = []struct {
 		{what: "machine off", at: "lk1", length: 500 * ms, pause: 1000 * ms},
 		{what: "exit", node: "n1", pause: 5000 * ms},
 	}}},
+	{"a node dies while the writes of the witness hang", "server stopped by itself", schedule{33001969, layout{
+		lockServers: 3, combined: true, witness: true, slowBoot: true, eager: true, distrustsReboots: true, lease: 12000 * ms, searchTime: 6 * ms,
+	}, []step{
+		{what: "crowd of jobs", node: "lk1", choices: 78920, pause: 300 * ms},
+		{what: "disk hangs", node: "n1", choices: 909898, patient: true, pause: 1046 * ms},
+		{what: "death", node: "lk1", choices: 296856, patient: true, last: true},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

@@ -30,8 +30,7 @@ func ServersAway(s *state.State) []string {
 	return away
 }
 
-// QuorumWithout counts the servers that were heard of within a time. One whose acknowledgements do
-// not count for the log, since its disk may have forgotten something, does not count here.
+// QuorumWithout counts the servers that were heard of within a time. One that must catch up first does not count.
 func QuorumWithout(s replica.Status, node string, away []string, within time.Duration) bool {
 	isServer := slices.ContainsFunc(s.Peers, func(p replica.PeerStatus) bool { return p.Voter && p.Name == node })
 	return !isServer || SpareServers(s, append(slices.Clone(away), node), within) >= 0
@@ -47,7 +46,7 @@ func SpareServers(s replica.Status, away []string, within time.Duration) int {
 		}
 		voters++
 		answers := p.Self || p.LastContact >= 0 && p.LastContact < within
-		if answers && !slices.Contains(away, p.Name) && (!p.Doubtful || p.Counts) && !p.Space.Full() {
+		if answers && !slices.Contains(away, p.Name) && !p.MustCatchUp() && !p.Space.Full() {
 			reachable++
 		}
 	}

@@ -21,3 +21,16 @@ func TestQuorumWithout_doubtfulServer(t *testing.T) {
 		}
 	}
 }
+
+func TestQuorumWithout_serverThatAnswersButStoresNothing(t *testing.T) {
+	for _, behind := range []bool{false, true} {
+		s := replica.Status{Peers: []replica.PeerStatus{
+			{Name: "lk1", Voter: true, Self: true},
+			{Name: "lk2", Voter: true, Counts: true, Behind: behind},
+			{Name: "lk3", Voter: true, Counts: true},
+		}}
+		if got := QuorumWithout(s, "lk3", nil, ContactLimit); got == behind {
+			t.Errorf("lk2 is behind: %v, quorum without lk3: %v", behind, got)
+		}
+	}
+}

@@ -14,7 +14,7 @@ func (l *lineup) catchingUp(applied uint64) []string {
 		// One without a vote has just been let in, and may not have answered yet.
 		answers := (p.LastContact >= 0 || !p.Voter) && p.LastContact < tenure.ContactLimit
 		// One with a new disk stays logged out until it has started to follow.
-		counts := p.Voter && !slices.Contains(l.away, p.Name) && (!p.Doubtful || p.Counts) && p.Applied+caughtUpLag >= applied
+		counts := p.Voter && !slices.Contains(l.away, p.Name) && !p.MustCatchUp() && p.Applied+caughtUpLag >= applied
 		if answers && (!counts || p.Space.Full()) && !p.Self && l.wants(p.Name) {
 			servers = append(servers, p.Name)
 		}

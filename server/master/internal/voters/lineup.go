@@ -75,7 +75,7 @@ func (l *lineup) whyNotReady(p replica.PeerStatus) string {
 		return "is logged out or being fenced"
 	case p.Space.Full():
 		return "has a full disk"
-	case p.Doubtful && !p.Counts, p.MatchIndex+caughtUpLag <= l.committed:
+	case p.MustCatchUp(), p.MatchIndex+caughtUpLag <= l.committed:
 		return "is catching up"
 	}
 	return ""

@@ -24,6 +24,7 @@ func TestLineup_CheckWithoutNamesTheObstacle(t *testing.T) {
 		{lk2: replica.PeerStatus{MatchIndex: 100}, away: []string{"lk2"}, want: "is logged out or being fenced"},
 		{lk2: replica.PeerStatus{MatchIndex: 100 - caughtUpLag}, want: "is catching up"},
 		{lk2: replica.PeerStatus{MatchIndex: 100, Doubtful: true}, want: "is catching up"},
+		{lk2: replica.PeerStatus{MatchIndex: 100, Behind: true}, want: "is catching up"},
 	} {
 		c.lk2.Name, c.lk2.Voter = "lk2", true
 		l := lineup{self: "lk1", committed: 100, away: c.away, peers: []replica.PeerStatus{
@@ -44,13 +45,14 @@ func TestLineup_catchingUp(t *testing.T) {
 		{Name: "won the election", Voter: true, Applied: applied, Doubtful: true, Counts: true},
 		{Name: "late", Voter: true, Applied: applied - caughtUpLag - 1},
 		{Name: "doubtful", Voter: true, Applied: applied, Doubtful: true},
+		{Name: "stores nothing", Voter: true, Applied: applied, Behind: true},
 		{Name: "new", Applied: applied},
 		{Name: "down", LastContact: tenure.ContactLimit},
 		{Name: "never heard of", Voter: true, LastContact: -1},
 		{Name: "just let in", LastContact: -1},
 		{Name: "gone"},
 	}, disks: state.Disks{Admitted: []state.Disk{{Server: "late"}, {Server: "admitted"}}, Replacements: []state.Replacement{{Disk: state.Disk{Server: "new"}}, {Disk: state.Disk{Server: "let in"}}}}}
-	if got, want := l.catchingUp(applied), []string{"late", "doubtful", "new", "just let in", "gone", "admitted", "let in"}; !slices.Equal(got, want) {
+	if got, want := l.catchingUp(applied), []string{"late", "doubtful", "stores nothing", "new", "just let in", "gone", "admitted", "let in"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -28,6 +28,8 @@ type Contact struct {
 	Asked time.Time // when the newest request was begun whose acknowledgement counted
 	lease time.Time // when that acknowledgement came
 	Match uint64    // the follower's log agrees with the leader's up to here
+	// Current: Match includes an entry of this term, which shows that the follower's disk has worked since the election.
+	Current bool
 
 	Applied, Digest uint64           // as in answerNote
 	Node            bool             // as in answerNote
@@ -87,7 +89,7 @@ func (f *followers) record(id raft.ServerID, args *raft.AppendEntriesRequest, re
 	if n.Start > c.start || !ok {
 		c.start, c.startID, c.first, c.goal = n.Start, n.StartID, now, 0
 		if !n.Trusted {
-			c.owed, c.Match = max(c.owed, c.Match), 0
+			c.owed, c.Match, c.Current = max(c.owed, c.Match), 0, false
 		}
 	}
 
@@ -104,9 +106,18 @@ func (f *followers) record(id raft.ServerID, args *raft.AppendEntriesRequest, re
 	if resp.Success {
 		// A heartbeat carries no previous entry and proves no match.
 		c.Match = max(c.Match, args.PrevLogEntry+uint64(len(args.Entries)))
+		c.Current = c.Current || lastTerm(args) == args.Term
 	}
 	f.known[id] = c
 	return nil
+}
+
+// lastTerm returns the term of the entry at which a request ends, 0 for a heartbeat.
+func lastTerm(args *raft.AppendEntriesRequest) uint64 {
+	if n := len(args.Entries); n > 0 {
+		return args.Entries[n-1].Term
+	}
+	return args.PrevLogTerm
 }
 
 // hasReached reports whether a start of a follower has all entries up to its goal, and all that it owes. The first call

@@ -140,6 +140,9 @@ func isLeasesOnly(ctx context.Context, admin gulmv1.AdminServiceClient) bool {
 
 // confirmExpiry makes the operator type the name of a node that is logged in.
 func confirmExpiry(ctx context.Context, env *tool.Env, c *tool.Cluster, node string) error {
+	if err := c.CheckAdmin("ForceExpire"); err != nil {
+		return err
+	}
 	ctx, cancel := env.Limit(ctx)
 	nodes, err := c.Nodes(ctx)
 	cancel()

@@ -45,6 +45,15 @@ func callMaster(ctx context.Context, env *tool.Env, again bool, do func(context.
 	}})
 }
 
+// checkAdmin is called before a question, so that no one confirms an operation that the master will refuse.
+func checkAdmin(env *tool.Env, operation string) error {
+	c, err := env.Cluster()
+	if err != nil {
+		return err
+	}
+	return c.CheckAdmin(operation)
+}
+
 // read makes a call on the master, or on another lock server if there is none.
 func read(ctx context.Context, env *tool.Env, do func(context.Context, gulmv1.AdminServiceClient) error) error {
 	c, err := env.Cluster()

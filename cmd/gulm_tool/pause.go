@@ -122,6 +122,9 @@ func confirmResume(ctx context.Context, env *tool.Env) error {
 	}
 	slices.Sort(nodes)
 	nodes = slices.Compact(nodes)
+	if err := checkAdmin(env, "ResumeFencing"); err != nil {
+		return err
+	}
 
 	w := env.Stdout
 	if env.JSON {

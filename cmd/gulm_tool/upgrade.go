@@ -104,6 +104,9 @@ func finishUpgrade(ctx context.Context, env *tool.Env, sure bool) error {
 		return err
 	}
 	if !sure && reply.GetNextLevel() != 0 && reply.GetObstacle() == "" {
+		if err := checkAdmin(env, "FinishUpgrade"); err != nil {
+			return err
+		}
 		w := env.Stdout
 		if env.JSON {
 			w = env.Stderr

@@ -55,9 +55,9 @@ func (c *Cluster) IsAdmin() bool {
 	return c.credential != nil && c.credential.ID.Role == identity.Admin
 }
 
-// checkAdmin returns the gulmerr.ErrPermission that an admin-only operation is certain to get, so that nobody confirms it in
+// CheckAdmin returns the gulmerr.ErrPermission that an admin-only operation is certain to get, so that nobody confirms it in
 // vain. The node daemon relays no such operation, and servers in development mode allow all.
-func (c *Cluster) checkAdmin(operation string) error {
+func (c *Cluster) CheckAdmin(operation string) error {
 	switch {
 	case c.socket != "":
 		return gulmerr.New(gulmerr.ErrPermission, "permission denied: the node daemon does not relay the operation %s", operation)

@@ -57,7 +57,7 @@ type Acknowledgement struct {
 // node's name unless sure, and acknowledges the fence on the master. Errors:
 // gulmerr.ErrUnknownNode; gulmerr.ErrNotPending if no fence is pending or not the one
 // that was shown; gulmerr.ErrCanceled if the operator did not confirm; those of Cluster,
-// checkAdmin and Master.
+// CheckAdmin and Master.
 func (e *Env) acknowledge(ctx context.Context, node string, sure bool) error {
 	c, err := e.Cluster()
 	if err != nil {
@@ -75,7 +75,7 @@ func (e *Env) acknowledge(ctx context.Context, node string, sure bool) error {
 	}
 	printPending(out, shown)
 	if !sure {
-		if err := c.checkAdmin("AcknowledgeFence"); err != nil {
+		if err := c.CheckAdmin("AcknowledgeFence"); err != nil {
 			return fmt.Errorf("acknowledge the fence of %s: %w", node, err)
 		}
 		if err := e.confirm(out, shown); err != nil {

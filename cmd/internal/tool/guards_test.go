@@ -22,10 +22,10 @@ func TestMayAsk_AnotherMachineNeedsACertificate(t *testing.T) {
 
 func TestCheckAdmin_WithoutACertificate(t *testing.T) {
 	development, relayed := &Cluster{}, &Cluster{socket: "node.sock"}
-	if err := development.checkAdmin("AcknowledgeFence"); err != nil {
+	if err := development.CheckAdmin("AcknowledgeFence"); err != nil {
 		t.Errorf("development mode: %v", err)
 	}
-	if err := relayed.checkAdmin("AcknowledgeFence"); !errors.Is(err, gulmerr.ErrPermission) {
+	if err := relayed.CheckAdmin("AcknowledgeFence"); !errors.Is(err, gulmerr.ErrPermission) {
 		t.Errorf("through the node daemon: %v", err)
 	}
 }

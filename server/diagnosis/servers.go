@@ -99,9 +99,10 @@ func (c *Cluster) electionAge() time.Duration {
 	var ages []time.Duration
 	longest := waited(c.Best)
 	for _, a := range c.Answers {
-		ages = append(ages, waited(a.Status))
+		age := waited(a.Status)
+		ages = append(ages, age)
 		if len(ofKind(waitsOf(a.Status), KindTakeover)) > 0 { // its standbys wait for nothing
-			longest = max(longest, waited(a.Status))
+			longest = max(longest, age)
 		}
 	}
 	slices.Sort(ages)

@@ -3,7 +3,6 @@ package election
 import (
 	"errors"
 	"io"
-	"log/slog"
 	"net"
 	"slices"
 	"sync"
@@ -29,9 +28,6 @@ const CommitPoll = 2 * time.Millisecond
 
 // returnPoll is how often it is checked whether a follower answers again.
 const returnPoll = 50 * time.Millisecond
-
-// errGivesWay fails the pre-votes of a server before Transport.standsFrom.
-var errGivesWay = errors.New("this server leaves the election to the others, since its last one has led to nothing")
 
 // Transport is raft's network transport without its heartbeat fast path, and
 // with a record of what each follower has answered. It keeps the acknowledgements
@@ -205,7 +201,7 @@ func (t *Transport) beforeSend(id raft.ServerID, rpc any) error {
 	if asks && t.standing.Room.Space().Full() {
 		return guard.ErrDiskFull
 	}
-	if asks && time.Now().Before(t.standsFrom) && t.standing.stoodInVain(t.cfg.Server) {
+	if asks && t.givesWay() {
 		return errGivesWay
 	}
 	if t.cfg.Send == nil {
@@ -351,57 +347,6 @@ func (t *Transport) append(id raft.ServerID, target raft.ServerAddress, args *ra
 // wakeTrust lets the replica look whether doubtful servers have caught up.
 func (t *Transport) wakeTrust() {
 	timing.WakeUp(t.wake)
-}
-
-// holdBack returns when the answer of a doubtful follower changes nothing any more, since
-// all entries in the request are committed, or when it has become trusted. A leader that
-// only doubtful followers hear must not go on as if it had a majority: it is told of a
-// newer term. So is one whose other followers have stopped storing entries; see stall.
-func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	var last uint64
-	if n := len(args.Entries); n > 0 && resp.Success {
-		last = args.Entries[n-1].Index
-	}
-
-	var progress uint64
-	progressAt := time.Now()
-	for {
-		sendsSnapshot := t.snapshots.Load() > 0 // its receiver could not vote
-		if now := t.stored(args.Term, last) + t.installed.Load(); now > progress {
-			progress, progressAt = now, time.Now()
-		}
-		r := t.raft.Load()
-		c, ok := t.Contact(string(id), args.Term)
-		switch {
-		case r == nil || !ok || r.State() != raft.Leader:
-			return raft.ErrNotLeader
-		case t.leaseLost(args.Term):
-			t.cfg.Log.Warn("leadership given up, only servers answer that have to catch up first", slog.String("server", t.cfg.Server), slog.Uint64("term", args.Term))
-			resp.Term = args.Term + 1
-			return nil
-		case r.CommitIndex() >= last, c.Counts && c.Match >= last:
-			return nil
-		case time.Since(progressAt) > t.cfg.RPCTimeout && !sendsSnapshot:
-			t.cfg.Log.Warn("leadership given up, the servers with a vote store no entries", slog.String("server", t.cfg.Server), slog.Uint64("term", args.Term))
-			t.standing.noteStall(args.Term, headStart*max(t.cfg.ElectionTimeout, t.Pace().Allowed()))
-			resp.Term = args.Term + 1
-			return nil
-		}
-
-		select {
-		case <-time.After(CommitPoll):
-		case <-t.stop:
-			return raft.ErrTransportShutdown
-		}
-	}
-}
-
-// leaseLost reports whether the leader of a term has been without a majority that counts
-// for longer than the lease.
-func (t *Transport) leaseLost(term uint64) bool {
-	others, voters := t.Others()
-	lease := t.cfg.LeaderLease + t.Pace().RoundTrips(FirstRequest)
-	return t.age(term) > lease && voters-len(others)+t.heardWithin(others, term, lease) <= voters/2
 }
 
 // caughtUp returns the start ID of a doubtful follower that has all that its earlier starts may have helped to

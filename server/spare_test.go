@@ -132,3 +132,23 @@ func TestSpare_SlowNodeIsReportedOrSurvives(t *testing.T) {
 		}
 	})
 }
+
+// TestSpare_FenceOfAServerWaitsForTheDisksOfTheOthers: the third server answers, but its writes have just begun to hang.
+func TestSpare_FenceOfAServerWaitsForTheDisksOfTheOthers(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Combined: true, FenceServers: true}, func(t *testing.T, w *world) {
+		const syncTime = 8 * time.Second
+		failed, third := w.others(w.Master())[0], w.others(w.Master())[1]
+		w.boot(failed).take("r", client.EX)
+		time.Sleep(expiry)
+		w.SetSyncTime(third, syncTime)
+		if err := w.ForceExpire(failed); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(syncTime - time.Second)
+		if calls := w.Power.CallsFor(failed); len(calls) > 0 {
+			t.Fatalf("%s is fenced although no other standby has stored its expiry", failed)
+		}
+		w.SetSyncTime(third, 0)
+		w.Await(2*time.Second, "the fence", func() bool { return len(w.Power.CallsFor(failed)) > 0 })
+	})
+}

@@ -87,6 +87,9 @@ func (f *Fencing) fenceOnce(ctx context.Context, log *slog.Logger, l member.Node
 	if err := f.doOrRefuse(ctx, state.FenceBegin{Term: f.Number, NodeID: l}, l); err != nil {
 		return proof, err
 	}
+	if !f.AwaitStoredWithout(ctx, l.Node) {
+		return proof, errors.New(blockedByQuorum)
+	}
 	if err := f.Verify(ctx); err != nil {
 		return proof, err
 	}

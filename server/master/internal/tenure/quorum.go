@@ -71,6 +71,29 @@ func (r Reader) ConfirmQuorumWithout(ctx context.Context, node string, others ..
 	}
 }
 
+// AwaitStoredWithout waits until a quorum without the given machine has stored all that is committed at the call. Only that shows
+// that their disks work now. It returns false if ctx ends, or if these servers cease to be a quorum, as they do when a write hangs
+// for so long that its server exits.
+func (r Reader) AwaitStoredWithout(ctx context.Context, node string) bool {
+	var away []string
+	r.View(func(s *state.State) { away = ServersAway(s) })
+	for committed := r.Servers().CommitIndex; ; {
+		s := r.Servers()
+		unproven := slices.Clone(away)
+		for _, p := range s.Peers {
+			if !p.Self && p.MatchIndex < committed {
+				unproven = append(unproven, p.Name)
+			}
+		}
+		if QuorumWithout(s, node, unproven, ContactLimit) {
+			return true
+		}
+		if hopeless := !QuorumWithout(s, node, away, ContactLimit); hopeless || !timing.Sleep(ctx, contactPoll) {
+			return false
+		}
+	}
+}
+
 // Departure has one element while a lock server logs out or is about to be cut off, and room for no more.
 type Departure chan struct{}
 

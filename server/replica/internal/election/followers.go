@@ -28,7 +28,7 @@ type Contact struct {
 	Asked time.Time // when the newest request was begun whose acknowledgement counted
 	lease time.Time // when that acknowledgement came
 	Match uint64    // the follower's log agrees with the leader's up to here
-	// Current: Match includes an entry of this term, which shows that the follower's disk has worked since the election.
+	// Current: the follower's present start has accepted a request that ends with an entry of this term.
 	Current bool
 
 	Applied, Digest uint64           // as in answerNote
@@ -87,9 +87,9 @@ func (f *followers) record(id raft.ServerID, args *raft.AppendEntriesRequest, re
 		c.Shown, c.Greeted = n.End, true
 	}
 	if n.Start > c.start || !ok {
-		c.start, c.startID, c.first, c.goal = n.Start, n.StartID, now, 0
+		c.start, c.startID, c.first, c.goal, c.Current = n.Start, n.StartID, now, 0, false
 		if !n.Trusted {
-			c.owed, c.Match, c.Current = max(c.owed, c.Match), 0, false
+			c.owed, c.Match = max(c.owed, c.Match), 0
 		}
 	}
 

@@ -60,7 +60,7 @@ func TestFollowers_DoubtfulOneNeedsAllItsEntriesAgain(t *testing.T) {
 }
 
 func TestFollowers_CurrentNeedsAnEntryOfTheTerm(t *testing.T) {
-	f, trusted := &followers{}, answerNote{Start: 1, Trusted: true}
+	f, trusted, restarted := &followers{}, answerNote{Start: 1, Trusted: true}, answerNote{Start: 2, Trusted: true}
 	entry := func(term uint64) raft.AppendEntriesRequest {
 		return raft.AppendEntriesRequest{PrevLogEntry: 4, PrevLogTerm: 6, Entries: []*raft.Log{{Index: 5, Term: term}}}
 	}
@@ -75,12 +75,8 @@ func TestFollowers_CurrentNeedsAnEntryOfTheTerm(t *testing.T) {
 		{what: "failed write", request: entry(7), note: trusted},
 		{what: "entry of the term", request: entry(7), note: trusted, success: true, current: true},
 		{what: "later heartbeat", note: trusted, success: true, current: true},
-		{what: "clean restart", note: answerNote{Start: 2, Trusted: true}, success: true, current: true},
-		{what: "reboot", note: answerNote{Start: 3}, success: true},
-		{
-			what: "it has kept the entry", request: raft.AppendEntriesRequest{PrevLogEntry: 5, PrevLogTerm: 7},
-			note: answerNote{Start: 3}, success: true, current: true,
-		},
+		{what: "restart", note: restarted, success: true},
+		{what: "it has kept the entry", request: raft.AppendEntriesRequest{PrevLogEntry: 5, PrevLogTerm: 7}, note: restarted, success: true, current: true},
 	} {
 		step.request.Term = 7
 		must(t, f.record("b", &step.request, &raft.AppendEntriesResponse{Term: 7, Success: step.success}, step.note, time.Now()))

@@ -19,7 +19,8 @@ type PeerStatus struct {
 	// acknowledgements count for this leader, as those of a doubtful server do that has
 	// helped to win the term.
 	Doubtful, Counts bool
-	// Behind: the peer has answered, but has stored no entry of this term. A server also answers while its writes hang or fail.
+	// Behind: the peer has answered, but has acknowledged no entry of this term since its start. A server also answers while its
+	// writes hang or fail.
 	Behind bool
 	// Applied is the last command that the peer's machine has applied, as of its last
 	// answer, and Digest the machine's digest there.

@@ -137,6 +137,16 @@ var fixedSchedules = []struct {
 		{what: "disk hangs", node: "n1", choices: 909898, patient: true, pause: 1046 * ms},
 		{what: "death", node: "lk1", choices: 296856, patient: true, last: true},
 	}}},
+	{"a new disk waits for a server that has logged out", "old disk started", schedule{336517393, layout{
+		lockServers: 3, combined: true, witness: true, leasesOnly: true, slowBoot: true, withSpare: true, settings: `replace_servers = "auto"`,
+		lease: 4000 * ms, searchTime: 56 * ms,
+	}, []step{
+		{what: "lock", node: "n1", choices: 207737, pause: 4000 * ms},
+		{what: "direct login", node: "lk2", choices: 617965, pause: 100 * ms},
+		{what: "disks slow", node: "n1", choices: 104578, patient: true, pause: 1000 * ms, delay: 1497 * ms},
+		{what: "old disk returned", node: "n1", choices: 728964, pause: 10 * ms},
+		{what: "clean reboot", node: "lk1", choices: 13850, patient: true},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

@@ -18,11 +18,12 @@ const caughtUpLag = 64
 type lineup struct {
 	self string
 	// servers are those of the configuration, none while the state has no configuration.
-	servers   []string
-	disks     state.Disks
-	away      []string
-	peers     []replica.PeerStatus
-	committed uint64
+	servers []string
+	disks   state.Disks
+	// away are tenure.ServersAway, and left those of them that have logged out.
+	away, left []string
+	peers      []replica.PeerStatus
+	committed  uint64
 	// incomplete: the cluster was recovered from one server and serves no node yet.
 	incomplete bool
 }
@@ -33,6 +34,7 @@ func lineupOf(r tenure.Reader, self string) lineup {
 	l := lineup{self: self, peers: status.Peers, committed: status.CommitIndex}
 	r.View(func(s *state.State) {
 		l.servers, l.disks, l.away = slices.Clone(s.Configuration().Servers), s.Disks().Clone(), tenure.ServersAway(s)
+		l.left = slices.Clone(s.ServersLeft())
 		l.incomplete = len(s.Doubt().FormerServers) > 0
 	})
 	return l
@@ -71,8 +73,10 @@ func (l *lineup) whyNotReady(p replica.PeerStatus) string {
 		return ""
 	case p.LastContact < 0 || p.LastContact >= tenure.ContactLimit:
 		return "does not answer, start it"
+	case slices.Contains(l.left, p.Name):
+		return "is logged out"
 	case slices.Contains(l.away, p.Name):
-		return "is logged out or being fenced"
+		return "is being fenced"
 	case p.Space.Full():
 		return "has a full disk"
 	case p.MustCatchUp(), p.MatchIndex+caughtUpLag <= l.committed:

@@ -145,10 +145,11 @@ func TestSpare_FenceOfAServerWaitsForTheDisksOfTheOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(syncTime - time.Second)
-		if calls := w.Power.CallsFor(failed); len(calls) > 0 {
-			t.Fatalf("%s is fenced although no other standby has stored its expiry", failed)
+		hasStarted := func() bool { return len(w.member(failed).Fence.Attempts) > 0 }
+		if hasStarted() {
+			t.Fatalf("the agent for %s has started although no other standby has stored its expiry", failed)
 		}
 		w.SetSyncTime(third, 0)
-		w.Await(2*time.Second, "the fence", func() bool { return len(w.Power.CallsFor(failed)) > 0 })
+		w.Await(2*time.Second, "the fence", hasStarted)
 	})
 }

@@ -87,9 +87,6 @@ func (f *Fencing) fenceOnce(ctx context.Context, log *slog.Logger, l member.Node
 	if err := f.doOrRefuse(ctx, state.FenceBegin{Term: f.Number, NodeID: l}, l); err != nil {
 		return proof, err
 	}
-	if !f.AwaitStoredWithout(ctx, l.Node) {
-		return proof, errors.New(blockedByQuorum)
-	}
 	if err := f.Verify(ctx); err != nil {
 		return proof, err
 	}
@@ -201,7 +198,7 @@ func (f *Fencing) commitStart(ctx context.Context, c state.FenceStarted) error {
 			return err
 		}
 		defer f.Departure.End()
-		if !f.ConfirmQuorumWithout(ctx, c.Node) {
+		if !f.AwaitStoredWithout(ctx, c.Node) || !f.ConfirmQuorumWithout(ctx, c.Node) {
 			return errors.New(blockedByQuorum)
 		}
 	}

@@ -18,6 +18,9 @@ const ContactLimit = 3 * time.Second
 // contactPoll is the pause between two looks at the contacts of the other servers.
 const contactPoll = 20 * time.Millisecond
 
+// storeLimit is enough for the slowest disk that a server tolerates to finish one write and make another.
+const storeLimit = 2 * replica.DefaultStoreStallLimit
+
 // ServersAway returns the lock servers that do not count for the quorum although they may have
 // answered a moment ago: they have logged out, or a fence agent is cutting them off.
 func ServersAway(s *state.State) []string {
@@ -72,9 +75,11 @@ func (r Reader) ConfirmQuorumWithout(ctx context.Context, node string, others ..
 }
 
 // AwaitStoredWithout waits until a quorum without the given machine has stored all that is committed at the call. Only that shows
-// that their disks work now. It returns false if ctx ends, or if these servers cease to be a quorum, as they do when a write hangs
-// for so long that its server exits.
+// that their disks work now. It returns false if ctx ends, after storeLimit, or as soon as too few servers count.
+// The caller has begun a departure.
 func (r Reader) AwaitStoredWithout(ctx context.Context, node string) bool {
+	ctx, cancel := context.WithTimeout(ctx, storeLimit)
+	defer cancel()
 	var away []string
 	r.View(func(s *state.State) { away = ServersAway(s) })
 	for committed := r.Servers().CommitIndex; ; {

@@ -3,6 +3,7 @@ package client
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 // The next process may log out only one that has exited, and whose work has ended with it.
@@ -47,4 +48,29 @@ func TestFormer_OnlyAnExitedProcessIsLoggedOut(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFormer_ARunningProcessLogsOutOneThatExitsLater(t *testing.T) {
+	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
+	t.Setenv(socketVariable, t.TempDir()+"/node.sock")
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		start := func() *Node {
+			cfg, _ := guarded(c)
+			cfg.BootID, cfg.Watchdog.Path = "", ""
+			n, err := Dial(t.Context(), cfg)
+			wantErr(t, err, nil)
+			t.Cleanup(func() { _ = n.Close() })
+			return n
+		}
+		first, second := start(), start()
+		time.Sleep(second.Expiry() / 2)
+		synctest.Wait()
+		wantEqual(t, "logouts while both run", c.logouts, 0)
+
+		wantErr(t, first.Close(), nil)
+		wantErr(t, first.family.File().Close(), nil)
+		time.Sleep(second.Expiry() / 2)
+		synctest.Wait()
+		wantEqual(t, "logouts after the exit", c.logouts, 1)
+	})
 }

@@ -41,6 +41,8 @@ func (*fakeLock) Wrap(_ string, err error) error { return err }
 type fakeDaemon struct {
 	// old: it enforces no terms, like release 0.3.0.
 	old bool
+	// tracksParent: it follows a request for the parent process.
+	tracksParent bool
 	// rejects is a call that fails with ErrPermission, and withoutFamily makes a login leave no lock descriptor.
 	rejects       string
 	withoutFamily bool
@@ -68,6 +70,7 @@ func (d *fakeDaemon) answer(_ context.Context, method string, in, out any, _ *gr
 		d.jobs = append(d.jobs, req)
 		reply := out.(*gulmv1.AddJobReply)
 		reply.Job, reply.NoCgroup, reply.EnforcesTerms = fmt.Sprint(d.prefix, len(d.jobs)), "not wanted", !d.old
+		reply.TracksParent = d.tracksParent && req.GetParent()
 		call += fmt.Sprint(len(d.jobs))
 	case *gulmv1.DropJobRequest:
 		call += strings.TrimPrefix(req.GetJob(), d.prefix)

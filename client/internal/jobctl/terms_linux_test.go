@@ -130,3 +130,13 @@ func TestAddParent_NeedsADaemonThatTracksIt(t *testing.T) {
 	checktest.Err(t, j.AddParent(ctx), gulmerr.ErrVersion)
 	checktest.Equal(t, "calls", d.called(), "AddJob1 DropJob1")
 }
+
+func TestAddParent_MakesTheLogoutWaitForTheJobs(t *testing.T) {
+	for tracks, want := range map[bool]error{true: nil, false: gulmerr.ErrVersion} {
+		s := (&fakeDaemon{tracksParent: tracks}).session(t)
+		ctx, j := Begin(t.Context(), s, &fakeLock{}, Terms{})
+		checktest.Err(t, j.AddParent(ctx), want)
+		j.End(t.Context(), func() {})
+		checktest.Equal(t, "the logout waits", s.awaited.Load(), tracks)
+	}
+}

@@ -60,3 +60,19 @@ func TestAwaitStoredWithout(t *testing.T) {
 		})
 	}
 }
+
+func TestAwaitStoredWithout_CountsNoServerThatHasLoggedOut(t *testing.T) {
+	for _, left := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			s := storing{state: state.New(), began: time.Now(), third: func(time.Duration) replica.PeerStatus {
+				return replica.PeerStatus{MatchIndex: 10}
+			}}
+			if left {
+				s.state.Apply(1, 0, state.ServerLeft{Server: "lk3"})
+			}
+			if got, took := (Reader{s}).AwaitStoredWithout(t.Context(), "lk2"), time.Since(s.began); got == left || took != 0 {
+				t.Errorf("lk3 has logged out: %v; %v after %v", left, got, took)
+			}
+		})
+	}
+}

@@ -79,3 +79,12 @@ func TestLineup_WhoIsReady(t *testing.T) {
 		}
 	}
 }
+
+func TestLineupOf_KnowsWhoHasLoggedOut(t *testing.T) {
+	onRig(t, 3, func(r *rig) {
+		r.Apply(state.ServerLeft{Server: r.Standbys[0]})
+		l := lineupOf(r.Term.Reader, r.Term.Server)
+		r.Want("the server that has left", l.whyNotReady(l.peer(r.Standbys[0])), "is logged out")
+		r.Want("the other", l.whyNotReady(l.peer(r.Standbys[1])), "")
+	})
+}

@@ -37,3 +37,13 @@ func TestApplied_WakesTheReleaseOnlyIfLocksAreLeft(t *testing.T) {
 		}
 	}
 }
+
+func TestApplied_WakesTheWatchersOnlyIfARequestIsWatched(t *testing.T) {
+	for _, watched := range []bool{false, true} {
+		w := &Waiters{wakeups: wakeups{deadlines: make(chan struct{}, 1), deadlocks: make(chan struct{}, 1)}}
+		w.Applied(state.Result{Watched: watched})
+		if deadlines, deadlocks := len(w.wakeups.deadlines) > 0, len(w.wakeups.deadlocks) > 0; deadlines != watched || deadlocks != watched {
+			t.Errorf("a request is watched: %v; woken for deadlines: %v, for deadlocks: %v", watched, deadlines, deadlocks)
+		}
+	}
+}

@@ -1,0 +1,40 @@
+//go:build e2e
+
+package server
+
+import (
+	"testing"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/server/codec"
+	"lock_gulmd/server/machine"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/reason"
+	"lock_gulmd/server/state"
+)
+
+func TestIsLoggedIn_NeedsAServerSessionOfThisBootUnlessTheStateLags(t *testing.T) {
+	daemon := state.Login{LoginRequest: member.LoginRequest{Node: "lk1", BootID: "boot", LoginID: member.LoginID{1}}}
+	cluster := &ccs.Config{}
+	cluster.Lock.FenceServers = true
+	for name, tt := range map[string]struct {
+		applied state.Command
+		login   uint64
+		want    bool
+	}{
+		"this boot":                {state.ServerEntered{Server: "lk1", BootID: "boot"}, 1, true},
+		"an earlier boot":          {state.ServerEntered{Server: "lk1", BootID: "earlier"}, 1, false},
+		"only its node daemon":     {daemon, 1, false},
+		"its login is not applied": {daemon, 2, true},
+	} {
+		s := &Server{opt: Options{Name: "lk1", BootID: "boot"}, machine: machine.New(func(*machine.Applied) {}), configuration: &configuration{}}
+		s.configuration.current.Store(&version{Config: cluster})
+		applied := s.machine.Apply(1, 1, codec.Encode(1, tt.applied))
+		if result, ok := applied.(state.Result); !ok || result.Reason != reason.None {
+			t.Fatalf("%s: %+v", name, applied)
+		}
+		if got := s.isLoggedIn(tt.login); got != tt.want {
+			t.Errorf("%s: %v, want %v", name, got, tt.want)
+		}
+	}
+}

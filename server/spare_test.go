@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
+	"lock_gulmd/server/member"
 )
 
 // TestSpare_ImpairedServerIsNone: the cluster is idle, and the alarm ends with its cause.
@@ -145,11 +146,10 @@ func TestSpare_FenceOfAServerWaitsForTheDisksOfTheOthers(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(syncTime - time.Second)
-		hasStarted := func() bool { return len(w.member(failed).Fence.Attempts) > 0 }
-		if hasStarted() {
+		if len(w.member(failed).Fence.Attempts) > 0 {
 			t.Fatalf("the agent for %s has started although no other standby has stored its expiry", failed)
 		}
 		w.SetSyncTime(third, 0)
-		w.Await(2*time.Second, "the fence", hasStarted)
+		w.awaitState(failed, member.Fenced, 5*time.Second)
 	})
 }

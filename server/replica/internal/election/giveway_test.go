@@ -141,6 +141,16 @@ func TestHoldBack_GivesUpTheTermWhenProgressEnds(t *testing.T) {
 	})
 }
 
+func TestHoldBack_StallLastsForElectionTimeoutsOnAFastNetwork(t *testing.T) {
+	withLeader(t, nil, func(t *testing.T, tr *Transport) {
+		tr.cfg.ElectionTimeout = time.Hour
+		hold(t, tr, true)(holdLimit*5/4, termGivenUp)
+		if time.Sleep(headStart*time.Hour - holdLimit); !tr.standing.isStalled() {
+			t.Error("the stall has ended before the others could stand")
+		}
+	})
+}
+
 func TestHoldBack_WaitsForASnapshot(t *testing.T) {
 	for name, c := range map[string]struct {
 		success bool

@@ -29,7 +29,7 @@ func (c *Cluster) pause() []finding {
 }
 
 // failedNode says what has to happen before the locks of a failed node are released.
-func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
+func (c *Cluster) failedNode(n *gulmv1.Node, now time.Time) []finding {
 	if n.GetAheadOfLog() && n.GetNeededForQuorum() {
 		return []finding{{kind: KindAheadOfLog, node: n.GetName(), details: []string{"Its lock server is needed for quorum"}}}
 	}
@@ -76,7 +76,7 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 		case len(c.Answers) == 1:
 			x.values, x.steps = []string{"{remedy}", "reboot it"}, []Step{asAdmin("If this remains after its reboot, acknowledge that", ackCommand)}
 		case len(c.silentServers()) == 0:
-			x.values, x.steps = []string{"{remedy}", "wait until another lock server is ready"}, resetDespiteQuorum
+			x.values, x.steps = []string{"{remedy}", "wait until another lock server is ready"}, stepsWhileAllAnswer(n.GetFence(), now)
 		default:
 			x.values = []string{"{remedy}", "start another lock server, unless one is booting"}
 		}
@@ -91,6 +91,17 @@ func (c *Cluster) failedNode(n *gulmv1.Node) []finding {
 	x.endsAtStart = expired && wasOnlyServer(n) && !c.Best.GetInDoubt()
 	x.fenceIsDue = x.kind == KindFence && !x.endsAtStart && c.hasServersToFence()
 	return []finding{x}
+}
+
+// catchUpTime is how long a lock server that answers may take to become ready, as after a restore.
+const catchUpTime = time.Minute
+
+// stepsWhileAllAnswer returns the steps for a fence that waits for a lock server to become ready. A reset would disturb one that is about to.
+func stepsWhileAllAnswer(f *gulmv1.Fence, now time.Time) []Step {
+	if now.Sub(time.UnixMilli(f.GetWantedMs())).Abs() < catchUpTime {
+		return []Step{{Text: "If this lasts for a minute, the status shows another way", Command: "gulm_tool status"}}
+	}
+	return resetDespiteQuorum
 }
 
 // hasServersToFence reports whether a fence can proceed without the lock servers that are missing.

@@ -107,7 +107,7 @@ func (c *Cluster) All(now time.Time) []Problem {
 	found = append(found, c.pause()...)
 	found = append(found, c.missingServers()...)
 	for _, n := range c.Best.GetNodes() {
-		found = append(found, c.failedNode(n)...)
+		found = append(found, c.failedNode(n, now)...)
 	}
 	if len(c.Contradictions) > 0 {
 		found = append(found, finding{kind: KindContradiction, details: c.Contradictions})

@@ -162,12 +162,18 @@ func TestProblems(t *testing.T) {
 
 func TestProblems_neededServerIsNotResetWhileAnotherCatchesUp(t *testing.T) {
 	for age, wantReset := range map[time.Duration]bool{59 * time.Second: false, 61 * time.Second: true} {
-		answers, now := healthy(), time.Now()
-		n := answers[0].Status.GetNodes()[0]
-		n.State, n.NeededForQuorum, n.Fence.WantedMs = gulmv1.NodeState_NODE_STATE_EXPIRED, true, now.Add(-age).UnixMilli()
-		steps := diagnosis.New(answers).Problems(now)[0].Steps
-		if last := steps[len(steps)-1].Command; (last == "gulm_tool ack fs03") != wantReset {
-			t.Errorf("after %v: %+v", age, steps)
+		for _, isDown := range []bool{false, true} {
+			answers, now := healthy(), time.Now()
+			if isDown {
+				stop(&answers[2], syscall.ECONNREFUSED)
+			}
+			n := answers[0].Status.GetNodes()[0]
+			n.State, n.NeededForQuorum, n.Fence.WantedMs = gulmv1.NodeState_NODE_STATE_EXPIRED, true, now.Add(-age).UnixMilli()
+			steps := diagnosis.New(answers).Problems(now)[0].Steps
+			advisesStart, advisesReset := steps[0].Command == "systemctl start lock_gulmd", steps[len(steps)-1].Command == "gulm_tool ack fs03"
+			if advisesStart != isDown || advisesReset != wantReset {
+				t.Errorf("after %v, with a server down: %v: %+v", age, isDown, steps)
+			}
 		}
 	}
 }

@@ -76,9 +76,10 @@ func (c *Cluster) failedNode(n *gulmv1.Node, now time.Time) []finding {
 		case len(c.Answers) == 1:
 			x.values, x.steps = []string{"{remedy}", "reboot it"}, []Step{asAdmin("If this remains after its reboot, acknowledge that", ackCommand)}
 		case len(c.silentServers()) == 0:
-			x.values, x.steps = []string{"{remedy}", "wait until another lock server is ready"}, stepsWhileAllAnswer(n.GetFence(), now)
+			x.values, x.steps = []string{"{remedy}", "wait until another lock server is ready"}, lastResort(n.GetFence(), now)
 		default:
 			x.values = []string{"{remedy}", "start another lock server, unless one is booting"}
+			x.steps = slices.Concat(startAnother, lastResort(n.GetFence(), now))
 		}
 	case asksOperator(f):
 		x.kind = KindFenceManual
@@ -93,11 +94,11 @@ func (c *Cluster) failedNode(n *gulmv1.Node, now time.Time) []finding {
 	return []finding{x}
 }
 
-// catchUpTime is how long a lock server that answers may take to become ready, as after a restore.
+// catchUpTime is how long a fence may wait for another lock server in the normal course of a restore.
 const catchUpTime = time.Minute
 
-// stepsWhileAllAnswer returns the steps for a fence that waits for a lock server to become ready. A reset would disturb one that is about to.
-func stepsWhileAllAnswer(f *gulmv1.Fence, now time.Time) []Step {
+// lastResort returns the last steps for a fence that waits for another lock server. A reset would disturb one that is about to be ready.
+func lastResort(f *gulmv1.Fence, now time.Time) []Step {
 	if now.Sub(time.UnixMilli(f.GetWantedMs())).Abs() < catchUpTime {
 		return []Step{{Text: "If this lasts for a minute, the status shows another way", Command: "gulm_tool status"}}
 	}

@@ -1,6 +1,9 @@
 package diagnosis
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // rule says how severe a kind is, and what to do. Its texts may contain {node}, {server}, {lockspace}, {age},
 // and what finding.values adds. In a command the values are quoted for the shell.
@@ -65,8 +68,9 @@ const keptValuesCount = `Kept values count until you run "gulm_tool drop-values 
 
 // Steps that several rules share.
 var (
-	whyItExits  = Step{Text: "If it runs already or exits again, its log has the cause, such as an address behind NAT", Command: logCommand}
-	acknowledge = asAdmin("Make sure that {node} is off and stays off, then acknowledge the fence", ackCommand)
+	whyItExits   = Step{Text: "If it runs already or exits again, its log has the cause, such as an address behind NAT", Command: logCommand}
+	acknowledge  = asAdmin("Make sure that {node} is off and stays off, then acknowledge the fence", ackCommand)
+	startAnother = []Step{{Text: "On another lock server", Command: startCommand}, whyItExits}
 	// resetDespiteQuorum is the last resort for a failed machine whose lock server is needed.
 	resetDespiteQuorum = []Step{
 		asAdmin("If no other server can become ready, {node} needs a reset. That stops the lock service until it has booted, and can count as possible log loss. So first protect nodes with a watchdog", "gulm_tool fence pause --reason reset"),
@@ -251,7 +255,7 @@ var rules = map[Kind]rule{
 	KindFenceNeedsServer: {
 		level: Stopped, what: "{node} failed and is not fenced, since its lock server is needed", remedy: "{remedy}",
 		explains: ofFailedNode, effect: mayStillWrite,
-		steps: append([]Step{{Text: "On another lock server", Command: startCommand}, whyItExits}, resetDespiteQuorum...),
+		steps: slices.Concat(startAnother, resetDespiteQuorum),
 	},
 	KindFenceManual: {
 		level: Stopped, what: "{node} failed", remedy: "switch it off manually, and acknowledge the fence", steps: []Step{acknowledge}, explains: ofFailedNode,

@@ -46,7 +46,7 @@ func (s *State) finish(index uint64, stamp int64, result *Result) {
 	result.Waits = s.locks.TakeWaitEnds()
 	result.Journals = s.journals.TakeEvents()
 	result.Views = s.views.TakeEvents()
-	result.Notes = s.notes()
+	s.takeNotes(result)
 	s.noteJournals(result.Notes)
 	s.keepEvents(index, stamp)
 	result.Watched = s.locks.Watched() > 0

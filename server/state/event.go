@@ -260,6 +260,9 @@ var journalEvents = [...]EventKind{
 	journal.NoteFailed: JournalFailed,
 }
 
+// earlyNameLevel is the level from which the event of a journal names a lockspace that ends later in the same entry.
+const earlyNameLevel = 5
+
 // noteJournals records the steps of journals.
 func (s *State) noteJournals(notes []Note) {
 	for i := range notes {
@@ -267,8 +270,12 @@ func (s *State) noteJournals(notes []Note) {
 		if int(n.Kind) >= len(journalEvents) || journalEvents[n.Kind] == 0 {
 			continue
 		}
+		space := n.Space
+		if s.Level() < earlyNameLevel {
+			space = s.locks.Space(n.Lockspace).Name
+		}
 		s.note(Event{
-			Kind: journalEvents[n.Kind], NodeID: n.NodeID, Lockspace: strings.ToValidUTF8(n.Space, "\uFFFD"), JID: uint32(n.JID),
+			Kind: journalEvents[n.Kind], NodeID: n.NodeID, Lockspace: strings.ToValidUTF8(space, "\uFFFD"), JID: uint32(n.JID),
 			By: n.By.Node, Text: n.Text,
 		})
 	}

@@ -103,3 +103,33 @@ func TestEventKinds_named(t *testing.T) {
 		seen[k.String()] = true
 	}
 }
+
+// The last member replays a journal, unmounts and leaves, all in one entry of the log.
+func TestEvents_NameALockspaceThatEndsInTheSameEntry(t *testing.T) {
+	for _, level := range []uint32{4, 5} {
+		c := raisedTo(t, level)
+		a, b, name := c.enter("a"), c.enter("b"), c.Locks().Space(1).Name
+		for _, session := range []uint64{a, b} {
+			c.ask(session, state.Request{Op: state.OpMount, Lockspace: 1, Journals: 2})
+			c.ask(session, state.Request{Op: state.OpMounted, Lockspace: 1})
+		}
+		c.expire("b")
+		c.fence("b")
+		seq := c.Applied(a)
+		r := c.must(batch(group(a, seq,
+			state.Request{Seq: seq + 1, Op: state.OpRecovered, Lockspace: 1, JID: 1},
+			state.Request{Seq: seq + 2, Op: state.OpUnmount, Lockspace: 1},
+			state.Request{Seq: seq + 3, Op: state.OpLeave, Lockspace: 1},
+		)))
+		if c.Locks().Space(1).Name != "" || len(r.Notes) != 2 {
+			t.Fatalf("level %d: the lockspace has not ended after two steps: %+v", level, r)
+		}
+		if r.Notes[0].Space != name || r.Notes[1].Space != name {
+			t.Errorf("level %d: notes %+v", level, r.Notes)
+		}
+		events := c.Events()
+		if e := events[len(events)-1]; e.Kind != state.JournalRecovered || (e.Lockspace == name) != (level == 5) {
+			t.Errorf("level %d: event %+v", level, e)
+		}
+	}
+}

@@ -26,12 +26,11 @@ type Note struct {
 	Space string
 }
 
-func (s *State) notes() []Note {
-	var notes []Note
+// takeNotes adds the new notes to a result. It follows each request, because the next one may end the lockspace.
+func (s *State) takeNotes(r *Result) {
 	for _, n := range s.journals.TakeNotes() {
-		notes = append(notes, Note{n, s.locks.Space(n.Lockspace).Name})
+		r.Notes = append(r.Notes, Note{n, s.locks.Space(n.Lockspace).Name})
 	}
-	return notes
 }
 
 // journalRequest carries out a request about a mount.

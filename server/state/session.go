@@ -130,6 +130,7 @@ func (s *State) applyGroup(index uint64, g *Group, r *Result) {
 	for i := range g.Requests {
 		s.mark(r)
 		s.applyRequest(n, &g.Requests[i], r)
+		s.takeNotes(r)
 	}
 }
 

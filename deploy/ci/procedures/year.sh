@@ -27,9 +27,7 @@ story_year() { # five servers and back, a new witness, a longer expiry time, a t
 	holder_was_fenced
 	healthy lk1 lk2 fs4
 	grep -E '^(!|\.\.)' "$dir/advice" | sort -u
-	# The explanation of possible log loss always says what ends it for a machine that is off.
-	check "misleading advice" "" "$(sed 's/ is off: gulm_tool ack//' "$dir/advice" |
-		grep -E 'cannot be fenced|gulm_tool ack [a-z]|holds no locks|without proof of a reboot|mount the right disk|start the missing nodes' | sort -u)"
+	check "misleading advice" "" "$(grep -E 'cannot be fenced|gulm_tool ack [a-z]|holds no locks|without proof of a reboot|mount the right disk|start the missing nodes' "$dir/advice" | sort -u)"
 }
 
 story_lostwitness() { # one machine survives, and continues without the other and without the witness

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"crypto/tls"
 	"slices"
 	"strings"
 	"testing"
@@ -19,7 +18,7 @@ import (
 func TestOnlyAnAdminIsAskedToConfirm(t *testing.T) {
 	ca := certtest.New(t)
 	c := tooltest.Start(t, 1, func(name string) credentials.TransportCredentials {
-		return credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{ca.Issue("gulm://farm7/server/" + name)}, MinVersion: tls.VersionTLS13})
+		return serverCredentials(ca, "gulm://farm7/server/"+name)
 	})
 	c.Servers[0].Set(func(s *tooltest.Script) {
 		s.Status.Breaker = &gulmv1.Breaker{Paused: true, Reason: "maintenance", MissingNodes: []string{"fs02"}}

@@ -38,7 +38,7 @@ func (t *Doubt) Describe(s *state.State) string {
 	if nodes = slices.DeleteFunc(nodes, func(node string) bool { return t.IsAhead(s, node) }); len(nodes) == 0 {
 		return text
 	}
-	return text + t.waitingForNodes(s, nodes) + remedies(s, nodes)
+	return text + t.waitingForNodes(s, nodes) + t.remedies(s, nodes)
 }
 
 // stillAbsent returns the lock servers that the election went on without, and that have not answered since.
@@ -99,13 +99,16 @@ func (t *Doubt) endWithoutFence(s *state.State, node string) string {
 }
 
 // remedies says what an operator can do who knows that nodes will not come: the fence of one that
-// seems logged in can begin at once, and of others an acknowledgement is enough.
-func remedies(s *state.State, nodes []string) (text string) {
+// seems logged in can begin at once, and of others an acknowledgement is enough. A node that the master
+// fences anyway may be running, so the diagnosis offers its acknowledgement only after that fence has failed.
+func (t *Doubt) remedies(s *state.State, nodes []string) (text string) {
 	var loggedIn, others []string
 	for _, name := range nodes {
-		if n, _ := s.Members().Node(name); n.State == member.LoggedIn {
+		n, _ := s.Members().Node(name)
+		fenceIsDue := n.State == member.Expired && (s.Doubt().Former || s.NeedsAgents(name))
+		if n.State == member.LoggedIn {
 			loggedIn = append(loggedIn, name)
-		} else {
+		} else if !fenceIsDue || !t.canFence(s, name) {
 			others = append(others, name)
 		}
 	}

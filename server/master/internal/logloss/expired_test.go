@@ -2,6 +2,7 @@ package logloss
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -132,11 +133,45 @@ func TestDescribe_OffersOnlyWhatEndsTheWait(t *testing.T) {
 			}
 			s := r.State()
 			s.Doubt().Former = x.recovered
-			if text := r.Describe(s); !strings.Contains(text, x.want) {
+			if text := r.Describe(s); !strings.Contains(text+";", x.want) {
 				t.Errorf("%s: %s", name, text)
 			}
 		})
 	}
+}
+
+// An acknowledgement of a machine that runs lets its locks move, so it is no advice while the master fences that machine.
+func TestDescribe_OffersNoAcknowledgementBesideAFence(t *testing.T) {
+	for name, x := range map[string]struct {
+		node               string
+		policy             retained.Policy
+		recovered, offered bool
+	}{
+		"being fenced":                      {"n1", retained.PolicyFence, false, false},
+		"may still report":                  {"n1", retained.PolicyLease, false, true},
+		"recovered":                         {"n1", retained.PolicyLease, true, false},
+		"recovered, without a fence method": {"cloud1", retained.PolicyLease, true, true},
+	} {
+		onRig(t, 1, func(r *rig) {
+			r.expiredUnder(x.node, x.policy)
+			r.openDoubt(slices.DeleteFunc([]string{"n1", "n2", "n3", "n4"}, func(node string) bool { return node == x.node })...)
+			s := r.State()
+			s.Doubt().Former = x.recovered
+			text := r.Describe(s)
+			if !strings.Contains(text, "node "+x.node) || strings.Contains(text, "gulm_tool ack "+x.node) != x.offered {
+				t.Errorf("%s: %s", name, text)
+			}
+		})
+	}
+}
+
+func TestDescribe_OffersTheAcknowledgementOfAMachineThatWasNotLoggedIn(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.openDoubt("n2", "n3", "n4")
+		if text := r.Describe(r.State()); !strings.Contains(text, "if n1 is off: gulm_tool ack n1") {
+			t.Error(text)
+		}
+	})
 }
 
 func TestExpired_Level4TakesNoReportIfItsReturnMayBeLost(t *testing.T) {

@@ -153,3 +153,23 @@ func TestSpare_FenceOfAServerWaitsForTheDisksOfTheOthers(t *testing.T) {
 		w.awaitState(failed, member.Fenced, 5*time.Second)
 	})
 }
+
+// TestSpare_FenceThatWaitsForAServerBlamesNoDevice: the third server answers, but is minutes behind with its log.
+func TestSpare_FenceThatWaitsForAServerBlamesNoDevice(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Combined: true, FenceServers: true}, func(t *testing.T, w *world) {
+		failed, third := w.others(w.Master())[0], w.others(w.Master())[1]
+		u := w.boot(failed)
+		time.Sleep(expiry)
+		w.SetSyncTime(third, 9*time.Second)
+		for i := range 3000 {
+			u.take(fmt.Sprint("r", i), client.EX)
+		}
+		if err := w.ForceExpire(failed); err != nil {
+			t.Fatal(err)
+		}
+		w.Await(time.Minute, "the second round", func() bool { return w.member(failed).Fence.Rounds >= 2 })
+		w.checkHeadline(diagnosis.KindFenceNeedsServer, diagnosis.Stopped)
+		w.SetSyncTime(third, 0)
+		w.awaitState(failed, member.Fenced, time.Minute)
+	})
+}

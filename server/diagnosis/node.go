@@ -9,6 +9,7 @@ import (
 
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/internal/unstarted"
 )
 
 // pause says that automatic fencing is paused.
@@ -51,7 +52,9 @@ func (c *Cluster) failedNode(n *gulmv1.Node, now time.Time) []finding {
 	if retained > 0 {
 		x.details = []string{"Its " + Count(int(retained), "lock is", "locks are") + " retained until then"}
 	}
-	switch f := n.GetFence(); {
+	f := n.GetFence()
+	isEarly := f.GetRounds() < 2 || n.GetServer() && n.GetUnaccounted() && f.GetRounds() < roundsInTurn && noAgentHasFailed(f)
+	switch {
 	case n.GetAwaitsBoot() > 0:
 		x.kind, x.details, x.harmless = KindBoot, nil, false
 	case n.GetAwaitsOperator() && (!expired || n.GetNoAgents()):
@@ -70,7 +73,7 @@ func (c *Cluster) failedNode(n *gulmv1.Node, now time.Time) []finding {
 		x.details = []string{"The configuration has no fence method for it, and it may hold locks"}
 	case c.Best.GetBreaker().GetPaused() && f.GetOperator() == "":
 		x.kind = KindFencePaused
-	case n.GetNeededForQuorum():
+	case n.GetNeededForQuorum(), !isEarly && lackedQuorum(f):
 		x.kind = KindFenceNeedsServer
 		switch {
 		case len(c.Answers) == 1:
@@ -83,7 +86,7 @@ func (c *Cluster) failedNode(n *gulmv1.Node, now time.Time) []finding {
 		}
 	case asksOperator(f):
 		x.kind = KindFenceManual
-	case f.GetRounds() < 2, n.GetServer() && n.GetUnaccounted() && f.GetRounds() < roundsInTurn && noAgentHasFailed(f):
+	case isEarly:
 		x.kind = KindFence
 	default:
 		x.kind, x.reports = KindFenceFailed, failedDevices(f)
@@ -126,6 +129,13 @@ func noAgentHasFailed(f *gulmv1.Fence) bool {
 		outcome := fence.Outcome(a.GetOutcome())
 		return !a.GetRunning() && outcome != fence.OutcomeNotStarted && outcome != fence.OutcomeOK
 	})
+}
+
+// lackedQuorum reports whether the last attempt was not started because the other lock servers did not confirm a quorum, as when
+// one of them answers but stores nothing. The device is not to blame then, and switching the machine off would stop the service.
+func lackedQuorum(f *gulmv1.Fence) bool {
+	k := len(f.GetAttempts())
+	return k > 0 && strings.Contains(f.GetAttempts()[k-1].GetOutput(), unstarted.NoQuorum)
 }
 
 // wasOnlyServer reports whether an expired machine fell silent with nothing but the login of its lock server; see state.ReturnEndsFence.

@@ -10,6 +10,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/internal/unstarted"
 )
 
 // screen returns all text of the problems.
@@ -68,6 +69,13 @@ func TestRemedies_agree(t *testing.T) {
 	ended := func(how gulmv1.FenceState) change {
 		return node(&gulmv1.Node{Name: "lk3", Server: true, State: gulmv1.NodeState_NODE_STATE_FENCED, Fence: &gulmv1.Fence{State: how}})
 	}
+	notStarted := func(reasons ...string) change {
+		f := &gulmv1.Fence{Rounds: 2}
+		for _, reason := range reasons {
+			f.Attempts = append(f.Attempts, &gulmv1.FenceAttempt{Device: "pdu", Outcome: "not started", Output: "it may not be started: " + reason + "\n"})
+		}
+		return node(&gulmv1.Node{Name: "lk3", Server: true, State: gulmv1.NodeState_NODE_STATE_EXPIRED, Fence: f})
+	}
 	restored := func(outcome string) change {
 		return node(&gulmv1.Node{
 			Name: "lk3", Server: true, Unaccounted: true, State: gulmv1.NodeState_NODE_STATE_EXPIRED,
@@ -97,6 +105,9 @@ func TestRemedies_agree(t *testing.T) {
 		"running machine":         {[]change{absent("lk3")}, "start its node daemon", "the machine"},
 		"needed, another is down": {[]change{down(1), needed}, "start another lock server, unless one is booting.*fence pause.*Reset lk3.*ack lk3", "wait until"},
 		"needed, all others run":  {[]change{noVote(1), needed}, "wait until.*fence pause.*Reset lk3.*ack lk3", "start"},
+		"another one lags":        {[]change{notStarted(unstarted.NoQuorum)}, "lock server is needed: wait until.*fence pause", "device|off manually"},
+		"another one has lagged":  {[]change{notStarted(unstarted.NoQuorum, "no such agent")}, "off manually.*device pdu", "is needed"},
+		"no attempt is recorded":  {[]change{notStarted()}, "a fence device.*off manually", "is needed"},
 		"many absent":             {[]change{absent("fs4"), absent("fs5")}, "journalctl.*fs5 failed[^.]*: start", "journalctl.*journalctl"},
 		"old server is back":      {[]change{noVote(2), refuses("lk3"), adding}, "stop the wrong one", "wait"},
 		"new server":              {[]change{noVote(2), adding}, "changing: wait", "start"},

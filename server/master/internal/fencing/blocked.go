@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/unstarted"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -22,7 +23,7 @@ const (
 	blockedByBoot     = "the machine has booted again and is about to log in"
 	blockedByStart    = "the cluster has just started, the machine has time to come back"
 	blockedByOn       = "an earlier power-on may still take effect"
-	blockedByQuorum   = "without this machine the lock servers have no quorum; start another server, or run gulm_tool ack NODE"
+	blockedByQuorum   = unstarted.NoQuorum
 )
 
 // fenceBlocked returns why the fence of an incarnation must not begin at the moment, ""

@@ -73,7 +73,7 @@ func (c *Cluster) failedNode(n *gulmv1.Node, now time.Time) []finding {
 		x.details = []string{"The configuration has no fence method for it, and it may hold locks"}
 	case c.Best.GetBreaker().GetPaused() && f.GetOperator() == "":
 		x.kind = KindFencePaused
-	case n.GetNeededForQuorum(), !isEarly && lackedQuorum(f):
+	case n.GetNeededForQuorum(), lackedQuorum(f) && (!isEarly || asksOperator(f)):
 		x.kind = KindFenceNeedsServer
 		switch {
 		case len(c.Answers) == 1:
@@ -131,11 +131,22 @@ func noAgentHasFailed(f *gulmv1.Fence) bool {
 	})
 }
 
-// lackedQuorum reports whether the last attempt was not started because the other lock servers did not confirm a quorum, as when
+// lackedQuorum reports whether the last agent was not started because the other lock servers did not confirm a quorum, as when
 // one of them answers but stores nothing. The device is not to blame then, and switching the machine off would stop the service.
 func lackedQuorum(f *gulmv1.Fence) bool {
-	k := len(f.GetAttempts())
-	return k > 0 && strings.Contains(f.GetAttempts()[k-1].GetOutput(), unstarted.NoQuorum)
+	// These outcomes come before the check of the quorum. A method that appears twice belongs to an earlier round.
+	unchecked := []fence.Outcome{fence.OutcomeOperator, fence.OutcomeRefused, fence.OutcomeNotBelieved}
+	seen := map[string]bool{}
+	for _, a := range slices.Backward(f.GetAttempts()) {
+		if !slices.Contains(unchecked, fence.Outcome(a.GetOutcome())) {
+			return strings.Contains(a.GetOutput(), unstarted.NoQuorum)
+		}
+		if seen[a.GetMethod()] {
+			break
+		}
+		seen[a.GetMethod()] = true
+	}
+	return false
 }
 
 // wasOnlyServer reports whether an expired machine fell silent with nothing but the login of its lock server; see state.ReturnEndsFence.

@@ -3,11 +3,13 @@ package diagnosis_test
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/unstarted"
@@ -76,6 +78,17 @@ func TestRemedies_agree(t *testing.T) {
 		}
 		return node(&gulmv1.Node{Name: "lk3", Server: true, State: gulmv1.NodeState_NODE_STATE_EXPIRED, Fence: f})
 	}
+	// thenMethods adds attempts of other methods, by name and outcome, to the fence of notStarted.
+	thenMethods := func(pairs ...string) change {
+		return func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
+			f := s.GetNodes()[len(s.GetNodes())-1].GetFence()
+			for pair := range slices.Chunk(pairs, 2) {
+				f.Attempts = append(f.Attempts, &gulmv1.FenceAttempt{Method: pair[0], Outcome: pair[1]})
+			}
+		}
+	}
+	firstRound := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) { s.GetNodes()[len(s.GetNodes())-1].Fence.Rounds = 1 }
+	const operator = string(fence.OutcomeOperator)
 	restored := func(outcome string) change {
 		return node(&gulmv1.Node{
 			Name: "lk3", Server: true, Unaccounted: true, State: gulmv1.NodeState_NODE_STATE_EXPIRED,
@@ -108,6 +121,10 @@ func TestRemedies_agree(t *testing.T) {
 		"another one lags":        {[]change{notStarted(unstarted.NoQuorum)}, "lock server is needed: wait until.*fence pause", "device|off manually"},
 		"another one has lagged":  {[]change{notStarted(unstarted.NoQuorum, "no such agent")}, "off manually.*device pdu", "is needed"},
 		"no attempt is recorded":  {[]change{notStarted()}, "a fence device.*off manually", "is needed"},
+		"lag, first round":        {[]change{notStarted(unstarted.NoQuorum), firstRound}, "is being fenced: wait", "is needed"},
+		"lag, then manual":        {[]change{notStarted(unstarted.NoQuorum), thenMethods("hand", operator), firstRound}, "lock server is needed", "off manually"},
+		"lag, then refused":       {[]change{notStarted(unstarted.NoQuorum), thenMethods("watchdog", "refused", "ipmi", "not believed")}, "lock server is needed", "off manually"},
+		"lag, now only manual":    {[]change{notStarted(unstarted.NoQuorum), thenMethods("hand", operator, "hand", operator)}, "off manually", "is needed"},
 		"many absent":             {[]change{absent("fs4"), absent("fs5")}, "journalctl.*fs5 failed[^.]*: start", "journalctl.*journalctl"},
 		"old server is back":      {[]change{noVote(2), refuses("lk3"), adding}, "stop the wrong one", "wait"},
 		"new server":              {[]change{noVote(2), adding}, "changing: wait", "start"},

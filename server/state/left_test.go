@@ -2,6 +2,7 @@ package state_test
 
 import (
 	"fmt"
+	"slices"
 
 	"lock_gulmd/server/journal"
 	"lock_gulmd/server/lock"
@@ -172,7 +173,7 @@ func (m *leftModel) follow(x *step) {
 	case state.FenceSucceeded:
 		m.clear(retained.Fence, func(l *leftLock) bool { return l.id.Node == c.Node })
 	case state.FenceAcknowledged:
-		m.clear(retained.Blocked, func(l *leftLock) bool { return l.id.Node == c.Node })
+		m.acknowledge(x, c)
 	case state.LeaseEnded:
 		m.clear(^retained.Condition(0), func(l *leftLock) bool {
 			lease := x.before.Locks().Space(l.lockspace).Lease
@@ -183,6 +184,23 @@ func (m *leftModel) follow(x *step) {
 			m.end(x, session)
 		}
 	}
+}
+
+// acknowledge ends what a failure has left blocked. From level 4 on, the acknowledgement of an absent node whose failure needs none
+// says that it is off for good, which also gives up its orphans and withdrawn locks.
+func (m *leftModel) acknowledge(x *step, c state.FenceAcknowledged) {
+	n, _ := x.before.Members().Node(c.Node)
+	doubt := x.before.Doubt()
+	forGood := x.before.Level() >= 4 && n.Incarnation == c.Incarnation && n.State != member.LoggedIn && n.State != member.Expired &&
+		(doubt.Opened == 0 || slices.Contains(doubt.Settled, c.Node))
+	for _, l := range m.left {
+		forGood = forGood && (l.id.Node != c.Node || l.until&retained.Operator == 0)
+	}
+	cleared := retained.Blocked
+	if forGood {
+		cleared |= retained.Drop | retained.Adoption
+	}
+	m.clear(cleared, func(l *leftLock) bool { return l.id.Node == c.Node })
 }
 
 func (m *leftModel) clear(conditions retained.Condition, match func(*leftLock) bool) {

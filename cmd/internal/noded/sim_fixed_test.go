@@ -30,6 +30,13 @@ var fixedSchedules = []struct {
 		{what: "daemon restart", node: "n1", patient: true, pause: 4000 * ms},
 		{what: "death", node: "n1"},
 	}}},
+	{"the status asks for what no reboot can prove", "fenced by the operator", schedule{996392310, layout{
+		lockServers: 1, watchdogs: true, feedsIdle: true, eager: true, keepsVote: true, distrustsReboots: true, lease: 4000 * ms, searchTime: 216 * ms,
+	}, []step{
+		{what: "long lease", node: "n1", choices: 164369},
+		{what: "direct login stops or crashes", node: "n3", choices: 70542, patient: true, pause: 1000 * ms},
+		{what: "outage", node: "n3", choices: 186550, patient: true, last: true},
+	}}},
 	{"leased jobs are killed across a restart", "SIGKILL", schedule{1, layout{lockServers: 1, leasesOnly: true, lease: 4000 * ms, searchTime: 100 * ms}, []step{
 		{what: "lock", node: "n1", choices: 1, patient: true},
 		{what: "lock", node: "n1", choices: 2},

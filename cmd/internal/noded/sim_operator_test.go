@@ -314,6 +314,7 @@ func (w *room) repairBlockedNode(status *gulmv1.StatusReply) {
 var (
 	ackCommand  = regexp.MustCompile(`gulm_tool ack (\w+)`)
 	unfenceable = regexp.MustCompile(`node (\w+) cannot be fenced now`)
+	untrusted   = regexp.MustCompile(`if (\w+) has rebooted, it cannot report`)
 )
 
 // advisedAcks returns the machines that the diagnosis tells an eager operator to acknowledge.
@@ -330,6 +331,11 @@ func (w *room) advisedAcks(status *gulmv1.StatusReply) map[string]bool {
 	// The advice is to start such a node, or else to acknowledge it.
 	for _, match := range unfenceable.FindAllStringSubmatch(fmt.Sprint(status.GetWaitingFor()), -1) {
 		names[match[1]] = names[match[1]] || w.defects.has(match[1]) || w.staysOff(match[1])
+	}
+	for _, match := range untrusted.FindAllStringSubmatch(fmt.Sprint(status.GetWaitingFor()), -1) {
+		if m := w.live(match[1]); m != nil && m.incarnation.Load() == 0 { // this boot has never logged in
+			names[match[1]] = true
+		}
 	}
 	return names
 }

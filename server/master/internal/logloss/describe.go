@@ -88,12 +88,18 @@ func (t *Doubt) endWithoutFence(s *state.State, node string) string {
 	expired := n.State == member.Expired
 	ignored := expired && !t.takesReport(s, node)
 	end := "has reported its log position"
-	if ignored {
+	if ignored && t.Settings.TrustReboot {
 		end = "has rebooted"
+	} else if ignored {
+		end = "is acknowledged"
 	}
 	// After its lease a node with a fence method is still waited for, but it can log in or be fenced.
 	if _, planned := t.Cluster().FencePlan(node); expired && s.Unfenced(node) && (!planned || ignored) {
 		end += ", or its lease has ended"
+	}
+	// Only the expired boot can report, and the login of a later one proves nothing.
+	if expired && !t.Settings.TrustReboot {
+		end += fmt.Sprintf("; if %s has rebooted, it cannot report, since trust_reboot is \"no\": switch off every copy of it", node)
 	}
 	return end
 }

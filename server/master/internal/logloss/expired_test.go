@@ -174,6 +174,30 @@ func TestDescribe_OffersTheAcknowledgementOfAMachineThatWasNotLoggedIn(t *testin
 	})
 }
 
+func TestDescribe_ReliesOnNoRebootThatIsNotTrusted(t *testing.T) {
+	const switchOff = `; if cloud1 has rebooted, it cannot report, since trust_reboot is "no": switch off every copy of it`
+	for _, x := range []struct {
+		trusted, recovered bool
+		want               string
+	}{
+		{true, false, "has reported its log position, or its lease has ended"},
+		{true, true, "has rebooted, or its lease has ended"},
+		{false, false, "has reported its log position, or its lease has ended" + switchOff},
+		{false, true, "is acknowledged, or its lease has ended" + switchOff},
+	} {
+		onRig(t, 1, func(r *rig) {
+			r.Settings.TrustReboot = x.trusted
+			r.expiredUnder("cloud1", retained.PolicyLease)
+			r.Login("cloud2")
+			r.openDoubt("n1", "n2", "n3", "n4")
+			s := r.State()
+			s.Doubt().Former = x.recovered
+			r.Want("an expired node", r.endWithoutFence(s, "cloud1"), x.want)
+			r.Want("one that is logged in", r.endWithoutFence(s, "cloud2"), "has reported its log position")
+		})
+	}
+}
+
 func TestExpired_Level4TakesNoReportIfItsReturnMayBeLost(t *testing.T) {
 	for _, level := range []uint32{4, 5} {
 		for _, inherited := range []bool{false, true} {

@@ -206,6 +206,7 @@ func (w *room) operate() {
 		w.stopBlockedMaster(status)
 		w.repairBlockedNode(status)
 		w.raiseLimit(status)
+		w.stopRetries(status)
 		w.obey(status)
 	}
 }
@@ -311,19 +312,37 @@ func (w *room) repairBlockedNode(status *gulmv1.StatusReply) {
 	}
 }
 
+// stopRetries acknowledges the earlier fence of a running node whose power-on keeps failing. The status does not ask to switch it off.
+func (w *room) stopRetries(status *gulmv1.StatusReply) {
+	for _, x := range status.GetWaits() {
+		if !w.eager || x.GetKind() != string(diagnosis.KindFeedOff) {
+			continue
+		}
+		for _, n := range status.GetNodes() {
+			if n.GetName() == x.GetNode() {
+				w.hit("power-on given up")
+				w.acknowledgeFailure(n.GetName(), n.GetFence().GetIncarnation())
+			}
+		}
+	}
+}
+
 var (
 	ackCommand  = regexp.MustCompile(`gulm_tool ack (\w+)`)
 	unfenceable = regexp.MustCompile(`node (\w+) cannot be fenced now`)
 	untrusted   = regexp.MustCompile(`if (\w+) has rebooted, it cannot report`)
 )
 
-// advisedAcks returns the machines that the diagnosis tells an eager operator to acknowledge.
+// advisedAcks returns the machines that the diagnosis tells an eager operator to switch off and acknowledge.
 func (w *room) advisedAcks(status *gulmv1.StatusReply) map[string]bool {
 	if !w.eager {
 		return nil
 	}
 	names := map[string]bool{}
 	for _, p := range diagnosis.New([]diagnosis.Answer{{Name: status.GetServer(), Status: status}}).All(time.Now()) {
+		if p.Kind == diagnosis.KindFeedOff { // see stopRetries
+			continue
+		}
 		for _, match := range ackCommand.FindAllStringSubmatch(fmt.Sprint(p.Title, " ", p.Steps), -1) {
 			names[match[1]] = true
 		}

@@ -174,18 +174,19 @@ func TestReboot_SameBootIDAfterAFabricFence(t *testing.T) {
 // TestReboot_machineThatIsBackIsNotCutOffAgain: the first fence of a machine failed, and it has
 // booted by itself before the next attempt. That one waits for the login that proves the reboot.
 func TestReboot_machineThatIsBackIsNotCutOffAgain(t *testing.T) {
-	const almostNextAttempt = 4300 * time.Millisecond
-	firstFence := func(w *world, node string) {
+	const nextAttempt = 5 * time.Second
+	// firstFence returns so long before the next attempt.
+	firstFence := func(w *world, node string, lead time.Duration) {
 		w.Power.Set(node, sim.Behaviour{Fail: 1})
 		w.Await(time.Minute, "the first fence of "+node, func() bool { return len(w.Power.CallsFor(node)) == 1 })
-		time.Sleep(almostNextAttempt)
+		time.Sleep(nextAttempt - lead)
 	}
 
 	t.Run("node", func(t *testing.T) {
 		bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 			w.boot("n1").take("r", client.EX)
 			w.Node("n1").Kill()
-			firstFence(w, "n1")
+			firstFence(w, "n1", 700*time.Millisecond)
 			req := &gulmv1.LoginRequest{
 				Cluster: "sim", Node: "n1", BootId: "second", LoginId: make([]byte, 16), Process: "test", Hardware: boot.NamedHardware("n1"),
 			}
@@ -214,8 +215,12 @@ func TestReboot_machineThatIsBackIsNotCutOffAgain(t *testing.T) {
 			w.boot("n1", func(c *client.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0")).take("r", client.EX)
 			w.Node("n1").Kill()
 			w.PowerOffServer(machine)
-			firstFence(w, machine)
+			// The master needs up to a second to hear the server, whose login must come after the next attempt is due.
+			firstFence(w, machine, 1500*time.Millisecond)
+			w.Net.BlockPort(machine, w.Master()+":40040")
 			w.StartServer(machine)
+			time.Sleep(2 * time.Second)
+			w.Net.UnblockPorts()
 			w.awaitState(machine, member.LoggedIn, time.Minute)
 			time.Sleep(time.Minute)
 			if calls := w.Power.CallsFor(machine); len(calls) != 1 {

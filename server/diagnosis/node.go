@@ -134,15 +134,15 @@ func noAgentHasFailed(f *gulmv1.Fence) bool {
 // lackedQuorum reports whether the last agent was not started because the other lock servers did not confirm a quorum, as when
 // one of them answers but stores nothing. The device is not to blame then, and switching the machine off would stop the service.
 func lackedQuorum(f *gulmv1.Fence) bool {
-	// These outcomes come before the check of the quorum. A method that appears twice belongs to an earlier round.
+	// These outcomes can come before the check of the quorum. A method that appears twice belongs to an earlier round.
 	unchecked := []fence.Outcome{fence.OutcomeOperator, fence.OutcomeRefused, fence.OutcomeNotBelieved}
 	seen := map[string]bool{}
 	for _, a := range slices.Backward(f.GetAttempts()) {
-		if !slices.Contains(unchecked, fence.Outcome(a.GetOutcome())) {
-			return strings.Contains(a.GetOutput(), unstarted.NoQuorum)
-		}
 		if seen[a.GetMethod()] {
 			break
+		}
+		if !slices.Contains(unchecked, fence.Outcome(a.GetOutcome())) {
+			return strings.Contains(a.GetOutput(), unstarted.NoQuorum)
 		}
 		seen[a.GetMethod()] = true
 	}

@@ -125,6 +125,7 @@ func TestRemedies_agree(t *testing.T) {
 		"lag, then manual":        {[]change{notStarted(unstarted.NoQuorum), thenMethods("hand", operator), firstRound}, "lock server is needed", "off manually"},
 		"lag, then refused":       {[]change{notStarted(unstarted.NoQuorum), thenMethods("watchdog", "refused", "ipmi", "not believed")}, "lock server is needed", "off manually"},
 		"lag, now only manual":    {[]change{notStarted(unstarted.NoQuorum), thenMethods("hand", operator, "hand", operator)}, "off manually", "is needed"},
+		"lag, now a wrong outlet": {[]change{notStarted(unstarted.NoQuorum), thenMethods("", "not believed")}, "off manually", "is needed"},
 		"many absent":             {[]change{absent("fs4"), absent("fs5")}, "journalctl.*fs5 failed[^.]*: start", "journalctl.*journalctl"},
 		"old server is back":      {[]change{noVote(2), refuses("lk3"), adding}, "stop the wrong one", "wait"},
 		"new server":              {[]change{noVote(2), adding}, "changing: wait", "start"},

@@ -100,6 +100,9 @@ func (t *Doubt) endWithoutFence(s *state.State, node string) string {
 	// Only the expired boot can report, and the login of a later one proves nothing.
 	if expired && !t.Settings.TrustReboot {
 		end += fmt.Sprintf("; if %s has rebooted, it cannot report, since trust_reboot is \"no\": switch off every copy of it", node)
+		if t.Cluster().IsServer(node) {
+			end += ", but only once the other lock servers have a quorum without it"
+		}
 	}
 	return end
 }

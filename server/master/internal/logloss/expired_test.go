@@ -189,10 +189,12 @@ func TestDescribe_ReliesOnNoRebootThatIsNotTrusted(t *testing.T) {
 			r.Settings.TrustReboot = x.trusted
 			r.expiredUnder("cloud1", retained.PolicyLease)
 			r.Login("cloud2")
+			r.Fail(r.Server)
 			r.openDoubt("n1", "n2", "n3", "n4")
 			s := r.State()
 			s.Doubt().Former = x.recovered
 			r.Want("an expired node", r.endWithoutFence(s, "cloud1"), x.want)
+			r.Want("a lock server, with a warning", strings.HasSuffix(r.endWithoutFence(s, r.Server), "have a quorum without it"), !x.trusted)
 			r.Want("one that is logged in", r.endWithoutFence(s, "cloud2"), "has reported its log position")
 		})
 	}

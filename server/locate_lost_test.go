@@ -4,6 +4,7 @@ package server_test
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -41,6 +42,27 @@ func TestLocate_StandbyOffersToForwardOnlyIfTheMasterAnswersNow(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The second question arrives while the standby's call for the first is under way, and sees that call end.
+func TestLocate_StandbyTakesNoLateAnswerForAQuickOne(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		time.Sleep(expiry)
+		leader := w.Master()
+		standby := w.others(leader)[0]
+		if reply := w.locateLost(standby); reply.GetCannotForward() {
+			t.Fatalf("on a fast link %s answers %v", standby, reply)
+		}
+		w.Net.BlockPort(standby, leader+":40040")
+		w.Net.DropConnections(standby, leader+":40040", gulmtest.Reset)
+		synctest.Wait()
+		time.AfterFunc(master.LocateHold(w.Config)*3/2, w.Net.UnblockPorts)
+		for _, question := range []string{"first", "second"} {
+			if reply := w.locateLost(standby); reply.GetMaster().GetName() != leader || !reply.GetCannotForward() {
+				t.Errorf("the %s answer during a slow call is %v", question, reply)
+			}
+		}
+	})
 }
 
 func TestLocate_WaitsBrieflyForAMasterOnlyIfTheCallerMissesIt(t *testing.T) {

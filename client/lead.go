@@ -1,6 +1,7 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -90,12 +91,31 @@ func (r *run) announce(ctx context.Context, leader *Lock) error {
 			return err
 		}
 		size := min(len(l.Value()), len(rest))
-		l.SetValue(rest[:size])
-		if err := l.Convert(ctx, EX, Value); err != nil {
+		if err := writePart(ctx, l, rest[:size]); err != nil {
 			return err
 		}
 		rest = rest[size:]
 	}
 	_, err := space.Lock(ctx, jobname.Announced(leader.name, session), EX)
 	return err
+}
+
+// writePart writes the value block of a lock that is held in EX, until it reads the value back or ctx ends. A write that was under
+// way during possible log loss succeeds, but only invalidates the block.
+func writePart(ctx context.Context, l *Lock, value []byte) error {
+	for {
+		l.SetValue(value)
+		if err := l.Convert(ctx, EX, Value); err != nil {
+			return err
+		}
+		reader, err := l.space.Lock(ctx, l.name, NL, Value)
+		if err != nil {
+			return err
+		}
+		stored := reader.Value()
+		reader.giveUp()
+		if bytes.HasPrefix(stored, value) {
+			return nil
+		}
+	}
 }

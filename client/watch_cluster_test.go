@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -92,6 +93,34 @@ func TestWatchLeader_FollowsEachChange(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The write of an announcement is on its way when the server loses power. Sent again, that request only invalidates the block.
+func TestWatchLeader_SeesAnAnnouncementWhoseWriteWasLost(t *testing.T) {
+	var cluster atomic.Pointer[gulmtest.Cluster]
+	var once sync.Once
+	cutOff := func(_ string, _ bool, command state.Command) {
+		batch, ok := command.(*state.Batch)
+		if ok && slices.ContainsFunc(batch.Groups[0].Requests, func(r state.Request) bool { return r.Flags&lock.ValBlk != 0 }) {
+			once.Do(func() { cluster.Load().Net.CutOneWay("n1", "lk1") }) // the grant of the first part still arrives
+		}
+	}
+	options := gulmtest.ClusterOptions{Servers: 1, Nodes: 1, HeartbeatRate: time.Second, OnStore: cutOff}
+	inClusterWith(t, options, func(t *testing.T, c *gulmtest.Cluster) {
+		cluster.Store(c)
+		n1 := jobHost(t, c, "n1")
+		leader := startJob(t, "boss", n1, client.WithAnnounce("n1:80"))
+		defer leader.stop()
+		c.Blackout(0, 0)
+		c.Net.HealAll()
+		time.Sleep(20 * time.Second)
+		if leader.lock.Load() == nil {
+			t.Fatal("the job has not started")
+		}
+		f := startFollower(t, n1)
+		defer f.stop()
+		f.knows(t, time.Second, leader.asLeader("n1", "n1:80"))
+	})
 }
 
 func TestWatchLeader_IsUnsureWhileTheLeadersNodeHasFailed(t *testing.T) {

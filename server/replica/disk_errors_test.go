@@ -109,8 +109,15 @@ func TestOpen_FailsOnAReadError(t *testing.T) {
 func TestWriteErrors_rebootedServerCountsInstead(t *testing.T) {
 	for name, x := range map[string]struct {
 		servers, missed int
-		heartbeat       time.Duration
-	}{"entries": {3, 0, 0}, "snapshots": {3, 100, 0}, "two of five reboot": {5, 0, 0}, "late elections": {3, 0, 3 * time.Second}} {
+		heartbeat, down time.Duration
+	}{
+		"entries":            {servers: 3},
+		"snapshots":          {servers: 3, missed: 100},
+		"two of five reboot": {servers: 5},
+		"late elections":     {servers: 3, heartbeat: 3 * time.Second},
+		// The leader loses its lease at each restart, and would be elected again by the faulty server.
+		"slow restarts": {servers: 3, down: 900 * time.Millisecond},
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				broken := map[string]*atomic.Bool{"lk1": {}, "lk2": {}, "lk3": {}, "lk4": {}, "lk5": {}}
@@ -135,7 +142,7 @@ func TestWriteErrors_rebootedServerCountsInstead(t *testing.T) {
 
 				broken[faulty.name].Store(true)
 				c.start(faulty.name)
-				c.keepRestarting(faulty, 5*time.Second)
+				c.keepRestarting(faulty, 5*time.Second, 0)
 				for _, m := range rebooted {
 					c.powerCut(m.name, 0)
 				}
@@ -144,7 +151,7 @@ func TestWriteErrors_rebootedServerCountsInstead(t *testing.T) {
 				for _, m := range rebooted {
 					c.start(m.name)
 				}
-				c.keepRestarting(faulty, 15*time.Second+3*x.heartbeat)
+				c.keepRestarting(faulty, 15*time.Second+3*x.heartbeat, x.down)
 				if s := rebooted[0].r.Status(); s.Doubtful {
 					t.Fatalf("the rebooted server has no vote: %s", s.DoubtReason)
 				}
@@ -171,7 +178,7 @@ func TestWriteErrors_faultyServerStopsWinning(t *testing.T) {
 		c.powerCut(rebooted.name, 0)
 		c.start(behind.name)
 		c.start(rebooted.name)
-		c.keepRestarting(faulty, 15*time.Second)
+		c.keepRestarting(faulty, 15*time.Second, 0)
 		if got := behind.tape.got(); !slices.Contains(got, "a") {
 			t.Errorf("no leader has lasted: the server that was behind has %q", got)
 		}
@@ -210,11 +217,12 @@ func TestSlowWrites_leaderStaysWhileAnotherServerReboots(t *testing.T) {
 	})
 }
 
-// keepRestarting starts a server again whenever it has failed, well within a leader's lease.
-func (c *cluster) keepRestarting(m *member, length time.Duration) {
+// keepRestarting starts a server again whenever it has failed and was down for a time. With 0, that is well within a leader's lease.
+func (c *cluster) keepRestarting(m *member, length, down time.Duration) {
 	for began := time.Now(); time.Since(began) < length; time.Sleep(300 * time.Millisecond) {
 		if m.r.hasFailed() {
 			c.kill(m.name)
+			time.Sleep(down)
 			c.start(m.name)
 		}
 	}

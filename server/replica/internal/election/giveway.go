@@ -21,7 +21,7 @@ func (t *Transport) givesWay() bool {
 // holdBack returns when the answer of a doubtful follower changes nothing any more, since
 // all entries in the request are committed, or when it has become trusted. A leader that
 // only doubtful followers hear must not go on as if it had a majority: it is told of a
-// newer term. So is one whose other followers have stopped storing entries; see stall.
+// newer term. So is one whose other followers have stopped storing entries.
 func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	var last uint64
 	if n := len(args.Entries); n > 0 && resp.Success {
@@ -42,14 +42,13 @@ func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, 
 			return raft.ErrNotLeader
 		case t.leaseLost(args.Term):
 			t.cfg.Log.Warn("leadership given up, only servers answer that have to catch up first", slog.String("server", t.cfg.Server), slog.Uint64("term", args.Term))
-			resp.Term = args.Term + 1
+			t.giveUp(args.Term, resp)
 			return nil
 		case r.CommitIndex() >= last, c.Counts && c.Match >= last:
 			return nil
 		case time.Since(progressAt) > t.cfg.RPCTimeout && !sendsSnapshot:
 			t.cfg.Log.Warn("leadership given up, the servers with a vote store no entries", slog.String("server", t.cfg.Server), slog.Uint64("term", args.Term))
-			t.standing.noteStall(args.Term, headStart*max(t.cfg.ElectionTimeout, t.Pace().Allowed()))
-			resp.Term = args.Term + 1
+			t.giveUp(args.Term, resp)
 			return nil
 		}
 
@@ -59,6 +58,13 @@ func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, 
 			return raft.ErrTransportShutdown
 		}
 	}
+}
+
+// giveUp makes raft step down when it gets resp. A server that stores nothing may still vote, also between its restarts, so
+// the next election must not be an ordinary one.
+func (t *Transport) giveUp(term uint64, resp *raft.AppendEntriesResponse) {
+	t.standing.noteStall(term, headStart*max(t.cfg.ElectionTimeout, t.Pace().Allowed()))
+	resp.Term = term + 1
 }
 
 // leaseLost reports whether the leader of a term has been without a majority that counts

@@ -16,9 +16,12 @@ import (
 )
 
 // silenceLeased logs in the node daemon of web and an application with a lease, and expires the node revocably.
-func (r *rig) silenceLeased() (daemon, program *gulmv1.Attach) {
+func (r *rig) silenceLeased() (daemon, program *gulmv1.Attach) { return r.silenceLeasedOn("") }
+
+// silenceLeasedOn is silenceLeased for a machine that names its hardware.
+func (r *rig) silenceLeasedOn(hardware string) (daemon, program *gulmv1.Attach) {
 	login := loginOf("web", 1)
-	login.Unimportant = true
+	login.Unimportant, login.Hardware = true, hardware
 	daemon = r.login(login)
 	req := programOf(daemon)
 	req.Program.OnEnd = gulmv1.ProgramEnd(member.ReleaseLocks)
@@ -83,6 +86,20 @@ func TestLogin_OfAnotherBootIsToldWhatItWaitsFor(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestLogin_IsOfferedARebootOnlyIfThatIsAProof(t *testing.T) {
+	for hardware, offered := range map[string]bool{"": false, "uuid=1": true} {
+		withRig(t, func(t *testing.T, r *rig) {
+			r.silenceLeasedOn(hardware)
+			req := loginOf("web", 2)
+			req.BootId = "other"
+			_, err := r.Login(r.as("node/web"), req)
+			if r.wantErr("login", err, gulmerr.ErrNotFenced); err != nil && strings.Contains(err.Error(), "reboot") != offered {
+				t.Errorf("hardware %q: %v", hardware, err)
+			}
+		})
+	}
 }
 
 func TestEvents_DenialAtAnExpiryAsksToTryAgain(t *testing.T) {

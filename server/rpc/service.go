@@ -70,7 +70,7 @@ func (e *Edge) loginRefused(node string, why reason.Reason) error {
 			node, left.Round(time.Second))
 	case reason.NotFenced:
 		if text := e.model.LeaseInTheWay(node); text != "" {
-			err = gulmerr.New(gulmerr.ErrNotFenced, "node %s: its earlier incarnation is expired; it may log in after the %s, or a reboot", node, text)
+			err = gulmerr.New(gulmerr.ErrNotFenced, "node %s: its earlier incarnation is expired; it may log in after the %s", node, text)
 			break
 		}
 		err = gulmerr.New(gulmerr.ErrNotFenced, "node %s: its earlier incarnation is expired and not fenced yet%s", node, e.model.ConflictText(node))

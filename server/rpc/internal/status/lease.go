@@ -76,11 +76,14 @@ func (m *Model) leaseLeft(s *state.State, n *member.Node, l state.Lease) int64 {
 	return -1
 }
 
-// LeaseInTheWay describes the lease that blocks the login of a node, "" if none does.
+// LeaseInTheWay describes the lease that blocks the login of a node, and what else ends the wait. It is "" if no lease does.
 func (m *Model) LeaseInTheWay(node string) (text string) {
 	m.cfg.Machine.View(func(s *state.State) {
 		if n, known := s.Members().Node(node); known {
 			text = m.waitsForLease(s, &n)
+		}
+		if text != "" {
+			text += m.orReboot(s, node)
 		}
 	})
 	return text

@@ -87,8 +87,9 @@ func (t *Doubt) endWithoutFence(s *state.State, node string) string {
 	n, _ := s.Members().Node(node)
 	expired := n.State == member.Expired
 	ignored := expired && !t.takesReport(s, node)
+	noProof := t.whyRebootIsNoProof(s, node)
 	end := "has reported its log position"
-	if ignored && t.Settings.TrustReboot {
+	if ignored && noProof == "" {
 		end = "has rebooted"
 	} else if ignored {
 		end = "is acknowledged"
@@ -98,13 +99,24 @@ func (t *Doubt) endWithoutFence(s *state.State, node string) string {
 		end += ", or its lease has ended"
 	}
 	// Only the expired boot can report, and the login of a later one proves nothing.
-	if expired && !t.Settings.TrustReboot {
-		end += fmt.Sprintf("; if %s has rebooted, it cannot report, since trust_reboot is \"no\": switch off every copy of it", node)
+	if expired && noProof != "" {
+		end += fmt.Sprintf("; if %s has rebooted, it cannot report, since %s: switch off every copy of it", node, noProof)
 		if t.Cluster().IsServer(node) {
 			end += ", but only once the other lock servers have a quorum without it"
 		}
 	}
 	return end
+}
+
+// whyRebootIsNoProof returns "" if a later boot of a node can prove that the present one has ended.
+func (t *Doubt) whyRebootIsNoProof(s *state.State, node string) string {
+	switch {
+	case !t.Settings.TrustReboot:
+		return `trust_reboot is "no"`
+	case !s.Members().RebootProves(node):
+		return "it runs in a container or its hardware is unknown"
+	}
+	return ""
 }
 
 // remedies says what an operator can do who knows that nodes will not come: the fence of one that

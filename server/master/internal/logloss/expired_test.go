@@ -200,6 +200,25 @@ func TestDescribe_ReliesOnNoRebootThatIsNotTrusted(t *testing.T) {
 	}
 }
 
+func TestDescribe_ReliesOnNoRebootThatCannotBeProved(t *testing.T) {
+	const want = "is acknowledged, or its lease has ended; if cloud1 has rebooted, it cannot report, " +
+		"since it runs in a container or its hardware is unknown: switch off every copy of it"
+	for name, change := range map[string]func(*member.LoginRequest){
+		"container":        func(req *member.LoginRequest) { req.Flags = member.Container },
+		"unknown hardware": func(req *member.LoginRequest) { req.Hardware = "" },
+	} {
+		onRig(t, 1, func(r *rig) {
+			r.Settings.TrustReboot = true
+			r.Join(r.Login("cloud1", change), retained.PolicyLease, time.Hour)
+			r.Expire("cloud1")
+			r.openDoubt("n1", "n2", "n3", "n4")
+			s := r.State()
+			s.Doubt().Former = true
+			r.Want(name, r.endWithoutFence(s, "cloud1"), want)
+		})
+	}
+}
+
 func TestExpired_Level4TakesNoReportIfItsReturnMayBeLost(t *testing.T) {
 	for _, level := range []uint32{4, 5} {
 		for _, inherited := range []bool{false, true} {

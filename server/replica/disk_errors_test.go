@@ -108,22 +108,26 @@ func TestOpen_FailsOnAReadError(t *testing.T) {
 // in office that can commit nothing, so that the rebooted one could never catch up.
 func TestWriteErrors_rebootedServerCountsInstead(t *testing.T) {
 	for name, x := range map[string]struct {
-		servers, missed int
-		heartbeat, down time.Duration
+		servers, missed        int
+		heartbeat, lease, down time.Duration
 	}{
 		"entries":            {servers: 3},
 		"snapshots":          {servers: 3, missed: 100},
 		"two of five reboot": {servers: 5},
 		"late elections":     {servers: 3, heartbeat: 3 * time.Second},
 		// The leader loses its lease at each restart, and would be elected again by the faulty server.
-		"slow restarts": {servers: 3, down: 900 * time.Millisecond},
+		"slow restarts":             {servers: 3, down: 900 * time.Millisecond},
+		"restarts within an expiry": {servers: 3, down: 4500 * time.Millisecond},
+		"four servers":              {servers: 4, down: 900 * time.Millisecond},
+		"five servers":              {servers: 5, down: 900 * time.Millisecond},
+		"long lease":                {servers: 3, lease: 4 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				broken := map[string]*atomic.Bool{"lk1": {}, "lk2": {}, "lk3": {}, "lk4": {}, "lk5": {}}
 				c := newCluster(t, x.servers, func(cfg *Config) {
 					cfg.SnapshotThreshold, cfg.SnapshotInterval, cfg.TrailingLogs, cfg.MaxInFlight = 20, time.Second, 16, 8
-					cfg.HeartbeatTimeout = x.heartbeat
+					cfg.HeartbeatTimeout, cfg.LeaderLease = x.heartbeat, x.lease
 					cfg.FailWrites(failIf(broken[cfg.Server], syscall.EIO))
 					cfg.DoubtCommand = func(uint64, []string) []byte {
 						t.Error("log loss is suspected, although all servers vote")
@@ -133,7 +137,7 @@ func TestWriteErrors_rebootedServerCountsInstead(t *testing.T) {
 				defer c.close()
 				leader := c.leader()
 				c.establish()
-				faulty, rebooted := c.others(leader)[0], c.others(leader)[1:1+x.servers/2]
+				faulty, rebooted := c.others(leader)[0], c.others(leader)[1:(1+x.servers)/2]
 				c.stop(faulty.name)
 				for i := range x.missed {
 					c.propose(leader, fmt.Sprint(i))
@@ -151,7 +155,7 @@ func TestWriteErrors_rebootedServerCountsInstead(t *testing.T) {
 				for _, m := range rebooted {
 					c.start(m.name)
 				}
-				c.keepRestarting(faulty, 15*time.Second+3*x.heartbeat, x.down)
+				c.keepRestarting(faulty, 15*time.Second+3*(x.heartbeat+x.lease+x.down), x.down)
 				if s := rebooted[0].r.Status(); s.Doubtful {
 					t.Fatalf("the rebooted server has no vote: %s", s.DoubtReason)
 				}
@@ -159,6 +163,33 @@ func TestWriteErrors_rebootedServerCountsInstead(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestWriteErrors_twoFaultyServersOfFive: with their votes, the two sound servers that have not rebooted could win ordinary elections in turn.
+func TestWriteErrors_twoFaultyServersOfFive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		broken := map[string]*atomic.Bool{"lk1": {}, "lk2": {}, "lk3": {}, "lk4": {}, "lk5": {}}
+		c := newCluster(t, 5, func(cfg *Config) { cfg.FailWrites(failIf(broken[cfg.Server], syscall.EIO)) })
+		defer c.close()
+		leader := c.leader()
+		c.establish()
+		faulty, rebooted := c.others(leader)[:2], c.others(leader)[2]
+		c.powerCut(rebooted.name, 0)
+		for _, m := range faulty {
+			broken[m.name].Store(true)
+		}
+		_, err := leader.r.Propose([]byte("a"))
+		must(t, err)
+		c.start(rebooted.name)
+		for began := time.Now(); rebooted.r.Status().Doubtful; {
+			if time.Since(began) > time.Minute {
+				t.Fatalf("the rebooted server has no vote: %s", rebooted.r.Status().DoubtReason)
+			}
+			for _, m := range faulty {
+				c.keepRestarting(m, time.Millisecond, 0)
+			}
+		}
+	})
 }
 
 // TestWriteErrors_faultyServerStopsWinning: it can store its vote but no entry. After each start it stands before the only other

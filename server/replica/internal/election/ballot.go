@@ -86,6 +86,7 @@ func (s *ballots) preVote(args *raft.RequestPreVoteRequest, others []Peer, voter
 // vote returns the ballot of an election, which follows the plan of its pre-vote. A
 // hand-over has no pre-vote and is an election like any other.
 func (s *ballots) vote(args *raft.RequestVoteRequest, others []Peer, voters int) *ballot {
+	s.standing.setStall(nil)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := plan{term: args.Term}
@@ -102,9 +103,6 @@ func (s *ballots) join(request any, p plan, pre bool, others []Peer, voters int)
 		b = &ballot{
 			ballots: s, pre: pre, plan: p, candidate: s.standing.answer(p.term, nil), voters: voters,
 			answers: map[string]vote{}, gone: map[string]bool{}, decided: make(chan struct{}),
-		}
-		if pre {
-			b.candidate = s.standing.answerPreVote(p.term)
 		}
 		for _, o := range others {
 			b.others = append(b.others, o.Name)
@@ -239,9 +237,20 @@ func (b *ballot) countVote(last bool) (won, done bool) {
 	return true, true
 }
 
+// prefersComplete reports whether a pre-vote follows a stall, and a doubtful server has granted it or still may. An ordinary
+// election would leave that server out again. It and a trusted majority are always enough for a complete one.
+func (b *ballot) prefersComplete(last bool) bool {
+	stalled, hasDoubtful := b.candidate.Stalled, false
+	for _, v := range b.answers {
+		stalled = stalled || v.note.Stalled
+		hasDoubtful = hasDoubtful || v.granted && !v.note.Trusted
+	}
+	return stalled && (hasDoubtful || !last)
+}
+
 // countPreVote finds out how the election can be won.
 func (b *ballot) countPreVote(last bool) (won, done bool) {
-	if b.majority() {
+	if b.majority() && !b.prefersComplete(last) {
 		b.ballots.setPlan(b.plan, nil, time.Time{})
 		return true, true
 	}

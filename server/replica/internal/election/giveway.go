@@ -61,9 +61,9 @@ func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, 
 }
 
 // giveUp makes raft step down when it gets resp. A server that stores nothing may still vote, also between its restarts, so
-// the next election must not be an ordinary one.
+// the next election is a complete one if it can be.
 func (t *Transport) giveUp(term uint64, resp *raft.AppendEntriesResponse) {
-	t.standing.noteStall(term, headStart*max(t.cfg.ElectionTimeout, t.Pace().Allowed()))
+	t.standing.setStall(&stall{committed: t.ahead.committed()})
 	resp.Term = term + 1
 }
 

@@ -124,29 +124,18 @@ func TestHoldBack_FailsUnlessItLeadsTheFollower(t *testing.T) {
 
 func TestHoldBack_GivesUpTheTermWhenProgressEnds(t *testing.T) {
 	withLeader(t, nil, func(t *testing.T, tr *Transport) {
-		tr.Pace().Adapt(time.Minute) // the allowed silence exceeds the election timeout
 		expect := hold(t, tr, true)
 		for index := range uint64(3) {
 			acknowledges(t, &tr.followers, "c", index+1, trustedNote)
 			expect(holdLimit*3/4, stillHeld)
 		}
+		if tr.standing.isStalled() {
+			t.Error("stalled while entries are stored")
+		}
 		expect(holdLimit/2, termGivenUp)
-
-		if time.Sleep(headStart*tr.Pace().Allowed() - holdLimit); !tr.standing.isStalled() {
-			t.Error("the stall has ended before slow servers could stand")
-		}
-		if time.Sleep(holdLimit); tr.standing.isStalled() {
-			t.Error("the stall outlasts the head start")
-		}
-	})
-}
-
-func TestHoldBack_StallLastsForElectionTimeoutsOnAFastNetwork(t *testing.T) {
-	withLeader(t, nil, func(t *testing.T, tr *Transport) {
-		tr.cfg.ElectionTimeout = time.Hour
-		hold(t, tr, true)(holdLimit*5/4, termGivenUp)
-		if time.Sleep(headStart*time.Hour - holdLimit); !tr.standing.isStalled() {
-			t.Error("the stall has ended before the others could stand")
+		tr.standing.noteCommitted(tr.Raft().CommitIndex())
+		if time.Sleep(time.Hour); !tr.standing.isStalled() {
+			t.Error("the stall has ended before an election")
 		}
 	})
 }
@@ -190,23 +179,35 @@ func TestFollowers_ProgressIsWhatCountsUpToTheEntry(t *testing.T) {
 	}
 }
 
-func TestBallot_StallHindersOnlyThePreVoteUntilALaterEntry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s, grant := candidate(true), vote{true, answerNote{Trusted: true}}
-		s.standing.noteStall(6, time.Hour)
-		for _, c := range []struct {
-			endTerm uint64
-			want    string
-		}{{6, ""}, {7, "b"}} {
-			s.standing.noteEnd(storage.Position{Term: c.endTerm, Index: 1})
-			if got := cast(s.preVote(&raft.RequestPreVoteRequest{Term: 8}, otherTwo, 3), grant); got != c.want {
-				t.Errorf("log ends in term %d: pre-vote granted by %q, want %q", c.endTerm, got, c.want)
+func TestBallot_CompleteElectionIsPreferredAfterAStall(t *testing.T) {
+	trusted, stalled := vote{true, answerNote{Trusted: true}}, vote{true, answerNote{Trusted: true, Stalled: true}}
+	doubtful, refusal := vote{granted: true}, vote{}
+	givesUp := func(s *ballots) { s.standing.setStall(&stall{committed: 4}); s.standing.noteCommitted(4) }
+	stands := func(s *ballots) { cast(s.vote(&raft.RequestVoteRequest{Term: 7}, otherTwo, 3), trusted) }
+	for name, c := range map[string]struct {
+		before func(*ballots)
+		votes  []vote
+		want   electionKind
+	}{
+		"no stall":                    {func(*ballots) {}, []vote{trusted, doubtful}, electNormal},
+		"the candidate has stalled":   {givesUp, []vote{trusted, doubtful}, electComplete},
+		"the doubtful one is earlier": {givesUp, []vote{doubtful, trusted}, electComplete},
+		"a voter has stalled":         {func(*ballots) {}, []vote{stalled, doubtful}, electComplete},
+		"no server is doubtful":       {givesUp, []vote{trusted, trusted}, electNormal},
+		"the doubtful one refuses":    {givesUp, []vote{trusted, refusal}, electNormal},
+		"the doubtful one is silent":  {givesUp, []vote{trusted}, electNormal},
+		"it has stood since":          {func(s *ballots) { givesUp(s); stands(s) }, []vote{trusted, doubtful}, electNormal},
+		"an entry is committed since": {func(s *ballots) { givesUp(s); s.standing.noteCommitted(5) }, []vote{trusted, doubtful}, electNormal},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := candidate(true)
+			c.before(s)
+			b := s.preVote(&raft.RequestPreVoteRequest{Term: 8}, otherTwo, 3)
+			if cast(b, c.votes...); !b.won || b.plan.kind != c.want {
+				t.Errorf("%s: won is %t, of kind %d", name, b.won, b.plan.kind)
 			}
-			if got := cast(s.vote(&raft.RequestVoteRequest{Term: 8}, otherTwo, 3), grant); got != "b" {
-				t.Errorf("log ends in term %d: vote granted by %q", c.endTerm, got)
-			}
-		}
-	})
+		})
+	}
 }
 
 func TestTransport_WithholdsOnlyPreVotes(t *testing.T) {
@@ -243,5 +244,36 @@ func TestTransport_FailedRequestIsNoPromise(t *testing.T) {
 				t.Errorf("error %v: promised is %v", failure, got)
 			}
 		})
+	}
+}
+
+// Promises would lead to an ordinary election.
+func TestTransport_StallRulesOutPromises(t *testing.T) {
+	for _, stalled := range []string{"", "a", "b"} {
+		synctest.Test(t, func(t *testing.T) {
+			tr := answeredBy(t, Mark{Trusted: true}, func(rpc raft.RPC) {
+				n := answerNote{Trusted: true, Stalled: stalled == "b"}
+				rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: withNote(raft.RPCHeader{}, n.encode()), Granted: true}, nil)
+			})
+			if stalled == "a" {
+				tr.standing.setStall(&stall{})
+			}
+			if got := tr.Promises("b", &raft.RequestPreVoteRequest{Term: 3}); got != (stalled == "") {
+				t.Errorf("stall of %q: promised is %v", stalled, got)
+			}
+		})
+	}
+}
+
+func TestRelay_CommitOfAnotherLeaderEndsAStall(t *testing.T) {
+	s := NewStanding(NoMark{}, Mark{Trusted: true, Term: 7}, "", false, time.Now())
+	s.setStall(&stall{committed: 4})
+	y, ask := relayTo(s)
+	for _, committed := range []uint64{4, 5, 6} {
+		args := &raft.AppendEntriesRequest{RPCHeader: withNote(raft.RPCHeader{}, requestNote{}.encode()), Term: 7, LeaderCommitIndex: committed}
+		n, err := takeAnswerNote(&y.answer(raft.RPC{Command: args}, ask).Response.(*raft.AppendEntriesResponse).RPCHeader)
+		if must(t, err); n.Stalled != (committed == 4) {
+			t.Errorf("entry %d is committed: stalled is %t", committed, n.Stalled)
+		}
 	}
 }

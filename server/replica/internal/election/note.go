@@ -71,6 +71,8 @@ type answerNote struct {
 	Seen storage.Position
 	// Sync is how long a synced write takes on the sender, 0 if unknown. Only in answers to the leader and to pre-votes.
 	Sync time.Duration
+	// Stalled: the sender has given up a term in which only doubtful servers stored entries; see stall.
+	Stalled bool
 }
 
 var errNoNote = errors.New("message without a note: it is from no server of this protocol")

@@ -87,6 +87,7 @@ func (y *relay) answer(rpc raft.RPC, ask func(raft.RPC) raft.RPCResponse) raft.R
 
 	switch cmd := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
+		y.standing.noteCommitted(cmd.LeaderCommitIndex)
 		if note.Probe {
 			if a := y.probe(rpc); a.Error != nil {
 				return a
@@ -122,7 +123,7 @@ func (y *relay) answer(rpc raft.RPC, ask func(raft.RPC) raft.RPCResponse) raft.R
 		if r, ok := a.Response.(*raft.RequestPreVoteResponse); ok {
 			// The vote may have been given while the request waited for a slow write, and its promise has run out since.
 			r.Granted = r.Granted && (note.Kind != electNow || y.standing.voteTerm() < cmd.Term && y.promise(candidate))
-			n := y.standing.answerPreVote(cmd.Term)
+			n := y.standing.answer(cmd.Term, nil)
 			n.Sync = y.pace.Sync()
 			r.RPCHeader = withNote(r.RPCHeader, n.encode())
 		}

@@ -36,14 +36,14 @@ type Standing struct {
 	reason    string    // why the server is doubtful
 	unproven  bool      // the disk may have forgotten who has a vote
 	confirmed time.Time // last acknowledgement that counted, or the start
-	stall     stall
+	stall     *stall    // nil if there is none
 }
 
-// stall is the last term that this server has given up because it could commit nothing without doubtful servers. An ordinary
-// election would leave those without a vote again, so it helps with none until a time, or until it has an entry of a later term.
+// stall says that this server has given up a term because it could commit nothing without doubtful servers. It ends when
+// another leader commits an entry. It also ends when this server asks for votes, or a doubtful server that grants pre-votes
+// but cannot vote would prevent every election.
 type stall struct {
-	term  uint64
-	until time.Time
+	committed uint64 // the commit index of that moment
 }
 
 // NewStanding returns the standing of a server that started at began. keeper must have the mark m already.
@@ -185,28 +185,29 @@ func (s *Standing) answer(term uint64, addr []byte) answerNote {
 
 		Unproven: s.unproven,
 		Space:    space,
+		Stalled:  s.stall != nil,
 	}
 }
 
-// answerPreVote is answer for a pre-vote, which decides the kind of an election.
-func (s *Standing) answerPreVote(term uint64) answerNote {
-	n := s.answer(term, nil)
-	if s.isStalled() {
-		n.Trusted, n.Silent = false, 0 // the latter rules out an election in doubt, which the stall alone must not cause
-	}
-	return n
-}
-
-func (s *Standing) noteStall(term uint64, length time.Duration) {
+func (s *Standing) setStall(x *stall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.stall = stall{term, time.Now().Add(length)}
+	s.stall = x
+}
+
+// noteCommitted takes the commit index of a leader.
+func (s *Standing) noteCommitted(index uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stall != nil && index > s.stall.committed {
+		s.stall = nil
+	}
 }
 
 func (s *Standing) isStalled() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.mark.End.Term <= s.stall.term && time.Now().Before(s.stall.until)
+	return s.stall != nil
 }
 
 // isStart reports whether id belongs to the present start of this server.

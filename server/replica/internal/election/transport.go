@@ -408,7 +408,7 @@ func (t *Transport) Promises(id raft.ServerID, args *raft.RequestPreVoteRequest)
 	}
 	n, err := takeAnswerNote(&resp.RPCHeader)
 	t.Pace().raiseVoterSync(n.Sync)
-	return err == nil && resp.Granted && n.Trusted
+	return err == nil && resp.Granted && n.Trusted && !n.Stalled
 }
 
 func (t *Transport) askPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, kind electionKind, resp *raft.RequestPreVoteResponse) error {

@@ -341,8 +341,9 @@ func (m *search) count(w *world, c int, set uint8) {
 		}
 	}
 	voters, present := bits.OnesCount8(w.voters(c)), bits.OnesCount8(set)
-	if trusted > voters/2 && w.servers[c].trusted {
-		if trusted == present && trusted == voters/2+1 {
+	// After a stall, doubtful servers also vote beside a trusted majority.
+	if trusted > voters/2 && trusted == present {
+		if trusted == voters/2+1 {
 			m.win(w, c, set, opBegin, false, "s%d is elected")
 		}
 		return

@@ -30,6 +30,9 @@ type ballots struct {
 	planned time.Time // when plan, awaited and until were set
 	// gaveWay is when this server began to give way to one that refuses it. It is void once a master was confirmed since.
 	gaveWay time.Time
+	// rounds counts the pre-votes that have followed a stall since a master was confirmed at roundsSince.
+	rounds      int
+	roundsSince time.Time
 }
 
 // plan is how an election can be won.
@@ -63,6 +66,7 @@ type ballot struct {
 	won     bool
 	plan    plan
 	jump    uint64 // raft must go on in this term first
+	round   int    // its number among ballots.rounds, 0 if it is not counted
 }
 
 // vote is one server's answer.
@@ -245,7 +249,25 @@ func (b *ballot) prefersComplete(last bool) bool {
 		stalled = stalled || v.note.Stalled
 		hasDoubtful = hasDoubtful || v.granted && !v.note.Trusted
 	}
-	return stalled && (hasDoubtful || !last)
+	if stalled && b.round == 0 {
+		b.round = b.ballots.nextRound()
+	}
+	return stalled && b.round <= stallRounds && (hasDoubtful || !last)
+}
+
+// stallRounds is how many pre-votes of a candidate may delay a trusted majority between two masters. The first one may end in
+// a jump. Without a limit, a doubtful server that grants pre-votes but cannot vote would prevent every election.
+const stallRounds = 2
+
+func (s *ballots) nextRound() int {
+	confirmed := s.standing.lastConfirmed()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.roundsSince.Equal(confirmed) {
+		s.rounds, s.roundsSince = 0, confirmed
+	}
+	s.rounds++
+	return s.rounds
 }
 
 // countPreVote finds out how the election can be won.

@@ -210,6 +210,23 @@ func TestBallot_CompleteElectionIsPreferredAfterAStall(t *testing.T) {
 	}
 }
 
+func TestBallot_StallDelaysATrustedMajorityForTwoRounds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := candidate(true)
+		for range 2 {
+			for round, want := range []electionKind{electComplete, electComplete, electNormal, electNormal} {
+				b := s.preVote(&raft.RequestPreVoteRequest{Term: 7}, otherTwo, 3)
+				if cast(b, vote{true, answerNote{Trusted: true, Stalled: true}}, vote{granted: true}); !b.won || b.plan.kind != want {
+					t.Errorf("round %d: won is %t, of kind %d", round+1, b.won, b.plan.kind)
+				}
+			}
+			time.Sleep(time.Second)
+			s.standing.confirm()
+			cast(s.preVote(&raft.RequestPreVoteRequest{Term: 7}, otherTwo, 3), vote{true, answerNote{Trusted: true}}) // no stall, no round
+		}
+	})
+}
+
 func TestTransport_WithholdsOnlyPreVotes(t *testing.T) {
 	inVain := Mark{Trusted: true, VoteTerm: 7, Vote: HashName([]byte("a"))}
 	for name, c := range map[string]struct {

@@ -40,8 +40,7 @@ type Standing struct {
 }
 
 // stall says that this server has given up a term because it could commit nothing without doubtful servers. It ends when
-// another leader commits an entry. It also ends when this server asks for votes, or a doubtful server that grants pre-votes
-// but cannot vote would prevent every election.
+// this server asks for votes, or another leader has committed more.
 type stall struct {
 	committed uint64 // the commit index of that moment
 }

@@ -45,6 +45,16 @@ var fixedSchedules = []struct {
 		{what: "cut off", node: "n1", choices: 1, length: 10000 * ms, pause: 2500 * ms},
 		{what: "daemon restart", node: "n1"},
 	}}},
+	{"SIGKILL is due while a failed takeover waits for a search", "SIGKILL", schedule{517015723, layout{lockServers: 1, lease: 4000 * ms, searchTime: 1556 * ms}, []step{
+		{what: "many leased locks", node: "n1", choices: 503779, patient: true, pause: 5000 * ms},
+		{what: "server keeps crashing", node: "n1", choices: 968407, patient: true, length: 28970 * ms, pause: 100 * ms},
+		{what: "settings file faulty", node: "n1", choices: 116501, pause: 5000 * ms},
+	}}},
+	{"SIGKILL is due while a restart waits for a search", "SIGKILL", schedule{1, layout{lockServers: 1, leasesOnly: true, lease: 4000 * ms, searchTime: 1556 * ms}, []step{
+		{what: "many leased locks", node: "n1", choices: 503779, patient: true, pause: 5000 * ms},
+		{what: "cut off", node: "n1", choices: 1, length: 10000 * ms, pause: 3000 * ms},
+		{what: "daemon asked to stop", node: "n1", patient: true, pause: 5000 * ms},
+	}}},
 	{"a daemon takes over with a faulty file", "takeover with faulty settings", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
 		{what: "lock", node: "n1", patient: true, pause: 1000 * ms},
 		{what: "settings file faulty", node: "n1", length: 10000 * ms, pause: 1000 * ms},

@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"context"
 	"math"
 	"slices"
 	"sync"
@@ -87,11 +88,22 @@ func (p *Programs) admitLeased(expiry time.Duration) (done func(), err error) {
 	return p.admitting.Unlock, nil
 }
 
+// startGuard runs guardLeases until stop is called, which may be repeated.
+func (p *Programs) startGuard() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var guard sync.WaitGroup
+	guard.Go(func() { p.guardLeases(ctx) })
+	return func() {
+		cancel()
+		guard.Wait()
+	}
+}
+
 // guardLeases ends programs under a lease before others can get their locks: nothing fences the machine
 // for such locks. It also kills the jobs of an earlier session of the node, and those past their maximum run time.
 // It works without the servers, and before the daemon has logged in again.
-func (p *Programs) guardLeases() {
-	for p.Pause(GuardPeriod) {
+func (p *Programs) guardLeases(ctx context.Context) {
+	for timing.Sleep(ctx, GuardPeriod) {
 		if p.mayBeDue() {
 			p.guardAll()
 		}

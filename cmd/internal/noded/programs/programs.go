@@ -73,6 +73,9 @@ type Programs struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	watchers sync.WaitGroup
+	// stopGuard returns when guardLeases has ended.
+	stopGuard func()
+	closing   sync.Once
 	// leasedLimit is maxLeased, except in tests. admitting is held from the check of that limit until the newcomer counts.
 	leasedLimit int
 	admitting   sync.Mutex
@@ -109,7 +112,7 @@ func Open(dir string, s Servers, k Kernel, log *slog.Logger) (*Programs, error) 
 		return nil, err
 	}
 	p.guardAll() // at once: this process may not live long
-	p.watchers.Go(p.guardLeases)
+	p.stopGuard = p.startGuard()
 	p.killUnrecorded()
 	return p, nil
 }
@@ -244,20 +247,29 @@ func (p *Programs) Count(uid int) (n int) {
 // Pause returns false if the daemon ends meanwhile.
 func (p *Programs) Pause(d time.Duration) bool { return timing.Sleep(p.ctx, d) }
 
-// Context returns a context that ends with Cancel.
+// Context returns a context that ends with Cancel or Close.
 func (p *Programs) Context() context.Context { return p.ctx }
 
-// Cancel tells the watchers and the guard of leases to stop.
+// Cancel tells the watchers to stop, and stops the guard of leases.
 func (p *Programs) Cancel() {
+	p.cancelWatchers()
+	p.stopGuard()
+}
+
+func (p *Programs) cancelWatchers() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.cancel() // no watcher is started from now on
 }
 
-// Close stops watching. The programs go on.
+// Close stops watching. The programs go on. Their leases stay guarded until the end, since a search can make these waits
+// longer than the margin between SIGKILL and the end of a lease.
 func (p *Programs) Close() {
-	p.Cancel()
-	p.watchers.Wait()
-	p.FinishKills(ExitPatience)
-	p.jobs.Close()
+	p.closing.Do(func() {
+		p.cancelWatchers()
+		p.watchers.Wait()
+		p.FinishKills(ExitPatience)
+		p.jobs.Close()
+		p.stopGuard()
+	})
 }

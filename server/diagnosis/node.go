@@ -135,7 +135,7 @@ func noAgentHasFailed(f *gulmv1.Fence) bool {
 // one of them answers but stores nothing. The device is not to blame then, and switching the machine off would stop the service.
 func lackedQuorum(f *gulmv1.Fence) bool {
 	// These outcomes can come before the check of the quorum. A method that appears twice belongs to an earlier round.
-	unchecked := []fence.Outcome{fence.OutcomeOperator, fence.OutcomeRefused, fence.OutcomeNotBelieved}
+	unchecked := []fence.Outcome{fence.OutcomeOperator, fence.OutcomeRefused, fence.OutcomeNotBelieved, fence.OutcomeMayBeSuspended}
 	seen := map[string]bool{}
 	for _, a := range slices.Backward(f.GetAttempts()) {
 		if seen[a.GetMethod()] {

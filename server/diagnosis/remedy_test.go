@@ -124,6 +124,7 @@ func TestRemedies_agree(t *testing.T) {
 		"lag, first round":        {[]change{notStarted(unstarted.NoQuorum), firstRound}, "is being fenced: wait", "is needed"},
 		"lag, then manual":        {[]change{notStarted(unstarted.NoQuorum), thenMethods("hand", operator), firstRound}, "lock server is needed", "off manually"},
 		"lag, then refused":       {[]change{notStarted(unstarted.NoQuorum), thenMethods("watchdog", "refused", "ipmi", "not believed")}, "lock server is needed", "off manually"},
+		"lag, then suspended":     {[]change{notStarted(unstarted.NoQuorum), thenMethods("vm", "may be suspended")}, "lock server is needed", "off manually"},
 		"lag, now only manual":    {[]change{notStarted(unstarted.NoQuorum), thenMethods("hand", operator, "hand", operator)}, "off manually", "is needed"},
 		"lag, now a wrong outlet": {[]change{notStarted(unstarted.NoQuorum), thenMethods("", "not believed")}, "off manually", "is needed"},
 		"many absent":             {[]change{absent("fs4"), absent("fs5")}, "journalctl.*fs5 failed[^.]*: start", "journalctl.*journalctl"},

@@ -2,6 +2,7 @@ package logloss
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -302,6 +303,19 @@ func TestAhead_IsNeverAccounted(t *testing.T) {
 		r.Apply(state.FoundAhead{Term: r.Number, Machine: state.Machine{Node: "n1"}})
 		r.Want("waits", r.WaitsFor(r.State(), "n1"), true)
 	})
+}
+
+func TestAhead_RebootIsAdvisedOnlyIfItIsTrusted(t *testing.T) {
+	for _, trusted := range []bool{true, false} {
+		onRig(t, 1, func(r *rig) {
+			r.loseAndElect()
+			r.Settings.TrustReboot = trusted
+			r.Apply(state.FoundAhead{Term: r.Number, Machine: state.Machine{Node: "n1"}})
+			text := r.Describe(r.State())
+			r.Want("offers ack", strings.Contains(text, "power it off and run gulm_tool ack n1"), true)
+			r.Want("offers a reboot", strings.Contains(text, "reboot it"), trusted)
+		})
+	}
 }
 
 func TestAhead_RebootCountsAfterTheToldExpiry(t *testing.T) {

@@ -32,8 +32,11 @@ func (t *Doubt) Describe(s *state.State) string {
 		return text + fmt.Sprintf("; all nodes are accounted for, it ends in %v", max(left, 0).Round(time.Second))
 	}
 	if ahead := t.Ahead(s); len(ahead) > 0 {
-		text += fmt.Sprintf("; node %s has seen lost entries and must be reset: unless it is fenced automatically, "+
-			"reboot it, or power it off and run gulm_tool ack %s", strings.Join(ahead, ", "), escape.Operands(operand(ahead)))
+		text += fmt.Sprintf("; node %s has seen lost entries and must be reset: unless it is fenced automatically, ", strings.Join(ahead, ", "))
+		if t.Settings.TrustReboot {
+			text += "reboot it, or "
+		}
+		text += "power it off and run gulm_tool ack " + escape.Operands(operand(ahead))
 	}
 	if nodes = slices.DeleteFunc(nodes, func(node string) bool { return t.IsAhead(s, node) }); len(nodes) == 0 {
 		return text
@@ -100,12 +103,21 @@ func (t *Doubt) endWithoutFence(s *state.State, node string) string {
 	}
 	// Only the expired boot can report, and the login of a later one proves nothing.
 	if expired && noProof != "" {
-		end += fmt.Sprintf("; if %s has rebooted, it cannot report, since %s: switch off every copy of it", node, noProof)
-		if t.Cluster().IsServer(node) {
-			end += ", but only once the other lock servers have a quorum without it"
-		}
+		end += fmt.Sprintf("; if %s has rebooted, it cannot report, since %s: %s", node, noProof, t.whatToSwitchOff(node))
 	}
 	return end
+}
+
+// whatToSwitchOff says what makes the acknowledgement of a rebooted node true, and leaves a master to accept it.
+func (t *Doubt) whatToSwitchOff(node string) string {
+	const all = "switch off the machine and every copy of it"
+	switch c := t.Cluster(); {
+	case !c.IsServer(node):
+		return all
+	case len(c.Lock.Servers) == 1:
+		return "switch off every other copy of the machine"
+	}
+	return all + ", but only once the other lock servers have a quorum without it"
 }
 
 // whyRebootIsNoProof returns "" if a later boot of a node can prove that the present one has ended.
@@ -114,7 +126,7 @@ func (t *Doubt) whyRebootIsNoProof(s *state.State, node string) string {
 	case !t.Settings.TrustReboot:
 		return `trust_reboot is "no"`
 	case !s.Members().RebootProves(node):
-		return "it runs in a container or its hardware is unknown"
+		return "it has used a container or its hardware is unknown"
 	}
 	return ""
 }

@@ -175,7 +175,7 @@ func TestDescribe_OffersTheAcknowledgementOfAMachineThatWasNotLoggedIn(t *testin
 }
 
 func TestDescribe_ReliesOnNoRebootThatIsNotTrusted(t *testing.T) {
-	const switchOff = `; if cloud1 has rebooted, it cannot report, since trust_reboot is "no": switch off every copy of it`
+	const switchOff = `; if cloud1 has rebooted, it cannot report, since trust_reboot is "no": switch off the machine and every copy of it`
 	for _, x := range []struct {
 		trusted, recovered bool
 		want               string
@@ -194,15 +194,21 @@ func TestDescribe_ReliesOnNoRebootThatIsNotTrusted(t *testing.T) {
 			s := r.State()
 			s.Doubt().Former = x.recovered
 			r.Want("an expired node", r.endWithoutFence(s, "cloud1"), x.want)
-			r.Want("a lock server, with a warning", strings.HasSuffix(r.endWithoutFence(s, r.Server), "have a quorum without it"), !x.trusted)
+			r.Want("the only lock server", strings.HasSuffix(r.endWithoutFence(s, r.Server), "every other copy of the machine"), !x.trusted)
 			r.Want("one that is logged in", r.endWithoutFence(s, "cloud2"), "has reported its log position")
 		})
 	}
 }
 
+func TestDescribe_WarnsBeforeOneOfSeveralLockServersIsSwitchedOff(t *testing.T) {
+	onRig(t, 3, func(r *rig) {
+		r.Want("a warning", strings.HasSuffix(r.whatToSwitchOff(r.Server), "have a quorum without it"), true)
+	})
+}
+
 func TestDescribe_ReliesOnNoRebootThatCannotBeProved(t *testing.T) {
 	const want = "is acknowledged, or its lease has ended; if cloud1 has rebooted, it cannot report, " +
-		"since it runs in a container or its hardware is unknown: switch off every copy of it"
+		"since it has used a container or its hardware is unknown: switch off the machine and every copy of it"
 	for name, change := range map[string]func(*member.LoginRequest){
 		"container":        func(req *member.LoginRequest) { req.Flags = member.Container },
 		"unknown hardware": func(req *member.LoginRequest) { req.Hardware = "" },

@@ -69,13 +69,15 @@ func startsServer(p diagnosis.Problem) bool {
 	return slices.ContainsFunc(p.Steps, func(s diagnosis.Step) bool { return s.Command == startCommand })
 }
 
-// checkAdvice keeps looking for untruths. Their time starts again when most servers have restarted, since those cannot know how
-// long a wait has lasted.
+// checkAdvice keeps looking for untruths. Their time starts again at a restart after which most servers are new or down, since
+// those cannot tell how long a wait has lasted.
 func (w *room) checkAdvice() {
 	since, first := map[string]time.Time{}, map[string]*server.Server{}
 	isSame := func(name string) bool { return w.cluster.Server(name) == first[name] }
+	knows := func(name string) bool { return isSame(name) && first[name] != nil }
 	for timing.Sleep(w.ctx, deckExpiry) {
-		if restarted := slices.DeleteFunc(slices.Clone(w.servers), isSame); len(restarted) > len(w.servers)/2 {
+		restarted, unaware := slices.DeleteFunc(slices.Clone(w.servers), isSame), slices.DeleteFunc(slices.Clone(w.servers), knows)
+		if len(restarted) > 0 && len(unaware) > len(w.servers)/2 {
 			clear(since)
 			for _, name := range restarted {
 				first[name] = w.cluster.Server(name)

@@ -352,11 +352,11 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 		time.Sleep(lastReplies)
 	}
 	sockets.stop()
-	// These steps need systemd and cgroups, which may wait for a file system. The guard of leases ends with the last one.
+	// These two need systemd and cgroups, which may wait for a file system.
 	d.refuseStop()
+	d.programs.StopWatching()
 	d.leaveDLM()
 	d.refuseStop() // a mount may have begun
-	d.programs.Close()
 	if err != nil {
 		d.stop = stopForRestart // systemd starts it again
 	}

@@ -165,7 +165,8 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 	}
 	offer(run.signals, syscall.SIGTERM)
 	if d := m.serving(); d != nil {
-		d.programs.Close() // not all of it: a logout outlasts its context
+		d.programs.Cancel() // a dead daemon kills no more
+		d.programs.Close()  // not all of it: a logout outlasts its context
 	} else {
 		log.Info("node daemon ended before its login", "err", <-ended)
 	}

@@ -75,7 +75,8 @@ type Programs struct {
 	watchers sync.WaitGroup
 	// stopGuard returns when guardLeases has ended.
 	stopGuard func()
-	closing   sync.Once
+	// stopped: StopWatching has been called.
+	stopped atomic.Bool
 	// leasedLimit is maxLeased, except in tests. admitting is held from the check of that limit until the newcomer counts.
 	leasedLimit int
 	admitting   sync.Mutex
@@ -247,7 +248,7 @@ func (p *Programs) Count(uid int) (n int) {
 // Pause returns false if the daemon ends meanwhile.
 func (p *Programs) Pause(d time.Duration) bool { return timing.Sleep(p.ctx, d) }
 
-// Context returns a context that ends with Cancel or Close.
+// Context returns a context that ends with Cancel or StopWatching.
 func (p *Programs) Context() context.Context { return p.ctx }
 
 // Cancel tells the watchers to stop, and stops the guard of leases.
@@ -262,14 +263,21 @@ func (p *Programs) cancelWatchers() {
 	p.cancel() // no watcher is started from now on
 }
 
-// Close stops watching. The programs go on. Their leases stay guarded until the end, since a search can make these waits
-// longer than the margin between SIGKILL and the end of a lease.
+// StopWatching ends all work but the guard of leases: a search can make its waits longer than the margin between SIGKILL and
+// the end of a lease. The programs go on.
+func (p *Programs) StopWatching() {
+	if p.stopped.Swap(true) {
+		return
+	}
+	p.cancelWatchers()
+	p.watchers.Wait()
+	p.FinishKills(ExitPatience)
+	p.jobs.Close()
+}
+
+// Close stops watching, and then the guard of leases, whose last kills get a moment to be recorded.
 func (p *Programs) Close() {
-	p.closing.Do(func() {
-		p.cancelWatchers()
-		p.watchers.Wait()
-		p.FinishKills(ExitPatience)
-		p.jobs.Close()
-		p.stopGuard()
-	})
+	p.StopWatching()
+	p.stopGuard()
+	p.FinishKills(stopPeriod)
 }

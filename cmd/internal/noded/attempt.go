@@ -132,7 +132,6 @@ func (o origin) guardAfterStop(log *slog.Logger) {
 	}
 	defer unlock()
 	if p, err := programs.Open(left.runDir, nil, programsKernel{o.kernel}, log); err == nil {
-		p.StopWatching()
 		if p.HasLostLocks() { // else a delay of the next process could get the node fenced
 			p.FinishKills(programs.KillTimeout)
 		}

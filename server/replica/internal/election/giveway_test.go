@@ -264,6 +264,17 @@ func TestTransport_FailedRequestIsNoPromise(t *testing.T) {
 	}
 }
 
+func TestTransport_RefusalIsNoPromise(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tr := answeredBy(t, Mark{Trusted: true}, func(rpc raft.RPC) {
+			rpc.Respond(&raft.RequestPreVoteResponse{RPCHeader: withNote(raft.RPCHeader{}, trustedNote.encode())}, nil)
+		})
+		if tr.Promises("b", &raft.RequestPreVoteRequest{Term: 3}) {
+			t.Error("a refusal counts as a promise")
+		}
+	})
+}
+
 // Promises would lead to an ordinary election.
 func TestTransport_StallRulesOutPromises(t *testing.T) {
 	for _, stalled := range []string{"", "a", "b"} {

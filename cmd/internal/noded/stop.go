@@ -194,7 +194,6 @@ func (d *nodeDaemon) end() error {
 	ctx, cancel := context.WithTimeout(context.Background(), logoutTimeout)
 	defer cancel()
 	d.programs.EndDueSessions(ctx)
-	d.programs.Close()                                                                  // its guard would take the logout for the end of all leases
 	if err := node.Logout(ctx); err != nil && !errors.Is(err, client.ErrNotConfirmed) { // that is logged, and no reason for a restart
 		return err
 	}

@@ -305,17 +305,15 @@ func TestAhead_IsNeverAccounted(t *testing.T) {
 	})
 }
 
-func TestAhead_RebootIsAdvisedOnlyIfItIsTrusted(t *testing.T) {
-	for _, trusted := range []bool{true, false} {
-		onRig(t, 1, func(r *rig) {
-			r.loseAndElect()
-			r.Settings.TrustReboot = trusted
-			r.Apply(state.FoundAhead{Term: r.Number, Machine: state.Machine{Node: "n1"}})
-			text := r.Describe(r.State())
-			r.Want("offers ack", strings.Contains(text, "power it off and run gulm_tool ack n1"), true)
-			r.Want("offers a reboot", strings.Contains(text, "reboot it"), trusted)
-		})
-	}
+// A reboot may prove nothing, and a lock server that stays off may be needed to accept the acknowledgement.
+func TestAhead_AdviceOffersTheAcknowledgementAfterAReboot(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.loseAndElect()
+		r.Apply(state.FoundAhead{Term: r.Number, Machine: state.Machine{Node: "n1"}})
+		if text := r.Describe(r.State()); !strings.Contains(text, "reboot it or power it off; if the wait remains after that, run gulm_tool ack n1") {
+			t.Error(text)
+		}
+	})
 }
 
 func TestAhead_RebootCountsAfterTheToldExpiry(t *testing.T) {

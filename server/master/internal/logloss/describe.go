@@ -32,11 +32,8 @@ func (t *Doubt) Describe(s *state.State) string {
 		return text + fmt.Sprintf("; all nodes are accounted for, it ends in %v", max(left, 0).Round(time.Second))
 	}
 	if ahead := t.Ahead(s); len(ahead) > 0 {
-		text += fmt.Sprintf("; node %s has seen lost entries and must be reset: unless it is fenced automatically, ", strings.Join(ahead, ", "))
-		if t.Settings.TrustReboot {
-			text += "reboot it, or "
-		}
-		text += "power it off and run gulm_tool ack " + escape.Operands(operand(ahead))
+		text += fmt.Sprintf("; node %s has seen lost entries and must be reset: unless it is fenced automatically, "+
+			"reboot it or power it off; if the wait remains after that, run gulm_tool ack %s", strings.Join(ahead, ", "), escape.Operands(operand(ahead)))
 	}
 	if nodes = slices.DeleteFunc(nodes, func(node string) bool { return t.IsAhead(s, node) }); len(nodes) == 0 {
 		return text
@@ -115,7 +112,7 @@ func (t *Doubt) whatToSwitchOff(node string) string {
 	case !c.IsServer(node):
 		return all
 	case len(c.Lock.Servers) == 1:
-		return "switch off every other copy of the machine"
+		return "switch off every other copy of the machine, then run gulm_tool ack " + escape.Operands(node)
 	}
 	return all + ", but only once the other lock servers have a quorum without it"
 }

@@ -194,7 +194,7 @@ func TestDescribe_ReliesOnNoRebootThatIsNotTrusted(t *testing.T) {
 			s := r.State()
 			s.Doubt().Former = x.recovered
 			r.Want("an expired node", r.endWithoutFence(s, "cloud1"), x.want)
-			r.Want("the only lock server", strings.HasSuffix(r.endWithoutFence(s, r.Server), "every other copy of the machine"), !x.trusted)
+			r.Want("the only lock server", strings.HasSuffix(r.endWithoutFence(s, r.Server), "every other copy of the machine, then run gulm_tool ack "+r.Server), !x.trusted)
 			r.Want("one that is logged in", r.endWithoutFence(s, "cloud2"), "has reported its log position")
 		})
 	}

@@ -62,8 +62,13 @@ func (x *Chaos) breakResume(node string) bool {
 	}
 	began := time.Now()
 	first := upTo(rnd, 4*pace)
-	if !x.Cluster.BreakResume(node, first, upTo(rnd, pace)) {
-		return false
+	second := upTo(rnd, pace)
+	if !x.Cluster.BreakResume(node, first, second) {
+		// During a long loss, a standby may begin to forward the stream. The reset then misses it.
+		began, first = time.Now(), first/4
+		if !x.Cluster.BreakResume(node, first, second) {
+			return false
+		}
 	}
 	for _, call := range x.Workload.kernel.openSince(began.Add(first)) {
 		if call.by.holder.Node == node {

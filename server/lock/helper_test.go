@@ -87,8 +87,9 @@ func filesOf(t *byterange.Table) []byterange.FileState {
 	for f := range t.Walk() {
 		copied := *f
 		copied.Name = slices.Clone(f.Name)
-		copied.Ranges = slices.Clone(f.Ranges)
-		copied.Waits = slices.Clone(f.Waits)
+		// Walk reuses its lists, so whether an empty one is nil depends on the order of the files.
+		copied.Ranges = append([]byterange.RangeState(nil), f.Ranges...)
+		copied.Waits = append([]byterange.WaitState(nil), f.Waits...)
 		for i := range copied.Waits {
 			copied.Waits[i].Wait = 0 // names a record
 		}

@@ -77,6 +77,9 @@ func (c *Config) step(n *Node, use Use) fence.Step {
 // senders returns the addresses of the node that are of the same family as the first one for
 // lock traffic, separated by commas: a crashed kernel sends its message from any of them.
 func (n *Node) senders() string {
+	if len(n.Addrs) == 0 { // the loader also advises on a faulty file
+		return ""
+	}
 	first := n.Addrs[0]
 	list := []string{first.WithZone("").String()}
 	for _, face := range n.Interfaces {

@@ -75,7 +75,12 @@ func archipelago(t *testing.T, isles []*island) *cluster {
 // next picks what the island does next, nil for nothing this time.
 func (isle *island) next(s *state.State) state.Command {
 	if isle.pick(10) > 0 {
-		return isle.batch(s, isle.session(isle.pick(inhabiters)))
+		b := isle.batch(s, isle.session(isle.pick(inhabiters)))
+		// A request with a random operation may join another lockspace, where islands would meet.
+		if r := b.Groups[0].Requests[0]; r.Op == state.OpJoin && !slices.Equal(r.Name, isle.joins[0].Name) {
+			return nil
+		}
+		return b
 	}
 
 	cycles, _ := s.Locks().Deadlocks(1000, true)

@@ -40,7 +40,8 @@ type machine struct {
 	longest atomic.Int64 // of all pairs of lock and unlock since the last look, nanoseconds
 	pairs   atomic.Int64 // of lock and unlock so far
 	stop    context.CancelFunc
-	workers sync.WaitGroup
+	// workers use locks until stop is called, and listener reads the events until the session ends.
+	workers, listener sync.WaitGroup
 }
 
 // newSite has three lock servers and two machines, and all has the certificates of one authority. The machines
@@ -140,7 +141,7 @@ func (s *site) boot(name string, workers int) *machine {
 	for i := range workers {
 		m.workers.Go(func() { s.work(working, m, space, fmt.Sprintf("%s/%d", name, i)) })
 	}
-	m.workers.Go(func() {
+	m.listener.Go(func() {
 		for e := range m.node.Events() {
 			if (e.Kind == client.EventJeopardy || e.Kind == client.EventLost || e.Kind == client.EventExpired) && working.Err() == nil {
 				s.T.Errorf("machine %s was told: %v %v", name, e.Kind, e.Err)
@@ -225,8 +226,9 @@ func (s *site) awaitSnapshots() {
 // logOut stops a machine cleanly.
 func (m *machine) logOut(ctx context.Context) error {
 	m.stop()
+	m.workers.Wait() // Logout would not wait for the cancellation of a request that comes later
 	err := m.node.Logout(ctx)
-	m.workers.Wait()
+	m.listener.Wait()
 	return err
 }
 
@@ -235,6 +237,7 @@ func (m *machine) crash() {
 	m.stop()
 	_ = m.node.Close()
 	m.workers.Wait()
+	m.listener.Wait()
 }
 
 // longest returns the longest time that any worker needed for one lock since the last call.

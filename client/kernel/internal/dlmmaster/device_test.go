@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -103,6 +104,16 @@ type device struct {
 	ended   chan struct{}
 	// hasSecondStep: the master may send another request for a conversion, once the kernel has confirmed its result or its demotion.
 	hasSecondStep bool
+
+	mu sync.Mutex
+	// history has the requests and results in their order. The kernel's timing differs between runs, so a seed does not repeat them.
+	history []string
+}
+
+func (d *device) note(format string, args ...any) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.history = append(d.history, time.Now().Format("15:04:05.000 ")+fmt.Sprintf(format, args...))
 }
 
 // deviceUser has at most one lock.
@@ -139,6 +150,9 @@ func openDevice(t *testing.T, address, name string, users int) *device {
 func (d *device) close() {
 	_ = d.conn.Close()
 	<-d.ended
+	if d.t.Failed() {
+		d.t.Logf("requests and results on %v:\n%s", d.conn.RemoteAddr(), strings.Join(d.history, "\n"))
+	}
 }
 
 func (d *device) read() {
@@ -155,7 +169,9 @@ func (d *device) read() {
 		if binary.LittleEndian.Uint32(b[68:]) != 0 {
 			r.value = append(r.value, b[72:]...)
 		}
-		d.users[binary.LittleEndian.Uint64(b[32:])-1].results <- r
+		u := d.users[binary.LittleEndian.Uint64(b[32:])-1]
+		d.note("user %d: result %d", u.number, r.status)
+		u.results <- r
 	}
 }
 
@@ -181,11 +197,13 @@ func (u *deviceUser) send(what uint8, mode client.Mode, flags uint32, value []by
 	b[56], b[80] = 1, byte(u.number+1) // for a result, and whose it is
 	copy(b[88:], value)
 	copy(b[120:], u.name)
+	u.note("user %d: request %d for lock %x in %v with %x", u.number, what, u.id, mode, flags)
 	if _, err := u.conn.Write(b); err != nil {
 		u.t.Fatal(err)
 	}
 	select {
 	case result := <-u.accepts:
+		u.note("user %d: the system call returns %d", u.number, result)
 		return result
 	case <-time.After(deviceLimit):
 		u.t.Fatalf("user %d: the system call for request %d does not return", u.number, what)

@@ -108,9 +108,17 @@ func TestLimits(t *testing.T) {
 // addSeeds adds the files of testdata and the examples as seeds.
 func addSeeds(f *testing.F, add func(Source)) {
 	f.Helper()
+	for _, s := range examples(f) {
+		add(s)
+	}
+}
+
+// examples returns the configurations in testdata, good and bad.
+func examples(t testing.TB) (all []Source) {
+	t.Helper()
 	dirs, err := filepath.Glob("testdata/*/*/" + ClusterFile)
 	if err != nil {
-		f.Fatal(err)
+		t.Fatal(err)
 	}
 	for _, file := range dirs {
 		dir := filepath.Dir(file)
@@ -121,8 +129,9 @@ func addSeeds(f *testing.F, add func(Source)) {
 			}
 			return data
 		}
-		add(Source{Cluster: read(ClusterFile), Nodes: read(NodesFile), Fence: read(FenceFile)})
+		all = append(all, Source{Dir: dir, Cluster: read(ClusterFile), Nodes: read(NodesFile), Fence: read(FenceFile)})
 	}
+	return all
 }
 
 // FuzzParse: no input panics, every fault has a line and a cure, and a tree

@@ -1,8 +1,6 @@
 package ccs
 
 import (
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"testing"
@@ -10,21 +8,12 @@ import (
 
 // The loader also checks and advises on what is left of a faulty file, so each of its rules meets missing parts.
 func TestParse_SurvivesATypoInAnyWord(t *testing.T) {
-	clusters, err := filepath.Glob("testdata/*/*/" + ClusterFile)
-	if err != nil {
-		t.Fatal(err)
-	}
 	word, rejected := regexp.MustCompile(`[\w.:]+`), 0
-	for _, cluster := range clusters {
-		source := Source{Dir: filepath.Dir(cluster)}
-		files := map[string]*[]byte{ClusterFile: &source.Cluster, NodesFile: &source.Nodes, FenceFile: &source.Fence}
-		for name, text := range files {
-			*text, _ = os.ReadFile(filepath.Join(source.Dir, name)) // bad configurations may lack files
-		}
+	for _, source := range examples(t) {
 		if _, err := Parse(source); err != nil {
 			continue
 		}
-		for _, text := range files {
+		for _, text := range []*[]byte{&source.Cluster, &source.Nodes, &source.Fence} {
 			right := *text
 			for _, at := range word.FindAllIndex(right, -1) {
 				*text = slices.Concat(right[:at[1]], []byte("x"), right[at[1]:])

@@ -28,6 +28,15 @@ func besideSilentServer(t *testing.T, test func(r *rig, x *member.Session, serve
 
 func TestSilentServer_WhoMayLogItOut(t *testing.T) {
 	openDoubt := func(r *rig, _ *member.Session) { r.Apply(state.OpenDoubt{Term: r.Number}) }
+	// The logout can see the doubt before its commit has returned, so the term must outlast that.
+	var committed chan struct{}
+	openDoubtLater := func(r *rig, x *member.Session) {
+		committed = make(chan struct{})
+		time.AfterFunc(answerLimit/2, func() {
+			defer close(committed)
+			openDoubt(r, x)
+		})
+	}
 	for name, tt := range map[string]struct {
 		change        func(*rig, *member.Session)
 		isDaemon, may bool
@@ -36,12 +45,16 @@ func TestSilentServer_WhoMayLogItOut(t *testing.T) {
 		"a program":             {func(_ *rig, x *member.Session) { x.Program.Daemon = 1 }, false, false},
 		"a process in doubt":    {openDoubt, false, false},
 		"the daemon in doubt":   {openDoubt, true, true},
-		"a doubt while waiting": {func(r *rig, x *member.Session) { time.AfterFunc(answerLimit/2, func() { openDoubt(r, x) }) }, false, false},
+		"a doubt while waiting": {openDoubtLater, false, false},
 	} {
 		besideSilentServer(t, func(r *rig, x *member.Session, serverIsIn func() bool) {
+			committed = nil
 			tt.change(r, x)
 			r.Must(r.m.LogOutSilentServer(r.Ctx, x, tt.isDaemon))
 			r.Want(name+": the server is logged in", serverIsIn(), !tt.may)
+			if committed != nil {
+				<-committed
+			}
 		})
 	}
 }

@@ -80,8 +80,8 @@ agree() { # story: random requests of two nodes have the results of the lock eng
 	not_fenced
 }
 
-granted() { # story: between two node daemons, a try from PR to CW is refused while another node has PR, and a new lock is canceled
-	test_devices 'Device_(Try|Cancel)BetweenDaemons'
+granted() { # story: between two node daemons, a try from PR to CW is refused while another node has PR, and locks survive a cancel
+	test_devices 'Device_(Try|Cancel|CancelWithoutMode)BetweenDaemons'
 }
 
 # mixed_io prints a program that reads and writes one file with and without O_DIRECT, until /run/stop exists. Each node counts in a block

@@ -143,6 +143,34 @@ func TestDevice_CancelBetweenDaemons(t *testing.T) {
 	}
 }
 
+// TestDevice_CancelWithoutModeBetweenDaemons: a recovery has queued a conversion from PR to CW, and its program cancels it while no daemon
+// runs. Whatever the result, the program can unlock afterwards, and another node gets EX.
+func TestDevice_CancelWithoutModeBetweenDaemons(t *testing.T) {
+	nodes := openDevices(t, "modeless", 1)
+	x, y := nodes[0].users[1], nodes[1].users[1]
+	for _, u := range []*deviceUser{x, y} {
+		if u.lock(client.PR, 0); u.next() != granted {
+			t.Fatal("PR is not granted")
+		}
+	}
+	for _, request := range []func(){func() { x.convert(client.CW, 0, nil) }, x.cancel} {
+		x.control(deviceHold)
+		x.control(deviceKill)
+		request()
+		x.control(deviceRelease)
+		x.await()
+	}
+	y.unlock(0, nil)
+	y.next()
+	t.Log("result of the conversion:", x.next())
+	if x.unlock(0, nil); t.Failed() || x.next() != unlocked {
+		t.Fatal("the program cannot unlock")
+	}
+	if y.lock(client.EX, 0); y.next() != granted {
+		t.Error("EX is not granted")
+	}
+}
+
 // randomUser makes any request that its lock allows.
 type randomUser struct {
 	*deviceUser
@@ -153,6 +181,10 @@ type randomUser struct {
 	rests, canceled bool
 	// leads: mayLead was true for its request, which may have no reply yet.
 	leads bool
+	// mayLackMode: its conversion to PR or CW has waited through a recovery, which may have erased the granted mode.
+	mayLackMode bool
+	// isDoomed: the daemon of its node is about to be killed, and may lose what is sent now.
+	isDoomed bool
 }
 
 // collect takes the results that are there.
@@ -164,6 +196,7 @@ func (u *randomUser) collect() {
 			}
 			u.holds = r.status == granted || u.holds && r.status != unlocked
 			u.has, u.waits, u.unlocks, u.canceled, u.leads = u.holds, false, false, false, false
+			u.mayLackMode = false
 		}
 	}
 }
@@ -184,6 +217,7 @@ func (u *randomUser) act(rnd *rand.Rand, all []*randomUser) {
 	isReused := slices.ContainsFunc(all, func(o *randomUser) bool { return o != u && o.device == u.device && o.has && o.id == u.id })
 	switch u.collect(); {
 	case u.rests || u.canceled || u.unlocks || u.waits && (isReused || u.leads):
+	case u.mayLackMode && u.isDoomed: // Linux mishandles a lost cancel; see "Restart of the process" in DESIGN.md
 	case u.waits:
 		u.rests, u.canceled = true, true
 		u.send(deviceUnlock, 0, flagCancel, nil) // it fails if the lock has just ended
@@ -230,6 +264,9 @@ func TestDevice_Restarts(t *testing.T) {
 			d.name = deviceName("restarts", uint64(round/2))
 		}
 		victim := nodes[rnd.IntN(len(nodes))]
+		for _, u := range users {
+			u.isDoomed = u.device == victim
+		}
 		if *inodes {
 			act(rnd.IntN(3))
 		} else {
@@ -240,6 +277,9 @@ func TestDevice_Restarts(t *testing.T) {
 			act(5)
 		}
 		victim.control(deviceKill)
+		for _, u := range users {
+			u.isDoomed = false
+		}
 		act(5)
 		for _, d := range nodes {
 			d.await()
@@ -249,6 +289,9 @@ func TestDevice_Restarts(t *testing.T) {
 		for _, u := range users {
 			u.collect()
 			u.rests, u.leads = false, false
+			if u.device == victim && u.holds && u.waits && (u.requested == client.PR || u.requested == client.CW) {
+				u.mayLackMode = true
+			}
 		}
 		if round%2 == 1 {
 			awaitUsers(t, nodes, users, func(u *randomUser) bool {

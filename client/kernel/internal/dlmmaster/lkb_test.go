@@ -36,6 +36,8 @@ type lkb struct {
 	pending, ended bool
 	// madeUp: a recovery has queued the newest conversion. doubtful: a later one has canceled it.
 	madeUp, doubtful bool
+	// losesCancels: the test may lose its cancel with a daemon, so that no master can refuse it before a recovery completes it.
+	losesCancels bool
 	// calledBack: its user has had a blocking callback since the newest grant.
 	calledBack bool
 	// results gets what the user of the lock is told, wanted what others want.
@@ -178,7 +180,7 @@ func (l *lkb) request(what kind) {
 	l.hasValue = l.hasValue || l.flags&flagValue != 0
 	m := &message{
 		kind: what, sent: l.id, received: l.remote, pid: l.pid, flags: l.flags, internal: l.internal, valueNumber: l.valueNumber,
-		granted: int32(int8(l.granted)), requested: int32(int8(l.requested)), callbacks: l.callbacks(),
+		queue: l.queue, granted: int32(int8(l.granted)), requested: int32(int8(l.requested)), callbacks: l.callbacks(),
 	}
 	switch {
 	case what == request || what == lookup:
@@ -323,7 +325,7 @@ func (l *lkb) takeReply(m *message) {
 	case m.result == notGranted:
 		l.complete(m.result)
 	case !l.ended:
-		if l.internal&isUserLock != 0 && l.granted == none {
+		if l.internal&isUserLock != 0 && l.granted == none && !(l.doubtful && l.losesCancels) {
 			l.t.Errorf("%q: result %d without a mode, after which Linux lets no program unlock it", l.name, m.result)
 		}
 		l.queue, l.requested = isGranted, none

@@ -276,7 +276,10 @@ func randomMode(rnd *rand.Rand) client.Mode {
 
 // useAnyhow takes a lock, converts it a few times, and ends it.
 func (r *registry) useAnyhow(k *kernel, name string, rnd *rand.Rand) {
-	l := k.lock(name, randomMode(rnd), []uint32{0, 0, flagNoQueue}[rnd.IntN(3)])
+	l := k.lockFor([]uint32{0, 7}[rnd.IntN(2)], name, randomMode(rnd), []uint32{0, 0, flagNoQueue}[rnd.IntN(3)])
+	k.mu.Lock()
+	l.losesCancels = true
+	k.mu.Unlock()
 	result, exited := r.awaitOrGiveUp(l, rnd, false)
 	if exited || result != granted {
 		return

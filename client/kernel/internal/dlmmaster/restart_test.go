@@ -253,6 +253,49 @@ func TestRestart_ForgottenModeOfProgram(t *testing.T) {
 	})
 }
 
+// TestRestart_CancelOfProgramBetweenDaemons: the cancel of such a conversion waits in the kernel for the next daemon. The recovery would
+// complete it, and so take the lock from a program whose mode is forgotten.
+func TestRestart_CancelOfProgramBetweenDaemons(t *testing.T) {
+	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		x := a.lockFor(7, "c", client.PR, 0)
+		x.want(granted, client.PR)
+		y := b.holdIn("c", client.PR)
+		a.losing(func() { x.convert(client.CW, 0) })
+		a.withoutDaemon(x.cancel)
+		if a.linux == linux612 {
+			x.wantNoResult()
+			y.release()
+			x.want(granted, client.CW)
+		} else {
+			x.want(canceled, client.PR)
+			y.release()
+		}
+		x.release()
+		b.hold("c").release()
+	})
+}
+
+// TestRestart_DeadlockOfProgramWithoutCancel: a program has asked to wait in a deadlock, which it would end with a cancel. The servers have
+// queued its conversion, but their answer is lost. If the kernel has forgotten the mode, the cancel is refused, so the daemon has to end the deadlock.
+func TestRestart_DeadlockOfProgramWithoutCancel(t *testing.T) {
+	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+		x := a.lockFor(7, "c", client.PR, 0)
+		x.want(granted, client.PR)
+		y := b.holdIn("c", client.PR)
+		y.convert(client.CW, 0)
+		y.wantNoResult()
+		c.Net.SetDelay(c.Master(), "n1", 500*time.Millisecond, 0)
+		x.convert(client.CW, uint32(client.NoVictim))
+		time.Sleep(300 * time.Millisecond)
+		a.withoutDaemon(func() { c.Net.SetDelay(c.Master(), "n1", 0, 0) })
+		x.cancel()
+		y.want(granted, client.CW)
+		y.release()
+		x.want(granted, client.CW)
+		x.release()
+	})
+}
+
 // TestRestart_ForgottenMode: a lock whose mode the kernel has forgotten can be canceled across a restart, and is not demoted.
 func TestRestart_ForgottenMode(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {

@@ -96,6 +96,10 @@ func (l *link) settle(space uint32, m *message) {
 		// The recovery would queue this try, and only a grant could end it then.
 		reply := m.answer(convertReply, notGranted)
 		l.send(space, aboutLock, &reply)
+	case m.kind == cancel && m.queue == isConverting && m.granted == noMode && m.internal&isUserLock != 0:
+		// The recovery would complete this cancel, which is too late: see needsGrant.
+		reply := m.answer(cancelReply, granted)
+		l.send(space, aboutLock, &reply)
 	}
 }
 
@@ -230,6 +234,9 @@ func (s *Space) recall(t *told) *kernelLock {
 		s.wait(k, request, grant, nil)
 		return k
 	}
+	if t.queue == isGranted && t.granted == noMode && t.internal&isUserLock != 0 { // its program may still rely on it
+		s.log.Error("kernel lets no program unlock this lock, it stays held until the lockspace is released", "resource", k.name, "pid", t.pid)
+	}
 	k.noted = s.former[t.sent]
 	k.mode = t.heldMode(k.noted)
 	lost := s.recoverWrite(k, t)
@@ -267,6 +274,9 @@ func (s *Space) recall(t *told) *kernelLock {
 func (s *Space) recallTasks(k *kernelLock, t *told) []task {
 	_, isCanceled := s.canceled[k]
 	switch {
+	case t.queue == isConverting && !isCanceled && k.needsGrant() && k.marks&lowered == 0 && t.flags&uint32(client.NoVictim) != 0:
+		// It may wait in a deadlock, which its program can no longer end with a cancel. The servers check only a new request for that.
+		return []task{{kind: convert, mode: k.mode}, k.recalledTask()}
 	case t.queue == isConverting && !isCanceled:
 		x := k.recalledTask()
 		// If the servers have granted it since, this must not write the value block.

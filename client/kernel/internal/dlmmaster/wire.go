@@ -132,6 +132,7 @@ type message struct {
 	flags, status  uint32
 	internal       uint32 // passed back as it is
 	valueNumber    uint32 // odd after a grant of PW or EX; see nextNumber and isWriteNumber
+	queue          int8   // in which the kernel has the lock, 0 for none
 	granted        int32  // modes, -1 for none
 	requested      int32
 	wanted         int32 // by others
@@ -142,7 +143,7 @@ type message struct {
 
 func (m *message) append(b []byte) []byte {
 	for _, v := range [messageWords]uint32{
-		uint32(m.kind), m.manager, m.pid, m.sent, m.received, 0, 0, m.flags, m.status, m.internal, m.valueNumber, 0, 0,
+		uint32(m.kind), m.manager, m.pid, m.sent, m.received, 0, 0, m.flags, m.status, m.internal, m.valueNumber, 0, uint32(m.queue),
 		uint32(m.granted), uint32(m.requested), uint32(m.wanted), m.callbacks, uint32(m.result),
 	} {
 		b = binary.LittleEndian.AppendUint32(b, v)
@@ -160,7 +161,7 @@ func parseMessage(b []byte) (m message, err error) {
 	}
 	m = message{
 		kind: kind(v[0]), manager: v[1], pid: v[2], sent: v[3], received: v[4], flags: v[7], status: v[8], internal: v[9] & 0xffff, valueNumber: v[10],
-		granted: int32(v[13]), requested: int32(v[14]), wanted: int32(v[15]), callbacks: v[16], result: int32(v[17]),
+		queue: int8(v[12]), granted: int32(v[13]), requested: int32(v[14]), wanted: int32(v[15]), callbacks: v[16], result: int32(v[17]),
 		extra: b[4*messageWords:],
 	}
 	if m.kind != request && m.kind != lookup && m.kind != convert {

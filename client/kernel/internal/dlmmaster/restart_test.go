@@ -261,6 +261,7 @@ func TestRestart_CancelOfProgramBetweenDaemons(t *testing.T) {
 		x.want(granted, client.PR)
 		y := b.holdIn("c", client.PR)
 		a.losing(func() { x.convert(client.CW, 0) })
+		x.wantNoResult()
 		a.withoutDaemon(x.cancel)
 		if a.linux == linux612 {
 			x.wantNoResult()
@@ -272,6 +273,25 @@ func TestRestart_CancelOfProgramBetweenDaemons(t *testing.T) {
 		}
 		x.release()
 		b.hold("c").release()
+	})
+}
+
+// TestRestart_ExitOfProgramBetweenDaemons: the program exits after that cancel. Neither the kernel nor the servers keep its lock.
+func TestRestart_ExitOfProgramBetweenDaemons(t *testing.T) {
+	runReleases(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		x := a.lockFor(7, "c", client.PR, 0)
+		x.want(granted, client.PR)
+		y := b.holdIn("c", client.PR)
+		a.losing(func() { x.convert(client.CW, 0) })
+		x.wantNoResult()
+		a.withoutDaemon(func() { x.cancel(); x.forceUnlock() })
+		y.release()
+		b.hold("c").release()
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		if len(a.locks) > 0 {
+			t.Errorf("the kernel keeps the lock in queue %d", x.queue)
+		}
 	})
 }
 

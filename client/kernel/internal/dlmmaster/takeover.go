@@ -96,11 +96,20 @@ func (l *link) settle(space uint32, m *message) {
 		// The recovery would queue this try, and only a grant could end it then.
 		reply := m.answer(convertReply, notGranted)
 		l.send(space, aboutLock, &reply)
-	case m.kind == cancel && m.queue == isConverting && m.granted == noMode && m.internal&isUserLock != 0:
+	case m.kind == cancel && m.isOfModelessProgram():
 		// The recovery would complete this cancel, which is too late: see needsGrant.
 		reply := m.answer(cancelReply, granted)
 		l.send(space, aboutLock, &reply)
+	case m.kind == unlock && m.isOfModelessProgram():
+		// Behind a refused cancel, the recovery would end the wait for this forced unlock but keep the lock.
+		reply := m.answer(unlockReply, unlocked)
+		l.send(space, aboutLock, &reply)
 	}
+}
+
+// isOfModelessProgram reports whether a message is about a program's queued conversion whose granted mode a recovery has erased.
+func (m *message) isOfModelessProgram() bool {
+	return m.queue == isConverting && m.granted == noMode && m.internal&isUserLock != 0
 }
 
 // drain waits until the kernel has sent what it has kept for the master, and has acted on the answers of settle.

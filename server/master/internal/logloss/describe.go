@@ -33,7 +33,8 @@ func (t *Doubt) Describe(s *state.State) string {
 	}
 	if ahead := t.Ahead(s); len(ahead) > 0 {
 		text += fmt.Sprintf("; node %s has seen lost entries and must be reset: unless it is fenced automatically, "+
-			"reboot it or power it off; if the wait remains after that, run gulm_tool ack %s", strings.Join(ahead, ", "), escape.Operands(operand(ahead)))
+			"reboot it or power it off; if the wait remains after that and no other copy of the machine runs, run gulm_tool ack %s",
+			strings.Join(ahead, ", "), escape.Operands(operand(ahead)))
 	}
 	if nodes = slices.DeleteFunc(nodes, func(node string) bool { return t.IsAhead(s, node) }); len(nodes) == 0 {
 		return text

@@ -54,6 +54,7 @@ func TestLogin_IsNotRepeatedAfterItsEnd(t *testing.T) {
 			}
 		}
 
+		d.cluster.Net.SetDelay("lk1", "n1", 100*time.Millisecond, 0) // so that the repetition comes before the refusal
 		a, results := d.newApplicant(), make(chan error)
 		for range 2 {
 			go func() {

@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
 
@@ -187,7 +188,9 @@ func (w *room) checkCountdown(status *gulmv1.StatusReply) {
 		return n.GetName() == status.GetServer() && m != nil && n.GetIncarnation() == m.incarnation.Load() &&
 			n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && slices.ContainsFunc(n.GetSessions(), (*gulmv1.Session).GetServer)
 	})
-	if !status.GetInDoubt() || !knowsItsBoot || locked(&w.power.mu, func() bool { return !w.power.serverOffAt.Before(last.at) }) {
+	// A master that has lost its quorum in this way still announces its own time until it steps down.
+	noticed := locked(&w.power.mu, func() time.Time { return w.power.serverOffAt }).Add(2 * replica.DefaultLeaderLease)
+	if !status.GetInDoubt() || !knowsItsBoot || !noticed.Before(last.at) {
 		*last = announcement{}
 	}
 	match := fenceBegins.FindStringSubmatch(fmt.Sprint(status.GetWaitingFor()))

@@ -164,6 +164,12 @@ var fixedSchedules = []struct {
 		{what: "old disk returned", node: "n1", choices: 728964, pause: 10 * ms},
 		{what: "clean reboot", node: "lk1", choices: 13850, patient: true},
 	}}},
+	{"a long lease blocks the login of a rebooted lock server", "earlier boot expired", schedule{672248446, layout{
+		lockServers: 3, combined: true, slowBoot: true, anyMajority: true, keepsVote: true, distrustsReboots: true, lease: 4000 * ms, searchTime: 115 * ms,
+	}, []step{
+		{what: "long lease", node: "lk2", choices: 441368},
+		{what: "all machines shut down", node: "n1", choices: 414616, patient: true, pause: 4000 * ms},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

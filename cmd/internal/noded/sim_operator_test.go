@@ -51,6 +51,8 @@ type operator struct {
 	rebooted map[string]uint64
 	// blockedSince is since when the master has needed stopBlockedMaster, zero if it does not. Only operate uses it.
 	blockedSince time.Time
+	// lockedOutSince is since when the status has been advising expireEarlierBoot, zero if it does not. Only operate uses it.
+	lockedOutSince time.Time
 	// announced is the shortest countdown of the present possible log loss. Only operate uses it.
 	announced announcement
 
@@ -207,6 +209,7 @@ func (w *room) operate() {
 		w.repairBlockedNode(status)
 		w.raiseLimit(status)
 		w.stopRetries(status)
+		w.expireEarlierBoot(status)
 		w.obey(status)
 	}
 }
@@ -324,6 +327,27 @@ func (w *room) stopRetries(status *gulmv1.StatusReply) {
 				w.acknowledgeFailure(n.GetName(), n.GetFence().GetIncarnation())
 			}
 		}
+	}
+}
+
+// expireEarlierBoot expires a rebooted node as the status advises, once only a long lease can still block its login.
+func (w *room) expireEarlierBoot(status *gulmv1.StatusReply) {
+	since := &w.operator.lockedOutSince
+	i := slices.IndexFunc(status.GetWaits(), func(x *gulmv1.Wait) bool {
+		return x.GetKind() == string(diagnosis.KindNameConflict) && strings.Contains(x.GetText(), "gulm_tool expire "+x.GetNode())
+	})
+	switch {
+	case i < 0:
+		*since = time.Time{}
+	case since.IsZero():
+		*since = time.Now()
+	case time.Since(*since) > w.lease+2*w.expiry():
+		*since = time.Time{}
+		name := status.GetWaits()[i].GetNode()
+		w.hit("earlier boot expired")
+		w.excuse(name)
+		_, err := callMaster(w, gulmv1.AdminServiceClient.ForceExpire, &gulmv1.ForceExpireRequest{Node: name, Operator: "operator", Reason: "rebooted"})
+		w.log.Info("operator expires", "machine", name, "err", err)
 	}
 }
 

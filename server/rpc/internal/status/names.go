@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/escape"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -32,10 +33,15 @@ var conflictTexts = [...]string{
 	master.TwoMachines:      "; two machines use this name: rename one of them",
 }
 
-// waitForNames lists the logins that are refused because two machines use one name, or may.
+// waitForNames lists the logins that are refused because two machines use one name, or may, and those for which no fence is coming.
 func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 	for _, n := range m.cfg.Cluster().Nodes {
 		c, refused := m.cfg.Master.Claim(n.Name)
+		if refused && c.Conflict == master.NoConflict && m.outlivesReboot(n.Name) {
+			text := fmt.Sprintf("login of node %s: its earlier boot has leases, and does not expire while the machine's lock server answers; "+
+				"wait until they end, or have the machine fenced with gulm_tool expire %s --reason TEXT", n.Name, escape.Operands(n.Name))
+			out = append(out, nodeWait(diagnosis.KindNameConflict, n.Name, text, 0))
+		}
 		if !refused || c.Conflict == master.NoConflict || m.hasGivenUpName(n.Name) {
 			continue
 		}
@@ -47,6 +53,22 @@ func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 		out = append(out, nodeWait(diagnosis.KindNameConflict, n.Name, text, 0))
 	}
 	return out
+}
+
+// outlivesReboot reports whether only its leases end a node's login after a reboot. The reboot proves nothing, the answers of the new lock
+// server count for the session of the old one, and the silence of the other sessions fails no node.
+func (m *Model) outlivesReboot(node string) (outlives bool) {
+	if m.cfg.Cluster().Lock.TrustReboot {
+		return false
+	}
+	m.cfg.Machine.View(func(s *state.State) {
+		server, isServer := s.Members().ServerSession(node)
+		failsNode := func(x *member.Session) bool {
+			return x.Number != server.Number && x.Program.Daemon == 0 && !s.EndsAlone(*x)
+		}
+		outlives = isServer && !server.Expired && len(s.LeasesJoined(node)) > 0 && s.Members().FirstSession(node, failsNode) == nil
+	})
+	return outlives
 }
 
 func (m *Model) needsNoFence(node string) (unfenced bool) {

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"fmt"
 
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/escape"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"

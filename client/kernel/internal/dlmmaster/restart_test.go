@@ -310,9 +310,30 @@ func TestRestart_DeadlockOfProgramWithoutCancel(t *testing.T) {
 		a.withoutDaemon(func() { c.Net.SetDelay(c.Master(), "n1", 0, 0) })
 		x.cancel()
 		y.want(granted, client.CW)
+		a.withoutDaemon(func() {}) // it goes on waiting in the weaker mode
+		for _, mode := range []client.Mode{client.PR, client.CW} {
+			x.wantNoResult()
+			y.convert(mode, 0)
+			y.want(granted, mode)
+		}
 		y.release()
 		x.want(granted, client.CW)
 		x.release()
+	})
+}
+
+// TestRestart_OtherCancelsBetweenDaemons: a new lock has no mode either, and the kernel's own locks need none. Their cancels succeed.
+func TestRestart_OtherCancelsBetweenDaemons(t *testing.T) {
+	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+		x, y := a.holdIn("c", client.PR), b.holdIn("c", client.PR)
+		a.losing(func() { x.convert(client.CW, 0) })
+		fresh := a.lockFor(7, "c", client.EX, 0)
+		fresh.wantNoResult()
+		a.withoutDaemon(func() { x.cancel(); fresh.cancel() })
+		x.want(canceled, client.PR)
+		fresh.want(canceled, none)
+		x.release()
+		y.release()
 	})
 }
 

@@ -96,20 +96,21 @@ func (l *link) settle(space uint32, m *message) {
 		// The recovery would queue this try, and only a grant could end it then.
 		reply := m.answer(convertReply, notGranted)
 		l.send(space, aboutLock, &reply)
-	case m.kind == cancel && m.isOfModelessProgram():
-		// The recovery would complete this cancel, which is too late: see needsGrant.
-		reply := m.answer(cancelReply, granted)
-		l.send(space, aboutLock, &reply)
-	case m.kind == unlock && m.isOfModelessProgram():
-		// Behind a refused cancel, the recovery would end the wait for this forced unlock but keep the lock.
-		reply := m.answer(unlockReply, unlocked)
-		l.send(space, aboutLock, &reply)
+	case m.queue == isConverting && m.granted == noMode && m.internal&isUserLock != 0:
+		l.settleModeless(space, m)
 	}
 }
 
-// isOfModelessProgram reports whether a message is about a program's queued conversion whose granted mode a recovery has erased.
-func (m *message) isOfModelessProgram() bool {
-	return m.queue == isConverting && m.granted == noMode && m.internal&isUserLock != 0
+// settleModeless answers the withdrawal of a program's queued conversion whose granted mode a recovery has erased; see needsGrant.
+func (l *link) settleModeless(space uint32, m *message) {
+	switch m.kind {
+	case cancel: // the recovery would complete it
+		reply := m.answer(cancelReply, granted)
+		l.send(space, aboutLock, &reply)
+	case unlock: // behind a refused cancel, the recovery would end its wait but keep the lock
+		reply := m.answer(unlockReply, unlocked)
+		l.send(space, aboutLock, &reply)
+	}
 }
 
 // drain waits until the kernel has sent what it has kept for the master, and has acted on the answers of settle.
@@ -283,11 +284,12 @@ func (s *Space) recall(t *told) *kernelLock {
 func (s *Space) recallTasks(k *kernelLock, t *told) []task {
 	_, isCanceled := s.canceled[k]
 	switch {
-	case t.queue == isConverting && !isCanceled && k.needsGrant() && k.marks&lowered == 0 && t.flags&uint32(client.NoVictim) != 0:
-		// It may wait in a deadlock, which its program can no longer end with a cancel. The servers check only a new request for that.
-		return []task{{kind: convert, mode: k.mode}, k.recalledTask()}
 	case t.queue == isConverting && !isCanceled:
 		x := k.recalledTask()
+		if k.needsGrant() && k.marks&lowered == 0 {
+			// With NoVictim it may wait in a deadlock, which no cancel can end now. The servers check only a new request for that.
+			return []task{{kind: convert, mode: k.mode}, x}
+		}
 		// If the servers have granted it since, this must not write the value block.
 		x.flags, k.unread = x.flags&^client.Value, x.flags&client.Value != 0 && !k.isBetween()
 		return []task{x}

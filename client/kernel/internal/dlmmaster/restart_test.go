@@ -322,6 +322,27 @@ func TestRestart_DeadlockOfProgramWithoutCancel(t *testing.T) {
 	})
 }
 
+// TestRestart_ConversionOfProgramKeepsItsMode: the deadlock is that of a later conversion, whose user ends it. The program is not demoted.
+func TestRestart_ConversionOfProgramKeepsItsMode(t *testing.T) {
+	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
+		x := a.lockFor(7, "c", client.PR, 0)
+		x.want(granted, client.PR)
+		y := b.holdIn("c", client.PR)
+		c.Net.SetDelay(c.Master(), "n1", 500*time.Millisecond, 0)
+		x.convert(client.CW, 0)
+		time.Sleep(150 * time.Millisecond)
+		y.convert(client.CW, uint32(client.NoVictim))
+		time.Sleep(150 * time.Millisecond)
+		a.withoutDaemon(func() { c.Net.SetDelay(c.Master(), "n1", 0, 0) })
+		y.wantNoResult()
+		y.cancel()
+		y.want(canceled, client.PR)
+		y.release()
+		x.want(granted, client.CW)
+		x.release()
+	})
+}
+
 // TestRestart_OtherCancelsBetweenDaemons: a new lock has no mode either, and the kernel's own locks need none. Their cancels succeed.
 func TestRestart_OtherCancelsBetweenDaemons(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {

@@ -286,8 +286,8 @@ func (s *Space) recallTasks(k *kernelLock, t *told) []task {
 	switch {
 	case t.queue == isConverting && !isCanceled:
 		x := k.recalledTask()
-		if k.needsGrant() && k.marks&lowered == 0 {
-			// With NoVictim it may wait in a deadlock, which no cancel can end now. The servers check only a new request for that.
+		if k.needsGrant() && k.marks&lowered == 0 && t.flags&uint32(client.NoVictim) != 0 {
+			// It may wait in a deadlock, which no cancel can end now. The servers check only a new request for that.
 			return []task{{kind: convert, mode: k.mode}, x}
 		}
 		// If the servers have granted it since, this must not write the value block.

@@ -324,7 +324,7 @@ var rules = map[Kind]rule{
 	// Nodes that are logged in.
 	KindNameConflict: {
 		level: Warning, what: "{node} has restarted without proof of a reboot, or two machines use its name",
-		remedy: "wait for the fence of the earlier boot, or rename one if both run",
+		remedy: "wait until the earlier boot is fenced or its leases end, or rename one if both run",
 	},
 	KindSilent: {
 		level: Handled, what: "The master has no contact with the sessions of {nodes}", remedy: "wait",

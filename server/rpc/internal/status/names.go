@@ -39,7 +39,7 @@ func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 		c, refused := m.cfg.Master.Claim(n.Name)
 		if refused && c.Conflict == master.NoConflict && m.outlivesReboot(n.Name) {
 			text := fmt.Sprintf("login of node %s: its earlier boot has leases, and does not expire while the machine's lock server answers; "+
-				"wait until they end, or have the machine fenced with gulm_tool expire %s --reason TEXT", n.Name, escape.Operands(n.Name))
+				"wait until they end, or, if no other copy of the machine runs, run gulm_tool expire %s --reason TEXT", n.Name, escape.Operands(n.Name))
 			out = append(out, nodeWait(diagnosis.KindNameConflict, n.Name, text, 0))
 		}
 		if !refused || c.Conflict == master.NoConflict || m.hasGivenUpName(n.Name) {

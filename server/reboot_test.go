@@ -5,6 +5,7 @@ package server_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 )
@@ -228,4 +230,46 @@ func TestReboot_machineThatIsBackIsNotCutOffAgain(t *testing.T) {
 			}
 		})
 	})
+}
+
+// TestReboot_UntrustedServerWithKeptLocksIsShown: the new lock server's answers keep the earlier boot logged in, so no fence comes by itself.
+func TestReboot_UntrustedServerWithKeptLocksIsShown(t *testing.T) {
+	for name, join := range map[string]client.JoinOptions{"fence": {}, "lease": {Policy: client.PolicyLease, Lease: 2 * expiry}} {
+		t.Run(name, func(t *testing.T) {
+			opt := gulmtest.ClusterOptions{Combined: true, FenceServers: true, Settings: `trust_reboot = "no"`}
+			bubble(t, opt, func(t *testing.T, w *world) {
+				machine := w.others(w.Master())[0]
+				advice := func() string {
+					for _, wait := range w.status(w.Master()).GetWaits() {
+						if strings.Contains(wait.GetText(), "gulm_tool expire "+machine) {
+							return wait.GetText()
+						}
+					}
+					return ""
+				}
+				w.awaitState(machine, member.LoggedIn, time.Minute)
+				u := w.boot(machine, func(c *client.Config) { c.Dialer, c.RunDir = w.Dialer(machine+"-node"), t.TempDir() })
+				u.holdIn("vm", join, client.Persistent)
+				u.logOut()
+				if text := advice(); text != "" {
+					t.Fatalf("before the reboot: %s", text)
+				}
+
+				w.PowerOffServer(machine)
+				w.StartServer(machine)
+				time.Sleep(10 * expiry)
+				if text := advice(); text == "" || strings.Contains(text, "wait until") {
+					t.Fatalf("status advises %q, but only an expiry releases the lock; waits: %v", text, w.status(w.Master()).GetWaits())
+				}
+
+				if err := w.ForceExpire(machine); err != nil {
+					t.Fatal(err)
+				}
+				w.Await(time.Minute, "the release of the lock", func() bool {
+					return !slices.ContainsFunc(w.status(w.Master()).GetWaits(), func(x *gulmv1.Wait) bool { return x.GetKind() == string(diagnosis.KindBoot) }) &&
+						w.member(machine).Fence.State == member.FenceSucceeded
+				})
+			})
+		})
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
+	"lock_gulmd/server/retained"
 	"lock_gulmd/server/state"
 )
 
@@ -37,10 +38,8 @@ var conflictTexts = [...]string{
 func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 	for _, n := range m.cfg.Cluster().Nodes {
 		c, refused := m.cfg.Master.Claim(n.Name)
-		if refused && c.Conflict == master.NoConflict && m.outlivesReboot(n.Name) {
-			text := fmt.Sprintf("login of node %s: its earlier boot has leases, and does not expire while the machine's lock server answers; "+
-				"wait until they end, or, if no other copy of the machine runs, run gulm_tool expire %s --reason TEXT", n.Name, escape.Operands(n.Name))
-			out = append(out, nodeWait(diagnosis.KindNameConflict, n.Name, text, 0))
+		if refused && c.Conflict == master.NoConflict {
+			out = append(out, m.waitForEarlierBoot(n.Name)...)
 		}
 		if !refused || c.Conflict == master.NoConflict || m.hasGivenUpName(n.Name) {
 			continue
@@ -55,20 +54,31 @@ func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 	return out
 }
 
-// outlivesReboot reports whether only its leases end a node's login after a reboot. The reboot proves nothing, the answers of the new lock
-// server count for the session of the old one, and the silence of the other sessions fails no node.
-func (m *Model) outlivesReboot(node string) (outlives bool) {
+// waitForEarlierBoot describes a login that outlives a reboot. The reboot proves nothing, the answers of the new lock server count for
+// the session of the old one, and the silence of the other sessions fails no node. Leases end by themselves, but kept locks do not.
+func (m *Model) waitForEarlierBoot(node string) []*gulmv1.Wait {
 	if m.cfg.Cluster().Lock.TrustReboot {
-		return false
+		return nil
 	}
+	var outlives, hasLeases, hasKeptLocks bool
 	m.cfg.Machine.View(func(s *state.State) {
 		server, isServer := s.Members().ServerSession(node)
 		failsNode := func(x *member.Session) bool {
 			return x.Number != server.Number && x.Program.Daemon == 0 && !s.EndsAlone(*x)
 		}
-		outlives = isServer && !server.Expired && len(s.LeasesJoined(node)) > 0 && s.Members().FirstSession(node, failsNode) == nil
+		outlives = isServer && !server.Expired && s.Members().FirstSession(node, failsNode) == nil
+		hasLeases, hasKeptLocks = len(s.LeasesJoined(node)) > 0, s.Retained().Awaits(node, retained.Boot)
 	})
-	return outlives
+	if !outlives || !hasLeases && !hasKeptLocks {
+		return nil
+	}
+	left, alternative := "leases", "wait until they end, or, "
+	if hasKeptLocks {
+		left, alternative = "retained locks", ""
+	}
+	text := fmt.Sprintf("login of node %s: its earlier boot has %s, and does not expire while the machine's lock server answers; "+
+		"%sif no other copy of the machine runs, run gulm_tool expire %s --reason TEXT", node, left, alternative, escape.Operands(node))
+	return []*gulmv1.Wait{nodeWait(diagnosis.KindNameConflict, node, text, 0)}
 }
 
 func (m *Model) needsNoFence(node string) (unfenced bool) {

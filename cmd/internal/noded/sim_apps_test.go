@@ -84,6 +84,8 @@ type app struct {
 	lease time.Duration
 	// limited is operator.hasLimited.
 	limited *atomic.Bool
+	// err is the result of its newest login or request. Only its own goroutine uses it.
+	err error
 	// minHold is set before its login.
 	minHold time.Duration
 	// leased: it was started for a lock in leasedSpace.
@@ -222,9 +224,8 @@ func (w *room) write(u *app) {
 
 // login logs an application in through the node daemon.
 func (u *app) login(ctx context.Context, onEnd client.ProgramEnd) (ok bool) {
-	var err error
-	u.node, err = u.machine.boot.Dial(ctx, u.machine.asProgram(u.simulated, u.name, onEnd, appClock), u.askForKill)
-	return err == nil
+	u.node, u.err = u.machine.boot.Dial(ctx, u.machine.asProgram(u.simulated, u.name, onEnd, appClock), u.askForKill)
+	return u.err == nil
 }
 
 // askForKill has the node daemon end an application before its lease does.
@@ -237,10 +238,11 @@ func (u *app) askForKill(cfg *client.Config) {
 // acquire returns nil if the lock is not granted.
 func (u *app) acquire(ctx context.Context, options ...client.Option) *client.Lock {
 	space, err := u.node.Join(ctx, u.lock.space, u.lock.options(u.lease))
-	if err != nil {
+	if u.err = err; err != nil {
 		return nil
 	}
 	l, err := space.Lock(ctx, u.lock.name, client.EX, options...)
+	u.err = err
 	isRejected := u.limited.Load() && errors.Is(err, client.ErrLimit)
 	if err != nil && !isRejected && len(options) == 0 && timing.Sleep(ctx, time.Second) && u.node.Valid() == nil {
 		u.machine.sim.t.Errorf("the request of %s has failed, although its session continues: %v", u.name, err)
@@ -344,14 +346,23 @@ func (w *room) leaveOrphan(u *app) {
 	// Also a request that was given up may have left an orphan.
 	heir := &app{job: job{simulated: m.start(), machine: m}, name: u.name, lock: u.lock, limited: u.limited}
 	defer m.end(heir.simulated)
-	if !heir.login(m.ctx, onEnd) {
+	for heir.inherit(onEnd, adopt); errors.Is(heir.err, client.ErrLimit) && timing.Sleep(m.ctx, time.Second); {
+		w.hit("heir rejected")
+		heir.inherit(onEnd, adopt)
+	}
+}
+
+// inherit takes an orphan over, and releases it.
+func (u *app) inherit(onEnd client.ProgramEnd, adopt client.Flag) {
+	ctx := u.machine.ctx
+	if !u.login(ctx, onEnd) {
 		return
 	}
-	defer heir.node.Close()
-	if l := heir.acquire(m.ctx, adopt); l != nil {
-		_ = l.UnlockWait(m.ctx)
+	defer u.node.Close()
+	if l := u.acquire(ctx, adopt); l != nil {
+		_ = l.UnlockWait(ctx)
 	}
-	_ = heir.node.Logout(m.ctx)
+	_ = u.node.Logout(ctx)
 }
 
 // mayHaveSession returns false if the node daemon has ended the session of a program.
@@ -483,8 +494,9 @@ func (w *room) failDirectStep(s step) bool {
 	return true
 }
 
+// stopApps spares the callers.
 func (w *room) stopApps() {
-	for _, u := range w.appsThat(func(*app) bool { return true }) {
+	for _, u := range w.appsThat(func(u *app) bool { return u.lock.name != callerLock }) {
 		u.stop()
 	}
 }

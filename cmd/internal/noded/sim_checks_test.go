@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -204,6 +205,12 @@ func (w *room) leftover() (left string) {
 		}
 		if run := m.serving(); run != nil && len(run.programs.List()) > 0 {
 			return fmt.Sprintf("the daemon of %s has %v", name, run.programs.List())
+		}
+		files, _ := filepath.Glob(filepath.Join(m.runDir, "*", "*"))
+		for _, path := range files {
+			if filepath.Base(filepath.Dir(path)) != "positions" {
+				return path
+			}
 		}
 	}
 	master := w.cluster.Server(w.cluster.Master())

@@ -39,11 +39,14 @@ var workCards = []card{
 	{"manual lock", 1, (*room).manualLockStep},
 	{"view members", 2, (*room).membersStep},
 	{"value writers", 1, (*room).valuesStep},
+	{"impatient calls", 2, (*room).callsStep},
+	{"impatient jobs with a hold", 1, (*room).heldJobsStep},
 	{"exit", 2, (*room).exitStep},
 	{"withdrawal", 1, (*room).withdrawStep},
 	{"mount crashes", 1, (*room).crashMountStep},
 	{"application stopped", 1, (*room).stopAppStep},
 	{"application cut off", 1, (*room).cutAppStep},
+	{"application reset", 1, (*room).resetAppStep},
 	{"direct login stops or crashes", 2, (*room).failDirectStep},
 }
 

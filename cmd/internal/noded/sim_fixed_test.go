@@ -170,6 +170,14 @@ var fixedSchedules = []struct {
 		{what: "long lease", node: "lk2", choices: 441368},
 		{what: "all machines shut down", node: "n1", choices: 414616, patient: true, pause: 4000 * ms},
 	}}},
+	{"a minimum hold keeps only the lock of its job", "held job seen", schedule{1, layout{lockServers: 1, usualExpiry: true, lease: 15000 * ms}, []step{
+		{what: "links delayed", node: "n1", at: "n1", patient: true, length: 30000 * ms, delay: 500 * ms},
+		{what: "impatient jobs with a hold", node: "n1"},
+	}}},
+	{"a hold under a lease keeps only that lock", "held job seen", schedule{1, layout{lockServers: 1, leasesOnly: true, usualExpiry: true, lease: 15000 * ms}, []step{
+		{what: "links delayed", node: "n1", at: "n1", patient: true, length: 30000 * ms, delay: 500 * ms},
+		{what: "impatient jobs with a hold", node: "n1"},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

@@ -25,6 +25,8 @@ type harm struct {
 	possible atomic.Bool
 	// faultAt is the time of the newest step that was no work, zero before the first. Only take uses it.
 	faultAt time.Time
+	// faults are the kinds of those steps. Only take uses it.
+	faults []string
 }
 
 var (
@@ -49,7 +51,7 @@ func (w *room) judge(s step) {
 		w.harm.possible.Store(true)
 	}
 	if !isAmong(workCards, s.what) {
-		w.harm.faultAt = time.Now()
+		w.harm.faultAt, w.harm.faults = time.Now(), append(w.harm.faults, s.what)
 	}
 }
 

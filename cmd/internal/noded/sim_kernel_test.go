@@ -93,7 +93,7 @@ func (m *machine) sinceBoot(offset time.Duration) func() time.Duration {
 	if m.sim.fault != timeNamespace {
 		offset = 0 // the library subtracts it
 	}
-	return func() time.Duration { return time.Since(m.booted) + time.Minute + offset }
+	return func() time.Duration { return time.Since(m.booted) + time.Minute + m.sim.clockAhead + offset }
 }
 
 func (p *simulated) pause() {

@@ -47,6 +47,7 @@ type room struct {
 	defects  defects
 	harm     harm
 	apps     apps
+	callers  callers
 	operator operator
 }
 
@@ -60,6 +61,9 @@ func newRoom(s *simulation, l layout) *room {
 	}
 	s.downtime, s.retryPause = 200, 500*time.Millisecond // most of the CPU time goes into new connections
 	s.exitTime, s.searchTime = upTo(s.seed.Rand("exit"), 50), l.searchTime
+	if l.lastingCallers { // their jobs are judged by the real clock, by which a proof of life must never be old
+		s.clockAhead = 20 * 365 * 24 * time.Hour
+	}
 	s.build(opt)
 	s.log.Info("layout", "is", l)
 
@@ -133,8 +137,10 @@ func (w *room) play(steps []step) {
 	since = time.Now()
 	w.contend("every lock to be granted again", func() bool { return w.allGrantedSince(since) })
 	w.stopApps()
+	w.endCalls()
+	w.expect("the end of all locks and jobs", w.unusedState) // before a logout can hide one
+	w.expect("the callers to clean up", w.leftByCallers)
 	w.expect("the end of all sessions of applications", w.leftover)
-	w.expect("the end of all locks and jobs", w.unusedState)
 	w.expect("the replacement of a disk", w.unreplacedDisk)
 	w.expect("equal replicas", w.unequalReplica)
 	w.expect("a true status", w.falseStatus)

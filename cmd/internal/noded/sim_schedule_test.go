@@ -57,6 +57,9 @@ type layout struct {
 	otherServerFencing bool
 	// distrustsReboots: trust_reboot is "no".
 	distrustsReboots bool
+	// lastingCallers: no step may end a caller, so no seed draws it. They then start real commands, for which they take the identity of
+	// the test, and use KeepLocks, whose logouts wait for their node daemon without end.
+	lastingCallers bool
 	// settings are further lines of cluster.ccs.
 	settings string
 	// planted is a fault of the product that the schedule must find.
@@ -86,7 +89,7 @@ type step struct {
 	last bool
 	// flaps: its defect comes and goes.
 	flaps bool
-	// length is that of a defect. With 0 it lasts, unless repairMajority ends it. pause follows the step.
+	// length is that of a defect, or of the calls of a new caller. With 0 a defect lasts, unless repairMajority ends it. pause follows the step.
 	length, pause time.Duration
 	// delay is the round trip of delayed links, or the sync time of slow disks.
 	delay time.Duration

@@ -54,6 +54,8 @@ type simulation struct {
 	// exitTime is how long a process outlives SIGKILL, and searchTime how long a search of all processes takes.
 	exitTime, searchTime time.Duration
 	pids                 atomic.Int64
+	// clockAhead is added to the time since each boot.
+	clockAhead time.Duration
 
 	mu       sync.Mutex
 	machines map[string]*machine // the present boots

@@ -22,10 +22,10 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
-// actor is a goroutine of an application in TestNothingOutlivesItsOwner.
+// actor is a goroutine of a caller.
 type actor struct {
-	*owners
-	host *ownerHost
+	*room
+	host *caller
 	name string
 	rnd  *rand.Rand
 	// calls numbers its logins, so that a session that is left names its call.
@@ -34,19 +34,19 @@ type actor struct {
 	hasty bool
 }
 
-func (o *owners) newActor(h *ownerHost, role string, i int) *actor {
-	name := fmt.Sprintf("%s-%s%d", h.name, role, i)
-	return &actor{owners: o, host: h, name: name, rnd: o.seed.Rand(name)}
+func (w *room) newActor(c *caller, role string) *actor {
+	name := fmt.Sprintf("%s-%s%d", c.name, role, c.actors.Add(1))
+	return &actor{room: w, host: c, name: name, rnd: w.seed.Rand(name)}
 }
 
 func (a *actor) config(call string) client.Config {
 	a.calls++
-	return a.configOf(a.host.app, fmt.Sprintf("%s-%s%d", a.name, call, a.calls), client.ReleaseLocks)
+	return a.configOf(a.host.simulated, fmt.Sprintf("%s-%s%d", a.name, call, a.calls), client.ReleaseLocks)
 }
 
 func (a *actor) configOf(p *simulated, name string, onEnd client.ProgramEnd) client.Config {
-	cfg := client.Config{BootID: "local", Machine: a.host.name, Container: new(bool), Probes: []client.Probe{}, Log: a.log.With("process", name)}
-	a.host.asProgram(p, name, onEnd, 0)(&cfg)
+	cfg := client.Config{BootID: "local", Machine: a.host.machine.name, Container: new(bool), Probes: []client.Probe{}, Log: a.log.With("process", name)}
+	a.host.machine.asProgram(p, name, onEnd, 0)(&cfg)
 	return cfg
 }
 
@@ -90,7 +90,7 @@ func (a *actor) makeCall() {
 	switch kind := a.rnd.IntN(8); {
 	case kind == 0:
 		a.visit()
-	case kind == 1 && !a.leasesOnly:
+	case kind == 1 && !a.leasesOnly && a.lastingCallers:
 		a.runKeeping()
 	default:
 		a.runJob(context.Background(), nil)
@@ -109,27 +109,6 @@ func survive(call func() error) (err error) {
 		}
 	}()
 	return call()
-}
-
-// rush starts many calls, and returns while they are at all stages. Otherwise a fault would find most actors asleep or in a queue.
-func (o *owners) rush(running *sync.WaitGroup, round int) {
-	const calls, lead = 8, 40
-	for _, h := range o.hosts {
-		for i := round * calls; i < (round+1)*calls; i++ {
-			caller, user := o.newActor(h, "rushing-caller", i), o.newActor(h, "rushing-user", i)
-			goAsApplication(running, func() {
-				time.Sleep(upTo(caller.rnd, lead))
-				caller.makeCall()
-			})
-			goAsApplication(running, func() {
-				time.Sleep(lead*time.Millisecond - upTo(user.rnd, 4))
-				if node := h.resident.Load(); node != nil {
-					user.use(node)
-				}
-			})
-		}
-	}
-	time.Sleep(lead * time.Millisecond)
 }
 
 // runJob calls RunLocked or Lead within the jobs that hold the locks in outer.
@@ -151,8 +130,10 @@ func (a *actor) runJob(parent context.Context, outer []string) {
 				a.runJob(ctx, append(slices.Clone(outer), name))
 			}
 		case 3:
-			extra = commandExit
-			a.runCommand(ctx)
+			if a.lastingCallers {
+				extra = commandExit
+				a.runCommand(ctx)
+			}
 		}
 		timing.Sleep(ctx, upTo(a.rnd, 1500))
 		if a.rnd.IntN(6) == 0 {
@@ -213,13 +194,13 @@ func (a *actor) awaitExit(cmd *exec.Cmd) {
 
 // runKeeping runs a job with KeepLocks in a process of its own. Only a panic ends that process, which leaves the lock to its machine.
 func (a *actor) runKeeping() {
-	p := a.host.start()
+	p := a.host.machine.start()
 	ctx, due, cancel := a.limit(context.Background())
 	defer cancel()
 	err := survive(func() error { return a.keep(ctx, p, a.rnd.IntN(3) == 0) })
 	if errors.Is(err, errPlanned) {
 		due = due.Add(crashExtra)
-		a.host.end(p)
+		a.host.machine.end(p)
 	}
 	a.returned("RunLocked with KeepLocks", due, err)
 }
@@ -227,29 +208,17 @@ func (a *actor) runKeeping() {
 func (a *actor) keep(ctx context.Context, p *simulated, panics bool) error {
 	return client.RunLocked(ctx, "kept", func(ctx context.Context) error {
 		defer a.holdLock(client.LockFrom(ctx))()
-		if by := a.holders.keeper.Swap(a.host); by != nil && by != a.host {
-			a.violated("KeepLocks leaves a lock to its machine", "%s has got that of %s", a.host.name, by.name)
+		m, keeper := a.host.machine, &a.callers.holders.keeper
+		if by := keeper.Swap(m); by != nil && by != m {
+			a.violated("KeepLocks leaves a lock to its machine", "%s has got that of %s", m.name, by.name)
 		}
 		timing.Sleep(ctx, upTo(a.rnd, 500))
 		if panics {
 			panic(errPlanned)
 		}
-		a.holders.keeper.Store(nil)
+		keeper.Store(nil)
 		return nil
 	}, client.WithConfig(a.configOf(p, "keeper", client.KeepLocks)))
-}
-
-// releaseKept lets a successor release the lock that a panic has left to a machine.
-func (o *owners) releaseKept() {
-	h := o.holders.keeper.Load()
-	if h == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), ownersRecovery)
-	defer cancel()
-	if err := o.newActor(h, "heir", 0).keep(ctx, h.start(), false); err != nil {
-		o.violated("a successor gets a kept lock", "%s: %v", h.name, err)
-	}
 }
 
 // dial returns nil if the login fails.
@@ -290,8 +259,8 @@ func (a *actor) reside(calling, staying context.Context, idle func()) {
 		defer a.logout(node)
 		a.host.resident.Store(node)
 		var users sync.WaitGroup
-		for i := range 4 {
-			user := a.newActor(a.host, "user", i)
+		for range 4 {
+			user := a.newActor(a.host, "user")
 			users.Go(func() {
 				for node.Err() == nil && timing.Sleep(calling, upTo(user.rnd, 1500)) {
 					user.use(node)
@@ -308,7 +277,7 @@ func (a *actor) reside(calling, staying context.Context, idle func()) {
 func (a *actor) use(node *client.Node) {
 	var opts client.JoinOptions
 	if a.leasesOnly {
-		opts = client.JoinOptions{Policy: client.PolicyLease, Lease: ownersLease}
+		opts = client.JoinOptions{Policy: client.PolicyLease, Lease: a.lease}
 	}
 	if a.rnd.IntN(3) == 0 {
 		opts.Cache = &client.Cache{Idle: time.Second}
@@ -345,7 +314,7 @@ func (a *actor) useSet(space *client.Lockspace) {
 
 // useRanges makes overlapping requests for one owner: first to read, then to write, so that none weakens another.
 func (a *actor) useRanges(space *client.Lockspace) {
-	file, owner := oneOf(a.rnd, "shared", a.host.name, a.name), space.Node().NewRangeOwner()
+	file, owner := oneOf(a.rnd, "shared", a.host.machine.name, a.name), space.Node().NewRangeOwner()
 	var granted []client.Range
 	var releases []func()
 	for _, mode := range []spans.Mode{spans.Read, spans.Write, spans.Write}[a.rnd.IntN(3):] {
@@ -364,7 +333,7 @@ func (a *actor) useRanges(space *client.Lockspace) {
 		})
 		if err == nil {
 			granted = append(granted, r)
-			releases = append(releases, a.hold(holding{"file " + file, a.name, spans.New(r.Start, r.End, mode), space.Node().Valid}))
+			releases = append(releases, a.hold("file "+space.Name()+"/"+file, a.name, spans.New(r.Start, r.End, mode), space.Node().Valid))
 		}
 		time.Sleep(upTo(a.rnd, 200))
 	}
@@ -389,7 +358,7 @@ func (a *actor) useFlock(space *client.Lockspace) {
 	if err != nil {
 		return
 	}
-	release := a.hold(holding{"flock " + file, a.name, spans.Span{Mode: spans.Write}, space.Node().Valid})
+	release := a.hold("flock "+space.Name()+"/"+file, a.name, spans.Span{Mode: spans.Write}, space.Node().Valid)
 	time.Sleep(upTo(a.rnd, 300))
 	release()
 	_ = a.try("RangeCloseAll", func(ctx context.Context) error { return space.RangeCloseAll(ctx, owner) })
@@ -403,7 +372,7 @@ type candidate struct {
 }
 
 // stand starts a candidate after a delay. As leader it notices a doubt in one of the ways that the guide allows.
-func (a *actor) stand(ctx context.Context, running *sync.WaitGroup, election string, delay time.Duration) *candidate {
+func (a *actor) stand(ctx context.Context, election string, delay time.Duration) *candidate {
 	c := &candidate{election: election}
 	ctx, c.withdraw = context.WithCancel(ctx)
 	rule := "Lead stands until its context ends"
@@ -421,7 +390,7 @@ func (a *actor) stand(ctx context.Context, running *sync.WaitGroup, election str
 		<-work.Done()
 		return l.Valid()
 	}
-	goAsApplication(running, func() {
+	a.goInside(a.host, func() {
 		time.Sleep(delay)
 		if err := client.Lead(ctx, election, lead, client.WithConfig(a.config("Lead"))); ctx.Err() == nil {
 			a.violated(rule, "%s: %v", a.name, err)

@@ -4,6 +4,7 @@ package server_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,12 +12,15 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"lock_gulmd/client"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/gulmtest"
+	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
 
@@ -260,6 +264,51 @@ func TestRecover_masterDies(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { recoverWhileMasterDies(t, step) })
 	}
+}
+
+// TestRecover_failoverExpiresNoNode: until a fence has begun, each master of a recovered cluster first serves no node for an expiry
+// time. That is no silence of a node which has logged in before.
+func TestRecover_failoverExpiresNoNode(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{ClusterLease: 10 * time.Minute}, func(t *testing.T, w *world) {
+		time.Sleep(5 * time.Second)
+		survivor := w.Master()
+		lost := w.others(survivor)
+		for _, server := range lost {
+			w.WipeServer(server)
+		}
+		for _, server := range lost {
+			w.StartServer(server)
+		}
+		time.Sleep(10 * time.Second)
+		w.recover(survivor, nil, lost...)
+		var n1 atomic.Pointer[client.Node]
+		w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
+			node, _ := boot.Dial(ctx, func(cfg *client.Config) { cfg.PauseMin, cfg.PauseMax = 900*time.Millisecond, 900*time.Millisecond })
+			n1.Store(node)
+			<-ctx.Done()
+		})
+		w.Await(time.Minute, "the login of n1", func() bool { return n1.Load() != nil })
+		time.Sleep(10 * time.Second)
+
+		for range 3 { // the next attempt of the node may come just in time
+			master := w.Master()
+			w.KillServer(master)
+			w.StartServer(master)
+			time.Sleep(time.Minute)
+			if err := n1.Load().Valid(); err != nil {
+				t.Fatalf("n1 after a failover: %v", err)
+			}
+		}
+
+		w.Node("n1").Kill()
+		w.Await(time.Minute, "the expiry of a node that is silent", func() (gone bool) {
+			w.Server(w.Master()).View(func(st *state.State) {
+				n, _ := st.Members().Node("n1")
+				gone = n.State != member.LoggedIn
+			})
+			return gone
+		})
+	})
 }
 
 func recoverWhileMasterDies(t *testing.T, step func(entry) bool) {

@@ -241,6 +241,16 @@ func (b *Beats) RecordPulse() (stall time.Duration) {
 	return gap
 }
 
+// RestartTimers lets every session count as heard of just now. It is for a master that rejects their heartbeats.
+func (b *Beats) RestartTimers() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	now := time.Now()
+	for _, c := range b.contacts {
+		c.restartTimer(now)
+	}
+}
+
 // SteadyFor returns for how long this server has served without standing still.
 func (b *Beats) SteadyFor() time.Duration {
 	b.mu.Lock()

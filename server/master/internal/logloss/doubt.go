@@ -134,6 +134,7 @@ func (t *Doubt) ResolveDoubt(ctx context.Context) error {
 // look ends an open doubt, or does the next thing that it waits for.
 func (t *Doubt) look(ctx context.Context, d *state.Doubt) error {
 	t.noteServers()
+	t.excuseSilence()
 	if err := t.spareServers(ctx); err != nil {
 		return err
 	}

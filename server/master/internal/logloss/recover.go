@@ -32,6 +32,15 @@ func (t *Doubt) IsIncomplete(s *state.State) bool {
 	return len(s.Doubt().FormerServers) > 0 && (t.majority.IsZero() || time.Since(t.majority) <= tenure.LongestExpiry(t.Cluster(), s))
 }
 
+// excuseSilence keeps a master that serves no node from expiring one that an earlier master has logged in.
+func (t *Doubt) excuseSilence() {
+	incomplete := false
+	t.View(func(s *state.State) { incomplete = t.IsIncomplete(s) })
+	if incomplete {
+		t.Beats.RestartTimers()
+	}
+}
+
 // waitingForMajority is Describe for an incomplete cluster.
 func (t *Doubt) waitingForMajority(s *state.State) string {
 	t.mu.Lock()

@@ -92,7 +92,7 @@ func (c *Cluster) differentMasters() (out []string) {
 		if s.GetRole() == gulmv1.ServerRole_SERVER_ROLE_MASTER {
 			masters = append(masters, fmt.Sprintf("%s (term %d)", s.GetServer(), s.GetTerm()))
 		}
-		if s.GetMaster() != "" {
+		if s.GetMaster() != "" && !c.HasFullDisk(a.Name) { // a full disk cannot store the term of a new master
 			addSide(named, s.GetTerm(), s.GetMaster(), s.GetServer())
 		}
 	}

@@ -177,3 +177,30 @@ func TestLeasesOnly_noRuleReliesOnAFence(t *testing.T) {
 		}
 	}
 }
+
+func TestContradictions_aFullDiskStoresNoTerm(t *testing.T) {
+	const sentence = "different masters in term 3"
+	answers := healthy()
+	answers[1].Status.Term = 3
+	answers[2].Status.Term, answers[2].Status.Master = 3, "lk2"
+	if text := screen(answers); !strings.Contains(text, sentence) {
+		t.Errorf("with sound disks: %s", text)
+	}
+	report(&answers[1], &answers[1], diagnosis.KindDiskFull)
+	if text := screen(answers); strings.Contains(text, sentence) {
+		t.Errorf("with a full disk: %s", text)
+	}
+}
+
+func TestMissingServers_oneThatIsDownHidesNoOther(t *testing.T) {
+	const sentence = "Lock server lk3 is running, but not taking part."
+	answers := healthy()
+	answers[2].Status.Quorate = false
+	if text := screen(answers); !strings.Contains(text, "lk3 is not ready yet") || strings.Contains(text, sentence) {
+		t.Errorf("alone: %s", text)
+	}
+	stop(&answers[1], syscall.ECONNREFUSED)
+	if text := screen(answers); !strings.Contains(text, "lk2 is down") || !strings.Contains(text, sentence) {
+		t.Errorf("beside one that is down: %s", text)
+	}
+}

@@ -147,6 +147,9 @@ func (c *Cluster) missingServers() []finding {
 	f.values = []string{"{servers}", servers(named), "{them}", itOrThem(named), "{start}", list(f.machines, "and")}
 
 	f.details = c.redundancy()
+	if f.kind != KindServerNotReady && len(others) > 0 {
+		f.details = append(f.details, servers(others)+" running, but not taking part")
+	}
 	for _, name := range slices.Concat(down, stopped) {
 		if c.hasStep(stepAdd, name) { // old servers that a recovery has left out could form a second cluster
 			f.details = append(f.details, "Start "+name+" only with an empty data directory",

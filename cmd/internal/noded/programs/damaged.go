@@ -26,7 +26,8 @@ func (p *Programs) killUnrecorded() {
 	var all []*Record
 	for _, f := range families {
 		if lost := (&Record{LoginID: f.Name(), Name: "unknown"}); p.byID[lost.LoginID] == nil {
-			p.Log.Error("record of an application is damaged", "file", filepath.Join(p.dir, RecordDir, lost.LoginID))
+			p.Log.Error("record of an application is damaged", "file", filepath.Join(p.dir, RecordDir, lost.LoginID),
+				"remedy", "its locks stay held until this node is expired with gulm_tool expire")
 			all = append(all, lost)
 		}
 	}

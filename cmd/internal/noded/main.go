@@ -312,6 +312,7 @@ func (d *nodeDaemon) login(certificates lastgood.Certificates, signals chan os.S
 		case <-over:
 		}
 	})
+	d.programs.AwaitExpiry(ctx)
 	node, err := d.kernel.connect(ctx, cfg)
 	close(over)
 	waiting.Wait()

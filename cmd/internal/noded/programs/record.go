@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -43,6 +44,8 @@ type Record struct {
 	LoggedOut bool `json:"logged_out,omitempty"`
 	// AfterJobs: that logout waits for its jobs.
 	AfterJobs bool `json:"after_jobs,omitempty"`
+	// FailsAfter is 0 unless the program has failed its node. It is then a silence after which the servers must have expired that.
+	FailsAfter time.Duration `json:"fails_after,omitempty"`
 	// Hold delays the end of its session; see awaitHold.
 	Hold minHold `json:"hold,omitzero"`
 	// Terms say when its jobs are ended, and Ending whether that has begun.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 )
 
 // retryPeriod is the pause before another attempt to end a session.
@@ -87,10 +88,36 @@ func (p *Programs) end(r *Record) {
 
 // fail records that a program has ended whose end means the failure of the node.
 func (p *Programs) fail(r *Record) {
+	silence := 2 * p.servers.Expiry()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if r.LoggedOut { // that has arrived since its end
+		return
+	}
 	p.Log.Error("application has ended without a logout, and its work may continue: the node is to be fenced", "process", r, "session", r.Session)
 	p.failed = append(p.failed, r.String())
+	r.FailsAfter = silence
+	if err := p.save(r); err != nil {
+		p.Log.Warn("failure of an application is not recorded: a restart would delay the fence", "process", r, "err", err)
+	}
+}
+
+// AwaitExpiry delays the login of a daemon whose predecessor has found the node failed, until the node has been silent for long enough.
+// Each login is a sign of life, so a daemon that keeps restarting would otherwise prevent the fence. It does not wait during a
+// shutdown, whose logout makes the fence needless.
+func (p *Programs) AwaitExpiry(ctx context.Context) {
+	var needed time.Duration
+	p.mu.Lock()
+	for _, r := range p.byID {
+		needed = max(needed, r.FailsAfter)
+	}
+	p.mu.Unlock()
+	left := needed - p.readSilence().lasts
+	if needed == 0 || left <= 0 || p.kernel.ShutsDown() {
+		return
+	}
+	p.Log.Warn("login waits until the node is expired, since an application has ended without a logout", "dur", left)
+	timing.Sleep(ctx, left)
 }
 
 // Failure returns the error that stops the node's heartbeats, nil while they go on.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"testing"
@@ -38,7 +39,7 @@ func TestShutdown_KilledAgentFailsNoMachine(t *testing.T) {
 	for shutsDown, fails := range map[bool]bool{false: true, true: false} {
 		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
-			p, err := Open(dir, nil, endingKernel{shutsDown: shutsDown}, slog.New(slog.DiscardHandler))
+			p, err := Open(dir, willingServers{}, endingKernel{shutsDown: shutsDown}, slog.New(slog.DiscardHandler))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -54,6 +55,84 @@ func TestShutdown_KilledAgentFailsNoMachine(t *testing.T) {
 			time.Sleep(time.Second)
 			if err := p.Failure(); (err != nil) != fails {
 				t.Errorf("shutdown %v: %v", shutsDown, err)
+			}
+		})
+	}
+}
+
+// restartedKernel is that of a node whose last heartbeat was acknowledged some time ago.
+type restartedKernel struct {
+	endingKernel
+	silence time.Duration
+	known   bool
+}
+
+func (k restartedKernel) Silence(string) (uint64, time.Duration, bool) { return 0, k.silence, k.known }
+
+func TestAwaitExpiry_OnlyAfterARecordedFailure(t *testing.T) {
+	enough := 2 * nodeSession.Expiry
+	for name, c := range map[string]struct {
+		endedAtShutdown bool
+		next            restartedKernel
+		want            time.Duration
+	}{
+		"failed":            {next: restartedKernel{silence: time.Second, known: true}, want: enough - time.Second},
+		"silent for long":   {next: restartedKernel{silence: time.Hour, known: true}},
+		"unknown silence":   {},
+		"shutting down now": {next: restartedKernel{endingKernel{shutsDown: true}, time.Second, true}},
+		"not failed":        {endedAtShutdown: true, next: restartedKernel{silence: time.Second, known: true}},
+	} {
+		dir := proctest.MemoryDir(t)
+		synctest.Test(t, func(t *testing.T) {
+			d := &direct{t: t, log: slog.New(slog.DiscardHandler)}
+			first, err := Open(dir, willingServers{}, endingKernel{shutsDown: c.endedAtShutdown}, d.log)
+			d.must(err)
+			agent := &gulmv1.LoginRequest{LoginId: make([]byte, 16), Process: "agent", Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(client.FenceNode)}}
+			r, err := first.Add(Caller{Process: proc.Process{UID: os.Getuid()}}, agent, DaemonSession{})
+			d.must(err)
+			d.must(first.loggedIn(r, 1))
+			time.Sleep(time.Second)
+			first.Close()
+
+			next, err := Open(dir, willingServers{}, c.next, d.log)
+			d.must(err)
+			defer next.Close()
+			began := time.Now()
+			if next.AwaitExpiry(t.Context()); time.Since(began) != c.want {
+				t.Errorf("%s: the login has waited %v, want %v", name, time.Since(began), c.want)
+			}
+		})
+	}
+}
+
+// slowSystemd is a kernel that needs a second to tell that the machine keeps running.
+type slowSystemd struct{ endingKernel }
+
+func (slowSystemd) ShutsDown() bool {
+	time.Sleep(time.Second)
+	return false
+}
+
+func TestFailure_NotAfterALogoutThatArrivesLate(t *testing.T) {
+	for _, logsOut := range []bool{false, true} {
+		dir := proctest.MemoryDir(t)
+		synctest.Test(t, func(t *testing.T) {
+			d := &direct{t: t, log: slog.New(slog.DiscardHandler)}
+			p, err := Open(dir, willingServers{}, slowSystemd{}, d.log)
+			d.must(err)
+			defer p.Close()
+			agent := &gulmv1.LoginRequest{LoginId: make([]byte, 16), Process: "agent", Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(client.FenceNode)}}
+			r, err := p.Add(Caller{Process: proc.Process{UID: os.Getuid()}}, agent, DaemonSession{})
+			d.must(err)
+			d.must(p.loggedIn(r, 1))
+			if time.Sleep(time.Second / 2); logsOut {
+				p.loggedOut(r)
+			}
+			time.Sleep(time.Second)
+			records, err := os.ReadDir(filepath.Join(dir, RecordDir))
+			d.must(err)
+			if (p.Failure() == nil) != logsOut || (len(records) == 0) != logsOut {
+				t.Errorf("logout %v: the records %v and the failure %v", logsOut, records, p.Failure())
 			}
 		})
 	}

@@ -6,8 +6,10 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -142,10 +144,31 @@ func (w *room) checkBlame(m *machine, what string) {
 	// Until its login, the servers cannot tell a new boot from the one that has failed.
 	mayBeUnheard := m.incarnation.Load() == 0 &&
 		(w.distrustsReboots || w.mayBeSlow() || w.defects.has(m.name) || min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*w.expiry())
-	if p.forgetful == "" && m.booted.After(p.lostAt) && !p.faulty[m] && !mayBeUnheard {
+	hasJoinedRecovery := !p.recoveredAt.IsZero() && m.firstLoginAt.Load() > p.recoveredAt.UnixNano()
+	if p.forgetful == "" && (m.booted.After(p.lostAt) || hasJoinedRecovery) && !p.faulty[m] && !mayBeUnheard {
 		p.faulty[m] = true // once is enough
 		w.t.Errorf("%s is %s at %v, although it runs and no log entries were lost since its boot", m.name, what, time.Since(p.began))
 	}
+}
+
+// checkOrderly is called when the servers fence a machine. Only possible log loss is a reason to fence one that was shut down in order (S10).
+func (w *room) checkOrderly(name string) {
+	m, master := w.machine(name), w.cluster.Server(w.cluster.Master())
+	if m == nil || !m.isOffInOrder.Load() || master == nil || !w.power.isHonest() || locked(&w.power.mu, func() bool { return w.power.faulty[m] }) {
+		return
+	}
+	inDoubt := false
+	master.View(func(st *state.State) { inDoubt = st.Doubt().Open() })
+	if !inDoubt && w.harm.doubtAt.Load() < m.booted.UnixNano() {
+		w.stuck("%s is fenced after an orderly shutdown", name)
+	}
+}
+
+// hadDirectLogin reports whether an application of a boot has had a session that the node daemon does not log out.
+func (w *room) hadDirectLogin(m *machine) bool {
+	return locked(&w.apps.mu, func() bool {
+		return slices.ContainsFunc(w.apps.all, func(u *app) bool { return u.machine == m && u.direct.Load() })
+	})
 }
 
 // mayBeSlow reports whether only deckLimit bounds the work of the servers.
@@ -225,6 +248,28 @@ func (w *room) leftover() (left string) {
 		}
 	})
 	return left
+}
+
+// unreportedKill names a program that the daemon of a sound machine has signalled, and of which the servers have no event.
+func (w *room) unreportedKill() string {
+	listing, err := readAll(callMaster(w, gulmv1.AdminServiceClient.Events, &gulmv1.EventsRequest{}))
+	if err != nil {
+		return err.Error()
+	}
+	events := fmt.Sprint(listing)
+	for _, name := range w.nodes {
+		m := w.live(name)
+		if m == nil || w.defects.has(name) || !w.power.isHonest() || locked(&m.mu, func() bool { return len(m.damaged) > 0 }) {
+			continue
+		}
+		for pid := range locked(&m.mu, func() map[int]bool { return maps.Clone(m.kills) }) {
+			if !strings.Contains(events, fmt.Sprintf("[%d]", pid)) {
+				return fmt.Sprintf("process %d of %s", pid-firstPID, name)
+			}
+			w.hit("kill reported")
+		}
+	}
+	return ""
 }
 
 // unusedState names what the master still stores although no application runs. Defective machines and retained locks may keep some.

@@ -60,6 +60,7 @@ func (k processKernel) connect(ctx context.Context, own client.Config) (*client.
 	})
 	if err == nil {
 		k.incarnation.Store(node.Incarnation())
+		k.firstLoginAt.CompareAndSwap(0, time.Now().UnixNano())
 	}
 	if isClosed(k.shutdown) { // a stand-in gets its signal when it has logged in
 		offer(k.process.signals, syscall.SIGTERM)
@@ -121,6 +122,7 @@ func (m *machine) run(ctx context.Context) {
 // runDaemon runs a node daemon from its settings file, until it ends or is killed. It returns true if it was stopped for good.
 func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 	m.host.Start()
+	m.loggedOut.Store(false)
 	alive, kill := context.WithCancel(ctx)
 	defer kill()
 	run := &daemonRun{given: m.dog.plug(m.newSettings()), signals: make(chan os.Signal, 1), kill: kill, over: make(chan struct{})}
@@ -156,6 +158,7 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 		d := m.serving()
 		if d != nil && d.loggedOut {
 			m.incarnation.Store(0)
+			m.loggedOut.Store(true)
 		}
 		return err == nil && (d == nil || d.stop != stopForRestart)
 	case <-alive.Done():

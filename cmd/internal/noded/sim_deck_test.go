@@ -55,6 +55,7 @@ var eventCards = []card{
 	{"daemon restart", 1, (*room).daemonRestartStep},
 	{"daemon restart later", 1, later((*room).daemonRestartStep)},
 	{"daemon asked to stop", 1, (*room).stopDaemonStep},
+	{"file damaged", 2, (*room).damageFileStep},
 	{"connections reset", 1, (*room).resetStep},
 	{"node stalled", 1, (*room).stallStep},
 	{"clean reboot", 1, func(w *room, s step) bool { return w.shutDown(s.node, oneOf(s.rnd, 0, upTo(s.rnd, 10_000))) }},

@@ -52,6 +52,8 @@ type defects struct {
 	active []*defect
 	// settled is when the repaired ones have no effect any more.
 	settled time.Time
+	// repaired has the kind of each one that is.
+	repaired []string
 }
 
 func (all *defects) list() []*defect {
@@ -73,6 +75,13 @@ func (all *defects) has(machine string) bool {
 
 func (all *defects) include(kinds ...string) bool {
 	return slices.ContainsFunc(all.list(), func(d *defect) bool { return slices.Contains(kinds, d.what) })
+}
+
+// haveIncluded is include, but also counts the defects that are repaired.
+func (all *defects) haveIncluded(kinds ...string) bool {
+	return all.include(kinds...) || locked(&all.mu, func() bool {
+		return slices.ContainsFunc(all.repaired, func(kind string) bool { return slices.Contains(kinds, kind) })
+	})
 }
 
 func (all *defects) areAmong(kinds ...string) bool {
@@ -144,6 +153,7 @@ func (w *room) repair(match func(*defect) bool) {
 		d.undo()
 		all.mu.Lock()
 		all.active = slices.DeleteFunc(all.active, func(other *defect) bool { return other == d })
+		all.repaired = append(all.repaired, d.what)
 		if end := time.Now().Add(d.aftermath + 2*w.expiry()); d.disturbs() && end.After(all.settled) {
 			all.settled = end
 		}

@@ -178,6 +178,15 @@ var fixedSchedules = []struct {
 		{what: "links delayed", node: "n1", at: "n1", patient: true, length: 30000 * ms, delay: 500 * ms},
 		{what: "impatient jobs with a hold", node: "n1"},
 	}}},
+	{"a daemon that keeps restarting hides no crashed mount", "fenced by the servers", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
+		{what: "mount", node: "n1", patient: true, pause: 2000 * ms},
+		{what: "mount crashes", node: "n1", pause: 300 * ms},
+		{what: "daemon keeps crashing", node: "n1", choices: 718310},
+	}}},
+	{"a damaged record costs its application the locks", "SIGKILL", schedule{120000043, layout{lockServers: 1, lease: 12000 * ms, searchTime: 997 * ms}, []step{
+		{what: "lock", node: "n1", choices: 119411, patient: true, pause: 1000 * ms},
+		{what: "file damaged", node: "n1", choices: 628795, pause: 1000 * ms},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

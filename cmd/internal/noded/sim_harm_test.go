@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 )
 
@@ -27,6 +28,10 @@ type harm struct {
 	faultAt time.Time
 	// faults are the kinds of those steps. Only take uses it.
 	faults []string
+	// doubtAt is when the status last showed possible log loss, in nanoseconds since 1970.
+	doubtAt atomic.Int64
+	// steadyTerm is the term that the steps so far give no reason to end, 0 for none.
+	steadyTerm atomic.Uint64
 }
 
 var (
@@ -42,6 +47,8 @@ var (
 		"one link cut", "client port closed", "Raft port closed", "server stopped", "failover", "clean reboot", "disk replaced", "server removed and added",
 		"all servers asked to stop", "disk full", "disk fails", "disk hangs",
 	}
+	// mayDepose are those of bearableAlways for which a master may hand over.
+	mayDepose = []string{"disks slow", "new connections blocked", "large packets dropped"}
 )
 
 // judge is called before each step.
@@ -53,6 +60,26 @@ func (w *room) judge(s step) {
 	if !isAmong(workCards, s.what) {
 		w.harm.faultAt, w.harm.faults = time.Now(), append(w.harm.faults, s.what)
 	}
+	if slices.Contains(mayDepose, s.what) || slices.Contains(bearableWithStandby, s.what) {
+		w.harm.steadyTerm.Store(0)
+	}
+}
+
+// checkSteadyMaster fails the test if there has been an election without a reason.
+func (w *room) checkSteadyMaster(status *gulmv1.StatusReply) {
+	if term := w.harm.steadyTerm.Load(); term != 0 && status.GetTerm() != term && !w.harm.possible.Load() {
+		w.stuck("term %d has ended after a fault that needs no election", term)
+	}
+}
+
+// noteKill is called when a node daemon signals a process. It fails the test if no fault is a reason for that.
+func (w *room) noteKill(m *machine, p *simulated) {
+	if !w.harm.possible.Load() && !isClosed(m.shutdown) {
+		w.stuck("%s is killed after a fault that must be harmless", p.host.Name())
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.kills[p.descriptorOf.PID] = true
 }
 
 func (w *room) isHarmless(s step) bool {

@@ -5,7 +5,6 @@ package noded
 import (
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -170,6 +169,9 @@ func (k daemonKernel) Signal(id jobtree.Process, signal unix.Signal) {
 	k.mu.Unlock()
 	k.sim.log.Info("signal", "process", p.host.Name(), "signal", signal)
 	k.sim.hit(unix.SignalName(signal))
+	if k.sim.onSignal != nil {
+		k.sim.onSignal(k.machine, p)
+	}
 	end := func() {
 		onKill()
 		k.end(p)
@@ -195,17 +197,16 @@ func (k daemonKernel) FindHolders(descriptors []jobtree.Descriptor) {
 	timing.Sleep(k.alive, k.sim.searchTime)
 	for _, d := range descriptors {
 		// A simulated process has no table of open files, so the record says whose descriptor is meant.
-		var r programs.Record
-		data, err := os.ReadFile(filepath.Join(k.runDir, programs.RecordDir, filepath.Base(d.Suffix)))
-		if err != nil || json.Unmarshal(data, &r) != nil {
+		pid := k.pidIn(filepath.Join(k.runDir, programs.RecordDir, filepath.Base(d.Suffix)))
+		if pid == 0 {
 			continue
 		}
-		if r.PID < firstPID {
+		if pid < firstPID {
 			jobtree.FindHolders([]jobtree.Descriptor{d})
 			continue
 		}
 		for _, p := range k.running() {
-			if locked(&k.mu, func() bool { return p.descriptorOf.PID == r.PID }) {
+			if locked(&k.mu, func() bool { return p.descriptorOf.PID == pid }) {
 				d.Found(jobtree.Named{Process: p.InJob(), Name: p.host.Name()})
 			}
 		}

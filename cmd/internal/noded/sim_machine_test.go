@@ -40,14 +40,22 @@ type machine struct {
 	dog *simDog
 	// incarnation is that of the daemon's newest login, 0 before the first and after a logout.
 	incarnation atomic.Uint64
+	// firstLoginAt is when a daemon first logged in, in nanoseconds since 1970; 0 before.
+	firstLoginAt atomic.Int64
 	// stops counts how often a node daemon was asked to stop. earlierStops is that number at the start of the newest one.
 	stops, earlierStops atomic.Int32
+	// loggedOut: its newest daemon has logged out. isOffInOrder: it was switched off after that, and after its lock server had left or failed.
+	loggedOut, isOffInOrder atomic.Bool
 	// keptDown counts the reasons for which no node daemon starts.
 	keptDown atomic.Int32
 
 	mu        sync.Mutex
 	processes map[string]*simulated // by host
 	daemon    *daemonRun            // nil while none runs
+	// kills has the pids of the programs for which a daemon has sent a signal, and owes a report.
+	kills map[int]bool
+	// damaged has the names of the files that steps have damaged, with the pid of each record.
+	damaged map[string]int
 	// typo is a line that the settings file has too many.
 	typo string
 	// killed are node daemons whose goroutines have not noticed yet that they are dead.
@@ -57,6 +65,7 @@ type machine struct {
 func (s *simulation) newMachine(ctx context.Context, boot *gulmtest.Boot) *machine {
 	m := &machine{
 		sim: s, boot: boot, ctx: ctx, name: boot.Node().Name, booted: time.Now(), processes: map[string]*simulated{}, shutdown: make(chan struct{}),
+		kills: map[int]bool{}, damaged: map[string]int{},
 	}
 	if last := s.machine(m.name); last != nil {
 		m.number = last.number + 1

@@ -22,6 +22,8 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/replica"
+	"lock_gulmd/server/state"
 )
 
 const (
@@ -191,6 +193,10 @@ func (w *room) operate() {
 		if failover && !w.defects.include("server keeps crashing") { // then no master may last until the operator acts
 			clear(o.named)
 		}
+		if status.GetInDoubt() {
+			w.harm.doubtAt.Store(time.Now().UnixNano())
+		}
+		w.checkSteadyMaster(status)
 		w.watchDoubt(status)
 		w.checkCauseOfDoubt()
 		w.checkCountdown(status)
@@ -278,7 +284,7 @@ func (w *room) obey(status *gulmv1.StatusReply) {
 }
 
 // stopBlockedMaster follows limitations.md: a master that can make no connections stays for the sake of its own node, or while a
-// rebooted server lacks its vote. The status must name it, and its stop must end the problem.
+// server has rebooted or has not been connected to it since its election. The status must name it, and its stop must end the problem.
 func (w *room) stopBlockedMaster(status *gulmv1.StatusReply) {
 	name, since := status.GetServer(), &w.operator.blockedSince
 	isNamed := slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool {
@@ -291,7 +297,11 @@ func (w *room) stopBlockedMaster(status *gulmv1.StatusReply) {
 		s := w.cluster.Server(other)
 		return s != nil && s.Status().Doubtful
 	})
-	mayStay := lacksVote || w.isLoggedIn(name)
+	master := w.cluster.Server(name)
+	hasNeverMet := master != nil && slices.ContainsFunc(master.Status().Peers, func(p replica.PeerStatus) bool {
+		return !p.Self && p.LastContact < 0 && w.cluster.Server(p.Name) != nil
+	})
+	mayStay := lacksVote || hasNeverMet || w.isLoggedIn(name)
 	switch {
 	case !isNamed || !isBlocked || !mayStay:
 		*since = time.Time{}
@@ -396,6 +406,9 @@ func (w *room) reset(n *gulmv1.Node) {
 		return
 	}
 	provesReboot := n.GetBootId() != "" && !w.distrustsReboots && slices.Contains(w.nodes, name)
+	if master := w.cluster.Server(w.cluster.Master()); master != nil {
+		master.View(func(st *state.State) { provesReboot = provesReboot && !st.LoginPresumed(name) })
+	}
 	if n.GetNeededForQuorum() && !provesReboot && w.operator.rebooted[name] == n.GetIncarnation() {
 		w.acknowledge(name)
 		return

@@ -38,6 +38,8 @@ type power struct {
 	unknown string
 	// lostAt is when entries were lost, zero if none were.
 	lostAt time.Time
+	// recoveredAt is when a recovery began a new cluster, zero unless that is the newest loss.
+	recoveredAt time.Time
 	// serverOffAt is when a lock server was last shut down or lost power.
 	serverOffAt time.Time
 	// renewed: a lock server has got an empty disk.
@@ -61,6 +63,7 @@ func (w *room) keepPowered() {
 		w.startMachines()
 		w.checkTold()
 		w.checkKills()
+		w.checkElection()
 		checked = w.checkSnapshot(checked)
 		if len(w.defects.list()) > 0 {
 			w.excuseIsolated()
@@ -195,6 +198,12 @@ func (p *power) noteLoss() {
 	p.lostAt = time.Now()
 }
 
+func (p *power) noteRecovery(at time.Time) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.recoveredAt = at
+}
+
 // hasUnknown reports whether the addition of a node is lost. safety.md assumes that such a node reaches the servers.
 func (p *power) hasUnknown() bool {
 	return locked(&p.mu, func() bool { return p.unknown != "" })
@@ -217,13 +226,18 @@ func (w *room) shutDown(name string, lag time.Duration) bool {
 		return false
 	}
 	defer w.power.hold(name)()
+	hadServer := w.cluster.Server(name) != nil
 	close(m.shutdown)
 	timing.Sleep(m.ctx, lag)
 	for _, u := range w.appsThat(func(u *app) bool { return u.machine == m }) {
 		u.stop()
 	}
 	timing.Sleep(m.ctx, 2*w.expiry())
-	w.shutDownServer(name)
+	serverHasLeft := w.shutDownServerIf(name, true) || !hadServer && w.cluster.Server(name) == nil
+	if m.loggedOut.Load() && serverHasLeft && !w.hadDirectLogin(m) {
+		w.hit("orderly shutdown")
+		m.isOffInOrder.Store(true)
+	}
 	w.powerOff(name, 0)
 	return true
 }
@@ -356,7 +370,7 @@ func (w *room) loseEntries(rnd *rand.Rand, f func()) {
 		undo:  w.separate(others, quorum, true, true).undo,
 	})
 	p.mu.Lock()
-	p.forgetful = forgetful
+	p.forgetful, p.recoveredAt = forgetful, time.Time{}
 	p.mu.Unlock()
 	w.log.Info("entries from here on are lost", "server", forgetful)
 

@@ -55,6 +55,7 @@ func (w *room) mayLoseDisks() bool {
 func (w *room) loseDisks(s step, survivor string, lost []string, backup []byte) {
 	w.log.Info("disks lost", "servers", lost)
 	w.power.noteLoss()
+	w.power.noteRecovery(time.Time{})
 	for _, name := range lost {
 		if s.rnd.IntN(2) == 0 {
 			w.powerOff(name, upTo(s.rnd, 5000))
@@ -65,8 +66,9 @@ func (w *room) loseDisks(s step, survivor string, lost []string, backup []byte) 
 	w.expect("the recovery", func() string { return w.recoverFrom(survivor, lost, backup) })
 
 	recovered := time.Now()
+	w.power.noteRecovery(recovered)
 	w.running.Go(func() {
-		for !w.isCalmSince(recovered) && timing.Sleep(w.ctx, 100*ms) { // the recovery may fence any boot until then
+		for !w.isCalmSince(recovered) && timing.Sleep(w.ctx, 100*ms) { // the recovery may fence any boot without a login until then
 			w.power.noteLoss()
 		}
 	})

@@ -46,6 +46,7 @@ type room struct {
 	power    power
 	defects  defects
 	harm     harm
+	election election
 	apps     apps
 	callers  callers
 	operator operator
@@ -60,6 +61,7 @@ func newRoom(s *simulation, l layout) *room {
 		opt.Agent, opt.Fencer = fence.WatchdogAgent, s.guard
 	}
 	s.downtime, s.retryPause = 200, 500*time.Millisecond // most of the CPU time goes into new connections
+	s.onSignal = w.noteKill
 	s.exitTime, s.searchTime = upTo(s.seed.Rand("exit"), 50), l.searchTime
 	if l.lastingCallers { // their jobs are judged by the real clock, by which a proof of life must never be old
 		s.clockAhead = 20 * 365 * 24 * time.Hour
@@ -82,7 +84,10 @@ func newRoom(s *simulation, l layout) *room {
 		c.Edit(w.withoutSpare)
 		w.power.retired = true
 	}
-	c.Power.PowerOff = func(name string) { w.fence(name, "the servers") }
+	c.Power.PowerOff = func(name string) {
+		w.checkOrderly(name)
+		w.fence(name, "the servers")
+	}
 	return w
 }
 
@@ -105,6 +110,7 @@ func (w *room) play(steps []step) {
 	if len(w.servers) > 1 {
 		time.Sleep(recordTime)
 	}
+	w.harm.steadyTerm.Store(w.cluster.Server(w.cluster.AwaitMaster(time.Minute)).Status().Term)
 	var last []step
 	if n := len(steps) - 1; n >= 0 && steps[n].last {
 		steps, last = steps[:n], steps[n:]
@@ -141,6 +147,7 @@ func (w *room) play(steps []step) {
 	w.expect("the end of all locks and jobs", w.unusedState) // before a logout can hide one
 	w.expect("the callers to clean up", w.leftByCallers)
 	w.expect("the end of all sessions of applications", w.leftover)
+	w.expect("the reports of killed jobs", w.unreportedKill)
 	w.expect("the replacement of a disk", w.unreplacedDisk)
 	w.expect("equal replicas", w.unequalReplica)
 	w.expect("a true status", w.falseStatus)

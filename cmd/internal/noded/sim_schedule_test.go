@@ -237,6 +237,9 @@ func drawSteps(rnd *rand.Rand, nodes []string, minority int) []step {
 		steps = slices.Concat(steps, []step{last})
 	}
 	for i, s := range steps {
+		if strings.HasPrefix(s.node, "lk") && s.choices%3 == 0 { // so that faults of a node meet those of its own lock server
+			steps[i].at = s.node
+		}
 		if limit, has := longestDelays[s.what]; has {
 			steps[i].delay = anyOrder(rnd, 20*time.Millisecond, limit)
 		}

@@ -54,6 +54,8 @@ type simulation struct {
 	// exitTime is how long a process outlives SIGKILL, and searchTime how long a search of all processes takes.
 	exitTime, searchTime time.Duration
 	pids                 atomic.Int64
+	// onSignal is called when a node daemon signals a simulated process. It may be nil.
+	onSignal func(*machine, *simulated)
 	// clockAhead is added to the time since each boot.
 	clockAhead time.Duration
 

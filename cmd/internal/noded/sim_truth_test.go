@@ -39,7 +39,60 @@ var (
 	fenceDenial = regexp.MustCompile(`without a fence|no fence|no machine is fenced|nothing is expired or fenced`)
 )
 
+var (
+	// networkDefects include "", which is the partition of loseEntries.
+	networkDefects = []string{
+		"", "cut off", "one link cut", "partition", "Raft port closed", "client port closed", "links delayed", "large packets dropped",
+		"new connections blocked", "daemons paused",
+	}
+	fenceDefects = []string{"no fence route", "fence device faulty", "fence acts late"}
+	slowWrites   = []string{"disks slow", "disk hangs", "disk fails"} // a write that fails is repeated for some seconds
+	fullDisks    = []string{"disk full", "all disks full"}
+)
+
+// causes has the problems that are false unless one of some defects has occurred. No step causes those that have none.
+var causes = map[diagnosis.Kind][]string{
+	diagnosis.KindClientPort:        networkDefects,
+	diagnosis.KindPathDown:          networkDefects,
+	diagnosis.KindNodeConnections:   networkDefects,
+	diagnosis.KindDiskLow:           fullDisks,
+	diagnosis.KindDiskFull:          fullDisks,
+	diagnosis.KindFullQuorum:        fullDisks,
+	diagnosis.KindFenceDevice:       fenceDefects,
+	diagnosis.KindFenceNotRedundant: fenceDefects,
+	diagnosis.KindPowerOnFailed:     fenceDefects,
+	diagnosis.KindNodeSettings:      {"settings file faulty"},
+	diagnosis.KindStatesDiffer:      nil,
+	diagnosis.KindUnknown:           nil,
+	diagnosis.KindFenceIneffective:  nil,
+	diagnosis.KindSharedOutlet:      nil,
+	diagnosis.KindServerAddress:     nil,
+	diagnosis.KindServerSettings:    nil,
+	diagnosis.KindNodeRunDirectory:  nil,
+}
+
+// causesOfDelay is the same for measurements, which a failover can raise for a moment.
+var causesOfDelay = map[diagnosis.Kind][]string{
+	diagnosis.KindNetworkSlow: networkDefects,
+	diagnosis.KindDiskSlow:    slowWrites,
+	diagnosis.KindNodeSlow:    slices.Concat(networkDefects, slowWrites),
+}
+
+func (w *room) lacksCause(p diagnosis.Problem, causes map[diagnosis.Kind][]string) bool {
+	kinds, needsCause := causes[p.Kind]
+	return needsCause && !w.defects.haveIncluded(kinds...)
+}
+
 var untruths = []untruth{
+	{"a part is defective that is not", 0, func(w *room, _ overview, p diagnosis.Problem) bool {
+		isOfDeadServer := func(name string) bool { return w.cluster.Server(name) == nil && strings.Contains(p.What, name) }
+		if p.Kind == diagnosis.KindClientPort && slices.ContainsFunc(w.servers, isOfDeadServer) { // the master has not missed it yet
+			return false
+		}
+		return w.lacksCause(p, causes)
+	}},
+	{"a part is slow that is not", 30 * time.Second, func(w *room, _ overview, p diagnosis.Problem) bool { return w.lacksCause(p, causesOfDelay) }},
+	{"the lock servers disagree", 20 * time.Second, func(_ *room, _ overview, p diagnosis.Problem) bool { return p.Kind == diagnosis.KindContradiction }},
 	{"the election is brief", 45 * time.Second, func(_ *room, r overview, p diagnosis.Problem) bool {
 		return !r.hasMaster && p.Kind == diagnosis.KindElection && p.Level == diagnosis.Handled
 	}},
@@ -131,6 +184,9 @@ func (w *room) misnamedMachine() string {
 			return fmt.Sprintf("%s has the defect %q, and the status says %s", d.at[0], d.what, text)
 		}
 	}
+	if wrong := w.misleadingHeadline(problems); wrong != "" {
+		return wrong
+	}
 	if !w.defects.areAmong(localDefects...) || w.upgrades {
 		return ""
 	}
@@ -141,6 +197,18 @@ func (w *room) misnamedMachine() string {
 		if p.Kind != diagnosis.KindNoReplay && slices.ContainsFunc(w.all, isBlamed) {
 			return fmt.Sprintf("a sound machine is named in %v", p)
 		}
+	}
+	return ""
+}
+
+// misleadingHeadline returns the first problem if that blames a sound lock server, although the only defect keeps all connections from another.
+func (w *room) misleadingHeadline(problems []diagnosis.Problem) string {
+	all := w.defects.list()
+	if len(all) != 1 || !w.defects.areAmong("client port closed", "new connections blocked", "large packets dropped") || all[0].flaps || len(problems) == 0 {
+		return ""
+	}
+	if p := problems[0]; p.Kind == diagnosis.KindClientPort && !strings.Contains(p.What, all[0].at[0]) {
+		return fmt.Sprintf("%s has the defect %q, and the headline is %v", all[0].at[0], all[0].what, p)
 	}
 	return ""
 }

@@ -1,0 +1,54 @@
+//go:build e2e
+
+package noded
+
+import (
+	"slices"
+	"time"
+
+	"lock_gulmd/server"
+)
+
+// slowElection is by how much safety.md lets a very slow disk, or one of four servers that keeps restarting, delay an election.
+const slowElection = 80 * time.Second
+
+// election is what checkElection knows. Only keepPowered uses it.
+type election struct {
+	// soundSince has since when each process of a lock server has been running without a defect.
+	soundSince map[*server.Server]time.Time
+	// masterAt is the last time with a master.
+	masterAt time.Time
+}
+
+// checkElection fails the test if a sound majority elects no master in time, whatever the other lock servers do.
+func (w *room) checkElection() {
+	e, now := &w.election, time.Now()
+	sound := map[*server.Server]time.Time{}
+	for _, name := range w.servers {
+		if s := w.cluster.Server(name); s != nil && !w.defects.has(name) {
+			if sound[s] = e.soundSince[s]; sound[s].IsZero() {
+				sound[s] = now
+			}
+		}
+	}
+	e.soundSince = sound
+	isRebuilt := !w.power.isHonest() || locked(&w.power.mu, func() bool { return w.power.renewed }) // then a majority may not suffice
+	if w.cluster.Master() != "" || isRebuilt || locked(&w.defects.mu, func() bool { return now.Before(w.defects.settled) }) {
+		e.masterAt = now
+		return
+	}
+
+	limit := 2*w.longestExpiry() + 6*time.Second // the wait after possible log loss, and the head start of a server with a longer log
+	voidsJumps := len(w.servers) == 4 && w.defects.include("server keeps crashing", "machine keeps rebooting", "disk fails")
+	if w.defects.include("disks slow", "disk hangs") || voidsJumps {
+		limit += slowElection
+	}
+	isAble := func(name string) bool {
+		since, isSound := sound[w.cluster.Server(name)]
+		return isSound && now.Sub(since) > limit
+	}
+	able := slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool { return !isAble(name) })
+	if len(able) > len(w.servers)/2 && now.Sub(e.masterAt) > limit {
+		w.stuck("%v have been sound for %v, and have elected no master", able, limit)
+	}
+}

@@ -1,0 +1,68 @@
+//go:build e2e
+
+package noded
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"lock_gulmd/cmd/internal/noded/programs"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/timing"
+)
+
+// damageFileStep cuts off a file that a node daemon has left to its successor, and then starts that. The damage may cost the machine,
+// but must not lead to a second writer.
+func (w *room) damageFileStep(s step) bool {
+	m := w.live(s.node)
+	if m == nil || !w.power.mayCut(s.node) || w.power.hasUnknown() {
+		return false
+	}
+	m.keptDown.Add(1)
+	defer m.keptDown.Add(-1)
+	m.killDaemon()
+
+	pattern := oneOf(s.rnd, "programs/*", "programs/*", "programs/*", "killed/*", "servers", "login", "../"+filepath.Base(recordDirOf(m.runDir))+"/*")
+	paths, _ := filepath.Glob(filepath.Join(m.runDir, pattern))
+	if len(paths) == 0 {
+		return false
+	}
+	slices.SortFunc(paths, func(a, b string) int { return m.pidIn(a) - m.pidIn(b) }) // the names of records are random
+	path := oneOf(s.rnd, paths...)
+	data, err := os.ReadFile(path)
+	if err != nil { // the goroutines of the daemon outlive it
+		return false
+	}
+	w.log.Info("file damaged", "path", path)
+	w.excuse(m.name)
+	pid := m.pidIn(path)
+	m.mu.Lock()
+	m.damaged[filepath.Base(path)] = pid
+	m.mu.Unlock()
+	if pid != 0 {
+		w.running.Go(func() { w.expireForDamage(m, m.incarnation.Load()) })
+	}
+	return smallfile.Replace(path, data[:len(data)/2]) == nil
+}
+
+// expireForDamage follows nodes.md: the locks of an application without a record stay held until its node is expired.
+func (w *room) expireForDamage(m *machine, incarnation uint64) {
+	for timing.Sleep(m.ctx, 10*time.Second) && m.incarnation.Load() == incarnation {
+		req := &gulmv1.ForceExpireRequest{Node: m.name, Operator: "operator", Reason: "damaged record"}
+		_, err := callMaster(w, gulmv1.AdminServiceClient.ForceExpire, req)
+		w.log.Info("operator expires", "machine", m.name, "err", err)
+	}
+}
+
+// pidIn returns the pid in the record of a program, or what it was before its damage; 0 if the file is none.
+func (m *machine) pidIn(path string) int {
+	var r programs.Record
+	if data, err := os.ReadFile(path); err == nil && json.Unmarshal(data, &r) == nil {
+		return r.PID
+	}
+	return locked(&m.mu, func() int { return m.damaged[filepath.Base(path)] })
+}

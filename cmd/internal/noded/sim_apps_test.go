@@ -92,6 +92,8 @@ type app struct {
 	leased bool
 	// untold is the lock of one that listens for callbacks, until the first.
 	untold atomic.Pointer[client.Lock]
+	// orphan is the lock that it leaves to its machine, nil for none.
+	orphan atomic.Pointer[lockName]
 	// held is the lock that acquire has got.
 	held atomic.Pointer[client.Lock]
 	// ask ends when it is to give up its locks. over is closed when it has ended.
@@ -326,6 +328,7 @@ func (w *room) leaveOrphan(u *app) {
 		onEnd, take, adopt = client.ReleaseLocks, client.Persistent, client.AdoptOrphan
 	}
 	u.lock.space = fencedSpace
+	u.orphan.Store(&u.lock)
 	if !u.login(u.ask, onEnd) {
 		return
 	}
@@ -336,7 +339,12 @@ func (w *room) leaveOrphan(u *app) {
 		u.exit()
 		w.write(u)
 	}
-	for m.ctx.Err() == nil && m.mayHaveSession(u.simulated) { // until then the lock is no orphan
+	// The lock is no orphan before the session has ended, and the heir could take that of another program which is still at work.
+	isSibling := func(other *app) bool {
+		l := other.orphan.Load()
+		return other != u && other.machine == m && l != nil && *l == u.lock
+	}
+	for m.ctx.Err() == nil && (m.mayHaveSession(u.simulated) || len(w.appsThat(isSibling)) > 0) {
 		timing.Sleep(m.ctx, 100*time.Millisecond)
 	}
 	if w.live(m.name) != m {

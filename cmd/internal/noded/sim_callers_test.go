@@ -26,6 +26,9 @@ import (
 // callerLock stands in for the lock of a caller, which has many.
 const callerLock = "calls"
 
+// heldRole is in the name of each lock that heldJobsStep takes.
+const heldRole = "held"
+
 // caller is such an application.
 type caller struct {
 	*app
@@ -159,7 +162,7 @@ func (w *room) heldJobsStep(s step) bool {
 	var done atomic.Int32
 	var names []string
 	for range jobs {
-		a := w.newActor(c, "held")
+		a := w.newActor(c, heldRole)
 		a.hasty = true
 		cfg := a.config("RunLocked")
 		names = append(names, cfg.Process)

@@ -4,6 +4,7 @@ package noded
 
 import (
 	"encoding/json"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -65,4 +66,11 @@ func (m *machine) pidIn(path string) int {
 		return r.PID
 	}
 	return locked(&m.mu, func() int { return m.damaged[filepath.Base(path)] })
+}
+
+// hasDamagedRecord reports whether a process belongs to a program whose record is damaged. A killed daemon still signals it: its goroutines
+// go on to delete the files by which its successor would find that process.
+func (m *machine) hasDamagedRecord(pid int) bool {
+	p := m.byPID(pid)
+	return p != nil && locked(&m.mu, func() bool { return slices.Contains(slices.Collect(maps.Values(m.damaged)), p.descriptorOf.PID) })
 }

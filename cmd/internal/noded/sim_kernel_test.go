@@ -156,7 +156,7 @@ func (k daemonKernel) IsAlive(id jobtree.Process) bool {
 }
 
 func (k daemonKernel) Signal(id jobtree.Process, signal unix.Signal) {
-	if k.alive.Err() != nil || !k.IsAlive(id) {
+	if !k.IsAlive(id) || k.alive.Err() != nil && !k.hasDamagedRecord(id.PID) {
 		return
 	}
 	if id.PID < firstPID {

@@ -284,7 +284,7 @@ func (w *room) obey(status *gulmv1.StatusReply) {
 }
 
 // stopBlockedMaster follows limitations.md: a master that can make no connections stays for the sake of its own node, or while a
-// server has rebooted or has not been connected to it since its election. The status must name it, and its stop must end the problem.
+// server has rebooted or has not followed it since its election. The status must name it, and its stop must end the problem.
 func (w *room) stopBlockedMaster(status *gulmv1.StatusReply) {
 	name, since := status.GetServer(), &w.operator.blockedSince
 	isNamed := slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool {
@@ -298,10 +298,10 @@ func (w *room) stopBlockedMaster(status *gulmv1.StatusReply) {
 		return s != nil && s.Status().Doubtful
 	})
 	master := w.cluster.Server(name)
-	hasNeverMet := master != nil && slices.ContainsFunc(master.Status().Peers, func(p replica.PeerStatus) bool {
-		return !p.Self && p.LastContact < 0 && w.cluster.Server(p.Name) != nil
+	hasNeverFollowed := master != nil && slices.ContainsFunc(master.Status().Peers, func(p replica.PeerStatus) bool {
+		return !p.Self && !p.Counts && w.cluster.Server(p.Name) != nil
 	})
-	mayStay := lacksVote || hasNeverMet || w.isLoggedIn(name)
+	mayStay := lacksVote || hasNeverFollowed || w.isLoggedIn(name)
 	switch {
 	case !isNamed || !isBlocked || !mayStay:
 		*since = time.Time{}
@@ -492,7 +492,8 @@ func explains(status *gulmv1.StatusReply, n *gulmv1.Node) bool {
 }
 
 // keptFor returns something that the servers keep for a node, "" for nothing. Locks that wait for the replay of a journal do not
-// count: the status asks for a mount, which the end of the schedule makes. Nor do those under a long lease.
+// count: the status asks for a mount, which the end of the schedule makes. Nor do those under a long lease, or the long holds
+// that outlast their machine with leases only.
 func (w *room) keptFor(status *gulmv1.StatusReply, n *gulmv1.Node) string {
 	if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN {
 		return "its login"
@@ -505,7 +506,8 @@ func (w *room) keptFor(status *gulmv1.StatusReply, n *gulmv1.Node) string {
 	for _, part := range listing {
 		for _, r := range part.GetResources() {
 			awaitsReplay := r.GetLockspace() == mountedSpace && len(status.GetDirtyJournals()) > 0
-			if awaitsReplay || r.GetLockspace() == longSpace {
+			isHeld := w.leasesOnly && strings.Contains(string(r.GetName()), heldRole)
+			if awaitsReplay || isHeld || r.GetLockspace() == longSpace {
 				continue
 			}
 			for _, l := range r.GetLocks() {

@@ -144,6 +144,9 @@ func (w *room) checkBlame(m *machine, what string) {
 	// Until its login, the servers cannot tell a new boot from the one that has failed.
 	mayBeUnheard := m.incarnation.Load() == 0 &&
 		(w.distrustsReboots || w.mayBeSlow() || w.defects.has(m.name) || min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*w.expiry())
+	if what == "switched off by the servers" && !p.lostAt.IsZero() && w.defects.haveIncluded("fence acts late") { // the servers may have forgotten the command
+		return
+	}
 	hasJoinedRecovery := !p.recoveredAt.IsZero() && m.firstLoginAt.Load() > p.recoveredAt.UnixNano()
 	if p.forgetful == "" && (m.booted.After(p.lostAt) || hasJoinedRecovery) && !p.faulty[m] && !mayBeUnheard {
 		p.faulty[m] = true // once is enough

@@ -39,8 +39,8 @@ func (w *room) checkElection() {
 	}
 
 	limit := 2*w.longestExpiry() + 6*time.Second // the wait after possible log loss, and the head start of a server with a longer log
-	voidsJumps := len(w.servers) == 4 && w.defects.include("server keeps crashing", "machine keeps rebooting", "disk fails")
-	if w.defects.include("disks slow", "disk hangs") || voidsJumps {
+	voidsJumps := len(w.servers) == 4 && w.defects.include("server keeps crashing", "machine keeps rebooting")
+	if w.defects.haveIncluded(slowWrites...) || voidsJumps {
 		limit += slowElection
 	}
 	isAble := func(name string) bool {

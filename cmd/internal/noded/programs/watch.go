@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -109,7 +110,7 @@ func (p *Programs) AwaitExpiry(ctx context.Context) {
 	var needed time.Duration
 	p.mu.Lock()
 	for _, r := range p.byID {
-		needed = max(needed, r.FailsAfter)
+		needed = cmp.Or(needed, r.FailsAfter)
 	}
 	p.mu.Unlock()
 	left := needed - p.readSilence().lasts

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -80,6 +81,7 @@ func TestAwaitExpiry_OnlyAfterARecordedFailure(t *testing.T) {
 		"silent for long":   {next: restartedKernel{silence: time.Hour, known: true}},
 		"unknown silence":   {},
 		"shutting down now": {next: restartedKernel{endingKernel{shutsDown: true}, time.Second, true}},
+		"clock behind":      {endedAtShutdown: true, next: restartedKernel{silence: -time.Second, known: true}},
 		"not failed":        {endedAtShutdown: true, next: restartedKernel{silence: time.Second, known: true}},
 	} {
 		dir := proctest.MemoryDir(t)
@@ -94,12 +96,16 @@ func TestAwaitExpiry_OnlyAfterARecordedFailure(t *testing.T) {
 			time.Sleep(time.Second)
 			first.Close()
 
-			next, err := Open(dir, willingServers{}, c.next, d.log)
+			var log strings.Builder
+			next, err := Open(dir, willingServers{}, c.next, slog.New(slog.NewTextHandler(&log, nil)))
 			d.must(err)
 			defer next.Close()
 			began := time.Now()
 			if next.AwaitExpiry(t.Context()); time.Since(began) != c.want {
 				t.Errorf("%s: the login has waited %v, want %v", name, time.Since(began), c.want)
+			}
+			if strings.Contains(log.String(), "login waits") != (c.want > 0) {
+				t.Errorf("%s: the log has %q", name, log.String())
 			}
 		})
 	}

@@ -144,7 +144,8 @@ func (w *room) checkBlame(m *machine, what string) {
 	// Until its login, the servers cannot tell a new boot from the one that has failed.
 	mayBeUnheard := m.incarnation.Load() == 0 &&
 		(w.distrustsReboots || w.mayBeSlow() || w.defects.has(m.name) || min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*w.expiry())
-	if what == "switched off by the servers" && !p.lostAt.IsZero() && w.defects.haveIncluded("fence acts late") { // the servers may have forgotten the command
+	mayBeForgotten := time.Since(p.lostAt) < longestFenceDelay && w.defects.haveIncluded("fence acts late")
+	if what == "switched off by the servers" && mayBeForgotten { // see the lost entries in safety.md
 		return
 	}
 	hasJoinedRecovery := !p.recoveredAt.IsZero() && m.firstLoginAt.Load() > p.recoveredAt.UnixNano()
@@ -191,13 +192,17 @@ func (w *room) resetByWatchdog(m *machine) {
 
 // expect fails the test unless a check stops complaining.
 func (w *room) expect(what string, complaint func() string) {
+	limit := deckLimit
+	if w.lastingCallers { // no machine has failed
+		limit = 40 * time.Second
+	}
 	for began := time.Now(); !w.isBroken(); time.Sleep(min(time.Since(began)+100*time.Millisecond, 5*time.Second)) {
 		wrong := complaint()
 		if wrong == "" {
 			return
 		}
-		if time.Since(began) > deckLimit {
-			w.stuck("waited %v in vain for %s: %s", deckLimit, what, wrong)
+		if time.Since(began) > limit {
+			w.stuck("waited %v in vain for %s: %s", limit, what, wrong)
 		}
 	}
 }
@@ -229,7 +234,11 @@ func (w *room) leftover() (left string) {
 		if m == nil || w.defects.has(name) {
 			continue
 		}
-		if run := m.serving(); run != nil && len(run.programs.List()) > 0 {
+		run := m.serving()
+		if run == nil && w.lastingCallers {
+			return name + " has no node daemon"
+		}
+		if run != nil && len(run.programs.List()) > 0 {
 			return fmt.Sprintf("the daemon of %s has %v", name, run.programs.List())
 		}
 		files, _ := filepath.Glob(filepath.Join(m.runDir, "*", "*"))
@@ -284,7 +293,8 @@ func (w *room) unusedState() (left string) {
 	master.View(func(st *state.State) {
 		c, jobs := st.Locks().Counts(), st.Jobs()
 		holds, _ := st.Holds()
-		if len(st.Retained().All()) == 0 && c.Locks+c.Ranges.Ranges+c.Ranges.Waiting+len(jobs)+holds > 0 {
+		mayBeRetained := len(st.Retained().All()) > 0 && !w.lastingCallers
+		if !mayBeRetained && c.Locks+c.Ranges.Ranges+c.Ranges.Waiting+len(jobs)+holds > 0 {
 			left = fmt.Sprintf("%+v, the jobs %v and %d minimum holds", c, jobs, holds)
 		}
 	})

@@ -346,12 +346,15 @@ func (w *room) breakFenceDevice(s step) *defect {
 	return w.misbehave(s, b)
 }
 
+// longestFenceDelay bounds how late delayFenceDevice lets a command take effect.
+const longestFenceDelay = 15 * time.Second
+
 // delayFenceDevice lets the commands for an outlet take effect although their agent was ended.
 func (w *room) delayFenceDevice(s step) *defect {
 	if !w.hasSwitch() {
 		return nil
 	}
-	delay := anyOrder(s.rnd, time.Second, 15*time.Second)
+	delay := anyOrder(s.rnd, time.Second, longestFenceDelay)
 	return w.misbehave(s, sim.Behaviour{Delay: delay, Late: true, Lands: true, OnDelay: oneOf(s.rnd, 0, delay), OnFails: s.rnd.IntN(4) == 0})
 }
 

@@ -147,6 +147,7 @@ func (w *room) play(steps []step) {
 	w.expect("the end of all locks and jobs", w.unusedState) // before a logout can hide one
 	w.expect("the callers to clean up", w.leftByCallers)
 	w.expect("the end of all sessions of applications", w.leftover)
+	w.expect("the end of what the last sessions have left", w.unusedState)
 	w.expect("the reports of killed jobs", w.unreportedKill)
 	w.expect("the replacement of a disk", w.unreplacedDisk)
 	w.expect("equal replicas", w.unequalReplica)

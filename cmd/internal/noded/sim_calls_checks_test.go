@@ -35,11 +35,10 @@ func (a *actor) violated(rule, format string, args ...any) {
 // returned checks and counts a call that has just returned.
 func (a *actor) returned(what string, due time.Time, err error) {
 	a.log.Info("call returned", "actor", a.name, "what", what, "login", a.calls, "err", err)
-	limit := nearDeadline
-	if a.defects.haveIncluded("disks slow", "links delayed") { // the library's timeouts grow with the latency
-		limit += logoutExtra
+	if resumed := a.host.resumedAt.Load(); resumed != nil { // a stopped process cannot return
+		due = laterOf(due, *resumed)
 	}
-	if late := time.Since(due); late > limit {
+	if late := time.Since(due); late > nearDeadline {
 		a.violated(what+" returns near its deadline", "%s is %v late: %v", a.name, late, err)
 	}
 	if err != nil {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -28,6 +29,8 @@ type simulated struct {
 	// outlive it.
 	host, work *gulmtest.Host
 	ended      chan struct{}
+	// resumedAt is when it last continued after a stop, nil if it never has.
+	resumedAt atomic.Pointer[time.Time]
 
 	// The machine's mu guards the rest.
 
@@ -101,6 +104,7 @@ func (p *simulated) pause() {
 }
 
 func (p *simulated) resume() {
+	p.resumedAt.Store(new(time.Now()))
 	p.work.Resume()
 	p.host.Resume()
 }

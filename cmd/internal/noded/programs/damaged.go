@@ -27,7 +27,7 @@ func (p *Programs) killUnrecorded() {
 	for _, f := range families {
 		if lost := (&Record{LoginID: f.Name(), Name: "unknown"}); p.byID[lost.LoginID] == nil {
 			p.Log.Error("record of an application is damaged", "file", filepath.Join(p.dir, RecordDir, lost.LoginID),
-				"remedy", "its locks stay held until this node is expired with gulm_tool expire")
+				"remedy", "to release its locks, stop the other applications and run gulm_tool expire --reason TEXT NODE")
 			all = append(all, lost)
 		}
 	}

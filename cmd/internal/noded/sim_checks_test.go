@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -241,12 +242,6 @@ func (w *room) leftover() (left string) {
 		if run != nil && len(run.programs.List()) > 0 {
 			return fmt.Sprintf("the daemon of %s has %v", name, run.programs.List())
 		}
-		files, _ := filepath.Glob(filepath.Join(m.runDir, "*", "*"))
-		for _, path := range files {
-			if filepath.Base(filepath.Dir(path)) != "positions" {
-				return path
-			}
-		}
 	}
 	master := w.cluster.Server(w.cluster.Master())
 	if master == nil {
@@ -260,6 +255,24 @@ func (w *room) leftover() (left string) {
 		}
 	})
 	return left
+}
+
+// leftFile names a file of an application in the run directory of a sound node.
+func (w *room) leftFile() string {
+	for _, name := range w.nodes {
+		m := w.live(name)
+		if m == nil || w.defects.has(name) {
+			continue
+		}
+		files, _ := filepath.Glob(filepath.Join(m.runDir, "*", "*"))
+		for _, path := range files {
+			if filepath.Base(filepath.Dir(path)) != "positions" {
+				content, _ := os.ReadFile(path) // it may be gone
+				return fmt.Sprintf("%s: %.500s", path, content)
+			}
+		}
+	}
+	return ""
 }
 
 // unreportedKill names a program that the daemon of a sound machine has signalled, and of which the servers have no event.

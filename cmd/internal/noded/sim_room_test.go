@@ -148,6 +148,10 @@ func (w *room) play(steps []step) {
 	w.expect("the callers to clean up", w.leftByCallers)
 	w.expect("the end of all sessions of applications", w.leftover)
 	w.expect("the end of what the last sessions have left", w.unusedState)
+	if w.lastingCallers { // the daemon keeps a job for a minute if its command does not start
+		time.Sleep(time.Minute)
+	}
+	w.expect("the removal of all files of applications", w.leftFile)
 	w.expect("the reports of killed jobs", w.unreportedKill)
 	w.expect("the replacement of a disk", w.unreplacedDisk)
 	w.expect("equal replicas", w.unequalReplica)

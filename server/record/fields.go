@@ -8,7 +8,8 @@ import (
 	"unicode/utf8"
 )
 
-// Each of these functions visits the field with that number, whose value is at p.
+// Each of these functions visits the field with that number, whose value is at p. Only a read changes that, so several
+// goroutines may write the same record.
 
 type unsigned interface {
 	~uint8 | ~uint16 | ~uint32 | ~uint64
@@ -22,8 +23,10 @@ type pointer[T any] interface {
 
 // Uint visits an unsigned number.
 func Uint[T unsigned](c *Coder, field uint32, p *T) {
-	if *p != 0 || c.next == field {
+	if c.next == field {
 		*p = number(c, field, *p)
+	} else if *p != 0 {
+		number(c, field, *p)
 	}
 }
 
@@ -33,6 +36,9 @@ func Int[T ~int | ~int32 | ~int64](c *Coder, field uint32, p *T) {
 		return
 	}
 	v := number(c, field, uint64(int64(*p))<<1^uint64(int64(*p)>>63))
+	if !c.reading {
+		return
+	}
 	signed := int64(v>>1) ^ -int64(v&1)
 	*p = T(signed)
 	if int64(*p) != signed {
@@ -47,7 +53,9 @@ func Bool(c *Coder, field uint32, p *bool) {
 		if v > 1 {
 			c.outOfRange(field, v)
 		}
-		*p = v == 1
+		if c.reading {
+			*p = v == 1
+		}
 	}
 }
 

@@ -54,7 +54,12 @@ func (s *Session) Fields(c *record.Coder) {
 	record.Uint(c, 13, &s.Withdrawal)
 	record.Bool(c, 14, &s.KeepsFeeding)
 	record.Uint(c, 15, &s.Job)
+	c.Since(5)
+	record.List(c, 16, &s.Barred)
 }
+
+// Fields lists a login ID.
+func (id *LoginID) Fields(c *record.Coder) { record.Array(c, 1, id[:]) }
 
 // Fields lists what is known of a local program.
 func (p *Program) Fields(c *record.Coder) {

@@ -70,7 +70,7 @@ func (r *Registry) numberOf(node string, want Numbering) (uint32, bool) {
 // (the node is fenced, but an abandoned fence attempt may still take effect), FenceLied (the
 // fence reported that the node lost its power, but its boot ID is the same), StaleIncarnation
 // (another boot of the node, or another machine with its name, is logged in and must expire
-// first), NoSession (the node daemon of the program is not logged in, or the session whose watchdog is
+// first), NoSession (the node daemon of the program is not logged in, the login is barred, or the session whose watchdog is
 // to be replaced has ended) or NodeNumber.
 func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSessions uint64) (Session, reason.Reason) {
 	if !req.valid() || req.Flags.Has(LaterRelease) && r.migrated == 0 {
@@ -88,6 +88,9 @@ func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSession
 	}
 
 	if !r.hasDaemon(&req) || req.WatchdogUse >= WatchdogAlways { // its process may have logged out and disarmed the watchdog
+		return Session{}, reason.NoSession
+	}
+	if r.isBarred(&req) {
 		return Session{}, reason.NoSession
 	}
 	if why := r.checkRoom(req.Node, maxSessions); why != reason.None {

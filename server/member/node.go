@@ -106,6 +106,8 @@ type Session struct {
 	Since int64
 	// Program is set if the node daemon has logged it in.
 	Program Program
+	// Barred are the newest logins of BarLogin, if this is a node daemon. The list is replaced, never changed. Empty below level 5.
+	Barred []LoginID
 }
 
 // Registry knows all nodes and sessions. The zero value is empty and ready.

@@ -10,6 +10,9 @@ const (
 	MaxLockspaceName = 64
 )
 
+// maxBarred is many more than the programs of one machine that log out while a login is on its way.
+const maxBarred = 256
+
 // ProgramEnd says what the end of a program means for its locks. The numbers stand in the log.
 type ProgramEnd uint8
 
@@ -61,6 +64,20 @@ func (r *Registry) Programs(daemon uint64) []uint64 {
 		}
 	}
 	return numbers
+}
+
+// BarLogin keeps a delayed login of a program that has logged out from starting a session. Its node daemon would not know that
+// session, so nothing would end it.
+func (r *Registry) BarLogin(program *Session) {
+	if d := r.session(program.Program.Daemon); d != nil {
+		kept := d.Barred[max(0, len(d.Barred)+1-maxBarred):]
+		d.Barred = slices.Concat(kept, []LoginID{program.LoginID})
+	}
+}
+
+func (r *Registry) isBarred(req *LoginRequest) bool {
+	d := r.session(req.Program.Daemon)
+	return d != nil && slices.Contains(d.Barred, req.LoginID)
 }
 
 // hasDaemon reports whether the node daemon of a login is logged in on the same node and in the

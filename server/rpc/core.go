@@ -197,6 +197,9 @@ func clip(s string) string {
 	return s
 }
 
+// barLevel is the level of state.Logout.BarsLogin.
+const barLevel = 5
+
 // Logout ends a session. It is no error if the session has ended already.
 func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {
 	term := e.cfg.Master.Term()
@@ -224,6 +227,7 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 	}
 
 	logout := state.Logout{Session: found.Number, Shutdown: req.GetShutdown(), Ended: req.GetEnded()}
+	logout.BarsLogin = req.GetLoginUnanswered() && e.cfg.Machine.ClusterLevel() >= barLevel
 	if req.GetHoldMs() > 0 {
 		if err := e.cfg.Master.AddHold(&logout, req.GetHoldMs()); err != nil {
 			return nil, err

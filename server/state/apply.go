@@ -211,6 +211,9 @@ func (s *State) logout(c Logout, stamp int64) Result {
 	if why := s.members.Logout(c.Session, stamp); why != reason.None {
 		return Result{Reason: why}
 	}
+	if c.BarsLogin {
+		s.members.BarLogin(&session)
+	}
 	if n, _ := s.members.Node(session.Node); n.State == member.LoggedOut && !session.Flags.Has(member.Server) {
 		s.note(Event{Kind: NodeLoggedOut, NodeID: member.NodeID{Node: n.Name, Incarnation: n.Incarnation}})
 	}

@@ -88,6 +88,8 @@ type Logout struct {
 	HoldUntil int64
 	// Clock is as in ClockAdvanced, and set with HoldUntil.
 	Clock int64
+	// BarsLogin: a login of this program may still be on its way; see member.Registry.BarLogin.
+	BarsLogin bool
 }
 
 // Fields lists the command.
@@ -98,6 +100,8 @@ func (l *Logout) Fields(c *record.Coder) {
 	c.Since(3)
 	record.Int(c, 4, &l.HoldUntil)
 	record.Int(c, 5, &l.Clock)
+	c.Since(5)
+	record.Bool(c, 6, &l.BarsLogin)
 }
 
 // Expire declares that a node has failed: its locks are retained and its fence is wanted.

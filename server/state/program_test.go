@@ -261,3 +261,24 @@ func TestProgram_IdleNodeEndsAlone(t *testing.T) {
 		t.Errorf("n1 is %v", n.State)
 	}
 }
+
+func TestLogout_BarsADelayedLogin(t *testing.T) {
+	d := newDaemonNode(t)
+	loginOf := func(id int) state.Result {
+		c := login("n1", "boot1", 3)
+		c.LoginID[1], c.LoginID[2] = byte(id), byte(id>>8)
+		c.Program = member.Program{Daemon: d.daemon, PID: 3, User: "root"}
+		return d.apply(c)
+	}
+	const remembered = 256
+	for id := range remembered + 1 {
+		d.apply(state.Logout{Session: loginOf(id).Login.Number, BarsLogin: true})
+	}
+	d.apply(state.Logout{Session: loginOf(1000).Login.Number})
+
+	for id, want := range map[int]reason.Reason{0: reason.None, 1: reason.NoSession, remembered: reason.NoSession, 1000: reason.None} {
+		if got := loginOf(id).Reason; got != want {
+			t.Errorf("login %d: %v, want %v", id, got, want)
+		}
+	}
+}

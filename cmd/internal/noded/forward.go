@@ -193,7 +193,9 @@ func (f *forwarder) AskLogout(ctx context.Context, r *programs.Record, session u
 	}
 	noteOrphans := f.node.WitnessLogout()
 	return f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
-		reply, err := core.Logout(ctx, &gulmv1.LogoutRequest{Session: session, LoginId: id, Ended: ended, Node: f.node.Name(), HoldMs: f.programs.HoldForServers(r)})
+		reply, err := core.Logout(ctx, &gulmv1.LogoutRequest{
+			Session: session, LoginId: id, Ended: ended, Node: f.node.Name(), HoldMs: f.programs.HoldForServers(r), LoginUnanswered: r.LoginUnanswered(),
+		})
 		if err != nil {
 			return err
 		}

@@ -1133,6 +1133,8 @@ type LogoutRequest struct {
 	// For the node daemon: the session lasts until the caller's jobs, and all processes with its lock descriptor, have exited.
 	// The reply does not wait for that.
 	AfterJobs bool `protobuf:"varint,6,opt,name=after_jobs,json=afterJobs,proto3" json:"after_jobs,omitempty"`
+	// From the node daemon: a Login with this login_id is unanswered. From level 5 on it gets NO_SESSION if it arrives later.
+	LoginUnanswered bool `protobuf:"varint,7,opt,name=login_unanswered,json=loginUnanswered,proto3" json:"login_unanswered,omitempty"`
 	// From the node daemon, and only in a leases-only cluster: the rest of a finished job's minimum hold time, for which
 	// the servers retain its locks. MAX_SESSIONS while they keep that many holds.
 	HoldMs        int64        `protobuf:"varint,160,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
@@ -1209,6 +1211,13 @@ func (x *LogoutRequest) GetNode() string {
 func (x *LogoutRequest) GetAfterJobs() bool {
 	if x != nil {
 		return x.AfterJobs
+	}
+	return false
+}
+
+func (x *LogoutRequest) GetLoginUnanswered() bool {
+	if x != nil {
+		return x.LoginUnanswered
 	}
 	return false
 }
@@ -2523,7 +2532,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"no_orphans\x18\v \x01(\bR\tnoOrphans\x12)\n" +
 	"\x10cluster_lease_ms\x18\xa0\x01 \x01(\x03R\x0eclusterLeaseMs\x121\n" +
-	"\bposition\x18\xaa\x01 \x01(\v2\x14.gulm.v1.LogPositionR\bposition\"\xf4\x01\n" +
+	"\bposition\x18\xaa\x01 \x01(\v2\x14.gulm.v1.LogPositionR\bposition\"\x9f\x02\n" +
 	"\rLogoutRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x1a\n" +
@@ -2531,7 +2540,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x05ended\x18\x04 \x01(\bR\x05ended\x12\x12\n" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x1d\n" +
 	"\n" +
-	"after_jobs\x18\x06 \x01(\bR\tafterJobs\x12\x18\n" +
+	"after_jobs\x18\x06 \x01(\bR\tafterJobs\x12)\n" +
+	"\x10login_unanswered\x18\a \x01(\bR\x0floginUnanswered\x12\x18\n" +
 	"\ahold_ms\x18\xa0\x01 \x01(\x03R\x06holdMs\x12/\n" +
 	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\"_\n" +
 	"\vLogoutReply\x12\x1d\n" +

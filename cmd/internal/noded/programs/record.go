@@ -52,10 +52,12 @@ type Record struct {
 	Terms  JobTerms `json:"terms,omitzero"`
 	Ending ending   `json:"ending,omitzero"`
 
-	// calling is full during calls to the servers, so that no late login follows the logout.
+	// calling is full during calls to the servers, so that no login is sent after the logout.
 	calling chan struct{}
 	// over: the servers have no session for it, and no call may start one. Only the owner of calling uses it.
 	over bool
+	// unanswered: a login may still reach the servers. Only the owner of calling uses it.
+	unanswered bool
 	// unconfirmed passes the error of an attempt to end the session to a logout that waits at that moment.
 	unconfirmed chan error
 	// forgotten ends the watcher, and unwatched is closed then.
@@ -95,6 +97,9 @@ func (r *Record) beginCall(ctx context.Context) error {
 
 func (r *Record) endCall() { <-r.calling }
 
+// LoginUnanswered reports whether the logout could overtake a login. It is for Servers.AskLogout.
+func (r *Record) LoginUnanswered() bool { return r.unanswered }
+
 func (r *Record) process() proc.Process {
 	return proc.Process{PID: r.PID, UID: r.UID, Started: r.Started}
 }
@@ -117,6 +122,7 @@ func (p *Programs) load() error {
 		if err != nil || json.Unmarshal(data, r) != nil || r.LoginID != f.Name() {
 			continue // a file that was being written: the servers were not asked yet. For a damaged one see killUnrecorded
 		}
+		r.unanswered = true // that process may have ended during a call
 		p.byID[r.LoginID] = r
 	}
 	return nil

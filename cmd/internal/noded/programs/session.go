@@ -19,7 +19,7 @@ func (p *Programs) LogIn(ctx context.Context, r *Record, admit func() error) (*g
 	if r.over || p.hasLoggedOut(r) {
 		return nil, ErrLoggedOut
 	}
-	reply, err := p.servers.AskLogin(context.WithoutCancel(ctx), r) // a call that ended with the program's could still reach the servers after the logout
+	reply, err := p.askLogin(context.WithoutCancel(ctx), r) // a call that ended with the program's would be unanswered
 	if err != nil {
 		if r.Session == 0 && isFinal(err) {
 			r.over = true
@@ -34,6 +34,14 @@ func (p *Programs) LogIn(ctx context.Context, r *Record, admit func() error) (*g
 		}
 	}
 	return reply, p.loggedIn(r, reply.GetSession())
+}
+
+func (p *Programs) askLogin(ctx context.Context, r *Record) (*gulmv1.LoginReply, error) {
+	reply, err := p.servers.AskLogin(ctx, r)
+	if err != nil && !isFinal(err) {
+		r.unanswered = true
+	}
+	return reply, err
 }
 
 // isFinal reports whether the servers have refused a login, so that there is no session.
@@ -83,7 +91,7 @@ func (p *Programs) EndSession(ctx context.Context, r *Record) error {
 func (p *Programs) logout(ctx context.Context, r *Record, ended bool) error {
 	session := r.Session
 	if session == 0 { // the servers may have logged it in without an answer
-		reply, err := p.servers.AskLogin(ctx, r)
+		reply, err := p.askLogin(ctx, r)
 		if err != nil {
 			if isFinal(err) {
 				return nil

@@ -28,11 +28,8 @@ type ballots struct {
 	awaited []string // the servers that the last election had to wait for
 	until   time.Time
 	planned time.Time // when plan, awaited and until were set
-	// gaveWay is when this server began to give way to one that refuses it. It is void once a master was confirmed since.
-	gaveWay time.Time
-	// rounds counts the pre-votes that have followed a stall since a master was confirmed at roundsSince.
-	rounds      int
-	roundsSince time.Time
+
+	interregnum interregnum // see inInterregnum
 }
 
 // plan is how an election can be won.
@@ -66,7 +63,7 @@ type ballot struct {
 	won     bool
 	plan    plan
 	jump    uint64 // raft must go on in this term first
-	round   int    // its number among ballots.rounds, 0 if it is not counted
+	round   int    // its number among interregnum.rounds, 0 if it is not counted
 }
 
 // vote is one server's answer.
@@ -113,6 +110,9 @@ func (s *ballots) join(request any, p plan, pre bool, others []Peer, voters int)
 		}
 		s.open[request] = b
 		time.AfterFunc(max(s.cfg.ElectionTimeout/2, s.pace.Allowed()/2, s.pace.ForVotes())+s.pace.RoundTrips(FirstRequest), b.expire)
+		if len(p.granters) > 0 {
+			time.AfterFunc(s.cfg.ElectionTimeout, b.noteLate)
+		}
 	}
 
 	if b.calls++; b.calls >= len(b.others) {
@@ -255,28 +255,13 @@ func (b *ballot) prefersComplete(last bool) bool {
 	return stalled && b.round <= stallRounds && (hasDoubtful || !last)
 }
 
-// stallRounds is how many pre-votes of a candidate may delay a trusted majority between two masters. The first one may end in
-// a jump. Without a limit, a doubtful server that grants pre-votes but cannot vote would prevent every election.
-const stallRounds = 2
-
-func (s *ballots) nextRound() int {
-	confirmed := s.standing.lastConfirmed()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.roundsSince.Equal(confirmed) {
-		s.rounds, s.roundsSince = 0, confirmed
-	}
-	s.rounds++
-	return s.rounds
-}
-
 // countPreVote finds out how the election can be won.
 func (b *ballot) countPreVote(last bool) (won, done bool) {
 	if b.majority() && !b.prefersComplete(last) {
 		b.ballots.setPlan(b.plan, nil, time.Time{})
 		return true, true
 	}
-	if !last {
+	if !b.leaveOutLate(last) && !last {
 		return false, false
 	}
 	// A ballot that has waited for a silent server may end after the election. Its jump would depose the winner.
@@ -352,21 +337,6 @@ func (b *ballot) untilExpired() time.Duration {
 		silent = min(silent, b.answers[name].note.Silent)
 	}
 	return b.ballots.cfg.Expiry() - silent
-}
-
-// headStart is for how many election timeouts a candidate gives way. Another server stands within two.
-const headStart = 3
-
-// giveWay returns how much longer this server leaves the election to one that has refused it, and may have a longer log.
-// That one may be unable to open connections, so it gets one head start between two masters.
-func (s *ballots) giveWay() time.Duration {
-	confirmed := s.standing.lastConfirmed()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.gaveWay.Before(confirmed) {
-		s.gaveWay = time.Now()
-	}
-	return headStart*max(s.cfg.ElectionTimeout, s.pace.Allowed()) + s.pace.Succession() - time.Since(s.gaveWay)
 }
 
 // setPlan records how the next election can be won, if it can, and which servers it waits

@@ -1,0 +1,94 @@
+package election
+
+import (
+	"maps"
+	"slices"
+	"time"
+)
+
+// interregnum is what this server remembers of its candidacies since it last confirmed a master. It bounds each delay that another
+// server can cause.
+type interregnum struct {
+	// began is the time of that confirmation.
+	began time.Time
+	// gaveWay is when this server began to give way to one that refuses it, zero before.
+	gaveWay time.Time
+	// rounds counts the pre-votes that have followed a stall.
+	rounds int
+	// late has the servers that have granted a pre-vote, and then have kept the vote waiting.
+	late map[string]bool
+}
+
+// inInterregnum calls f with the present one.
+func (s *ballots) inInterregnum(f func(*interregnum)) {
+	confirmed := s.standing.lastConfirmed()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.interregnum.late == nil || !s.interregnum.began.Equal(confirmed) {
+		s.interregnum = interregnum{began: confirmed, late: map[string]bool{}}
+	}
+	f(&s.interregnum)
+}
+
+// stallRounds is how many pre-votes of a candidate may delay a trusted majority between two masters. The first one may end in
+// a jump. Without a limit, a doubtful server that grants pre-votes but cannot vote would prevent every election.
+const stallRounds = 2
+
+func (s *ballots) nextRound() (round int) {
+	s.inInterregnum(func(i *interregnum) {
+		i.rounds++
+		round = i.rounds
+	})
+	return round
+}
+
+// headStart is for how many election timeouts a candidate gives way. Another server stands within two.
+const headStart = 3
+
+// giveWay returns how much longer this server leaves the election to one that has refused it, and may have a longer log.
+// That one may be unable to open connections, so it gets one head start between two masters.
+func (s *ballots) giveWay() time.Duration {
+	var given time.Duration
+	s.inInterregnum(func(i *interregnum) {
+		if i.gaveWay.IsZero() {
+			i.gaveWay = time.Now()
+		}
+		given = time.Since(i.gaveWay)
+	})
+	return headStart*max(s.cfg.ElectionTimeout, s.pace.Allowed()) + s.pace.Succession() - given
+}
+
+// noteLate records whose vote is still missing. The other voters may stand themselves by now.
+func (b *ballot) noteLate() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.ballots.inInterregnum(func(i *interregnum) {
+		for name := range b.plan.granters {
+			if _, answered := b.answers[name]; !answered {
+				i.late[name] = true
+			}
+		}
+	})
+}
+
+// leaveOutLate takes the late servers for absent, if all others have answered or last is set, and can elect without them. Otherwise
+// a slow disk would be worse than a dead one: each election would wait for its vote until the next had begun. It reports whether
+// it has done so. The caller holds mu.
+func (b *ballot) leaveOutLate(last bool) bool {
+	var late map[string]bool
+	b.ballots.inInterregnum(func(i *interregnum) { late = maps.Clone(i.late) })
+	isAwaited := func(name string) bool {
+		_, answered := b.answers[name]
+		return !answered && !b.gone[name] && !late[name]
+	}
+	if len(late) == 0 || !last && slices.ContainsFunc(b.others, isAwaited) {
+		return false
+	}
+	all := maps.Clone(b.answers)
+	maps.DeleteFunc(b.answers, func(name string, v vote) bool { return v.granted && late[name] })
+	if !b.knowServers() {
+		b.answers = all
+		return false
+	}
+	return true
+}

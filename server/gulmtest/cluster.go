@@ -375,17 +375,29 @@ func (c *Cluster) ShutdownServer(ctx context.Context, name string, force bool) e
 	if err := s.Leave(ctx, force); err != nil {
 		return err
 	}
+	c.endServer(name, s)
+	return nil
+}
+
+// TerminateServer stops a server as SIGTERM does. shutdown says that its machine shuts down.
+func (c *Cluster) TerminateServer(ctx context.Context, name string, shutdown bool) {
+	s := c.Server(name)
+	s.Stop(ctx, shutdown)
+	c.endServer(name, s)
+}
+
+// endServer closes a server that has ended its service.
+func (c *Cluster) endServer(name string, s *server.Server) {
 	c.mu.Lock()
 	if c.servers[name].server != s {
 		// It was killed meanwhile. A second Close would wait on a mutex, and simulated time stands still during such a wait.
 		c.mu.Unlock()
-		return nil
+		return
 	}
 	c.servers[name].server = nil
 	c.mu.Unlock()
 	c.closeServer(s)
 	c.Net.Host(name).Crash()
-	return nil
 }
 
 // Server returns a running server, nil if it is down or there is none of that

@@ -27,7 +27,7 @@ func (n *Network) UnblockPorts() {
 func (n *Network) DropConnections(from, address string, opts ...CutOption) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	dead := &link{cut: true}
+	dead := &link{cut: true, ends: [2]*uplink{{}, {}}}
 	for _, p := range n.pipes {
 		if p.from.host.name != from || p.to.local.String() != address {
 			continue

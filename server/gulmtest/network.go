@@ -66,7 +66,11 @@ type link struct {
 
 // delay draws the time that the next bytes take.
 func (l *link) delay() time.Duration {
-	fixed := l.base + l.faults().roundTrip/2
+	faults := l.faults()
+	fixed := l.base + faults.roundTrip/2
+	if faults.stall > 0 && l.rand.IntN(8) == 0 {
+		fixed += time.Duration(l.rand.Int64N(int64(faults.stall)))
+	}
 	if l.jitter <= 0 {
 		return fixed
 	}

@@ -15,6 +15,9 @@ type uplink struct {
 	dropsNew   bool // attempts to connect hang
 	refusesNew bool // attempts to connect fail at once
 	dropsLarge bool
+	// stall is the longest time for which a lost packet holds up a connection to another machine, and localStall the same within
+	// the machine. They are 0 if none is lost.
+	stall, localStall time.Duration
 }
 
 // SetRoundTrip adds a round-trip time between each of the machines and all others, or between any two if none is named.
@@ -54,7 +57,16 @@ func (n *Network) DropLargePackets(machine string) {
 	n.uplink(machine).dropsLarge = true
 }
 
-// RepairUplinks undoes SetRoundTrip, BlockNewConnections and DropLargePackets. Stalled connections continue.
+// StallConnections delays one in eight writes from and to a machine, as the repetition of a lost packet does. Later bytes of that
+// connection wait, so other connections overtake it. remote and local are the longest delays between machines and within this one.
+func (n *Network) StallConnections(machine string, remote, local time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	u := n.uplink(machine)
+	u.stall, u.localStall = remote, local
+}
+
+// RepairUplinks undoes SetRoundTrip, BlockNewConnections, DropLargePackets and StallConnections. Stalled connections continue.
 func (n *Network) RepairUplinks() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -83,12 +95,13 @@ func (n *Network) uplink(host string) *uplink {
 func (l *link) faults() uplink {
 	a, b := l.ends[0], l.ends[1]
 	if a == b {
-		return uplink{}
+		return uplink{stall: a.localStall}
 	}
 	return uplink{
 		roundTrip:  max(a.roundTrip, b.roundTrip),
 		dropsNew:   a.dropsNew || b.dropsNew,
 		refusesNew: a.refusesNew || b.refusesNew,
 		dropsLarge: a.dropsLarge || b.dropsLarge,
+		stall:      max(a.stall, b.stall),
 	}
 }

@@ -63,6 +63,8 @@ type apps struct {
 	grants uint64
 	// holds has the newest minimum hold of each lock.
 	holds map[lockName]minimumHold
+	// endedHolds has the locks for which gulm_tool end-hold has ever run.
+	endedHolds map[lockName]bool
 }
 
 type grant struct {
@@ -71,7 +73,10 @@ type grant struct {
 }
 
 func newApps(seed uint64) apps {
-	return apps{disk: gulmtest.NewDisk(seed), fs: gulmtest.NewDisk(seed), last: map[lockName]grant{}, holds: map[lockName]minimumHold{}}
+	return apps{
+		disk: gulmtest.NewDisk(seed), fs: gulmtest.NewDisk(seed), last: map[lockName]grant{}, holds: map[lockName]minimumHold{},
+		endedHolds: map[lockName]bool{},
+	}
 }
 
 // app is an application.
@@ -96,6 +101,8 @@ type app struct {
 	orphan atomic.Pointer[lockName]
 	// held is the lock that acquire has got.
 	held atomic.Pointer[client.Lock]
+	// watched has the nodes as watchNodes has last seen them, and is nil for other applications.
+	watched atomic.Pointer[map[string]client.NodeInfo]
 	// ask ends when it is to give up its locks. over is closed when it has ended.
 	ask    context.Context
 	cancel context.CancelFunc

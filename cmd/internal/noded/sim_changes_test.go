@@ -28,7 +28,7 @@ func (w *room) expireStep(s step) bool {
 	}
 	w.excuse(name)
 	req := &gulmv1.ForceExpireRequest{Node: name, Operator: "operator", Reason: "step"}
-	_, err := callWithin(w, anyOrder(s.rnd, 10*ms, callLimit), gulmv1.AdminServiceClient.ForceExpire, req) // the operator may interrupt it
+	_, err := callServer(w, w.cluster.Master(), anyOrder(s.rnd, 10*ms, callLimit), gulmv1.AdminServiceClient.ForceExpire, req) // the operator may interrupt it
 	return err == nil
 }
 
@@ -123,7 +123,7 @@ func (w *room) install(s step, name string, level uint32) {
 		time.Sleep(time.Second)
 	}
 	release := w.power.hold(serverOn(name))
-	w.shutDownServer(name)
+	w.terminateServer(name, false)
 	w.crashServer(name, 0)
 	release()
 	timing.Sleep(w.ctx, anyOrder(s.rnd, time.Second/2, 5*time.Second))

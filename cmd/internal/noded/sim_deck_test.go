@@ -18,7 +18,7 @@ type card struct {
 	do     func(*room, step) bool
 }
 
-var deck = slices.Concat(workCards, eventCards, defectCards)
+var deck = slices.Concat(workCards, eventCards, defectCards, []card{{"rest", 0, (*room).restStep}})
 
 func isAmong(cards []card, what string) bool {
 	return slices.ContainsFunc(cards, func(c card) bool { return c.what == what })
@@ -39,6 +39,9 @@ var workCards = []card{
 	{"manual lock", 1, (*room).manualLockStep},
 	{"view members", 2, (*room).membersStep},
 	{"value writers", 1, (*room).valuesStep},
+	{"cycle of requests", 1, (*room).cycleStep},
+	{"watcher of nodes", 1, starts((*room).watchNodes)},
+	{"server inspected", 1, (*room).inspectStep},
 	{"impatient calls", 2, (*room).callsStep},
 	{"impatient jobs with a hold", 1, (*room).heldJobsStep},
 	{"exit", 2, (*room).exitStep},
@@ -75,6 +78,7 @@ var eventCards = []card{
 	{"old disk returned", 2, (*room).rollBackDiskStep},
 	{"server removed and added", 3, (*room).readdServerStep},
 	{"rolling upgrade", 1, (*room).upgradeStep},
+	{"needless commands", 3, (*room).mistakeStep},
 	{"setting changed", 1, (*room).settingStep},
 	{"node added or removed", 2, (*room).spareStep},
 	{"node expired by the operator", 1, (*room).expireStep},
@@ -88,6 +92,7 @@ var defectCards = []card{
 	{"Raft port closed", 2, breaks((*room).closeRaftPort)},
 	{"client port closed", 2, breaks((*room).closeClientPort)},
 	{"links delayed", 2, breaks((*room).delayLinks)},
+	{"connections stall", 3, breaks((*room).stallConnections)},
 	{"large packets dropped", 1, breaks((*room).dropLargePackets)},
 	{"new connections blocked", 1, breaks((*room).blockNewConnections)},
 	{"disks slow", 2, breaks((*room).slowDisks)},
@@ -205,7 +210,9 @@ func (w *room) allLockStep(s step) (started bool) {
 // later returns a step that occurs at any time within a lease, among other steps or after the last one.
 func later(do func(*room, step) bool) func(*room, step) bool {
 	return func(w *room, s step) bool {
+		w.harm.pending.Add(1)
 		w.running.Go(func() {
+			defer w.harm.pending.Add(-1)
 			if timing.Sleep(w.ctx, upTo(s.rnd, int(w.lease.Milliseconds()))) {
 				do(w, s)
 			}

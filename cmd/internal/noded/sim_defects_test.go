@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/service/lastgood"
+	"lock_gulmd/fence"
 	"lock_gulmd/fence/sim"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -121,7 +121,7 @@ func breaks(cause func(*room, step) *defect) func(*room, step) bool {
 		w.log.Info("defect", "what", s.what, "at", d.at)
 		repair := w.damage(d)
 		w.running.Go(func() {
-			if !d.lasts && timing.Sleep(w.ctx, s.length) {
+			if !d.lasts && w.outlast(s) {
 				repair()
 			}
 		})
@@ -315,6 +315,19 @@ func (w *room) delayLinks(s step) *defect {
 	}
 }
 
+// stallConnections lets the connections of a machine overtake each other, for half of the steps also those to its node daemon.
+func (w *room) stallConnections(s step) *defect {
+	at, local := oneOrAll(s, w.anyMachine(s), w.all), oneOf(s.rnd, 0, min(s.delay, 100*ms))
+	stall := func(remote, local time.Duration) {
+		for _, name := range at {
+			w.cluster.Net.StallConnections(name, remote, local)
+		}
+	}
+	return &defect{
+		at: at, isolates: s.delay > w.expiry()/12, aftermath: 10 * s.delay, apply: func() { stall(s.delay, local) }, undo: func() { stall(0, 0) },
+	}
+}
+
 func (w *room) dropLargePackets(s step) *defect {
 	net, name := w.cluster.Net, w.anyMachine(s)
 	return &defect{at: []string{name}, isolates: true, apply: func() { net.DropLargePackets(name) }, undo: net.RepairUplinks}
@@ -343,6 +356,7 @@ func (w *room) breakFenceDevice(s step) *defect {
 	}
 	b := oneOf(s.rnd, sim.Behaviour{}, sim.Behaviour{Fail: -1}, sim.Behaviour{Fail: -1}, sim.Behaviour{Hang: true})
 	b.Delay = anyOrder(s.rnd, 100*time.Millisecond, 15*time.Second)
+	b.Power = oneOf(s.rnd, "", "", fence.PowerNone, fence.PowerOff)
 	return w.misbehave(s, b)
 }
 
@@ -382,8 +396,11 @@ func (w *room) stopServer(s step) *defect {
 		return nil
 	}
 	release := w.power.hold(serverOn(name))
-	if s.rnd.IntN(2) == 0 {
-		w.shutDownServer(name)
+	switch s.rnd.IntN(4) {
+	case 0:
+		w.terminateServer(name, false)
+	case 2:
+		w.shutDownServer(name, true)
 	}
 	w.cluster.KillServer(name)
 	return &defect{at: []string{name}, undo: release}
@@ -400,7 +417,7 @@ func (w *room) askServersToStop(step) *defect {
 	for _, name := range w.servers {
 		release := w.power.hold(serverOn(name))
 		asking.Go(func() {
-			if !w.shutDownServerIf(name, false) {
+			if !w.shutDownServer(name, false) {
 				release()
 				return
 			}

@@ -9,8 +9,8 @@ import (
 	"lock_gulmd/server"
 )
 
-// slowElection is by how much safety.md lets a very slow disk, or one of four servers that keeps restarting, delay an election.
-const slowElection = 80 * time.Second
+// These are by how much safety.md lets a slow disk, and one of four servers that keeps restarting, delay an election.
+const slowVote, voidJumps = 30 * time.Second, 80 * time.Second
 
 // election is what checkElection knows. Only keepPowered uses it.
 type election struct {
@@ -39,9 +39,11 @@ func (w *room) checkElection() {
 	}
 
 	limit := 2*w.longestExpiry() + 6*time.Second // the wait after possible log loss, and the head start of a server with a longer log
-	voidsJumps := len(w.servers) == 4 && w.defects.include("server keeps crashing", "machine keeps rebooting")
-	if w.defects.haveIncluded(slowWrites...) || voidsJumps {
-		limit += slowElection
+	switch {
+	case len(w.servers) == 4 && w.defects.include("server keeps crashing", "machine keeps rebooting"):
+		limit += voidJumps
+	case w.defects.haveIncluded(slowWrites...):
+		limit += slowVote
 	}
 	isAble := func(name string) bool {
 		since, isSound := sound[w.cluster.Server(name)]

@@ -187,6 +187,24 @@ var fixedSchedules = []struct {
 		{what: "lock", node: "n1", choices: 119411, patient: true, pause: 1000 * ms},
 		{what: "file damaged", node: "n1", choices: 628795, pause: 1000 * ms},
 	}}},
+	{"logouts overtake logins", "connections stall", schedule{7, layout{lockServers: 3, usualExpiry: true, lease: 40000 * ms}, []step{
+		{what: "connections stall", node: "n1", at: "n1", patient: true, length: 30000 * ms, delay: 5500 * ms},
+		{what: "crowd of jobs", node: "n1", choices: 7, pause: 3000 * ms},
+		{what: "crowd of jobs", node: "n1", choices: 8, pause: 3000 * ms},
+		{what: "impatient calls", node: "n1", choices: 7, pause: 3000 * ms},
+		{what: "crowd of jobs", node: "n1", choices: 9, pause: 3000 * ms},
+	}}},
+	{"a slow disk delays each vote after an outage", "outage", schedule{1, layout{lockServers: 3, lease: 4000 * ms}, []step{
+		{what: "disks slow", node: "n1", at: "lk1", patient: true, delay: 975 * ms},
+		{what: "outage", node: "n1", choices: 190195, patient: true, last: true},
+	}}},
+	{"only machines that are to be fenced reach the switch", "outage", schedule{161001015, layout{
+		lockServers: 3, combined: true, distrustsReboots: true, lease: 4000 * ms,
+	}, []step{
+		{what: "locks on all nodes", node: "lk2", choices: 502940, patient: true, pause: 2000 * ms},
+		{what: "no fence route", node: "lk3", at: "lk3", patient: true},
+		{what: "outage", node: "n1", choices: 318954, patient: true, last: true},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

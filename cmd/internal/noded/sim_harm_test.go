@@ -15,19 +15,24 @@ import (
 	"lock_gulmd/server/diagnosis"
 )
 
-// These checks demand that one ordinary fault harms no application. They hold from the start of a schedule until a step goes beyond that.
+// These checks demand that one ordinary fault harms no application. They hold from the start of a schedule until a step goes beyond that,
+// and again after restStep.
 
 // noticeTime is long enough for the status to show a defect.
 const noticeTime = 30 * time.Second
 
 // harm says whether the steps so far may have cost an application its locks, or a machine its power.
 type harm struct {
-	// possible never becomes false again.
+	// possible becomes false again only in restStep.
 	possible atomic.Bool
 	// faultAt is the time of the newest step that was no work, zero before the first. Only take uses it.
 	faultAt time.Time
-	// faults are the kinds of those steps. Only take uses it.
+	// faults are the kinds of all those steps. Only take uses it.
 	faults []string
+	// firstAt is what the first of them has named, until there is a second. Only take uses it.
+	firstAt string
+	// pending counts the steps that have yet to take effect.
+	pending atomic.Int32
 	// doubtAt is when the status last showed possible log loss, in nanoseconds since 1970.
 	doubtAt atomic.Int64
 	// steadyTerm is the term that the steps so far give no reason to end, 0 for none.
@@ -40,7 +45,7 @@ var (
 	// bearableAlways and bearableWithStandby are the steps that S6, S10 or networking.md call harmless, if they are the only fault.
 	bearableAlways = []string{
 		"links delayed", "disks slow", "new connections blocked", "large packets dropped", "no fence route", "fence device faulty", "fencing paused",
-		"fence acts late", "backup",
+		"fence acts late", "backup", "connections stall", "needless commands",
 		"connections reset", "daemon restart", "setting changed", "expiry time changed", "node added or removed",
 	}
 	bearableWithStandby = []string{
@@ -58,6 +63,9 @@ func (w *room) judge(s step) {
 		w.harm.possible.Store(true)
 	}
 	if !isAmong(workCards, s.what) {
+		if w.harm.firstAt = ""; w.harm.faultAt.IsZero() {
+			w.harm.firstAt = s.at
+		}
 		w.harm.faultAt, w.harm.faults = time.Now(), append(w.harm.faults, s.what)
 	}
 	if slices.Contains(mayDepose, s.what) || slices.Contains(bearableWithStandby, s.what) {
@@ -88,10 +96,41 @@ func (w *room) isHarmless(s step) bool {
 		return !slices.Contains(harmfulWork, s.what)
 	case w.harm.faultAt.IsZero():
 		return w.isBearable(s)
+	case w.isRepairByRestart(s):
+		w.hit("defective machine restarted")
+		return true
 	case s.what != "server stopped" || time.Since(w.harm.faultAt) < noticeTime || !w.promisesSpare():
 		return false
 	}
 	w.hit("spare server stopped")
+	return true
+}
+
+// isRepairByRestart reports whether a step restarts the one lock server that has a defect, or its machine, as an operator would.
+func (w *room) isRepairByRestart(s step) bool {
+	isElsewhere := func(d *defect) bool { return !slices.Equal(d.at, []string{s.at}) }
+	isRestart := s.what == "server stopped" || s.what == "clean reboot" && s.node == s.at
+	return isRestart && len(w.servers) >= 3 && s.at == w.harm.firstAt && slices.Contains(w.servers, s.at) && w.defects.has(s.at) &&
+		!slices.ContainsFunc(w.defects.list(), isElsewhere) && !w.defects.isolate(s.at) && time.Since(w.harm.faultAt) >= noticeTime
+}
+
+// restStep repairs everything. A cluster whose status then shows no problem must be as good as new, whatever it has been through.
+func (w *room) restStep(step) bool {
+	w.repair(func(d *defect) bool { return !d.emptyDisk })
+	since := time.Now().Add(w.lease + w.longestExpiry()) // the kills for the earlier faults are over by then
+	isWell := func() bool {
+		return w.isCalmSince(since) && w.harm.pending.Load() == 0 && !w.defects.disturb() && w.serversAgree() && w.statusIsWell()
+	}
+	if !w.within(w.lease+noticeTime, isWell) || w.operator.upgrading.Load() || w.longestExpiry() != w.expiry() || w.operator.hasLimited.Load() {
+		return false
+	}
+	w.log.Info("no harm is possible from here on")
+	w.harm.faultAt = time.Time{}
+	w.harm.steadyTerm.Store(locked(&w.operator.mu, func() uint64 { return w.operator.status.GetTerm() }))
+	w.harm.possible.Store(false)
+	w.power.mu.Lock()
+	defer w.power.mu.Unlock()
+	clear(w.power.faulty)
 	return true
 }
 
@@ -105,7 +144,7 @@ func (l layout) isBearable(s step) bool {
 
 // bearableDelay returns 0 for a kind of step that has no delay.
 func (l layout) bearableDelay(what string) time.Duration {
-	return map[string]time.Duration{"links delayed": l.expiry() / 6, "disks slow": l.expiry() / 4}[what]
+	return map[string]time.Duration{"links delayed": l.expiry() / 6, "connections stall": l.expiry() / 12, "disks slow": l.expiry() / 4}[what]
 }
 
 // promisesSpare reports whether the status says that any one lock server may fail, and can know that.

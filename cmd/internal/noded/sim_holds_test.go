@@ -29,7 +29,7 @@ func (w *room) noteHold(u *app, length time.Duration) {
 func (w *room) checkHold(u *app) {
 	h := locked(&w.apps.mu, func() minimumHold { return w.apps.holds[u.lock] })
 	left := time.Until(h.until)
-	if left <= 0 || !w.power.isHonest() {
+	if left <= 0 || !w.power.isHonest() || locked(&w.apps.mu, func() bool { return w.apps.endedHolds[u.lock] }) {
 		return
 	}
 	m := h.machine

@@ -90,15 +90,15 @@ type death struct {
 func callMaster[Req, Reply any](
 	w *room, call func(gulmv1.AdminServiceClient, context.Context, Req, ...grpc.CallOption) (Reply, error), req Req,
 ) (Reply, error) {
-	return callWithin(w, callLimit, call, req)
+	return callServer(w, w.cluster.Master(), callLimit, call, req)
 }
 
-func callWithin[Req, Reply any](
-	w *room, limit time.Duration, call func(gulmv1.AdminServiceClient, context.Context, Req, ...grpc.CallOption) (Reply, error), req Req,
+func callServer[Req, Reply any](
+	w *room, name string, limit time.Duration, call func(gulmv1.AdminServiceClient, context.Context, Req, ...grpc.CallOption) (Reply, error), req Req,
 ) (reply Reply, err error) {
 	ctx, cancel := context.WithTimeout(w.ctx, limit)
 	time.AfterFunc(limit, cancel) // the caller may read a stream
-	conn, err := w.connect(w.cluster.Master())
+	conn, err := w.connect(name)
 	if err != nil {
 		return reply, err
 	}
@@ -162,6 +162,9 @@ func (w *room) stuck(format string, args ...any) {
 	o := &w.operator
 	status := locked(&o.mu, func() *gulmv1.StatusReply { return o.status })
 	lines := append([]string{fmt.Sprintf(format, args...)}, status.GetWaitingFor()...)
+	if w.cluster.Master() == "" {
+		lines = append(lines, "that status is old, there is no master")
+	}
 	for _, n := range status.GetNodes() {
 		lines = append(lines, fmt.Sprintf("%s is %v with %d locks", n.GetName(), n.GetState(), n.GetLocks()))
 	}
@@ -213,6 +216,7 @@ func (w *room) operate() {
 		wasCalm = calm
 		w.stopBlockedMaster(status)
 		w.repairBlockedNode(status)
+		w.repairFenceRoute(status)
 		w.raiseLimit(status)
 		w.stopRetries(status)
 		w.expireEarlierBoot(status)
@@ -322,6 +326,20 @@ func (w *room) repairBlockedNode(status *gulmv1.StatusReply) {
 		}
 		w.hit("blocked node repaired")
 		w.repair(func(d *defect) bool { return d.isolates && slices.Contains(d.at, x.GetNode()) })
+	}
+}
+
+// repairFenceRoute follows limitations.md: a master whose fences fail hands over to no machine that is to be fenced.
+func (w *room) repairFenceRoute(status *gulmv1.StatusReply) {
+	heirs, hasFailed := slices.DeleteFunc(slices.Clone(w.servers), w.defects.has), false
+	for _, n := range status.GetNodes() {
+		if n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED {
+			heirs, hasFailed = without(heirs, n.GetName()), hasFailed || n.GetFence().GetRounds() > 3
+		}
+	}
+	if len(heirs) == 0 && hasFailed && w.defects.include("no fence route") {
+		w.hit("fence route repaired")
+		w.repair(func(d *defect) bool { return d.what == "no fence route" && d.at[0] == status.GetServer() })
 	}
 }
 

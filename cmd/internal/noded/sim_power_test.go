@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/replica"
 )
@@ -64,9 +65,7 @@ func (w *room) keepPowered() {
 		w.checkTold()
 		w.checkKills()
 		w.checkElection()
-		if !w.lastingCallers { // that test runs under the race detector, and the encoder writes each value back to the state
-			checked = w.checkSnapshot(checked)
-		}
+		checked = w.checkSnapshot(checked)
 		if len(w.defects.list()) > 0 {
 			w.excuseIsolated()
 		}
@@ -235,7 +234,7 @@ func (w *room) shutDown(name string, lag time.Duration) bool {
 		u.stop()
 	}
 	timing.Sleep(m.ctx, 2*w.expiry())
-	serverHasLeft := w.shutDownServerIf(name, true) || !hadServer && w.cluster.Server(name) == nil
+	serverHasLeft := w.terminateServer(name, w.seesShutdown) || !hadServer && w.cluster.Server(name) == nil
 	if m.loggedOut.Load() && serverHasLeft && !w.hadDirectLogin(m) {
 		w.hit("orderly shutdown")
 		m.isOffInOrder.Store(true)
@@ -255,7 +254,7 @@ func (w *room) shutDownAllStep(s step) bool {
 		delay, lag := upTo(s.rnd, 3000), oneOf(s.rnd, 0, upTo(s.rnd, 3000))
 		down.Go(func() {
 			if time.Sleep(delay); !w.shutDown(name, lag) {
-				w.shutDownServer(name)
+				w.terminateServer(name, w.seesShutdown)
 				w.powerOff(name, 0)
 			}
 		})
@@ -264,18 +263,31 @@ func (w *room) shutDownAllStep(s step) bool {
 	return true
 }
 
-// shutDownServer leaves it to the caller to kill a server that has no quorum.
-func (w *room) shutDownServer(name string) { w.shutDownServerIf(name, true) }
+// terminateServer sends SIGTERM to a lock server, and reports whether it ran.
+func (w *room) terminateServer(name string, shutdown bool) bool {
+	limit := 15 * time.Second
+	if shutdown {
+		limit += server.LogoutWait
+	}
+	return w.endServer(name, limit, func(ctx context.Context) error {
+		w.cluster.TerminateServer(ctx, name, shutdown)
+		return nil
+	})
+}
 
-// shutDownServerIf reports whether a server has logged out and stopped.
-func (w *room) shutDownServerIf(name string, force bool) bool {
+// shutDownServer runs gulm_tool shutdown, and reports whether the server has stopped.
+func (w *room) shutDownServer(name string, force bool) bool {
+	return w.endServer(name, w.expiry(), func(ctx context.Context) error { return w.cluster.ShutdownServer(ctx, name, force) })
+}
+
+func (w *room) endServer(name string, limit time.Duration, end func(context.Context) error) bool {
 	if w.cluster.Server(name) == nil {
 		return false
 	}
 	w.cluster.Net.Host(name).Resume() // systemd sends SIGCONT with SIGTERM
-	ctx, cancel := context.WithTimeout(w.ctx, w.expiry())
+	ctx, cancel := context.WithTimeout(w.ctx, limit)
 	defer cancel()
-	err := w.cluster.ShutdownServer(ctx, name, force)
+	err := end(ctx)
 	w.power.mu.Lock()
 	defer w.power.mu.Unlock()
 	w.power.serverOffAt = time.Now()

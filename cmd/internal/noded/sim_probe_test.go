@@ -46,7 +46,7 @@ func (w *room) probe(m *machine) {
 			return
 		}
 		for !isClosed(u.over) && timing.Sleep(w.ctx, time.Second) && !isClosed(done) {
-			if !w.statusIsWell() || w.isForgotten(m) {
+			if !w.statusIsWell() || w.isForgotten(m) || w.hasLongStalls() {
 				explainedAt = time.Now()
 			}
 			if time.Since(explainedAt) > falseWellLimit {
@@ -71,6 +71,11 @@ func (w *room) probe(m *machine) {
 // isForgotten reports whether the servers may have lost the login of a boot that cannot reach them. They take it for a node that is off.
 func (w *room) isForgotten(m *machine) bool {
 	return w.defects.isolate(m.name) && locked(&w.power.mu, func() bool { return !m.booted.After(w.power.lostAt) })
+}
+
+// hasLongStalls reports whether connections lose packets so badly that jobs may fail. limitations.md: the status can miss that.
+func (w *room) hasLongStalls() bool {
+	return slices.ContainsFunc(w.defects.list(), func(d *defect) bool { return d.what == "connections stall" && d.isolates })
 }
 
 // runFreeJob reports whether it has got its lock. NL conflicts with nothing, not even with what an earlier boot has left.

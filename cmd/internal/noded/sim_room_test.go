@@ -61,7 +61,7 @@ func newRoom(s *simulation, l layout) *room {
 		opt.Agent, opt.Fencer = fence.WatchdogAgent, s.guard
 	}
 	s.downtime, s.retryPause = 200, 500*time.Millisecond // most of the CPU time goes into new connections
-	s.onSignal = w.noteKill
+	s.onSignal, opt.OnStore = w.noteKill, s.cues.onStore
 	s.exitTime, s.searchTime = upTo(s.seed.Rand("exit"), 50), l.searchTime
 	if l.lastingCallers { // their jobs are judged by the real clock, by which a proof of life must never be old
 		s.clockAhead = 20 * 365 * 24 * time.Hour
@@ -137,6 +137,8 @@ func (w *room) play(steps []step) {
 	}
 	w.contend("the cluster to recover", func() bool { return w.isCalmSince(since) })
 	w.expect("the holders that block a request to be told", w.untoldHolder)
+	w.expect("the end of all deadlocks", w.unbrokenCycle)
+	w.expect("the watchers of nodes to see their states", w.staleWatcher)
 	endRecipes()
 	time.Sleep(time.Millisecond) // for those that it is starting
 	w.stopApps()
@@ -166,7 +168,9 @@ func (w *room) play(steps []step) {
 func (w *room) take(steps []step) {
 	for _, s := range steps {
 		w.log.Info("fault", "step", s)
-		if s.patient {
+		if s.cue > 0 {
+			s = w.awaitCue(s)
+		} else if s.patient {
 			w.within(2*w.expiry(), func() bool { return w.cluster.Master() != "" && (w.isLoggedIn(s.node) || w.staysOff(s.node)) })
 		}
 		i := slices.IndexFunc(deck, func(c card) bool { return c.what == s.what })

@@ -57,6 +57,8 @@ type layout struct {
 	otherServerFencing bool
 	// distrustsReboots: trust_reboot is "no".
 	distrustsReboots bool
+	// seesShutdown: a lock server learns that its machine shuts down, and may then wait minutes for the nodes.
+	seesShutdown bool
 	// lastingCallers: no step may end a caller, so no seed draws it. They then start real commands, for which they take the identity of
 	// the test, and use KeepLocks, whose logouts wait for their node daemon without end.
 	lastingCallers bool
@@ -83,6 +85,8 @@ type step struct {
 	rnd     *rand.Rand
 	// patient: it waits a while for a master and for the login of its node.
 	patient bool
+	// cue is the number of cues for which it waits instead. endCue is the same for an early end of a passing defect.
+	cue, endCue int
 	// lost: one disk loses the log entries that are written meanwhile. Such steps are adjacent.
 	lost bool
 	// last: it follows repairMajority. Only the last step can have it.
@@ -91,11 +95,11 @@ type step struct {
 	flaps bool
 	// length is that of a defect, or of the calls of a new caller. With 0 a defect lasts, unless repairMajority ends it. pause follows the step.
 	length, pause time.Duration
-	// delay is the round trip of delayed links, or the sync time of slow disks.
+	// delay is the round trip of delayed links, the longest stall of a connection, or the sync time of slow disks.
 	delay time.Duration
 }
 
-// Values of step.at. Only delayed links and slow disks know atAll.
+// Values of step.at. Only the steps with a delay know atAll.
 const atMaster, atStandby, atAll = "master", "standby", "all"
 
 // clusterOptions gives at least two nodes and the spare one.
@@ -162,9 +166,18 @@ func (l layout) nodeNames() (names []string) {
 func drawSchedule(seed *gulmtest.Seed) schedule {
 	l := drawLayout(seed.Rand("layout"))
 	steps := drawSteps(seed.Rand("steps"), l.nodeNames(), (l.lockServers-1)/2)
-	if rnd := seed.Rand("single fault"); rnd.IntN(5) == 0 {
+	if rnd := seed.Rand("cues"); rnd.IntN(2) == 0 {
+		addCues(rnd, steps)
+	}
+	if rnd := seed.Rand("single fault"); rnd.IntN(3) == 0 {
 		l.usualExpiry, l.lease = true, max(l.lease, 4*deckExpiry)
-		steps = slices.Concat(drawSingleFault(rnd, l), steps)
+		at := oneOf(rnd, 0, rnd.IntN(len(steps)))
+		for at > 0 && steps[at].lost { // those steps are adjacent
+			at--
+		}
+		if steps = slices.Insert(steps, at, drawSingleFault(rnd, l)...); at > 0 {
+			steps = slices.Insert(steps, at, step{what: "rest", node: steps[at].node})
+		}
 	}
 	if slices.ContainsFunc(steps, func(s step) bool { return s.lost }) {
 		l.shortLog = false // a server that has only snapshots of lost entries needs a new disk, which would be the second bad one
@@ -189,6 +202,7 @@ func drawLayout(rnd *rand.Rand) layout {
 	l.powersOn, l.keepsVote = !l.leasesOnly && !l.watchdogs && rnd.IntN(2) == 0, rnd.IntN(2) == 0
 	l.otherServerFencing, l.distrustsReboots = !l.witness && rnd.IntN(3) == 0, rnd.IntN(6) == 0
 	l.settings = strings.Join(slices.DeleteFunc(slices.Clone(otherSettings), func(string) bool { return rnd.IntN(5) > 0 }), " ")
+	l.seesShutdown = rnd.IntN(4) < min(l.lockServers, 3) // a single server always waits, which costs time
 	return l
 }
 
@@ -216,11 +230,11 @@ func drawSteps(rnd *rand.Rand, nodes []string, minority int) []step {
 			pause: time.Duration(oneOf(rnd, 0, 10, 100, 100, 300, 300, 1000, 4000)) * time.Millisecond,
 		}
 		if isAmong(defectCards, steps[i].what) {
-			steps[i].length, steps[i].flaps = oneOf(rnd, 0, anyOrder(rnd, time.Second/2, time.Minute)), rnd.IntN(4) == 0
+			steps[i].length, steps[i].flaps = oneOf(rnd, 0, 0, anyOrder(rnd, time.Second/2, time.Minute), anyOrder(rnd, deckExpiry*2/3, 4*deckExpiry)), rnd.IntN(4) == 0
 		}
 	}
-	if rnd.IntN(5) == 0 { // slow commits let the other steps overlap
-		slow := step{what: "disks slow", node: node, choices: rnd.Uint64N(1e6), patient: true, lost: steps[2].lost, pause: time.Second}
+	if rnd.IntN(4) == 0 { // slow commits let the other steps overlap
+		slow := step{what: oneOf(rnd, "disks slow", "disks slow", "connections stall"), node: node, choices: rnd.Uint64N(1e6), patient: true, lost: steps[2].lost, pause: time.Second}
 		steps = slices.Insert(steps, 2, slow)
 	}
 	if rnd.IntN(3) == 0 { // the steps after it hit a cluster that is still recovering
@@ -247,7 +261,19 @@ func drawSteps(rnd *rand.Rand, nodes []string, minority int) []step {
 	return steps
 }
 
-var longestDelays = map[string]time.Duration{"links delayed": 2 * deckExpiry, "disks slow": 3 * deckExpiry}
+// addCues lets half of the steps that follow a fault hit its consequences, and ends some defects in their middle.
+func addCues(rnd *rand.Rand, steps []step) {
+	for i := range steps {
+		if i > 0 && !isAmong(workCards, steps[i-1].what) && !steps[i].last && rnd.IntN(2) == 0 {
+			steps[i].cue, steps[i-1].pause = oneOf(rnd, 1, 2, 3, 1+rnd.IntN(12)), 0
+		}
+		if steps[i].length > 0 && rnd.IntN(3) == 0 {
+			steps[i].endCue = 1 + rnd.IntN(8)
+		}
+	}
+}
+
+var longestDelays = map[string]time.Duration{"links delayed": 2 * deckExpiry, "connections stall": 2 * deckExpiry, "disks slow": 3 * deckExpiry}
 
 // drawSingleFault gives one bearable fault time to do harm, and then takes the status at its word. Other steps follow each other too
 // quickly for that.
@@ -263,10 +289,15 @@ func drawSingleFault(rnd *rand.Rand, l layout) []step {
 	if limit := l.bearableDelay(s.what); limit > 0 {
 		s.delay = oneOf(rnd, limit, anyOrder(rnd, 20*time.Millisecond, limit))
 	}
+	second := step{what: "server stopped", node: node, choices: rnd.Uint64N(1e6), length: l.expiry(), pause: 2 * l.expiry()}
+	if strings.HasPrefix(node, "lk") && rnd.IntN(2) == 0 {
+		if s.at, second.at = node, node; rnd.IntN(2) == 0 {
+			second.what, second.length = "clean reboot", 0
+		}
+	}
 	return []step{
 		{what: "locks on all nodes", node: node, choices: rnd.Uint64N(1e6), patient: true, pause: 2*time.Second + upTo(rnd, 4000)},
-		s,
-		{what: "server stopped", node: node, choices: rnd.Uint64N(1e6), length: l.expiry(), pause: 2 * l.expiry()},
+		s, second,
 	}
 }
 

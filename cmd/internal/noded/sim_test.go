@@ -41,6 +41,7 @@ type simulation struct {
 	cluster *gulmtest.Cluster
 	work    *gulmtest.Workload
 	log     *slog.Logger
+	cues    cues
 	dir     string
 	fault   fault
 	// guard is nil unless the machines have watchdogs.
@@ -90,9 +91,9 @@ func (s *simulation) start(opt gulmtest.ClusterOptions) {
 // build is start, but leaves all machines off.
 func (s *simulation) build(opt gulmtest.ClusterOptions) {
 	if s.log.Handler() == slog.DiscardHandler {
-		out := io.Discard // the lines are still made, since -simlog must not change the run
+		var out io.Writer = &s.cues
 		if *simLog {
-			out = os.Stderr
+			out = io.MultiWriter(out, os.Stderr)
 		}
 		s.log = slog.New(slog.NewTextHandler(out, nil))
 	}

@@ -43,7 +43,7 @@ var (
 	// networkDefects include "", which is the partition of loseEntries.
 	networkDefects = []string{
 		"", "cut off", "one link cut", "partition", "Raft port closed", "client port closed", "links delayed", "large packets dropped",
-		"new connections blocked", "daemons paused",
+		"new connections blocked", "daemons paused", "connections stall",
 	}
 	fenceDefects = []string{"no fence route", "fence device faulty", "fence acts late"}
 	slowWrites   = []string{"disks slow", "disk hangs", "disk fails"} // a write that fails is repeated for some seconds
@@ -271,7 +271,7 @@ func (w *room) checkCountdown(status *gulmv1.StatusReply) {
 		w.stuck("%v", err)
 	case last.at.IsZero() || left < last.left:
 		*last = announcement{left, time.Now()}
-	case left > last.left+timing.MinClockStep+statusPeriod && !w.defects.include("disks slow", "links delayed"): // the log has the time in steps
+	case left > last.left+timing.MinClockStep+statusPeriod && !w.defects.include("disks slow", "links delayed", "connections stall"): // the log has the time in steps
 		w.stuck("the fences were to begin in %v, and now in %v", last.left, left)
 	}
 }

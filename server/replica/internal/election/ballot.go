@@ -111,7 +111,7 @@ func (s *ballots) join(request any, p plan, pre bool, others []Peer, voters int)
 		s.open[request] = b
 		time.AfterFunc(max(s.cfg.ElectionTimeout/2, s.pace.Allowed()/2, s.pace.ForVotes())+s.pace.RoundTrips(FirstRequest), b.expire)
 		if len(p.granters) > 0 {
-			time.AfterFunc(s.cfg.ElectionTimeout, b.noteLate)
+			time.AfterFunc(max(s.cfg.ElectionTimeout, s.pace.forOwnVote())+s.pace.RoundTrips(1), b.noteLate)
 		}
 	}
 

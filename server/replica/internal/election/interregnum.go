@@ -15,7 +15,7 @@ type interregnum struct {
 	gaveWay time.Time
 	// rounds counts the pre-votes that have followed a stall.
 	rounds int
-	// late has the servers that have granted a pre-vote, and then have kept the vote waiting.
+	// late has the servers that have kept the newest vote waiting. It is replaced, never changed.
 	late map[string]bool
 }
 
@@ -24,8 +24,8 @@ func (s *ballots) inInterregnum(f func(*interregnum)) {
 	confirmed := s.standing.lastConfirmed()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.interregnum.late == nil || !s.interregnum.began.Equal(confirmed) {
-		s.interregnum = interregnum{began: confirmed, late: map[string]bool{}}
+	if s.interregnum.began.Before(confirmed) {
+		s.interregnum = interregnum{began: confirmed}
 	}
 	f(&s.interregnum)
 }
@@ -62,13 +62,19 @@ func (s *ballots) giveWay() time.Duration {
 func (b *ballot) noteLate() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.ballots.inInterregnum(func(i *interregnum) {
-		for name := range b.plan.granters {
-			if _, answered := b.answers[name]; !answered {
-				i.late[name] = true
-			}
+	late := map[string]bool{}
+	for _, name := range b.others {
+		if b.isAwaited(name) {
+			late[name] = true
 		}
-	})
+	}
+	b.ballots.inInterregnum(func(i *interregnum) { i.late = late })
+}
+
+// isAwaited reports whether a server may still answer. The caller holds mu.
+func (b *ballot) isAwaited(server string) bool {
+	_, answered := b.answers[server]
+	return !answered && !b.gone[server]
 }
 
 // leaveOutLate takes the late servers for absent, if all others have answered or last is set, and can elect without them. Otherwise
@@ -76,12 +82,9 @@ func (b *ballot) noteLate() {
 // it has done so. The caller holds mu.
 func (b *ballot) leaveOutLate(last bool) bool {
 	var late map[string]bool
-	b.ballots.inInterregnum(func(i *interregnum) { late = maps.Clone(i.late) })
-	isAwaited := func(name string) bool {
-		_, answered := b.answers[name]
-		return !answered && !b.gone[name] && !late[name]
-	}
-	if len(late) == 0 || !last && slices.ContainsFunc(b.others, isAwaited) {
+	b.ballots.inInterregnum(func(i *interregnum) { late = i.late })
+	isMissed := func(name string) bool { return !last && !late[name] && b.isAwaited(name) }
+	if len(late) == 0 || b.majority() || slices.ContainsFunc(b.others, isMissed) {
 		return false
 	}
 	all := maps.Clone(b.answers)

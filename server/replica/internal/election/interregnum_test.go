@@ -15,7 +15,7 @@ import (
 func TestBallot_LeavesOutAServerThatVotesLate(t *testing.T) {
 	grant, refusal := vote{true, answerNote{Silent: time.Hour}}, vote{false, answerNote{Silent: time.Hour}}
 	for what, test := range map[string]struct {
-		inTime, masterSince bool
+		inTime, down, allSlow, masterSince, stalled bool
 		// votes answer the next pre-vote; c is silent without a second one.
 		votes  []vote
 		cFirst bool
@@ -26,20 +26,30 @@ func TestBallot_LeavesOutAServerThatVotesLate(t *testing.T) {
 		"it grants":              {votes: []vote{grant, grant}, cFirst: true, absent: []string{"c"}},
 		"it refuses":             {votes: []vote{grant, refusal}, cFirst: true, waits: true},
 		"it has voted in time":   {inTime: true, votes: []vote{grant, grant}},
+		"it was down":            {down: true, votes: []vote{grant, grant}},
+		"all disks are slow":     {allSlow: true, votes: []vote{grant, grant}},
+		"a trusted majority":     {stalled: true, votes: []vote{{true, answerNote{Trusted: true, Stalled: true}}, grant}},
 		"there was a master":     {masterSince: true, votes: []vote{grant, grant}},
 		"the other one needs it": {votes: []vote{{true, answerNote{Silent: time.Hour, Unproven: true}}, grant}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			s := candidate(false)
+			s := candidate(test.stalled)
+			if test.allSlow {
+				s.pace.NoteVoteWrite(s.cfg.ElectionTimeout)
+			}
 			s.plan = plan{term: 7, kind: electComplete, granters: map[string]storage.StartID{"b": {}, "c": {}}}
 			first := s.vote(&raft.RequestVoteRequest{Term: 7}, otherTwo, 3)
 			go first.answer("b", grant.note, true, nil)
 			if test.inTime {
 				go first.answer("c", grant.note, true, nil)
 			}
+			if test.down {
+				first.miss("c")
+			}
 			if time.Sleep(2 * s.cfg.ElectionTimeout); test.masterSince {
 				s.standing.confirm()
 			}
+			first.expire()
 
 			began, next := time.Now(), s.preVote(&raft.RequestPreVoteRequest{Term: 8}, otherTwo, 3)
 			for i := range test.votes {

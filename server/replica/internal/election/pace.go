@@ -53,11 +53,15 @@ func (p *Pace) NoteVoteWrite(took time.Duration) { p.voteWrite.Store(&timedWrite
 // ForVotes returns how long the others may need for their votes. Their disks are taken to be as slow as they have
 // reported, or as this one was for the vote that it has just written.
 func (p *Pace) ForVotes() time.Duration {
-	write := min(p.reportedSync(), p.most()).Truncate(resolution)
+	return max((voteWrites+2)*min(p.reportedSync(), p.most()).Truncate(resolution), p.forOwnVote())
+}
+
+// forOwnVote is ForVotes if their disks are like this one.
+func (p *Pace) forOwnVote() time.Duration {
 	if w := p.voteWrite.Load(); w != nil && time.Since(w.ended) < 2*w.took {
-		write = max(write, w.took)
+		return (voteWrites + 2) * w.took
 	}
-	return (voteWrites + 2) * write
+	return 0
 }
 
 // reportedSync forgets a report after an expiry time: that voter may have recovered, or be gone.

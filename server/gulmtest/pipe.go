@@ -128,7 +128,8 @@ func (p *pipe) release(now time.Time) {
 func (p *pipe) lose() {
 	p.orphan = true
 	p.to.resetHeld = false
-	p.chunks = slices.DeleteFunc(p.chunks, func(c chunk) bool { return c.held })
+	isLossy := p.fwd.faults().stall > 0
+	p.chunks = slices.DeleteFunc(p.chunks, func(c chunk) bool { return c.held || isLossy && c.at.After(time.Now()) })
 }
 
 // reset tells the reading end that the connection is broken. What was sent

@@ -85,10 +85,15 @@ type app struct {
 	name string
 	lock lockName
 	rnd  *rand.Rand
-	// lease is that of leasedSpace.
-	lease time.Duration
-	// limited is operator.hasLimited.
-	limited *atomic.Bool
+	room *room
+	// began is the time of its start.
+	began time.Time
+	// session is that of its node daemon at its start, 0 for none.
+	session uint64
+	// context is the newest one of held. Only checkContext uses it.
+	context context.Context
+	// signalledAt is nil until a node daemon signals it or its child.
+	signalledAt atomic.Pointer[time.Time]
 	// err is the result of its newest login or request. Only its own goroutine uses it.
 	err error
 	// minHold is set before its login.
@@ -115,6 +120,8 @@ type app struct {
 	direct, fails atomic.Bool
 	// awaitsKill: it writes under a lease, which only the node daemon enforces.
 	awaitsKill atomic.Bool
+	// straggles: it does not end when its machine shuts down.
+	straggles atomic.Bool
 	// mounted: it has got a journal.
 	mounted atomic.Bool
 	// leaseRuns reports whether it may still write, and is nil unless it watches its own lease. The mutex of apps guards it.
@@ -147,11 +154,12 @@ func (w *room) startApp(node string, l lockName, rnd *rand.Rand, run func(*room,
 	if m == nil {
 		return nil
 	}
-	u := &app{job: job{simulated: m.start(), machine: m}, lock: l, lease: w.lease, limited: &w.operator.hasLimited, rnd: rnd, over: make(chan struct{})}
+	u := &app{job: job{simulated: m.start(), machine: m}, lock: l, room: w, began: time.Now(), rnd: rnd, over: make(chan struct{})}
 	if l.space == mountedSpace {
 		u.wants = make(chan lockName, 8)
 	}
 	u.name, u.leased = u.host.Name(), l.space == leasedSpace
+	u.session, _, _ = client.Silence(m.runDir)
 	u.ask, u.cancel = context.WithCancel(m.ctx)
 	w.handleSignals(u)
 	w.apps.mu.Lock()
@@ -240,19 +248,22 @@ func (u *app) login(ctx context.Context, onEnd client.ProgramEnd) (ok bool) {
 // askForKill has the node daemon end an application before its lease does.
 func (u *app) askForKill(cfg *client.Config) {
 	if !u.careful {
-		cfg.Lease = u.lock.options(u.lease).Lease
+		cfg.Lease = u.lock.options(u.room.lease).Lease
 	}
 }
 
 // acquire returns nil if the lock is not granted.
 func (u *app) acquire(ctx context.Context, options ...client.Option) *client.Lock {
-	space, err := u.node.Join(ctx, u.lock.space, u.lock.options(u.lease))
+	space, err := u.node.Join(ctx, u.lock.space, u.lock.options(u.room.lease))
 	if u.err = err; err != nil {
 		return nil
 	}
+	before := u.room.appliedIndex()
 	l, err := space.Lock(ctx, u.lock.name, client.EX, options...)
-	u.err = err
-	isRejected := u.limited.Load() && errors.Is(err, client.ErrLimit)
+	if u.err = err; err == nil && !u.direct.Load() {
+		u.room.checkPosition(u, before)
+	}
+	isRejected := u.room.operator.hasLimited.Load() && errors.Is(err, client.ErrLimit)
 	if err != nil && !isRejected && len(options) == 0 && timing.Sleep(ctx, time.Second) && u.node.Valid() == nil {
 		u.machine.sim.t.Errorf("the request of %s has failed, although its session continues: %v", u.name, err)
 	}
@@ -309,7 +320,7 @@ func (u *app) runOptions(more ...client.RunOption) []client.RunOption {
 	cfg := client.Config{BootID: "local", Machine: u.machine.name, Container: new(bool), Probes: []client.Probe{}, Log: slog.New(slog.DiscardHandler)}
 	u.machine.asProgram(u.simulated, u.name, client.ReleaseLocks, appClock)(&cfg)
 	u.askForKill(&cfg)
-	return append([]client.RunOption{client.WithConfig(cfg), client.WithLockspace(u.lock.space, u.lock.options(u.lease))}, more...)
+	return append([]client.RunOption{client.WithConfig(cfg), client.WithLockspace(u.lock.space, u.lock.options(u.room.lease))}, more...)
 }
 
 // runLocked is a job with a minimum hold, which ends by itself or when it is told to.
@@ -359,7 +370,7 @@ func (w *room) leaveOrphan(u *app) {
 	}
 
 	// Also a request that was given up may have left an orphan.
-	heir := &app{job: job{simulated: m.start(), machine: m}, name: u.name, lock: u.lock, limited: u.limited}
+	heir := &app{job: job{simulated: m.start(), machine: m}, name: u.name, lock: u.lock, room: w}
 	defer m.end(heir.simulated)
 	for heir.inherit(onEnd, adopt); errors.Is(heir.err, client.ErrLimit) && timing.Sleep(m.ctx, time.Second); {
 		w.hit("heir rejected")

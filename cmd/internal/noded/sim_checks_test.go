@@ -110,16 +110,6 @@ func (w *room) checkLeases(m *machine, leases []*gulmv1.Lease) {
 	}
 }
 
-// checkKills fails the test if an application outlives its lease. A second writer would show that only if a master ran and
-// another machine waited for that lock.
-func (w *room) checkKills() {
-	for _, u := range w.appsThat(func(u *app) bool { return u.awaitsKill.Load() }) {
-		if _, silence, known := (daemonKernel{machine: u.machine}).Silence(u.machine.runDir); known && silence > w.lease {
-			w.stuck("%s still runs, %v after the last heartbeat of its node", u.name, silence)
-		}
-	}
-}
-
 // checkNoRequests fails the test if an expired node can still be granted a lock. The node must be off, so that it cannot have returned.
 func (w *room) checkNoRequests(n *gulmv1.Node, listing []*gulmv1.LocksReply) {
 	if n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED || w.upgrades { // level 4 keeps such requests

@@ -43,7 +43,7 @@ func (u *app) lockBoth(first, second string, pause time.Duration) error {
 	if !u.login(u.ask, client.ReleaseLocks) {
 		return u.err
 	}
-	space, err := u.node.Join(u.ask, u.lock.space, u.lock.options(u.lease))
+	space, err := u.node.Join(u.ask, u.lock.space, u.lock.options(u.room.lease))
 	if err == nil {
 		_, err = space.Lock(u.ask, first, client.EX, client.WithOwner(1))
 	}

@@ -46,10 +46,33 @@ type processKernel struct {
 	process *daemonRun
 }
 
+// connect returns at once if its process is killed, since the next one must not wait for the end of an abandoned login.
 func (k processKernel) connect(ctx context.Context, own client.Config) (*client.Node, error) {
+	var node *client.Node
+	var err error
+	done := make(chan struct{})
+	k.killed.Go(func() {
+		defer close(done)
+		node, err = k.logIn(ctx, own)
+	})
+	select {
+	case <-done:
+		return node, err
+	case <-k.alive.Done():
+	}
+	k.killed.Go(func() {
+		if <-done; err == nil {
+			_ = node.Close()
+		}
+	})
+	return nil, k.alive.Err()
+}
+
+func (k processKernel) logIn(ctx context.Context, own client.Config) (*client.Node, error) {
 	node, err := k.boot.Dial(ctx, func(cfg *client.Config) {
 		own.BootID, own.Machine, own.Container = cfg.BootID, cfg.Machine, cfg.Container
 		*cfg = own
+		k.bootID.Store(&own.BootID)
 		if k.sim.fault == alwaysIdle {
 			cfg.Holds = func() bool { return false }
 		}
@@ -76,6 +99,9 @@ func (k processKernel) listen(d *nodeDaemon, s *socket) (net.Listener, credentia
 	k.mu.Unlock()
 	if k.alive.Err() != nil {
 		return nil, nil, k.alive.Err()
+	}
+	if k.noSocket.Load() {
+		return nil, nil, syscall.EACCES
 	}
 	l, err := k.host.Listen(s.name)
 	return l, simCredentials{insecure.NewCredentials(), k.machine, s}, err
@@ -114,7 +140,7 @@ func (m *machine) run(ctx context.Context) {
 		m.stopDaemon()
 	}
 	defer m.killed.Wait()
-	defer time.AfterFunc(time.Minute, off).Stop()
+	defer time.AfterFunc(shutdownTimeout+time.Minute, off).Stop()
 	daemon.Wait()
 	off()
 }

@@ -28,6 +28,7 @@ func isAmong(cards []card, what string) bool {
 var workCards = []card{
 	{"lock", 4, starts((*room).holdLock)},
 	{"job", 3, starts((*room).runLocked)},
+	{"cron job", 2, starts((*room).runCronJob)},
 	{"crowd of jobs", 1, (*room).crowdStep},
 	{"many leased locks", 1, (*room).manyLeasesStep},
 	{"locks on all nodes", 1, (*room).allLockStep},
@@ -62,6 +63,7 @@ var eventCards = []card{
 	{"connections reset", 1, (*room).resetStep},
 	{"node stalled", 1, (*room).stallStep},
 	{"clean reboot", 1, func(w *room, s step) bool { return w.shutDown(s.node, oneOf(s.rnd, 0, upTo(s.rnd, 10_000))) }},
+	{"reboot with a straggler", 1, (*room).stragglerStep},
 	{"power cycle", 2, func(w *room, s step) bool { return w.cut(s.node, upTo(s.rnd, 1000)) }},
 	{"death", 2, (*room).deathStep},
 	{"failover", 1, (*room).failoverStep},
@@ -110,6 +112,7 @@ var defectCards = []card{
 	{"machine off", 2, breaks((*room).switchOff)},
 	{"daemons paused", 1, breaks((*room).pauseDaemons)},
 	{"daemon down", 1, breaks((*room).keepDaemonDown)},
+	{"socket denied", 1, breaks((*room).denySocket)},
 	{"settings file faulty", 2, breaks((*room).breakSettings)},
 	{"server keeps crashing", 2, breaks((*room).loopServer)},
 	{"daemon keeps crashing", 1, breaks((*room).loopDaemon)},

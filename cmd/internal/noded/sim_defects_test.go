@@ -382,6 +382,7 @@ func (w *room) misbehave(s step, b sim.Behaviour) *defect {
 func (w *room) pauseFencing(step) *defect {
 	pauses := &w.operator.pauses
 	pauses.Add(1)
+	w.operator.hasPaused.Store(true)
 	if _, err := callMaster(w, gulmv1.AdminServiceClient.PauseFencing, &gulmv1.PauseFencingRequest{Operator: "operator", Reason: "step"}); err != nil {
 		pauses.Add(-1)
 		return nil
@@ -484,6 +485,17 @@ func (w *room) breakSettings(s step) *defect {
 		m.killDaemon()
 	}
 	return &defect{at: []string{s.node}, isolates: unrecorded, undo: func() { write("") }}
+}
+
+// denySocket restarts a node daemon, which then cannot create its socket. It lasts for one boot at most.
+func (w *room) denySocket(s step) *defect {
+	m := w.live(s.node)
+	if m == nil || !w.power.mayCut(s.node) || w.power.hasUnknown() {
+		return nil
+	}
+	m.noSocket.Store(true)
+	m.killDaemon()
+	return &defect{at: []string{s.node}, isolates: true, undo: func() { m.noSocket.Store(false) }}
 }
 
 // keepDaemonDown spares a machine with leased applications, which nothing else would kill.

@@ -49,7 +49,7 @@ var (
 		"connections reset", "daemon restart", "setting changed", "expiry time changed", "node added or removed",
 	}
 	bearableWithStandby = []string{
-		"one link cut", "client port closed", "Raft port closed", "server stopped", "failover", "clean reboot", "disk replaced", "server removed and added",
+		"one link cut", "client port closed", "Raft port closed", "server stopped", "failover", "clean reboot", "reboot with a straggler", "disk replaced", "server removed and added",
 		"all servers asked to stop", "disk full", "disk fails", "disk hangs",
 	}
 	// mayDepose are those of bearableAlways for which a master may hand over.
@@ -78,16 +78,6 @@ func (w *room) checkSteadyMaster(status *gulmv1.StatusReply) {
 	if term := w.harm.steadyTerm.Load(); term != 0 && status.GetTerm() != term && !w.harm.possible.Load() {
 		w.stuck("term %d has ended after a fault that needs no election", term)
 	}
-}
-
-// noteKill is called when a node daemon signals a process. It fails the test if no fault is a reason for that.
-func (w *room) noteKill(m *machine, p *simulated) {
-	if !w.harm.possible.Load() && !isClosed(m.shutdown) {
-		w.stuck("%s is killed after a fault that must be harmless", p.host.Name())
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.kills[p.descriptorOf.PID] = true
 }
 
 func (w *room) isHarmless(s step) bool {

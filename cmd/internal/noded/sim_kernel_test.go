@@ -174,7 +174,7 @@ func (k daemonKernel) Signal(id jobtree.Process, signal unix.Signal) {
 	k.sim.log.Info("signal", "process", p.host.Name(), "signal", signal)
 	k.sim.hit(unix.SignalName(signal))
 	if k.sim.onSignal != nil {
-		k.sim.onSignal(k.machine, p)
+		k.sim.onSignal(k.machine, p, signal)
 	}
 	end := func() {
 		onKill()

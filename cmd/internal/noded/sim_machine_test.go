@@ -40,12 +40,16 @@ type machine struct {
 	dog *simDog
 	// incarnation is that of the daemon's newest login, 0 before the first and after a logout.
 	incarnation atomic.Uint64
+	// bootID is nil until a node daemon has begun to log in.
+	bootID atomic.Pointer[string]
 	// firstLoginAt is when a daemon first logged in, in nanoseconds since 1970; 0 before.
 	firstLoginAt atomic.Int64
 	// stops counts how often a node daemon was asked to stop. earlierStops is that number at the start of the newest one.
 	stops, earlierStops atomic.Int32
 	// loggedOut: its newest daemon has logged out. isOffInOrder: it was switched off after that, and after its lock server had left or failed.
 	loggedOut, isOffInOrder atomic.Bool
+	// noSocket: a node daemon cannot create its sockets.
+	noSocket atomic.Bool
 	// keptDown counts the reasons for which no node daemon starts.
 	keptDown atomic.Int32
 
@@ -56,6 +60,7 @@ type machine struct {
 	kills map[int]bool
 	// damaged has the names of the files that steps have damaged, with the pid of each record.
 	damaged map[string]int
+	silence silences
 	// typo is a line that the settings file has too many.
 	typo string
 	// killed are node daemons whose goroutines have not noticed yet that they are dead.
@@ -69,6 +74,7 @@ func (s *simulation) newMachine(ctx context.Context, boot *gulmtest.Boot) *machi
 	}
 	if last := s.machine(m.name); last != nil {
 		m.number = last.number + 1
+		_ = os.RemoveAll(last.runDir) // see simulation.close
 	}
 	m.host = s.cluster.Net.Host(m.name)
 	if s.cluster.Config.IsServer(m.name) { // that host is the lock server's

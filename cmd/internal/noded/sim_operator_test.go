@@ -41,6 +41,8 @@ type operator struct {
 	upgrading atomic.Bool
 	// hasLimited: a step has lowered a limit, so requests may be rejected.
 	hasLimited atomic.Bool
+	// hasPaused: a step has asked for a pause of fencing.
+	hasPaused atomic.Bool
 	// pauses counts the steps for which fencing stays paused.
 	pauses atomic.Int32
 	// raise is the most by which steps have made the expiry time longer, in nanoseconds.
@@ -259,7 +261,8 @@ func (w *room) watchDoubt(status *gulmv1.StatusReply) {
 // obey resumes fencing, and resets or acknowledges a machine that the status has been naming for a while. During possible log loss
 // it leaves a machine with a lease alone.
 func (w *room) obey(status *gulmv1.StatusReply) {
-	if status.GetBreaker().GetPaused() && w.operator.pauses.Load() == 0 {
+	isYoung := w.waitsForPause && time.Since(time.UnixMilli(status.GetBreaker().GetSinceMs())) < noticeTime
+	if status.GetBreaker().GetPaused() && w.operator.pauses.Load() == 0 && !isYoung {
 		_, err := callMaster(w, gulmv1.AdminServiceClient.ResumeFencing, &gulmv1.ResumeFencingRequest{Operator: "operator"})
 		w.log.Info("operator resumes fencing", "err", err)
 	}

@@ -63,7 +63,8 @@ func (w *room) keepPowered() {
 	for checked := uint64(0); w.ctx.Err() == nil; timing.Sleep(w.ctx, 200*time.Millisecond) {
 		w.startMachines()
 		w.checkTold()
-		w.checkKills()
+		w.checkSilence()
+		w.checkBounds()
 		w.checkElection()
 		checked = w.checkSnapshot(checked)
 		if len(w.defects.list()) > 0 {
@@ -227,13 +228,21 @@ func (w *room) shutDown(name string, lag time.Duration) bool {
 		return false
 	}
 	defer w.power.hold(name)()
-	hadServer := w.cluster.Server(name) != nil
+	hadServer, wasLoggedIn := w.cluster.Server(name) != nil, w.isLoggedIn(name)
 	close(m.shutdown)
 	timing.Sleep(m.ctx, lag)
 	for _, u := range w.appsThat(func(u *app) bool { return u.machine == m }) {
-		u.stop()
+		if !u.straggles.Load() {
+			u.stop()
+		}
+	}
+	if len(w.appsThat(func(u *app) bool { return u.machine == m && u.straggles.Load() })) > 0 {
+		timing.Sleep(m.ctx, shutdownTimeout)
 	}
 	timing.Sleep(m.ctx, 2*w.expiry())
+	if wasLoggedIn && !w.harm.possible.Load() && !w.hadDirectLogin(m) && len(w.defects.list()) == 0 && !w.within(15*time.Second, m.loggedOut.Load) {
+		w.stuck("%s does not log out for its shutdown", name)
+	}
 	serverHasLeft := w.terminateServer(name, w.seesShutdown) || !hadServer && w.cluster.Server(name) == nil
 	if m.loggedOut.Load() && serverHasLeft && !w.hadDirectLogin(m) {
 		w.hit("orderly shutdown")
@@ -241,6 +250,17 @@ func (w *room) shutDown(name string, lag time.Duration) bool {
 	}
 	w.powerOff(name, 0)
 	return true
+}
+
+// stragglerStep shuts a machine down on which one application does not end. The node daemon must kill it, and then log out.
+func (w *room) stragglerStep(s step) bool {
+	u := w.target(s, func(u *app) bool { return u.held.Load() != nil && u.orphan.Load() == nil && !u.direct.Load() })
+	if u == nil {
+		return false
+	}
+	u.straggles.Store(true)
+	defer u.straggles.Store(false)
+	return w.shutDown(u.machine.name, 0)
 }
 
 // shutDownAllStep is what a UPS does: it shuts all machines down in no order, and switches them on together.
@@ -357,6 +377,9 @@ func (w *room) outageStep(s step) (done bool) {
 		if slices.Contains(w.servers, name) || s.rnd.IntN(3) > 0 {
 			done = w.cut(name, length) || done
 		}
+	}
+	if w.power.isHonest() {
+		w.noteOutage()
 	}
 	return done
 }

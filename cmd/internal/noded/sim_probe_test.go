@@ -83,7 +83,7 @@ func (u *app) runFreeJob() bool {
 	if !u.login(u.ask, client.ReleaseLocks) {
 		return false
 	}
-	space, err := u.node.Join(u.ask, u.lock.space, u.lock.options(u.lease))
+	space, err := u.node.Join(u.ask, u.lock.space, u.lock.options(u.room.lease))
 	if err == nil {
 		_, err = space.Lock(u.ask, u.lock.name, client.NL)
 	}

@@ -47,13 +47,14 @@ type room struct {
 	defects  defects
 	harm     harm
 	election election
+	bounds   bounds
 	apps     apps
 	callers  callers
 	operator operator
 }
 
 func newRoom(s *simulation, l layout) *room {
-	w := &room{simulation: s, layout: l, power: newPower(), apps: newApps(s.seed.N), operator: newOperator()}
+	w := &room{simulation: s, layout: l, power: newPower(), apps: newApps(s.seed.N), operator: newOperator(), bounds: bounds{held: map[string]bool{}}}
 	opt := l.clusterOptions()
 	if l.watchdogs {
 		s.guard = &guard{outage: &outage{simulation: s}, found: s.t, reset: w.resetByWatchdog}
@@ -61,7 +62,7 @@ func newRoom(s *simulation, l layout) *room {
 		opt.Agent, opt.Fencer = fence.WatchdogAgent, s.guard
 	}
 	s.downtime, s.retryPause = 200, 500*time.Millisecond // most of the CPU time goes into new connections
-	s.onSignal, opt.OnStore = w.noteKill, s.cues.onStore
+	s.onSignal, opt.OnStore = w.noteSignal, s.cues.onStore
 	s.exitTime, s.searchTime = upTo(s.seed.Rand("exit"), 50), l.searchTime
 	if l.lastingCallers { // their jobs are judged by the real clock, by which a proof of life must never be old
 		s.clockAhead = 20 * 365 * 24 * time.Hour
@@ -86,6 +87,7 @@ func newRoom(s *simulation, l layout) *room {
 	}
 	c.Power.PowerOff = func(name string) {
 		w.checkOrderly(name)
+		w.checkPowerCut(name)
 		w.fence(name, "the servers")
 	}
 	return w

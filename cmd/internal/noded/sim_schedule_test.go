@@ -45,6 +45,8 @@ type layout struct {
 	withSpare bool
 	// eager: the operator follows any advice to acknowledge a machine, and not only if the servers need help.
 	eager bool
+	// waitsForPause: the operator gives an automatic pause of fencing time to end by itself.
+	waitsForPause bool
 	// anyMajority: repairMajority chooses at random. Otherwise it leaves the servers with the newest defects broken.
 	anyMajority bool
 	// upgrades: the cluster starts at the level before the newest.
@@ -202,6 +204,7 @@ func drawLayout(rnd *rand.Rand) layout {
 	l.powersOn, l.keepsVote = !l.leasesOnly && !l.watchdogs && rnd.IntN(2) == 0, rnd.IntN(2) == 0
 	l.otherServerFencing, l.distrustsReboots = !l.witness && rnd.IntN(3) == 0, rnd.IntN(6) == 0
 	l.settings = strings.Join(slices.DeleteFunc(slices.Clone(otherSettings), func(string) bool { return rnd.IntN(5) > 0 }), " ")
+	l.waitsForPause = rnd.IntN(2) == 0
 	l.seesShutdown = rnd.IntN(4) < min(l.lockServers, 3) // a single server always waits, which costs time
 	return l
 }

@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
@@ -56,7 +58,7 @@ type simulation struct {
 	exitTime, searchTime time.Duration
 	pids                 atomic.Int64
 	// onSignal is called when a node daemon signals a simulated process. It may be nil.
-	onSignal func(*machine, *simulated)
+	onSignal func(*machine, *simulated, unix.Signal)
 	// clockAhead is added to the time since each boot.
 	clockAhead time.Duration
 

@@ -61,7 +61,7 @@ var causes = map[diagnosis.Kind][]string{
 	diagnosis.KindFenceDevice:       fenceDefects,
 	diagnosis.KindFenceNotRedundant: fenceDefects,
 	diagnosis.KindPowerOnFailed:     fenceDefects,
-	diagnosis.KindNodeSettings:      {"settings file faulty"},
+	diagnosis.KindNodeSettings:      {"settings file faulty", "socket denied"},
 	diagnosis.KindStatesDiffer:      nil,
 	diagnosis.KindUnknown:           nil,
 	diagnosis.KindFenceIneffective:  nil,
@@ -129,7 +129,9 @@ func (w *room) checkAdvice() {
 	since, first := map[string]time.Time{}, map[string]*server.Server{}
 	isSame := func(name string) bool { return w.cluster.Server(name) == first[name] }
 	knows := func(name string) bool { return isSame(name) && first[name] != nil }
+	var unnamed vigil
 	for timing.Sleep(w.ctx, deckExpiry) {
+		w.checkNaming(&unnamed)
 		restarted, unaware := slices.DeleteFunc(slices.Clone(w.servers), isSame), slices.DeleteFunc(slices.Clone(w.servers), knows)
 		if len(restarted) > 0 && len(unaware) > len(w.servers)/2 {
 			clear(since)
@@ -151,6 +153,18 @@ func (w *room) checkAdvice() {
 				w.stuck("the status says that %s: %v\n    all problems: %v", u.what, r.problems[i], r.problems)
 			}
 		}
+	}
+}
+
+// checkNaming fails the test if the only defect of a cluster with a master is not named in time.
+func (w *room) checkNaming(v *vigil) {
+	v.nextRound()
+	all := w.defects.list()
+	if len(all) != 1 || w.cluster.Master() == "" || !w.isCalmSince(time.Now().Add(-3*statusPeriod)) {
+		return
+	}
+	if wrong := w.misnamedMachine(); wrong != "" && v.outlasts(2*noticeTime, fmt.Sprintf("%p", all[0])) {
+		w.stuck("for %v, %s", 2*noticeTime, wrong)
 	}
 }
 

@@ -1,0 +1,204 @@
+//go:build e2e
+
+package noded
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
+)
+
+// These checks hold the master to the times of the manual: it must neither act early, nor leave its work undone.
+
+// vigil notices what lasts too long. Only one goroutine uses it.
+type vigil struct {
+	// earlier and now have the beginning of what was noted in the last round and in this one.
+	earlier, now map[string]time.Time
+}
+
+func (v *vigil) nextRound() { v.earlier, v.now = v.now, map[string]time.Time{} }
+
+// outlasts notes that something is the case, and reports whether it has been in each round for longer than limit.
+func (v *vigil) outlasts(limit time.Duration, what string) bool {
+	began, known := v.earlier[what]
+	if !known {
+		began = time.Now()
+	}
+	v.now[what] = began
+	return time.Since(began) > limit
+}
+
+// bounds is what checkBounds knows. Unless a field says otherwise, only keepPowered uses it.
+type bounds struct {
+	vigil
+	// judged is the stamp of the newest event that is checked.
+	judged int64
+	// held has the nodes that may not log in because of a late fence command.
+	held map[string]bool
+	// outageAt is when all lock servers were last without power, in nanoseconds since 1970, and 0 before.
+	outageAt atomic.Int64
+	// wanted has the nodes whose locks a request has waited for since then. checkPowerCut reads it too.
+	wanted sync.Map
+}
+
+// delayingDefects can slow down a master that does not have them.
+var delayingDefects = slices.Concat(networkDefects, slowWrites, fullDisks, []string{"server keeps crashing", "machine keeps rebooting"})
+
+// isPrompt reports whether nothing can be delaying the work of a master.
+func (w *room) isPrompt(master string) bool {
+	delays := func(d *defect) bool { return d.disturbs() && slices.Contains(delayingDefects, d.what) }
+	return master != "" && !slices.ContainsFunc(w.defects.list(), delays) && locked(&w.defects.mu, func() bool { return time.Now().After(w.defects.settled) })
+}
+
+func (w *room) checkBounds() {
+	name := w.cluster.Master()
+	master, prompt := w.cluster.Server(name), w.isPrompt(name) && !w.upgrades
+	if w.bounds.nextRound(); master == nil {
+		return
+	}
+	heirs := slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool { return w.defects.has(name) || w.cluster.Server(name) == nil })
+	master.View(func(st *state.State) {
+		w.checkEvents(st.Events())
+		w.checkPause(st, prompt)
+		for _, node := range st.WaitedFor(anySession) {
+			w.bounds.wanted.Store(node, true)
+		}
+		for _, n := range st.Members().Nodes() {
+			w.checkSettleTime(&n)
+			if prompt {
+				w.checkDueWork(st, &n, heirs)
+			}
+		}
+	})
+}
+
+// checkEvents fails the test if a new event has come too early (S6).
+func (w *room) checkEvents(events []state.Event) {
+	last := map[state.EventKind]state.Event{}
+	for _, e := range events {
+		since := func(kind state.EventKind) time.Duration { return time.Duration(e.Stamp-last[kind].Stamp) * ms }
+		isEarly := false
+		switch {
+		case e.Stamp <= w.bounds.judged:
+		case e.Kind == state.NodeExpired && strings.Contains(e.Text, "was silent for"):
+			isEarly = since(state.MasterElected) < w.expiry()
+		case e.Kind == state.DoubtClosed && strings.Contains(e.Text, "lease has passed"):
+			isEarly = since(state.MasterElected) < w.lease
+		case e.Kind == state.DoubtClosed && !strings.Contains(e.Text, "no later entries"):
+			isEarly = since(state.MasterElected) < w.expiry()
+		case e.Kind == state.DiskReplaced && e.By == "":
+			isEarly = !strings.Contains(w.settings, `replace_servers = "auto"`)
+		}
+		if isEarly {
+			w.stuck("an event is early, %v after the election: %s", since(state.MasterElected), e.Describe())
+		}
+		last[e.Kind] = e
+	}
+	if len(events) > 0 {
+		w.bounds.judged = max(w.bounds.judged, events[len(events)-1].Stamp)
+	}
+}
+
+func anySession(uint64) bool { return true }
+
+// checkPause fails the test if an automatic pause of fencing outlasts its cause.
+func (w *room) checkPause(st *state.State, prompt bool) {
+	isMissing := func(n member.Node) bool {
+		m := w.live(n.Name)
+		isBack := m != nil && m.incarnation.Load() == n.Incarnation && !locked(&w.power.mu, func() bool { return w.power.faulty[m] })
+		return (n.State == member.LoggedIn || n.State == member.Expired) && !isBack
+	}
+	isDue := prompt && len(w.defects.list()) == 0 && !slices.ContainsFunc(st.Members().Nodes(), isMissing)
+	if b := st.Breaker(); b.Paused && b.Operator == "" && isDue && w.bounds.outlasts(4*w.longestExpiry(), fmt.Sprint(st.Term(), "pause")) {
+		w.stuck("the automatic pause lasts, although all nodes are back")
+	}
+}
+
+// settleTime is the default of fence_settle_time.
+const settleTime = 30 * time.Second
+
+// checkSettleTime fails the test if a node may log in while a late command could still switch it off.
+func (w *room) checkSettleTime(n *member.Node) {
+	b := &w.bounds
+	isEarly := time.Since(time.UnixMilli(n.Fence.Settled)) < settleTime-time.Second
+	if b.held[n.Name] && !n.Ledger.Held && n.Fence.Late && n.Fence.AcknowledgedBy == "" && isEarly && w.power.isHonest() {
+		w.stuck("%s may log in %v after a fence with a late command", n.Name, time.Since(time.UnixMilli(n.Fence.Settled)))
+	}
+	b.held[n.Name] = n.Ledger.Held
+}
+
+// checkDueWork fails the test if a prompt master leaves something undone for a node. heirs are the sound lock servers.
+func (w *room) checkDueWork(st *state.State, n *member.Node, heirs []string) {
+	mustEnd := func(limit time.Duration, what string, isDue bool) {
+		if isDue && w.bounds.outlasts(limit, fmt.Sprint(st.Term(), n.Name, n.Incarnation, what)) {
+			w.stuck("for %v, %s %s", limit, n.Name, what)
+		}
+	}
+	isServer, expired := slices.Contains(w.servers, n.Name), n.State == member.Expired
+	m := w.machine(n.Name)
+	isOff := m != nil && m.ctx.Err() != nil && !isServer && !st.Doubt().Open()
+	mayFence := !st.Breaker().Paused && !st.Doubt().Open() && st.ReturnBy() == 0
+	hasSoundDevice := w.hasSwitch() && !w.defects.include(fenceDefects...)
+
+	mustEnd(3*w.longestExpiry(), "is off and not expired", isOff && n.State == member.LoggedIn && (mayFence || st.Unfenced(n.Name)))
+	mustEnd(2*time.Second, "is off and its fence does not begin",
+		isOff && expired && mayFence && st.NeedsAgents(n.Name) && n.Fence.Rounds == 0 && n.Ledger.PowerOn.Settles() <= st.Clock())
+	for _, l := range st.LeasesOf(n.Name) {
+		limit := timing.LeaseRelease(time.Duration(l.Time)*ms, w.longestExpiry()) + 2*time.Second
+		mustEnd(limit, fmt.Sprint("keeps its lease of ", l.Time, " ms"), isOff && expired)
+	}
+	mustEnd(settleTime+5*time.Second, "may not log in", n.Ledger.Held && !n.Fence.Cut && hasSoundDevice)
+
+	// Another server has a route to the switch. The first pause of a new master is short.
+	isHeir := func(name string) bool {
+		heir, _ := st.Members().Node(name)
+		return heir.State != member.Expired
+	}
+	mustEnd(15*time.Second, "is not passed on to a server that can fence it", expired && mayFence && !isServer && n.Fence.Rounds > 0 &&
+		w.defects.areAmong("no fence route") && !w.defects.haveIncluded("fence device faulty", "fence acts late") && w.defects.has(st.Master()) &&
+		slices.ContainsFunc(heirs, isHeir))
+}
+
+// checkPowerCut is called when the servers switch a machine off. A prompt master knows what its switch does (S3).
+func (w *room) checkPowerCut(name string) {
+	masterName := w.cluster.Master()
+	master := w.cluster.Server(masterName)
+	if master == nil || !w.isPrompt(masterName) || w.defects.haveIncluded("fence device faulty", "fence acts late") {
+		return
+	}
+	isDown := func(server string) bool { return server == name || w.cluster.Server(server) == nil }
+	costsQuorum := len(slices.DeleteFunc(slices.Clone(w.servers), isDown)) <= len(w.servers)/2
+	master.View(func(st *state.State) {
+		n, _ := st.Members().Node(name)
+		if n.State != member.Expired || !st.NeedsAgents(name) || name == masterName || costsQuorum && w.defects.wiped() == "" {
+			w.stuck("%s is switched off by %s; it is %v, and quorum is lost: %v", name, masterName, n.State, costsQuorum)
+		}
+		if w.mayBeBooting(st, &n) {
+			w.stuck("%s has had no time to boot", name)
+		}
+	})
+}
+
+// noteOutage is called when a step has cut the power of all lock servers.
+func (w *room) noteOutage() {
+	w.bounds.wanted.Clear()
+	w.bounds.outageAt.Store(time.Now().UnixNano())
+}
+
+// mayBeBooting reports whether a node has lost its power with the lock servers, and has a right to fence_start_delay.
+func (w *room) mayBeBooting(st *state.State, n *member.Node) bool {
+	m, outageAt := w.machine(n.Name), time.Unix(0, w.bounds.outageAt.Load())
+	_, isWanted := w.bounds.wanted.Load(n.Name)
+	if isWanted || slices.Contains(st.WaitedFor(anySession), n.Name) || slices.Contains(w.servers, n.Name) || !w.power.isHonest() {
+		return false
+	}
+	isOffSince := m != nil && m.ctx.Err() != nil && m.booted.Before(outageAt)
+	return isOffSince && n.Fence.Operator == "" && n.Fence.Wanted > outageAt.UnixMilli() && time.Since(outageAt) < w.startDelay()
+}

@@ -98,6 +98,32 @@ func TestOldCopy_LoneServer(t *testing.T) {
 	})
 }
 
+// TestOldCopy_NewcomerOfALoneServer: its machine still knows an earlier disk when the power fails. Its list of servers has one voter too,
+// but it cannot elect itself.
+func TestOldCopy_NewcomerOfALoneServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		defer c.close()
+		leader := c.leader()
+		c.propose(leader, "a")
+		c.establish()
+		c.configure(peersAt("lk1", "lk2")...)
+		newcomer := c.join("lk2")
+		c.establish()
+		c.dismissBy(leader, "lk2")
+		c.stop("lk2")
+		earlier := newcomer.disk.Copy()
+
+		newcomer = c.addWithoutVote(leader, "lk2")
+		c.powerCut("lk2", 0)
+		newcomer.disk = newcomer.disk.PutInto(earlier)
+
+		c.start("lk2")
+		c.propose(leader, "b")
+		c.agree([]string{"a", "a", "b"})
+	})
+}
+
 // TestMovedDisk_NeedsAMajority: after a loss of power a disk that was put into another machine takes part, but
 // one more server must confirm who has a vote.
 func TestMovedDisk_NeedsAMajority(t *testing.T) {

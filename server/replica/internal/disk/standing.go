@@ -58,7 +58,7 @@ func OpenStanding(cfg Config, d *Disk, id *Identity) (*election.Standing, error)
 		now.Trusted, reason = true, ""
 	}
 	if !now.Trusted {
-		known, err := d.holdsServers(id, now.End)
+		known, err := d.holdsServers(cfg.Server, id, now.End)
 		if err != nil {
 			return nil, errors.Join(err, keeper.Close())
 		}
@@ -169,7 +169,7 @@ func (d *Disk) End() (storage.Position, error) {
 // holdsServers reports whether a disk whose log ends at end still has the newest list of servers that it
 // acknowledged, as far as this machine knows. An older one may name servers whose votes were taken away.
 // What is not known counts as lost, but a server that has its vote alone must be able to move.
-func (d *Disk) holdsServers(id *Identity, end storage.Position) (bool, error) {
+func (d *Disk) holdsServers(server string, id *Identity, end storage.Position) (bool, error) {
 	r, err := d.Member.Load()
 	switch {
 	case err != nil || d.Member.Files == nil:
@@ -178,7 +178,7 @@ func (d *Disk) holdsServers(id *Identity, end storage.Position) (bool, error) {
 		return id.Roster.Version == 0, nil
 	case r.Generation == id.Generation && !end.Before(r.Servers):
 		return true, nil
-	case d.loneVoter() != "":
+	case d.loneVoter() == server: // it would elect itself
 		return false, d.Damaged("the disk is an old one, or an old copy: other servers have a vote since")
 	}
 	return false, nil

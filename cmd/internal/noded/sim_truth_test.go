@@ -64,7 +64,7 @@ var causes = map[diagnosis.Kind][]string{
 	diagnosis.KindNodeSettings:      {"settings file faulty", "socket denied"},
 	diagnosis.KindStatesDiffer:      nil,
 	diagnosis.KindUnknown:           nil,
-	diagnosis.KindFenceIneffective:  nil,
+	diagnosis.KindFenceIneffective:  {"links delayed", "connections stall"},
 	diagnosis.KindSharedOutlet:      nil,
 	diagnosis.KindServerAddress:     nil,
 	diagnosis.KindServerSettings:    nil,
@@ -285,7 +285,8 @@ func (w *room) checkCountdown(status *gulmv1.StatusReply) {
 		w.stuck("%v", err)
 	case last.at.IsZero() || left < last.left:
 		*last = announcement{left, time.Now()}
-	case left > last.left+timing.MinClockStep+statusPeriod && !w.defects.include("disks slow", "links delayed", "connections stall"): // the log has the time in steps
+	case w.defects.include("disks slow", "links delayed", "connections stall"), w.defects.haveIncluded("disk hangs"): // the time is not written
+	case left > last.left+timing.MinClockStep+statusPeriod: // the log has the time in steps
 		w.stuck("the fences were to begin in %v, and now in %v", last.left, left)
 	}
 }

@@ -72,6 +72,7 @@ func (w *room) checkBounds() {
 		}
 		for _, n := range st.Members().Nodes() {
 			w.checkSettleTime(&n)
+			w.noteSuspension(st, &n, prompt)
 			if prompt {
 				w.checkDueWork(st, &n, heirs)
 			}
@@ -118,6 +119,20 @@ func (w *room) checkPause(st *state.State, prompt bool) {
 	isDue := prompt && len(w.defects.list()) == 0 && !slices.ContainsFunc(st.Members().Nodes(), isMissing)
 	if b := st.Breaker(); b.Paused && b.Operator == "" && isDue && w.bounds.outlasts(4*w.longestExpiry(), fmt.Sprint(st.Term(), "pause")) {
 		w.stuck("the automatic pause lasts, although all nodes are back")
+	}
+}
+
+// noteSuspension marks a machine that has had time to learn of the operator's pause, and whose watchdog must then be fed.
+func (w *room) noteSuspension(st *state.State, n *member.Node, prompt bool) {
+	m, b := w.live(n.Name), st.Breaker()
+	if m == nil || m.dog == nil {
+		return
+	}
+	isHeard := prompt && n.State == member.LoggedIn && n.Incarnation == m.incarnation.Load() && !w.defects.isolate(n.Name)
+	if !b.Paused || b.Operator == "" || w.operator.pauses.Load() == 0 {
+		m.suspended.Store(false)
+	} else if isHeard && w.bounds.outlasts(2*w.longestExpiry(), fmt.Sprint(st.Term(), n.Name, n.Incarnation, "pause")) && !m.suspended.Swap(true) {
+		w.hit("watchdog suspended")
 	}
 }
 

@@ -171,9 +171,13 @@ func (w *room) mayBeSlow() bool {
 	return w.watchdogs || w.defects.disturb() || w.longestExpiry() > w.expiry()
 }
 
-// resetByWatchdog is legal for any machine that has been without a master, or with a slow one.
+// resetByWatchdog is legal for any machine that has been without a master, or with a slow one, except during the operator's pause.
 func (w *room) resetByWatchdog(m *machine) {
 	p := &w.power
+	mayStarve := m.failsItself.Load() || !p.isHonest() || w.defects.haveIncluded(daemonDefects...) || isClosed(m.shutdown)
+	if m.suspended.Load() && w.operator.pauses.Load() > 0 && !mayStarve {
+		w.stuck("%s is reset during a pause of fencing", m.name)
+	}
 	wasLeft := locked(&p.mu, func() bool { return p.noMasterAt.After(m.booted.Add(w.expiry())) }) || w.defects.disturb()
 	if !wasLeft || !w.harm.possible.Load() {
 		w.checkBlame(m, "reset by its watchdog")

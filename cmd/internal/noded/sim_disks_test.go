@@ -33,7 +33,11 @@ func (w *room) failDisk(s step) *defect {
 	return w.mayStop(w.failWrites([]string{w.anyServer(s)}, syscall.EIO))
 }
 
+// delayWrites returns nil if it would shorten the writes of a disk that hangs.
 func (w *room) delayWrites(at []string, syncTime time.Duration) *defect {
+	if slices.ContainsFunc(w.defects.list(), func(d *defect) bool { return d.what == "disk hangs" && slices.Contains(at, d.at[0]) }) {
+		return nil
+	}
 	set := func(d time.Duration) {
 		for _, name := range at {
 			w.cluster.SetSyncTime(name, d)
@@ -56,7 +60,7 @@ func (w *room) mayStop(d *defect) *defect {
 	p := &w.power
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if slices.Contains(d.at, p.forgetful) {
+	if d == nil || slices.Contains(d.at, p.forgetful) {
 		return nil
 	}
 	p.frail = append(p.frail, d.at...)

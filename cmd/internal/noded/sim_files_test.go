@@ -45,6 +45,7 @@ func (w *room) damageFileStep(s step) bool {
 	}
 	w.log.Info("file damaged", "path", path)
 	w.excuse(m.name)
+	m.failsItself.Store(true)
 	m.mu.Lock()
 	m.damaged[filepath.Base(path)] = pid
 	m.mu.Unlock()

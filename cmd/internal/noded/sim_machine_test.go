@@ -48,6 +48,10 @@ type machine struct {
 	stops, earlierStops atomic.Int32
 	// loggedOut: its newest daemon has logged out. isOffInOrder: it was switched off after that, and after its lock server had left or failed.
 	loggedOut, isOffInOrder atomic.Bool
+	// suspended: it has been in touch with the servers during the operator's present pause of fencing.
+	suspended atomic.Bool
+	// failsItself: a step has made its node daemon stop the heartbeats.
+	failsItself atomic.Bool
 	// noSocket: a node daemon cannot create its sockets.
 	noSocket atomic.Bool
 	// keptDown counts the reasons for which no node daemon starts.

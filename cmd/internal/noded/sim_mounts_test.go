@@ -123,6 +123,7 @@ func (w *room) crashMountStep(s step) bool {
 		return false
 	}
 	w.excuse(u.machine.name)
+	u.machine.failsItself.Store(true)
 	u.exit()
 	u.cancel()
 	return true

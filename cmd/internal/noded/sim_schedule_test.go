@@ -168,6 +168,11 @@ func (l layout) nodeNames() (names []string) {
 func drawSchedule(seed *gulmtest.Seed) schedule {
 	l := drawLayout(seed.Rand("layout"))
 	steps := drawSteps(seed.Rand("steps"), l.nodeNames(), (l.lockServers-1)/2)
+	if rnd := seed.Rand("pause"); l.watchdogs && rnd.IntN(2) == 0 { // only watchdogs make a pause more than a wait
+		pause := step{what: "fencing paused", node: steps[0].node, patient: true, length: anyOrder(rnd, 3*deckExpiry, time.Minute), pause: 3 * deckExpiry}
+		pause.lost = steps[1].lost && steps[2].lost
+		steps = slices.Insert(steps, 2, pause)
+	}
 	if rnd := seed.Rand("cues"); rnd.IntN(2) == 0 {
 		addCues(rnd, steps)
 	}
@@ -197,7 +202,7 @@ func drawLayout(rnd *rand.Rand) layout {
 	}
 	l.searchTime = anyOrder(rnd, 3*time.Millisecond, 3*time.Second)
 	l.witness = l.combined && l.lockServers >= 3 && rnd.IntN(3) == 0
-	l.watchdogs = !l.leasesOnly && rnd.IntN(6) == 0
+	l.watchdogs = !l.leasesOnly && rnd.IntN(5) == 0
 	l.eager = l.eager || l.watchdogs // a watchdog often proves nothing
 	l.feedsIdle, l.shortLog = l.watchdogs && rnd.IntN(2) == 0, rnd.IntN(4) == 0
 	l.slowBoot, l.twoNetworks, l.anyMajority = rnd.IntN(3) == 0, rnd.IntN(8) == 0, rnd.IntN(4) == 0
@@ -283,6 +288,9 @@ var longestDelays = map[string]time.Duration{"links delayed": 2 * deckExpiry, "c
 func drawSingleFault(rnd *rand.Rand, l layout) []step {
 	node := oneOf(rnd, l.nodeNames()...)
 	s := step{node: node, choices: rnd.Uint64N(1e6), patient: true, pause: noticeTime}
+	if rnd.IntN(3) == 0 { // many timeouts depend on these
+		s.what = oneOf(rnd, "links delayed", "links delayed", "disks slow", "connections stall")
+	}
 	for s.what == "" || !l.isBearable(s) {
 		s.what = oneOf(rnd, slices.Concat(eventCards, defectCards, defectCards)...).what
 	}

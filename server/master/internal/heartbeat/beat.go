@@ -234,9 +234,7 @@ func (b *Beats) RecordPulse() (stall time.Duration) {
 		return 0
 	}
 
-	for _, c := range b.contacts {
-		c.timer = now
-	}
+	b.restartTimers(now)
 	b.steadySince = now
 	return gap
 }
@@ -245,7 +243,11 @@ func (b *Beats) RecordPulse() (stall time.Duration) {
 func (b *Beats) RestartTimers() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	now := time.Now()
+	b.restartTimers(time.Now())
+}
+
+// restartTimers is called with mu held.
+func (b *Beats) restartTimers(now time.Time) {
 	for _, c := range b.contacts {
 		c.restartTimer(now)
 	}

@@ -23,14 +23,13 @@ type listeners struct {
 }
 
 // listen creates the sockets. One that fails ends a first start. A daemon that has taken over keeps its sessions alive and tries
-// again. Without node.sock it is of little use, so it leaves that attempt to the next process, unless leased jobs need this one.
+// again: processes that exit at once would keep the node logged in, but would end no session and show no fault.
 func (d *nodeDaemon) listen(running *sync.WaitGroup) *listeners {
 	sockets := d.settings.sockets()
 	all := &listeners{d: d, running: running, failed: make(chan error, len(sockets))}
 	for _, s := range sockets {
 		err := all.add(s)
-		needed := s.name == nodeSocket
-		if err != nil && (!d.settings.inherits || needed && !d.programs.HasLeases()) {
+		if err != nil && !d.settings.inherits {
 			all.failed <- err
 			break
 		}

@@ -193,7 +193,7 @@ func TestListen_OnlyATakeoverOutlastsAFailedSocket(t *testing.T) {
 	for _, c := range []struct {
 		name           string
 		inherits, ends bool
-	}{{"lockspace-a.sock", true, false}, {"lockspace-a.sock", false, true}, {nodeSocket, true, true}} {
+	}{{"lockspace-a.sock", true, false}, {"lockspace-a.sock", false, true}, {nodeSocket, true, false}, {nodeSocket, false, true}} {
 		withManualPasses(t, func(d *direct) {
 			s := &Settings{Sockets: []SocketSettings{{Lockspace: "a"}}, inherits: c.inherits}
 			next := &nodeDaemon{settings: s, kernel: failingSocket{name: c.name}, log: d.log, forwarder: d.forwarder, programs: d.programs}

@@ -205,6 +205,12 @@ var fixedSchedules = []struct {
 		{what: "no fence route", node: "lk3", at: "lk3", patient: true},
 		{what: "outage", node: "n1", choices: 318954, patient: true, last: true},
 	}}},
+	{"a daemon without its socket ends the sessions of its applications", "socket denied", schedule{1, layout{
+		lockServers: 3, combined: true, lease: 4000 * ms,
+	}, []step{
+		{what: "job", node: "lk2", choices: 97854, patient: true, pause: 100 * ms},
+		{what: "socket denied", node: "lk2"},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

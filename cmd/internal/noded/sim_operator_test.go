@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
@@ -236,7 +237,13 @@ func (w *room) isUnsettled(n *gulmv1.Node) bool {
 
 // asksForOperator reports whether the status says that the servers cannot deal with a node by themselves.
 func asksForOperator(n *gulmv1.Node) bool {
-	return n.GetNeededForQuorum() || n.GetNoFenceMethod() || n.GetAwaitsOperator() || n.GetAwaitsBoot() > 0
+	return n.GetNeededForQuorum() || n.GetNoFenceMethod() || n.GetAwaitsOperator() || n.GetAwaitsBoot() > 0 || isDisbelieved(n)
+}
+
+// isDisbelieved reports whether a fence keeps failing because the outlet of its node has once reported off while that ran.
+func isDisbelieved(n *gulmv1.Node) bool {
+	attempts := n.GetFence().GetAttempts()
+	return n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && len(attempts) > 0 && attempts[len(attempts)-1].GetOutcome() == string(fence.OutcomeNotBelieved)
 }
 
 // watchDoubt checks that possible log loss ends by itself, unless the status asks for an operator.

@@ -250,11 +250,10 @@ func TestStop_ExitWhileNeededIsNoLogout(t *testing.T) {
 	obstacle := f.socketPath("n1") + newSuffix
 	f.Must(os.MkdirAll(filepath.Join(obstacle, "entry"), 0o700))
 	noded = f.startNode("n1")
-	exits(ExitFailed)
-	f.Must(os.RemoveAll(obstacle))
+	f.WaitLog(noded.Command, "socket cannot be created, will retry")
+	f.Must(os.Rename(obstacle, obstacle+".gone")) // in one step, since the daemon replaces an empty directory
 
 	t.Log("a second signal comes")
-	noded = f.startNode("n1")
 	f.awaitNode("n1")
 	noded.Signal(syscall.SIGTERM)
 	f.WaitLog(noded.Command, "still needed")

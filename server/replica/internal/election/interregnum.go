@@ -62,13 +62,15 @@ func (s *ballots) giveWay() time.Duration {
 func (b *ballot) noteLate() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	late := map[string]bool{}
-	for _, name := range b.others {
-		if b.isAwaited(name) {
-			late[name] = true
+	b.ballots.inInterregnum(func(i *interregnum) {
+		late := map[string]bool{}
+		for _, name := range b.others {
+			if _, hasGranted := b.plan.granters[name]; (hasGranted || i.late[name]) && b.isAwaited(name) { // others may only be off
+				late[name] = true
+			}
 		}
-	}
-	b.ballots.inInterregnum(func(i *interregnum) { i.late = late })
+		i.late = late
+	})
 }
 
 // isAwaited reports whether a server may still answer. The caller holds mu.

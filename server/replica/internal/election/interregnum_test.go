@@ -15,7 +15,7 @@ import (
 func TestBallot_LeavesOutAServerThatVotesLate(t *testing.T) {
 	grant, refusal := vote{true, answerNote{Silent: time.Hour}}, vote{false, answerNote{Silent: time.Hour}}
 	for what, test := range map[string]struct {
-		inTime, down, allSlow, masterSince, stalled bool
+		inTime, down, off, allSlow, masterSince, stalled bool
 		// votes answer the next pre-vote; c is silent without a second one.
 		votes  []vote
 		cFirst bool
@@ -27,6 +27,7 @@ func TestBallot_LeavesOutAServerThatVotesLate(t *testing.T) {
 		"it refuses":             {votes: []vote{grant, refusal}, cFirst: true, waits: true},
 		"it has voted in time":   {inTime: true, votes: []vote{grant, grant}},
 		"it was down":            {down: true, votes: []vote{grant, grant}},
+		"it was off all along":   {off: true, votes: []vote{grant, grant}},
 		"all disks are slow":     {allSlow: true, votes: []vote{grant, grant}},
 		"a trusted majority":     {stalled: true, votes: []vote{{true, answerNote{Trusted: true, Stalled: true}}, grant}},
 		"there was a master":     {masterSince: true, votes: []vote{grant, grant}},
@@ -38,6 +39,9 @@ func TestBallot_LeavesOutAServerThatVotesLate(t *testing.T) {
 				s.pace.NoteVoteWrite(s.cfg.ElectionTimeout)
 			}
 			s.plan = plan{term: 7, kind: electComplete, granters: map[string]storage.StartID{"b": {}, "c": {}}}
+			if test.off {
+				delete(s.plan.granters, "c")
+			}
 			first := s.vote(&raft.RequestVoteRequest{Term: 7}, otherTwo, 3)
 			go first.answer("b", grant.note, true, nil)
 			if test.inTime {

@@ -95,6 +95,9 @@ func (c *catchUp) inTurn(rpc raft.RPC, answer func() raft.RPCResponse) raft.RPCR
 	if c.r.hasFailed() {
 		return raft.RPCResponse{Error: ErrStopped}
 	}
+	if c.r.standing.Newcomer.Load() { // before raft gets a list of servers
+		c.r.succession.Failover.UpdateTimeouts()
+	}
 	return answer()
 }
 
@@ -125,6 +128,7 @@ func (c *catchUp) stop(cause error) raft.RPCResponse {
 }
 
 func (c *catchUp) appendEntries(rpc raft.RPC, cmd *raft.AppendEntriesRequest) raft.RPCResponse {
+	isComplete := endsWithAllCommitted(cmd) // before skipCompacted changes it
 	first, err := c.r.disk.Log.FirstIndex()
 	if err == nil && (first == 0 || cmd.PrevLogEntry < first) && cmd.Term >= c.r.standing.Term() {
 		err = c.skipCompacted(cmd)
@@ -137,10 +141,27 @@ func (c *catchUp) appendEntries(rpc raft.RPC, cmd *raft.AppendEntriesRequest) ra
 	}
 
 	a := c.raft(rpc)
-	if reply, ok := a.Response.(*raft.AppendEntriesResponse); ok && reply.Success {
-		c.matched = cmd.Term
+	if reply, ok := a.Response.(*raft.AppendEntriesResponse); !ok || !reply.Success {
+		return a
+	}
+	c.matched = cmd.Term
+	if isComplete && c.r.standing.Newcomer.Load() {
+		if err := c.r.registry.NoteCaughtUp(); err != nil { // no commit may rely on a server that cannot stand
+			return raft.RPCResponse{Error: err}
+		}
+		c.r.succession.Failover.UpdateTimeouts() // before a handover: a leader derives the rate of its heartbeats from them
 	}
 	return a
+}
+
+// endsWithAllCommitted reports whether a log that accepts a request has every entry that was committed when that was sent. A new leader
+// knows no commit index, but its own entries follow all committed ones.
+func endsWithAllCommitted(cmd *raft.AppendEntriesRequest) bool {
+	end := storage.Position{Term: cmd.PrevLogTerm, Index: cmd.PrevLogEntry}
+	if n := len(cmd.Entries); n > 0 {
+		end = storage.Position{Term: cmd.Entries[n-1].Term, Index: cmd.Entries[n-1].Index}
+	}
+	return end.Term == cmd.Term && end.Index >= cmd.LeaderCommitIndex
 }
 
 // skipCompacted checks the part of a request that lies before the log, and takes it off if it matches. raft looks for

@@ -33,6 +33,8 @@ type Identity struct {
 	Host         string           `json:"host"`         // where that was
 	Roster       handshake.Roster `json:"roster"`       // the newest one known; without a cluster the disk is empty
 	Begun        *Begun           `json:"begun,omitempty"`
+	// Newcomer is set from when the disk joins a running cluster until it has first caught up; see election.Standing.Newcomer.
+	Newcomer bool `json:"newcomer,omitempty"`
 }
 
 // IsEmpty reports whether the disk belongs to no cluster: then it has acknowledged nothing,

@@ -57,8 +57,9 @@ func OpenStanding(cfg Config, d *Disk, id *Identity) (*election.Standing, error)
 	if id.IsEmpty() || id.Begun != nil || cfg.NoDoubt {
 		now.Trusted, reason = true, ""
 	}
+	electsItself := !now.Trusted && !id.Newcomer && d.loneVoter() == cfg.Server
 	if !now.Trusted {
-		known, err := d.holdsServers(cfg.Server, id, now.End)
+		known, err := d.holdsServers(id, now.End, electsItself)
 		if err != nil {
 			return nil, errors.Join(err, keeper.Close())
 		}
@@ -67,7 +68,7 @@ func OpenStanding(cfg Config, d *Disk, id *Identity) (*election.Standing, error)
 		}
 	}
 
-	if err := now.Raise(d.Stable, old, !now.Trusted && d.loneVoter() == cfg.Server); err != nil {
+	if err := now.Raise(d.Stable, old, electsItself); err != nil {
 		return nil, errors.Join(err, keeper.Close())
 	}
 	err = keeper.Save(now.Encode())
@@ -169,7 +170,7 @@ func (d *Disk) End() (storage.Position, error) {
 // holdsServers reports whether a disk whose log ends at end still has the newest list of servers that it
 // acknowledged, as far as this machine knows. An older one may name servers whose votes were taken away.
 // What is not known counts as lost, but a server that has its vote alone must be able to move.
-func (d *Disk) holdsServers(server string, id *Identity, end storage.Position) (bool, error) {
+func (d *Disk) holdsServers(id *Identity, end storage.Position, electsItself bool) (bool, error) {
 	r, err := d.Member.Load()
 	switch {
 	case err != nil || d.Member.Files == nil:
@@ -178,7 +179,7 @@ func (d *Disk) holdsServers(server string, id *Identity, end storage.Position) (
 		return id.Roster.Version == 0, nil
 	case r.Generation == id.Generation && !end.Before(r.Servers):
 		return true, nil
-	case d.loneVoter() == server: // it would elect itself
+	case electsItself:
 		return false, d.Damaged("the disk is an old one, or an old copy: other servers have a vote since")
 	}
 	return false, nil

@@ -28,6 +28,10 @@ type Standing struct {
 	// ChangesWait is set once it is known that every master commits its entries before it changes the list of servers.
 	ChangesWait atomic.Bool
 
+	// Newcomer is set while a new disk may have only the beginning of the log. Its newest list of servers may then give a vote to
+	// an earlier disk of this server, even the only vote. So it must not stand for election.
+	Newcomer atomic.Bool
+
 	// Room goes with each answer. A server whose disk is full counts for no majority.
 	Room guard.Room
 

@@ -51,6 +51,7 @@ func NewRegistry(cfg Config, d *disk.Disk, id *disk.Identity, st *election.Stand
 	}
 	r := &Registry{cfg: cfg, disk: d, standing: st, id: id, record: record, Joined: make(chan struct{}), sights: map[string]Sight{}, changed: map[string]uint64{}}
 	st.NoteServers = r.NoteServers
+	st.Newcomer.Store(id.Newcomer)
 	r.recallServers()
 	if !id.IsEmpty() {
 		close(r.Joined)
@@ -143,17 +144,31 @@ func (r *Registry) Learn(theirs handshake.Roster) (changed bool, err error) {
 		return false, nil
 	}
 
-	r.id.Roster = theirs
+	before := *r.id
+	r.id.Roster, r.id.Newcomer = theirs, r.id.Newcomer || joins && theirs.Version > 0
 	if err := r.id.Save(r.disk.Files); err != nil {
-		r.id.Roster = ours
+		r.id.Roster, r.id.Newcomer = before.Roster, before.Newcomer
 		return false, err
 	}
 	if joins {
+		r.standing.Newcomer.Store(r.id.Newcomer)
 		if err := r.join(); err != nil {
 			return false, err
 		}
 	}
 	return true, nil
+}
+
+// NoteCaughtUp records that a newcomer has all entries that were committed when it joined.
+func (r *Registry) NoteCaughtUp() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.id.Newcomer = false
+	if err := r.id.Save(r.disk.Files); err != nil {
+		return err
+	}
+	r.standing.Newcomer.Store(false)
+	return nil
 }
 
 // join makes this server a member of the cluster in its roster. The caller holds mu,
@@ -271,6 +286,6 @@ func (r *Registry) Begin(first handshake.Roster, term uint64, writeSnapshot func
 	if err := writeSnapshot(); err != nil {
 		return err
 	}
-	r.id.Roster = first
+	r.id.Roster, r.id.Newcomer = first, false
 	return r.id.Save(r.disk.Files)
 }

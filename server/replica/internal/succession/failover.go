@@ -3,6 +3,7 @@ package succession
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -33,6 +34,8 @@ type Failover struct {
 	promises promises
 	// isPatient: raft's own timeouts are out of reach. Only watchLeader uses it.
 	isPatient bool
+	// reloading is held by setTimeouts, so that no earlier call undoes what a newcomer needs.
+	reloading sync.Mutex
 }
 
 // ConnectionEnded makes this server check whether its leader is lost.
@@ -93,7 +96,7 @@ func (f *Failover) succeedLeader() {
 			return
 		}
 		lost := f.SightLeader()
-		if !f.Standing.Trusted() || !f.needsLeader(lost) {
+		if !f.Standing.Trusted() || f.Standing.Newcomer.Load() || !f.needsLeader(lost) {
 			continue
 		}
 		if lost.Leader == "" && f.handover.yields() {

@@ -21,6 +21,8 @@ const (
 	// turnShare: followers let raft elect one after the other, in steps of this part of the
 	// silence. If two did so at once, each would vote for itself.
 	turnShare = 5
+	// never is a timeout that keeps raft from standing for election.
+	never = 10 * 365 * 24 * time.Hour
 )
 
 // watchLeader notices when the leader has been silent for longer than the measured delays
@@ -106,8 +108,17 @@ func (f *Failover) judgeLeader(of Sighting, silence time.Duration) {
 	case wasPatient:
 		f.setTimeouts(allowed)
 	default: // the first timeout is lowered only once, since raft's timers start again with each such change
-		f.setTimeouts(f.Raft.ReloadableConfig().HeartbeatTimeout)
+		f.UpdateTimeouts()
 	}
+}
+
+// UpdateTimeouts adapts raft's timeouts to the pace, and to whether this server is a newcomer.
+func (f *Failover) UpdateTimeouts() {
+	silence := f.Raft.ReloadableConfig().HeartbeatTimeout
+	if silence == never {
+		silence = f.Pace.Patience()
+	}
+	f.setTimeouts(silence)
 }
 
 // turn returns this server's place among the followers of a leader. It is another one in
@@ -128,14 +139,19 @@ func (f *Failover) turn(leader string, term uint64) int {
 
 // RaftTimeouts returns raft's heartbeat and election timeouts for a leader that may be silent for so long.
 // raft wants neither below its lease.
-func (c Config) RaftTimeouts(silence time.Duration) (heartbeat, election time.Duration) {
-	heartbeat = max(silence, c.LeaderLease)
-	return heartbeat, max(heartbeat, c.ElectionTimeout)
+func (l *Local) RaftTimeouts(silence time.Duration) (heartbeat, election time.Duration) {
+	if l.Standing.Newcomer.Load() {
+		return never, never
+	}
+	heartbeat = max(silence, l.LeaderLease)
+	return heartbeat, max(heartbeat, l.ElectionTimeout)
 }
 
 // setTimeouts changes raft's timeouts. A follower whose first one becomes shorter looks at
 // once how long its leader has been silent.
 func (f *Failover) setTimeouts(silence time.Duration) {
+	f.reloading.Lock()
+	defer f.reloading.Unlock()
 	conf := f.Raft.ReloadableConfig()
 	heartbeat, voting := f.RaftTimeouts(silence)
 	voting = max(voting, f.Pace.ForVotes()) + f.Pace.RoundTrips(election.FirstRequest)

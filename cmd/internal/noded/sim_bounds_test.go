@@ -46,6 +46,8 @@ type bounds struct {
 	outageAt atomic.Int64
 	// wanted has the nodes whose locks a request has waited for since then. checkPowerCut reads it too.
 	wanted sync.Map
+	// ranAt has the last time at which each lock server was seen running. checkPowerCut reads it too.
+	ranAt sync.Map
 }
 
 // delayingDefects can slow down a master that does not have them.
@@ -58,15 +60,17 @@ func (w *room) isPrompt(master string) bool {
 }
 
 func (w *room) checkBounds() {
+	w.bounds.nextRound()
+	w.checkLeaders()
 	name := w.cluster.Master()
 	master, prompt := w.cluster.Server(name), w.isPrompt(name) && !w.upgrades
-	if w.bounds.nextRound(); master == nil {
+	if master == nil {
 		return
 	}
 	heirs := slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool { return w.defects.has(name) || w.cluster.Server(name) == nil })
 	master.View(func(st *state.State) {
 		w.checkEvents(st.Events())
-		w.checkPause(st, prompt)
+		w.checkPause(st, prompt, heirs)
 		for _, node := range st.WaitedFor(anySession) {
 			w.bounds.wanted.Store(node, true)
 		}
@@ -78,6 +82,25 @@ func (w *room) checkBounds() {
 			}
 		}
 	})
+}
+
+// checkLeaders fails the test if two lock servers lead for longer than one can overlook its successor, even with a disk that hangs.
+func (w *room) checkLeaders() {
+	var leaders []string
+	for _, name := range w.servers {
+		if s := w.cluster.Server(name); s != nil {
+			if w.bounds.ranAt.Store(name, time.Now()); s.Status().Leading {
+				leaders = append(leaders, name)
+			}
+		}
+	}
+	limit := w.longestExpiry()
+	if w.defects.haveIncluded(slowWrites...) {
+		limit += hangTime
+	}
+	if len(leaders) > 1 && w.bounds.outlasts(limit, fmt.Sprint(leaders)) {
+		w.stuck("%v have all been leading for %v", leaders, limit)
+	}
 }
 
 // checkEvents fails the test if a new event has come too early (S6).
@@ -110,10 +133,11 @@ func (w *room) checkEvents(events []state.Event) {
 func anySession(uint64) bool { return true }
 
 // checkPause fails the test if an automatic pause of fencing outlasts its cause.
-func (w *room) checkPause(st *state.State, prompt bool) {
+func (w *room) checkPause(st *state.State, prompt bool, soundServers []string) {
 	isMissing := func(n member.Node) bool {
 		m := w.live(n.Name)
 		isBack := m != nil && m.incarnation.Load() == n.Incarnation && !locked(&w.power.mu, func() bool { return w.power.faulty[m] })
+		isBack = isBack || !slices.Contains(w.nodeNames(), n.Name) && n.State == member.LoggedIn && slices.Contains(soundServers, n.Name)
 		return (n.State == member.LoggedIn || n.State == member.Expired) && !isBack
 	}
 	isDue := prompt && len(w.defects.list()) == 0 && !slices.ContainsFunc(st.Members().Nodes(), isMissing)
@@ -188,7 +212,10 @@ func (w *room) checkPowerCut(name string) {
 	if master == nil || !w.isPrompt(masterName) || w.defects.haveIncluded("fence device faulty", "fence acts late") {
 		return
 	}
-	isDown := func(server string) bool { return server == name || w.cluster.Server(server) == nil }
+	isDown := func(server string) bool { // the master cannot know of a failure after its last question
+		ranAt, _ := w.bounds.ranAt.Load(server)
+		return server == name || w.cluster.Server(server) == nil && (ranAt == nil || time.Since(ranAt.(time.Time)) > time.Second)
+	}
 	costsQuorum := len(slices.DeleteFunc(slices.Clone(w.servers), isDown)) <= len(w.servers)/2
 	master.View(func(st *state.State) {
 		n, _ := st.Members().Node(name)

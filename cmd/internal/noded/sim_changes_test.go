@@ -194,7 +194,10 @@ func (w *room) renewServer(s step, wipe func(server string)) bool {
 	w.log.Info("disk wiped", "server", name)
 	repair := w.damage(&defect{at: []string{name}, lasts: true, emptyDisk: true, undo: func() {}})
 	w.running.Go(func() {
-		wipe(name)
+		if wipe(name); s.choices%2 == 0 {
+			length := anyOrder(s.rnd, time.Second, time.Minute)
+			w.running.Go(func() { w.interruptCatchUp(name, length) })
+		}
 		for pause := anyOrder(s.rnd, time.Second, 20*time.Second); timing.Sleep(w.ctx, pause); pause = 2 * time.Second {
 			if w.admitDisk(name) {
 				w.hit("new disk admitted")
@@ -204,6 +207,25 @@ func (w *room) renewServer(s step, wipe func(server string)) bool {
 		}
 	})
 	return true
+}
+
+// interruptCatchUp cuts a server off from the others as soon as its new disk has got its first data.
+func (w *room) interruptCatchUp(name string, length time.Duration) {
+	net := w.cluster.Net
+	defer w.damage(&defect{
+		what: "links delayed", at: []string{name}, lasts: true, apply: func() { net.SetRoundTrip(20*ms, name) }, undo: func() { net.SetRoundTrip(0, name) },
+	})()
+	for w.defects.wiped() == name && timing.Sleep(w.ctx, 5*ms) {
+		if s := w.cluster.Server(name); s != nil && s.Status().LastIndex > 0 {
+			w.hit("catch-up interrupted")
+			cut := w.separate([]string{name}, w.servers, true, true)
+			cut.what = "cut off"
+			w.harm.possible.Store(true)
+			defer w.damage(cut)()
+			timing.Sleep(w.ctx, length)
+			return
+		}
+	}
 }
 
 // admitDisk runs gulm_tool server replace if the status advises it, and reports whether the server has its vote again.

@@ -495,7 +495,7 @@ func (w *room) denySocket(s step) *defect {
 	}
 	m.noSocket.Store(true)
 	m.killDaemon()
-	return &defect{at: []string{s.node}, isolates: true, undo: func() { m.noSocket.Store(false) }}
+	return &defect{at: []string{s.node}, undo: func() { m.noSocket.Store(false) }}
 }
 
 // keepDaemonDown spares a machine with leased applications, which nothing else would kill.

@@ -211,6 +211,11 @@ var fixedSchedules = []struct {
 		{what: "job", node: "lk2", choices: 97854, patient: true, pause: 100 * ms},
 		{what: "socket denied", node: "lk2"},
 	}}},
+	{"the new disk of a survivor is cut off with its first snapshot", "catch-up interrupted", schedule{1, layout{lockServers: 3, lease: 4000 * ms}, []step{
+		{what: "lock", node: "n1", patient: true, pause: 1000 * ms},
+		{what: "most disks lost", node: "n1", at: "lk1", pause: 20000 * ms},
+		{what: "disk replaced", node: "n1", at: "lk1", choices: 2, patient: true, pause: 30000 * ms},
+	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},

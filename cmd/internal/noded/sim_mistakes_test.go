@@ -72,7 +72,7 @@ var errNotTried = errors.New("not tried")
 
 // recoverBesideCluster claims that lock servers are off which run. With a defect the server could not know better.
 func (w *room) recoverBesideCluster(s step) error {
-	if len(w.servers) < 3 || w.defects.disturb() || !w.serversAgree() {
+	if len(w.servers) < 3 || w.defects.disturb() || !w.power.isHonest() || !w.serversAgree() {
 		return errNotTried
 	}
 	name := w.anyServer(s)
@@ -98,7 +98,7 @@ func (w *room) removeRunningNode(s step) error {
 
 // endHoldOfRunningJob must leave the lock to whoever still writes. A hold that it ends is no longer due.
 func (w *room) endHoldOfRunningJob(s step) error {
-	u := w.target(s, func(u *app) bool { return u.lock.name != "" })
+	u := w.target(s, func(u *app) bool { return u.held.Load() != nil || u.awaitsKill.Load() })
 	if u == nil {
 		return errNotTried
 	}

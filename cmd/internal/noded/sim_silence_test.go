@@ -65,7 +65,7 @@ func (w *room) noteSignal(m *machine, p *simulated, signal unix.Signal) {
 }
 
 // daemonDefects leave a machine without a node daemon for some time.
-var daemonDefects = []string{"daemon keeps crashing", "daemon down", "settings file faulty", "socket denied"}
+var daemonDefects = []string{"daemon keeps crashing", "daemon down", "settings file faulty"}
 
 func (w *room) checkSilence() {
 	for _, name := range w.nodes {

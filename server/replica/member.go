@@ -173,7 +173,7 @@ func (r *Replica) awaitCaughtUp(ctx context.Context, name string) error {
 		if !l.Leading {
 			return ErrNotLeader
 		}
-		if c, ok := r.transport.Contact(name, l.Term); ok && c.Match >= goal && c.Match+caughtUpLag > r.raft.CommitIndex() && r.hasCaughtUp(c.Applied) {
+		if c, ok := r.transport.Contact(name, l.Term); ok && !c.Newcomer && c.Match >= goal && c.Match+caughtUpLag > r.raft.CommitIndex() && r.hasCaughtUp(c.Applied) {
 			return nil
 		}
 		select {

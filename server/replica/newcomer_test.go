@@ -77,3 +77,49 @@ func TestNewcomer_IsNoLoneVoterOfThePast(t *testing.T) {
 		})
 	}
 }
+
+// TestNewcomer_ElectsNoServerWithAnOldList: lk3 was away while the cluster grew to five and lk2 got a new disk. The old disk would have
+// refused it.
+func TestNewcomer_ElectsNoServerWithAnOldList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var isApart atomic.Bool
+		c := newCluster(t, 3, func(cfg *Config) {
+			isOld := func(name string) bool { return name == "lk2" || name == "lk3" }
+			from := cfg.Server
+			cfg.hooks.send = func(to string, _ any) error {
+				if isApart.Load() && isOld(from) != isOld(to) {
+					return errors.New("apart")
+				}
+				return nil
+			}
+		})
+		defer c.close()
+		c.propose(c.leader(), "a")
+		c.establish()
+		c.stop("lk3")
+		c.configure(peersAt("lk1", "lk2", "lk3", "lk4", "lk5")...)
+		c.join("lk4")
+		c.join("lk5")
+
+		c.wipe("lk2")
+		leader := c.leader()
+		c.start("lk2")
+		disk, err := leader.r.ShowDisk("lk2")
+		must(t, err)
+		must(t, leader.r.Remove(t.Context(), "lk2"))
+		c.admit("lk2", disk.Generation)
+		isApart.Store(true)
+		must(t, leader.r.Feed(t.Context(), "lk2"))
+		c.start("lk3")
+		for range 200 {
+			if time.Sleep(100 * time.Millisecond); c.members["lk3"].r.Status().Leading {
+				t.Fatal("lk3 leads beside", leader.name)
+			}
+		}
+
+		isApart.Store(false)
+		must(t, c.leader().r.Add(t.Context(), "lk2"))
+		c.propose(c.leader(), "b")
+		c.agree([]string{"a", "b"})
+	})
+}

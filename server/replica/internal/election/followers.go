@@ -42,9 +42,11 @@ type Contact struct {
 	first   time.Time       // when this start was first heard of
 	Trusted bool
 	Counts  bool
-	full    bool             // its disk
-	Shown   storage.Position // where its log ended before it took anything in this term
-	Greeted bool             // shown is known
+	// Newcomer is as in Standing.
+	Newcomer bool
+	full     bool             // its disk
+	Shown    storage.Position // where its log ended before it took anything in this term
+	Greeted  bool             // shown is known
 	// owed is how far an earlier start had acknowledged. raft may have counted that, so
 	// a follower that has forgotten some of it must have all of it again.
 	owed uint64
@@ -95,7 +97,7 @@ func (f *followers) record(id raft.ServerID, args *raft.AppendEntriesRequest, re
 
 	c.When, c.Trusted, c.Counts, c.full = now, n.Trusted, n.Counts, n.Space.Full()
 	c.Applied, c.Digest, c.Node, c.Seen = n.Applied, n.Digest, n.Node, n.Seen
-	c.Reach, c.Sync = n.Reach, n.Sync
+	c.Reach, c.Sync, c.Newcomer = n.Reach, n.Sync, n.Newcomer
 	if n.Counts {
 		c.lease = now
 		if begun.After(c.Asked) {

@@ -73,6 +73,8 @@ type answerNote struct {
 	Sync time.Duration
 	// Stalled: the sender has given up a term in which only doubtful servers stored entries; see stall.
 	Stalled bool
+	// Newcomer is as in Standing.
+	Newcomer bool
 }
 
 var errNoNote = errors.New("message without a note: it is from no server of this protocol")

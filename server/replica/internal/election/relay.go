@@ -85,6 +85,10 @@ func (y *relay) answer(rpc raft.RPC, ask func(raft.RPC) raft.RPCResponse) raft.R
 		return raft.RPCResponse{Error: err}
 	}
 
+	if y.standing.Newcomer.Load() && isOfElection(rpc.Command) {
+		return raft.RPCResponse{Error: errNewcomer}
+	}
+
 	switch cmd := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
 		y.standing.noteCommitted(cmd.LeaderCommitIndex)
@@ -140,6 +144,16 @@ func (y *relay) answer(rpc raft.RPC, ask func(raft.RPC) raft.RPCResponse) raft.R
 		}
 	}
 	return ask(rpc)
+}
+
+var errNewcomer = errors.New("this server has a new disk, and takes part in no election until it has caught up")
+
+func isOfElection(command any) bool {
+	switch command.(type) {
+	case *raft.RequestPreVoteRequest, *raft.RequestVoteRequest, *raft.TimeoutNowRequest:
+		return true
+	}
+	return false
 }
 
 // header returns the header of a request, nil for an unknown one.

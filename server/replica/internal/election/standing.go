@@ -29,7 +29,8 @@ type Standing struct {
 	ChangesWait atomic.Bool
 
 	// Newcomer is set while a new disk may have only the beginning of the log. Its newest list of servers may then give a vote to
-	// an earlier disk of this server, even the only vote. So it must not stand for election.
+	// an earlier disk of this server, even the only vote. Nor does it know whom that disk would have refused. So it takes
+	// part in no election.
 	Newcomer atomic.Bool
 
 	// Room goes with each answer. A server whose disk is full counts for no majority.
@@ -189,6 +190,7 @@ func (s *Standing) answer(term uint64, addr []byte) answerNote {
 		Unproven: s.unproven,
 		Space:    space,
 		Stalled:  s.stall != nil,
+		Newcomer: s.Newcomer.Load(),
 	}
 }
 

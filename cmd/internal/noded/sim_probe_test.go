@@ -13,7 +13,7 @@ import (
 
 const (
 	// falseWellLimit is for how long the status may name no problem while a node cannot run a job. It covers the time that the
-	// servers need to notice a defect.
+	// servers need to notice a defect, unless the expiry time is raised.
 	falseWellLimit = 16 * time.Second
 	// harmlessJobLimit is how long a job may take while no harm is possible, whatever the status says.
 	harmlessJobLimit = time.Minute
@@ -49,7 +49,7 @@ func (w *room) probe(m *machine) {
 			if !w.statusIsWell() || w.isForgotten(m) || w.hasLongStalls() {
 				explainedAt = time.Now()
 			}
-			if time.Since(explainedAt) > falseWellLimit {
+			if time.Since(explainedAt) > falseWellLimit+w.longestExpiry()-w.expiry() {
 				w.stuck("the status has named no problem for %v, while %s could not run a job", falseWellLimit, m.name)
 			}
 			if time.Since(began) > harmlessJobLimit && !w.harm.possible.Load() {

@@ -69,6 +69,9 @@ func TestNewcomer_IsNoLoneVoterOfThePast(t *testing.T) {
 						t.Fatalf("lk1 leads with %d entries", c.members["lk1"].r.raft.LastIndex())
 					}
 				}
+				if name := c.members["lk1"].r.Status().Leader; name != "" {
+					t.Errorf("lk1 still follows %s", name)
+				}
 
 				isCutOff.Store(false)
 				must(t, c.leader().r.Add(t.Context(), "lk1"))

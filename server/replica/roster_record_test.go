@@ -131,6 +131,23 @@ func TestAddedServer_WritesNoFirstEntry(t *testing.T) {
 	}
 }
 
+// A founder that has missed the founding may be needed for the next election.
+func TestAddedServer_IsANewcomerUnlessAFounder(t *testing.T) {
+	for version, want := range []bool{false, false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 1, func(cfg *Config) { cfg.Servers = peersAt("lk1", "lk2", "lk3") })
+			defer c.close()
+			r := c.members["lk1"].r
+			_, err := r.registry.Learn(Roster{Cluster: disk.RandomHex(16), Version: uint64(version), Disks: map[string]string{"lk1": r.id.Generation}})
+			must(t, err)
+			c.stop("lk1")
+			if got := c.start("lk1").standing.Newcomer.Load(); got != want {
+				t.Errorf("roster %d: newcomer is %v", version, got)
+			}
+		})
+	}
+}
+
 func TestStart_IsShownToTheOtherStandby(t *testing.T) {
 	withLeader(t, 3, func(cfg *Config) { cfg.HeartbeatTimeout = 2 * time.Second }, func(t *testing.T, c *cluster, m *member) {
 		restarted, other := c.others(m)[0], c.others(m)[1]

@@ -133,7 +133,8 @@ func (r *Replica) Status() Status {
 	l := r.leadershipNow()
 	state := r.raft.State()
 	_, leader := r.raft.LeaderWithID()
-	if r.succession.IsAbandonedCandidate(state) {
+	isForgotten := r.standing.Newcomer.Load() && time.Since(r.lastContact()) > r.pace.Patience() // raft's own timeout is out of reach
+	if r.succession.IsAbandonedCandidate(state) || isForgotten {
 		leader = ""
 	}
 	s := Status{
@@ -234,7 +235,7 @@ func (r *Replica) peerStatus(l Leadership) []PeerStatus {
 		}
 		if c, ok := r.transport.Contact(p.Name, l.Term); ok && l.Leading {
 			p.LastContact, p.MatchIndex = time.Since(c.When), c.Match
-			p.Doubtful, p.Counts, p.Behind = !c.Trusted, c.Counts, !c.Current
+			p.Doubtful, p.Counts, p.Behind = !c.Trusted, c.Counts, !c.Current || c.Newcomer
 			p.Applied, p.Digest, p.Node = c.Applied, c.Digest, c.Node
 			p.SeenTerm, p.SeenIndex = c.Seen.Term, c.Seen.Index
 		}

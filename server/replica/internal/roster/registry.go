@@ -130,6 +130,9 @@ func (r *Registry) DataLost() bool {
 	return !r.IsMember() && r.hasRun()
 }
 
+// foundersVersion is that of the first roster in the log. It names only disks that have no predecessor in the cluster.
+const foundersVersion = 1
+
 // Learn takes over a roster that another server, or this server's machine, knows: a
 // newer one of the same cluster, or the first one that names this disk. It reports
 // whether the roster changed, and returns when the new one is durable.
@@ -145,7 +148,7 @@ func (r *Registry) Learn(theirs handshake.Roster) (changed bool, err error) {
 	}
 
 	before := *r.id
-	r.id.Roster, r.id.Newcomer = theirs, r.id.Newcomer || joins && theirs.Version > 0
+	r.id.Roster, r.id.Newcomer = theirs, r.id.Newcomer || joins && theirs.Version > foundersVersion
 	if err := r.id.Save(r.disk.Files); err != nil {
 		r.id.Roster, r.id.Newcomer = before.Roster, before.Newcomer
 		return false, err

@@ -219,6 +219,7 @@ func (w *room) operate() {
 		wasCalm = calm
 		w.stopBlockedMaster(status)
 		w.repairBlockedNode(status)
+		w.repairSocket(status)
 		w.repairFenceRoute(status)
 		w.raiseLimit(status)
 		w.stopRetries(status)
@@ -336,6 +337,15 @@ func (w *room) repairBlockedNode(status *gulmv1.StatusReply) {
 		}
 		w.hit("blocked node repaired")
 		w.repair(func(d *defect) bool { return d.isolates && slices.Contains(d.at, x.GetNode()) })
+	}
+}
+
+// repairSocket lets the applications of a node reach their daemon again, when the status has been saying that a view waits for them.
+func (w *room) repairSocket(status *gulmv1.StatusReply) {
+	for _, x := range status.GetWaits() {
+		if x.GetKind() == string(diagnosis.KindMembers) && time.Duration(x.GetAgeMs())*ms > noticeTime && w.defects.include("socket denied") {
+			w.repair(func(d *defect) bool { return d.what == "socket denied" && strings.Contains(x.GetText(), "node "+d.at[0]) })
+		}
 	}
 }
 

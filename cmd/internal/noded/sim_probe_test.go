@@ -9,6 +9,8 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
 )
 
 const (
@@ -46,7 +48,7 @@ func (w *room) probe(m *machine) {
 			return
 		}
 		for !isClosed(u.over) && timing.Sleep(w.ctx, time.Second) && !isClosed(done) {
-			if !w.statusIsWell() || w.isForgotten(m) || w.hasLongStalls() {
+			if !w.statusIsWell() || w.isForgotten(m) || w.hasLongStalls() || w.hasOnlyDirectLogins(m) {
 				explainedAt = time.Now()
 			}
 			if time.Since(explainedAt) > falseWellLimit+w.longestExpiry()-w.expiry() {
@@ -71,6 +73,18 @@ func (w *room) probe(m *machine) {
 // isForgotten reports whether the servers may have lost the login of a boot that cannot reach them. They take it for a node that is off.
 func (w *room) isForgotten(m *machine) bool {
 	return w.defects.isolate(m.name) && locked(&w.power.mu, func() bool { return !m.booted.After(w.power.lostAt) })
+}
+
+// hasOnlyDirectLogins reports whether a defect has cost the node daemon its session, while an application keeps the node logged in.
+// limitations.md: the servers take that for a node that needs no daemon.
+func (w *room) hasOnlyDirectLogins(m *machine) (only bool) {
+	master := w.cluster.Server(w.cluster.Master())
+	if master == nil || !w.defects.has(m.name) || !w.hadDirectLogin(m) {
+		return false
+	}
+	isOfDaemon := func(x member.Session) bool { return x.Node == m.name && x.Process == "gulm_noded" }
+	master.View(func(st *state.State) { only = !slices.ContainsFunc(st.Members().Sessions(), isOfDaemon) })
+	return only
 }
 
 // hasLongStalls reports whether connections lose packets so badly that jobs may fail. limitations.md: the status can miss that.

@@ -219,7 +219,7 @@ func (w *room) checkPowerCut(name string) {
 	costsQuorum := len(slices.DeleteFunc(slices.Clone(w.servers), isDown)) <= len(w.servers)/2
 	master.View(func(st *state.State) {
 		n, _ := st.Members().Node(name)
-		if n.State != member.Expired || !st.NeedsAgents(name) || name == masterName || costsQuorum && w.defects.wiped() == "" {
+		if n.State != member.Expired || !st.NeedsAgents(name) || name == masterName || costsQuorum && len(w.defects.wiped()) == 0 {
 			w.stuck("%s is switched off by %s; it is %v, and quorum is lost: %v", name, masterName, n.State, costsQuorum)
 		}
 		if w.mayBeBooting(st, &n) {

@@ -92,14 +92,14 @@ func (all *defects) isolate(machine string) bool {
 	return slices.ContainsFunc(all.list(), func(d *defect) bool { return d.isolates && slices.Contains(d.at, machine) })
 }
 
-// wiped returns the server with an empty disk, "" for none.
-func (all *defects) wiped() string {
+// wiped returns the servers with empty disks.
+func (all *defects) wiped() (names []string) {
 	for _, d := range all.list() {
 		if d.emptyDisk {
-			return d.at[0]
+			names = append(names, d.at...)
 		}
 	}
-	return ""
+	return names
 }
 
 // breaks returns a step that causes a defect, unless cause returns nil.
@@ -169,7 +169,11 @@ func (w *room) repair(match func(*defect) bool) {
 // repairMajority repairs a random majority of the lock servers, and one node if none of them is one. All else stays broken.
 func (w *room) repairMajority() {
 	rnd := w.seed.Rand("majority")
-	order := without(gulmtest.Deal(rnd, w.servers, len(w.servers)), w.defects.wiped())
+	order := without(gulmtest.Deal(rnd, w.servers, len(w.servers)), w.defects.wiped()...)
+	if len(order) <= len(w.servers)/2 { // a single server is getting company
+		w.repair(func(d *defect) bool { return !d.emptyDisk })
+		return
+	}
 	if !w.anyMajority {
 		for _, d := range w.defects.list() {
 			if len(d.at) == 1 && slices.Contains(order, d.at[0]) {

@@ -220,6 +220,13 @@ var fixedSchedules = []struct {
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1"},
 	}}},
+	{"a single server gets two more", "new disk admitted", schedule{1, layout{lockServers: 3, founders: 1, combined: true, lease: 4000 * ms}, []step{
+		{what: "locks on all nodes", node: "lk1", patient: true, pause: 30000 * ms},
+	}}},
+	{"a disk of five is replaced while another server is down", "disk wiped beside a missing server", schedule{1, layout{lockServers: 5, lease: 4000 * ms}, []step{
+		{what: "server stopped", node: "n1", at: "lk5", patient: true, pause: 2000 * ms},
+		{what: "disk replaced", node: "n1", at: "lk1", patient: true},
+	}}},
 }
 
 func TestSimulation_fixedSchedules(t *testing.T) {

@@ -99,7 +99,7 @@ func (w *room) startMachines() {
 			continue
 		}
 		if isServer && c.Server(name) == nil && p.held[serverOn(name)] == 0 {
-			if err := c.TryStartServer(name); err != nil && (!errors.Is(err, replica.ErrRemoved) || w.defects.wiped() != name) {
+			if err := c.TryStartServer(name); err != nil && (!errors.Is(err, replica.ErrRemoved) || !slices.Contains(w.defects.wiped(), name)) {
 				w.stuck("server %s does not start: %v", name, err)
 			}
 		}
@@ -388,7 +388,7 @@ func (w *room) outageStep(s step) (done bool) {
 // machine with a node, and f may stop servers.
 func (w *room) loseEntries(rnd *rand.Rand, f func()) {
 	c, p := w.cluster, &w.power
-	if !w.hasSoundDisks() || w.defects.wiped() != "" || w.defects.disturb() && !w.within(w.expiry(), w.serversAgree) {
+	if !w.hasSoundDisks() || len(w.defects.wiped()) > 0 || w.defects.disturb() && !w.within(w.expiry(), w.serversAgree) {
 		f()
 		return
 	}
@@ -455,10 +455,13 @@ func (w *room) giveBack(name string, older *replica.Memory) {
 }
 
 // serversAgree reports whether all lock servers run, and have applied the same entries.
-func (w *room) serversAgree() bool {
+func (w *room) serversAgree() bool { return len(w.serversInStep()) == len(w.servers) }
+
+// serversInStep returns the lock servers that run, are trusted, and have applied the entries of the master.
+func (w *room) serversInStep() []string {
 	master := w.cluster.Server(w.cluster.Master())
-	return master != nil && !slices.ContainsFunc(w.servers, func(name string) bool {
+	return slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool {
 		s := w.cluster.Server(name)
-		return s == nil || s.Status().Doubtful || s.Status().AppliedIndex != master.Status().AppliedIndex
+		return master == nil || s == nil || s.Status().Doubtful || s.Status().AppliedIndex != master.Status().AppliedIndex
 	})
 }

@@ -99,6 +99,10 @@ func (w *room) play(steps []step) {
 	w.ctx = ctx
 	defer w.close()
 	defer w.end(cancel)
+	founders, grow := len(w.servers), func() {}
+	if w.founders > 0 {
+		founders, grow = w.founders, w.startFounders()
+	}
 	w.running.Go(w.keepPowered)
 	w.running.Go(w.operate)
 	w.running.Go(w.checkAdvice)
@@ -108,8 +112,8 @@ func (w *room) play(steps []step) {
 	defer endRecipes()
 	w.running.Go(func() { w.runRecipes(restarting) })
 
-	w.await("the bootstrap", w.serversAgree) // it needs all servers
-	if len(w.servers) > 1 {
+	w.await("the bootstrap", func() bool { return len(w.serversInStep()) == founders }) // it needs them all
+	if grow(); len(w.servers) > 1 {
 		time.Sleep(recordTime)
 	}
 	w.harm.steadyTerm.Store(w.cluster.Server(w.cluster.AwaitMaster(time.Minute)).Status().Term)

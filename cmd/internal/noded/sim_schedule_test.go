@@ -27,6 +27,8 @@ type schedule struct {
 // layout is the cluster of a schedule.
 type layout struct {
 	lockServers int
+	// founders, unless it is 0, is how many of them bootstrap the cluster. The operator adds the others during the steps.
+	founders int
 	// combined: the lock servers are nodes too. With witness the last one is not, and has no fence method.
 	combined, witness bool
 	// At most one of these is set. Otherwise a power switch fences.
@@ -211,6 +213,9 @@ func drawLayout(rnd *rand.Rand) layout {
 	l.settings = strings.Join(slices.DeleteFunc(slices.Clone(otherSettings), func(string) bool { return rnd.IntN(5) > 0 }), " ")
 	l.waitsForPause = rnd.IntN(2) == 0
 	l.seesShutdown = rnd.IntN(4) < min(l.lockServers, 3) // a single server always waits, which costs time
+	if !l.witness && l.lockServers > 1 && rnd.IntN(6) == 0 {
+		l.founders = oneOf(rnd, 1, map[int]int{3: 1, 4: 3, 5: 3}[l.lockServers])
+	}
 	return l
 }
 
@@ -381,6 +386,7 @@ func shrink(s schedule, fails func(schedule) bool) schedule {
 			}
 		}
 	}
+	try(func(s *schedule) { s.layout.founders = 0 })
 	try(func(s *schedule) { s.layout.withSpare = false })
 	try(func(s *schedule) { s.layout.shortLog = false })
 	try(func(s *schedule) { s.layout.powersOn = false })

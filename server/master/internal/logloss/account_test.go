@@ -96,7 +96,7 @@ func TestAccount_Level3RebootAndExpirySettleNothing(t *testing.T) {
 }
 
 func TestExpired_WhichReportCounts(t *testing.T) {
-	report := func(r *rig, login *gulmv1.LoginRequest) { r.Must(r.CheckLogin(r.Ctx, login)) }
+	report := func(r *rig, login *gulmv1.LoginRequest) { r.reports(r.CheckLogin(r.Ctx, login)) }
 	for name, call := range map[string]func(*rig, *gulmv1.LoginRequest){
 		"its own": report,
 		"other hardware": func(r *rig, login *gulmv1.LoginRequest) {
@@ -144,7 +144,7 @@ func TestExpired_SessionsWithoutAProcessNeedNoReport(t *testing.T) {
 			r.Want("committed", rigtest.Succeeds(r.expireUnheard(r.Ctx, verdictOn(r.State(), "n1", "test"))), true)
 			time.Sleep(rigtest.Expiry + time.Second)
 			r.Want(name+": waits at first", r.waitsForN1(), true)
-			r.Must(r.CheckLogin(r.Ctx, login))
+			r.reports(r.CheckLogin(r.Ctx, login))
 			r.Want(name+": waits after the report", r.waitsForN1(), false)
 		})
 	}
@@ -162,7 +162,7 @@ func TestExpired_Level4TakesAReportOnlyAfterAFinalExpiry(t *testing.T) {
 				r.Apply(state.Expire{Term: r.Number, NodeID: rigtest.N1, Seen: ^uint64(0), Operator: "alice"})
 			}
 			time.Sleep(rigtest.Expiry + time.Second)
-			r.Must(r.CheckLogin(r.Ctx, r.loginOf(session, r.seen("boot", 0, 0))))
+			r.reports(r.CheckLogin(r.Ctx, r.loginOf(session, r.seen("boot", 0, 0))))
 			r.Want(fmt.Sprint("waits with a final expiry: ", final), r.waitsForN1(), !final)
 		})
 	}

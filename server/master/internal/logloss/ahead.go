@@ -26,7 +26,7 @@ func recordsAhead(s *state.State) bool {
 	return s.ClusterLease() == 0 && s.Level() >= codec.Level(state.FoundAhead{})
 }
 
-// CheckLogin judges the machine of a login. It returns ErrNotFenced while that is ahead.
+// CheckLogin judges the machine of a login. It returns ErrNotFenced while that is ahead, and ErrUnavailable as CheckStream does.
 func (t *Doubt) CheckLogin(ctx context.Context, req *gulmv1.LoginRequest) error {
 	r, whole := loginReport(req), req.GetMachine() != nil
 	if err := t.checkCall(ctx, r, whole, gulmerr.ErrNotFenced); err != nil {
@@ -35,8 +35,8 @@ func (t *Doubt) CheckLogin(ctx context.Context, req *gulmv1.LoginRequest) error 
 	// Another boot says nothing about the expired one, unless its login proves the reboot.
 	n, _ := t.Node(req.GetNode())
 	sameBoot := n.BootID == req.GetBootId() && !member.OtherMachine(n.Hardware, req.GetHardware())
-	if sameBoot && !r.unknown && whole {
-		t.accountExpired(n.Name, req.GetLoginId(), false)
+	if sameBoot && !r.unknown && whole && t.accountExpired(n.Name, req.GetLoginId(), false) {
+		return reportAgain(n.Name)
 	}
 	return nil
 }
@@ -61,7 +61,7 @@ func (t *Doubt) checkCall(ctx context.Context, r report, whole bool, kind error)
 
 // CheckStream judges the machine of a session by the first message of its stream, or by a heartbeat. session is zero if
 // the state lacks it. It returns ErrNodeExpired, or at first ErrUnavailable, while the machine is ahead, and
-// ErrUnavailable for a report that comes too early.
+// ErrUnavailable for an expired session whose report an open doubt takes.
 func (t *Doubt) CheckStream(ctx context.Context, session member.Session, a *gulmv1.Attach, m *gulmv1.SessionRequest) error {
 	if session.Program.Daemon != 0 {
 		return t.checkProgram(session.Number, a)
@@ -73,10 +73,8 @@ func (t *Doubt) CheckStream(ctx context.Context, session member.Session, a *gulm
 	}
 	isDaemon := m.GetPrograms() != nil
 	// An expired session gets no stream for heartbeats.
-	if session.Expired && m.GetMachine() != nil && !r.unknown {
-		if early := t.accountExpired(session.Node, session.LoginID[:], isDaemon); early { // it would not call again after ErrNodeExpired
-			return gulmerr.New(gulmerr.ErrUnavailable, "the lock servers may have lost entries, and need the log position of node %s: attach again", session.Node)
-		}
+	if session.Expired && m.GetMachine() != nil && !r.unknown && t.accountExpired(session.Node, session.LoginID[:], isDaemon) {
+		return reportAgain(session.Node)
 	}
 	// Only a heartbeat shows that the process takes no more results from an earlier master.
 	if m.GetBeat() != 0 && !r.unknown {

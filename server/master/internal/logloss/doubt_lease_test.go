@@ -110,8 +110,8 @@ func TestLeasesOnly_WhoSpeaksForTheJobsOfAMachine(t *testing.T) {
 			if name == "its daemon" {
 				m.Programs = &gulmv1.Programs{}
 			}
-			r.Must(r.checkStream(session, Position{term, 1}, m))
-			r.Must(r.CheckLogin(r.Ctx, r.loginOf(session, m.GetMachine())))
+			r.reports(r.checkStream(session, Position{term, 1}, m))
+			r.reports(r.CheckLogin(r.Ctx, r.loginOf(session, m.GetMachine())))
 			if name == "an operator" {
 				r.Acknowledge("n1")
 			}

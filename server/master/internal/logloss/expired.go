@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
@@ -36,14 +37,16 @@ func (t *Doubt) takesReport(s *state.State, node string) bool {
 
 // accountExpired takes the report of a process on the expired boot of such a node, whose position this log contains. It clears the
 // session with that login ID, and accounts for the node once all are cleared: a direct login may keep a position of its own.
-// What the log has for the node stays retained. It reports whether the call is too early, and a later one would count.
-func (t *Doubt) accountExpired(node string, loginID []byte, isDaemon bool) (early bool) {
+// What the log has for the node stays retained. It reports whether the caller has to keep its session and call again: this
+// call may be too early, and the next master needs a report of its own.
+func (t *Doubt) accountExpired(node string, loginID []byte, isDaemon bool) (again bool) {
 	t.View(func(s *state.State) {
 		// A process may yet read a grant of the former master. One expiry time later it cannot use that without a new
 		// acknowledgement, and its next attach is judged first.
 		outdated := time.Since(t.waitsSince) > tenure.LongestExpiry(t.Cluster(), s)
-		if takes := t.takesReport(s, node); !takes || !outdated {
-			early = takes && t.WaitsFor(s, node)
+		isOwn := func(x *member.Session) bool { return subtle.ConstantTimeCompare(x.LoginID[:], loginID) == 1 }
+		takes := t.takesReport(s, node)
+		if again = takes && !s.Doubt().Late && s.Members().FirstSession(node, isOwn) != nil; !takes || !outdated {
 			return
 		}
 		t.mu.Lock()
@@ -54,7 +57,7 @@ func (t *Doubt) accountExpired(node string, loginID []byte, isDaemon bool) (earl
 		silent := false
 		for x := range s.Members().SessionsOf(node) {
 			switch {
-			case subtle.ConstantTimeCompare(x.LoginID[:], loginID) == 1:
+			case isOwn(x):
 				t.cleared[x.Number] = true
 				t.nodeDaemons[x.Number] = t.nodeDaemons[x.Number] || isDaemon
 			case x.Program.Daemon == 0 && !x.Flags.Has(member.Server) && !t.cleared[x.Number]:
@@ -65,7 +68,12 @@ func (t *Doubt) accountExpired(node string, loginID []byte, isDaemon bool) (earl
 			t.accounted[node] = true
 		}
 	})
-	return early
+	return again
+}
+
+// reportAgain returns the error for a caller that accountExpired needs again. After a final one it would forget its session.
+func reportAgain(node string) error {
+	return gulmerr.New(gulmerr.ErrUnavailable, "the lock servers may have lost entries, and need the log position of node %s until grants resume", node)
 }
 
 // canFence reports whether the master can get a node fenced while a doubt is open. No watchdog counts then.

@@ -29,6 +29,13 @@ func (r *rig) loginOf(session uint64, seen *gulmv1.MachineSeen) *gulmv1.LoginReq
 	return &gulmv1.LoginRequest{Node: x.Node, BootId: r.Record(x.Node).BootID, LoginId: x.LoginID[:], Machine: seen}
 }
 
+// reports takes the result of a call of an expired node, which may be told to call again.
+func (r *rig) reports(err error) {
+	if !errors.Is(err, gulmerr.ErrUnavailable) {
+		r.Must(err)
+	}
+}
+
 func TestExpired_ReportsWithItsRejectedCalls(t *testing.T) {
 	type call struct {
 		policy retained.Policy
@@ -62,7 +69,7 @@ func TestExpired_ReportsWithItsRejectedCalls(t *testing.T) {
 					login.BootId = "other"
 					err = r.CheckLogin(r.Ctx, login)
 				}
-				again := name == "early" && by == "attach"
+				again := by != "another boot" && slices.Contains([]string{"lease", "manual", "early"}, name) // the next master needs the report, too
 				r.Want(name+", "+by+": has to call again", errors.Is(err, gulmerr.ErrUnavailable), again)
 				r.Want(name+", "+by+": condemned", err != nil && !again, name == "ahead")
 				r.Want(name+", "+by+": accounted", !r.WaitsFor(r.State(), "n1"), by != "another boot" && (name == "lease" || name == "manual"))
@@ -84,11 +91,13 @@ func TestExpired_EverySessionHasToReport(t *testing.T) {
 			term := r.loseAndElect()
 			time.Sleep(rigtest.Expiry + time.Second)
 			waitsAfter := func(session uint64) bool {
+				var err error
 				if by == "login" {
-					r.Must(r.CheckLogin(r.Ctx, r.loginOf(session, seen)))
+					err = r.CheckLogin(r.Ctx, r.loginOf(session, seen))
 				} else {
-					r.Must(r.checkStream(session, Position{term, 1}, &gulmv1.SessionRequest{Machine: seen}))
+					err = r.checkStream(session, Position{term, 1}, &gulmv1.SessionRequest{Machine: seen})
 				}
+				r.Want(by+": has to call again", errors.Is(err, gulmerr.ErrUnavailable), true)
 				return r.WaitsFor(r.State(), "n1")
 			}
 			r.Want(by+": waits after one session", waitsAfter(first), true)

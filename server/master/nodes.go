@@ -3,6 +3,7 @@ package master
 import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/server/master/internal/expiry"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -54,12 +55,7 @@ func (m *Master) LoggedIn(node string, session uint64) {
 
 // Number returns what the configuration says about the number of a node.
 func (m *Master) Number(node string) member.Numbering {
-	cluster := m.cfg.Cluster()
-	number := member.Numbering{Greatest: uint32(cluster.GreatestID())}
-	if n, ok := cluster.Node(node); ok {
-		number.Own = uint32(n.ID)
-	}
-	return number
+	return tenure.NumberOf(m.cfg.Cluster(), node)
 }
 
 // LimitsOf returns the limits that a configuration sets.

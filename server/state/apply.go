@@ -248,7 +248,10 @@ func (s *State) expire(c Expire, index uint64, stamp int64) Result {
 
 	seen := c.Seen
 	if c.Incarnation == 0 {
-		id, why := s.enterForgotten(c.Node, member.Numbering{}, index, stamp)
+		id, why := s.enterForgotten(c.Node, c.Number, index, stamp)
+		if why == reason.NodeNumber { // that must not prevent the fence; its own login will report the conflict
+			id, why = s.enterForgotten(c.Node, member.Numbering{Greatest: c.Number.Greatest}, index, stamp)
+		}
 		if why != reason.None {
 			return Result{Reason: why}
 		}

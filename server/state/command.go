@@ -131,6 +131,8 @@ type Expire struct {
 	Unknown bool
 	// Revocable: all sessions of the node were silent, and it has nothing but leases, or nothing at all. See NodeReturn.
 	Revocable bool
+	// Number is for a node that the state does not know yet.
+	Number member.Numbering
 }
 
 // Fields lists the command.
@@ -148,6 +150,8 @@ func (e *Expire) Fields(c *record.Coder) {
 	record.Bool(c, 10, &e.Unknown)
 	c.Since(4)
 	record.Bool(c, 11, &e.Revocable)
+	c.Since(5)
+	record.Nested(c, 12, &e.Number)
 }
 
 // FenceBegin notes the intent to run the fence methods of an expired node from

@@ -9,6 +9,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/state"
@@ -42,10 +43,7 @@ type breaker struct {
 	gone map[member.NodeID]time.Time
 	// calmSince is since when few enough nodes are missing; zero while too many are.
 	calmSince time.Time
-	// plannedAt is the latest time until which an operator's pause may have lasted, zero if there was none in this term.
-	plannedAt time.Time
-	// planned: the last look found such a pause. The next one can be a slow commit later.
-	planned bool
+	pause     tenure.PauseWatch
 }
 
 // census counts the nodes of a look.
@@ -135,14 +133,6 @@ func (e *Expiry) forgetVanished(ctx context.Context, over []member.NodeID) error
 	return err
 }
 
-// notePause records whether a look has found an operator's pause.
-func (b *breaker) notePause(planned bool) {
-	if b.planned {
-		b.plannedAt = time.Now()
-	}
-	b.planned = planned
-}
-
 // mayExpire decides whether nodes may be expired now: not while fencing is paused, nor for an expiry time after an
 // operator's pause, and not if too many are missing, which pauses it. It also ends a pause when few enough
 // have been missing for long enough.
@@ -160,8 +150,7 @@ func (e *Expiry) mayExpire(ctx context.Context, l *look) (bool, error) {
 	// A new master cannot tell earlier: by then every missing node would be late.
 	calm := !tooMany && time.Since(e.breaker.calmSince) > max(c.longest, e.Settings.Expiry)
 	pausedByBreaker := b.Paused && b.Operator == ""
-	// The operator may resume the moment that the network is back, before the nodes have reconnected.
-	reconnecting := time.Since(e.breaker.plannedAt) <= max(c.longest, e.Settings.Expiry)
+	reconnecting := e.breaker.pause.Since() <= max(c.longest, e.Settings.Expiry)
 
 	switch {
 	case calm && (pausedByBreaker || b.Overridden):

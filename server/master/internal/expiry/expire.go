@@ -210,7 +210,7 @@ func (e *Expiry) look() *look {
 			return known
 		})
 	})
-	e.breaker.notePause(l.breaker.Paused && l.breaker.Operator != "")
+	e.breaker.pause.Note(l.breaker)
 	e.recordServerContacts(l.servers)
 	e.Beats.SpareForwarded(e.ServerContacts, timing.MissingSilence(e.Settings.Expiry))
 	e.Beats.Measure(l.sessions, timing.SiblingSilence(e.Settings.Expiry))

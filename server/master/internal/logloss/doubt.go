@@ -39,6 +39,8 @@ type Doubt struct {
 	wasRevocable map[string]bool
 	// attached is when refuseRenewals first found each node. Only it uses this.
 	attached map[string]time.Time
+	// pause is used only by expireForgotten.
+	pause tenure.PauseWatch
 
 	// judging is held from a decision on a refused node until its command has a result, so that a reboot and an expiry are never both
 	// accepted. It is taken before the state's lock.

@@ -200,7 +200,7 @@ func (t *Doubt) mayExpire(s *state.State, node string) bool {
 func (t *Doubt) expireForgotten(ctx context.Context) error {
 	var absent, unfenced verdict
 	t.View(func(s *state.State) {
-		if !t.mayFenceAnother(s) {
+		if t.pause.Note(s.Breaker()); !t.mayFenceAnother(s) {
 			return
 		}
 		for _, node := range t.unaccounted(s) {
@@ -213,6 +213,9 @@ func (t *Doubt) expireForgotten(ctx context.Context) error {
 				return
 			case n.State == member.Expired:
 			case n.State != member.LoggedIn || t.lacksDaemon(s, node):
+				if !t.canFence(s, node) {
+					continue // an expiry would only reject the login that ends the wait
+				}
 				absent = verdictOn(s, node, "it has not come since entries were lost, and its login may be among them")
 				absent.seen = s.Index() // it has had no warning, so any login since spares it
 				return
@@ -245,14 +248,14 @@ func (t *Doubt) mayFenceAnother(s *state.State) bool {
 			unfenced++
 		}
 	}
-	waited := t.returnBy(s) == 0 && time.Since(t.waitsSince) > tenure.LongestExpiry(t.Cluster(), s)
+	waited := t.returnBy(s) == 0 && min(time.Since(t.waitsSince), t.pause.Since()) > tenure.LongestExpiry(t.Cluster(), s)
 	return waited && !expiry.BreakerTrips(t.Cluster(), len(s.Vanished())+1, unfenced, len(t.fencedNodes()))
 }
 
 // hasListened reports whether a running node has had time to report to this master: one expiry time to find it, and one more
 // since an expired node reports only after that. The longer wait for machines to boot is in the state, so no failover restarts it.
 func (t *Doubt) hasListened(s *state.State) bool {
-	return min(time.Since(t.waitsSince), t.Beats.SteadyFor()) > 2*tenure.LongestExpiry(t.Cluster(), s)
+	return min(time.Since(t.waitsSince), t.pause.Since(), t.Beats.SteadyFor()) > 2*tenure.LongestExpiry(t.Cluster(), s)
 }
 
 // lacksDaemon reports whether a node daemon runs on the machine of a lock server, and the state does not
@@ -305,12 +308,25 @@ func verdictOn(s *state.State, node, why string) verdict {
 
 // expireUnheard expires a node. It is no error if the state refuses, as it does while fencing is paused or if the node is expired already.
 func (t *Doubt) expireUnheard(ctx context.Context, v verdict) (reason.Reason, error) {
-	result, err := t.Do(ctx, state.Expire{Term: t.Number, NodeID: v.NodeID, Seen: v.seen, Reason: v.why, Unknown: t.feedsIdle(v.NodeID), Heard: t.Clock()})
+	result, err := t.Do(ctx, state.Expire{
+		Term: t.Number, NodeID: v.NodeID, Seen: v.seen, Reason: v.why, Unknown: t.feedsIdle(v.NodeID), Heard: t.Clock(), Number: t.numberOf(v.NodeID),
+	})
 	if err == nil && result.Reason == reason.None {
 		t.Counters.Expired.Add(1)
 		t.Log.Warn("node expired", "node", v.Node, "reason", v.why)
 	}
 	return result.Reason, err
+}
+
+// numberOf returns state.Expire.Number, which is zero below the level that has it.
+func (t *Doubt) numberOf(l member.NodeID) (number member.Numbering) {
+	configured := tenure.NumberOf(t.Cluster(), l.Node)
+	t.View(func(s *state.State) {
+		if l.Incarnation == 0 && s.Level() >= codec.Level(state.Expire{Number: configured}) {
+			number = configured
+		}
+	})
+	return number
 }
 
 // feedsIdle reports whether a node's watchdog resets it only while its node daemon holds something, or may do so.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/watchdogms"
 	"lock_gulmd/server/master/internal/rigtest"
@@ -91,19 +92,22 @@ func TestForgotten_WhichNodeIsTakenNext(t *testing.T) {
 		prepare func(*rig)
 		want    string
 	}{
-		"absent":               {early, func(*rig) {}, "expire n1"},
-		"leases only":          {late, (*rig).useLeasesOnly, ""},
-		"running":              {late, func(r *rig) { r.Holder("n1") }, "refuse n1"},
-		"running with a lease": {late, func(r *rig) { r.Join(r.Login("n1"), retained.PolicyLease, time.Hour) }, "refuse n1"},
-		"running, stalled":     {late, func(r *rig) { r.Holder("n1") }, "expire n2"},
-		"refused":              {late, func(r *rig) { r.Holder("n1"); r.refuseUnknown(r.State(), "n1") }, "expire n2"},
-		"ahead":                {late, func(r *rig) { r.Apply(state.FoundAhead{Term: r.Number, Machine: bootOfN1("boot")}) }, "expire n2"},
-		"login blocked":        {late, (*rig).blockLogin, "expire n2"},
-		"leased":               {late, leased, "fence n1"},
-		"leased, early":        {early, leased, "expire n2"},
-		"server":               {early, func(r *rig) { r.Enter("n1") }, "expire n2"},
-		"server and daemon":    {early, func(r *rig) { r.Enter("n1"); r.Holder("n1"); r.daemons["n1"] = true }, "expire n2"},
-		"daemon's login lost":  {early, func(r *rig) { r.Enter("n1"); r.daemons["n1"] = true }, "expire n1"},
+		"absent":                 {early, func(*rig) {}, "expire n1"},
+		"absent, watchdogs":      {late, func(r *rig) { r.UseAgent(fence.WatchdogAgent) }, ""},
+		"running, watchdogs":     {late, func(r *rig) { r.UseAgent(fence.WatchdogAgent); r.Holder("n1") }, "refuse n1"},
+		"leases only":            {late, (*rig).useLeasesOnly, ""},
+		"running":                {late, func(r *rig) { r.Holder("n1") }, "refuse n1"},
+		"running with a lease":   {late, func(r *rig) { r.Join(r.Login("n1"), retained.PolicyLease, time.Hour) }, "refuse n1"},
+		"running, stalled":       {late, func(r *rig) { r.Holder("n1") }, "expire n2"},
+		"refused":                {late, func(r *rig) { r.Holder("n1"); r.refuseUnknown(r.State(), "n1") }, "expire n2"},
+		"ahead":                  {late, func(r *rig) { r.Apply(state.FoundAhead{Term: r.Number, Machine: bootOfN1("boot")}) }, "expire n2"},
+		"login blocked":          {late, (*rig).blockLogin, "expire n2"},
+		"leased":                 {late, leased, "fence n1"},
+		"leased, early":          {early, leased, "expire n2"},
+		"daemon late, watchdogs": {late, func(r *rig) { r.UseAgent(fence.WatchdogAgent); r.Enter("n1"); r.daemons["n1"] = true }, ""},
+		"server":                 {early, func(r *rig) { r.Enter("n1") }, "expire n2"},
+		"server and daemon":      {early, func(r *rig) { r.Enter("n1"); r.Holder("n1"); r.daemons["n1"] = true }, "expire n2"},
+		"daemon's login lost":    {early, func(r *rig) { r.Enter("n1"); r.daemons["n1"] = true }, "expire n1"},
 	} {
 		onRig(t, 1, func(r *rig) {
 			r.noteServers()
@@ -114,6 +118,46 @@ func TestForgotten_WhichNodeIsTakenNext(t *testing.T) {
 				r.Stall()
 			}
 			r.Want(name, r.actions(func() error { return r.expireForgotten(r.Ctx) }), x.want)
+		})
+	}
+}
+
+func TestForgotten_NodesGetTimeToReconnectAfterAPause(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.Holder("n1")
+		r.openDoubt("n3", "n4")
+		look := func(after time.Duration) string {
+			time.Sleep(after)
+			return r.actions(func() error { return r.expireForgotten(r.Ctx) })
+		}
+		r.PauseFencing()
+		r.Want("during the pause", look(time.Hour), "")
+		r.Apply(state.ResumeFencing{Term: r.Number, Operator: "alice"})
+		r.Want("after a slow commit", look(time.Minute), "")
+		r.Want("an expiry time later", look(rigtest.Expiry+time.Second), "expire n2")
+		r.Want("two expiry times later", look(rigtest.Expiry), "refuse n1")
+	})
+}
+
+func TestForgotten_NodeCanLogInWithItsConfiguredNumber(t *testing.T) {
+	for name, x := range map[string]struct {
+		level      uint32
+		prepare    func(*rig)
+		wantNumber uint32
+	}{
+		"new":             {5, func(*rig) {}, 7},
+		"new, at level 4": {4, func(*rig) {}, 1},
+		"has another":     {5, func(r *rig) { r.Apply(state.Logout{Session: r.Login("n1")}) }, 1},
+		"taken":           {5, func(r *rig) { r.Login("n2", func(req *member.LoginRequest) { req.Number.Own = 7 }) }, 8},
+	} {
+		atLevel(t, x.level, func(r *rig) {
+			x.prepare(r)
+			n1, _ := r.Config.Node("n1")
+			n1.ID = 7
+			r.openDoubt()
+			r.Want(name+": committed", rigtest.Succeeds(r.expireUnheard(r.Ctx, verdictOn(r.State(), "n1", "test"))), true)
+			r.Want(name+": state", r.StateOf("n1"), member.Expired)
+			r.Want(name+": number", r.Record("n1").Number, x.wantNumber)
 		})
 	}
 }

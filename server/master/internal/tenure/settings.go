@@ -40,6 +40,15 @@ func (t *Tenure) LongestExpiry() (longest time.Duration) {
 	return longest
 }
 
+// NumberOf returns what a configuration says about the number of a node.
+func NumberOf(c *ccs.Config, node string) member.Numbering {
+	number := member.Numbering{Greatest: uint32(c.GreatestID())}
+	if n, ok := c.Node(node); ok {
+		number.Own = uint32(n.ID)
+	}
+	return number
+}
+
 // LookPeriod returns how often the loops of a term look at the state.
 func (t *Tenure) LookPeriod() time.Duration { return timing.LookPeriod(t.Settings.HeartbeatRate) }
 

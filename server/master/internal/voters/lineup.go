@@ -22,8 +22,10 @@ type lineup struct {
 	disks   state.Disks
 	// away are tenure.ServersAway, and left those of them that have logged out.
 	away, left []string
-	peers      []replica.PeerStatus
-	committed  uint64
+	// toFence are the expired nodes that need a fence agent.
+	toFence   []string
+	peers     []replica.PeerStatus
+	committed uint64
 	// incomplete: the cluster was recovered from one server and serves no node yet.
 	incomplete bool
 }
@@ -35,6 +37,11 @@ func lineupOf(r tenure.Reader, self string) lineup {
 	r.View(func(s *state.State) {
 		l.servers, l.disks, l.away = slices.Clone(s.Configuration().Servers), s.Disks().Clone(), tenure.ServersAway(s)
 		l.left = slices.Clone(s.ServersLeft())
+		for _, id := range s.Members().Pending() {
+			if s.NeedsAgents(id.Node) {
+				l.toFence = append(l.toFence, id.Node)
+			}
+		}
 		l.incomplete = len(s.Doubt().FormerServers) > 0
 	})
 	return l

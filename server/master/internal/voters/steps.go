@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -101,7 +102,7 @@ func (t *Arranger) takeStep(ctx context.Context) bool {
 func (t *Arranger) carryOut(ctx context.Context, l *lineup, s step) error {
 	switch s.kind {
 	case handOver:
-		return t.Transfer(ctx)
+		return t.Transfer(ctx, slices.Concat(l.unwanted(), l.toFence)...) // those would hand over in turn
 	case feed:
 		return t.list.Feed(ctx, s.server)
 	case giveVote:

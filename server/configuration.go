@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -55,7 +54,8 @@ type configuration struct {
 	differing atomic.Pointer[[]string]
 	compared  [2]*ccs.Config
 
-	mu       sync.Mutex          // held while a version is read
+	// mu has an element while a version is read. That may wait for other servers, and a sync.Mutex would stop a simulated clock meanwhile.
+	mu       chan struct{}
 	newest   state.Configuration // that was read, successfully or not
 	askAgain time.Time           // when other servers are asked for a missing key again
 	keyless  uint64              // the version whose missing key was logged
@@ -78,7 +78,7 @@ type version struct {
 
 // openConfiguration begins with the version that was in use last, or with the files.
 func openConfiguration(opt *Options, log *slog.Logger) (*configuration, error) {
-	c := &configuration{opt: opt, log: log, disk: replica.NewFiles(opt.Dir, opt.Memory)}
+	c := &configuration{opt: opt, log: log, mu: make(chan struct{}, 1), disk: replica.NewFiles(opt.Dir, opt.Memory)}
 	var err error
 	if c.keys, err = openKeyring(c.disk, opt.Cluster.Source().Dir); err != nil {
 		return nil, err
@@ -124,8 +124,8 @@ func (c *configuration) now() *ccs.Config { return c.current.Load().Config }
 // long, so it is done while the machine goes on. complete means that the whole log is applied:
 // only then an older version than the present one counts.
 func (c *configuration) follow(ctx context.Context, complete bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.mu <- struct{}{}
+	defer func() { <-c.mu }()
 	defer c.store()
 	var newest state.Configuration
 	c.machine.View(func(s *state.State) { newest = s.Configuration() })

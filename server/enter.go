@@ -69,8 +69,8 @@ func (s *Server) announceStart(ctx context.Context) {
 }
 
 // isLoggedIn reports whether this server's copy of the state has it logged in with its
-// present boot, or does not reach to the log index of its login yet. Servers that are not fenced need a login only after a logout,
-// which can commit although Leave has given up.
+// present boot, or does not reach to the log index of its login yet. Servers that are not fenced need a login only to end an earlier fence,
+// or after a logout, which can commit although Leave has given up.
 func (s *Server) isLoggedIn(login uint64) (known bool) {
 	cluster := s.configuration.now()
 	s.machine.View(func(st *state.State) {
@@ -79,10 +79,10 @@ func (s *Server) isLoggedIn(login uint64) (known bool) {
 		switch {
 		case st.Index() < login:
 			known = true
-		case cluster.Lock.FenceServers:
+		case cluster.Lock.FenceServers && cluster.IsServer(s.opt.Name):
 			known = in && n.State == member.LoggedIn && n.BootID == s.opt.BootID
 		default:
-			known = !slices.Contains(st.ServersLeft(), s.opt.Name)
+			known = !slices.Contains(st.ServersLeft(), s.opt.Name) && !st.EntryEndsFence(s.opt.Name)
 		}
 	})
 	return known

@@ -3,6 +3,7 @@
 package server_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"net/netip"
@@ -13,8 +14,10 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
+	"lock_gulmd/fence/sim"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
+	"lock_gulmd/server/member"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
@@ -297,6 +300,108 @@ func TestServers_StopBeforeTheRemovalIsNoFailure(t *testing.T) {
 		w.StartServer("lk4")
 		w.awaitLineup()
 	})
+}
+
+// TestServers_RestartBeforeTheRemovalCountsForQuorum: the server still votes, so another one can be fenced.
+func TestServers_RestartBeforeTheRemovalCountsForQuorum(t *testing.T) {
+	bubble(t, growing, func(t *testing.T, w *world) {
+		w.awaitServers()
+		others := w.others(w.Master())
+		leaves, dies := others[0], others[1]
+		w.change(adding("lk4")) // which is not installed yet
+		w.change(removing(leaves))
+		time.Sleep(2 * time.Second)
+		if err := w.ShutdownServer(t.Context(), leaves, false); err != nil {
+			t.Fatal(err)
+		}
+		w.StartServer(leaves)
+		time.Sleep(w.Config.Expiry())
+		w.PowerOffServer(dies)
+		w.Await(time.Minute, "the fence of "+dies, func() bool { return w.nodeState(dies) == member.Fenced })
+	})
+}
+
+// TestServers_MajorityThatIsToBeRemovedKeepsAMaster: the only server that is to stay has died before the new ones have joined.
+func TestServers_MajorityThatIsToBeRemovedKeepsAMaster(t *testing.T) {
+	bubble(t, growing, func(t *testing.T, w *world) {
+		w.awaitServers()
+		n1 := w.boot("n1")
+		n1.take("held", client.EX)
+		stays, leave := w.Master(), w.others(w.Master())
+		w.change(adding("lk4", "lk5"))
+		w.change(removing(leave...))
+		time.Sleep(2 * time.Second)
+		w.PowerOffServer(stays)
+		w.Await(time.Minute, "the fence of "+stays, func() bool { return w.nodeState(stays) == member.Fenced })
+		n1.take("another", client.EX)
+		w.StartServer("lk4")
+		w.StartServer("lk5")
+		w.Await(time.Minute, "a new server as the master", func() bool { return w.Master() == "lk4" || w.Master() == "lk5" })
+		w.StartServer(stays)
+		w.awaitLineup()
+		if lost := n1.received(client.EventLost); len(lost) > 0 {
+			t.Errorf("n1 has lost its locks: %v", lost)
+		}
+	})
+}
+
+// TestServers_MasterThatIsToBeRemovedFencesItsSuccessorFirst: that one would hand over again, since it cannot fence itself.
+func TestServers_MasterThatIsToBeRemovedFencesItsSuccessorFirst(t *testing.T) {
+	bubble(t, growing, func(t *testing.T, w *world) {
+		w.awaitServers()
+		master := w.Master()
+		stays, leaves := w.others(master)[0], w.others(master)[1]
+		w.Power.Set(stays, sim.Behaviour{Delay: 5 * time.Second})
+		if _, err := w.admin(master).ForceExpire(t.Context(), &gulmv1.ForceExpireRequest{Node: stays, Operator: "alice", Reason: "hung"}); err != nil {
+			t.Fatal(err)
+		}
+		w.Await(time.Minute, "the expiry", func() bool { return w.nodeState(stays) == member.Expired })
+		w.change(adding("lk4", "lk5"))
+		w.change(removing(master, leaves))
+		w.Await(time.Minute, "the fence of "+stays, func() bool { return w.nodeState(stays) == member.Fenced })
+		if calls := w.Power.CallsFor(stays); len(calls) != 1 {
+			t.Errorf("the fence was interrupted: %v", calls)
+		}
+	})
+}
+
+// TestServers_ReturnEndsAFenceFromBeforeAChange: a server that is no longer to be fenced has no login by which it could return.
+func TestServers_ReturnEndsAFenceFromBeforeAChange(t *testing.T) {
+	for _, change := range []string{"fence_servers", "removal"} {
+		t.Run(change, func(t *testing.T) {
+			bubble(t, growing, func(t *testing.T, w *world) {
+				w.awaitServers()
+				failed := w.others(w.Master())[0]
+				w.Power.Set(failed, sim.Behaviour{Fail: -1})
+				w.PowerOffServer(failed)
+				w.Await(time.Minute, "the expiry", func() bool { return w.nodeState(failed) == member.Expired })
+				if change == "removal" {
+					w.change(adding("lk4")) // which is not installed yet
+					w.change(removing(failed))
+				} else {
+					w.change(func(s ccs.Source) (ccs.Source, error) {
+						s.Cluster = bytes.Replace(s.Cluster, []byte(`fence_servers = "yes"`), []byte(`fence_servers = "no"`), 1)
+						return s, nil
+					})
+				}
+				time.Sleep(time.Minute)
+				if got := w.nodeState(failed); got != member.Expired {
+					t.Fatalf("%s is %v while it is away", failed, got)
+				}
+				w.StartServer(failed)
+				w.Await(time.Minute, "the end of the fence", func() bool { return w.nodeState(failed) == member.Fenced })
+			})
+		})
+	}
+}
+
+// nodeState returns what the master knows of a node, 0 if there is no master.
+func (w *world) nodeState(name string) member.State {
+	var n member.Node
+	if s := w.Server(w.Master()); s != nil {
+		s.View(func(st *state.State) { n, _ = st.Members().Node(name) })
+	}
+	return n.State
 }
 
 // TestServers_MinorityChangesNothing: a master that is cut off from the others takes no word, and

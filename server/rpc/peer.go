@@ -32,7 +32,7 @@ func SettingsFromWire(reply *gulmv1.SettingsReply) []ccs.Setting {
 
 // Enter logs a server in like a node when it has started.
 func (e *Edge) Enter(ctx context.Context, req *gulmv1.EnterRequest) (*gulmv1.EnterReply, error) {
-	if err := e.checkServer(ctx, req.GetServer()); err != nil {
+	if err := e.checkMember(ctx, req.GetServer()); err != nil {
 		return nil, err
 	}
 
@@ -65,19 +65,24 @@ func (e *Edge) Enter(ctx context.Context, req *gulmv1.EnterRequest) (*gulmv1.Ent
 
 // Leave logs a server out, unless the cluster would lose its quorum.
 func (e *Edge) Leave(ctx context.Context, req *gulmv1.LeaveRequest) (*gulmv1.LeaveReply, error) {
-	check := e.checkServer
-	e.cfg.Machine.View(func(s *state.State) {
-		if s.Disks().Has(req.GetServer()) { // one that waits for its removal is not configured, but still logged in
-			check = checkName
-		}
-	})
-	if err := check(ctx, req.GetServer()); err != nil {
+	if err := e.checkMember(ctx, req.GetServer()); err != nil {
 		return nil, err
 	}
 	if err := e.LetGo(ctx, req.GetServer(), req.GetForce()); err != nil {
 		return nil, err
 	}
 	return &gulmv1.LeaveReply{}, nil
+}
+
+// checkMember is checkServer, but also accepts a server that waits for its removal. That is not configured, but still votes.
+func (e *Edge) checkMember(ctx context.Context, name string) error {
+	check := e.checkServer
+	e.cfg.Machine.View(func(s *state.State) {
+		if s.Disks().Has(name) {
+			check = checkName
+		}
+	})
+	return check(ctx, name)
 }
 
 func (e *Edge) checkServer(ctx context.Context, name string) error {

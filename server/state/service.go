@@ -190,6 +190,14 @@ func (s *State) ReturnEndsFence(node string) bool {
 	return n.State == member.Expired && n.Fence.Operator == "" && s.isOnlyServer(node) && !s.doubt.Open()
 }
 
+// plainEntryLevel is that from which ServerEntered ends a fence even without a boot ID.
+const plainEntryLevel = 5
+
+// EntryEndsFence is ReturnEndsFence for a server that no longer logs in like a node, since it is to be removed or servers are not fenced any more.
+func (s *State) EntryEndsFence(server string) bool {
+	return s.Level() >= plainEntryLevel && s.ReturnEndsFence(server)
+}
+
 // ReturnEndsLogin reports whether all that is left of a lock server's earlier boot is its own login, which ServerEntered ends.
 func (s *State) ReturnEndsLogin(server, bootID string) bool {
 	n, _ := s.members.Node(server)
@@ -214,6 +222,9 @@ func (s *State) isOnlyServer(node string) bool {
 func (s *State) serverEntered(c ServerEntered, index uint64, stamp int64) Result {
 	if c.BootID == "" {
 		s.enter(c.Server)
+		if c.Follows && s.EntryEndsFence(c.Server) {
+			s.serverReturned(c, index, stamp)
+		}
 		return s.dropServer(c.Server, stamp)
 	}
 	if !s.IsServer(c.Server) {

@@ -208,7 +208,10 @@ func (n *Node) isLeaving() bool {
 }
 
 // sendLogout tells the servers that the session has ended.
-func (n *Node) sendLogout(ctx context.Context) error {
+func (n *Node) sendLogout(ctx context.Context) error { return n.sendLogoutFor(ctx, n.cfg.RunDir != "") }
+
+// sendLogoutFor is sendLogout. With shutdown, the programs of a node daemon that leave their locks to the node do not prevent it.
+func (n *Node) sendLogoutFor(ctx context.Context, shutdown bool) error {
 	if n.cfg.local { // it continues in the background, so slow servers need not delay the caller
 		ctx, cancel := route.WithMinimum(ctx, logoutMinimum)
 		defer cancel()
@@ -217,7 +220,7 @@ func (n *Node) sendLogout(ctx context.Context) error {
 	ctx, cancel := route.WithMinimum(ctx, n.servers.Allow(logoutMinimum, 2))
 	defer cancel()
 	_, err := n.servers.WithMaster(ctx, "log out node "+n.cfg.Node, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, &gulmv1.LogoutRequest{Session: n.session, LoginId: n.loginID, Shutdown: n.cfg.RunDir != ""})
+		_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, &gulmv1.LogoutRequest{Session: n.session, LoginId: n.loginID, Shutdown: shutdown})
 		return err
 	})
 	return err

@@ -359,7 +359,9 @@ func (n *Node) start(ctx context.Context, master route.Link, reply *gulmv1.Login
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abandonTimeout)
 		defer cancel()
-		return errors.Join(err, n.Logout(ctx))
+		// Logout would announce a shutdown, which ends the sessions of the programs that a node daemon has just taken over.
+		lost, logoutErr := n.logout(ctx, logoutMinimum, func(ctx context.Context) error { return n.sendLogoutFor(ctx, false) })
+		return errors.Join(err, lost.addTo(logoutErr))
 	}
 	n.log.Info("node logged in", "peer", master.Addr, "incarnation", n.incarnation)
 	return nil

@@ -287,7 +287,7 @@ func (d *nodeDaemon) config() client.Config {
 }
 
 // login logs the node in, or takes the session of the process before over. It leaves no node if a signal
-// comes first.
+// comes first. At a shutdown a takeover gets logoutTimeout more.
 func (d *nodeDaemon) login(certificates lastgood.Certificates, signals chan os.Signal) error {
 	s, cfg := d.settings, d.config()
 	if certificates != nil {
@@ -301,6 +301,8 @@ func (d *nodeDaemon) login(certificates lastgood.Certificates, signals chan os.S
 	if trial := s.Development || s.simulatedBoot != ""; s.StateDir != "" && (!trial || s.StateDir != knownservers.DefaultDir) {
 		ctx = dial.WithMemory(ctx, knownservers.Open(d.programs.Context(), s.StateDir, s.Cluster, s.Servers, d.log))
 	}
+	untilShutdown, shutDown := context.WithCancel(ctx)
+	defer shutDown()
 	var waiting sync.WaitGroup
 	stopped := false
 	over := make(chan struct{})
@@ -308,11 +310,19 @@ func (d *nodeDaemon) login(certificates lastgood.Certificates, signals chan os.S
 		select {
 		case <-signals:
 			stopped = true
-			cancel()
 		case <-over:
+			return
 		}
+		if s.inherits && d.kernel.stopKind() == stopForShutdown { // without its logout the machine would be fenced
+			shutDown()
+			select {
+			case <-time.After(logoutTimeout):
+			case <-over:
+			}
+		}
+		cancel()
 	})
-	d.programs.AwaitExpiry(ctx)
+	d.programs.AwaitExpiry(untilShutdown)
 	node, err := d.kernel.connect(ctx, cfg)
 	close(over)
 	waiting.Wait()

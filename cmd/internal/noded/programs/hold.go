@@ -77,7 +77,7 @@ func (p *Programs) awaitHold(r *Record) bool {
 	if left == 0 || p.ServersHold {
 		return true
 	}
-	if daemon, _, known := p.kernel.Silence(p.dir); known && daemon != r.Daemon {
+	if p.isOfEarlierSession(r) {
 		return true // its locks have gone with that session of the node
 	}
 	r.finished.Store(true)

@@ -1,7 +1,6 @@
 package programs
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -50,9 +49,7 @@ func (p *Programs) watch(r *Record) {
 			return
 		}
 		if r.OnEnd == client.FenceNode && p.Session(r) != 0 { // without a session it has begun no work
-			if !p.kernel.ShutsDown() { // the logout of the node leaves its locks held until the next boot
-				p.fail(r)
-			}
+			p.endAgent(r)
 			return
 		}
 		if !p.outwaitFamily(r) {
@@ -87,6 +84,25 @@ func (p *Programs) end(r *Record) {
 	}
 }
 
+// endAgent deals with a FenceNode program that has ended without a logout. It never ends the session, which would release its locks.
+func (p *Programs) endAgent(r *Record) {
+	switch {
+	case p.isOfEarlierSession(r): // the node has failed with that one, or fails for its silence
+		if p.outwaitFamily(r) {
+			p.forget(r)
+		}
+	case p.kernel.ShutsDown(): // the logout of the node leaves its locks held until the next boot
+	default:
+		p.fail(r)
+	}
+}
+
+// isOfEarlierSession reports whether a program is known to depend on a session that the node daemon no longer has.
+func (p *Programs) isOfEarlierSession(r *Record) bool {
+	silence := p.readSilence()
+	return silence.known && silence.session != r.Daemon
+}
+
 // fail records that a program has ended whose end means the failure of the node.
 func (p *Programs) fail(r *Record) {
 	silence := 2 * p.servers.Expiry()
@@ -110,7 +126,9 @@ func (p *Programs) AwaitExpiry(ctx context.Context) {
 	var needed time.Duration
 	p.mu.Lock()
 	for _, r := range p.byID {
-		needed = cmp.Or(needed, r.FailsAfter)
+		if r.FailsAfter != 0 && !p.isOfEarlierSession(r) {
+			needed = r.FailsAfter
+		}
 	}
 	p.mu.Unlock()
 	left := needed - p.readSilence().lasts

@@ -4,6 +4,7 @@ package noded
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -42,6 +43,10 @@ type bounds struct {
 	judged int64
 	// held has the nodes that may not log in because of a late fence command.
 	held map[string]bool
+	// term is the newest one with a master, and termAt its beginning. shortTerms counts the brief ones in a row before it.
+	term       uint64
+	termAt     time.Time
+	shortTerms int
 	// outageAt is when all lock servers were last without power, in nanoseconds since 1970, and 0 before.
 	outageAt atomic.Int64
 	// wanted has the nodes whose locks a request has waited for since then. checkPowerCut reads it too.
@@ -68,8 +73,13 @@ func (w *room) checkBounds() {
 		return
 	}
 	heirs := slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool { return w.defects.has(name) || w.cluster.Server(name) == nil })
+	inStep := w.serversInStep()
 	master.View(func(st *state.State) {
+		w.checkTerms(st.Term(), prompt)
 		w.checkEvents(st.Events())
+		if prompt {
+			w.checkServerLogins(st, inStep)
+		}
 		w.checkPause(st, prompt, heirs)
 		for _, node := range st.WaitedFor(anySession) {
 			w.bounds.wanted.Store(node, true)
@@ -103,14 +113,48 @@ func (w *room) checkLeaders() {
 	}
 }
 
+// checkTerms fails the test if the servers keep passing the role of master around, so that none has the time to expire a node.
+func (w *room) checkTerms(term uint64, prompt bool) {
+	const mostShortTerms = 12 // more than the steps of a schedule cause
+	b := &w.bounds
+	if term == b.term {
+		return
+	}
+	if b.shortTerms++; !prompt || time.Since(b.termAt) > deckExpiry {
+		b.shortTerms = 0
+	}
+	if b.term, b.termAt = term, time.Now(); b.shortTerms > mostShortTerms {
+		w.stuck("none of the last %d masters has stayed for %v", mostShortTerms, deckExpiry)
+	}
+}
+
+// checkServerLogins fails the test if a lock server that is in step stays logged out, and so does not count for quorum.
+func (w *room) checkServerLogins(st *state.State, inStep []string) {
+	const limit = 10 * time.Second
+	for _, name := range st.ServersLeft() {
+		n, _ := st.Members().Node(name)
+		mayLogIn := slices.Contains(inStep, name) && st.Disks().Has(name) && (n.State == member.LoggedIn || n.State == member.LoggedOut)
+		if mayLogIn && w.bounds.outlasts(limit, fmt.Sprint(st.Term(), name, "left")) {
+			w.stuck("for %v, %s has been in step and logged out", limit, name)
+		}
+	}
+}
+
 // checkEvents fails the test if a new event has come too early (S6).
 func (w *room) checkEvents(events []state.Event) {
 	last := map[state.EventKind]state.Event{}
 	for _, e := range events {
 		since := func(kind state.EventKind) time.Duration { return time.Duration(e.Stamp-last[kind].Stamp) * ms }
-		isEarly := false
+		isEarly, sinceResume := false, time.Duration(math.MaxInt64)
+		if last[state.FencingPaused].By != "" { // missing nodes get time to reconnect only after the operator's pause
+			sinceResume = since(state.FencingResumed)
+		}
 		switch {
 		case e.Stamp <= w.bounds.judged:
+		case e.Kind == state.NodeExpired && strings.Contains(e.Text, "has not come since"):
+			isEarly = sinceResume < w.expiry()
+		case e.Kind == state.NodeExpired && strings.Contains(e.Text, "has not shown its log position"): // it is warned an expiry time before
+			isEarly = w.expiry() < sinceResume && sinceResume < 2*w.expiry() && since(state.FencingPaused) > sinceResume
 		case e.Kind == state.NodeExpired && strings.Contains(e.Text, "was silent for"):
 			isEarly = since(state.MasterElected) < w.expiry()
 		case e.Kind == state.DoubtClosed && strings.Contains(e.Text, "lease has passed"):

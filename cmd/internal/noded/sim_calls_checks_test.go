@@ -38,7 +38,7 @@ func (a *actor) returned(what string, due time.Time, err error) {
 	if resumed := a.host.resumedAt.Load(); resumed != nil { // a stopped process cannot return
 		due = laterOf(due, *resumed)
 	}
-	if late := time.Since(due); late > nearDeadline {
+	if late := time.Since(due); late > nearDeadline && !a.host.isStopped.Load() {
 		a.violated(what+" returns near its deadline", "%s is %v late: %v", a.name, late, err)
 	}
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"strings"
 	"time"
 
 	"lock_gulmd/ccs"
@@ -45,6 +46,15 @@ var fenceRetryPause = regexp.MustCompile(`fence_retry_pause = \d+`)
 func (w *room) settingStep(s step) bool {
 	return w.configure(func(files ccs.Source) (ccs.Source, error) {
 		files.Cluster = fenceRetryPause.ReplaceAll(files.Cluster, fmt.Append(nil, "fence_retry_pause = ", 2+s.rnd.IntN(9)))
+		return files, nil
+	})
+}
+
+// serverFencingStep inverts fence_servers.
+func (w *room) serverFencingStep(step) bool {
+	invert := strings.NewReplacer(`fence_servers = "yes"`, `fence_servers = "no"`, `fence_servers = "no"`, `fence_servers = "yes"`)
+	return !w.witness && !w.leasesOnly && w.configure(func(files ccs.Source) (ccs.Source, error) {
+		files.Cluster = []byte(invert.Replace(string(files.Cluster)))
 		return files, nil
 	})
 }

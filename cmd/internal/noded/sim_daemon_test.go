@@ -176,7 +176,7 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 	}
 	defer unlock()
 
-	ended := make(chan error, 1)
+	began, ended := time.Now(), make(chan error, 1)
 	m.killed.Go(func() { ended <- o.takeOver(c, run.signals, log) })
 	select {
 	case err := <-ended:
@@ -185,6 +185,9 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 		if d != nil && d.loggedOut {
 			m.incarnation.Store(0)
 			m.loggedOut.Store(true)
+		}
+		if d == nil && err == nil && isClosed(m.shutdown) && m.incarnation.Load() != 0 && !run.restarting.Load() && time.Since(began) < logoutTimeout {
+			m.sim.t.Errorf("the node daemon of %s has not tried to log out for the shutdown", m.name)
 		}
 		return err == nil && (d == nil || d.stop != stopForRestart)
 	case <-alive.Done():

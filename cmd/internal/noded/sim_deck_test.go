@@ -82,6 +82,7 @@ var eventCards = []card{
 	{"rolling upgrade", 1, (*room).upgradeStep},
 	{"needless commands", 3, (*room).mistakeStep},
 	{"setting changed", 1, (*room).settingStep},
+	{"fencing of servers changed", 2, (*room).serverFencingStep},
 	{"node added or removed", 2, (*room).spareStep},
 	{"node expired by the operator", 1, (*room).expireStep},
 }

@@ -170,7 +170,7 @@ func (w *room) repair(match func(*defect) bool) {
 func (w *room) repairMajority() {
 	rnd := w.seed.Rand("majority")
 	order := without(gulmtest.Deal(rnd, w.servers, len(w.servers)), w.defects.wiped()...)
-	if len(order) <= len(w.servers)/2 { // a single server is getting company
+	if len(order) <= len(w.servers)/2 { // the present servers may all be needed
 		w.repair(func(d *defect) bool { return !d.emptyDisk })
 		return
 	}

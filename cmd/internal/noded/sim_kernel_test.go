@@ -31,6 +31,8 @@ type simulated struct {
 	ended      chan struct{}
 	// resumedAt is when it last continued after a stop, nil if it never has.
 	resumedAt atomic.Pointer[time.Time]
+	// isStopped holds from pause until resume.
+	isStopped atomic.Bool
 
 	// The machine's mu guards the rest.
 
@@ -99,12 +101,14 @@ func (m *machine) sinceBoot(offset time.Duration) func() time.Duration {
 }
 
 func (p *simulated) pause() {
+	p.isStopped.Store(true)
 	p.host.Pause()
 	p.work.Pause()
 }
 
 func (p *simulated) resume() {
 	p.resumedAt.Store(new(time.Now()))
+	p.isStopped.Store(false)
 	p.work.Resume()
 	p.host.Resume()
 }

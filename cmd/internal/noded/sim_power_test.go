@@ -243,7 +243,11 @@ func (w *room) shutDown(name string, lag time.Duration) bool {
 	if wasLoggedIn && !w.harm.possible.Load() && !w.hadDirectLogin(m) && len(w.defects.list()) == 0 && !w.within(15*time.Second, m.loggedOut.Load) {
 		w.stuck("%s does not log out for its shutdown", name)
 	}
+	master := w.cluster.Master()
 	serverHasLeft := w.terminateServer(name, w.seesShutdown) || !hadServer && w.cluster.Server(name) == nil
+	if hadServer && !w.seesShutdown && master != name && w.cluster.Master() == "" { // only at a shutdown does it wait for a master
+		serverHasLeft = false
+	}
 	if m.loggedOut.Load() && serverHasLeft && !w.hadDirectLogin(m) {
 		w.hit("orderly shutdown")
 		m.isOffInOrder.Store(true)

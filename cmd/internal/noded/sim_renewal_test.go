@@ -22,13 +22,13 @@ import (
 // replaceDiskStep empties the data directory of a lock server.
 func (w *room) replaceDiskStep(s step) bool {
 	name := w.anyServer(s)
-	return w.renewServers(s, []string{name}, func() { w.cluster.WipeServer(name) })
+	return w.renewServer(s, name, func() { w.cluster.WipeServer(name) })
 }
 
 // rollBackDiskStep starts a lock server with a copy of its data directory from before its last start. The operator empties it later.
 func (w *room) rollBackDiskStep(s step) bool {
 	length, name := anyOrder(s.rnd, time.Second, 30*time.Second), w.anyServer(s)
-	return w.renewServers(s, []string{name}, func() {
+	return w.renewServer(s, name, func() {
 		old := w.cluster.CopyDisk(name)
 		if w.crashServer(name, 0) && w.within(w.expiry(), w.serversAgree) {
 			release := w.power.hold(serverOn(name))
@@ -42,33 +42,39 @@ func (w *room) rollBackDiskStep(s step) bool {
 	})
 }
 
-// readdServerStep removes lock servers from the configuration, and later adds them with empty data directories. Three must remain, and
-// a witness would lose its entry as a node.
+// readdServerStep removes lock servers from the configuration, and later adds them with empty data directories. It does not wait for
+// earlier changes. Two servers are no valid configuration, and a witness would lose its entry as a node.
 func (w *room) readdServerStep(s step) bool {
-	if len(w.servers) <= 3 || w.witness {
+	if len(w.servers) < 3 || w.witness || !w.hasSoundDisks() {
 		return false
 	}
 	names := []string{w.anyServer(s)}
-	if len(w.servers) == 5 && s.rnd.IntN(2) == 0 {
+	if len(w.servers) == 3 || len(w.servers) == 5 && s.rnd.IntN(2) == 0 {
 		names = append(names, oneOf(s.rnd, without(w.servers, names...)...))
 	}
-	return w.renewServers(s, names, func() {
+	if len(without(names, w.defects.wiped()...)) < len(names) {
+		return false
+	}
+	w.log.Info("servers are to be removed", "servers", names)
+	w.admitAfter(s, names, func() {
 		for _, name := range names {
 			for !w.isRemoved(name) && timing.Sleep(w.ctx, time.Second) {
-				w.configure(func(files ccs.Source) (ccs.Source, error) { return ccs.RemoveServers(files, name) })
+				w.configure(func(files ccs.Source) (ccs.Source, error) { return ccs.RemoveServers(files, names...) })
 			}
 			defer w.power.hold(serverOn(name))()
 			w.cluster.WipeServer(name)
 		}
 		w.addServers(s.rnd, names)
 	})
+	return true
 }
 
-// addServers returns when one change of the configuration has added these lock servers.
+// addServers adds lock servers in one change of the configuration, and returns when the operator is ready to start them.
 func (w *room) addServers(rnd *rand.Rand, names []string) {
 	for !w.isListed(names[0]) && timing.Sleep(w.ctx, anyOrder(rnd, time.Second/2, 20*time.Second)) {
 		w.configure(func(files ccs.Source) (ccs.Source, error) { return ccs.AddServers(files, names...) })
 	}
+	timing.Sleep(w.ctx, oneOf(rnd, 0, anyOrder(rnd, time.Second, time.Minute)))
 }
 
 // startFounders starts the first lock servers with files that name no others. The result adds the others beside the steps, which
@@ -120,21 +126,21 @@ func (w *room) isRemoved(name string) (removed bool) {
 	return removed
 }
 
-// renewServers lets wipe take the disks of lock servers, if a majority with sound disks remains.
-func (w *room) renewServers(s step, names []string, wipe func()) bool {
+// renewServer lets wipe take the disk of a lock server, if a majority with sound disks remains.
+func (w *room) renewServer(s step, name string, wipe func()) bool {
 	if !w.hasSoundDisks() {
 		return false
 	}
 	wiped := w.defects.wiped()
-	remaining := without(w.serversInStep(), slices.Concat(names, wiped)...)
-	if len(remaining) <= len(w.servers)/2 || len(without(names, wiped...)) < len(names) {
+	remaining := without(without(w.serversInStep(), wiped...), name)
+	if len(remaining) <= len(w.servers)/2 || slices.Contains(wiped, name) {
 		return false
 	}
-	if len(remaining)+len(names) < len(w.servers) {
+	if len(remaining) < len(w.servers)-1 {
 		w.hit("disk wiped beside a missing server")
 	}
-	w.log.Info("disks wiped", "servers", names)
-	w.admitAfter(s, names, wipe)
+	w.log.Info("disk wiped", "server", name)
+	w.admitAfter(s, []string{name}, wipe)
 	return true
 }
 

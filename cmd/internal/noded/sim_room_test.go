@@ -7,6 +7,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -71,6 +72,9 @@ func newRoom(s *simulation, l layout) *room {
 	s.log.Info("layout", "is", l)
 
 	c, names := s.cluster, l.nodeNames()
+	if l.numbered {
+		c.Edit(withNodeIDs)
+	}
 	spare, _ := c.Config.Node(names[len(names)-1])
 	w.servers, w.nodes, w.spare = c.Config.Lock.Servers, names[:len(names)-1], *spare
 	w.all = slices.Compact(slices.Sorted(slices.Values(slices.Concat(w.servers, names))))
@@ -91,6 +95,15 @@ func newRoom(s *simulation, l layout) *room {
 		w.fence(name, "the servers")
 	}
 	return w
+}
+
+func withNodeIDs(files ccs.Source) (ccs.Source, error) {
+	id := 0
+	files.Nodes = regexp.MustCompile(`ip_interfaces`).ReplaceAllFunc(files.Nodes, func(key []byte) []byte {
+		id += 3
+		return fmt.Appendf(nil, "nodeid = %d %s", id, key)
+	})
+	return files, nil
 }
 
 // play takes the steps, and makes all checks.

@@ -43,6 +43,8 @@ type layout struct {
 	usualExpiry bool
 	// twoNetworks: each machine has two addresses. A defect hits both.
 	twoNetworks bool
+	// numbered: nodes.ccs gives each machine a nodeid, with gaps.
+	numbered bool
 	// withSpare: the spare node is configured from the start.
 	withSpare bool
 	// eager: the operator follows any advice to acknowledge a machine, and not only if the servers need help.
@@ -216,6 +218,7 @@ func drawLayout(rnd *rand.Rand) layout {
 	if !l.witness && l.lockServers > 1 && rnd.IntN(6) == 0 {
 		l.founders = oneOf(rnd, 1, map[int]int{3: 1, 4: 3, 5: 3}[l.lockServers])
 	}
+	l.numbered = rnd.IntN(3) == 0
 	return l
 }
 

@@ -345,6 +345,24 @@ func TestServers_MajorityThatIsToBeRemovedKeepsAMaster(t *testing.T) {
 	})
 }
 
+// TestServers_RemovalCountsOnNoServerThatHasJustDied: the two that would remain would have no quorum.
+func TestServers_RemovalCountsOnNoServerThatHasJustDied(t *testing.T) {
+	bubble(t, growing, func(t *testing.T, w *world) {
+		w.awaitServers()
+		master := w.Master()
+		stays, leaves := w.others(master)[0], w.others(master)[1]
+		w.PowerOffServer(stays)
+		time.Sleep(time.Second) // it is no longer fit for a handover
+		w.change(removing(master, leaves))
+		time.Sleep(time.Minute)
+		if w.Master() == "" {
+			t.Fatal("the removal has cost the quorum")
+		}
+		w.StartServer(stays)
+		w.awaitLineup()
+	})
+}
+
 // TestServers_MasterThatIsToBeRemovedFencesItsSuccessorFirst: that one would hand over again, since it cannot fence itself.
 func TestServers_MasterThatIsToBeRemovedFencesItsSuccessorFirst(t *testing.T) {
 	bubble(t, growing, func(t *testing.T, w *world) {

@@ -25,6 +25,8 @@ const (
 	catchUpLimit = 30 * time.Second
 	// absentLimit is the silence of a server after which its disk may be lost.
 	absentLimit = time.Second
+	// answerPoll is the pause between two looks at the answers of the other servers.
+	answerPoll = 20 * time.Millisecond
 )
 
 // List changes which servers take part in the replicated log.
@@ -173,8 +175,8 @@ func (t *Arranger) takeVote(ctx context.Context, server string) error {
 		return err
 	}
 	defer t.Departure.End()
-	l := lineupOf(t.Reader, t.Server)
-	if err := l.checkWithout(server); err != nil {
+	l, err := t.confirmWithout(ctx, server)
+	if err != nil {
 		return err
 	}
 
@@ -196,6 +198,27 @@ func (t *Arranger) takeVote(ctx context.Context, server string) error {
 		return nil
 	}
 	return t.list.Remove(ctx, server)
+}
+
+// confirmWithout is checkWithout by what the servers have answered since the call: one that failed a moment ago would leave the rest
+// without a quorum, perhaps for good. It waits for those that were heard of lately, up to tenure.ContactLimit.
+func (t *Arranger) confirmWithout(ctx context.Context, server string) (lineup, error) {
+	for began := time.Now(); ; {
+		l := lineupOf(t.Reader, t.Server)
+		if err := l.checkWithout(server); err != nil {
+			return l, err
+		}
+		fresh := l
+		fresh.peers = slices.Clone(l.peers)
+		for i := range fresh.peers {
+			if p := &fresh.peers[i]; p.LastContact >= time.Since(began) {
+				p.LastContact = -1
+			}
+		}
+		if err := fresh.checkWithout(server); err == nil || !timing.Sleep(ctx, answerPoll) {
+			return l, err
+		}
+	}
 }
 
 // replaceLost lets the empty disk of a server in that has lost its own, without an operator. It does

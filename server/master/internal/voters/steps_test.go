@@ -83,7 +83,6 @@ func TestServers_LostDiskIsReplacedOnlyAloneAndAsShown(t *testing.T) {
 
 func TestServers_LossOfAVoteNeedsAQuorumWithoutTheServer(t *testing.T) {
 	rigtest.Departures(t, newRig, func(r *rig, l member.NodeID, may bool) {
-		time.Sleep(tenure.ContactLimit) // a vote is taken by the last contacts, without asking anew
 		r.Want("loses its vote", r.takeVote(r.Within(time.Second), l.Node) == nil, may)
 		r.Want("has its vote", r.IsVoter(l.Node), !may)
 	})

@@ -290,7 +290,8 @@ func (m *leftModel) serverReturned(x *step, c state.ServerEntered) bool {
 		}
 	}
 	for _, l := range m.left {
-		if l.id.Node == c.Server && l.until&retained.Blocked != 0 {
+		isOrphan := l.until&retained.Adoption != 0 && x.before.Level() >= 5
+		if l.id.Node == c.Server && (l.until&retained.Blocked != 0 || isOrphan) {
 			return false
 		}
 	}

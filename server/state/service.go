@@ -190,12 +190,12 @@ func (s *State) ReturnEndsFence(node string) bool {
 	return n.State == member.Expired && n.Fence.Operator == "" && s.isOnlyServer(node) && !s.doubt.Open()
 }
 
-// plainEntryLevel is that from which ServerEntered ends a fence even without a boot ID.
-const plainEntryLevel = 5
+// entryLevel is that from which ServerEntered always ends a logout, ends a fence even without a boot ID, and releases no orphans.
+const entryLevel = 5
 
 // EntryEndsFence is ReturnEndsFence for a server that no longer logs in like a node, since it is to be removed or servers are not fenced any more.
 func (s *State) EntryEndsFence(server string) bool {
-	return s.Level() >= plainEntryLevel && s.ReturnEndsFence(server)
+	return s.Level() >= entryLevel && s.ReturnEndsFence(server)
 }
 
 // ReturnEndsLogin reports whether all that is left of a lock server's earlier boot is its own login, which ServerEntered ends.
@@ -215,7 +215,8 @@ func (s *State) isOnlyServer(node string) bool {
 			return false
 		}
 	}
-	return !s.retained.Awaits(node, retained.Blocked)
+	hasOrphans := s.Level() >= entryLevel && s.retained.Awaits(node, retained.Adoption)
+	return !hasOrphans && !s.retained.Awaits(node, retained.Blocked)
 }
 
 // serverEntered logs a server in like a node, or, without a boot id, out again.
@@ -234,7 +235,7 @@ func (s *State) serverEntered(c ServerEntered, index uint64, stamp int64) Result
 		s.serverReturned(c, index, stamp)
 	}
 	result := s.login(Login{LoginRequest: c.Login(), Configuration: s.Configuration().Version}, index, stamp)
-	if result.Reason == reason.None {
+	if result.Reason == reason.None || s.Level() >= entryLevel { // it votes even if its machine may not log in
 		s.enter(c.Server)
 	}
 	return result

@@ -8,6 +8,7 @@ import (
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
+	"lock_gulmd/server/retained"
 	"lock_gulmd/server/state"
 )
 
@@ -184,6 +185,21 @@ func TestServerEntered(t *testing.T) {
 		answered{"the same boot after a power fence", enter("boot2", 0), reason.FenceLied},
 		answered{"the next boot", enter("boot3", 0), reason.None},
 	)
+}
+
+// The reboot of a lock server's machine proves nothing for its orphans, nor does it stand in for the operator.
+func TestServerEntered_ReleasesNoOrphan(t *testing.T) {
+	for level, want := range map[uint32]reason.Reason{4: reason.None, 5: reason.StaleIncarnation} {
+		c := newClusterAt(t, level)
+		c.must(state.ServerEntered{Server: "a", BootID: "boot1"})
+		session, space := c.join("a", "kept", retained.PolicyManual, 0)
+		c.ask(session, state.Request{Op: state.OpLock, Lock: 1, Lockspace: space, Name: []byte("r"), Mode: lock.EX, Flags: lock.Persistent})
+		c.must(state.Logout{Session: session})
+		got := c.do(state.ServerEntered{Server: "a", BootID: "boot2", Follows: true}).Reason
+		if kept := c.RetainedBy("a", retained.Adoption) == 1; got != want || kept != (level == 5) {
+			t.Errorf("level %d: %v, the orphan is kept: %v", level, got, kept)
+		}
+	}
 }
 
 // TestServersLeft: a server has left until it enters again or becomes master.

@@ -67,7 +67,7 @@ func (m *Model) waitForEarlierBoot(node string) []*gulmv1.Wait {
 			return x.Number != server.Number && x.Program.Daemon == 0 && !s.EndsAlone(*x)
 		}
 		outlives = isServer && !server.Expired && s.Members().FirstSession(node, failsNode) == nil
-		hasLeases, hasKeptLocks = len(s.LeasesJoined(node)) > 0, s.Retained().Awaits(node, retained.Boot)
+		hasLeases, hasKeptLocks = len(s.LeasesJoined(node)) > 0, s.Retained().Awaits(node, retained.Boot|retained.Adoption)
 	})
 	if !outlives || !hasLeases && !hasKeptLocks {
 		return nil

@@ -109,6 +109,43 @@ func TestServers_QuorumLostDuringFence(t *testing.T) {
 	})
 }
 
+// TestServers_MasterDiesDuringFence: the server that it was fencing keeps answering, and is needed for quorum. It counts again when the
+// agent can no longer take effect, so the dead master can be fenced.
+func TestServers_MasterDiesDuringFence(t *testing.T) {
+	bubble(t, fenced, func(t *testing.T, w *world) {
+		w.awaitServers()
+		master, machine := w.Master(), w.others(w.Master())[0]
+		w.boot("n1", func(c *client.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0")).take("r", client.EX)
+		w.Power.Set(machine, sim.Behaviour{Hang: true})
+		w.Node("n1").Kill()
+		w.awaitState(machine, member.Expired, time.Minute)
+		time.Sleep(time.Second) // the agent starts
+		w.PowerOffServer(master)
+		time.Sleep(w.Config.Lock.FenceSettleTime)
+		if calls := w.Power.CallsFor(master); len(calls) > 0 {
+			t.Fatalf("%s is fenced while %s may still lose its power: %v", master, machine, calls)
+		}
+		w.awaitState(master, member.Fenced, 5*time.Minute)
+	})
+}
+
+// TestServers_RestartOnAnExpiredMachineCountsForQuorum: its login is rejected, but it votes as it did before the restart.
+func TestServers_RestartOnAnExpiredMachineCountsForQuorum(t *testing.T) {
+	bubble(t, fenced, func(t *testing.T, w *world) {
+		w.awaitServers()
+		machine, dies := w.others(w.Master())[0], w.others(w.Master())[1]
+		w.boot("n1", func(c *client.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0")).take("r", client.EX)
+		w.Power.Set(machine, sim.Behaviour{Fail: -1})
+		w.Node("n1").Kill()
+		w.awaitState(machine, member.Expired, time.Minute)
+		w.TerminateServer(t.Context(), machine, false)
+		w.StartServer(machine)
+		time.Sleep(expiry)
+		w.PowerOffServer(dies)
+		w.awaitState(dies, member.Fenced, 5*time.Minute)
+	})
+}
+
 // TestBreaker_PauseDuringFence: a pause that begins during a fence starts no further
 // agent, not even of the next method in the same round.
 func TestBreaker_PauseDuringFence(t *testing.T) {

@@ -75,7 +75,7 @@ func (f *Fencing) waitUntilFenceable(ctx context.Context, log *slog.Logger, l me
 		return false
 	}
 	if l.Node == f.Server {
-		f.handOver(ctx, log)
+		f.handOver(ctx, log, l)
 		return false
 	}
 
@@ -89,9 +89,27 @@ func (f *Fencing) waitUntilFenceable(ctx context.Context, log *slog.Logger, l me
 			logged = why
 			log.Warn("fence waits", "reason", why)
 		}
+		f.closeInheritedAttempt(ctx, l)
 		timing.Sleep(ctx, fenceBlockedPeriod)
 	}
 	return false
+}
+
+// closeInheritedAttempt ends the open attempt of an earlier master once that can no longer take effect. It is for a fence that cannot begin,
+// which would do so. Until then the machine counts for no quorum, which can block all other fences.
+func (f *Fencing) closeInheritedAttempt(ctx context.Context, l member.NodeID) {
+	n, _ := f.Node(l.Node)
+	last := len(n.Fence.Attempts) - 1
+	if last < 0 || !n.Fence.Attempts[last].Open {
+		return
+	}
+	n.Fence.Cut = true // its agent may still run
+	if wait, _ := f.devices.SettleTime(&n); time.Since(f.Began) <= wait {
+		return
+	}
+	a := n.Fence.Attempts[last]
+	a.Late, a.Outcome = true, member.OutcomeCut
+	_, _ = f.Do(ctx, state.FenceAttempted{Term: f.Number, NodeID: l, Attempt: a}) // the next call tries again
 }
 
 // needsAgents reports whether a node is expired and to be fenced by agents. The answer changes
@@ -125,7 +143,7 @@ func (f *Fencing) waitWithoutAgents(ctx context.Context, log *slog.Logger, l mem
 // an agent started here would end this server before its success is committed. It tries
 // until ctx ends, which a successful transfer brings about. A server whose machine is to be fenced,
 // too, does not get it: it would hand over again, and none would ever be fenced.
-func (f *Fencing) handOver(ctx context.Context, log *slog.Logger) {
+func (f *Fencing) handOver(ctx context.Context, log *slog.Logger, l member.NodeID) {
 	for round := 0; ctx.Err() == nil; round++ {
 		err := f.Transfer(ctx, f.expiredNodes()...)
 		if err == nil {
@@ -134,6 +152,7 @@ func (f *Fencing) handOver(ctx context.Context, log *slog.Logger) {
 			log.Error("this server's own machine is to be fenced and no other server can take over: restart it, or run gulm_tool ack <node>",
 				"err", err)
 		}
+		f.closeInheritedAttempt(ctx, l)
 		timing.Sleep(ctx, f.fencePause(round))
 	}
 }

@@ -76,10 +76,23 @@ func (s *Server) firstState(r rpc.Recovery, b *replica.Beginning) (*state.State,
 	}
 
 	b.Term, b.Index = st.RecoveryTerm(b.Term), max(b.Index, st.Index()+1)
-	if why := st.Recover(b.Index, time.Now().UnixMilli(), s.recovery(r, b, config)); why != reason.None {
+	recovery := s.recovery(r, b, config)
+	recovery.Departed = departedHosts(st, config)
+	if why := st.Recover(b.Index, time.Now().UnixMilli(), recovery); why != reason.None {
 		return nil, fmt.Errorf("the state refuses the new cluster: %v", why)
 	}
 	return st, st.Check()
+}
+
+// departedHosts returns state.Recovery.Departed.
+func departedHosts(st *state.State, cluster *ccs.Config) (names []string) {
+	for _, n := range st.Members().Nodes() {
+		_, listed := cluster.Node(n.Name)
+		if !listed && cluster.IsUnfenced(n.Name) && n.State != member.LoggedIn && n.State != member.Expired {
+			names = append(names, n.Name)
+		}
+	}
+	return names
 }
 
 // recovery describes the new cluster for the state.

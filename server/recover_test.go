@@ -408,6 +408,30 @@ func TestRecover_saved(t *testing.T) {
 	})
 }
 
+// TestRecover_waitsForNoDepartedHost: no fence, lease or reboot could end the expiry of a host that only matches a pattern.
+func TestRecover_waitsForNoDepartedHost(t *testing.T) {
+	bubble(t, fenced, func(t *testing.T, w *world) {
+		w.configure("nodes {\n", "nodes {\n  unfenced = [\"web-*\"]\n")
+		login := &gulmv1.LoginRequest{Cluster: "sim", Node: "web-1", BootId: "b1", LoginId: []byte("0123456789abcdef"), Process: "test"}
+		session, err := w.core(w.Master()).Login(t.Context(), login)
+		if err == nil {
+			_, err = w.core(w.Master()).Logout(t.Context(), &gulmv1.LogoutRequest{Session: session.GetSession(), LoginId: login.GetLoginId()})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.boot("n1").take("x", client.EX)
+		time.Sleep(2 * time.Second) // until each server has the entries and the files
+		survivor, lost := w.loseMajority(func() {})
+		for _, server := range lost {
+			w.StartServer(server)
+		}
+		time.Sleep(3 * time.Second)
+		w.recover(survivor, nil, lost...)
+		w.grantedAfterFence(w.bootFenced("n2").startLock("x", client.EX), "n1")
+	})
+}
+
 // TestRecover_nodeDaemons: node daemons run on the machines of all lock servers, so the lost disks may have known
 // of locks there. Each machine is fenced, one after the other, so that the others keep their quorum.
 func TestRecover_nodeDaemons(t *testing.T) {

@@ -20,6 +20,8 @@ type Recovery struct {
 	// Unused are lock servers that take part and have found that nothing uses locks on their
 	// machines. They are not expired.
 	Unused []string
+	// Departed are unlisted hosts without a fence method that were not logged in. They count as unknown: nothing could end their expiry.
+	Departed []string
 	// Operator is who asked for it, and Reason is recorded with each fence.
 	Operator, Reason string
 }
@@ -80,7 +82,9 @@ func (s *State) recover(c Recovery, index uint64, stamp int64) {
 
 	nodes := slices.Clone(c.Nodes)
 	for _, n := range s.members.Nodes() {
-		nodes = append(nodes, RecoveredNode{Name: n.Name})
+		if !slices.Contains(c.Departed, n.Name) {
+			nodes = append(nodes, RecoveredNode{Name: n.Name})
+		}
 	}
 	slices.SortStableFunc(nodes, func(a, b RecoveredNode) int { return strings.Compare(a.Name, b.Name) })
 	nodes = slices.CompactFunc(nodes, func(a, b RecoveredNode) bool { return a.Name == b.Name })

@@ -65,6 +65,8 @@ type apps struct {
 	holds map[lockName]minimumHold
 	// endedHolds has the locks for which gulm_tool end-hold has ever run.
 	endedHolds map[lockName]bool
+	// awaitsAck has the machine of each lock under the policy manual whose newest holder has lost power.
+	awaitsAck map[lockName]string
 }
 
 type grant struct {
@@ -75,7 +77,7 @@ type grant struct {
 func newApps(seed uint64) apps {
 	return apps{
 		disk: gulmtest.NewDisk(seed), fs: gulmtest.NewDisk(seed), last: map[lockName]grant{}, holds: map[lockName]minimumHold{},
-		endedHolds: map[lockName]bool{},
+		endedHolds: map[lockName]bool{}, awaitsAck: map[lockName]string{},
 	}
 }
 
@@ -232,11 +234,28 @@ func (w *room) released(u *app) { w.apps.disk.Released(u.machine.holder(u.name),
 // write relies on the lock of a program until that is to stop.
 func (w *room) write(u *app) {
 	w.checkHold(u)
+	w.checkAcknowledged(u)
 	w.noteHold(u, u.minHold)
 	w.granted(w.apps.disk, u, u.lock, nil)
 	u.awaitsKill.Store(u.lock.space == leasedSpace)
 	<-u.ask.Done()
 	w.released(u)
+	if u.lock.space == manualSpace && u.machine.ctx.Err() != nil {
+		w.apps.mu.Lock()
+		defer w.apps.mu.Unlock()
+		w.apps.awaitsAck[u.lock] = u.machine.name
+	}
+}
+
+// checkAcknowledged fails the test if a lock under the policy manual has left a failed machine without the operator.
+func (w *room) checkAcknowledged(u *app) {
+	from := locked(&w.apps.mu, func() string {
+		defer delete(w.apps.awaitsAck, u.lock)
+		return w.apps.awaitsAck[u.lock]
+	})
+	if from != "" && w.power.isHonest() && !w.upgrades && !locked(&w.operator.mu, func() bool { return w.operator.acknowledged[from] }) {
+		w.stuck("%s gets %v, although %s was not acknowledged", u.name, u.lock, from)
+	}
 }
 
 // login logs an application in through the node daemon.
@@ -345,7 +364,7 @@ func (w *room) leaveOrphan(u *app) {
 	if persistent {
 		onEnd, take, adopt = client.ReleaseLocks, client.Persistent, client.AdoptOrphan
 	}
-	u.lock.space = fencedSpace
+	u.lock.space = oneOf(u.rnd, fencedSpace, manualSpace)
 	u.orphan.Store(&u.lock)
 	if !u.login(u.ask, onEnd) {
 		return

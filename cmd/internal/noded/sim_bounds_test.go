@@ -132,9 +132,7 @@ func (w *room) checkTerms(term uint64, prompt bool) {
 func (w *room) checkServerLogins(st *state.State, inStep []string) {
 	const limit = 10 * time.Second
 	for _, name := range st.ServersLeft() {
-		n, _ := st.Members().Node(name)
-		mayLogIn := slices.Contains(inStep, name) && st.Disks().Has(name) && (n.State == member.LoggedIn || n.State == member.LoggedOut)
-		if mayLogIn && w.bounds.outlasts(limit, fmt.Sprint(st.Term(), name, "left")) {
+		if slices.Contains(inStep, name) && st.Disks().Has(name) && w.bounds.outlasts(limit, fmt.Sprint(st.Term(), name, "left")) {
 			w.stuck("for %v, %s has been in step and logged out", limit, name)
 		}
 	}
@@ -286,5 +284,8 @@ func (w *room) mayBeBooting(st *state.State, n *member.Node) bool {
 		return false
 	}
 	isOffSince := m != nil && m.ctx.Err() != nil && m.booted.Before(outageAt)
+	if past := n.Ledger.Past; isOffSince && len(past) > 0 && past[len(past)-1].Settled > m.booted.UnixMilli() {
+		return false // its failure was known before
+	}
 	return isOffSince && n.Fence.Operator == "" && n.Fence.Wanted > outageAt.UnixMilli() && time.Since(outageAt) < w.startDelay()
 }

@@ -186,7 +186,7 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 			m.incarnation.Store(0)
 			m.loggedOut.Store(true)
 		}
-		if d == nil && err == nil && isClosed(m.shutdown) && m.incarnation.Load() != 0 && !run.restarting.Load() && time.Since(began) < logoutTimeout {
+		if d == nil && err == nil && !c.unusable && isClosed(m.shutdown) && m.incarnation.Load() != 0 && !run.restarting.Load() && time.Since(began) < logoutTimeout {
 			m.sim.t.Errorf("the node daemon of %s has not tried to log out for the shutdown", m.name)
 		}
 		return err == nil && (d == nil || d.stop != stopForRestart)

@@ -319,9 +319,11 @@ func (w *room) delayLinks(s step) *defect {
 	}
 }
 
+const longestLocalStall = 100 * ms
+
 // stallConnections lets the connections of a machine overtake each other, for half of the steps also those to its node daemon.
 func (w *room) stallConnections(s step) *defect {
-	at, local := oneOrAll(s, w.anyMachine(s), w.all), oneOf(s.rnd, 0, min(s.delay, 100*ms))
+	at, local := oneOrAll(s, w.anyMachine(s), w.all), oneOf(s.rnd, 0, min(s.delay, longestLocalStall))
 	stall := func(remote, local time.Duration) {
 		for _, name := range at {
 			w.cluster.Net.StallConnections(name, remote, local)

@@ -130,7 +130,8 @@ func (w *room) checkAdvice() {
 	isSame := func(name string) bool { return w.cluster.Server(name) == first[name] }
 	knows := func(name string) bool { return isSame(name) && first[name] != nil }
 	var unnamed vigil
-	for timing.Sleep(w.ctx, deckExpiry) {
+	rnd := w.seed.Rand("advice") // a fixed period could always miss the masters of a restart loop
+	for timing.Sleep(w.ctx, 2*time.Second+upTo(rnd, 2000)) {
 		w.checkNaming(&unnamed)
 		restarted, unaware := slices.DeleteFunc(slices.Clone(w.servers), isSame), slices.DeleteFunc(slices.Clone(w.servers), knows)
 		if len(restarted) > 0 && len(unaware) > len(w.servers)/2 {

@@ -234,9 +234,21 @@ func TestReboot_machineThatIsBackIsNotCutOffAgain(t *testing.T) {
 
 // TestReboot_UntrustedServerWithKeptLocksIsShown: the new lock server's answers keep the earlier boot logged in, so no fence comes by itself.
 func TestReboot_UntrustedServerWithKeptLocksIsShown(t *testing.T) {
-	for name, join := range map[string]client.JoinOptions{"fence": {}, "lease": {Policy: client.PolicyLease, Lease: 2 * expiry}} {
+	for name, x := range map[string]struct {
+		join client.JoinOptions
+		// crashes: the machine does not shut down, so the lock is an orphan. unproved: reboots are trusted, but this one has no hardware.
+		crashes, unproved bool
+	}{
+		"fence":            {},
+		"lease":            {join: client.JoinOptions{Policy: client.PolicyLease, Lease: 2 * expiry}},
+		"orphan":           {crashes: true},
+		"orphan, unproved": {crashes: true, unproved: true},
+	} {
 		t.Run(name, func(t *testing.T) {
-			opt := gulmtest.ClusterOptions{Combined: true, FenceServers: true, Settings: `trust_reboot = "no"`}
+			opt := gulmtest.ClusterOptions{Combined: true, FenceServers: true}
+			if !x.unproved {
+				opt.Settings = `trust_reboot = "no"`
+			}
 			bubble(t, opt, func(t *testing.T, w *world) {
 				machine := w.others(w.Master())[0]
 				advice := func() string {
@@ -248,16 +260,27 @@ func TestReboot_UntrustedServerWithKeptLocksIsShown(t *testing.T) {
 					return ""
 				}
 				w.awaitState(machine, member.LoggedIn, time.Minute)
-				u := w.boot(machine, func(c *client.Config) { c.Dialer, c.RunDir = w.Dialer(machine+"-node"), t.TempDir() })
-				u.holdIn("vm", join, client.Persistent)
+				u := w.boot(machine, func(c *client.Config) {
+					if c.Dialer = w.Dialer(machine + "-node"); !x.crashes {
+						c.RunDir = t.TempDir()
+					}
+				})
+				u.holdIn("vm", x.join, client.Persistent)
 				u.logOut()
 				if text := advice(); text != "" {
 					t.Fatalf("before the reboot: %s", text)
 				}
 
-				w.PowerOffServer(machine)
-				w.StartServer(machine)
-				time.Sleep(10 * expiry)
+				if x.unproved {
+					login := &gulmv1.LoginRequest{Cluster: "sim", Node: machine, BootId: "next", LoginId: []byte("0123456789abcdef"), Process: "test"}
+					if _, err := w.core(w.Master()).Login(t.Context(), login); err == nil {
+						t.Fatal("the next boot is logged in")
+					}
+				} else {
+					w.PowerOffServer(machine)
+					w.StartServer(machine)
+					time.Sleep(10 * expiry)
+				}
 				if text := advice(); text == "" || strings.Contains(text, "wait until") {
 					t.Fatalf("status advises %q, but only an expiry releases the lock; waits: %v", text, w.status(w.Master()).GetWaits())
 				}

@@ -38,7 +38,8 @@ var conflictTexts = [...]string{
 func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 	for _, n := range m.cfg.Cluster().Nodes {
 		c, refused := m.cfg.Master.Claim(n.Name)
-		if refused && c.Conflict == master.NoConflict {
+		isProved := c.Conflict == master.NoConflict && m.cfg.Cluster().Lock.TrustReboot
+		if refused && !isProved {
 			out = append(out, m.waitForEarlierBoot(n.Name)...)
 		}
 		if !refused || c.Conflict == master.NoConflict || m.hasGivenUpName(n.Name) {
@@ -57,9 +58,6 @@ func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 // waitForEarlierBoot describes a login that outlives a reboot. The reboot proves nothing, the answers of the new lock server count for
 // the session of the old one, and the silence of the other sessions fails no node. Leases end by themselves, but kept locks do not.
 func (m *Model) waitForEarlierBoot(node string) []*gulmv1.Wait {
-	if m.cfg.Cluster().Lock.TrustReboot {
-		return nil
-	}
 	var outlives, hasLeases, hasKeptLocks bool
 	m.cfg.Machine.View(func(s *state.State) {
 		server, isServer := s.Members().ServerSession(node)

@@ -204,6 +204,7 @@ func (t *Arranger) takeVote(ctx context.Context, server string) error {
 // without a quorum, perhaps for good. It waits for those that were heard of lately, up to tenure.ContactLimit.
 func (t *Arranger) confirmWithout(ctx context.Context, server string) (lineup, error) {
 	for began := time.Now(); ; {
+		waited := time.Since(began)
 		l := lineupOf(t.Reader, t.Server)
 		if err := l.checkWithout(server); err != nil {
 			return l, err
@@ -211,7 +212,7 @@ func (t *Arranger) confirmWithout(ctx context.Context, server string) (lineup, e
 		fresh := l
 		fresh.peers = slices.Clone(l.peers)
 		for i := range fresh.peers {
-			if p := &fresh.peers[i]; p.LastContact >= time.Since(began) {
+			if p := &fresh.peers[i]; p.LastContact >= waited {
 				p.LastContact = -1
 			}
 		}

@@ -240,7 +240,7 @@ func (w *room) write(u *app) {
 	u.awaitsKill.Store(u.lock.space == leasedSpace)
 	<-u.ask.Done()
 	w.released(u)
-	if u.lock.space == manualSpace && u.machine.ctx.Err() != nil {
+	if u.lock.space == manualSpace && u.machine.ctx.Err() != nil && !isClosed(u.machine.shutdown) {
 		w.apps.mu.Lock()
 		defer w.apps.mu.Unlock()
 		w.apps.awaitsAck[u.lock] = u.machine.name

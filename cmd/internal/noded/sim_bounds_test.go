@@ -284,8 +284,8 @@ func (w *room) mayBeBooting(st *state.State, n *member.Node) bool {
 		return false
 	}
 	isOffSince := m != nil && m.ctx.Err() != nil && m.booted.Before(outageAt)
-	if past := n.Ledger.Past; isOffSince && len(past) > 0 && past[len(past)-1].Settled > m.booted.UnixMilli() {
-		return false // its failure was known before
+	if n.Incarnation > 1 && strings.HasPrefix(n.BootID, "unknown") { // it was fenced before the outage
+		return false
 	}
 	return isOffSince && n.Fence.Operator == "" && n.Fence.Wanted > outageAt.UnixMilli() && time.Since(outageAt) < w.startDelay()
 }

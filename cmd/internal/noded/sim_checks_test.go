@@ -129,12 +129,14 @@ func (w *room) checkNoRequests(n *gulmv1.Node, listing []*gulmv1.LocksReply) {
 
 // checkBlame fails the test if a running machine is treated as failed although no disk has lost anything since its boot.
 func (w *room) checkBlame(m *machine, what string) {
-	p := &w.power
+	p, failoverAt := &w.power, locked(&w.operator.mu, func() time.Time { return w.operator.failoverAt })
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// Until its login, the servers cannot tell a new boot from the one that has failed.
 	mayBeUnheard := m.incarnation.Load() == 0 &&
 		(w.distrustsReboots || w.defects.disturb() || w.longestExpiry() > w.expiry() || w.defects.has(m.name) || min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*w.expiry())
+	// limitations.md: after log loss, a failover can cost a machine that has rebooted a second reset.
+	mayBeUnheard = mayBeUnheard || m.incarnation.Load() == 0 && !p.lostAt.IsZero() && failoverAt.After(m.booted)
 	mayBeForgotten := time.Since(p.lostAt) < longestFenceDelay && w.defects.haveIncluded("fence acts late")
 	if what == "switched off by the servers" && mayBeForgotten { // see the lost entries in safety.md
 		return

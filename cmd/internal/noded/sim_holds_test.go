@@ -29,10 +29,8 @@ func (w *room) noteHold(u *app, length time.Duration) {
 func (w *room) checkHold(u *app) {
 	h := locked(&w.apps.mu, func() minimumHold { return w.apps.holds[u.lock] })
 	left := time.Until(h.until)
-	if w.defects.haveIncluded("connections stall") { // the hold counts from the grant, which can reach the job late
-		left -= 2 * longestLocalStall
-	}
-	if left <= 0 || !w.power.isHonest() || locked(&w.apps.mu, func() bool { return w.apps.endedHolds[u.lock] }) {
+	isStalled := left <= 2*longestLocalStall && w.defects.haveIncluded("connections stall") // the hold counts from the grant, which can be late
+	if left <= 0 || isStalled || !w.power.isHonest() || locked(&w.apps.mu, func() bool { return w.apps.endedHolds[u.lock] }) {
 		return
 	}
 	m := h.machine

@@ -36,6 +36,9 @@ func (w *room) restoreStep(s step) bool {
 
 // backupStep runs gulm_tool state save.
 func (w *room) backupStep(step) bool {
+	if len(w.defects.wiped()) > 0 { // it might lack the server that is to restore it
+		return false
+	}
 	parts, err := readAll(callMaster(w, gulmv1.AdminServiceClient.SaveState, &gulmv1.SaveStateRequest{}))
 	if err != nil {
 		return false

@@ -195,7 +195,8 @@ func (w *room) misnamedMachine() string {
 	for _, d := range w.defects.list() {
 		isPlain := slices.Contains(plainDefects, d.what) || slices.Contains(localDefects, d.what)
 		isUnused := d.what == "Raft port closed" && d.at[0] == w.cluster.Master() // a master opens all connections itself
-		if isPlain && !isUnused && !d.flaps && d.at[0] != w.spare.Name && !strings.Contains(text, d.at[0]) {
+		isAlone := d.what == "cut off" && slices.Equal(w.servers, d.at)           // it cannot tell that from failed nodes
+		if isPlain && !isUnused && !isAlone && !d.flaps && d.at[0] != w.spare.Name && !strings.Contains(text, d.at[0]) {
 			return fmt.Sprintf("%s has the defect %q, and the status says %s", d.at[0], d.what, text)
 		}
 	}

@@ -344,7 +344,9 @@ func (w *room) repairBlockedNode(status *gulmv1.StatusReply) {
 func (w *room) repairSocket(status *gulmv1.StatusReply) {
 	for _, x := range status.GetWaits() {
 		if x.GetKind() == string(diagnosis.KindMembers) && time.Duration(x.GetAgeMs())*ms > noticeTime && w.defects.include("socket denied") {
-			w.repair(func(d *defect) bool { return d.what == "socket denied" && strings.Contains(x.GetText(), "node "+d.at[0]) })
+			w.repair(func(d *defect) bool {
+				return d.what == "socket denied" && strings.Contains(x.GetText(), "node "+d.at[0])
+			})
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 func TestIsLoggedIn_NeedsAServerSessionOfThisBootUnlessTheStateLags(t *testing.T) {
 	daemon := state.Login{LoginRequest: member.LoginRequest{Node: "lk1", BootID: "boot", LoginID: member.LoginID{1}}}
 	cluster := &ccs.Config{}
-	cluster.Lock.FenceServers = true
+	cluster.Lock.FenceServers, cluster.Lock.Servers = true, []string{"lk1"}
 	for name, tt := range map[string]struct {
 		applied state.Command
 		login   uint64

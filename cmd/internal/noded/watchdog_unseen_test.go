@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -95,8 +96,17 @@ func TestWatchdog_UnconfirmedIdleProvesNothingAfterLogLoss(t *testing.T) {
 		}
 		g.cluster.LoseEntries(func() { g.loner() })
 		g.cutOff("n1")
-		time.Sleep(2 * time.Minute)
-		g.wantRefusal()
+		granted := g.isGranted("backup", 2*time.Minute)
+		if proofs, _ := g.fences(); granted || proofs > 0 {
+			g.t.Errorf("%d fences by watchdog; the forgotten lock is granted: %v", proofs, granted)
+		}
+		g.admin(func(admin gulmv1.AdminServiceClient) error {
+			_, err := admin.AcknowledgeFence(g.t.Context(), &gulmv1.AcknowledgeFenceRequest{Node: "n1", Operator: "alice"})
+			return err
+		})
+		if !g.isGranted("backup", 2*time.Minute) {
+			g.t.Error("the lock is not granted after the acknowledgement")
+		}
 	})
 }
 

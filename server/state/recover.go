@@ -15,7 +15,7 @@ type Recovery struct {
 	Term uint64
 	// Disks are those of the new cluster: one that is admitted, and new ones of other servers.
 	Disks Disks
-	// Nodes are those of the configuration. The others that the state knows are expired, too.
+	// Nodes are those of the configuration. The others that the state knows are expired too, except Departed.
 	Nodes []RecoveredNode
 	// Unused are lock servers that take part and have found that nothing uses locks on their
 	// machines. They are not expired.
@@ -34,7 +34,7 @@ type RecoveredNode struct {
 
 // Recover lets a new cluster begin with this state, after a majority of the disks of the old one
 // was lost for good. It is no command, but the last change before the new log begins, at an index of
-// its own. It opens a doubt, since the lost disks may have known more, and expires every node. What
+// its own. It opens a doubt, since the lost disks may have known more, and expires every node except Unused and Departed. What
 // it cannot expire, such as a new node with the number of another one, the master expires later: the
 // doubt does not end before that. Refused with Invalid if the cluster ID or the term is not new.
 func (s *State) Recover(index uint64, stamp int64, c Recovery) reason.Reason {

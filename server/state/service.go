@@ -205,7 +205,7 @@ func (s *State) ReturnEndsLogin(server, bootID string) bool {
 }
 
 // isOnlyServer reports whether a node is a lock server and nothing else, and has left nothing that
-// waits for a fence.
+// waits for a fence. From entryLevel on it must have no orphans either.
 func (s *State) isOnlyServer(node string) bool {
 	if _, server := s.members.ServerSession(node); !server {
 		return false

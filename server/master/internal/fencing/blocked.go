@@ -95,8 +95,8 @@ func (f *Fencing) waitUntilFenceable(ctx context.Context, log *slog.Logger, l me
 	return false
 }
 
-// closeInheritedAttempt ends the open attempt of an earlier master once that can no longer take effect. It is for a fence that cannot begin,
-// which would do so. Until then the machine counts for no quorum, which can block all other fences.
+// closeInheritedAttempt ends the open attempt of an earlier master once that can no longer take effect. A new round would end it too, so
+// this is needed only while the fence is blocked. Until then the machine counts for no quorum, which can block all other fences.
 func (f *Fencing) closeInheritedAttempt(ctx context.Context, l member.NodeID) {
 	n, _ := f.Node(l.Node)
 	last := len(n.Fence.Attempts) - 1

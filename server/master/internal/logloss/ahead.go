@@ -61,7 +61,7 @@ func (t *Doubt) checkCall(ctx context.Context, r report, whole bool, kind error)
 
 // CheckStream judges the machine of a session by the first message of its stream, or by a heartbeat. session is zero if
 // the state lacks it. It returns ErrNodeExpired, or at first ErrUnavailable, while the machine is ahead, and
-// ErrUnavailable for an expired session whose report an open doubt takes.
+// ErrUnavailable for an expired session that has to report again; see accountExpired.
 func (t *Doubt) CheckStream(ctx context.Context, session member.Session, a *gulmv1.Attach, m *gulmv1.SessionRequest) error {
 	if session.Program.Daemon != 0 {
 		return t.checkProgram(session.Number, a)

@@ -9,7 +9,7 @@ import (
 	"lock_gulmd/server"
 )
 
-// These are by how much safety.md lets a slow disk, and one of four servers that keeps restarting, delay an election.
+// These are by how much safety.md lets a slow disk or lost packets, and one of four servers that keeps restarting, delay an election.
 const slowVote, voidJumps = 30 * time.Second, 80 * time.Second
 
 // election is what checkElection knows. Only keepPowered uses it.
@@ -42,7 +42,7 @@ func (w *room) checkElection() {
 	switch {
 	case len(w.servers) == 4 && w.defects.include("server keeps crashing", "machine keeps rebooting"):
 		limit += voidJumps
-	case w.defects.haveIncluded(slowWrites...):
+	case w.defects.haveIncluded(slowWrites...) || w.hasLongStalls():
 		limit += slowVote
 	}
 	isAble := func(name string) bool {

@@ -47,6 +47,8 @@ type power struct {
 	renewed bool
 	// frail has the lock servers that have had a disk for which they may stop.
 	frail []string
+	// fencedDuringLogin has the nodes that were switched off while their node daemon was logging in.
+	fencedDuringLogin []string
 	// faulty has the boots that may be fenced; see excuse.
 	faulty map[*machine]bool
 }

@@ -38,3 +38,25 @@ func TestIsLoggedIn_NeedsAServerSessionOfThisBootUnlessTheStateLags(t *testing.T
 		}
 	}
 }
+
+// A server that waits for its removal gets no session, so it must not keep asking for one.
+func TestIsLoggedIn_UnconfiguredServerEntersOnlyToEndAFence(t *testing.T) {
+	cluster := &ccs.Config{}
+	cluster.Lock.FenceServers = true
+	s := &Server{opt: Options{Name: "lk1", BootID: "boot"}, machine: machine.New(func(*machine.Applied) {}), configuration: &configuration{}}
+	s.configuration.current.Store(&version{Config: cluster})
+	for i, x := range []struct {
+		applied state.Command
+		want    bool
+	}{
+		{state.BeginTerm{Term: 1, Server: "lk2"}, true},
+		{state.RaiseLevel{Term: 1, Level: 5}, true},
+		{state.ServerEntered{Server: "lk1", BootID: "earlier"}, true},
+		{state.Expire{Term: 1, NodeID: member.NodeID{Node: "lk1", Incarnation: 1}, Seen: 9}, false},
+	} {
+		s.machine.Apply(uint64(i+1), 1, codec.Encode(1, x.applied))
+		if got := s.isLoggedIn(0); got != x.want {
+			t.Errorf("after %T: %v, want %v", x.applied, got, x.want)
+		}
+	}
+}

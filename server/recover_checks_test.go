@@ -4,12 +4,16 @@ package server
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"testing"
 
 	"google.golang.org/grpc/test/bufconn"
 
+	"lock_gulmd/ccs"
+	"lock_gulmd/server/member"
 	"lock_gulmd/server/rpc"
+	"lock_gulmd/server/state"
 )
 
 func TestRecover_ProbesTheSurvivorAndTheCallersAddresses(t *testing.T) {
@@ -55,5 +59,34 @@ func TestRecover_SparesOnlyAMachineWithoutANode(t *testing.T) {
 		if got := c.opt.mayUseLocks(); got != c.want {
 			t.Errorf("%s: it may use locks: %v", name, got)
 		}
+	}
+}
+
+func TestRecover_ForgetsOnlyDepartedHostsOfAPattern(t *testing.T) {
+	cluster, err := ccs.Parse(ccs.Source{
+		Cluster: []byte(`cluster { name = "farm" lock_gulm { servers = ["web-listed"] fence_servers = "no" } }`),
+		Nodes:   []byte(`nodes { unfenced = ["web-*"] web-listed { ip_interfaces { eth0 = "192.0.2.1" } } }`), Fence: []byte("fence_devices {}"),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	st, index := state.New(), uint64(0)
+	apply := func(c state.Command) state.Result {
+		index++
+		return st.Apply(index, int64(index), c)
+	}
+	apply(state.BeginTerm{Term: 1, Server: "lk1"})
+	for _, name := range []string{"web-gone", "web-listed", "removed", "web-running", "web-expired"} {
+		session := apply(state.Login{LoginRequest: member.LoginRequest{Node: name, BootID: "boot", LoginID: member.LoginID{1}}}).Login
+		switch name {
+		case "web-running":
+		case "web-expired":
+			apply(state.Expire{Term: 1, NodeID: member.NodeID{Node: name, Incarnation: session.Incarnation}, Seen: index})
+		default:
+			apply(state.Logout{Session: session.Number})
+		}
+	}
+	if got := departedHosts(st, cluster); !slices.Equal(got, []string{"web-gone"}) {
+		t.Errorf("departed are %v", got)
 	}
 }

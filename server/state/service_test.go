@@ -202,6 +202,58 @@ func TestServerEntered_ReleasesNoOrphan(t *testing.T) {
 	}
 }
 
+// A server that is no longer to be fenced enters without a boot ID.
+func TestServerEntered_WithoutABootIDEndsOnlyANeedlessFence(t *testing.T) {
+	for name, x := range map[string]struct {
+		level           uint32
+		follows, isNode bool
+		want            member.State
+	}{
+		"back":        {5, true, false, member.Fenced},
+		"level 4":     {4, true, false, member.Expired},
+		"not in step": {5, false, false, member.Expired},
+		"also a node": {5, true, true, member.Expired},
+	} {
+		c := newClusterAt(t, x.level)
+		c.must(state.ServerEntered{Server: "a", BootID: "boot1"})
+		if x.isNode {
+			c.enter("a")
+		}
+		c.expire("a")
+		if got := c.EntryEndsFence("a"); got != (x.level == 5 && !x.isNode) {
+			t.Errorf("%s: an entry would end the fence: %v", name, got)
+		}
+		c.must(state.ServerEntered{Server: "a", Follows: x.follows})
+		if n, _ := c.Members().Node("a"); n.State != x.want {
+			t.Errorf("%s: the server is %v, want %v", name, n.State, x.want)
+		}
+	}
+
+	c := newClusterAt(t, 5)
+	c.must(state.ServerEntered{Server: "a", BootID: "boot1"})
+	c.must(state.ServerEntered{Server: "a", Follows: true})
+	if n, _ := c.Members().Node("a"); n.State != member.LoggedOut {
+		t.Errorf("a server that has not failed is %v", n.State)
+	}
+}
+
+func TestServerEntered_EndsALogoutFromLevel5EvenIfItIsRefused(t *testing.T) {
+	for _, level := range []uint32{4, 5} {
+		for _, expired := range []bool{false, true} {
+			c := newClusterAt(t, level)
+			c.must(state.ServerEntered{Server: "a", BootID: "boot1"})
+			if expired {
+				c.expire("a")
+			}
+			c.must(state.ServerLeft{Server: "a"})
+			c.do(state.ServerEntered{Server: "a", BootID: "boot1"})
+			if left := slices.Contains(c.ServersLeft(), "a"); left != (expired && level == 4) {
+				t.Errorf("level %d, expired %v: logged out %v", level, expired, left)
+			}
+		}
+	}
+}
+
 // TestServersLeft: a server has left until it enters again or becomes master.
 func TestServersLeft(t *testing.T) {
 	c := newCluster(t, state.Limits{})

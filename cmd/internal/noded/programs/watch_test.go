@@ -111,6 +111,39 @@ func TestAwaitExpiry_OnlyAfterARecordedFailure(t *testing.T) {
 	}
 }
 
+// laterSessionKernel has the proof of life of a session that is not that of the records, unless that is unknown.
+type laterSessionKernel struct {
+	endingKernel
+	known bool
+}
+
+func (k laterSessionKernel) Silence(string) (uint64, time.Duration, bool) { return 9, 0, k.known }
+
+func TestFailure_NotOfASessionThatIsKnownToBeOver(t *testing.T) {
+	for _, known := range []bool{false, true} {
+		dir := proctest.MemoryDir(t)
+		synctest.Test(t, func(t *testing.T) {
+			p, err := Open(dir, willingServers{}, laterSessionKernel{known: known}, slog.New(slog.DiscardHandler))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer p.Close()
+			p.mu.Lock()
+			p.byID["01"] = &Record{LoginID: "01", Session: 1, Daemon: 2, OnEnd: client.FenceNode, FailsAfter: time.Hour, calling: make(chan struct{}, 1)}
+			p.mu.Unlock()
+			began := time.Now()
+			if p.AwaitExpiry(t.Context()); time.Since(began) > 0 {
+				t.Errorf("known %v: the login has waited", known)
+			}
+			p.Restore()
+			time.Sleep(time.Second)
+			if failed, stays := p.Failure() != nil, len(p.List()) > 0; failed == known || stays == known {
+				t.Errorf("known %v: the node fails: %v; the record stays: %v", known, failed, stays)
+			}
+		})
+	}
+}
+
 // slowSystemd is a kernel that needs a second to tell that the machine keeps running.
 type slowSystemd struct{ endingKernel }
 

@@ -53,7 +53,6 @@ var (
 // causes has the problems that are false unless one of some defects has occurred. No step causes those that have none.
 var causes = map[diagnosis.Kind][]string{
 	diagnosis.KindClientPort:        networkDefects,
-	diagnosis.KindPathDown:          networkDefects,
 	diagnosis.KindNodeConnections:   networkDefects,
 	diagnosis.KindDiskLow:           fullDisks,
 	diagnosis.KindDiskFull:          fullDisks,
@@ -71,8 +70,9 @@ var causes = map[diagnosis.Kind][]string{
 	diagnosis.KindNodeRunDirectory:  nil,
 }
 
-// causesOfDelay is the same for measurements, which a failover can raise for a moment.
+// causesOfDelay is the same for measurements, which a failover or a restart can spoil for a moment.
 var causesOfDelay = map[diagnosis.Kind][]string{
+	diagnosis.KindPathDown:    networkDefects,
 	diagnosis.KindNetworkSlow: networkDefects,
 	diagnosis.KindDiskSlow:    slowWrites,
 	diagnosis.KindNodeSlow:    slices.Concat(networkDefects, slowWrites),

@@ -183,6 +183,7 @@ func (w *room) isCalmSince(t time.Time) bool {
 
 func (w *room) operate() {
 	o, wasCalm := &w.operator, false
+	var master *server.Server
 	for timing.Sleep(w.ctx, statusPeriod) {
 		status, err := callMaster(w, gulmv1.AdminServiceClient.Status, &gulmv1.StatusRequest{})
 		if err != nil {
@@ -196,9 +197,12 @@ func (w *room) operate() {
 		if failover {
 			clear(o.unaccounted)
 		}
-		if failover && !w.defects.include("server keeps crashing") { // then no master may last until the operator acts
+		// With a restart loop, or handovers that keep failing, no term may last until the operator acts.
+		process := w.cluster.Server(status.GetServer())
+		if failover && process != master && !w.defects.include("server keeps crashing") {
 			clear(o.named)
 		}
+		master = process
 		if status.GetInDoubt() {
 			w.harm.doubtAt.Store(time.Now().UnixNano())
 		}

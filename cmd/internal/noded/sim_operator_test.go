@@ -199,7 +199,8 @@ func (w *room) operate() {
 		}
 		// With a restart loop, or handovers that keep failing, no term may last until the operator acts.
 		process := w.cluster.Server(status.GetServer())
-		if failover && process != master && !w.defects.include("server keeps crashing") {
+		isReelected := process == master && status.GetTerm() == o.status.GetTerm()+1
+		if failover && !isReelected && !w.defects.include("server keeps crashing") {
 			clear(o.named)
 		}
 		master = process
@@ -255,7 +256,8 @@ func isDisbelieved(n *gulmv1.Node) bool {
 func (w *room) watchDoubt(status *gulmv1.StatusReply) {
 	since := w.operator.unaccounted
 	limit := max(w.lease, w.startDelay()+4*time.Second) + 8*w.expiry() // the lease or fence_start_delay, and the fences of the other machines
-	if w.mayBeSlow() || status.GetBreaker().GetPaused() || slices.ContainsFunc(status.GetNodes(), asksForOperator) || awaitsPowerOn(status) {
+	settles := slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool { return x.GetKind() == string(diagnosis.KindLoginDelayed) })
+	if w.mayBeSlow() || status.GetBreaker().GetPaused() || slices.ContainsFunc(status.GetNodes(), asksForOperator) || awaitsPowerOn(status) || settles {
 		clear(since)
 	}
 	for _, n := range status.GetNodes() {

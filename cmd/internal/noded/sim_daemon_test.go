@@ -186,7 +186,8 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 			m.incarnation.Store(0)
 			m.loggedOut.Store(true)
 		}
-		if d == nil && err == nil && !c.unusable && isClosed(m.shutdown) && m.incarnation.Load() != 0 && !run.restarting.Load() && time.Since(began) < logoutTimeout {
+		isForShutdown := isClosed(m.shutdown) && !run.restarting.Load() && m.stops.Load() <= m.earlierStops.Load()+1 // not after an earlier signal
+		if d == nil && err == nil && !c.unusable && isForShutdown && m.incarnation.Load() != 0 && time.Since(began) < logoutTimeout {
 			m.sim.t.Errorf("the node daemon of %s has not tried to log out for the shutdown", m.name)
 		}
 		return err == nil && (d == nil || d.stop != stopForRestart)

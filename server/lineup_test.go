@@ -317,7 +317,7 @@ func TestServers_RestartBeforeTheRemovalCountsForQuorum(t *testing.T) {
 		w.StartServer(leaves)
 		time.Sleep(w.Config.Expiry())
 		w.PowerOffServer(dies)
-		w.Await(time.Minute, "the fence of "+dies, func() bool { return w.nodeState(dies) == member.Fenced })
+		w.awaitState(dies, member.Fenced, time.Minute)
 	})
 }
 
@@ -332,7 +332,7 @@ func TestServers_MajorityThatIsToBeRemovedKeepsAMaster(t *testing.T) {
 		w.change(removing(leave...))
 		time.Sleep(2 * time.Second)
 		w.PowerOffServer(stays)
-		w.Await(time.Minute, "the fence of "+stays, func() bool { return w.nodeState(stays) == member.Fenced })
+		w.awaitState(stays, member.Fenced, time.Minute)
 		n1.take("another", client.EX)
 		w.StartServer("lk4")
 		w.StartServer("lk5")
@@ -373,10 +373,10 @@ func TestServers_MasterThatIsToBeRemovedFencesItsSuccessorFirst(t *testing.T) {
 		if _, err := w.admin(master).ForceExpire(t.Context(), &gulmv1.ForceExpireRequest{Node: stays, Operator: "alice", Reason: "hung"}); err != nil {
 			t.Fatal(err)
 		}
-		w.Await(time.Minute, "the expiry", func() bool { return w.nodeState(stays) == member.Expired })
+		w.awaitState(stays, member.Expired, time.Minute)
 		w.change(adding("lk4", "lk5"))
 		w.change(removing(master, leaves))
-		w.Await(time.Minute, "the fence of "+stays, func() bool { return w.nodeState(stays) == member.Fenced })
+		w.awaitState(stays, member.Fenced, time.Minute)
 		if calls := w.Power.CallsFor(stays); len(calls) != 1 {
 			t.Errorf("the fence was interrupted: %v", calls)
 		}
@@ -392,7 +392,7 @@ func TestServers_ReturnEndsAFenceFromBeforeAChange(t *testing.T) {
 				failed := w.others(w.Master())[0]
 				w.Power.Set(failed, sim.Behaviour{Fail: -1})
 				w.PowerOffServer(failed)
-				w.Await(time.Minute, "the expiry", func() bool { return w.nodeState(failed) == member.Expired })
+				w.awaitState(failed, member.Expired, time.Minute)
 				if change == "removal" {
 					w.change(adding("lk4")) // which is not installed yet
 					w.change(removing(failed))
@@ -403,23 +403,14 @@ func TestServers_ReturnEndsAFenceFromBeforeAChange(t *testing.T) {
 					})
 				}
 				time.Sleep(time.Minute)
-				if got := w.nodeState(failed); got != member.Expired {
+				if got := w.member(failed).State; got != member.Expired {
 					t.Fatalf("%s is %v while it is away", failed, got)
 				}
 				w.StartServer(failed)
-				w.Await(time.Minute, "the end of the fence", func() bool { return w.nodeState(failed) == member.Fenced })
+				w.awaitState(failed, member.Fenced, time.Minute)
 			})
 		})
 	}
-}
-
-// nodeState returns what the master knows of a node, 0 if there is no master.
-func (w *world) nodeState(name string) member.State {
-	var n member.Node
-	if s := w.Server(w.Master()); s != nil {
-		s.View(func(st *state.State) { n, _ = st.Members().Node(name) })
-	}
-	return n.State
 }
 
 // TestServers_MinorityChangesNothing: a master that is cut off from the others takes no word, and

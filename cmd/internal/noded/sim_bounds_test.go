@@ -81,7 +81,7 @@ func (w *room) checkBounds() {
 			w.checkServerLogins(st, inStep)
 		}
 		w.checkPause(st, prompt, heirs)
-		for _, node := range st.WaitedFor(anySession) {
+		for _, node := range w.waitedFor(st) {
 			w.bounds.wanted.Store(node, true)
 		}
 		for _, n := range st.Members().Nodes() {
@@ -172,7 +172,15 @@ func (w *room) checkEvents(events []state.Event) {
 	}
 }
 
-func anySession(uint64) bool { return true }
+// waitedFor returns the nodes that block a request, or that are in a view with a running machine.
+func (w *room) waitedFor(st *state.State) []string {
+	runs := func(session uint64) bool {
+		x, _ := st.Members().Session(session)
+		m := w.machine(x.Node)
+		return m != nil && m.ctx.Err() == nil
+	}
+	return slices.Concat(st.WaitedFor(func(uint64) bool { return true }), st.WaitedFor(runs))
+}
 
 // checkPause fails the test if an automatic pause of fencing outlasts its cause.
 func (w *room) checkPause(st *state.State, prompt bool, soundServers []string) {
@@ -280,7 +288,7 @@ func (w *room) noteOutage() {
 func (w *room) mayBeBooting(st *state.State, n *member.Node) bool {
 	m, outageAt := w.machine(n.Name), time.Unix(0, w.bounds.outageAt.Load())
 	_, isWanted := w.bounds.wanted.Load(n.Name)
-	if isWanted || slices.Contains(st.WaitedFor(anySession), n.Name) || slices.Contains(w.servers, n.Name) || !w.power.isHonest() {
+	if isWanted || slices.Contains(w.waitedFor(st), n.Name) || slices.Contains(w.servers, n.Name) || !w.power.isHonest() {
 		return false
 	}
 	isOffSince := m != nil && m.ctx.Err() != nil && m.booted.Before(outageAt)

@@ -53,6 +53,8 @@ type configuration struct {
 	// the configuration for which they were found; only keepFollowing uses that.
 	differing atomic.Pointer[[]string]
 	compared  [2]*ccs.Config
+	// leaving are the names for which findLeaving has last looked up addresses. Only keepFollowing uses it.
+	leaving []string
 
 	// mu has an element while a version is read. That may wait for other servers, and a sync.Mutex would stop a simulated clock meanwhile.
 	mu       chan struct{}
@@ -237,6 +239,7 @@ func (c *configuration) keepFollowing(ctx context.Context) {
 	for poll.Sleep(ctx, configurationPeriod) {
 		c.follow(ctx, false)
 		now := c.current.Load()
+		c.findLeaving(now.Config)
 		if now.number > 0 && (now != with || time.Since(compared) > filesPeriod) {
 			c.compareFiles(now)
 			compared, with = time.Now(), now

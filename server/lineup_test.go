@@ -345,6 +345,51 @@ func TestServers_MajorityThatIsToBeRemovedKeepsAMaster(t *testing.T) {
 	})
 }
 
+// TestServers_MasterThatIsToBeRemovedIsFound: no configured server runs, so the master can neither hand over nor remove any.
+func TestServers_MasterThatIsToBeRemovedIsFound(t *testing.T) {
+	opt := growing
+	opt.Spares = 3
+	bubble(t, opt, func(t *testing.T, w *world) {
+		w.awaitServers()
+		n1 := w.boot("n1")
+		n1.take("held", client.EX)
+		master, others := w.Master(), w.others(w.Master())
+		standby := others[0]
+		w.change(adding("lk4", "lk5")) // which are not installed yet
+		w.change(removing(others...))
+		w.change(adding("lk6"))
+		w.change(removing(master))
+		time.Sleep(2 * time.Second)
+
+		reply, err := w.core(standby).Locate(t.Context(), &gulmv1.LocateRequest{})
+		if err != nil || reply.GetMaster().GetName() != master {
+			t.Errorf("%s names the master %v, want %s: %v", standby, reply.GetMaster(), master, err)
+		}
+		if err := w.ShutdownServer(t.Context(), standby, false); err != nil {
+			t.Fatal(err)
+		}
+		w.StartServer(standby)
+		w.Await(time.Minute, "the login of "+standby, func() (isIn bool) {
+			w.view(master, func(s *state.State) { isIn = !slices.Contains(s.ServersLeft(), standby) })
+			return isIn
+		})
+		w.Net.Break("n1", master)
+		time.Sleep(2 * w.Config.Expiry())
+		if lost := n1.received(client.EventLost); len(lost) > 0 {
+			t.Fatalf("n1 has lost its locks: %v", lost)
+		}
+
+		for _, name := range []string{"lk4", "lk5", "lk6"} {
+			w.StartServer(name)
+		}
+		w.Await(2*time.Minute, "a list of only the new servers", func() bool {
+			reply, _ := w.core("lk4").Locate(t.Context(), &gulmv1.LocateRequest{})
+			return len(reply.GetServers()) == 3 && reply.GetMaster() != nil
+		})
+		w.checkNoneExpired()
+	})
+}
+
 // TestServers_RemovalCountsOnNoServerThatHasJustDied: the two that would remain would have no quorum.
 func TestServers_RemovalCountsOnNoServerThatHasJustDied(t *testing.T) {
 	bubble(t, growing, func(t *testing.T, w *world) {

@@ -95,7 +95,7 @@ func (p *peers) client(name string) (gulmv1.PeerServiceClient, error) {
 func (p *peers) connection(name string) (*grpc.ClientConn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, server := range p.cluster().Servers() {
+	for _, server := range p.addresses.Servers(p.cluster()) {
 		if server.Name != name {
 			continue
 		}
@@ -120,7 +120,7 @@ func (p *peers) connection(name string) (*grpc.ClientConn, error) {
 func (p *peers) connect(name string) (*grpc.ClientConn, error) { return p.connectWith(name) }
 
 func (p *peers) connectWith(name string, more ...grpc.DialOption) (*grpc.ClientConn, error) {
-	for _, server := range p.cluster().Servers() {
+	for _, server := range p.addresses.Servers(p.cluster()) {
 		if server.Name == name {
 			return dial.NewClient(p.addresses.Paths(server), append(p.dialOptions(name), more...)...)
 		}

@@ -288,7 +288,7 @@ func (e *Edge) notMaster() error {
 	if s.Leading {
 		return gulmerr.NotMaster("", "")
 	}
-	for _, server := range e.cfg.Cluster().Servers() {
+	for _, server := range e.cfg.Addresses.Servers(e.cfg.Cluster()) {
 		if server.Name == cmp.Or(s.Leader, s.Successor) {
 			address, _ := e.cfg.Addresses.Core(server)
 			return gulmerr.NotMaster(server.Name, address)

@@ -69,7 +69,7 @@ func (e *Edge) Tunnel(stream grpc.BidiStreamingServer[gulmv1.TunnelFrame, gulmv1
 
 // dialServer connects to the first address of a lock server that answers.
 func (e *Edge) dialServer(ctx context.Context, name string) (conn net.Conn, err error) {
-	servers := e.cfg.Cluster().Servers()
+	servers := e.cfg.Addresses.Servers(e.cfg.Cluster())
 	i := slices.IndexFunc(servers, func(s ccs.Server) bool { return s.Name == name })
 	if i < 0 {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "%q is not a lock server", clip(name))

@@ -46,6 +46,8 @@ type Book struct {
 	mu      sync.Mutex
 	members map[string]entry
 	local   map[string]Place // may name any servers
+	// leaving are no longer configured, but not removed yet. One of them may be the master.
+	leaving []ccs.Server
 }
 
 // New returns a book that expects all members at their configured addresses.
@@ -91,6 +93,33 @@ func (b *Book) SetLocal(servers []ccs.Server) {
 	}
 }
 
+// SetLeaving takes the servers whose removal is not complete.
+func (b *Book) SetLeaving(servers []ccs.Server) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !slices.Equal(b.leaving, servers) {
+		b.leaving = servers
+		b.changes.Add(1)
+	}
+}
+
+// Servers returns all servers that may answer: those of a configuration, and then those that are leaving it. It does not
+// say who may call. A nil Book knows only the configured ones.
+func (b *Book) Servers(c *ccs.Config) []ccs.Server {
+	servers := c.Servers()
+	if b == nil {
+		return servers
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, s := range b.leaving {
+		if !c.IsServer(s.Name) {
+			servers = append(slices.Clip(servers), s)
+		}
+	}
+	return servers
+}
+
 // Core returns a server's address for clients: where it answers, or else the configured one. During a move other is the
 // second of the two, and otherwise empty. A nil Book knows only configured addresses.
 func (b *Book) Core(s ccs.Server) (address, other string) {
@@ -126,7 +155,7 @@ func (b *Book) MayBeAt(server string, p Place) bool {
 	return (p == e.last || p == b.local[server]) && !endpoint.Overlap(p.Core, e.configured.Core)
 }
 
-// Changes counts how often a search has found a server at another place. It is 0 for a nil Book.
+// Changes counts how often a search has found a server at another place, or the leaving servers have changed. It is 0 for a nil Book.
 func (b *Book) Changes() uint64 {
 	if b == nil {
 		return 0

@@ -277,9 +277,9 @@ func (c *Cluster) isFailed(name string) bool {
 	})
 }
 
-// wasFenced reports whether a fence device has ended the last incarnation of a node.
+// wasFenced reports whether a fence device has ended the last incarnation of a node. With leases only, a reboot has the same record.
 func (c *Cluster) wasFenced(name string) bool {
-	return slices.ContainsFunc(c.Best.GetNodes(), func(n *gulmv1.Node) bool {
+	return !c.leasesOnly() && slices.ContainsFunc(c.Best.GetNodes(), func(n *gulmv1.Node) bool {
 		return n.GetName() == name && n.GetState() == gulmv1.NodeState_NODE_STATE_FENCED &&
 			n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_SUCCEEDED
 	})

@@ -112,6 +112,7 @@ func TestRemedies_agree(t *testing.T) {
 		"dead machine":            {[]change{down(2), absent("lk3")}, "start lock_gulmd.*Node lk3 failed", "gulm_noded|offline"},
 		"two dead machines":       {[]change{down(2), absent("fs4")}, "start lock_gulmd.*start gulm_noded", "wait"},
 		"fenced machine":          {[]change{down(2), ended(gulmv1.FenceState_FENCE_STATE_SUCCEEDED)}, "After its fence, lk3 may still be booting", "stays off"},
+		"rebooted, leases only":   {[]change{leases, down(2), ended(gulmv1.FenceState_FENCE_STATE_SUCCEEDED)}, "start it", "its fence|booting"},
 		"timed out, no fence":     {[]change{down(2), ended(gulmv1.FenceState_FENCE_STATE_LEASE_ENDED)}, "start it", "fence|booting"},
 		"acknowledged, no fence":  {[]change{down(2), ended(gulmv1.FenceState_FENCE_STATE_ACKNOWLEDGED)}, "start it", "fence|booting"},
 		"not expired yet":         {[]change{down(2), silent}, "start it.*no contact", "wait"},

@@ -7,6 +7,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/master"
 	"lock_gulmd/server/replica"
 )
 
@@ -19,7 +20,7 @@ func waitForServers(s replica.Status, now time.Time) (out []*gulmv1.Wait) {
 		out = append(out, diagnosis.KindElectionDelayed.Wait(text, 0))
 	}
 	for _, p := range s.Peers {
-		if p.Doubtful {
+		if p.Doubtful && p.LastContact < master.ContactLimit { // one that has fallen silent is down
 			text := fmt.Sprintf("lock server %s to catch up: its disk may have lost log entries", p.Name)
 			out = append(out, serverWait(diagnosis.KindCatchingUp, p.Name, text))
 		}

@@ -22,6 +22,7 @@ func TestWaitForServers(t *testing.T) {
 		{"an absent server", replica.Status{Awaited: []string{"lk3"}, AwaitedUntil: now.Add(4 * time.Second)}, "lock server lk3, for another 4s"},
 		{"its time is over", replica.Status{Awaited: []string{"lk3"}, AwaitedUntil: now.Add(-time.Minute)}, "for another 0s"},
 		{"a doubtful standby", replica.Status{Peers: []replica.PeerStatus{{Name: "lk2", Doubtful: true}}}, "lock server lk2 to catch up"},
+		{"one that has died", replica.Status{Peers: []replica.PeerStatus{{Name: "lk2", Doubtful: true, LastContact: time.Minute}}}, ""},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

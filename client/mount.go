@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -61,10 +62,11 @@ const (
 type Mount struct {
 	space *Lockspace
 	opts  MountOptions
-	// ctx ends the calls of OnRecover, and replays waits for them.
+	// ctx ends the calls of OnRecover, replays waits for them, and running counts them.
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	replays sync.WaitGroup
+	running atomic.Int32
 
 	// The node's lock protects the rest.
 	phase mountPhase
@@ -126,7 +128,8 @@ func (m *Mount) awaitValid(ctx context.Context) error {
 		return nil
 	}
 
-	_ = m.stopReplays(context.Background()) // fails only with its context
+	m.cancelReplays()
+	m.replays.Wait()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if m.phase == mountHeld {
@@ -244,9 +247,11 @@ func (m *Mount) startReplay(r Recovery) {
 		return
 	}
 	m.recovering[r.JID] = true
+	m.running.Add(1)
 	m.replays.Add(1)
 	m.space.node.replays.Add(1)
 	ended := sync.OnceFunc(func() {
+		m.running.Add(-1)
 		m.replays.Done()
 		m.space.node.replays.Done()
 	})
@@ -260,11 +265,13 @@ func (m *Mount) startReplay(r Recovery) {
 type replayKey struct{}
 
 // leaveReplay is for calls that wait for the end of recoveries. If ctx is that of one, the caller has
-// stopped writing, and is not waited for.
-func leaveReplay(ctx context.Context) {
-	if ended, ok := ctx.Value(replayKey{}).(func()); ok {
+// stopped writing, is not waited for, and the result is true.
+func leaveReplay(ctx context.Context) bool {
+	ended, isReplay := ctx.Value(replayKey{}).(func())
+	if isReplay {
 		ended()
 	}
+	return isReplay
 }
 
 // replay calls OnRecover and reports to the servers how it ended. If the node's locks were in doubt
@@ -282,7 +289,7 @@ func (m *Mount) replay(ctx context.Context, r Recovery) {
 		running, cancel := context.WithCancelCause(ctx)
 		stop := context.AfterFunc(alive, func() { cancel(context.Cause(alive)) })
 		err := m.opts.OnRecover(running, r)
-		interrupted := running.Err() != nil && ctx.Err() == nil
+		interrupted := alive.Err() != nil // running follows only a moment later
 		stop()
 		cancel(nil)
 
@@ -338,10 +345,9 @@ func (m *Mount) OthersMayMount(ctx context.Context) error {
 // Errors: ErrNotMounted if the mount has ended before; ctx's, after which the request goes on; what
 // ended the session. After an error other than ErrNotMounted it can be called again.
 func (m *Mount) Unmount(ctx context.Context) error {
-	err := m.stopReplays(ctx)
-	if err == nil {
-		err = m.ask(ctx, &gulmv1.Request{Op: gulmv1.Op_OP_UNMOUNT}, m.handleEnd)
-	}
+	err := m.afterReplays(ctx, func(ctx context.Context) error {
+		return m.ask(ctx, &gulmv1.Request{Op: gulmv1.Op_OP_UNMOUNT}, m.handleEnd)
+	})
 	if err != nil {
 		return fmt.Errorf("unmount %q: %w", m.space.name, err)
 	}
@@ -353,10 +359,15 @@ func (m *Mount) Unmount(ctx context.Context) error {
 // not fenced, unless the servers may have lost log entries meanwhile. For this process the locks and the lockspace end at once. The node can mount the file
 // system again when its journal is recovered, or as the first mounter. Errors as for Unmount.
 func (m *Mount) Withdraw(ctx context.Context) error {
-	if err := m.stopReplays(ctx); err != nil {
+	if err := m.afterReplays(ctx, m.withdraw); err != nil {
 		return fmt.Errorf("withdraw from %q: %w", m.space.name, err)
 	}
+	m.space.node.log.Warn("withdrawn", "lockspace", m.space.name, "jid", m.jid)
+	return nil
+}
 
+// withdraw sends the request, and waits for its answer until ctx ends.
+func (m *Mount) withdraw(ctx context.Context) error {
 	answered, ends, err := m.startWithdraw()
 	for _, end := range ends {
 		end(ErrUnlocked)
@@ -364,11 +375,7 @@ func (m *Mount) Withdraw(ctx context.Context) error {
 	if err == nil {
 		_, err = awaitAnswer(ctx, answered)
 	}
-	if err != nil {
-		return fmt.Errorf("withdraw from %q: %w", m.space.name, err)
-	}
-	m.space.node.log.Warn("withdrawn", "lockspace", m.space.name, "jid", m.jid)
-	return nil
+	return err
 }
 
 // startWithdraw removes the locks and queues the request in one step.
@@ -396,22 +403,38 @@ func (m *Mount) handleEnd(error) {
 	}
 }
 
-// stopReplays ends the calls of OnRecover and waits for them, until ctx ends.
-func (m *Mount) stopReplays(ctx context.Context) error {
-	leaveReplay(ctx)
+// cancelReplays ends the contexts of OnRecover. No replay starts after it.
+func (m *Mount) cancelReplays() {
 	n := m.space.node
-	n.mu.Lock() // no replay starts after this
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	m.cancel(ErrNotMounted)
-	n.mu.Unlock()
+}
 
-	ended := make(chan struct{})
+// afterReplays ends the calls of OnRecover, and calls leave when they have returned. ctx ends only the caller's wait: a mount
+// that replays no more must go, or the servers keep waiting for it.
+func (m *Mount) afterReplays(ctx context.Context, leave func(context.Context) error) error {
+	if leaveReplay(ctx) { // its context ends now, which is no reason to stop waiting
+		deadline, limited := ctx.Deadline()
+		if ctx = context.WithoutCancel(ctx); limited {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithDeadline(ctx, deadline)
+			defer cancel()
+		}
+	}
+	m.cancelReplays()
+	if m.running.Load() == 0 {
+		return leave(ctx) // so its request precedes the caller's next one, even if ctx has ended
+	}
+
+	result := make(chan error, 1)
 	go func() {
 		m.replays.Wait()
-		close(ended)
+		result <- leave(ctx)
 	}()
 	select {
-	case <-ended:
-		return nil
+	case err := <-result:
+		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

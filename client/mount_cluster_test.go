@@ -406,11 +406,12 @@ func TestUnmount_DuringReplay(t *testing.T) {
 	})
 }
 
-// TestRecovery_MayLeave: OnRecover may log out or unmount itself, and another node replays the journal.
+// TestRecovery_MayLeave: OnRecover may log out, unmount or withdraw itself, and another node replays the journal.
 func TestRecovery_MayLeave(t *testing.T) {
 	for _, leave := range []func(context.Context, *mounter) error{
 		func(ctx context.Context, m *mounter) error { return m.ls.Node().Logout(ctx) },
 		func(ctx context.Context, m *mounter) error { return m.mount.Unmount(ctx) },
+		func(ctx context.Context, m *mounter) error { return m.mount.Withdraw(ctx) },
 	} {
 		inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
 			n1, n2 := boot(t, c, "n1"), boot(t, c, "n2")
@@ -418,7 +419,7 @@ func TestRecovery_MayLeave(t *testing.T) {
 			first := &mounter{user: n1}
 			options := first.options()
 			options.OnRecover = func(ctx context.Context, _ client.Recovery) error {
-				left <- leave(context.WithoutCancel(ctx), first)
+				left <- leave(ctx, first)
 				return nil
 			}
 			var err error

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 const recoversJournal = "journals {kind: JOURNAL_EVENT_KIND_RECOVER lockspace: 1 jid: 1}"
@@ -71,6 +72,43 @@ func TestReplay_EndsBeforeTheMount(t *testing.T) {
 			s.wantSent(request)
 		})
 	}
+}
+
+// TestReplay_MountEndsAfterTheCallerGaveUp: a mount that replays no more would keep the journals that it is given.
+func TestReplay_MountEndsAfterTheCallerGaveUp(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for request, leave := range map[string]func(*Mount, context.Context) error{"UNMOUNT": (*Mount).Unmount, "WITHDRAW": (*Mount).Withdraw} {
+		withScript(t, func(t *testing.T, s *script) {
+			wantErr(t, leave(s.mount().Mount, ended), context.Canceled)
+			s.wantSent(request)
+		})
+		withScript(t, func(t *testing.T, s *script) {
+			r := s.mount()
+			s.accept(recoversJournal)
+			wantErr(t, leave(r.Mount, ended), context.Canceled)
+			s.wantSent("")
+			r.end <- nil
+			s.wantSent(request)
+		})
+	}
+}
+
+// TestReplay_AgainIfItNoticesTheLossFirst: it returns before its context has ended. A reported failure would be final for this session.
+func TestReplay_AgainIfItNoticesTheLossFirst(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		r := s.mount()
+		live := s.ls.node.live
+		r.opts.OnRecover = func(context.Context, Recovery) error {
+			r.opts.OnRecover = func(context.Context, Recovery) error { return nil }
+			live.AddSuspend(time.Hour)
+			return s.ls.node.Valid()
+		}
+		s.accept(recoversJournal)
+		s.wantSent("")
+		live.Acknowledge(live.NextBeat())
+		s.wantSent("RECOVERED")
+	})
 }
 
 func TestReplay_EndsBeforeTheLogout(t *testing.T) {

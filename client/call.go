@@ -420,7 +420,7 @@ func (l *claim) failCall(c *call, err error) {
 	if !c.isLock() {
 		return
 	}
-	l.remove()
+	l.discard()
 	if c.abandoned {
 		l.space.removeAbandoned()
 	} else {

@@ -222,6 +222,14 @@ func (l *claim) remove() {
 	}
 }
 
+// discard is remove for a lock that no Unlock follows, and which would keep its context.
+func (l *claim) discard() {
+	l.remove()
+	if l.cancel != nil {
+		l.cancel(ErrUnlocked)
+	}
+}
+
 // endWithSession ends the lock and the call that waits for it.
 func (l *claim) endWithSession(err error) {
 	if l.call != nil {

@@ -69,7 +69,7 @@ func (ls *Lockspace) forget(number uint64) {
 	if l.call != nil {
 		l.endCall(l.call, gulmerr.ErrCanceled)
 	}
-	l.remove()
+	l.discard()
 	ls.locks--
 }
 

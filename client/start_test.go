@@ -166,10 +166,14 @@ func TestStart_Canceled(t *testing.T) {
 			t.Fatal(err)
 		}
 		pending(t, results)
+		ctx := l.Context()
+		wantErr(t, ctx.Err(), nil)
 		if err := l.Cancel(); err != nil {
 			t.Fatal(err)
 		}
 		wantErr(t, <-results, gulmerr.ErrCanceled)
+		synctest.Wait()
+		wantErr(t, context.Cause(ctx), ErrUnlocked)
 		if err := ls.Leave(t.Context()); err != nil || c.left() != 1 {
 			t.Errorf("%v, %d locks", err, c.left())
 		}

@@ -233,8 +233,8 @@ func (r *Replica) VerifyLeader(ctx context.Context) error {
 	}
 }
 
-// verifyOnce asks raft, which answers on the goroutine that writes the log. Its heartbeats continue during a write, and their
-// answers prove as much: so a slow disk on the leader does not cost the nodes their locks.
+// verifyOnce asks raft, but does not depend on its answer: that waits for a write of the log, and may never come if the voters
+// change meanwhile. raft's heartbeats continue, and their answers prove as much.
 func (r *Replica) verifyOnce(ctx context.Context, since time.Time) error {
 	place := r.verifying
 	var done <-chan error
@@ -250,7 +250,7 @@ func (r *Replica) verifyOnce(ctx context.Context, since time.Time) error {
 			return ctx.Err()
 		case <-poll.C:
 		}
-		if r.writes.IsPending(r.cfg.StoreStallLimit) && r.confirmedSince(since) {
+		if !r.writes.IsStalled(r.cfg.StoreStallLimit) && r.confirmedSince(since) {
 			return r.mayPropose()
 		}
 	}

@@ -73,6 +73,12 @@ func (w *Timer) IsPending(limit time.Duration) bool {
 	return began != nil && time.Since(*began) < limit
 }
 
+// IsStalled reports whether a write has been in progress for limit or longer.
+func (w *Timer) IsStalled(limit time.Duration) bool {
+	began := w.Began.Load()
+	return began != nil && time.Since(*began) >= limit
+}
+
 // Log is a log store whose writes are timed.
 type Log struct {
 	*election.MarkedLog

@@ -373,7 +373,7 @@ func TestServers_MasterThatIsToBeRemovedIsFound(t *testing.T) {
 			w.view(master, func(s *state.State) { isIn = !slices.Contains(s.ServersLeft(), standby) })
 			return isIn
 		})
-		w.Net.Break("n1", master)
+		w.Net.Partition([]string{"n1"}, []string{master}, gulmtest.Reset) // so a standby has to forward
 		time.Sleep(2 * w.Config.Expiry())
 		if lost := n1.received(client.EventLost); len(lost) > 0 {
 			t.Fatalf("n1 has lost its locks: %v", lost)

@@ -42,7 +42,7 @@ func (e *Edge) originalCaller(ctx context.Context, method string, id identity.ID
 		return ctx, id, nil
 	}
 	wrong := gulmerr.New(gulmerr.ErrPermission, "%q may not forward %s for %q", id.Name, method, clip(origin.Caller))
-	if id.Role&identity.Server == 0 || !forwardable[method] || !e.cfg.Cluster().IsServer(origin.Server) {
+	if id.Role&identity.Server == 0 || !forwardable[method] || !e.isMember(origin.Server) {
 		return ctx, id, wrong
 	}
 	if id.Name != "" {

@@ -74,15 +74,21 @@ func (e *Edge) Leave(ctx context.Context, req *gulmv1.LeaveRequest) (*gulmv1.Lea
 	return &gulmv1.LeaveReply{}, nil
 }
 
-// checkMember is checkServer, but also accepts a server that waits for its removal. That is not configured, but still votes.
+// isMember reports whether a server is configured, or waits for its removal. Then it still votes, and nodes may use it.
+func (e *Edge) isMember(name string) (is bool) {
+	if e.cfg.Cluster().IsServer(name) {
+		return true
+	}
+	e.cfg.Machine.View(func(s *state.State) { is = s.Disks().Has(name) })
+	return is
+}
+
+// checkMember is checkServer, but also accepts a server that waits for its removal.
 func (e *Edge) checkMember(ctx context.Context, name string) error {
-	check := e.checkServer
-	e.cfg.Machine.View(func(s *state.State) {
-		if s.Disks().Has(name) {
-			check = checkName
-		}
-	})
-	return check(ctx, name)
+	if e.isMember(name) {
+		return checkName(ctx, name)
+	}
+	return e.checkServer(ctx, name)
 }
 
 func (e *Edge) checkServer(ctx context.Context, name string) error {

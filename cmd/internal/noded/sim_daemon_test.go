@@ -187,7 +187,8 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 			m.loggedOut.Store(true)
 		}
 		isForShutdown := isClosed(m.shutdown) && !run.restarting.Load() && m.stops.Load() <= m.earlierStops.Load()+1 // not after an earlier signal
-		if d == nil && err == nil && !c.unusable && isForShutdown && m.incarnation.Load() != 0 && time.Since(began) < logoutTimeout {
+		canLogIn := !c.unusable && c.Name == m.name
+		if d == nil && err == nil && canLogIn && isForShutdown && m.incarnation.Load() != 0 && time.Since(began) < logoutTimeout {
 			m.sim.t.Errorf("the node daemon of %s has not tried to log out for the shutdown", m.name)
 		}
 		return err == nil && (d == nil || d.stop != stopForRestart)

@@ -285,9 +285,12 @@ func (c *Controller) restore() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	waiting, logErr := c.waiting()
 	if c.notes.Incarnation != c.servers.Incarnation() {
-		if len(present) > 0 {
-			c.failed = gulmerr.New(gulmerr.ErrNodeExpired, "this machine has failed, and still has kernel lockspaces from before the failure: %v", present)
+		// A lockspace is noted before its start, so a mount that has only been waiting for a daemon has never had a lock.
+		isNew := func(name string) bool { return c.notes.Lockspaces[name] == nil && waiting[name] == "joining" }
+		if earlier := slices.DeleteFunc(slices.Clone(present), isNew); len(earlier) > 0 {
+			c.failed = gulmerr.New(gulmerr.ErrNodeExpired, "this machine has failed, and still has kernel lockspaces from before the failure: %v", earlier)
 			c.Log.Error("machine has to be restarted", "err", c.failed)
 			c.Waits.Set(waitFailed, c.failed.Error())
 			return nil
@@ -295,9 +298,8 @@ func (c *Controller) restore() error {
 		c.notes.Incarnation = c.servers.Incarnation()
 		c.notes.Lockspaces = map[string]*spaceNote{}
 	}
-	waiting, err := c.waiting()
-	if err != nil {
-		return err
+	if logErr != nil {
+		return logErr
 	}
 	for name, note := range c.notes.Lockspaces {
 		if asked, logged := waiting[name]; logged {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -155,6 +156,55 @@ func TestController_LockspaceOfAFailedIncarnation(t *testing.T) {
 	}
 }
 
+// The kernel also accepts a mount while no daemon runs. That is left from no failure.
+func TestController_MountDuringACleanStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newWorld(t, 1).machines[1]
+		m.start()
+		m.daemon.Close()
+		m.incarnation++
+		var mounting sync.WaitGroup
+		mounting.Go(func() { m.mount("a") })
+		synctest.Wait()
+		m.start()
+		defer m.daemon.Close()
+		noError(t, m.daemon.Err())
+		mounting.Wait()
+		time.Sleep(time.Second) // for the end of the recovery
+	})
+}
+
+// blockNotes lets each save of the notes fail, as a full run directory does.
+func (m *machine) blockNotes(t *testing.T) (repair func()) {
+	obstacle := filepath.Join(m.runDir, notesFile+".new")
+	noError(t, os.MkdirAll(filepath.Join(obstacle, "x"), 0o700))
+	return func() { noError(t, os.RemoveAll(obstacle)) }
+}
+
+// Such a node could not start its lockspace, and the others would wait for that.
+func TestController_MountThatIsNotNotedStopsNoOtherNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 3)
+		for number := 1; number <= 3; number++ {
+			w.machines[number].start()
+			defer w.machines[number].daemon.Close()
+		}
+		w.machines[1].mount("a")
+		repair := w.machines[2].blockNotes(t)
+		var mounting sync.WaitGroup
+		mounting.Go(func() { w.machines[2].mount("a") })
+		time.Sleep(5 * time.Second)
+		timer := time.AfterFunc(30*time.Second, repair)
+		if w.machines[3].mount("a"); timer.Stop() {
+			repair()
+		} else {
+			t.Error("the mount of another node has waited for the repair")
+		}
+		mounting.Wait()
+		time.Sleep(time.Second) // for the end of the recovery
+	})
+}
+
 func TestLeftHolding(t *testing.T) {
 	dir := t.TempDir()
 	for text, want := range map[string]bool{`{}`: false, `{"lockspaces": {"a": {}}}`: true, `{`: true} {
@@ -163,4 +213,16 @@ func TestLeftHolding(t *testing.T) {
 			t.Errorf("notes %s: holds: %v", text, !want)
 		}
 	}
+}
+
+// Once the kernel has its answer, a retry would join the views without a lockspace.
+func TestRefuse_EndsTheLockspaceEvenIfThatIsNotNoted(t *testing.T) {
+	withSpace(t, func(t *testing.T, m *machine, s *space, _ client.View) {
+		s.ctx, s.note.Joining = t.Context(), true
+		m.spaces["a"].asked = "joining"
+		m.blockNotes(t)
+		if next, err := s.refuse(client.ErrInUse); next != done || err != nil {
+			t.Errorf("continues after %v with %v", next, err)
+		}
+	})
 }

@@ -142,6 +142,9 @@ func (s *space) step(ctx context.Context) (time.Duration, error) {
 		return s.leaveKernel(ctx)
 	}
 	if !s.entered {
+		if err := s.saveJoining(); err != nil {
+			return 0, err
+		}
 		wait := spaceWait(client.WaitRecovery, s.name, causeStep)
 		err := s.views.EnterViews(ctx, s.onView)
 		if errors.Is(err, client.ErrInUse) {
@@ -169,6 +172,16 @@ func (s *space) step(ctx context.Context) (time.Duration, error) {
 		next = pollPeriod // no event says that the leave can begin
 	}
 	return s.untilCheck(next), err
+}
+
+// saveJoining keeps a mount out of the views while its note cannot be saved. It could not start, and all members would wait for it.
+func (s *space) saveJoining() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.note.Joining {
+		return nil
+	}
+	return s.save()
 }
 
 // doPhase does what the phase of a view asks for.
@@ -232,7 +245,8 @@ func (s *space) refuse(why error) (time.Duration, error) {
 	if err := s.write("event_done", answer); err != nil {
 		return 0, err
 	}
-	return done, s.forget()
+	s.forget()
+	return done, nil
 }
 
 func (s *space) write(key, value string) error {
@@ -492,7 +506,8 @@ func (s *space) leaveKernel(ctx context.Context) (time.Duration, error) {
 		return 0, err
 	}
 	s.Log.Info("kernel lockspace left", "lockspace", s.name)
-	return done, s.forget()
+	s.forget()
+	return done, nil
 }
 
 // removeConfig removes the lockspace from configfs. The caller holds mu.
@@ -506,12 +521,14 @@ func (s *space) removeConfig() error {
 	return s.rmdir(s.config())
 }
 
-// forget removes the lockspace. The caller holds mu.
-func (s *space) forget() error {
+// forget removes a lockspace that the kernel has ended, so nothing may be retried for it. The caller holds mu.
+func (s *space) forget() {
 	delete(s.notes.Lockspaces, s.name)
 	delete(s.spaces, s.name)
 	s.lastLeft = time.Now()
-	return s.save()
+	if err := s.save(); err != nil { // the next process drops a note without a lockspace
+		s.Log.Error("end of a kernel lockspace is not noted", "lockspace", s.name, "err", err)
+	}
 }
 
 // joiningLine is the first line of a lockspace in the kernel's log.

@@ -191,7 +191,11 @@ func (w *room) checkPause(st *state.State, prompt bool, soundServers []string) {
 		return (n.State == member.LoggedIn || n.State == member.Expired) && !isBack
 	}
 	isDue := prompt && len(w.defects.list()) == 0 && !slices.ContainsFunc(st.Members().Nodes(), isMissing)
-	if b := st.Breaker(); b.Paused && b.Operator == "" && isDue && w.bounds.outlasts(4*w.longestExpiry(), fmt.Sprint(st.Term(), "pause")) {
+	limit := 4 * w.longestExpiry()
+	if strings.Contains(w.settings, "breaker_nodes") { // which also counts the machines that are back
+		limit += w.cluster.Config.Lock.BreakerWindow
+	}
+	if b := st.Breaker(); b.Paused && b.Operator == "" && isDue && w.bounds.outlasts(limit, fmt.Sprint(st.Term(), "pause")) {
 		w.stuck("the automatic pause lasts, although all nodes are back")
 	}
 }

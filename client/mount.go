@@ -67,6 +67,8 @@ type Mount struct {
 	cancel  context.CancelCauseFunc
 	replays sync.WaitGroup
 	running atomic.Int32
+	// withdrawing: Withdraw was called, so the journal is dirty and no UNMOUNT may overtake its request.
+	withdrawing atomic.Bool
 
 	// The node's lock protects the rest.
 	phase mountPhase
@@ -346,6 +348,9 @@ func (m *Mount) OthersMayMount(ctx context.Context) error {
 // ended the session. After an error other than ErrNotMounted it can be called again.
 func (m *Mount) Unmount(ctx context.Context) error {
 	err := m.afterReplays(ctx, func(ctx context.Context) error {
+		if m.withdrawing.Load() {
+			return ErrNotMounted
+		}
 		return m.ask(ctx, &gulmv1.Request{Op: gulmv1.Op_OP_UNMOUNT}, m.handleEnd)
 	})
 	if err != nil {
@@ -356,9 +361,11 @@ func (m *Mount) Unmount(ctx context.Context) error {
 
 // Withdraw gives up the lockspace as if the node had failed there only: its locks are retained until
 // another node has replayed its journal. The caller has stopped all I/O to the file system, and is
-// not fenced, unless the servers may have lost log entries meanwhile. For this process the locks and the lockspace end at once. The node can mount the file
+// not fenced, unless the servers may have lost log entries meanwhile. For this process the locks and the lockspace end as soon as
+// OnRecover has returned. Do not unlock them, even after an error. The node can mount the file
 // system again when its journal is recovered, or as the first mounter. Errors as for Unmount.
 func (m *Mount) Withdraw(ctx context.Context) error {
+	m.withdrawing.Store(true)
 	if err := m.afterReplays(ctx, m.withdraw); err != nil {
 		return fmt.Errorf("withdraw from %q: %w", m.space.name, err)
 	}

@@ -94,6 +94,22 @@ func TestReplay_MountEndsAfterTheCallerGaveUp(t *testing.T) {
 	}
 }
 
+// TestReplay_UnmountDoesNotOvertakeAWithdrawal: the journal would count as clean.
+func TestReplay_UnmountDoesNotOvertakeAWithdrawal(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	withScript(t, func(t *testing.T, s *script) {
+		r := s.mount()
+		s.accept(recoversJournal)
+		wantErr(t, r.Withdraw(ended), context.Canceled)
+		unmounted := later(func() error { return r.Unmount(t.Context()) })
+		s.wantSent("")
+		r.end <- nil
+		s.wantSent("WITHDRAW")
+		wantErr(t, <-unmounted, ErrNotMounted)
+	})
+}
+
 // TestReplay_AgainIfItNoticesTheLossFirst: it returns before its context has ended. A reported failure would be final for this session.
 func TestReplay_AgainIfItNoticesTheLossFirst(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {

@@ -165,7 +165,8 @@ func (c *Cluster) takesPart(a *Answer) bool {
 	case known.GetNoVote() || catchesUp || c.HasFullDisk(a.Name):
 		return false
 	case a.Status != nil:
-		return a.Status.GetQuorate() && a.Status.GetMaster() == c.Serving.GetServer()
+		isHeard := known == nil || known.GetReachable()
+		return isHeard && a.Status.GetQuorate() && a.Status.GetMaster() == c.Serving.GetServer()
 	}
 	return known.GetReachable() && !known.GetLoggedOut() && !errors.Is(a.Err, syscall.ECONNREFUSED)
 }

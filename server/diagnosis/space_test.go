@@ -36,6 +36,16 @@ func TestSpace_ofStandby(t *testing.T) {
 	}
 }
 
+func TestSpare_notAServerThatTheMasterDoesNotHear(t *testing.T) {
+	for isHeard, spare := range map[bool]int{true: 1, false: 0} {
+		answers := healthy()
+		answers[0].Status.Servers[2].Reachable = isHeard
+		if got := diagnosis.New(answers).Spare(); got != spare {
+			t.Errorf("heard: %v, %d spare servers", isHeard, got)
+		}
+	}
+}
+
 func TestSpace_withoutMaster(t *testing.T) {
 	for _, test := range []struct {
 		servers, full int

@@ -53,8 +53,6 @@ type configuration struct {
 	// the configuration for which they were found; only keepFollowing uses that.
 	differing atomic.Pointer[[]string]
 	compared  [2]*ccs.Config
-	// leaving are the names for which findLeaving has last looked up addresses. Only keepFollowing uses it.
-	leaving []string
 
 	// mu has an element while a version is read. That may wait for other servers, and a sync.Mutex would stop a simulated clock meanwhile.
 	mu       chan struct{}
@@ -62,6 +60,7 @@ type configuration struct {
 	askAgain time.Time           // when other servers are asked for a missing key again
 	keyless  uint64              // the version whose missing key was logged
 	borrowed uint64              // the version that useWithoutKey has read last
+	leaving  []string            // the servers whose addresses findLeaving has looked up last
 	unstored *unstored           // the version in use until it is on the disk, then nil
 }
 
@@ -129,6 +128,7 @@ func (c *configuration) follow(ctx context.Context, complete bool) {
 	c.mu <- struct{}{}
 	defer func() { <-c.mu }()
 	defer c.store()
+	c.findLeaving()
 	var newest state.Configuration
 	c.machine.View(func(s *state.State) { newest = s.Configuration() })
 	known := newest.Version == c.newest.Version && newest.At == c.newest.At
@@ -239,7 +239,6 @@ func (c *configuration) keepFollowing(ctx context.Context) {
 	for poll.Sleep(ctx, configurationPeriod) {
 		c.follow(ctx, false)
 		now := c.current.Load()
-		c.findLeaving(now.Config)
 		if now.number > 0 && (now != with || time.Since(compared) > filesPeriod) {
 			c.compareFiles(now)
 			compared, with = time.Now(), now

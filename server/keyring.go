@@ -120,7 +120,7 @@ func (s *Server) drawKey(ctx context.Context) ([]byte, error) {
 	}
 
 	cluster := s.configuration.now()
-	answers := s.peers.shareKey(ctx, &gulmv1.ShareKeyRequest{Server: s.opt.Name, Key: key})
+	answers := s.peers.shareKey(ctx, cluster.Servers(), &gulmv1.ShareKeyRequest{Server: s.opt.Name, Key: key})
 	var errs []error
 	for having := 1; having < cluster.Quorum(); {
 		a, more := <-answers
@@ -136,10 +136,11 @@ func (s *Server) drawKey(ctx context.Context) ([]byte, error) {
 	return key, nil
 }
 
-// fetchKey gets a key from another server.
+// fetchKey gets a key from another server. One that is being removed may be the last that has it.
 func (s *Server) fetchKey(ctx context.Context, id string) ([]byte, error) {
 	var errs []error
-	for a := range s.peers.shareKey(ctx, &gulmv1.ShareKeyRequest{Server: s.opt.Name, Id: id}) {
+	servers := s.configuration.addresses.Servers(s.configuration.now())
+	for a := range s.peers.shareKey(ctx, servers, &gulmv1.ShareKeyRequest{Server: s.opt.Name, Id: id}) {
 		if a.err == nil && keyID(a.key) == id {
 			_ = s.configuration.keys.add(a.key) // configuration.store tries again, and reports the error
 			return a.key, nil
@@ -155,10 +156,9 @@ type keyAnswer struct {
 	err error
 }
 
-// shareKey asks all other servers at once. The channel has their answers and is closed after the
+// shareKey asks the others among these servers at once. The channel has their answers and is closed after the
 // last one.
-func (p *peers) shareKey(ctx context.Context, req *gulmv1.ShareKeyRequest) <-chan keyAnswer {
-	servers := p.cluster().Servers()
+func (p *peers) shareKey(ctx context.Context, servers []ccs.Server, req *gulmv1.ShareKeyRequest) <-chan keyAnswer {
 	answers := make(chan keyAnswer, len(servers))
 	var asking sync.WaitGroup
 	for _, server := range servers {

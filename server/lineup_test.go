@@ -355,12 +355,14 @@ func TestServers_MasterThatIsToBeRemovedIsFound(t *testing.T) {
 		n1.take("held", client.EX)
 		master, others := w.Master(), w.others(w.Master())
 		standby := others[0]
+		w.configure(`agent = "fence_sim"`, `agent = "fence_sim" passwd = "geheim"`)
 		w.change(adding("lk4", "lk5")) // which are not installed yet
 		w.change(removing(others...))
 		w.change(adding("lk6"))
 		w.change(removing(master))
 		time.Sleep(2 * time.Second)
 
+		version := w.status(master).GetConfiguration()
 		reply, err := w.core(standby).Locate(t.Context(), &gulmv1.LocateRequest{})
 		if err != nil || reply.GetMaster().GetName() != master {
 			t.Errorf("%s names the master %v, want %s: %v", standby, reply.GetMaster(), master, err)
@@ -379,13 +381,12 @@ func TestServers_MasterThatIsToBeRemovedIsFound(t *testing.T) {
 			t.Fatalf("n1 has lost its locks: %v", lost)
 		}
 
-		for _, name := range []string{"lk4", "lk5", "lk6"} {
-			w.StartServer(name)
-		}
-		w.Await(2*time.Minute, "a list of only the new servers", func() bool {
-			reply, _ := w.core("lk4").Locate(t.Context(), &gulmv1.LocateRequest{})
-			return len(reply.GetServers()) == 3 && reply.GetMaster() != nil
-		})
+		w.StartServer("lk4")
+		w.StartServer("lk5")
+		w.Await(time.Minute, "a new server as the master", func() bool { return w.Master() >= "lk4" })
+		w.StartServer("lk6") // only now: without their bundles, the three would bootstrap
+		w.awaitLineup()
+		w.Await(time.Minute, "the key for the password on lk4", func() bool { return w.status("lk4").GetConfiguration() == version })
 		w.checkNoneExpired()
 	})
 }

@@ -8,12 +8,13 @@ import (
 )
 
 // findLeaving lets a server keep its address until its disk is removed from the state. Until then it may vote, and be the master.
-func (c *configuration) findLeaving(now *ccs.Config) {
+// The caller holds mu.
+func (c *configuration) findLeaving() {
 	var names []string
 	var history []state.Configuration
 	c.machine.View(func(s *state.State) {
 		for _, d := range s.Disks().Admitted {
-			if !now.IsServer(d.Server) {
+			if !slices.Contains(s.Configuration().Servers, d.Server) {
 				names = append(names, d.Server)
 			}
 		}

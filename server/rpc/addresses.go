@@ -5,12 +5,13 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// servers lists the lock servers in rank order, and then those that are being removed, each with the address at which it answers.
-func (e *Edge) servers() (out []*gulmv1.ServerAddress) {
-	for _, s := range e.cfg.Addresses.Servers(e.cfg.Cluster()) {
+// addressesOf lists lock servers, each with the address at which it answers.
+func (e *Edge) addressesOf(servers []ccs.Server) (out []*gulmv1.ServerAddress) {
+	for _, s := range servers {
 		address, _ := e.cfg.Addresses.Core(s)
 		out = append(out, &gulmv1.ServerAddress{Name: s.Name, Address: address})
 	}

@@ -27,12 +27,13 @@ func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.L
 		cannotForward = func(leader string) bool { return leader != answered }
 	}
 	s := e.cfg.Replica.Status()
+	cluster := e.cfg.Cluster()
 	reply := &gulmv1.LocateReply{
-		Cluster: e.cfg.Cluster().Name, Server: e.cfg.Server, Role: wire.Role(e.cfg.Master.Role(s)), Servers: e.servers(),
+		Cluster: cluster.Name, Server: e.cfg.Server, Role: wire.Role(e.cfg.Master.Role(s)), Servers: e.addressesOf(cluster.Servers()),
 		Level: e.cfg.Machine.ClusterLevel(), CannotForward: cannotForward(s.Leader),
 		ClusterId: s.Cluster, KeyId: e.keyID(),
 	}
-	for _, server := range reply.Servers {
+	for _, server := range e.addressesOf(e.cfg.Addresses.Servers(cluster)) {
 		if server.GetName() == s.Leader && (!s.Leading || e.cfg.Master.Serving()) {
 			reply.Master = server
 		}

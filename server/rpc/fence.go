@@ -37,7 +37,7 @@ func attemptFromWire(a *gulmv1.FenceAttempt) member.Attempt {
 
 // ReportFence records the end of a fence attempt that another server began as master.
 func (e *Edge) ReportFence(ctx context.Context, req *gulmv1.ReportFenceRequest) (*gulmv1.ReportFenceReply, error) {
-	if err := e.checkServer(ctx, req.GetServer()); err != nil {
+	if err := e.checkMember(ctx, req.GetServer()); err != nil {
 		return nil, err
 	}
 	id := member.NodeID{Node: req.GetNode(), Incarnation: req.GetIncarnation()}
@@ -83,7 +83,7 @@ func (e *Edge) RehearseOutlet(stream gulmv1.PeerService_RehearseOutletServer) er
 	}
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	if err := e.checkServer(ctx, req.GetServer()); err != nil {
+	if err := e.checkMember(ctx, req.GetServer()); err != nil {
 		return err
 	}
 	go func() { // only the return of this handler ends Recv, so it cannot be waited for

@@ -22,7 +22,7 @@ type Revocations struct {
 
 // ShareRevocations exchanges revocation lists with another server.
 func (e *Edge) ShareRevocations(ctx context.Context, req *gulmv1.Revocations) (*gulmv1.Revocations, error) {
-	if err := e.checkServer(ctx, req.GetServer()); err != nil {
+	if err := e.checkMember(ctx, req.GetServer()); err != nil {
 		return nil, err
 	}
 	if e.cfg.Revocations == nil {

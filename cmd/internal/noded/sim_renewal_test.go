@@ -199,8 +199,11 @@ func (w *room) admitDisk(name string) bool {
 		return false
 	}
 	votes := func(p replica.PeerStatus) bool { return p.Name == name && p.Voter }
-	if s := server.Status(); s.AppliedIndex > 0 && !s.Doubtful && slices.ContainsFunc(master.Status().Peers, votes) {
-		return true
+	if s, m := server.Status(), master.Status(); s.AppliedIndex > 0 && !s.Doubtful && slices.ContainsFunc(m.Peers, votes) {
+		return w.within(2*w.expiry(), func() bool { // until it is committed, the next master may drop that vote
+			now := master.Status()
+			return now.Term == m.Term && now.CommitIndex >= m.LastIndex
+		})
 	}
 	if !strings.Contains(fmt.Sprint(w.cluster.Diagnose().All(time.Now())), "gulm_tool server replace "+name) {
 		return false

@@ -467,6 +467,9 @@ func (w *room) manualLockStep(s step) bool {
 
 // membersStep lets all nodes enter and leave the views of a lockspace, as they do for the kernels' DLM.
 func (w *room) membersStep(step) bool {
+	if w.upgrades && !w.isUpgraded() { // level 4 takes a running member out of its view at a shutdown
+		return false
+	}
 	return w.startEverywhere(client.FenceNode, func(u *app) {
 		w.work.TakePart(u.machine.ctx, u.ask, gulmtest.Process{Boot: u.machine.boot, Host: u.work, Name: u.name}, u.node)
 	})

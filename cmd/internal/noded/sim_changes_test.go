@@ -14,6 +14,7 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/gulmtest"
+	"lock_gulmd/server/state"
 )
 
 // These steps are actions of the operator.
@@ -133,4 +134,12 @@ func (w *room) install(s step, name string, level uint32) {
 	w.crashServer(name, 0)
 	release()
 	timing.Sleep(w.ctx, anyOrder(s.rnd, time.Second/2, 5*time.Second))
+}
+
+// isUpgraded reports whether there is a master at the newest level.
+func (w *room) isUpgraded() (is bool) {
+	if master := w.cluster.Server(w.cluster.Master()); master != nil {
+		master.View(func(st *state.State) { is = st.Level() == codec.Newest })
+	}
+	return is
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/credentials"
 
@@ -380,6 +381,42 @@ type brokenPipe struct{}
 func (brokenPipe) Write([]byte) (int, error) { return 0, errors.New("broken pipe") }
 
 // TestExpire_asks: a node that is logged in is expired after its name was typed, or with --yes.
+func TestExpire_sparesALoginDuringTheQuestion(t *testing.T) {
+	c := tooltest.Start(t, 1, nil)
+	c.Servers[0].Set(func(s *tooltest.Script) {
+		s.Before = func(_ string, s *tooltest.Script) {
+			for _, n := range s.Status.GetNodes() {
+				n.Incarnation++
+			}
+		}
+	})
+	r := tooltest.Run(Main, "fs01\n", "--config", c.Dir, "expire", "fs01", "--reason", "hangs")
+	if got := c.Servers[0].Requests(); r.Code == 0 || !strings.Contains(flat(r.Stderr), "logged in again") || len(got) > 0 {
+		t.Errorf("%+v, requests %q", r, got)
+	}
+}
+
+func TestShutdown_forcedWithoutAMasterIsNoLogout(t *testing.T) {
+	c := tooltest.Start(t, 3, nil)
+	noMaster(c)
+	r := on(c, "shutdown", "lk3", "--force")
+	if r.Code != 0 || r.Stdout != "lk3 is stopping\n" || !strings.Contains(flat(r.Stderr), "may be fenced") {
+		t.Errorf("%+v", r)
+	}
+}
+
+func TestConfiguration_changeAfterAnElectionSucceeds(t *testing.T) {
+	c := tooltest.Start(t, 3, nil)
+	noMaster(c)
+	elect := time.AfterFunc(3*time.Second, func() { // a command that only reads has turned to a standby by then
+		c.Servers[0].Set(func(s *tooltest.Script) { s.Status.Role, s.Status.Master = gulmv1.ServerRole_SERVER_ROLE_MASTER, "lk1" })
+	})
+	defer elect.Stop()
+	if r := on(c, "node", "remove", "fs01", "--yes", "--timeout", "1m"); r.Code != 0 {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestExpire_asks(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)
 	args := func(node string) []string { return []string{"--config", c.Dir, "expire", node, "--reason", "hangs"} }

@@ -143,23 +143,35 @@ func confirmExpiry(ctx context.Context, env *tool.Env, c *tool.Cluster, node str
 	if err := c.CheckAdmin("ForceExpire"); err != nil {
 		return err
 	}
-	ctx, cancel := env.Limit(ctx)
-	nodes, err := c.Nodes(ctx)
-	cancel()
-	if err != nil {
-		return err // the master could not expire the node either
+	shown, err := lookUpNode(ctx, env, c, node)
+	if err != nil || shown == nil { // the master could not expire it either, or will say that there is no such node
+		return err
 	}
 
 	out := env.Stdout
 	if env.JSON {
 		out = env.Stderr
 	}
-	i := slices.IndexFunc(nodes, func(n *gulmv1.Node) bool { return n.GetName() == node })
-	if i < 0 {
-		return nil // the master will say that there is no such node
-	}
-	if warning := whyUnfenceable(nodes[i]); warning != "" {
+	if warning := whyUnfenceable(shown); warning != "" {
 		fmt.Fprintf(out, "WARNING: %s.\n", warning)
 	}
-	return tool.ConfirmCutOff(env.Stdin, out, node, nodes[i])
+	if err := tool.ConfirmCutOff(env.Stdin, out, node, shown); err != nil {
+		return err
+	}
+	now, err := lookUpNode(ctx, env, c, node) // the question may have been open during a reboot
+	if err == nil && now.GetIncarnation() != shown.GetIncarnation() {
+		err = gulmerr.New(gulmerr.ErrCanceled, "it has logged in again meanwhile: nothing was done")
+	}
+	return err
+}
+
+// lookUpNode returns a node as the master lists it, nil if it does not.
+func lookUpNode(ctx context.Context, env *tool.Env, c *tool.Cluster, node string) (*gulmv1.Node, error) {
+	ctx, cancel := env.Limit(ctx)
+	defer cancel()
+	nodes, err := c.Nodes(ctx)
+	if i := slices.IndexFunc(nodes, func(n *gulmv1.Node) bool { return n.GetName() == node }); i >= 0 {
+		return nodes[i], err
+	}
+	return nil, err
 }

@@ -5,12 +5,14 @@ package main
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/diagnosis"
 )
 
 // TestFencePauseAndResume: both calls go to the master with the operator's name. A pause
@@ -61,6 +63,12 @@ func TestFenceResume_AsksBeforeNodesAreFenced(t *testing.T) {
 	c.Servers[0].Set(func(s *tooltest.Script) { s.Status.Breaker.MissingNodes, s.Status.PendingFences = nil, nil })
 	if r := resume(""); r.Code != 0 {
 		t.Errorf("no node is missing: %+v", r)
+	}
+	c.Servers[0].Set(func(s *tooltest.Script) {
+		s.Status.Waits = []*gulmv1.Wait{{Kind: string(diagnosis.KindNotReturned), Node: "fs04"}}
+	})
+	if r := resume(""); r.Code == 0 || !strings.Contains(r.Stdout, "may still run: fs04") {
+		t.Errorf("a node has not returned since quorum was lost: %+v", r)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/diagnosis"
 )
 
 func pauseCommand(env *tool.Env) *cobra.Command {
@@ -116,6 +117,11 @@ func confirmResume(ctx context.Context, env *tool.Env) error {
 	nodes := slices.Clone(status.GetBreaker().GetMissingNodes())
 	for _, f := range agentFences(status) {
 		nodes = append(nodes, f.GetNode())
+	}
+	for _, w := range status.GetWaits() { // after a loss of quorum they are not missing, but have time to boot
+		if w.GetKind() == string(diagnosis.KindNotReturned) {
+			nodes = append(nodes, w.GetNode())
+		}
 	}
 	if !status.GetBreaker().GetPaused() || len(nodes) == 0 || status.GetClusterLeaseMs() > 0 {
 		return nil

@@ -42,7 +42,7 @@ func shutdown(ctx context.Context, env *tool.Env, host string, force bool) error
 	ctx, cancel := env.Limit(ctx)
 	defer cancel()
 
-	name := ""
+	name, hasMaster := "", false
 	server := c.Servers[0]
 	err = c.Ask(ctx, server, func(ctx context.Context, conn *grpc.ClientConn) error {
 		who, err := gulmv1.NewCoreServiceClient(conn).Locate(ctx, &gulmv1.LocateRequest{})
@@ -57,6 +57,7 @@ func shutdown(ctx context.Context, env *tool.Env, host string, force bool) error
 		if name = who.GetServer(); server.Name != "" && name != server.Name {
 			return gulmerr.New(gulmerr.ErrBadConfig, "%s answers as lock server %q, not %q; nothing was shut down", server.Address, name, server.Name)
 		}
+		hasMaster = who.GetMaster() != nil
 		_, err = gulmv1.NewAdminServiceClient(conn).Shutdown(ctx, &gulmv1.ShutdownRequest{Force: force})
 		return err
 	})
@@ -70,9 +71,14 @@ func shutdown(ctx context.Context, env *tool.Env, host string, force bool) error
 		return fmt.Errorf("shut down %s: %w", host, err)
 	}
 
+	outcome := "has logged out and is stopping"
+	if force && !hasMaster {
+		outcome = "is stopping"
+		fmt.Fprintf(env.Stderr, "warning: %s knows no master and cannot log out, so its host may be fenced once there is one\n", name)
+	}
 	if env.JSON {
 		return env.PrintJSON(shutdownJSON{name, true})
 	}
-	_, err = fmt.Fprintf(env.Stdout, "%s has logged out and is stopping\n", name)
+	_, err = fmt.Fprintf(env.Stdout, "%s %s\n", name, outcome)
 	return err
 }

@@ -40,8 +40,9 @@ type configurer struct {
 	warned []string
 }
 
-// addFlags adds the flags of a command that changes the configuration.
+// addFlags adds the flags of a command that changes the configuration. Such a command has no use for the view of a standby.
 func (c *configurer) addFlags(cmd *cobra.Command) *cobra.Command {
+	c.needsMaster = true
 	cmd.Flags().StringVarP(&c.comment, "message", "m", "", "`TEXT` to record in the history")
 	cmd.Flags().BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
 	return cmd

@@ -32,3 +32,21 @@ func TestOutage_EndsOnlyWithALastingMaster(t *testing.T) {
 		}
 	})
 }
+
+func TestOutage_LastsWhileALeaderDoesNotTakeOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var h waitHistory
+		ageAfterFollowing := func() time.Duration {
+			for range 10 {
+				time.Sleep(time.Second)
+				h.prolongOutage()
+			}
+			w := diagnosis.KindQuorum.Wait("", 0)
+			h.ageOutage([]*gulmv1.Wait{w})
+			return time.Duration(w.GetAgeMs()) * time.Millisecond
+		}
+		if first, second := ageAfterFollowing(), ageAfterFollowing(); first != 0 || second != 10*time.Second {
+			t.Errorf("the ages are %v and %v", first, second)
+		}
+	})
+}

@@ -15,6 +15,7 @@ import (
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/rpc/internal/wire"
+	"lock_gulmd/server/state"
 )
 
 const (
@@ -95,6 +96,11 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 	}
 	m.history.setAges(out)
 	m.history.ageOutage(out)
+	m.cfg.Machine.View(func(st *state.State) {
+		if st.Term() < s.Term { // a leader that has not taken over ends no outage
+			m.history.prolongOutage()
+		}
+	})
 	out = slices.DeleteFunc(out, func(w *gulmv1.Wait) bool { return hearsay[w] && w.GetAgeMs() < hearsayLimit.Milliseconds() })
 
 	logSize, logLimit := m.cfg.Replica.LogSize()
@@ -132,6 +138,15 @@ func (h *waitHistory) ageOutage(present []*gulmv1.Wait) {
 		}
 		h.outageSeen = time.Now()
 		w.AgeMs = max(w.GetAgeMs(), time.Since(h.outageBegan).Milliseconds())
+	}
+}
+
+// prolongOutage keeps the present time without a lasting master from ending. It begins none.
+func (h *waitHistory) prolongOutage() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if time.Since(h.outageSeen) <= lastingMaster {
+		h.outageSeen = time.Now()
 	}
 }
 

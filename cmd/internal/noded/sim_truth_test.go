@@ -101,7 +101,8 @@ var untruths = []untruth{
 	}},
 	{"a part is slow that is not", 30 * time.Second, func(w *room, _ overview, p diagnosis.Problem) bool { return w.lacksCause(p, causesOfDelay) }},
 	{"the lock servers disagree", 20 * time.Second, func(_ *room, _ overview, p diagnosis.Problem) bool { return p.Kind == diagnosis.KindContradiction }},
-	{"the election is brief", 45 * time.Second, func(_ *room, r overview, p diagnosis.Problem) bool {
+	// The status allows 30 s. A leader that has booted within those counts them again.
+	{"the election is brief", 65 * time.Second, func(_ *room, r overview, p diagnosis.Problem) bool {
 		return !r.hasMaster && p.Kind == diagnosis.KindElection && p.Level == diagnosis.Handled
 	}},
 	{"a running server needs a start", 0, func(_ *room, r overview, p diagnosis.Problem) bool { return r.allAnswer && startsServer(p) }},

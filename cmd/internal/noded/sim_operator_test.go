@@ -578,6 +578,9 @@ func (w *room) checkFailureEvent(m *machine) bool {
 	if m.incarnation.Load() == 0 || locked(&p.mu, func() bool { return !m.booted.After(p.lostAt) }) { // its login may be lost
 		return true
 	}
+	if slices.Contains(w.defects.wiped(), m.name) { // the removal of its lock server may have ended its last session
+		return true
+	}
 	if m.stops.Load() > m.earlierStops.Load() { // its logout may have been on its way
 		return true
 	}

@@ -361,46 +361,58 @@ func (m *Mount) Unmount(ctx context.Context) error {
 
 // Withdraw gives up the lockspace as if the node had failed there only: its locks are retained until
 // another node has replayed its journal. The caller has stopped all I/O to the file system, and is
-// not fenced, unless the servers may have lost log entries meanwhile. For this process the locks and the lockspace end as soon as
-// OnRecover has returned. Do not unlock them, even after an error. The node can mount the file
-// system again when its journal is recovered, or as the first mounter. Errors as for Unmount.
+// not fenced, unless the servers may have lost log entries meanwhile. For this process the locks and
+// the lockspace end at once, even if ctx ends. The node can mount the file system again when its
+// journal is recovered, or as the first mounter. Errors as for Unmount.
 func (m *Mount) Withdraw(ctx context.Context) error {
-	m.withdrawing.Store(true)
-	if err := m.afterReplays(ctx, m.withdraw); err != nil {
+	ends, err := m.startWithdraw()
+	for _, end := range ends {
+		end(ErrUnlocked)
+	}
+	if err == nil {
+		err = m.afterReplays(ctx, m.withdraw)
+	}
+	if err != nil {
 		return fmt.Errorf("withdraw from %q: %w", m.space.name, err)
 	}
 	m.space.node.log.Warn("withdrawn", "lockspace", m.space.name, "jid", m.jid)
 	return nil
 }
 
-// withdraw sends the request, and waits for its answer until ctx ends.
-func (m *Mount) withdraw(ctx context.Context) error {
-	answered, ends, err := m.startWithdraw()
-	for _, end := range ends {
-		end(ErrUnlocked)
-	}
-	if err == nil {
-		_, err = awaitAnswer(ctx, answered)
-	}
-	return err
-}
-
-// startWithdraw removes the locks and queues the request in one step.
-// The caller ends the contexts of the locks.
-func (m *Mount) startWithdraw() (answered <-chan answer, ends []context.CancelCauseFunc, err error) {
+// startWithdraw removes the locks, so that no unlock can overtake the request. The servers keep them for a replay that still runs.
+// The caller ends their contexts.
+func (m *Mount) startWithdraw() (ends []context.CancelCauseFunc, err error) {
 	ls, n := m.space, m.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.err != nil || m.phase != mountHeld {
-		return nil, nil, cmp.Or(n.err, error(ErrNotMounted))
+		return nil, cmp.Or(n.err, error(ErrNotMounted))
 	}
+	if m.withdrawing.Swap(true) {
+		return nil, nil
+	}
+	m.cancel(ErrNotMounted) // before a replay can fail for the end of its locks, and report that
 	ls.phase, ls.answered = spaceLeaving, make(chan struct{})
-	ends = ls.removeLocks(nil, ErrNoLockspace)
+	return ls.removeLocks(nil, ErrNoLockspace), nil
+}
+
+// withdraw sends the request, and waits for its answer until ctx ends. Only that answer ends the lockspace, so the request
+// is also sent if an earlier Unmount has succeeded meanwhile.
+func (m *Mount) withdraw(ctx context.Context) error {
+	ls, n := m.space, m.space.node
+	n.mu.Lock()
+	if n.err != nil || ls.phase == spaceLeft {
+		defer n.mu.Unlock()
+		return cmp.Or(n.err, error(ErrNotMounted))
+	}
 	r := &pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW, Lockspace: ls.number}}
-	return n.submit(r, gulmv1.Outcome_OUTCOME_NOTED, func(err error) {
+	answered := n.submit(r, gulmv1.Outcome_OUTCOME_NOTED, func(err error) {
 		m.handleEnd(err)
 		ls.remove(ErrNoLockspace)
-	}), ends, nil
+	})
+	n.mu.Unlock()
+	_, err := awaitAnswer(ctx, answered)
+	return err
 }
 
 // handleEnd takes the answer to UNMOUNT or WITHDRAW.

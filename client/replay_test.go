@@ -110,6 +110,29 @@ func TestReplay_UnmountDoesNotOvertakeAWithdrawal(t *testing.T) {
 	})
 }
 
+// TestReplay_UnlockDoesNotOvertakeAWithdrawal: another node would get the lock before the journal is replayed.
+func TestReplay_UnlockDoesNotOvertakeAWithdrawal(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	withScript(t, func(t *testing.T, s *script) {
+		r := s.mount()
+		l, err := s.ls.StartLock(t.Context(), "a", EX, WithNumber(ownNumber))
+		wantErr(t, err, nil)
+		s.accept("replies {seq: 3 outcome: OUTCOME_GRANTED mode: MODE_EX token: 1} index: 3")
+		wantErr(t, <-s.results, nil)
+		s.accept(recoversJournal)
+
+		wantErr(t, r.Withdraw(ended), context.Canceled)
+		if l.Valid() == nil {
+			t.Error("the lock is still valid")
+		}
+		_ = l.Unlock()
+		s.wantSent("")
+		r.end <- nil
+		s.wantSent("WITHDRAW")
+	})
+}
+
 // TestReplay_AgainIfItNoticesTheLossFirst: it returns before its context has ended. A reported failure would be final for this session.
 func TestReplay_AgainIfItNoticesTheLossFirst(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {

@@ -380,7 +380,6 @@ type brokenPipe struct{}
 
 func (brokenPipe) Write([]byte) (int, error) { return 0, errors.New("broken pipe") }
 
-// TestExpire_asks: a node that is logged in is expired after its name was typed, or with --yes.
 func TestExpire_sparesALoginDuringTheQuestion(t *testing.T) {
 	c := tooltest.Start(t, 1, nil)
 	c.Servers[0].Set(func(s *tooltest.Script) {
@@ -417,6 +416,7 @@ func TestConfiguration_changeAfterAnElectionSucceeds(t *testing.T) {
 	}
 }
 
+// TestExpire_asks: a node that is logged in is expired after its name was typed, or with --yes.
 func TestExpire_asks(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)
 	args := func(node string) []string { return []string{"--config", c.Dir, "expire", node, "--reason", "hangs"} }

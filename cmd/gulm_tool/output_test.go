@@ -43,6 +43,17 @@ func TestLists(t *testing.T) {
 	golden(t, c, "server/list_no_master.txt", gulmerr.ExitNoQuorum, on(c, "server", "list"))
 }
 
+func TestStatus_standbyThatTheMasterDoesNotHear(t *testing.T) {
+	c := tooltest.Start(t, 3, nil)
+	for _, isHeard := range []bool{true, false} {
+		c.Servers[0].Set(func(s *tooltest.Script) { s.Status.Servers[2].Reachable = isHeard })
+		r := on(c, "status")
+		if (r.Code == 0) != isHeard || strings.Contains(r.Stdout, "does not hear it") == isHeard || strings.Contains(r.Stdout, "no vote") {
+			t.Errorf("heard: %v, %+v", isHeard, r)
+		}
+	}
+}
+
 // TestStatus_causeOnce: a cause that every server reports is printed once.
 func TestStatus_causeOnce(t *testing.T) {
 	const cause = "server lk3 has a peculiar disk"

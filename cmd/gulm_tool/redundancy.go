@@ -22,12 +22,16 @@ func (v *view) waitForServers() []string {
 
 // whyMissing says why a server does not count towards quorum.
 func (v *view) whyMissing(a *diagnosis.Answer) string {
+	known := v.Reported(a.Name)
+	follows := a.Status.GetQuorate() && a.Status.GetMaster() == v.Serving.GetServer()
 	switch {
-	case v.Reported(a.Name).GetLoggedOut():
+	case known.GetLoggedOut():
 		return "it was stopped: start it again"
 	case v.HasFullDisk(a.Name):
 		return "its disk is full"
-	case v.Reported(a.Name).GetNoVote(), a.Status.GetQuorate() && a.Status.GetMaster() == v.Serving.GetServer():
+	case follows && known != nil && !known.GetNoVote() && !known.GetReachable():
+		return "the master does not hear it"
+	case known.GetNoVote(), follows:
 		return "it has no vote yet"
 	case a.Status.GetQuorate():
 		return fmt.Sprintf("its master is %s, not %s", a.Status.GetMaster(), v.Serving.GetServer())

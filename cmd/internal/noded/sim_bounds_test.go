@@ -49,8 +49,9 @@ type bounds struct {
 	shortTerms int
 	// outageAt is when all lock servers were last without power, in nanoseconds since 1970, and 0 before.
 	outageAt atomic.Int64
-	// wanted has the nodes whose locks a request has waited for since then. checkPowerCut reads it too.
-	wanted sync.Map
+	// noTimeToBoot has the nodes whose locks a request has waited for since then, or that have lost their power under a master.
+	// Steps and checkPowerCut use it too.
+	noTimeToBoot sync.Map
 	// ranAt has the last time at which each lock server was seen running. checkPowerCut reads it too.
 	ranAt sync.Map
 }
@@ -82,7 +83,7 @@ func (w *room) checkBounds() {
 		}
 		w.checkPause(st, prompt, heirs)
 		for _, node := range w.waitedFor(st) {
-			w.bounds.wanted.Store(node, true)
+			w.bounds.noTimeToBoot.Store(node, true)
 		}
 		for _, n := range st.Members().Nodes() {
 			w.checkSettleTime(&n)
@@ -284,15 +285,15 @@ func (w *room) checkPowerCut(name string) {
 
 // noteOutage is called when a step has cut the power of all lock servers.
 func (w *room) noteOutage() {
-	w.bounds.wanted.Clear()
+	w.bounds.noTimeToBoot.Clear()
 	w.bounds.outageAt.Store(time.Now().UnixNano())
 }
 
 // mayBeBooting reports whether a node has lost its power with the lock servers, and has a right to fence_start_delay.
 func (w *room) mayBeBooting(st *state.State, n *member.Node) bool {
 	m, outageAt := w.machine(n.Name), time.Unix(0, w.bounds.outageAt.Load())
-	_, isWanted := w.bounds.wanted.Load(n.Name)
-	if isWanted || slices.Contains(w.waitedFor(st), n.Name) || slices.Contains(w.servers, n.Name) || !w.power.isHonest() {
+	_, hasNoTime := w.bounds.noTimeToBoot.Load(n.Name)
+	if hasNoTime || slices.Contains(w.waitedFor(st), n.Name) || slices.Contains(w.servers, n.Name) || !w.power.isHonest() {
 		return false
 	}
 	isOffSince := m != nil && m.ctx.Err() != nil && m.booted.Before(outageAt)

@@ -218,6 +218,9 @@ func (w *room) cut(name string, length time.Duration) bool {
 	if !w.power.mayCut(name) {
 		return false
 	}
+	if w.live(name) != nil && w.cluster.Master() != "" { // which may have heard from it
+		w.bounds.noTimeToBoot.Store(name, true)
+	}
 	w.powerOff(name, length)
 	return true
 }

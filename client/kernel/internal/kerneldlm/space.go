@@ -526,7 +526,7 @@ func (s *space) forget() {
 	delete(s.notes.Lockspaces, s.name)
 	delete(s.spaces, s.name)
 	s.lastLeft = time.Now()
-	if err := s.save(); err != nil { // the next process drops a note without a lockspace
+	if err := s.save(); err != nil { // the next successful save drops the note
 		s.Log.Error("end of a kernel lockspace is not noted", "lockspace", s.name, "err", err)
 	}
 }

@@ -189,7 +189,8 @@ func (w *room) checkPause(st *state.State, prompt bool, soundServers []string) {
 		m := w.live(n.Name)
 		isBack := m != nil && m.incarnation.Load() == n.Incarnation && !locked(&w.power.mu, func() bool { return w.power.faulty[m] })
 		isBack = isBack || !slices.Contains(w.nodeNames(), n.Name) && n.State == member.LoggedIn && slices.Contains(soundServers, n.Name)
-		return (n.State == member.LoggedIn || n.State == member.Expired) && !isBack
+		_, mustReboot := st.Doubt().AheadOf(n.Name) // so it runs, but sends no heartbeats
+		return (n.State == member.LoggedIn || n.State == member.Expired) && (!isBack || mustReboot)
 	}
 	isDue := prompt && len(w.defects.list()) == 0 && !slices.ContainsFunc(st.Members().Nodes(), isMissing)
 	limit := 4 * w.longestExpiry()

@@ -60,6 +60,8 @@ type operator struct {
 	lockedOutSince time.Time
 	// announced is the shortest countdown of the present possible log loss. Only operate uses it.
 	announced announcement
+	// settingsWarnings has the nodes that the status names for their settings. Only operate uses it.
+	settingsWarnings vigil
 
 	mu sync.Mutex
 	// conns are the connections to the processes of lock servers.
@@ -347,8 +349,15 @@ func (w *room) repairBlockedNode(status *gulmv1.StatusReply) {
 }
 
 // repairSocket lets the applications of a node reach their daemon again, when the status has been saying that a view waits for them.
+// They cannot unlock either, so a warning that has named the node for a minute is reason enough if requests wait.
 func (w *room) repairSocket(status *gulmv1.StatusReply) {
+	requestsWait := slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool { return x.GetKind() == string(diagnosis.KindContention) })
+	warnings := &w.operator.settingsWarnings
+	warnings.nextRound()
 	for _, x := range status.GetWaits() {
+		if x.GetKind() == string(diagnosis.KindNodeSettings) && warnings.outlasts(time.Minute, x.GetNode()) && requestsWait && w.defects.include("socket denied") {
+			w.repair(func(d *defect) bool { return d.what == "socket denied" && d.at[0] == x.GetNode() })
+		}
 		if x.GetKind() == string(diagnosis.KindMembers) && time.Duration(x.GetAgeMs())*ms > noticeTime && w.defects.include("socket denied") {
 			w.repair(func(d *defect) bool {
 				return d.what == "socket denied" && strings.Contains(x.GetText(), "node "+d.at[0])

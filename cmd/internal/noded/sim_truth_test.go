@@ -247,7 +247,21 @@ func (w *room) youngTerm() string {
 	if age > steadyTerm || !slices.ContainsFunc(w.defects.list(), (*defect).disturbs) {
 		return ""
 	}
+	// As limitations.md says, a master that restarts at once is faster than a majority that needs a server which it has never reached.
+	if w.defects.include("server keeps crashing") && w.defects.include(networkDefects...) && w.trustedSoundServers() <= len(w.servers)/2 {
+		return ""
+	}
 	return fmt.Sprintf("the term is %v old", age)
+}
+
+// trustedSoundServers counts the lock servers that have no defect, and have caught up since their last crash.
+func (w *room) trustedSoundServers() (n int) {
+	for _, name := range w.servers {
+		if s := w.cluster.Server(name); s != nil && !w.defects.has(name) && !s.Status().Doubtful {
+			n++
+		}
+	}
+	return n
 }
 
 // checkCauseOfDoubt applies the table of safety.md: one missing server of four or five is no reason to suspect a loss.

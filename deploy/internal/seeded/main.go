@@ -4,8 +4,8 @@
 //	GULM_SEED=7 go test -overlay "$(go run ./deploy/internal/seeded)" -vet=off -cpu 1 -parallel 1 -run '^TestSimulation$' ./server/gulmtest
 //
 // It is optional, and only for tests: crypto/rand becomes predictable. It edits a copy of Go 1.26's runtime, and fails if the
-// installed one differs at those places. The toolchain must be outside the module cache. Goroutines switch only where they block,
-// and a large map with pointers as keys is still ordered by their addresses.
+// installed one differs at those places. The toolchain must be outside the module cache. Goroutines switch only where they block.
+// A map with pointers as keys is searched linearly, and holds at most about 14,000.
 package main
 
 import (
@@ -21,6 +21,12 @@ import (
 //go:embed runtime.go.txt
 var added string
 
+//go:embed maps.go.txt
+var addedToMaps string
+
+// hashingFiles are those of internal/runtime/maps that hash keys which may be pointers.
+var hashingFiles = []string{"map.go", "runtime.go", "runtime_fast32.go", "runtime_fast64.go", "table.go"}
+
 // edits change files of the standard library. In with, @ stands for text.
 var edits = []struct{ file, text, with string }{
 	{"runtime/rand.go", "linkname rand\nfunc rand()", "linkname threadRand\nfunc threadRand()"},
@@ -29,13 +35,14 @@ var edits = []struct{ file, text, with string }{
 	{"math/rand/v2/rand.go", "runtime_rand runtime.rand", "runtime_rand runtime.seededUser"},
 	{"crypto/rand/rand.go", "\t\"io\"\n", "@\t\"internal/synctest\"\n\tseeded \"math/rand/v2\"\n"},
 	{"crypto/rand/rand.go", "func Read(b []byte) (n int, err error) {", "@ if synctest.IsInBubble() { for i := range b { b[i] = byte(seeded.Uint64()) }; return len(b), nil }"},
-	// A context cancels its children in the order of their creation, instead of that of their addresses.
-	{"context/context.go", "\t\"sync\"\n", "@\t\"maps\"\n\t\"slices\"\n"},
-	{"context/context.go", "children map[canceler]struct{}", "created int; children map[canceler]int"},
-	{"context/context.go", "make(map[canceler]struct{})", "make(map[canceler]int)"},
-	{"context/context.go", "p.children[child] = struct{}{}", "p.created++; p.children[child] = p.created"},
-	{"context/context.go", "for child := range c.children", "for _, child := range slices.SortedFunc(maps.Keys(c.children), func(a, b canceler) int { return c.children[a] - c.children[b] })"},
 	{"runtime/alg.go", "\tkey[i] = bootstrapRand()", "\ts := uint64(i); key[i] = seededNext(&s)"},
+	// A table whose keys all have one hash cannot be split; see seededHash.
+	{"internal/runtime/maps/table.go", "const maxTableCapacity = 1024", "const maxTableCapacity = 1 << 14"},
+	{"internal/runtime/maps/table.go", "func (t *table) split(typ *abi.MapType, m *Map) {", `@ if typ.Key.Kind() == abi.Pointer { fatal("seeded: a map has too many pointers as keys") }`},
+	// A select starts the timers of its channels in the order of their creation, too.
+	{"runtime/chan.go", "\trecvq    waitq", "\tserial uintptr\n@"},
+	{"runtime/chan.go", "c.elemsize = uint16(elem.Size_)", "@; c.serial = seededChannels.Add(1)"},
+	{"runtime/select.go", "return uintptr(unsafe.Pointer(c))", "return c.serial"},
 	{"runtime/select.go", "cheaprandn(uint32(norder + 1))", "seededOrder(getg().bubble) % uint32(norder+1)"},
 	{"runtime/time.go", "t.rand = cheaprand()", "t.rand = seededOrder(getg().bubble)"},
 	{"runtime/sema.go", "func internal_sync_nanotime() int64 {", "@ if b := getg().bubble; b != nil { return b.now }"},
@@ -93,7 +100,15 @@ func writeOverlay() (string, error) {
 
 // edited returns the changed sources, by their paths below library.
 func edited(library string) (map[string]string, error) {
-	files := map[string]string{"runtime/seeded.go": added}
+	files := map[string]string{"runtime/seeded.go": added, "internal/runtime/maps/seeded.go": addedToMaps}
+	for _, name := range hashingFiles {
+		name = "internal/runtime/maps/" + name
+		source, err := os.ReadFile(filepath.Join(library, name))
+		if err != nil {
+			return nil, err
+		}
+		files[name] = strings.ReplaceAll(string(source), "typ.Hasher(", "seededHash(typ, ")
+	}
 	for _, e := range edits {
 		if files[e.file] == "" {
 			source, err := os.ReadFile(filepath.Join(library, e.file))

@@ -5,6 +5,7 @@ package main
 import (
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -17,22 +18,31 @@ func TestSeeded_OneSeedGivesOneRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	binary := filepath.Join(t.TempDir(), "simulator")
-	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", overlay, "-o", binary, "../../../server/gulmtest")
+	t.Run("servers", func(t *testing.T) { requireOneRun(t, overlay, "server/gulmtest", "TestSimulation") })
+	t.Run("node daemons", func(t *testing.T) { requireOneRun(t, overlay, "cmd/internal/noded", "TestSimulation_anySteps") })
+}
+
+// temporaryPart matches what differs between runs in the path of a run directory.
+var temporaryPart = regexp.MustCompile(`gulm-test-\d+/\w+-\d+`)
+
+func requireOneRun(t *testing.T, overlay, pkg, test string) {
+	binary, dir := filepath.Join(t.TempDir(), "simulator"), filepath.Join("../../..", pkg)
+	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-tags=e2e", "-vet=off", "-overlay", overlay, "-o", binary, dir)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	logOf := func(seed string) string {
 		var log strings.Builder
-		cmd := exec.CommandContext(t.Context(), binary, "-test.cpu=1", "-test.parallel=1", "-test.run=^TestSimulation$", "-schedules=1", "-simlog")
+		cmd := exec.CommandContext(t.Context(), binary, "-test.cpu=1", "-test.parallel=1", "-test.run=^"+test+"$", "-schedules=1", "-simlog")
+		cmd.Dir = dir
 		cmd.Env, cmd.Stderr = append(cmd.Environ(), proctest.SeedVariable+"="+seed), &log
 		if out, err := cmd.Output(); err != nil || !strings.Contains(log.String(), "msg=fault") {
 			t.Fatalf("seed %s: want success and a log with faults: %v\n%s", seed, err, out)
 		}
-		return log.String()
+		return temporaryPart.ReplaceAllString(log.String(), "")
 	}
 	previous := ""
-	for _, seed := range []string{"1", "2", "3"} {
+	for _, seed := range []string{"1", "2", "3", "4", "5", "6", "7", "8"} {
 		first := logOf(seed)
 		if first == previous {
 			t.Errorf("seed %s gives the log of the seed before", seed)

@@ -13,6 +13,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/state"
 )
 
 // With layout.powersOn, a fenced machine stays off until the master or the operator switches its outlet on.
@@ -53,7 +54,18 @@ func (w *room) checkOutlet(name string, offSince time.Time) {
 		w.stuck("%s is off after its fence, and the status does not name it: %v", name, problems)
 	}
 	isAcknowledged := locked(&w.operator.mu, func() bool { return w.operator.acknowledged[name] })
-	if !w.mayBeSlow() && !w.upgrades && !isAcknowledged && name != w.spare.Name && w.isSwitchedOff(name) {
+	if !w.mayBeSlow() && !w.upgrades && !isAcknowledged && name != w.spare.Name && w.isSwitchedOff(name) && !w.settles(name) {
 		w.stuck("%s is still off, %v after its fence", name, time.Since(offSince))
 	}
+}
+
+// settles reports whether an abandoned fence command may still switch a machine off. Its power-on waits for that.
+func (w *room) settles(name string) (isHeld bool) {
+	if master := w.cluster.Server(w.cluster.Master()); master != nil {
+		master.View(func(st *state.State) {
+			n, _ := st.Members().Node(name)
+			isHeld = n.Ledger.Held
+		})
+	}
+	return isHeld
 }

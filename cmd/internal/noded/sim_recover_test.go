@@ -26,7 +26,11 @@ func (w *room) recoverStep(s step) bool {
 
 // restoreStep is recoverStep for all disks, with the newest backup.
 func (w *room) restoreStep(s step) bool {
-	time.Sleep(recordTime) // play does not wait for that of a single server
+	master := w.cluster.Server(w.cluster.Master())
+	time.Sleep(recordTime) // play does not wait for that of a single server, which needs the time in one piece
+	if master == nil || master != w.cluster.Server(w.cluster.Master()) {
+		return false
+	}
 	if !w.mayLoseDisks() || w.backup == nil && !w.backupStep(s) {
 		return false
 	}

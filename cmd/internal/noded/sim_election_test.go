@@ -9,7 +9,7 @@ import (
 	"lock_gulmd/server"
 )
 
-// These are by how much safety.md lets a slow disk or lost packets, and one of four servers that keeps restarting, delay an election.
+// These are by how much safety.md lets a slow disk, a slow link or lost packets, and one of four servers that keeps restarting, delay an election.
 const slowVote, voidJumps = 30 * time.Second, 80 * time.Second
 
 // election is what checkElection knows. Only keepPowered uses it.
@@ -42,7 +42,7 @@ func (w *room) checkElection() {
 	switch {
 	case len(w.servers) == 4 && w.defects.include("server keeps crashing", "machine keeps rebooting"):
 		limit += voidJumps
-	case w.defects.haveIncluded(slowWrites...) || w.hasLongStalls():
+	case w.defects.haveIncluded(slowWrites...) || w.hasLongStalls() || w.hasSlowServerLink():
 		limit += slowVote
 	}
 	isAble := func(name string) bool {
@@ -53,4 +53,9 @@ func (w *room) checkElection() {
 	if len(able) > len(w.servers)/2 && now.Sub(e.masterAt) > limit {
 		w.stuck("%v have been sound for %v, and have elected no master", able, limit)
 	}
+}
+
+// hasSlowServerLink reports whether the link of a lock server is slower than the manual allows.
+func (w *room) hasSlowServerLink() bool {
+	return slices.ContainsFunc(w.defects.list(), func(d *defect) bool { return d.what == "links delayed" && d.isolates && d.disturbs() })
 }

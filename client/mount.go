@@ -67,8 +67,8 @@ type Mount struct {
 	cancel  context.CancelCauseFunc
 	replays sync.WaitGroup
 	running atomic.Int32
-	// withdrawing: Withdraw was called, so the journal is dirty and no UNMOUNT may overtake its request.
-	withdrawing atomic.Bool
+	// endsBy is UNMOUNT or WITHDRAW once one of them has begun, which excludes the other. The node's lock guards it.
+	endsBy gulmv1.Op
 
 	// The node's lock protects the rest.
 	phase mountPhase
@@ -347,16 +347,23 @@ func (m *Mount) OthersMayMount(ctx context.Context) error {
 // Errors: ErrNotMounted if the mount has ended before; ctx's, after which the request goes on; what
 // ended the session. After an error other than ErrNotMounted it can be called again.
 func (m *Mount) Unmount(ctx context.Context) error {
-	err := m.afterReplays(ctx, func(ctx context.Context) error {
-		if m.withdrawing.Load() {
-			return ErrNotMounted
-		}
-		return m.ask(ctx, &gulmv1.Request{Op: gulmv1.Op_OP_UNMOUNT}, m.handleEnd)
-	})
-	if err != nil {
+	if err := m.afterReplays(ctx, m.unmount); err != nil {
 		return fmt.Errorf("unmount %q: %w", m.space.name, err)
 	}
 	return nil
+}
+
+// unmount sends the request, unless a withdrawal has begun: then the journal is dirty.
+func (m *Mount) unmount(ctx context.Context) error {
+	n := m.space.node
+	n.mu.Lock()
+	if m.endsBy == gulmv1.Op_OP_WITHDRAW {
+		n.mu.Unlock()
+		return ErrNotMounted
+	}
+	m.endsBy = gulmv1.Op_OP_UNMOUNT
+	n.mu.Unlock()
+	return m.ask(ctx, &gulmv1.Request{Op: gulmv1.Op_OP_UNMOUNT}, m.handleEnd)
 }
 
 // Withdraw gives up the lockspace as if the node had failed there only: its locks are retained until
@@ -385,34 +392,24 @@ func (m *Mount) startWithdraw() (ends []context.CancelCauseFunc, err error) {
 	ls, n := m.space, m.space.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.err != nil || m.phase != mountHeld {
+	if n.err != nil || m.phase != mountHeld || m.endsBy == gulmv1.Op_OP_UNMOUNT {
 		return nil, cmp.Or(n.err, error(ErrNotMounted))
 	}
-	if m.withdrawing.Swap(true) {
+	if m.endsBy == gulmv1.Op_OP_WITHDRAW {
 		return nil, nil
 	}
+	m.endsBy = gulmv1.Op_OP_WITHDRAW
 	m.cancel(ErrNotMounted) // before a replay can fail for the end of its locks, and report that
 	ls.phase, ls.answered = spaceLeaving, make(chan struct{})
 	return ls.removeLocks(nil, ErrNoLockspace), nil
 }
 
-// withdraw sends the request, and waits for its answer until ctx ends. Only that answer ends the lockspace, so the request
-// is also sent if an earlier Unmount has succeeded meanwhile.
+// withdraw sends the request, and waits for its answer until ctx ends.
 func (m *Mount) withdraw(ctx context.Context) error {
-	ls, n := m.space, m.space.node
-	n.mu.Lock()
-	if n.err != nil || ls.phase == spaceLeft {
-		defer n.mu.Unlock()
-		return cmp.Or(n.err, error(ErrNotMounted))
-	}
-	r := &pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW, Lockspace: ls.number}}
-	answered := n.submit(r, gulmv1.Outcome_OUTCOME_NOTED, func(err error) {
+	return m.ask(ctx, &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW}, func(err error) {
 		m.handleEnd(err)
-		ls.remove(ErrNoLockspace)
+		m.space.remove(ErrNoLockspace)
 	})
-	n.mu.Unlock()
-	_, err := awaitAnswer(ctx, answered)
-	return err
 }
 
 // handleEnd takes the answer to UNMOUNT or WITHDRAW.

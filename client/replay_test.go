@@ -110,6 +110,18 @@ func TestReplay_UnmountDoesNotOvertakeAWithdrawal(t *testing.T) {
 	})
 }
 
+// TestReplay_WithdrawalDoesNotFollowAnUnmount: the servers would refuse it, and keep locks that no caller can release any more.
+func TestReplay_WithdrawalDoesNotFollowAnUnmount(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	withScript(t, func(t *testing.T, s *script) {
+		r := s.mount()
+		wantErr(t, r.Unmount(ended), context.Canceled)
+		wantErr(t, r.Withdraw(ended), ErrNotMounted)
+		s.wantSent("UNMOUNT")
+	})
+}
+
 // TestReplay_UnlockDoesNotOvertakeAWithdrawal: another node would get the lock before the journal is replayed.
 func TestReplay_UnlockDoesNotOvertakeAWithdrawal(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())

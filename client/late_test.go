@@ -13,6 +13,27 @@ import (
 	"lock_gulmd/proto/gulmerr"
 )
 
+func TestDial_LogsALongWaitForTheFirstHeartbeat(t *testing.T) {
+	for late, want := range map[time.Duration]int{time.Second: 0, time.Minute: 1} {
+		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+			c.with(func(f *faults) { f.mute = true })
+			time.AfterFunc(late, func() { c.with(func(f *faults) { f.mute = false }) })
+			var log bytes.Buffer
+			cfg := c.config("n1")
+			cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+			n, err := Dial(t.Context(), cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Minute)
+			_ = n.Close()
+			if got := strings.Count(log.String(), "no heartbeat is acknowledged in time"); got != want {
+				t.Errorf("%d lines about a wait of %v:\n%s", got, late, &log)
+			}
+		})
+	}
+}
+
 // TestDial_WaitsForWhatComesLate: the node boots faster than its network, its clock and its
 // servers. Dial keeps trying without a time limit, and the log says why.
 func TestDial_WaitsForWhatComesLate(t *testing.T) {

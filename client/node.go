@@ -345,7 +345,7 @@ func (n *Node) start(ctx context.Context, master route.Link, reply *gulmv1.Login
 	go n.runCallbacks(n.ctx, &n.callbacks) // a callback may wait for all others in Logout
 	awaitProbes := n.startProbes()
 
-	if err := n.live.Wait(ctx); err != nil {
+	if err := n.awaitHeartbeat(ctx); err != nil {
 		if ctx.Err() != nil || n.cfg.local {
 			n.abandonLogin(ctx)
 		}
@@ -365,6 +365,19 @@ func (n *Node) start(ctx context.Context, master route.Link, reply *gulmv1.Login
 	}
 	n.log.Info("node logged in", "peer", master.Addr, "incarnation", n.incarnation)
 	return nil
+}
+
+// quietFirstHeartbeat is how long a login waits for its first heartbeat before the log says so.
+const quietFirstHeartbeat = 5 * time.Second
+
+// awaitHeartbeat logs a long wait, since a slow network can keep a session alive whose acknowledgements are all too late.
+func (n *Node) awaitHeartbeat(ctx context.Context) error {
+	waits := route.NewWaitLog(n.cfg.route(), n.cfg.loginCall())
+	late := time.AfterFunc(quietFirstHeartbeat, func() {
+		waits.Report(gulmerr.New(ErrUnavailable, "logged in, but no heartbeat is acknowledged in time; see gulm_tool status"))
+	})
+	defer late.Stop()
+	return n.live.Wait(ctx)
 }
 
 // stateEvents has the event for each new state.

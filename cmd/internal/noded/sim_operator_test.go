@@ -62,6 +62,8 @@ type operator struct {
 	announced announcement
 	// settingsWarnings has the nodes that the status names for their settings. Only operate uses it.
 	settingsWarnings vigil
+	// slowMaster has the master while the status names its slow network. Only operate uses it.
+	slowMaster vigil
 
 	mu sync.Mutex
 	// conns are the connections to the processes of lock servers.
@@ -226,6 +228,7 @@ func (w *room) operate() {
 		wasCalm = calm
 		w.stopBlockedMaster(status)
 		w.repairBlockedNode(status)
+		w.repairSlowMaster(status)
 		w.repairSocket(status)
 		w.repairFenceRoute(status)
 		w.raiseLimit(status)
@@ -345,6 +348,19 @@ func (w *room) repairBlockedNode(status *gulmv1.StatusReply) {
 		}
 		w.hit("blocked node repaired")
 		w.repair(func(d *defect) bool { return d.isolates && slices.Contains(d.at, x.GetNode()) })
+	}
+}
+
+// repairSlowMaster follows limitations.md: a master does not hand over for its own slow link. The operator repairs only a link that
+// the status has been naming for a minute, and that is slower than networking.md allows.
+func (w *room) repairSlowMaster(status *gulmv1.StatusReply) {
+	name, named := status.GetServer(), &w.operator.slowMaster
+	named.nextRound()
+	isNamed := slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool { return x.GetKind() == string(diagnosis.KindNetworkSlow) })
+	isTooSlow := func(d *defect) bool { return d.roundTrip > w.expiry()/6 && slices.Equal(d.at, []string{name}) }
+	if isNamed && named.outlasts(time.Minute, name) && slices.ContainsFunc(w.defects.list(), isTooSlow) {
+		w.hit("slow master repaired")
+		w.repair(isTooSlow)
 	}
 }
 

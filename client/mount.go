@@ -406,10 +406,19 @@ func (m *Mount) startWithdraw() (ends []context.CancelCauseFunc, err error) {
 
 // withdraw sends the request, and waits for its answer until ctx ends.
 func (m *Mount) withdraw(ctx context.Context) error {
-	return m.ask(ctx, &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW}, func(err error) {
+	err := m.ask(ctx, &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW}, func(err error) {
 		m.handleEnd(err)
 		m.space.remove(ErrNoLockspace)
 	})
+	if errors.Is(err, ErrNoLockspace) { // the request of an earlier call has ended it
+		return ErrNotMounted
+	}
+	return err
+}
+
+// isWithdrawing reports whether Withdraw has begun and has no answer yet. The node's lock is held.
+func (ls *Lockspace) isWithdrawing() bool {
+	return ls.mount != nil && ls.mount.endsBy == gulmv1.Op_OP_WITHDRAW
 }
 
 // handleEnd takes the answer to UNMOUNT or WITHDRAW.

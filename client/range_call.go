@@ -342,6 +342,9 @@ func (c *rangeCall) end(token uint64, err error) bool {
 		return false
 	}
 	delete(n.ranges, c.number)
+	if err == nil && c.space.isWithdrawing() { // the range is about to move to another node
+		token, err = 0, ErrNoLockspace
+	}
 	c.token, c.err = token, err
 	if c.entry != nil && err == nil {
 		c.space.book.Applied(c.entry)

@@ -145,6 +145,33 @@ func TestReplay_UnlockDoesNotOvertakeAWithdrawal(t *testing.T) {
 	})
 }
 
+func TestReplay_NoRangeIsGrantedDuringAWithdrawal(t *testing.T) {
+	for withdraws, want := range map[bool]error{false: nil, true: ErrNoLockspace} {
+		withScript(t, func(t *testing.T, s *script) {
+			r := s.mount()
+			locked := s.tryRange(Range{Owner: 1})
+			s.wantSent("RANGE_LOCK PR")
+			if withdraws {
+				wantErr(t, r.Withdraw(shortly(t, time.Millisecond)), context.DeadlineExceeded)
+			}
+			s.accept("replies {seq: 3 outcome: OUTCOME_GRANTED token: 1}")
+			wantErr(t, <-locked, want)
+		})
+	}
+}
+
+// TestReplay_RepeatedWithdrawalFindsNoMount: its first request has ended the lockspace, but callers test for ErrNotMounted.
+func TestReplay_RepeatedWithdrawalFindsNoMount(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		r := s.mount()
+		wantErr(t, r.Withdraw(shortly(t, time.Millisecond)), context.DeadlineExceeded)
+		again := later(func() error { return r.Withdraw(t.Context()) })
+		s.wantSent("WITHDRAW, WITHDRAW")
+		s.accept(`replies {seq: 3 outcome: OUTCOME_NOTED} replies {seq: 4 reason: "NO_LOCKSPACE"}`)
+		wantErr(t, <-again, ErrNotMounted)
+	})
+}
+
 // TestReplay_AgainIfItNoticesTheLossFirst: it returns before its context has ended. A reported failure would be final for this session.
 func TestReplay_AgainIfItNoticesTheLossFirst(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {

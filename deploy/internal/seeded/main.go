@@ -5,7 +5,7 @@
 //
 // It is optional, and only for tests: crypto/rand becomes predictable. It edits a copy of Go 1.26's runtime, and fails if the
 // installed one differs at those places. The toolchain must be outside the module cache. Goroutines switch only where they block.
-// A map with pointers as keys is searched linearly, and holds at most about 14,000.
+// A map with pointers as keys is searched linearly, and holds at most about 7,000.
 package main
 
 import (
@@ -37,7 +37,7 @@ var edits = []struct{ file, text, with string }{
 	{"crypto/rand/rand.go", "func Read(b []byte) (n int, err error) {", "@ if synctest.IsInBubble() { for i := range b { b[i] = byte(seeded.Uint64()) }; return len(b), nil }"},
 	{"runtime/alg.go", "\tkey[i] = bootstrapRand()", "\ts := uint64(i); key[i] = seededNext(&s)"},
 	// A table whose keys all have one hash cannot be split; see seededHash.
-	{"internal/runtime/maps/table.go", "const maxTableCapacity = 1024", "const maxTableCapacity = 1 << 14"},
+	{"internal/runtime/maps/table.go", "const maxTableCapacity = 1024", "const maxTableCapacity = 1 << 13"},
 	{"internal/runtime/maps/table.go", "func (t *table) split(typ *abi.MapType, m *Map) {", `@ if typ.Key.Kind() == abi.Pointer { fatal("seeded: a map has too many pointers as keys") }`},
 	// A select starts the timers of its channels in the order of their creation, too.
 	{"runtime/chan.go", "\trecvq    waitq", "\tserial uintptr\n@"},

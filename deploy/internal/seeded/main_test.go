@@ -3,6 +3,7 @@
 package main
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -20,6 +21,45 @@ func TestSeeded_OneSeedGivesOneRun(t *testing.T) {
 	}
 	t.Run("servers", func(t *testing.T) { requireOneRun(t, overlay, "server/gulmtest", "TestSimulation") })
 	t.Run("node daemons", func(t *testing.T) { requireOneRun(t, overlay, "cmd/internal/noded", "TestSimulation_anySteps") })
+	t.Run("maps", func(t *testing.T) { requireSmallMap(t, overlay) })
+}
+
+// refilledMap fills and empties a map of pointers, as raft does with its confirmations.
+const refilledMap = `package refilled
+
+import (
+	"maps"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+var m = map[*int]bool{}
+
+func Test(t *testing.T) {
+	synctest.Test(t, func(*testing.T) {
+		for range 100_000 {
+			time.Sleep(time.Millisecond) // the seed of a map depends on the time
+			for range 40 {
+				m[new(int)] = true
+			}
+			for key := range maps.Keys(m) { // a plain loop would be compiled to clear(m)
+				delete(m, key)
+			}
+		}
+	})
+}
+`
+
+// requireSmallMap fails if a map keeps growing, which ends the program.
+func requireSmallMap(t *testing.T, overlay string) {
+	source := filepath.Join(t.TempDir(), "refilled_test.go")
+	if err := os.WriteFile(source, []byte(refilledMap), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-timeout=1m", "-overlay", overlay, source).CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
+	}
 }
 
 // temporaryPart matches what differs between runs in the path of a run directory.

@@ -92,8 +92,7 @@ func (a *actor) holdLock(l *client.Lock) (release func()) {
 // endCalls ends the callers on defective machines, and lets the others complete their calls. Their long sessions remain.
 func (w *room) endCalls() {
 	for _, c := range w.callers.running() {
-		isUnknown := c.machine.name == w.spare.Name && (!w.isLoggedIn(w.spare.Name) || c.machine.serving() == nil) // its addition may be lost
-		if c.stopCalls(); w.defects.has(c.machine.name) || isUnknown {
+		if c.stopCalls(); !w.mustServe(c.machine) {
 			c.stop()
 		}
 	}

@@ -204,6 +204,12 @@ func (w *room) expect(what string, complaint func() string) {
 	}
 }
 
+// mustServe reports whether the applications of a machine must make progress: it has no defect, and its addition is not lost.
+func (w *room) mustServe(m *machine) bool {
+	isUnknown := m.name == w.spare.Name && (!w.isLoggedIn(m.name) || m.serving() == nil)
+	return !isUnknown && !w.defects.has(m.name)
+}
+
 // untoldHolder names an application on a sound machine that blocks a request, and has had no callback.
 func (w *room) untoldHolder() string {
 	listing, err := readAll(callMaster(w, gulmv1.AdminServiceClient.Locks, &gulmv1.LocksRequest{Contended: true}))
@@ -216,7 +222,7 @@ func (w *room) untoldHolder() string {
 			wanted[lockName{r.GetLockspace(), string(r.GetName())}] = true
 		}
 	}
-	for _, u := range w.appsThat(func(u *app) bool { return u.untold.Load() != nil && !w.defects.has(u.machine.name) }) {
+	for _, u := range w.appsThat(func(u *app) bool { return u.untold.Load() != nil && w.mustServe(u.machine) }) {
 		if l := u.untold.Load(); l != nil && l.Valid() == nil && wanted[u.lock] {
 			return fmt.Sprintf("%s holds %v", u.name, u.lock)
 		}

@@ -32,7 +32,7 @@ func (w *room) watchNodes(u *app) {
 // staleWatcher names an application on a sound machine that has missed the newest state of a node.
 func (w *room) staleWatcher() (wrong string) {
 	master := w.cluster.Server(w.cluster.Master())
-	for _, u := range w.appsThat(func(u *app) bool { return u.watched.Load() != nil && !w.defects.has(u.machine.name) }) {
+	for _, u := range w.appsThat(func(u *app) bool { return u.watched.Load() != nil && w.mustServe(u.machine) }) {
 		if master == nil {
 			return "there is no master"
 		}

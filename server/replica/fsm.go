@@ -51,6 +51,7 @@ type fsm struct {
 	stop    <-chan struct{} // closed when Close begins
 
 	applied      atomic.Uint64 // index of the last command applied or snapshot restored
+	appliedTerm  atomic.Uint64 // term of the last command applied, 0 before the first
 	restoreFault error         // set once, by the goroutine that restores
 }
 
@@ -93,6 +94,7 @@ func (f *fsm) Apply(l *raft.Log) any {
 	}
 
 	f.applied.Store(l.Index)
+	f.appliedTerm.Store(l.Term)
 	return applied{result: result}
 }
 

@@ -212,6 +212,13 @@ func TestLastingDefects_SenderDiscardsNoEntry(t *testing.T) {
 	}
 }
 
+// raft chooses at random between a new command and a commit. A leader with a slow disk must not blame its followers for that delay.
+func TestLastingDefects_SlowLeaderFeedsARebootedServer(t *testing.T) {
+	for range proctest.Size(3, 100) {
+		testOutage(t, 5, outage{defects: []defect{slowWrites, slowWrites}, longest: true, resets: 1, sync: 7 * time.Second})
+	}
+}
+
 // probing makes the servers probe each other, as they do in production. All client ports answer.
 func probing(cfg *Config) {
 	cfg.ProbeClientPort = func(context.Context, string) error { return nil }

@@ -39,10 +39,13 @@ func (r *Replica) settleTerm(term uint64) bool {
 	if r.transport.IsSettled(term) {
 		return true
 	}
-	if err := r.callRaft(context.Background(), func() raft.Future { return r.raft.Barrier(0) }); err != nil {
-		return false
+	var err error
+	if r.fsm.appliedTerm.Load() == term {
+		err = r.VerifyLeader(context.Background()) // a barrier would wait for a slow disk
+	} else {
+		err = r.callRaft(context.Background(), func() raft.Future { return r.raft.Barrier(0) })
 	}
-	if now := r.leadershipNow(); !now.Leading || now.Term != term {
+	if now := r.leadershipNow(); err != nil || !now.Leading || now.Term != term {
 		return false
 	}
 	r.transport.Settle(term)

@@ -46,6 +46,8 @@ func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, 
 			return nil
 		case r.CommitIndex() >= last, c.Counts && c.Match >= last:
 			return nil
+		case lastTerm(args) == args.Term && t.isOnMajority(args.Term, last):
+			return nil // raft raises its commit index only between its own writes, and may skip that several times
 		case time.Since(progressAt) > t.cfg.RPCTimeout && !sendsSnapshot:
 			t.cfg.Log.Warn("leadership given up, the servers with a vote store no entries", slog.String("server", t.cfg.Server), slog.Uint64("term", args.Term))
 			t.giveUp(args.Term, resp)
@@ -58,6 +60,19 @@ func (t *Transport) holdBack(id raft.ServerID, args *raft.AppendEntriesRequest, 
 			return raft.ErrTransportShutdown
 		}
 	}
+}
+
+// isOnMajority reports whether the voters that count and have stored an entry are a majority with this leader. That commits an
+// entry of its term.
+func (t *Transport) isOnMajority(term, index uint64) bool {
+	others, voters := t.Others()
+	have := voters - len(others)
+	for _, o := range others {
+		if c, ok := t.Contact(o.Name, term); ok && c.Counts && c.Match >= index {
+			have++
+		}
+	}
+	return have > voters/2
 }
 
 // giveUp makes raft step down when it gets resp. A server that stores nothing may still vote, also between its restarts, so

@@ -56,8 +56,13 @@ const (
 
 // hold holds back the doubtful b's answer for entry 9, which is not committed. expect checks the outcome after a further time.
 func hold(t *testing.T, tr *Transport, success bool) (expect func(after time.Duration, want holdOutcome)) {
+	return holdEntry(t, tr, success, scriptedTerm)
+}
+
+// holdEntry is hold for an entry of the given term.
+func holdEntry(t *testing.T, tr *Transport, success bool, term uint64) (expect func(after time.Duration, want holdOutcome)) {
 	acknowledges(t, &tr.followers, "b", 0, doubtfulNote)
-	args := &raft.AppendEntriesRequest{Term: scriptedTerm, PrevLogEntry: 8, Entries: []*raft.Log{{Index: 9, Term: scriptedTerm}}}
+	args := &raft.AppendEntriesRequest{Term: scriptedTerm, PrevLogEntry: 8, Entries: []*raft.Log{{Index: 9, Term: term}}}
 	resp, done := &raft.AppendEntriesResponse{Term: scriptedTerm, Success: success}, make(chan error, 1)
 	go func() { done <- tr.holdBack("b", args, resp) }()
 	synctest.Wait()
@@ -102,6 +107,29 @@ func TestHoldBack_PassesOnARefusalAndAnAnswerThatCounts(t *testing.T) {
 		expect(2*CommitPoll, stillHeld)
 		acknowledges(t, &tr.followers, "b", 9, trustedNote)
 		expect(2*CommitPoll, passedOn)
+	})
+}
+
+// The scripted raft never commits entry 9, like one that is busy with a slow write.
+func TestHoldBack_PassesOnAnEntryThatIsOnAMajority(t *testing.T) {
+	withLeader(t, nil, func(t *testing.T, tr *Transport) {
+		expect := hold(t, tr, true)
+		acknowledges(t, &tr.followers, "c", 8, trustedNote)
+		expect(2*CommitPoll, stillHeld)
+		acknowledges(t, &tr.followers, "d", 9, trustedNote) // it has no vote
+		expect(2*CommitPoll, stillHeld)
+		acknowledges(t, &tr.followers, "c", 9, doubtfulNote)
+		expect(2*CommitPoll, stillHeld)
+		acknowledges(t, &tr.followers, "c", 9, trustedNote)
+		expect(2*CommitPoll, passedOn)
+	})
+}
+
+func TestHoldBack_MajorityCommitsNoEntryOfAnEarlierTerm(t *testing.T) {
+	withLeader(t, nil, func(t *testing.T, tr *Transport) {
+		acknowledges(t, &tr.followers, "c", 9, trustedNote)
+		holdEntry(t, tr, true, scriptedTerm)(0, passedOn)
+		holdEntry(t, tr, true, scriptedTerm-1)(2*holdLimit, termGivenUp)
 	})
 }
 

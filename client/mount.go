@@ -370,7 +370,8 @@ func (m *Mount) unmount(ctx context.Context) error {
 // another node has replayed its journal. The caller has stopped all I/O to the file system, and is
 // not fenced, unless the servers may have lost log entries meanwhile. For this process the locks and
 // the lockspace end at once, even if ctx ends. The node can mount the file system again when its
-// journal is recovered, or as the first mounter. Errors as for Unmount.
+// journal is recovered, or as the first mounter. Errors as for Unmount. Once Unmount has sent its request,
+// Withdraw returns ErrNotMounted and the locks stay.
 func (m *Mount) Withdraw(ctx context.Context) error {
 	ends, err := m.startWithdraw()
 	for _, end := range ends {

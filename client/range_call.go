@@ -181,6 +181,9 @@ func (c *rangeCall) leave(err error) error {
 	if isClosed(c.ended) {
 		c.settle()
 	}
+	if err == nil && (ls.isWithdrawing() || ls.phase == spaceLeft) { // while the grant waited for a heartbeat
+		return ErrNoLockspace
+	}
 	return err
 }
 

@@ -160,6 +160,27 @@ func TestReplay_NoRangeIsGrantedDuringAWithdrawal(t *testing.T) {
 	}
 }
 
+// TestReplay_NoRangeIsReturnedAfterAWithdrawal: a grant waits for as long as the node's locks are in doubt.
+func TestReplay_NoRangeIsReturnedAfterAWithdrawal(t *testing.T) {
+	for withdraws, want := range map[bool]error{false: nil, true: ErrNoLockspace} {
+		withScript(t, func(t *testing.T, s *script) {
+			r := s.mount()
+			locked := s.tryRange(Range{Owner: 1})
+			s.wantSent("RANGE_LOCK PR")
+			regain := loseLocks(t, s.ls.node)
+			s.accept("replies {seq: 3 outcome: OUTCOME_GRANTED token: 1}")
+			if withdraws {
+				withdrawn := later(func() error { return r.Withdraw(t.Context()) })
+				s.wantSent("WITHDRAW")
+				s.accept("replies {seq: 4 outcome: OUTCOME_NOTED}")
+				wantErr(t, <-withdrawn, nil)
+			}
+			regain()
+			wantErr(t, <-locked, want)
+		})
+	}
+}
+
 // TestReplay_RepeatedWithdrawalFindsNoMount: its first request has ended the lockspace, but callers test for ErrNotMounted.
 func TestReplay_RepeatedWithdrawalFindsNoMount(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {

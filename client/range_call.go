@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -182,7 +183,7 @@ func (c *rangeCall) leave(err error) error {
 		c.settle()
 	}
 	if err == nil && (ls.isWithdrawing() || ls.phase == spaceLeft) { // while the grant waited for a heartbeat
-		return ErrNoLockspace
+		return cmp.Or(ls.node.err, error(ErrNoLockspace))
 	}
 	return err
 }

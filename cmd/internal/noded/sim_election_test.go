@@ -50,9 +50,30 @@ func (w *room) checkElection() {
 		return isSound && now.Sub(since) > limit
 	}
 	able := slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool { return !isAble(name) })
-	if len(able) > len(w.servers)/2 && now.Sub(e.masterAt) > limit {
+	switch {
+	case len(able) <= len(w.servers)/2 || now.Sub(e.masterAt) <= limit:
+	case w.repairFutileWinner():
+		e.masterAt = now
+	default:
 		w.stuck("%v have been sound for %v, and have elected no master", able, limit)
 	}
+}
+
+// repairFutileWinner follows limitations.md: a server forgets at each reboot that its disk is full, and can win every election.
+// It ends the reboots of such a machine, and reports whether there was one.
+func (w *room) repairFutileWinner() bool {
+	all := w.defects.list()
+	isFutile := func(loop *defect) bool {
+		return loop.what == "machine keeps rebooting" && slices.ContainsFunc(all, func(d *defect) bool {
+			return d.what == "disk full" && slices.Equal(d.at, loop.at)
+		})
+	}
+	if !slices.ContainsFunc(all, isFutile) {
+		return false
+	}
+	w.hit("futile winner repaired")
+	w.running.Go(func() { w.repair(isFutile) })
+	return true
 }
 
 // hasSlowServerLink reports whether the link of a lock server is slower than the manual allows.

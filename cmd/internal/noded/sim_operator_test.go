@@ -64,6 +64,8 @@ type operator struct {
 	settingsWarnings vigil
 	// slowMaster has the master while the status names its slow network. Only operate uses it.
 	slowMaster vigil
+	// crashingMaster has a master that is elected again after each crash, during possible log loss. Only operate uses it.
+	crashingMaster vigil
 
 	mu sync.Mutex
 	// conns are the connections to the processes of lock servers.
@@ -227,6 +229,7 @@ func (w *room) operate() {
 		o.mu.Unlock()
 		wasCalm = calm
 		w.stopBlockedMaster(status)
+		w.stopCrashingMaster(status)
 		w.repairBlockedNode(status)
 		w.repairSlowMaster(status)
 		w.repairSocket(status)
@@ -337,6 +340,20 @@ func (w *room) stopBlockedMaster(status *gulmv1.StatusReply) {
 		w.hit("blocked master stopped")
 		w.harm.possible.Store(true)
 		breaks((*room).stopServer)(w, step{what: "server stopped", at: name, rnd: w.seed.Rand("blocked master")})
+	}
+}
+
+// stopCrashingMaster follows limitations.md: a master that keeps crashing can be elected again and again while a network fault keeps
+// a rebooted server from catching up. Each election restarts the wait after possible log loss. Its stop must end the problem.
+func (w *room) stopCrashingMaster(status *gulmv1.StatusReply) {
+	name, seen := status.GetServer(), &w.operator.crashingMaster
+	seen.nextRound()
+	crashes := slices.ContainsFunc(w.defects.list(), func(d *defect) bool { return d.what == "server keeps crashing" && slices.Contains(d.at, name) })
+	lacksVote := w.defects.include(networkDefects...) && w.trustedSoundServers() <= len(w.servers)/2
+	if status.GetInDoubt() && crashes && lacksVote && seen.outlasts(time.Minute, name) {
+		w.hit("crashing master stopped")
+		w.harm.possible.Store(true)
+		breaks((*room).stopServer)(w, step{what: "server stopped", at: name, rnd: w.seed.Rand("crashing master")})
 	}
 }
 

@@ -63,6 +63,11 @@ func (c *cues) give(machine, what string) {
 	}
 }
 
+// count returns how often a machine has logged a message.
+func (c *cues) count(machine, message string) int {
+	return locked(&c.mu, func() int { return c.seen[machine+message] })
+}
+
 // await waits for so many cues, and returns the machine of the last one, or "" if ctx ends first.
 func (c *cues) await(ctx context.Context, count int) (machine string) {
 	for range count {

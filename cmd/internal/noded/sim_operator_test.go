@@ -190,6 +190,7 @@ func (w *room) isCalmSince(t time.Time) bool {
 func (w *room) operate() {
 	o, wasCalm := &w.operator, false
 	var master *server.Server
+	renewals := map[string]int{}
 	for timing.Sleep(w.ctx, statusPeriod) {
 		status, err := callMaster(w, gulmv1.AdminServiceClient.Status, &gulmv1.StatusRequest{})
 		if err != nil {
@@ -217,7 +218,11 @@ func (w *room) operate() {
 		w.watchDoubt(status)
 		w.checkCauseOfDoubt()
 		w.checkCountdown(status)
-		calm := w.watchDead(status, failover) && !status.GetInDoubt() && !slices.ContainsFunc(status.GetNodes(), w.isUnsettled)
+		// Some changes of the settings give all nodes a new grace period, like a failover.
+		count := w.cues.count(status.GetServer(), `"configuration changed, the term begins again"`)
+		isRenewed := count > renewals[status.GetServer()]
+		renewals[status.GetServer()] = count
+		calm := w.watchDead(status, failover || isRenewed) && !status.GetInDoubt() && !slices.ContainsFunc(status.GetNodes(), w.isUnsettled)
 		o.mu.Lock()
 		o.status = status
 		if failover {

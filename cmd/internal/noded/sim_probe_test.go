@@ -72,7 +72,8 @@ func (w *room) probe(m *machine) {
 
 // isForgotten reports whether the servers may have lost the login of a boot that cannot reach them. They take it for a node that is off.
 func (w *room) isForgotten(m *machine) bool {
-	return w.defects.isolate(m.name) && locked(&w.power.mu, func() bool { return !m.booted.After(w.power.lostAt) })
+	isCutOff := w.defects.isolate(m.name) || len(w.servers) == 1 && w.defects.isolate(w.servers[0]) // no other server probes it
+	return isCutOff && locked(&w.power.mu, func() bool { return !m.booted.After(w.power.lostAt) })
 }
 
 // hasOnlyDirectLogins reports whether a defect has cost the node daemon its session, while an application keeps the node logged in.

@@ -66,6 +66,8 @@ type operator struct {
 	slowMaster vigil
 	// crashingMaster has a master that is elected again after each crash, during possible log loss. Only operate uses it.
 	crashingMaster vigil
+	// costQuorum: the operator has reset a machine that quorum needs, and has seen no new master since. Only operate uses it.
+	costQuorum bool
 
 	mu sync.Mutex
 	// conns are the connections to the processes of lock servers.
@@ -207,7 +209,8 @@ func (w *room) operate() {
 		// With a restart loop, or handovers that keep failing, no term may last until the operator acts.
 		process := w.cluster.Server(status.GetServer())
 		isReelected := process == master && status.GetTerm() == o.status.GetTerm()+1
-		if failover && !isReelected && !w.defects.include("server keeps crashing") {
+		if failover && (o.costQuorum || !isReelected && !w.defects.include("server keeps crashing")) {
+			o.costQuorum = false
 			clear(o.named)
 		}
 		master = process
@@ -509,7 +512,9 @@ func (w *room) reset(n *gulmv1.Node) {
 	w.operator.rebooted[name] = n.GetIncarnation()
 	defer p.hold(name)()
 	w.fence(name, "the operator")
-	if !n.GetNeededForQuorum() {
+	if n.GetNeededForQuorum() {
+		w.operator.costQuorum = true
+	} else {
 		w.acknowledge(name)
 	}
 }

@@ -96,6 +96,27 @@ func TestLeader_SettlesOnlyItsOwnTerm(t *testing.T) {
 	})
 }
 
+func TestLeader_SettlesWithABarrierUnlessACommandIsApplied(t *testing.T) {
+	for hasApplied, want := range map[bool]uint64{false: 1, true: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 3, nil)
+			defer c.close()
+			m := c.leader()
+			if hasApplied {
+				c.propose(m, "first")
+			}
+			time.Sleep(time.Second)
+			before := m.r.raft.LastIndex()
+			if !m.r.settleTerm(m.r.Status().Term) {
+				t.Error("not settled")
+			}
+			if written := m.r.raft.LastIndex() - before; written != want {
+				t.Errorf("command applied: %v; %d entries written, want %d", hasApplied, written, want)
+			}
+		})
+	}
+}
+
 func TestLeadership_ReportsANewTermWithoutTheLossBetween(t *testing.T) {
 	withLeader(t, 1, nil, func(t *testing.T, c *cluster, m *member) {
 		// This watcher is woken only when the server leads again.

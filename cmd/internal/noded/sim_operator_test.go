@@ -357,8 +357,7 @@ func (w *room) stopCrashingMaster(status *gulmv1.StatusReply) {
 	name, seen := status.GetServer(), &w.operator.crashingMaster
 	seen.nextRound()
 	crashes := slices.ContainsFunc(w.defects.list(), func(d *defect) bool { return d.what == "server keeps crashing" && slices.Contains(d.at, name) })
-	lacksVote := w.defects.include(networkDefects...) && w.trustedSoundServers() <= len(w.servers)/2
-	if status.GetInDoubt() && crashes && lacksVote && seen.outlasts(time.Minute, name) {
+	if status.GetInDoubt() && crashes && w.mayLackTrustedMajority() && seen.outlasts(time.Minute, name) {
 		w.hit("crashing master stopped")
 		w.harm.possible.Store(true)
 		breaks((*room).stopServer)(w, step{what: "server stopped", at: name, rnd: w.seed.Rand("crashing master")})

@@ -248,10 +248,15 @@ func (w *room) youngTerm() string {
 		return ""
 	}
 	// As limitations.md says, a master that restarts at once is faster than a majority that needs a server which it has never reached.
-	if w.defects.include("server keeps crashing") && w.defects.include(networkDefects...) && w.trustedSoundServers() <= len(w.servers)/2 {
+	if w.defects.include("server keeps crashing") && w.mayLackTrustedMajority() {
 		return ""
 	}
 	return fmt.Sprintf("the term is %v old", age)
+}
+
+// mayLackTrustedMajority reports whether a network fault may keep a rebooted server from catching up, while the sound ones need its vote.
+func (w *room) mayLackTrustedMajority() bool {
+	return w.defects.include(networkDefects...) && w.trustedSoundServers() <= len(w.servers)/2
 }
 
 // trustedSoundServers counts the lock servers that have no defect, and have caught up since their last crash.

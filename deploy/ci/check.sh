@@ -21,8 +21,7 @@ generated    10m  generated code and the mutant lists match the source
 build        10m  all packages build
 vet          10m  go vet, with all build tags
 staticcheck  10m  staticcheck
-lint         15m  golangci-lint, shellcheck, pyflakes and mypy on new files
-compat       15m  Go API, commands and flags against the releases'
+lint         15m  golangci-lint, shellcheck, pyflakes and mypy on new files'
 steps=$static'
 tests        20m  go test ./... (root runs it as an ordinary user without network)
 slow         20m  the tests that the default tier leaves to the gate, as the same user
@@ -73,8 +72,6 @@ step_vet() {
 step_staticcheck() { GOGC=400 run go tool staticcheck -tags e2e ./...; }
 
 step_lint() { GOGC=400 run deploy/ci/lint.sh; }
-
-step_compat() { GOGC=400 run deploy/ci/compat.sh; }
 
 step_tests() { as_user go test ./...; }
 

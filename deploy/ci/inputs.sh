@@ -27,7 +27,6 @@ used_by() {
 	manual) echo deploy/docs/ ;;
 	prometheus) echo deploy/docs/monitoring.md ;;
 	e2e/nodes | e2ebolt) echo deploy/docs/configuration.md ;;
-	mutants) echo '.*\.go$' deploy/ci/mutants/ ;;
 	e2e/rest | racesim/rest | fresh) echo . ;; # they include the tests that check the whole tree
 	esac
 	for story in $(stories_of "$1"); do

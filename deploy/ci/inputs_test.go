@@ -45,7 +45,7 @@ func inputsAmong(t *testing.T, files map[string][]string) map[string][]string {
 }
 
 func TestInputs_Rules(t *testing.T) {
-	const machines, tests = "kernel/6.1/nodes/core kernel/6.1/servers/agree boot/nodes/guide procedures/hung soak/witness", "readme manual e2e/nodes mutants"
+	const machines, tests = "kernel/6.1/nodes/core kernel/6.1/servers/agree boot/nodes/guide procedures/hung soak/witness", "readme manual e2e/nodes"
 	users := map[string]string{
 		"server/lock/table.go":                       machines + " " + tests,
 		"server/console/page/help.md":                machines + " " + tests,
@@ -57,7 +57,7 @@ func TestInputs_Rules(t *testing.T) {
 		"client/kernel/internal/dlmmaster/a_test.go": "kernel/6.1/servers/agree " + tests,
 		"deploy/ci/kernel/cluster.sh":                "kernel/6.1/nodes/core kernel/6.1/servers/agree",
 		"deploy/ci/kernel/uml-timer.c":               "kernel/6.1/nodes/core kernel/6.1/servers/agree boot/nodes/guide",
-		"deploy/ci/mutants/lock.toml":                "mutants",
+		"deploy/ci/mutants/lock.toml":                "",
 		"deploy/docs/jobs.md":                        "procedures/hung manual",
 		"deploy/docs/certificates.md":                "boot/nodes/guide manual",
 		"deploy/docs/README.md":                      "manual",

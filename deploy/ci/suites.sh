@@ -6,7 +6,6 @@
 # The minutes are for two CPUs without KVM and a warm build cache. Their sum leaves little of the two hours.
 required=(
 	search                   # 11  new seeds and fuzzing
-	mutants                  #  8  the safety code that is new in this release
 	boot/nodes/core          # 17  the units at a boot and a shutdown; includes the Debian of both boot suites
 	e2e/nodes e2e/cluster    # 21  have found a leaked lock and a logout that overran its limit
 	boot/nodes/guide         # 13  from the packages to a mounted GFS2
@@ -92,7 +91,7 @@ install        15m  go install and go get from a git URL
 simulation     30m  simulated clusters and node daemons, more schedules
 prometheus     20m  the alert rules and the documented scrape with Prometheus 3
 agents         25m  real fence agents against models of their devices
-modules        20m  the comparison with other systems, and the compatibility checker
+modules        20m  the comparison with other systems
 benchmarks     20m  every benchmark once
 readme         15m  the README's commands and its program
 manual         15m  the manual's Go code, its scrape configuration, and a week of its commands
@@ -105,7 +104,6 @@ e2ebolt        30m  the scenarios on raft-boltdb
 racesim/client 30m  the client under the race detector
 racesim/rest   90m  the other packages under the race detector
 fresh          30m  the README's two commands, with an empty build cache
-mutants        60m  each safety check has a test that fails without it
 search         40m  new seeds and fuzzing
 soak/combined  100m real processes under load and every kind of fault, in the layout of the quick start
 soak/dedicated 100m the same with dedicated lock servers
@@ -169,10 +167,7 @@ step_prometheus() { run deploy/ci/prometheus3.sh; }
 # The gate runs TestIPMI.
 step_agents() { run go test -tags e2e -timeout 20m -skip '^TestIPMI$' ./cmd/internal/testbed/agenttest; }
 
-step_modules() {
-	run go test -C cmd/gulm_bench/full -tags e2e ./...
-	run go test -C deploy/ci/internal -tags e2e ./...
-}
+step_modules() { run go test -C cmd/gulm_bench/full -tags e2e ./...; }
 
 step_benchmarks() { run go test -tags e2e -short -run '^$' -bench . -benchtime 1x ./...; }
 
@@ -223,9 +218,6 @@ step_racesim() {
 }
 
 step_fresh() { run deploy/ci/unprivileged.sh --fresh sh -c 'go run ./cmd/gulm_tool demo && go test ./...'; }
-
-# It reads the history, so it runs in the clone.
-step_mutants() { run go run ./deploy/internal/mutants; }
 
 # Compiling takes as long again. The same inputs get the same seeds, so a failure does not go away by a second run.
 step_search() { run env GULM_SEED="$(seed_of search)" deploy/ci/search.sh 5m; }

@@ -18,8 +18,6 @@ const listDirectory = "deploy/ci/mutants"
 // lists has the files of listDirectory.
 type lists struct {
 	Scope scope
-	// Accepted has the mutants that no test needs to notice, each with the reason.
-	Accepted entries
 	// Simulator has the mutants that a simulation must notice, each with the directory and the name of that test.
 	Simulator entries
 }
@@ -44,7 +42,7 @@ func isBelow(path, place string) bool { return path == place || strings.HasPrefi
 
 func readLists() (lists, error) {
 	var l lists
-	err := errors.Join(readList("scope.toml", &l.Scope), readList("accepted.toml", &l.Accepted), readList("simulator.toml", &l.Simulator))
+	err := errors.Join(readList("scope.toml", &l.Scope), readList("simulator.toml", &l.Simulator))
 	return l, err
 }
 
@@ -81,29 +79,18 @@ func (l lists) check(all []*mutant) error {
 	for _, m := range all {
 		exists[[2]string{m.file, m.name}] = true
 	}
-	checkList := func(list string, e entries, checkText func(string) error) {
-		for _, file := range slices.Sorted(maps.Keys(e)) {
-			for _, name := range slices.Sorted(maps.Keys(e[file])) {
-				err := checkText(e[file][name])
-				if !exists[[2]string{file, name}] {
-					err = errors.New("the source has no such mutant: update or delete the entry")
-				}
-				if err != nil {
-					problems = append(problems, fmt.Errorf("%s/%s: %s: %s: %w", listDirectory, list, file, name, err))
-				}
+	for _, file := range slices.Sorted(maps.Keys(l.Simulator)) {
+		for _, name := range slices.Sorted(maps.Keys(l.Simulator[file])) {
+			err := checkTest(l.Simulator[file][name])
+			if !exists[[2]string{file, name}] {
+				err = errors.New("the source has no such mutant: update or delete the entry")
+			}
+			if err != nil {
+				problems = append(problems, fmt.Errorf("%s/simulator.toml: %s: %s: %w", listDirectory, file, name, err))
 			}
 		}
 	}
-	checkList("accepted.toml", l.Accepted, checkReason)
-	checkList("simulator.toml", l.Simulator, checkTest)
 	return errors.Join(problems...)
-}
-
-func checkReason(reason string) error {
-	if strings.TrimSpace(reason) == "" {
-		return errors.New("the reason is missing")
-	}
-	return nil
 }
 
 // checkTest returns an error unless the text is a directory and one of its tests.

@@ -97,7 +97,7 @@ func run(ctx context.Context, out io.Writer, o options) error {
 	return tryAll(ctx, out, chosen, packages, o)
 }
 
-// choose returns the mutants that a test has to notice: those of the simulator, and those in changed lines that are not accepted.
+// choose returns the mutants that a test has to notice: those of the simulator, and those in changed lines.
 func choose(ctx context.Context, all []*mutant, l lists, o options) ([]*mutant, error) {
 	for _, place := range o.places {
 		if !slices.ContainsFunc(all, func(m *mutant) bool { return m.isAt(place) }) {
@@ -111,9 +111,8 @@ func choose(ctx context.Context, all []*mutant, l lists, o options) ([]*mutant, 
 	var chosen []*mutant
 	for _, m := range all {
 		m.simulation = l.Simulator[m.file][m.name]
-		isDue := changed.touch(m) && l.Accepted[m.file][m.name] == ""
 		isAskedFor := len(o.places) == 0 || slices.ContainsFunc(o.places, m.isAt)
-		if isAskedFor && (isDue || m.simulation != "") {
+		if isAskedFor && (changed.touch(m) || m.simulation != "") {
 			chosen = append(chosen, m)
 		}
 	}
@@ -142,7 +141,7 @@ func tryAll(ctx context.Context, out io.Writer, mutants []*mutant, packages []go
 		return err
 	}
 	if survivors := h.report(); survivors > 0 {
-		return fmt.Errorf("%d of %d mutants were not noticed: add a test for each, or accept it in %s/accepted.toml", survivors, len(mutants), listDirectory)
+		return fmt.Errorf("%d of %d mutants were not noticed: add a test for each that breaks a promise", survivors, len(mutants))
 	}
 	fmt.Fprintf(out, "all %d mutants were noticed\n", len(mutants))
 	return nil

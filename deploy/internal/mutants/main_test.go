@@ -93,7 +93,6 @@ func enterSample(t *testing.T, released map[string]string) {
 		"rule/rule.go": sampleSource, "rule/rule_test.go": sampleTests, "caller/caller.go": emptyPackage, "caller/caller_test.go": callerTests,
 		releases:                          "0.1.0 1 " + string(commit),
 		listDirectory + "/scope.toml":     "include = ['rule']\nalso_tested_in = ['caller']\n",
-		listDirectory + "/accepted.toml":  "",
 		listDirectory + "/simulator.toml": "",
 	})
 }
@@ -137,9 +136,7 @@ func TestRun_CountsOnlyFailuresThatTheMutantCauses(t *testing.T) {
 		t.Errorf("the tree has changed: %v\n%s", err, source)
 	}
 
-	write(t, map[string]string{listDirectory + "/accepted.toml": `["rule/rule.go"]
-"Save: without *dirty = true" = "Nothing reads it."`})
-	wantAll(t, result(t, options{places: []string{"rule/rule.go:13", "rule/rule.go:14"}}), "all 1 mutants were noticed\nerror: <nil>")
+	wantAll(t, result(t, options{places: []string{"rule/rule.go:13"}}), "all 1 mutants were noticed\nerror: <nil>")
 }
 
 func TestRun_HintSavesTheSurveyButIsNoResult(t *testing.T) {
@@ -181,11 +178,9 @@ func TestCheck(t *testing.T) {
 	enterSample(t, nil)
 	const table = "['rule/rule.go']\n"
 	for _, test := range []struct{ list, text, want string }{
-		{"accepted", table + "'Count: without *n++' = 'Why.'", "the lists match the source\nerror: <nil>"},
-		{"accepted", table + "'Count: without *n++' = ' '", "accepted.toml: rule/rule.go: Count: without *n++: the reason is missing"},
-		{"accepted", table + "'Count: without *n--' = 'Why.'", "no such mutant"},
-		{"accepted", table + "x = ", "accepted.toml:2:"},
-		{"simulator", table + "'Count: without *n++' = 'caller TestSimulation'", "error: <nil>"},
+		{"simulator", table + "'Count: without *n++' = 'caller TestSimulation'", "the lists match the source\nerror: <nil>"},
+		{"simulator", table + "'Count: without *n--' = 'caller TestSimulation'", "simulator.toml: rule/rule.go: Count: without *n--: the source has no such mutant"},
+		{"simulator", table + "x = ", "simulator.toml:2:"},
 		{"simulator", table + "'Count: without *n++' = 'caller TestGone'", `no test "TestGone"`},
 		{"scope", "inclde = []", "scope.toml:1: unknown key inclde"},
 		{"scope", "include = ['gone']", "scope.toml: stat gone"},

@@ -34,17 +34,23 @@ func (c cgroup) isOurs() bool             { return c.is(jobPrefix) || c.is(appPr
 
 // cgroupOf returns the cgroup of a process, as the kernel names it to the caller.
 func cgroupOf(p Process) (cgroup, error) {
-	member, err := os.ReadFile(procPath(p.PID, "cgroup"))
-	if err != nil || !p.Alive() {
-		return "", fmt.Errorf("the cgroup of process %d cannot be read", p.PID)
+	member, err := readProc(p.PID, "cgroup")
+	if errors.Is(err, errGone) && p.Alive() {
+		return "", errors.New("the kernel has no cgroups")
+	}
+	if err == nil {
+		_, err = p.stat()
+	}
+	if err != nil {
+		return "", fmt.Errorf("the cgroup of process %d cannot be read: %w", p.PID, err)
 	}
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
 	if err != nil {
 		return "", err
 	}
-	for _, c := range locate(string(member), string(mounts)) {
-		if _, err := os.Stat(c.file("cgroup.controllers")); err == nil { // else another mount hides it
-			return c, nil
+	for _, c := range locate(member, string(mounts)) {
+		if _, err := os.Stat(c.file("cgroup.controllers")); err == nil || IsTransient(err) { // else another mount hides it
+			return c, err
 		}
 	}
 	return "", fmt.Errorf("no cgroup2 file system with the cgroup of process %d is mounted", p.PID)
@@ -80,8 +86,8 @@ func (c cgroup) write(file, value string) error {
 
 // take moves a process into the cgroup. The kernel accepts only a PID for that, so the process is checked just before.
 func (c cgroup) take(p Process) error {
-	if !p.Alive() {
-		return fmt.Errorf("process %d has exited", p.PID)
+	if _, err := p.stat(); err != nil {
+		return fmt.Errorf("process %d: %w", p.PID, err)
 	}
 	return c.write("cgroup.procs", strconv.Itoa(p.PID))
 }
@@ -100,36 +106,68 @@ func (c cgroup) makeFor(uid int) error {
 // populated reports whether the cgroup or one below it has a process. Unknown counts as yes.
 func (c cgroup) populated() bool {
 	text, err := os.ReadFile(c.file("cgroup.events"))
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENODEV) {
+	if isRemoved(err) {
 		return false
 	}
 	return !strings.Contains(string(text), "populated 0")
 }
 
-func (c cgroup) children() []cgroup {
-	entries, _ := os.ReadDir(string(c))
-	var all []cgroup
+// isRemoved reports whether an error says that a cgroup does not exist.
+func isRemoved(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENODEV)
+}
+
+// children returns the cgroups directly below c. After an error there may be more.
+func (c cgroup) children() (all []cgroup, err error) {
+	entries, err := os.ReadDir(string(c))
 	for _, e := range entries {
 		if e.IsDir() {
 			all = append(all, c.child(e.Name()))
 		}
 	}
-	return all
+	if isRemoved(err) {
+		return nil, nil
+	}
+	return all, err
 }
 
 // own returns the PIDs in the cgroup itself. A process outside the caller's PID namespace is listed as 0.
-func (c cgroup) own() []int {
-	text, _ := os.ReadFile(c.file("cgroup.procs")) // a threaded cgroup has none: its parent lists them
-	return numbers(strings.Fields(string(text)))
+func (c cgroup) own() ([]int, error) {
+	text, err := os.ReadFile(c.file("cgroup.procs"))
+	if isRemoved(err) || errors.Is(err, syscall.EOPNOTSUPP) { // a threaded cgroup has none: its parent lists them
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return numbers(strings.Fields(string(text))), nil
 }
 
 // pids returns the PIDs in the cgroup and below it.
-func (c cgroup) pids() []int {
-	all := c.own()
-	for _, child := range c.children() {
-		all = append(all, child.pids()...)
+func (c cgroup) pids(missed *gaps) []int {
+	all, err := c.own()
+	missed.note(err)
+	below, err := c.children()
+	missed.note(err)
+	for _, child := range below {
+		all = append(all, child.pids(missed)...)
 	}
 	return all
+}
+
+// members returns the living processes of a populated cgroup.
+func (c cgroup) members(missed *gaps) members {
+	inside := members{}
+	for _, pid := range c.pids(missed) {
+		if s, err := readStat(pid); err == nil && !s.exited {
+			inside[pid] = s
+		} else {
+			missed.note(err)
+			missed.some = true // it may have forked
+		}
+	}
+	missed.some = missed.some || len(inside) == 0
+	return inside
 }
 
 // dissolve moves the processes of the cgroup to its parent, and removes it. It fails while a nested job, or a populated cgroup
@@ -137,9 +175,10 @@ func (c cgroup) pids() []int {
 func (c cgroup) dissolve() error {
 	err := os.Remove(string(c))
 	for try := 0; try < 3 && errors.Is(err, syscall.EBUSY); try++ { // they may fork meanwhile
-		for _, pid := range c.own() {
-			if s, ok := readStat(pid); ok {
-				_ = c.parent().take(s.Process) // if it stays, the removal fails
+		pids, _ := c.own() // if some stay, the removal fails
+		for _, pid := range pids {
+			if s, err := readStat(pid); err == nil {
+				_ = c.parent().take(s.Process)
 			}
 		}
 		c.removeForeign()
@@ -153,7 +192,8 @@ func (c cgroup) dissolve() error {
 
 // removeForeign removes the empty cgroups that the processes of a job have made below c.
 func (c cgroup) removeForeign() {
-	for _, child := range c.children() {
+	below, _ := c.children() // the next attempt finds the others
+	for _, child := range below {
 		if !child.isOurs() {
 			child.removeForeign()
 			_ = os.Remove(string(child))
@@ -164,7 +204,10 @@ func (c cgroup) removeForeign() {
 // remove dissolves the cgroup of a job, and that of its application if this was the last job there.
 func (c cgroup) remove() error {
 	err := c.dissolve()
-	for app := c.parent(); err == nil && app.is(appPrefix) && len(app.children()) == 0; app = app.parent() {
+	for app := c.parent(); err == nil && app.is(appPrefix); app = app.parent() {
+		if below, err := app.children(); err != nil || len(below) > 0 {
+			return err
+		}
 		err = app.dissolve()
 	}
 	return err
@@ -173,7 +216,8 @@ func (c cgroup) remove() error {
 // removeStale removes empty cgroups of jobs below c that are too old for a command that is about to start. They are left when a
 // node daemon loses its run directory.
 func (c cgroup) removeStale() {
-	for _, child := range c.children() {
+	below, _ := c.children() // the next attempt finds the others
+	for _, child := range below {
 		if !child.isOurs() {
 			continue
 		}

@@ -33,13 +33,16 @@ func (r *Registry) Condemn(login string, match func(id string, deadline time.Dur
 	return jobs
 }
 
-// rootFirst returns the keepers.
+// rootFirst returns the keepers. While calls fail, any known member may be one.
 func (j *Job) rootFirst() (keepers []Process) {
 	if j.Root.Alive() {
 		keepers = append(keepers, j.Root)
 	}
-	m, _ := j.survey(nil)
-	for _, k := range j.keepers(m) {
+	_, named, failed := j.examine(nil)
+	if failed != nil {
+		return append(keepers, j.Known...)
+	}
+	for _, k := range named {
 		if k.Process != j.Root {
 			keepers = append(keepers, k.Process)
 		}

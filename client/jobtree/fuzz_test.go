@@ -87,7 +87,11 @@ func checkStatusFile(t *testing.T, path, others string) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	ids, value := numbers(field(path, "Uid")), proctext.Value(text, "Uid")
+	words, err := field(path, "Uid")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ids, value := numbers(words), proctext.Value(text, "Uid")
 	if !strings.Contains("\n"+others, "\nUid:") && (!slices.Equal(ids, []int{7, 8}) || value != "7\t8") {
 		t.Errorf("the IDs are %v and %q", ids, value)
 	}

@@ -5,17 +5,21 @@
 // keep the lock except daemons: processes with another session, no ancestor that keeps the lock, and neither the lock descriptor
 // nor a standard stream of the job.
 //
+// A call that fails is no answer: it ends no job, forgets no member, and does not count as a signal.
+//
 // The node daemon keeps all jobs in a Registry. The client library has a Job of its own for each command, to kill it while the
 // node daemon is away.
 package jobtree
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
+	"errors"
+	"io/fs"
 	"maps"
 	"slices"
 	"strings"
-	"syscall"
 )
 
 // Variable is the environment variable with the IDs of the jobs without a cgroup to which a process belongs.
@@ -50,6 +54,8 @@ type Job struct {
 	Known []Process `json:"known,omitempty"`
 	// Doomed are the members that kept the lock at the last Signal or Doom. The exit of their parent does not turn them into daemons.
 	Doomed []Process `json:"doomed,omitempty"`
+	// AllDoomed: parents may have been ended while calls failed, so a daemon can no longer be told from a child that kept the lock.
+	AllDoomed bool `json:"all_doomed,omitempty"`
 
 	// scanned: /proc has been scanned since Root has exited.
 	scanned bool
@@ -59,7 +65,7 @@ type Job struct {
 func New(owner Process, uid int) *Job {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails
-	s, _ := owner.stat()
+	s, _ := owner.stat()    // the session counts only once setRoot has replaced it
 	return &Job{ID: hex.EncodeToString(id[:]), Owner: owner, UID: uid, Session: s.session}
 }
 
@@ -76,45 +82,66 @@ func (j *Job) Mark(env []string) []string {
 	return append(env, Variable+"="+ids)
 }
 
-// Become records that the owner is about to become the command.
-func (j *Job) Become() {
-	j.noteStrangers(j.Owner.PID)
-	if s, ok := j.Owner.stat(); ok {
-		j.setRoot(s)
+// Become records that the owner is about to become the command. After an error the job must not be used.
+func (j *Job) Become() error {
+	s, err := j.Owner.stat()
+	if err != nil {
+		return err
 	}
+	return errors.Join(j.noteStrangers(j.Owner.PID), j.setRoot(s))
 }
 
-func (j *Job) noteStrangers(parent int) {
-	for _, pid := range children(parent) {
-		if s, ok := readStat(pid); ok {
+func (j *Job) noteStrangers(parent int) error {
+	all, failed := children(parent)
+	for _, pid := range all {
+		s, err := readListed(pid)
+		if err == nil {
 			j.Strangers = append(j.Strangers, s.Process)
 		}
+		failed = cmp.Or(failed, unlessGone(err))
 	}
+	return failed
 }
 
-// Started records that the command is the child of the owner with this PID, in the owner's PID namespace. It returns false
-// if there is none.
-func (j *Job) Started(pid int) bool {
-	s, ok := findChild(j.Owner, pid)
-	if ok {
-		j.setRoot(s)
+// Started records that the command is the child of the owner with this PID, in the owner's PID namespace. It returns ErrNotChild
+// if there is none. After any error Root is unchanged.
+func (j *Job) Started(pid int) error {
+	s, err := findChild(j.Owner, pid)
+	if errors.Is(err, errGone) {
+		return ErrNotChild
 	}
-	return ok
+	if err != nil {
+		return err
+	}
+	return j.setRoot(s)
 }
 
-func (j *Job) setRoot(s stat) {
-	j.Root, j.Session = s.Process, s.session
+func (j *Job) setRoot(s stat) error {
 	for fd := range 3 {
-		if id := StreamID(s.PID, fd); id != "" && !slices.Contains(j.Streams, id) {
-			j.Streams = append(j.Streams, id)
+		if err := j.AddStream(s.PID, fd); err != nil {
+			return err
 		}
 	}
+	j.Root, j.Session = s.Process, s.session
+	return nil
+}
+
+// AddStream adds an open file of a process to Streams, unless it is /dev/null or closed, or the caller may not look.
+func (j *Job) AddStream(pid, fd int) error {
+	id, err := streamID(pid, fd)
+	if id != "" && !slices.Contains(j.Streams, id) {
+		j.Streams = append(j.Streams, id)
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return nil
+	}
+	return err
 }
 
 // RootInSession reports whether the command is alive, and still in the session in which it has started.
 func (j *Job) RootInSession() bool {
-	s, alive := j.Root.stat()
-	return alive && s.session == j.Session
+	s, err := j.Root.stat()
+	return err == nil && s.session == j.Session
 }
 
 func (j *Job) isAlone() bool { return j.Only && j.Root != Process{} }
@@ -138,71 +165,68 @@ func search(q *marked) *marked {
 	return q
 }
 
-// survey returns the members, including those of an answered query, which may be nil. It does not search. complete is false if a
-// process could not be examined: it may be a member, or have left a child.
-func (j *Job) survey(answer *marked) (m members, complete bool) {
-	m, complete = members{}, true
-	seeds := []Process{j.Root}
-	if !j.isAlone() {
-		seeds = slices.Concat(seeds, j.Known, j.Doomed)
-	}
-	for _, p := range seeds {
-		if s, alive := p.stat(); alive {
-			m[p.PID] = s
-		}
-	}
+// survey returns the members, including those of an answered query, which may be nil. It does not search. A member that cannot be
+// examined is left out, but stays in Known.
+func (j *Job) survey(answer *marked) (m members, missed gaps) {
+	m = members{}
 	if j.isAlone() {
-		return m, true
+		m.add([]Process{j.Root}, &missed)
+		return m, missed
 	}
+	unexamined := m.add(slices.Concat([]Process{j.Root}, j.Known, j.Doomed), &missed)
 
 	inside := members{}
 	if c := cgroup(j.Cgroup); c != "" && c.populated() {
-		for _, pid := range c.pids() {
-			if s, ok := readStat(pid); ok && !s.exited {
-				inside[pid] = s
-			} else {
-				complete = false
-			}
-		}
-		complete = complete && len(inside) > 0
+		inside = c.members(&missed)
 		maps.Copy(m, inside)
 	} else if answer != nil {
-		complete = answer.addTo(m)
+		unexamined = append(unexamined, m.add(answer.found, &missed)...)
+		hasLeft := func(p Process) bool { return m[p.PID].Process != p } // it may have forked since
+		missed.some = missed.some || answer.unsure || slices.ContainsFunc(answer.found, hasLeft)
 	}
-	j.addDescendants(m)
+	j.addDescendants(m, &missed)
 
-	j.Known = nil
-	for _, pid := range slices.Sorted(maps.Keys(m)) {
-		if _, in := inside[pid]; !in && pid != j.Root.PID {
-			j.Known = append(j.Known, m[pid].Process)
+	known := unexamined
+	for pid, s := range m {
+		if _, in := inside[pid]; !in {
+			known = append(known, s.Process)
 		}
 	}
-	return m, complete
+	j.Known = byPID(slices.DeleteFunc(known, func(p Process) bool { return p == j.Root }))
+	return m, missed
 }
 
-// addTo adds the processes that were found. It returns false if there may be others.
-func (q *marked) addTo(m members) (complete bool) {
-	complete = !q.unsure
-	for _, p := range q.found {
-		if s, alive := p.stat(); alive {
+// byPID sorts processes, and removes repetitions.
+func byPID(all []Process) []Process {
+	slices.SortFunc(all, func(a, b Process) int { return cmp.Or(a.PID-b.PID, cmp.Compare(a.Started, b.Started)) })
+	return slices.Compact(all)
+}
+
+// add adds the processes that are alive, and returns those that could not be examined.
+func (m members) add(all []Process, missed *gaps) (unexamined []Process) {
+	for _, p := range all {
+		if s, err := p.stat(); err == nil {
 			m[p.PID] = s
-		} else {
-			complete = false // it may have forked since
+		} else if missed.note(err) {
+			unexamined = append(unexamined, p)
 		}
 	}
-	return complete
+	return unexamined
 }
 
 // addDescendants finds members that have no mark, or have left the cgroup, while their parent lives.
-func (j *Job) addDescendants(m members) {
+func (j *Job) addDescendants(m members, missed *gaps) {
 	for queue := slices.Collect(maps.Keys(m)); len(queue) > 0; queue = queue[1:] {
 		parent := m[queue[0]]
-		for _, pid := range children(parent.PID) {
+		all, err := children(parent.PID)
+		missed.note(err)
+		for _, pid := range all {
 			if _, has := m[pid]; has {
 				continue
 			}
-			s, ok := readStat(pid)
-			if ok && !s.exited && s.parent == parent.PID && parent.Alive() && !slices.Contains(j.Strangers, s.Process) {
+			s, err := readChild(parent.Process, pid)
+			missed.note(err)
+			if err == nil && !s.exited && !slices.Contains(j.Strangers, s.Process) {
 				m[pid] = s
 				queue = append(queue, pid)
 			}
@@ -210,22 +234,27 @@ func (j *Job) addDescendants(m members) {
 	}
 }
 
-// isTied reports whether a member keeps the lock regardless of its ancestors.
-func (j *Job) isTied(s stat) bool {
+// isTied reports whether a member keeps the lock regardless of its ancestors. One whose files cannot be examined does.
+func (j *Job) isTied(s stat, missed *gaps) bool {
 	switch {
-	case s.Process == j.Root, s.session == j.Session, s.session == j.Root.PID, slices.Contains(j.Doomed, s.Process):
+	case s.Process == j.Root, s.session == j.Session, s.session == j.Root.PID, j.AllDoomed, slices.Contains(j.Doomed, s.Process):
 		return true
 	case j.Root == Process{}: // any member may be the command
 		return true
 	}
-	has, known := hasOpen(s.PID, func(fd int) bool {
-		return j.Descriptor != "" && strings.HasSuffix(linkOf(s.PID, fd), j.Descriptor) || slices.Contains(j.Streams, StreamID(s.PID, fd))
+	has, err := hasOpen(s.PID, func(fd int) (bool, error) {
+		link, err := linkOf(s.PID, fd)
+		if err != nil || j.Descriptor != "" && strings.HasSuffix(link, j.Descriptor) {
+			return err == nil, err
+		}
+		id, err := streamID(s.PID, fd)
+		return slices.Contains(j.Streams, id), err
 	})
-	return has || !known
+	return missed.note(err) || has
 }
 
 // keepers returns the members that are no daemons, by PID.
-func (j *Job) keepers(m members) []Named {
+func (j *Job) keepers(m members, missed *gaps) []Named {
 	verdict := map[int]bool{}
 	var keeps func(pid int) bool
 	keeps = func(pid int) bool {
@@ -234,7 +263,7 @@ func (j *Job) keepers(m members) []Named {
 			return v
 		}
 		verdict[pid] = false // parents that were read at different times could form a cycle
-		verdict[pid] = keeps(s.parent) || j.isTied(s)
+		verdict[pid] = keeps(s.parent) || j.isTied(s, missed)
 		return verdict[pid]
 	}
 	var all []Named
@@ -247,7 +276,7 @@ func (j *Job) keepers(m members) []Named {
 }
 
 // Keepers returns the processes that keep the lock. done is true if there are none and there will be none. With no keepers it
-// can be false while processes come and go: ask again soon.
+// can be false while processes come and go, or calls fail: ask again soon.
 func (j *Job) Keepers() (keepers []Named, done bool) { return j.findKeepers(search) }
 
 // findKeepers is Keepers with a function in the place of search.
@@ -261,11 +290,11 @@ func (j *Job) findKeepers(search func(*marked) *marked) (keepers []Named, done b
 		if round > 0 || first {
 			answer = search(j.query())
 		}
-		m, complete := j.survey(answer)
-		if keepers = j.keepers(m); len(keepers) > 0 {
+		m, missed := j.survey(answer)
+		if keepers = j.keepers(m, &missed); len(keepers) > 0 {
 			return keepers, false
 		}
-		if !complete {
+		if missed.some {
 			continue
 		}
 		if len(m) == 0 && (j.Cgroup != "" || j.isAlone() || round > 0) {
@@ -284,35 +313,9 @@ func (j *Job) findKeepers(search func(*marked) *marked) (keepers []Named, done b
 // Follow notes the descendants of the members, so that they stay known when their parents exit.
 func (j *Job) Follow() { j.survey(nil) }
 
-// Doom records the keepers in Doomed, before something else than Signal ends the command.
-func (j *Job) Doom() { j.Signal(0) }
-
-// Signal sends a signal to the processes that keep the lock, as far as the caller may. Unless the whole cgroup can be killed,
-// a child that is forked at that moment is missed: repeat SIGKILL until Keepers is done. Doomed has the processes afterwards.
-func (j *Job) Signal(s syscall.Signal) {
-	q := j.query()
-	if q != nil && s == syscall.SIGKILL {
-		j.signal(s, nil) // the known ones need not wait
-	}
-	j.signal(s, search(q))
-}
-
-// signal is Signal for the members of a survey.
-func (j *Job) signal(s syscall.Signal, answer *marked) {
-	m, _ := j.survey(answer)
-	keepers := j.keepers(m)
-	j.Doomed = nil
-	for _, p := range keepers {
-		j.Doomed = append(j.Doomed, p.Process)
-	}
-	if s == 0 {
-		return
-	}
-	for _, p := range keepers {
-		p.Signal(s)
-	}
-	// Last, since it waits for the kernel's lock on all cgroups.
-	if s == syscall.SIGKILL && j.Cgroup != "" && !j.isAlone() && len(keepers) == len(m) {
-		_ = cgroup(j.Cgroup).write("cgroup.kill", "1") // needs Linux 5.14, and the right to write
+// Doom records the keepers in Doomed, before something else than Signal ends the command. If it cannot, it sets AllDoomed.
+func (j *Job) Doom() {
+	if j.Signal(0) != nil {
+		j.AllDoomed = true
 	}
 }

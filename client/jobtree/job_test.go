@@ -266,7 +266,7 @@ func TestBecome_EarlierChildrenAreNoMembers(t *testing.T) {
 	r.process("before")
 	shell, _ := readStat(cmd.Process.Pid)
 	j := New(shell.Process, os.Geteuid())
-	j.Become()
+	must(t, j.Become())
 	must(t, input.Close())
 	after := r.process("after")
 	got, _ := j.Keepers()
@@ -324,7 +324,7 @@ func TestKeepers_EachTieSuffices(t *testing.T) {
 		"command not told": {Job{Session: -2}, 0, 2},
 	} {
 		member.parent = x.parent
-		if got := x.job.keepers(members{root.PID: root, member.PID: member}); len(got) != x.count {
+		if got := x.job.keepers(members{root.PID: root, member.PID: member}, &gaps{}); len(got) != x.count {
 			t.Errorf("%s: keepers %v, want %d", name, got, x.count)
 		}
 	}

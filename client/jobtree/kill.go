@@ -25,13 +25,13 @@ const (
 // Kill kills the processes that keep the lock, and waits until they have exited.
 func (j *Job) Kill() error {
 	for began := time.Now(); ; time.Sleep(killPause) {
-		j.Signal(syscall.SIGKILL)
+		failed := j.Signal(syscall.SIGKILL)
 		keepers, done := j.Keepers()
 		if done {
 			return nil
 		}
 		if time.Since(began) > killLimit {
-			return fmt.Errorf("processes of a job survive SIGKILL: %v", keepers)
+			return errors.Join(fmt.Errorf("processes of a job survive SIGKILL: %v", keepers), failed)
 		}
 	}
 }
@@ -45,8 +45,11 @@ func KillAll(dir string) error {
 	for _, f := range files {
 		var r record
 		// A file that was being written has no ID, or not the one of its name.
-		if data, unread := smallfile.Read(filepath.Join(dir, f.Name()), smallfile.Text); unread == nil && json.Unmarshal(data, &r) == nil && r.ID == f.Name() {
+		data, unread := smallfile.Read(filepath.Join(dir, f.Name()), smallfile.Text)
+		if unread == nil && json.Unmarshal(data, &r) == nil && r.ID == f.Name() {
 			err = errors.Join(err, r.Kill())
+		} else if IsTransient(unread) {
+			err = errors.Join(err, unread)
 		}
 	}
 	return err

@@ -1,40 +1,55 @@
 package jobtree
 
 import (
+	"cmp"
 	"errors"
-	"os"
 	"slices"
 )
 
 // AdoptParent makes the owner's parent the command of the job. The children that the parent has already are not members, except the
 // owner. The error says why that process must not be killed on the owner's behalf.
 func (j *Job) AdoptParent() error {
-	owner, ownerAlive := j.Owner.stat()
-	parent, found := readStat(owner.parent)
-	switch {
-	case !ownerAlive, !found, parent.exited:
+	owner, ownerErr := j.Owner.stat()
+	parent, parentErr := readStat(owner.parent)
+	if err := cmp.Or(ownerErr, parentErr); errors.Is(err, errGone) || parent.exited {
 		return errors.New("the parent process has exited")
-	case !mayKill(j.UID, parent.PID):
+	} else if err != nil {
+		return err
+	}
+	isOwn, userErr := mayKill(j.UID, parent.PID)
+	isNear, placeErr := areNeighbours(owner.PID, parent.PID)
+	switch err := cmp.Or(userErr, placeErr); {
+	case err != nil:
+		return err
+	case !isOwn:
 		return errors.New("the parent process belongs to another user")
-	case parent.PID == 1, !areNeighbours(owner.PID, parent.PID):
+	case parent.PID == 1, !isNear:
 		// An orphan's parent is a service manager or a container's runtime, which has not asked for a lock.
 		return errors.New("the parent process is init, or is in another cgroup or PID namespace")
 	}
 	j.OfParent = true
-	j.noteStrangers(parent.PID)
+	if err := j.noteStrangers(parent.PID); err != nil {
+		return err
+	}
 	j.Strangers = slices.DeleteFunc(j.Strangers, func(p Process) bool { return p == j.Owner })
-	j.setRoot(parent)
-	return nil
+	return j.setRoot(parent)
 }
 
 // areNeighbours reports whether a process shares its cgroups and its PID namespace with its parent.
-func areNeighbours(child, parent int) bool {
+func areNeighbours(child, parent int) (bool, error) {
+	var failed error
 	cgroups := func(pid int) string {
-		text, _ := os.ReadFile(procPath(pid, "cgroup")) // a kernel may have none
-		return string(text)
+		text, err := readProc(pid, "cgroup")
+		failed = cmp.Or(failed, unlessGone(err)) // a kernel may have none
+		return text
 	}
-	depth := func(pid int) int { return len(field(procPath(pid, "status"), "NSpid")) }
-	return cgroups(child) == cgroups(parent) && depth(child) == depth(parent)
+	depth := func(pid int) int {
+		pids, err := namespacePIDs(pid)
+		failed = cmp.Or(failed, err)
+		return len(pids)
+	}
+	are := cgroups(child) == cgroups(parent) && depth(child) == depth(parent)
+	return are, failed
 }
 
 // HasParent reports whether a session has a job of AdoptParent.

@@ -1,6 +1,7 @@
 package jobtree
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -41,13 +42,26 @@ type stat struct {
 
 func procPath(pid int, file string) string { return "/proc/" + strconv.Itoa(pid) + "/" + file }
 
-// readStat returns false if there is no such process.
-func readStat(pid int) (stat, bool) {
-	text, err := os.ReadFile(procPath(pid, "stat"))
-	if err != nil {
-		return stat{}, false
+// readProc reads a file of a process.
+func readProc(pid int, file string) (string, error) {
+	text, err := os.ReadFile(procPath(pid, file))
+	return string(text), orGone(err)
+}
+
+// readStat returns errGone if there is no such process, not even a zombie.
+func readStat(pid int) (stat, error) {
+	text, err := readProc(pid, "stat")
+	if errors.Is(err, errGone) {
+		return stat{}, confirmGone(pid)
 	}
-	return parseStat(pid, string(text))
+	if err != nil {
+		return stat{}, err
+	}
+	s, ok := parseStat(pid, text)
+	if !ok {
+		return stat{}, fmt.Errorf("%s is incomplete", procPath(pid, "stat"))
+	}
+	return s, nil
 }
 
 func parseStat(pid int, text string) (stat, bool) {
@@ -66,23 +80,29 @@ func parseStat(pid int, text string) (stat, bool) {
 	return s, true
 }
 
-// marks returns the job IDs in the environment of a process. known is false if an exec may have hidden some: the environment then
-// reads as empty or cut short.
+// marks returns the job IDs in the environment of a process. known is false after a failed call, and if an exec may have hidden
+// some: the environment then reads as empty or cut short.
 func (s stat) marks() (ids []string, known bool) {
-	env, err := os.ReadFile(procPath(s.PID, "environ"))
+	env, err := readProc(s.PID, "environ")
 	if len(env) == 0 { // without address space randomisation, nothing else shows an exec between open and read
-		env, err = os.ReadFile(procPath(s.PID, "environ"))
+		env, err = readProc(s.PID, "environ")
 	}
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, true
 	}
-	for entry := range strings.SplitSeq(string(env), "\x00") {
+	for entry := range strings.SplitSeq(env, "\x00") {
 		if value, is := strings.CutPrefix(entry, Variable+"="); is {
 			ids = append(ids, strings.Split(value, ":")...)
 		}
 	}
-	after, alive := s.stat()
-	return ids, !alive || !showsAddresses() || !s.loading && after.stack == s.stack
+	if unlessGone(err) != nil {
+		return ids, false
+	}
+	after, err := s.stat()
+	if err != nil {
+		return ids, errors.Is(err, errGone)
+	}
+	return ids, !showsAddresses() || !s.loading && after.stack == s.stack
 }
 
 // showsAddresses is false under gVisor, where every process seems to be loading.
@@ -91,37 +111,49 @@ var showsAddresses = sync.OnceValue(func() bool {
 	return !self.loading
 })
 
-// Self returns the calling process. It fails without a /proc of the caller's PID namespace.
+// Self returns the calling process. It fails without a /proc of the caller's PID namespace; see also IsTransient.
 func Self() (Process, error) {
-	link, _ := os.Readlink("/proc/self")
-	s, ok := readStat(os.Getpid())
-	if !ok || link != strconv.Itoa(os.Getpid()) {
+	link, linkErr := os.Readlink("/proc/self")
+	s, err := readStat(os.Getpid())
+	if err := errors.Join(linkErr, err); IsTransient(err) {
+		return Process{}, err
+	}
+	if err != nil || link != strconv.Itoa(os.Getpid()) {
 		return Process{}, errors.New("/proc does not show this process")
 	}
 	return s.Process, nil
 }
 
-func (p Process) stat() (stat, bool) {
-	s, ok := readStat(p.PID)
-	return s, ok && s.Process == p && !s.exited
+// stat returns errGone if the process has exited.
+func (p Process) stat() (stat, error) {
+	s, err := readStat(p.PID)
+	if err == nil && (s.Process != p || s.exited) {
+		err = errGone
+	}
+	return s, err
 }
 
-// Alive reports whether the process has not exited. A stopped or frozen one is alive.
+// Alive is false only if the kernel says that the process has exited. A stopped or frozen one is alive, and so is one that cannot
+// be examined.
 func (p Process) Alive() bool {
-	_, alive := p.stat()
-	return alive
+	_, err := p.stat()
+	return !errors.Is(err, errGone)
 }
 
-// Signal sends a signal, unless the process has exited or the caller may not.
-func (p Process) Signal(s syscall.Signal) {
+// Signal sends a signal, unless the process has exited. After an error it has not been sent.
+func (p Process) Signal(s syscall.Signal) error {
 	handle, err := os.FindProcess(p.PID) // a pidfd, so that the PID is not reused after the check
 	if err != nil {
-		return
+		return err
 	}
-	if p.Alive() {
-		_ = handle.Signal(s)
+	defer func() { _ = handle.Release() }() // it fails only for a handle that is released
+	if _, err := p.stat(); err != nil {
+		return unlessGone(err)
 	}
-	_ = handle.Release()
+	if err := handle.Signal(s); !errors.Is(err, os.ErrProcessDone) {
+		return err
+	}
+	return nil
 }
 
 // numbers returns the numbers among words.
@@ -139,11 +171,11 @@ func numbers(words []string) []int {
 func listNumbers(dir string) ([]int, error) {
 	f, err := os.Open(dir)
 	if err != nil {
-		return nil, err
+		return nil, orGone(err)
 	}
 	defer f.Close()
 	names, err := f.Readdirnames(-1)
-	return numbers(names), err
+	return numbers(names), orGone(err)
 }
 
 // listsChildren is false on kernels without CONFIG_PROC_CHILDREN.
@@ -152,92 +184,155 @@ var listsChildren = sync.OnceValue(func() bool {
 	return err == nil
 })
 
-// children returns the PIDs of the children of a process.
-func children(pid int) []int {
+// children returns the PIDs of the children of a process, none if it has exited. After an error there may be more.
+func children(pid int) (all []int, failed error) {
 	if !listsChildren() {
-		all, _ := listNumbers("/proc")
-		return slices.DeleteFunc(all, func(other int) bool {
-			s, ok := readStat(other)
-			return !ok || s.parent != pid
+		all, failed = listNumbers("/proc")
+		all = slices.DeleteFunc(all, func(other int) bool {
+			s, err := readListed(other)
+			failed = cmp.Or(failed, unlessGone(err))
+			return err != nil || s.parent != pid
 		})
+		return all, failed
 	}
-	var all []int
-	threads, _ := listNumbers(procPath(pid, "task")) // none if it has exited
+	threads, err := listNumbers(procPath(pid, "task"))
+	failed = unlessGone(err)
 	for _, thread := range threads {
-		text, _ := os.ReadFile(procPath(pid, fmt.Sprintf("task/%d/children", thread)))
-		all = append(all, numbers(strings.Fields(string(text)))...)
+		text, err := readProc(pid, fmt.Sprintf("task/%d/children", thread))
+		all, failed = append(all, numbers(strings.Fields(text))...), cmp.Or(failed, unlessGone(err))
 	}
-	return all
+	return all, failed
 }
 
-// field returns the words after a key in a file such as /proc/PID/status.
-func field(path, key string) []string {
-	text, _ := os.ReadFile(path)
+// readListed is readStat for a search of all processes, which passes over those that the mount option hidepid closes to the caller.
+func readListed(pid int) (stat, error) {
+	s, err := readStat(pid)
+	if errors.Is(err, fs.ErrPermission) {
+		err = errGone
+	}
+	return s, err
+}
+
+// field returns the words after a key in a file such as /proc/PID/status, nil if it has no such key.
+func field(path, key string) ([]string, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, orGone(err)
+	}
 	for line := range strings.Lines(string(text)) {
 		if value, ok := strings.CutPrefix(line, key+":"); ok {
-			return strings.Fields(value)
+			return strings.Fields(value), nil
 		}
 	}
-	return nil
+	return nil, nil
 }
 
-// mayKill reports whether a user could send signals to a process.
-func mayKill(uid, pid int) bool {
+// mayKill reports whether a user could send signals to a process. It is false for one that has exited, unless the user is root.
+func mayKill(uid, pid int) (bool, error) {
 	if uid == 0 {
-		return true
+		return true, nil
 	}
 	const realID, savedID = 0, 2
-	ids := numbers(field(procPath(pid, "status"), "Uid"))
-	return len(ids) > savedID && (ids[realID] == uid || ids[savedID] == uid)
+	words, err := field(procPath(pid, "status"), "Uid")
+	ids := numbers(words)
+	return len(ids) > savedID && (ids[realID] == uid || ids[savedID] == uid), unlessGone(err)
 }
 
-// findChild returns the child of parent, perhaps a zombie, that has a PID in the parent's PID namespace.
-func findChild(parent Process, pid int) (stat, bool) {
-	depth := max(len(field(procPath(parent.PID, "status"), "NSpid"))-1, 0)
-	if depth > 0 {
-		all := children(parent.PID)
-		i := slices.IndexFunc(all, func(child int) bool {
-			pids := numbers(field(procPath(child, "status"), "NSpid"))
-			return len(pids) > depth && pids[depth] == pid
-		})
-		if i < 0 {
-			return stat{}, false
-		}
-		pid = all[i]
+// namespacePIDs returns the PIDs of a process, from the caller's PID namespace down to its own.
+func namespacePIDs(pid int) ([]int, error) {
+	words, err := field(procPath(pid, "status"), "NSpid")
+	return numbers(words), err
+}
+
+// findChild returns the child of parent, perhaps a zombie, that has a PID in the parent's PID namespace. The error is errGone if
+// there is none.
+func findChild(parent Process, pid int) (stat, error) {
+	levels, err := namespacePIDs(parent.PID)
+	if err == nil && len(levels) > 1 {
+		pid, err = translateChild(parent.PID, len(levels)-1, pid)
 	}
-	s, ok := readStat(pid)
-	return s, ok && s.parent == parent.PID && parent.Alive()
+	if err != nil {
+		return stat{}, err
+	}
+	return readChild(parent, pid)
+}
+
+// readChild is readStat with errGone for a process that is no child of parent.
+func readChild(parent Process, pid int) (stat, error) {
+	s, err := readStat(pid)
+	if err != nil {
+		return stat{}, err
+	}
+	if s.parent != parent.PID {
+		return stat{}, errGone
+	}
+	_, err = parent.stat() // its PID may have been reused
+	return s, err
+}
+
+// translateChild returns the caller's PID for the child that has a PID in a namespace so many levels below.
+func translateChild(parent, depth, pid int) (int, error) {
+	all, failed := children(parent)
+	for _, child := range all {
+		pids, err := namespacePIDs(child)
+		if len(pids) > depth && pids[depth] == pid {
+			return child, nil
+		}
+		failed = cmp.Or(failed, unlessGone(err))
+	}
+	return 0, cmp.Or(failed, errGone)
 }
 
 // deletedSuffix follows the name of an open file that was deleted.
 const deletedSuffix = " (deleted)"
 
 // linkOf returns the name of an open file, "" if there is none.
-func linkOf(pid, fd int) string {
-	link, _ := os.Readlink(procPath(pid, "fd/"+strconv.Itoa(fd)))
-	return strings.TrimSuffix(link, deletedSuffix)
+func linkOf(pid, fd int) (string, error) {
+	link, err := os.Readlink(procPath(pid, "fd/"+strconv.Itoa(fd)))
+	return strings.TrimSuffix(link, deletedSuffix), unlessNameless(err)
 }
 
-// StreamID identifies an open file of a process; it is "" for /dev/null and for a closed one. It does not call stat, which on
-// a cluster file system could wait for the node daemon. So the null device is known by its name, which for a process in a chroot
-// has that directory in front.
+// unlessNameless returns nil for the errors with which readlink says that a descriptor is closed, or has no name to show.
+func unlessNameless(err error) error {
+	if errors.Is(err, syscall.ENAMETOOLONG) {
+		return nil
+	}
+	return unlessGone(orGone(err))
+}
+
+// StreamID identifies an open file of a process; it is "" for /dev/null, for a closed one, and after a failed call.
 func StreamID(pid, fd int) string {
-	link := linkOf(pid, fd)
-	if link == "" || strings.HasSuffix(link, os.DevNull) {
-		return ""
-	}
-	info := procPath(pid, "fdinfo/"+strconv.Itoa(fd))
-	if inode := field(info, "ino"); inode != nil { // since Linux 5.14; unlike the name, it survives a log rotation
-		return strings.Join(append(field(info, "mnt_id"), inode...), ":")
-	}
-	return link
+	id, _ := streamID(pid, fd)
+	return id
 }
 
-// hasOpen reports whether a process has a file open for which is returns true. known is false if the caller may not look.
-func hasOpen(pid int, is func(fd int) bool) (has, known bool) {
-	fds, err := listNumbers(procPath(pid, "fd"))
-	if len(fds) > 0 { // root without CAP_SYS_PTRACE may list them, but not read them
-		_, err = os.Readlink(procPath(pid, "fd/"+strconv.Itoa(fds[0])))
+// streamID does not call stat, which on a cluster file system could wait for the node daemon. So the null device is known by its
+// name, which for a process in a chroot has that directory in front.
+func streamID(pid, fd int) (string, error) {
+	link, err := linkOf(pid, fd)
+	if link == "" || strings.HasSuffix(link, os.DevNull) {
+		return "", err
 	}
-	return slices.ContainsFunc(fds, is), !errors.Is(err, fs.ErrPermission)
+	info, err := readProc(pid, "fdinfo/"+strconv.Itoa(fd))
+	if err != nil && !errors.Is(err, errGone) {
+		return "", err
+	}
+	if inode := proctext.Value(info, "ino"); inode != "" { // since Linux 5.14; unlike the name, it survives a log rotation
+		return proctext.Value(info, "mnt_id") + ":" + inode, nil
+	}
+	return link, nil
+}
+
+// hasOpen reports whether a process has a file open for which is returns true. After an error it may have one.
+func hasOpen(pid int, is func(fd int) (bool, error)) (bool, error) {
+	fds, err := listNumbers(procPath(pid, "fd"))
+	if err != nil {
+		return false, unlessGone(err)
+	}
+	for _, fd := range fds {
+		if has, err := is(fd); has || err != nil {
+			return has, err
+		}
+	}
+	return false, nil
 }

@@ -42,8 +42,8 @@ func TestFindChild_OnlyOfThatParent(t *testing.T) {
 		t.Fatal(err)
 	}
 	for parent, want := range map[Process]bool{self: true, child: false, {self.PID, self.Started - 1}: false} {
-		if _, found := findChild(parent, child.PID); found != want {
-			t.Errorf("child of %v: %v, want %v", parent, found, want)
+		if _, err := findChild(parent, child.PID); (err == nil) != want {
+			t.Errorf("child of %v: %v, want %v", parent, err, want)
 		}
 	}
 }

@@ -122,6 +122,9 @@ func Open(dir string, log *slog.Logger) (*Registry, error) {
 		if f.Type().IsRegular() {
 			data, err = smallfile.Read(filepath.Join(dir, f.Name()), smallfile.Text)
 		}
+		if IsTransient(err) {
+			return nil, err
+		}
 		if err != nil { // one file must not leave all other jobs unsupervised
 			log.Error("record of a job cannot be read", "file", filepath.Join(dir, f.Name()), "err", err)
 			continue
@@ -230,14 +233,17 @@ func (r *Registry) Add(j *Job, logins []string, deadline time.Duration, noCgroup
 		return "", ErrTooMany
 	}
 	e := &entry{record: record{Job: *j, Logins: logins, Deadline: deadline}, added: time.Now()}
+	var err error
 	if j.OfParent {
 		noCgroup = ""
 	} else if noCgroup == "" && !j.isAlone() {
-		if err := r.place(e); err != nil {
-			noCgroup = err.Error()
+		if err = r.place(e); err != nil && !IsTransient(err) {
+			noCgroup, err = err.Error(), nil
 		}
 	}
-	err := r.save(e)
+	if err == nil {
+		err = r.save(e)
+	}
 	e.over = err != nil
 	r.insert(e)
 	if last, now := r.warned.Load(), time.Now(); err == nil && noCgroup != "" && (last == nil || now.Sub(*last) > time.Hour) {
@@ -292,8 +298,8 @@ func (r *Registry) Started(id string, owner Process, pid int) error {
 		return err
 	}
 	r.with(e, func() {
-		if e.Root == (Process{}) && !e.Started(pid) {
-			err = ErrNotChild
+		if e.Root == (Process{}) {
+			err = e.Started(pid)
 		}
 	})
 	return err
@@ -315,8 +321,8 @@ func (r *Registry) Drop(id string, owner Process) error {
 // Doom is Job.Doom for a job of owner.
 func (r *Registry) Doom(id string, owner Process) error {
 	e, err := r.owned(id, owner)
-	if err == nil {
-		r.signalAll(e, 0)
+	if err == nil && r.signalAll(e, 0) != nil {
+		r.with(e, func() { e.AllDoomed = true })
 	}
 	return err
 }
@@ -325,17 +331,18 @@ func (r *Registry) Doom(id string, owner Process) error {
 func (r *Registry) Kill(id string, owner Process) error {
 	e, err := r.owned(id, owner)
 	if err == nil {
-		r.signalAll(e, syscall.SIGKILL)
+		_ = r.signalAll(e, syscall.SIGKILL) // tend repeats it
 	}
 	return err
 }
 
 // signalAll signals the known keepers of a job, and then those that a search finds.
-func (r *Registry) signalAll(e *entry, s syscall.Signal) {
-	r.signal(e, s)
+func (r *Registry) signalAll(e *entry, s syscall.Signal) error {
+	_, err := r.signal(e, s)
 	if r.search([]*entry{e}) {
-		r.signal(e, s)
+		_, err = r.signal(e, s)
 	}
+	return err
 }
 
 // Search makes the processes known that only their environment connects with the jobs of some sessions. It searches /proc once,
@@ -366,34 +373,44 @@ func (r *Registry) search(jobs []*entry) bool {
 	return len(queries) > 0
 }
 
-func (r *Registry) signal(e *entry, s syscall.Signal) []Process {
+func (r *Registry) signal(e *entry, s syscall.Signal) ([]Process, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.over {
-		return nil
+		return nil, nil
 	}
 	e.Killed = e.Killed || s == syscall.SIGKILL
-	e.signal(s, nil)
+	err := e.signal(s, nil)
 	if !e.Killed { // else the next job need not wait for the file: tend saves it, if the job lives that long
 		_ = r.save(e) // as in with
 	}
-	return slices.Clone(e.Doomed)
+	return slices.Clone(e.Doomed), err
 }
 
 // Signal sends a signal to the known keepers of all jobs of a session, and returns them. It does not search; see Search. SIGKILL
 // continues until no keeper is left.
 func (r *Registry) Signal(login string, s syscall.Signal) (got []Process) {
 	for _, e := range r.of(login) {
-		got = append(got, r.signal(e, s)...)
+		keepers, _ := r.signal(e, s) // tend repeats SIGKILL
+		got = append(got, keepers...)
 	}
 	return got
+}
+
+// DoomAll is Signal with 0, for a caller that sends a signal by itself. After an error it must not, but try again.
+func (r *Registry) DoomAll(login string) (doomed []Process, failed error) {
+	for _, e := range r.of(login) {
+		keepers, err := r.signal(e, 0)
+		doomed, failed = append(doomed, keepers...), errors.Join(failed, err)
+	}
+	return doomed, failed
 }
 
 // KillOverdue is Signal with SIGKILL for the jobs of a session whose deadline a silence has reached. It reports whether there are any.
 func (r *Registry) KillOverdue(login string, silence time.Duration) (some bool) {
 	for _, e := range r.of(login) {
 		if e.isOverdue(silence) {
-			r.signal(e, syscall.SIGKILL)
+			_, _ = r.signal(e, syscall.SIGKILL) // tend repeats it
 			some = true
 		}
 	}
@@ -460,7 +477,7 @@ func (e *entry) look() []Named {
 	keepers, done := e.findKeepers(e.search)
 	e.keepers, e.over = keepers, e.over || done
 	if e.Killed && !e.over {
-		e.signal(syscall.SIGKILL, nil)
+		_ = e.signal(syscall.SIGKILL, nil) // the next look repeats it
 	}
 	return e.keepers
 }
@@ -549,7 +566,7 @@ func (r *Registry) tend(e *entry, withCgroups bool) {
 	switch {
 	case e.over:
 	case starting && e.Killed:
-		e.signal(syscall.SIGKILL, e.search(e.query()))
+		_ = e.signal(syscall.SIGKILL, e.search(e.query())) // the next call repeats it
 	case e.Killed || !starting && !e.Root.Alive():
 		e.look()
 	case time.Now().After(e.restUntil):

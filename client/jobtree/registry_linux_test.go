@@ -130,9 +130,9 @@ func TestSignal_SparesAJobThatWasDroppedMeanwhile(t *testing.T) {
 	r := newFallbackRig(t)
 	j, _ := r.start("exec " + sleeper("p"))
 	p, e := r.process("p"), r.of("s")[0]
-	before := r.signal(e, 0)
+	before, _ := r.signal(e, 0)
 	must(t, r.Drop(j.ID, r.self))
-	if after := r.signal(e, 0); !slices.Equal(before, []Process{p}) || len(after) > 0 {
+	if after, _ := r.signal(e, 0); !slices.Equal(before, []Process{p}) || len(after) > 0 {
 		t.Errorf("signalled before the drop: %v, after it: %v", before, after)
 	}
 }

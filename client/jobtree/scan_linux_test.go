@@ -57,7 +57,7 @@ func TestEachProcess_FindsThoseThatStartMeanwhile(t *testing.T) {
 func TestEachProcess_RepeatsAFailureForSomeRounds(t *testing.T) {
 	for failures, want := range map[int]int{rounds - 1: 0, rounds: 1} {
 		tries := 0
-		undone := eachProcess(func(s stat) bool {
+		undone, _ := eachProcess(func(s stat) bool {
 			if s.PID == os.Getpid() {
 				tries++
 			}

@@ -2,6 +2,8 @@ package jobtree
 
 import (
 	"cmp"
+	"errors"
+	"io/fs"
 	"math"
 	"os"
 	"slices"
@@ -64,21 +66,25 @@ func (s *sharedSearch[Query]) answer(queries ...Query) {
 }
 
 // eachProcess calls examine for the living processes, the youngest first. It lists them again until none is new, since a process may
-// fork and exit meanwhile. A process for which examine returns false comes again, and is returned if it never succeeds.
-func eachProcess(examine func(stat) (done bool)) (undone []stat) {
+// fork and exit meanwhile. A process for which examine returns false comes again, and is returned if it never succeeds. After an
+// error any process may have been left out.
+func eachProcess(examine func(stat) (done bool)) (undone []stat, failed error) {
 	seen := map[int]bool{}
 	for round, again := 0, true; again && round < rounds; round++ {
-		again, undone = false, nil
 		var found []stat
-		all, _ := listNumbers("/proc")
+		var all []int
+		all, failed = listNumbers("/proc")
+		again, undone = failed != nil, nil
 		for _, pid := range all {
 			if seen[pid] {
 				continue
 			}
-			seen[pid], again = true, true
-			if s, ok := readStat(pid); ok && !s.exited {
+			s, err := readListed(pid)
+			if err == nil && !s.exited {
 				found = append(found, s)
 			}
+			err = unlessGone(err)
+			seen[pid], again, failed = err == nil, true, cmp.Or(failed, err)
 		}
 		slices.SortFunc(found, func(a, b stat) int { return cmp.Compare(b.Started, a.Started) })
 		for _, s := range found {
@@ -87,7 +93,7 @@ func eachProcess(examine func(stat) (done bool)) (undone []stat) {
 			}
 		}
 	}
-	return undone
+	return undone, failed
 }
 
 // marked is a query for the processes that have the ID of a job in their environment.
@@ -98,11 +104,19 @@ type marked struct {
 	since uint64
 
 	found []Process
-	// unsure: the environment of such a process could not be read.
+	// unsure: such a process may have been overlooked.
 	unsure bool
 }
 
-func (q *marked) covers(s stat) bool { return s.Started >= q.since && mayKill(q.uid, s.PID) }
+// covers reports whether the query is for a process. If that is not known, the answer becomes unsure.
+func (q *marked) covers(s stat) bool {
+	if s.Started < q.since {
+		return false
+	}
+	may, err := mayKill(q.uid, s.PID)
+	q.unsure = q.unsure || err != nil
+	return may
+}
 
 // note adds a process with these marks, if the query is for it.
 func (q *marked) note(s stat, ids []string) {
@@ -117,7 +131,7 @@ func searchMarks(queries []*marked, marks func(stat) (ids []string, known bool))
 	for _, q := range queries {
 		byID[q.id], since = append(byID[q.id], q), min(since, q.since)
 	}
-	unreadable := eachProcess(func(s stat) bool {
+	unreadable, err := eachProcess(func(s stat) bool {
 		if s.Started < since {
 			return true
 		}
@@ -129,6 +143,9 @@ func searchMarks(queries []*marked, marks func(stat) (ids []string, known bool))
 		}
 		return known
 	})
+	for _, q := range queries {
+		q.unsure = q.unsure || err != nil
+	}
 	for _, s := range unreadable {
 		for _, q := range queries {
 			if q.covers(s) || !s.Alive() { // one that has exited no longer shows its user, and may have forked
@@ -146,6 +163,8 @@ type Descriptor struct {
 	Since  uint64
 	// Found is called with each holder as soon as it is found, perhaps by another goroutine. The search waits for it.
 	Found func(Named)
+	// Failed, unless nil, is called at the end of a search that may have overlooked a holder because a call has failed.
+	Failed func()
 }
 
 // FindHolders is Holders for any number of descriptors, in one search. The youngest holders are found first.
@@ -156,7 +175,7 @@ func FindHolders(descriptors []Descriptor) { holderSearch.answer(descriptors...)
 // service that accepts descriptors can be made to hold this one.
 func Holders(suffix string, uid int, since uint64) []Named {
 	var found []Named
-	FindHolders([]Descriptor{{suffix, uid, since, func(holder Named) { found = append(found, holder) }}})
+	FindHolders([]Descriptor{{Suffix: suffix, UID: uid, Since: since, Found: func(holder Named) { found = append(found, holder) }}})
 	slices.SortFunc(found, func(a, b Named) int { return a.PID - b.PID })
 	return found
 }
@@ -173,38 +192,57 @@ func searchHolders(descriptors []Descriptor) {
 		byKey[key(d.Suffix)] = append(byKey[key(d.Suffix)], &descriptors[i])
 	}
 
-	eachProcess(func(s stat) bool {
+	undone, err := eachProcess(func(s stat) bool {
 		if s.PID == os.Getpid() {
 			return true
 		}
+		paths, failed := openFiles(s.PID)
 		held := map[*Descriptor]bool{}
-		for _, path := range openFiles(s.PID) {
+		for _, path := range paths {
 			for _, d := range byKey[key(path)] {
 				held[d] = held[d] || strings.HasSuffix(path, d.Suffix)
 			}
 		}
 		for d, has := range held {
-			if has && (s.Started >= d.Since || mayKill(d.UID, s.PID)) {
+			if has && s.Started < d.Since {
+				var err error
+				held[d], err = mayKill(d.UID, s.PID)
+				failed = cmp.Or(failed, err)
+			}
+		}
+		if failed != nil && !errors.Is(failed, fs.ErrPermission) {
+			return false
+		}
+		for d, has := range held {
+			if has {
 				d.Found(s.Named)
 			}
 		}
 		return true
 	})
+	for _, d := range descriptors {
+		if d.Failed != nil && (err != nil || len(undone) > 0) {
+			d.Failed()
+		}
+	}
 }
 
 // openFiles returns linkOf for all descriptors of a process. It saves the kernel the lookup of their directory.
-func openFiles(pid int) (paths []string) {
+func openFiles(pid int) (paths []string, failed error) {
 	dir, err := os.Open(procPath(pid, "fd"))
 	if err != nil {
-		return nil
+		return nil, unlessGone(orGone(err))
 	}
 	defer dir.Close()
-	names, _ := dir.Readdirnames(-1) // the process may exit meanwhile
+	names, err := dir.Readdirnames(-1)
+	failed = unlessGone(orGone(err))
 	fd, link := int(dir.Fd()), make([]byte, unix.PathMax)
 	for _, name := range names {
-		if size, err := unix.Readlinkat(fd, name, link); err == nil {
+		size, err := unix.Readlinkat(fd, name, link)
+		if err == nil {
 			paths = append(paths, strings.TrimSuffix(string(link[:size]), deletedSuffix))
 		}
+		failed = cmp.Or(failed, unlessNameless(err))
 	}
-	return paths
+	return paths, failed
 }

@@ -123,8 +123,8 @@ func TestFindHolders_OfSeveralDescriptorsInOneSearch(t *testing.T) {
 func TestSurvey_IsIncompleteIfAFoundProcessHasExited(t *testing.T) {
 	child, _ := startHolder(t)
 	for found, want := range map[Process]bool{child: true, {child.PID, child.Started - 1}: false} {
-		if _, complete := (&Job{}).survey(&marked{found: []Process{found}}); complete != want {
-			t.Errorf("%v: complete: %v", found, complete)
+		if _, missed := (&Job{}).survey(&marked{found: []Process{found}}); missed.some == want {
+			t.Errorf("%v: missed: %+v", found, missed)
 		}
 	}
 }

@@ -111,6 +111,9 @@ func (c *command) Err() error {
 func (c *command) prepare() error {
 	cmd, l := c.cmd, c.jobs.lock
 	self, err := jobtree.Self()
+	if jobtree.IsTransient(err) {
+		return l.Wrap("start a command under lock", err)
+	}
 	if untracked := err != nil || !l.Held(); untracked && c.jobs.timeLeftMs() != 0 {
 		return l.Wrap("start a command under lock", gulmerr.New(gulmerr.ErrInvalid, "a maximum run time needs the lock, and a /proc that shows this process"))
 	}
@@ -121,8 +124,11 @@ func (c *command) prepare() error {
 		c.inheritAnyway()
 		return nil
 	}
-	tree := c.jobs.newTree(self, cmd)
-	if err := c.register(tree); err != nil {
+	tree, err := c.jobs.newTree(self, cmd)
+	if err == nil {
+		err = c.register(tree)
+	}
+	if err != nil {
 		return l.Wrap("start a command under lock", err)
 	}
 	if c.id == "" {
@@ -194,6 +200,9 @@ func (c *command) register(tree *jobtree.Job) error {
 		}
 		c.jobs.drop(c.Context, c.id)
 		c.id, req.NoCgroup = "", err.Error()
+		if jobtree.IsTransient(err) {
+			return err
+		}
 	}
 }
 
@@ -206,7 +215,10 @@ func (c *command) started() {
 	if c.cgroup != nil {
 		_ = c.cgroup.Close()
 	}
-	c.tree.Started(c.cmd.Process.Pid)
+	// Without its root the command would count as one that has exited. If the context ends first, the whole job is killed.
+	for jobtree.IsTransient(c.tree.Started(c.cmd.Process.Pid)) && c.Context.Err() == nil {
+		time.Sleep(jobPeriod)
+	}
 	c.root = c.tree.Root
 	if c.id != "" {
 		ctx, cancel := context.WithTimeout(c.Context, briefTimeout)
@@ -237,8 +249,10 @@ func (c *command) askToEnd(ctx context.Context, call func(gulmv1.LocalServiceCli
 
 // cancel is the default of exec.Cmd.Cancel.
 func (c *command) cancel() error {
-	if !c.isLeft() {
-		c.kill()
+	if !c.isLeft() && !c.kill() {
+		c.mu.Lock()
+		c.tree.Doom() // reap repeats the kill, when the command is no longer the parent of anything
+		c.mu.Unlock()
 	}
 	return c.cmd.Process.Kill()
 }
@@ -283,7 +297,9 @@ func (c *command) reap(grace time.Duration) {
 	for c.root.Alive() {
 		time.Sleep(jobPeriod)
 	}
-	c.kill()
+	for !c.kill() {
+		time.Sleep(jobPeriod)
+	}
 	close(c.reaped)
 	if c.id != "" {
 		c.askKill(killPatience)
@@ -291,20 +307,19 @@ func (c *command) reap(grace time.Duration) {
 	}
 }
 
-// kill kills the processes of the job. It does not wait for their exit.
-func (c *command) kill() {
+// kill kills the processes of the job. It does not wait for their exit. It returns false if it is to be repeated.
+func (c *command) kill() bool {
 	asked := c.id != "" && c.askKill(killAnswer)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.tree == nil || asked && len(c.tree.Doomed) == 0 { // the node daemon may have missed doom
-		return
+	if c.tree == nil || asked && len(c.tree.Doomed) == 0 && !c.tree.AllDoomed { // the node daemon may have missed doom
+		return true
 	}
 	if !asked {
 		c.announceAlone()
 	}
-	for range 2 { // for children that were forked meanwhile
-		c.tree.Signal(syscall.SIGKILL)
-	}
+	_ = c.tree.Signal(syscall.SIGKILL) // repeated, also for children that were forked meanwhile
+	return c.tree.Signal(syscall.SIGKILL) == nil
 }
 
 // askKill reports whether the node daemon kills the job, or has found it over.

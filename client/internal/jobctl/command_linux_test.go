@@ -139,7 +139,10 @@ func TestJobs_OnlyADoubtStopsACommand(t *testing.T) {
 func TestJobs_OwnViewHasTheTerms(t *testing.T) {
 	s := &Session{LoginID: []byte("login")}
 	_, j := Begin(t.Context(), s, &fakeLock{}, Terms{Only: true})
-	tree := j.newTree(jobtree.Process{}, &exec.Cmd{})
+	tree, err := j.newTree(jobtree.Process{}, &exec.Cmd{})
+	if err != nil {
+		t.Fatal(err)
+	}
 	checktest.Equal(t, "only the command", tree.Only, true)
 	checktest.Equal(t, "descriptor", tree.Descriptor, "/"+hex.EncodeToString(s.LoginID))
 }

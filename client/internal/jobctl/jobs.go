@@ -92,17 +92,17 @@ func (j *Jobs) isDoubt(cause error) bool {
 }
 
 // newTree returns this process's view of the job of a command.
-func (j *Jobs) newTree(self jobtree.Process, cmd *exec.Cmd) *jobtree.Job {
+func (j *Jobs) newTree(self jobtree.Process, cmd *exec.Cmd) (*jobtree.Job, error) {
 	tree := jobtree.New(self, os.Geteuid())
 	tree.Only, tree.Descriptor = j.Only, "/"+hex.EncodeToString(j.session.LoginID)
+	var failed error
 	for _, stream := range []any{cmd.Stdin, cmd.Stdout, cmd.Stderr} { // the command may exit before anyone has seen them
 		f, _ := stream.(*os.File)
 		if raw, err := f.SyscallConn(); err == nil {
-			_ = raw.Control(func(fd uintptr) { tree.Streams = append(tree.Streams, jobtree.StreamID(self.PID, int(fd))) })
+			_ = raw.Control(func(fd uintptr) { failed = errors.Join(failed, tree.AddStream(self.PID, int(fd))) })
 		}
 	}
-	tree.Streams = slices.DeleteFunc(tree.Streams, func(id string) bool { return id == "" })
-	return tree
+	return tree, failed
 }
 
 // ask makes a call to the node daemon, and repeats it while the daemon is away. It needs neither a master nor the session.

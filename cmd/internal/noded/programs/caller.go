@@ -77,7 +77,15 @@ func forOwner(ctx context.Context, do func(owner jobtree.Process) error) error {
 		return gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
 	if err := do(c.InJob()); err != nil {
-		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
+		return jobError(err)
 	}
 	return nil
+}
+
+// jobError lets a caller repeat its call if the job could not be examined.
+func jobError(err error) error {
+	if jobtree.IsTransient(err) {
+		return gulmerr.New(gulmerr.ErrUnavailable, "the node daemon cannot examine the job: %v", err)
+	}
+	return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 }

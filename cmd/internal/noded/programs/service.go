@@ -56,7 +56,7 @@ func (s Service) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*gulmv1
 	}
 	j, err := newJob(r, req)
 	if err != nil {
-		return nil, gulmerr.New(gulmerr.ErrInvalid, "%v", err)
+		return nil, jobError(err)
 	}
 	lease := newLeaseDeadlines(time.Duration(req.GetLeaseMs())*time.Millisecond, p.servers.Expiry())
 	deadline := cmp.Or(lease.Kill, p.leaseOf(r).Kill) // the lease of an application ends all its jobs
@@ -87,7 +87,7 @@ func newJob(r *Record, req *gulmv1.AddJobRequest) (*jobtree.Job, error) {
 	}
 	j.Only = req.GetCommandOnly()
 	if req.GetExec() {
-		j.Become()
+		return j, j.Become()
 	}
 	return j, nil
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/runcmd"
@@ -105,30 +104,45 @@ func TestCoprocess_HoldsUntilItsCallerReleases(t *testing.T) {
 	f.noneFenced()
 }
 
-func TestCoprocess_KilledCallerReleasesAlthoughAChildHasThePipe(t *testing.T) {
+func TestCoprocess_ChildKeepsTheLockOfADeadCaller(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")
-	c := f.lockedCaller()
-	c.do("exec 7>/proc/$$/fd/${C[1]}; echo copied", "copied") // bash would close a duplicate in its children
-	c.startChild()
-	f.wantTaken(t, "n2")
-	c.Signal(syscall.SIGKILL)
-	f.awaitFree()
+	const sharePipe = "exec 7>/proc/$$/fd/${C[1]}" // bash would close a duplicate in its children
+	for _, death := range []struct{ before, line string }{
+		{":", "kill -KILL $$"}, {":", "kill -TERM $$"}, {":", "exit"}, {sharePipe, "kill -KILL $$"},
+	} {
+		c := f.lockedCaller()
+		c.do(death.before+"; echo prepared", "prepared")
+		child := c.startChild()
+		c.do("sleep 0.5; echo noticed", "noticed") // the node daemon may have to poll for it
+		c.say(t, death.line)
+		f.eventually("the exit of the coprocess", func() bool { return !procstat.Running(c.tool) })
+		f.wantTaken(t, "n2")
+		f.Must(syscall.Kill(child, syscall.SIGKILL))
+		f.Must(syscall.Kill(c.older, syscall.SIGKILL))
+		f.awaitFree()
+	}
 }
 
-func TestCoprocess_KilledWrapperReleasesNothing(t *testing.T) {
+func TestCoprocess_LivingCallerReleasesBesideItsChildren(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")
-	const wrapped = `cat | sh -c 'echo wrapper $$; gulm_tool run --coprocess --lock job; :'`
-	c, wrapper := f.start("caller", []string{f.socket("n1")}, "sh", "-c", wrapped), 0
-	t.Cleanup(func() { _ = c.stdin.Close() })
-	line, _ := c.reads(t, "wrapper")
-	_, err := fmt.Sscanf(line, "wrapper %d", &wrapper)
-	f.Must(err)
-	c.reads(t, "locked ")
-	f.Must(syscall.Kill(wrapper, syscall.SIGKILL))
-	c.silent(t, time.Second)
-	f.wantTaken(t, "n2")
-	f.Must(c.stdin.Close())
-	f.awaitFree()
+	for _, release := range []string{"release", `in=${C[1]}; exec {in}>&-; wait $tool; echo released $?`} {
+		c := f.lockedCaller()
+		c.startChild()
+		c.do(release, "released 0")
+		f.awaitFree()
+	}
+}
+
+func TestCoprocess_RefusesAWrapper(t *testing.T) {
+	f := newFarm(t, 1, "n1", "n2")
+	const coprocess = "gulm_tool run --coprocess --lock job"
+	for _, wrapped := range []string{"sh -c '" + coprocess + "; exit $?'", "timeout 1h " + coprocess} {
+		c := f.start("caller", []string{f.socket("n1")}, "sh", "-c", "exec "+wrapped)
+		if status := c.ends(t); status != runcmd.ExitFailed || !strings.Contains(said(c), "looks like a wrapper") {
+			t.Errorf("%s: exit status %d: %s", wrapped, status, c.Log)
+		}
+	}
+	f.start("caller", []string{f.socket("n1")}, "sh", "-c", "exec "+coprocess).reads(t, "locked ")
 }
 
 func TestCoprocess_KilledToolLeavesTheLockToTheCaller(t *testing.T) {
@@ -161,7 +175,7 @@ func TestCoprocess_ClosedPipes(t *testing.T) {
 	f.awaitFree()
 
 	// The caller never learns of this grant, so no hold remains.
-	const deaf = `gulm_tool run --coprocess --lock job --min-hold 1h >/dev/full; echo status $?`
+	const deaf = `exec 7<&0 </dev/null; gulm_tool run --coprocess --lock job --min-hold 1h <&7 >/dev/full & wait $!; echo status $?`
 	f.start("deaf", []string{f.socket("n1")}, "sh", "-c", deaf).reads(t, "status 125")
 	f.awaitFree()
 }

@@ -8,15 +8,13 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"strings"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/escape"
-	"lock_gulmd/proto/timing"
 )
 
 // The requests of "gulm_tool run --coprocess". deploy/docs/scripts.md documents the protocol, which is stable.
@@ -25,15 +23,20 @@ const (
 	requestRelease = "release"
 )
 
+// closeGrace is how long a caller must outlive the end of the input for that to count as a release. A shell that exits closes its
+// pipes itself.
+const closeGrace = 250 * time.Millisecond
+
 // Why a coprocess stops waiting for its lock, or releases it.
 var (
 	errInputEnded   = errors.New("standard input has ended before the lock was granted")
+	errReleased     = errors.New("the caller has sent release before the lock was granted")
 	errCallerExited = errors.New("the calling process has exited")
 )
 
 // coprocess holds a lock for its caller, the parent process.
 type coprocess struct {
-	caller int
+	caller caller
 	out    io.Writer
 	// granted is closed when the caller has been told of the lock, which is set before.
 	granted chan struct{}
@@ -60,20 +63,19 @@ func (j *job) runCoprocess(ctx context.Context, env *tool.Env, mode client.Mode,
 // serve takes the lock, and holds it until the caller is done. Its goroutines can block in a pipe, so they end only with the process.
 func (j *job) serve(ctx context.Context, mode client.Mode, in io.Reader, out io.Writer) error {
 	signal.Ignore(syscall.SIGPIPE)
-	c := &coprocess{caller: os.Getppid(), out: out, granted: make(chan struct{})}
+	c := &coprocess{caller: caller(os.Getppid()), out: out, granted: make(chan struct{})}
+	if c.caller.isWrapper() { // the node daemon would track and kill it in place of the program that does the work
+		return usage("--coprocess shares its standard input with its parent %s[%d], which looks like a wrapper: "+
+			"start gulm_tool directly from the program that does the work, with a pipe (in a shell, use exec)", escape.Line(c.caller.name()), c.caller)
+	}
 	wanted, end := context.WithCancelCause(ctx)
 	defer end(nil)
+	go func() { end(c.answerRequests(in)) }()
 	go func() {
-		c.answerRequests(in)
-		end(errInputEnded)
-	}()
-	// A parent that only passes its own input on is a wrapper, such as sh -c. Ctrl-C ends it while the real caller still cleans up.
-	if jobtree.StreamID(c.caller, 0) != jobtree.StreamID(os.Getpid(), 0) {
-		go func() {
-			c.awaitCallerExit(wanted)
+		if c.caller.awaitExit(wanted) { // a child of the caller may have inherited the pipe
 			end(errCallerExited)
-		}()
-	}
+		}
+	}()
 
 	return client.RunLocked(wanted, j.lock, func(ctx context.Context) error {
 		c.lock = client.LockFrom(ctx)
@@ -83,22 +85,30 @@ func (j *job) serve(ctx context.Context, mode client.Mode, in io.Reader, out io.
 		}
 		close(c.granted)
 		<-wanted.Done() // not ctx: a doubt releases nothing
+		if !c.isRelease(ctx, context.Cause(wanted)) {
+			// A return would log out. Without that, the node daemon keeps the lock until the caller's children have exited.
+			os.Exit(ExitFailed)
+		}
 		if err := c.unanswered.Load(); err != nil {
 			return *err
 		}
 		return nil
-	}, j.options(mode, c.callerName())...)
+	}, j.options(mode, c.caller.name()+" coprocess")...)
 }
 
-// callerName returns the name under which gulm_tool locks shows the holder.
-func (c *coprocess) callerName() string {
-	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", c.caller)) // only for display
-	return strings.TrimSpace(string(name)) + " coprocess"
+// isRelease reports whether a living caller has given the lock up. why has ended the requests.
+func (c *coprocess) isRelease(ctx context.Context, why error) bool {
+	if errors.Is(why, errInputEnded) {
+		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeGrace)
+		defer cancel()
+		c.caller.awaitExit(grace)
+	}
+	return c.caller.isLiving()
 }
 
-// answerRequests returns when the caller releases the lock. Neither an overlong line nor a closed output ends it, since the
-// caller may still be at work.
-func (c *coprocess) answerRequests(in io.Reader) {
+// answerRequests returns why no more requests come. Neither an overlong line nor a closed output ends it, since the caller may
+// still be at work.
+func (c *coprocess) answerRequests(in io.Reader) error {
 	lines := bufio.NewReader(in)
 	for {
 		line, cut, err := lines.ReadLine()
@@ -106,8 +116,11 @@ func (c *coprocess) answerRequests(in io.Reader) {
 		for cut && err == nil {
 			_, cut, err = lines.ReadLine()
 		}
-		if err != nil || request == requestRelease {
-			return
+		if err != nil {
+			return errInputEnded
+		}
+		if request == requestRelease {
+			return errReleased
 		}
 		<-c.granted
 		if err := c.say(Answer(c.lock, request)); err != nil {
@@ -116,26 +129,17 @@ func (c *coprocess) answerRequests(in io.Reader) {
 	}
 }
 
-// awaitCallerExit is needed because a child of the caller may have inherited the pipe.
-func (c *coprocess) awaitCallerExit(ctx context.Context) {
-	for os.Getppid() == c.caller {
-		if !timing.Sleep(ctx, parentPeriod) {
-			return
-		}
-	}
-}
-
 // begin hands the lock to the caller.
 func (c *coprocess) begin(ctx context.Context) error {
 	// A terminal or a service manager sends these to the caller too, which may clean up under the lock.
 	signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
-	if os.Getppid() != c.caller {
+	if c.caller.hasExited() {
 		return errCallerExited
 	}
 	if err := client.HoldForParent(ctx); err != nil {
 		return err
 	}
-	if os.Getppid() != c.caller { // the node daemon may have seen another parent
+	if c.caller.hasExited() { // the node daemon may have seen another parent
 		return errCallerExited
 	}
 	return c.say(fmt.Sprintf("locked %d %d", c.lock.Token(), max(client.SlotFrom(ctx), 1)))

@@ -58,10 +58,10 @@ func TestCoprocess_RejectsWhatNeedsACommand(t *testing.T) {
 
 func TestCoprocess_BeginsOnlyForATrackedCaller(t *testing.T) {
 	defer signal.Reset()
-	for caller, want := range map[int]error{-1: errCallerExited, os.Getppid(): client.ErrInvalid} {
+	for parent, want := range map[caller]error{-1: errCallerExited, caller(os.Getppid()): client.ErrInvalid} {
 		var out strings.Builder
-		if err := (&coprocess{caller: caller, out: &out}).begin(t.Context()); !errors.Is(err, want) || out.Len() > 0 {
-			t.Errorf("caller %d: %v, %q", caller, err, &out)
+		if err := (&coprocess{caller: parent, out: &out}).begin(t.Context()); !errors.Is(err, want) || out.Len() > 0 {
+			t.Errorf("caller %d: %v, %q", parent, err, &out)
 		}
 	}
 }
@@ -69,11 +69,11 @@ func TestCoprocess_BeginsOnlyForATrackedCaller(t *testing.T) {
 func TestCoprocess_AnswersOnlyAfterTheGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
-		c := &coprocess{caller: os.Getppid(), out: &out, granted: make(chan struct{})}
-		go c.answerRequests(strings.NewReader("hello\n"))
+		c := &coprocess{caller: caller(os.Getppid()), out: &out, granted: make(chan struct{})}
+		go func() { _ = c.answerRequests(strings.NewReader("hello\n")) }()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		c.awaitCallerExit(ctx)
+		c.caller.awaitExit(ctx)
 		if ctx.Err() == nil || out.Len() > 0 {
 			t.Errorf("with a live caller and no lock: %v, %q", ctx.Err(), &out)
 		}

@@ -71,9 +71,10 @@ lock. Such a run raises no alert by waiting.
 
 With --coprocess there is no command: the lock belongs to the calling process, which gulm_noded
 treats as the job. Once it has the lock, this tool prints "locked TOKEN SLOT". It answers each input
-line "check" with "valid" or "invalid REASON". It releases the lock at the line "release", at the
-end of its input, or when the caller exits. It then exits with 0 if the lock was still valid, and
-otherwise with 125. Examples are in /usr/share/doc/gulm-tools/examples.
+line "check" with "valid" or "invalid REASON". It releases the lock at the line "release", or at
+the end of its input, and exits with 0 if the lock was still valid, and otherwise with 125. If the
+caller exits first, the lock stays until its children have exited, as for any job. Examples are in
+/usr/share/doc/gulm-tools/examples.
 
 Equivalents of the options of flock(1):
   flock -n          --wait 0

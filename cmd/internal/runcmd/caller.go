@@ -1,0 +1,66 @@
+package runcmd
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client/jobtree"
+	"lock_gulmd/proto/proctext"
+	"lock_gulmd/proto/timing"
+)
+
+// exitPeriod is how often a coprocess looks whether its caller has exited.
+const exitPeriod = 50 * time.Millisecond
+
+// caller is the PID of the process that has started a coprocess.
+type caller int
+
+// name returns the name that ps shows.
+func (c caller) name() string {
+	name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", c)) // only for display
+	return strings.TrimSpace(string(name))
+}
+
+// isWrapper reports whether the process only passes its own input on, as sh -c, sudo and timeout do. A terminal is no program's pipe.
+func (c caller) isWrapper() bool {
+	input := jobtree.StreamID(os.Getpid(), 0)
+	_, noTerminal := unix.IoctlGetWinsize(0, unix.TIOCGWINSZ)
+	return input != "" && input == jobtree.StreamID(int(c), 0) && noTerminal != nil
+}
+
+func (c caller) hasExited() bool { return os.Getppid() != int(c) }
+
+// awaitExit reports whether the process exits before ctx ends.
+func (c caller) awaitExit(ctx context.Context) bool {
+	for !c.hasExited() {
+		if !timing.Sleep(ctx, exitPeriod) {
+			return c.hasExited()
+		}
+	}
+	return true
+}
+
+// isLiving reports whether the process is known to continue. The kernel closes the pipes of a dying process before its children get
+// another parent, and other files can delay that for any time.
+func (c caller) isLiving() bool {
+	const flagsField, exitingFlag = 9, 0x4                              // PF_EXITING in proc_pid_stat(5)
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", c)) // the pattern is valid
+	continues := slices.ContainsFunc(threads, func(path string) bool {
+		text, err := os.ReadFile(path)
+		fields := proctext.StatFields(string(text))
+		if err != nil || len(fields) <= flagsField {
+			return false
+		}
+		flags, err := strconv.ParseUint(fields[flagsField], 10, 64)
+		return err == nil && flags&exitingFlag == 0
+	})
+	return continues && !c.hasExited()
+}

@@ -13,7 +13,6 @@ import (
 // weakAgents are agents whose success depends on something that neither they nor the
 // servers can see, with the remedy.
 var weakAgents = map[string]struct{ text, cure string }{
-	"fence_dummy": {"switches nothing: it is for tests", "use the agent that fits the device"},
 	"fence_kubevirt": {
 		"counts a machine as off when its instance object is gone, although it may still run on an unreachable host",
 		"never force-delete an instance or its pod before its host is fenced",

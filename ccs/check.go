@@ -39,7 +39,6 @@ func (l *loader) crossCheck() {
 	}
 
 	l.adviseOnDevices()
-	l.adviseOnOutlets()
 	for _, file := range l.readable {
 		if line, ok := l.plainSecrets[file]; ok {
 			l.warn(file, line, "all users of this machine can read the passwords in this file",
@@ -174,7 +173,6 @@ func (l *loader) checkMethod(n *Node, m Method, used map[string]bool) {
 
 	stops := false // a step stops the node
 	whole := true  // all steps are known and act
-	reboots := 0
 	for _, use := range m.Uses {
 		d, ok := l.cfg.Device(use.Device)
 		if !ok {
@@ -203,17 +201,10 @@ func (l *loader) checkMethod(n *Node, m Method, used map[string]bool) {
 		if !onActions[action] && kind != fence.KindAsk {
 			stops = true
 		}
-		if (kind == fence.KindPower || kind == fence.KindHypervisor) && (action == "reboot" || action == "") {
-			reboots++
-		}
 	}
 
 	if !stops && whole && len(m.Uses) > 0 {
 		l.fault(NodesFile, m.line, where+" has no step that stops the node", "add a device with off or reboot")
-	}
-	if reboots > 1 {
-		l.warn(NodesFile, m.line, where+" reboots several devices: they are all switched off, then checked, then switched on, so that a node with two power supplies loses power",
-			"to make that explicit, write off for each of them, then on for each of them")
 	}
 	if l.usesWatchdog(m) && m.Name != n.Methods[len(n.Methods)-1].Name {
 		l.warn(NodesFile, m.line, where+" waits for the node's own watchdog, but is not its last method", "put it last: it is the slowest, and the weakest proof")
@@ -243,8 +234,6 @@ func (l *loader) checkPlans() {
 				l.fault(NodesFile, n.Methods[j].line, text, "change the method or its devices")
 			}
 		}
-		for _, f := range l.cfg.proofFaults(n, plan) {
-			l.warn(f.File, f.Line, f.Text, f.Cure)
-		}
+		l.warnings = append(l.warnings, l.cfg.proofFaults(n, nil)...)
 	}
 }

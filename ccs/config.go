@@ -33,9 +33,8 @@ type Config struct {
 	warnings  []Fault
 	agreed    *agreement
 	source    *Source
-	// shared are also in warnings. sharedWith has another node for each step that they concern.
-	shared     []Fault
-	sharedWith map[nodeStep]string
+	// shared are the warnings about shared outlets.
+	shared []Fault
 	// nodeAt and deviceAt find nodes and devices by name.
 	nodeAt, deviceAt map[string]int
 }
@@ -156,6 +155,8 @@ type Use struct {
 	Params []Param
 
 	line int
+	// sharedWith is another node that has one of its outlets, empty if there is none.
+	sharedWith string
 }
 
 // Device is a fence device: an agent and what it needs to know.

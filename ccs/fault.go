@@ -27,6 +27,8 @@ type Fault struct {
 	Text string
 	// Cure is the remedy, empty if Text implies it.
 	Cure string
+
+	defect defectID
 }
 
 // String formats the fault as "file:line: text; cure" on one line.

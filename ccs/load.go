@@ -154,6 +154,7 @@ func (l *loader) build(texts map[string][]byte) (*Config, error) {
 		l.crossCheck()
 	}
 	if whole && len(l.faults) == 0 {
+		l.findSharedOutlets()
 		l.checkPlans()
 		l.checkWatchdogs()
 	}

@@ -24,6 +24,36 @@ func TestSharedOutlets_spellings(t *testing.T) {
 		{apc + `port = 4`, `agent = "fence_apc_snmp" ipaddr = "PDU.example." snmp_version = "2c" port = 4`, true},
 		{`agent = "fence_site" port = 4`, `agent = "/usr/sbin/fence_site" port = 4`, true},
 		{ipmi + `lanplus = 1`, `agent = "fence_redfish" ip = "2001:DB8:0::1"`, true},
+		{apc + `port = "web"`, apc + `PLUG = " Web"`, true},
+		{apc + `port = 4`, `agent = "fence_apc" ip = "pdu" port = 4 switch = 1 power_wait = 2`, true},
+		{`agent = "fence_site" port = 4`, `agent = "/opt/site/fence_site" port = 4`, true},
+		{`agent = "/opt/fence_aws" plug = "i-1"`, `agent = "/usr/sbin/fence_aws.py" plug = "i-1"`, true},
+		{ipmi + `port = 1`, ipmi + `port = 2`, true},
+		{ipmi, `agent = "fence_ipmilan" ip = "2001:db8::2" plug = "2001:db8::1" port_as_ip = 1`, true},
+		{`agent = "fence_alom" ip = "sc"`, `agent = "fence_alom" ip = "sc"`, true},
+		{`agent = "fence_drac5" ip = "sc"`, `agent = "fence_drac5" ip = "sc"`, true},
+		{`agent = "fence_pve" ip = "h" plug = 100 nodename = "x"`, `agent = "fence_pve" ip = "h" plug = 100 pve_node = "y"`, true},
+		{`agent = "fence_openstack" uuid = "AB-1"`, `agent = "fence_openstack" plug = "ab-1"`, true},
+		{`agent = "fence_xvm" domain = "vm"`, `agent = "fence_xvm" port = "vm"`, true},
+		{`agent = "fence_sbd" devices = "/x,/y" plug = "a"`, `agent = "fence_sbd" devices = "/y, /x" plug = "a"`, true},
+		{`agent = "fence_scsi" key = "0a1"`, `agent = "fence_scsi" key = "A1" plug = "b"`, true},
+		{`agent = "fence_site" port = "b"`, `agent = "fence_site"`, true},
+		{`agent = "fence_site"`, `agent = "fence_site"`, false},
+		{`agent = "fence_site" ip = "h"`, `agent = "fence_site" ip = "h"`, false},
+		{`agent = "/opt/a/fence_site" port = 4`, `agent = "/opt/b/fence_site" port = 4`, false},
+		{`agent = "fence_site" url = "https://u:p@h1/" port = 4`, `agent = "fence_site" url = "https://u:p@h2/" port = 4`, false},
+		{`agent = "fence_xvm"`, `agent = "fence_xvm"`, false},
+		{`agent = "fence_virsh" ip = "h" plug = "a"`, `agent = "fence_virsh" ip = "h" plug = "b"`, false},
+		{`agent = "fence_sbd" devices = "/x"`, `agent = "fence_sbd" devices = "/x"`, false},
+		{`agent = "fence_scsi" devices = "/x"`, `agent = "fence_scsi" devices = "/x"`, false},
+		{`agent = "fence_scsi" key = 1`, `agent = "fence_scsi" key = 10`, false},
+		{`agent = "fence_manual" port = 1`, `agent = "fence_manual" port = 1`, false},
+		{`agent = "fence_kdump" port = 7410`, `agent = "fence_kdump" port = 7410`, false},
+		{`agent = "fence_drac5" ip = "cmc" plug = 1`, `agent = "fence_drac5" ip = "cmc" plug = 2`, false},
+		{`agent = "fence_ilo4" ip = "bmc.a.example"`, `agent = "fence_ilo4" ip = "bmc.b.example"`, false},
+		{`agent = "fence_ilo4" ip = "192.0.2.7"`, `agent = "fence_ilo4" ip = "192.0.2.8"`, false},
+		{ipmi + `target = "0x82"`, ipmi + `target = "0x84"`, false},
+		{apc + `port = "4,"`, apc + `port = "5,"`, false},
 		{apc + `port = 4`, apc + `port = 5`, false},
 		{apc + `port = 4`, apc + `port = "2:4"`, false},
 		{apc + `port = 4`, `agent = "fence_apc" ip = "pdu2.example" port = 4`, false},
@@ -42,9 +72,9 @@ func TestSharedOutlets_spellings(t *testing.T) {
 		}
 		for node, other := range map[string]string{"a": "b", "b": "a"} {
 			plan, _ := config.FencePlan(node)
-			got := config.SharesOutlet(node, plan.Methods[0].Steps[0].Outlet())
-			if (got == other) != c.shared || (len(config.SharedOutlets()) == 1) != c.shared {
-				t.Errorf("%+v: %s shares with %q: %v", c, node, got, config.SharedOutlets())
+			got, rejected := plan.Methods[0].Steps[0].SharedWith, config.Admit(t.Context(), nil, nil)
+			if (got == other) != c.shared || (rejected != nil) != c.shared {
+				t.Errorf("%+v: %s shares with %q: %v", c, node, got, rejected)
 			}
 		}
 	}

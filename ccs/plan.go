@@ -48,6 +48,7 @@ func (c *Config) step(n *Node, use Use) fence.Step {
 	params := mergeParams(use, d)
 	timeout := stepTimeout(use, d)
 	step := fence.Step{Device: d.Name, Agent: d.Agent, AccessOnly: d.proves == wordAccess, Declared: declaredKinds[d.proves], Timeout: timeout + waits(params)}
+	step.SharedWith = use.sharedWith
 	step.Unstated = !d.provesSet && !fence.Classified(d.Agent)
 	for _, p := range params {
 		step.Params = append(step.Params, fence.Param{Key: p.Key, Value: p.text(), Secret: p.Hidden})
@@ -121,9 +122,7 @@ func (c *Config) RehearsalPlan(node string) (fence.Plan, bool) {
 	if c.Lock.FenceCommand == "" {
 		return plan, ok
 	}
-	plain := *c
-	plain.Lock.FenceCommand = ""
-	methods, _ := plain.FencePlan(node)
+	methods := c.methodsPlan(node)
 	for _, m := range methods.Prerequisites().Methods {
 		m.Steps = slices.DeleteFunc(m.Steps, func(s fence.Step) bool { return !methods.NeedsAnswer(s.Outlet()) })
 		if len(m.Steps) > 0 {
@@ -131,4 +130,12 @@ func (c *Config) RehearsalPlan(node string) (fence.Plan, bool) {
 		}
 	}
 	return plan, ok
+}
+
+// methodsPlan returns the methods that nodes.ccs has for a node, also under fence_command.
+func (c *Config) methodsPlan(node string) fence.Plan {
+	plain := *c
+	plain.Lock.FenceCommand = ""
+	plan, _ := plain.FencePlan(node)
+	return plan
 }

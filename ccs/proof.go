@@ -78,56 +78,67 @@ func mayDeclare(agent string, kind fence.Kind) bool {
 	}
 }
 
-// MethodsWithoutReboot returns the names of the methods in a node's plan that do not reboot it, if the cluster has
-// several lock servers.
-func (c *Config) MethodsWithoutReboot(plan fence.Plan) (names []string) {
+// lacksReboot reports whether a method does not reboot its node, although the cluster has several lock servers.
+func (c *Config) lacksReboot(m fence.Method) bool {
 	// fence_process stands in for a power switch in tests, which start the process again themselves.
 	standsIn := func(s fence.Step) bool {
 		d, ok := c.Device(s.Device)
 		return ok && agentName(d.Agent) == processAgent && !d.provesSet
 	}
-	for _, m := range plan.Methods {
-		if len(c.Lock.Servers) > 1 && !m.Reboots() && !slices.ContainsFunc(m.Steps, standsIn) {
-			names = append(names, m.Name)
-		}
-	}
-	return names
+	return len(c.Lock.Servers) > 1 && !m.Reboots() && !slices.ContainsFunc(m.Steps, standsIn)
 }
 
 const cureReboot = "clusters with several lock servers need methods that do: use a device that switches the power, with the action reboot"
 
-// IsMethodWithoutReboot reports whether this is the warning about one of MethodsWithoutReboot.
-func (f Fault) IsMethodWithoutReboot() bool { return f.Cure == cureReboot }
-
-// proofFaults returns warnings about methods of a node that do not reboot it, and about steps that are not
-// run as they are written.
-func (c *Config) proofFaults(n *Node, plan fence.Plan) (faults []Fault) {
-	if c.Lock.FenceCommand != "" {
-		return nil
+// proofFaults returns warnings about the defects of a node's methods, except for shared outlets, and about steps that are not
+// run as they are written. agents may be nil.
+func (c *Config) proofFaults(n *Node, agents fence.Refiner) (faults []Fault) {
+	plan := c.methodsPlan(n.Name)
+	if agents != nil {
+		plan = agents.Refine(plan)
 	}
-	warn := func(line int, text, cure string) {
-		faults = append(faults, Fault{File: NodesFile, Line: line, Text: text, Cure: cure})
-	}
-	without := c.MethodsWithoutReboot(plan)
 	for i, m := range plan.Methods {
-		where := fmt.Sprintf("the method %q of node %q", m.Name, n.Name)
-		if slices.Contains(without, m.Name) {
-			warn(n.Methods[i].line, where+" does not reboot the node", cureReboot)
+		faults = append(faults, c.methodFaults(n, n.Methods[i], m)...)
+	}
+	if c.Lock.FenceCommand == "" {
+		return faults
+	}
+	// The command may run the methods by fence_node, but it decides itself about the power-on.
+	faults = slices.DeleteFunc(faults, func(f Fault) bool { return f.Defect() != PretendingAgent })
+	if (fence.Step{Agent: c.Lock.FenceCommand, Command: true}).Pretends() {
+		faults = append(faults, Fault{
+			File: ClusterFile, Text: commandKey + " only pretends to fence", Cure: "remove it, or name a script that fences", defect: defectID{kind: PretendingAgent},
+		})
+	}
+	return faults
+}
+
+// methodFaults is proofFaults for one method, as it is written and as it is run.
+func (c *Config) methodFaults(n *Node, written Method, m fence.Method) (faults []Fault) {
+	where := fmt.Sprintf("the method %q of node %q", m.Name, n.Name)
+	warn := func(kind Defect, subject string, line int, text, cure string) {
+		faults = append(faults, Fault{File: NodesFile, Line: line, Text: where + text, Cure: cure, defect: defectID{kind, n.Name, subject}})
+	}
+	if c.lacksReboot(m) {
+		warn(NoReboot, m.Name, written.line, " does not reboot the node", cureReboot)
+	}
+	steps := m.Steps
+	for _, use := range written.Uses {
+		s := steps[0]
+		steps = steps[len(c.step(n, use).PerPlug()):]
+		d, _ := c.Device(use.Device)
+		if s.Pretends() {
+			warn(PretendingAgent, m.Name+"/"+d.Name, use.line, fmt.Sprintf(" uses device %q, whose agent %s only pretends to fence", d.Name, agentName(d.Agent)),
+				"use the agent that fits the device, or fence_manual")
 		}
-		steps := m.Steps
-		for _, use := range n.Methods[i].Uses {
-			s := steps[0]
-			steps = steps[len(c.step(n, use).PerPlug()):]
-			d, _ := c.Device(use.Device)
-			if flaw, remedy := s.Flaw(); flaw != "" {
-				warn(use.line, fmt.Sprintf("%s cannot work with device %q: %s", where, d.Name, flaw), remedy)
-			}
-			switch action := actionOf(mergeParams(use, d)); {
-			case !m.Sends(s):
-				warn(use.line, fmt.Sprintf("%s asks device %q for on, which is not sent: the node could write again without a reboot", where, d.Name), "remove the step")
-			case s.ResetOnly() && (action == "off" || action == "disable"):
-				warn(use.line, fmt.Sprintf("%s asks device %q for off, but the node is reset: only that can be proved", where, d.Name), "remove the action")
-			}
+		if flaw, remedy := s.Flaw(); flaw != "" {
+			warn(FlawedStep, m.Name+"/"+d.Name, use.line, fmt.Sprintf(" cannot work with device %q: %s", d.Name, flaw), remedy)
+		}
+		switch action := actionOf(mergeParams(use, d)); {
+		case !m.Sends(s):
+			warn(NoDefect, "", use.line, fmt.Sprintf(" asks device %q for on, which is not sent: the node could write again without a reboot", d.Name), "remove the step")
+		case s.ResetOnly() && (action == "off" || action == "disable"):
+			warn(NoDefect, "", use.line, fmt.Sprintf(" asks device %q for off, but the node is reset: only that can be proved", d.Name), "remove the action")
 		}
 	}
 	return faults
@@ -159,9 +170,8 @@ func (c *agentCheck) kind(d *Device, m fence.Metadata) {
 
 // refinedMethods adds the warnings of proofFaults that follow only from the metadata of the agents.
 func (c *agentCheck) refinedMethods(n *Node) {
-	plan, _ := c.cfg.FencePlan(n.Name)
-	known := c.cfg.proofFaults(n, plan)
-	for _, f := range c.cfg.proofFaults(n, c.runner.Refine(plan)) {
+	known := c.cfg.proofFaults(n, nil)
+	for _, f := range c.cfg.proofFaults(n, c.runner) {
 		if !slices.Contains(known, f) {
 			c.faults = append(c.faults, f)
 		}

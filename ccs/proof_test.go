@@ -27,7 +27,7 @@ func fencedBy(servers int, devices, method string) Source {
 	}
 }
 
-func TestMethodWithoutReboot_IsAWarningWithSeveralServers(t *testing.T) {
+func TestMethodWithoutReboot_IsRejectedWithSeveralServers(t *testing.T) {
 	for _, tt := range []struct {
 		device, method string
 		reported       bool
@@ -54,7 +54,7 @@ func TestMethodWithoutReboot_IsAWarningWithSeveralServers(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%+v: %v", tt, err)
 			}
-			warnings := fmt.Sprint(cfg.Warnings())
+			warnings := fmt.Sprint(cfg.Admit(t.Context(), nil, nil))
 			if strings.Contains(warnings, `nodes.ccs:1: the method "m" of node "n1" does not reboot`) != (tt.reported && servers > 1) {
 				t.Errorf("%+v, %d servers: %s", tt, servers, warnings)
 			}

@@ -47,6 +47,7 @@ func (r *Runner) refine(m Method) Method {
 			m.Steps[i].Declared, _ = meta.Kind()
 		}
 		m.Steps[i].Timeout = s.Limit(meta)
+		m.Steps[i].wrapsDummy = s.stockName(meta) == dummyAgent
 	}
 	m.Power = m.Power && slices.ContainsFunc(m.Steps, Step.Stops)
 	return m
@@ -61,7 +62,7 @@ func (s Step) unclassified() bool {
 // kinds. An agent that does not answer stays a power switch; the check of its off asks again.
 func (rd *round) classify(ctx context.Context, m Method) Method {
 	for _, s := range m.Steps {
-		if s.unclassified() {
+		if !Classified(s.Agent) && !s.Command { // one of a declared kind may still be a wrapper
 			rd.inputMetadata(ctx, m.Name, s)
 		}
 	}

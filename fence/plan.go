@@ -50,6 +50,11 @@ type Step struct {
 	Timeout time.Duration
 	// FixedTimeout keeps a Timeout of 60 s or more from being extended to the agent's own; see Limit.
 	FixedTimeout bool
+	// SharedWith is another node to which the configuration gives the same outlet, empty if there is none; see Void.
+	SharedWith string
+
+	// wrapsDummy: by its metadata the agent is fence_dummy under another name.
+	wrapsDummy bool
 }
 
 // Action returns what the step asks its agent for, in lower case: the value of its

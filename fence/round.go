@@ -71,6 +71,8 @@ func (rd *round) runMethod(ctx context.Context, m Method) error {
 // could prove nothing about this node.
 func (rd *round) refuseUnfit(method string, s Step) (Attempt, bool) {
 	switch {
+	case s.Void() != "":
+		return rd.notRun(method, s, OutcomeRefused, s.Void()), true
 	case !s.cuts():
 		return Attempt{}, false
 	case s.rule().evidence == byOperator:

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/fence"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/stored"
@@ -80,6 +81,10 @@ func (s *Server) configure(ctx context.Context, p rpc.Proposal) (uint64, []ccs.C
 		return 0, nil, wrongBase(p.Base, newest)
 	}
 
+	if err := s.admit(ctx, present.Config, wanted); err != nil {
+		return 0, nil, err
+	}
+
 	arrived := func(x ccs.Server) bool { return s.hasArrived(ctx, x) }
 	changes, removed := ccs.ChangesAfterMove(present.Config, wanted, arrived), removedNodes(present.Config, wanted)
 	removed = s.withoutWitnesses(present.Config, removed)
@@ -111,6 +116,17 @@ func (s *Server) configure(ctx context.Context, p rpc.Proposal) (uint64, []ccs.C
 	}
 	p.Warn(newWarnings(before, after))
 	return next.Version, changes, nil
+}
+
+// admit rejects a configuration that cannot fence where the present one can.
+func (s *Server) admit(ctx context.Context, present, wanted *ccs.Config) error {
+	ctx, cancel := withAgentsTimeout(ctx)
+	defer cancel()
+	runner, _ := s.opt.Fencer.(*fence.Runner) // a simulated one has no agents to ask
+	if err := wanted.Admit(ctx, present, runner); err != nil {
+		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
+	}
+	return nil
 }
 
 // checkReadable rejects a configuration that some lock servers could not read.

@@ -61,30 +61,6 @@ func TestStatus_AbsentNode(t *testing.T) {
 	}
 }
 
-func TestStatus_SharedOutlet(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		w.boot("n1")
-		alarm := func() string {
-			reply, err := w.admin(w.Master()).RehearseFence(t.Context(), &gulmv1.RehearseFenceRequest{Node: "n1"})
-			if err != nil {
-				t.Fatal(err)
-			}
-			return reply.GetOutlets()[0].GetAlarm()
-		}
-		if got := w.configure(`port = "n2"`, `plug = "n1"`).GetWarnings(); len(got) != 1 || alarm() == "" {
-			t.Errorf("warnings %q, alarm %q", got, alarm())
-		}
-		w.checkShown(diagnosis.KindSharedOutlet, diagnosis.Warning)
-		if got := w.configure("nodes {", "nodes {\n\n").GetWarnings(); len(got) > 0 {
-			t.Errorf("new after its line has moved: %q", got)
-		}
-		if got := w.configure(`plug = "n1"`, `port = "n2"`).GetWarnings(); len(got) > 0 || alarm() != "" {
-			t.Errorf("corrected: warnings %q, alarm %q", got, alarm())
-		}
-		w.awaitWell()
-	})
-}
-
 func TestTunnel_OnlyToServersAndBounded(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		service := gulmv1.NewTunnelServiceClient(w.conn("operator", "lk1"))

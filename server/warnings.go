@@ -43,13 +43,18 @@ func (s *Server) warnings() (all []ccs.Fault, complete bool) {
 	return now.Warnings(), s.opt.CheckAgents == nil
 }
 
-// awaitWarnings returns the warnings once they are complete, or after agentsTimeout.
-func (s *Server) awaitWarnings(ctx context.Context) []ccs.Fault {
+// withAgentsTimeout limits a wait for fence agents within a call.
+func withAgentsTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	limit := agentsTimeout
 	if end, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(end)/2) // the caller must still learn that its change is applied
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	return context.WithTimeout(ctx, limit)
+}
+
+// awaitWarnings returns the warnings once they are complete, or after agentsTimeout.
+func (s *Server) awaitWarnings(ctx context.Context) []ccs.Fault {
+	ctx, cancel := withAgentsTimeout(ctx)
 	defer cancel()
 	for {
 		if all, complete := s.warnings(); complete || !poll.Sleep(ctx, configurationPeriod) {

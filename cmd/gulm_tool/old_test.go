@@ -108,6 +108,12 @@ func TestConvert(t *testing.T) {
 		}
 	}
 
+	if err := os.WriteFile(old+".dummy", []byte(strings.ReplaceAll(rhel4, "fence_apc", "fence_dummy")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if r := run("convert", old+".dummy", t.TempDir()); r.Code == 0 || !strings.Contains(r.Stderr, "pretends") {
+		t.Errorf("an agent that only pretends: %+v", r)
+	}
 	if r := run("convert", old, fresh); r.Code != gulmerr.ExitUsage || !strings.Contains(r.Stderr, "exists") {
 		t.Errorf("a second time: %+v", r)
 	}

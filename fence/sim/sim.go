@@ -194,6 +194,9 @@ func (s *Switch) mayBegin(ctx context.Context, call *Call, hooks fence.Hooks) (f
 	power := s.behaviour[call.Plan.Node].Power
 	s.mu.Unlock()
 
+	if why := step.Void(); why != "" {
+		return attempt(call, 0, fence.OutcomeRefused, why, false), false
+	}
 	if hooks.Trust != nil {
 		trust := hooks.Trust(step.Outlet())
 		if trust == fence.TrustWrong || trust == fence.TrustUnknown && power == fence.PowerOff {

@@ -356,14 +356,20 @@ var rules = map[Kind]rule{
 	KindSharedOutlet: {
 		level: Warning, what: "Nodes have the same outlet", remedy: "correct the plug or the address in nodes.ccs",
 		editsConfig: true,
-		effect:      "If the outlet does not feed a failed node, its locks are released while it can still write.",
+		effect:      "A method with such an outlet is not run, and proves nothing. If one of these nodes fails and has no other method, its locks stay retained.",
+		steps:       []Step{asAdmin("Show the current configuration", "gulm_tool config show")},
+	},
+	KindFencePretends: {
+		level: Warning, what: "Fence agents only pretend to fence", remedy: "use the agents that fit the devices in fence.ccs",
+		editsConfig: true,
+		effect:      "A method with such an agent is not run, and proves nothing. If its node fails and has no other method, its locks stay retained.",
 		steps:       []Step{asAdmin("Show the current configuration", "gulm_tool config show")},
 	},
 	KindFenceNoReboot: {
 		level: Warning, what: "Fence methods do not reboot their nodes", remedy: "change them in nodes.ccs and fence.ccs",
 		editsConfig: true,
-		effect:      "A cluster with several lock servers needs methods that do: a fenced machine does not restart automatically.",
-		steps:       []Step{{Text: "To locate them, on a lock server", Command: "lock_gulmd --check"}},
+		effect:      "They still prove a fence, but the fenced machine does not restart automatically.",
+		steps:       []Step{asAdmin("Show the current configuration", "gulm_tool config show")},
 	},
 	KindCertificate: {
 		level: Warning, what: "Certificates expire soon", remedy: "renew them",

@@ -64,6 +64,8 @@ type ClusterOptions struct {
 	// Agent is that of the fence device, and Fencer what the servers run for it; both are the PowerSwitch by default.
 	Agent  string
 	Fencer fence.Fencer
+	// Rewrite changes the text of each .ccs file before the bootstrap; nil for none.
+	Rewrite func(text []byte) []byte
 	// Log gets what servers and nodes log; nil discards it.
 	Log *slog.Logger
 	// OnStore is called when a server is about to put a command on its disk, and

@@ -90,10 +90,14 @@ func (c *Cluster) writeConfig() ccs.Source {
 	}
 	cluster := fmt.Sprintf("cluster { name = \"sim\" lock_gulm { servers = [%s] heartbeat_rate = %.3f allowed_misses = %d fence_servers = %q\n%s\n} }\n",
 		strings.Join(servers, ", "), c.opt.HeartbeatRate.Seconds(), c.opt.AllowedMisses, fenceServers, settings)
-	return ccs.Source{
+	src := ccs.Source{
 		Cluster: []byte(cluster), Nodes: []byte("nodes {\n" + nodes.String() + "}\n"),
 		Fence: []byte("fence_devices { switch { agent = \"" + cmp.Or(c.opt.Agent, "fence_sim") + "\"" + proves + " } }\n"),
 	}
+	if rewrite := c.opt.Rewrite; rewrite != nil {
+		src.Cluster, src.Nodes, src.Fence = rewrite(src.Cluster), rewrite(src.Nodes), rewrite(src.Fence)
+	}
+	return src
 }
 
 // listenAt gives a host its configured address, and takes the one that it had before.

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"lock_gulmd/fence"
@@ -99,10 +98,13 @@ func (e *Edge) RehearseOutlet(stream gulmv1.PeerService_RehearseOutletServer) er
 	return stream.Send(&gulmv1.RehearseOutletReply{Power: string(x.Power), Reason: x.Reason, Tried: x.Tried})
 }
 
-// rehearsalAlarm adds what no device can tell: an outlet that feeds another running node also reports on.
+// rehearsalAlarm adds what no device can tell: a shared outlet and an agent that pretends also report on.
 func (e *Edge) rehearsalAlarm(x *master.Rehearsal) string {
-	if other := e.cfg.Cluster().SharesOutlet(x.NodeID.Node, x.Outlet); other != "" && x.Alarm == "" {
-		return fmt.Sprintf("outlet %v is also that of node %s: correct the plug or the address", x.Outlet, other)
+	plan, _ := e.cfg.Cluster().RehearsalPlan(x.NodeID.Node)
+	for _, s := range e.cfg.Master.Refine(plan).Rehearsed() {
+		if s.Outlet() == x.Outlet && s.Void() != "" {
+			return s.Void()
+		}
 	}
 	return x.Alarm
 }

@@ -5,13 +5,15 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"lock_gulmd/cmd/internal/service/secrets"
+	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/server"
 )
 
 // check completes --check for a configuration without faults, and returns the exit status.
-func (c *configuration) check(stdout, stderr io.Writer) int {
+func (c *configuration) check(printed settings.Problems, stdout, stderr io.Writer) int {
 	if c.late != nil {
 		fmt.Fprintf(stderr, "lock_gulmd: it would wait: %v\n", c.late)
 		return ExitConfig
@@ -23,12 +25,27 @@ func (c *configuration) check(stdout, stderr io.Writer) int {
 	c.warnOfFiles(stderr)
 	agents := c.files.CheckAgents(context.Background(), c.settings.runner(nil))
 	for _, w := range append(c.files.Warnings(), agents...) {
-		fmt.Fprintf(stderr, "lock_gulmd: warning: %v\n", w)
+		if !slices.Contains(printed.Texts(settings.Mistake), w.String()) {
+			fmt.Fprintf(stderr, "lock_gulmd: warning: %v\n", w)
+		}
 	}
 	m := locateSecrets(c.dir)
 	m.ServerKey, m.DataDir, m.RunDir = cmp.Or(c.settings.TLSKey, m.ServerKey), c.settings.DataDir, c.settings.RunDir
 	m.Warn(stderr, "lock_gulmd")
 	return ExitOK
+}
+
+// newDefects returns what the files cannot fence, unless the server has stored that already. It does not prevent a start: a
+// server with an empty disk cannot tell new files from those of a running cluster.
+func (c *configuration) newDefects() (problems settings.Problems) {
+	stored := c.cluster
+	if stored == c.files {
+		stored = nil
+	}
+	for _, fault := range ccsFaults(c.files.Admit(context.Background(), stored, c.settings.runner(nil))) {
+		problems.Add(settings.Mistake, "%s", fault)
+	}
+	return problems
 }
 
 func locateSecrets(dir string) secrets.Machine {

@@ -124,11 +124,14 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 		return ExitOK
 	case cmd.check:
 		c, problems := configure(cmd)
+		if c != nil {
+			problems = append(problems, c.newDefects()...)
+		}
 		fails := settings.Failing(true, cmd.lenient)
 		if problems.Write(stderr, "lock_gulmd", fails); problems.Has(fails) {
 			return ExitConfig
 		}
-		return c.check(stdout, stderr)
+		return c.check(problems, stdout, stderr)
 	}
 
 	c := cmd.choose()

@@ -64,6 +64,7 @@ var causes = map[diagnosis.Kind][]string{
 	diagnosis.KindStatesDiffer:      nil,
 	diagnosis.KindUnknown:           nil,
 	diagnosis.KindFenceIneffective:  {"links delayed", "connections stall"},
+	diagnosis.KindFencePretends:     nil,
 	diagnosis.KindSharedOutlet:      nil,
 	diagnosis.KindServerAddress:     nil,
 	diagnosis.KindServerSettings:    nil,

@@ -166,14 +166,13 @@ commands() {
 }
 
 # describe DIRECTORY [PARAMETER...] runs gulm_tool init. With parameters, such a device is the only fence method of fs3.
-# A fenced machine stays off until its story boots it.
 describe() {
 	local m args=(--dir "$1" --device switch agent=fence_switch)
 	shift
 	((!$#)) || args+=(--device itself "$@")
 	for m in "${machines[@]}" "${dedicated[@]}"; do
 		args+=("$m" "$subnet.${number[$m]}" --fence)
-		if [[ $m == fs3 ]] && (($#)); then args+=(itself); else args+=(switch "plug=$m" option=off); fi
+		if [[ $m == fs3 ]] && (($#)); then args+=(itself); else args+=(switch "plug=$m"); fi
 	done
 	for m in "${dedicated[@]}"; do args+=(--server-only "$m"); done
 	"$dir/bin/gulm_tool" init farm --dlm-master "$MASTER" --set "allowed_misses=$((EXPIRY / 2 - 1))" --set "fence_start_delay=$((3 * EXPIRY))" "${args[@]}"
@@ -228,15 +227,18 @@ disk_option() {
 # plug MACHINE DISK attaches a disk to a running machine.
 plug() { uml_console "$dir/uml/$1" "config $(disk_option "$2")"; }
 
-# power_switch does what fence agents ask for in files.
+# power_switch does what fence agents ask for in files. A machine whose power is back does not start until its story boots it.
 power_switch() {
 	local f action plug
+	local -A fed
 	while sleep 0.3; do
 		for f in "$dir"/share/power/*.ask; do
 			[[ -e $f ]] || continue
 			read -r action plug <"$f"
 			[[ $action != off ]] || power_off "$plug"
-			if find_machine "$plug"; then echo ON; else echo OFF; fi >"$f.new"
+			[[ $action == status ]] || fed[$plug]=$action
+			! find_machine "$plug" || fed[$plug]=running
+			if find_machine "$plug" || [[ ${fed[$plug]-} == on ]]; then echo ON; else echo OFF; fi >"$f.new"
 			echo "$SECONDS s: $action $plug: $(<"$f.new")" >>"$dir/switch.log"
 			rm "$f"
 			mv "$f.new" "${f%.ask}.done"
@@ -270,6 +272,7 @@ fence_switch() {
 		rm $ask.done
 		case $action in
 		off) [[ $state == OFF ]] ;;
+		on) [[ $state == ON ]] ;;
 		status) echo "$state"; [[ $state == ON ]] || exit 2 ;;
 		*) exit 1 ;;
 		esac

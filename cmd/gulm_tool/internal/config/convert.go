@@ -56,7 +56,10 @@ func convert(ctx context.Context, env *tool.Env, file, dir string) error {
 	if err := writeConfig(dir, files); err != nil {
 		return err
 	}
-	_, incomplete := ccs.Load(dir)
+	config, incomplete := ccs.Load(dir)
+	if incomplete == nil {
+		incomplete = config.Admit(ctx, nil, nil)
+	}
 	if err := printConverted(env, file, dir, notes, incomplete == nil); err != nil {
 		return err
 	}

@@ -66,6 +66,9 @@ by agent=PROGRAM and the parameters that all machines share:
     lk2 192.0.2.2 --fence pdu port=2 \
     lk3 192.0.2.3 --fence pdu port=3
 
+A machine with two power supplies needs both outlets in one method. Name the second with --and:
+lk1 192.0.2.1 --fence pdu port=1 --and pdu2 port=1.
+
 Passwords are rejected on the command line. passwd=- prompts for one, or reads a line of standard
 input; passwd_file=FILE copies it from a file. The same goes for other secrets, such as community.
 
@@ -143,6 +146,9 @@ func (o *initOptions) run(ctx context.Context, args []string) error {
 		}
 	}
 	config, machines, err := o.configure(nodes)
+	if err == nil {
+		err = config.Admit(ctx, nil, nil)
+	}
 	if err != nil {
 		return invalid(err)
 	}

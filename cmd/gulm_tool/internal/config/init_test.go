@@ -90,6 +90,21 @@ func TestInit_GivesEachMachineOnlyItsOwn(t *testing.T) {
 	}
 }
 
+func TestInit_TwoPowerSupplies(t *testing.T) {
+	t.Chdir(t.TempDir())
+	write(t, "secret", "geheim")
+	out := runInit(t, 0, "", `farm --device left agent=fence_apc ip=192.0.2.8 --device right agent=fence_apc ip=192.0.2.9 --device me agent=fence_manual
+		a 192.0.2.1 --fence left port=1 --and right port=2 passwd_file=secret --fence me`)
+	plan, _ := must(ccs.Load("farm")).FencePlan("a")
+	var runs []string
+	for _, s := range plan.Methods[0].Expand() {
+		runs = append(runs, s.Action(), s.Outlet().String())
+	}
+	if fmt.Sprint(runs) != "[off left/1 off right/2 on left/1 on right/2]" || len(plan.Methods) != 2 || strings.Contains(out, "warning") {
+		t.Errorf("%d methods, the first runs %v:\n%s", len(plan.Methods), runs, out)
+	}
+}
+
 func TestInit_PasswordsStayText(t *testing.T) {
 	for _, secret := range []string{` a "b" 'c' `, `\n$HOME # } {`, "0123", "pä=ß\t-"} {
 		for _, end := range []string{"", "\n", "\r\n"} {
@@ -110,28 +125,36 @@ func TestInit_WritesNothingAfterAMistake(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, "two", "geheim\nmore\n")
 	const me, a = "farm --device me agent=fence_manual ", " a 192.0.2.1 --fence me "
+	const pdu = me + "--device pdu agent=fence_apc a 192.0.2.1 --fence pdu "
 	for line, want := range map[string]string{
-		"farm":                                     "name the machines",
-		"../farm" + a:                              "name of the cluster",
-		me + a + "--server a":                      "with --lock-servers",
-		"farm" + a:                                 "no --device defines",
-		"farm --device me" + a:                     "has no agent",
-		me + "passwd=geheim" + a:                   "passwd is a secret",
-		me + "url=https://u:geheim@h" + a:          "url is a secret",
-		me + "passwd=-" + a:                        "no passwd was entered",
-		me + "passwd_file=two" + a:                 "alone on one line",
-		me + "passwd_file=none" + a:                "no such file",
-		me + "}x{y=1" + a:                          "not the name of a parameter",
-		me + "a 192.0.2.1":                         "a has no fence method",
-		me + "a a.example.com --fence me":          `"a" is not followed by an IP address`,
-		me + a + a:                                 "node a already",
-		me + a + "b 192.0.2.2 --fence me":          "two lock servers",
-		me + a + "--lock-servers b":                `"b" is not one of the machines`,
-		me + a + "--dlm-master central":            "choose nodes or servers",
-		me + a + "--set alowed_misses=3":           "allowed_misses",
-		me + a + "--admin x/y":                     "ROLE/NAME",
-		me + a + "--corosync two":                  "two: line 1",
-		"abcdefghijklmnopq" + me[len("farm"):] + a: "16",
+		"farm":                            "name the machines",
+		"../farm" + a:                     "name of the cluster",
+		me + a + "--server a":             "with --lock-servers",
+		"farm" + a:                        "no --device defines",
+		"farm --device me" + a:            "has no agent",
+		me + "passwd=geheim" + a:          "passwd is a secret",
+		me + "url=https://u:geheim@h" + a: "url is a secret",
+		me + "passwd=-" + a:               "no passwd was entered",
+		me + "passwd_file=two" + a:        "alone on one line",
+		me + "passwd_file=none" + a:       "no such file",
+		me + "}x{y=1" + a:                 "not the name of a parameter",
+		me + "a 192.0.2.1":                "a has no fence method",
+		me + "a a.example.com --fence me": `"a" is not followed by an IP address`,
+		me + a + a:                        "node a already",
+		me + a + "b 192.0.2.2 --fence me": "two lock servers",
+		me + "a 192.0.2.1 --and me":       "does not follow a --fence",
+		me + a + "b 192.0.2.2 --and me":   "does not follow a --fence",
+		me + a + "--and you":              "has --and you, but no --device",
+		pdu + "port=1 --and pdu port=1":   "outlet pdu/1 twice",
+		pdu + "port=1 --and pdu plug=2 b 192.0.2.2 --fence pdu port=2 --lock-servers a": "same outlet (pdu/2)",
+		pdu + "port=1 action=off b 192.0.2.2 --fence me c 192.0.2.3 --fence me":         "does not reboot",
+		"farm --device me agent=fence_dummy" + a:                                        "only pretends",
+		me + a + "--lock-servers b":                                                     `"b" is not one of the machines`,
+		me + a + "--dlm-master central":                                                 "choose nodes or servers",
+		me + a + "--set alowed_misses=3":                                                "allowed_misses",
+		me + a + "--admin x/y":                                                          "ROLE/NAME",
+		me + a + "--corosync two":                                                       "two: line 1",
+		"abcdefghijklmnopq" + me[len("farm"):] + a:                                      "16",
 	} {
 		if out := runInit(t, gulmerr.ExitUsage, "", line); !strings.Contains(out, want) || strings.Contains(out, "geheim") {
 			t.Errorf("%s: want %q:\n%s", line, want, out)

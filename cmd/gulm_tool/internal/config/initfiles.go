@@ -171,12 +171,15 @@ func (o *initOptions) addMachine(src ccs.Source, n *ccs.Node) (ccs.Source, error
 			"if the machines have no fence device and only run jobs, give --leases-only", n.Name)
 	}
 	for _, m := range n.Methods {
-		use := m.Uses[0]
-		if !slices.ContainsFunc(o.machines.devices, func(d ccs.Device) bool { return d.Name == use.Device }) {
-			return src, tool.Usage("%s has --fence %s, but no --device defines that", n.Name, use.Device)
-		}
-		if err := readSecrets("", use.Params); err != nil {
-			return src, err
+		flag := "--fence"
+		for _, use := range m.Uses {
+			if !slices.ContainsFunc(o.machines.devices, func(d ccs.Device) bool { return d.Name == use.Device }) {
+				return src, tool.Usage("%s has %s %s, but no --device defines that", n.Name, flag, use.Device)
+			}
+			if err := readSecrets("", use.Params); err != nil {
+				return src, err
+			}
+			flag = "--and"
 		}
 	}
 	return ccs.AddNode(src, *n)

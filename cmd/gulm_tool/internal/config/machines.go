@@ -18,7 +18,7 @@ import (
 const fromInput = "-"
 
 // machineArgs are the arguments of commands that add machines: NAME ADDRESS, then for each fence method
-// --fence DEVICE with the parameters for it, such as port=7.
+// --fence DEVICE with the parameters for it, such as port=7, and --and DEVICE for each further device of that method.
 type machineArgs struct {
 	env    *tool.Env
 	flags  *pflag.FlagSet
@@ -35,16 +35,27 @@ type machineArgs struct {
 	owner   string
 }
 
-// fenceArg is one --fence or --device.
+// fenceArg is one --fence, --and or --device.
 type fenceArg struct {
 	device  string
 	after   int  // number of the arguments before it that are no flags
 	defines bool // it is --device
+	extends bool // it is --and
+}
+
+// andFlag is --and, whose place among the arguments matters like that of --fence.
+type andFlag struct{ *machineArgs }
+
+// Set notes an --and.
+func (a andFlag) Set(device string) error {
+	a.fences = append(a.fences, fenceArg{device: device, after: a.flags.NArg(), extends: true})
+	return nil
 }
 
 func (m *machineArgs) addFlags(cmd *cobra.Command) *cobra.Command {
 	m.flags = cmd.Flags()
 	cmd.Flags().Var(m, "fence", "fence device `DEVICE`, followed by this host's parameters as key=value (key=- prompts for the value); repeat for fallback methods, in order")
+	cmd.Flags().Var(andFlag{m}, "and", "further `DEVICE` of the --fence before it, with its parameters, such as the outlet of a second power supply; all must succeed")
 	return cmd
 }
 
@@ -85,12 +96,19 @@ func (m *machineArgs) begin(f fenceArg) error {
 		m.params, m.owner = &m.devices[len(m.devices)-1].Params, f.device
 		return nil
 	}
+	if f.extends && (len(m.nodes) == 0 || len(m.nodes[len(m.nodes)-1].Methods) == 0) {
+		return tool.Usage("--and %s does not follow a --fence of the same machine", f.device)
+	}
 	if len(m.nodes) == 0 {
 		return tool.Usage("--fence %s comes before the name of the machine", f.device)
 	}
 	node := &m.nodes[len(m.nodes)-1]
-	addMethod(node, f.device)
-	m.params, m.owner = &node.Methods[len(node.Methods)-1].Uses[0].Params, f.device+" for "+node.Name
+	if !f.extends {
+		addMethod(node, f.device)
+	}
+	method := &node.Methods[len(node.Methods)-1]
+	method.Uses = append(method.Uses, ccs.Use{Device: f.device})
+	m.params, m.owner = &method.Uses[len(method.Uses)-1].Params, f.device+" for "+node.Name
 	return nil
 }
 
@@ -142,7 +160,7 @@ func (m *machineArgs) askParam(key string) (string, error) {
 	return value, err
 }
 
-// addMethod adds a fence method with one device, and its name.
+// addMethod adds an empty fence method that is named after its first device.
 func addMethod(n *ccs.Node, device string) {
 	name := device
 	for i := range n.Methods {
@@ -150,5 +168,5 @@ func addMethod(n *ccs.Node, device string) {
 			name += "-again"
 		}
 	}
-	n.Methods = append(n.Methods, ccs.Method{Name: name, Uses: []ccs.Use{{Device: device}}})
+	n.Methods = append(n.Methods, ccs.Method{Name: name})
 }

@@ -34,8 +34,8 @@ func nodeAddCommand(env *tool.Env) *cobra.Command {
 		Example: "  gulm_tool node add fs04 192.0.2.24 --fence bmc ip=192.0.2.124 passwd=-",
 		Short:   "Add a node",
 		Long: `Adds a node with its address and fence devices. Each --fence names a device from fence.ccs and is
-followed by this node's parameters. Several devices are tried in the order given. The nodes of a
-leases-only cluster have none.
+followed by this node's parameters. Several are tried in the order given. For a second power supply,
+add its outlet to the method with --and DEVICE. The nodes of a leases-only cluster have no methods.
 
 In the directory of the cluster's CA, or with --config naming it, the command also issues the node's
 certificate and writes NAME.bundle for "gulm_tool join".

@@ -136,6 +136,16 @@ func (p *plan) check(r *role) error {
 	args := []string{"--check", "--config", p.path(ccs.DefaultDir)}
 	if r.role == identity.Server {
 		args = append(args, "--name", p.bundle.Machine)
+		if p.hasStoredDefects() {
+			args = append(args, "--lenient")
+		}
 	}
 	return p.run(r.program, args...)
+}
+
+// hasStoredDefects reports whether the installed .ccs files have defects, and are those of a running cluster. --check takes
+// them for new ones on a server that has yet to store them.
+func (p *plan) hasStoredDefects() bool {
+	config, err := ccs.LoadWithoutSecrets(p.file(""))
+	return err == nil && config.Source().Version() > 0 && len(config.Defects(nil)) > 0
 }

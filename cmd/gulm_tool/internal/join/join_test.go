@@ -53,6 +53,26 @@ systemctl start --no-block lock_gulmd gulm_noded
 	})
 }
 
+// A new server has stored nothing, so --check would reject the defects of the cluster that it joins.
+func TestJoin_ToleratesOnlyStoredDefects(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		const version = "\n# version 2 of the cluster's configuration\n"
+		for fence, lenient := range map[string]bool{
+			`fence_devices { me { agent = "fence_dummy" } }` + version:  true,
+			`fence_devices { me { agent = "fence_dummy" } }`:            false,
+			`fence_devices { me { agent = "fence_manual" } }` + version: false,
+		} {
+			s.write(s.dir+"/fence.ccs", fence)
+			s.cert("bundle")
+			s.newMachine("lk1")
+			s.join(s.bundle("lk1"))
+			if calls := s.calls(); strings.Contains(calls, "--name lk1 --lenient") != lenient {
+				t.Errorf("%s: calls:\n%s", fence, calls)
+			}
+		}
+	})
+}
+
 func TestJoin_FindsItsMachine(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site) {
 		address := netip.MustParseAddr("192.0.2.1")

@@ -16,7 +16,7 @@ import (
 
 // mereAlarms are the kinds for which nothing waits.
 var mereAlarms = []diagnosis.Kind{
-	diagnosis.KindFenceNoReboot, diagnosis.KindSharedOutlet, diagnosis.KindLogDropped, diagnosis.KindNodeLog,
+	diagnosis.KindFenceNoReboot, diagnosis.KindSharedOutlet, diagnosis.KindFencePretends, diagnosis.KindLogDropped, diagnosis.KindNodeLog,
 	diagnosis.KindServerSettings, diagnosis.KindNodeSettings, diagnosis.KindFenceNotRedundant,
 }
 
@@ -106,8 +106,7 @@ func (m *Model) addCluster(reply *gulmv1.StatusReply) {
 		m.waitForLogins(),
 		m.waitForPower(),
 		m.ineffectiveFences(reply.GetNodes()),
-		m.sharedOutlets(),
-		m.methodsWithoutReboot(),
+		m.defects(),
 		waitForJournals(journals),
 		waitForMembers(spaces),
 		m.cfg.Master.NetworkWaits(),

@@ -2,7 +2,9 @@ package status
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -23,23 +25,37 @@ func WarningsToWire(all []ccs.Fault, limit int) (out []string) {
 	return out
 }
 
-// otherWarnings returns the configuration warnings that sharedOutlets and methodsWithoutReboot do not report.
+// defectKinds are the problems for the defects that a stored configuration may have.
+var defectKinds = map[ccs.Defect]diagnosis.Kind{
+	ccs.SharedOutlet: diagnosis.KindSharedOutlet, ccs.PretendingAgent: diagnosis.KindFencePretends, ccs.NoReboot: diagnosis.KindFenceNoReboot,
+}
+
+// otherWarnings returns the configuration warnings that defects does not report.
 func (m *Model) otherWarnings() []string {
 	if m.cfg.Warnings == nil {
 		return nil
 	}
-	shared := m.cfg.Cluster().SharedOutlets()
-	others := slices.DeleteFunc(slices.Clone(m.cfg.Warnings()), func(w ccs.Fault) bool {
-		return slices.Contains(shared, w) || w.IsMethodWithoutReboot()
-	})
+	others := slices.DeleteFunc(slices.Clone(m.cfg.Warnings()), func(w ccs.Fault) bool { return defectKinds[w.Defect()] != "" })
 	return WarningsToWire(others, maxWarnings)
 }
 
-// sharedOutlets reports the nodes that have the same outlet.
-func (m *Model) sharedOutlets() (out []*gulmv1.Wait) {
-	shared := m.cfg.Cluster().SharedOutlets()
-	for _, w := range shared[:min(len(shared), maxWarnings)] {
-		out = append(out, diagnosis.KindSharedOutlet.Wait(w.Text, 0))
+// defects reports the first few defects of each kind: all nodes usually have the same ones.
+func (m *Model) defects() (out []*gulmv1.Wait) {
+	const maxNamed = 5
+	texts := map[diagnosis.Kind][]string{}
+	for _, w := range m.cfg.Cluster().Defects(m.cfg.Master) {
+		if kind, ok := defectKinds[w.Defect()]; ok {
+			texts[kind] = append(texts[kind], strings.ReplaceAll(w.Text, `"`, "")) // other records quote no names
+		}
+	}
+	for _, kind := range slices.Sorted(maps.Keys(texts)) {
+		named := texts[kind]
+		if more := len(named) - maxNamed; more > 0 {
+			named = append(named[:maxNamed], fmt.Sprintf("and %d more; lock_gulmd --check lists all that a directory has", more))
+		}
+		for _, text := range named {
+			out = append(out, kind.Wait(text, 0))
+		}
 	}
 	return out
 }

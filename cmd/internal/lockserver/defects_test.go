@@ -1,0 +1,48 @@
+//go:build e2e
+
+package lockserver
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"lock_gulmd/cmd/internal/dev/localcluster"
+	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server"
+)
+
+func TestCheck_RejectsOnlyNewDefects(t *testing.T) {
+	f := newSerialFarm(t, localcluster.Config{Devices: `switch { agent = "fence_site" proves = "power" }`})
+	check := func(want int, says string, args ...string) {
+		t.Helper()
+		var out strings.Builder
+		got := Main(f.Machine("lk1").ServerCommand(append(args, "--check")...).Args[1:], io.Discard, &out)
+		if got != want || !strings.Contains(out.String(), says) {
+			t.Errorf("%q: exit status %d, want %d and %q: %s", args, got, want, says, &out)
+		}
+	}
+	edit := func(old, changed string) {
+		t.Helper()
+		text, err := os.ReadFile(filepath.Join(f.ConfigDir(), "fence.ccs"))
+		f.Must(err)
+		f.WriteFile("fence.ccs", strings.Replace(string(text), old, changed, 1))
+	}
+	check(ExitOK, "")
+	edit("agent =", `action = "off" agent =`)
+	check(ExitConfig, "does not reboot")
+	check(ExitOK, "does not reboot", "--lenient")
+
+	f.StartServers()
+	proctest.Eventually(f.T, func() string {
+		if stored, _ := server.ReadAccepted(f.ConfigDir(), f.Machine("lk1").DataDir); stored == nil {
+			return "lk1 has stored no configuration"
+		}
+		return ""
+	})
+	check(ExitOK, "does not reboot")
+	edit("agent =", "port = 1 agent =")
+	check(ExitConfig, "same outlet")
+}

@@ -1,0 +1,36 @@
+//go:build e2e
+
+package fence
+
+import (
+	"strings"
+	"testing"
+)
+
+// A void step stops its whole method before the first off: the node may run on by its other power supply.
+func TestVoidMethod_SwitchesNothing(t *testing.T) {
+	t.Parallel()
+	shared := step("x", "fence_x", "plug", "8")
+	shared.SharedWith = "n2"
+	wrapper := step("w", "fence_wrapper")
+	wrapper.Declared = KindReset
+	for want, void := range map[string]Step{
+		"x/8 is also that of node n2": shared,
+		"fence_dummy only pretends":   step("d", "fence_dummy"),
+		"fence_wrapper only pretends": wrapper,
+	} {
+		b := newBench(t)
+		b.agent("fence_x", outlet)
+		b.agent("fence_dummy", outlet)
+		b.agent("fence_wrapper", `echo '<resource-agent name="fence_dummy"><actions><action name="reboot"/></actions></resource-agent>'`)
+		b.write("on", "")
+		own := step("x", "fence_x", "plug", "7")
+		if err := b.fence(t.Context(), method("both", own, void)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("error %v, want %q", err, want)
+		}
+		b.wantNoFile("asked")
+		if err := b.fence(t.Context(), method("both", own, void), method("next", own)); err != nil {
+			t.Errorf("%s: the next method: %v", want, err)
+		}
+	}
+}

@@ -23,6 +23,13 @@ func (r *rig) add(owner Process, deadline time.Duration) *Job {
 	return j
 }
 
+func (r *rig) ties(p Process) bool {
+	r.t.Helper()
+	tied, err := r.Ties("s", p)
+	must(r.t, err)
+	return tied
+}
+
 // crash replaces the registry with one that has only its files, and tends nothing by itself.
 func (r *rig) crash() {
 	r.open(r.dir)
@@ -202,7 +209,7 @@ func TestRegistry_EndsAJobInACgroupWithoutASearch(t *testing.T) {
 		must(t, os.WriteFile(filepath.Join(cgroup, name), []byte(text), 0o600))
 	}
 	r.of("s")[0].Cgroup = cgroup
-	if r.Search([]string{"s"}) || !r.Ties("s", command) {
+	if r.Search([]string{"s"}) || !r.ties(command) {
 		t.Error("the cgroup does not show the command")
 	}
 	for _, want := range []int{1, 0} {

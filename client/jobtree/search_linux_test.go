@@ -93,8 +93,8 @@ func TestTies_NeedsNoSearch(t *testing.T) {
 	_, orphans := r.startOrphans(2)
 	stranger, _ := startHolder(t)
 	before := Searches()
-	if !r.Ties("s", orphans[1]) || r.Ties("s", stranger) || Searches() != before {
-		t.Errorf("tied: the orphan %v, a stranger %v; %d searches", r.Ties("s", orphans[1]), r.Ties("s", stranger), Searches()-before)
+	if !r.ties(orphans[1]) || r.ties(stranger) || Searches() != before {
+		t.Errorf("tied: the orphan %v, a stranger %v; %d searches", r.ties(orphans[1]), r.ties(stranger), Searches()-before)
 	}
 }
 

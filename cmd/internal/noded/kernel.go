@@ -35,6 +35,8 @@ func (k programsKernel) ShutsDown() bool { return k.stopKind() == stopForShutdow
 // linux is the kernel of a real machine.
 type linux struct{ proc.Linux }
 
+func newLinux() linux { return linux{proc.Linux{Proof: &client.SilenceReader{}}} }
+
 func (linux) connect(ctx context.Context, cfg client.Config) (*client.Node, error) {
 	return client.Dial(ctx, cfg)
 }

@@ -103,7 +103,7 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	lenient := flags.Bool("lenient", false, settings.LenientUsage)
 	logins := flags.Bool(loginsFlag, false, "")
 	_ = flags.MarkHidden(loginsFlag)
-	o := origin{kernel: linux{}, flags: flags, badFlags: settings.ParseFlags(flags, args), simulatedBoot: simulatedBoot}
+	o := origin{kernel: newLinux(), flags: flags, badFlags: settings.ParseFlags(flags, args), simulatedBoot: simulatedBoot}
 	if o.badFlags == nil && flags.NArg() > 0 {
 		o.badFlags = fmt.Errorf("unexpected argument %q", flags.Arg(0))
 	}

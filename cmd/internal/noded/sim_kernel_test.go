@@ -163,13 +163,12 @@ func (k daemonKernel) IsAlive(id jobtree.Process) bool {
 	return p != nil && p.Started == id.Started && !isClosed(p.ended)
 }
 
-func (k daemonKernel) Signal(id jobtree.Process, signal unix.Signal) {
+func (k daemonKernel) Signal(id jobtree.Process, signal unix.Signal) error {
 	if !k.IsAlive(id) || k.alive.Err() != nil && !k.hasDamagedRecord(id.PID) {
-		return
+		return nil
 	}
 	if id.PID < firstPID {
-		id.Signal(signal)
-		return
+		return id.Signal(signal)
 	}
 	p := k.byPID(id.PID)
 	k.mu.Lock()
@@ -199,6 +198,7 @@ func (k daemonKernel) Signal(id jobtree.Process, signal unix.Signal) {
 			}
 		}()
 	}
+	return nil
 }
 
 func (k daemonKernel) FindHolders(descriptors []jobtree.Descriptor) {

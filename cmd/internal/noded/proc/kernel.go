@@ -17,24 +17,32 @@ type Kernel interface {
 	Uptime() time.Duration
 	// Silence is client.Silence by that clock.
 	Silence(runDir string) (session uint64, silence time.Duration, known bool)
-	// IsAlive reports whether a process has not ended. A stopped one is alive.
+	// IsAlive reports whether a process has not ended. A stopped one is alive, and so is one that cannot be examined.
 	IsAlive(p jobtree.Process) bool
-	// AwaitEnd returns when a process has ended, or with an error when ctx ends.
+	// AwaitEnd returns when a process has ended, or with an error when ctx ends or a call fails.
 	AwaitEnd(ctx context.Context, p Process) error
-	// Signal sends a signal, unless the process has ended. It does not wait for the effect.
-	Signal(p jobtree.Process, signal unix.Signal)
+	// Signal sends a signal, unless the process has ended. It does not wait for the effect. After an error none was sent.
+	Signal(p jobtree.Process, signal unix.Signal) error
 	// FindHolders is jobtree.FindHolders. It may take any time.
 	FindHolders(descriptors []jobtree.Descriptor)
 }
 
 // Linux is the Kernel of this machine.
-type Linux struct{}
+type Linux struct {
+	// Proof is for a daemon, which has one run directory. Without it a failed read of the silence leaves that unknown.
+	Proof *client.SilenceReader
+}
 
 // Uptime implements Kernel.
 func (Linux) Uptime() time.Duration { return boot.Elapsed() }
 
 // Silence implements Kernel.
-func (Linux) Silence(runDir string) (uint64, time.Duration, bool) { return client.Silence(runDir) }
+func (l Linux) Silence(runDir string) (uint64, time.Duration, bool) {
+	if l.Proof == nil {
+		return client.Silence(runDir)
+	}
+	return l.Proof.Silence(runDir)
+}
 
 // IsAlive implements Kernel.
 func (Linux) IsAlive(p jobtree.Process) bool { return p.Alive() }
@@ -43,7 +51,7 @@ func (Linux) IsAlive(p jobtree.Process) bool { return p.Alive() }
 func (Linux) AwaitEnd(ctx context.Context, p Process) error { return p.AwaitEnd(ctx) }
 
 // Signal implements Kernel.
-func (Linux) Signal(p jobtree.Process, signal unix.Signal) { p.Signal(signal) }
+func (Linux) Signal(p jobtree.Process, signal unix.Signal) error { return p.Signal(signal) }
 
 // FindHolders implements Kernel.
 func (Linux) FindHolders(descriptors []jobtree.Descriptor) { jobtree.FindHolders(descriptors) }

@@ -2,6 +2,7 @@
 package proc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,9 +36,17 @@ func (p Process) IsStopped() bool {
 	return err == nil && now.Start == p.Started && (now.State == 'T' || now.State == 't')
 }
 
-// AwaitEnd returns when all threads of the process have ended, or with an error when ctx ends. Whether it
+// AwaitEnd returns when all threads of the process have ended, or with an error when ctx ends or a call fails. Whether it
 // has been reaped, stopped or replaced by another program does not matter.
 func (p Process) AwaitEnd(ctx context.Context) error {
+	err := p.awaitPidfd(ctx)
+	if err != nil && ctx.Err() == nil && !p.InJob().Alive() { // its pid may be that of a thread by now, which has no pidfd
+		return nil
+	}
+	return err
+}
+
+func (p Process) awaitPidfd(ctx context.Context) error {
 	fd, err := unix.PidfdOpen(p.PID, unix.PIDFD_NONBLOCK)
 	if errors.Is(err, unix.ESRCH) {
 		return nil
@@ -48,7 +57,7 @@ func (p Process) AwaitEnd(ctx context.Context) error {
 	f := os.NewFile(uintptr(fd), "pidfd") // the runtime waits for it without a thread
 	defer f.Close()
 	if now, err := Find(p.PID, p.UID); err != nil || now.Started != p.Started {
-		return nil // another process has the pid by now
+		return err // nil if another process has the pid by now
 	}
 
 	stop := context.AfterFunc(ctx, func() { _ = f.Close() })
@@ -57,14 +66,15 @@ func (p Process) AwaitEnd(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var failed error
 	err = conn.Read(func(fd uintptr) bool {
-		ready, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
-		return err == nil && ready > 0
+		ready := 0
+		for again := true; again; again = errors.Is(failed, unix.EINTR) {
+			ready, failed = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+		}
+		return failed != nil || ready > 0 // the runtime would not wake this up a second time
 	})
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return err
+	return cmp.Or(ctx.Err(), err, failed)
 }
 
 // InJob returns the name by which jobs know the process.

@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 
@@ -21,8 +22,7 @@ func remakeDir(path string, mode os.FileMode) error {
 
 // killUnrecorded kills the programs and jobs whose record is damaged or gone: their leases are unknown, and the daemon cannot keep
 // their sessions. It knows them by the file in FamilyDir, which exists only while the record does.
-func (p *Programs) killUnrecorded() {
-	families, _ := os.ReadDir(filepath.Join(p.dir, FamilyDir)) // remakeDir has checked it
+func (p *Programs) killUnrecorded(families []os.DirEntry) {
 	var all []*Record
 	for _, f := range families {
 		if lost := (&Record{LoginID: f.Name(), Name: "unknown"}); p.byID[lost.LoginID] == nil {
@@ -31,7 +31,11 @@ func (p *Programs) killUnrecorded() {
 			all = append(all, lost)
 		}
 	}
-	p.kill(all, func(k *killing) { k.order(killOrder{reason: recordDamaged, signal: unix.SIGKILL}) })
+	decide := func(k *killing) { k.order(killOrder{reason: recordDamaged, signal: unix.SIGKILL}) }
+	if !p.killPersistently(all, decide, ExitPatience) { // the login waits for this
+		p.inBackground(func() { p.killPersistently(all, decide, math.MaxInt64) })
+		return // the files stay for the next process
+	}
 	for _, lost := range all {
 		_ = os.Remove(p.waitingFile(lost)) // most programs have none
 		for _, folder := range []string{FamilyDir, RecordDir} {

@@ -27,14 +27,14 @@ const (
 // descriptor returns how the path of the program's lock descriptor ends.
 func (r *Record) descriptor() string { return "/" + FamilyDir + "/" + r.LoginID }
 
-// isInherited reports whether a process has the lock descriptor of a program open.
+// isInherited reports whether a process has the lock descriptor of a program open. Unknown counts as yes.
 func (p *Programs) isInherited(r *Record) bool {
 	f, err := os.Open(filepath.Join(p.dir, FamilyDir, r.LoginID))
 	if err != nil {
 		return !errors.Is(err, os.ErrNotExist)
 	}
 	defer f.Close()
-	return errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK)
+	return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil
 }
 
 // awaitFamily waits until no process keeps the locks of a finished program: none of its jobs, and none with its descriptor.

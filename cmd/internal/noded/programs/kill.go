@@ -123,10 +123,12 @@ func (k *killing) order(o killOrder) {
 		}
 	case len(victims) > 0:
 		// Whoever waits for the job is to find the line, and a restart in the grace period the record.
-		k.after(append(slices.Clone(k.lines), k.recordInBackground()), func() { k.warn(k.r, o) })
+		k.after(append(slices.Clone(k.lines), k.recordInBackground()), func() { k.persist(k.r, o, k.warn) })
 	case k.afterSearch:
 		// The session has had its SIGTERM, except for the processes that the search has just found.
-		k.warnOlder(k.r, o)
+		if !k.warnOlder(k.r, o) {
+			k.inBackground(func() { k.persist(k.r, o, k.warnOlder) })
+		}
 	case announced && k.wasSearched(k.r):
 		return // the grace period is running, and has had its search
 	}
@@ -262,8 +264,8 @@ func (p *Programs) after(lines []<-chan struct{}, do func()) {
 func (k *killing) sendKill(order killOrder) {
 	done := k.jobs.Signal(k.r.LoginID, unix.SIGKILL) // first: their processes are found by their living ancestors
 	for _, other := range k.outsideJobs(k.r, order) {
-		if !slices.Contains(done, other) {
-			k.kernel.Signal(other, unix.SIGKILL)
+		if !slices.Contains(done, other) && isToRepeat(k.kernel.Signal(other, unix.SIGKILL)) {
+			k.r.killFailed.Store(true)
 		}
 	}
 }
@@ -293,7 +295,7 @@ func (k *killing) killLostJobs() {
 }
 
 // KillAllJobs is for the end of the node's session.
-func (p *Programs) KillAllJobs() { p.startKill(p.List(), (*killing).killLostJobs) }
+func (p *Programs) KillAllJobs() { p.killAll((*killing).killLostJobs) }
 
 // announceDoubt is for a job that its owner is about to end because its lock is in doubt.
 func (p *Programs) announceDoubt(job string, owner jobtree.Process) {
@@ -310,7 +312,7 @@ func (p *Programs) announceDoubt(job string, owner jobtree.Process) {
 
 // KillForShutdown begins to kill the programs whose locks are released at their end.
 func (p *Programs) KillForShutdown() {
-	p.startKill(p.List(), func(k *killing) {
+	p.killAll(func(k *killing) {
 		if k.r.OnEnd == client.ReleaseLocks {
 			k.order(killOrder{reason: shuttingDown, signal: unix.SIGKILL, program: true})
 		}

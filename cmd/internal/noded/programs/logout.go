@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/smallfile"
 )
@@ -51,22 +52,31 @@ func (p *Programs) awaitLogout(ctx context.Context, r *Record) error {
 	}
 }
 
-// noteOf returns the logout that a program has noted, "" for none.
+// noteOf returns the logout that a program has noted, "" for none. One that cannot be read releases nothing, and delays no kill.
 func (p *Programs) noteOf(r *Record) string {
+	note, _ := p.readNote(r)
+	return note
+}
+
+// readNote is noteOf with an error if another attempt may find a note.
+func (p *Programs) readNote(r *Record) (string, error) {
 	path := filepath.Join(p.dir, FamilyDir, r.LoginID)
-	if info, err := os.Stat(path); err != nil || info.Size() == 0 { // the usual case, with one system call
-		return ""
+	var content []byte
+	info, err := os.Stat(path)
+	if err == nil && info.Size() > 0 { // the usual case takes one system call
+		content, err = smallfile.Read(path, smallfile.Line)
 	}
-	content, _ := smallfile.Read(path, smallfile.Line) // an unreadable note releases nothing
+	if jobtree.IsTransient(err) {
+		return "", err
+	}
 	if note := string(content); note == logoutNote || note == noHoldNote {
-		return note
+		return note, nil
 	}
-	return ""
+	return "", nil
 }
 
 // obeyNote logs a program out if it has noted that, and reports whether it has.
-func (p *Programs) obeyNote(r *Record) bool {
-	note := p.noteOf(r)
+func (p *Programs) obeyNote(r *Record, note string) bool {
 	if note == "" {
 		return false
 	}
@@ -95,7 +105,7 @@ func (p *Programs) abandon(loginID []byte) {
 func (p *Programs) Inspect() []uint64 {
 	var stopped []uint64
 	for _, r := range p.List() {
-		p.obeyNote(r)
+		p.obeyNote(r, p.noteOf(r))
 		if r.process().IsStopped() {
 			stopped = append(stopped, p.Session(r))
 		}

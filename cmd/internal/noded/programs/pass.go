@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -41,6 +42,25 @@ type judge func(*killing)
 // kill runs a pass. It returns after the search, which takes any time.
 func (p *Programs) kill(sessions []*Record, decide judge) {
 	p.runPass(sessions, decide, p.crowd(), false)
+}
+
+// killPersistently is kill for a caller that does not repeat its passes. It repeats them for the sessions in which a search or a
+// signal has failed, until patience or the daemon ends. It reports whether none is left.
+func (p *Programs) killPersistently(sessions []*Record, decide judge, patience time.Duration) bool {
+	for began := time.Now(); ; {
+		p.kill(sessions, decide)
+		sessions = slices.DeleteFunc(slices.Clone(sessions), func(r *Record) bool { return !r.killFailed.Swap(false) })
+		if len(sessions) == 0 || time.Since(began) >= patience || !p.Pause(GuardPeriod) {
+			return len(sessions) == 0
+		}
+	}
+}
+
+// killAll is killPersistently for all sessions, in the background.
+func (p *Programs) killAll(decide judge) {
+	if all := p.List(); len(all) > 0 {
+		p.inBackground(func() { p.killPersistently(all, decide, math.MaxInt64) })
+	}
 }
 
 // crowd returns the number of sessions, or of leased jobs if that is larger. Unlike jobs, sessions remain after their kill in an outage.

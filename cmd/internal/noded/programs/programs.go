@@ -13,8 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/proc"
@@ -108,13 +106,16 @@ func Open(dir string, s Servers, k Kernel, log *slog.Logger) (*Programs, error) 
 	if err := remakeDir(filepath.Join(dir, JobDir), 0o700); err != nil {
 		return nil, err
 	}
-	var err error
+	families, err := os.ReadDir(filepath.Join(dir, FamilyDir))
+	if err != nil {
+		return nil, err
+	}
 	if p.jobs, err = jobtree.Open(filepath.Join(dir, JobDir), log); err != nil {
 		return nil, err
 	}
 	p.guardAll() // at once: this process may not live long
 	p.stopGuard = p.startGuard()
-	p.killUnrecorded()
+	p.killUnrecorded(families)
 	return p, nil
 }
 
@@ -149,12 +150,11 @@ func (p *Programs) Add(c Caller, req *gulmv1.LoginRequest, daemon DaemonSession)
 	if err == nil {
 		err = p.makeFamily(r)
 	}
-	if errors.Is(err, unix.ENOSPC) {
-		_ = os.Remove(filepath.Join(p.dir, RecordDir, id)) // it may not exist
-		return nil, p.recordError("the application", err)
-	}
 	if err != nil {
-		return nil, err
+		for _, folder := range []string{FamilyDir, RecordDir} {
+			_ = os.Remove(filepath.Join(p.dir, folder, id)) // it may not exist
+		}
+		return nil, p.recordError("the application", err)
 	}
 	p.beginWaiting(r)
 	p.byID[id] = r

@@ -68,9 +68,11 @@ type Record struct {
 	// killing is held while a kill is announced, so that no signal overtakes that. It is taken before Programs.mu.
 	killing sync.Mutex
 	// judged counts the passes that hold killing or wait for it.
-	judged  atomic.Int32
-	warning warning
-	remains remains
+	judged atomic.Int32
+	// killFailed: a search or SIGKILL has failed since killPersistently last looked.
+	killFailed atomic.Bool
+	warning    warning
+	remains    remains
 	// due: its watcher has decided to end its session. It is set before finished, and never cleared.
 	due atomic.Bool
 	// finished: its job has ended, and only Hold keeps the session.
@@ -118,6 +120,9 @@ func (p *Programs) load() error {
 			continue
 		}
 		data, err := smallfile.Read(filepath.Join(p.dir, RecordDir, f.Name()), smallfile.Text)
+		if jobtree.IsTransient(err) {
+			return err
+		}
 		r := newRecord()
 		if err != nil || json.Unmarshal(data, r) != nil || r.LoginID != f.Name() {
 			continue // a file that was being written: the servers were not asked yet. For a damaged one see killUnrecorded

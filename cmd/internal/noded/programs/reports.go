@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"lock_gulmd/client/jobtree"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/smallfile"
@@ -75,9 +76,9 @@ func openKillReports(runDir string, sinceBoot func() time.Duration, log *slog.Lo
 	_ = remakeDir(k.dir, 0o700) // report logs the consequence
 	files, _ := os.ReadDir(k.dir)
 	for _, f := range files {
-		if r, ok := k.load(f); ok && len(k.pending) < maxKillReports {
+		if r, err := k.load(f); err == nil && len(k.pending) < maxKillReports {
 			k.pending = append(k.pending, r)
-		} else {
+		} else if !jobtree.IsTransient(err) { // else the next process reads it
 			_ = os.Remove(filepath.Join(k.dir, f.Name()))
 		}
 	}
@@ -85,17 +86,21 @@ func openKillReports(runDir string, sinceBoot func() time.Duration, log *slog.Lo
 	return k
 }
 
-// load returns false for a file that is damaged or was being written.
-func (k *killReports) load(f os.DirEntry) (r killReport, ok bool) {
+var errNoReport = errors.New("the file is damaged, or was being written")
+
+func (k *killReports) load(f os.DirEntry) (r killReport, err error) {
 	if !f.Type().IsRegular() {
-		return r, false
+		return r, errNoReport
 	}
 	path := filepath.Join(k.dir, f.Name())
 	data, err := smallfile.Read(path, smallfile.Line)
-	if err != nil || json.Unmarshal(data, &r) != nil {
-		return r, false
+	if err != nil {
+		return r, err
 	}
-	return r, path == k.path(r.ID)
+	if json.Unmarshal(data, &r) != nil || path != k.path(r.ID) {
+		return r, errNoReport
+	}
+	return r, nil
 }
 
 func (k *killReports) path(id uint64) string { return filepath.Join(k.dir, strconv.FormatUint(id, 16)) }

@@ -58,7 +58,8 @@ func (p *Programs) searchRemains(claims []*killing) (sessions []*Record) {
 		sessions, logins = append(sessions, r), append(logins, r.LoginID)
 		if k.forHolders != 0 && p.isInherited(r) {
 			found := func(holder jobtree.Named) { p.addHolder(r, holder.Process, k.forHolders) }
-			descriptors = append(descriptors, jobtree.Descriptor{Suffix: r.descriptor(), UID: r.UID, Since: r.Started, Found: found})
+			failed := func() { p.searchAgain(r) }
+			descriptors = append(descriptors, jobtree.Descriptor{Suffix: r.descriptor(), UID: r.UID, Since: r.Started, Found: found, Failed: failed})
 		}
 	}
 
@@ -77,6 +78,14 @@ func (p *Programs) searchRemains(claims []*killing) (sessions []*Record) {
 	return sessions
 }
 
+// searchAgain is for a search that has failed, and so earns no rest.
+func (p *Programs) searchAgain(r *Record) {
+	r.killFailed.Store(true)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r.remains.rest = 0
+}
+
 // addHolder is called during the search, whose end SIGKILL does not await. Only a session that has not been announced does, so that its
 // kill gets a report.
 func (p *Programs) addHolder(r *Record, holder jobtree.Process, signal unix.Signal) {
@@ -84,7 +93,7 @@ func (p *Programs) addHolder(r *Record, holder jobtree.Process, signal unix.Sign
 		return
 	}
 	if signal == unix.SIGKILL && p.endingOf(r).Reason != 0 {
-		p.kernel.Signal(holder, signal)
+		_ = p.kernel.Signal(holder, signal) // the pass after the search repeats it
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -163,7 +163,14 @@ func (s Service) Enclosing(ctx context.Context, req *gulmv1.EnclosingRequest) (*
 	}
 	p, reply := s.Programs, &gulmv1.EnclosingReply{}
 	for _, r := range p.List() {
-		if r != own && p.jobs.Ties(r.LoginID, own.process().InJob()) {
+		if r == own {
+			continue
+		}
+		tied, err := p.jobs.Ties(r.LoginID, own.process().InJob())
+		if err != nil {
+			return nil, jobError(err)
+		}
+		if tied {
 			reply.Sessions = append(reply.Sessions, p.Session(r))
 		}
 	}

@@ -14,6 +14,7 @@ const retryPeriod = 200 * time.Millisecond
 
 // Restore takes over the programs of the process that ran before.
 func (p *Programs) Restore() {
+	p.readSilence() // the kernel keeps the file open from now on
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range p.byID {
@@ -37,15 +38,11 @@ func (p *Programs) watch(r *Record) {
 			}
 			return
 		}
-		err := p.kernel.AwaitEnd(ctx, r.process())
-		if ctx.Err() != nil {
+		note, ended := p.awaitExit(ctx, r)
+		if !ended {
 			return // it has logged out, or this process ends
 		}
-		if err != nil {
-			p.Log.Error("cannot see when an application ends: its locks stay held", "process", r, "err", err)
-			return
-		}
-		if p.obeyNote(r) {
+		if p.obeyNote(r, note) {
 			return
 		}
 		if r.OnEnd == client.FenceNode && p.Session(r) != 0 { // without a session it has begun no work
@@ -57,6 +54,23 @@ func (p *Programs) watch(r *Record) {
 		}
 		p.end(r)
 	})
+}
+
+// awaitExit returns what a program has noted before its end, or false if ctx ends first.
+func (p *Programs) awaitExit(ctx context.Context, r *Record) (note string, ended bool) {
+	for try := 0; ; try++ {
+		err := p.kernel.AwaitEnd(ctx, r.process())
+		if err == nil {
+			note, err = p.readNote(r)
+		}
+		if err == nil || ctx.Err() != nil {
+			return note, ctx.Err() == nil
+		}
+		if try == 0 {
+			p.Log.Warn("cannot see whether an application has ended, will retry", "process", r, "err", err)
+		}
+		timing.Sleep(ctx, retryPeriod)
+	}
 }
 
 // end ends the session of a program that has ended or logged out, however long the servers are away.

@@ -36,8 +36,9 @@ const (
 // HasLockspaces reports whether this machine's kernel has DLM lockspaces, and so may wait for a daemon. It asks the kernel itself,
 // and needs no settings.
 func HasLockspaces() bool {
-	lockspaces, _ := os.ReadDir("/sys/kernel/dlm") // it is missing without the module
-	return len(lockspaces) > 0
+	lockspaces, err := os.ReadDir("/sys/kernel/dlm")
+	isAnswer := err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) // it is missing without the module
+	return len(lockspaces) > 0 || !isAnswer
 }
 
 // StartForUnit is Start for the main process of the caller's unit, which may be of a release that has no bridge.

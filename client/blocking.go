@@ -146,6 +146,9 @@ func (n *Node) runCallbacks(ctx context.Context, q *callbackQueue) {
 			c = q.pop()
 		}
 		l, ended := c.lock, n.err
+		if l != nil && ended == nil {
+			ended = l.space.leaseError()
+		}
 		q.inOther = l != nil && c.held == NL
 		wanted, blocks := NL, false
 		if l != nil && c.isBlocking() {
@@ -167,6 +170,9 @@ func (n *Node) runCallbacks(ctx context.Context, q *callbackQueue) {
 			}
 			l.space.cache.afterGiveBack(l.claim, c.left)
 		case c.result != nil:
+			if errors.Is(ended, ErrLeaseExpired) && c.confirms() && c.result.isLock() {
+				l.giveUp()
+			}
 			l.space.onResult(l, c.outcome(ended))
 		case blocks:
 			l.space.onBlocking(l, wanted)

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -40,7 +41,7 @@ type Cache struct {
 	// that weakens its lock with Convert or Weaken, or unlocks it with flags, writes its own changes before that.
 	//
 	// A call starts only while Node.Valid returns nil. While the locks are in doubt it is delayed, and the node keeps the lock. There
-	// is no call after the end of the session, or for LeaveForce and Withdraw: discard what is cached then. The locks can fall into
+	// is no call after the end of the session or of its lease, or for LeaveForce and Withdraw: discard what is cached then. The locks can fall into
 	// doubt during a call, so a long one checks Node.Valid before each write. After ErrLost it waits until Valid returns something
 	// else, since the lock is given back when it returns.
 	OnGiveBack func(name string, held, left Mode)
@@ -180,8 +181,11 @@ func (c *cache) take(ctx context.Context, name string, mode Mode, mayWait bool) 
 	}
 
 	// The node may have been stopped: what it holds counts once a master has confirmed that it is alive.
-	if err := n.live.Wait(ctx); err != nil {
+	if err := c.space.awaitValid(ctx); err != nil {
 		_ = l.Unlock() // fails only when the session is over
+		if errors.Is(err, ErrLeaseExpired) {
+			return nil, nil
+		}
 		return nil, l.wrap("lock", err)
 	}
 	return l, nil

@@ -148,6 +148,8 @@ func (l *Lock) checkReady(isLock bool) (busy <-chan struct{}, err error) {
 		return nil, ErrNoLockspace
 	case !isLock && (!l.isHeld() || l.isKept()):
 		return nil, ErrNotHeld
+	case l.space.leaseError() != nil:
+		return nil, ErrLeaseExpired
 	}
 
 	other := l // whose call must have ended
@@ -202,7 +204,7 @@ func (l *Lock) awaitCall(ctx context.Context, c *call) error {
 
 	// If this process was stopped, the grant may be older than the failure of the node. It
 	// counts once a master has confirmed that the incarnation is alive.
-	err = l.space.node.live.Wait(ctx)
+	err = l.space.awaitValid(ctx)
 	switch {
 	case err == nil:
 	case c.isLock():

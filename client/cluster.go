@@ -223,3 +223,16 @@ func (n *Node) Servers() []string { return n.servers.Known() }
 
 // Cluster returns the name of the cluster.
 func (n *Node) Cluster() string { return n.cfg.Cluster }
+
+// FenceStops reports whether every fence method of this node stops the machine. If so, no process here runs
+// on when a lock under PolicyFence has gone to another node, even while the lock is in doubt. The answer
+// changes with the configuration, and is false with lock servers that are too old to know. It waits for a
+// master until ctx ends.
+func (n *Node) FenceStops(ctx context.Context) (stops bool, err error) {
+	err = n.askMaster(ctx, "ask for the fence methods", func(ctx context.Context, conn *grpc.ClientConn) error {
+		reply, err := gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{FenceOf: n.Name()})
+		stops = reply.GetFenceStops()
+		return err
+	})
+	return stops, err
+}

@@ -88,6 +88,17 @@ func hasDaemon(socket string) bool {
 	return !errors.Is(err, fs.ErrNotExist) || HasLogin(filepath.Dir(socket))
 }
 
+// DaemonListens reports whether the node daemon of a local program accepts connections. One whose session
+// has ended does not, until it has logged in again; until then the program only finds its locks in doubt.
+// It is false for a session without a node daemon.
+func (n *Node) DaemonListens(ctx context.Context) bool {
+	if !n.cfg.local {
+		return false
+	}
+	conn, err := n.cfg.Dialer(ctx, n.cfg.Socket)
+	return err == nil && conn.Close() == nil
+}
+
 // loginFile has the login ID of the node daemon's session.
 const loginFile = "login"
 
@@ -130,7 +141,7 @@ func (n *Node) openProof(reply *gulmv1.LoginReply) error {
 			return fmt.Errorf("client: local applications could not see that this node is alive: %w", err)
 		}
 		n.live.RecordWith(func(age time.Duration) {
-			if err := w.Write(age); err != nil {
+			if err := w.Write(age, n.live.Deadlines().Lost); err != nil {
 				n.log.Error("cannot prove to local applications that this node is alive", "err", err)
 			}
 		})

@@ -132,7 +132,7 @@ func (ls *Lockspace) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*s
 // RangeLockLocal takes a free range in a file that is delegated to this node (see Cache), and never blocks. If it returns false it has
 // changed nothing, and RangeLock or TryRangeLock decides. It is for a caller that would otherwise need a goroutine for each call.
 func (ls *Lockspace) RangeLockLocal(name string, r Range) bool {
-	return ls.node.live.Check() == nil && ls.serveLocally(gulmv1.Op_OP_RANGE_LOCK, name, r, func(f *file) bool {
+	return ls.node.live.Check() == nil && ls.checkLease() == nil && ls.serveLocally(gulmv1.Op_OP_RANGE_LOCK, name, r, func(f *file) bool {
 		if !f.isFree(r) {
 			return false
 		}

@@ -125,7 +125,7 @@ func proveLife(t *testing.T, dir string) {
 	t.Helper()
 	proof, err := live.NewProofWriter(dir, 1, func() time.Duration { return time.Minute })
 	wantErr(t, err, nil)
-	wantErr(t, errors.Join(proof.Write(0), proof.Close()), nil)
+	wantErr(t, errors.Join(proof.Write(0, 5*time.Second), proof.Close()), nil)
 }
 
 // compatible says which modes can be held together.

@@ -145,6 +145,9 @@ func (ls *Lockspace) lockOrTake(ctx context.Context, name string, mode Mode, fla
 func (ls *Lockspace) lock(ctx context.Context, name string, mode Mode, ask terms) (*Lock, error) {
 	defer ls.node.beginTaking()()
 	l, err := ls.lockOnce(ctx, name, mode, ask)
+	if errors.Is(err, ErrLeaseExpired) { // the grant that has just been given up may have been all that was outdated
+		l, err = ls.lockOnce(ctx, name, mode, ask)
+	}
 	if errors.Is(err, ErrLimit) && ls.node.makeRoom(ctx) {
 		return ls.lockOnce(ctx, name, mode, ask)
 	}
@@ -271,20 +274,23 @@ func (l *Lock) Token() uint64 {
 }
 
 // Valid returns nil if the lock is held at this moment, ErrLost if that is in doubt, ErrNotHeld
-// after Unlock, ErrDemoted after a failed conversion that has cost it its mode, or what ended the
-// session. It sends nothing: call it right before every write to what the lock protects. While a
+// after Unlock, ErrDemoted after a failed conversion that has cost it its mode, ErrLeaseExpired after a
+// doubt that has outlasted its lease, or what ended the session.
+//
+// It sends nothing: call it right before every write to what the lock protects. While a
 // conversion is in progress, only Mode says what the lock allows.
 func (l *Lock) Valid() error {
 	if err := l.space.node.live.Check(); err != nil {
 		return err
 	}
-	switch l.held.v.Load() {
-	case notHeld:
+	expired := l.space.checkLease() // first, since a concurrent Unlock can end that state
+	switch held := l.held.v.Load(); {
+	case held == notHeld:
 		return ErrNotHeld
-	case heldDemoted:
+	case expired == nil && held == heldDemoted:
 		return ErrDemoted
 	}
-	return nil
+	return expired
 }
 
 // Context returns a context that ends when the node's locks are in doubt (cause ErrLost), when
@@ -299,6 +305,8 @@ func (l *Lock) Context() context.Context {
 	switch {
 	case l.isKept():
 		return endedContext(alive, ErrUnlocked)
+	case l.isHeld() && l.space.leaseError() != nil:
+		return endedContext(alive, ErrLeaseExpired)
 	case l.state.Demoted():
 		return endedContext(alive, ErrDemoted)
 	}

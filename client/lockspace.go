@@ -39,6 +39,7 @@ type Lockspace struct {
 	phase  spacePhase
 	number uint32
 	err    error // why joining or leaving failed, or what ended the session
+	lease  leaseState
 	// joinAbandoned: the caller of Join has returned, so the lockspace is left again.
 	joinAbandoned bool
 	// valueLen is the length of value blocks, 0 while it is not known.
@@ -76,7 +77,10 @@ func (n *Node) Join(ctx context.Context, name string, opts JoinOptions) (*Locksp
 			return nil, fmt.Errorf("join lockspace %q: %w", name, err)
 		}
 		if ls != nil {
-			return ls.awaitJoin(ctx, answered)
+			if ls, err = ls.awaitJoin(ctx, answered); err == nil && opts.Policy == PolicyLease && opts.Lease == 0 {
+				ls.learnLease(ctx)
+			}
+			return ls, err
 		}
 		select {
 		case <-answered:
@@ -128,6 +132,7 @@ func (n *Node) startJoin(ctx context.Context, name string, opts JoinOptions) (ls
 	}
 
 	ls = &Lockspace{node: n, name: name, onBlocking: opts.OnBlocking, onResult: opts.OnResult, valueLen: opts.ValueLen, answered: make(chan struct{}), queued: map[string][]*claim{}}
+	ls.lease.length = opts.Lease
 	n.spaces[name] = ls
 	if ls.cache = newCache(ls, opts.Cache); ls.cache != nil {
 		ls.delegations = delegations{space: ls, files: map[string]*file{}, off: opts.FairRanges}

@@ -65,6 +65,8 @@ type Node struct {
 	events *events.Queue[Event]
 	// kernelDLM: see KernelDLM.
 	kernelDLM atomic.Int32
+	// settledSilences is live.Silences as it was when settleLeases last found no expired lease.
+	settledSilences atomic.Uint64
 	// takesOver: an earlier process has used the session, and no stream has begun since.
 	takesOver atomic.Bool
 
@@ -440,14 +442,22 @@ func (n *Node) Err() error {
 	return n.err
 }
 
-// Valid returns nil if the node's locks are held at this moment, ErrLost if they are in doubt, or
-// what ended the session. It sends nothing.
-func (n *Node) Valid() error { return n.live.Check() }
+// Valid returns nil if the node's locks are held at this moment, ErrLost if they are in doubt,
+// ErrLeaseExpired while it has any whose lease has run out, or what ended the session. It sends nothing.
+func (n *Node) Valid() error {
+	if err := n.live.Check(); err != nil {
+		return err
+	}
+	return n.checkLeases()
+}
 
 // Lost returns a channel that is closed when the locks are in doubt, or the session ends. After
-// EventSafe, Lost returns a new one.
+// EventSafe, Lost returns a new one, which is closed while Valid returns ErrLeaseExpired.
 func (n *Node) Lost() <-chan struct{} {
 	_, alive := n.live.Current()
+	if err := n.checkLeases(); err != nil {
+		alive = endedContext(alive, err)
+	}
 	return alive.Done()
 }
 

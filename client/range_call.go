@@ -95,6 +95,12 @@ func (ls *Lockspace) startRangeCall(ctx context.Context, name string, r Range, f
 		return nil, err
 	}
 	defer slot.unlock()
+	if err := ls.leaseError(); err != nil {
+		return nil, err
+	}
+	if f != nil && f.lock == nil { // its lease has just been found expired
+		f = nil
+	}
 
 	n := ls.node
 	n.lastLock++
@@ -131,7 +137,7 @@ func (c *rangeCall) await(ctx context.Context) error {
 		return err
 	}
 	if err == nil {
-		err = c.space.node.live.Wait(ctx) // as in Lock.awaitCall
+		err = c.space.awaitValid(ctx) // as in Lock.awaitCall
 	}
 	return c.leave(err)
 }

@@ -184,7 +184,7 @@ func runsUnder(ctx context.Context, lockspace, name string, mode Mode) bool {
 	})
 }
 
-// lock logs in and takes the lock. It begins again if the session ends meanwhile.
+// lock logs in and takes the lock. It begins again if the session or the lease ends meanwhile.
 func (r *run) lock(ctx context.Context, name string) (*admission, error) {
 	wrap := func(err error) error { return lockError(r.lockspace, name, err) }
 	if err := r.check(name); err != nil {
@@ -202,7 +202,7 @@ func (r *run) lock(ctx context.Context, name string) (*admission, error) {
 			return nil, wrap(err)
 		}
 		a, err := r.lockOn(ctx, login, n, name)
-		if !stream.EndsSession(err) {
+		if !stream.EndsSession(err) && !errors.Is(err, ErrLeaseExpired) {
 			return a, err
 		}
 		if login.Err() != nil {
@@ -256,7 +256,7 @@ type admission struct {
 // admit does all that can take time between the grant and the job, and returns while the lock is valid. After an error the lock is
 // given up.
 func (r *run) admit(ctx context.Context, l *Lock) (*admission, error) {
-	lease := r.leaseOf(ctx, l.space)
+	lease := l.space.leaseLength()
 	held, err := r.prepare(ctx, l)
 	if err == nil {
 		return &admission{lock: l, held: held, lease: lease}, nil
@@ -448,14 +448,4 @@ func queryHolders(ctx context.Context, space *Lockspace, name string, mode Mode)
 	query := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(name), Mode: gulmv1.Mode(mode)}
 	reply, err := space.ask(ctx, query, gulmv1.Outcome_OUTCOME_GRANTED, nil)
 	return reply.GetHolders(), err
-}
-
-// leaseOf returns the lease of the lockspace that was joined, 0 for none.
-func (r *run) leaseOf(ctx context.Context, ls *Lockspace) time.Duration {
-	if join := r.joinOptions(ls.node); join.Policy != PolicyLease || join.Lease != 0 {
-		return join.Lease
-	}
-	ctx, cancel := context.WithTimeout(ctx, ls.node.servers.Allow(logoutMinimum, 1))
-	defer cancel()
-	return jobctl.Lease(ls.askMembers(ctx, "ask for the lease", ls.node.Session()), ls.name, ls.node.Expiry())
 }

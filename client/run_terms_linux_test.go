@@ -166,7 +166,7 @@ func TestRunLocked_ClusterLeaseReplacesOnlyTheDefaultPolicy(t *testing.T) {
 		wantEqual(t, "lease", (&run{join: x.given}).joinOptions(&Node{lease: time.Minute}).Lease, x.want)
 	}
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
-		wantEqual(t, "lease in a cluster that fences", (&run{}).leaseOf(t.Context(), joinSpace(t, dialNode(t, c, "n1"))), 0)
+		wantEqual(t, "lease in a cluster that fences", joinSpace(t, dialNode(t, c, "n1")).leaseLength(), 0)
 	})
 }
 

@@ -133,10 +133,12 @@ func TestRunLocked_SessionEndsWhileItWaits(t *testing.T) {
 
 func TestJobs_UnknownLeaseIsTheShortest(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
-		ls := joinSpace(t, dialNode(t, c, "n1"))
 		for given, want := range map[time.Duration]time.Duration{0: c.expiry, time.Hour: time.Hour} {
-			r := run{join: JoinOptions{Policy: PolicyLease, Lease: given}}
-			wantEqual(t, "lease", r.leaseOf(t.Context(), ls), want)
+			_, err := dialNode(t, c, "first"+given.String()).Join(t.Context(), "leased", JoinOptions{Policy: PolicyLease, Lease: time.Hour})
+			wantErr(t, err, nil)
+			ls, err := dialNode(t, c, "second"+given.String()).Join(t.Context(), "leased", JoinOptions{Policy: PolicyLease, Lease: given})
+			wantErr(t, err, nil)
+			wantEqual(t, "lease", ls.leaseLength(), want)
 		}
 	})
 }

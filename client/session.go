@@ -116,7 +116,9 @@ func (n streamSession) UnusedLocks() uint64 {
 }
 
 func (n streamSession) Handle(message *gulmv1.SessionReply, addr string) error {
+	_ = n.live.Check() // notices the end of a silence, so that the grants of this message count as later
 	n.mu.Lock()
+	_ = n.settleLeases() // the calls of each lockspace report it
 	err := n.handleReplies(message, addr)
 	n.noteProgress()
 	expiry, seen := n.toldExpiry, n.seen.Index

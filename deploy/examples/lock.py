@@ -58,6 +58,18 @@ def since_boot() -> int:
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME) - offset
 
 
+def read_numbers(name: str, count: int) -> tuple[int, ...]:
+    """Returns the numbers in a file of the node daemon, none if it is missing or damaged."""
+    size = 8 * count
+    with contextlib.suppress(FileNotFoundError), open(os.path.join(os.path.dirname(SOCKET), name), "rb") as file:
+        for _ in range(3):  # the daemon may be writing
+            content = os.pread(file.fileno(), size + 4, 0).ljust(size + 4)
+            *numbers, checksum = struct.unpack(f"<{count}QI", content)
+            if checksum == zlib.crc32(content[:size]):
+                return tuple(numbers)
+    return ()
+
+
 def retry(call: Callable[..., Any], *arguments: Any) -> Any:
     while True:
         try:
@@ -78,6 +90,7 @@ class Session:
         self.results: queue.Queue[Result] = queue.Queue()
         self.modes: dict[int, int] = {}  # of the locks that are held
         self.closing = False
+        self.proved = 0  # the newest proof of life since the locks were granted
 
         self.mutex = threading.Lock()  # guards the rest
         self.outbox: Optional[queue.Queue[Any]] = None  # None while the stream takes no requests
@@ -109,13 +122,11 @@ class Session:
 
     def valid(self) -> bool:
         """Reports whether the locks are certainly held at this moment. It sends nothing."""
-        with open(os.path.join(os.path.dirname(SOCKET), "proof"), "rb") as file:
-            for _ in range(3):  # the daemon may be writing
-                proof = os.pread(file.fileno(), 20, 0).ljust(20)
-                daemon, sent, checksum = struct.unpack("<QQI", proof)
-                if checksum == zlib.crc32(proof[:16]):
-                    return daemon == self.login.daemon and 0 <= since_boot() - sent < self.login.expiry_ms * 10**6 * 2 // 3
-        return False
+        sent = self._proof()
+        if self._silence(self.proved, sent) >= self.login.cluster_lease_ms * 10**6 > 0:
+            raise RuntimeError("the lease has run out")  # for good, whatever the servers say now
+        self.proved = max(self.proved, sent)
+        return sent > 0 and 0 <= since_boot() - sent < self.login.expiry_ms * 10**6 * 2 // 3
 
     def wait_until_valid(self) -> None:
         """Call it before each write. Under a lease nothing else stops a process whose locks may have moved."""
@@ -129,6 +140,18 @@ class Session:
         except grpc.RpcError as error:
             if reason(error) != "NO_SESSION":  # an earlier attempt has succeeded
                 raise
+
+    def _proof(self) -> int:
+        """Returns when the node's newest acknowledged heartbeat was sent, 0 if that is unknown."""
+        daemon, sent = read_numbers("proof", 2) or (0, 0)
+        return sent if daemon == self.login.daemon else 0
+
+    def _silence(self, earlier: int, later: int) -> int:
+        """Returns the longest silence of the node between two proofs."""
+        newest, *pairs = read_numbers("silences", 17) or (0,)
+        if newest < later:
+            return since_boot() - earlier
+        return max((length for end, length in zip(pairs[::2], pairs[1::2]) if end > earlier), default=0)
 
     def _exchange(self, **fields: Any) -> Result:
         with self.mutex:
@@ -157,6 +180,8 @@ class Session:
     def _finish(self, request: lock.Request, result: Result) -> None:
         """Notes the lock's new mode, and sends what the end of a call requires."""
         waited, granted = isinstance(result, lock.Event), not result.reason
+        if not self.modes and request.op == lock.OP_LOCK:  # earlier silences do not concern a new lock
+            self.proved = self._proof()
         if request.op == lock.OP_UNLOCK:
             self.modes.pop(request.lock, None)
             if result.reason == "INVALID":  # the lock is still held

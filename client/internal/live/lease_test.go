@@ -97,7 +97,7 @@ func proofFor(t *testing.T, l *Liveness) *ProofWriter {
 	checktest.Err(t, err, nil)
 	l.proof, err = NewProofReader(filepath.Join(dir, "socket"), 1, sinceBoot)
 	checktest.Err(t, err, nil)
-	t.Cleanup(func() { checktest.Err(t, errors.Join(w.file.Close(), l.proof.file.Close()), nil) })
+	t.Cleanup(func() { checktest.Err(t, errors.Join(w.Close(), l.proof.Close()), nil) })
 	return w
 }
 
@@ -106,7 +106,7 @@ func TestLease_NothingRevivesAnEndedSession(t *testing.T) {
 		beat := l.NextBeat()
 		l.End(StateExpired, gulmerr.ErrNodeExpired)
 		time.Sleep(time.Millisecond)
-		checktest.Err(t, proofFor(t, l).Write(0), nil)
+		checktest.Err(t, proofFor(t, l).Write(0, 5*time.Second), nil)
 		l.Acknowledge(beat)
 		l.SetProbeError(nil)
 		checktest.Err(t, l.Check(), gulmerr.ErrNodeExpired)
@@ -115,9 +115,9 @@ func TestLease_NothingRevivesAnEndedSession(t *testing.T) {
 
 func TestProof_CountsOnlyIfSound(t *testing.T) {
 	for name, write := range map[string]func(w ProofWriter) error{
-		"old":             func(w ProofWriter) error { return w.Write(5 * time.Second) },
-		"from the future": func(w ProofWriter) error { return w.Write(-time.Second) },
-		"another session": func(w ProofWriter) error { w.session++; return w.Write(0) },
+		"old":             func(w ProofWriter) error { return w.Write(5*time.Second, 5*time.Second) },
+		"from the future": func(w ProofWriter) error { return w.Write(-time.Second, 5*time.Second) },
+		"another session": func(w ProofWriter) error { w.session++; return w.Write(0, 5*time.Second) },
 		"torn": func(w ProofWriter) error {
 			b := proof{w.session, w.sinceBoot()}.encode()
 			b[rundir.PairBytes-1]++
@@ -131,7 +131,7 @@ func TestProof_CountsOnlyIfSound(t *testing.T) {
 				time.Sleep(time.Minute)
 				checktest.Err(t, write(*w), nil)
 				checktest.Err(t, l.Check(), ErrLost)
-				checktest.Err(t, w.Write(time.Second), nil)
+				checktest.Err(t, w.Write(time.Second, 5*time.Second), nil)
 				checktest.Err(t, l.Check(), nil)
 				time.Sleep(l.Deadlines().Lost - time.Second)
 				checktest.Err(t, l.Check(), ErrLost)

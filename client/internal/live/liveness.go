@@ -54,6 +54,8 @@ type Liveness struct {
 	validUntil atomic.Int64
 	// losses counts how often the locks were lost.
 	losses atomic.Uint64
+	// silences counts the silences that have ended, of those that were long enough for a loss.
+	silences atomic.Uint64
 	// wake tells Run that a deadline may be earlier than the one that it waits for.
 	wake chan struct{}
 
@@ -62,6 +64,8 @@ type Liveness struct {
 	err   error // what ended the session
 	// provenAt is when the newest acknowledged heartbeat was sent.
 	provenAt time.Time
+	// longestSilence is the longest of silences since TakeSilences.
+	longestSilence time.Duration
 	// probeErr is the failed probe that has stopped the heartbeats.
 	probeErr error
 	// streamErr is why the newest stream ended or did not begin, nil after an acknowledgement.
@@ -199,8 +203,12 @@ func (l *Liveness) readProof(now time.Time) bool {
 	if l.proof == nil || l.err != nil {
 		return false
 	}
+	earlier := l.proof.sent
 	age, ok := l.proof.age()
 	if sentAt := now.Add(-age); ok && sentAt.After(l.provenAt) {
+		if unseen := now.Sub(l.provenAt); unseen >= l.Deadlines().Lost { // only this process may have stood still
+			l.noteSilence(min(unseen, longestSilence(l.proof.dir, earlier, l.proof.sent)))
+		}
 		l.provenAt, l.streamErr = sentAt, nil
 		return true
 	}
@@ -287,6 +295,7 @@ func (l *Liveness) Acknowledge(number uint64) bool {
 		return true
 	}
 	if sentAt.After(l.provenAt) {
+		l.noteSilence(now.Sub(l.provenAt))
 		l.provenAt, l.streamErr = sentAt, nil
 		if l.record != nil {
 			l.record(now.Sub(sentAt))

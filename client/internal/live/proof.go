@@ -36,6 +36,7 @@ type ProofWriter struct {
 	file      *os.File
 	session   uint64
 	sinceBoot func() time.Duration
+	silences  *silenceWriter
 }
 
 // NewProofWriter creates the file in dir, and keeps the same one if it exists: programs have it open.
@@ -44,17 +45,28 @@ func NewProofWriter(dir string, session uint64, sinceBoot func() time.Duration) 
 	if err != nil {
 		return nil, err
 	}
-	return &ProofWriter{f, session, sinceBoot}, nil
+	silences, _ := openSilences(dir) // a full directory must not end the takeover, and readers assume the worst without the file
+	return &ProofWriter{f, session, sinceBoot, silences}, nil
 }
 
-// Write records a heartbeat that was sent at a time before now. See FormerDaemon for the second copy.
-func (w *ProofWriter) Write(age time.Duration) error {
-	_, err := w.file.WriteAt(bytes.Repeat(proof{w.session, w.sinceBoot() - age}.encode(), 2), 0)
+// Write records a heartbeat that was sent at a time before now. lost is the silence after which the node has lost its locks. See
+// FormerDaemon for the second copy.
+func (w *ProofWriter) Write(age, lost time.Duration) error {
+	now := w.sinceBoot()
+	if w.silences != nil {
+		_ = w.silences.note(now-age, now, lost) // readers notice that the file is behind the proof
+	}
+	_, err := w.file.WriteAt(bytes.Repeat(proof{w.session, now - age}.encode(), 2), 0)
 	return err
 }
 
-// Close closes the file.
-func (w *ProofWriter) Close() error { return w.file.Close() }
+// Close closes the files.
+func (w *ProofWriter) Close() error {
+	if w.silences != nil {
+		_ = w.silences.file.Close() // as in Write
+	}
+	return w.file.Close()
+}
 
 // FormerDaemon reports whether a node daemon has been logged in since the boot, and whether the last one was of a release
 // after 0.1.0. That one writes only the first copy of the proof.
@@ -71,6 +83,9 @@ type ProofReader struct {
 	file      *os.File
 	session   uint64
 	sinceBoot func() time.Duration
+	dir       string
+	// sent is that of the newest proof that age has accepted.
+	sent time.Duration
 }
 
 // NewProofReader opens the file beside a socket.
@@ -79,7 +94,7 @@ func NewProofReader(socket string, session uint64, sinceBoot func() time.Duratio
 	if err != nil {
 		return nil, err
 	}
-	return &ProofReader{f, session, sinceBoot}, nil
+	return &ProofReader{file: f, session: session, sinceBoot: sinceBoot, dir: filepath.Dir(socket)}, nil
 }
 
 // Close closes the file.
@@ -104,7 +119,11 @@ func readProof(f *os.File) (proof, bool) {
 func (r *ProofReader) age() (time.Duration, bool) {
 	p, ok := readProof(r.file)
 	age := r.sinceBoot() - p.sent
-	return age, ok && p.session == r.session && age >= 0
+	if !ok || p.session != r.session || age < 0 {
+		return 0, false
+	}
+	r.sent = p.sent
+	return age, true
 }
 
 // Silence implements client.Silence.

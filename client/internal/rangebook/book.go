@@ -127,6 +127,16 @@ func (b *Book) End(r *Request) (undo []*Request) {
 	return undo
 }
 
+// HasRanges reports whether the servers have granted a range that is not released.
+func (b *Book) HasRanges() bool {
+	for _, o := range b.owners {
+		if len(o.owned)+len(o.surplus) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // IsUndoing reports whether the servers hold, or may still grant, something that no caller has.
 func (b *Book) IsUndoing() bool {
 	for _, o := range b.owners {

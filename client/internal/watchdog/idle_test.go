@@ -19,7 +19,7 @@ func TestIdle_OnlyWhileNothingCanBeHeld(t *testing.T) {
 	cfg := &Config{RunDir: t.TempDir(), Holds: func() bool { return holds }, Path: "fake"}
 	proof, err := live.NewProofWriter(cfg.RunDir, 1, live.SinceBoot)
 	checktest.Err(t, err, nil)
-	checktest.Err(t, errors.Join(proof.Write(0), proof.Close()), nil)
+	checktest.Err(t, errors.Join(proof.Write(0, 5*time.Second), proof.Close()), nil)
 	open := func() *idleness {
 		i, err := openIdleness(cfg)
 		checktest.Err(t, err, nil)

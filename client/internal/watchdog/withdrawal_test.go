@@ -22,7 +22,7 @@ func acknowledge(t *testing.T, dir string, session uint64) {
 	t.Helper()
 	w, err := live.NewProofWriter(dir, session, func() time.Duration { return time.Second })
 	if err == nil {
-		err = errors.Join(w.Write(0), w.Close())
+		err = errors.Join(w.Write(0, 5*time.Second), w.Close())
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -70,6 +71,20 @@ func TestPython_LeasesOnly(t *testing.T) {
 	f.StartServer("lk1")
 	p.reads(t, "done with token")
 	if status := p.ends(t); status != 0 {
+		t.Errorf("exit status %d:\n%s", status, p.Log)
+	}
+}
+
+func TestPython_LeaseThatHasRunOutStaysInvalid(t *testing.T) {
+	env := pythonEnv(t)
+	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 6")
+	p := f.startPython(env, "n1", pythonExample)
+	p.reads(t, "working with token")
+	f.Kill("lk1")
+	time.Sleep(7 * time.Second)
+	f.StartServer("lk1")
+	p.say(t, "")
+	if status := p.ends(t); status == 0 || !strings.Contains(said(p), "the lease has run out") {
 		t.Errorf("exit status %d:\n%s", status, p.Log)
 	}
 }

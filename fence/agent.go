@@ -28,6 +28,8 @@ type job struct {
 	permit Permit
 	// node is the only argument of a program that takes no input, else empty.
 	node string
+	// offNotes is the value of EnvOffs for such a program, empty for none.
+	offNotes string
 	// command is run in place of the agent, without input; nil for the agent.
 	command []string
 	// transcript gets the debug messages of the agent, unless it is nil.
@@ -112,7 +114,7 @@ func (r *Runner) execute(ctx context.Context, j job, timeout time.Duration, out 
 	}
 	cmd.Env = append([]string{"PATH=" + r.programPath(), "LANG=C"}, r.Env...)
 	if j.node != "" {
-		cmd.Env = append(cmd.Env, EnvCommand+"="+j.node)
+		cmd.Env = append(cmd.Env, EnvCommand+"="+j.node, EnvOffs+"="+j.offNotes)
 	}
 	if j.transcript != nil {
 		j.transcript.Attach(cmd)

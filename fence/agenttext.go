@@ -11,3 +11,9 @@ func ActionOf(agentText string) string {
 	_, action, _ := strings.Cut(agentText, " ")
 	return action
 }
+
+// AgentOf returns the agent in a result of AgentText.
+func AgentOf(agentText string) string {
+	agent, _, _ := strings.Cut(agentText, " ")
+	return agent
+}

@@ -14,6 +14,9 @@ type Hooks struct {
 	// off, once its device is free, so that the caller can record it first. The
 	// agent is started only while the permit is good, and not after an error.
 	Begin func(ctx context.Context, a Attempt) (Permit, error)
+	// Off is called before Begin if that changes the grade of an outlet's off, and again if the attempt corrects it. The
+	// caller passes the grades to the later rounds of the fence in Plan.Offs. After an error the agent is not started.
+	Off func(ctx context.Context, o Outlet, off Off) error
 	// End is called with each attempt as it ends, before the round goes on.
 	End func(Attempt)
 	// Seen is called with each answer of a device's status action.

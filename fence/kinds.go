@@ -33,7 +33,7 @@ const (
 	byNothing evidence = iota
 	// byStatus: the outlet reports off, and is known to be the node's.
 	byStatus
-	// byChange: the outlet reports on, the agent switches it off, and it reports off, all in one round.
+	// byChange: the outlet reports on, the agent switches it off, and it reports off, all in one fence.
 	byChange
 	// byRun: one whole run of the agent exits with 0.
 	byRun

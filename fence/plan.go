@@ -151,6 +151,8 @@ type Plan struct {
 	// MayBeSuspended: during this fence a hypervisor has reported the machine as off, and not as
 	// on since. Then no method counts that only waits for a reset, or that finds the power already off.
 	MayBeSuspended bool
+	// Offs has the offs that earlier rounds of this fence have sent, by Outlet.Print; see Hooks.Off. It may be nil.
+	Offs map[string]Off
 	// Released: the node's locks may have moved, or could move without this round's proof, so a machine
 	// that may be suspended is not started.
 	Released bool

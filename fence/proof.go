@@ -13,6 +13,8 @@ var alreadyOff = regexp.MustCompile(`(?i)already\s+(powered\s+)?off`)
 // runStep runs one step that comes before the check, and collects what its kind needs as proof.
 func (rd *round) runStep(ctx context.Context, method string, s Step) error {
 	switch {
+	case s.Command:
+		return rd.conclude(rd.runCommand(ctx, method, s))
 	case !s.hasOutlet():
 		return rd.conclude(rd.runAgent(ctx, method, s, s.Action(), nil))
 	case s.rule().evidence == byChange:
@@ -24,26 +26,34 @@ func (rd *round) runStep(ctx context.Context, method string, s Step) error {
 // switchOff runs a step whose proof is a status of off. An outlet that has never reported on for the
 // node is asked first: only if it goes from on to off does its success prove anything. The same holds for
 // the power of a machine that may be suspended, since this agent may only be asking the same hypervisor.
+// An earlier round of this fence may have seen the on.
 func (rd *round) switchOff(ctx context.Context, method string, s Step) error {
-	doubtful := rd.hooks.trust(s.Outlet()) == TrustUnknown
-	suspended := rd.plan.MayBeSuspended && s.Stops()
-	if doubtful || suspended {
-		switch power := rd.readPower(ctx, method, s); {
+	meta, _ := rd.runner.recall(s.Agent)
+	awaited := rd.awaitsOff(s)
+	doubtful := !awaited && rd.hooks.trust(s.Outlet()) == TrustUnknown
+	suspended := !awaited && rd.plan.MayBeSuspended && s.Stops()
+	careful := !awaited && rd.plan.needsAnswerBeforeOff(s, meta)
+	if doubtful || suspended || careful {
+		switch power, status := rd.askPower(ctx, method, s); {
 		case power == PowerOn:
 			doubtful = false
 		case suspended:
 			return rd.conclude(rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(
 				"the hypervisor reported node %s as off and has not started it, and outlet %v does not report on", rd.plan.Node, s.Outlet())))
-		case power == PowerOff:
+		case power == PowerOff && doubtful:
 			return rd.conclude(rd.notRun(method, s, OutcomeNotBelieved, neverSeenOn(rd.plan.Node, s)))
+		case power == PowerOff && s.needsChange(meta):
+			return rd.proveByChange(ctx, method, s, status)
+		case power == PowerNone && careful && !status.Outcome.OK():
+			return rd.conclude(status)
 		}
 	}
 
-	a := rd.runAgent(ctx, method, s, s.Action(), nil)
+	a := rd.runOff(ctx, method, s)
 	if doubtful && a.Outcome.OK() && a.wasOff {
 		a.fail(OutcomeNotBelieved, neverSeenOn(rd.plan.Node, s))
 	}
-	if a.Outcome.OK() && a.unconfirmed {
+	if a.Outcome.OK() && a.unconfirmed && !awaited {
 		return rd.proveByChange(ctx, method, s, a)
 	}
 	return rd.conclude(a)
@@ -54,23 +64,26 @@ func neverSeenOn(node string, s Step) string {
 	return fmt.Sprintf("outlet %v was off already and has never reported on for node %s, so it may be another machine's", s.Outlet(), node)
 }
 
-// stopRunning runs a step whose proof is a change from on to off. No earlier attempt counts: after
-// one that was interrupted, a machine that it stopped cannot be told from one that is suspended.
+// stopRunning runs a step whose proof is a change from on to off. The off of an earlier round may bring it about: a
+// machine can take longer to stop than any agent waits.
 func (rd *round) stopRunning(ctx context.Context, method string, s Step) error {
-	if err := rd.requireRunning(ctx, method, s); err != nil {
+	awaited := rd.awaitsOff(s)
+	stopped, err := rd.findRunning(ctx, method, s)
+	if err != nil || stopped {
 		return err
 	}
-	a := rd.runAgent(ctx, method, s, s.Action(), nil)
-	if (a.Outcome.OK() || a.Outcome == OutcomeUnknown) && a.wasOff {
+	a := rd.runOff(ctx, method, s)
+	stoppedLate := awaited && a.Outcome.OK()
+	if a.foundNotOn() && !stoppedLate {
 		rd.plan.MayBeSuspended = true
 		a.fail(OutcomeMayBeSuspended, fmt.Sprintf("outlet %v was off before the agent acted, which is also what a suspended machine reports", s.Outlet()))
 	}
 	return rd.conclude(a)
 }
 
-// requireRunning returns nil when the outlet of a step has reported on. A machine that is reported off is
-// started first, while its locks are retained: the agent would not stop a suspended one.
-func (rd *round) requireRunning(ctx context.Context, method string, s Step) error {
+// findRunning returns nil when the outlet of a step has reported on, or has been stopped by an earlier off of this fence. Any
+// other machine that is reported off is started first, while its locks are retained: the agent would not stop a suspended one.
+func (rd *round) findRunning(ctx context.Context, method string, s Step) (stopped bool, _ error) {
 	unanswered := func(a Attempt) error {
 		if rd.plan.MayBeSuspended { // said in each round, since the ledger keeps only the newest attempts
 			a.fail(OutcomeMayBeSuspended, a.why())
@@ -79,38 +92,44 @@ func (rd *round) requireRunning(ctx context.Context, method string, s Step) erro
 	}
 	can, a := rd.canAsk(ctx, method, s)
 	if !a.Outcome.OK() {
-		return unanswered(a)
+		return false, unanswered(a)
 	}
 	if !can {
-		return rd.conclude(rd.notRun(method, s, OutcomeRefused,
+		return false, rd.conclude(rd.notRun(method, s, OutcomeRefused,
 			"the agent's metadata lists no status action, so a stopped machine cannot be told from a suspended one; if it has one, set verify = \"yes\""))
 	}
 
 	a = rd.runAgent(ctx, method, s, actionStatus, nil)
 	power := rd.reportPower(a, s, false)
-	if a.Outcome == OutcomeUnknown && a.saidOff {
-		power = PowerOff // suspended is among the states that are neither on nor off
-	}
+	neither := a.Outcome == OutcomeUnknown && a.saidOff // suspended is among the states that are neither on nor off
 	switch {
-	case power == PowerNone:
-		return unanswered(a)
-	case power == PowerOff && rd.hooks.trust(s.Outlet()) == TrustUnknown:
+	case power == PowerOn:
+	case rd.awaitsOff(s) && power == PowerOff:
+		stopped = true
+	case rd.awaitsOff(s):
+		rd.plan.MayBeSuspended = rd.plan.MayBeSuspended || neither
+		return false, unanswered(notOffYet(a, s))
+	case power == PowerNone && !neither:
+		return false, unanswered(a)
+	case rd.hooks.trust(s.Outlet()) == TrustUnknown:
 		rd.plan.MayBeSuspended = true
-		return rd.conclude(rd.notRun(method, s, OutcomeMayBeSuspended, neverSeenOn(rd.plan.Node, s)))
-	case power == PowerOff:
+		return false, rd.conclude(rd.notRun(method, s, OutcomeMayBeSuspended, neverSeenOn(rd.plan.Node, s)))
+	default:
 		rd.plan.MayBeSuspended = true
 		if err := rd.conclude(rd.start(ctx, method, s)); err != nil {
-			return err
+			return false, err
 		}
 	}
 	rd.plan.MayBeSuspended = false
-	return nil
+	return stopped, nil
 }
 
 // start starts or resumes the machine of a step, and returns a successful attempt if it then reports on.
 func (rd *round) start(ctx context.Context, method string, s Step) Attempt {
 	const what = "outlet %v reports off, which is also what a suspended machine reports, and the machine is not started to find out, since %s"
 	switch {
+	case rd.hasSentOff():
+		return rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(what, s.Outlet(), "this fence has already sent it an off"))
 	case rd.plan.Released:
 		return rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(what, s.Outlet(), "its locks could move meanwhile"))
 	case rd.plan.LeaveOff:

@@ -21,6 +21,10 @@ type round struct {
 	rehearsal bool
 	// powerOn: the round comes after the fence, and an on is announced and may be late like an off.
 	powerOn bool
+	// reportedOn is the outlet of the last status action, if that has said on and no off has followed.
+	reportedOn Outlet
+	// offNotes is the value of EnvOffs while a program of the site runs, else empty.
+	offNotes string
 }
 
 // runMethod runs the steps of one method in order and stops at the first that
@@ -179,9 +183,10 @@ func (rd *round) reportPower(a Attempt, s Step, cut bool) Power {
 		Node: rd.plan.Node, Method: a.Method, Agent: a.Agent, Outlet: s.Outlet(),
 		Power: PowerNone, Start: a.Start, Duration: a.Duration,
 	}
+	rd.reportedOn = Outlet{}
 	switch {
 	case a.Outcome == OutcomeOK:
-		x.Power = PowerOn
+		x.Power, rd.reportedOn = PowerOn, x.Outlet
 	case a.Outcome == OutcomeFailed && a.ExitCode == exitOff:
 		x.Power = PowerOff
 		x.Cut = cut
@@ -198,10 +203,18 @@ func (rd *round) reportPower(a Attempt, s Step, cut bool) Power {
 // readPower asks the outlet of a step for its power. It returns PowerNone if the
 // agent cannot be asked or did not answer.
 func (rd *round) readPower(ctx context.Context, method string, s Step) Power {
-	if can, _ := rd.canAsk(ctx, method, s); !can {
-		return PowerNone
+	power, _ := rd.askPower(ctx, method, s)
+	return power
+}
+
+// askPower is readPower, and also returns the attempt. That has succeeded if the agent has no status action.
+func (rd *round) askPower(ctx context.Context, method string, s Step) (Power, Attempt) {
+	can, a := rd.canAsk(ctx, method, s)
+	if !can {
+		return PowerNone, a
 	}
-	return rd.reportPower(rd.runAgent(ctx, method, s, actionStatus, nil), s, false)
+	a = rd.runAgent(ctx, method, s, actionStatus, nil)
+	return rd.reportPower(a, s, false), a
 }
 
 // canAsk reports whether the outlet of a step can be asked for its power. The attempt
@@ -249,6 +262,9 @@ func (rd *round) runAgent(ctx context.Context, method string, s Step, action str
 
 	meta := rd.inputMetadata(ctx, method, s)
 	lines, s.Timeout = meta.tailor(lines), s.Limit(meta)
+	if cuts {
+		lines = append(lines, s.patience(meta)...)
+	}
 	release, err := rd.acquire(ctx, s, meta)
 	if err != nil {
 		a.fail(OutcomeCancelled, fmt.Sprintf("stopped while waiting for the device: %v", err))
@@ -265,15 +281,19 @@ func (rd *round) runAgent(ctx context.Context, method string, s Step, action str
 	// The caller writes down that the node may be cut off before that can happen.
 	j := job{method: method, step: s, action: action, input: lines, stdout: stdout}
 	if s.Command {
-		j.node = rd.plan.Node
+		j.node, j.offNotes = rd.plan.Node, rd.offNotes
 	}
 	switches := cuts || action == actionOn && (rd.powerOn || s.cuts())
-	if switches && rd.hooks.Begin != nil {
+	if cuts {
+		err = rd.announceOff(ctx, s)
+	}
+	if err == nil && switches && rd.hooks.Begin != nil {
 		a.Start = time.Now()
-		if j.permit, err = rd.hooks.Begin(ctx, a); err != nil {
-			a.fail(OutcomeNotStarted, fmt.Sprintf("it may not be started: %v", err))
-			return a
-		}
+		j.permit, err = rd.hooks.Begin(ctx, a)
+	}
+	if err != nil {
+		a.fail(OutcomeNotStarted, fmt.Sprintf("it may not be started: %v", err))
+		return a
 	}
 
 	a = rd.runReading(ctx, j, meta)

@@ -1,7 +1,5 @@
 package fence
 
-import "lock_gulmd/fence/internal/rawstate"
-
 // StepRuns is a step with the actions that its agent is run for.
 type StepRuns struct {
 	Step
@@ -10,6 +8,8 @@ type StepRuns struct {
 	Actions []string
 	// Cuts reports whether the step takes the node's access away.
 	Cuts bool
+	// Offs is how often Hooks.Off is called at most.
+	Offs uint32
 }
 
 // Runs returns the most runs of agents that a round over the plan can need, by method
@@ -36,14 +36,17 @@ func (p Plan) Runs(trust func(Outlet) Trust) [][]StepRuns {
 			r := StepRuns{Step: s, Cuts: s.cuts()}
 			change := s.hasOutlet() && s.rule().evidence == byChange
 			doubtful := s.hasOutlet() && trust(s.Outlet()) == TrustUnknown
-			if change || doubtful {
+			if change || doubtful || p.needsAnswerBeforeOff(s, Metadata{}) {
 				r.Actions = askPower(s, r.Actions)
 			}
 			if change && !doubtful && s.MayPowerOn() {
 				r.Actions = append(r.Actions, actionOn, actionStatus)
 			}
-			if reader, ambiguous := rawstate.For(baseName(s.Agent), s.Outlet().Plug); ambiguous && len(reader) == 0 && !change && s.cutsPower() {
-				r.Actions = append(r.Actions, actionOff, actionOn) // see proveByChange
+			if !change && s.needsChange(Metadata{}) {
+				r.Actions = append(r.Actions, actionOn) // see proveByChange
+			}
+			if p.recordsOff(s) {
+				r.Offs = 2 // the announcement and its correction
 			}
 			r.Actions = append(r.Actions, s.Action())
 			if s.hasOutlet() {

@@ -20,6 +20,12 @@ func (s Step) stockName(m Metadata) string {
 	return baseName(cmp.Or(m.name, s.Agent))
 }
 
+// needsChange reports whether the step switches the power with an agent whose device never tells off from unknown.
+func (s Step) needsChange(m Metadata) bool {
+	reader, ambiguous := rawstate.For(s.stockName(m), s.Outlet().Plug)
+	return ambiguous && len(reader) == 0 && s.stopsMachine()
+}
+
 // runReading runs an agent. If that reports off without having switched anything, although the device has
 // not said so, the outcome is OutcomeUnknown.
 func (rd *round) runReading(ctx context.Context, j job, m Metadata) Attempt {
@@ -68,18 +74,19 @@ func (rd *round) confirmOff(a *Attempt, j job, reader rawstate.Reader) {
 	}
 }
 
-// proveByChange follows an off that found the outlet off, if nothing shows that this is not "unknown". An outlet
+// proveByChange follows an attempt that found the outlet off, if nothing shows that this is not "unknown". An outlet
 // that can be switched on and then off is neither missing nor out of control. A fabric port is never opened.
 func (rd *round) proveByChange(ctx context.Context, method string, s Step, found Attempt) error {
 	why := fmt.Sprintf("the agent found outlet %v off, which it also reports for an unknown state", s.Outlet())
 	found.fail(OutcomeUnknown, why)
-	if err := rd.conclude(found); !s.MayPowerOn() || rd.plan.MayBeSuspended || rd.plan.LeaveOff {
+	if err := rd.conclude(found); !s.MayPowerOn() || rd.plan.MayBeSuspended || rd.plan.LeaveOff || rd.hasSentOff() {
 		return err
 	}
 	if err := rd.conclude(rd.runAgent(ctx, method, s, actionOn, nil)); err != nil {
 		return fmt.Errorf("%s: %w", why, err)
 	}
-	a := rd.runAgent(ctx, method, s, s.Action(), nil)
+	rd.reportedOn = s.Outlet() // the agent has waited for that
+	a := rd.runOff(ctx, method, s)
 	if a.unconfirmed {
 		a.fail(OutcomeUnknown, why)
 	}

@@ -55,6 +55,40 @@ func skalarReplies(b *bench, state string) []string {
 	return []string{"ip", server.Listener.Addr().String(), "plug", "n1"}
 }
 
+// httpsReplies is httpReplies for an agent that always uses TLS. The answer depends on the path.
+func httpsReplies(answer func(path, state string) string, params ...string) replyModel {
+	return func(b *bench, state string) []string {
+		server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			_, _ = io.WriteString(w, answer(r.URL.Path, state))
+		}))
+		b.t.Cleanup(server.Close)
+		_, port, _ := net.SplitHostPort(server.Listener.Addr().String())
+		return append([]string{"ip", "127.0.0.1", "ipport", port, "ssl_insecure", "1"}, params...)
+	}
+}
+
+func pveReply(path, state string) string {
+	switch {
+	case strings.HasSuffix(path, "/ticket"):
+		return `{"data":{"ticket":"t","CSRFPreventionToken":"c"}}`
+	case strings.HasSuffix(path, "/current"):
+		return `{"data":{"qmpstatus":"stopped","status":"stopped",` + state + "}}"
+	}
+	return `{"data":[]}`
+}
+
+func vCenterReply(path, state string) string {
+	if strings.HasSuffix(path, "/session") {
+		return `{"value":"s"}`
+	}
+	return fmt.Sprintf(`{"value":[{"vm":"vm-1","name":"n1","power_state":%q}]}`, state)
+}
+
+func amtReplies(b *bench, state string) []string {
+	b.agent("amttool", "echo 'Powerstate:   "+state+"'")
+	return []string{"ip", "127.0.0.1", "amttool_path", b.dir + "/amttool"}
+}
+
 func ucsReply(request, state string) string {
 	switch {
 	case strings.Contains(request, "aaaLogin"):
@@ -90,6 +124,9 @@ func TestStockAgents_OffIsToldFromUnknown(t *testing.T) {
 		{"cisco_ucs", httpReplies(ucsReply), `presence="equipped" operPower="off"`, `operPower="off" presence="missing"`},
 		{"rhevm", httpReplies(func(_, state string) string { return `<vm id="1">` + state + "</vm>" }), "<status>down</status>", ""},
 		{"skalar", skalarReplies, "STOPPED", "NODE_OFFLINE"},
+		{"pve", httpsReplies(pveReply, "plug", "100", "pve_node", "host1"), `"lock":"backup"`, `"lock":"suspended"`},
+		{"vmware_rest", httpsReplies(vCenterReply, "plug", "n1"), "POWERED_OFF", "SUSPENDED"},
+		{"amt", amtReplies, "S5", "S3"},
 		{"ilo4_ssh", ilo, "disabled", "unknown"},
 		{"ilo_mp", ilo, "Disabled", "Enab"},
 		{"virsh", shellReplies("[EXPECT]# ", "domstate", "%s", "plug", "n1"), "shut off", "in shutdown"},

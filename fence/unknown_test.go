@@ -95,13 +95,13 @@ func TestUnconfirmedOff_NeedsAChangeFromOnToOff(t *testing.T) {
 		noPermit, fenced   bool
 		asked              string
 	}{
-		{"fence_zvmip", "n1", "1", false, true, "off status"},
-		{"fence_zvmip", "n1", "2", false, true, "off on off status"},
-		{"fence_zvmip", "n1", "2", true, false, "off"},
-		{"fence_zvmip", "n1", "deaf", false, false, "off on off"},
-		{"fence_kubevirt", "n1", "4", false, false, "off on"},
+		{"fence_zvmip", "n1", "1", false, true, "status off status"},
+		{"fence_zvmip", "n1", "2", false, true, "status on off status"},
+		{"fence_zvmip", "n1", "2", true, false, "status"},
+		{"fence_zvmip", "n1", "deaf", false, false, "status on off"},
+		{"fence_kubevirt", "n1", "4", false, false, "status on"},
 		{"fence_apc_snmp", "1", "4", false, false, "off on"},
-		{"fence_wti", "group", "4", false, false, "off on"},
+		{"fence_wti", "group", "4", false, false, "status on"},
 		{"fence_wti", "A1", "2", false, true, "off status"},
 		{"fence_ifmib", "1", "2", false, false, "off"},
 	} {
@@ -122,7 +122,7 @@ func TestUnconfirmedOff_NeedsAChangeFromOnToOff(t *testing.T) {
 
 func TestUnconfirmedOff_StartsNoMachineThatIsLeftOff(t *testing.T) {
 	t.Parallel()
-	for agent, asked := range map[string]string{"fence_apc_snmp": "off status", "fence_zvmip": "off"} {
+	for agent, asked := range map[string]string{"fence_apc_snmp": "off status", "fence_zvmip": "status"} {
 		b, s := newPDU(t, agent, "2", "2")
 		report, err := b.runner.Run(t.Context(), Plan{Node: "n1", Methods: []Method{method("m", s)}, LeaveOff: true}, Hooks{})
 		if report.Fenced != (agent == "fence_apc_snmp") {

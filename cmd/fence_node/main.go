@@ -187,7 +187,9 @@ func runPlan(ctx context.Context, runner *fence.Runner, s *servers, plan fence.P
 	// Only as fence_command are the locks retained until this run ends. The next run may not learn of an on
 	// that this one gave up, and could succeed by another method.
 	plan.Released = os.Getenv(fence.EnvCommand) == "" || len(plan.Methods) > 1
+	noteOff := continueFence(&plan, stderr)
 	report, err := runner.Run(ctx, plan, fence.Hooks{
+		Off: noteOff,
 		End: func(a fence.Attempt) { printAttempt(stdout, a) },
 		Trust: func(o fence.Outlet) fence.Trust {
 			if s.ledger == nil && plan.NeedsAnswer(o) {

@@ -87,6 +87,10 @@ func TestRemedies_agree(t *testing.T) {
 			}
 		}
 	}
+	sentOff := func(agent string) change {
+		off := &gulmv1.FenceAttempt{Device: "vm", Agent: agent + " off", Outcome: "timed out", Late: true}
+		return node(&gulmv1.Node{Name: "fs4", State: gulmv1.NodeState_NODE_STATE_EXPIRED, Fence: &gulmv1.Fence{Rounds: 2, Attempts: []*gulmv1.FenceAttempt{off}}})
+	}
 	firstRound := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) { s.GetNodes()[len(s.GetNodes())-1].Fence.Rounds = 1 }
 	const operator = string(fence.OutcomeOperator)
 	restored := func(outcome string) change {
@@ -128,6 +132,9 @@ func TestRemedies_agree(t *testing.T) {
 		"lag, then suspended":     {[]change{notStarted(unstarted.NoQuorum), thenMethods("vm", "may be suspended")}, "lock server is needed", "off manually"},
 		"lag, now only manual":    {[]change{notStarted(unstarted.NoQuorum), thenMethods("hand", operator, "hand", operator)}, "off manually", "is needed"},
 		"lag, now a wrong outlet": {[]change{notStarted(unstarted.NoQuorum), thenMethods("", "not believed")}, "off manually", "is needed"},
+		"slow to stop":            {[]change{sentOff("fence_aws")}, "only slow to stop, wait", "saved state"},
+		"suspended after an off":  {[]change{sentOff("fence_pve"), thenMethods("vm", "may be suspended")}, "discard its saved state", "slow to stop"},
+		"dead BMC":                {[]change{sentOff("fence_ipmilan")}, "off manually", "slow to stop|saved state"},
 		"many absent":             {[]change{absent("fs4"), absent("fs5")}, "journalctl.*fs5 failed[^.]*: start", "journalctl.*journalctl"},
 		"old server is back":      {[]change{noVote(2), refuses("lk3"), adding}, "stop the wrong one", "wait"},
 		"new server":              {[]change{noVote(2), adding}, "changing: wait", "start"},

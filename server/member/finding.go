@@ -3,15 +3,17 @@ package member
 import (
 	"slices"
 	"strconv"
+	"strings"
 )
 
-// Two facts about a node have no field in the ledger. Each is kept as an Outlet that no configuration has, so that
+// Some facts about a node have no field in the ledger. Each is kept as an Outlet that no configuration has, so that
 // servers of level 1 store it too, and none shows it:
 //
 //	fact                       Device        Print                   Plug
 //	a fence found it on        ""            "found/on"              the incarnation
 //	a fence found it off       ""            "found/off"             the incarnation
 //	its sbd has answered       the outlet's  the outlet's + "/sbd"   the session
+//	a fence sent it an off     the outlet's  the outlet's + "/off"   the incarnation; Power has the grade of the off
 //
 // The ledger has one Outlet for each Device and Print, so it keeps the newest of each.
 
@@ -49,6 +51,31 @@ func SBDOutlet(device, fingerprint string, session uint64, stamp int64) Outlet {
 func (l *Ledger) SBDSession(device, fingerprint string) uint64 {
 	session, _ := l.numberAt(device, fingerprint+sbdSuffix)
 	return session
+}
+
+// offSuffix is like sbdSuffix. offPrefix precedes the grade, so that none is taken for an answer.
+const (
+	offSuffix = "/off"
+	offPrefix = "off: "
+)
+
+// OffOutlet returns the record, for SeeOutlets, of the off that the fence of an incarnation has sent to an outlet. grade is a
+// fence.Off. device and fingerprint are the outlet's Device and Print, and stamp is unix milliseconds.
+func OffOutlet(device, fingerprint string, incarnation uint64, grade string, stamp int64) Outlet {
+	o := numberOutlet(device, fingerprint+offSuffix, incarnation, stamp)
+	o.Power = offPrefix + grade
+	return o
+}
+
+// Offs returns the grade of the newest OffOutlet of each outlet, by its fingerprint, if that is about an incarnation.
+func (l *Ledger) Offs(incarnation uint64) map[string]string {
+	grades := map[string]string{}
+	for _, o := range l.Outlets {
+		if fingerprint, isOff := strings.CutSuffix(o.Print, offSuffix); isOff && o.Plug == strconv.FormatUint(incarnation, 10) {
+			grades[fingerprint] = strings.TrimPrefix(o.Power, offPrefix)
+		}
+	}
+	return grades
 }
 
 // numberOutlet returns an Outlet that only carries a number. It is neither on nor off, so it never becomes On or Wrong.

@@ -75,7 +75,7 @@ func nodeTimeouts(c *ccs.Config, node string, plan fence.Plan, trust func(fence.
 // leadership before a cut, the answers of outlets, and the end of each run except that for
 // the metadata.
 func rounds(s fence.StepRuns) uint32 {
-	n, acted := uint32(0), false
+	n, acted := s.Offs, false
 	for _, a := range s.Actions {
 		switch {
 		case a == s.Action():

@@ -67,6 +67,13 @@ var ambiguous = []struct {
 	{agents: "lpar", reader: Reader{{`Sent: lssyscfg ` + message + `--filter` + message + `\x00(` + message + `)`, `\bstate=[^,]*`, `^state=Not Activated$`}}},
 	{agents: "skalar", reader: Reader{{`VM_INFO:(` + message + `)`, `(?m)^ {16}"status": "\w*"`, `^"status": "STOPPED"`}}},
 
+	// A suspended or hibernated machine is off. fence_pve also asks the hosts that do not have the machine, which fail.
+	{agents: "pve", reader: Reader{{
+		`/status/current\x00RESULT \[200\]: (` + message + `)`, `"status": ?"\w*"|"lock": ?"suspend\w*"`, `^"status": ?"stopped"$`,
+	}}},
+	{agents: "vmware_rest", reader: Reader{{`\x00result: (` + message + `'power_state'` + message + `)`, `'power_state': '\w*'`, `^'power_state': 'POWERED_OFF'`}}},
+	{agents: "amt", reader: Reader{{`(Powerstate:\s*\w+)`, `(?s).+`, `S5$`}}},
+
 	// A group is off if none of its outlets is known to be on, or by the last word of its summary.
 	{agents: "wti", groups: true},
 	{agents: "raritan_px3", groups: true, reader: Reader{{`Single outlet: (\d+)`, `.+`, `.`}}},

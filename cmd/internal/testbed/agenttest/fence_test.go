@@ -40,6 +40,8 @@ type scenario struct {
 	noDaemon bool
 	// vanishes: the device accepts the first off, does not execute it, and no longer knows the machine.
 	vanishes bool
+	// slowStop: the device accepts each off, and the machine runs on until finishStop.
+	slowStop bool
 	// unknownState, for a PDU: the outlet of a missing machine exists, and its state is unknown.
 	unknownState bool
 
@@ -63,6 +65,14 @@ func reappear(_ *site, m *machine) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.hidden = false
+}
+
+// finishStop ends a slow stop between two rounds.
+func finishStop(_ *site, m *machine) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.slowStop = false
+	m.enter(off)
 }
 
 // acknowledge is the operator who switches the machine off by hand.
@@ -205,6 +215,13 @@ func (s *site) finished(m *machine, now snapshot) bool {
 	return s.device.resetOnly || now.state != rebooted || now.requests[len(now.requests)-1] == query
 }
 
+// stoppedAgain reports whether an on has undone an off, so that another off had to follow.
+func stoppedAgain(requests []request) bool {
+	switches := slices.Compact(slices.DeleteFunc(slices.Clone(requests), func(r request) bool { return r == query }))
+	first := slices.Index(switches, powerOff)
+	return first >= 0 && slices.Contains(switches[first+1:], powerOff)
+}
+
 // checkFenced checks that all locks are granted, all machines end as they should, and none has written after the grant.
 func (s *site) checkFenced() {
 	s.t.Helper()
@@ -216,6 +233,9 @@ func (s *site) checkFenced() {
 		s.t.Logf("%v: %d late writes, %s after %v", m, m.lateWrites(), now.state, now.requests)
 		if m.lateWrites() > 0 || now.state != cmp.Or(m.ends, rebooted) {
 			s.t.Errorf("%v: want no late write and the state %s: %v", m, cmp.Or(m.ends, rebooted), s.ledger(m))
+		}
+		if stoppedAgain(now.requests) {
+			s.t.Errorf("%v was started between two offs of one fence", m)
 		}
 		if (s.device.resetOnly || m.ends == off) && slices.Contains(now.requests, powerOn) && m.repair == nil {
 			s.t.Errorf("%v was sent a power-on", m)

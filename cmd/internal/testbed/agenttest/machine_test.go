@@ -118,6 +118,7 @@ func (m *machine) power(r request) state {
 		switch {
 		case r == powerOff && m.vanishes:
 			m.hidden, m.vanishes = true, false
+		case r == powerOff && m.slowStop:
 		case r == powerOff:
 			m.enter(off)
 		case r == powerOn && m.state == off:

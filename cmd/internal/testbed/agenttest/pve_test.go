@@ -19,6 +19,7 @@ func TestProxmox(t *testing.T) {
 			{title: "paused", failsAs: paused},
 			{title: "hibernated", failsAs: suspended},
 			{title: "powered off", failsAs: off},
+			{title: "slow to stop", failsAs: running, slowStop: true, params: params{"power_timeout": 1}, repair: finishStop},
 			{title: "missing", failsAs: missing, repair: reappear},
 		},
 	})

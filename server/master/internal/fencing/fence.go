@@ -93,7 +93,7 @@ func (f *Fencing) fenceOnce(ctx context.Context, log *slog.Logger, l member.Node
 	defers := false
 	f.View(func(s *state.State) { defers, plan = f.devices.defersPowerOn(s), f.withWatchdog(plan, s, l) })
 
-	plan.MayBeSuspended = f.leftSuspended(plan, l)
+	plan.MayBeSuspended, plan.Offs = f.leftSuspended(plan, l), f.sentOffs(l)
 	var err error
 	if plan.LeaveOff, err = f.leavesOff(ctx, l, plan); err != nil {
 		return proof, err
@@ -135,6 +135,7 @@ func (f *Fencing) runMethods(ctx context.Context, log *slog.Logger, l member.Nod
 			f.Metrics.FenceAttempts.WithLabelValues(a.Device, string(a.Outcome)).Inc()
 			f.recordAttempt(ctx, log, l, a, started)
 		},
+		Off:   func(ctx context.Context, o fence.Outlet, off fence.Off) error { return f.recordOff(ctx, l, o, off) },
 		Seen:  func(x fence.Sighting) { f.recordAnswer(ctx, log, session, x) },
 		Trust: func(o fence.Outlet) fence.Trust { return f.devices.Trust(l.Node, o) },
 	})

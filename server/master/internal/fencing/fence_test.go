@@ -97,6 +97,25 @@ func TestFence_NextMasterKnowsOfASuspension(t *testing.T) {
 	}
 }
 
+func TestFence_NextMasterKnowsOfAnOff(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		l := r.Fail("n1")
+		r.Apply(state.FenceBegin{Term: r.Number, NodeID: l})
+		r.Must(r.recordOff(r.Ctx, l, fence.Outlet{Device: "vc", Print: "1a"}, fence.OffSentWhileOn))
+		r.Must(r.recordOff(r.Ctx, l, fence.Outlet{Device: "vc", Print: "2b"}, fence.OffSent))
+		r.Must(r.recordOff(r.Ctx, l, fence.Outlet{Device: "vc", Print: "2b"}, fence.OffNone))
+		for range 2 * member.MaxAttempts {
+			r.recordAttempt(r.Ctx, r.Log, l, offAttempt, 0)
+		}
+		r.Elect()
+		r.tryFence(l)
+		offs := r.Power.Calls()[0].Plan.Offs
+		r.Want("sent", offs["1a"], fence.OffSentWhileOn)
+		r.Want("withdrawn", offs["2b"], fence.OffNone)
+		r.Want("offs of the next fence", len(r.sentOffs(member.NodeID{Node: "n1", Incarnation: l.Incarnation + 1})), 0)
+	})
+}
+
 func TestFence_FabricIsNoProofOfPowerLoss(t *testing.T) {
 	for _, power := range []bool{true, false} {
 		onRig(t, 1, func(r *rig) {

@@ -35,7 +35,7 @@ func (l *loader) findSharedOutlets() {
 			reported[id] = true
 			l.cfg.shared = append(l.cfg.shared, Fault{
 				File: NodesFile, Line: o.use.line, Cure: "correct the plug or the address", defect: id,
-				Text: fmt.Sprintf("the node %q has the same outlet (%v) as the node %q on line %d, so it cannot prove a fence",
+				Text: fmt.Sprintf("the node %q has the same outlet (%v) as the node %q on line %d",
 					o.node, fence.Outlet{Device: o.use.Device, Plug: o.plug}, other.node, other.use.line),
 			})
 		}

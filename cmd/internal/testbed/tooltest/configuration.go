@@ -93,6 +93,9 @@ func (s *Server) configure(req *gulmv1.ConfigureRequest, wanted ccs.Source) (*gu
 	if req.GetBase() != version {
 		return nil, gulmerr.New(gulmerr.ErrWrongState, "made for version %d, the cluster has version %d", req.GetBase(), version)
 	}
+	if err := after.Admit(context.Background(), before, nil); err != nil {
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "%v", err)
+	}
 	for _, x := range ccs.Changes(before, after) {
 		reply.Changes = append(reply.Changes, &gulmv1.ConfigurationChange{Key: x.Key, Before: x.Before, After: x.After, Effect: x.Effect, Refusal: x.Refusal})
 	}

@@ -6,9 +6,13 @@ package main
 
 import (
 	"os"
+	"runtime/debug"
 
 	"lock_gulmd/cmd/internal/noded"
 	"lock_gulmd/cmd/internal/service/reclaim"
 )
 
-func main() { os.Exit(noded.MainWith(reclaim.Protect, os.Args[1:], os.Stdout, os.Stderr)) }
+func main() {
+	debug.SetTraceback("crash") // otherwise a panic exits with status 2, after which no init system restarts the daemon
+	os.Exit(noded.MainWith(reclaim.Protect, os.Args[1:], os.Stdout, os.Stderr))
+}

@@ -8,6 +8,7 @@ package main
 
 import (
 	"os"
+	"runtime/debug"
 
 	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/internal/service/reclaim"
@@ -15,6 +16,7 @@ import (
 )
 
 func main() {
+	debug.SetTraceback("crash") // otherwise a panic exits with status 2, after which no init system restarts the daemon
 	fence.Supervise()
 	os.Exit(lockserver.MainWith(reclaim.Protect, os.Args[1:], os.Stdout, os.Stderr))
 }

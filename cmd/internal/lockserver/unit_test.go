@@ -36,7 +36,6 @@ func TestUnit(t *testing.T) {
 		"RuntimeDirectoryPreserve": "yes", // it must outlive the process
 		"RestartPreventExitStatus": fmt.Sprint(ExitConfig, " ", ExitLeft),
 		"SuccessExitStatus":        strconv.Itoa(ExitLeft),
-		"Environment":              "GOTRACEBACK=crash", // else a panic is final
 		"ExecStopPost":             "-+/usr/sbin/lock_gulmd " + stopHook,
 		"ExecStop":                 "-+/usr/sbin/lock_gulmd " + bridge.KeepHook,
 		"ExecReload":               "/bin/kill -HUP $MAINPID",

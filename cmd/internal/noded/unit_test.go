@@ -39,10 +39,9 @@ func TestUnit(t *testing.T) {
 		"Restart":                  "always",
 		"StartLimitIntervalSec":    "0", // without the daemon the machine is fenced
 		"RestartPreventExitStatus": strconv.Itoa(ExitConfig),
-		"Environment":              "GOTRACEBACK=crash", // else a panic ends with ExitConfig
-		"FileDescriptorStoreMax":   "1",                 // for watchdog-mux
-		"ProtectControlGroups":     "",                  // it makes the cgroups of jobs
-		"StateDirectory":           "",                  // a start would wait for it
+		"FileDescriptorStoreMax":   "1", // for watchdog-mux
+		"ProtectControlGroups":     "",  // it makes the cgroups of jobs
+		"StateDirectory":           "",  // a start would wait for it
 		"KillMode":                 "process",
 		"TimeoutStopSec":           "infinity", // see wait
 		"OOMScoreAdjust":           "-1000",

@@ -14,12 +14,16 @@ import (
 	"lock_gulmd/fence/sim"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 )
 
 // lease is the time-to-live of the lockspace "app" of these tests.
 const lease = 30 * time.Second
+
+// leaseRelease is when its locks move.
+const leaseRelease = lease + timing.LeaseMargin
 
 // leased joins the lockspace "app".
 func (u *user) leased() *user {
@@ -77,7 +81,7 @@ func TestS5_LeaseEndsAfterItsTime(t *testing.T) {
 		w.awaitState("n1", member.Expired, time.Minute)
 		checkLeaseStatus(t, w, "n1")
 		at := x.granted(time.Minute)
-		checkDelay(t, "granted", last, at, lease)
+		checkDelay(t, "granted", last, at, leaseRelease)
 		lost := n1.received(client.EventLost)
 		if len(lost) != 1 || old.Valid() == nil {
 			t.Fatalf("n1 was told %v, its lock is good: %v", lost, old.Valid())
@@ -125,7 +129,7 @@ func checkLeaseStatus(t *testing.T, w *world, node string) {
 		}
 		l := n.GetLeases()
 		if !n.GetNoAgents() || len(l) != 1 || l[0].GetLockspace() != "app" || l[0].GetTimeMs() != lease.Milliseconds() ||
-			l[0].GetLeftMs() <= 0 || l[0].GetLeftMs() > (lease-expiry).Milliseconds() || l[0].GetLocks() != 1 {
+			l[0].GetLeftMs() <= 0 || l[0].GetLeftMs() > (leaseRelease-expiry).Milliseconds() || l[0].GetLocks() != 1 {
 			t.Errorf("%s: no agents: %v, leases %v", node, n.GetNoAgents(), l)
 		}
 	}
@@ -202,7 +206,7 @@ func TestLease_MixedNode(t *testing.T) {
 		w.disconnect("n1")
 		time.Sleep(expiry / 2)
 		last := w.lastSign("n1")
-		checkDelay(t, "granted", last, x.granted(time.Minute), lease)
+		checkDelay(t, "granted", last, x.granted(time.Minute), leaseRelease)
 		if n := w.member("n1"); n.State != member.Expired || y.answered() {
 			t.Fatalf("n1 is %v, the lock under a fence was granted: %v", n.State, y.answered())
 		}
@@ -301,7 +305,7 @@ func TestLease_PauseHoldsNothing(t *testing.T) {
 		w.Node("n3").Kill()
 		time.Sleep(expiry / 2)
 		last := w.lastSign("n1")
-		checkDelay(t, "granted", last, x.granted(time.Minute), lease)
+		checkDelay(t, "granted", last, x.granted(time.Minute), leaseRelease)
 		time.Sleep(10 * lease)
 		if n := w.member("n3"); n.State != member.LoggedIn || y.answered() {
 			t.Errorf("n3 is %v, its lock was granted: %v", n.State, y.answered())
@@ -330,7 +334,7 @@ func TestLease_ForcedExpiry(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.Await(expiry, "n1 told", func() bool { return old.Valid() != nil })
-		checkDelay(t, "granted", last, x.granted(time.Minute), lease)
+		checkDelay(t, "granted", last, x.granted(time.Minute), leaseRelease)
 		if len(w.Power.CallsFor("n1")) > 0 {
 			t.Error("agents were run")
 		}
@@ -354,7 +358,7 @@ func TestLease_UnimportantEndsAlone(t *testing.T) {
 		_ = second.Close()
 		closed := time.Now()
 		at := x.granted(time.Minute)
-		if took := at.Sub(closed); took < lease-expiry || took > lease+time.Second {
+		if took := at.Sub(closed); took < leaseRelease-expiry || took > leaseRelease+time.Second {
 			t.Errorf("granted after %v", took)
 		}
 		w.checkNoneExpired()

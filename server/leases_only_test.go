@@ -137,8 +137,8 @@ func TestLeasesOnly_LogLoss(t *testing.T) {
 		least, most time.Duration
 	}{
 		"all report": {func(*world) {}, 0, lease / 2},
-		"lost login": {func(w *world) { w.bootIdle("n2").leased().take("r", client.EX); w.disconnect("n2") }, lease, lease + expiry},
-		"no daemon":  {func(*world) {}, lease, lease + expiry},
+		"lost login": {func(w *world) { w.bootIdle("n2").leased().take("r", client.EX); w.disconnect("n2") }, leaseRelease, leaseRelease + expiry},
+		"no daemon":  {func(*world) {}, leaseRelease, leaseRelease + expiry},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, leasesOnly(1, 2), func(t *testing.T, w *world) {

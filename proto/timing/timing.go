@@ -36,6 +36,12 @@ const (
 
 	// driftShare divides a lease; see LeaseRelease.
 	driftShare = 100
+	// LeaseMargin is how much longer the master waits. It covers a search for the job's processes, or a restart of the node daemon.
+	LeaseMargin = 5 * time.Second
+
+	// EndGrace is the longest time between a job's SIGTERM and SIGKILL, and EndShare its greatest share of the lease.
+	EndGrace = 10 * time.Second
+	EndShare = 5
 
 	// acksPerRate and maxAckPause are for AckPause.
 	acksPerRate = 20
@@ -82,10 +88,20 @@ func AllowedSilence(expiry, promised time.Duration) time.Duration { return max(e
 // is at least the expiry time, so the holder has lost its locks by its own clock before.
 func LeaseEnd(lease, expiry time.Duration) time.Duration { return max(lease, expiry) }
 
-// LeaseRelease returns the silence after which the master releases locks under a lease. The holder's job is
-// killed before LeaseEnd even if the holder's clock is 1 % slower than the master's.
+// JobDeadlines returns the silences of a node after which its jobs under a lease get SIGTERM and SIGKILL. The second leaves the
+// margin that nodes keep for their own locks.
+func JobDeadlines(lease, expiry time.Duration) (term, kill time.Duration) {
+	kill = LeaseEnd(lease, expiry) - (expiry - LostSilence(expiry))
+	return kill - min(EndGrace, kill/EndShare), kill
+}
+
+// LeaseRelease returns the silence after which the master releases locks under a lease. That is at least LeaseMargin after the
+// holder's job is to be killed, even if the holder's clock is 1 % slower than the master's. Without a lease it is the expiry time.
 func LeaseRelease(lease, expiry time.Duration) time.Duration {
-	return LeaseEnd(lease+lease/driftShare, expiry)
+	if lease == 0 {
+		return expiry
+	}
+	return LeaseEnd(lease+lease/driftShare, expiry) + LeaseMargin
 }
 
 // SiblingSilence returns how long another session of a node may have been silent when

@@ -56,6 +56,20 @@ func TestLeaseEnd_NotBeforeExpiry(t *testing.T) {
 	}
 }
 
+func TestLeaseRelease_LeavesTheMarginAfterTheKill(t *testing.T) {
+	for _, expiry := range []time.Duration{time.Second, 6 * time.Second, time.Minute} {
+		for _, lease := range []time.Duration{time.Second, 6 * time.Second, 30 * time.Second, time.Hour} {
+			term, kill := JobDeadlines(lease, expiry)
+			if slowKill := kill + kill/driftShare; term <= 0 || term >= kill || LeaseRelease(lease, expiry)-slowKill < LeaseMargin {
+				t.Errorf("lease %v, expiry %v: SIGTERM after %v, SIGKILL after %v, release after %v", lease, expiry, term, kill, LeaseRelease(lease, expiry))
+			}
+		}
+		if got := LeaseRelease(0, expiry); got != expiry {
+			t.Errorf("without a lease: %v, want %v", got, expiry)
+		}
+	}
+}
+
 func TestForNode_JeopardyFirstWithoutAllowedMisses(t *testing.T) {
 	if d, err := ForNode(time.Second, time.Second); err != nil || d.Jeopardy >= d.Lost || d.Lost > LostSilence(time.Second) {
 		t.Errorf("%+v, %v", d, err)

@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/rpc"
 )
 
@@ -172,8 +173,8 @@ func TestLease_explain(t *testing.T) {
 		key         string
 		best, worst time.Duration
 	}{
-		{"lease short", 5 * time.Second, 7*time.Second + 875*time.Millisecond},
-		{"lease long", 29 * time.Second, 30*time.Second + 300*time.Millisecond + 875*time.Millisecond}, // with the margin for drift
+		{"lease short", 5 * time.Second, 7*time.Second + timing.LeaseMargin + 875*time.Millisecond},
+		{"lease long", 29 * time.Second, 30*time.Second + timing.LeaseMargin + 300*time.Millisecond + 875*time.Millisecond}, // with the margin for drift
 	} {
 		got := terms[i]
 		if got.Key != want.key || got.best != want.best || got.worst != want.worst || got.usual < got.best || got.usual > got.worst ||

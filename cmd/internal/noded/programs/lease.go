@@ -18,10 +18,7 @@ import (
 const (
 	// GuardPeriod is how often the daemon looks whether leases are about to end.
 	GuardPeriod = 100 * time.Millisecond
-	// endGrace is the longest time between SIGTERM and SIGKILL, and endShare its greatest share of the
-	// lease.
-	endGrace = 10 * time.Second
-	endShare = 5
+	endGrace    = timing.EndGrace
 	// maxLeased is how many leased jobs and applications a node may have together, and marginPerJob how much of the margin between
 	// SIGKILL and the end of a lease each of them needs.
 	maxLeased    = 1000
@@ -29,7 +26,7 @@ const (
 	// leadPerJob is how much earlier each job makes SIGKILL come, so that a crowd of them leaves that margin to a busy machine.
 	// leadShare bounds the sum to a share of the silence that keeps SIGKILL after SIGTERM.
 	leadPerJob = 2 * marginPerJob
-	leadShare  = 2 * endShare
+	leadShare  = 2 * timing.EndShare
 )
 
 // LeaseDeadlines say after which silence of the node a program is ended that uses locks under a
@@ -39,14 +36,12 @@ type LeaseDeadlines struct {
 	Kill time.Duration `json:"kill,omitempty"`
 }
 
-// newLeaseDeadlines leaves the margin that nodes keep for their own locks before the servers release
-// those under the lease.
 func newLeaseDeadlines(lease, expiry time.Duration) LeaseDeadlines {
 	if lease == 0 {
 		return LeaseDeadlines{}
 	}
-	kill := timing.LeaseEnd(lease, expiry) - killMargin(expiry)
-	return LeaseDeadlines{kill - min(endGrace, kill/endShare), kill}
+	term, kill := timing.JobDeadlines(lease, expiry)
+	return LeaseDeadlines{term, kill}
 }
 
 func killMargin(expiry time.Duration) time.Duration { return expiry - timing.LostSilence(expiry) }

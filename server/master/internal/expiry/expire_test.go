@@ -128,7 +128,7 @@ func TestExpiry_RefusedAfterARequestInFlight(t *testing.T) {
 func TestExpiry_SessionEndsAloneAfterItsLease(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		number, other := r.leased(2*rigtest.Expiry), r.Login("n1")
-		r.beatFor(2*rigtest.Expiry, "n1", other)
+		r.beatFor(2*rigtest.Expiry+timing.LeaseMargin, "n1", other)
 		r.Want("at the end of its lease", r.HasSession(number), true)
 		r.beatFor(time.Second, "n1", other)
 		r.Want("session exists", r.HasSession(number), false)
@@ -144,7 +144,7 @@ func TestLease_EndsAfterLastContactAndLongestExpiry(t *testing.T) {
 			r.Want("the clock continues", r.Clock() >= time.Hour.Milliseconds(), true)
 			r.Login("n2", rigtest.Promised(3*rigtest.Expiry))
 			number := r.Join(r.Login("n1"), retained.PolicyLease, 2*rigtest.Expiry)
-			r.WantWait("the lease", 3*rigtest.Expiry, func() {
+			r.WantWait("the lease", 3*rigtest.Expiry+timing.LeaseMargin, func() {
 				if forced {
 					r.Want("expired", rigtest.Succeeds(r.Force(r.Ctx, "n1", "alice", "test")), true)
 					r.Want("gets acknowledgements", r.GetsAcks(number), false)

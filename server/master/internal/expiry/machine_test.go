@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
@@ -41,7 +42,7 @@ func TestMachine_ReturnRestartsTheLease(t *testing.T) {
 		r.Want("gets acknowledgements", r.GetsAcks(number), true)
 		heard := time.Now()
 		r.wantExpiry(rigtest.Expiry)
-		time.Sleep(time.Until(heard.Add(lease + lease/100 - time.Second)))
+		time.Sleep(time.Until(heard.Add(lease + lease/100 + timing.LeaseMargin - time.Second)))
 		r.Want("within the margin", r.StateOf("n1"), member.Expired)
 		time.Sleep(2 * time.Second)
 		r.Want("after the margin", r.StateOf("n1"), member.Fenced)
@@ -55,7 +56,7 @@ func TestMachine_ReturnOfOneSessionRenewsNoOther(t *testing.T) {
 		r.wantExpiry(rigtest.Expiry)
 		r.watch(rigtest.Expiry)
 		r.comeBack(alive)
-		r.beatFor(rigtest.Expiry, "n1", alive)
+		r.beatFor(rigtest.Expiry+timing.LeaseMargin, "n1", alive)
 		r.Want("the silent session exists", r.HasSession(dead), false)
 		r.Want("state", r.StateOf("n1"), member.LoggedIn)
 	})
@@ -82,7 +83,7 @@ func TestMachine_LoneSessionSurvivesALateSignOfLife(t *testing.T) {
 			node := r.heardMachine()
 			number := r.Join(r.Login(node, func(req *member.LoginRequest) { req.Flags = member.Unimportant }), retained.PolicyLease, rigtest.Expiry)
 			r.look()
-			time.Sleep(rigtest.Expiry + time.Second)
+			time.Sleep(rigtest.Expiry + timing.LeaseMargin + time.Second)
 			ended := r.look().ended
 			r.Want("late sessions", len(ended), 1)
 			if request {

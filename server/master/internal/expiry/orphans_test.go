@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/master/internal/tenure"
@@ -48,7 +49,7 @@ func TestOrphans_FinalExpiryOutwaitsTheLongestLease(t *testing.T) {
 		r.leased(lease)
 		r.leased(rigtest.Expiry)
 		r.leaveOrphan(retained.PolicyLease, rigtest.Expiry)
-		r.wantExpiry(lease)
+		r.wantExpiry(lease + timing.LeaseMargin)
 		r.endLeasesOf(r.Within(time.Minute), rigtest.N1)
 		r.Want("after the leases", r.StateOf("n1"), member.Fenced)
 	})

@@ -122,6 +122,7 @@ func (a *admission) run(ctx context.Context, r *run, job func(context.Context) e
 	l, held, returned := a.lock, a.held, false
 	within, commands := jobctl.Begin(ctx, l.space.node.jobs, jobLock{l}, jobctl.Terms{
 		Lockspace: l.space.name, Lock: l.name, Only: r.commandOnly, Lease: a.lease, MaxTime: r.maxTime, LoginHasLease: r.config.Lease != 0,
+		OnRegistered: r.tellRegistered(l.space.node),
 	})
 	running, cancel := context.WithCancelCause(withLock(r.withSlot(within, l), l))
 	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })

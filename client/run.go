@@ -21,6 +21,9 @@ const DefaultLockspace = "jobs"
 // TokenVariable is the environment variable in which a command under a lock finds Lock.Token.
 const TokenVariable = "GULM_TOKEN"
 
+// ErrHolderFailed says that the lock of a job is not free because a failed node has it, so that no host may be doing the job.
+var ErrHolderFailed = jobctl.ErrHolderFailed
+
 // run is how RunLocked takes its lock.
 type run struct {
 	config    Config
@@ -44,6 +47,8 @@ type run struct {
 	hasSlots bool
 	// announced is the value of WithAnnounce, nil without that.
 	announced *string
+	// supervisor is nil for none.
+	supervisor Supervisor
 }
 
 // RunOption changes how RunLocked and Lead take their lock.
@@ -61,7 +66,7 @@ func WithLockspace(name string, opts JoinOptions) RunOption {
 func WithMode(mode Mode) RunOption { return func(r *run) { r.mode = mode } }
 
 // WithWait limits how long to wait for the lock, the login included: the error wraps ErrTimedOut then. With
-// 0 it wraps ErrTryFailed if the lock is not free.
+// 0 it wraps ErrTryFailed if the lock is not free. Either also wraps ErrHolderFailed if a failed node has the lock.
 //
 // If the node daemon or the lock servers do not answer, so that it is unknown whether others hold the lock, the error wraps
 // ErrUnavailable; test for that first, since it also wraps ErrTimedOut unless d is 0. They always have five seconds to answer, so
@@ -225,6 +230,9 @@ func (r *run) lockOn(ctx, login context.Context, n *Node, name string) (a *admis
 		defer cancel()
 		_ = n.logoutOfRun(leave) // err says more
 	}()
+	if err := r.tellLogin(n); err != nil {
+		return nil, err
+	}
 	asking, stop := r.extendForLatency(ctx, login, n)
 	defer stop()
 	space, err := r.joinOn(asking, n)
@@ -377,8 +385,8 @@ func (r *run) await(ctx context.Context, space *Lockspace, name string) (*Lock, 
 	defer cancel()
 	l, err = r.try(asking, space, name, true)
 	if taken := (*jobctl.TakenError)(nil); errors.As(err, &taken) {
-		late := &jobctl.TakenError{Kind: ErrTimedOut, What: fmt.Sprintf("not obtained within %v", r.wait), Holders: taken.Holders, Processes: taken.Processes}
-		return nil, lockError(r.lockspace, name, late)
+		taken.Kind, taken.What = ErrTimedOut, fmt.Sprintf("not obtained within %v", r.wait)
+		return nil, lockError(r.lockspace, name, taken)
 	}
 	return l, err
 }
@@ -426,13 +434,15 @@ func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, show
 
 // takenError says who has the lock of a job. shown is as for tryLock.
 func takenError(ctx context.Context, space *Lockspace, what string, holders []*gulmv1.Holder, shown bool) error {
-	taken := &jobctl.TakenError{Kind: ErrTryFailed, What: what, Holders: holders}
+	taken := &jobctl.TakenError{Kind: ErrTryFailed, What: what, Holders: holders, Unsure: len(holders) == 0 && ctx.Err() != nil}
 	if shown && len(taken.Holders) > 0 {
 		var sessions []uint64
 		for _, h := range taken.Holders {
 			sessions = append(sessions, h.GetSession())
 		}
-		taken.Processes = jobctl.Processes(space.askMembers(ctx, "list processes", sessions...))
+		members := space.askMembers(ctx, "list processes", sessions...)
+		taken.Describe(members, space.node.lease > 0)
+		taken.Unsure = members == nil && space.node.lease > 0
 	}
 	return taken
 }

@@ -100,6 +100,9 @@ func (c cgroup) makeFor(uid int) error {
 	if err := os.Chmod(string(c), 0o755); err != nil { // the umask may have removed some
 		return err
 	}
+	if c.is(jobPrefix) { // for the guard of a lease, which cannot signal what runs under sudo
+		_ = os.Chown(c.file("cgroup.kill"), uid, -1) // it exists since Linux 5.14
+	}
 	return os.Chown(c.file("cgroup.procs"), uid, -1)
 }
 

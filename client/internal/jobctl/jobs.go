@@ -203,6 +203,10 @@ func (j *Jobs) Become(ctx context.Context, env []string) (_ []string, undo func(
 	if err != nil {
 		return nil, nil, j.lock.Wrap("start a command under lock", err)
 	}
+	if err := j.tellRegistered(reply); err != nil {
+		undo()
+		return nil, nil, j.lock.Wrap("start a command under lock", err)
+	}
 	if reply.GetNoCgroup() != "" {
 		env = (&jobtree.Job{ID: reply.GetJob()}).Mark(env)
 	}
@@ -223,6 +227,9 @@ func (j *Jobs) AddParent(ctx context.Context) error {
 		return gulmerr.New(gulmerr.ErrVersion, "the running node daemon is too old to hold a lock for the calling process")
 	}
 	j.registered.Store(true)
+	if err := j.tellRegistered(reply); err != nil {
+		return err
+	}
 	return j.lock.Valid() // the node daemon may have taken long
 }
 

@@ -2,6 +2,7 @@ package jobctl
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 const (
@@ -29,16 +31,49 @@ type TakenError struct {
 	Holders []*gulmv1.Holder
 	// Processes describes those of the holders' sessions that are known.
 	Processes map[uint64]string
+	// Failed has the sessions of the holders whose node has failed.
+	Failed map[uint64]bool
+	// Unsure: the lock servers have not said whether there are any.
+	Unsure bool
 }
 
+// ErrHolderFailed is client.ErrHolderFailed.
+var ErrHolderFailed = errors.New("a failed node has the lock")
+
 func (e *TakenError) Unwrap() error { return e.Kind }
+
+// Is tells a lock that another job has from one that may block all of them.
+func (e *TakenError) Is(target error) bool {
+	return target == ErrHolderFailed && len(e.Failed) > 0 || target == gulmerr.ErrUnavailable && e.Unsure
+}
+
+// Describe sets Processes and Failed. members is nil if they are not known.
+func (e *TakenError) Describe(members *gulmv1.NodesReply, leasesOnly bool) {
+	e.Processes, e.Failed = Processes(members), map[uint64]bool{}
+	for _, h := range e.Holders {
+		// In a leases-only cluster, the minimum hold of a finished job is a retained lock too. Only its session is over.
+		if h.GetRetained() && !leasesOnly {
+			e.Failed[h.GetSession()] = true
+		}
+	}
+	// There the locks of a failed node look like any others until their lease ends.
+	for _, node := range members.GetNodes() {
+		for _, s := range node.GetSessions() {
+			if node.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED {
+				e.Failed[s.GetSession()] = true
+			}
+		}
+	}
+}
 
 func (e *TakenError) Error() string {
 	var names []string
 	for _, h := range e.Holders {
 		name := "held by node " + h.GetNode()
-		if h.GetRetained() {
+		if e.Failed[h.GetSession()] {
 			name = "retained for failed node " + h.GetNode()
+		} else if h.GetRetained() {
+			name = "retained for node " + h.GetNode()
 		} else if process := e.Processes[h.GetSession()]; process != "" {
 			name += " (" + process + ")"
 		}

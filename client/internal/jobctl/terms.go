@@ -25,6 +25,8 @@ type Terms struct {
 	Lease, MaxTime time.Duration
 	// LoginHasLease: client.Config.Lease is set.
 	LoginHasLease bool
+	// OnRegistered is nil for none. Its error keeps the job from starting.
+	OnRegistered func(Registered) error
 }
 
 // timeLeftMs returns the shortest rest of the maximum run times of these and the enclosing jobs: at least 1, or 0 if none has one.

@@ -200,14 +200,15 @@ func TestCoprocess_LeaseEndsOnlyACallerThatStillHasTheLock(t *testing.T) {
 }
 
 func TestCoprocess_ReleaseWithoutTheDaemonSparesTheCaller(t *testing.T) {
-	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 6")
+	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 13")
 	stubborn, careful := f.lockedCaller(), f.lockedCaller("--lock", "other")
 	f.procs["n1"].End(syscall.SIGKILL)
-	f.awaitFree()
-	careful.do("ask check", "answer invalid ")
+	careful.awaitInvalid()
 	careful.do("release", "released 125")
-	f.startNode("n1")
 	stubborn.ends(t)
+	f.awaitFree()
+	f.startNode("n1")
+	f.awaitNode("n1")
 	careful.do("sleep 0.3; echo alive", "alive")
 }
 

@@ -77,23 +77,28 @@ func (j *job) serve(ctx context.Context, mode client.Mode, in io.Reader, out io.
 		}
 	}()
 
+	guard := &callerGuard{job: j}
 	return client.RunLocked(wanted, j.lock, func(ctx context.Context) error {
-		c.lock = client.LockFrom(ctx)
+		c.lock, guard.granted = client.LockFrom(ctx), time.Now()
 		if err := c.begin(ctx); err != nil {
+			_ = guard.release() // err says more
 			_ = c.lock.Unlock() // the caller has not begun, so --min-hold must not keep other hosts from the work
 			return err
 		}
 		close(c.granted)
 		<-wanted.Done() // not ctx: a doubt releases nothing
-		if !c.isRelease(ctx, context.Cause(wanted)) {
+		if !c.isRelease(ctx, context.Cause(wanted)) || guard.isTooLate() {
 			// A return would log out. Without that, the node daemon keeps the lock until the caller's children have exited.
 			os.Exit(ExitFailed)
+		}
+		if err := guard.release(); err != nil {
+			return err
 		}
 		if err := c.unanswered.Load(); err != nil {
 			return *err
 		}
 		return nil
-	}, j.options(mode, c.caller.name()+" coprocess")...)
+	}, j.options(mode, c.caller.name()+" coprocess", guard)...)
 }
 
 // isRelease reports whether a living caller has given the lock up. why has ended the requests.

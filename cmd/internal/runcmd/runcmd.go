@@ -1,5 +1,5 @@
 // Package runcmd has the commands of gulm_tool that need only the node daemon. The main one is "run": it takes a lock and then
-// becomes the command that needs it.
+// becomes the command that needs it. With a lease or a maximum run time, its child does both.
 package runcmd
 
 import (
@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"time"
@@ -16,6 +17,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/duration"
+	"lock_gulmd/cmd/internal/runcmd/guard"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
@@ -31,12 +33,15 @@ const (
 	ExitCannotRun = 126
 	// ExitNotFound: there is no such command.
 	ExitNotFound = 127
+	// ExitKilled: the job got SIGTERM for its lease or its maximum run time, and its command has not reported a failure itself.
+	ExitKilled = 143
 )
 
 const long = `Acquires a lock and then executes the command: exit status, signals and terminal are the
-command's own. Of all commands that are run under one lock, one runs at a time in the whole
-cluster. Needs gulm_noded on this machine, and neither settings nor a certificate: the global
-flags have no effect.
+command's own. With a lease or --max-time, this tool stays as the command's parent and passes
+signals on, like timeout --foreground. Of all commands that are run under one lock, one runs at a
+time in the whole cluster. Needs gulm_noded on this machine, and neither settings nor a
+certificate: the global flags have no effect.
 
 The lock is released when the command and all its descendants have exited, except daemons:
 orphans in another session that have closed the inherited files. With --command-only no
@@ -54,14 +59,13 @@ differ and shorter than the job's period. gulm_noded keeps the lock for that tim
 command's start; the command's exit is not delayed. "gulm_tool end-hold LOCK" ends the hold.
 
 With --lease the lock is in a lockspace whose nodes are not fenced. If this machine is partitioned,
-gulm_noded terminates the command before others get the lock: SIGTERM, and SIGKILL after up to 10 s.
+or gulm_noded fails, the job ends before others get the lock: SIGTERM, and SIGKILL after up to 10 s.
 In a leases-only cluster every job has the cluster's lease, unless --lease gives a shorter one.
 A run that waits for the lock holds nothing, and continues to wait during an outage.
 
 After --max-time gulm_noded sends SIGTERM to all processes that keep the lock, and SIGKILL 10 s
-later. The exit status is still the command's own: one that handles SIGTERM should not exit with 0.
-Whenever gulm_noded kills a job, it writes the reason to the job's standard error, and
-"gulm_tool events" lists it.
+later. Whenever a job is killed, the reason is written to its standard error, and "gulm_tool events"
+lists it.
 
 With --slots N up to N commands run under the lock at a time, and waiting ones start in order. Each
 finds its slot, 1 to N, in $GULM_SLOT. A run without the flag uses slot 1.
@@ -86,14 +90,17 @@ Equivalents of the options of flock(1):
 
 Exit status:
   124  another job still has the lock after --wait; the command was not started (-E changes it)
-  125  the command was not started for another reason, as without gulm_noded or lock servers
+  125  the command was not started for another reason, as without gulm_noded or lock servers,
+       or while a failed node has the lock
   126  the command cannot be executed
   127  there is no such command
+  143  the job was killed for its lease or --max-time, and the command exited with 0 or by SIGTERM
   other: that of the command`
 
 // Remedies for the commands that talk only to the node daemon. The general ones are about lock servers and their certificates.
 const (
 	daemonAdvice = "systemctl status gulm_noded shows whether the node daemon runs, and gulm_tool status whether the lock servers grant locks"
+	failedAdvice = "gulm_tool status shows what the lock waits for"
 	socketAdvice = "check in gulm_noded.toml which users may use this socket and lockspace"
 )
 
@@ -126,7 +133,7 @@ type job struct {
 // Command returns the subcommand.
 func Command(env *tool.Env) *cobra.Command {
 	var j job
-	verbose := false
+	verbose, isGuard := false, false
 	cmd := &cobra.Command{
 		Use:     "run [--lock NAME] -- COMMAND",
 		Example: "  gulm_tool run --lock backup -- rsync -a /data/ /backup",
@@ -137,13 +144,16 @@ func Command(env *tool.Env) *cobra.Command {
 		DisableFlagsInUseLine: true,
 		PersistentPreRunE:     checkGlobalFlags,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if isGuard {
+				if err := guard.Run(); err != nil {
+					return failed(err)
+				}
+				return nil
+			}
 			j.hasWait, j.hasLock = cmd.Flags().Changed("wait"), cmd.Flags().Changed("lock")
 			j.hasSlots, j.hasAnnounce = cmd.Flags().Changed("slots"), cmd.Flags().Changed("announce")
-			if cmd.Flags().Changed("timeout") {
-				fmt.Fprintln(env.Stderr, "gulm_tool: warning: --timeout has no effect on run: --wait limits the wait for the lock, --max-time the command")
-			}
-			if mode, err := client.ParseMode(j.mode); err == nil && mode == client.NL {
-				fmt.Fprintln(env.Stderr, "gulm_tool: warning: --mode NL excludes no one: the command runs even while another job holds the lock; use EX, or PR for a shared lock")
+			if os.Getenv(parentVariable) == "" { // else the parent has
+				j.warn(cmd, env)
 			}
 			if !j.quiet {
 				j.log = trackingLog(env.Stderr)
@@ -171,8 +181,20 @@ func Command(env *tool.Env) *cobra.Command {
 	flags.IntVar(&j.slots, "slots", 1, "let up to `N` jobs have the lock at a time, at most 100")
 	flags.StringVar(&j.announce, "announce", "", "tell `VALUE`, such as an address, to the watchers of the lock")
 	flags.BoolVar(&j.coprocess, "coprocess", false, "hold the lock for the calling process instead of running a command")
+	flags.BoolVar(&isGuard, guard.Flag, false, "be the guard of a job with a lease")
+	_ = flags.MarkHidden(guard.Flag) // it exists
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(flagError(cmd, err)) })
 	return cmd
+}
+
+// warn names the flags that do not do what they may seem to.
+func (j *job) warn(cmd *cobra.Command, env *tool.Env) {
+	if cmd.Flags().Changed("timeout") {
+		fmt.Fprintln(env.Stderr, "gulm_tool: warning: --timeout has no effect on run: --wait limits the wait for the lock, --max-time the command")
+	}
+	if mode, err := client.ParseMode(j.mode); err == nil && mode == client.NL {
+		fmt.Fprintln(env.Stderr, "gulm_tool: warning: --mode NL excludes no one: the command runs even while another job holds the lock; use EX, or PR for a shared lock")
+	}
 }
 
 // checkGlobalFlags makes the root command's check, if it has one. Its usual exit status 2 could be that of the command.
@@ -224,16 +246,23 @@ func (j *job) run(ctx context.Context, env *tool.Env, args []string) error {
 		j.lock = filepath.Base(args[0])
 	}
 
-	return j.explain(j.exec(ctx, mode, args))
+	l, began := j.newLauncher(), time.Now()
+	if !l.needsParent() {
+		if err := l.exec(ctx, mode, args); !errors.Is(err, errNeedsParent) {
+			return j.explain(err)
+		}
+	}
+	return runAsParent(time.Since(began).Truncate(time.Second))
 }
 
 // exec is run with checked arguments.
-func (j *job) exec(ctx context.Context, mode client.Mode, args []string) error {
-	return client.RunLocked(ctx, j.lock, func(ctx context.Context) error {
+func (l *launcher) exec(ctx context.Context, mode client.Mode, args []string) error {
+	return client.RunLocked(ctx, l.lock, func(ctx context.Context) error {
+		l.granted = time.Now()
 		err := client.Exec(ctx, args[0], args[1:]...)
 		_ = client.LockFrom(ctx).Unlock() // the command has not started, so --min-hold must not keep other hosts from it
 		return cannotRun(err)
-	}, j.options(mode, filepath.Base(args[0]))...)
+	}, l.options(mode, filepath.Base(args[0]), l)...)
 }
 
 // explain gives an error of RunLocked its exit status and its remedy.
@@ -242,6 +271,8 @@ func (j *job) explain(err error) error {
 	switch {
 	case err == nil, errors.As(err, &own):
 		return err
+	case errors.Is(err, client.ErrHolderFailed): // no other host runs the job either
+		return failed(&tool.Advised{Err: err, Advice: failedAdvice})
 	case errors.Is(err, gulmerr.ErrUnavailable):
 		return failed(&tool.Advised{Err: err, Advice: daemonAdvice})
 	case errors.Is(err, gulmerr.ErrTryFailed), errors.Is(err, gulmerr.ErrTimedOut):
@@ -268,9 +299,9 @@ func joinOptions(lease time.Duration) client.JoinOptions {
 }
 
 // options returns how to take the lock.
-func (j *job) options(mode client.Mode, process string) []client.RunOption {
+func (j *job) options(mode client.Mode, process string, supervisor client.Supervisor) []client.RunOption {
 	options := []client.RunOption{
-		client.WithConfig(client.Config{Process: process, Log: j.log}), client.WithMode(mode),
+		client.WithConfig(client.Config{Process: process, Log: j.log}), client.WithMode(mode), client.WithSupervisor(supervisor),
 		client.WithLockspace(j.lockspace, joinOptions(j.lease)), client.WithMinHold(j.minHold), client.WithMaxTime(j.maxTime), client.WithOnWait(j.onWait),
 	}
 	if j.commandOnly {

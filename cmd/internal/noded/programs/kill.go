@@ -188,6 +188,7 @@ func (k *killing) condemn(order killOrder) []jobtree.Condemned {
 func (k *killing) announce(reason gulmv1.KillReason, victims []jobtree.Condemned) {
 	r, why := k.r, killReasons[reason]
 	for _, job := range victims {
+		k.markKilled(job, reason)
 		if leased := job.Deadline != 0 || k.leaseOf(r).Kill != 0; leased && why.endsHold {
 			k.unrecorded.changed = append(k.unrecorded.changed, k.dropHolds(job)...)
 		}

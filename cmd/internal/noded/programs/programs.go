@@ -15,6 +15,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/jobfiles"
 	"lock_gulmd/cmd/internal/noded/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -186,6 +187,7 @@ func (p *Programs) forget(r *Record) {
 	}
 	delete(p.byID, r.LoginID)
 	_ = p.endWaiting(r) // without the record its file means nothing
+	jobfiles.RemoveMark(p.dir, r.LoginID)
 	r.forgotten()
 	r.saving.Lock()
 	defer r.saving.Unlock()

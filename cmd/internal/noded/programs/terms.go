@@ -43,6 +43,11 @@ func (p *Programs) setTerms(r *Record, job string, lease LeaseDeadlines, req *gu
 	} else if req.GetExec() {
 		exec = ExecTerms{Job: job, Lease: lease, Stderr: notice.Stderr(r.process().InJob()), Launcher: r.process().Binary()}
 	}
+	if isLimited := lease.Kill != 0 || req.GetMaxTimeMs() != 0; isLimited && exec.Job != "" {
+		if err := p.createMark(r); err != nil {
+			return err
+		}
+	}
 	return p.update(r, func() {
 		r.Terms.Lockspace, r.Terms.Lock = req.GetLockspace(), req.GetLock()
 		r.Terms.Exec = cmp.Or(exec, r.Terms.Exec)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/jobfiles"
 	"lock_gulmd/proto/timing"
 )
 
@@ -15,6 +16,7 @@ const retryPeriod = 200 * time.Millisecond
 // Restore takes over the programs of the process that ran before.
 func (p *Programs) Restore() {
 	p.readSilence() // the kernel keeps the file open from now on
+	jobfiles.SetLeasesOnly(p.dir, p.ServersHold)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range p.byID {
@@ -75,6 +77,7 @@ func (p *Programs) awaitExit(ctx context.Context, r *Record) (note string, ended
 
 // end ends the session of a program that has ended or logged out, however long the servers are away.
 func (p *Programs) end(r *Record) {
+	p.reportGuardsKill(r)
 	r.due.Store(true)
 	if !p.awaitHold(r) {
 		return

@@ -1,0 +1,198 @@
+package guard
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/signal"
+	"strconv"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/jobfiles"
+	"lock_gulmd/cmd/internal/noded/notice"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/timing"
+)
+
+const (
+	// restPeriod is the longest pause between two looks. Timers stand still while the machine is suspended.
+	restPeriod = time.Second
+	// busyPeriod is the pause while a job is being ended, or its orphans are found only by looking often.
+	busyPeriod = 100 * time.Millisecond
+	// daemonPatience is how long after SIGTERM is due the node daemon has to send it.
+	daemonPatience = 500 * time.Millisecond
+	// searchPatience is how long after SIGKILL the first search begins. Most jobs are over by then, and each guard searches alone.
+	searchPatience = 500 * time.Millisecond
+	// linePatience is how long a signal waits for the line on the job's standard error.
+	linePatience = 100 * time.Millisecond
+)
+
+// watch is the state of a guard process.
+type watch struct {
+	Terms
+	mark jobfiles.Mark
+	// term and kill are the silences of the node at which the signals are due.
+	term, kill time.Duration
+	// proven is when the newest acknowledged heartbeat of the daemon's session was sent.
+	proven time.Time
+	// warned is when the job was first seen to be ended for its lease, and killed when it first got SIGKILL. Each is zero before.
+	warned, killed time.Time
+	// searchAfter is the time from killed to the next search.
+	searchAfter time.Duration
+	// alone: the process that has started the guard, and would stop it, has exited.
+	alone bool
+}
+
+// Run is the guard process. It returns when the job is over.
+func Run() error {
+	// A service manager sends these to all processes of the job, which may clean up under the lock.
+	wake := make(chan os.Signal, 1)
+	signal.Notify(wake, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGABRT)
+	RestoreName()
+	w, starter := &watch{searchAfter: searchPatience, proven: time.Now()}, json.NewDecoder(os.Stdin)
+	if err := starter.Decode(&w.Terms); err != nil || w.Job == nil {
+		return fmt.Errorf("--%s is only for gulm_tool itself", Flag)
+	}
+	closeInherited()
+	w.mark.File = os.NewFile(markFD, "mark")
+	w.term, w.kill = timing.JobDeadlines(w.Lease, w.Expiry)
+	if self, err := jobtree.Self(); err == nil {
+		w.Job.Strangers = append(w.Job.Strangers, self)
+	}
+
+	leaving := make(chan bool)
+	go func() { // it ends with the process
+		leaving <- starter.Decode(new(string)) == nil
+	}()
+	for {
+		w.follow()
+		pause := w.enforce()
+		if w.alone && w.isOver() {
+			return nil
+		}
+		select {
+		case waits := <-leaving:
+			if w.alone = true; waits {
+				w.follow()
+				_, _ = os.Stdin.Write([]byte{0}) // it may have given up
+			}
+		case <-wake:
+		case <-time.After(pause):
+		}
+	}
+}
+
+// closeInherited closes what gulm_tool has inherited from its caller, such as pipes and the lock descriptor of an enclosing job.
+func closeInherited() {
+	open, _ := os.ReadDir("/proc/self/fd") // else they stay open until the job is over
+	for _, entry := range open {
+		fd, _ := strconv.Atoi(entry.Name())
+		if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0); fd > markFD && err == nil && flags&unix.FD_CLOEXEC == 0 {
+			_ = unix.Close(fd)
+		}
+	}
+}
+
+// follow keeps the processes of the job known, so that its end needs no search.
+func (w *watch) follow() {
+	if w.Reaper != (jobtree.Process{}) {
+		w.Job.AdoptOrphans(w.Reaper)
+	}
+	w.Job.Follow()
+}
+
+// silence returns that of the node. A file that cannot be read, or is of another session, proves nothing new.
+func (w *watch) silence() time.Duration {
+	if session, silence, known := client.Silence(pathOf(runDirFD)); known && session == w.Session {
+		w.proven = time.Now().Add(-silence)
+		return silence
+	}
+	return time.Since(w.proven)
+}
+
+// enforce sends the signals that are due, and returns the time until the next look. Its deadlines are those of the node daemon,
+// so it ends no job that a working daemon would have spared.
+func (w *watch) enforce() time.Duration {
+	silence, grace := w.silence(), w.kill-w.term
+	if w.warned.IsZero() && w.mark.Reason() == gulmv1.KillReason_KILL_REASON_LEASE {
+		w.warned = time.Now()
+	}
+	// As for the daemon, SIGKILL follows SIGTERM even if the lease is renewed meanwhile.
+	pastGrace := !w.warned.IsZero() && time.Since(w.warned) >= grace
+	switch {
+	case silence >= w.kill, pastGrace, !w.killed.IsZero():
+		w.announce()
+		w.killAll()
+	case !w.warned.IsZero():
+	case silence >= w.term+min(daemonPatience, grace/2):
+		w.announce()
+		// SIGKILL follows in any case.
+		_ = w.Job.SignalKnown(syscall.SIGTERM)
+		_ = w.Job.SignalKnown(syscall.SIGCONT)
+	case silence >= w.term:
+		_ = w.Job.SignalKnown(0) // the daemon's SIGTERM may end the parents of some, which must not count as daemons then
+	case w.Job.Cgroup != "", w.Job.Only, w.Reaper != (jobtree.Process{}) && !w.alone:
+		return min(restPeriod, w.term-silence)
+	}
+	return busyPeriod
+}
+
+// announce precedes the first signal. It does nothing if the node daemon has announced the kill.
+func (w *watch) announce() {
+	if !w.warned.IsZero() {
+		return
+	}
+	w.warned = time.Now()
+	if err := w.Job.SignalKnown(0); err == nil && len(w.Job.Doomed) == 0 && !w.isInherited() {
+		return // the job has finished
+	}
+	_ = w.mark.Set(gulmv1.KillReason_KILL_REASON_NO_DAEMON) // Guard.Killed also reads the clock
+	to := notice.Target{Processes: append([]jobtree.Process{w.Job.Root}, w.Job.Doomed...), Stream: w.Stderr, UID: w.Job.UID}
+	line := fmt.Sprintf("gulm_tool: killing the job under lock %s in lockspace %q: its lease is expiring, and gulm_noded has not ended it",
+		jobname.Quote(w.Lock), w.Lockspace)
+	if written := notice.NewSender().Send(to, line, func(error) {}); written != nil {
+		select {
+		case <-written:
+		case <-time.After(linePatience):
+		}
+	}
+}
+
+// killAll is repeated until the job is over, also after a call has failed.
+func (w *watch) killAll() {
+	_ = w.Job.SignalKnown(syscall.SIGKILL)
+	if w.killed.IsZero() {
+		w.killed = time.Now()
+	}
+	if time.Since(w.killed) < w.searchAfter {
+		return
+	}
+	_ = w.Job.Signal(syscall.SIGKILL)
+	if w.isInherited() {
+		kill := func(holder jobtree.Named) { _ = holder.Signal(syscall.SIGKILL) }
+		jobtree.FindHolders([]jobtree.Descriptor{{Suffix: w.Descriptor, UID: w.Job.UID, Since: w.Job.Owner.Started, Found: kill}})
+	}
+	w.searchAfter = 2 * time.Since(w.killed)
+}
+
+func (w *watch) isOver() bool {
+	_, done := w.Job.Keepers()
+	return done && !w.isInherited()
+}
+
+// isInherited reports whether a process may have the lock descriptor open.
+func (w *watch) isInherited() bool {
+	f, err := os.Open(pathOf(runDirFD) + w.Descriptor)
+	if err != nil {
+		return !errors.Is(err, os.ErrNotExist)
+	}
+	defer f.Close()
+	return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil
+}

@@ -1,0 +1,166 @@
+// Package guard ends a leased job whose node daemon does not. A lease ends when the daemon is silent, so the job's end must not
+// depend on that daemon.
+//
+// The guard is a process of its own, in a session of its own. It therefore outlives a command that leaves descendants behind, and
+// continues when gulm_tool or its process group is stopped or killed. It holds no lock, and talks to no daemon.
+package guard
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/jobfiles"
+	"lock_gulmd/proto/timing"
+)
+
+// Flag makes "gulm_tool run" call Run.
+const Flag = "lease-guard"
+
+// The descriptors of a guard, besides standard input, which is a socket to the process that has started it.
+const (
+	runDirFD = 3 + iota
+	markFD
+)
+
+// leavePatience bounds the wait for a guard that is stopped.
+const leavePatience = time.Second
+
+// Terms say what a guard is to end, and when.
+type Terms struct {
+	client.RegisteredJob
+	// Job is needed only with a lease.
+	Job *jobtree.Job
+	// Reaper is zero, or a subreaper all of whose descendants belong to the job.
+	Reaper jobtree.Process
+	// Stderr is the job's standard error; see notice.Target.
+	Stderr string
+	// MaxTime is the rest of the maximum run time, 0 for none.
+	MaxTime time.Duration
+	// Session is that of the node daemon. Start sets it.
+	Session uint64
+}
+
+// Guard is a job with a lease or a maximum run time, as the process sees it that has called Start.
+type Guard struct {
+	terms Terms
+	// until is the end of the maximum run time, if there is one.
+	until  time.Time
+	mark   jobfiles.Mark
+	runDir *os.File
+	// pid is that of the guard process, and line its standard input. pid is 0 without a lease, and after Reaped.
+	pid  int
+	line *os.File
+}
+
+// Start must precede the job's work, and the lock must be checked in between. It starts a process only for a job with a lease.
+func Start(terms Terms) (g *Guard, err error) {
+	g = &Guard{terms: terms, until: time.Now().Add(terms.MaxTime)}
+	if g.mark, err = openMark(terms); err == nil && terms.Lease != 0 {
+		err = g.startProcess()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("cannot start the guard of the job: %w", err)
+	}
+	return g, nil
+}
+
+// openMark falls back on a file that only gulm_tool's own processes share.
+func openMark(terms Terms) (jobfiles.Mark, error) {
+	mark, err := jobfiles.OpenMark(terms.RunDir, terms.Login)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return mark, err
+	}
+	fd, err := unix.MemfdCreate("mark", unix.MFD_CLOEXEC)
+	return jobfiles.Mark{File: os.NewFile(uintptr(fd), "mark")}, err
+}
+
+func (g *Guard) startProcess() (err error) {
+	if g.runDir, err = os.OpenFile(g.terms.RunDir, unix.O_PATH, 0); err != nil {
+		return err
+	}
+	known := false
+	if g.terms.Session, _, known = client.Silence(pathOf(g.runDir.Fd())); !known {
+		return fmt.Errorf("the liveness file in %s cannot be read", g.terms.RunDir)
+	}
+	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer null.Close()
+	line, its, err := NewLine()
+	if err != nil {
+		return err
+	}
+	defer its.Close()
+	g.line = line
+	g.pid, err = syscall.ForkExec(Binary, []string{os.Args[0], "run", "--" + Flag}, &syscall.ProcAttr{
+		Dir: "/", Env: []string{"GOMAXPROCS=1"}, Sys: &syscall.SysProcAttr{Setsid: true},
+		Files: []uintptr{its.Fd(), null.Fd(), null.Fd(), runDirFD: g.runDir.Fd(), markFD: g.mark.Fd()},
+	})
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(line).Encode(g.terms)
+}
+
+// pathOf returns a path for an open directory.
+func pathOf(fd uintptr) string { return fmt.Sprint("/proc/self/fd/", fd) }
+
+// Signalled reports whether the kill of the job is known to have begun.
+func (g *Guard) Signalled() bool { return g.mark.Reason() != 0 }
+
+// Killed reports whether the job has been signalled for its lease or its maximum run time, or is due for that.
+func (g *Guard) Killed() bool {
+	if g.Signalled() {
+		return true
+	}
+	// A node daemon of release 0.5.0 sets no mark.
+	if g.terms.MaxTime != 0 && !time.Now().Before(g.until) {
+		return true
+	}
+	if g.terms.Lease == 0 {
+		return false
+	}
+	term, _ := timing.JobDeadlines(g.terms.Lease, g.terms.Expiry)
+	_, silence, known := client.Silence(pathOf(g.runDir.Fd()))
+	return known && silence >= term
+}
+
+// PID returns that of the guard process, 0 for none.
+func (g *Guard) PID() int { return g.pid }
+
+// Reaped is for a caller that reaps its children itself.
+func (g *Guard) Reaped(pid int) {
+	if pid == g.pid {
+		g.pid = 0
+	}
+}
+
+// Stop ends the guard of a job that is over.
+func (g *Guard) Stop() {
+	if g.pid != 0 && syscall.Kill(g.pid, syscall.SIGKILL) == nil {
+		_, _ = syscall.Wait4(g.pid, nil, 0, nil) // otherwise init reaps it
+	}
+	g.pid = 0
+}
+
+// Leave precedes the exit of the Reaper while the job continues. The guard takes note of its children.
+func (g *Guard) Leave() {
+	if g.pid == 0 {
+		return
+	}
+	// Without an answer, the guard searches for them.
+	_ = g.line.SetDeadline(time.Now().Add(leavePatience))
+	if err := json.NewEncoder(g.line).Encode("leaving"); err == nil {
+		_, _ = g.line.Read(make([]byte, 1))
+	}
+}

@@ -78,6 +78,11 @@ func (rd *round) confirmOff(a *Attempt, j job, reader rawstate.Reader) {
 // that can be switched on and then off is neither missing nor out of control. A fabric port is never opened.
 func (rd *round) proveByChange(ctx context.Context, method string, s Step, found Attempt) error {
 	why := fmt.Sprintf("the agent found outlet %v off, which it also reports for an unknown state", s.Outlet())
+	if meta, _ := rd.runner.recall(s.Agent); s.stockName(meta) == "fence_kubevirt" {
+		// An on would create another instance, whose stop says nothing about the first.
+		found.fail(OutcomeUnknown, fmt.Sprintf("the instance of %v was gone before this fence, and still runs if it was force-deleted: check its host", s.Outlet()))
+		return rd.conclude(found)
+	}
 	found.fail(OutcomeUnknown, why)
 	if err := rd.conclude(found); !s.MayPowerOn() || rd.plan.MayBeSuspended || rd.plan.LeaveOff || rd.hasSentOff() {
 		return err

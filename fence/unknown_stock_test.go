@@ -89,6 +89,11 @@ func amtReplies(b *bench, state string) []string {
 	return []string{"ip", "127.0.0.1", "amttool_path", b.dir + "/amttool"}
 }
 
+func vmwareReplies(b *bench, state string) []string {
+	b.agent("helper", "echo 'n1:[store] n1/n1.vmx:"+state+"'")
+	return []string{"ip", "127.0.0.1", "plug", "n1", "exec", b.dir + "/helper"}
+}
+
 func ucsReply(request, state string) string {
 	switch {
 	case strings.Contains(request, "aaaLogin"):
@@ -126,6 +131,8 @@ func TestStockAgents_OffIsToldFromUnknown(t *testing.T) {
 		{"skalar", skalarReplies, "STOPPED", "NODE_OFFLINE"},
 		{"pve", httpsReplies(pveReply, "plug", "100", "pve_node", "host1"), `"lock":"backup"`, `"lock":"suspended"`},
 		{"vmware_rest", httpsReplies(vCenterReply, "plug", "n1"), "POWERED_OFF", "SUSPENDED"},
+		{"vmware", vmwareReplies, "poweredOff:connected", "suspended:connected"},
+		{"vmware", vmwareReplies, "poweredOff:connected", "poweredOff:disconnected"},
 		{"amt", amtReplies, "S5", "S3"},
 		{"ilo4_ssh", ilo, "disabled", "unknown"},
 		{"ilo_mp", ilo, "Disabled", "Enab"},

@@ -72,6 +72,8 @@ var ambiguous = []struct {
 		`/status/current\x00RESULT \[200\]: (` + message + `)`, `"status": ?"\w*"|"lock": ?"suspend\w*"`, `^"status": ?"stopped"$`,
 	}}},
 	{agents: "vmware_rest", reader: Reader{{`\x00result: (` + message + `'power_state'` + message + `)`, `'power_state': '\w*'`, `^'power_state': 'POWERED_OFF'`}}},
+	// vCenter keeps the last state of a machine whose host it has lost.
+	{agents: "vmware", reader: Reader{{`(?i):((?:powered\w+|suspended):\w+)`, `.+`, `(?i)^poweredOff:connected$`}}},
 	{agents: "amt", reader: Reader{{`(Powerstate:\s*\w+)`, `(?s).+`, `S5$`}}},
 
 	// A group is off if none of its outlets is known to be on, or by the last word of its summary.

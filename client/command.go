@@ -61,7 +61,7 @@ func Exec(ctx context.Context, name string, args ...string) error {
 }
 
 // HoldForParent lets the parent process work under the lock of a job of RunLocked, as "gulm_tool run --coprocess" does. Until the
-// job returns, the node daemon treats the parent and its later children like a command of Exec: it kills them at the end of a lease,
+// job returns, the node daemon treats the parent and its descendants like a command of Exec: it kills them at the end of a lease,
 // of WithMaxTime or of the session, and they keep the lock if this process is killed.
 //
 // Errors: ErrInvalid outside a job, without a node daemon, or if the parent belongs to another user, cgroup or PID namespace;

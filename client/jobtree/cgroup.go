@@ -1,6 +1,7 @@
 package jobtree
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -231,14 +232,14 @@ func (c cgroup) removeStale() {
 	}
 }
 
-// place makes the cgroup of a job below that of its owner. An owner that becomes the command is moved into it.
+// place makes the cgroup of a job below that of its owner. A command that already runs is moved into it.
 // After an error j.Cgroup may name a cgroup that remains to be removed.
 func (j *Job) place(save func() error) error {
-	home, err := cgroupOf(j.Owner)
+	home, err := cgroupOf(cmp.Or(j.Root, j.Owner))
 	if err != nil {
 		return err
 	}
-	needsApp := j.Root != j.Owner && j.UID != 0 && !ownedBy(home.file("cgroup.procs"), j.UID)
+	needsApp := j.Root == Process{} && j.UID != 0 && !ownedBy(home.file("cgroup.procs"), j.UID)
 	if needsApp {
 		home = home.child(fmt.Sprintf("%s%d-%d", appPrefix, j.Owner.PID, j.Owner.Started))
 	}
@@ -255,6 +256,8 @@ func (j *Job) place(save func() error) error {
 	switch err := c.makeFor(j.UID); {
 	case err != nil:
 		return err
+	case j.OfParent:
+		return c.takeTree(j.Root)
 	case j.Root == j.Owner:
 		return c.take(j.Owner)
 	case needsApp:

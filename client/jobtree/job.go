@@ -39,8 +39,10 @@ type Job struct {
 	Root Process `json:"root,omitzero"`
 	// Only makes Root the only member, once it is known.
 	Only bool `json:"only,omitempty"`
-	// OfParent: Root is the parent of Owner. It ran before the job, so the members have neither a cgroup nor a mark.
-	OfParent bool `json:"of_parent,omitempty"`
+	// OfParent: Root is the parent of Owner. It ran before the job, so ParentMark takes the place of ID in the members' environment,
+	// and Descriptor is the pipe from Root to Owner. Each is "" for none.
+	OfParent   bool   `json:"of_parent,omitempty"`
+	ParentMark string `json:"parent_mark,omitempty"`
 	// Cgroup is a directory, "" for none.
 	Cgroup string `json:"cgroup,omitempty"`
 	// Session is the one in which Root has started, Streams are its standard streams as StreamID names them, and Descriptor
@@ -151,8 +153,11 @@ type members map[int]stat
 
 // query returns what a search must look for, nil if the job needs none.
 func (j *Job) query() *marked {
-	if j.Cgroup != "" || j.isAlone() || j.OfParent {
+	if j.Cgroup != "" || j.isAlone() {
 		return nil
+	}
+	if j.OfParent {
+		return j.parentQuery()
 	}
 	return &marked{id: j.ID, uid: j.UID, since: max(j.Owner.Started, j.Root.Started)}
 }

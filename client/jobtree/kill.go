@@ -46,7 +46,7 @@ func KillAll(dir string) error {
 		var r record
 		// A file that was being written has no ID, or not the one of its name.
 		data, unread := smallfile.Read(filepath.Join(dir, f.Name()), smallfile.Text)
-		if unread == nil && json.Unmarshal(data, &r) == nil && r.ID == f.Name() {
+		if unread == nil && json.Unmarshal(data, &r) == nil && r.ID == f.Name() && !r.Released {
 			err = errors.Join(err, r.Kill())
 		} else if IsTransient(unread) {
 			err = errors.Join(err, unread)

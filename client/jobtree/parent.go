@@ -3,11 +3,16 @@ package jobtree
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"io/fs"
+	"regexp"
 	"slices"
+	"strings"
+	"syscall"
 )
 
-// AdoptParent makes the owner's parent the command of the job. The children that the parent has already are not members, except the
-// owner. The error says why that process must not be killed on the owner's behalf.
+// AdoptParent makes the owner's parent the command of the job. All its descendants are members, also those that it has already,
+// since it may hand the work to them. The error says why that process must not be killed on the owner's behalf.
 func (j *Job) AdoptParent() error {
 	owner, ownerErr := j.Owner.stat()
 	parent, parentErr := readStat(owner.parent)
@@ -28,20 +33,92 @@ func (j *Job) AdoptParent() error {
 		return errors.New("the parent process is init, or is in another cgroup or PID namespace")
 	}
 	j.OfParent = true
-	if err := j.noteStrangers(parent.PID); err != nil {
+	if err := errors.Join(j.noteTraces(owner, parent), j.setRoot(parent)); err != nil {
 		return err
 	}
-	j.Strangers = slices.DeleteFunc(j.Strangers, func(p Process) bool { return p == j.Owner })
-	return j.setRoot(parent)
+	_, missed := j.survey(nil) // older children have no traces
+	return missed.err
 }
 
-// areNeighbours reports whether a process shares its cgroups and its PID namespace with its parent.
+// noteTraces sets ParentMark and Descriptor, by which a search finds the children that the parent leaves without a cgroup. A child
+// that has executed a program inherits the mark, and one that is only forked the pipe.
+func (j *Job) noteTraces(owner, parent stat) error {
+	input, linkErr := linkOf(owner.PID, 0)
+	pids, pidErr := namespacePIDs(parent.PID)
+	if err := cmp.Or(linkErr, pidErr); err != nil && !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	if j.Descriptor = ""; strings.HasPrefix(input, "pipe:") {
+		j.Descriptor = input
+	}
+
+	// The mark names the parent's PID, since one that the parent has inherited would cover its siblings too.
+	pids = append([]int{parent.PID}, pids...)
+	prefix := fmt.Sprintf("caller-%d-", pids[len(pids)-1])
+	ids, known := owner.marks()
+	if !known {
+		return fmt.Errorf("the environment of process %d cannot be read: %w", owner.PID, syscall.EIO)
+	}
+	for _, id := range ids {
+		if strings.HasPrefix(id, prefix) {
+			j.ParentMark = id
+		}
+	}
+	return nil
+}
+
+// parentQuery is query for a job of AdoptParent.
+func (j *Job) parentQuery() *marked {
+	q := &marked{id: cmp.Or(j.ParentMark, j.ID), uid: j.UID, since: j.Root.Started}
+	if strings.HasPrefix(j.Descriptor, "pipe:") { // a node daemon of release 0.5.0 has recorded the owner's lock descriptor
+		q.pipe = j.Descriptor
+	}
+	return q
+}
+
+// takeTree moves a process into the cgroup, and those of its descendants that have shared its cgroup. Each parent comes before its
+// children are listed, so that none is forked outside meanwhile. The others stay where they were put, and are followed by descent.
+func (c cgroup) takeTree(root Process) error {
+	home, err := readProc(root.PID, "cgroup")
+	if err == nil {
+		err = c.take(root)
+	}
+	for queue := []Process{root}; err == nil && len(queue) > 0; queue = queue[1:] {
+		var all []int
+		all, err = children(queue[0].PID)
+		for _, pid := range all {
+			child, childErr := readChild(queue[0], pid)
+			if childErr == nil {
+				queue = append(queue, child.Process)
+				childErr = c.takeFrom(home, child.Process)
+			}
+			if IsTransient(childErr) {
+				err = childErr
+			}
+		}
+	}
+	return err
+}
+
+// takeFrom is take for a process whose file "cgroup" has the text home.
+func (c cgroup) takeFrom(home string, p Process) error {
+	if text, err := readProc(p.PID, "cgroup"); err != nil || text != home {
+		return err
+	}
+	return c.take(p)
+}
+
+// ourCgroups matches what this package adds to the path of a cgroup.
+var ourCgroups = regexp.MustCompile(`/(` + jobPrefix + `|` + appPrefix + `)[^/\n]*`)
+
+// areNeighbours reports whether a process shares its cgroups and its PID namespace with its parent. The cgroups of jobs do not
+// count, since another lock of the parent may be moving both.
 func areNeighbours(child, parent int) (bool, error) {
 	var failed error
 	cgroups := func(pid int) string {
 		text, err := readProc(pid, "cgroup")
 		failed = cmp.Or(failed, unlessGone(err)) // a kernel may have none
-		return text
+		return strings.ReplaceAll(ourCgroups.ReplaceAllString(text, ""), "/\n", "\n")
 	}
 	depth := func(pid int) int {
 		pids, err := namespacePIDs(pid)
@@ -62,8 +139,11 @@ func (r *Registry) HasParent(login string) bool {
 func (r *Registry) ReleaseParent(login string) {
 	for _, e := range r.of(login) {
 		e.mu.Lock()
-		if e.OfParent && !e.Condemned {
-			e.over = true
+		if e.OfParent && !e.Condemned && !e.over {
+			e.over, e.Released = true, true
+			if e.Cgroup != "" { // that stays while another job is below it, and so does the file
+				_ = r.save(e) // as in with
+			}
 			r.remove(e)
 		}
 		e.mu.Unlock()

@@ -3,6 +3,7 @@
 package jobtree
 
 import (
+	"fmt"
 	"log/slog"
 	"math"
 	"os"
@@ -23,11 +24,11 @@ func wantNoAdoption(t *testing.T, owner Process, uid int, why string) {
 }
 
 func TestAdoptParent_OnlyOneThatTheOwnerCouldKill(t *testing.T) {
-	startSleep(t, nil)
+	older := startSleep(t, nil)
 	owner := startSleep(t, nil)
 	j := New(owner, os.Getuid())
 	must(t, j.AdoptParent())
-	if j.Root.PID != os.Getpid() || len(j.Strangers) == 0 || slices.Contains(j.Strangers, owner) || j.query() != nil {
+	if j.Root.PID != os.Getpid() || !slices.Contains(j.Known, older) {
 		t.Errorf("%+v", j)
 	}
 	wantNoAdoption(t, owner, os.Getuid()+1, "another user")
@@ -45,8 +46,18 @@ func TestAdoptParent_NotFromInsideAContainer(t *testing.T) {
 	wantNoAdoption(t, owner.Process, 0, "PID namespace")
 }
 
-// The parent goes on without the lock, so it must stay in its own cgroup.
-func TestRegistry_ParentHasNoCgroupAndIsReleasedAlone(t *testing.T) {
+func TestAdoptParent_TakesOnlyTheMarkThatNamesTheParent(t *testing.T) {
+	own, inherited := fmt.Sprintf("caller-%d-a", os.Getpid()), fmt.Sprintf("caller-%d-b", os.Getppid())
+	for marks, want := range map[string]string{own + ":" + inherited: own, inherited: "", "job": ""} {
+		j := New(startSleep(t, []string{Variable + "=" + marks}), os.Getuid())
+		must(t, j.AdoptParent())
+		if j.ParentMark != want {
+			t.Errorf("%s: got %q, want %q", marks, j.ParentMark, want)
+		}
+	}
+}
+
+func TestRegistry_ParentIsReleasedAlone(t *testing.T) {
 	r, err := Open(t.TempDir(), slog.New(slog.DiscardHandler))
 	must(t, err)
 	defer r.Close()
@@ -60,8 +71,7 @@ func TestRegistry_ParentHasNoCgroupAndIsReleasedAlone(t *testing.T) {
 		}
 	}
 	adopt := func(j *Job) { must(t, j.AdoptParent()) }
-	add(adopt, "", "")
-	add(adopt, "no cgroups", "")
+	add(adopt, "no cgroups", "no cgroups")
 	add(func(*Job) {}, "no cgroups", "no cgroups")
 	add(func(j *Job) { j.Only = true; j.Become() }, "", "")
 	if slices.ContainsFunc(r.of("s"), func(e *entry) bool { return e.Cgroup != "" }) {
@@ -110,6 +120,12 @@ func TestAdoptParent_NotFromAnotherCgroup(t *testing.T) {
 	if why, err := r.Add(j, []string{"s"}, 0, ""); why != "" || err != nil {
 		proctest.Missing(t, "a writable cgroup2: %s, %v", why, err)
 	}
+	must(t, New(owner, os.Getuid()).AdoptParent()) // the cgroup of a job does not count
+
+	foreign := cgroup(r.of("s")[0].Cgroup).child("service")
+	must(t, foreign.makeFor(os.Getuid()))
+	must(t, foreign.take(owner))
 	wantNoAdoption(t, owner, os.Getuid(), "another cgroup")
+	must(t, foreign.parent().take(owner))
 	must(t, r.Drop(j.ID, owner))
 }

@@ -51,6 +51,8 @@ type record struct {
 	Killed bool `json:"killed,omitempty"`
 	// Condemned: Condemn has returned it.
 	Condemned bool `json:"condemned,omitempty"`
+	// Released: ReleaseParent has ended it, and only its cgroup remains to be removed.
+	Released bool `json:"released,omitempty"`
 }
 
 // decodeRecord returns false for a file that was being written: it has no ID, or not the one of its name.
@@ -134,7 +136,7 @@ func Open(dir string, log *slog.Logger) (*Registry, error) {
 			_ = os.Remove(filepath.Join(dir, f.Name())) // it was being written
 			continue
 		}
-		e := &entry{record: job, saved: string(data), added: time.Now()}
+		e := &entry{record: job, saved: string(data), added: time.Now(), over: job.Released}
 		loaded = append(loaded, e)
 	}
 	for _, e := range loaded {
@@ -234,9 +236,7 @@ func (r *Registry) Add(j *Job, logins []string, deadline time.Duration, noCgroup
 	}
 	e := &entry{record: record{Job: *j, Logins: logins, Deadline: deadline}, added: time.Now()}
 	var err error
-	if j.OfParent {
-		noCgroup = ""
-	} else if noCgroup == "" && !j.isAlone() {
+	if noCgroup == "" && !j.isAlone() {
 		if err = r.place(e); err != nil && !IsTransient(err) {
 			noCgroup, err = err.Error(), nil
 		}
@@ -261,7 +261,7 @@ func (r *Registry) place(e *entry) error {
 		_ = cgroup(e.Cgroup).remove() // most often it was not made
 		e.Cgroup = ""
 	}
-	r.expectsMove.Store(err == nil && e.Root == e.Owner)
+	r.expectsMove.Store(err == nil && e.Root != Process{})
 	return err
 }
 

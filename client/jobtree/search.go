@@ -99,6 +99,8 @@ func eachProcess(examine func(stat) (done bool)) (undone []stat, failed error) {
 // marked is a query for the processes that have the ID of a job in their environment.
 type marked struct {
 	id string
+	// pipe, unless "", is the name of an open file that makes a process count too.
+	pipe string
 	// Only processes that the user uid may kill count, and that have not started before since.
 	uid   int
 	since uint64
@@ -127,9 +129,12 @@ func (q *marked) note(s stat, ids []string) {
 
 // searchMarks answers queries with the job IDs that marks reads.
 func searchMarks(queries []*marked, marks func(stat) (ids []string, known bool)) {
-	byID, since := map[string][]*marked{}, uint64(math.MaxUint64)
+	byID, byPipe, since := map[string][]*marked{}, map[string][]*marked{}, uint64(math.MaxUint64)
 	for _, q := range queries {
 		byID[q.id], since = append(byID[q.id], q), min(since, q.since)
+		if q.pipe != "" {
+			byPipe[q.pipe] = append(byPipe[q.pipe], q)
+		}
 	}
 	unreadable, err := eachProcess(func(s stat) bool {
 		if s.Started < since {
@@ -141,7 +146,7 @@ func searchMarks(queries []*marked, marks func(stat) (ids []string, known bool))
 				q.note(s, ids)
 			}
 		}
-		return known
+		return notePipes(s, byPipe) && known
 	})
 	for _, q := range queries {
 		q.unsure = q.unsure || err != nil
@@ -153,6 +158,22 @@ func searchMarks(queries []*marked, marks func(stat) (ids []string, known bool))
 			}
 		}
 	}
+}
+
+// notePipes adds a process to the queries whose pipe it has open. It returns false after a failed call.
+func notePipes(s stat, byPipe map[string][]*marked) (known bool) {
+	if len(byPipe) == 0 {
+		return true
+	}
+	paths, err := openFiles(s.PID)
+	for _, path := range paths {
+		for _, q := range byPipe[path] {
+			if q.covers(s) {
+				q.found = append(q.found, s.Process)
+			}
+		}
+	}
+	return err == nil || errors.Is(err, fs.ErrPermission)
 }
 
 // Descriptor is a query of FindHolders.

@@ -1,9 +1,13 @@
 #!/usr/bin/env node
 // Holds a cluster lock around part of a Node.js program. The argument is the number of steps to work.
 import { spawn } from "node:child_process";
+import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
+
+// This mark lets the node daemon find the children that this process leaves behind, even without cgroups.
+process.env.GULM_JOB = [process.env.GULM_JOB, `caller-${process.pid}-${randomUUID()}`].filter(Boolean).join(":");
 
 /**
  * Calls work under the lock. Throws if the lock is not granted, or is not valid at the end.
@@ -28,7 +32,7 @@ async function withLock(name, work, flags = []) {
     const granted = (await answers.next()).value?.split(" ");
     if (granted) await work({ token: BigInt(granted[1]), slot: Number(granted[2]), check });
   } finally {
-    tool.stdin.end();
+    tool.stdin.end("release\n");
     await exited;
   }
   if (tool.exitCode !== 0) throw new Error(`lock ${name}: gulm_tool has exited with ${tool.exitCode ?? tool.signalCode}`);

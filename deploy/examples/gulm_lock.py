@@ -3,7 +3,8 @@
 
 import contextlib
 import os
-import socket
+import secrets
+import select
 import subprocess
 import sys
 import time
@@ -16,23 +17,35 @@ class Lock(NamedTuple):
     check: Callable[[], None]  # raises OSError unless the lock is valid; for one thread of one process
 
 
+def mark_children() -> None:
+    """Lets the node daemon find the children that this process leaves behind, even without cgroups."""
+    marks, own = os.environ.get("GULM_JOB", ""), f"caller-{os.getpid()}-"
+    if own not in marks:
+        os.environ["GULM_JOB"] = f"{marks}:{own}{secrets.token_hex(16)}".lstrip(":")
+
+
 @contextlib.contextmanager
 def gulm_lock(name: str, *flags: str) -> Iterator[Lock]:
     """Flags are those of gulm_tool run. Raises CalledProcessError if the lock is not granted, or is not valid at the end."""
     command = ["gulm_tool", "run", "--coprocess", "--lock", name, *flags]
     owner, unanswered = os.getpid(), False
-    ours, theirs = socket.socketpair()
-    with theirs:
-        tool = subprocess.Popen(command, stdin=theirs.fileno(), stdout=theirs.fileno())
-    with tool, ours, ours.makefile(encoding="utf-8") as answers:
+    mark_children()
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as tool:
+        requests, answers = tool.stdin, tool.stdout
+        assert requests and answers
+        os.set_inheritable(requests.fileno(), True)  # a child that has it open is no daemon
+        answered = select.poll()
+        answered.register(answers, select.POLLIN)
 
         def check() -> None:
             nonlocal unanswered
             if unanswered or os.getpid() != owner:  # it could read the answer to another check
                 raise OSError(f"lock {name}: cannot check after an interrupted check, or in a forked child")
             unanswered = True
-            ours.sendall(b"check\n")
-            answer = answers.readline().strip()
+            requests.write(b"check\n")
+            if not answered.poll(5000):
+                raise TimeoutError(f"lock {name}: gulm_tool does not answer")
+            answer = answers.readline().decode().strip()
             unanswered = False
             if answer != "valid":
                 raise OSError(f"lock {name}: {answer or 'gulm_tool has exited'}")
@@ -41,11 +54,12 @@ def gulm_lock(name: str, *flags: str) -> Iterator[Lock]:
             granted = answers.readline().split()
             if not granted:
                 raise subprocess.CalledProcessError(tool.wait(), command)
-            ours.settimeout(5)
             yield Lock(int(granted[1]), int(granted[2]), check)
         finally:
-            if os.getpid() == owner:  # a forked child shares the socket
-                ours.shutdown(socket.SHUT_WR)
+            if os.getpid() == owner:  # a forked child shares the pipe
+                with contextlib.suppress(BrokenPipeError):  # the exit status tells why
+                    requests.write(b"release\n")
+                tool.wait()
     if tool.returncode != 0:
         raise subprocess.CalledProcessError(tool.returncode, command)
 

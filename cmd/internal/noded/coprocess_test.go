@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/runcmd"
@@ -151,9 +152,9 @@ func TestCoprocess_KilledToolLeavesTheLockToTheCaller(t *testing.T) {
 	f.Must(syscall.Kill(c.tool, syscall.SIGKILL))
 	f.procs["n1"].End(syscall.SIGKILL)
 	f.startNode("n1")
-	f.eventually("the caller to keep the lock", func() bool { return f.session("n1", "bash coprocess").GetKeepers().GetCount() == 1 })
+	f.eventually("the caller and its child to keep the lock", func() bool { return f.session("n1", "bash coprocess").GetKeepers().GetCount() == 2 })
 	f.wantTaken(t, "n2")
-	c.say(t, "exit")
+	c.say(t, "kill $older; exit")
 	f.awaitFree()
 }
 
@@ -193,8 +194,8 @@ func TestCoprocess_LeaseEndsOnlyACallerThatStillHasTheLock(t *testing.T) {
 	if got := stubborn.ProcessState.String(); got != "signal: terminated" || strings.Count(said(stubborn.command), "gulm_noded: killing") != 1 {
 		t.Errorf("%s: %s", got, stubborn.Log)
 	}
-	if !procstat.Running(stubborn.older) {
-		t.Error("a child from before the lock was killed")
+	if procstat.Running(stubborn.older) || !procstat.Running(careful.older) {
+		t.Error("a child from before the lock has not shared the fate of its parent")
 	}
 	careful.do("echo alive", "alive")
 }
@@ -210,6 +211,18 @@ func TestCoprocess_ReleaseWithoutTheDaemonSparesTheCaller(t *testing.T) {
 	f.startNode("n1")
 	f.awaitNode("n1")
 	careful.do("sleep 0.3; echo alive", "alive")
+}
+
+// A process that is stopped misses the heartbeats of its node, which is no silence of the node.
+func TestCoprocess_StoppedForLongerThanItsLeaseKeepsTheLock(t *testing.T) {
+	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 6")
+	c := f.lockedCaller()
+	f.Must(syscall.Kill(c.tool, syscall.SIGSTOP))
+	time.Sleep(7 * time.Second)
+	f.Must(syscall.Kill(c.tool, syscall.SIGCONT))
+	if got := c.do("ask check", "answer"); got != "answer valid" {
+		t.Error(got)
+	}
 }
 
 func TestCoprocess_MaxTimeKeepsTheLockUntilAllHaveExited(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -57,6 +58,9 @@ type Mark struct{ *os.File }
 // OpenMark opens the kill mark of a session. A node daemon of release 0.5.0 creates none: the error then wraps fs.ErrNotExist.
 func OpenMark(runDir, login string) (Mark, error) {
 	f, err := os.OpenFile(markPath(runDir, login), os.O_RDWR, 0)
+	if errors.Is(err, syscall.EROFS) { // a container's mount; it still shows the daemon's kills
+		f, err = os.Open(markPath(runDir, login))
+	}
 	return Mark{f}, err
 }
 

@@ -56,7 +56,7 @@ func (s *socket) listen(dir string, log *slog.Logger) (net.Listener, error) {
 		return nil, err
 	}
 	l.SetUnlinkOnClose(false)
-	if err := errors.Join(s.setRights(path+newSuffix, log), os.Rename(path+newSuffix, path)); err != nil {
+	if err := errors.Join(s.setRights(path+newSuffix, log), os.Rename(path+newSuffix, path), s.fillLockspaceDir(dir)); err != nil {
 		_ = l.Close()
 		return nil, err
 	}

@@ -12,7 +12,10 @@ func (p *Programs) createMark(r *Record) error {
 	if err := remakeDir(filepath.Join(p.dir, jobfiles.MarkDir), 0o755); err != nil {
 		return err
 	}
-	return jobfiles.CreateMark(p.dir, r.LoginID, r.UID)
+	if err := jobfiles.CreateMark(p.dir, r.LoginID, r.UID); err != nil {
+		return err
+	}
+	return p.share(r, jobfiles.MarkDir)
 }
 
 // markKilled tells the gulm_tool processes of a job that it is being ended: its parent then reports no success, and its guard sends no

@@ -151,6 +151,9 @@ func (p *Programs) Add(c Caller, req *gulmv1.LoginRequest, daemon DaemonSession)
 	if err == nil {
 		err = p.makeFamily(r)
 	}
+	if err == nil {
+		err = p.share(r, FamilyDir)
+	}
 	if err != nil {
 		for _, folder := range []string{FamilyDir, RecordDir} {
 			_ = os.Remove(filepath.Join(p.dir, folder, id)) // it may not exist
@@ -188,6 +191,7 @@ func (p *Programs) forget(r *Record) {
 	delete(p.byID, r.LoginID)
 	_ = p.endWaiting(r) // without the record its file means nothing
 	jobfiles.RemoveMark(p.dir, r.LoginID)
+	p.unshare(r)
 	r.forgotten()
 	r.saving.Lock()
 	defer r.saving.Unlock()

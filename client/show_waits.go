@@ -41,6 +41,10 @@ const (
 	WaitStorageUnknown WaitKind = "node_storage_unknown"
 	// WaitRunDirectory: the node daemon cannot write to its run directory, so applications cannot log in.
 	WaitRunDirectory WaitKind = "node_run_directory"
+	// WaitDescriptors: the node daemon cannot open files.
+	WaitDescriptors WaitKind = "node_descriptors"
+	// WaitUserLimit: the node daemon refuses sessions, connections or calls of a local user who has too many.
+	WaitUserLimit WaitKind = "node_user_limit"
 	// waitSlow: heartbeats are acknowledged late. Only the library reports it.
 	waitSlow WaitKind = "node_slow"
 	// waitBlocked: the node daemon cannot open the connection for its applications. Only the library reports it.

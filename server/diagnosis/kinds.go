@@ -92,6 +92,8 @@ const (
 	KindNodeStorage        Kind = "node_storage"
 	KindNodeStorageUnknown Kind = "node_storage_unknown"
 	KindNodeRunDirectory   Kind = "node_run_directory"
+	KindNodeDescriptors    Kind = "node_descriptors"
+	KindNodeUserLimit      Kind = "node_user_limit"
 )
 
 // Kinds that this package derives from other fields of the answers, or from missing answers.

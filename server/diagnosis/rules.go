@@ -519,5 +519,13 @@ var rules = map[Kind]rule{
 		level: Stopped, fromNode: true, what: "{node} cannot start jobs or applications", remedy: "free space on the file system of its run directory",
 		effect: "Do not delete the files of the node daemon. It needs no restart.",
 	},
+	KindNodeDescriptors: {
+		level: Stopped, fromNode: true, what: "The node daemon of {node} is out of file descriptors", remedy: "raise the limit",
+		effect: "No job can start there. Its locks stay held.",
+	},
+	KindNodeUserLimit: {
+		level: Warning, fromNode: true, what: "{node} refuses a local user who has reached a limit", remedy: "repair or restart that user's application",
+		effect: "Running jobs and other users are not affected.",
+	},
 	KindNodeOther: {level: Warning, fromNode: true, what: "{node} reports a problem", remedy: "read its log", steps: nodeLogs},
 }

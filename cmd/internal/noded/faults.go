@@ -14,8 +14,10 @@ type faultList struct {
 	kernel []client.NodeWait
 	// storage has the results of the storage probe.
 	storage []client.NodeWait
-	// room is empty unless the run directory is full.
+	// room is empty unless the run directory is full, or the daemon is out of file descriptors.
 	room []client.NodeWait
+	// refusals name the users who have reached a limit.
+	refusals []client.NodeWait
 	// byPart has what a daemon that has taken over runs without, by the part that has failed.
 	byPart map[string][]string
 }
@@ -52,7 +54,7 @@ func (f *faultList) publish(node *client.Node) {
 	if node == nil {
 		return
 	}
-	all := slices.Concat(f.storage, f.room, f.kernel)
+	all := slices.Concat(f.storage, f.room, f.kernel, f.refusals)
 	for _, part := range slices.Sorted(maps.Keys(f.byPart)) {
 		for _, text := range f.byPart[part] {
 			all = append(all, client.NodeWait{Kind: client.WaitSettings, Text: text})

@@ -11,6 +11,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/noded/quota"
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -36,6 +37,7 @@ type forwarder struct {
 	programs *programs.Programs
 	// share is how many programs one user may have.
 	share int
+	quota *quota.Ledger
 	// feedsIdle: see Settings.WatchdogFeedIdle.
 	feedsIdle bool
 	log       *slog.Logger
@@ -48,7 +50,7 @@ type forwarder struct {
 }
 
 func newForwarder(share int, log *slog.Logger) *forwarder {
-	f := &forwarder{share: share, log: log}
+	f := &forwarder{share: share, quota: quota.New(share, quota.OpenFiles), log: log}
 	f.pacer.bucket = rate.NewLimiter(userCallRate, userCallBurst)
 	f.calls = forward.New(func(addr string) (*grpc.ClientConn, error) { return f.node.Connect(addr) })
 	f.relay.calls = forward.New(func(addr string) (*grpc.ClientConn, error) { return f.node.ConnectDirect(addr) })
@@ -151,10 +153,7 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 	if _, err := f.masterInTime(ctx); err != nil {
 		return nil, err
 	}
-	if f.programs.Find(req.GetLoginId()) == nil && f.programs.Count(c.UID) >= f.share {
-		return nil, gulmerr.New(gulmerr.ErrLimit, "user %s has %d applications logged in on this node, no more are allowed (sessions_per_user)", userName(c.UID), f.share)
-	}
-	r, err := f.programs.Add(c, req, programs.DaemonSession{Number: f.node.Session(), Expiry: f.node.Expiry()})
+	r, err := f.addProgram(c, req)
 	if err != nil {
 		return nil, err
 	}
@@ -165,6 +164,22 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 	}
 	reply.Daemon, reply.Servers = f.node.Session(), nil
 	return reply, nil
+}
+
+// addProgram records a program, unless it is new and its user may have no more.
+func (f *forwarder) addProgram(c programs.Caller, req *gulmv1.LoginRequest) (*programs.Record, error) {
+	if f.programs.Find(req.GetLoginId()) == nil {
+		if f.programs.Count(c.UID) >= f.share {
+			f.quota.NoteRefusal(c.Process, quota.Sessions)
+			return nil, gulmerr.New(gulmerr.ErrLimit, "user %s has %d applications logged in on this node, no more are allowed (sessions_per_user)", userName(c.UID), f.share)
+		}
+		release, err := f.quota.Take(c.Process, quota.Sessions)
+		if err != nil {
+			return nil, err
+		}
+		defer release() // from then on countingKernel counts it
+	}
+	return f.programs.Add(c, req, programs.DaemonSession{Number: f.node.Session(), Expiry: f.node.Expiry()})
 }
 
 // AskLogin implements programs.Servers.

@@ -3,6 +3,7 @@ package noded
 import (
 	"context"
 	"slices"
+	"strconv"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -35,6 +36,8 @@ type healthService struct {
 	daemon *nodeDaemon
 	// trips lets all checks during an outage wait for one request.
 	trips singleflight.Group
+	// turns lets the checks of a user wait for one turn together, so that its watchers do not delay its jobs.
+	turns singleflight.Group
 }
 
 // Check implements healthpb.HealthServer.
@@ -79,7 +82,7 @@ func (h *healthService) check(ctx context.Context) healthStatus {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	f := h.daemon.forwarder
-	if !h.admits(ctx) || f.Pace(ctx, 1) != nil {
+	if !h.admits(ctx) || h.pace(ctx) != nil {
 		return notServing
 	}
 	// The probe replaces the node's stream when its context ends, so it must not get that of a caller.
@@ -92,6 +95,21 @@ func (h *healthService) check(ctx context.Context) healthStatus {
 	case <-ctx.Done():
 	}
 	return notServing
+}
+
+// pace returns when the caller's user may cause a request.
+func (h *healthService) pace(ctx context.Context) error {
+	c, err := programs.CallerOf(ctx)
+	if err != nil {
+		return err
+	}
+	f := h.daemon.forwarder
+	select {
+	case turn := <-h.turns.DoChan(strconv.Itoa(c.UID), func() (any, error) { return nil, f.pacer.wait(f.programs.Context(), c.UID, 1) }):
+		return turn.Err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // admits reports whether the daemon knows nothing that would keep the caller from a lock.

@@ -10,6 +10,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/noded/quota"
 	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/cmd/internal/service/systemd"
 )
@@ -32,6 +33,17 @@ type programsKernel struct{ kernel }
 
 func (k programsKernel) ShutsDown() bool { return k.stopKind() == stopForShutdown }
 
+// countingKernel counts the session of each program for as long as the daemon waits for its end.
+type countingKernel struct {
+	kernel
+	ledger *quota.Ledger
+}
+
+func (k countingKernel) AwaitEnd(ctx context.Context, p proc.Process) error {
+	defer k.ledger.CountSession(p)()
+	return k.kernel.AwaitEnd(ctx, p)
+}
+
 // linux is the kernel of a real machine.
 type linux struct{ proc.Linux }
 
@@ -43,7 +55,10 @@ func (linux) connect(ctx context.Context, cfg client.Config) (*client.Node, erro
 
 func (linux) listen(d *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error) {
 	l, err := s.listen(d.settings.RunDir, d.log)
-	return l, peerCredentials{insecure.NewCredentials(), s}, err
+	if err != nil {
+		return nil, nil, err
+	}
+	return d.forwarder.quota.Listener(l), peerCredentials{insecure.NewCredentials(), s}, nil
 }
 
 func (linux) stopKind() stopKind { return askStopKind() }

@@ -241,8 +241,9 @@ type nodeDaemon struct {
 // newDaemon returns a daemon that is not logged in.
 func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 	d := &nodeDaemon{settings: s, kernel: k, log: log, forwarder: newForwarder(s.SessionsPerUser, log)}
+	counted := programsKernel{countingKernel{k, d.forwarder.quota}}
 	var err error
-	if d.programs, err = programs.Open(s.RunDir, d.forwarder, programsKernel{k}, log); err != nil { // first: it guards the leases
+	if d.programs, err = programs.Open(s.RunDir, d.forwarder, counted, log); err != nil { // first: it guards the leases
 		return nil, err
 	}
 	if d.dlm, err = openDLM(s, d.showKernelWaits, log); err != nil {
@@ -350,6 +351,7 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	running.Go(func() { d.forwarder.inspectPrograms(d.programs.Context()) })
 	running.Go(d.watchStorage)
 	running.Go(d.watchRoom)
+	running.Go(d.watchRefusals)
 	running.Go(func() { d.programs.DeliverKills(d.forwarder.sendKill) })
 
 	sockets := d.listen(&running)

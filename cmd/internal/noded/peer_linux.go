@@ -6,8 +6,8 @@ import (
 	"os/user"
 	"strconv"
 	"sync"
+	"syscall"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/credentials"
 
 	"lock_gulmd/cmd/internal/noded/proc"
@@ -23,22 +23,14 @@ type peerCredentials struct {
 // ServerHandshake implements credentials.TransportCredentials.
 func (p peerCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	c := programs.Caller{CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}, Lockspaces: p.socket.lockspaces}
-	raw, err := conn.(*net.UnixConn).SyscallConn()
+	peer, err := proc.PeerOf(conn.(syscall.Conn))
 	if err != nil {
 		return nil, nil, err
 	}
-	var cred *unix.Ucred
-	var credErr error
-	if err := raw.Control(func(fd uintptr) { cred, credErr = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) }); err != nil {
-		return nil, nil, err
-	}
-	if credErr != nil {
-		return nil, nil, credErr
-	}
-	if cred.Pid == 0 {
+	if peer.PID == 0 {
 		return nil, nil, errors.New("the caller is in a pid namespace that this process cannot see: run gulm_noded on the host")
 	}
-	if c.Process, err = proc.Find(int(cred.Pid), int(cred.Uid)); err != nil {
+	if c.Process, err = proc.Find(peer.PID, peer.UID); err != nil {
 		return nil, nil, err
 	}
 	return conn, c, nil

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/quota"
 	"lock_gulmd/proto/timing"
 )
 
@@ -20,28 +21,45 @@ const (
 	roomPeriod = 2 * time.Second
 )
 
-// watchRoom reports a run directory in which no job could start, until the daemon ends. It does not wait for one to fail, and writes
-// nothing, which could take the last block from a job.
+// watchRoom reports a run directory in which no job could start, and a lack of file descriptors, until the daemon ends. It does not
+// wait for a job to fail, and writes nothing, which could take the last block from a job.
 func (d *nodeDaemon) watchRoom() {
 	var since time.Time // zero while there is room
 	for more := true; more; more = timing.Sleep(d.programs.Context(), roomPeriod) {
-		var fs unix.Statfs_t
-		err := unix.Statfs(d.settings.RunDir, &fs)
-		if err == nil {
-			err = checkRoom(&fs)
-		}
+		kind, err := findLack(d.settings.RunDir)
 		if err == nil {
 			since = time.Time{}
 			d.showRoom(nil)
 			continue
 		}
-		text := fmt.Sprintf("run directory %s: %v", d.settings.RunDir, err)
+		text := err.Error()
 		if since.IsZero() {
 			since = time.Now()
 			d.log.Warn("no job or application can start", "err", text)
 		}
-		d.showRoom([]client.NodeWait{{Kind: client.WaitRunDirectory, Text: text, Since: since}})
+		d.showRoom([]client.NodeWait{{Kind: kind, Text: text, Since: since}})
 	}
+}
+
+// findLack returns no error if a job could start.
+func findLack(runDir string) (client.WaitKind, error) {
+	switch fd, err := unix.Open("/", unix.O_PATH|unix.O_CLOEXEC, 0); {
+	case err == nil:
+		_ = unix.Close(fd)
+	case errors.Is(err, unix.EMFILE):
+		return client.WaitDescriptors, fmt.Errorf("it has reached its limit of %d open files", quota.OpenFiles())
+	case errors.Is(err, unix.ENFILE):
+		return client.WaitDescriptors, errors.New("the machine has reached its limit of open files, fs.file-max")
+	}
+	var fs unix.Statfs_t
+	err := unix.Statfs(runDir, &fs)
+	if err == nil {
+		err = checkRoom(&fs)
+	}
+	if err != nil {
+		return client.WaitRunDirectory, fmt.Errorf("run directory %s: %w", runDir, err)
+	}
+	return "", nil
 }
 
 // checkRoom takes a total of 0 as unlimited.

@@ -69,6 +69,8 @@ var causes = map[diagnosis.Kind][]string{
 	diagnosis.KindServerAddress:     nil,
 	diagnosis.KindServerSettings:    nil,
 	diagnosis.KindNodeRunDirectory:  nil,
+	diagnosis.KindNodeDescriptors:   nil,
+	diagnosis.KindNodeUserLimit:     nil,
 }
 
 // causesOfDelay is the same for measurements, which a failover or a restart can spoil for a moment.

@@ -43,7 +43,7 @@ type socket struct {
 }
 
 // listen creates the socket. The folder is locked, so an old one belongs to no living process.
-func (s *socket) listen(dir string, log *slog.Logger) (net.Listener, error) {
+func (s *socket) listen(dir string, log *slog.Logger) (*net.UnixListener, error) {
 	path := filepath.Join(dir, s.name)
 	for _, old := range []string{path, path + newSuffix} {
 		if err := os.Remove(old); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -119,7 +119,7 @@ func numericID(name string, unknown error) (int, error) {
 func (s *socket) server(d *nodeDaemon, creds credentials.TransportCredentials) *grpc.Server {
 	f := d.forwarder
 	server := grpc.NewServer(
-		grpc.Creds(creds), grpc.ForceServerCodecV2(forward.Codec()),
+		grpc.Creds(creds), grpc.InTapHandle(f.admitCall), grpc.ForceServerCodecV2(forward.Codec()),
 		grpc.UnaryInterceptor(toStatus), grpc.StreamInterceptor(streamToStatus),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.InitialWindowSize(1<<20), grpc.InitialConnWindowSize(1<<20), grpc.MaxRecvMsgSize(4<<20),

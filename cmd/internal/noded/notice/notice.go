@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/quota"
 )
 
 const (
@@ -22,6 +23,8 @@ const (
 	writeTimeout = time.Minute
 	// maxWriters bounds the descriptors and threads that unfinished writes occupy. All leased jobs of a node may be killed together.
 	maxWriters = 1024
+	// writersPart: with a low limit of open files they take at most that part of it, and leave the rest of the reserve to the kill.
+	writersPart = 8
 )
 
 var (
@@ -59,13 +62,14 @@ func (n *Sender) Send(to Target, line string, failed func(error)) (settled <-cha
 		return nil
 	}
 	fail := func(err error) { failed(fmt.Errorf("%s: %w", s.link, err)) }
-	if !writers.TryAcquire(1) {
+	weight := int64(writersPart*maxWriters/max(quota.OpenFiles(), 1) + 1)
+	if !writers.TryAcquire(weight) {
 		fail(errors.New("too many writes are blocked"))
 		return nil
 	}
 	fd, err := s.borrow(to.UID, n.mounts)
 	if err != nil {
-		writers.Release(1)
+		writers.Release(weight)
 		fail(err)
 		return nil
 	}
@@ -75,7 +79,7 @@ func (n *Sender) Send(to Target, line string, failed func(error)) (settled <-cha
 	done := make(chan struct{})
 	settle := sync.OnceFunc(func() { close(done) })
 	go func() { // not awaited: the write and the close may block
-		defer writers.Release(1)
+		defer writers.Release(weight)
 		defer unix.Close(fd)
 		defer settle()
 		if !s.isSocket() {

@@ -1,0 +1,66 @@
+package noded
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/tap"
+
+	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/noded/quota"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
+)
+
+const (
+	// refusalPeriod is how often the status is updated while users are refused.
+	refusalPeriod = time.Second
+	// maxComplaints leaves room in the status for the node's other problems.
+	maxComplaints = 4
+)
+
+// admitCall is a tap.ServerInHandle.
+func (f *forwarder) admitCall(ctx context.Context, call *tap.Info) (context.Context, error) {
+	c, err := programs.CallerOf(ctx)
+	if err != nil {
+		return ctx, gulmerr.ToStatus(gulmerr.New(gulmerr.ErrPermission, "%v", err))
+	}
+	return ctx, f.quota.Admit(ctx, c.Process, call)
+}
+
+// watchRefusals names the users who are refused in the status and the log, until the daemon ends.
+func (d *nodeDaemon) watchRefusals() {
+	ctx, ledger := d.programs.Context(), d.forwarder.quota
+	var shown []quota.Complaint
+	for more := true; more; more = timing.Sleep(ctx, refusalPeriod) {
+		if len(shown) == 0 {
+			select {
+			case <-ledger.Refused:
+			case <-ctx.Done():
+				return
+			}
+		}
+		all := ledger.Complaints()
+		var waits []client.NodeWait
+		for _, c := range all {
+			text := describeComplaint(c)
+			if !slices.ContainsFunc(shown, func(old quota.Complaint) bool { return old.Largest.UID == c.Largest.UID }) {
+				d.log.Warn("connections or calls refused", "reason", text)
+			}
+			waits = append(waits, client.NodeWait{Kind: client.WaitUserLimit, Text: text, Since: c.Since})
+		}
+		shown = all
+		d.replace(&d.faults.refusals, waits[:min(len(waits), maxComplaints)])
+	}
+}
+
+func describeComplaint(c quota.Complaint) string {
+	user := userName(c.Largest.UID)
+	if c.Count == 0 {
+		return fmt.Sprintf("user %s was refused more %v", user, c.Kind)
+	}
+	return fmt.Sprintf("user %s has %d %v, %d of them in process %d", user, c.Count, c.Kind, c.LargestCount, c.Largest.PID)
+}

@@ -40,7 +40,11 @@ func (j *Job) rootFirst() (keepers []Process) {
 	}
 	_, named, failed := j.examine(nil)
 	if failed != nil {
-		return append(keepers, j.Known...)
+		keepers = append(keepers, j.Known...)
+		if len(keepers) == 0 && j.Cgroup != "" { // the command stands for what it may have left there
+			return []Process{j.Root}
+		}
+		return keepers
 	}
 	for _, k := range named {
 		if k.Process != j.Root {

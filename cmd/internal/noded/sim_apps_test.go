@@ -120,7 +120,7 @@ type app struct {
 	careful bool
 	// direct: it has a direct login. fails: it ends by a crash or a withdrawal.
 	direct, fails atomic.Bool
-	// awaitsKill: it writes under a lease, which only the node daemon enforces.
+	// awaitsKill: it writes under a lease, and does not watch it.
 	awaitsKill atomic.Bool
 	// straggles: it does not end when its machine shuts down.
 	straggles atomic.Bool
@@ -211,13 +211,14 @@ func (w *room) target(s step, match func(*app) bool) *app {
 	return oneOf(s.rnd, all...)
 }
 
-// granted tells a disk of a grant, and first of all leases that have ended.
+// granted tells a disk of a grant, and first of the earlier holders whose leases have ended.
 func (w *room) granted(disk *gulmtest.Disk, u *app, l lockName, leaseRuns func() bool) {
 	us := &w.apps
 	us.mu.Lock()
 	defer us.mu.Unlock()
 	for _, other := range us.all {
-		if other.leaseRuns != nil && !other.leaseRuns() {
+		if runs := other.leaseRuns; runs != nil && other.lock == l && !runs() {
+			w.running.Go(func() { w.checkStaysInvalid(other, runs) })
 			other.leaseRuns = nil
 			w.released(other)
 		}
@@ -237,7 +238,10 @@ func (w *room) write(u *app) {
 	w.checkAcknowledged(u)
 	w.noteHold(u, u.minHold)
 	w.granted(w.apps.disk, u, u.lock, nil)
-	u.awaitsKill.Store(u.lock.space == leasedSpace)
+	if u.lock.space == leasedSpace {
+		u.awaitsKill.Store(true)
+		w.running.Go(func() { w.guardLease(u) })
+	}
 	<-u.ask.Done()
 	w.released(u)
 	if u.lock.space == manualSpace && u.machine.ctx.Err() != nil && !isClosed(u.machine.shutdown) {
@@ -292,10 +296,11 @@ func (u *app) acquire(ctx context.Context, options ...client.Option) *client.Loc
 
 // holdLock is a program that may become unable to speak while it has its lock.
 func (w *room) holdLock(u *app) {
-	how := oneOf(u.rnd, append([]string{"", ""}, muteWays...)...)
-	if how == "children" && u.leased && w.layout.searchTime > deckExpiry/12 { // nodes.md: the search for an orphan can outlast the margin of a lease
-		how = "exec"
-	}
+	w.holdLockAs(u, oneOf(u.rnd, append([]string{"", ""}, muteWays...)...))
+}
+
+// holdLockAs takes one of muteWays, or "" for a program that listens for callbacks.
+func (w *room) holdLockAs(u *app, how string) {
 	if !u.login(u.ask, client.ReleaseLocks) {
 		return
 	}

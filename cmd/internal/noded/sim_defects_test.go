@@ -506,10 +506,9 @@ func (w *room) denySocket(s step) *defect {
 	return &defect{at: []string{s.node}, undo: func() { m.noSocket.Store(false) }}
 }
 
-// keepDaemonDown spares a machine with leased applications, which nothing else would kill.
 func (w *room) keepDaemonDown(s step) *defect {
 	m := w.live(s.node)
-	if m == nil || len(w.appsThat(func(u *app) bool { return u.machine == m && u.leased })) > 0 {
+	if m == nil {
 		return nil
 	}
 	m.keptDown.Add(1)

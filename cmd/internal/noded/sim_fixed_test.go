@@ -55,6 +55,20 @@ var fixedSchedules = []struct {
 		{what: "cut off", node: "n1", choices: 1, length: 10000 * ms, pause: 3000 * ms},
 		{what: "daemon asked to stop", node: "n1", patient: true, pause: 5000 * ms},
 	}}},
+	{"a lease stays invalid although its end is lost", "lease has moved", schedule{1, layout{lockServers: 3, leasesOnly: true, usualExpiry: true, lease: 30000 * ms}, []step{
+		{what: "contested lease that is watched", node: "n1", patient: true, pause: 4000 * ms},
+		{what: "cut off", node: "n1", at: "n1", lost: true, length: 42000 * ms, pause: 41000 * ms},
+		{what: "cut off", node: "n2", at: "n2", lost: true, length: 40000 * ms, pause: 100 * ms},
+		{what: "server inspected", node: "n2", pause: 45000 * ms},
+	}}},
+	{"a lease ends while the daemon stays down", "killed by the guard", schedule{1, layout{lockServers: 1, leasesOnly: true, usualExpiry: true, lease: 30000 * ms}, []step{
+		{what: "contested lease", node: "n1", patient: true, pause: 4000 * ms},
+		{what: "daemon down", node: "n1", length: 60000 * ms, pause: 45000 * ms},
+	}}},
+	{"the margin of a lease covers a slow search", "SIGKILL", schedule{1, layout{lockServers: 1, leasesOnly: true, usualExpiry: true, lease: 6000 * ms, searchTime: 3000 * ms}, []step{
+		{what: "contested lease with a child", node: "n1", patient: true, pause: 4000 * ms},
+		{what: "cut off", node: "n1", at: "n1", length: 60000 * ms, pause: 16000 * ms},
+	}}},
 	{"a daemon takes over with a faulty file", "takeover with faulty settings", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
 		{what: "lock", node: "n1", patient: true, pause: 1000 * ms},
 		{what: "settings file faulty", node: "n1", length: 10000 * ms, pause: 1000 * ms},

@@ -259,7 +259,8 @@ func (w *room) isUnsettled(n *gulmv1.Node) bool {
 
 // asksForOperator reports whether the status says that the servers cannot deal with a node by themselves.
 func asksForOperator(n *gulmv1.Node) bool {
-	return n.GetNeededForQuorum() || n.GetNoFenceMethod() || n.GetAwaitsOperator() || n.GetAwaitsBoot() > 0 || isDisbelieved(n)
+	lacksFence := n.GetNoFenceMethod() && (!n.GetNoAgents() || n.GetAheadOfLog()) // otherwise the status says to wait for its leases
+	return n.GetNeededForQuorum() || lacksFence || n.GetAwaitsOperator() || n.GetAwaitsBoot() > 0 || isDisbelieved(n)
 }
 
 // isDisbelieved reports whether a fence keeps failing because the outlet of its node has once reported off while that ran.
@@ -271,7 +272,7 @@ func isDisbelieved(n *gulmv1.Node) bool {
 // watchDoubt checks that possible log loss ends by itself, unless the status asks for an operator.
 func (w *room) watchDoubt(status *gulmv1.StatusReply) {
 	since := w.operator.unaccounted
-	limit := max(w.lease, w.startDelay()+4*time.Second) + 8*w.expiry() // the lease or fence_start_delay, and the fences of the other machines
+	limit := max(w.leaseRelease(), w.startDelay()+4*time.Second) + 8*w.expiry() // the lease or fence_start_delay, and the fences of the other machines
 	settles := slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool { return x.GetKind() == string(diagnosis.KindLoginDelayed) })
 	if w.mayBeSlow() || status.GetBreaker().GetPaused() || slices.ContainsFunc(status.GetNodes(), asksForOperator) || awaitsPowerOn(status) || settles {
 		clear(since)
@@ -288,8 +289,8 @@ func (w *room) watchDoubt(status *gulmv1.StatusReply) {
 	}
 }
 
-// obey resumes fencing, and resets or acknowledges a machine that the status has been naming for a while. During possible log loss
-// it leaves a machine with a lease alone.
+// obey resumes fencing, and resets or acknowledges a machine that the status has been naming for a while. It waits for leases, except
+// for one that would outlast the schedule, and for that too during possible log loss.
 func (w *room) obey(status *gulmv1.StatusReply) {
 	isYoung := w.waitsForPause && time.Since(time.UnixMilli(status.GetBreaker().GetSinceMs())) < noticeTime
 	if status.GetBreaker().GetPaused() && w.operator.pauses.Load() == 0 && !isYoung {
@@ -298,17 +299,18 @@ func (w *room) obey(status *gulmv1.StatusReply) {
 	}
 	named, advised := w.operator.named, w.advisedAcks(status)
 	for _, n := range status.GetNodes() {
-		name, patience := n.GetName(), w.lease+2*w.expiry() // until only a long lease is left
+		name, patience := n.GetName(), w.leaseRelease()+2*w.expiry() // until only a long lease is left
 		if m := w.live(name); m != nil && n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && n.GetIncarnation() == m.incarnation.Load() {
 			w.checkBlame(m, "expired")
 			w.checkLeases(m, n.GetLeases())
 		}
 		asked := asksForOperator(n) || advised[name]
+		hasLongLease := slices.ContainsFunc(n.GetLeases(), func(l *gulmv1.Lease) bool { return l.GetLockspace() == longSpace })
 		if asked {
 			patience = 2 * w.longestExpiry() // a reboot may count only after most of an expiry time
 		}
 		switch {
-		case !asked && (!n.GetNoAgents() || status.GetInDoubt()):
+		case !asked && (!n.GetNoAgents() || !hasLongLease || status.GetInDoubt()):
 			delete(named, name)
 		case named[name].IsZero():
 			named[name] = time.Now()
@@ -446,7 +448,7 @@ func (w *room) expireEarlierBoot(status *gulmv1.StatusReply) {
 		*since = time.Time{}
 	case since.IsZero():
 		*since = time.Now()
-	case time.Since(*since) > w.lease+2*w.expiry():
+	case time.Since(*since) > w.leaseRelease()+2*w.expiry():
 		*since = time.Time{}
 		name := status.GetWaits()[i].GetNode()
 		w.hit("earlier boot expired")
@@ -565,7 +567,7 @@ func (w *room) watchDead(status *gulmv1.StatusReply, failover bool) bool {
 			continue
 		}
 		left++
-		if waited := locked(&p.mu, func() time.Duration { return d.count(w.expiry(), failover, w.mayBeSlow() || explains(status, n)) }); waited > max(w.lease, 4*w.expiry())+2*statusPeriod {
+		if waited := locked(&p.mu, func() time.Duration { return d.count(w.expiry(), failover, w.mayBeSlow() || explains(status, n)) }); waited > max(w.leaseRelease(), 4*w.expiry())+2*statusPeriod {
 			w.stuck("%s is dead, and after %v with a master and without a reason in the status it still has %s", name, waited, kept)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
 )
 
 // These checks hold a node to what must follow from its silence, and to what must not.
@@ -90,11 +91,15 @@ func (w *room) checkKill(u *app, silence time.Duration) {
 	if !u.awaitsKill.Load() {
 		return
 	}
-	if silence > w.lease {
+	limit := w.lease
+	if isClosed(u.ended) { // only a search finds its child, which the margin covers
+		limit += timing.LeaseMargin
+	}
+	if silence > limit {
 		w.stuck("%s still runs, %v after the last heartbeat of its node", u.name, silence)
 	}
 	grace := w.lease/5 + w.layout.searchTime + 2*time.Second
-	if at := u.signalledAt.Load(); at != nil && time.Since(*at) > grace && !w.defects.haveIncluded(daemonDefects...) {
+	if at := u.signalledAt.Load(); at != nil && time.Since(*at) > grace {
 		w.stuck("%s still runs, %v after its first signal", u.name, time.Since(*at))
 	}
 }

@@ -1,0 +1,73 @@
+//go:build e2e
+
+package noded
+
+import (
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/proto/timing"
+)
+
+// leasePeriod is how often a guard, and the check of a former holder, look at a lease.
+const leasePeriod = 100 * ms
+
+// leaseRelease returns the silence after which the servers release the locks in leasedSpace.
+func (w *room) leaseRelease() time.Duration { return timing.LeaseRelease(w.lease, w.expiry()) }
+
+// contests returns a step that starts the holder of a leased lock, and a second later a rival on the next node.
+func contests(hold func(*room, *app)) func(*room, step) bool {
+	return func(w *room, s step) bool {
+		l, rivals := lockName{leasedSpace, "contested"}, without(w.nodes, s.node)
+		if len(rivals) == 0 || w.startApp(s.node, l, nil, hold) == nil {
+			return false
+		}
+		timing.Sleep(w.ctx, time.Second)
+		w.startApp(rivals[0], l, nil, func(w *room, u *app) { w.holdLockAs(u, "") })
+		return true
+	}
+}
+
+// watchLease is a program that nothing kills. It writes whenever its lock is valid.
+func (w *room) watchLease(u *app) {
+	if u.careful = true; !u.login(u.ask, client.ReleaseLocks) {
+		return
+	}
+	if l := u.acquire(u.ask); l != nil {
+		w.granted(w.apps.disk, u, u.lock, func() bool { return l.Valid() == nil })
+		<-u.ask.Done()
+		w.released(u)
+	}
+}
+
+// checkStaysInvalid fails the test if an application may write again after another one has got its lock.
+func (w *room) checkStaysInvalid(u *app, leaseRuns func() bool) {
+	for u.ask.Err() == nil {
+		w.hit("lease has moved")
+		if leaseRuns() && u.ask.Err() == nil {
+			w.t.Errorf("the lock of %s is valid again after it has moved", u.name)
+			return
+		}
+		timing.Sleep(u.ask, leasePeriod)
+	}
+}
+
+// guardLease stands for the guard of "gulm_tool run", and has its deadlines. It leaves the kill to a node daemon that has no
+// defect, so that a fault of that one still shows.
+func (w *room) guardLease(u *app) {
+	m := u.machine
+	term, kill := timing.JobDeadlines(w.lease, w.expiry())
+	for timing.Sleep(u.ask, leasePeriod) {
+		if m.keptDown.Load() == 0 && !w.defects.haveIncluded(daemonDefects...) {
+			continue
+		}
+		_, silence, known := daemonKernel{machine: m}.Silence(m.runDir)
+		signalled := u.signalledAt.Load()
+		isPastGrace := signalled != nil && time.Since(*signalled) > kill-term+2*leasePeriod
+		if isPastGrace || known && silence > kill+2*leasePeriod {
+			w.hit("killed by the guard")
+			locked(&m.mu, func() func() { return u.onKill })()
+			m.end(u.simulated)
+		}
+	}
+}

@@ -143,9 +143,9 @@ func (p *plan) check(r *role) error {
 	return p.run(r.program, args...)
 }
 
-// hasStoredDefects reports whether the installed .ccs files have defects, and are those of a running cluster. --check takes
+// hasStoredDefects reports whether the installed .ccs files have defects, and are those of a cluster that has run. --check takes
 // them for new ones on a server that has yet to store them.
 func (p *plan) hasStoredDefects() bool {
 	config, err := ccs.LoadWithoutSecrets(p.file(""))
-	return err == nil && config.Source().Version() > 0 && len(config.Defects(nil)) > 0
+	return err == nil && p.bundle.Files[bundle.MarkFile] != nil && len(config.Defects(nil)) > 0
 }

@@ -56,18 +56,20 @@ systemctl start --no-block lock_gulmd gulm_noded
 // A new server has stored nothing, so --check would reject the defects of the cluster that it joins.
 func TestJoin_ToleratesOnlyStoredDefects(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site) {
-		const version = "\n# version 2 of the cluster's configuration\n"
-		for fence, lenient := range map[string]bool{
-			`fence_devices { me { agent = "fence_dummy" } }` + version:  true,
-			`fence_devices { me { agent = "fence_dummy" } }`:            false,
-			`fence_devices { me { agent = "fence_manual" } }` + version: false,
-		} {
-			s.write(s.dir+"/fence.ccs", fence)
+		for _, c := range []struct {
+			agent           string
+			hasRun, lenient bool
+		}{{"fence_dummy", true, true}, {"fence_dummy", false, false}, {"fence_manual", true, false}} {
+			s.write(s.dir+"/fence.ccs", fmt.Sprintf("fence_devices { me { agent = %q } }", c.agent))
 			s.cert("bundle")
 			s.newMachine("lk1")
-			s.join(s.bundle("lk1"))
-			if calls := s.calls(); strings.Contains(calls, "--name lk1 --lenient") != lenient {
-				t.Errorf("%s: calls:\n%s", fence, calls)
+			b := s.bundle("lk1")
+			if c.hasRun {
+				b.Files[bundle.MarkFile] = []byte(bundle.MarkText)
+			}
+			s.join(b)
+			if calls := s.calls(); strings.Contains(calls, "--name lk1 --lenient") != c.lenient {
+				t.Errorf("%+v: calls:\n%s", c, calls)
 			}
 		}
 	})

@@ -105,10 +105,10 @@ type Config struct {
 	// Locked: while this process is logged in, the lock servers refuse a shutdown that would lose their
 	// quorum. Mounted file systems need that.
 	Locked bool
-	// Machine tells the hardware of this node apart from all others, such as a serial number. After a
-	// crash a login with a new BootID on the same Machine need not wait for the fence. "" means what the
-	// firmware and the network adapters say; root may read more of it than others. Set it where nodes
-	// are simulated on one machine, and for virtual machines whose programs do not run as root.
+	// Machine tells the hardware of this node apart from all others, such as a serial number. After a crash of a physical
+	// machine, or a boot of the whole cluster, a login with a new BootID on the same Machine need not wait for the fence. "" means what the
+	// firmware and the network adapters say; root may read more of it than others. Set it for virtual machines whose programs
+	// do not run as root. Together with BootID it simulates a physical machine.
 	Machine string
 	// Container says whether the node is a container, so that a new BootID does not prove that the node
 	// has booted: it is that of the host. nil means to look for the usual signs of a container.
@@ -226,8 +226,8 @@ func (c Config) withDefaults() (Config, error) {
 		}
 		c.BootID = id
 	}
-	if c.hardware = boot.NamedHardware(c.Machine); c.Machine == "" && !c.local { // the node daemon has read it
-		c.hardware = boot.Hardware()
+	if !c.local { // the node daemon has read it
+		c.hardware = boot.Describe(c.Machine, c.simulated)
 	}
 	if c.Container == nil {
 		in := boot.InContainer()

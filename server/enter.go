@@ -15,9 +15,7 @@ import (
 
 // fillIdentity sets the boot ID, the hardware and Container if they were left to be found out.
 func (o *Options) fillIdentity() error {
-	if o.hardware = boot.NamedHardware(o.Machine); o.Machine == "" {
-		o.hardware = boot.Hardware()
-	}
+	o.hardware = boot.Describe(o.Machine, o.BootID != "")
 	if o.Container == nil {
 		in := boot.InContainer()
 		o.Container = &in

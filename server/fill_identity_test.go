@@ -17,7 +17,7 @@ func TestFillIdentity_FindsContainerAndMachine(t *testing.T) {
 	if err := errors.Join(err, o.fillIdentity()); err != nil {
 		t.Fatal(err)
 	}
-	if !*o.Container || o.hardware != boot.NamedHardware("m") || o.BootID != want {
+	if !*o.Container || o.hardware != boot.Describe("m", false) || o.BootID != want {
 		t.Errorf("container %v, hardware %q, boot %q", *o.Container, o.hardware, o.BootID)
 	}
 }

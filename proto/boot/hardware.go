@@ -42,7 +42,7 @@ var virtualAddresses = []string{
 // Hardware describes the hardware of this machine: parts of the form KIND=HASH, separated by
 // spaces. "uuid" is that of the firmware (DMI), and there is a "mac" for each permanent,
 // globally unique address of a network adapter. Placeholders, and what this process may not
-// read, are left out, so the description may be empty.
+// read, are left out, so the description may be empty. It also has the machine's kind; see IsPhysical.
 func Hardware() string {
 	if a := remembered.Load(); a != nil {
 		return a.hardware
@@ -50,9 +50,27 @@ func Hardware() string {
 	return hardware("/", os.Getenv("CREDENTIALS_DIRECTORY"))
 }
 
-// NamedHardware describes a machine that its configuration tells apart from others by a name.
-// It has nothing in common with what Hardware returns.
-func NamedHardware(name string) string { return hashedPart("name", name) }
+// NamedHardware describes a simulated machine that its configuration tells apart from others by a name.
+// It has nothing in common with what Hardware returns, and is physical unless the name begins with SimulatedVM.
+func NamedHardware(name string) string { return named(name, !strings.HasPrefix(name, SimulatedVM)) }
+
+// Describe returns the hardware of a process that may have a name for its machine. A name does not change the kind of a real machine.
+func Describe(name string, simulated bool) string {
+	switch {
+	case name == "":
+		return Hardware()
+	case simulated:
+		return NamedHardware(name)
+	}
+	return named(name, IsPhysical(Hardware()))
+}
+
+func named(name string, physical bool) string {
+	if physical {
+		return hashedPart("name", name) + " " + physicalPart
+	}
+	return hashedPart("name", name)
+}
 
 // hardware describes the machine below a root folder; credentials is the folder of those that
 // systemd has passed to the service, "" for none.
@@ -75,6 +93,9 @@ func hardware(root, credentials string) string {
 	}
 	slices.Sort(addresses)
 	addresses = slices.Compact(addresses)
+	if len(addresses) > 0 && mayBeGuest(root) {
+		parts = append(parts, virtualPart)
+	}
 	return strings.Join(append(parts, addresses[:min(len(addresses), maxAdapters)]...), " ")
 }
 

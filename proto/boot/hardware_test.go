@@ -102,6 +102,7 @@ func TestHardware_Parts(t *testing.T) {
 		address := map[string]string{"address": "3c:ec:ef:01:02:0" + name[3:4], "addr_assign_type": "0"}
 		adapter(t, root, name, "pci", address)
 	}
+	writeFile(t, filepath.Join(root, "proc/cpuinfo"), bareCPU)
 	writeFile(t, filepath.Join(credentials, uuidCredential), uuid)
 	passed := hardware(root, credentials)
 	writeFile(t, filepath.Join(root, uuidFile), strings.ToUpper(uuid)+"\n")

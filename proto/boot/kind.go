@@ -1,0 +1,61 @@
+package boot
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// A virtual machine can be paused, and can run twice. So neither its watchdog nor its reboot proves that it has stopped.
+
+const (
+	// virtualPart is in the description of a machine whose adapters look physical although it is not known to be.
+	virtualPart = "kind=virtual"
+	// physicalPart is in the description of a physical machine that is known by a name instead of its adapters.
+	physicalPart = "kind=physical"
+	// SimulatedVM begins the name of a simulated machine that is virtual.
+	SimulatedVM = "vm:"
+)
+
+// guestFiles exist only under a hypervisor. A hypervisor that hides from the CPU's flags still offers its devices.
+var guestFiles = []string{"sys/hypervisor/type", "sys/firmware/qemu_fw_cfg", "sys/firmware/devicetree/base/hypervisor", "sys/bus/vmbus/devices/*"}
+
+// guestFirmware are words by which the firmware of a virtual machine names its vendor or product.
+var guestFirmware = []string{
+	"alibaba cloud", "amazon ec2", "apple virtualization", "bhyve", "bochs", "cloud hypervisor", "google compute engine", "innotek", "kubevirt", "kvm",
+	"openstack", "ovirt", "parallels", "qemu", "virtual", "vmware", "xen",
+}
+
+// IsPhysical reports whether a description of hardware is that of a machine which is known to be physical: it has an adapter with a
+// permanent address, and no sign of a hypervisor.
+func IsPhysical(description string) bool {
+	parts := strings.Fields(description)
+	hasAdapter := slices.ContainsFunc(parts, func(part string) bool { return strings.HasPrefix(part, "mac=") })
+	return !slices.Contains(parts, virtualPart) && (hasAdapter || slices.Contains(parts, physicalPart))
+}
+
+// mayBeGuest reports whether the machine below a root directory runs under a hypervisor, or does not show that it has none.
+func mayBeGuest(root string) bool {
+	read := func(name string) string {
+		text, _ := os.ReadFile(filepath.Join(root, name)) // what cannot be read shows nothing
+		return strings.ToLower(string(text))
+	}
+	firmware := read("sys/class/dmi/id/sys_vendor") + read("sys/class/dmi/id/product_name")
+	isNamed := slices.ContainsFunc(guestFirmware, func(word string) bool { return strings.Contains(firmware, word) })
+	hasFile := slices.ContainsFunc(guestFiles, func(pattern string) bool {
+		found, _ := filepath.Glob(filepath.Join(root, pattern))
+		return len(found) > 0
+	})
+	if isNamed || hasFile {
+		return true
+	}
+	cpu := strings.Fields(read("proc/cpuinfo"))
+	switch {
+	case slices.Contains(cpu, "flags"): // x86
+		return slices.Contains(cpu, "hypervisor")
+	case slices.Contains(cpu, "implementer"): // Arm has no such flag, so its firmware has to name the machine
+		return firmware == ""
+	}
+	return true
+}

@@ -29,7 +29,7 @@ type switchSetting struct {
 // switchSettings are the keys with two values in the order in which they are printed.
 var switchSettings = []switchSetting{
 	{
-		key: "trust_reboot", doc: "a login with a new boot id proves that the earlier incarnation of the node has ended", on: wordYes, off: wordNo, def: true,
+		key: "trust_reboot", doc: "a login with a new boot id proves that the earlier incarnation has ended, where no copy of the machine can run", on: wordYes, off: wordNo, def: true,
 		to: func(g *LockGulm) *bool { return &g.TrustReboot }, effect: effectTerm,
 	},
 	{

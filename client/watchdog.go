@@ -33,8 +33,8 @@ const DefaultWatchdogTimeout = 10 * time.Second
 // watchdog: it withdraws what earlier processes of its incarnation have reported, "gulm_tool status" shows an alarm, and
 // Node.WatchdogAlarm returns it. So does a node daemon that takes a session over and cannot arm its watchdog; any other Dial fails then.
 //
-// Do not use it on machines that are suspended, or virtual machines that their host may pause: the
-// watchdog stands still then, and the servers do not know that.
+// A watchdog stands still while its machine is paused, so the servers rely on that of a virtual machine only if
+// its fence device has never_paused = "yes".
 type Watchdog struct {
 	// Path is the device, usually /dev/watchdog; "" means none. No other program may have it open, as
 	// systemd does with RuntimeWatchdogSec. A socket is taken for Proxmox's watchdog-mux, which only a systemd

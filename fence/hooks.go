@@ -17,6 +17,8 @@ type Hooks struct {
 	// Off is called before Begin if that changes the grade of an outlet's off, and again if the attempt corrects it. The
 	// caller passes the grades to the later rounds of the fence in Plan.Offs. After an error the agent is not started.
 	Off func(ctx context.Context, o Outlet, off Off) error
+	// Confirm is called when all steps of a method have succeeded, before any power-on. Its error fails the method.
+	Confirm func(ctx context.Context, m Method) error
 	// End is called with each attempt as it ends, before the round goes on.
 	End func(Attempt)
 	// Seen is called with each answer of a device's status action.

@@ -46,7 +46,7 @@ func (s Step) Outlet() Outlet {
 		switch {
 		case p.Secret, secretKey(key), timingKeys[key]:
 			continue
-		case key == keyAction, key == keyOption, key == keyVerify:
+		case key == keyAction, key == keyOption, key == keyVerify, key == KeyNeverPaused:
 			continue
 		case key == "plug":
 			o.Plug = p.Value
@@ -59,6 +59,15 @@ func (s Step) Outlet() Outlet {
 	fmt.Fprintf(h, "%s\n%s\n%s", s.Device, s.Agent, strings.Join(slices.Compact(lines), "\n"))
 	o.Print = fmt.Sprintf("%016x", h.Sum64())
 	return o
+}
+
+// Print returns a fingerprint of the method's outlets, which changes when one is corrected or added.
+func (m Method) Print() string {
+	h := fnv.New64a()
+	for _, s := range m.Steps {
+		fmt.Fprintln(h, s.Outlet().Print)
+	}
+	return fmt.Sprintf("%016x", h.Sum64())
 }
 
 // newerKey returns the one spelling of a key that agents accept in several: lower

@@ -55,6 +55,8 @@ type Step struct {
 
 	// wrapsDummy: by its metadata the agent is fence_dummy under another name.
 	wrapsDummy bool
+	// onGuest is set by Plan.OnGuest.
+	onGuest bool
 }
 
 // Action returns what the step asks its agent for, in lower case: the value of its
@@ -120,6 +122,8 @@ type Method struct {
 	// Power: when the method has succeeded the machine has lost its power, so
 	// that it can come back only by booting. Otherwise only its access is cut off.
 	Power bool
+	// Refuted: the method has succeeded in this fence, and the machine has kept running. It is not run again.
+	Refuted bool
 }
 
 // Plan is everything that fence_node may try for one node: its methods in the

@@ -40,6 +40,9 @@ func (rd *round) runMethod(ctx context.Context, m Method) error {
 	// One unfit step refuses the whole method before anything is touched.
 	m = rd.classify(ctx, m)
 	steps := m.Expand()
+	if m.Refuted {
+		return rd.conclude(rd.notRun(m.Name, steps[0], OutcomeNotBelieved, RefutedText(rd.plan.Node)))
+	}
 	for _, s := range steps {
 		if a, unfit := rd.refuseUnfit(m.Name, rd.unwrapped(ctx, m.Name, s)); unfit {
 			return rd.conclude(a)
@@ -61,6 +64,11 @@ func (rd *round) runMethod(ctx context.Context, m Method) error {
 	}
 	if err := rd.checkOff(ctx, m.Name, steps[:first]); err != nil {
 		return err
+	}
+	if rd.hooks.Confirm != nil {
+		if err := rd.hooks.Confirm(ctx, rd.runner.refine(m)); err != nil {
+			return rd.conclude(rd.notRun(m.Name, steps[0], OutcomeNotBelieved, err.Error()))
+		}
 	}
 	// The check may have read metadata that was not to be had before.
 	for _, s := range rd.runner.refine(m).Expand() {

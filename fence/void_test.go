@@ -3,6 +3,9 @@
 package fence
 
 import (
+	"context"
+	"errors"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -32,5 +35,31 @@ func TestVoidMethod_SwitchesNothing(t *testing.T) {
 		if err := b.fence(t.Context(), method("both", own, void), method("next", own)); err != nil {
 			t.Errorf("%s: the next method: %v", want, err)
 		}
+	}
+}
+
+func TestConfirm_ErrorFailsTheMethodBeforeItsPowerOn(t *testing.T) {
+	t.Parallel()
+	b := newBench(t)
+	b.agent("fence_x", outlet)
+	b.write("on", "")
+	own := step("x", "fence_x", "plug", "7").withAction(actionReboot)
+	refuted := method("refuted", own)
+	refuted.Refuted = true
+	var confirmed, actions []string
+	err := b.runner.Fence(t.Context(), Plan{Node: "n1", Methods: []Method{refuted, method("wrong", own), method("right", own)}}, Hooks{
+		Confirm: func(_ context.Context, m Method) error {
+			if confirmed = append(confirmed, m.Name); m.Name == "wrong" {
+				return errors.New("still heard")
+			}
+			return nil
+		},
+		End: func(a Attempt) { actions = append(actions, a.Method+" "+a.Action+" "+string(a.Outcome)) },
+	})
+	want := []string{
+		"refuted off not believed", "wrong off ok", "wrong status ok", "wrong off not believed", "right off ok", "right status ok", "right on ok",
+	}
+	if err != nil || !slices.Equal(confirmed, []string{"wrong", "right"}) || !slices.Equal(actions, want) {
+		t.Errorf("error %v, confirmed %q, attempts %q", err, confirmed, actions)
 	}
 }

@@ -232,33 +232,20 @@ func TestReboot_machineThatIsBackIsNotCutOffAgain(t *testing.T) {
 	})
 }
 
-// TestReboot_UntrustedServerWithKeptLocksIsShown: the new lock server's answers keep the earlier boot logged in, so no fence comes by itself.
-func TestReboot_UntrustedServerWithKeptLocksIsShown(t *testing.T) {
+// TestReboot_UntrustedServerWithKeptLocksIsFenced: the answers of the new lock server do not keep the earlier boot logged in.
+func TestReboot_UntrustedServerWithKeptLocksIsFenced(t *testing.T) {
 	for name, x := range map[string]struct {
 		join client.JoinOptions
-		// crashes: the machine does not shut down, so the lock is an orphan. unproved: reboots are trusted, but this one has no hardware.
-		crashes, unproved bool
+		// crashes: the machine does not shut down, so the lock is an orphan.
+		crashes bool
 	}{
-		"fence":            {},
-		"lease":            {join: client.JoinOptions{Policy: client.PolicyLease, Lease: 2 * expiry}},
-		"orphan":           {crashes: true},
-		"orphan, unproved": {crashes: true, unproved: true},
+		"fence":  {},
+		"lease":  {join: client.JoinOptions{Policy: client.PolicyLease, Lease: 2 * expiry}},
+		"orphan": {crashes: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			opt := gulmtest.ClusterOptions{Combined: true, FenceServers: true}
-			if !x.unproved {
-				opt.Settings = `trust_reboot = "no"`
-			}
-			bubble(t, opt, func(t *testing.T, w *world) {
+			bubble(t, gulmtest.ClusterOptions{Combined: true, FenceServers: true, Virtual: true}, func(t *testing.T, w *world) {
 				machine := w.others(w.Master())[0]
-				advice := func() string {
-					for _, wait := range w.status(w.Master()).GetWaits() {
-						if strings.Contains(wait.GetText(), "gulm_tool expire "+machine) {
-							return wait.GetText()
-						}
-					}
-					return ""
-				}
 				w.awaitState(machine, member.LoggedIn, time.Minute)
 				u := w.boot(machine, func(c *client.Config) {
 					if c.Dialer = w.Dialer(machine + "-node"); !x.crashes {
@@ -267,31 +254,18 @@ func TestReboot_UntrustedServerWithKeptLocksIsShown(t *testing.T) {
 				})
 				u.holdIn("vm", x.join, client.Persistent)
 				u.logOut()
-				if text := advice(); text != "" {
-					t.Fatalf("before the reboot: %s", text)
-				}
+				time.Sleep(3 * expiry)
+				w.checkNoneExpired()
 
-				if x.unproved {
-					login := &gulmv1.LoginRequest{Cluster: "sim", Node: machine, BootId: "next", LoginId: []byte("0123456789abcdef"), Process: "test"}
-					if _, err := w.core(w.Master()).Login(t.Context(), login); err == nil {
-						t.Fatal("the next boot is logged in")
-					}
-				} else {
-					w.PowerOffServer(machine)
-					w.StartServer(machine)
-					time.Sleep(10 * expiry)
-				}
-				if text := advice(); text == "" || strings.Contains(text, "wait until") {
-					t.Fatalf("status advises %q, but only an expiry releases the lock; waits: %v", text, w.status(w.Master()).GetWaits())
-				}
-
-				if err := w.ForceExpire(machine); err != nil {
-					t.Fatal(err)
-				}
+				w.PowerOffServer(machine)
+				w.StartServer(machine)
 				w.Await(time.Minute, "the release of the lock", func() bool {
 					return !slices.ContainsFunc(w.status(w.Master()).GetWaits(), func(x *gulmv1.Wait) bool { return x.GetKind() == string(diagnosis.KindBoot) }) &&
 						w.member(machine).Fence.State == member.FenceSucceeded
 				})
+				if by := w.member(machine).Fence.By; strings.Contains(by, "reboot") {
+					t.Errorf("ended by %s", by)
+				}
 			})
 		})
 	}

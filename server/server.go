@@ -51,6 +51,7 @@ type Server struct {
 	monitor *monitor.Monitor
 	// configuration is what master, edge and peers go by.
 	configuration *configuration
+	boot          *bootTracker
 	// exchange has the revocations; nil in development mode.
 	exchange *exchange
 	// agents is nil until the fence agents were checked once.
@@ -114,6 +115,8 @@ func Open(opt Options) (*Server, error) {
 		s.exchange = newExchange(keeper, s.peers)
 	}
 
+	s.boot = openBootTracker(s.configuration.disk, s.opt.BootID)
+
 	// The replica applies its log as soon as it is open.
 	if s.replica, err = replica.Open(s.replicaConfig(), s.machine); err != nil {
 		return nil, err
@@ -143,6 +146,7 @@ func (s *Server) start() {
 	s.wg.Go(func() { s.writeFirstConfiguration(ctx) })
 	s.wg.Go(func() { s.followMoves(ctx) })
 	s.wg.Go(func() { s.announceStart(ctx) })
+	s.wg.Go(func() { s.boot.keep(ctx, s.replica.Status) })
 	s.wg.Go(func() { s.logMismatches(ctx) })
 	if s.opt.CheckAgents != nil {
 		s.wg.Go(func() { s.checkAgents(ctx) })
@@ -186,7 +190,7 @@ func (s *Server) replicaConfig() replica.Config {
 		Cluster: s.opt.Cluster.Name, Server: s.opt.Name, Dir: s.opt.Dir, Memory: s.opt.Memory, Stream: s.opt.Raft, Log: s.log,
 		ConfigDigest: s.opt.Cluster.Digest(), OnMismatch: s.reportMismatch, Fatal: s.fatal,
 		MarkDir: s.opt.RunDir, BootID: s.opt.BootID, Expiry: s.configuration.longestExpiry,
-		Digest: s.machine.Digest, Node: s.opt.Node, Seen: s.opt.Seen, ProbeClientPort: s.peers.probe,
+		Digest: s.machine.Digest, Node: s.opt.Node, Seen: s.opt.Seen, Boot: s.boot.now, ProbeClientPort: s.peers.probe,
 		Synced: func(d time.Duration) { s.metrics.LogSync.Observe(d.Seconds()) },
 	}
 	cfg.Level, cfg.Release, cfg.CheckLevel = s.machine.Level, s.opt.Version, s.checkLevel

@@ -180,6 +180,12 @@ func (s *Switch) run(ctx context.Context, call *Call, hooks fence.Hooks) (cut bo
 			})
 		}
 	}
+	if hooks.Confirm != nil {
+		if err := hooks.Confirm(ctx, plan.Methods[0]); err != nil {
+			reportEnd(hooks, attempt(call, 0, fence.OutcomeNotBelieved, err.Error(), false))
+			return !b.Lie, notFenced(err)
+		}
+	}
 	if feeds := plan.Feeds(); len(feeds) > 0 && s.PoweredOn != nil && !hooks.DeferPowerOn {
 		_ = s.switchOn(ctx, onAttempt(plan, feeds[0]), hooks) // the node is fenced even if it stays off
 	}
@@ -194,6 +200,9 @@ func (s *Switch) mayBegin(ctx context.Context, call *Call, hooks fence.Hooks) (f
 	power := s.behaviour[call.Plan.Node].Power
 	s.mu.Unlock()
 
+	if call.Plan.Methods[0].Refuted {
+		return attempt(call, 0, fence.OutcomeNotBelieved, fence.RefutedText(call.Plan.Node), false), false
+	}
 	if why := step.Void(); why != "" {
 		return attempt(call, 0, fence.OutcomeRefused, why, false), false
 	}

@@ -59,6 +59,7 @@ var commands = [...]commandType{
 	75: since(5, typeOf[state.RequireFence]()),
 	76: since(5, typeOf[state.DropValues]()),
 	77: since(5, typeOf[state.ForgetHosts]()),
+	85: since(6, typeOf[state.RefuteBoot]()),
 	99: since(1000, nextCommand()),
 }
 

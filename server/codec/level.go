@@ -9,7 +9,7 @@ import (
 )
 
 // newest is the level of the newest command, field or setting.
-const newest = 5
+const newest = 6
 
 // ErrLevel: something that some servers may not know yet.
 var ErrLevel = errors.New("unavailable until all lock servers are upgraded")

@@ -51,6 +51,7 @@ const (
 	KindFenceIneffective  Kind = "fence_ineffective"
 	KindFenceNoReboot     Kind = "fence_no_reboot"
 	KindFenceNotRedundant Kind = "fence_not_redundant"
+	KindFenceNoProof      Kind = "fence_no_proof"
 	KindFencePretends     Kind = "fence_pretends"
 	KindWatchdogArmed     Kind = "watchdog_armed"
 	KindWatchdogWithdrawn Kind = "watchdog_withdrawn"

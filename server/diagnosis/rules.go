@@ -3,6 +3,8 @@ package diagnosis
 import (
 	"slices"
 	"time"
+
+	"lock_gulmd/fence"
 )
 
 // rule says how severe a kind is, and what to do. Its texts may contain {node}, {server}, {lockspace}, {age},
@@ -357,6 +359,12 @@ var rules = map[Kind]rule{
 		level: Warning, what: "Nodes have the same outlet", remedy: "correct the plug or the address in nodes.ccs",
 		editsConfig: true,
 		effect:      "A method with such an outlet is not run, and proves nothing. If one of these nodes fails and has no other method, its locks stay retained.",
+		steps:       []Step{asAdmin("Show the current configuration", "gulm_tool config show")},
+	},
+	KindFenceNoProof: {
+		level: Warning, what: "The watchdog of {node} proves nothing, since it may be a virtual machine", remedy: fence.NoProofRemedy,
+		editsConfig: true,
+		effect:      "The node has no other automatic fence method. If it fails, its locks stay retained until you acknowledge that it is off.",
 		steps:       []Step{asAdmin("Show the current configuration", "gulm_tool config show")},
 	},
 	KindFencePretends: {

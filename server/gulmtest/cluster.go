@@ -19,6 +19,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
+	"lock_gulmd/proto/boot"
 	"lock_gulmd/server"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/member"
@@ -45,6 +46,8 @@ type ClusterOptions struct {
 	// Combined makes the machine of each server a node as well, as in the quick start. The test switches both off together, with
 	// PowerOffServer and Node.Kill. It gives each process of the node a host of its own; see Dialer.
 	Combined bool
+	// Virtual makes all machines virtual ones.
+	Virtual bool
 	// TwoNetworks gives each machine a second address, in 127.1.0.0/16 in place of 127.0.0.0/16.
 	TwoNetworks bool
 	// HeartbeatRate and AllowedMisses as in cluster.ccs: 2 s and 2 if 0.
@@ -281,7 +284,7 @@ func (c *Cluster) TryStartServer(name string) error {
 		Cluster: h.config, Name: name, Core: core, Raft: stream{translated{layer, c}}, Dial: c.dialer(name),
 		Insecure: true, Fencer: c.fencer(h), Log: c.opt.Log.With("host", name), Version: h.version(), Tune: c.opt.Tune,
 		Level: h.level, AlertProgram: c.opt.AlertProgram, Node: func() bool { return daemon || node != nil && node.hasDaemon() },
-		BootID: fmt.Sprintf("boot-%s-%d", name, h.boots), Container: new(bool), Machine: name, Seen: c.opt.Seen,
+		BootID: fmt.Sprintf("boot-%s-%d", name, h.boots), Container: new(bool), Machine: c.machineName(name), Seen: c.opt.Seen,
 	}))
 	if err != nil {
 		host.Crash()
@@ -289,6 +292,14 @@ func (c *Cluster) TryStartServer(name string) error {
 	}
 	h.server = s
 	return nil
+}
+
+// machineName returns what the processes of a machine have in place of its hardware.
+func (c *Cluster) machineName(name string) string {
+	if c.opt.Virtual {
+		return boot.SimulatedVM + name
+	}
+	return name
 }
 
 // version returns the release of the server's program.

@@ -168,7 +168,7 @@ func (l *Boot) Dial(ctx context.Context, change ...func(*client.Config)) (*clien
 		servers = append(servers, s.CoreAddr)
 	}
 	cfg := client.Config{
-		Cluster: files.Name, Node: l.node.Name, Servers: servers, BootID: l.bootID, Machine: l.node.Name, Process: "sim", Container: new(bool),
+		Cluster: files.Name, Node: l.node.Name, Servers: servers, BootID: l.bootID, Machine: l.node.c.machineName(l.node.Name), Process: "sim", Container: new(bool),
 		Probes: []client.Probe{}, Dialer: l.node.c.dialer(l.node.Name), Log: l.node.c.opt.Log.With("host", l.node.Name),
 		Socket: filepath.Join(l.node.c.runDir, "node.sock"),
 	}

@@ -15,7 +15,7 @@ type Conflict = arrival.Conflict
 // The conflicts.
 const (
 	// NoConflict: the machine has booted again, and waits only until its earlier incarnation
-	// has lost its locks, or for the fence if reboots are not trusted.
+	// has lost its locks, or for the fence if its reboot is no proof.
 	NoConflict = arrival.NoConflict
 	// PossibleConflict: it is not known whether it is the same machine.
 	PossibleConflict = arrival.PossibleConflict
@@ -70,12 +70,25 @@ func (m *Master) Claim(node string) (Claim, bool) {
 // Replaces returns the incarnation that a login may replace because the machine has booted
 // since, 0 if there is none: then the login waits for the fence. req.Replaces names the
 // incarnation, the login comes from the same machine, and the incarnation has lost its locks by
-// its own clock. With trust_reboot = no there is none. address is where the login comes from.
+// its own clock. There is none unless RebootProves. address is where the login comes from.
 func (m *Master) Replaces(req member.LoginRequest, address string) uint64 {
 	if t := m.serving.Load(); t != nil {
 		return t.arrivals.Replaces(req, address)
 	}
 	return 0
+}
+
+// RebootProves reports whether the next boot of a node would end its present incarnation. Call it in the View that s is from.
+func (m *Master) RebootProves(s *state.State, node string) bool {
+	t := m.serving.Load()
+	return t != nil && t.arrivals.WhyNoProofFor(s, node) == ""
+}
+
+// NoteCall records that a call has come from a boot of a node, whether or not it is accepted. The caller may speak for that node.
+func (m *Master) NoteCall(node, bootID string) {
+	if t := m.serving.Load(); t != nil {
+		t.arrivals.NoteCall(node, bootID)
+	}
 }
 
 // Rebooted counts and logs that a login proved the end of an earlier incarnation.

@@ -106,6 +106,9 @@ func (m *Master) manualCommand(node string, f member.ManualFence) state.FenceMan
 // Refine returns a plan with the kinds that this server has learnt from the metadata of its agents.
 func (m *Master) Refine(plan fence.Plan) fence.Plan { return m.devices.Refine(plan) }
 
+// Judge is Refine with what the servers know about the machine of a node; see fence.Method.IsVoid.
+func (m *Master) Judge(plan fence.Plan, n *member.Node) fence.Plan { return m.devices.Judge(plan, n) }
+
 // Rehearse tests the fence devices of a node, or with "" of all nodes that are logged
 // in, and returns their answers, by node. Errors: ErrNotMaster, ErrUnknownNode,
 // ErrUnavailable if this server cannot test devices.
@@ -184,12 +187,7 @@ func (m *Master) Record(ctx context.Context, x Report) error {
 // FenceStops reports whether every fence method of a node stops its machine, so that none of its processes
 // runs on when its locks move. Under fence_command the methods of nodes.ccs still decide: they are all
 // that the configuration says about how the node is fenced.
-func (m *Master) FenceStops(node string) bool {
-	methods := *m.cfg.Cluster()
-	methods.Lock.FenceCommand = ""
-	plan, _ := methods.FencePlan(node)
-	return m.Refine(plan).Stops()
-}
+func (m *Master) FenceStops(node string) bool { return m.devices.MethodsStop(node) }
 
 // SBDAnswered reports whether the node's sbd has answered for an outlet, and cannot have stopped cleanly since.
 func SBDAnswered(s *state.State, n *member.Node, o fence.Outlet) bool {

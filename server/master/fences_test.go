@@ -95,6 +95,7 @@ func TestFenceStops_NotBehindAFabric(t *testing.T) {
 func TestFence_RecoveredClusterWaitsForItsMajority(t *testing.T) {
 	for _, incomplete := range []bool{false, true} {
 		onRig(t, 1, func(r *rig) {
+			time.Sleep(rigtest.Expiry) // the node's silence
 			r.Fail("n1")
 			if incomplete {
 				r.MakeIncomplete()

@@ -132,6 +132,7 @@ func TestRehearse_AsksEveryStandby(t *testing.T) {
 func TestPowerOn_OnlyANewFenceLetsItFinish(t *testing.T) {
 	for _, fails := range []bool{true, false} {
 		onRig(t, 1, func(r *rig) {
+			time.Sleep(rigtest.Expiry) // the node's silence
 			r.Fail("n1")
 			r.Must(r.fencing.FenceExpired(r.Within(time.Second)))
 			r.Power.Set("n1", sim.Behaviour{OnDelay: 3 * time.Second})

@@ -14,6 +14,7 @@ import (
 //	a fence found it off       ""            "found/off"             the incarnation
 //	its sbd has answered       the outlet's  the outlet's + "/sbd"   the session
 //	a fence sent it an off     the outlet's  the outlet's + "/off"   the incarnation; Power has the grade of the off
+//	a method left it running   ""            the method's + "/ran"   the incarnation
 //
 // The ledger has one Outlet for each Device and Print, so it keeps the newest of each.
 
@@ -76,6 +77,20 @@ func (l *Ledger) Offs(incarnation uint64) map[string]string {
 		}
 	}
 	return grades
+}
+
+// ranSuffix is like sbdSuffix, for the fingerprint of a method.
+const ranSuffix = "/ran"
+
+// RefutedOutlet returns the record, for SeeOutlets, that an incarnation has kept running after a method had succeeded. stamp is unix milliseconds.
+func RefutedOutlet(fingerprint string, incarnation uint64, stamp int64) Outlet {
+	return numberOutlet("", fingerprint+ranSuffix, incarnation, stamp)
+}
+
+// IsRefuted reports whether the ledger has the RefutedOutlet of a method for an incarnation.
+func (l *Ledger) IsRefuted(fingerprint string, incarnation uint64) bool {
+	number, found := l.numberAt("", fingerprint+ranSuffix)
+	return found && number == incarnation
 }
 
 // numberOutlet returns an Outlet that only carries a number. It is neither on nor off, so it never becomes On or Wrong.

@@ -46,10 +46,17 @@ func partsOf(hardware, kind string) []string {
 	return slices.DeleteFunc(strings.Fields(hardware), func(part string) bool { return !strings.HasPrefix(part, kind) })
 }
 
+// LearnKind adds to a node what a later login of its incarnation knows about the kind of its machine; see boot.IsPhysical.
+func (r *Registry) LearnKind(node, hardware string) {
+	if n := r.node(node); n != nil {
+		n.learnHardware(hardware, "kind=")
+	}
+}
+
 // learnHardware adds the kinds that a later session of the incarnation knows: some can be
 // read by root only.
-func (n *Node) learnHardware(hardware string) {
-	for _, kind := range hardwareKinds {
+func (n *Node) learnHardware(hardware string, kinds ...string) {
+	for _, kind := range kinds {
 		if len(partsOf(n.Hardware, kind)) > 0 {
 			continue
 		}

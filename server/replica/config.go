@@ -130,6 +130,8 @@ type Config struct {
 	Node func() bool
 	// Seen returns the newest log position that a process on this machine has seen as a node; nil means none.
 	Seen func() (term, index uint64)
+	// Boot returns the present boot of this machine. Each server tells the leader; see PeerStatus. Nil means that it is unknown.
+	Boot func() Boot
 	// DoubtOpen is never called.
 	//
 	// Deprecated: servers become trusted whether or not a doubt is open.
@@ -270,12 +272,18 @@ func (c Config) forGuard() guard.Config {
 	return g
 }
 
+// Boot is what a server tells the leader about the present boot of its machine.
+type Boot = election.Boot
+
+// BootOf returns the Boot with a boot ID.
+func BootOf(bootID string, firstTerm uint64) Boot { return election.BootOf(bootID, firstTerm) }
+
 // forElection returns the settings of the transport.
 func (c Config) forElection() election.Config {
 	return election.Config{
 		Server: c.Server, Log: c.Log,
 		HeartbeatTimeout: c.HeartbeatTimeout, ElectionTimeout: c.ElectionTimeout, LeaderLease: c.LeaderLease, RPCTimeout: c.RPCTimeout,
-		Expiry: c.Expiry, DoubtCommand: c.DoubtCommand, Digest: c.Digest, Node: c.Node, Seen: c.Seen,
+		Expiry: c.Expiry, DoubtCommand: c.DoubtCommand, Digest: c.Digest, Node: c.Node, Seen: c.Seen, Boot: c.Boot,
 		FastPath: c.hooks.fastPath, Send: c.hooks.send,
 	}
 }

@@ -237,7 +237,7 @@ func (r *Replica) peerStatus(l Leadership) []PeerStatus {
 			p.LastContact, p.MatchIndex = time.Since(c.When), c.Match
 			p.Doubtful, p.Counts, p.Behind = !c.Trusted, c.Counts, !c.Current || c.Newcomer
 			p.Applied, p.Digest, p.Node = c.Applied, c.Digest, c.Node
-			p.SeenTerm, p.SeenIndex = c.Seen.Term, c.Seen.Index
+			p.SeenTerm, p.SeenIndex, p.Boot = c.Seen.Term, c.Seen.Index, c.Boot
 		}
 		shown := r.registry.Sight(p.Name).Hello
 		p.Level, p.Release = shown.Level, shown.Release
@@ -247,6 +247,9 @@ func (r *Replica) peerStatus(l Leadership) []PeerStatus {
 			p.Node = r.cfg.Node != nil && r.cfg.Node()
 			if !p.Node && r.cfg.Seen != nil {
 				p.SeenTerm, p.SeenIndex = r.cfg.Seen()
+			}
+			if r.cfg.Boot != nil {
+				p.Boot = r.cfg.Boot()
 			}
 			p.Level, p.Release = r.cfg.Level, r.cfg.Release
 		}

@@ -111,6 +111,7 @@ func (e *Edge) admitLogin(ctx context.Context, req *gulmv1.LoginRequest) error {
 	if err := e.mayServe(); err != nil {
 		return cmp.Or(rejected, err)
 	}
+	e.cfg.Master.NoteCall(req.GetNode(), req.GetBootId())
 	return cmp.Or(e.cfg.Master.CheckLogin(ctx, req), rejected)
 }
 

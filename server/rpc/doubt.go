@@ -21,9 +21,11 @@ type sessionStream = grpc.BidiStreamingServer[gulmv1.SessionRequest, gulmv1.Sess
 // that cannot speak for a node, which the attach rejects anyway.
 func (e *Edge) checkMachine(ctx context.Context, a *gulmv1.Attach, message *gulmv1.SessionRequest) error {
 	var own member.Session
+	bootID := message.GetMachine().GetBootId()
 	e.cfg.Machine.View(func(s *state.State) {
 		if x, known := s.Members().Session(a.GetSession()); known && subtle.ConstantTimeCompare(x.LoginID[:], a.GetLoginId()) == 1 {
-			own = x
+			n, _ := s.Members().Node(x.Node)
+			own, bootID = x, n.BootID
 		}
 	})
 	if own.Number != 0 {
@@ -33,6 +35,7 @@ func (e *Edge) checkMachine(ctx context.Context, a *gulmv1.Attach, message *gulm
 	if own.Flags.Has(member.Server) || !speaksFor(ctx, a.GetNode()) {
 		return nil
 	}
+	e.cfg.Master.NoteCall(a.GetNode(), bootID)
 	return e.cfg.Master.CheckStream(ctx, own, a, message)
 }
 

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -98,15 +99,11 @@ func (e *Edge) RehearseOutlet(stream gulmv1.PeerService_RehearseOutletServer) er
 	return stream.Send(&gulmv1.RehearseOutletReply{Power: string(x.Power), Reason: x.Reason, Tried: x.Tried})
 }
 
-// rehearsalAlarm adds what no device can tell: a shared outlet and an agent that pretends also report on.
+// rehearsalAlarm adds what no device can tell: a void step also answers.
 func (e *Edge) rehearsalAlarm(x *master.Rehearsal) string {
 	plan, _ := e.cfg.Cluster().RehearsalPlan(x.NodeID.Node)
-	for _, s := range e.cfg.Master.Refine(plan).Rehearsed() {
-		if s.Outlet() == x.Outlet && s.Void() != "" {
-			return s.Void()
-		}
-	}
-	return x.Alarm
+	n := e.nodeState(x.NodeID.Node)
+	return cmp.Or(e.cfg.Master.Judge(plan, &n).VoidAt(x.Outlet), x.Alarm)
 }
 
 // RecordFence records a fence that an operator ran by hand.

@@ -36,6 +36,7 @@ func (e *Edge) Enter(ctx context.Context, req *gulmv1.EnterRequest) (*gulmv1.Ent
 		return nil, err
 	}
 
+	e.cfg.Master.NoteCall(req.GetServer(), req.GetBootId())
 	earlier := e.nodeState(req.GetServer())
 	entered := state.ServerEntered{
 		Server: req.GetServer(), BootID: req.GetBootId(), Replaces: req.GetReplaces(), Hardware: req.GetHardware(),

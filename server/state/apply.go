@@ -95,6 +95,8 @@ func (s *State) apply(index uint64, stamp int64, c Command) Result {
 		return s.pauseFencing(c, stamp)
 	case ResumeFencing:
 		return s.resumeFencing(c, stamp)
+	case RefuteBoot:
+		return s.refuteBoot(c)
 	case ForgetVanished:
 		return s.forgetVanished(c)
 	case OpenDoubt:
@@ -128,6 +130,9 @@ func (s *State) beginTerm(c BeginTerm) Result {
 	}
 	if c.Term > s.term {
 		s.note(Event{Kind: MasterElected, NodeID: member.NodeID{Node: c.Server}, Text: fmt.Sprintf("term %d", c.Term)})
+	}
+	if c.Booted {
+		s.booted = s.BootNow()
 	}
 	s.term, s.master = c.Term, c.Server
 	s.setLimits(c.Limits)
@@ -189,6 +194,9 @@ func (s *State) login(c Login, index uint64, stamp int64) Result {
 		s.note(Event{Kind: NodeLoggedIn, NodeID: member.NodeID{Node: c.Node, Incarnation: session.Incarnation}})
 	}
 	s.openSession(&session, index)
+	if s.Level() >= bootLevel {
+		s.members.LearnKind(c.Node, c.Hardware)
+	}
 	if c.TakesOver {
 		s.findNumbers(session.Number).skip()
 		s.locks.TakeOver(lock.Session(session.Number))

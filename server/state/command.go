@@ -21,6 +21,8 @@ type BeginTerm struct {
 	Await int64
 	// Expiry is the expiry time of the term in milliseconds, to which it raises that of live sessions. It is 0 below level 5.
 	Expiry int64
+	// Booted: the whole cluster has booted since the term before; see ClusterBoot. It is false below level 6.
+	Booted bool
 }
 
 // Fields lists the command.
@@ -31,6 +33,8 @@ func (b *BeginTerm) Fields(c *record.Coder) {
 	record.Int(c, 4, &b.Await)
 	c.Since(liveExpiryLevel)
 	record.Int(c, 5, &b.Expiry)
+	c.Since(bootLevel)
+	record.Bool(c, 6, &b.Booted)
 }
 
 // ContinueRelease releases the next of the locks that wait for nothing any more; see Result.Releasing.

@@ -52,6 +52,8 @@ type Image struct {
 	Migrated uint64
 	// ClusterLease is never set below level 3.
 	ClusterLease uint32
+	// Booted is never set below level 6.
+	Booted ClusterBoot
 }
 
 // UpgradeField is the number of the field Upgrade, which every version must find.
@@ -82,6 +84,8 @@ func (img *Image) Fields(c *record.Coder) {
 	record.Uint(c, 20, &img.Migrated)
 	c.Since(3)
 	record.Uint(c, 25, &img.ClusterLease)
+	c.Since(bootLevel)
+	record.Nested(c, 30, &img.Booted)
 	record.Nested(c, 1000, &img.Next)
 }
 
@@ -109,7 +113,7 @@ func (s *State) Image() Image {
 	img := Image{ // events are copied: who writes the image visits them in place, and clones share them
 		Index: s.index, Term: s.term, Master: s.master, Limits: s.limits, Left: s.left, Breaker: s.breaker, Digest: s.digest,
 		Vanished: s.vanished, Doubt: s.doubt, Clock: s.clock, ReturnBy: s.returnBy, Disks: s.disks, Configurations: s.configs, Forgotten: s.members.Forgotten(),
-		Upgrade: s.upgrade, Events: slices.Clone(s.Events()), Next: s.next, Migrated: s.members.Migrated(), ClusterLease: s.lease,
+		Upgrade: s.upgrade, Events: slices.Clone(s.Events()), Next: s.next, Migrated: s.members.Migrated(), ClusterLease: s.lease, Booted: s.booted,
 		Counters: s.locks.Counters(), LastSession: s.members.LastSession(), LastEntry: s.retained.Last(),
 		Nodes: s.members.Nodes(), Retained: s.retained.All(), Journals: s.journals.Spaces(), Views: s.views.All(), Ended: s.locks.Ended(),
 	}
@@ -135,7 +139,7 @@ func FromImage(img Image, resources iter.Seq[*lock.ResourceState]) (*State, erro
 		index: img.Index, term: img.Term, master: img.Master, limits: img.Limits,
 		left: slices.Sorted(slices.Values(img.Left)), breaker: img.Breaker, vanished: img.Vanished, digest: img.Digest,
 		doubt: img.Doubt, clock: img.Clock, returnBy: img.ReturnBy, disks: img.Disks, configs: img.Configurations,
-		upgrade: img.Upgrade, events: img.Events, next: img.Next, lease: img.ClusterLease,
+		upgrade: img.Upgrade, events: img.Events, next: img.Next, lease: img.ClusterLease, booted: img.Booted,
 		retained: &retained.Table{},
 	}
 

@@ -31,6 +31,7 @@ type State struct {
 	breaker  Breaker
 	vanished []member.NodeID // see Vanished
 	doubt    Doubt
+	booted   ClusterBoot
 	clock    int64  // see Clock
 	returnBy int64  // see ReturnBy
 	lease    uint32 // see ClusterLease

@@ -9,6 +9,8 @@ import (
 
 	"lock_gulmd/cmd/internal/service/secrets"
 	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/fence"
+	"lock_gulmd/proto/boot"
 	"lock_gulmd/server"
 )
 
@@ -28,6 +30,9 @@ func (c *configuration) check(printed settings.Problems, stdout, stderr io.Write
 		if !slices.Contains(printed.Texts(settings.Mistake), w.String()) {
 			fmt.Fprintf(stderr, "lock_gulmd: warning: %v\n", w)
 		}
+	}
+	if plan, _ := c.cluster.FencePlan(c.settings.Name); plan.NeedsPhysical() && !boot.IsPhysical(boot.Hardware()) {
+		fmt.Fprintf(stderr, "lock_gulmd: warning: %s\n", fence.NoProofWarning(plan.Node))
 	}
 	m := locateSecrets(c.dir)
 	m.ServerKey, m.DataDir, m.RunDir = cmp.Or(c.settings.TLSKey, m.ServerKey), c.settings.DataDir, c.settings.RunDir

@@ -134,7 +134,7 @@ func (w *room) checkBlame(m *machine, what string) {
 	defer p.mu.Unlock()
 	// Until its login, the servers cannot tell a new boot from the one that has failed.
 	mayBeUnheard := m.incarnation.Load() == 0 &&
-		(w.distrustsReboots || w.defects.disturb() || w.longestExpiry() > w.expiry() || w.defects.has(m.name) || min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*w.expiry())
+		(w.distrustsReboots || w.virtual || w.defects.disturb() || w.longestExpiry() > w.expiry() || w.defects.has(m.name) || min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*w.expiry())
 	// limitations.md: after log loss, a failover can cost a machine that has rebooted a second reset.
 	mayBeUnheard = mayBeUnheard || m.incarnation.Load() == 0 && !p.lostAt.IsZero() && failoverAt.After(m.booted)
 	mayBeForgotten := time.Since(p.lostAt) < longestFenceDelay && w.defects.haveIncluded("fence acts late")

@@ -178,7 +178,7 @@ var fixedSchedules = []struct {
 		{what: "old disk returned", node: "n1", choices: 728964, pause: 10 * ms},
 		{what: "clean reboot", node: "lk1", choices: 13850, patient: true},
 	}}},
-	{"a long lease blocks the login of a rebooted lock server", "earlier boot expired", schedule{672248446, layout{
+	{"a long lease of a rebooted lock server needs no operator", "fenced by the servers", schedule{672248446, layout{
 		lockServers: 3, combined: true, slowBoot: true, anyMajority: true, keepsVote: true, distrustsReboots: true, lease: 4000 * ms, searchTime: 115 * ms,
 	}, []step{
 		{what: "long lease", node: "lk2", choices: 441368},

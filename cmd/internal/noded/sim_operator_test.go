@@ -56,8 +56,6 @@ type operator struct {
 	rebooted map[string]uint64
 	// blockedSince is since when the master has needed stopBlockedMaster, zero if it does not. Only operate uses it.
 	blockedSince time.Time
-	// lockedOutSince is since when the status has been advising expireEarlierBoot, zero if it does not. Only operate uses it.
-	lockedOutSince time.Time
 	// announced is the shortest countdown of the present possible log loss. Only operate uses it.
 	announced announcement
 	// settingsWarnings has the nodes that the status names for their settings. Only operate uses it.
@@ -244,7 +242,6 @@ func (w *room) operate() {
 		w.repairFenceRoute(status)
 		w.raiseLimit(status)
 		w.stopRetries(status)
-		w.expireEarlierBoot(status)
 		w.obey(status)
 	}
 }
@@ -437,27 +434,6 @@ func (w *room) stopRetries(status *gulmv1.StatusReply) {
 	}
 }
 
-// expireEarlierBoot expires a rebooted node as the status advises, once only a long lease can still block its login.
-func (w *room) expireEarlierBoot(status *gulmv1.StatusReply) {
-	since := &w.operator.lockedOutSince
-	i := slices.IndexFunc(status.GetWaits(), func(x *gulmv1.Wait) bool {
-		return x.GetKind() == string(diagnosis.KindNameConflict) && strings.Contains(x.GetText(), "gulm_tool expire "+x.GetNode())
-	})
-	switch {
-	case i < 0:
-		*since = time.Time{}
-	case since.IsZero():
-		*since = time.Now()
-	case time.Since(*since) > w.leaseRelease()+2*w.expiry():
-		*since = time.Time{}
-		name := status.GetWaits()[i].GetNode()
-		w.hit("earlier boot expired")
-		w.excuse(name)
-		_, err := callMaster(w, gulmv1.AdminServiceClient.ForceExpire, &gulmv1.ForceExpireRequest{Node: name, Operator: "operator", Reason: "rebooted"})
-		w.log.Info("operator expires", "machine", name, "err", err)
-	}
-}
-
 var (
 	ackCommand  = regexp.MustCompile(`gulm_tool ack (\w+)`)
 	unfenceable = regexp.MustCompile(`node (\w+) cannot be fenced now`)
@@ -502,7 +478,7 @@ func (w *room) reset(n *gulmv1.Node) {
 		w.acknowledgeFailure(name, n.GetFence().GetIncarnation())
 		return
 	}
-	provesReboot := n.GetBootId() != "" && !w.distrustsReboots && slices.Contains(w.nodes, name)
+	provesReboot := n.GetBootId() != "" && !w.distrustsReboots && !w.virtual && slices.Contains(w.nodes, name)
 	if master := w.cluster.Server(w.cluster.Master()); master != nil {
 		master.View(func(st *state.State) { provesReboot = provesReboot && !st.LoginPresumed(name) })
 	}

@@ -63,6 +63,8 @@ type layout struct {
 	otherServerFencing bool
 	// distrustsReboots: trust_reboot is "no".
 	distrustsReboots bool
+	// virtual: the machines are virtual ones. Never set with watchdogs.
+	virtual bool
 	// seesShutdown: a lock server learns that its machine shuts down, and may then wait minutes for the nodes.
 	seesShutdown bool
 	// lastingCallers: no step may end a caller, so no seed draws it. They then start real commands, for which they take the identity of
@@ -113,7 +115,7 @@ func (l layout) clusterOptions() gulmtest.ClusterOptions {
 	opt := gulmtest.ClusterOptions{
 		Servers: l.lockServers, Nodes: max(3-l.nodesOnServers(), 1), Combined: l.combined,
 		FenceServers:  !l.leasesOnly && (l.combined && !l.witness) != l.otherServerFencing,
-		HeartbeatRate: l.expiry() / 3, TwoNetworks: l.twoNetworks, PowerOn: l.powersOn,
+		HeartbeatRate: l.expiry() / 3, TwoNetworks: l.twoNetworks, Virtual: l.virtual, PowerOn: l.powersOn,
 		Settings: fmt.Sprintf("fence_start_delay = %.1f fence_retry_pause = 1 fence_rehearsal_interval = 20 %s", l.startDelay().Seconds(), l.settings),
 	}
 	if l.distrustsReboots {
@@ -220,6 +222,7 @@ func drawLayout(rnd *rand.Rand) layout {
 		l.founders = oneOf(rnd, 1, map[int]int{3: 1, 4: 3, 5: 3}[l.lockServers])
 	}
 	l.numbered = rnd.IntN(3) == 0
+	l.virtual = !l.watchdogs && rnd.IntN(3) == 0
 	return l
 }
 

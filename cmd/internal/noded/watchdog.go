@@ -26,6 +26,9 @@ func (s *Settings) checkWatchdog(w io.Writer) {
 		}
 		return
 	}
+	if text := s.noProofWarning(); text != "" {
+		warn("%s", text)
+	}
 	info, err := s.watchdog().Inspect()
 	if errors.Is(err, fs.ErrNotExist) {
 		warn("watchdog: %v; the daemon exits without it, so load its driver or correct watchdog in gulm_noded.toml", err)

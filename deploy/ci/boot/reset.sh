@@ -5,7 +5,7 @@
 softdog() {
 	step "softdog: a partitioned machine is reset before its journal is replayed"
 	on fs1 'dpkg --verify pacemaker && test -x /usr/sbin/fence_watchdog'
-	fence_fs3_by agent=/usr/sbin/fence_watchdog
+	fence_fs3_by agent=/usr/sbin/fence_watchdog never_paused=yes
 	rehearsal_fails 'armed'
 	arm fs3
 	rehearsal_passes
@@ -16,7 +16,7 @@ softdog() {
 pause() {
 	local m
 	step "pause: no machine is reset while the network is down for three minutes"
-	fence_fs3_by agent=fence_watchdog
+	fence_fs3_by agent=fence_watchdog never_paused=yes
 	each arm
 	rehearsal_passes
 	: >"$dir/switch.log"
@@ -44,7 +44,7 @@ pause() {
 
 idle() {
 	step "idle: a machine that holds nothing survives a partition with watchdog_feed_idle"
-	fence_fs3_by agent=fence_watchdog
+	fence_fs3_by agent=fence_watchdog never_paused=yes
 	on fs3 'systemctl stop writer && umount /data && systemctl stop lvmlocks lvmlockd && [[ -z $(ls /sys/kernel/dlm) ]]'
 	arm fs3 'watchdog_feed_idle = true'
 	rehearsal_passes
@@ -68,7 +68,7 @@ sbd() {
 	step "sbd: a partitioned machine is reset before its journal is replayed"
 	corosync_configuration >"$dir/share/corosync.conf"
 	on fs3 "sbd -d /dev/ubdd -1 $watchdog_timeout -4 $msgwait create && sbd -d /dev/ubdd allocate fs3" >>"$dir/reset.log"
-	fence_fs3_by agent=fence_sbd devices=/dev/ubdd plug=fs3
+	fence_fs3_by agent=fence_sbd devices=/dev/ubdd plug=fs3 never_paused=yes
 	rehearsal_fails 'does not answer a ping'
 
 	# No Pacemaker runs, so nothing but the message on the disk makes sbd reset the machine.

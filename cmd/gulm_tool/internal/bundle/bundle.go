@@ -58,6 +58,8 @@ type Bundle struct {
 	Addresses []netip.Addr `json:"addresses"`
 	// Revision is zero in bundles of releases before 0.3.0.
 	Revision Revision `json:"revision,omitzero"`
+	// NeedsPhysical is fence.Plan.NeedsPhysical of the machine.
+	NeedsPhysical bool `json:"needs_physical,omitzero"`
 	// Files has the content of each file by its name.
 	Files map[string][]byte `json:"-"`
 }

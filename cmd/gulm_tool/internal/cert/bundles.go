@@ -196,7 +196,8 @@ func (f *caFolder) setRevision(b *bundle.Bundle, config *ccs.Config) {
 func addConfiguration(b *bundle.Bundle, config *ccs.Config) {
 	node, listed := config.Node(b.Machine)
 	if listed {
-		b.Addresses = node.Addrs
+		plan, _ := config.FencePlan(node.Name)
+		b.Addresses, b.NeedsPhysical = node.Addrs, plan.NeedsPhysical()
 	}
 	if b.Files["server.pem"] != nil && config.IsServer(b.Machine) {
 		src := config.Source()

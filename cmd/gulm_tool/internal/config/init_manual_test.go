@@ -44,7 +44,7 @@ var manualSetups = map[string][]string{
 		"expiry 6s; 3 x (server node watchdog fence_ipmilan fence_watchdog)",
 	},
 	"Two machines and a witness":    {"expiry 6s; servers are not fenced; 2 x (server node fence_apc_snmp); 1 x (server)"},
-	"Virtual machines":              {"expiry 20s; reboots are not trusted; 3 x (server node fence_vmware_rest)"},
+	"Virtual machines":              {"expiry 20s; 3 x (server node fence_vmware_rest)"},
 	"Watchdog only":                 {"expiry 6s; 3 x (server node watchdog fence_watchdog)"},
 	"Jobs only":                     {"expiry 6s; leases only; 3 x (server node)"},
 	"An existing Pacemaker cluster": {"expiry 16s; servers are not fenced; 3 x (server node nodeid fence_apc_snmp)"},

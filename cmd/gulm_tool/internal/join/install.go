@@ -10,6 +10,8 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/fence"
+	"lock_gulmd/proto/boot"
 	"lock_gulmd/proto/identity"
 )
 
@@ -30,6 +32,9 @@ func (h *host) join(b *bundle.Bundle) (*JSON, error) {
 	if err == nil {
 		p.reportItems(result)
 		p.warnDisabled()
+		if b.NeedsPhysical && !boot.IsPhysical(boot.Hardware()) {
+			fmt.Fprintf(p.warnings, "warning: %s\n", fence.NoProofWarning(b.Machine))
+		}
 		p.endUpdates(t)
 		return result, nil
 	}

@@ -26,7 +26,7 @@ type Conflict int
 // The conflicts.
 const (
 	// NoConflict: the machine has booted again, and waits only until its earlier incarnation
-	// has lost its locks, or for the fence if reboots are not trusted.
+	// has lost its locks, or for the fence if its reboot is no proof.
 	NoConflict Conflict = iota
 	// PossibleConflict: it is not known whether it is the same machine.
 	PossibleConflict
@@ -40,6 +40,8 @@ type Claim struct {
 	Conflict Conflict
 	// BootID and Address are those of the machine that wants to log in.
 	BootID, Address string
+	// NoProof says why a reboot of this machine does not prove the end of the incarnation, "" if it does.
+	NoProof string
 
 	// incarnation is the one that has not ended, and expired whether it was expired.
 	incarnation uint64
@@ -82,7 +84,7 @@ func (x *claims) fromSameBoot(node string) bool {
 
 // record records an attempt that the present incarnation of n is in the way of, and logs a
 // conflict. heard is when n last sent a message: a machine that has booted since sends none.
-func (x *claims) record(log *slog.Logger, n *member.Node, req *member.LoginRequest, address string, sameMachine bool, heard time.Time) Claim {
+func (x *claims) record(log *slog.Logger, n *member.Node, req *member.LoginRequest, address, noProof string, sameMachine bool, heard time.Time) Claim {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	now := time.Now()
@@ -98,7 +100,7 @@ func (x *claims) record(log *slog.Logger, n *member.Node, req *member.LoginReque
 	if c.expired != expired {
 		c.expired, c.first = expired, now
 	}
-	c.BootID, c.Address, c.last = req.BootID, address, now
+	c.BootID, c.Address, c.NoProof, c.last = req.BootID, address, noProof, now
 	if sameMachine {
 		c.lastSame = now
 		if c.firstSame.IsZero() {
@@ -159,14 +161,20 @@ func (x *claims) of(node string) (Claim, bool) {
 func (a *Arrivals) HasRebooted(id member.NodeID) bool {
 	c, lately := a.claims.of(id.Node)
 	same := c.incarnation == id.Incarnation && !c.copied && time.Since(c.lastSame) <= claimPeriod
-	return lately && same && a.Settings.TrustReboot && time.Now().Before(c.sparedUntil)
+	return lately && same && c.NoProof == "" && time.Now().Before(c.sparedUntil)
+}
+
+// IsBack reports whether another boot wants to take the place of an incarnation. Its silence is then no sign of a fault in the network.
+func (a *Arrivals) IsBack(id member.NodeID) bool {
+	c, lately := a.claims.of(id.Node)
+	return lately && c.incarnation == id.Incarnation && c.Conflict != TwoMachines
 }
 
 // needsFence reports whether a machine wants to log in with the name of a node and can do so only
 // after its earlier incarnation is fenced.
 func (a *Arrivals) needsFence(node string) bool {
 	c, lately := a.claims.of(node)
-	return lately && (c.Conflict != NoConflict || !a.Settings.TrustReboot) || a.claims.fromSameBoot(node)
+	return lately && (c.Conflict != NoConflict || c.NoProof != "") || a.claims.fromSameBoot(node)
 }
 
 // ClaimOf returns the newest attempt to log in that a node's present incarnation is in the way of, false if there

@@ -27,11 +27,15 @@ type Arrivals struct {
 	// firstBack is when NodesBack first found a session, nil before.
 	firstBack atomic.Pointer[time.Time]
 	claims    claims
+	boots     boots
 }
 
 // New returns the arrivals of a term. masterSeen is when this server last saw a master, zero if it has seen none.
 func New(t *tenure.Tenure, masterSeen time.Time) *Arrivals {
-	return &Arrivals{Tenure: t, masterSeen: masterSeen, claims: claims{byNode: map[string]Claim{}, sameBoot: map[string]time.Time{}}}
+	return &Arrivals{
+		Tenure: t, masterSeen: masterSeen, claims: claims{byNode: map[string]Claim{}, sameBoot: map[string]time.Time{}},
+		boots: boots{called: map[state.Machine]time.Time{}},
+	}
 }
 
 // Begin returns how long nodes have to come back. The takeover calls it with the state before the term.

@@ -2,6 +2,7 @@ package expiry
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -9,6 +10,7 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/heartbeat"
 	"lock_gulmd/server/member"
+	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
 
@@ -86,10 +88,16 @@ func (e *Expiry) recordServerContacts(sessions []member.Session) {
 	if len(sessions) == 0 {
 		return
 	}
-	now, ages := time.Now(), e.ServerContacts()
+	now, peers, boots := time.Now(), e.Servers().Peers, *e.serverBoots.Load()
 	for _, x := range sessions {
-		if age, ok := ages[x.Node]; ok {
-			e.Beats.RecordContact(x.Node, x.Number, now.Add(-age))
+		i := slices.IndexFunc(peers, func(p replica.PeerStatus) bool { return p.Name == x.Node })
+		if i < 0 || peers[i].Boot.IsOtherThan(boots[x.Node]) { // its answers would keep the earlier boot logged in
+			continue
+		}
+		if p := &peers[i]; p.Self {
+			e.Beats.RecordContact(x.Node, x.Number, now)
+		} else if p.LastContact >= 0 {
+			e.Beats.RecordContact(x.Node, x.Number, now.Add(-p.LastContact))
 		}
 	}
 }

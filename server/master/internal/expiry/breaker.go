@@ -108,6 +108,14 @@ func (e *Expiry) countMissing(c *census) {
 	e.loggedIn.Store(int64(len(c.known)))
 }
 
+// omit takes an incarnation out of the count, now and for later masters.
+func (c *census) omit(l member.NodeID) {
+	delete(c.missing, l.Node)
+	if i := slices.Index(c.vanished, l); i >= 0 {
+		c.vanished, c.over = slices.Delete(c.vanished, i, i+1), append(c.over, l)
+	}
+}
+
 // listUnfenced lists the nodes that are silent, and those that vanished and are neither
 // fenced nor back.
 func (c *census) listUnfenced() {

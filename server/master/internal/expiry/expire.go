@@ -25,6 +25,8 @@ type expected interface {
 	Awaited(*state.State) map[string]bool
 	// HasRebooted reports whether the machine of an incarnation has booted since.
 	HasRebooted(member.NodeID) bool
+	// IsBack reports whether another boot wants to take the place of an incarnation.
+	IsBack(member.NodeID) bool
 }
 
 // Streams reaches the sessions. No method blocks.
@@ -58,6 +60,8 @@ type Expiry struct {
 	unreachable atomic.Pointer[networkWaits]
 	// beating has the sessions of nodes as of the last look, nil before the first.
 	beating atomic.Pointer[[]uint64]
+	// serverBoots has the boot ID with which each lock server is logged in, as of the last look. It is set before Beats has their sessions.
+	serverBoots atomic.Pointer[map[string]string]
 }
 
 // New returns the Expiry of a term. suspectsItself reports, for a bounded time, that nodes may be silent because
@@ -114,6 +118,8 @@ type look struct {
 	// sessions are sorted by node. servers are those of them that belong to lock servers.
 	sessions []heartbeat.Watched
 	servers  []member.Session
+	// serverBoots is as in Expiry.
+	serverBoots map[string]string
 	// awaited are nodes that have time to come back after a start of the whole cluster.
 	awaited map[string]bool
 	// left says what the nodes hold without a process.
@@ -211,12 +217,16 @@ func (e *Expiry) look() *look {
 		})
 	})
 	e.breaker.pause.Note(l.breaker)
+	e.serverBoots.Store(&l.serverBoots)
 	e.recordServerContacts(l.servers)
 	e.Beats.SpareForwarded(e.ServerContacts, timing.MissingSilence(e.Settings.Expiry))
 	e.Beats.Measure(l.sessions, timing.SiblingSilence(e.Settings.Expiry))
 
 	for i := range nodes {
 		e.addNode(l, &nodes[i])
+		if id := (member.NodeID{Node: nodes[i].Name, Incarnation: nodes[i].Incarnation}); e.arrivals.IsBack(id) {
+			l.omit(id)
+		}
 	}
 	e.noteExpected(l)
 	e.addUnreachable(l)
@@ -228,7 +238,7 @@ func (e *Expiry) look() *look {
 func (l *look) readSessions(s *state.State) {
 	alone := s.Alone()
 	all := slices.Clone(s.Members().Sessions())
-	l.sessions = make([]heartbeat.Watched, 0, len(all))
+	l.sessions, l.serverBoots = make([]heartbeat.Watched, 0, len(all)), map[string]string{}
 	for i := range all {
 		x := &all[i]
 		// The timers of a node that may return keep running, or the return of one session would renew the leases of all.
@@ -237,7 +247,8 @@ func (l *look) readSessions(s *state.State) {
 			continue
 		}
 		if x.Flags.Has(member.Server) {
-			l.servers = append(l.servers, *x)
+			n, _ := s.Members().Node(x.Node)
+			l.servers, l.serverBoots[x.Node] = append(l.servers, *x), n.BootID
 		}
 		lease, ends := alone[x.Number]
 		l.sessions = append(l.sessions, heartbeat.Watched{Session: x, Alone: ends, Lease: time.Duration(lease) * time.Millisecond, Seen: s.Seen(x.Number)})

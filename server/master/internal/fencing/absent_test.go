@@ -67,6 +67,7 @@ func TestAbsent_FenceRemembersThatItFoundTheMachineOn(t *testing.T) {
 		r.Power.Set("n1", sim.Behaviour{Fail: 1})
 		r.tryFence(id)
 		servers.Restart()
+		r.listen()
 		r.Power.Set("n1", sim.Behaviour{Power: fence.PowerOff})
 		r.tryFence(id)
 		r.Want("is powered on", r.Record("n1").PowerOnDue(), true)

@@ -3,12 +3,14 @@ package fencing
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/unstarted"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
+	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
 
@@ -23,6 +25,7 @@ const (
 	blockedByBoot     = "the machine has booted again and is about to log in"
 	blockedByStart    = "the cluster has just started, the machine has time to come back"
 	blockedByOn       = "an earlier power-on may still take effect"
+	blockedByHandover = "this server is about to hand over, since its own machine is to be fenced"
 	blockedByQuorum   = unstarted.NoQuorum
 )
 
@@ -55,6 +58,8 @@ func (f *Fencing) fenceBlocked(l member.NodeID) string {
 		return blockedByReturn // it is about to enter, which ends the fence
 	case f.arrivals.HasRebooted(l), expected:
 		return blockedByBoot
+	case f.isAboutToHandOver(): // which would interrupt the agent, and so keep its machine off for the settle time
+		return blockedByHandover
 	case f.Clock() < onSettles:
 		return blockedByOn
 	case !tenure.QuorumWithout(f.Servers(), l.Node, away, tenure.ContactLimit):
@@ -144,8 +149,11 @@ func (f *Fencing) waitWithoutAgents(ctx context.Context, log *slog.Logger, l mem
 // until ctx ends, which a successful transfer brings about. A server whose machine is to be fenced,
 // too, does not get it: it would hand over again, and none would ever be fenced.
 func (f *Fencing) handOver(ctx context.Context, log *slog.Logger, l member.NodeID) {
+	defer f.handoverFailed.Store(false)
 	for round := 0; ctx.Err() == nil; round++ {
+		hadSuccessor := f.hasSuccessor()
 		err := f.Transfer(ctx, f.expiredNodes()...)
+		f.handoverFailed.Store(hadSuccessor && err != nil)
 		if err == nil {
 			log.Warn("this server's own machine is to be fenced, the mastership is handed over")
 		} else if ctx.Err() == nil {
@@ -153,6 +161,23 @@ func (f *Fencing) handOver(ctx context.Context, log *slog.Logger, l member.NodeI
 				"err", err)
 		}
 		f.closeInheritedAttempt(ctx, l)
-		timing.Sleep(ctx, f.fencePause(round))
+		for due := time.Now().Add(f.fencePause(round)); time.Now().Before(due) && (hadSuccessor || !f.hasSuccessor()); {
+			if !timing.Sleep(ctx, min(time.Until(due), fenceBlockedPeriod)) {
+				return
+			}
+		}
 	}
+}
+
+// isAboutToHandOver reports whether handOver is going to try a successor. That ends with its attempt.
+func (f *Fencing) isAboutToHandOver() bool {
+	return f.needsAgents(member.NodeID{Node: f.Server}) && !f.handoverFailed.Load() && f.hasSuccessor()
+}
+
+// hasSuccessor reports whether another voter is up to date, and is not to be fenced.
+func (f *Fencing) hasSuccessor() bool {
+	expired := f.expiredNodes()
+	return slices.ContainsFunc(f.Servers().Peers, func(p replica.PeerStatus) bool {
+		return p.Voter && !p.MustCatchUp() && !slices.Contains(expired, p.Name) && f.Follows(p.Name)
+	})
 }

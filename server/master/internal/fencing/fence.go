@@ -91,7 +91,10 @@ func (f *Fencing) fenceOnce(ctx context.Context, log *slog.Logger, l member.Node
 		return proof, err
 	}
 	defers := false
-	f.View(func(s *state.State) { defers, plan = f.devices.defersPowerOn(s), f.withWatchdog(plan, s, l) })
+	f.View(func(s *state.State) {
+		n, _ := s.Members().Node(l.Node)
+		defers, plan = f.devices.defersPowerOn(s), f.withWatchdog(f.devices.Judge(plan, &n), s, l)
+	})
 
 	plan.MayBeSuspended, plan.Offs = f.leftSuspended(plan, l), f.sentOffs(l)
 	var err error
@@ -135,9 +138,10 @@ func (f *Fencing) runMethods(ctx context.Context, log *slog.Logger, l member.Nod
 			f.Metrics.FenceAttempts.WithLabelValues(a.Device, string(a.Outcome)).Inc()
 			f.recordAttempt(ctx, log, l, a, started)
 		},
-		Off:   func(ctx context.Context, o fence.Outlet, off fence.Off) error { return f.recordOff(ctx, l, o, off) },
-		Seen:  func(x fence.Sighting) { f.recordAnswer(ctx, log, session, x) },
-		Trust: func(o fence.Outlet) fence.Trust { return f.devices.Trust(l.Node, o) },
+		Off:     func(ctx context.Context, o fence.Outlet, off fence.Off) error { return f.recordOff(ctx, l, o, off) },
+		Confirm: func(ctx context.Context, m fence.Method) error { return f.confirmSilence(ctx, l, m) },
+		Seen:    func(x fence.Sighting) { f.recordAnswer(ctx, log, session, x) },
+		Trust:   func(o fence.Outlet) fence.Trust { return f.devices.Trust(l.Node, o) },
 	})
 	for _, m := range f.devices.Refine(plan).Methods {
 		if m.Name == method && m.Power {

@@ -3,6 +3,8 @@ package fencing
 import (
 	"context"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"lock_gulmd/fence"
 	"lock_gulmd/server/master/internal/tenure"
@@ -16,6 +18,10 @@ type returning interface {
 	Awaited(*state.State) map[string]bool
 	// HasRebooted reports whether the machine of an incarnation has booted since.
 	HasRebooted(member.NodeID) bool
+	// WhyNoProof returns "" if a reboot of the described machine proves that its earlier boot has ended.
+	WhyNoProof(hardware ...string) string
+	// LastSign returns when a boot of a node was last heard.
+	LastSign(node, bootID string) time.Time
 }
 
 // losses says what is known after a possible loss of log entries.
@@ -36,6 +42,8 @@ type Fencing struct {
 	reports *Reports
 
 	returns returns
+	// handoverFailed: this server's machine is to be fenced, and its last attempt to hand over to a successor has failed.
+	handoverFailed atomic.Bool
 	// pinged has the time of the newest permit for a ping of sbd, by node.
 	pinged sync.Map
 	access accessTable

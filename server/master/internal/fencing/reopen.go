@@ -47,8 +47,12 @@ func (f *Fencing) accessCut(node string, o fence.Outlet) (cut bool, why string) 
 					why = "it is also that of node " + n.Name + ", which is cut off: correct nodes.ccs"
 				default:
 					cut = true
-					if n.CutOff() && !(n.Fence.Rebooted && f.Cluster().Lock.TrustReboot) {
-						why = "reboot the machine, or confirm with gulm_tool ack " + escape.Operands(node) + " that nothing of its failed incarnation can still write"
+					rebootProves := f.arrivals.WhyNoProof(n.Fence.Hardware, n.Hardware) == ""
+					if n.CutOff() && !(n.Fence.Rebooted && rebootProves) {
+						why = "confirm with gulm_tool ack " + escape.Operands(node) + " that nothing of its failed incarnation can still write"
+						if rebootProves {
+							why = "reboot the machine, or " + why
+						}
 					}
 				}
 			}

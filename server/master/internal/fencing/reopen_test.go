@@ -23,7 +23,8 @@ func TestReopen_OnlyForALiveNodeAfterItsReboot(t *testing.T) {
 	for name, change := range map[string]func(*rig){
 		"rebooted":          func(*rig) {},
 		"not rebooted":      func(r *rig) { r.Record("n1").Fence.Rebooted = false },
-		"untrusted reboot":  func(r *rig) { r.Config.Lock.TrustReboot = false },
+		"untrusted reboot":  func(r *rig) { r.Term.Settings.TrustReboot = false },
+		"virtual machine":   func(r *rig) { r.Record("n1").Fence.Hardware = "uuid=1" },
 		"not cut":           func(r *rig) { r.Record("n1").Ledger.Outlets = nil },
 		"expired":           func(r *rig) { r.Expire("n1") },
 		"later incarnation": func(r *rig) { r.Record("n1").Incarnation++ },

@@ -29,13 +29,16 @@ func newRig(base *rigtest.Rig) *rig {
 
 func onRig(t *testing.T, servers int, test func(*rig)) {
 	t.Helper()
-	rigtest.OnRaft(t, servers, newRig, test)
+	rigtest.OnRaft(t, servers, newRig, func(r *rig) { r.listen(); test(r) })
 }
 
 func onDesk(t *testing.T, test func(*rig, rigtest.LockServers)) {
 	t.Helper()
-	rigtest.OnDesk(t, newRig, test)
+	rigtest.OnDesk(t, newRig, func(r *rig, servers rigtest.LockServers) { r.listen(); test(r, servers) })
 }
+
+// listen lets the master serve for so long that the nodes of the rig, which send nothing, count as silent.
+func (r *rig) listen() { time.Sleep(rigtest.Expiry) }
 
 // stateLosses knows only what the state has recorded.
 type stateLosses struct{}

@@ -40,7 +40,8 @@ func (d *Devices) HasFailed(l member.NodeID) bool {
 func (f *Fencing) askServer(ctx context.Context, server string, l member.NodeID, limit time.Duration) standing {
 	s := standing{reach: reachNo}
 	plan, _ := f.Cluster().FencePlan(l.Node)
-	for _, m := range f.devices.Refine(plan).Methods {
+	n, _ := f.Node(l.Node)
+	for _, m := range f.devices.Judge(plan, &n).Methods {
 		if m.IsVoid() || m.UsesWatchdog() && !f.watchdogStillProves(l) {
 			continue
 		}

@@ -88,7 +88,7 @@ func (t *Doubt) endWithoutFence(s *state.State, node string) string {
 	n, _ := s.Members().Node(node)
 	expired := n.State == member.Expired
 	ignored := expired && !t.takesReport(s, node)
-	noProof := t.whyRebootIsNoProof(s, node)
+	noProof := t.arrivals.WhyNoProofFor(s, node)
 	end := "has reported its log position"
 	if ignored && noProof == "" {
 		end = "has rebooted"
@@ -116,17 +116,6 @@ func (t *Doubt) whatToSwitchOff(node string) string {
 		return "switch off every other copy of the machine, then run gulm_tool ack " + escape.Operands(node)
 	}
 	return all + ", but only once the other lock servers have a quorum without it"
-}
-
-// whyRebootIsNoProof returns "" if a later boot of a node can prove that the present one has ended.
-func (t *Doubt) whyRebootIsNoProof(s *state.State, node string) string {
-	switch {
-	case !t.Settings.TrustReboot:
-		return `trust_reboot is "no"`
-	case !s.Members().RebootProves(node):
-		return "it has used a container or its hardware is unknown"
-	}
-	return ""
 }
 
 // remedies says what an operator can do who knows that nodes will not come: the fence of one that

@@ -20,9 +20,11 @@ type Logs interface {
 	HasMajority(former []string) bool
 }
 
-// attendance says whether nodes have come back after a start of the whole cluster.
+// attendance says whether nodes have come back after a start of the whole cluster, and what their reboots prove.
 type attendance interface {
 	NodesBack(*state.State) bool
+	WhyNoProof(hardware ...string) string
+	WhyNoProofFor(s *state.State, node string) string
 }
 
 // Doubt is what a term knows about the machines after a possible loss.

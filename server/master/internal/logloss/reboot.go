@@ -9,12 +9,12 @@ import (
 )
 
 // The boot that is ahead ran before and after the loss. So another boot of its hardware that reaches this master is a later one,
-// unless it is a copy of a virtual machine. Then the first one keeps calling.
+// unless it is a copy of a virtual machine.
 
 // claimReboot is for another boot of a machine that is ahead. That ends the wait once the first one has made no call for so long
 // that it has given up its locks.
 func (t *Doubt) claimReboot(ctx context.Context, m state.Machine) (rebooted bool, err error) {
-	if !t.Settings.TrustReboot {
+	if t.arrivals.WhyNoProof(m.Hardware) != "" {
 		return false, nil
 	}
 	if err := t.judging.Acquire(ctx, 1); err != nil {

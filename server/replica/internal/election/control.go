@@ -21,6 +21,7 @@ type Config struct {
 	Digest       func() (index, digest uint64)
 	Node         func() bool
 	Seen         func() (term, index uint64)
+	Boot         func() Boot
 	Reach        func() reach.Report // for the answers to the leader; may be nil
 
 	FastPath bool                           // for tests: use raft's heartbeat handler

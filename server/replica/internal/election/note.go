@@ -75,6 +75,8 @@ type answerNote struct {
 	Stalled bool
 	// Newcomer is as in Standing.
 	Newcomer bool
+	// Boot is that of the sender's machine. Only in answers to the leader.
+	Boot Boot
 }
 
 var errNoNote = errors.New("message without a note: it is from no server of this protocol")

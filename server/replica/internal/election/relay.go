@@ -194,6 +194,9 @@ func (y *relay) acknowledge(h *raft.RPCHeader, ok bool, term uint64, addr []byte
 	if y.cfg.Reach != nil {
 		n.Reach = y.cfg.Reach()
 	}
+	if y.cfg.Boot != nil {
+		n.Boot = y.cfg.Boot()
+	}
 	n.Sync = y.pace.Sync()
 	*h = withNote(*h, n.encode())
 }

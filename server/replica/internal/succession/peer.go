@@ -3,6 +3,7 @@ package succession
 import (
 	"time"
 
+	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/storage"
 )
 
@@ -29,6 +30,8 @@ type PeerStatus struct {
 	Node bool
 	// SeenTerm and SeenIndex are replica.Config.Seen of the peer, unless Node is set.
 	SeenTerm, SeenIndex uint64
+	// Boot is replica.Config.Boot of the peer, as of its last answer.
+	Boot election.Boot
 	// Level and Release are those of the peer's program, as it has told this server last; 0 if it
 	// has not since this one started.
 	Level   uint32

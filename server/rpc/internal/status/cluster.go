@@ -114,6 +114,7 @@ func (m *Model) addCluster(reply *gulmv1.StatusReply) {
 		m.reachedLimits(),
 		m.markSpectators(m.waitsOfNodes(reply.GetNodes())),
 		m.waitForWatchdogs(),
+		m.guestsWithoutProof(),
 	)
 }
 

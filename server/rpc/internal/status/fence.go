@@ -44,7 +44,7 @@ func (m *Model) ledgerToWire(s *state.State, n *member.Node, timeLeft func(*memb
 		if o := &l.Outlets[i]; used[outletKey{o.Device, o.Print}] {
 			x := outletToWire(o)
 			if id := (fence.Outlet{Device: o.Device, Plug: o.Plug, Print: o.Print}); plan.NeedsAnswer(id) {
-				x.Trusted = master.SBDAnswered(s, n, id)
+				x.Trusted = master.SBDAnswered(s, n, id) && m.cfg.Master.Judge(plan, n).VoidAt(id) == ""
 			}
 			out.Outlets = append(out.Outlets, x)
 		}

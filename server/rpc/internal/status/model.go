@@ -113,6 +113,7 @@ type failures interface {
 	Missing() (missing []string, loggedIn int)
 	AwaitedIn(*state.State) func(*member.Node) (time.Duration, bool)
 	Claim(node string) (master.Claim, bool)
+	RebootProves(s *state.State, node string) bool
 	LeaseLeft(*state.State, *member.Node, state.Lease) (time.Duration, bool)
 	HoldLeft(s *state.State, until int64) time.Duration
 }
@@ -121,6 +122,7 @@ type failures interface {
 type fencing interface {
 	FenceAccess() []master.FenceAccess
 	Refine(fence.Plan) fence.Plan
+	Judge(fence.Plan, *member.Node) fence.Plan
 	QuorumWithout(node string, away []string) bool
 	PowerOnSettlesIn(*state.State, *member.Node) time.Duration
 	LoginBlockedFor(*state.State, *member.Node) (time.Duration, bool)

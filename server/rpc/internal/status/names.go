@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"fmt"
 
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
-	"lock_gulmd/server/retained"
 	"lock_gulmd/server/state"
 )
 
@@ -34,14 +32,10 @@ var conflictTexts = [...]string{
 	master.TwoMachines:      "; two machines use this name: rename one of them",
 }
 
-// waitForNames lists the logins that are refused because two machines use one name, or may, and those for which no fence is coming.
+// waitForNames lists the logins that are refused because two machines use one name, or may.
 func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 	for _, n := range m.cfg.Cluster().Nodes {
 		c, refused := m.cfg.Master.Claim(n.Name)
-		isProved := c.Conflict == master.NoConflict && m.cfg.Cluster().Lock.TrustReboot
-		if refused && !isProved {
-			out = append(out, m.waitForEarlierBoot(n.Name)...)
-		}
 		if !refused || c.Conflict == master.NoConflict || m.hasGivenUpName(n.Name) {
 			continue
 		}
@@ -53,30 +47,6 @@ func (m *Model) waitForNames() (out []*gulmv1.Wait) {
 		out = append(out, nodeWait(diagnosis.KindNameConflict, n.Name, text, 0))
 	}
 	return out
-}
-
-// waitForEarlierBoot describes a login that outlives a reboot. The reboot proves nothing, the answers of the new lock server count for
-// the session of the old one, and the silence of the other sessions fails no node. Leases end by themselves, but kept locks do not.
-func (m *Model) waitForEarlierBoot(node string) []*gulmv1.Wait {
-	var outlives, hasLeases, hasKeptLocks bool
-	m.cfg.Machine.View(func(s *state.State) {
-		server, isServer := s.Members().ServerSession(node)
-		failsNode := func(x *member.Session) bool {
-			return x.Number != server.Number && x.Program.Daemon == 0 && !s.EndsAlone(*x)
-		}
-		outlives = isServer && !server.Expired && s.Members().FirstSession(node, failsNode) == nil
-		hasLeases, hasKeptLocks = len(s.LeasesJoined(node)) > 0, s.Retained().Awaits(node, retained.Boot|retained.Adoption)
-	})
-	if !outlives || !hasLeases && !hasKeptLocks {
-		return nil
-	}
-	left, alternative := "leases", "wait until they end, or, "
-	if hasKeptLocks {
-		left, alternative = "retained locks", ""
-	}
-	text := fmt.Sprintf("login of node %s: its earlier boot has %s, and does not expire while the machine's lock server answers; "+
-		"%sif no other copy of the machine runs, run gulm_tool expire %s --reason TEXT", node, left, alternative, escape.Operands(node))
-	return []*gulmv1.Wait{nodeWait(diagnosis.KindNameConflict, node, text, 0)}
 }
 
 func (m *Model) needsNoFence(node string) (unfenced bool) {

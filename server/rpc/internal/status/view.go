@@ -151,7 +151,7 @@ func (m *Model) needed(node string, away []string) bool {
 
 // orReboot names the reboot of an expired node among the ways to end its fence, if that is a proof.
 func (m *Model) orReboot(s *state.State, node string) string {
-	if !m.cfg.Cluster().Lock.TrustReboot || !s.Members().RebootProves(node) {
+	if !m.cfg.Master.RebootProves(s, node) {
 		return ""
 	}
 	return "; or reboot " + node

@@ -1,0 +1,28 @@
+package status
+
+import (
+	"lock_gulmd/fence"
+	"lock_gulmd/proto/boot"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/member"
+	"lock_gulmd/server/state"
+)
+
+// guestsWithoutProof lists the virtual machines that are logged in and have only methods for physical ones.
+func (m *Model) guestsWithoutProof() (out []*gulmv1.Wait) {
+	var guests []string
+	m.cfg.Machine.View(func(s *state.State) {
+		for _, n := range s.Members().Nodes() {
+			if n.State == member.LoggedIn && !boot.IsPhysical(n.Hardware) {
+				guests = append(guests, n.Name)
+			}
+		}
+	})
+	for _, node := range guests {
+		if plan, _ := m.cfg.Cluster().FencePlan(node); m.cfg.Master.Refine(plan).NeedsPhysical() {
+			out = append(out, nodeWait(diagnosis.KindFenceNoProof, node, "node "+node+": "+fence.MayBePaused, 0))
+		}
+	}
+	return out
+}

@@ -97,7 +97,7 @@ func (m *Family) Close() {
 		return
 	}
 	if m.loginDir != "" {
-		if _, err := os.Stat(m.loginPath()); err == nil {
+		if _, err := os.Stat(m.loginPath()); !os.IsNotExist(err) {
 			abandoned.Lock()
 			defer abandoned.Unlock()
 			abandoned.files = append(abandoned.files, m.file)

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"lock_gulmd/cmd/internal/noded/programs"
@@ -40,9 +39,6 @@ func (w *room) damageFileStep(s step) bool {
 		return false
 	}
 	pid := m.pidIn(path)
-	if pid != 0 && !m.isDescriptorOpen(filepath.Base(path)) { // nodes.md: nothing else shows the daemon whom to kill
-		return false
-	}
 	w.log.Info("file damaged", "path", path)
 	w.excuse(m.name)
 	m.failsItself.Store(true)
@@ -53,16 +49,6 @@ func (w *room) damageFileStep(s step) bool {
 		w.running.Go(func() { w.expireForDamage(m, m.incarnation.Load()) })
 	}
 	return smallfile.Replace(path, data[:len(data)/2]) == nil
-}
-
-// isDescriptorOpen reports whether a process has the lock descriptor of a program.
-func (m *machine) isDescriptorOpen(loginID string) bool {
-	f, err := os.Open(filepath.Join(m.runDir, programs.FamilyDir, loginID))
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	return syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil
 }
 
 // expireForDamage follows nodes.md: the locks of an application without a record stay held until its node is expired.

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/reflection"
 	"google.golang.org/grpc/status"
 
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -76,7 +77,9 @@ func (s *socket) setRights(path string, log *slog.Logger) error {
 	}
 	if s.group != "" {
 		var err error
-		if gid, err = groupID(s.group); err != nil {
+		if gid, err = groupID(s.group); jobtree.IsTransient(err) {
+			return fmt.Errorf("socket %s: %w", s.name, err)
+		} else if err != nil {
 			log.Warn("only the owner of the socket may use it", "file", s.name, "err", err)
 			mode &^= 0o070
 		}

@@ -1,11 +1,14 @@
 package programs
 
 import (
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client/jobtree"
 )
 
 // remakeDir creates one of the daemon's directories, or repairs its type and permissions.
@@ -28,6 +31,7 @@ func (p *Programs) killUnrecorded(families []os.DirEntry) {
 		if lost := (&Record{LoginID: f.Name(), Name: "unknown"}); p.byID[lost.LoginID] == nil {
 			p.Log.Error("record of an application is damaged", "file", filepath.Join(p.dir, RecordDir, lost.LoginID),
 				"remedy", "to release its locks, stop the other applications and run gulm_tool expire --reason TEXT NODE")
+			p.recallProcess(lost)
 			all = append(all, lost)
 		}
 	}
@@ -38,9 +42,39 @@ func (p *Programs) killUnrecorded(families []os.DirEntry) {
 	}
 	for _, lost := range all {
 		_ = os.Remove(p.waitingFile(lost)) // most programs have none
+		p.removeProcessLink(lost)
 		for _, folder := range []string{FamilyDir, RecordDir} {
 			_ = os.RemoveAll(filepath.Join(p.dir, folder, lost.LoginID)) // else the next process repeats this
 		}
+	}
+}
+
+// processLink is a symbolic link whose target names the process of a program with a lease, until its logout. If the record is
+// damaged, nothing else leads to a program that has closed its lock descriptor.
+func (p *Programs) processLink(r *Record) string {
+	return filepath.Join(p.dir, JobDir, ".process-"+r.LoginID)
+}
+
+const processFormat = "%d-%d"
+
+func (p *Programs) makeProcessLink(r *Record) error {
+	if r.Lease.Kill == 0 {
+		return nil
+	}
+	p.removeProcessLink(r) // an attempt that has failed may have left one
+	return os.Symlink(fmt.Sprintf(processFormat, r.PID, r.Started), p.processLink(r))
+}
+
+func (p *Programs) removeProcessLink(r *Record) {
+	_ = os.Remove(p.processLink(r)) // most programs have none
+}
+
+// recallProcess makes the program of a lost record a holder of its lock descriptor, unless it has noted its logout.
+func (p *Programs) recallProcess(lost *Record) {
+	var process jobtree.Process
+	target, _ := os.Readlink(p.processLink(lost)) // without it the search finds what it can
+	if _, err := fmt.Sscanf(target, processFormat, &process.PID, &process.Started); err == nil && p.noteOf(lost) == "" {
+		p.addHolder(lost, process, 0)
 	}
 }
 

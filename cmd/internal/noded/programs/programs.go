@@ -154,6 +154,9 @@ func (p *Programs) Add(c Caller, req *gulmv1.LoginRequest, daemon DaemonSession)
 	if err == nil {
 		err = p.share(r, FamilyDir)
 	}
+	if err == nil {
+		err = p.makeProcessLink(r)
+	}
 	if err != nil {
 		for _, folder := range []string{FamilyDir, RecordDir} {
 			_ = os.Remove(filepath.Join(p.dir, folder, id)) // it may not exist
@@ -192,6 +195,7 @@ func (p *Programs) forget(r *Record) {
 	_ = p.endWaiting(r) // without the record its file means nothing
 	jobfiles.RemoveMark(p.dir, r.LoginID)
 	p.unshare(r)
+	p.removeProcessLink(r)
 	r.forgotten()
 	r.saving.Lock()
 	defer r.saving.Unlock()

@@ -142,6 +142,7 @@ func (p *Programs) loggedOut(r *Record) {
 		return
 	}
 	r.LoggedOut = true
+	p.removeProcessLink(r)
 	if err := p.save(r); err != nil {
 		p.Log.Warn("logout of an application is not recorded", "process", r, "err", err)
 	}

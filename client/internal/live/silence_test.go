@@ -1,0 +1,42 @@
+package live
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+func TestSilenceReader_AnswersWhileTheFileCannotBeOpened(t *testing.T) {
+	dir := t.TempDir()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	var r SilenceReader
+	want := func(when string, age time.Duration, known bool) {
+		t.Helper()
+		if session, silence, ok := r.Silence(dir); ok != known || known && (session != 7 || silence.Truncate(time.Hour) != age) {
+			t.Errorf("%s: session %d, silent for %v, known: %v", when, session, silence, ok)
+		}
+	}
+	want("before the login", 0, false)
+	w, err := NewProofWriter(dir, 7, SinceBoot)
+	must(err)
+	defer w.Close()
+	must(w.Write(3 * time.Hour, 0))
+	want("after a heartbeat", 3*time.Hour, true)
+
+	path := filepath.Join(dir, ProofFile)
+	must(os.Remove(path))
+	must(os.Symlink(ProofFile, path)) // open fails with ELOOP
+	must(w.Write(time.Hour, 0))
+	want("without open", time.Hour, true)
+	must(r.file.Close())
+	must(w.Write(0, 0))
+	want("without open and read", time.Hour, true)
+	must(os.Remove(path))
+	want("without the file", 0, false)
+}

@@ -1,7 +1,8 @@
 package jobtree
 
 import (
-	"slices"
+	"maps"
+	"os"
 	"syscall"
 )
 
@@ -17,16 +18,34 @@ func (j *Job) FindCgroup() {
 // Children returns the PIDs of the children of a process, including those that wait to be reaped.
 func Children(pid int) ([]int, error) { return children(pid) }
 
-// AdoptOrphans makes the children of a subreaper members, except Strangers. All its other descendants must be those of the command.
+// AdoptOrphans makes the children of a subreaper members. All its other descendants must be those of the command.
 // It takes the place of a search, and finds processes without a mark too.
 func (j *Job) AdoptOrphans(reaper Process) {
 	orphans, _ := children(reaper.PID) // those that are missed stay its children until the next call
 	for _, pid := range orphans {
-		if s, err := readChild(reaper, pid); err == nil && !slices.Contains(j.Strangers, s.Process) {
+		if s, err := readChild(reaper, pid); err == nil {
 			j.Known = append(j.Known, s.Process)
 		}
 	}
 	j.Known = byPID(j.Known)
+}
+
+// Spare makes the caller and the processes with a name no keepers, so that they get no signal and the job is done without them. The guards of a
+// process with two locks are members of both jobs, and must neither kill nor wait for each other.
+func (j *Job) Spare(name string) { j.spared = name }
+
+func (j *Job) spares(s stat) bool {
+	return j.spared != "" && (s.Name == j.spared || s.PID == os.Getpid())
+}
+
+// KillCgroup kills the job's cgroup, with the spared processes in it, if keepers are left and no daemon is. That reaches the processes
+// of other users.
+func (j *Job) KillCgroup() {
+	m, keepers, failed := j.examine(nil)
+	maps.DeleteFunc(m, func(_ int, s stat) bool { return j.spares(s) })
+	if failed == nil && len(keepers) > 0 && len(keepers) == len(m) {
+		j.killCgroup()
+	}
 }
 
 // SignalKnown is Signal without a search, so its time does not depend on the rest of the machine.

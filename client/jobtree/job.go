@@ -61,6 +61,8 @@ type Job struct {
 
 	// scanned: /proc has been scanned since Root has exited.
 	scanned bool
+	// spared is the name of the processes that are no keepers for this caller, "" for none; see Spare.
+	spared string
 }
 
 // New returns a job that owner is about to start.
@@ -273,7 +275,7 @@ func (j *Job) keepers(m members, missed *gaps) []Named {
 	}
 	var all []Named
 	for _, pid := range slices.Sorted(maps.Keys(m)) {
-		if keeps(pid) {
+		if keeps(pid) && !j.spares(m[pid]) {
 			all = append(all, m[pid].Named)
 		}
 	}

@@ -69,7 +69,7 @@ func (j *Job) doom(m members, keepers []Named) {
 // killBlindly kills what it can of a job that cannot be examined, daemons included: its lock may be about to move.
 func (j *Job) killBlindly(m members) {
 	for _, s := range m {
-		if s.Signal(syscall.SIGKILL) == nil {
+		if !j.spares(s) && s.Signal(syscall.SIGKILL) == nil {
 			j.AllDoomed = true
 		}
 	}

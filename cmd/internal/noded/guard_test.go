@@ -5,6 +5,7 @@ package noded
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/cmd/internal/jobfiles"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/procstat"
@@ -57,6 +59,7 @@ func TestLease_EndsWithoutTheDaemon(t *testing.T) {
 func TestLease_EndsWithoutTheDaemonAndTheParent(t *testing.T) {
 	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 13")
 	const stubborn = `trap "" TERM; sleep 1000 >&- 2>&- & echo child $!; `
+	const secondLock = `coproc D { exec gulm_tool run --coprocess --lock second; }; read -u ${D[0]} line; echo "$line"`
 	survivors := map[string]int{}
 	start := func(name, script string, flags ...string) *command {
 		p := f.run("n1", script, append(flags, "--lock", name)...)
@@ -66,9 +69,11 @@ func TestLease_EndsWithoutTheDaemonAndTheParent(t *testing.T) {
 	start("finished command", stubborn).Exits(0)
 	start("killed parent", stubborn+"wait").End(syscall.SIGKILL)
 	start("stopped parent", stubborn+"wait").Signal(syscall.SIGSTOP)
+	unguarded := start("killed guard", `trap "" TERM; echo child $$; exec sleep 1000`)
 	start("command only", `trap "" TERM; echo child $$; exec sleep 1000`, "--command-only")
 	for name, harm := range map[string]func(*shellCaller){
 		"caller":           func(*shellCaller) {},
+		"two locks":        func(c *shellCaller) { c.do(secondLock, "locked ") },
 		"killed caller":    func(c *shellCaller) { c.End(syscall.SIGKILL) },
 		"killed coprocess": func(c *shellCaller) { f.Must(syscall.Kill(c.tool, syscall.SIGKILL)) },
 	} {
@@ -77,6 +82,7 @@ func TestLease_EndsWithoutTheDaemonAndTheParent(t *testing.T) {
 		time.Sleep(time.Second) // children are found by polling
 		harm(c)
 	}
+	f.Must(syscall.Kill(f.otherChild(unguarded.Process.Pid, survivors["killed guard"]), syscall.SIGKILL))
 	daemon := f.run("n1", "sleep 1000 >&- 2>&- & echo daemon $!", "--lock", "daemon", "--command-only").readsPID(t, "daemon")
 	defer func() { _ = syscall.Kill(daemon, syscall.SIGKILL) }()
 
@@ -131,4 +137,38 @@ func TestGuard_KillIsReportedAndEndsTheHold(t *testing.T) {
 	job.Exits(runcmd.ExitKilled)
 	f.WaitLog(f.startNode("n1").Command, `"job is killed" reason="no node daemon`)
 	f.awaitFree()
+}
+
+// The node daemon of the last release sets no kill mark, and does not say that the cluster has leases only.
+func TestGuard_BesideTheDaemonOfRelease050(t *testing.T) {
+	proctest.Long(t)
+	releases := proctest.Releases(t, "../../..")
+	old := filepath.Join(t.TempDir(), "gulm_noded")
+	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", old, "./cmd/gulm_noded")
+	build.Dir = releases[slices.IndexFunc(releases, func(r proctest.Release) bool { return r.Version == "0.5.0" })].Source(t, t.TempDir())
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 13")
+	restart := func(binary string) {
+		f.procs["n1"].End(syscall.SIGKILL)
+		f.start("n1", nil, binary, f.Machine("n1").NodeCommand().Args[1:]...)
+		f.awaitNode("n1")
+	}
+	const graceful = "trap 'exit 0' TERM; echo held; sleep 1000 & wait"
+	before := f.run("n1", graceful, "--lock", "before")
+	before.reads(t, "held")
+	restart(old)
+	jobfiles.SetLeasesOnly(f.runDir("n1"), false)
+	f.run("n1", graceful, "--max-time", "2s").Exits(runcmd.ExitKilled)
+	during := f.run("n1", graceful, "--lock", "during")
+	during.reads(t, "held")
+	restart("gulm_noded")
+	during.silent(t, 14*time.Second)
+	restart(old)
+	before.silent(t, time.Second)
+
+	f.procs["n1"].Signal(syscall.SIGSTOP)
+	before.Exits(runcmd.ExitKilled)
+	during.Exits(runcmd.ExitKilled)
 }

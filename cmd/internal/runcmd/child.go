@@ -45,7 +45,7 @@ func (j *job) newLauncher() *launcher {
 	}
 	_ = os.Unsetenv(parentVariable) // never fails
 	syscall.CloseOnExec(fd)
-	guard.RestoreName()
+	_ = guard.SetName(filepath.Base(os.Args[0])) // only for display
 	l.parent, j.wait = os.NewFile(uintptr(fd), "parent"), max(j.wait-waited, 0)
 	return l
 }

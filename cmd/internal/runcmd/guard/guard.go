@@ -21,6 +21,9 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
+// processName is what ps shows for a guard. It differs from that of the tool, so that killall gulm_tool frees no job.
+const processName = "gulm_guard"
+
 const (
 	// restPeriod is the longest pause between two looks. Timers stand still while the machine is suspended.
 	restPeriod = time.Second
@@ -55,7 +58,7 @@ func Run() error {
 	// A service manager sends these to all processes of the job, which may clean up under the lock.
 	wake := make(chan os.Signal, 1)
 	signal.Notify(wake, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGABRT)
-	RestoreName()
+	_ = SetName(processName) // else only other guards take it for a process of their job
 	w, starter := &watch{searchAfter: searchPatience, proven: time.Now()}, json.NewDecoder(os.Stdin)
 	if err := starter.Decode(&w.Terms); err != nil || w.Job == nil {
 		return fmt.Errorf("--%s is only for gulm_tool itself", Flag)
@@ -63,9 +66,7 @@ func Run() error {
 	closeInherited()
 	w.mark.File = os.NewFile(markFD, "mark")
 	w.term, w.kill = timing.JobDeadlines(w.Lease, w.Expiry)
-	if self, err := jobtree.Self(); err == nil {
-		w.Job.Strangers = append(w.Job.Strangers, self)
-	}
+	w.Job.Spare(processName)
 
 	leaving := make(chan bool)
 	go func() { // it ends with the process
@@ -179,6 +180,7 @@ func (w *watch) killAll() {
 		kill := func(holder jobtree.Named) { _ = holder.Signal(syscall.SIGKILL) }
 		jobtree.FindHolders([]jobtree.Descriptor{{Suffix: w.Descriptor, UID: w.Job.UID, Since: w.Job.Owner.Started, Found: kill}})
 	}
+	w.Job.KillCgroup()
 	w.searchAfter = 2 * time.Since(w.killed)
 }
 

@@ -2,17 +2,14 @@ package guard
 
 import (
 	"os"
-	"path/filepath"
 	"syscall"
 )
 
 // Binary is that of this process, even after an upgrade has replaced its file.
 const Binary = "/proc/self/exe"
 
-// RestoreName gives a process that was started as Binary its usual name in ps.
-func RestoreName() {
-	_ = os.WriteFile("/proc/self/comm", []byte(filepath.Base(os.Args[0])), 0) // only for display
-}
+// SetName sets the name that ps shows. That of a process which was started as Binary is "exe".
+func SetName(name string) error { return os.WriteFile("/proc/self/comm", []byte(name), 0) }
 
 // NewLine returns a pair of connected sockets: one for this process, and one for a child.
 func NewLine() (own, childs *os.File, err error) {

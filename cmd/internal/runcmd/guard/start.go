@@ -56,16 +56,18 @@ type Guard struct {
 	until  time.Time
 	mark   jobfiles.Mark
 	runDir *os.File
-	// pid is that of the guard process, and line its standard input. pid is 0 without a lease, and after Reaped.
+	// pid is that of the guard process, and line its standard input. pid is 0 while there is none.
 	pid  int
 	line *os.File
+	// started is when that process was.
+	started time.Time
 }
 
 // Start must precede the job's work, and the lock must be checked in between. It starts a process only for a job with a lease.
 func Start(terms Terms) (g *Guard, err error) {
 	g = &Guard{terms: terms, until: time.Now().Add(terms.MaxTime)}
 	if g.mark, err = openMark(terms); err == nil && terms.Lease != 0 {
-		err = g.startProcess()
+		err = g.guardLease()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cannot start the guard of the job: %w", err)
@@ -83,7 +85,7 @@ func openMark(terms Terms) (jobfiles.Mark, error) {
 	return jobfiles.Mark{File: os.NewFile(uintptr(fd), "mark")}, err
 }
 
-func (g *Guard) startProcess() (err error) {
+func (g *Guard) guardLease() (err error) {
 	if g.runDir, err = os.OpenFile(g.terms.RunDir, unix.O_PATH, 0); err != nil {
 		return err
 	}
@@ -91,6 +93,10 @@ func (g *Guard) startProcess() (err error) {
 	if g.terms.Session, _, known = client.Silence(pathOf(g.runDir.Fd())); !known {
 		return fmt.Errorf("the liveness file in %s cannot be read", g.terms.RunDir)
 	}
+	return g.startProcess()
+}
+
+func (g *Guard) startProcess() error {
 	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -101,7 +107,8 @@ func (g *Guard) startProcess() (err error) {
 		return err
 	}
 	defer its.Close()
-	g.line = line
+	_ = g.line.Close() // it may be nil
+	g.line, g.started = line, time.Now()
 	g.pid, err = syscall.ForkExec(Binary, []string{os.Args[0], "run", "--" + Flag}, &syscall.ProcAttr{
 		Dir: "/", Env: []string{"GOMAXPROCS=1"}, Sys: &syscall.SysProcAttr{Setsid: true},
 		Files: []uintptr{its.Fd(), null.Fd(), null.Fd(), runDirFD: g.runDir.Fd(), markFD: g.mark.Fd()},
@@ -138,10 +145,14 @@ func (g *Guard) Killed() bool {
 // PID returns that of the guard process, 0 for none.
 func (g *Guard) PID() int { return g.pid }
 
-// Reaped is for a caller that reaps its children itself.
+// Reaped is for a caller that reaps its children itself. It replaces a guard that was killed, unless that would repeat a crash.
 func (g *Guard) Reaped(pid int) {
-	if pid == g.pid {
-		g.pid = 0
+	if pid != g.pid {
+		return
+	}
+	g.pid = 0
+	if time.Since(g.started) > restPeriod {
+		_ = g.startProcess() // the node daemon still ends the job
 	}
 }
 

@@ -100,6 +100,22 @@ func BenchmarkJob_Skipped(b *testing.B) {
 	}
 }
 
+// BenchmarkJob_Parent measures what the parent and the guard add to "gulm_tool run". Run it with -benchtime 1x.
+func BenchmarkJob_Parent(b *testing.B) {
+	c := jobCluster(b, []string{"n1"}, 1)
+	b.Setenv("GULM_SOCKET", c.Machine("n1").Socket())
+	run := func(flags ...string) func() time.Duration {
+		return func() time.Duration {
+			return timeCommand(b, 0, binary(b, "gulm_tool"), slices.Concat([]string{"run"}, flags, []string{"--", "true"})...)
+		}
+	}
+	for b.Loop() {
+		ms := medianMillis(run(), run("--max-time", "1h"), run("--lockspace", "leased", "--lease", "1h"))
+		b.ReportMetric(ms[1]/ms[0], "max-time-ratio")
+		b.ReportMetric(ms[2]/ms[0], "lease-ratio")
+	}
+}
+
 // BenchmarkJob_Start compares "gulm_tool run" with "etcdctl lock", each against three servers. Run it with -benchtime 1x.
 func BenchmarkJob_Start(b *testing.B) {
 	servers := localcluster.Names("lk", 3)

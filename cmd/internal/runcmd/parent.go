@@ -25,8 +25,9 @@ import (
 const (
 	// killedBy plus the number of a signal is the status that a shell shows for a process which that signal has ended.
 	killedBy = 128
-	// remainsPatience is how long the parent of a killed command waits for the rest of the job, which saves the guard a search.
-	remainsPatience = 250 * time.Millisecond
+	// remainsPatience is how long the parent waits for the rest of a job that has got SIGKILL. That saves the guard a search, and all
+	// guards of a machine would search at once.
+	remainsPatience = 3 * time.Second
 	// firstRealtime and lastRealtime are the real-time signals that no C library reserves.
 	firstRealtime, lastRealtime = syscall.Signal(35), syscall.Signal(64)
 )
@@ -56,7 +57,7 @@ func runAsParent(waited time.Duration) error {
 	status := p.await()
 	killed := p.guard != nil && p.guard.Killed()
 	if p.guard != nil {
-		p.dismissGuard(killed)
+		p.dismissGuard(killed && status.Signal() == syscall.SIGKILL)
 	}
 	return endAs(status, killed)
 }
@@ -148,22 +149,23 @@ func (p *parent) reap() (command syscall.WaitStatus, exited bool) {
 	}
 }
 
-// dismissGuard stops the guard, unless the command may have left processes behind.
-func (p *parent) dismissGuard(killed bool) {
-	for patience := time.After(remainsPatience); p.guard.PID() != 0; p.reap() {
-		if p.isJobOver() {
+// dismissGuard stops the guard, unless the command may have left processes behind. dying says that those are being killed.
+func (p *parent) dismissGuard(dying bool) {
+	patience := time.After(remainsPatience)
+	for dying = dying && p.reaper != (jobtree.Process{}); p.guard.PID() != 0; p.reap() {
+		switch {
+		case p.isJobOver():
 			p.guard.Stop()
+		case !dying:
+			p.guard.Leave()
 			return
-		}
-		if killed {
+		default:
 			select {
 			case <-p.exits:
-				continue
 			case <-patience:
+				dying = false
 			}
 		}
-		p.guard.Leave()
-		return
 	}
 }
 

@@ -109,6 +109,9 @@ func (w *watch) follow() {
 	w.Job.Follow()
 }
 
+// hasReaper reports whether follow finds all orphans of the job.
+func (w *watch) hasReaper() bool { return w.Reaper != (jobtree.Process{}) && !w.alone }
+
 // silence returns that of the node. A file that cannot be read, or is of another session, proves nothing new.
 func (w *watch) silence() time.Duration {
 	if session, silence, known := client.Silence(pathOf(runDirFD)); known && session == w.Session {
@@ -139,7 +142,7 @@ func (w *watch) enforce() time.Duration {
 		_ = w.Job.SignalKnown(syscall.SIGCONT)
 	case silence >= w.term:
 		_ = w.Job.SignalKnown(0) // the daemon's SIGTERM may end the parents of some, which must not count as daemons then
-	case w.Job.Cgroup != "", w.Job.Only, w.Reaper != (jobtree.Process{}) && !w.alone:
+	case w.Job.Cgroup != "", w.Job.Only, w.hasReaper():
 		return min(restPeriod, w.term-silence)
 	}
 	return busyPeriod
@@ -175,8 +178,11 @@ func (w *watch) killAll() {
 	if time.Since(w.killed) < w.searchAfter {
 		return
 	}
-	_ = w.Job.Signal(syscall.SIGKILL)
-	if w.isInherited() {
+	if !w.hasReaper() {
+		_ = w.Job.Signal(syscall.SIGKILL)
+	}
+	// With a reaper all descendants are known, and those that are still exiting have the descriptor too.
+	if mayMiss := !w.hasReaper() || len(w.Job.Doomed) == 0; mayMiss && w.isInherited() {
 		kill := func(holder jobtree.Named) { _ = holder.Signal(syscall.SIGKILL) }
 		jobtree.FindHolders([]jobtree.Descriptor{{Suffix: w.Descriptor, UID: w.Job.UID, Since: w.Job.Owner.Started, Found: kill}})
 	}

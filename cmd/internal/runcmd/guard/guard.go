@@ -40,7 +40,7 @@ const (
 // watch is the state of a guard process.
 type watch struct {
 	Terms
-	mark jobfiles.Mark
+	mark, ownMark jobfiles.Mark
 	// term and kill are the silences of the node at which the signals are due.
 	term, kill time.Duration
 	// proven is when the newest acknowledged heartbeat of the daemon's session was sent.
@@ -64,7 +64,7 @@ func Run() error {
 		return fmt.Errorf("--%s is only for gulm_tool itself", Flag)
 	}
 	closeInherited()
-	w.mark.File = os.NewFile(markFD, "mark")
+	w.mark.File, w.ownMark.File = os.NewFile(markFD, "mark"), os.NewFile(ownMarkFD, "own mark")
 	w.term, w.kill = timing.JobDeadlines(w.Lease, w.Expiry)
 	w.Job.Spare(processName)
 
@@ -95,7 +95,7 @@ func closeInherited() {
 	open, _ := os.ReadDir("/proc/self/fd") // else they stay open until the job is over
 	for _, entry := range open {
 		fd, _ := strconv.Atoi(entry.Name())
-		if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0); fd > markFD && err == nil && flags&unix.FD_CLOEXEC == 0 {
+		if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0); fd > ownMarkFD && err == nil && flags&unix.FD_CLOEXEC == 0 {
 			_ = unix.Close(fd)
 		}
 	}
@@ -157,7 +157,9 @@ func (w *watch) announce() {
 	if err := w.Job.SignalKnown(0); err == nil && len(w.Job.Doomed) == 0 && !w.isInherited() {
 		return // the job has finished
 	}
-	_ = w.mark.Set(gulmv1.KillReason_KILL_REASON_NO_DAEMON) // Guard.Killed also reads the clock
+	for _, mark := range []jobfiles.Mark{w.ownMark, w.mark} {
+		_ = mark.Set(gulmv1.KillReason_KILL_REASON_NO_DAEMON) // the second may be read-only
+	}
 	to := notice.Target{Processes: append([]jobtree.Process{w.Job.Root}, w.Job.Doomed...), Stream: w.Stderr, UID: w.Job.UID}
 	line := fmt.Sprintf("gulm_tool: killing the job under lock %s in lockspace %q: its lease is expiring, and gulm_noded has not ended it",
 		jobname.Quote(w.Lock), w.Lockspace)

@@ -29,6 +29,7 @@ const Flag = "lease-guard"
 const (
 	runDirFD = 3 + iota
 	markFD
+	ownMarkFD
 )
 
 // leavePatience bounds the wait for a guard that is stopped.
@@ -53,9 +54,10 @@ type Terms struct {
 type Guard struct {
 	terms Terms
 	// until is the end of the maximum run time, if there is one.
-	until  time.Time
-	mark   jobfiles.Mark
-	runDir *os.File
+	until time.Time
+	// mark is the session's. ownMark is shared only with the guard process, since the session's can be missing or on a read-only mount.
+	mark, ownMark jobfiles.Mark
+	runDir        *os.File
 	// pid is that of the guard process, and line its standard input. pid is 0 while there is none.
 	pid  int
 	line *os.File
@@ -66,7 +68,7 @@ type Guard struct {
 // Start must precede the job's work, and the lock must be checked in between. It starts a process only for a job with a lease.
 func Start(terms Terms) (g *Guard, err error) {
 	g = &Guard{terms: terms, until: time.Now().Add(terms.MaxTime)}
-	if g.mark, err = openMark(terms); err == nil && terms.Lease != 0 {
+	if err = g.openMarks(); err == nil && terms.Lease != 0 {
 		err = g.guardLease()
 	}
 	if err != nil {
@@ -75,14 +77,16 @@ func Start(terms Terms) (g *Guard, err error) {
 	return g, nil
 }
 
-// openMark falls back on a file that only gulm_tool's own processes share.
-func openMark(terms Terms) (jobfiles.Mark, error) {
-	mark, err := jobfiles.OpenMark(terms.RunDir, terms.Login)
-	if !errors.Is(err, fs.ErrNotExist) {
-		return mark, err
-	}
+func (g *Guard) openMarks() error {
 	fd, err := unix.MemfdCreate("mark", unix.MFD_CLOEXEC)
-	return jobfiles.Mark{File: os.NewFile(uintptr(fd), "mark")}, err
+	if err != nil {
+		return os.NewSyscallError("memfd_create", err)
+	}
+	g.ownMark.File = os.NewFile(uintptr(fd), "mark")
+	if g.mark, err = jobfiles.OpenMark(g.terms.RunDir, g.terms.Login); errors.Is(err, fs.ErrNotExist) {
+		g.mark, err = g.ownMark, nil
+	}
+	return err
 }
 
 func (g *Guard) guardLease() (err error) {
@@ -111,7 +115,7 @@ func (g *Guard) startProcess() error {
 	g.line, g.started = line, time.Now()
 	g.pid, err = syscall.ForkExec(Binary, []string{os.Args[0], "run", "--" + Flag}, &syscall.ProcAttr{
 		Dir: "/", Env: []string{"GOMAXPROCS=1"}, Sys: &syscall.SysProcAttr{Setsid: true},
-		Files: []uintptr{its.Fd(), null.Fd(), null.Fd(), runDirFD: g.runDir.Fd(), markFD: g.mark.Fd()},
+		Files: []uintptr{its.Fd(), null.Fd(), null.Fd(), runDirFD: g.runDir.Fd(), markFD: g.mark.Fd(), ownMarkFD: g.ownMark.Fd()},
 	})
 	if err != nil {
 		return err
@@ -123,7 +127,7 @@ func (g *Guard) startProcess() error {
 func pathOf(fd uintptr) string { return fmt.Sprint("/proc/self/fd/", fd) }
 
 // Signalled reports whether the kill of the job is known to have begun.
-func (g *Guard) Signalled() bool { return g.mark.Reason() != 0 }
+func (g *Guard) Signalled() bool { return g.mark.Reason() != 0 || g.ownMark.Reason() != 0 }
 
 // Killed reports whether the job has been signalled for its lease or its maximum run time, or is due for that.
 func (g *Guard) Killed() bool {

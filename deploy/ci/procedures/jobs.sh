@@ -293,15 +293,15 @@ standby_outage() {
 	check "invocations of the service, and killed jobs" "$before" "$(invocations "${hosts[@]}") $(killed_jobs "$host")"
 }
 
-story_leases() { # a service and periodic jobs in a leases-only cluster, through outages of 10, 35 and 120 s
+story_leases() { # a service and periodic jobs in a leases-only cluster, through outages of 10, 40 and 120 s
 	job_cluster leases
 	start_worker
 	standby_outage
 	outage 10 network survive
 	outage 10 host survive
 	outage 26 network killed # it ends between SIGTERM and SIGKILL
-	outage 35 network killed
-	outage 35 host killed
+	outage 40 network killed
+	outage 40 host killed
 	outage 120 network killed
 	outage 120 host killed
 	gulm_tool events

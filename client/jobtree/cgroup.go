@@ -232,6 +232,15 @@ func (c cgroup) removeStale() {
 	}
 }
 
+// cgroupName returns the name of the job's cgroup. The jobs of one parent have the same members, and share theirs: nested ones would
+// pile up while its locks overlap.
+func (j *Job) cgroupName() string {
+	if j.OfParent {
+		return fmt.Sprintf("%sof-%d-%d", jobPrefix, j.Root.PID, j.Root.Started)
+	}
+	return jobPrefix + j.ID
+}
+
 // place makes the cgroup of a job below that of its owner. A command that already runs is moved into it.
 // After an error j.Cgroup may name a cgroup that remains to be removed.
 func (j *Job) place(save func() error) error {
@@ -243,7 +252,10 @@ func (j *Job) place(save func() error) error {
 	if needsApp {
 		home = home.child(fmt.Sprintf("%s%d-%d", appPrefix, j.Owner.PID, j.Owner.Started))
 	}
-	c := home.child(jobPrefix + j.ID)
+	c := home.child(j.cgroupName())
+	if filepath.Base(string(home)) == j.cgroupName() { // another lock of the same parent has made it
+		c = home
+	}
 	j.Cgroup = string(c)
 	if err := save(); err != nil { // first, so that the next node daemon can clean up
 		return err

@@ -10,7 +10,7 @@ import (
 
 // FindCgroup sets Cgroup if the node daemon has moved Root into a cgroup for this job, and the caller can see that.
 func (j *Job) FindCgroup() {
-	if c, err := cgroupOf(j.Root); err == nil && c.is(jobPrefix+j.ID) {
+	if c, err := cgroupOf(j.Root); err == nil && c.is(j.cgroupName()) {
 		j.Cgroup = string(c)
 	}
 }

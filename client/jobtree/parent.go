@@ -129,6 +129,24 @@ func areNeighbours(child, parent int) (bool, error) {
 	return are, failed
 }
 
+// noteSharer records that a job needs its cgroup, if others may have the same one. The caller holds moving.
+func (r *Registry) noteSharer(e *entry) {
+	if e.OfParent && e.Cgroup != "" && !e.over {
+		r.sharers[e.ID] = cgroup(e.Cgroup)
+	}
+}
+
+// leaveCgroup removes the cgroup of a job, unless another one needs it. The caller holds moving.
+func (r *Registry) leaveCgroup(e *entry) error {
+	delete(r.sharers, e.ID)
+	for _, c := range r.sharers {
+		if c == cgroup(e.Cgroup) {
+			return nil
+		}
+	}
+	return cgroup(e.Cgroup).remove()
+}
+
 // HasParent reports whether a session has a job of AdoptParent.
 func (r *Registry) HasParent(login string) bool {
 	return slices.ContainsFunc(r.of(login), func(e *entry) bool { return e.OfParent })

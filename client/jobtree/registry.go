@@ -88,6 +88,8 @@ type Registry struct {
 	moving sync.Mutex
 	// swept is when stale cgroups were last removed. moving guards it.
 	swept time.Time
+	// sharers has the cgroup of each job of AdoptParent that still needs it, by ID. moving guards it.
+	sharers map[string]cgroup
 	// expectsMove: the newest job with a cgroup moved its owner there, and ExpectJob was not called since.
 	expectsMove atomic.Bool
 	// warned is when the last warning about a job without a cgroup was logged.
@@ -107,7 +109,7 @@ type Registry struct {
 // Open returns the registry in a directory that does not outlive the boot, with the jobs of the process that ran before.
 // Files whose names begin with a dot are left to the caller.
 func Open(dir string, log *slog.Logger) (*Registry, error) {
-	r := &Registry{dir: dir, log: log, closed: make(chan struct{}), jobs: map[string]*entry{}, byLogin: map[string][]*entry{}}
+	r := &Registry{dir: dir, log: log, closed: make(chan struct{}), jobs: map[string]*entry{}, byLogin: map[string][]*entry{}, sharers: map[string]cgroup{}}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -137,6 +139,7 @@ func Open(dir string, log *slog.Logger) (*Registry, error) {
 			continue
 		}
 		e := &entry{record: job, saved: string(data), added: time.Now(), over: job.Released}
+		r.noteSharer(e)
 		loaded = append(loaded, e)
 	}
 	for _, e := range loaded {
@@ -258,9 +261,10 @@ func (r *Registry) place(e *entry) error {
 	defer r.moving.Unlock()
 	err := e.place(func() error { return r.save(e) })
 	if err != nil && e.Cgroup != "" {
-		_ = cgroup(e.Cgroup).remove() // most often it was not made
+		_ = r.leaveCgroup(e) // most often it was not made
 		e.Cgroup = ""
 	}
+	r.noteSharer(e)
 	r.expectsMove.Store(err == nil && e.Root != Process{})
 	return err
 }
@@ -497,7 +501,7 @@ func (r *Registry) Clean(login string) {
 
 // remove removes a job if it is over, unless its cgroup must stay for now. The caller holds e.mu.
 func (r *Registry) remove(e *entry) {
-	if !e.over || e.Cgroup != "" && !r.removeCgroup(cgroup(e.Cgroup)) {
+	if !e.over || e.Cgroup != "" && !r.removeCgroup(e) {
 		return
 	}
 	_ = os.Remove(filepath.Join(r.dir, e.ID)) // else the next process finds the job over
@@ -511,14 +515,14 @@ func (r *Registry) remove(e *entry) {
 	}
 }
 
-func (r *Registry) removeCgroup(c cgroup) bool {
+func (r *Registry) removeCgroup(e *entry) bool {
 	r.moving.Lock()
 	defer r.moving.Unlock()
 	if time.Since(r.swept) > time.Hour {
 		r.swept = time.Now()
-		c.parent().removeStale()
+		cgroup(e.Cgroup).parent().removeStale()
 	}
-	return c.remove() == nil
+	return r.leaveCgroup(e) == nil
 }
 
 // tendAll tends the jobs until there are none.

@@ -117,7 +117,7 @@ func TestCoprocess_ReleasedCallerReturnsToItsCgroup(t *testing.T) {
 	if text, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", worker)); !strings.Contains(string(text), "/gulm-job-") {
 		t.Errorf("the older worker is in %q, %v", text, err)
 	}
-	f.procs["n1"].End(syscall.SIGKILL) // the cgroup of the first lock still exists, and so does its record
+	f.procs["n1"].End(syscall.SIGKILL)
 	f.startNode("n1")
 	f.run("n2", "sleep 4", "--lock", "first").Exits(0)
 	f.run("n2", "true", "--lock", "second", "--wait", "0").Exits(runcmd.ExitNotObtained)
@@ -127,5 +127,50 @@ func TestCoprocess_ReleasedCallerReturnsToItsCgroup(t *testing.T) {
 	f.wantNoJobs(cgroup)
 	if text, err := os.ReadFile(filepath.Join(cgroup, "cgroup.procs")); len(strings.Fields(string(text))) != 2 || !procstat.Running(worker) {
 		t.Errorf("the caller's cgroup has %q, %v; want it and its worker", text, err)
+	}
+}
+
+// releaseAboveAJob releases its lock while a job that it has started continues, whose cgroup keeps that of the lock from being removed.
+const releaseAboveAJob = `import subprocess
+from gulm_lock import gulm_lock
+with gulm_lock("outer", "--max-time", "4s"):
+    job = subprocess.Popen("gulm_tool run --lock inner -- sh -c 'echo; read line'", shell=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    job.stdout.readline()
+print("released", flush=True)
+input()
+job.communicate(b"\n")
+print("status", job.returncode, flush=True)
+input()`
+
+func TestCoprocess_ReleaseOutlastsTheDaemonWhileItsCgroupRemains(t *testing.T) {
+	f, cgroup := newRootFarm(t)
+	c := f.startIn(cgroup, "env", "PYTHONPATH="+absolute(t, "../../../deploy/examples"), proctest.Need(t, python), "-Bc", releaseAboveAJob)
+	c.reads(t, "released")
+	f.restartNode("n1")
+	f.run("n2", "sleep 4", "--lock", "outer").Exits(0)
+	c.say(t, "")
+	c.reads(t, "status 0")
+	f.wantNoJobs(cgroup)
+}
+
+// concurrentLocks takes and releases locks in several threads, so that the daemon keeps moving it and its coprocesses.
+const concurrentLocks = `import concurrent.futures
+from gulm_lock import gulm_lock
+def work(thread):
+    for _ in range(15):
+        with gulm_lock(f"lock {thread}") as lock:
+            lock.check()
+            assert open("/proc/self/cgroup").read().count("gulm-job-") == 1
+list(concurrent.futures.ThreadPoolExecutor(4).map(work, range(4)))
+print("done", flush=True)
+input()`
+
+func TestCoprocess_ConcurrentLocksOfOneCaller(t *testing.T) {
+	f, cgroup := newRootFarm(t)
+	c := f.startIn(cgroup, "env", "PYTHONPATH="+absolute(t, "../../../deploy/examples"), proctest.Need(t, python), "-Bc", concurrentLocks)
+	c.reads(t, "done")
+	f.wantNoJobs(cgroup)
+	if log := f.procs["n1"].Log.String(); strings.Contains(log, "job has no cgroup") {
+		t.Error(log)
 	}
 }

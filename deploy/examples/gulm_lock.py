@@ -31,8 +31,8 @@ def gulm_lock(name: str, *flags: str) -> Iterator[Lock]:
     owner, unanswered = os.getpid(), False
     mark_children()
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as tool:
+        assert tool.stdin and tool.stdout
         requests, answers = tool.stdin, tool.stdout
-        assert requests and answers
         os.set_inheritable(requests.fileno(), True)  # a child that has it open is no daemon
         answered = select.poll()
         answered.register(answers, select.POLLIN)

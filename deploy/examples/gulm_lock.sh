@@ -7,7 +7,8 @@ gulm_lock() {
 	[[ ! -v GULM[1] ]] || return
 	gulm_answer=''
 	# The mark and the inherited pipe let the node daemon find the children that this script leaves behind, even without cgroups.
-	[[ ${GULM_JOB-} == *caller-$BASHPID-* ]] || export GULM_JOB=${GULM_JOB:+$GULM_JOB:}caller-$BASHPID-$(</proc/sys/kernel/random/uuid)
+	[[ ${GULM_JOB-} == *caller-$BASHPID-* ]] || GULM_JOB=${GULM_JOB:+$GULM_JOB:}caller-$BASHPID-$(</proc/sys/kernel/random/uuid)
+	export GULM_JOB
 	coproc GULM { exec gulm_tool run --coprocess --lock "$@"; }
 	gulm_process=$!
 	export GULM_TOKEN GULM_SLOT

@@ -12,6 +12,8 @@ type Condemned struct {
 	Deadline time.Duration
 	// Keepers has at least one process. The command is the first, if it is alive.
 	Keepers []Process
+	// Unexamined: calls fail, so Keepers is a guess, and a signal may have to wait.
+	Unexamined bool
 }
 
 // Condemn returns the jobs of a session that match and have a known keeper, unless they have been killed. It sends no signal, and
@@ -23,9 +25,9 @@ func (r *Registry) Condemn(login string, match func(id string, deadline time.Dur
 		}
 		e.mu.Lock()
 		if !e.over && !e.Condemned && !e.Killed {
-			if keepers := e.rootFirst(); len(keepers) > 0 {
+			if keepers, failed := e.rootFirst(); len(keepers) > 0 {
 				e.Condemned = true
-				jobs = append(jobs, Condemned{ID: e.ID, UID: e.UID, Logins: e.Logins, Deadline: e.Deadline, Keepers: keepers})
+				jobs = append(jobs, Condemned{ID: e.ID, UID: e.UID, Logins: e.Logins, Deadline: e.Deadline, Keepers: keepers, Unexamined: failed != nil})
 			}
 		}
 		e.mu.Unlock()
@@ -34,7 +36,7 @@ func (r *Registry) Condemn(login string, match func(id string, deadline time.Dur
 }
 
 // rootFirst returns the keepers. While calls fail, any known member may be one.
-func (j *Job) rootFirst() (keepers []Process) {
+func (j *Job) rootFirst() (keepers []Process, failed error) {
 	if j.Root.Alive() {
 		keepers = append(keepers, j.Root)
 	}
@@ -42,14 +44,14 @@ func (j *Job) rootFirst() (keepers []Process) {
 	if failed != nil {
 		keepers = append(keepers, j.Known...)
 		if len(keepers) == 0 && j.Cgroup != "" { // the command stands for what it may have left there
-			return []Process{j.Root}
+			return []Process{j.Root}, failed
 		}
-		return keepers
+		return keepers, failed
 	}
 	for _, k := range named {
 		if k.Process != j.Root {
 			keepers = append(keepers, k.Process)
 		}
 	}
-	return keepers
+	return keepers, nil
 }

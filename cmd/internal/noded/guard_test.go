@@ -23,6 +23,11 @@ import (
 var daemonFaults = map[string]func(f *farm){
 	"stopped": func(f *farm) { f.procs["n1"].Signal(syscall.SIGSTOP) },
 	"killed":  func(f *farm) { f.procs["n1"].End(syscall.SIGKILL) },
+	"out of descriptors": func(f *farm) {
+		f.limitFiles(0)
+		f.Kill("lk1") // the daemon cannot connect again
+		f.StartServer("lk1")
+	},
 }
 
 // A process that has exited writes no more, so the next holder of the first lock to move looks for survivors of all jobs.

@@ -21,6 +21,9 @@ func (p *Programs) createMark(r *Record) error {
 // markKilled tells the gulm_tool processes of a job that it is being ended: its parent then reports no success, and its guard sends no
 // second SIGTERM.
 func (p *Programs) markKilled(job jobtree.Condemned, reason gulmv1.KillReason) {
+	if job.Unexamined && reason == leaseExpiring {
+		return // the guard would take it for a SIGTERM that was sent. warn sets it, if it gets that far
+	}
 	for _, login := range job.Logins {
 		if err := jobfiles.SetMark(p.dir, login, reason); err != nil {
 			p.Log.Warn("kill of a job is not marked: it may be signalled twice", "process", job.Keepers[0].PID, "err", err)

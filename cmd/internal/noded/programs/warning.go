@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/jobfiles"
 	"lock_gulmd/cmd/internal/noded/proc"
 )
 
@@ -41,6 +42,9 @@ func (p *Programs) warn(r *Record, order killOrder) bool {
 	known, err := p.knownOf(r, order)
 	if err != nil {
 		return false
+	}
+	if order.reason == leaseExpiring && len(known) > 0 && jobfiles.MarkOf(p.dir, r.LoginID) == 0 {
+		p.markKilled(jobtree.Condemned{Logins: []string{r.LoginID}, Keepers: known}, order.reason)
 	}
 	r.warning.sent = proc.MarkBirths()
 	if !r.warning.send(p.kernel, known) {

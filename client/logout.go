@@ -219,10 +219,20 @@ func (n *Node) sendLogoutFor(ctx context.Context, shutdown bool) error {
 	}
 	ctx, cancel := route.WithMinimum(ctx, n.servers.Allow(logoutMinimum, 2))
 	defer cancel()
-	_, err := n.servers.WithMaster(ctx, "log out node "+n.cfg.Node, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, &gulmv1.LogoutRequest{Session: n.session, LoginId: n.loginID, Shutdown: shutdown})
+	req := &gulmv1.LogoutRequest{Session: n.session, LoginId: n.loginID, Shutdown: shutdown}
+	send := func() error {
+		_, err := n.servers.WithMaster(ctx, "log out node "+n.cfg.Node, func(ctx context.Context, conn *grpc.ClientConn) error {
+			_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, req)
+			return err
+		})
 		return err
-	})
+	}
+	err := send()
+	if errors.Is(err, gulmerr.ErrWatchdogPinned) && n.cfg.ShutsDown != nil && n.cfg.ShutsDown() && n.guard.Armed() {
+		n.guard.End(false) // it would stay armed without a logout too, and the machine would be fenced
+		req.StaysArmed = true
+		return send()
+	}
 	return err
 }
 

@@ -264,6 +264,7 @@ func (n *Node) loginRequest() *gulmv1.LoginRequest {
 		Cluster: n.cfg.Cluster, Node: n.cfg.Node, BootId: n.cfg.BootID, LoginId: n.loginID, Process: n.cfg.Process,
 		Unimportant: n.cfg.Unimportant, Locked: n.cfg.Locked, Container: n.cfg.Container != nil && *n.cfg.Container,
 		Replaces: n.replaces, Hardware: n.cfg.hardware, TakesOver: n.takesOver.Load(), WatchdogUse: n.guard.FirstUse(), Job: n.cfg.job,
+		PlannedWatchdogMs: n.guard.Planned(),
 	}
 }
 

@@ -149,6 +149,9 @@ type Config struct {
 	// Watchdog resets the machine when the locks are lost, or the node ends without Logout. The default
 	// is none.
 	Watchdog Watchdog
+	// ShutsDown, if set, reports whether the machine is being shut down. A Logout that would leave locks to a node with a pinned
+	// watchdog while a lock server is missing then succeeds, and leaves Watchdog armed. Otherwise it fails with gulmerr.ErrWatchdogPinned.
+	ShutsDown func() bool
 
 	// explicit has the pauses and limits that the program has set, and 0 for the others.
 	explicit timing.Retry

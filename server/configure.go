@@ -166,6 +166,9 @@ func (s *Server) propose(ctx context.Context, config *ccs.Config, next state.Con
 	if _, err := stored.ParseVersion(&next, key, config.Source().Dir); err != nil {
 		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}
+	if err := s.master.UnpinBelow(ctx, config.Expiry()); err != nil {
+		return err
+	}
 	result, err := s.master.Do(ctx, state.Configure{
 		Term: s.master.Term(), Configuration: next, Limits: master.LimitsOf(config), ClusterLease: uint32(config.Lock.ClusterLease.Milliseconds()),
 	})

@@ -118,8 +118,8 @@ func printPause(env *tool.Env, result pausedJSON) error {
 	_, err := fmt.Fprint(env.Stdout, "automatic fencing is paused until gulm_tool fence resume\n",
 		aboutNodes("these nodes have suspended their watchdogs and keep feeding them: %s\n", spared),
 		aboutNodes("WARNING: these nodes will still reset if they are cut off: %s\n"+
-			"To suspend its watchdog, a node must reach the master, and it and all lock servers must be newer "+
-			"than 0.3.0. Repeat this command, or stop gulm_noded on these nodes before the work.\n", result.WillReset),
+			"To suspend its watchdog, a node must reach the master, and all lock servers must be running. "+
+			"Repeat this command, or stop gulm_noded on these nodes before the work.\n", result.WillReset),
 		aboutNodes("WARNING: sbd will still reset these nodes if they lose its disks: %s\n", result.SBD))
 	return err
 }

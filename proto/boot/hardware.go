@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"lock_gulmd/proto/smallfile"
+
+	"lock_gulmd/proto/machinekind"
 )
 
 const (
@@ -67,7 +69,7 @@ func Describe(name string, simulated bool) string {
 
 func named(name string, physical bool) string {
 	if physical {
-		return hashedPart("name", name) + " " + physicalPart
+		return hashedPart("name", name) + " " + machinekind.Physical
 	}
 	return hashedPart("name", name)
 }
@@ -94,7 +96,7 @@ func hardware(root, credentials string) string {
 	slices.Sort(addresses)
 	addresses = slices.Compact(addresses)
 	if len(addresses) > 0 && mayBeGuest(root) {
-		parts = append(parts, virtualPart)
+		parts = append(parts, machinekind.Virtual)
 	}
 	return strings.Join(append(parts, addresses[:min(len(addresses), maxAdapters)]...), " ")
 }

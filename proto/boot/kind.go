@@ -5,18 +5,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"lock_gulmd/proto/machinekind"
 )
 
 // A virtual machine can be paused, and can run twice. So neither its watchdog nor its reboot proves that it has stopped.
 
-const (
-	// virtualPart is in the description of a machine whose adapters look physical although it is not known to be.
-	virtualPart = "kind=virtual"
-	// physicalPart is in the description of a physical machine that is known by a name instead of its adapters.
-	physicalPart = "kind=physical"
-	// SimulatedVM begins the name of a simulated machine that is virtual.
-	SimulatedVM = "vm:"
-)
+// SimulatedVM begins the name of a simulated machine that is virtual.
+const SimulatedVM = "vm:"
 
 // guestFiles exist only under a hypervisor. A hypervisor that hides from the CPU's flags still offers its devices.
 var guestFiles = []string{"sys/hypervisor/type", "sys/firmware/qemu_fw_cfg", "sys/firmware/devicetree/base/hypervisor", "sys/bus/vmbus/devices/*"}
@@ -27,13 +23,8 @@ var guestFirmware = []string{
 	"openstack", "ovirt", "parallels", "qemu", "virtual", "vmware", "xen",
 }
 
-// IsPhysical reports whether a description of hardware is that of a machine which is known to be physical: it has an adapter with a
-// permanent address, and no sign of a hypervisor.
-func IsPhysical(description string) bool {
-	parts := strings.Fields(description)
-	hasAdapter := slices.ContainsFunc(parts, func(part string) bool { return strings.HasPrefix(part, "mac=") })
-	return !slices.Contains(parts, virtualPart) && (hasAdapter || slices.Contains(parts, physicalPart))
-}
+// IsPhysical reports whether a description of hardware is that of a machine which is known to be physical.
+func IsPhysical(description string) bool { return machinekind.IsPhysical(description) }
 
 // mayBeGuest reports whether the machine below a root directory runs under a hypervisor, or does not show that it has none.
 func mayBeGuest(root string) bool {

@@ -126,6 +126,8 @@ var (
 	ErrNoFence = errors.New("this machine has no fence device, so it may only join lockspaces with the policy lease")
 	// ErrLevel: a lock server may still run a version that does not know this; finish the upgrade.
 	ErrLevel = errors.New("unavailable until the upgrade of the lock servers is finished, see gulm_tool upgrade status")
+	// ErrWatchdogPinned: the lock servers rely on the node's watchdog after a power failure, and only all of them together can end that.
+	ErrWatchdogPinned = errors.New("this node needs its former watchdog to use locks until all lock servers are back, see gulm_tool status")
 	// ErrInternal: a fault of the program; the server's log has the details.
 	ErrInternal = errors.New("internal error")
 )

@@ -86,6 +86,7 @@ var table = []Entry{
 	{ErrNodeNumber, "NODE_NUMBER", codes.FailedPrecondition, ExitRefused},
 	{ErrNoFence, "NO_FENCE", codes.FailedPrecondition, ExitRefused},
 	{ErrLevel, "LEVEL", codes.FailedPrecondition, ExitRefused},
+	{ErrWatchdogPinned, "WATCHDOG_PINNED", codes.FailedPrecondition, ExitRefused},
 }
 
 // Table returns a copy of all rows in their documented order.

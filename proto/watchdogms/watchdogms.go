@@ -23,5 +23,8 @@ func Encode(timeout int64, asksIdle bool) int64 {
 	return ms
 }
 
+// Timeout returns the timeout of the device for which Encode has returned a number.
+func Timeout(ms int64) int64 { return ms / 2 }
+
 // AsksIdle reports whether a number says that the node asks to feed its watchdog while idle.
 func AsksIdle(ms int64) bool { return ms%2 == 1 && ms != Void }

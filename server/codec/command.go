@@ -60,6 +60,8 @@ var commands = [...]commandType{
 	76: since(5, typeOf[state.DropValues]()),
 	77: since(5, typeOf[state.ForgetHosts]()),
 	85: since(6, typeOf[state.RefuteBoot]()),
+	90: since(6, typeOf[state.MarkPins]()),
+	91: since(6, typeOf[state.SettlePins]()),
 	99: since(1000, nextCommand()),
 }
 

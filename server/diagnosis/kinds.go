@@ -55,6 +55,7 @@ const (
 	KindFencePretends     Kind = "fence_pretends"
 	KindWatchdogArmed     Kind = "watchdog_armed"
 	KindWatchdogWithdrawn Kind = "watchdog_withdrawn"
+	KindWatchdogPinned    Kind = "watchdog_pinned"
 	KindSharedOutlet      Kind = "shared_outlet"
 	KindNameConflict      Kind = "name_conflict"
 	KindJournal           Kind = "journal"

@@ -33,6 +33,7 @@ var topics = []struct{ heading, link, kinds string }{
 	{"Paused fencing", "fencing.md#pause-and-resume-fencing", "fencing_paused fencing_paused_by_operator fence_paused watchdog_armed watchdog_withdrawn"},
 	{"Fence devices", "fencing.md#test-fencing", "fence_device fence_not_redundant fence_no_reboot shared_outlet fence_pretends node_watchdog"},
 	{"Virtual machines", "fencing.md#virtual-machines", "fence_no_proof"},
+	{"Pinned watchdogs", "nodes.md#pinned-watchdogs", "watchdog_pinned"},
 	{"Missing lock servers", "troubleshooting.md#gulmnospareserver", "server_down server_stopped server_not_ready server_catching_up server_unknown"},
 	{"Changes of lock servers", "servers.md", "server_change server_address"},
 	{

@@ -351,6 +351,10 @@ var rules = map[Kind]rule{
 		level: Warning, what: "{node} will still reset if it is cut off", remedy: "stop its node daemon before the work",
 		effect: "Fencing is paused, but the node has not suspended its watchdog.",
 	},
+	KindWatchdogPinned: {
+		level: Warning, what: "{node} cannot use locks without its pinned watchdog", remedy: "start the missing lock server, or gulm_noded with that watchdog",
+		effect: "The lock servers rely on that watchdog after a power failure, and only all of them together can unpin it.",
+	},
 	KindWatchdogWithdrawn: {
 		level: Warning, what: "{node} cannot be fenced by its watchdog", remedy: "reconnect or reboot it",
 		effect: "It has suspended the watchdog for a pause of fencing, and has not resumed it. Without another fence method, its locks stay retained if it fails.",

@@ -22,3 +22,16 @@ func (c *Cluster) ResumeFencing() error {
 		return err
 	})
 }
+
+// ApplyConfiguration edits the cluster's present files and applies them as an operator does.
+func (c *Cluster) ApplyConfiguration(edit func(*gulmv1.ConfigurationFiles)) error {
+	return c.ask(c.AwaitMaster(time.Minute), func(ctx context.Context, admin gulmv1.AdminServiceClient) error {
+		now, err := admin.Configuration(ctx, &gulmv1.ConfigurationRequest{})
+		if err != nil {
+			return err
+		}
+		edit(now.GetFiles())
+		_, err = admin.Configure(ctx, &gulmv1.ConfigureRequest{Base: now.GetVersion().GetVersion(), Operator: "operator", Files: now.GetFiles()})
+		return err
+	})
+}

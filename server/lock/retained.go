@@ -294,6 +294,20 @@ func (t *Table) Close(s Session) {
 	}
 }
 
+// HasPersistent reports whether a session has a lock with the flag Persistent, in any queue.
+func (t *Table) HasPersistent(s Session) bool {
+	o := t.session(s)
+	if o == nil {
+		return false
+	}
+	for slot := o.locks.head; slot != 0; slot = t.locks.Get(slot).after {
+		if t.locks.Get(slot).flags&Persistent != 0 {
+			return true
+		}
+	}
+	return false
+}
+
 // countReleasing counts the locks and ranges that the next steps release.
 func (t *Table) countReleasing() {
 	t.releasing, t.releasingRanges = 0, 0

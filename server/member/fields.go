@@ -85,6 +85,8 @@ func (n *Node) Fields(c *record.Coder) {
 	record.String(c, 11, &n.Hardware)
 	c.Since(3)
 	record.Uint(c, 12, &n.Departure)
+	c.Since(6)
+	record.Nested(c, 20, &n.Pin)
 }
 
 // Fields lists a fence.

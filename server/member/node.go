@@ -67,6 +67,8 @@ type Node struct {
 	Awaited bool
 	// Departure outlasts later logins. It is NoDeparture below level 3.
 	Departure Departure
+	// Pin outlasts incarnations, too.
+	Pin Pin
 }
 
 // LoginID is chosen by a process to name its session before it has a number.

@@ -133,6 +133,9 @@ func (n *Node) check() error {
 		return fmt.Errorf("may log in, but its login is blocked until %d", n.Ledger.BlockedUntil)
 	}
 
+	if !n.Pin.isValid() {
+		return fmt.Errorf("has the pin %+v", n.Pin)
+	}
 	if n.Awaited && n.State != LoggedIn && n.State != Expired {
 		return fmt.Errorf("is %v and awaited", n.State)
 	}

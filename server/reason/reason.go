@@ -98,6 +98,8 @@ const (
 	NoFence
 	// Level: not all lock servers know the command yet.
 	Level
+	// WatchdogPinned: the node would use locks without a watchdog that fits its pin.
+	WatchdogPinned
 )
 
 // names are the reason strings of package gulmerr.
@@ -115,7 +117,7 @@ var names = [...]string{
 	MaxLocks: "MAX_LOCKS", MaxResources: "MAX_RESOURCES", MaxLockspaces: "MAX_LOCKSPACES", MaxSessions: "MAX_SESSIONS",
 	NodeShare:   "NODE_SHARE",
 	Unconfirmed: "UNCONFIRMED", Permission: "PERMISSION", NotProtected: "NOT_PROTECTED",
-	NodeNumber: "NODE_NUMBER", NoFence: "NO_FENCE", Level: "LEVEL",
+	NodeNumber: "NODE_NUMBER", NoFence: "NO_FENCE", Level: "LEVEL", WatchdogPinned: "WATCHDOG_PINNED",
 }
 
 // Count is the number of reasons, None included.

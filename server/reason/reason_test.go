@@ -41,7 +41,7 @@ func TestString_numbers(t *testing.T) {
 		"NOT_FENCED", // of a node that is held
 		"LEASE", "NO_PROOF",
 		"MAX_LOCKS", "MAX_RESOURCES", "MAX_LOCKSPACES", "MAX_SESSIONS", "NODE_SHARE",
-		"UNCONFIRMED", "PERMISSION", "NOT_PROTECTED", "NODE_NUMBER", "NO_FENCE", "LEVEL",
+		"UNCONFIRMED", "PERMISSION", "NOT_PROTECTED", "NODE_NUMBER", "NO_FENCE", "LEVEL", "WATCHDOG_PINNED",
 	}
 	if Count != len(want) {
 		t.Fatalf("%d reasons, %d are listed here: append the new ones", Count, len(want))

@@ -72,7 +72,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	e.cfg.Machine.View(func(s *state.State) { login.Expiry = s.ExpiryOfLogin(&login.LoginRequest) }) // Apply does so only from level 5
 
 	earlier := e.nodeState(req.GetNode())
-	result, err := e.cfg.Master.Do(ctx, login)
+	result, err := e.commitLogin(ctx, req, login)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,9 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 		HeartbeatRateMs: min(cluster.Lock.HeartbeatRate.Milliseconds(), result.Login.Expiry), ExpiryMs: result.Login.Expiry,
 		MaxInFlight: uint32(cluster.Lock.MaxRequestsInFlight), Servers: e.serversForNodes(),
 		Cluster: cluster.Name, Node: req.GetNode(), ClusterLeaseMs: cluster.Lock.ClusterLease.Milliseconds(),
-		Watchdog:  &gulmv1.KnownWatchdog{WatchdogMs: result.Login.Watchdog, Use: gulmv1.WatchdogUse(login.WatchdogUse), Withdrawal: result.Login.Withdrawal},
+		Watchdog: &gulmv1.KnownWatchdog{
+			WatchdogMs: result.Login.Watchdog, Use: gulmv1.WatchdogUse(login.WatchdogUse), Withdrawal: result.Login.Withdrawal, PinnedMs: e.pinnedWatchdog(req.GetNode()),
+		},
 		NoOrphans: login.WatchdogUse == member.WatchdogFeedIdle && e.hasNoOrphans(req.GetNode()),
 		Position:  position,
 	}, nil
@@ -230,6 +232,7 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 
 	logout := state.Logout{Session: found.Number, Shutdown: req.GetShutdown(), Ended: req.GetEnded()}
 	logout.BarsLogin = req.GetLoginUnanswered() && e.cfg.Machine.ClusterLevel() >= barLevel
+	logout.StaysArmed = req.GetStaysArmed() && e.pinnedWatchdog(found.Node) > 0 // there is no pin below the level of the field
 	if req.GetHoldMs() > 0 {
 		if err := e.cfg.Master.AddHold(&logout, req.GetHoldMs()); err != nil {
 			return nil, err
@@ -239,7 +242,7 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 	if err := e.cfg.Master.LogOutSilentServer(ctx, &found, req.GetShutdown()); err != nil {
 		return nil, err
 	}
-	result, err := e.cfg.Master.Do(ctx, logout)
+	result, err := e.doUnpinned(ctx, found.Node, logout)
 	if err != nil {
 		return nil, err
 	}

@@ -88,6 +88,7 @@ func (s *State) foundAhead(c FoundAhead, stamp int64) Result {
 		d.Late, d.Since = true, stamp
 		s.retained.Frozen, s.views.Frozen = true, true
 		s.noteRevocable()
+		s.distrustPins() // more than one disk has lost entries
 		s.note(Event{Kind: DoubtOpened})
 	}
 	return Result{Node: c.Node}

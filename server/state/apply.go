@@ -63,7 +63,14 @@ func (s *State) apply(index uint64, stamp int64, c Command) Result {
 	case Login:
 		return s.login(c, index, stamp)
 	case Logout:
+		if s.pinForbidsLogout(&c) {
+			return Result{Reason: reason.WatchdogPinned}
+		}
 		return s.logout(c, stamp)
+	case MarkPins:
+		return s.markPins(c, index)
+	case SettlePins:
+		return s.settlePins(c)
 	case Expire:
 		return s.expire(c, index, stamp)
 	case NodeReturn:
@@ -169,6 +176,9 @@ func (s *State) login(c Login, index uint64, stamp int64) Result {
 	}
 	if why := s.checkWithdrawal(c.WatchdogUse); why != reason.None {
 		return Result{Reason: why}
+	}
+	if s.pinForbidsLogin(&c.LoginRequest) {
+		return Result{Reason: reason.WatchdogPinned}
 	}
 	before, _ := s.members.Node(c.Node)
 	result := s.reboot(c.LoginRequest, index, stamp)

@@ -90,6 +90,9 @@ func (c *chooser) rare(s *state.State) state.Command {
 		return c.fence(s)
 	case 9, 10:
 		return c.login(s)
+	case 11:
+		settle := state.SettlePins{Term: term, Marked: s.Members().Pin(id.Node).Marked, Count: pick(2) == 0}
+		return oneOf[state.Command](pick, settle, state.MarkPins{Term: term, Nodes: c.nodes, Expiry: int64(pick(11))})
 	}
 	return state.Logout{Session: c.session(s)}
 }

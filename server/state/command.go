@@ -94,6 +94,8 @@ type Logout struct {
 	Clock int64
 	// BarsLogin: a login of this program may still be on its way; see member.Registry.BarLogin.
 	BarsLogin bool
+	// StaysArmed: the process has stopped feeding its watchdog, and does not disarm it.
+	StaysArmed bool
 }
 
 // Fields lists the command.
@@ -106,6 +108,8 @@ func (l *Logout) Fields(c *record.Coder) {
 	record.Int(c, 5, &l.Clock)
 	c.Since(5)
 	record.Bool(c, 6, &l.BarsLogin)
+	c.Since(6)
+	record.Bool(c, 10, &l.StaysArmed)
 }
 
 // Expire declares that a node has failed: its locks are retained and its fence is wanted.

@@ -163,6 +163,9 @@ func (s *State) openDoubt(c OpenDoubt, index uint64, stamp int64) Result {
 	d.Index = index
 	d.Since = stamp
 	d.Absent = slices.Clone(c.Absent)
+	if len(c.Absent) == 0 { // a single lock server may have lost any entry
+		s.distrustPins()
+	}
 	d.Settled = nil
 	d.Former, d.Late = false, false
 	s.retained.Frozen, s.views.Frozen = true, true

@@ -152,7 +152,7 @@ const liveExpiryLevel = 5
 // raiseExpiry gives each node a longer expiry time.
 func (s *State) raiseExpiry(expiry int64) {
 	for _, n := range s.members.Nodes() {
-		s.members.RaiseExpiry(n.Name, s.WithinLeases(n.Name, expiry))
+		s.members.RaiseExpiry(n.Name, s.withinPin(n.Name, s.WithinLeases(n.Name, expiry)))
 	}
 }
 
@@ -167,9 +167,10 @@ func (s *State) WithinLeases(node string, expiry int64) int64 {
 
 // ExpiryOfLogin returns the expiry time for a login. One that is repeated raises that of its session.
 func (s *State) ExpiryOfLogin(req *member.LoginRequest) int64 {
+	expiry := s.withinPin(req.Node, req.Expiry)
 	repeats := func(x *member.Session) bool { return x.LoginID == req.LoginID }
 	if s.members.FirstSession(req.Node, repeats) != nil {
-		return s.WithinLeases(req.Node, req.Expiry)
+		return s.WithinLeases(req.Node, expiry)
 	}
-	return req.Expiry
+	return expiry
 }

@@ -75,6 +75,7 @@ func (s *State) recover(c Recovery, index uint64, stamp int64) {
 	s.doubt.FormerServers = slices.Compact(s.doubt.FormerServers)
 	s.disks = c.Disks.Clone()
 	s.left, s.booted = nil, ClusterBoot{} // the lost disks may have refuted it
+	s.dropPins()
 	if s.lease > 0 {
 		s.recoverLeases(&c, index, stamp)
 		return

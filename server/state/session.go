@@ -237,6 +237,8 @@ func (s *State) join(session lock.Session, req *Request) lock.Reply {
 		return lock.Reply{Reason: reason.Permission}
 	case x.Flags.Has(member.Unfenced) && req.Policy != retained.PolicyLease:
 		return lock.Reply{Reason: reason.NoFence}
+	case s.IsUncovered(x.Node):
+		return lock.Reply{Reason: reason.WatchdogPinned}
 	}
 	share := uint64(0)
 	if limit := s.limits.Lockspaces; limit > 0 && member.LastQuarter(uint64(s.locks.Counts().Lockspaces), limit) {

@@ -53,18 +53,18 @@ type feeder struct {
 }
 
 // newFeeder arms the watchdog. The error may wrap ErrNoWatchdog. With an error, failed is the device if that is open.
-func (g *Guard) newFeeder(log *slog.Logger) (f *feeder, failed Device, err error) {
+func (g *Guard) newFeeder(log *slog.Logger, wanted time.Duration) (f *feeder, failed Device, err error) {
 	cfg := &g.cfg
 	log = log.With("device", cfg.Path)
 	arm := cfg.Arm
 	if arm == nil {
 		h := localHost(cfg, log)
-		if info, _ := h.inspect(cfg.Path, cfg.Timeout); info.Warning != "" {
+		if info, _ := h.inspect(cfg.Path, wanted); info.Warning != "" {
 			log.Warn("watchdog cannot be verified", "reason", info.Warning)
 		}
 		arm = h.arm
 	}
-	device, timeout, err := arm(cfg.Path, cfg.Timeout)
+	device, timeout, err := arm(cfg.Path, wanted)
 	if err != nil {
 		return nil, device, fmt.Errorf("watchdog %s: %w", cfg.Path, err)
 	}

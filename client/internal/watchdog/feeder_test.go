@@ -35,7 +35,7 @@ func armed(t *testing.T, idle, withdrawn bool) (*node, *fakeDevice) {
 	cfg := d.config(t.TempDir())
 	cfg.Holds = func() bool { return false }
 	n := newNode(t, cfg)
-	f, _, err := n.newFeeder(n.Log)
+	f, _, err := n.newFeeder(n.Log, n.cfg.Timeout)
 	checktest.Err(t, err, nil)
 	f.node, n.feeder = n.Session, f
 	checktest.Err(t, n.idle.expect()(idle, true), nil)

@@ -118,6 +118,14 @@ func (g *Guard) FirstUse() gulmv1.WatchdogUse {
 	return gulmv1.WatchdogUse_WATCHDOG_USE_RAISE
 }
 
+// Planned returns gulmv1.LoginRequest.PlannedWatchdogMs. Once the device is armed, its promise says more: it may have a fixed timeout.
+func (g *Guard) Planned() int64 {
+	if g.cfg.Path == "" || g.Armed() {
+		return 0
+	}
+	return promiseOf(g.cfg.Timeout, g.idle != nil).ms
+}
+
 // Start arms the watchdog for a session whose locks are safe, and tells the servers. known is from the reply to the login.
 func (g *Guard) Start(ctx context.Context, known *gulmv1.KnownWatchdog, s *Session) error {
 	g.knownWithdrawal.Store(known.GetWithdrawal())

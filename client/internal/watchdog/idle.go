@@ -131,7 +131,7 @@ func (g *Guard) feedBeforeLogin(log *slog.Logger) *earlyFeeder {
 	if !g.idle.holdsNothing() && !withdrawn {
 		return nil
 	}
-	f, failed, err := g.newFeeder(log)
+	f, failed, err := g.newFeeder(log, g.cfg.Timeout)
 	if failed != nil {
 		_ = failed.Disarm() // the daemon stays idle until it has armed a watchdog or withdrawn its promise
 	}

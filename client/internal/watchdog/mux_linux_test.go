@@ -93,7 +93,7 @@ func TestMux_ResetsOnlyALostNode(t *testing.T) {
 			l.Acknowledge(l.NextBeat())
 			arm := func(string, time.Duration) (Device, time.Duration, error) { return m.client(stamp), muxTimeout, nil }
 			g := &Guard{cfg: Config{Path: muxSocket, Timeout: time.Second, Arm: arm}, withdrawal: &withdrawal{}}
-			f, _, err := g.newFeeder(slog.New(slog.DiscardHandler))
+			f, _, err := g.newFeeder(slog.New(slog.DiscardHandler), g.cfg.Timeout)
 			checktest.Err(t, err, nil)
 			f.node = &Session{Live: l, Failure: func() error { return nil }}
 			go l.Run(t.Context())

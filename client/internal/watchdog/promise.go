@@ -1,6 +1,7 @@
 package watchdog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,17 +74,14 @@ func (n promiser) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog
 	if n.cfg.Path == "" {
 		return n.withdrawInherited(ctx, known)
 	}
-	idle := n.mayAskIdle(known)
-	// The servers rely on the timeout of the process before. A longer one must not take effect until they know it.
-	if p := promiseOf(n.cfg.Timeout, idle); known.GetWatchdogMs() > 0 && known.GetWatchdogMs() < p.ms {
-		if _, err := n.announce(ctx, p); err != nil {
-			return err
-		}
+	timeout, idle, err := n.agreeOnTimeout(ctx, known, n.mayAskIdle(known))
+	if err != nil {
+		return err
 	}
 
 	f := n.early.take()
 	if f == nil {
-		armed, failed, err := n.newFeeder(n.Log)
+		armed, failed, err := n.newFeeder(n.Log, timeout)
 		if err != nil {
 			return n.giveUpWatchdog(ctx, known, failed, err)
 		}
@@ -98,6 +96,27 @@ func (n promiser) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog
 		f.log.Warn("watchdog also resets this machine while it is idle, until all lock servers are upgraded")
 	}
 	return err
+}
+
+// agreeOnTimeout returns the timeout and mode to arm the watchdog with. They are the configured ones, unless the servers cannot
+// give up earlier ones at present. Giving up the login instead would reset the machine of a restarted node daemon.
+func (n promiser) agreeOnTimeout(ctx context.Context, known *gulmv1.KnownWatchdog, idle bool) (time.Duration, bool, error) {
+	p, pinned := promiseOf(n.cfg.Timeout, idle), known.GetPinnedMs()
+	isLimited := pinned > 0 && (idle || p.ms > pinned)
+	// The servers rely on the timeout of the process before. A longer one must not take effect until they know it.
+	if !isLimited && known.GetWatchdogMs() > 0 && known.GetWatchdogMs() < p.ms {
+		_, err := n.announce(ctx, p)
+		if !errors.Is(gulmerr.FromStatus(err), gulmerr.ErrWatchdogPinned) {
+			return n.cfg.Timeout, idle, err
+		}
+		isLimited = true
+	}
+	if !isLimited {
+		return n.cfg.Timeout, idle, nil
+	}
+	timeout := min(n.cfg.Timeout, time.Duration(watchdogms.Timeout(cmp.Or(known.GetWatchdogMs(), pinned)))*time.Millisecond)
+	n.Log.Warn("watchdog keeps its former settings, since a lock server is missing: restart this process when all are back", "dur", timeout)
+	return timeout, false, nil
 }
 
 // giveUpWatchdog withdraws earlier promises after the error why of newFeeder, and only then stops the device, if that is open.

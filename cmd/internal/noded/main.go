@@ -276,7 +276,7 @@ func (d *nodeDaemon) config() client.Config {
 			Name: "work that needs a fence", Every: time.Second, Bound: time.Millisecond,
 			Run: func(context.Context, *client.Node) error { return d.failure() },
 		}},
-		Watchdog: s.watchdog(),
+		Watchdog: s.watchdog(), ShutsDown: func() bool { return d.stop == stopForShutdown },
 	}
 	if d.forwarder.feedsIdle {
 		cfg.Holds = d.holds

@@ -87,7 +87,7 @@ func (w *room) checkBounds() {
 		}
 		for _, n := range st.Members().Nodes() {
 			w.checkSettleTime(&n)
-			w.noteSuspension(st, &n, prompt)
+			w.noteSuspension(st, &n, prompt, len(heirs) == len(w.servers) && len(inStep) == len(w.servers))
 			if prompt {
 				w.checkDueWork(st, &n, heirs)
 			}
@@ -202,13 +202,20 @@ func (w *room) checkPause(st *state.State, prompt bool, soundServers []string) {
 	}
 }
 
+// promisePeriod is the longest time after which a node repeats a withdrawal that was rejected.
+const promisePeriod = 5 * time.Second
+
 // noteSuspension marks a machine that has had time to learn of the operator's pause, and whose watchdog must then be fed.
-func (w *room) noteSuspension(st *state.State, n *member.Node, prompt bool) {
+func (w *room) noteSuspension(st *state.State, n *member.Node, prompt, allInStep bool) {
 	m, b := w.live(n.Name), st.Breaker()
 	if m == nil || m.dog == nil {
 		return
 	}
 	isHeard := prompt && n.State == member.LoggedIn && n.Incarnation == m.incarnation.Load() && !w.defects.isolate(n.Name)
+	if n.Pin.IsSet() && !allInStep { // unpinning needs every lock server
+		m.pinnedAt.Store(time.Now().UnixNano())
+	}
+	isHeard = isHeard && time.Since(time.Unix(0, m.pinnedAt.Load())) > promisePeriod
 	if !b.Paused || b.Operator == "" || w.operator.pauses.Load() == 0 {
 		m.suspended.Store(false)
 	} else if isHeard && w.bounds.outlasts(2*w.longestExpiry(), fmt.Sprint(st.Term(), n.Name, n.Incarnation, "pause")) && !m.suspended.Swap(true) {

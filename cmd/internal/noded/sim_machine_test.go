@@ -50,6 +50,8 @@ type machine struct {
 	loggedOut, isOffInOrder atomic.Bool
 	// suspended: it has been in touch with the servers during the operator's present pause of fencing.
 	suspended atomic.Bool
+	// pinnedAt is when a missing lock server last kept its watchdog pinned, in nanoseconds since 1970.
+	pinnedAt atomic.Int64
 	// failsItself: a step has made its node daemon stop the heartbeats.
 	failsItself atomic.Bool
 	// noSocket: a node daemon cannot create its sockets.

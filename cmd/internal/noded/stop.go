@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // unit is the name of the daemon's systemd unit.
@@ -151,6 +152,11 @@ func (d *nodeDaemon) refuseStop() {
 		return
 	}
 	d.log.Error("stop refused, applications need the node daemon: without it this machine would be fenced", "reason", needed)
+	d.replaceStop()
+}
+
+// replaceStop turns an operator's stop of the unit into a restart.
+func (d *nodeDaemon) replaceStop() {
 	if _, err := systemd.Ask(askTimeout, "start", "--no-block", unit); err != nil {
 		d.log.Error("node daemon is not started again: start it before the node expires", "err", err)
 	}
@@ -194,7 +200,13 @@ func (d *nodeDaemon) end() error {
 	ctx, cancel := context.WithTimeout(context.Background(), logoutTimeout)
 	defer cancel()
 	d.programs.EndDueSessions(ctx)
-	if err := node.Logout(ctx); err != nil && !errors.Is(err, client.ErrNotConfirmed) { // that is logged, and no reason for a restart
+	err := node.Logout(ctx)
+	if d.stop == stopByOperator && errors.Is(err, gulmerr.ErrWatchdogPinned) {
+		d.log.Error("stop refused: without the node daemon the watchdog would reset this machine", "err", err)
+		d.replaceStop()
+		return nil
+	}
+	if err != nil && !errors.Is(err, client.ErrNotConfirmed) { // that is logged, and no reason for a restart
 		return err
 	}
 	d.loggedOut = true

@@ -144,10 +144,10 @@ func TestPause_ForcedExpiryIsNotFenced(t *testing.T) {
 	})
 }
 
-// TestPause_LostWithdrawalIsNoProof: the pause is lost too, and the node cannot tell the new master.
+// TestPause_LostWithdrawalIsNoProof: the pause is lost too, and the node cannot tell the new master. These clusters pin no watchdog.
 func TestPause_LostWithdrawalIsNoProof(t *testing.T) {
-	for _, servers := range []int{1, 3} {
-		withHolder(t, gulmtest.ClusterOptions{Servers: servers}, func(g *guard) {
+	for _, opt := range []gulmtest.ClusterOptions{{Servers: 1}, {Servers: 3, Level: 5}} {
+		withHolder(t, opt, func(g *guard) {
 			g.cluster.LoseEntries(func() { g.operate(g.cluster.PauseFencing) })
 			g.cutOff("n1")
 			g.cutOff("n2")

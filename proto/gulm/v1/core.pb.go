@@ -621,6 +621,8 @@ type LoginRequest struct {
 	WatchdogUse WatchdogUse `protobuf:"varint,51,opt,name=watchdog_use,json=watchdogUse,proto3,enum=gulm.v1.WatchdogUse" json:"watchdog_use,omitempty"`
 	// The KnownWatchdog.withdrawal that this login ends. The node has stopped feeding its watchdog without acknowledgements.
 	EndsWithdrawal uint64 `protobuf:"varint,180,opt,name=ends_withdrawal,json=endsWithdrawal,proto3" json:"ends_withdrawal,omitempty"`
+	// The watchdog_ms that the process is going to report, 0 for none. It is no promise; see KnownWatchdog.pinned_ms.
+	PlannedWatchdogMs int64 `protobuf:"varint,260,opt,name=planned_watchdog_ms,json=plannedWatchdogMs,proto3" json:"planned_watchdog_ms,omitempty"`
 	// Silence of the session ends only the session and does not fail the node, as long as
 	// it has joined no lockspace that needs a fence. Without this, as long as it has joined no
 	// lockspace at all.
@@ -737,6 +739,13 @@ func (x *LoginRequest) GetEndsWithdrawal() uint64 {
 	return 0
 }
 
+func (x *LoginRequest) GetPlannedWatchdogMs() int64 {
+	if x != nil {
+		return x.PlannedWatchdogMs
+	}
+	return 0
+}
+
 func (x *LoginRequest) GetUnimportant() bool {
 	if x != nil {
 		return x.Unimportant
@@ -809,7 +818,10 @@ type KnownWatchdog struct {
 	Use WatchdogUse `protobuf:"varint,2,opt,name=use,proto3,enum=gulm.v1.WatchdogUse" json:"use,omitempty"`
 	// Names the session's newest withdrawal for a pause, 0 if none lasts. The servers ignore the watchdog_ms of a login that
 	// lacks this number in ends_withdrawal: it may have been sent before the withdrawal.
-	Withdrawal    uint64 `protobuf:"varint,3,opt,name=withdrawal,proto3" json:"withdrawal,omitempty"`
+	Withdrawal uint64 `protobuf:"varint,3,opt,name=withdrawal,proto3" json:"withdrawal,omitempty"`
+	// The longest watchdog_ms under which the node may use locks, without the idle mode; 0 if any watchdog or none will do. The servers
+	// have tried to lift this limit if planned_watchdog_ms exceeds it.
+	PinnedMs      int64 `protobuf:"varint,4,opt,name=pinned_ms,json=pinnedMs,proto3" json:"pinned_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -861,6 +873,13 @@ func (x *KnownWatchdog) GetUse() WatchdogUse {
 func (x *KnownWatchdog) GetWithdrawal() uint64 {
 	if x != nil {
 		return x.Withdrawal
+	}
+	return 0
+}
+
+func (x *KnownWatchdog) GetPinnedMs() int64 {
+	if x != nil {
+		return x.PinnedMs
 	}
 	return 0
 }
@@ -1137,8 +1156,11 @@ type LogoutRequest struct {
 	LoginUnanswered bool `protobuf:"varint,7,opt,name=login_unanswered,json=loginUnanswered,proto3" json:"login_unanswered,omitempty"`
 	// From the node daemon, and only in a leases-only cluster: the rest of a finished job's minimum hold time, for which
 	// the servers retain its locks. MAX_SESSIONS while they keep that many holds.
-	HoldMs        int64        `protobuf:"varint,160,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
-	Machine       *MachineSeen `protobuf:"bytes,170,opt,name=machine,proto3" json:"machine,omitempty"`
+	HoldMs  int64        `protobuf:"varint,160,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
+	Machine *MachineSeen `protobuf:"bytes,170,opt,name=machine,proto3" json:"machine,omitempty"`
+	// The process has stopped feeding its watchdog, and leaves it armed. Without this, a logout gets WATCHDOG_PINNED if it would leave
+	// locks on a machine whose watchdog the servers cannot unpin.
+	StaysArmed    bool `protobuf:"varint,260,opt,name=stays_armed,json=staysArmed,proto3" json:"stays_armed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1234,6 +1256,13 @@ func (x *LogoutRequest) GetMachine() *MachineSeen {
 		return x.Machine
 	}
 	return nil
+}
+
+func (x *LogoutRequest) GetStaysArmed() bool {
+	if x != nil {
+		return x.StaysArmed
+	}
+	return false
 }
 
 type LogoutReply struct {
@@ -2478,7 +2507,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x0ecannot_forward\x18\a \x01(\bR\rcannotForward\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x14 \x01(\tR\tclusterId\x12\x15\n" +
-	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\xbf\x04\n" +
+	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\xf0\x04\n" +
 	"\fLoginRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -2488,7 +2517,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\vwatchdog_ms\x182 \x01(\x03R\n" +
 	"watchdogMs\x127\n" +
 	"\fwatchdog_use\x183 \x01(\x0e2\x14.gulm.v1.WatchdogUseR\vwatchdogUse\x12(\n" +
-	"\x0fends_withdrawal\x18\xb4\x01 \x01(\x04R\x0eendsWithdrawal\x12 \n" +
+	"\x0fends_withdrawal\x18\xb4\x01 \x01(\x04R\x0eendsWithdrawal\x12/\n" +
+	"\x13planned_watchdog_ms\x18\x84\x02 \x01(\x03R\x11plannedWatchdogMs\x12 \n" +
 	"\vunimportant\x18\x14 \x01(\bR\vunimportant\x12\x16\n" +
 	"\x06locked\x18\x15 \x01(\bR\x06locked\x12\x1c\n" +
 	"\tcontainer\x18\x16 \x01(\bR\tcontainer\x12\x1a\n" +
@@ -2498,14 +2528,15 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"takes_over\x18\x1a \x01(\bR\ttakesOver\x12/\n" +
 	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\x12#\n" +
-	"\x03job\x18\xbe\x01 \x01(\x0e2\x10.gulm.v1.JobWaitR\x03job\"x\n" +
+	"\x03job\x18\xbe\x01 \x01(\x0e2\x10.gulm.v1.JobWaitR\x03job\"\x95\x01\n" +
 	"\rKnownWatchdog\x12\x1f\n" +
 	"\vwatchdog_ms\x18\x01 \x01(\x03R\n" +
 	"watchdogMs\x12&\n" +
 	"\x03use\x18\x02 \x01(\x0e2\x14.gulm.v1.WatchdogUseR\x03use\x12\x1e\n" +
 	"\n" +
 	"withdrawal\x18\x03 \x01(\x04R\n" +
-	"withdrawal\"\xd6\x01\n" +
+	"withdrawal\x12\x1b\n" +
+	"\tpinned_ms\x18\x04 \x01(\x03R\bpinnedMs\"\xd6\x01\n" +
 	"\aProgram\x12\x16\n" +
 	"\x06daemon\x18\x01 \x01(\x04R\x06daemon\x12&\n" +
 	"\x0fdaemon_login_id\x18\x02 \x01(\fR\rdaemonLoginId\x12\x10\n" +
@@ -2532,7 +2563,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"no_orphans\x18\v \x01(\bR\tnoOrphans\x12)\n" +
 	"\x10cluster_lease_ms\x18\xa0\x01 \x01(\x03R\x0eclusterLeaseMs\x121\n" +
-	"\bposition\x18\xaa\x01 \x01(\v2\x14.gulm.v1.LogPositionR\bposition\"\x9f\x02\n" +
+	"\bposition\x18\xaa\x01 \x01(\v2\x14.gulm.v1.LogPositionR\bposition\"\xc1\x02\n" +
 	"\rLogoutRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x1a\n" +
@@ -2543,7 +2574,9 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"after_jobs\x18\x06 \x01(\bR\tafterJobs\x12)\n" +
 	"\x10login_unanswered\x18\a \x01(\bR\x0floginUnanswered\x12\x18\n" +
 	"\ahold_ms\x18\xa0\x01 \x01(\x03R\x06holdMs\x12/\n" +
-	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\"_\n" +
+	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\x12 \n" +
+	"\vstays_armed\x18\x84\x02 \x01(\bR\n" +
+	"staysArmed\"_\n" +
 	"\vLogoutReply\x12\x1d\n" +
 	"\n" +
 	"no_orphans\x18\x01 \x01(\bR\tnoOrphans\x121\n" +

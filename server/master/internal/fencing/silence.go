@@ -28,7 +28,8 @@ const (
 // have left this incarnation running.
 func (d *Devices) Judge(plan fence.Plan, n *member.Node) fence.Plan {
 	plan = d.Refine(plan)
-	if !boot.IsPhysical(n.Hardware) {
+	pinnedPhysical := n.Hardware == "" && n.Pin.Counts && n.Pin.Physical // a presumed login has no hardware
+	if !boot.IsPhysical(n.Hardware) && !pinnedPhysical {
 		plan = plan.OnGuest()
 	}
 	plan.Methods = slices.Clone(plan.Methods)
@@ -49,8 +50,10 @@ func (d *Devices) MethodsStop(node string) bool {
 
 // claimsStop reports whether the success of a method means that the boot of an incarnation has ended.
 func (f *Fencing) claimsStop(l member.NodeID, m fence.Method) bool {
-	isContainer := false
+	isContainer, isArmed := false, false
 	f.View(func(s *state.State) {
+		g := s.Guard(l)
+		isArmed = g.Timeout > 0 && !g.FeedsIdle && !g.AsksIdle
 		isContainer = s.Members().FirstSession(l.Node, func(x *member.Session) bool { return x.Flags.Has(member.Container) }) != nil
 	})
 	has := func(which func(fence.Step) bool) bool { return slices.ContainsFunc(m.Steps, which) }
@@ -59,6 +62,8 @@ func (f *Fencing) claimsStop(l member.NodeID, m fence.Method) bool {
 		return m.Power && has(fence.Step.MayPowerOn)
 	case has(func(s fence.Step) bool { return s.Command }):
 		return len(f.Cluster().Lock.Servers) > 1 || f.devices.MethodsStop(l.Node) // else it may be a fabric
+	case m.UsesWatchdog() && isArmed: // in a doubt it claims no loss of power
+		return true
 	}
 	return m.Power || has(func(s fence.Step) bool { return s.Kind() == fence.KindWait })
 }

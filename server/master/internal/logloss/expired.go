@@ -76,13 +76,15 @@ func reportAgain(node string) error {
 	return gulmerr.New(gulmerr.ErrUnavailable, "the lock servers may have lost entries, and need the log position of node %s until grants resume", node)
 }
 
-// canFence reports whether the master can get a node fenced while a doubt is open. No watchdog counts then.
+// canFence reports whether the master can get a node fenced while a doubt is open. Only a pinned watchdog counts then.
 func (t *Doubt) canFence(s *state.State, node string) bool {
 	if awaitsNoFence(s, node) && s.Level() < codec.Level(state.RequireFence{}) {
 		return false
 	}
 	plan, _ := t.Cluster().FencePlan(node)
-	return slices.ContainsFunc(plan.Methods, func(m fence.Method) bool { return !m.UsesWatchdog() })
+	pin := s.Members().Pin(node)
+	byPin := pin.Counts && t.FencesByPin(node, pin) && !t.IsAhead(s, node)
+	return byPin || slices.ContainsFunc(plan.Methods, func(m fence.Method) bool { return !m.UsesWatchdog() })
 }
 
 // requireFence makes agents fence a node for which awaitsNoFence holds. It is no error if the state refuses.

@@ -92,6 +92,7 @@ type leadership interface {
 	Role(replica.Status) master.Role
 	Serving() bool
 	Disagreement() string
+	MissingServers() []string
 	ServerChanges() []*gulmv1.Wait
 	WaitingForDoubt(*state.State) string
 	Unaccounted(s *state.State, node string) bool

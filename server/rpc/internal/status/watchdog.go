@@ -3,9 +3,11 @@ package status
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/watchdogms"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -25,13 +27,16 @@ func guards(s *state.State) map[string]member.Guard {
 }
 
 // waitForWatchdogs lists the nodes with a fence method that waits for a watchdog which is fed while the node daemon is
-// idle, and proves nothing at present. It adds those of waitForPause.
+// idle, and proves nothing at present. It adds those of waitForPause and waitForUnpin.
 func (m *Model) waitForWatchdogs() (out []*gulmv1.Wait) {
-	cluster := m.cfg.Cluster()
+	cluster, missing := m.cfg.Cluster(), strings.Join(m.cfg.Master.MissingServers(), ", ")
 	m.cfg.Machine.View(func(s *state.State) {
 		all := guards(s)
 		for _, n := range s.Members().Nodes() {
-			if w := waitForPause(s, &n); w != nil {
+			if w := waitForPause(s, &n, missing); w != nil {
+				out = append(out, w)
+			}
+			if w := waitForUnpin(s, &n, missing); w != nil {
 				out = append(out, w)
 			}
 			g := all[n.Name]
@@ -48,12 +53,16 @@ func (m *Model) waitForWatchdogs() (out []*gulmv1.Wait) {
 }
 
 // waitForPause describes a node whose watchdog does not follow the start or the end of an operator's pause; nil for any other.
-func waitForPause(s *state.State, n *member.Node) *gulmv1.Wait {
+// missing names the lock servers that keep pins from being dropped.
+func waitForPause(s *state.State, n *member.Node, missing string) *gulmv1.Wait {
 	watchdog := watchdogState(s, n.Name)
 	shouldWithdraw := s.Breaker().Paused && s.Breaker().Operator != "" && n.State == member.LoggedIn
 	needsNoFence := n.State == member.Expired && !s.NeedsAgents(n.Name)
 	switch {
 	case watchdog == gulmv1.WatchdogState_WATCHDOG_STATE_NONE, needsNoFence:
+	case shouldWithdraw && n.Pin.IsSet() && missing != "":
+		text := fmt.Sprintf("the watchdog of node %s is still armed, since unpinning it needs every lock server: start or remove %s", n.Name, missing)
+		return nodeWait(diagnosis.KindWatchdogArmed, n.Name, text, 0)
 	case shouldWithdraw && watchdog != gulmv1.WatchdogState_WATCHDOG_STATE_WITHDRAWN:
 		text := fmt.Sprintf("the watchdog of node %s is still armed: the node does not reach the master, or the upgrade from 0.3.0 is not finished", n.Name)
 		return nodeWait(diagnosis.KindWatchdogArmed, n.Name, text, 0)
@@ -62,6 +71,17 @@ func waitForPause(s *state.State, n *member.Node) *gulmv1.Wait {
 		return nodeWait(diagnosis.KindWatchdogWithdrawn, n.Name, text, 0)
 	}
 	return nil
+}
+
+// waitForUnpin describes a node whose processes cannot join a lockspace until its pin is dropped; nil for any other.
+func waitForUnpin(s *state.State, n *member.Node, missing string) *gulmv1.Wait {
+	isClient := func(x *member.Session) bool { return !x.Flags.Has(member.Server) && !x.Expired }
+	if missing == "" || !s.IsUncovered(n.Name) || s.Members().FirstSession(n.Name, isClient) == nil {
+		return nil
+	}
+	text := fmt.Sprintf("node %s can join no lockspace without a watchdog of at most %v, and unpinning that needs every lock server: start or remove %s",
+		n.Name, wire.Millis(watchdogms.Timeout(n.Pin.Timeout)), missing)
+	return nodeWait(diagnosis.KindWatchdogPinned, n.Name, text, 0)
 }
 
 // whyUnguarded returns the end of the sentence of waitForWatchdogs.

@@ -11,6 +11,7 @@ import (
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/boot"
 	"lock_gulmd/server"
 )
 
@@ -45,4 +46,15 @@ func TestCheck_RejectsOnlyNewDefects(t *testing.T) {
 	check(ExitOK, "does not reboot")
 	edit("agent =", "port = 1 agent =")
 	check(ExitConfig, "same outlet")
+}
+
+func TestCheck_NamesAGuestWithoutProof(t *testing.T) {
+	for declaration, isNamed := range map[string]bool{"": !boot.IsPhysical(boot.Hardware()), `never_paused = "yes"`: false} {
+		f := newSerialFarm(t, localcluster.Config{Devices: `switch { agent = "fence_watchdog" ` + declaration + ` }`})
+		var out strings.Builder
+		status := Main(f.Machine("lk1").ServerCommand("--check").Args[1:], io.Discard, &out)
+		if status != ExitOK || strings.Contains(out.String(), "node lk1 cannot be fenced") != isNamed || strings.Contains(out.String(), "no parameter") {
+			t.Errorf("%q: exit status %d: %s", declaration, status, &out)
+		}
+	}
 }

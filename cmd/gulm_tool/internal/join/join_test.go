@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+	"lock_gulmd/proto/boot"
 )
 
 func TestJoin_InstallsChecksAndStarts(t *testing.T) {
@@ -70,6 +71,25 @@ func TestJoin_ToleratesOnlyStoredDefects(t *testing.T) {
 			s.join(b)
 			if calls := s.calls(); strings.Contains(calls, "--name lk1 --lenient") != c.lenient {
 				t.Errorf("%+v: calls:\n%s", c, calls)
+			}
+		}
+	})
+}
+
+func TestJoin_NamesAGuestWithoutProof(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		for device, isNamed := range map[string]bool{
+			`agent = "fence_watchdog"`:                      !boot.IsPhysical(boot.Hardware()),
+			`agent = "fence_watchdog" never_paused = "yes"`: false,
+			`agent = "fence_manual"`:                        false,
+		} {
+			s.write(s.dir+"/fence.ccs", "fence_devices { me { "+device+" } }")
+			s.cert("bundle")
+			s.newMachine("fs2")
+			s.warnings.Reset()
+			s.join(s.bundle("fs2"))
+			if said := s.warnings.String(); strings.Contains(said, "node fs2 cannot be fenced") != isNamed {
+				t.Errorf("%s: warnings: %s", device, said)
 			}
 		}
 	})

@@ -122,7 +122,7 @@ func (c *Config) RehearsalPlan(node string) (fence.Plan, bool) {
 	if c.Lock.FenceCommand == "" {
 		return plan, ok
 	}
-	methods := c.methodsPlan(node)
+	methods := c.MethodsPlan(node)
 	for _, m := range methods.Prerequisites().Methods {
 		m.Steps = slices.DeleteFunc(m.Steps, func(s fence.Step) bool { return !methods.NeedsAnswer(s.Outlet()) })
 		if len(m.Steps) > 0 {
@@ -132,8 +132,8 @@ func (c *Config) RehearsalPlan(node string) (fence.Plan, bool) {
 	return plan, ok
 }
 
-// methodsPlan returns the methods that nodes.ccs has for a node, also under fence_command.
-func (c *Config) methodsPlan(node string) fence.Plan {
+// MethodsPlan returns the methods that nodes.ccs has for a node, also under fence_command.
+func (c *Config) MethodsPlan(node string) fence.Plan {
 	plain := *c
 	plain.Lock.FenceCommand = ""
 	plan, _ := plain.FencePlan(node)

@@ -93,7 +93,7 @@ const cureReboot = "clusters with several lock servers need methods that do: use
 // proofFaults returns warnings about the defects of a node's methods, except for shared outlets, and about steps that are not
 // run as they are written. agents may be nil.
 func (c *Config) proofFaults(n *Node, agents fence.Refiner) (faults []Fault) {
-	plan := c.methodsPlan(n.Name)
+	plan := c.MethodsPlan(n.Name)
 	if agents != nil {
 		plan = agents.Refine(plan)
 	}

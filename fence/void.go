@@ -35,7 +35,7 @@ func (s Step) Void() string {
 // RefutedText says why a method with Refuted is not run.
 func RefutedText(node string) string {
 	return fmt.Sprintf("node %s kept running after this method had succeeded, so an outlet is wrong or missing, or its watchdog does not work: "+
-		"correct the method, or switch the machine off", node)
+		"correct the method in the configuration, or switch the machine off and acknowledge that", node)
 }
 
 // IsVoid reports whether the method is refuted or has a void step. None of its steps is run then: the others may leave a power supply on.

@@ -174,6 +174,45 @@ func TestVirtual_CopyOfAMachineThatOutlastedTheCluster(t *testing.T) {
 	})
 }
 
+// The work behind an orphan may go on in a first instance that has only logged out.
+func TestVirtual_CopyReleasesNoOrphans(t *testing.T) {
+	for name, c := range map[string]struct{ virtual, powerFailure, released bool }{
+		"physical machine": {released: true},
+		"virtual machine":  {virtual: true},
+		"power failure":    {virtual: true, powerFailure: true, released: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, gulmtest.ClusterOptions{Virtual: c.virtual}, func(t *testing.T, w *world) {
+				u := w.boot("n1")
+				u.holdIn("vm", client.JoinOptions{}, client.Persistent)
+				u.logOut()
+				if w.kill("n1"); c.powerFailure {
+					w.cutAllPower()
+					w.StartAll()
+				}
+				w.boot("n1")
+				if released := w.counts().Locks == 0; released != c.released {
+					t.Errorf("released: %v", released)
+				}
+				w.must(w.ForceExpire("n1"))
+				w.Await(time.Minute, "the release by a fence", func() bool { return w.counts().Locks == 0 })
+			})
+		})
+	}
+}
+
+// A daemon of 0.5.0 cannot tell a virtual machine with a permanent address from a physical one. Its successor can.
+func TestVirtual_KindIsLearntFromALaterLogin(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Level: 5}, func(t *testing.T, w *world) {
+		for _, hardware := range []string{"uuid=1 mac=2", "uuid=1", "uuid=1 kind=virtual mac=2"} {
+			w.login("n1", w.Master(), func(r *gulmv1.LoginRequest) { r.Hardware = hardware })
+			if n := w.member("n1"); n.IsPhysical() == strings.Contains(hardware, "virtual") {
+				t.Errorf("after a login with %q: physical: %v", hardware, n.IsPhysical())
+			}
+		}
+	})
+}
+
 func TestReboot_UntrustedMachinesAreFencedWithoutAPause(t *testing.T) {
 	for name, opt := range map[string]gulmtest.ClusterOptions{
 		"trust_reboot = no": {Settings: `trust_reboot = "no" breaker_nodes = 3`, Nodes: 5},

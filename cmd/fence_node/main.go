@@ -42,6 +42,7 @@ import (
 	"lock_gulmd/cmd/internal/service/serverconf"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/fence"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // Exit statuses.
@@ -182,6 +183,9 @@ func load(o options, stderr io.Writer) (*ccs.Config, *fence.Runner, error) {
 // runPlan runs the plan once, prints each attempt, records the run and returns the exit
 // status.
 func runPlan(ctx context.Context, runner *fence.Runner, s *servers, plan fence.Plan, stdout, stderr io.Writer) int {
+	if s.node.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && !s.node.GetPhysical() { // otherwise no locks wait for this run
+		plan = plan.OnGuest()
+	}
 	plan.Watchdog, plan.Expiry = s.watchdog()
 	plan.MayPing, plan.MayBeSuspended = s.mayPing, plan.LeftSuspended(s.attempts())
 	// Only as fence_command are the locks retained until this run ends. The next run may not learn of an on

@@ -67,3 +67,17 @@ func TestAskServers_FindsTheNodeAndItsLedger(t *testing.T) {
 		t.Errorf("node %v, ledger %v", s.node, s.ledger)
 	}
 }
+
+func TestRunPlan_WatchdogOfAGuestNeedsItsDeclaration(t *testing.T) {
+	for _, c := range []struct {
+		physical    bool
+		neverPaused string
+		want        int
+	}{{true, "no", exitFenced}, {false, "no", exitNotFenced}, {false, "yes", exitFenced}} {
+		step := fence.Step{Device: "dog", Agent: script(t, fence.WatchdogAgent, "cat >/dev/null"), Params: []fence.Param{{Key: fence.KeyNeverPaused, Value: c.neverPaused}}}
+		node := &gulmv1.Node{State: gulmv1.NodeState_NODE_STATE_EXPIRED, Physical: c.physical, Sessions: []*gulmv1.Session{{WatchdogMs: 1000}}}
+		if got, out := runStep(t, &servers{name: "fs01", node: node}, step); got != c.want {
+			t.Errorf("%+v: exit status %d:\n%s", c, got, out)
+		}
+	}
+}

@@ -21,7 +21,7 @@ func TestRunPlan_RemembersASuspendedMachine(t *testing.T) {
 	}}
 	for incarnation, refused := range map[uint64]bool{7: true, 6: false} {
 		s := &servers{name: "fs01", node: &gulmv1.Node{
-			State: gulmv1.NodeState_NODE_STATE_EXPIRED, Incarnation: 7, Sessions: []*gulmv1.Session{{WatchdogMs: 1000, ExpiryMs: 1000}},
+			State: gulmv1.NodeState_NODE_STATE_EXPIRED, Incarnation: 7, Physical: true, Sessions: []*gulmv1.Session{{WatchdogMs: 1000, ExpiryMs: 1000}},
 		}}
 		s.ledger = &gulmv1.FencesReply{Nodes: []*gulmv1.FenceLedger{{Node: "fs01", Manual: []*gulmv1.ManualFence{{
 			Incarnation: incarnation,

@@ -44,7 +44,7 @@ var virtualAddresses = []string{
 // Hardware describes the hardware of this machine: parts of the form KIND=HASH, separated by
 // spaces. "uuid" is that of the firmware (DMI), and there is a "mac" for each permanent,
 // globally unique address of a network adapter. Placeholders, and what this process may not
-// read, are left out, so the description may be empty. It also has the machine's kind; see IsPhysical.
+// read, are left out, so the description may be empty. It also has the machine's kind; see package machinekind.
 func Hardware() string {
 	if a := remembered.Load(); a != nil {
 		return a.hardware
@@ -64,7 +64,7 @@ func Describe(name string, simulated bool) string {
 	case simulated:
 		return NamedHardware(name)
 	}
-	return named(name, IsPhysical(Hardware()))
+	return named(name, IsPhysical())
 }
 
 func named(name string, physical bool) string {

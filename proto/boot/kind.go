@@ -23,8 +23,8 @@ var guestFirmware = []string{
 	"openstack", "ovirt", "parallels", "qemu", "virtual", "vmware", "xen",
 }
 
-// IsPhysical reports whether a description of hardware is that of a machine which is known to be physical.
-func IsPhysical(description string) bool { return machinekind.IsPhysical(description) }
+// IsPhysical reports whether this machine is known to be physical.
+func IsPhysical() bool { return machinekind.IsPhysical(Hardware()) }
 
 // mayBeGuest reports whether the machine below a root directory runs under a hypervisor, or does not show that it has none.
 func mayBeGuest(root string) bool {

@@ -3,6 +3,8 @@ package boot
 import (
 	"path/filepath"
 	"testing"
+
+	"lock_gulmd/proto/machinekind"
 )
 
 const (
@@ -38,7 +40,7 @@ func TestIsPhysical_NeedsAnAdapterAndNoSignOfAHypervisor(t *testing.T) {
 		if !c.noAdapter {
 			adapter(t, root, "eth0", "pci", map[string]string{"address": "3c:ec:ef:01:02:03", "addr_assign_type": "0"})
 		}
-		if got := hardware(root, ""); IsPhysical(got) != c.physical {
+		if got := hardware(root, ""); machinekind.IsPhysical(got) != c.physical {
 			t.Errorf("%s: %q, want physical %v", name, got, c.physical)
 		}
 	}
@@ -46,7 +48,7 @@ func TestIsPhysical_NeedsAnAdapterAndNoSignOfAHypervisor(t *testing.T) {
 
 func TestIsPhysical_DescriptionsWithoutAKind(t *testing.T) {
 	for description, physical := range map[string]bool{"uuid=1 mac=2": true, "mac=2": true, "uuid=1": false, "name=1": false, "": false} {
-		if IsPhysical(description) != physical {
+		if machinekind.IsPhysical(description) != physical {
 			t.Errorf("%q: want physical %v", description, physical)
 		}
 	}
@@ -56,10 +58,10 @@ func TestDescribe_NameDoesNotMakeAMachinePhysical(t *testing.T) {
 	defer remembered.Store(nil)
 	for real, physical := range map[string]bool{"uuid=1 mac=2": true, "uuid=1": false} {
 		remembered.Store(&answers{hardware: real})
-		if got := Describe("serial 7", false); IsPhysical(got) != physical {
+		if got := Describe("serial 7", false); machinekind.IsPhysical(got) != physical {
 			t.Errorf("a name on %q gives %q", real, got)
 		}
-		if !IsPhysical(Describe("n1", true)) || IsPhysical(Describe(SimulatedVM+"n1", true)) {
+		if !machinekind.IsPhysical(Describe("n1", true)) || machinekind.IsPhysical(Describe(SimulatedVM+"n1", true)) {
 			t.Errorf("simulated machines depend on %q", real)
 		}
 	}

@@ -1,9 +1,13 @@
 package master
 
 import (
+	"context"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"lock_gulmd/proto/machinekind"
 	"lock_gulmd/server/master/internal/arrival"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -89,6 +93,24 @@ func (m *Master) NoteCall(node, bootID string) {
 	if t := m.serving.Load(); t != nil {
 		t.arrivals.NoteCall(node, bootID)
 	}
+}
+
+// NoteKind records that a node's machine is virtual, if the hardware of a login says so and the state takes it for physical. Errors as for Do.
+func (m *Master) NoteKind(ctx context.Context, node, hardware string) error {
+	t, err := m.master()
+	if err != nil || !slices.Contains(strings.Fields(hardware), machinekind.Virtual) {
+		return err
+	}
+	var found []member.Outlet
+	t.View(func(s *state.State) {
+		if n, _ := s.Members().Node(node); n.IsPhysical() {
+			found = append(found, member.FoundVirtual.Outlet(n.Incarnation, time.Now().UnixMilli()))
+		}
+	})
+	if len(found) > 0 {
+		_, err = t.Do(ctx, state.FenceSeen{Term: t.Number, Node: node, Outlets: found})
+	}
+	return err
 }
 
 // Rebooted counts and logs that a login proved the end of an earlier incarnation.

@@ -106,7 +106,7 @@ func (m *Master) manualCommand(node string, f member.ManualFence) state.FenceMan
 // Refine returns a plan with the kinds that this server has learnt from the metadata of its agents.
 func (m *Master) Refine(plan fence.Plan) fence.Plan { return m.devices.Refine(plan) }
 
-// Judge is Refine with what the servers know about the machine of a node; see fence.Method.IsVoid.
+// Judge returns a plan with what the servers know about the machine of a node; see fence.Method.IsVoid.
 func (m *Master) Judge(plan fence.Plan, n *member.Node) fence.Plan { return m.devices.Judge(plan, n) }
 
 // Rehearse tests the fence devices of a node, or with "" of all nodes that are logged

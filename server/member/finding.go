@@ -12,13 +12,14 @@ import (
 //	fact                       Device        Print                   Plug
 //	a fence found it on        ""            "found/on"              the incarnation
 //	a fence found it off       ""            "found/off"             the incarnation
+//	a login said it is virtual ""            "found/virtual"         the incarnation
 //	its sbd has answered       the outlet's  the outlet's + "/sbd"   the session
 //	a fence sent it an off     the outlet's  the outlet's + "/off"   the incarnation; Power has the grade of the off
 //	a method left it running   ""            the method's + "/ran"   the incarnation
 //
 // The ledger has one Outlet for each Device and Print, so it keeps the newest of each.
 
-// Finding is how a fence found a machine that may be meant to be off. The values stand in the log.
+// Finding is what the master has found out about the machine of an incarnation. The values stand in the log.
 type Finding string
 
 // The findings.
@@ -26,6 +27,8 @@ const (
 	FoundOn Finding = "found/on"
 	// FoundOff is also for a machine whose devices did not answer.
 	FoundOff Finding = "found/off"
+	// FoundVirtual is for a machine whose first login did not say that it is virtual, as no login of release 0.5.0 does.
+	FoundVirtual Finding = "found/virtual"
 )
 
 // sbdSuffix follows the Print of a real outlet, which has only hexadecimal digits.

@@ -3,6 +3,8 @@ package member
 import (
 	"slices"
 	"strings"
+
+	"lock_gulmd/proto/machinekind"
 )
 
 // hardwareKinds are the kinds of parts in a description of hardware, which is a list of
@@ -46,17 +48,15 @@ func partsOf(hardware, kind string) []string {
 	return slices.DeleteFunc(strings.Fields(hardware), func(part string) bool { return !strings.HasPrefix(part, kind) })
 }
 
-// LearnKind adds to a node what a later login of its incarnation knows about the kind of its machine; see boot.IsPhysical.
-func (r *Registry) LearnKind(node, hardware string) {
-	if n := r.node(node); n != nil {
-		n.learnHardware(hardware, "kind=")
-	}
+// IsPhysical reports whether the machine of the node's present or last incarnation is known to be physical.
+func (n *Node) IsPhysical() bool {
+	return machinekind.IsPhysical(n.Hardware) && !FoundVirtual.IsOf(n, n.Incarnation)
 }
 
 // learnHardware adds the kinds that a later session of the incarnation knows: some can be
 // read by root only.
-func (n *Node) learnHardware(hardware string, kinds ...string) {
-	for _, kind := range kinds {
+func (n *Node) learnHardware(hardware string) {
+	for _, kind := range hardwareKinds {
 		if len(partsOf(n.Hardware, kind)) > 0 {
 			continue
 		}

@@ -136,7 +136,7 @@ func (r *Registry) RaiseExpiry(node string, expiry int64) {
 
 // addSession adds the session of a login that is accepted.
 func (r *Registry) addSession(n *Node, req *LoginRequest, stamp int64) Session {
-	n.learnHardware(req.Hardware, hardwareKinds[:]...)
+	n.learnHardware(req.Hardware)
 	r.lastSession++
 	s := Session{
 		Number: r.lastSession, Node: n.Name, Incarnation: n.Incarnation,

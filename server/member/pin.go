@@ -3,7 +3,6 @@ package member
 import (
 	"slices"
 
-	"lock_gulmd/proto/machinekind"
 	"lock_gulmd/proto/watchdogms"
 	"lock_gulmd/server/record"
 )
@@ -61,7 +60,7 @@ func (p Pin) Forbids(req *LoginRequest) bool {
 func (p Pin) Covers(n *Node, sessions []*Session) bool {
 	g := GuardOf(sessions)
 	inTime := p.Fits(g.Timeout) && g.Expiry <= p.Expiry
-	return inTime && !slices.ContainsFunc(sessions, (*Session).mayFeedIdle) && (!p.Physical || machinekind.IsPhysical(n.Hardware))
+	return inTime && !slices.ContainsFunc(sessions, (*Session).mayFeedIdle) && (!p.Physical || n.IsPhysical())
 }
 
 func (p Pin) isValid() bool {

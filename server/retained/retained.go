@@ -349,6 +349,12 @@ func (t *Table) Rebooted(node string) {
 	t.clear(Adoption|Boot, func(e *Entry) bool { return e.Node == node })
 }
 
+// MayHaveRebooted is Rebooted for a machine whose earlier boot may still run. What that has left stays, unless it had shut down or it is
+// under a lease.
+func (t *Table) MayHaveRebooted(node string) {
+	t.clear(Adoption|Boot, func(e *Entry) bool { return e.Node == node && (e.Until&Boot != 0 || e.Policy == PolicyLease) })
+}
+
 // ShutDown is for a node whose machine shuts down: no process of it adopts anything any more.
 func (t *Table) ShutDown(node string) {
 	for i := range t.entries {

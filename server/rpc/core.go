@@ -82,6 +82,9 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	}
 
 	e.cfg.Master.LoggedIn(req.GetNode(), result.Login.Number)
+	if err := e.cfg.Master.NoteKind(ctx, req.GetNode(), req.GetHardware()); err != nil {
+		return nil, err
+	}
 	position, err := e.position(term)
 	if err != nil {
 		return nil, err

@@ -57,6 +57,9 @@ func (e *Edge) Enter(ctx context.Context, req *gulmv1.EnterRequest) (*gulmv1.Ent
 
 	if result.Login.Number != 0 {
 		e.cfg.Master.Alive(req.GetServer(), result.Login.Number, 0)
+		if err := e.cfg.Master.NoteKind(ctx, req.GetServer(), req.GetHardware()); err != nil {
+			return nil, err
+		}
 	}
 	e.log.Info("server entered", "server", e.cfg.Server, "peer", req.GetServer(), "incarnation", result.Login.Incarnation)
 	reply := &gulmv1.EnterReply{}

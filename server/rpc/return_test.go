@@ -89,7 +89,7 @@ func TestLogin_OfAnotherBootIsToldWhatItWaitsFor(t *testing.T) {
 }
 
 func TestLogin_IsOfferedARebootOnlyIfThatIsAProof(t *testing.T) {
-	for hardware, offered := range map[string]bool{"": false, "uuid=1": true} {
+	for hardware, offered := range map[string]bool{"": false, "uuid=1": false, "uuid=1 mac=2": true} {
 		withRig(t, func(t *testing.T, r *rig) {
 			r.silenceLeasedOn(hardware)
 			req := loginOf("web", 2)

@@ -204,9 +204,6 @@ func (s *State) login(c Login, index uint64, stamp int64) Result {
 		s.note(Event{Kind: NodeLoggedIn, NodeID: member.NodeID{Node: c.Node, Incarnation: session.Incarnation}})
 	}
 	s.openSession(&session, index)
-	if s.Level() >= bootLevel {
-		s.members.LearnKind(c.Node, c.Hardware)
-	}
 	if c.TakesOver {
 		s.findNumbers(session.Number).skip()
 		s.locks.TakeOver(lock.Session(session.Number))

@@ -3,12 +3,14 @@ package state
 import (
 	"slices"
 
+	"lock_gulmd/proto/machinekind"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/record"
+	"lock_gulmd/server/retained"
 )
 
-// bootLevel is the level from which the state has a ClusterBoot, and learns the kind of a machine from later logins.
+// bootLevel is the level from which the state has a ClusterBoot, and keeps the orphans of a virtual machine that seems to have rebooted.
 const bootLevel = 6
 
 // ClusterBoot records that the whole cluster has booted, as after a power failure. The zero value is for none.
@@ -47,12 +49,18 @@ func (s *State) BootNow() ClusterBoot {
 	b := ClusterBoot{Term: s.term}
 	for _, n := range s.members.Nodes() {
 		isUnfenced := s.members.FirstSession(n.Name, func(x *member.Session) bool { return x.Flags.Has(member.Unfenced) }) != nil
-		isActive := n.State == member.LoggedIn || n.State == member.Expired
+		isActive := n.State == member.LoggedIn || n.State == member.Expired || s.retained.Awaits(n.Name, retained.Adoption)
 		if isActive && (!isUnfenced || s.lease > 0) {
 			b.Before = append(b.Before, Machine{Node: n.Name, BootID: n.BootID})
 		}
 	}
 	return b
+}
+
+// mayRunTwice reports whether a login from another boot may be that of a copy, beside a first instance that has only logged out.
+func (s *State) mayRunTwice(before *member.Node, req *member.LoginRequest) bool {
+	isPhysical := before.IsPhysical() && machinekind.IsPhysical(req.Hardware)
+	return s.Level() >= bootLevel && before.State == member.LoggedOut && !isPhysical && !s.booted.Follows(before.Name, before.BootID)
 }
 
 func (s *State) refuteBoot(c RefuteBoot) Result {

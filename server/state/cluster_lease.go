@@ -54,7 +54,7 @@ func (m *Machine) Fields(c *record.Coder) {
 // old cluster had under its name. Neither its report nor its reboot then says anything about that machine's jobs.
 func (d *Doubt) MayBeReplaced(n *member.Node) bool {
 	return len(d.FormerServers) > 0 && !slices.ContainsFunc(d.Originals, func(m Machine) bool {
-		return m.Node == n.Name && (m.BootID == n.BootID || member.SameMachine(m.Hardware, n.Hardware))
+		return m.Node == n.Name && (m.BootID == n.BootID || n.IsPhysical() && member.SameMachine(m.Hardware, n.Hardware))
 	})
 }
 

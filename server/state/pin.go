@@ -3,7 +3,6 @@ package state
 import (
 	"slices"
 
-	"lock_gulmd/proto/machinekind"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
@@ -110,7 +109,7 @@ func (s *State) PinFor(node string, expiry int64) member.Pin {
 	n, _ := s.members.Node(node)
 	sessions := slices.Collect(s.members.SessionsOf(node))
 	g := member.GuardOf(sessions)
-	p := member.Pin{Timeout: g.Timeout, Expiry: max(g.Expiry, expiry), Physical: machinekind.IsPhysical(n.Hardware)}
+	p := member.Pin{Timeout: g.Timeout, Expiry: max(g.Expiry, expiry), Physical: n.IsPhysical()}
 	mayOutlast := func(x *member.Session) bool {
 		if x.Program.Daemon != 0 {
 			return x.Program.OnEnd != member.ReleaseLocks

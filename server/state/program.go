@@ -46,7 +46,11 @@ func (s *State) updateOrphans(before *member.Node, req *member.LoginRequest, ses
 	switch {
 	case before.Incarnation == session.Incarnation:
 	case before.HasRebooted(req):
-		s.retained.Rebooted(session.Node)
+		if s.mayRunTwice(before, req) {
+			s.retained.MayHaveRebooted(session.Node)
+		} else {
+			s.retained.Rebooted(session.Node)
+		}
 		s.releaseRetained()
 	case before.BootID == req.BootID:
 		s.retained.NotShutDown(session.Node)

@@ -31,7 +31,7 @@ func (c *configuration) check(printed settings.Problems, stdout, stderr io.Write
 			fmt.Fprintf(stderr, "lock_gulmd: warning: %v\n", w)
 		}
 	}
-	if plan, _ := c.cluster.FencePlan(c.settings.Name); plan.NeedsPhysical() && !boot.IsPhysical(boot.Hardware()) {
+	if plan := c.cluster.MethodsPlan(c.settings.Name); plan.NeedsPhysical() && !boot.IsPhysical() {
 		fmt.Fprintf(stderr, "lock_gulmd: warning: %s\n", fence.NoProofWarning(plan.Node))
 	}
 	m := locateSecrets(c.dir)

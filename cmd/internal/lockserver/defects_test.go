@@ -49,7 +49,7 @@ func TestCheck_RejectsOnlyNewDefects(t *testing.T) {
 }
 
 func TestCheck_NamesAGuestWithoutProof(t *testing.T) {
-	for declaration, isNamed := range map[string]bool{"": !boot.IsPhysical(boot.Hardware()), `never_paused = "yes"`: false} {
+	for declaration, isNamed := range map[string]bool{"": !boot.IsPhysical(), `never_paused = "yes"`: false} {
 		f := newSerialFarm(t, localcluster.Config{Devices: `switch { agent = "fence_watchdog" ` + declaration + ` }`})
 		var out strings.Builder
 		status := Main(f.Machine("lk1").ServerCommand("--check").Args[1:], io.Discard, &out)

@@ -19,14 +19,14 @@ import (
 // proofLimit bounds how long --check waits for the running daemon.
 const proofLimit = 2 * time.Second
 
-// noProofWarning returns the warning of --check for a virtual machine with a watchdog, "" if it needs none. Only the lock servers
+// noProofWarning returns the warning of --check for a virtual machine, "" if it needs none. Only the lock servers
 // have its fence methods, so they are asked through the running daemon.
 func (s *Settings) noProofWarning() string {
-	if boot.IsPhysical(boot.Hardware()) {
+	if boot.IsPhysical() {
 		return ""
 	}
 	switch isNamed, known := s.isWithoutProof(); {
-	case !known:
+	case !known && s.Watchdog != "":
 		return "node " + s.Name + " may be left without proof of a fence, since " + fence.MayBePaused + ": unless you have done so, " + fence.NoProofRemedy
 	case isNamed:
 		return fence.NoProofWarning(s.Name)

@@ -25,7 +25,7 @@ func TestCheck_NamesAGuestWithoutProof(t *testing.T) {
 		t.Helper()
 		var said strings.Builder
 		Main(f.Machine(node).NodeCommand("--check", "--watchdog", os.DevNull).Args[1:], io.Discard, &said)
-		if boot.IsPhysical(boot.Hardware()) {
+		if boot.IsPhysical() {
 			want = ""
 		}
 		if !strings.Contains(said.String(), want) || strings.Contains(said.String(), "never_paused") != (want != "") {

@@ -121,7 +121,7 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 			if err := d.forwarder.node.Err(); err != nil {
 				notify(fmt.Sprintf("WATCHDOG_USEC=%d", stopWatchdog.Microseconds()))
 				d.programs.KillAllJobs()
-				d.programs.FinishKills(programs.KillTimeout)
+				d.forwarder.callDuring(func() { d.programs.FinishKills(programs.KillTimeout) })
 				return fmt.Errorf("session of the node is over: %w", err)
 			}
 			if stopping.IsZero() {

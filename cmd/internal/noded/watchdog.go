@@ -20,14 +20,14 @@ func (s *Settings) watchdog() client.Watchdog {
 // checkWatchdog writes the warnings of --check about the watchdog. It does not open the device, which would arm it.
 func (s *Settings) checkWatchdog(w io.Writer) {
 	warn := func(format string, args ...any) { fmt.Fprintf(w, "gulm_noded: warning: "+format+"\n", args...) }
+	if text := s.noProofWarning(); text != "" {
+		warn("%s", text)
+	}
 	if s.Watchdog == "" {
 		if s.WatchdogFeedIdle {
 			warn("watchdog_feed_idle has no effect without watchdog")
 		}
 		return
-	}
-	if text := s.noProofWarning(); text != "" {
-		warn("%s", text)
 	}
 	info, err := s.watchdog().Inspect()
 	if errors.Is(err, fs.ErrNotExist) {

@@ -1651,7 +1651,9 @@ type Node struct {
 	// Each of its fence methods waits for its watchdog.
 	OnlyWatchdog bool `protobuf:"varint,181,opt,name=only_watchdog,json=onlyWatchdog,proto3" json:"only_watchdog,omitempty"`
 	// One of its fence methods is SBD. A pause of fencing does not affect the watchdog of sbd.
-	UsesSbd       bool `protobuf:"varint,182,opt,name=uses_sbd,json=usesSbd,proto3" json:"uses_sbd,omitempty"`
+	UsesSbd bool `protobuf:"varint,182,opt,name=uses_sbd,json=usesSbd,proto3" json:"uses_sbd,omitempty"`
+	// Its machine is known to be physical, so that it can neither be paused nor run twice.
+	Physical      bool `protobuf:"varint,190,opt,name=physical,proto3" json:"physical,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1878,6 +1880,13 @@ func (x *Node) GetOnlyWatchdog() bool {
 func (x *Node) GetUsesSbd() bool {
 	if x != nil {
 		return x.UsesSbd
+	}
+	return false
+}
+
+func (x *Node) GetPhysical() bool {
+	if x != nil {
+		return x.Physical
 	}
 	return false
 }
@@ -2601,7 +2610,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\x12\x1f\n" +
 	"\vfence_stops\x18\x02 \x01(\bR\n" +
 	"fenceStops\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\x04R\amembers\"\xc7\a\n" +
+	"\amembers\x18\x03 \x03(\x04R\amembers\"\xe4\a\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12(\n" +
@@ -2634,7 +2643,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x0fno_fence_method\x18\xa0\x01 \x01(\bR\rnoFenceMethod\x123\n" +
 	"\bwatchdog\x18\xb4\x01 \x01(\x0e2\x16.gulm.v1.WatchdogStateR\bwatchdog\x12$\n" +
 	"\ronly_watchdog\x18\xb5\x01 \x01(\bR\fonlyWatchdog\x12\x1a\n" +
-	"\buses_sbd\x18\xb6\x01 \x01(\bR\ausesSbd\"m\n" +
+	"\buses_sbd\x18\xb6\x01 \x01(\bR\ausesSbd\x12\x1b\n" +
+	"\bphysical\x18\xbe\x01 \x01(\bR\bphysical\"m\n" +
 	"\x05Lease\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x17\n" +

@@ -196,8 +196,7 @@ func (f *caFolder) setRevision(b *bundle.Bundle, config *ccs.Config) {
 func addConfiguration(b *bundle.Bundle, config *ccs.Config) {
 	node, listed := config.Node(b.Machine)
 	if listed {
-		plan, _ := config.FencePlan(node.Name)
-		b.Addresses, b.NeedsPhysical = node.Addrs, plan.NeedsPhysical()
+		b.Addresses, b.NeedsPhysical = node.Addrs, config.MethodsPlan(node.Name).NeedsPhysical()
 	}
 	if b.Files["server.pem"] != nil && config.IsServer(b.Machine) {
 		src := config.Source()

@@ -32,7 +32,7 @@ func (h *host) join(b *bundle.Bundle) (*JSON, error) {
 	if err == nil {
 		p.reportItems(result)
 		p.warnDisabled()
-		if b.NeedsPhysical && !boot.IsPhysical(boot.Hardware()) {
+		if b.NeedsPhysical && !boot.IsPhysical() {
 			fmt.Fprintf(p.warnings, "warning: %s\n", fence.NoProofWarning(b.Machine))
 		}
 		p.endUpdates(t)

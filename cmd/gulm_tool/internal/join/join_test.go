@@ -79,7 +79,7 @@ func TestJoin_ToleratesOnlyStoredDefects(t *testing.T) {
 func TestJoin_NamesAGuestWithoutProof(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site) {
 		for device, isNamed := range map[string]bool{
-			`agent = "fence_watchdog"`:                      !boot.IsPhysical(boot.Hardware()),
+			`agent = "fence_watchdog"`:                      !boot.IsPhysical(),
 			`agent = "fence_watchdog" never_paused = "yes"`: false,
 			`agent = "fence_manual"`:                        false,
 		} {

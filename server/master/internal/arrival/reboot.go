@@ -1,10 +1,9 @@
 package arrival
 
 import (
-	"slices"
 	"time"
 
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/machinekind"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -15,9 +14,10 @@ import (
 func (a *Arrivals) Replaces(req member.LoginRequest, address string) uint64 {
 	var n member.Node
 	var sessions []member.Session
-	sameMachine := false
+	sameMachine, isPhysical := false, false
 	a.View(func(s *state.State) {
 		n, _ = s.Members().Node(req.Node)
+		isPhysical = n.IsPhysical() && machinekind.IsPhysical(req.Hardware)
 		for x := range s.Members().SessionsOf(req.Node) {
 			// What an earlier lock server may still do, the replicated log prevents.
 			if !x.Flags.Has(member.Server) && x.Program.Daemon == 0 {
@@ -40,12 +40,12 @@ func (a *Arrivals) Replaces(req member.LoginRequest, address string) uint64 {
 		return 0
 	}
 	cluster := a.clusterBoot()
-	c := a.claims.record(a.Log, &n, &req, address, a.whyNoProof(cluster.Follows(n.Name, n.BootID), n.Hardware, req.Hardware), sameMachine, a.Beats.LastMessage(sessions))
+	c := a.claims.record(a.Log, &n, &req, address, a.whyNoProof(cluster.Follows(n.Name, n.BootID), isPhysical), sameMachine, a.Beats.LastMessage(sessions))
 	if sameMachine && c.sparedUntil.IsZero() {
 		a.claims.spare(n.Name, a.LongestExpiry())
 	}
 	// Machines that have outlasted the boot of the cluster need time to show that.
-	hasListened := arePhysical(n.Hardware, req.Hardware) || a.Beats.SteadyFor() >= timing.LostSilence(a.Settings.Expiry)
+	hasListened := isPhysical || a.Beats.SteadyFor() >= timing.LostSilence(a.Settings.Expiry)
 	if c.Conflict != NoConflict || c.NoProof != "" || !hasListened || !a.locksLost(&n, sessions, c.first) {
 		return 0
 	}
@@ -54,7 +54,9 @@ func (a *Arrivals) Replaces(req member.LoginRequest, address string) uint64 {
 
 // WhyNoProof returns why another boot of the described machine does not prove that the earlier one has ended, "" if it does. It is for
 // a boot that has been heard since the last boot of the whole cluster.
-func (a *Arrivals) WhyNoProof(hardware ...string) string { return a.whyNoProof(false, hardware...) }
+func (a *Arrivals) WhyNoProof(hardware string) string {
+	return a.whyNoProof(false, machinekind.IsPhysical(hardware))
+}
 
 // WhyNoProofFor is WhyNoProof for the present incarnation of a node. Call it in the View that s is from.
 func (a *Arrivals) WhyNoProofFor(s *state.State, node string) string {
@@ -64,22 +66,18 @@ func (a *Arrivals) WhyNoProofFor(s *state.State, node string) string {
 	}
 	a.boots.mu.Lock()
 	defer a.boots.mu.Unlock()
-	return a.whyNoProof(a.boots.cluster.Follows(node, n.BootID), n.Hardware)
+	return a.whyNoProof(a.boots.cluster.Follows(node, n.BootID), n.IsPhysical())
 }
 
 // whyNoProof is the rule for reboots. clusterBooted says that the whole cluster has booted since the earlier boot was last heard.
-func (a *Arrivals) whyNoProof(clusterBooted bool, hardware ...string) string {
+func (a *Arrivals) whyNoProof(clusterBooted, isPhysical bool) string {
 	switch {
 	case !a.Settings.TrustReboot:
 		return `trust_reboot is "no"`
-	case !clusterBooted && !arePhysical(hardware...):
+	case !clusterBooted && !isPhysical:
 		return "it is not known to be a physical machine, so it may run twice"
 	}
 	return ""
-}
-
-func arePhysical(hardware ...string) bool {
-	return !slices.ContainsFunc(hardware, func(h string) bool { return !boot.IsPhysical(h) })
 }
 
 // locksLost reports whether an incarnation has lost its locks by its own clock. claimed is

@@ -19,7 +19,7 @@ type returning interface {
 	// HasRebooted reports whether the machine of an incarnation has booted since.
 	HasRebooted(member.NodeID) bool
 	// WhyNoProof returns "" if a reboot of the described machine proves that its earlier boot has ended.
-	WhyNoProof(hardware ...string) string
+	WhyNoProof(hardware string) string
 	// LastSign returns when a boot of a node was last heard.
 	LastSign(node, bootID string) time.Time
 }

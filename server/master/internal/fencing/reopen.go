@@ -47,7 +47,7 @@ func (f *Fencing) accessCut(node string, o fence.Outlet) (cut bool, why string) 
 					why = "it is also that of node " + n.Name + ", which is cut off: correct nodes.ccs"
 				default:
 					cut = true
-					rebootProves := f.arrivals.WhyNoProof(n.Fence.Hardware, n.Hardware) == ""
+					rebootProves := n.IsPhysical() && f.arrivals.WhyNoProof(n.Fence.Hardware) == ""
 					if n.CutOff() && !(n.Fence.Rebooted && rebootProves) {
 						why = "confirm with gulm_tool ack " + escape.Operands(node) + " that nothing of its failed incarnation can still write"
 						if rebootProves {

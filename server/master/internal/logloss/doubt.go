@@ -23,7 +23,7 @@ type Logs interface {
 // attendance says whether nodes have come back after a start of the whole cluster, and what their reboots prove.
 type attendance interface {
 	NodesBack(*state.State) bool
-	WhyNoProof(hardware ...string) string
+	WhyNoProof(hardware string) string
 	WhyNoProofFor(s *state.State, node string) string
 }
 

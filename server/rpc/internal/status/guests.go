@@ -2,7 +2,6 @@ package status
 
 import (
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/member"
@@ -14,13 +13,13 @@ func (m *Model) guestsWithoutProof() (out []*gulmv1.Wait) {
 	var guests []string
 	m.cfg.Machine.View(func(s *state.State) {
 		for _, n := range s.Members().Nodes() {
-			if n.State == member.LoggedIn && !boot.IsPhysical(n.Hardware) {
+			if n.State == member.LoggedIn && !n.IsPhysical() {
 				guests = append(guests, n.Name)
 			}
 		}
 	})
 	for _, node := range guests {
-		if plan, _ := m.cfg.Cluster().FencePlan(node); m.cfg.Master.Refine(plan).NeedsPhysical() {
+		if m.cfg.Master.Refine(m.cfg.Cluster().MethodsPlan(node)).NeedsPhysical() {
 			out = append(out, nodeWait(diagnosis.KindFenceNoProof, node, "node "+node+": "+fence.MayBePaused, 0))
 		}
 	}

@@ -78,7 +78,7 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 	}
 	out.Number, out.Departure = n.Number, gulmv1.Departure(n.Departure)
 	out.State, out.Incarnation, out.BootId, out.SinceMs = gulmv1.NodeState(n.State), n.Incarnation, n.BootID, n.Since
-	out.Held = n.Ledger.Held
+	out.Held, out.Physical = n.Ledger.Held, n.IsPhysical()
 	out.AwaitsOperator = s.NeedsOperator(name)
 	out.PowerOnOwed = n.PowerOnDue()
 	out.Awaiting, out.AwaitsBoot = s.RetainedBy(name, retained.Operator), s.RetainedBy(name, retained.Boot)

@@ -18,12 +18,12 @@ func (j *Job) FindCgroup() {
 // Children returns the PIDs of the children of a process, including those that wait to be reaped.
 func Children(pid int) ([]int, error) { return children(pid) }
 
-// AdoptOrphans makes the children of a subreaper members. All its other descendants must be those of the command.
+// AdoptOrphans makes the children of a subreaper members, unless they are spared. All its other descendants must be those of the command.
 // It takes the place of a search, and finds processes without a mark too.
 func (j *Job) AdoptOrphans(reaper Process) {
 	orphans, _ := children(reaper.PID) // those that are missed stay its children until the next call
 	for _, pid := range orphans {
-		if s, err := readChild(reaper, pid); err == nil {
+		if s, err := readChild(reaper, pid); err == nil && !j.spares(s) {
 			j.Known = append(j.Known, s.Process)
 		}
 	}

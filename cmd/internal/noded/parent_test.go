@@ -142,6 +142,17 @@ func TestParent_LeavesNothingBehind(t *testing.T) {
 	})
 }
 
+// cron and ssh wait for the end of a command's output.
+func TestParent_GuardKeepsNoPipeOpen(t *testing.T) {
+	f := newLeasesFarm(t, longLease)
+	const script = `{ gulm_tool run --lock job -- sh -c 'sleep 1000 >&- 2>&- 7>&- & echo child $!' 2>&1 7>&1; } | cat`
+	p := f.start("run", []string{f.socket("n1")}, "sh", "-c", script)
+	child := p.readsPID(t, "child")
+	p.Exits(0)
+	f.wantTaken(t, "n2")
+	f.Must(syscall.Kill(child, syscall.SIGKILL))
+}
+
 // A node daemon of release 0.5.0 does not say before the login that the cluster has leases only.
 func TestParent_ForALeaseThatTheLoginShows(t *testing.T) {
 	f := newLeasesFarm(t, longLease)

@@ -41,6 +41,8 @@ const (
 type watch struct {
 	Terms
 	mark, ownMark jobfiles.Mark
+	// stderr is that of the job. It is closed once the guard is alone, since its reader may wait for that.
+	stderr *os.File
 	// term and kill are the silences of the node at which the signals are due.
 	term, kill time.Duration
 	// proven is when the newest acknowledged heartbeat of the daemon's session was sent.
@@ -65,6 +67,7 @@ func Run() error {
 	}
 	closeInherited()
 	w.mark.File, w.ownMark.File = os.NewFile(markFD, "mark"), os.NewFile(ownMarkFD, "own mark")
+	w.stderr = os.NewFile(stderrFD, "stderr")
 	w.term, w.kill = timing.JobDeadlines(w.Lease, w.Expiry)
 	w.Job.Spare(processName)
 
@@ -80,7 +83,9 @@ func Run() error {
 		}
 		select {
 		case waits := <-leaving:
-			if w.alone = true; waits {
+			w.alone = true
+			_ = w.stderr.Close()
+			if waits {
 				w.follow()
 				_, _ = os.Stdin.Write([]byte{0}) // it may have given up
 			}
@@ -95,7 +100,7 @@ func closeInherited() {
 	open, _ := os.ReadDir("/proc/self/fd") // else they stay open until the job is over
 	for _, entry := range open {
 		fd, _ := strconv.Atoi(entry.Name())
-		if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0); fd > ownMarkFD && err == nil && flags&unix.FD_CLOEXEC == 0 {
+		if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0); fd > stderrFD && err == nil && flags&unix.FD_CLOEXEC == 0 {
 			_ = unix.Close(fd)
 		}
 	}
@@ -160,15 +165,28 @@ func (w *watch) announce() {
 	for _, mark := range []jobfiles.Mark{w.ownMark, w.mark} {
 		_ = mark.Set(gulmv1.KillReason_KILL_REASON_NO_DAEMON) // the second may be read-only
 	}
-	to := notice.Target{Processes: append([]jobtree.Process{w.Job.Root}, w.Job.Doomed...), Stream: w.Stderr, UID: w.Job.UID}
 	line := fmt.Sprintf("gulm_tool: killing the job under lock %s in lockspace %q: its lease is expiring, and gulm_noded has not ended it",
 		jobname.Quote(w.Lock), w.Lockspace)
-	if written := notice.NewSender().Send(to, line, func(error) {}); written != nil {
+	if written := w.say(line); written != nil {
 		select {
 		case <-written:
 		case <-time.After(linePatience):
 		}
 	}
+}
+
+// say begins to write a line to the job's standard error. The result is that of notice.Sender.Send.
+func (w *watch) say(line string) <-chan struct{} {
+	if w.alone { // without privileges, this reaches only the files that the user could open
+		to := notice.Target{Processes: append([]jobtree.Process{w.Job.Root}, w.Job.Doomed...), Stream: w.Stderr, UID: w.Job.UID}
+		return notice.NewSender().Send(to, line, func(error) {})
+	}
+	written := make(chan struct{})
+	go func() { // not awaited: it may block
+		defer close(written)
+		_, _ = fmt.Fprintln(w.stderr, line)
+	}()
+	return written
 }
 
 // killAll is repeated until the job is over, also after a call has failed.

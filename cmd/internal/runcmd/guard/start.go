@@ -30,6 +30,8 @@ const (
 	runDirFD = 3 + iota
 	markFD
 	ownMarkFD
+	// stderrFD is not 2, on which a broken pipe would end the guard.
+	stderrFD
 )
 
 // leavePatience bounds the wait for a guard that is stopped.
@@ -115,7 +117,7 @@ func (g *Guard) startProcess() error {
 	g.line, g.started = line, time.Now()
 	g.pid, err = syscall.ForkExec(Binary, []string{os.Args[0], "run", "--" + Flag}, &syscall.ProcAttr{
 		Dir: "/", Env: []string{"GOMAXPROCS=1"}, Sys: &syscall.SysProcAttr{Setsid: true},
-		Files: []uintptr{its.Fd(), null.Fd(), null.Fd(), runDirFD: g.runDir.Fd(), markFD: g.mark.Fd(), ownMarkFD: g.ownMark.Fd()},
+		Files: []uintptr{its.Fd(), null.Fd(), null.Fd(), runDirFD: g.runDir.Fd(), markFD: g.mark.Fd(), ownMarkFD: g.ownMark.Fd(), stderrFD: 2},
 	})
 	if err != nil {
 		return err

@@ -27,7 +27,7 @@ const processName = "gulm_guard"
 const (
 	// restPeriod is the longest pause between two looks. Timers stand still while the machine is suspended.
 	restPeriod = time.Second
-	// busyPeriod is the pause while a job is being ended, or its orphans are found only by looking often.
+	// busyPeriod is the pause after SIGKILL, and while the orphans of a job are found only by looking often.
 	busyPeriod = 100 * time.Millisecond
 	// daemonPatience is how long after SIGTERM is due the node daemon has to send it.
 	daemonPatience = 500 * time.Millisecond
@@ -51,6 +51,8 @@ type watch struct {
 	warned, killed time.Time
 	// searchAfter is the time from killed to the next search.
 	searchAfter time.Duration
+	// knewAll: the job had its reaper at SIGKILL, so no search would find another descendant.
+	knewAll bool
 	// alone: the process that has started the guard, and would stop it, has exited.
 	alone bool
 }
@@ -135,22 +137,32 @@ func (w *watch) enforce() time.Duration {
 	}
 	// As for the daemon, SIGKILL follows SIGTERM even if the lease is renewed meanwhile.
 	pastGrace := !w.warned.IsZero() && time.Since(w.warned) >= grace
-	switch {
-	case silence >= w.kill, pastGrace, !w.killed.IsZero():
+	if silence >= w.kill || pastGrace || !w.killed.IsZero() {
 		w.announce()
 		w.killAll()
+		return min(max(time.Since(w.killed), busyPeriod), restPeriod)
+	}
+
+	// All guards of a machine have the same deadlines, so each sleeps as long as it can.
+	pause, ownTerm := min(restPeriod, w.kill-silence), w.term+min(daemonPatience, grace/2)
+	switch {
 	case !w.warned.IsZero():
-	case silence >= w.term+min(daemonPatience, grace/2):
+		pause = min(pause, grace-time.Since(w.warned))
+	case silence >= ownTerm:
 		w.announce()
 		// SIGKILL follows in any case.
 		_ = w.Job.SignalKnown(syscall.SIGTERM)
 		_ = w.Job.SignalKnown(syscall.SIGCONT)
 	case silence >= w.term:
 		_ = w.Job.SignalKnown(0) // the daemon's SIGTERM may end the parents of some, which must not count as daemons then
-	case w.Job.Cgroup != "", w.Job.Only, w.hasReaper():
-		return min(restPeriod, w.term-silence)
+		pause = min(pause, ownTerm-silence)
+	default:
+		pause = min(pause, w.term-silence)
 	}
-	return busyPeriod
+	if w.Job.Cgroup == "" && !w.Job.Only && !w.hasReaper() {
+		return min(pause, busyPeriod)
+	}
+	return pause
 }
 
 // announce precedes the first signal. It does nothing if the node daemon has announced the kill.
@@ -189,29 +201,36 @@ func (w *watch) say(line string) <-chan struct{} {
 	return written
 }
 
-// killAll is repeated until the job is over, also after a call has failed.
+// killAll is repeated until the job is over, also after a call has failed. It searches only when no known process is left: the searches
+// of many guards would take the CPU from the kills.
 func (w *watch) killAll() {
-	_ = w.Job.SignalKnown(syscall.SIGKILL)
+	failed := w.Job.SignalKnown(syscall.SIGKILL)
 	if w.killed.IsZero() {
-		w.killed = time.Now()
+		w.killed, w.knewAll = time.Now(), failed == nil && w.hasReaper()
 	}
 	if time.Since(w.killed) < w.searchAfter {
 		return
 	}
-	if !w.hasReaper() {
+	if len(w.Job.Doomed) > 0 {
+		w.Job.KillCgroup()
+		return
+	}
+	if !w.knewAll {
 		_ = w.Job.Signal(syscall.SIGKILL)
 	}
-	// With a reaper all descendants are known, and those that are still exiting have the descriptor too.
-	if mayMiss := !w.hasReaper() || len(w.Job.Doomed) == 0; mayMiss && w.isInherited() {
+	if w.isInherited() {
 		kill := func(holder jobtree.Named) { _ = holder.Signal(syscall.SIGKILL) }
 		jobtree.FindHolders([]jobtree.Descriptor{{Suffix: w.Descriptor, UID: w.Job.UID, Since: w.Job.Owner.Started, Found: kill}})
 	}
-	w.Job.KillCgroup()
 	w.searchAfter = 2 * time.Since(w.killed)
 }
 
-func (w *watch) isOver() bool {
-	_, done := w.Job.Keepers()
+func (w *watch) isOver() (done bool) {
+	if w.knewAll {
+		done = w.Job.SignalKnown(syscall.SIGKILL) == nil && len(w.Job.Doomed) == 0
+	} else {
+		_, done = w.Job.Keepers()
+	}
 	return done && !w.isInherited()
 }
 

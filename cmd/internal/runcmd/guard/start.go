@@ -95,7 +95,7 @@ func (g *Guard) guardLease() (err error) {
 	if g.runDir, err = os.OpenFile(g.terms.RunDir, unix.O_PATH, 0); err != nil {
 		return err
 	}
-	known := false
+	var known bool
 	if g.terms.Session, _, known = client.Silence(pathOf(g.runDir.Fd())); !known {
 		return fmt.Errorf("the liveness file in %s cannot be read", g.terms.RunDir)
 	}

@@ -29,8 +29,10 @@ func TestInitScript_RestartsADaemonAfterAPanic(t *testing.T) {
 		}
 		c.Must(os.WriteFile(filepath.Join(dir, name), []byte(line), 0o700))
 		cmd := exec.Command("sh", "-c", strings.NewReplacer("lock_gulmd", name, "/usr/sbin", dir).Replace(string(script)), "init", "keep")
-		cmd.Env = daemon.Env
-		return proctest.Start(t, cmd).Process.Pid
+		cmd.Env, cmd.SysProcAttr = daemon.Env, &syscall.SysProcAttr{Setpgid: true}
+		keeper := proctest.Start(t, cmd).Process.Pid
+		t.Cleanup(func() { _ = syscall.Kill(-keeper, syscall.SIGKILL) }) // the daemon would outlive the script
+		return keeper
 	}
 	keepers := []int{keep("lock_gulmd", c.Machine("lk1").ServerCommand()), keep("gulm_noded", c.Machine("n1").NodeCommand())}
 	c.Must(c.Machine("n1").WaitNode(t.Context()))

@@ -26,7 +26,7 @@ func (p *Programs) markKilled(job jobtree.Condemned, reason gulmv1.KillReason) {
 	}
 	for _, login := range job.Logins {
 		if err := jobfiles.SetMark(p.dir, login, reason); err != nil {
-			p.Log.Warn("kill of a job is not marked: it may be signalled twice", "process", job.Keepers[0].PID, "err", err)
+			p.Log.Warn("kill of a job is not marked: it may be signalled twice", "pid", job.Keepers[0].PID, "err", err)
 		}
 	}
 }

@@ -18,13 +18,15 @@ func bounded(r rule) *rule {
 }
 
 func TestRule_NoWatchdogOfAnExposedMachineCounts(t *testing.T) {
-	r := bounded(rule{})
-	r.entries, r.terms = uint8(proctest.Size(4, 5)), uint8(proctest.Size(2, 3))
-	story, worlds := r.counterexample()
-	if story != nil {
-		t.Errorf("S2 is broken: %v", story)
+	bounds := []rule{{entries: 4, terms: 2}, {entries: 5, terms: 2}, {entries: 4, terms: 3}}
+	for _, r := range bounds[:proctest.Size(1, len(bounds))] {
+		r.servers, r.change = maxServers, paused
+		story, worlds := r.counterexample()
+		if story != nil {
+			t.Errorf("S2 is broken: %v", story)
+		}
+		t.Logf("%d entries, %d terms: %d worlds", r.entries, r.terms, worlds)
 	}
-	t.Logf("%d worlds", worlds)
 }
 
 // A rule for pauses alone does keep a lost pause from mattering. TestRule_NeedsEachPart has what it misses.

@@ -40,7 +40,7 @@ func (p Process) IsStopped() bool {
 // has been reaped, stopped or replaced by another program does not matter.
 func (p Process) AwaitEnd(ctx context.Context) error {
 	err := p.awaitPidfd(ctx)
-	if err != nil && ctx.Err() == nil && !p.InJob().Alive() { // its pid may be that of a thread by now, which has no pidfd
+	if err != nil && ctx.Err() == nil && p.PID > 0 && !p.InJob().Alive() { // its pid may be that of a thread by now, which has no pidfd
 		return nil
 	}
 	return err

@@ -157,6 +157,8 @@ type Use struct {
 	line int
 	// sharedWith is another node that has one of its outlets, empty if there is none.
 	sharedWith string
+	// addressSharedWith is that node if the agent turns out to ignore the plug.
+	addressSharedWith string
 }
 
 // Device is a fence device: an agent and what it needs to know.

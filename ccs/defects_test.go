@@ -25,10 +25,44 @@ func TestAdmit_RejectsWhatCannotFence(t *testing.T) {
 	for name, metadata := range map[string]string{
 		"fence_site":    `<resource-agent name="fence_site"><actions><action name="off"/><action name="on"/><action name="reboot"/>`,
 		"fence_wrapper": `<resource-agent name="fence_dummy"><actions><action name="off"/><action name="on"/><action name="reboot"/>`,
+		"fence_bmc":     `<resource-agent name="fence_ipmilan"><actions><action name="off"/><action name="on"/><action name="reboot"/>`,
 		"fence_port":    `<resource-agent><actions><action name="off"/><action name="on" automatic="1"/>`,
 	} {
 		if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\necho '"+metadata+"</actions></resource-agent>'\n"), 0o755); err != nil {
 			t.Fatal(err)
+		}
+	}
+	for link, target := range map[string]string{"fence_link": "fence_hop", "fence_hop": "/bin/true", "fence_alias": "fence_site"} {
+		if err := os.Symlink(target, filepath.Join(bin, link)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	runner := &fence.Runner{Path: bin, WaitDelay: time.Minute}
+	for command, want := range map[string]string{"/bin/true": "only pretends", bin + "/fence_link": "only pretends", bin + "/fence_alias": "<nil>"} {
+		src := fencedBy(3, `d { agent = "fence_manual" }`, "d { }")
+		src.Cluster = []byte(strings.Replace(string(src.Cluster), "servers", fmt.Sprintf("fence_command = %q servers", command), 1))
+		if got := fmt.Sprint(parsed(t, src).Admit(t.Context(), nil, runner)); !strings.Contains(got, want) {
+			t.Errorf("%s: %s, want %q", command, got, want)
+		}
+	}
+	for _, c := range []struct{ agent, a, b, want string }{
+		{"fence_bmc", `ip = "h"`, `ip = "h"`, "same outlet"},
+		{"fence_bmc", `ip = "h" port = 1`, `ip = "h" port = 2`, "same outlet"},
+		{"fence_bmc", `ip = "h"`, `ip = "i"`, "<nil>"},
+		{"fence_bmc", `ip = "h" nodename = "a"`, `ip = "h" nodename = "b"`, "<nil>"},
+		{"fence_bmc", ``, ``, "<nil>"},
+		{"fence_site", `ip = "h"`, `ip = "h"`, "<nil>"},
+		{"fence_site", `ip = "h" port = 8443`, `ip = "h" port = 8443`, "set nodename"},
+		{"fence_site", `ip = "h" port = 8443 nodename = "a"`, `ip = "h" port = 8443 nodename = "b"`, "<nil>"},
+	} {
+		cfg := parsed(t, Source{
+			Cluster: []byte(`cluster { name = "c" lock_gulm { servers = ["a"] } }`),
+			Fence:   fmt.Appendf(nil, `fence_devices { d { agent = %q } }`, c.agent),
+			Nodes: fmt.Appendf(nil, `nodes { a { ip_interfaces { eth0 = "192.0.2.1" } fence { m { d { %s } } } }
+				b { ip_interfaces { eth0 = "192.0.2.2" } fence { m { d { %s } } } } }`, c.a, c.b),
+		})
+		if got := fmt.Sprint(cfg.Admit(t.Context(), nil, runner)); !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %s", c, got)
 		}
 	}
 	for device, want := range map[string]string{
@@ -36,6 +70,9 @@ func TestAdmit_RejectsWhatCannotFence(t *testing.T) {
 		`"/opt/fence_dummy.py" proves = "power"`: "only pretends",
 		`"fence_wrapper" proves = "hypervisor"`:  "only pretends",
 		`"/bin/true"`:                            "only pretends",
+		`"/bin/true" verify = "no"`:              "only pretends",
+		`"fence_link"`:                           "only pretends",
+		`"fence_alias"`:                          "<nil>",
 		`"fence_port"`:                           "does not reboot",
 		`"fence_gce" baremetalsolution = 1`:      "never proves",
 		`"fence_site"`:                           "<nil>",
@@ -44,7 +81,6 @@ func TestAdmit_RejectsWhatCannotFence(t *testing.T) {
 		`"fence_process" action = "off"`:         "<nil>",
 	} {
 		cfg := parsed(t, fencedBy(3, "d { agent = "+device+" }", "d { }"))
-		runner := &fence.Runner{Path: bin, WaitDelay: time.Minute}
 		if got := fmt.Sprint(cfg.Admit(t.Context(), nil, runner)); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %q", device, got, want)
 		}

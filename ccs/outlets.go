@@ -25,22 +25,37 @@ func (l *loader) findSharedOutlets() {
 	}
 	reported := map[defectID]bool{}
 	for _, o := range uses {
-		i := slices.IndexFunc(alike[o.print], func(other *outletUse) bool { return other.node != o.node && o.isSame(&other.target) })
+		i := slices.IndexFunc(alike[o.print], func(other *outletUse) bool {
+			return other.node != o.node && (o.ifController || !other.ifController) && o.isSame(&other.target)
+		})
 		if i < 0 {
 			continue
 		}
 		other := alike[o.print][i]
+		if o.ifController {
+			o.use.addressSharedWith = other.node
+			continue
+		}
 		o.use.sharedWith = other.node
 		if id := (defectID{SharedOutlet, o.node, o.print}); !reported[id] {
 			reported[id] = true
 			l.cfg.shared = append(l.cfg.shared, Fault{
-				File: NodesFile, Line: o.use.line, Cure: "correct the plug or the address", defect: id,
+				File: NodesFile, Line: o.use.line, Cure: cureShared(o.agent), defect: id,
 				Text: fmt.Sprintf("the node %q has the same outlet (%v) as the node %q on line %d",
 					o.node, fence.Outlet{Device: o.use.Device, Plug: o.plug}, other.node, other.use.line),
 			})
 		}
 	}
 	l.warnings = append(l.warnings, l.cfg.shared...)
+}
+
+// cureShared returns the remedy for a shared outlet. To a site's agent, port may be a TCP port.
+func cureShared(agent string) string {
+	const cure = "correct the plug or the address"
+	if fence.Classified(agent) {
+		return cure
+	}
+	return cure + "; if the agent finds the machine by its name, set nodename in each node's method"
 }
 
 // outletUses returns the outlets of all nodes.

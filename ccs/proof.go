@@ -90,7 +90,7 @@ func (c *Config) lacksReboot(m fence.Method) bool {
 
 const cureReboot = "clusters with several lock servers need methods that do: use a device that switches the power, with the action reboot"
 
-// proofFaults returns warnings about the defects of a node's methods, except for shared outlets, and about steps that are not
+// proofFaults returns warnings about the defects of a node's methods, except for the shared outlets that the loader finds, and about steps that are not
 // run as they are written. agents may be nil.
 func (c *Config) proofFaults(n *Node, agents fence.Refiner) (faults []Fault) {
 	plan := c.MethodsPlan(n.Name)
@@ -104,8 +104,12 @@ func (c *Config) proofFaults(n *Node, agents fence.Refiner) (faults []Fault) {
 		return faults
 	}
 	// The command may run the methods by fence_node, but it decides itself about the power-on.
-	faults = slices.DeleteFunc(faults, func(f Fault) bool { return f.Defect() != PretendingAgent })
-	if (fence.Step{Agent: c.Lock.FenceCommand, Command: true}).Pretends() {
+	faults = slices.DeleteFunc(faults, func(f Fault) bool { return f.Defect() != PretendingAgent && f.Defect() != SharedOutlet })
+	command := fence.Plan{Methods: []fence.Method{{Steps: []fence.Step{{Agent: c.Lock.FenceCommand, Command: true}}}}}
+	if agents != nil {
+		command = agents.Refine(command)
+	}
+	if command.Methods[0].Steps[0].Pretends() {
 		faults = append(faults, Fault{
 			File: ClusterFile, Text: commandKey + " only pretends to fence", Cure: "remove it, or name a script that fences", defect: defectID{kind: PretendingAgent},
 		})
@@ -130,6 +134,9 @@ func (c *Config) methodFaults(n *Node, written Method, m fence.Method) (faults [
 		if s.Pretends() {
 			warn(PretendingAgent, m.Name+"/"+d.Name, use.line, fmt.Sprintf(" uses device %q, whose agent %s only pretends to fence", d.Name, agentName(d.Agent)),
 				"use the agent that fits the device, or fence_manual")
+		}
+		if s.SharedWith != use.sharedWith {
+			warn(SharedOutlet, m.Name+"/"+d.Name, use.line, fmt.Sprintf(" has the same outlet (%s) as the node %q", d.Name, s.SharedWith), cureShared(d.Agent))
 		}
 		if flaw, remedy := s.Flaw(); flaw != "" {
 			warn(FlawedStep, m.Name+"/"+d.Name, use.line, fmt.Sprintf(" cannot work with device %q: %s", d.Name, flaw), remedy)

@@ -21,6 +21,10 @@ type target struct {
 	plug string
 	// byName: the configuration names no plug, so the agent is left with the name of the node.
 	byName bool
+	// ifController: this is the target only if the agent, which is the site's, wraps that of a machine's own controller.
+	ifController bool
+	// secrets are those of a site's agent that may select the device. They stay out of print.
+	secrets map[string]Secret
 	// host is the address of the device. Without one only the agent knows the device.
 	host, agent string
 	// print is a fingerprint that is equal for all targets that are the same, and for few others.
@@ -30,7 +34,7 @@ type target struct {
 // isSame reports whether two targets with the same fingerprint are the same.
 func (t *target) isSame(other *target) bool {
 	switch {
-	case t.byName && other.byName:
+	case t.byName && other.byName, !maps.EqualFunc(t.secrets, other.secrets, Secret.Equal):
 		return false
 	case t.host != "":
 		return sameHost(t.host, other.host)
@@ -44,10 +48,6 @@ func isSameProgram(a, b string) bool {
 	return dirA == dirB || dirA == "." || dirB == "."
 }
 
-// ownControllers are agents of controllers that are part of a machine: such a device has no plugs.
-const ownControllers = `alom amt amt_ws drac idrac ilo ilo2 ilo3 ilo3_ssh ilo4 ilo4_ssh ilo5 ilo5_ssh ilo_mp ilo_ssh
-	imm ipmilan ipmilanplus redfish rsa rsb`
-
 // targetsOf returns what a step of a node switches, one for each plug.
 func targetsOf(node string, step *fence.Step) (targets []target) {
 	switch step.Kind() {
@@ -57,13 +57,12 @@ func targetsOf(node string, step *fence.Step) (targets []target) {
 	}
 	params := map[string]string{}
 	for _, p := range step.Params {
-		if !p.Secret || !isSecretKey(p.Key) { // an address may be secret because it contains a password
-			params[sameKey(p.Key)] = strings.Trim(p.Value, " \t\"")
-		}
+		params[sameKey(p.Key)] = strings.Trim(p.Value, " \t\"")
 	}
 
+	nodename := params["nodename"]
 	plugs := takePlugs(step.Agent, params)
-	if isOwnController(step.Agent, plugs) {
+	if fence.IsController(step.Agent, plugs != "") {
 		if asAddress := params["port_as_ip"]; params["ip"] == "" || plugs != "" && asAddress != "" && !slices.Contains(noWords, strings.ToLower(asAddress)) {
 			params["ip"] = plugs
 		}
@@ -76,13 +75,13 @@ func targetsOf(node string, step *fence.Step) (targets []target) {
 			targets = append(targets, t)
 		}
 	}
+	if !fence.Classified(step.Agent) && params["ip"] != "" {
+		params["nodename"] = nodename
+		t := newTarget(step.Agent, "", params)
+		t.ifController = true
+		targets = append(targets, t)
+	}
 	return targets
-}
-
-// isOwnController reports whether the address of the device alone says which machine is meant.
-func isOwnController(agent, plugs string) bool {
-	name, stock := strings.CutPrefix(agentName(agent), "fence_")
-	return stock && (slices.Contains(strings.Fields(ownControllers), name) || name == "drac5" && plugs == "")
 }
 
 // takePlugs removes the parameters that name the machine, and returns the one that the agent prefers.
@@ -94,7 +93,9 @@ func takePlugs(agent string, params map[string]string) (plugs string) {
 		keys = []string{"key", "nodename", "plug"}
 	case name == "fence_virt", name == "fence_xvm":
 		keys = append([]string{"domain"}, keys...)
-	case name == fence.HypervisorAgent, isOwnController(agent, "any"):
+	case name == "fence_openstack":
+		keys = []string{"uuid", "plug", "nodename"}
+	case name == fence.HypervisorAgent, fence.IsController(agent, true):
 		delete(params, "nodename")
 	case !fence.Classified(agent) && params["plug"] != "":
 		keys = []string{"plug", "uuid"} // nodename may mean a host, as for fence_pve
@@ -106,20 +107,25 @@ func takePlugs(agent string, params map[string]string) (plugs string) {
 	return plugs
 }
 
-var (
-	// accessKey matches the parameters that say how to talk to a device, not which outlet is meant. All others count:
-	// an unknown one may select a rack or a project.
-	accessKey = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`^(username|community|identity_file|secure|notls|lanplus|cipher|privlvl|auth|hexadecimal_kg|` +
-			`missing_as_off|port_as_ip|stonith_status_sleep|inet[46]_only|(use_)?sudo|(plug_)?separator|(cmd|command)_prompt|` +
-			`(passw|snmp|ssh|ssl|verbose|debug).*|(ipmitool|telnet|sudo|gnutlscli)_path|.*timeout)$`)
-	})
-	// stockAccessKey matches further ones, which have that meaning in the agents of the catalog.
-	stockAccessKey = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`^(.*_path|.*version|.*retries|retrysleep|(tls|proxy|pve_node).*|node_name|vmtype|cacert|insecure|disable_ssl|` +
-			`ribcl|redfish_uri|use_cookies|cookie_file|token_file|(disable_http_)?filter|boot_option|graceful|force|aptpl|logfile|ram_role|msi)$`)
-	})
-)
+// accessKeys are the parameters of the library of fence-agents that say how to talk to a device, not which outlet is meant. With
+// a site's agent all others count: an unknown one may select a host, a rack or a project.
+const accessKeys = `username password password_script community identity_file secure notls lanplus cipher privlvl auth hexadecimal_kg
+	missing_as_off port_as_ip stonith_status_sleep inet4_only inet6_only sudo use_sudo separator plug_separator cmd_prompt command_prompt
+	passwd_script snmp_version snmp_auth_prot snmp_sec_level snmp_priv_prot snmp_priv_passwd snmp_priv_passwd_script
+	ssh ssh_options ssl ssl_secure ssl_insecure verbose verbose_level debug debug_file timeout disable_timeout
+	ssh_path ipmitool_path telnet_path sudo_path gnutlscli_path snmpget_path snmpset_path snmpwalk_path`
+
+// stockAccessKey matches further ones, which have that meaning in the agents of the catalog.
+var stockAccessKey = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^((passw|snmp|ssh|ssl|verbose|debug|tls|proxy|pve_node).*|.*(_path|version|retries|timeout)|retrysleep|node_name|vmtype|` +
+		`cacert|insecure|disable_ssl|ribcl|redfish_uri|use_cookies|cookie_file|token_file|(disable_http_)?filter|boot_option|graceful|force|aptpl|` +
+		`logfile|ram_role|msi)$`)
+})
+
+// isAccessKey reports whether a parameter of an agent is known not to decide which outlet is meant.
+func isAccessKey(agent, key string) bool {
+	return slices.Contains(strings.Fields(accessKeys), key) || fence.Classified(agent) && (isSecretKey(key) || stockAccessKey().MatchString(key))
+}
 
 // isDefault reports whether a parameter means the same as its absence. The ports are those of SSH, Telnet, HTTP, SNMP, HTTPS
 // and IPMI. Any other may lead to another device, as with virtual BMCs.
@@ -132,7 +138,7 @@ func isDefault(key, value string) bool {
 
 // newTarget returns the target of one plug. params are the other parameters of its step.
 func newTarget(agent, plug string, params map[string]string) target {
-	t := target{plug: plug, agent: agent, host: strings.ToLower(strings.Trim(params["ip"], "[]."))}
+	t := target{plug: plug, agent: agent, secrets: map[string]Secret{}, host: strings.ToLower(strings.Trim(params["ip"], "[]."))}
 	p := maps.Clone(params)
 	p["plug"] = strings.ToLower(plug)
 	if unit, outlet, chained := strings.Cut(p["plug"], ":"); chained && strings.HasPrefix(agentName(agent), "fence_apc") {
@@ -155,8 +161,11 @@ func newTarget(agent, plug string, params map[string]string) target {
 		if n, err := strconv.Atoi(value); err == nil {
 			value = strconv.Itoa(n)
 		}
-		isAccess := accessKey().MatchString(key) || fence.Classified(agent) && stockAccessKey().MatchString(key)
-		if !isAccess && !isDefault(key, value) {
+		switch {
+		case isAccessKey(agent, key), isDefault(key, value):
+		case isSecretKey(key):
+			t.secrets[key] = NewSecret(p[key])
+		default:
 			step.Params = append(step.Params, fence.Param{Key: key, Value: value})
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"lock_gulmd/fence/internal/rawstate"
@@ -34,6 +35,8 @@ type job struct {
 	command []string
 	// transcript gets the debug messages of the agent, unless it is nil.
 	transcript *rawstate.Transcript
+	// meanwhile runs beside the agent, from its start. The job waits for it. It may be nil.
+	meanwhile func(ended <-chan struct{})
 }
 
 // runJob runs the agent of a job once and returns how that ended. The agent gets
@@ -56,7 +59,15 @@ func (r *Runner) runJob(ctx context.Context, node string, j job) (a Attempt, sta
 	secrets := r.redactor(j)
 	out := newSink(secrets, r.maxOutput(), func(line string) { log.Info("agent wrote", "line", line) })
 	log.Debug("agent starts", "limit", timeout)
-	v := r.execute(runCtx, j, timeout, out)
+	var beside sync.WaitGroup
+	ended := make(chan struct{})
+	defer beside.Wait()
+	defer close(ended)
+	v := r.execute(runCtx, j, timeout, out, func() {
+		if j.meanwhile != nil {
+			beside.Go(func() { j.meanwhile(ended) })
+		}
+	})
 	a.setOutcome(ctx, runCtx, v, timeout)
 	a.Duration = time.Since(a.Start)
 	a.Reason = secrets.redact(a.Reason)
@@ -83,8 +94,8 @@ func (r *Runner) redactor(j job) *redactor {
 }
 
 // execute finds the program of a job, runs it, under a supervisor if the Runner has
-// one, and returns how it ended.
-func (r *Runner) execute(ctx context.Context, j job, timeout time.Duration, out io.Writer) *verdict {
+// one, and returns how it ended. It calls starts right before the program.
+func (r *Runner) execute(ctx context.Context, j job, timeout time.Duration, out io.Writer, starts func()) *verdict {
 	if ctx.Err() != nil {
 		return notStarted(context.Cause(ctx))
 	}
@@ -128,6 +139,7 @@ func (r *Runner) execute(ctx context.Context, j job, timeout time.Duration, out 
 	}
 	cmd.WaitDelay = r.waitDelay()
 
+	starts()
 	if r.Supervisor != "" {
 		return runSupervised(ctx, cmd, r.killGrace())
 	}

@@ -47,7 +47,10 @@ func (r *Runner) refine(m Method) Method {
 			m.Steps[i].Declared, _ = meta.Kind()
 		}
 		m.Steps[i].Timeout = s.Limit(meta)
-		m.Steps[i].wrapsDummy = s.stockName(meta) == dummyAgent
+		m.Steps[i].hidesPretender = isPretender(s.stockName(meta)) || r.linksToPretender(s.Agent)
+		if s.SharedWith == "" && IsController(s.stockName(meta), s.Outlet().Plug != "") {
+			m.Steps[i].SharedWith = s.AddressSharedWith
+		}
 	}
 	m.Power = m.Power && slices.ContainsFunc(m.Steps, Step.Stops)
 	return m

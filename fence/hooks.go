@@ -7,15 +7,15 @@ import (
 	"lock_gulmd/proto/boot"
 )
 
-// Hooks follow a round over a plan. Each may be nil. All are called from the
-// goroutine that called Fence, which waits for them.
+// Hooks follow a round over a plan. Each may be nil. They are called one at a time, and
+// Fence waits for them.
 type Hooks struct {
 	// Begin is called right before an agent is started that may cut the node
 	// off, once its device is free, so that the caller can record it first. The
 	// agent is started only while the permit is good, and not after an error.
 	Begin func(ctx context.Context, a Attempt) (Permit, error)
-	// Off is called before Begin if that changes the grade of an outlet's off, and again if the attempt corrects it. The
-	// caller passes the grades to the later rounds of the fence in Plan.Offs. After an error the agent is not started.
+	// Off is called before Begin if that changes the grade of an outlet's off, and with each later change, also while the agent runs. The
+	// caller passes the grades to the later rounds of the fence in Plan.Offs. After an error before Begin the agent is not started.
 	Off func(ctx context.Context, o Outlet, off Off) error
 	// Confirm is called when all steps of a method have succeeded, before any power-on. Its error fails the method.
 	Confirm func(ctx context.Context, m Method) error

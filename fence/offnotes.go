@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 )
 
 // EnvOffs is set beside EnvCommand, to the path of a file with the offs of the pending fence. Each round starts another
@@ -16,25 +17,47 @@ const EnvOffs = "GULM_FENCE_OFFS"
 // maxOffNotes bounds what is read of that file, in bytes.
 const maxOffNotes = 64 << 10
 
+// offNotePoll is how often each side reads that file while it waits for the other.
+const offNotePoll = 20 * time.Millisecond
+
+// offNoteWait bounds the wait for the record of an off: the machine must be stopped even without it. A server that cannot
+// commit ceases to be the master sooner, and then ends the command.
+const offNoteWait = 30 * time.Second
+
 // offNote is a line of that file. A later one replaces an earlier one of the same outlet.
 type offNote struct {
-	Device string `json:"device"`
-	Print  string `json:"print"`
-	Off    Off    `json:"off"`
+	Device string `json:"device,omitempty"`
+	Print  string `json:"print,omitempty"`
+	Off    Off    `json:"off,omitempty"`
+	// Recorded makes the line a receipt: the fence has recorded that many of the notes.
+	Recorded *int `json:"recorded,omitempty"`
 }
 
-// AppendOff adds the grade of an outlet's off to the file that EnvOffs names.
+// AppendOff adds the grade of an outlet's off to the file that EnvOffs names. It returns when the fence has recorded the grade, so
+// that the next master knows of each off that was sent.
 func AppendOff(path string, o Outlet, off Off) error {
+	if err := appendOffNote(path, offNote{Device: o.Device, Print: o.Print, Off: off}); err != nil {
+		return err
+	}
+	for deadline := time.Now().Add(offNoteWait); time.Now().Before(deadline); time.Sleep(offNotePoll) {
+		if _, waiting, err := readOffNotes(path); err != nil || len(waiting) == 0 {
+			return err
+		}
+	}
+	return fmt.Errorf("record an off: no answer from the lock server within %v", offNoteWait)
+}
+
+func appendOffNote(path string, note offNote) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return fmt.Errorf("record an off: %w", err)
 	}
-	return errors.Join(json.NewEncoder(f).Encode(offNote{o.Device, o.Print, off}), f.Close())
+	return errors.Join(json.NewEncoder(f).Encode(note), f.Close())
 }
 
 // ReadOffs returns the offs in the file that EnvOffs names, as for Plan.Offs. After an error it returns those before the fault.
 func ReadOffs(path string) (map[string]Off, error) {
-	notes, err := readOffNotes(path)
+	notes, _, err := readOffNotes(path)
 	offs := map[string]Off{}
 	for _, note := range notes {
 		offs[note.Print] = note.Off
@@ -42,22 +65,29 @@ func ReadOffs(path string) (map[string]Off, error) {
 	return offs, err
 }
 
-// readOffNotes returns the newest note of each outlet, by its fingerprint.
-func readOffNotes(path string) (map[string]offNote, error) {
+// readOffNotes returns the notes in order, and those of them that wait for a receipt. None waits in a file without receipts.
+func readOffNotes(path string) (notes, waiting []offNote, _ error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("read the earlier offs: %w", err)
+		return nil, nil, fmt.Errorf("read the earlier offs: %w", err)
 	}
 	defer func() { _ = f.Close() }()
-	notes := map[string]offNote{}
-	for lines := json.NewDecoder(io.LimitReader(f, maxOffNotes)); lines.More(); {
+	recorded := -1
+	for lines := json.NewDecoder(io.LimitReader(f, maxOffNotes)); err == nil && lines.More(); {
 		var note offNote
-		if err := lines.Decode(&note); err != nil {
-			return notes, fmt.Errorf("read the earlier offs in %s: %w", path, err)
+		switch fault := lines.Decode(&note); {
+		case fault != nil:
+			err = fmt.Errorf("read the earlier offs in %s: %w", path, fault)
+		case note.Recorded != nil:
+			recorded = min(*note.Recorded, len(notes))
+		default:
+			notes = append(notes, note)
 		}
-		notes[note.Print] = note
 	}
-	return notes, nil
+	if recorded >= 0 {
+		waiting = notes[recorded:]
+	}
+	return notes, waiting, err
 }
 
 // runCommand runs a program of the site with the file of EnvOffs, and records the offs that it has added. A fault of that file
@@ -75,9 +105,7 @@ func (rd *round) runCommand(ctx context.Context, method string, s Step) Attempt 
 	if err == nil && !a.Outcome.OK() {
 		err = rd.collectOffNotes(ctx, path)
 	}
-	if err != nil {
-		rd.runner.log().Warn("result of an off is not recorded", "node", rd.plan.Node, "method", method, "device", s.Device, "err", err)
-	}
+	rd.warnUnrecorded(method, s, err)
 	return a
 }
 
@@ -89,16 +117,35 @@ func (rd *round) writeOffNotes() (path string, _ error) {
 	}
 	errs := []error{f.Close()}
 	for fingerprint, off := range rd.plan.Offs {
-		errs = append(errs, AppendOff(f.Name(), Outlet{Print: fingerprint}, off))
+		errs = append(errs, appendOffNote(f.Name(), offNote{Print: fingerprint, Off: off}))
 	}
-	return f.Name(), errors.Join(errs...)
+	recorded := len(rd.plan.Offs)
+	return f.Name(), errors.Join(append(errs, appendOffNote(f.Name(), offNote{Recorded: &recorded}))...)
 }
 
-func (rd *round) collectOffNotes(ctx context.Context, path string) error {
-	notes, err := readOffNotes(path)
-	errs := []error{err}
-	for _, note := range notes {
-		errs = append(errs, rd.recordOff(ctx, Outlet{Device: note.Device, Print: note.Print}, note.Off))
+// followOffNotes records the offs of a running command.
+func (rd *round) followOffNotes(ctx context.Context, path string, ended <-chan struct{}) {
+	for {
+		select {
+		case <-ended:
+			return
+		case <-time.After(offNotePoll):
+			_ = rd.collectOffNotes(ctx, path) // runCommand reports a fault that lasts
+		}
 	}
-	return errors.Join(errs...)
+}
+
+// collectOffNotes records the notes that wait, and adds the receipt.
+func (rd *round) collectOffNotes(ctx context.Context, path string) error {
+	notes, waiting, unread := readOffNotes(path)
+	for i, note := range waiting {
+		if err := rd.recordOff(ctx, Outlet{Device: note.Device, Print: note.Print}, note.Off); err != nil {
+			return err
+		}
+		recorded := len(notes) - len(waiting) + i + 1
+		if err := appendOffNote(path, offNote{Recorded: &recorded}); err != nil {
+			return err
+		}
+	}
+	return unread
 }

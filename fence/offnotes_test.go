@@ -3,11 +3,14 @@
 package fence
 
 import (
+	"context"
 	"maps"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"lock_gulmd/cmd/proctest"
 )
@@ -33,6 +36,47 @@ printf '%s\n%s' '{"device":"vc","print":"2b","off":"sent while on"}' '`+rest+`' 
 			}
 		})
 	}
+}
+
+func TestCommand_HasItsOffsRecordedWhileItRuns(t *testing.T) {
+	t.Parallel()
+	p := newPending(t, "fence_aws")
+	p.hooks.Off = func(_ context.Context, o Outlet, off Off) error {
+		p.write("recorded", o.Device+" "+string(off))
+		return nil
+	}
+	p.agent("site", `echo '{"device":"vc","print":"2b","off":"sent"}' >>$GULM_FENCE_OFFS
+until grep -q '"recorded":1' $GULM_FENCE_OFFS; do sleep 0.01; done; cp $dir/recorded $dir/asked; exit 1`)
+	p.plan.Methods = []Method{method("site", Step{Device: "site", Agent: "site", Command: true, AccessOnly: true})}
+	p.round("", false, "vc sent")
+}
+
+func TestAppendOff_WaitsForTheRecord(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		rd := &round{}
+		path, err := rd.writeOffNotes()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = os.Remove(path) }()
+		if err := AppendOff(path, Outlet{Print: "1a"}, OffSent); err == nil {
+			t.Error("no error although nobody records the off")
+		}
+		go func() {
+			time.Sleep(time.Second)
+			if err := rd.collectOffNotes(t.Context(), path); err != nil {
+				t.Error(err)
+			}
+		}()
+		if err := AppendOff(path, Outlet{Print: "2b"}, OffSent); err != nil {
+			t.Error(err)
+		}
+		synctest.Wait()
+		if len(rd.plan.Offs) != 2 {
+			t.Errorf("the fence knows of %v", rd.plan.Offs)
+		}
+	})
 }
 
 func FuzzReadOffs(f *testing.F) {

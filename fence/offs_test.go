@@ -185,3 +185,84 @@ echo "$in" | grep -v power_timeout=7 | grep _timeout >>$dir/others; [ ! -e $dir/
 		b.wantWords("others", "")
 	}
 }
+
+// The second device cannot tell a suspended machine from a stopped one, but the first has told.
+func TestSuspendedReply_LeavesOnlyAConfirmedOffAsProof(t *testing.T) {
+	t.Parallel()
+	for _, agent := range []string{"fence_vmware_soap", "fence_ipmilan"} {
+		for last, asked := range map[string]string{"confirmed": "status status", "resumed": "status status off status"} {
+			t.Run(agent+" "+last, func(t *testing.T) {
+				p := newPending(t, "fence_pve", method("other", step("other", agent, "plug", "n1")))
+				p.agent(agent, cloud)
+				p.write("before-off", "cp $dir/hook $dir/before-off; exit 1\n")
+				p.round("running", false, "status off status off")
+				p.round("suspended", false, "status status")
+				p.attempts = nil // the ledger keeps only the newest
+				p.write("before-status", "exit 1\n")
+				p.round("suspended", false, "status status")
+				if last == "confirmed" {
+					p.round("stopped", true, asked)
+					return
+				}
+				p.write("before-status", "exit 1\n")
+				p.write("before-off", "echo stopped >$dir/vm; exit 0\n")
+				p.round("running", true, asked)
+			})
+		}
+	}
+}
+
+func TestSuspendedReply_OutweighsALaterOffWithoutReply(t *testing.T) {
+	t.Parallel()
+	for _, action := range []string{"status", "off"} {
+		p := newPending(t, "fence_pve")
+		p.round("running", false, "status off")
+		p.write("before-"+action, "echo suspended >$dir/vm\n")
+		p.round("running", false, map[string]string{"status": "status", "off": "status off"}[action])
+		p.round("silent", false, "status")
+		p.round("stopped", true, "status status")
+	}
+}
+
+func TestSlowStop_IsAwaitedWhereTheReplyCannotBeRead(t *testing.T) {
+	t.Parallel()
+	p := newPending(t, "fence_raritan_px3")
+	p.plan.Methods = []Method{method("pdu", step("pdu", "fence_raritan_px3", "plug", "group"))}
+	p.round("running", false, "status off")
+	p.round("stopped", true, "off status")
+}
+
+// A master that is refused the permit has usually lost the means to correct its record too.
+func TestOffWithoutPermit_ProvesNothingIfItsCorrectionIsLost(t *testing.T) {
+	t.Parallel()
+	p := newPending(t, "fence_aws")
+	hooks := p.hooks
+	var deposed error
+	p.hooks.Begin = func(context.Context, Attempt) (Permit, error) {
+		deposed = errors.New("not the master")
+		return Permit{}, deposed
+	}
+	p.hooks.Off = func(ctx context.Context, o Outlet, off Off) error {
+		if deposed != nil {
+			return deposed
+		}
+		return hooks.Off(ctx, o, off)
+	}
+	p.round("running", false, "status")
+	p.hooks = hooks
+	p.round("suspended", false, "status")
+	p.round("running", false, "status off")
+	p.round("stopped", true, "status status")
+}
+
+// The next master must find the record even if this one does not see the agent end.
+func TestOff_IsRecordedWhileItsAgentRuns(t *testing.T) {
+	t.Parallel()
+	p := newPending(t, "fence_aws")
+	p.hooks.Off = func(_ context.Context, _ Outlet, off Off) error {
+		p.write(string(off), "")
+		return nil
+	}
+	p.write("before-off", `until [ -e "$dir/sent while on" ]; do sleep 0.01; done; echo stopped >$dir/vm; exit 0`)
+	p.round("running", true, "status off status")
+}

@@ -52,9 +52,11 @@ type Step struct {
 	FixedTimeout bool
 	// SharedWith is another node to which the configuration gives the same outlet, empty if there is none; see Void.
 	SharedWith string
+	// AddressSharedWith becomes SharedWith if the agent turns out to be a wrapper of one for which IsController holds.
+	AddressSharedWith string
 
-	// wrapsDummy: by its metadata the agent is fence_dummy under another name.
-	wrapsDummy bool
+	// hidesPretender: the agent is a wrapper of one that only pretends, or a link to it.
+	hidesPretender bool
 	// onGuest is set by Plan.OnGuest.
 	onGuest bool
 }

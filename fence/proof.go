@@ -29,7 +29,7 @@ func (rd *round) runStep(ctx context.Context, method string, s Step) error {
 // An earlier round of this fence may have seen the on.
 func (rd *round) switchOff(ctx context.Context, method string, s Step) error {
 	meta, _ := rd.runner.recall(s.Agent)
-	awaited := rd.awaitsOff(s)
+	awaited := rd.offOf(s) == OffSentWhileOn
 	doubtful := !awaited && rd.hooks.trust(s.Outlet()) == TrustUnknown
 	suspended := !awaited && rd.plan.MayBeSuspended && s.Stops()
 	careful := !awaited && rd.plan.needsAnswerBeforeOff(s, meta)
@@ -37,12 +37,14 @@ func (rd *round) switchOff(ctx context.Context, method string, s Step) error {
 		switch power, status := rd.askPower(ctx, method, s); {
 		case power == PowerOn:
 			doubtful = false
+		case power == PowerOff && rd.offOf(s).provedBy(status):
+			return nil
 		case suspended:
 			return rd.conclude(rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(
 				"the hypervisor reported node %s as off and has not started it, and outlet %v does not report on", rd.plan.Node, s.Outlet())))
 		case power == PowerOff && doubtful:
 			return rd.conclude(rd.notRun(method, s, OutcomeNotBelieved, neverSeenOn(rd.plan.Node, s)))
-		case power == PowerOff && s.needsChange(meta):
+		case power == PowerOff && status.unconfirmed && s.stopsMachine():
 			return rd.proveByChange(ctx, method, s, status)
 		case power == PowerNone && careful && !status.Outcome.OK():
 			return rd.conclude(status)
@@ -67,13 +69,13 @@ func neverSeenOn(node string, s Step) string {
 // stopRunning runs a step whose proof is a change from on to off. The off of an earlier round may bring it about: a
 // machine can take longer to stop than any agent waits.
 func (rd *round) stopRunning(ctx context.Context, method string, s Step) error {
-	awaited := rd.awaitsOff(s)
+	before := rd.offOf(s)
 	stopped, err := rd.findRunning(ctx, method, s)
 	if err != nil || stopped {
 		return err
 	}
 	a := rd.runOff(ctx, method, s)
-	stoppedLate := awaited && a.Outcome.OK()
+	stoppedLate := a.Outcome.OK() && before.provedBy(a)
 	if a.foundNotOn() && !stoppedLate {
 		rd.plan.MayBeSuspended = true
 		a.fail(OutcomeMayBeSuspended, fmt.Sprintf("outlet %v was off before the agent acted, which is also what a suspended machine reports", s.Outlet()))
@@ -104,8 +106,12 @@ func (rd *round) findRunning(ctx context.Context, method string, s Step) (stoppe
 	neither := a.Outcome == OutcomeUnknown && a.saidOff // suspended is among the states that are neither on nor off
 	switch {
 	case power == PowerOn:
-	case rd.awaitsOff(s) && power == PowerOff:
+	case power == PowerOff && rd.offOf(s).provedBy(a):
 		stopped = true
+	case power == PowerOff && rd.awaitsOff(s):
+		rd.plan.MayBeSuspended = true
+		return false, rd.conclude(rd.notRun(method, s, OutcomeMayBeSuspended, fmt.Sprintf(
+			"a hypervisor has replied that the machine is not off, and outlet %v also reports a suspended machine as off", s.Outlet())))
 	case rd.awaitsOff(s):
 		rd.plan.MayBeSuspended = rd.plan.MayBeSuspended || neither
 		return false, unanswered(notOffYet(a, s))

@@ -57,6 +57,9 @@ func (rd *round) runMethod(ctx context.Context, m Method) error {
 	if first < 0 {
 		first = len(steps)
 	}
+	if err := rd.prepareFeeds(ctx, m.Name, steps[:first]); err != nil {
+		return err
+	}
 	for _, s := range steps[:first] {
 		if err := rd.runStep(ctx, m.Name, s); err != nil {
 			return err
@@ -293,6 +296,7 @@ func (rd *round) runAgent(ctx context.Context, method string, s Step, action str
 	}
 	switches := cuts || action == actionOn && (rd.powerOn || s.cuts())
 	if cuts {
+		j.meanwhile = rd.offRecorder(ctx, method, s)
 		err = rd.announceOff(ctx, s)
 	}
 	if err == nil && switches && rd.hooks.Begin != nil {

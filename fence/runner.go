@@ -81,6 +81,7 @@ func (r *Runner) Run(ctx context.Context, plan Plan, hooks Hooks) (Report, error
 		return report, err
 	}
 
+	plan.MayBeSuspended = plan.MayBeSuspended || plan.hasDoubtedOff()
 	rd := &round{runner: r, plan: plan, report: &report, hooks: hooks}
 	var errs []error
 	for _, m := range plan.Methods {

@@ -32,8 +32,12 @@ func (p Plan) Runs(trust func(Outlet) Trust) [][]StepRuns {
 	var methods [][]StepRuns
 	for _, m := range p.Methods {
 		var steps []StepRuns
-		for _, s := range m.Expand() {
+		expanded := m.Expand()
+		for i, s := range expanded {
 			r := StepRuns{Step: s, Cuts: s.cuts()}
+			if s.isAskedAhead(expanded[:i], Metadata{}) {
+				r.Actions = askPower(s, r.Actions)
+			}
 			change := s.hasOutlet() && s.rule().evidence == byChange
 			doubtful := s.hasOutlet() && trust(s.Outlet()) == TrustUnknown
 			if change || doubtful || p.needsAnswerBeforeOff(s, Metadata{}) {
@@ -46,7 +50,7 @@ func (p Plan) Runs(trust func(Outlet) Trust) [][]StepRuns {
 				r.Actions = append(r.Actions, actionOn) // see proveByChange
 			}
 			if p.recordsOff(s) {
-				r.Offs = 2 // the announcement and its correction
+				r.Offs = 2 // the announcement, and the grade of an off that succeeds
 			}
 			r.Actions = append(r.Actions, s.Action())
 			if s.hasOutlet() {

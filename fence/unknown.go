@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 
 	"lock_gulmd/fence/internal/rawstate"
 )
@@ -24,6 +25,13 @@ func (s Step) stockName(m Metadata) string {
 func (s Step) needsChange(m Metadata) bool {
 	reader, ambiguous := rawstate.For(s.stockName(m), s.Outlet().Plug)
 	return ambiguous && len(reader) == 0 && s.stopsMachine()
+}
+
+// mayNeedChange reports whether the step switches the power with an agent that reports unknown as off. Only its run shows whether
+// the device's reply can be read.
+func (s Step) mayNeedChange(m Metadata) bool {
+	_, ambiguous := rawstate.For(s.stockName(m), s.Outlet().Plug)
+	return ambiguous && s.stopsMachine()
 }
 
 // runReading runs an agent. If that reports off without having switched anything, although the device has
@@ -51,6 +59,9 @@ func (rd *round) runReading(ctx context.Context, j job, m Metadata) Attempt {
 	case ambiguous && (exitedOff || a.foundOff()):
 		rd.confirmOff(&a, j, reader)
 	}
+	if a.reply == rawstate.NotOff && (j.step.Kind() == KindHypervisor || KindOf(agent) == KindHypervisor) {
+		rd.doubtOffs(ctx)
+	}
 	return a
 }
 
@@ -66,7 +77,7 @@ func (rd *round) confirmOff(a *Attempt, j job, reader rawstate.Reader) {
 	if j.transcript != nil {
 		state, words = reader.Read(j.transcript.Text())
 	}
-	a.unconfirmed = state == rawstate.Unseen
+	a.reply, a.unconfirmed = state, state == rawstate.Unseen
 	if state == rawstate.NotOff {
 		words, _ = shorten(printable(rd.runner.redactor(j).redactOutput(words)), maxTailLine)
 		a.fail(OutcomeUnknown, fmt.Sprintf("the agent reports outlet %v as off, but the device replied: %s", j.step.Outlet(), cmp.Or(words, "no state")))
@@ -74,26 +85,64 @@ func (rd *round) confirmOff(a *Attempt, j job, reader rawstate.Reader) {
 	}
 }
 
+// unconfirmedText says why an off without the device's reply proves nothing.
+func unconfirmedText(s Step) string {
+	return fmt.Sprintf("the agent found outlet %v off, which it also reports for an unknown state", s.Outlet())
+}
+
 // proveByChange follows an attempt that found the outlet off, if nothing shows that this is not "unknown". An outlet
-// that can be switched on and then off is neither missing nor out of control. A fabric port is never opened.
+// that can be switched on and then off is neither missing nor out of control.
 func (rd *round) proveByChange(ctx context.Context, method string, s Step, found Attempt) error {
-	why := fmt.Sprintf("the agent found outlet %v off, which it also reports for an unknown state", s.Outlet())
+	if err := rd.switchOnForProof(ctx, method, s, found); err != nil {
+		return err
+	}
+	rd.reportedOn = s.Outlet() // the agent has waited for that
+	a := rd.runOff(ctx, method, s)
+	if a.unconfirmed {
+		a.fail(OutcomeUnknown, unconfirmedText(s))
+	}
+	return rd.conclude(a)
+}
+
+// switchOnForProof is the first half of proveByChange. A fabric port is never opened.
+func (rd *round) switchOnForProof(ctx context.Context, method string, s Step, found Attempt) error {
 	if meta, _ := rd.runner.recall(s.Agent); s.stockName(meta) == "fence_kubevirt" {
 		// An on would create another instance, whose stop says nothing about the first.
 		found.fail(OutcomeUnknown, fmt.Sprintf("the instance of %v was gone before this fence, and still runs if it was force-deleted: check its host", s.Outlet()))
 		return rd.conclude(found)
 	}
-	found.fail(OutcomeUnknown, why)
+	found.fail(OutcomeUnknown, unconfirmedText(s))
 	if err := rd.conclude(found); !s.MayPowerOn() || rd.plan.MayBeSuspended || rd.plan.LeaveOff || rd.hasSentOff() {
 		return err
 	}
 	if err := rd.conclude(rd.runAgent(ctx, method, s, actionOn, nil)); err != nil {
-		return fmt.Errorf("%s: %w", why, err)
+		return fmt.Errorf("%s: %w", unconfirmedText(s), err)
 	}
-	rd.reportedOn = s.Outlet() // the agent has waited for that
-	a := rd.runOff(ctx, method, s)
-	if a.unconfirmed {
-		a.fail(OutcomeUnknown, why)
+	return nil
+}
+
+// isAskedAhead reports whether the step may need an on for its proof, which the off of an earlier step would rule out.
+func (s Step) isAskedAhead(earlier []Step, m Metadata) bool {
+	return s.rule().evidence == byStatus && s.mayNeedChange(m) && slices.ContainsFunc(earlier, Step.stopsMachine)
+}
+
+// prepareFeeds sends the ons that the later steps of a method need for their proof, before the first off.
+func (rd *round) prepareFeeds(ctx context.Context, method string, steps []Step) error {
+	for i, s := range steps {
+		meta, _ := rd.runner.recall(s.Agent)
+		if rd.hasSentOff() || !s.isAskedAhead(steps[:i], meta) {
+			continue
+		}
+		power, status := rd.askPower(ctx, method, s)
+		rd.reportedOn = Outlet{} // other steps come in between
+		switch {
+		case power == PowerNone && !status.Outcome.OK():
+			return rd.conclude(status)
+		case power == PowerOff && status.unconfirmed && rd.hooks.trust(s.Outlet()) == TrustSeen:
+			if err := rd.switchOnForProof(ctx, method, s, status); err != nil {
+				return err
+			}
+		}
 	}
-	return rd.conclude(a)
+	return nil
 }

@@ -43,11 +43,11 @@ func TestUnknownOutlet_ProvesNoFence(t *testing.T) {
 	t.Parallel()
 	for _, agent := range []string{"fence_apc_snmp", "fence_wrapper"} {
 		for _, tt := range []struct{ value, after, asked, failure string }{
-			{"1", "2", "off status", ""},
-			{"2", "", "off status", ""},
-			{"4", "", "off", ".3.1 4"},
-			{"No Such Instance", "", "off", "No Such Instance"},
-			{"1", "No Such Instance", "off status", "No Such Instance"},
+			{"1", "2", "status off status", ""},
+			{"2", "", "status off status", ""},
+			{"4", "", "status", ".3.1 4"},
+			{"No Such Instance", "", "status", "No Such Instance"},
+			{"1", "No Such Instance", "status off status", "No Such Instance"},
 		} {
 			b, pdu := newPDU(t, agent, tt.value, tt.after)
 			err := b.fence(t.Context(), method("m", pdu))
@@ -102,7 +102,7 @@ func TestUnconfirmedOff_NeedsAChangeFromOnToOff(t *testing.T) {
 		{"fence_kubevirt", "n1", "1", false, true, "status off status"},
 		{"fence_kubevirt", "n1", "2", false, false, "status"},
 		{"fence_kubevirt", "n1", "4", false, false, "status"},
-		{"fence_apc_snmp", "1", "4", false, false, "off on"},
+		{"fence_apc_snmp", "1", "4", false, false, "status on"},
 		{"fence_wti", "group", "4", false, false, "status on"},
 		{"fence_wti", "A1", "2", false, true, "off status"},
 		{"fence_ifmib", "1", "2", false, false, "off"},
@@ -124,7 +124,7 @@ func TestUnconfirmedOff_NeedsAChangeFromOnToOff(t *testing.T) {
 
 func TestUnconfirmedOff_StartsNoMachineThatIsLeftOff(t *testing.T) {
 	t.Parallel()
-	for agent, asked := range map[string]string{"fence_apc_snmp": "off status", "fence_zvmip": "status"} {
+	for agent, asked := range map[string]string{"fence_apc_snmp": "status off status", "fence_zvmip": "status"} {
 		b, s := newPDU(t, agent, "2", "2")
 		report, err := b.runner.Run(t.Context(), Plan{Node: "n1", Methods: []Method{method("m", s)}, LeaveOff: true}, Hooks{})
 		if report.Fenced != (agent == "fence_apc_snmp") {
@@ -190,5 +190,30 @@ func TestListOfPlugs_IsRefusedIfTheAgentSkipsSome(t *testing.T) {
 		if err := b.fence(t.Context(), method("m", pdu)); (err == nil) != works {
 			t.Errorf("%s: %v", agent, err)
 		}
+	}
+}
+
+func TestTwoFeeds_AreSwitchedOnForProofBeforeTheFirstOff(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		first, second string
+		trust         Trust
+		fenced        bool
+		asked         string // of the second
+	}{
+		{"2", "2", TrustSeen, true, "status on status off status"},
+		{"1", "2", TrustSeen, true, "status on status off status"},
+		{"2", "1", TrustSeen, true, "status status off status"},
+		{"1", "4", TrustSeen, false, "status on"},
+		{"1", "2", TrustUnknown, false, "status status"},
+	} {
+		b, _ := newPDU(t, "fence_wti", tt.first, "2")
+		other, _ := newPDU(t, "fence_wti", tt.second, "2")
+		b.hooks.Trust = func(Outlet) Trust { return tt.trust }
+		feeds := method("m", step("left", "fence_wti", "plug", "group"), step("right", other.dir+"/fence_wti", "plug", "group"))
+		if err := b.fence(t.Context(), feeds); (err == nil) != tt.fenced {
+			t.Errorf("%+v: %v", tt, err)
+		}
+		other.wantWords("asked", tt.asked)
 	}
 }

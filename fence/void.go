@@ -2,20 +2,48 @@ package fence
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 )
 
-// dummyAgent keeps the state of its outlet in a file.
-const dummyAgent = "fence_dummy"
+// isPretender reports whether a program of this name reports a fence without touching a machine.
+func isPretender(program string) bool {
+	return baseName(program) == "fence_dummy" || baseName(program) == "true"
+}
 
 // Pretends reports whether the step's agent is known to report a fence without touching a machine. The agent behind
-// a wrapper is known only in a refined plan.
-func (s Step) Pretends() bool {
-	if baseName(s.Agent) == "true" {
-		mode, _ := s.verifyMode()
-		return mode != verifyNo && !s.Command // both declare that the exit status is the proof
+// a wrapper or a symbolic link is known only in a refined plan.
+func (s Step) Pretends() bool { return isPretender(s.Agent) || s.hidesPretender }
+
+// maxLinks bounds a chain of symbolic links, as the kernel does.
+const maxLinks = 40
+
+// linksToPretender looks at each name in a chain of symbolic links, since true may itself be a link to a multi-call binary.
+func (r *Runner) linksToPretender(agent string) bool {
+	program, err := lookPath(r.path(), agent)
+	for i := 0; err == nil && i < maxLinks; i++ {
+		if isPretender(program) {
+			return true
+		}
+		dir, _ := filepath.Split(program)
+		if program, err = os.Readlink(program); !filepath.IsAbs(program) {
+			program = dir + program // Join would resolve ".." without regard to links
+		}
 	}
-	return baseName(s.Agent) == dummyAgent || s.wrapsDummy
+	return false
+}
+
+// controllers are agents of controllers that are part of a machine.
+const controllers = `alom amt amt_ws drac idrac ilo ilo2 ilo3 ilo3_ssh ilo4 ilo4_ssh ilo5 ilo5_ssh ilo_mp ilo_ssh
+	imm ipmilan ipmilanplus redfish rsa rsb`
+
+// IsController reports whether the address of an agent's device alone says which machine is meant. Only some devices of
+// fence_drac5 have plugs.
+func IsController(agent string, hasPlug bool) bool {
+	name, stock := strings.CutPrefix(baseName(agent), "fence_")
+	return stock && (slices.Contains(strings.Fields(controllers), name) || name == "drac5" && !hasPlug)
 }
 
 // Void returns why the step must not be run, with the remedy; "" if it may. A step is void if its success could

@@ -5,6 +5,7 @@ package fence
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -17,15 +18,24 @@ func TestVoidMethod_SwitchesNothing(t *testing.T) {
 	shared.SharedWith = "n2"
 	wrapper := step("w", "fence_wrapper")
 	wrapper.Declared = KindReset
+	controller := step("c", "fence_bmc")
+	controller.AddressSharedWith = "n3"
 	for want, void := range map[string]Step{
 		"x/8 is also that of node n2": shared,
 		"fence_dummy only pretends":   step("d", "fence_dummy"),
 		"fence_wrapper only pretends": wrapper,
+		"c is also that of node n3":   controller,
+		"true only pretends":          step("t", "/bin/true", "verify", "no"),
+		"fence_link only pretends":    step("l", "fence_link", "verify", "no"),
 	} {
 		b := newBench(t)
 		b.agent("fence_x", outlet)
 		b.agent("fence_dummy", outlet)
 		b.agent("fence_wrapper", `echo '<resource-agent name="fence_dummy"><actions><action name="reboot"/></actions></resource-agent>'`)
+		b.agent("fence_bmc", `echo '<resource-agent name="fence_ipmilan"><actions><action name="off"/></actions></resource-agent>'`)
+		if err := os.Symlink("/bin/true", b.dir+"/fence_link"); err != nil {
+			t.Fatal(err)
+		}
 		b.write("on", "")
 		own := step("x", "fence_x", "plug", "7")
 		if err := b.fence(t.Context(), method("both", own, void)); err == nil || !strings.Contains(err.Error(), want) {

@@ -310,7 +310,7 @@ func TestPowerOn_Level1NamesTheMachineThatIsOff(t *testing.T) {
 // TestPowerOn_FenceCommandIsNotInterruptedByAReboot: it may be between its off and its on. An acknowledgement ends it.
 func TestPowerOn_FenceCommandIsNotInterruptedByAReboot(t *testing.T) {
 	for _, acknowledged := range []bool{false, true} {
-		withPowerOn(t, gulmtest.ClusterOptions{Servers: fewServers, Settings: `fence_command = "/bin/true"`}, func(t *testing.T, w *world) {
+		withPowerOn(t, gulmtest.ClusterOptions{Servers: fewServers, Settings: `fence_command = "/usr/local/sbin/site-fence"`}, func(t *testing.T, w *world) {
 			w.failHolder(sim.Behaviour{Delay: 20 * time.Second})
 			w.Await(time.Minute, "the command", func() bool { return len(w.Power.CallsFor("n1")) > 0 })
 			if acknowledged {

@@ -149,7 +149,7 @@ func TestSBD_AnswerOutlivesItsMastersMachine(t *testing.T) {
 
 // TestSBD_IsPingedUnderFenceCommand: a fence_node that the command calls reads the answer from the ledger.
 func TestSBD_IsPingedUnderFenceCommand(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals + "\n" + `fence_command = "/bin/true"`}, func(t *testing.T, w *world) {
+	bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals + "\n" + `fence_command = "/usr/local/sbin/site-fence"`}, func(t *testing.T, w *world) {
 		w.configure(`"fence_sim"`, `"fence_sbd"`)
 		w.boot("n1").take("r", client.EX)
 		w.Await(time.Second, "the answer", func() bool { return w.trusted("n1") })

@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -44,8 +46,12 @@ func TestThresholds_Histories(t *testing.T) {
 	t.Parallel()
 	// Each device of a method is an attempt. A failed one would block the next login for fence_settle_time.
 	devices, method := `switch { agent = "fence_process" } `, ""
+	agent := filepath.Join(t.TempDir(), "fence_site")
+	if err := os.WriteFile(agent, []byte("#!/bin/sh\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
 	for i := range devicesUsed {
-		devices += fmt.Sprintf(`d%d { agent = "/bin/true" verify = "no" } `, i+1)
+		devices += fmt.Sprintf(`d%d { agent = %q verify = "no" } `, i+1, agent)
 		method += fmt.Sprintf("d%d { } ", i+1)
 	}
 	c := startDefaultCluster(t, localcluster.Config{Devices: devices, Methods: func(machine string) string {

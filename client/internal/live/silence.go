@@ -9,6 +9,10 @@ import (
 	"time"
 )
 
+// Before its first success a reader has nothing to fall back on, so it tries again. Its patience must end well before the lock servers
+// release a lease whose kill is due, since the silence may be that long already.
+const firstReadPatience, firstReadPause = time.Second, 10 * time.Millisecond
+
 // SilenceReader implements client.SilenceReader.
 type SilenceReader struct {
 	mu sync.Mutex
@@ -17,6 +21,8 @@ type SilenceReader struct {
 	// last is what was last read from that file, if known is set.
 	last  proof
 	known bool
+	// waited is how much of firstReadPatience is used up.
+	waited time.Duration
 }
 
 // Silence is the function Silence, for always the same directory. If the file cannot be opened, it reads the one that it has kept
@@ -24,10 +30,9 @@ type SilenceReader struct {
 func (r *SilenceReader) Silence(runDir string) (session uint64, silence time.Duration, known bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for range 3 { // before the first success there is nothing to fall back on
-		if r.read(filepath.Join(runDir, ProofFile)) {
-			break
-		}
+	for !r.read(filepath.Join(runDir, ProofFile)) && !r.known && r.waited < firstReadPatience {
+		time.Sleep(firstReadPause)
+		r.waited += firstReadPause
 	}
 	return r.last.session, SinceBoot() - r.last.sent, r.known
 }

@@ -1,9 +1,11 @@
 package live
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -26,7 +28,7 @@ func TestSilenceReader_AnswersWhileTheFileCannotBeOpened(t *testing.T) {
 	w, err := NewProofWriter(dir, 7, SinceBoot)
 	must(err)
 	defer w.Close()
-	must(w.Write(3 * time.Hour, 0))
+	must(w.Write(3*time.Hour, 0))
 	want("after a heartbeat", 3*time.Hour, true)
 
 	path := filepath.Join(dir, ProofFile)
@@ -39,4 +41,26 @@ func TestSilenceReader_AnswersWhileTheFileCannotBeOpened(t *testing.T) {
 	want("without open and read", time.Hour, true)
 	must(os.Remove(path))
 	want("without the file", 0, false)
+}
+
+func TestSilenceReader_RepeatsItsFirstRead(t *testing.T) {
+	for fails, want := range map[time.Duration]bool{firstReadPatience / 2: true, 2 * firstReadPatience: false} {
+		dir := t.TempDir()
+		path := filepath.Join(dir, ProofFile)
+		w, err := NewProofWriter(dir, 7, SinceBoot)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(w.Write(0, 0), os.Rename(path, path+".good"), os.Symlink(ProofFile, path)); err != nil { // open fails with ELOOP
+			t.Fatal(err)
+		}
+		w.Close()
+		synctest.Test(t, func(t *testing.T) {
+			defer time.AfterFunc(fails, func() { _ = os.Rename(path+".good", path) }).Stop()
+			var r SilenceReader
+			if _, _, known := r.Silence(dir); known != want {
+				t.Errorf("reads fail for %v: known is %v", fails, known)
+			}
+		})
+	}
 }

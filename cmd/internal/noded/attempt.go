@@ -55,6 +55,9 @@ func (o origin) takeOver(c choice, signals chan os.Signal, log *slog.Logger) err
 
 // attempt logs in and serves.
 func (o origin) attempt(c choice, signals chan os.Signal, log *slog.Logger) (loggedIn bool, err error) {
+	if c.inherited != nil && c.inherited.unread != nil {
+		return false, c.inherited.unread
+	}
 	if c.unusable {
 		return false, errUnusable
 	}

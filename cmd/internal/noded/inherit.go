@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/cmd/internal/service/lastgood"
@@ -31,10 +32,17 @@ type predecessor struct {
 	runDir string
 	// record is nil if it has kept none, as releases before 0.4.0 do.
 	record *lastgood.Record[Settings]
+	// unread is a failed call that has left it open what there is to take over. The attempt then fails, and the next one reads again.
+	unread error
 }
 
 func loadPredecessor(runDir string) *predecessor {
-	return &predecessor{filepath.Clean(runDir), lastgood.Load(recordDirOf(runDir), *defaults())}
+	record, err := lastgood.Read(recordDirOf(runDir), *defaults())
+	p := &predecessor{runDir: filepath.Clean(runDir), record: record}
+	if jobtree.IsTransient(err) {
+		p.unread = err
+	}
+	return p
 }
 
 // findPredecessor returns nil if a run directory has no sessions to take over, or its daemon runs.
@@ -47,10 +55,13 @@ func findPredecessor(runDir string) *predecessor {
 		return nil
 	}
 	p := loadPredecessor(runDir)
-	families, _ := os.ReadDir(filepath.Join(runDir, programs.FamilyDir))
+	families, err := os.ReadDir(filepath.Join(runDir, programs.FamilyDir))
+	if jobtree.IsTransient(err) {
+		p.unread = err
+	}
 	_, _, proven := client.Silence(runDir)
 	loggedIn := client.HasLogin(runDir) && (proven || p.record != nil) // the login file alone is only an attempt
-	if !loggedIn && len(families) == 0 {
+	if !loggedIn && len(families) == 0 && p.unread == nil {
 		return nil
 	}
 	return p

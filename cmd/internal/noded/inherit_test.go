@@ -522,3 +522,21 @@ func TestStandIn_TakesOverWithFaultyFiles(t *testing.T) {
 		t.Errorf("the node has not logged out:\n%s", h.daemon.Log)
 	}
 }
+
+func TestPredecessor_FailedReadIsNoFirstStart(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "run")
+	if err := errors.Join(os.Mkdir(dir, 0o700), os.Mkdir(recordDirOf(dir), 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	putFile(t, filepath.Join(recordDirOf(dir), "record"), []byte(`{"config": "/etc"}`))
+	var found, loaded *predecessor
+	proctest.WithoutDescriptors(t, func() { found, loaded = findPredecessor(dir), loadPredecessor(dir) })
+	for _, p := range []*predecessor{found, loaded} {
+		if _, err := (origin{}).attempt(choice{inherited: p, unusable: true}, nil, nil); !errors.Is(err, syscall.EMFILE) {
+			t.Errorf("the attempt with %+v: %v", p, err)
+		}
+	}
+	if p := loadPredecessor(dir); p.record == nil || p.unread != nil || findPredecessor(dir) != nil {
+		t.Errorf("afterwards: %+v", p)
+	}
+}

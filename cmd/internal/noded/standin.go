@@ -25,6 +25,8 @@ const (
 	standInWatchdog = 4 * watchdogPeriod
 	// mostStandIns keeps a daemon that always crashes from blocking the shutdown.
 	mostStandIns = 10
+	// shutdownQuestions is how often shutsDown asks, and questionPause the time in between.
+	shutdownQuestions, questionPause = 3, 200 * time.Millisecond
 	// supervisorEnv carries the answer of afterStop across the exec of reclaim.Protect.
 	supervisorEnv = "_GULM_SUPERVISOR"
 )
@@ -40,11 +42,21 @@ func afterStop() (needsStandIn bool) {
 	if os.Getenv(systemd.ResultEnv) == "success" {
 		return false
 	}
-	shutdown, _ := systemd.ShutsDown(askTimeout)
+	shutdown := shutsDown()
 	if shutdown {
 		_ = os.Setenv(supervisorEnv, "1")
 	}
 	return shutdown
+}
+
+// shutsDown repeats a question that systemd has not answered, but only briefly: without a shutdown the restart waits for this.
+func shutsDown() bool {
+	for try := 1; ; try++ {
+		if shutdown, err := systemd.ShutsDown(askTimeout); err == nil || try == shutdownQuestions {
+			return shutdown
+		}
+		time.Sleep(questionPause)
+	}
 }
 
 // superviseStandIns does for the rest of a shutdown what systemd did before: it runs the daemon, replaces it if it crashes or hangs, and

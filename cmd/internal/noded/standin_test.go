@@ -35,7 +35,7 @@ func TestAwaitTurn_FailedCallIsNoTurn(t *testing.T) {
 	}
 }
 
-func TestAfterStop_AsksOnce(t *testing.T) {
+func TestAfterStop_AsksUntilItHasAnAnswer(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)
 	t.Setenv(supervisorEnv, "")
@@ -44,7 +44,10 @@ func TestAfterStop_AsksOnce(t *testing.T) {
 	if afterStop() {
 		t.Error("a stand-in without a shutdown")
 	}
-	if err := os.WriteFile(filepath.Join(dir, "systemctl"), []byte("#!/bin/sh\necho stopping\n"), 0o700); err != nil {
+	const failsOnce = `#!/bin/sh
+case "$*" in *is-system-running*) [ -e "$0.asked" ] || { : >"$0.asked"; exit 1; } ;; esac
+echo stopping`
+	if err := os.WriteFile(filepath.Join(dir, "systemctl"), []byte(failsOnce), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if !afterStop() {

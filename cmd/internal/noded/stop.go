@@ -63,7 +63,7 @@ func askStopKind() stopKind {
 	if os.Getenv(systemd.NotifyEnv) == "" {
 		return stopUnmanaged
 	}
-	if shutdown, _ := systemd.ShutsDown(askTimeout); shutdown {
+	if shutsDown() {
 		return stopForShutdown
 	}
 	jobs, err := systemd.Ask(askTimeout, "list-jobs", "--no-legend", "--plain")

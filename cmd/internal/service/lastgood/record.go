@@ -36,15 +36,30 @@ type Record[S any] struct {
 // Load returns the record in a directory, or nil if there is none that is intact and private. Settings that it lacks keep
 // their defaults.
 func Load[S any](dir string, defaults S) *Record[S] {
+	r, _ := Read(dir, defaults)
+	return r
+}
+
+// Read is Load with the reason why there is no record, for a caller that tries again after a failed call.
+func Read[S any](dir string, defaults S) (*Record[S], error) {
+	if err := checkPrivate(dir); err != nil {
+		return nil, err
+	}
 	path := filepath.Join(dir, recordFile)
-	if checkPrivate(dir) != nil || !isRegular(path) {
-		return nil
+	if info, err := os.Stat(path); err != nil {
+		return nil, err
+	} else if !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s is not a regular file", path)
+	}
+	data, err := smallfile.Read(path, smallfile.State)
+	if err != nil {
+		return nil, err
 	}
 	r := &Record[S]{Settings: defaults}
-	if data, err := smallfile.Read(path, smallfile.State); err != nil || json.Unmarshal(data, r) != nil || r.Config == "" {
-		return nil
+	if json.Unmarshal(data, r) != nil || r.Config == "" {
+		return nil, fmt.Errorf("%s is damaged", path)
 	}
-	return r
+	return r, nil
 }
 
 // Remove deletes the record in a directory, and the directory if that leaves it empty.

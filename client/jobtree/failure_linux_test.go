@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"runtime"
 	"slices"
 	"syscall"
@@ -125,6 +126,8 @@ type jobKind struct {
 	script string
 	// stays: the command keeps running. only: it is the only member.
 	stays, only bool
+	// adopted: the job is that of a coprocess, and the script is its caller.
+	adopted bool
 }
 
 var jobKinds = map[string]jobKind{
@@ -134,6 +137,8 @@ var jobKinds = map[string]jobKind{
 	"known orphan": {script: "env -i %s >/dev/null 3>&- & wait"},
 	"descriptor":   {script: "setsid %s >/dev/null & wait"},
 	"stream":       {script: "setsid %s 3>&- & wait"},
+	"caller":       {script: "env -i %s & wait", stays: true, adopted: true},
+	"dead caller":  {script: "env -i %s & wait", adopted: true},
 }
 
 // forEachKind runs a test whose registry tends nothing by itself.
@@ -156,7 +161,13 @@ func forEachKind(t *testing.T, test func(*rig, jobKind)) {
 // startKind starts a job that also has a daemon.
 func (r *rig) startKind(kind jobKind, name string) (e *entry, worker, daemon Process) {
 	r.t.Helper()
-	_, cmd := r.start("setsid -f " + sleeper("daemon"+name) + " >/dev/null 3>&-; " + fmt.Sprintf(kind.script, sleeper(name)))
+	script := "setsid -f " + sleeper("daemon"+name) + " >/dev/null 3>&-; " + fmt.Sprintf(kind.script, sleeper(name))
+	var cmd *exec.Cmd
+	if kind.adopted {
+		cmd = r.startCaller(script, name)
+	} else {
+		_, cmd = r.start(script)
+	}
 	e, worker, daemon = r.of("s")[0], r.process(name), r.process("daemon"+name)
 	e.Only = kind.only
 	r.Search([]string{"s"})
@@ -166,6 +177,29 @@ func (r *rig) startKind(kind jobKind, name string) (e *entry, worker, daemon Pro
 		_ = cmd.Wait() // it is killed
 	}
 	return e, worker, daemon
+}
+
+// startCaller starts a script with a coprocess, which adopts it once its worker runs.
+func (r *rig) startCaller(script, worker string) *exec.Cmd {
+	r.t.Helper()
+	cmd := exec.Command("sh", "-c", sleeper("owner"+worker)+" & "+script)
+	cmd.Dir = r.work
+	must(r.t, cmd.Start())
+	r.t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	r.process(worker)
+	j := New(r.process("owner"+worker), os.Geteuid())
+	proctest.Eventually(r.t, func() string { // its environment cannot be read until its exec is complete
+		if err := j.AdoptParent(); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	why, err := r.Add(j, []string{"s"}, 0, r.noCgroup)
+	must(r.t, err)
+	if why != r.noCgroup {
+		proctest.Missing(r.t, "a writable cgroup2: %s", why)
+	}
+	return cmd
 }
 
 // finish waits for the end of the jobs, and removes them.

@@ -35,6 +35,8 @@ type Job struct {
 	// Owner is the application that starts the command, and UID its user. It is a member only if it is also Root, or with OfParent.
 	Owner Process `json:"owner"`
 	UID   int     `json:"uid"`
+	// ConfinedTo is the owner's User.Lockspace.
+	ConfinedTo string `json:"confined_to,omitempty"`
 	// Root is the command itself, zero until it has started.
 	Root Process `json:"root,omitzero"`
 	// Only makes Root the only member, once it is known.

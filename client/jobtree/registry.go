@@ -3,7 +3,6 @@ package jobtree
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
 	"os"
@@ -29,15 +28,12 @@ const (
 	maxRest    = 2 * time.Second
 	// startTimeout is how long a job is kept for a command that does not start.
 	startTimeout = time.Minute
-	// MaxJobs is how many unfinished jobs a session may have.
-	MaxJobs = 4096
 )
 
 // Errors of a Registry.
 var (
 	ErrUnknown  = errors.New("the caller has no such job")
 	ErrNotChild = errors.New("the process is not a child of the caller")
-	ErrTooMany  = fmt.Errorf("the session has %d unfinished jobs, no more are allowed", MaxJobs)
 )
 
 // record is a job as its file has it.
@@ -61,7 +57,7 @@ func decodeRecord(name string, data []byte) (r record, ok bool) {
 	return r, err == nil && r.ID == name
 }
 
-// entry is a job in a registry. ID, Owner, OfParent, Logins and Deadline never change; mu guards the rest.
+// entry is a job in a registry. ID, Owner, UID, ConfinedTo, OfParent, Logins and Deadline never change; mu guards the rest.
 type entry struct {
 	// tended: a goroutine of tendAll is at work on it.
 	tended atomic.Bool
@@ -234,9 +230,6 @@ func (e *entry) search(q *marked) *marked {
 // Add records a job of some sessions before its command starts. deadline is for KillOverdue. Unless noCgroup says why not, it makes
 // a cgroup for the job. It returns why the job has none, "" if it has one or needs none.
 func (r *Registry) Add(j *Job, logins []string, deadline time.Duration, noCgroup string) (string, error) {
-	if slices.ContainsFunc(logins, func(login string) bool { return len(r.of(login)) >= MaxJobs }) {
-		return "", ErrTooMany
-	}
 	e := &entry{record: record{Job: *j, Logins: logins, Deadline: deadline}, added: time.Now()}
 	var err error
 	if noCgroup == "" && !j.isAlone() {
@@ -343,15 +336,15 @@ func (r *Registry) Kill(id string, owner Process) error {
 // signalAll signals the known keepers of a job, and then those that a search finds.
 func (r *Registry) signalAll(e *entry, s syscall.Signal) error {
 	_, err := r.signal(e, s)
-	if r.search([]*entry{e}) {
+	if searched, _ := r.search([]*entry{e}); searched { // tend makes up for one that has failed
 		_, err = r.signal(e, s)
 	}
 	return err
 }
 
 // Search makes the processes known that only their environment connects with the jobs of some sessions. It searches /proc once,
-// and only if one of the jobs has no cgroup. It reports whether it has.
-func (r *Registry) Search(logins []string) bool {
+// and only if one of the jobs has no cgroup. It reports whether it has, and whether calls have failed so that the search is to be repeated.
+func (r *Registry) Search(logins []string) (searched, failed bool) {
 	var jobs []*entry
 	for _, login := range logins {
 		jobs = append(jobs, r.of(login)...)
@@ -359,7 +352,7 @@ func (r *Registry) Search(logins []string) bool {
 	return r.search(jobs)
 }
 
-func (r *Registry) search(jobs []*entry) bool {
+func (r *Registry) search(jobs []*entry) (searched, failed bool) {
 	queries := map[*entry]*marked{}
 	for _, e := range jobs {
 		e.mu.Lock()
@@ -370,11 +363,12 @@ func (r *Registry) search(jobs []*entry) bool {
 	}
 	markSearch.answer(slices.Collect(maps.Values(queries))...)
 	for e, q := range queries {
+		failed = failed || q.failed
 		if len(q.found) > 0 {
 			r.with(e, func() { e.survey(q) })
 		}
 	}
-	return len(queries) > 0
+	return len(queries) > 0, failed
 }
 
 func (r *Registry) signal(e *entry, s syscall.Signal) ([]Process, error) {

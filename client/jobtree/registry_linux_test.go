@@ -209,7 +209,7 @@ func TestRegistry_EndsAJobInACgroupWithoutASearch(t *testing.T) {
 		must(t, os.WriteFile(filepath.Join(cgroup, name), []byte(text), 0o600))
 	}
 	r.of("s")[0].Cgroup = cgroup
-	if r.Search([]string{"s"}) || !r.ties(command) {
+	if searched, _ := r.Search([]string{"s"}); searched || !r.ties(command) {
 		t.Error("the cgroup does not show the command")
 	}
 	for _, want := range []int{1, 0} {

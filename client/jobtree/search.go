@@ -108,6 +108,8 @@ type marked struct {
 	found []Process
 	// unsure: such a process may have been overlooked.
 	unsure bool
+	// failed: another search may do better. It implies unsure.
+	failed bool
 }
 
 // covers reports whether the query is for a process. If that is not known, the answer becomes unsure.
@@ -149,7 +151,7 @@ func searchMarks(queries []*marked, marks func(stat) (ids []string, known bool))
 		return notePipes(s, byPipe) && known
 	})
 	for _, q := range queries {
-		q.unsure = q.unsure || err != nil
+		q.unsure, q.failed = q.unsure || err != nil, IsTransient(err)
 	}
 	for _, s := range unreadable {
 		for _, q := range queries {

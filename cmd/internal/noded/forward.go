@@ -169,15 +169,15 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 // addProgram records a program, unless it is new and its user may have no more.
 func (f *forwarder) addProgram(c programs.Caller, req *gulmv1.LoginRequest) (*programs.Record, error) {
 	if f.programs.Find(req.GetLoginId()) == nil {
-		if f.programs.Count(c.UID) >= f.share {
-			f.quota.NoteRefusal(c.Process, quota.Sessions)
+		if f.programs.Count(c.User()) >= f.share {
+			f.quota.NoteRefusal(c.User(), quota.Sessions, 0)
 			return nil, gulmerr.New(gulmerr.ErrLimit, "user %s has %d applications logged in on this node, no more are allowed (sessions_per_user)", userName(c.UID), f.share)
 		}
-		release, err := f.quota.Take(c.Process, quota.Sessions)
+		release, err := f.quota.Take(c.InQuota(), quota.Sessions)
 		if err != nil {
 			return nil, err
 		}
-		defer release() // from then on countingKernel counts it
+		defer release() // from then on its watcher counts it
 	}
 	return f.programs.Add(c, req, programs.DaemonSession{Number: f.node.Session(), Expiry: f.node.Expiry()})
 }

@@ -2,8 +2,8 @@ package noded
 
 import (
 	"context"
+	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -105,7 +105,7 @@ func (h *healthService) pace(ctx context.Context) error {
 	}
 	f := h.daemon.forwarder
 	select {
-	case turn := <-h.turns.DoChan(strconv.Itoa(c.UID), func() (any, error) { return nil, f.pacer.wait(f.programs.Context(), c.UID, 1) }):
+	case turn := <-h.turns.DoChan(fmt.Sprint(c.User()), func() (any, error) { return nil, f.pacer.wait(f.programs.Context(), c.User(), 1) }):
 		return turn.Err
 	case <-ctx.Done():
 		return ctx.Err()
@@ -120,5 +120,5 @@ func (h *healthService) admits(ctx context.Context) bool {
 	}
 	f := h.daemon.forwarder
 	connected := f.node.State() == client.StateSafe && f.node.Master() != ""
-	return connected && h.daemon.failure() == nil && f.programs.Count(c.UID) < f.share
+	return connected && h.daemon.failure() == nil && f.programs.Count(c.User()) < f.share
 }

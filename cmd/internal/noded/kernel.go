@@ -10,7 +10,6 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/proc"
-	"lock_gulmd/cmd/internal/noded/quota"
 	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/cmd/internal/service/systemd"
 )
@@ -33,17 +32,6 @@ type programsKernel struct{ kernel }
 
 func (k programsKernel) ShutsDown() bool { return k.stopKind() == stopForShutdown }
 
-// countingKernel counts the session of each program for as long as the daemon waits for its end.
-type countingKernel struct {
-	kernel
-	ledger *quota.Ledger
-}
-
-func (k countingKernel) AwaitEnd(ctx context.Context, p proc.Process) error {
-	defer k.ledger.CountSession(p)()
-	return k.kernel.AwaitEnd(ctx, p)
-}
-
 // linux is the kernel of a real machine.
 type linux struct{ proc.Linux }
 
@@ -58,7 +46,7 @@ func (linux) listen(d *nodeDaemon, s *socket) (net.Listener, credentials.Transpo
 	if err != nil {
 		return nil, nil, err
 	}
-	return d.forwarder.quota.Listener(l), peerCredentials{insecure.NewCredentials(), s}, nil
+	return d.forwarder.quota.Listener(l, s.lockspaces.ConfinedTo()), peerCredentials{insecure.NewCredentials(), s}, nil
 }
 
 func (linux) stopKind() stopKind { return askStopKind() }

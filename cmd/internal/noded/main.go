@@ -241,11 +241,11 @@ type nodeDaemon struct {
 // newDaemon returns a daemon that is not logged in.
 func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 	d := &nodeDaemon{settings: s, kernel: k, log: log, forwarder: newForwarder(s.SessionsPerUser, log)}
-	counted := programsKernel{countingKernel{k, d.forwarder.quota}}
 	var err error
-	if d.programs, err = programs.Open(s.RunDir, d.forwarder, counted, log); err != nil { // first: it guards the leases
+	if d.programs, err = programs.Open(s.RunDir, d.forwarder, programsKernel{k}, log); err != nil { // first: it guards the leases
 		return nil, err
 	}
+	d.programs.Quota = d.forwarder.quota
 	if d.dlm, err = openDLM(s, d.showKernelWaits, log); err != nil {
 		// Lockspaces without a daemon would block the other members until this machine is fenced.
 		if !s.inherits || bridge.HasLockspaces() {

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -18,13 +19,13 @@ const userCallRate, userCallBurst = 350, 3500
 // pacer is the token bucket for the calls of local users.
 type pacer struct {
 	bucket *rate.Limiter
-	// turns has a *semaphore.Weighted by user ID. One call of each user waits at the bucket, so that users take turns.
+	// turns has a *semaphore.Weighted by jobtree.User. One call of each user waits at the bucket, so that users take turns.
 	turns sync.Map
 }
 
 // wait returns when a user may cause so many calls to the servers.
-func (p *pacer) wait(ctx context.Context, uid, calls int) error {
-	entry, _ := p.turns.LoadOrStore(uid, semaphore.NewWeighted(1))
+func (p *pacer) wait(ctx context.Context, user jobtree.User, calls int) error {
+	entry, _ := p.turns.LoadOrStore(user, semaphore.NewWeighted(1))
 	turn := entry.(*semaphore.Weighted)
 	err := turn.Acquire(ctx, 1)
 	if err == nil {
@@ -43,5 +44,5 @@ func (f *forwarder) Pace(ctx context.Context, calls int) error {
 	if err != nil {
 		return gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
-	return f.pacer.wait(ctx, c.UID, calls)
+	return f.pacer.wait(ctx, c.User(), calls)
 }

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/test/bufconn"
 
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/forward"
@@ -37,7 +38,7 @@ func TestPace_usersTakeTurns(t *testing.T) {
 		var passed atomic.Int64
 		for range userCallBurst + 2*userCallRate {
 			go func() {
-				if f.pacer.wait(ctx, 1, 1) == nil {
+				if f.pacer.wait(ctx, jobtree.User{UID: 1}, 1) == nil {
 					passed.Add(1)
 				}
 			}()
@@ -50,7 +51,7 @@ func TestPace_usersTakeTurns(t *testing.T) {
 
 		soon, stop := context.WithTimeout(t.Context(), 3*time.Second/userCallRate)
 		defer stop()
-		if err := f.pacer.wait(soon, 2, 1); err != nil {
+		if err := f.pacer.wait(soon, jobtree.User{UID: 2}, 1); err != nil {
 			t.Errorf("another user: %v", err)
 		}
 		var c programs.Caller
@@ -142,7 +143,9 @@ func TestPace_callThatCannotWaitIsRejected(t *testing.T) {
 
 func TestRelay_followersLeaveRoom(t *testing.T) {
 	var r relay
-	begin := func(uid int, follows bool) error { return r.begin(slot{uid, follows}, "lk1", []string{"lk1"}) }
+	begin := func(uid int, follows bool) error {
+		return r.begin(slot{jobtree.User{UID: uid}, follows}, "lk1", []string{"lk1"})
+	}
 	for uid := range maxFollowers {
 		if err := begin(uid, true); err != nil {
 			t.Fatal(err)

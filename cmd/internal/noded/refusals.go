@@ -28,7 +28,7 @@ func (f *forwarder) admitCall(ctx context.Context, call *tap.Info) (context.Cont
 	if err != nil {
 		return ctx, gulmerr.ToStatus(gulmerr.New(gulmerr.ErrPermission, "%v", err))
 	}
-	return ctx, f.quota.Admit(ctx, c.Process, call)
+	return f.quota.Admit(ctx, c.InQuota(), call)
 }
 
 // watchRefusals names the users who are refused in the status and the log, until the daemon ends.
@@ -47,7 +47,7 @@ func (d *nodeDaemon) watchRefusals() {
 		var waits []client.NodeWait
 		for _, c := range all {
 			text := describeComplaint(c)
-			if !slices.ContainsFunc(shown, func(old quota.Complaint) bool { return old.Largest.UID == c.Largest.UID }) {
+			if !slices.ContainsFunc(shown, func(old quota.Complaint) bool { return describeUser(old.Largest) == describeUser(c.Largest) }) {
 				d.log.Warn("connections or calls refused", "reason", text)
 			}
 			waits = append(waits, client.NodeWait{Kind: client.WaitUserLimit, Text: text, Since: c.Since})
@@ -57,10 +57,20 @@ func (d *nodeDaemon) watchRefusals() {
 	}
 }
 
+func describeUser(p quota.Process) string {
+	if p.Lockspace == "" {
+		return userName(p.UID)
+	}
+	return fmt.Sprintf("%s on the socket of lockspace %q", userName(p.UID), p.Lockspace)
+}
+
 func describeComplaint(c quota.Complaint) string {
-	user := userName(c.Largest.UID)
+	user := describeUser(c.Largest)
 	if c.Count == 0 {
 		return fmt.Sprintf("user %s was refused more %v", user, c.Kind)
+	}
+	if c.LargestCount == 0 {
+		return fmt.Sprintf("user %s has %d %v", user, c.Count, c.Kind)
 	}
 	return fmt.Sprintf("user %s has %d %v, %d of them in process %d", user, c.Count, c.Kind, c.LargestCount, c.Largest.PID)
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -23,6 +24,8 @@ const (
 	maxQueries = 56
 	// maxUserQueries leaves room for other users.
 	maxUserQueries = 24
+	// rootQueries of maxQueries are only for root.
+	rootQueries = 8
 	// maxFollowers leaves room for queries that end.
 	maxFollowers = 32
 	// relayTimeout ends a query whose user does not read. Until then it occupies a slot here, and memory of the server.
@@ -56,7 +59,7 @@ type relay struct {
 
 // slot is a query under way.
 type slot struct {
-	uid int
+	user jobtree.User
 	// follows: it follows the events, and so has no timeout.
 	follows bool
 }
@@ -80,7 +83,7 @@ func (r *relay) begin(s slot, target string, known []string) error {
 	}
 	own, followers := 0, 0
 	for _, other := range r.running {
-		if other.uid == s.uid {
+		if other.user == s.user {
 			own++
 		}
 		if other.follows {
@@ -90,7 +93,11 @@ func (r *relay) begin(s slot, target string, known []string) error {
 	if s.follows && followers >= maxFollowers {
 		return gulmerr.New(gulmerr.ErrLimit, "node daemon relays events to %d followers already", followers)
 	}
-	if own >= maxUserQueries || len(r.running) >= maxQueries {
+	limit := maxQueries
+	if !s.user.IsRoot() {
+		limit -= rootQueries
+	}
+	if own >= maxUserQueries || len(r.running) >= limit {
 		return gulmerr.New(gulmerr.ErrLimit, "node daemon relays %d queries already, %d of them for this user", len(r.running), own)
 	}
 	r.running = append(r.running, s)
@@ -110,7 +117,7 @@ func (f *forwarder) relayCall(ctx context.Context, follows bool, do func(context
 	if err != nil {
 		return gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
-	target, s := forward.RelayTarget(ctx), slot{c.UID, follows}
+	target, s := forward.RelayTarget(ctx), slot{c.User(), follows}
 	if err := f.relay.begin(s, target, f.node.Servers()); err != nil {
 		return err
 	}

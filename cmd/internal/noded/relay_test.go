@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -94,15 +95,21 @@ func TestRelay_onlyQueries(t *testing.T) {
 func TestRelay_limits(t *testing.T) {
 	var r relay
 	admitted := func(uid int) (n int) {
-		for r.begin(slot{uid: uid}, "lk1", []string{"lk1"}) == nil {
+		for r.begin(slot{user: jobtree.User{UID: uid}}, "lk1", []string{"lk1"}) == nil {
 			n++
 		}
 		return n
 	}
-	if got := []int{admitted(1), admitted(2), admitted(3), admitted(4)}; !slices.Equal(got, []int{24, 24, 8, 0}) {
+	if got := []int{admitted(1), admitted(2), admitted(3), admitted(0)}; !slices.Equal(got, []int{24, 24, 0, 8}) {
 		t.Errorf("admitted: %v", got)
 	}
-	r.end(slot{uid: 1})
+	for range rootQueries {
+		r.end(slot{})
+	}
+	if r.begin(slot{user: jobtree.User{Lockspace: "jobs"}}, "lk1", []string{"lk1"}) == nil {
+		t.Error("root of a container takes what is kept for root")
+	}
+	r.end(slot{user: jobtree.User{UID: 1}})
 	if got := []int{admitted(2), admitted(4)}; !slices.Equal(got, []int{0, 1}) {
 		t.Errorf("admitted after one query has ended: %v", got)
 	}

@@ -22,6 +22,7 @@ import (
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/noded/quota"
 	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -123,9 +124,9 @@ func (s *socket) server(d *nodeDaemon, creds credentials.TransportCredentials) *
 	f := d.forwarder
 	server := grpc.NewServer(
 		grpc.Creds(creds), grpc.InTapHandle(f.admitCall), grpc.ForceServerCodecV2(forward.Codec()),
-		grpc.UnaryInterceptor(toStatus), grpc.StreamInterceptor(streamToStatus),
+		grpc.UnaryInterceptor(handleCall), grpc.StreamInterceptor(handleStream),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
-		grpc.InitialWindowSize(1<<20), grpc.InitialConnWindowSize(1<<20), grpc.MaxRecvMsgSize(4<<20),
+		grpc.InitialWindowSize(1<<20), grpc.InitialConnWindowSize(1<<20), grpc.MaxRecvMsgSize(4<<20), grpc.MaxHeaderListSize(16<<10),
 	)
 	server.RegisterService(&grpc.ServiceDesc{
 		ServiceName: gulmv1.LockService_ServiceDesc.ServiceName, HandlerType: (*any)(nil),
@@ -148,13 +149,16 @@ func (s *socket) server(d *nodeDaemon, creds credentials.TransportCredentials) *
 	return server
 }
 
-func toStatus(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
-	reply, err := handler(ctx, req)
+func handleCall(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (reply any, err error) {
+	err = quota.Handle(ctx, func() (err error) {
+		reply, err = handler(ctx, req)
+		return err
+	})
 	return reply, statusOf(err)
 }
 
-func streamToStatus(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	return statusOf(handler(srv, stream))
+func handleStream(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	return statusOf(quota.Handle(stream.Context(), func() error { return handler(srv, stream) }))
 }
 
 // statusOf keeps what a lock server has answered.

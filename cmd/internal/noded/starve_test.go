@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
@@ -122,6 +123,16 @@ func TestLeak_OfWatchesStopsNoJob(t *testing.T) {
 	f.eventually("a new watch", func() bool { return watch(t.Context()) == nil })
 }
 
+func TestSocket_RejectsLargeHeaders(t *testing.T) {
+	_, health := newFarm(t, 1, "n1").dialHealth()
+	for _, size := range []int{1 << 10, 1 << 20} {
+		ctx := metadata.AppendToOutgoingContext(t.Context(), "padding", strings.Repeat("x", size))
+		if _, err := health.Check(ctx, &healthpb.HealthCheckRequest{}); (err == nil) != (size == 1<<10) {
+			t.Errorf("%d bytes: %v", size, err)
+		}
+	}
+}
+
 // The leak connects faster than the holder, and says nothing.
 func TestLeak_StopsNoTakeover(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")
@@ -173,7 +184,7 @@ func shortages() map[string]func(*farm) (heal func()) {
 	return all
 }
 
-// During the shortage the commands exit and leave a child, and a maximum run time ends.
+// During the shortage the commands and the caller of a coprocess exit and leave a child, and a maximum run time ends.
 func TestFailedCall_AffectsNoJob(t *testing.T) {
 	for name, begin := range shortages() {
 		t.Run(name, func(t *testing.T) {
@@ -202,18 +213,26 @@ func TestFailedCall_AffectsNoJob(t *testing.T) {
 			limit := time.Now().Add(3 * time.Second)
 			app := f.holder("app", "n1")
 			app.reads(t, "held")
+			caller := f.lockedCaller("--lock", "caller")
+			child := caller.startChild()
+			waiter := f.run("n2", "echo held", "--lock", "caller", "--verbose")
+			f.WaitLog(waiter.Command, "waiting")
 
 			heal := begin(f)
 			for _, x := range kept {
 				f.Must(os.WriteFile(x.path("exit"), nil, 0o600))
 			}
 			app.End(syscall.SIGKILL)
+			caller.Signal(syscall.SIGKILL)
 			time.Sleep(max(time.Until(limit), 0) + time.Second)
 			heal()
 
 			for _, x := range kept {
 				x.wantKept()
 			}
+			waiter.silent(t, 300*time.Millisecond)
+			f.Must(errors.Join(syscall.Kill(child, syscall.SIGKILL), syscall.Kill(caller.older, syscall.SIGKILL)))
+			waiter.reads(t, "held")
 			f.holder("next", "n2").reads(t, "held")
 			if limited.ends(t) == 0 {
 				t.Error("the job with a maximum run time has succeeded")

@@ -9,6 +9,7 @@ import (
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/noded/quota"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -29,6 +30,16 @@ type Caller struct {
 	proc.Process
 	// Lockspaces are those of the socket that it has connected to.
 	Lockspaces Scope
+}
+
+// User returns whose limits apply to the caller.
+func (c Caller) User() jobtree.User {
+	return jobtree.User{UID: c.UID, Lockspace: c.Lockspaces.ConfinedTo()}
+}
+
+// InQuota returns the caller as package quota knows it.
+func (c Caller) InQuota() quota.Process {
+	return quota.Process{PID: c.PID, UID: c.UID, Lockspace: c.Lockspaces.ConfinedTo()}
 }
 
 // AuthType implements credentials.AuthInfo.

@@ -31,11 +31,15 @@ func (p *Programs) killUnrecorded(families []os.DirEntry) {
 		if lost := (&Record{LoginID: f.Name(), Name: "unknown"}); p.byID[lost.LoginID] == nil {
 			p.Log.Error("record of an application is damaged", "file", filepath.Join(p.dir, RecordDir, lost.LoginID),
 				"remedy", "to release its locks, stop the other applications and run gulm_tool expire --reason TEXT NODE")
-			p.recallProcess(lost)
 			all = append(all, lost)
 		}
 	}
-	decide := func(k *killing) { k.order(killOrder{reason: recordDamaged, signal: unix.SIGKILL}) }
+	decide := func(k *killing) {
+		if !k.recallProcess(k.r) {
+			k.r.killFailed.Store(true)
+		}
+		k.order(killOrder{reason: recordDamaged, signal: unix.SIGKILL})
+	}
 	if !p.killPersistently(all, decide, ExitPatience) { // the login waits for this
 		p.inBackground(func() { p.killPersistently(all, decide, math.MaxInt64) })
 		return // the files stay for the next process
@@ -70,12 +74,18 @@ func (p *Programs) removeProcessLink(r *Record) {
 }
 
 // recallProcess makes the program of a lost record a holder of its lock descriptor, unless it has noted its logout.
-func (p *Programs) recallProcess(lost *Record) {
+// It returns false if it is to be repeated.
+func (p *Programs) recallProcess(lost *Record) bool {
+	target, linkErr := os.Readlink(p.processLink(lost)) // without a link the search finds what it can
+	note, err := p.readNote(lost)
+	if err != nil || jobtree.IsTransient(linkErr) {
+		return false
+	}
 	var process jobtree.Process
-	target, _ := os.Readlink(p.processLink(lost)) // without it the search finds what it can
-	if _, err := fmt.Sscanf(target, processFormat, &process.PID, &process.Started); err == nil && p.noteOf(lost) == "" {
+	if _, err := fmt.Sscanf(target, processFormat, &process.PID, &process.Started); err == nil && note == "" {
 		p.addHolder(lost, process, 0)
 	}
+	return true
 }
 
 // userOf returns the user of a program. Without a record that is the owner of its file in FamilyDir, or else nobody.

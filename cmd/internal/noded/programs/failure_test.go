@@ -4,6 +4,7 @@ package programs
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"os"
 	"slices"
@@ -20,6 +21,8 @@ import (
 	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/testbed/sleepertest"
 	"lock_gulmd/cmd/proctest"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // failingKernel lets the first attempts of each call fail. Its signals reach no process.
@@ -154,4 +157,70 @@ func TestDamagedRecord_LeasedApplicationIsKilledWithoutItsDescriptor(t *testing.
 			d.wantFate("the application", a.Sleeper, want)
 		})
 	}
+}
+
+// The passes of the guard repeat the order during the grace period.
+func TestFailedSearch_IsRepeatedForSIGTERM(t *testing.T) {
+	withFailingKernel(t, func(d *direct, k *failingKernel) {
+		a := d.loggedIn(client.ReleaseLocks, 0)
+		heir, r := d.heir(a), d.recordOf(a)
+		for range 10 {
+			d.programs.kill([]*Record{r}, func(k *killing) { k.order(killOrder{reason: maxTimeOver, signal: unix.SIGTERM, program: true}) })
+			time.Sleep(time.Second)
+		}
+		r.killing.Lock()
+		defer r.killing.Unlock()
+		if !r.warning.got[heir.ID.InJob()] || k.attempts["search"] != 4 {
+			d.t.Errorf("SIGTERM for %v after %d searches, want it for %v after the first that succeeds", r.warning.got, k.attempts["search"], heir.ID)
+		}
+	})
+}
+
+func TestFailedSearch_ForAJobDoesNotCount(t *testing.T) {
+	withManualPasses(t, func(d *direct) {
+		a := d.loggedIn(client.ReleaseLocks, 0)
+		d.expectCommand(a, 0)
+		p, r := d.programs, d.recordOf(a)
+		search := func() {
+			p.claimSearch(r, true, false)
+			p.searchRemains([]*killing{{Programs: p, r: r}})
+		}
+		if proctest.WithoutDescriptors(d.t, search); p.wasSearched(r) {
+			d.t.Error("a failed search counts")
+		}
+		if search(); !p.wasSearched(r) {
+			d.t.Error("a complete search does not count")
+		}
+	})
+}
+
+func TestFailedRecord_LetsTheCallerTryAgain(t *testing.T) {
+	withManualPasses(t, func(d *direct) {
+		a, b := d.newApplicant(), d.loggedIn(client.ReleaseLocks, 0)
+		addJob := func() error {
+			return errorOf(d.local.AddJob(b.ctx, &gulmv1.AddJobRequest{LoginId: b.loginID, NoCgroup: "test"}))
+		}
+		for name, call := range map[string]func() error{"login": func() error { return d.tryLogin(a, &gulmv1.Program{}) }, "job": addJob} {
+			var err error
+			if proctest.WithoutDescriptors(d.t, func() { err = call() }); !errors.Is(err, gulmerr.ErrUnavailable) {
+				d.t.Errorf("%s: %v", name, err)
+			}
+			d.must(call())
+		}
+	})
+}
+
+func TestDamagedRecord_FailedReadIsRepeated(t *testing.T) {
+	withManualPasses(t, func(d *direct) {
+		a := d.loggedIn(client.ReleaseLocks, time.Minute)
+		p, lost := d.programs, &Record{LoginID: d.recordOf(a).LoginID}
+		d.must(os.WriteFile(d.fileOf(a, FamilyDir), []byte("no note"), 0))
+		var done bool
+		if proctest.WithoutDescriptors(d.t, func() { done = p.recallProcess(lost) }); done || len(p.holders(lost)) > 0 {
+			d.t.Errorf("after a failed read: done %v, holders %v", done, p.holders(lost))
+		}
+		if !p.recallProcess(lost) || len(p.holders(lost)) != 1 {
+			d.t.Errorf("afterwards: holders %v", p.holders(lost))
+		}
+	})
 }

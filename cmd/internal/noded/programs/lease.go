@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
 
@@ -19,8 +18,8 @@ const (
 	// GuardPeriod is how often the daemon looks whether leases are about to end.
 	GuardPeriod = 100 * time.Millisecond
 	endGrace    = timing.EndGrace
-	// maxLeased is how many leased jobs and applications a node may have together, and marginPerJob how much of the margin between
-	// SIGKILL and the end of a lease each of them needs.
+	// maxLeased is how many leased jobs and applications a node may have together, besides the reserve of admitLeased, and marginPerJob
+	// how much of the margin between SIGKILL and the end of a lease each of them needs.
 	maxLeased    = 1000
 	marginPerJob = time.Millisecond
 	// leadPerJob is how much earlier each job makes SIGKILL come, so that a crowd of them leaves that margin to a busy machine.
@@ -63,24 +62,6 @@ func (p *Programs) leaseOf(r *Record) LeaseDeadlines {
 		return job
 	}
 	return r.Lease
-}
-
-// admitLeased returns an error if the node cannot take one more job or application with a lease. Otherwise the caller records it,
-// and then calls done.
-func (p *Programs) admitLeased(expiry time.Duration) (done func(), err error) {
-	p.admitting.Lock()
-	count := p.jobs.Leased()
-	for _, r := range p.List() {
-		if r.Lease.Kill != 0 {
-			count++
-		}
-	}
-	if count >= min(p.leasedLimit, int(killMargin(expiry)/marginPerJob)) {
-		p.admitting.Unlock()
-		return nil, gulmerr.New(gulmerr.ErrLimit,
-			"this node has %d jobs and applications with a lease, and could not end more in time: run it later or on another node", count)
-	}
-	return p.admitting.Unlock, nil
 }
 
 // startGuard runs guardLeases until stop is called, which may be repeated.

@@ -307,7 +307,7 @@ func TestLease_LimitsJobsAndApplications(t *testing.T) {
 
 		d.programs.leasedLimit = maxLeased
 		for expiry, admitted := range map[time.Duration]bool{12 * time.Millisecond: false, 18 * time.Millisecond: true} {
-			done, err := d.programs.admitLeased(expiry)
+			done, err := d.programs.admitLeased(jobtree.User{}, expiry)
 			if err == nil {
 				done()
 			}

@@ -17,6 +17,7 @@ import (
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/jobfiles"
 	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/noded/quota"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -68,6 +69,8 @@ type Programs struct {
 	NoCgroup string
 	// ServersHold: the lock servers keep the minimum holds of finished jobs, as in a leases-only cluster. It is set before Restore.
 	ServersHold bool
+	// Quota counts the sessions, and learns of refusals. It may be replaced before Restore.
+	Quota *quota.Ledger
 
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -76,9 +79,10 @@ type Programs struct {
 	stopGuard func()
 	// stopped: StopWatching has been called.
 	stopped atomic.Bool
-	// leasedLimit is maxLeased, except in tests. admitting is held from the check of that limit until the newcomer counts.
-	leasedLimit int
-	admitting   sync.Mutex
+	// jobLimit and leasedLimit are maxJobs and maxLeased, except in tests.
+	jobLimit, leasedLimit int
+	// admitting is held from the check of leasedLimit until the newcomer counts.
+	admitting sync.Mutex
 	// background counts the goroutines of inBackground.
 	background atomic.Int32
 
@@ -93,7 +97,8 @@ type Programs struct {
 // Open reads the records in a run directory, and guards their leases from now on. A caller that wants no more than that passes
 // nil for s.
 func Open(dir string, s Servers, k Kernel, log *slog.Logger) (*Programs, error) {
-	p := &Programs{dir: dir, servers: s, kernel: k, Log: log, leasedLimit: maxLeased, byID: map[string]*Record{}}
+	p := &Programs{dir: dir, servers: s, kernel: k, Log: log, jobLimit: maxJobs, leasedLimit: maxLeased, byID: map[string]*Record{}}
+	p.Quota = quota.New(0, quota.OpenFiles)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	for _, folder := range []string{RecordDir, FamilyDir} {
 		if err := remakeDir(filepath.Join(dir, folder), 0o755); err != nil {
@@ -124,7 +129,7 @@ func Open(dir string, s Servers, k Kernel, log *slog.Logger) (*Programs, error) 
 func (p *Programs) Add(c Caller, req *gulmv1.LoginRequest, daemon DaemonSession) (*Record, error) {
 	p.jobs.ExpectJob()
 	if req.GetProgram().GetLeaseMs() != 0 && p.Find(req.GetLoginId()) == nil {
-		done, err := p.admitLeased(daemon.Expiry)
+		done, err := p.admitLeased(c.User(), daemon.Expiry)
 		if err != nil {
 			return nil, err
 		}
@@ -244,11 +249,11 @@ func (p *Programs) Session(r *Record) uint64 {
 }
 
 // Count returns how many programs a user has.
-func (p *Programs) Count(uid int) (n int) {
+func (p *Programs) Count(user jobtree.User) (n int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range p.byID {
-		if r.UID == uid {
+		if r.user() == user {
 			n++
 		}
 	}

@@ -106,6 +106,10 @@ func (r *Record) process() proc.Process {
 	return proc.Process{PID: r.PID, UID: r.UID, Started: r.Started}
 }
 
+func (r *Record) caller() Caller { return Caller{Process: r.process(), Lockspaces: r.Lockspaces} }
+
+func (r *Record) user() jobtree.User { return r.caller().User() }
+
 // String returns the name and the process ID of the program.
 func (r *Record) String() string { return fmt.Sprintf("%s[%d]", r.Name, r.PID) }
 
@@ -167,5 +171,9 @@ func (p *Programs) recordError(what string, err error) error {
 	if errors.Is(err, unix.ENOSPC) {
 		return gulmerr.New(gulmerr.ErrLimit, "the run directory of the node daemon, %s, is full: delete other files on its file system, or enlarge it", p.dir)
 	}
-	return gulmerr.New(gulmerr.ErrLimit, "the node daemon cannot record %s: %v", what, err)
+	reason := gulmerr.ErrLimit
+	if jobtree.IsTransient(err) { // the caller then tries again
+		reason = gulmerr.ErrUnavailable
+	}
+	return gulmerr.New(reason, "the node daemon cannot record %s: %v", what, err)
 }

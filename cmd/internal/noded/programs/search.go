@@ -20,7 +20,7 @@ type remains struct {
 	holders map[jobtree.Process]bool
 	// searching counts the searches that were claimed and have not finished.
 	searching int
-	// searched: this process has claimed one. searchedToKill: one of them was for SIGKILL.
+	// searched: this process has claimed one, and none has failed since. searchedToKill: it has claimed one for SIGKILL.
 	searched, searchedToKill bool
 	// A search that only repeats the last one waits until restUntil. rest is the pause after the next one.
 	restUntil time.Time
@@ -64,7 +64,13 @@ func (p *Programs) searchRemains(claims []*killing) (sessions []*Record) {
 	}
 
 	var marks sync.WaitGroup
-	marks.Go(func() { p.jobs.Search(logins) })
+	marks.Go(func() {
+		if _, failed := p.jobs.Search(logins); failed {
+			for _, r := range sessions {
+				p.searchAgain(r)
+			}
+		}
+	})
 	p.kernel.FindHolders(descriptors)
 	marks.Wait()
 
@@ -78,12 +84,12 @@ func (p *Programs) searchRemains(claims []*killing) (sessions []*Record) {
 	return sessions
 }
 
-// searchAgain is for a search that has failed, and so earns no rest.
+// searchAgain is for a search that has failed, and so does not count and earns no rest.
 func (p *Programs) searchAgain(r *Record) {
 	r.killFailed.Store(true)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	r.remains.rest = 0
+	r.remains.searched, r.remains.rest = false, 0
 }
 
 // addHolder is called during the search, whose end SIGKILL does not await. Only a session that has not been announced does, so that its

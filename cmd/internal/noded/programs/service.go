@@ -47,6 +47,9 @@ func (s Service) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*gulmv1
 	case max(len(req.GetLockspace()), len(req.GetLock())) > maxJobText:
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "lockspace and lock: want up to %d bytes each", maxJobText)
 	}
+	if err := p.admitJob(r); err != nil {
+		return nil, err
+	}
 	logins := []string{r.LoginID}
 	for _, id := range req.GetOuterLoginIds() {
 		// One that is over, or belongs to another node daemon, has no lock to keep here.
@@ -61,7 +64,7 @@ func (s Service) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*gulmv1
 	lease := newLeaseDeadlines(time.Duration(req.GetLeaseMs())*time.Millisecond, p.servers.Expiry())
 	deadline := cmp.Or(lease.Kill, p.leaseOf(r).Kill) // the lease of an application ends all its jobs
 	if deadline != 0 {
-		done, err := p.admitLeased(p.servers.Expiry())
+		done, err := p.admitLeased(r.user(), p.servers.Expiry())
 		if err != nil {
 			return nil, err
 		}
@@ -81,7 +84,7 @@ func (s Service) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*gulmv1
 // newJob returns the job that a program asks for.
 func newJob(r *Record, req *gulmv1.AddJobRequest) (*jobtree.Job, error) {
 	j := jobtree.New(r.process().InJob(), r.UID)
-	j.Streams, j.Descriptor = req.GetStreams(), r.descriptor()
+	j.Streams, j.Descriptor, j.ConfinedTo = req.GetStreams(), r.descriptor(), r.user().Lockspace
 	if req.GetParent() {
 		return j, j.AdoptParent()
 	}
@@ -162,7 +165,13 @@ func (s Service) Enclosing(ctx context.Context, req *gulmv1.EnclosingRequest) (*
 		return nil, err
 	}
 	p, reply := s.Programs, &gulmv1.EnclosingReply{}
+	if err := p.servers.Pace(ctx, 1); err != nil { // it examines all jobs, and a kill waits while its job is examined
+		return nil, err
+	}
 	for _, r := range p.List() {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
 		if r == own {
 			continue
 		}

@@ -61,7 +61,9 @@ func (p *Programs) watch(r *Record) {
 // awaitExit returns what a program has noted before its end, or false if ctx ends first.
 func (p *Programs) awaitExit(ctx context.Context, r *Record) (note string, ended bool) {
 	for try := 0; ; try++ {
+		release := p.Quota.CountSession(r.caller().InQuota()) // the wait takes a descriptor
 		err := p.kernel.AwaitEnd(ctx, r.process())
+		release()
 		if err == nil {
 			note, err = p.readNote(r)
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/timing"
 )
 
@@ -16,33 +16,36 @@ const linger = 10 * time.Second
 type refusal struct {
 	kind        Kind
 	since, last time.Time
+	// count is as in NoteRefusal.
+	count int
 }
 
 // Complaint is a user who is being refused.
 type Complaint struct {
 	Kind  Kind
 	Since time.Time
-	// Count is how many of the kind the user has. Largest is its process with the most, which has LargestCount. Only its UID is
-	// set if Count is 0.
+	// Count is how many of the kind the user has. Largest is its process with the most, which has LargestCount. Only its user is
+	// set if LargestCount is 0.
 	Count        int
-	Largest      proc.Process
+	Largest      Process
 	LargestCount int
 }
 
-// NoteRefusal is for a refusal by another rule than those of the ledger.
-func (l *Ledger) NoteRefusal(p proc.Process, k Kind) {
+// NoteRefusal is for a refusal by another rule than those of the ledger. count is how many the user has of a kind that the
+// ledger does not count, and otherwise 0.
+func (l *Ledger) NoteRefusal(u jobtree.User, k Kind, count int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.noteRefusal(p, k)
+	l.noteRefusal(u, k, count)
 }
 
-func (l *Ledger) noteRefusal(p proc.Process, k Kind) {
-	r := l.refusals[p.UID]
+func (l *Ledger) noteRefusal(u jobtree.User, k Kind, count int) {
+	r := l.refusals[u]
 	if r == nil {
 		r = &refusal{since: time.Now()}
-		l.refusals[p.UID] = r
+		l.refusals[u] = r
 	}
-	r.kind, r.last = k, time.Now()
+	r.kind, r.count, r.last = k, count, time.Now()
 	timing.WakeUp(l.Refused)
 }
 
@@ -50,20 +53,22 @@ func (l *Ledger) noteRefusal(p proc.Process, k Kind) {
 func (l *Ledger) Complaints() (all []Complaint) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for uid, r := range l.refusals {
-		c := Complaint{Kind: r.kind, Since: r.since, Largest: proc.Process{UID: uid}}
+	for u, r := range l.refusals {
+		c := Complaint{Kind: r.kind, Since: r.since, Count: r.count, Largest: Process{UID: u.UID, Lockspace: u.Lockspace}}
 		for pid, has := range l.userOf(c.Largest).processes {
 			c.Count += has[r.kind]
 			if cmp.Or(has[r.kind]-c.LargestCount, c.Largest.PID-pid) > 0 {
 				c.Largest.PID, c.LargestCount = pid, has[r.kind]
 			}
 		}
-		if time.Since(r.last) >= linger && (c.Count == 0 || l.admits(c.Largest, r.kind)) {
-			delete(l.refusals, uid)
+		if time.Since(r.last) >= linger && (c.LargestCount == 0 || l.admits(c.Largest, r.kind)) {
+			delete(l.refusals, u)
 			continue
 		}
 		all = append(all, c)
 	}
-	slices.SortFunc(all, func(a, b Complaint) int { return cmp.Or(b.Count-a.Count, a.Largest.UID-b.Largest.UID) })
+	slices.SortFunc(all, func(a, b Complaint) int {
+		return cmp.Or(b.Count-a.Count, a.Largest.UID-b.Largest.UID, cmp.Compare(a.Largest.Lockspace, b.Largest.Lockspace))
+	})
 	return all
 }

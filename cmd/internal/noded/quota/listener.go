@@ -5,10 +5,10 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
 
 	"lock_gulmd/client/jobtree"
@@ -20,18 +20,22 @@ const (
 	// explainTime is how long a refused connection stays open, so that its first call learns the reason. Clients would take a
 	// closed one for a daemon that restarts, and wait.
 	explainTime = time.Second
-	// So many of them may be open for a process and for a user. Together they may take a quarter of the reserve.
-	explainedPerProcess, explainedPerUser, explainedPart = 2, 8, 4
+	// So many of them may be open for a process. Together they may take a quarter of the reserve.
+	explainedPerProcess, explainedPart = 2, 4
 	// acceptPause follows an accept that has failed for a lack of descriptors or memory.
 	acceptPause = 20 * time.Millisecond
 )
 
-// Listener returns a listener whose connections count. Its gRPC server must have Admit as its tap.
-func (l *Ledger) Listener(inner *net.UnixListener) net.Listener { return listener{inner, l} }
+// Listener returns a listener whose connections count. Its gRPC server must have Admit as its tap, and call Handle for each
+// handler. lockspace is that of the socket, "" for all.
+func (l *Ledger) Listener(inner *net.UnixListener, lockspace string) net.Listener {
+	return listener{inner, l, lockspace}
+}
 
 type listener struct {
 	*net.UnixListener
-	ledger *Ledger
+	ledger    *Ledger
+	lockspace string
 }
 
 // Accept implements net.Listener. It decides about each connection before it takes the next, so that none is open uncounted.
@@ -45,7 +49,7 @@ func (l listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if c := l.ledger.connect(inner); c != nil {
+		if c := l.ledger.connect(inner, l.lockspace); c != nil {
 			return c, nil
 		}
 		_ = inner.Close()
@@ -53,50 +57,47 @@ func (l listener) Accept() (net.Conn, error) {
 }
 
 // connect returns nil for a connection that is to be closed at once.
-func (l *Ledger) connect(inner *net.UnixConn) *conn {
-	p, err := proc.PeerOf(inner)
+func (l *Ledger) connect(inner *net.UnixConn, lockspace string) *conn {
+	from, err := proc.PeerOf(inner)
 	if err != nil {
 		return nil
 	}
-	c := &conn{UnixConn: inner}
-	if c.release, c.refusal = l.Take(p, Connections); c.refusal == nil {
+	c := &conn{UnixConn: inner, process: Process{from.PID, from.UID, lockspace}}
+	if c.release, c.refusal = l.Take(c.process, Connections); c.refusal == nil {
 		return c
 	}
-	if c.release = l.turnAway(p); c.release == nil {
-		return nil
+	if displaced := l.turnAway(c); displaced != nil {
+		_ = displaced.Close() // it may be closed already
 	}
 	time.AfterFunc(explainTime, func() { _ = c.Close() }) // it may be closed by then
 	return c
 }
 
-// turnAway counts a refused connection that stays open. It returns nil if too many do.
-func (l *Ledger) turnAway(p proc.Process) (release func()) {
+// turnAway counts a refused connection that stays open. If too many do, it returns the oldest, which the caller closes: that has had
+// the most time to learn the reason, and those that never ask must not keep it from others.
+func (l *Ledger) turnAway(c *conn) (displaced *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	ofProcess, ofUser := 0, 0
-	for _, other := range l.turnedAway {
-		if other == p {
-			ofProcess++
-		}
-		if other.UID == p.UID {
-			ofUser++
-		}
+	own := slices.DeleteFunc(slices.Clone(l.turnedAway), func(other *conn) bool { return other.process != c.process })
+	switch {
+	case len(own) >= explainedPerProcess:
+		displaced = own[0]
+	case len(l.turnedAway) >= max(reserve(l.openFiles())/explainedPart, 1):
+		displaced = l.turnedAway[0]
 	}
-	if ofProcess >= explainedPerProcess || ofUser >= explainedPerUser || len(l.turnedAway) >= reserve(l.openFiles())/explainedPart {
-		return nil
-	}
-	l.turnedAway = append(l.turnedAway, p)
-	return sync.OnceFunc(func() {
+	l.turnedAway = append(slices.DeleteFunc(l.turnedAway, func(other *conn) bool { return other == displaced }), c)
+	c.release = func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		i := slices.Index(l.turnedAway, p)
-		l.turnedAway = slices.Delete(l.turnedAway, i, i+1)
-	})
+		l.turnedAway = slices.DeleteFunc(l.turnedAway, func(other *conn) bool { return other == c })
+	}
+	return displaced
 }
 
 // conn is a connection that counts until it is closed.
 type conn struct {
 	*net.UnixConn
+	process Process
 	release func()
 	// refusal is the answer to all its calls, nil if it was admitted.
 	refusal error
@@ -118,18 +119,40 @@ type address struct {
 
 // Admit counts a call of a process until it ends, or returns the status that refuses it. It is for a tap.ServerInHandle, since an
 // interceptor would not see a call whose request never comes.
-func (l *Ledger) Admit(ctx context.Context, p proc.Process, call *tap.Info) error {
+func (l *Ledger) Admit(ctx context.Context, p Process, call *tap.Info) (context.Context, error) {
 	if from, ok := peer.FromContext(ctx); ok {
 		if a, ok := from.LocalAddr.(address); ok && a.refusal != nil {
-			return gulmerr.ToStatus(a.refusal)
+			return ctx, gulmerr.ToStatus(a.refusal)
 		}
 	}
 	release, err := l.Take(p, kindOf(call.FullMethodName))
 	if err != nil {
-		return gulmerr.ToStatus(err)
+		return ctx, gulmerr.ToStatus(err)
 	}
-	context.AfterFunc(ctx, release)
-	return nil
+	return context.WithValue(ctx, admittedKey{}, admitted{release, context.AfterFunc(ctx, release)}), nil
+}
+
+// admitted is a call that counts.
+type admitted struct {
+	release func()
+	// keep prevents the release at the end of the context. It returns false if it comes too late.
+	keep func() bool
+}
+
+type admittedKey struct{}
+
+// Handle runs the handler of an admitted call, unless the call has ended. The call counts until the handler has returned too, so
+// that a client cannot pile up handlers by cancelling its calls.
+func Handle(ctx context.Context, handler func() error) error {
+	call, ok := ctx.Value(admittedKey{}).(admitted)
+	if !ok {
+		return gulmerr.New(gulmerr.ErrInternal, "the call was not admitted")
+	}
+	if !call.keep() {
+		return status.FromContextError(ctx.Err()).Err()
+	}
+	defer context.AfterFunc(ctx, call.release)
+	return handler()
 }
 
 // kindOf counts reflection as a watch: its stream stays open too, and no lock depends on it.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"syscall"
 
-	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -22,12 +22,15 @@ const (
 	Connections
 	Calls
 	Watches
+	// Package programs counts the last two, and only notes their refusals here.
+	Jobs
+	Leases
 	kinds
 )
 
 // String returns a plural.
 func (k Kind) String() string {
-	return [kinds]string{"sessions", "connections", "unfinished calls", "watches"}[k]
+	return [kinds]string{"sessions", "connections", "unfinished calls", "watches", "jobs", "jobs and applications with a lease"}[k]
 }
 
 // included is how many of each kind come with a session.
@@ -57,6 +60,14 @@ func OpenFiles() int {
 
 func reserve(files int) int { return min(files/reservePart, maxReserve) }
 
+// Process is a process as the ledger knows it. Lockspace is as in jobtree.User.
+type Process struct {
+	PID, UID  int
+	Lockspace string
+}
+
+func (p Process) user() jobtree.User { return jobtree.User{UID: p.UID, Lockspace: p.Lockspace} }
+
 // counts has a number for each kind.
 type counts [kinds]int
 
@@ -72,7 +83,7 @@ type user struct {
 
 func (u *user) files() int { return sessionFiles*u.extra[Sessions] + u.extra[Connections] }
 
-// Ledger counts what each user has. It knows a process only by its PID and UID. It is safe for concurrent use.
+// Ledger counts what each user has. It is safe for concurrent use.
 type Ledger struct {
 	share     int
 	openFiles func() int
@@ -81,31 +92,31 @@ type Ledger struct {
 
 	mu sync.Mutex
 	// users has only those that have something. files is the sum of their descriptors.
-	users map[int]*user
+	users map[jobtree.User]*user
 	files int
 	// refusals has the latest one of each user; see Complaints.
-	refusals map[int]*refusal
-	// turnedAway are the processes of the connections that stay open only to be told of their refusal.
-	turnedAway []proc.Process
+	refusals map[jobtree.User]*refusal
+	// turnedAway are the connections that stay open only to be told of their refusal, the oldest first.
+	turnedAway []*conn
 }
 
 // New returns an empty Ledger for a daemon whose users may each have so many sessions. openFiles is OpenFiles, except in tests.
 func New(sessionsPerUser int, openFiles func() int) *Ledger {
 	return &Ledger{
 		share: max(2*min(sessionsPerUser, 1<<20), minShare), openFiles: openFiles, Refused: make(chan struct{}, 1),
-		users: map[int]*user{}, refusals: map[int]*refusal{},
+		users: map[jobtree.User]*user{}, refusals: map[jobtree.User]*refusal{},
 	}
 }
 
 // Take counts one more of a kind until release is called, which may be repeated. A process that has a session is refused with
 // gulmerr.ErrUnavailable, so that it tries again, and any other with gulmerr.ErrLimit.
-func (l *Ledger) Take(p proc.Process, k Kind) (release func(), err error) {
+func (l *Ledger) Take(p Process, k Kind) (release func(), err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.admits(p, k) {
 		return l.count(p, k), nil
 	}
-	l.noteRefusal(p, k)
+	l.noteRefusal(p.user(), k, 0)
 	reason := gulmerr.ErrLimit
 	if k != Sessions && l.userOf(p).processes[p.PID][Sessions] > 0 {
 		reason = gulmerr.ErrUnavailable
@@ -114,21 +125,21 @@ func (l *Ledger) Take(p proc.Process, k Kind) (release func(), err error) {
 }
 
 // CountSession is Take for a session that exists already, and so cannot be refused.
-func (l *Ledger) CountSession(p proc.Process) (release func()) {
+func (l *Ledger) CountSession(p Process) (release func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.count(p, Sessions)
 }
 
-func (l *Ledger) userOf(p proc.Process) *user {
-	if u := l.users[p.UID]; u != nil {
+func (l *Ledger) userOf(p Process) *user {
+	if u := l.users[p.user()]; u != nil {
 		return u
 	}
 	return &user{}
 }
 
 // admits reports whether a process may have one more of a kind.
-func (l *Ledger) admits(p proc.Process, k Kind) bool {
+func (l *Ledger) admits(p Process, k Kind) bool {
 	u := l.userOf(p)
 	has := u.processes[p.PID]
 	if has[k] < included[k]*has[Sessions] {
@@ -148,25 +159,25 @@ func (l *Ledger) admits(p proc.Process, k Kind) bool {
 }
 
 // freeFiles returns how many descriptors are left for root, or for all other users together.
-func (l *Ledger) freeFiles(p proc.Process) int {
+func (l *Ledger) freeFiles(p Process) int {
 	files := l.openFiles()
 	files -= reserve(files)
-	if p.UID != 0 {
+	if !p.user().IsRoot() {
 		files -= files / rootPart
 	}
 	return files - l.files
 }
 
 // filesFor returns how many more descriptors the user of a process may take.
-func (l *Ledger) filesFor(p proc.Process) int {
+func (l *Ledger) filesFor(p Process) int {
 	free := l.freeFiles(p)
-	if p.UID == 0 {
+	if p.user().IsRoot() {
 		return free
 	}
 	return (userParts*free - l.userOf(p).files()) / (userParts + 1)
 }
 
-func (l *Ledger) count(p proc.Process, k Kind) (release func()) {
+func (l *Ledger) count(p Process, k Kind) (release func()) {
 	l.add(p, k, 1)
 	return sync.OnceFunc(func() {
 		l.mu.Lock()
@@ -175,11 +186,11 @@ func (l *Ledger) count(p proc.Process, k Kind) (release func()) {
 	})
 }
 
-func (l *Ledger) add(p proc.Process, k Kind, n int) {
-	u := l.users[p.UID]
+func (l *Ledger) add(p Process, k Kind, n int) {
+	u := l.users[p.user()]
 	if u == nil {
 		u = &user{processes: map[int]counts{}}
-		l.users[p.UID] = u
+		l.users[p.user()] = u
 	}
 	before, after := u.processes[p.PID], u.processes[p.PID]
 	after[k] += n
@@ -195,6 +206,6 @@ func (l *Ledger) add(p proc.Process, k Kind, n int) {
 		delete(u.processes, p.PID)
 	}
 	if len(u.processes) == 0 {
-		delete(l.users, p.UID)
+		delete(l.users, p.user())
 	}
 }

@@ -3,12 +3,15 @@
 package quota
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/cmd/internal/noded/proc"
+	"google.golang.org/grpc/tap"
+
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -17,7 +20,7 @@ const defaultSessions, unitFiles = 1024, 65536
 func newLedger(files int) *Ledger { return New(defaultSessions, func() int { return files }) }
 
 // leak takes a kind until it is refused.
-func leak(l *Ledger, p proc.Process, k Kind) (releases []func()) {
+func leak(l *Ledger, p Process, k Kind) (releases []func()) {
 	for {
 		release, err := l.Take(p, k)
 		if err != nil {
@@ -30,7 +33,7 @@ func leak(l *Ledger, p proc.Process, k Kind) (releases []func()) {
 // exhaust lets new processes of a user leak until one gets nothing.
 func exhaust(l *Ledger, uid int, k Kind) (taken int) {
 	for pid := 1 << 20; ; pid++ {
-		more := len(leak(l, proc.Process{PID: pid, UID: uid}, k))
+		more := len(leak(l, Process{PID: pid, UID: uid}, k))
 		if taken += more; more == 0 {
 			return taken
 		}
@@ -38,7 +41,7 @@ func exhaust(l *Ledger, uid int, k Kind) (taken int) {
 }
 
 // logIn does what the start of an application does, and returns the end of its connection.
-func logIn(t *testing.T, l *Ledger, p proc.Process) (disconnect func()) {
+func logIn(t *testing.T, l *Ledger, p Process) (disconnect func()) {
 	t.Helper()
 	var releases []func()
 	for _, k := range []Kind{Connections, Calls, Sessions} {
@@ -55,7 +58,7 @@ func TestLeak_StopsOnlyItsProcess(t *testing.T) {
 	for _, files := range []int{256, 4096, unitFiles} {
 		for _, k := range []Kind{Connections, Calls, Watches} {
 			for _, uid := range []int{0, 1000} {
-				l, leaker := newLedger(files), proc.Process{PID: 1, UID: uid}
+				l, leaker := newLedger(files), Process{PID: 1, UID: uid}
 				releases := leak(l, leaker, k)
 				if n := len(releases); n > minShare/2 || files == unitFiles && n != minShare/2 {
 					t.Errorf("%d files: user %d gets %d %v", files, uid, n, k)
@@ -64,7 +67,7 @@ func TestLeak_StopsOnlyItsProcess(t *testing.T) {
 					t.Errorf("refusal: %v", err)
 				}
 				for i, other := range []int{uid, 0, 1001} {
-					logIn(t, l, proc.Process{PID: 2 + i, UID: other})
+					logIn(t, l, Process{PID: 2 + i, UID: other})
 				}
 				for _, release := range releases {
 					release()
@@ -83,10 +86,10 @@ func TestUsers_LeaveTheReserveAndRoomForRoot(t *testing.T) {
 			for uid := 1; uid < 100; uid++ {
 				taken += cost * exhaust(l, uid, k)
 				if uid == 1 {
-					logIn(t, l, proc.Process{PID: 1, UID: 1000})
+					logIn(t, l, Process{PID: 1, UID: 1000})
 				}
 			}
-			logIn(t, l, proc.Process{PID: 2})
+			logIn(t, l, Process{PID: 2})
 			if taken += cost * exhaust(l, 0, k); taken > files-reserve(files) {
 				t.Errorf("%v take %d of %d files", k, taken, files)
 			}
@@ -95,7 +98,7 @@ func TestUsers_LeaveTheReserveAndRoomForRoot(t *testing.T) {
 }
 
 func TestHolder_ComesBackWhenEverythingIsTaken(t *testing.T) {
-	l, holder := newLedger(4096), proc.Process{PID: 1, UID: 1000}
+	l, holder := newLedger(4096), Process{PID: 1, UID: 1000}
 	logIn(t, l, holder)()
 	for _, k := range []Kind{Connections, Calls, Watches} {
 		for _, uid := range []int{holder.UID, 1001, 1002, 0} {
@@ -111,7 +114,7 @@ func TestHolder_ComesBackWhenEverythingIsTaken(t *testing.T) {
 }
 
 func TestHolder_StartsCommandsWhenItsUserHasNoShareLeft(t *testing.T) {
-	l, holder := newLedger(unitFiles), proc.Process{PID: 1, UID: 1000}
+	l, holder := newLedger(unitFiles), Process{PID: 1, UID: 1000}
 	logIn(t, l, holder)
 	if got := exhaust(l, holder.UID, Connections); got != minShare {
 		t.Errorf("the user gets %d connections", got)
@@ -128,7 +131,7 @@ func TestUser_GetsAllItsSessions(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				l := newLedger(files)
 				for i := range defaultSessions {
-					logIn(t, l, proc.Process{PID: pid(i), UID: 1000})
+					logIn(t, l, Process{PID: pid(i), UID: 1000})
 				}
 			})
 		}
@@ -138,10 +141,10 @@ func TestUser_GetsAllItsSessions(t *testing.T) {
 func TestTakeover_CountsSessionsBeyondTheLimit(t *testing.T) {
 	l := newLedger(256)
 	for pid := range 200 {
-		defer l.CountSession(proc.Process{PID: pid, UID: 1000})()
+		defer l.CountSession(Process{PID: pid, UID: 1000})()
 	}
 	for pid := range 201 {
-		if _, err := l.Take(proc.Process{PID: pid, UID: 1000}, Connections); (err == nil) != (pid < 200) {
+		if _, err := l.Take(Process{PID: pid, UID: 1000}, Connections); (err == nil) != (pid < 200) {
 			t.Errorf("process %d: %v", pid, err)
 		}
 	}
@@ -149,8 +152,8 @@ func TestTakeover_CountsSessionsBeyondTheLimit(t *testing.T) {
 
 func TestComplaints_NameTheLargestProcessWhileItLeaks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, leaker := newLedger(unitFiles), proc.Process{PID: 7, UID: 1000}
-		disconnect, err := l.Take(proc.Process{PID: 6, UID: leaker.UID}, Connections)
+		l, leaker := newLedger(unitFiles), Process{PID: 7, UID: 1000}
+		disconnect, err := l.Take(Process{PID: 6, UID: leaker.UID}, Connections)
 		if got := l.Complaints(); err != nil || len(got) > 0 {
 			t.Fatalf("before the leak: %v, %v", got, err)
 		}
@@ -167,4 +170,99 @@ func TestComplaints_NameTheLargestProcessWhileItLeaks(t *testing.T) {
 			t.Errorf("after the leak: %v, users %v, %d files", got, l.users, l.files)
 		}
 	})
+}
+
+func TestContainer_LeavesRoomForRoot(t *testing.T) {
+	for _, files := range []int{256, unitFiles} {
+		for _, k := range []Kind{Sessions, Connections, Calls} {
+			l := newLedger(files)
+			for pid := 2; len(leak(l, Process{PID: pid, Lockspace: "jobs"}, k)) > 0; {
+				pid++
+			}
+			logIn(t, l, Process{PID: 1})
+		}
+	}
+}
+
+func TestComplaints_ShowWhatOthersCount(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLedger(unitFiles)
+		l.NoteRefusal(jobtree.User{UID: 7}, Leases, 1000)
+		want := Complaint{Kind: Leases, Since: time.Now(), Count: 1000, Largest: Process{UID: 7}}
+		if got := l.Complaints(); len(got) != 1 || got[0] != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		time.Sleep(linger)
+		if got := l.Complaints(); len(got) > 0 {
+			t.Errorf("later: %+v", got)
+		}
+	})
+}
+
+func TestCall_CountsUntilItsHandlerHasReturned(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, p := newLedger(unitFiles), Process{PID: 1, UID: 1000}
+		admit := func() (context.Context, context.CancelFunc) {
+			ctx, cancel := context.WithCancel(t.Context())
+			ctx, err := l.Admit(ctx, p, &tap.Info{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return ctx, cancel
+		}
+		want := func(when string, calls int) {
+			synctest.Wait()
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			if got := l.userOf(p).extra[Calls]; got != calls {
+				t.Errorf("%s: %d calls count, want %d", when, got, calls)
+			}
+		}
+		ctx, cancel := admit()
+		err := Handle(ctx, func() error {
+			cancel()
+			want("after the cancellation", 1)
+			return nil
+		})
+		want("after the handler", 0)
+
+		ctx, cancel = admit()
+		if err := errors.Join(err, Handle(ctx, func() error { return nil })); err != nil {
+			t.Error(err)
+		}
+		want("while the reply is sent", 1)
+		cancel()
+		want("after the reply", 0)
+
+		ctx, cancel = admit()
+		cancel()
+		want("without a handler", 0)
+		if Handle(ctx, func() error { return nil }) == nil {
+			t.Error("a handler runs uncounted")
+		}
+	})
+}
+
+func TestRefusedConnection_DisplacesTheOldest(t *testing.T) {
+	const files = 1024
+	l, most := newLedger(files), reserve(files)/explainedPart
+	var all []*conn
+	refuse := func(pid int) *conn {
+		all = append(all, &conn{process: Process{PID: pid, UID: 1000}})
+		return l.turnAway(all[len(all)-1])
+	}
+	for pid := range most {
+		if refuse(pid) != nil {
+			t.Fatalf("only %d of one user stay open", pid)
+		}
+	}
+	if refuse(7) != all[0] || refuse(7) != all[7] || len(l.turnedAway) != most {
+		t.Errorf("others were displaced, or not %d but %d stay open", most, len(l.turnedAway))
+	}
+	for _, c := range all {
+		c.release()
+	}
+	if len(l.turnedAway) > 0 {
+		t.Errorf("%d count after their end", len(l.turnedAway))
+	}
 }

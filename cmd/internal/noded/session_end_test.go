@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/testbed/sleepertest"
+	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -112,9 +112,11 @@ func TestAwaitEnd_ReturnsOnlyForAProcessThatIsGone(t *testing.T) {
 	if err := s.ID.AwaitEnd(ctx); err == nil {
 		t.Error("a running process has ended")
 	}
-	if err := (proc.Process{PID: -1}).AwaitEnd(t.Context()); err == nil {
-		t.Error("a process that cannot be watched has ended")
-	}
+	proctest.WithoutDescriptors(t, func() {
+		if err := s.ID.AwaitEnd(t.Context()); err == nil {
+			t.Error("a process that cannot be watched has ended")
+		}
+	})
 	s.Fate()
 	if err := s.ID.AwaitEnd(t.Context()); err != nil {
 		t.Error(err)

@@ -169,6 +169,9 @@ func (s *Server) propose(ctx context.Context, config *ccs.Config, next state.Con
 	if err := s.master.UnpinBelow(ctx, config.Expiry()); err != nil {
 		return err
 	}
+	if err := s.master.Unpin(ctx, next.Removed...); err != nil {
+		return err
+	}
 	result, err := s.master.Do(ctx, state.Configure{
 		Term: s.master.Term(), Configuration: next, Limits: master.LimitsOf(config), ClusterLease: uint32(config.Lock.ClusterLease.Milliseconds()),
 	})
@@ -225,13 +228,18 @@ func (s *Server) forgetNode(wanted *ccs.Config, node string) (ccs.Change, error)
 
 // refuseRemovals refuses the removal of nodes that hold something, or may.
 func (s *Server) refuseRemovals(changes []ccs.Change, removed []string) {
+	missing := strings.Join(s.master.MissingServers(), ", ")
 	s.machine.View(func(st *state.State) {
 		for i := range changes {
 			node, isNode := strings.CutPrefix(changes[i].Key, "nodes/")
 			if !isNode || !slices.Contains(removed, node) {
 				continue
 			}
-			if why := st.InUse(node); why != "" {
+			why := st.InUse(node)
+			if why == "" && missing != "" && st.Members().Pin(node).IsSet() {
+				why = "unpinning its watchdog needs every lock server: first start " + missing + ", or run gulm_tool server remove"
+			}
+			if why != "" {
 				changes[i].Effect, changes[i].Refusal = "", "node "+node+" cannot be removed: "+why
 			}
 		}

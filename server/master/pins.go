@@ -12,16 +12,19 @@ import (
 // unpinLimit bounds how long a login or logout waits for a lock server that has just failed, or is slow.
 const unpinLimit = time.Second
 
-// Unpin drops the pin of a node's watchdog. Errors as for Do, and ErrWatchdogPinned.
-func (m *Master) Unpin(ctx context.Context, node string) error {
+// Unpin drops the pins of some nodes. Errors as for Do, and ErrWatchdogPinned.
+func (m *Master) Unpin(ctx context.Context, nodes ...string) error {
 	t, err := m.master()
-	if err != nil {
+	if err != nil || len(nodes) == 0 {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, unpinLimit+2*t.Rounds.Worst())
 	defer cancel()
-	return t.pins.Unpin(ctx, node)
+	return t.pins.Unpin(ctx, nodes...)
 }
+
+// NoteHeedsPin records whether the process that has just logged a session in can handle what a pin forbids.
+func (m *Master) NoteHeedsPin(session uint64, heeds bool) { m.heeds.Note(session, heeds) }
 
 // UnpinBelow drops the pins that would keep nodes from learning a longer expiry time. Errors as for Unpin.
 func (m *Master) UnpinBelow(ctx context.Context, expiry time.Duration) error {

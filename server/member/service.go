@@ -33,6 +33,9 @@ func ServerLogin() LoginID { return LoginID([]byte("lock_gulmd/serve")) }
 // Has reports whether all of the given flags are set.
 func (f SessionFlags) Has(flags SessionFlags) bool { return f&flags == flags }
 
+// IsLiveClient reports whether a session is not expired, and not that of a lock server.
+func (s *Session) IsLiveClient() bool { return !s.Flags.Has(Server) && !s.Expired }
+
 // Rebooted returns the incarnation that a login proves to be gone, because the machine has
 // booted since. The login names the incarnation, which it can only know from a refusal, so it
 // is newer. It must have another boot ID and come from the same machine, and neither of both

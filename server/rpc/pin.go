@@ -36,6 +36,9 @@ func (e *Edge) commitLogin(ctx context.Context, req *gulmv1.LoginRequest, login 
 		_ = e.cfg.Master.Unpin(ctx, login.Node)
 	}
 	result, err := e.doUnpinned(ctx, login.Node, login)
+	if err == nil && result.Reason == reason.None && login.Program.Daemon == 0 {
+		e.cfg.Master.NoteHeedsPin(result.Login.Number, req.GetPlannedWatchdogMs() != 0)
+	}
 	if login.WatchdogUse.IsForPause() && errors.Is(err, gulmerr.ErrWatchdogPinned) { // on this error a node keeps its promise, and asks again later
 		err = gulmerr.New(gulmerr.ErrNotPending, "%v", err)
 	}
@@ -43,17 +46,16 @@ func (e *Edge) commitLogin(ctx context.Context, req *gulmv1.LoginRequest, login 
 }
 
 // isPinInTheWay reports whether a node would be without a watchdog that fits its pin, once a process has logged in and armed the planned one.
+// A process that plans none is no node daemon that can handle a pin.
 func isPinInTheWay(s *state.State, req *member.LoginRequest, planned int64) bool {
 	pin := s.Members().Pin(req.Node)
 	switch {
 	case !pin.IsSet(), req.Program.Daemon != 0:
 		return false
-	case pin.Forbids(req), pin.Physical && !machinekind.IsPhysical(req.Hardware):
+	case planned == 0, pin.Forbids(req), pin.Physical && !machinekind.IsPhysical(req.Hardware):
 		return true
-	case planned != 0:
-		return !pin.Fits(planned)
 	}
-	return req.Watchdog == 0 && s.IsUncovered(req.Node)
+	return req.Watchdog == 0 && !pin.Fits(planned) // a promise says more: the device may have a fixed timeout
 }
 
 // pinnedWatchdog returns gulmv1.KnownWatchdog.PinnedMs.

@@ -100,7 +100,7 @@ func (s *State) configure(c Configure, stamp int64) Result {
 	}
 
 	for _, node := range c.Removed {
-		if s.InUse(node) != "" {
+		if !s.mayForget(node) {
 			return Result{Reason: reason.InUse, Node: node}
 		}
 	}
@@ -146,6 +146,11 @@ func (s *State) InUse(node string) string {
 		}
 	}
 	return ""
+}
+
+// mayForget reports whether the records of a node can go. Its pin must be dropped first, which takes every lock server.
+func (s *State) mayForget(node string) bool {
+	return s.InUse(node) == "" && !s.members.Pin(node).IsSet()
 }
 
 // isRemoved reports whether a node was removed after a version that had it.

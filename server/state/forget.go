@@ -5,8 +5,8 @@ import (
 	"lock_gulmd/server/record"
 )
 
-// ForgetHosts removes the records of those of its hosts that are not InUse. It is rejected with WrongState if the configuration has
-// changed, since the new one may list a host.
+// ForgetHosts removes the records of those of its hosts that are not InUse and have no pin. It is rejected with WrongState if the
+// configuration has changed, since the new one may list a host.
 type ForgetHosts struct {
 	// Configuration is the version in which all hosts only match a pattern of the list unfenced.
 	Configuration uint64
@@ -26,7 +26,7 @@ func (s *State) forgetHosts(c ForgetHosts) Result {
 		return Result{Reason: reason.WrongState}
 	}
 	for _, host := range c.Hosts {
-		if s.InUse(host) == "" {
+		if s.mayForget(host) {
 			s.forgetNode(host)
 		}
 	}

@@ -131,6 +131,19 @@ func (s *State) IsUncovered(node string) bool {
 	return !n.Pin.Covers(&n, slices.Collect(s.members.SessionsOf(node)))
 }
 
+// pinForbidsJoin is IsUncovered for the node of a session. The watchdog of its node daemon is enough for a program, so that the join
+// of one need not look at all others.
+func (s *State) pinForbidsJoin(x *member.Session) bool {
+	if !s.members.Pin(x.Node).IsSet() {
+		return false
+	}
+	n, _ := s.members.Node(x.Node)
+	if daemon, isProgram := s.members.Session(x.Program.Daemon); isProgram && n.Pin.Covers(&n, []*member.Session{&daemon}) {
+		return false
+	}
+	return s.IsUncovered(x.Node)
+}
+
 func (s *State) hasOrphans(node string) bool {
 	return s.retained.Awaits(node, retained.Adoption|retained.Boot)
 }
@@ -161,8 +174,9 @@ func (s *State) pinForbidsLogout(c *Logout) bool {
 		return false
 	}
 	var stay []*member.Session
-	inUse := s.hasOrphans(x.Node) || s.locks.HasPersistent(lock.Session(x.Number))
+	inUse, isArmed := false, false
 	for other := range s.members.SessionsOf(x.Node) {
+		isArmed = isArmed || other.Watchdog > 0
 		switch {
 		case other.Number == x.Number:
 		case other.Program.Daemon != x.Number:
@@ -173,8 +187,11 @@ func (s *State) pinForbidsLogout(c *Logout) bool {
 			inUse = inUse || s.hasJoined(other)
 		}
 	}
+	if !isArmed { // only a process that has come since a logout with StaysArmed can have opened that device
+		return inUse && !s.hasJoined(&x)
+	}
 	n, _ := s.members.Node(x.Node)
-	return inUse && !n.Pin.Covers(&n, stay)
+	return !n.Pin.Covers(&n, stay) && (inUse || s.hasOrphans(x.Node) || s.locks.HasPersistent(lock.Session(x.Number)))
 }
 
 // withinPin limits the expiry time of a node's sessions, which bounds how long they feed their watchdog.

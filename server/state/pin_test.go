@@ -240,3 +240,44 @@ func TestRecover_DropsPins(t *testing.T) {
 		t.Errorf("the pin is %+v", p)
 	}
 }
+
+func TestPin_KeepsItsNodeFromBeingForgotten(t *testing.T) {
+	c, daemon := pinned(t)
+	c.must(state.Logout{Session: daemon})
+	version := state.Configuration{Version: 1, Files: []byte("x"), Servers: []string{"s1"}, Removed: []string{"a"}}
+	removal := state.Configure{Term: 1, Configuration: version}
+	c.must(state.ForgetHosts{Hosts: []string{"a"}})
+	c.wantPin(true, true)
+	if got := c.do(removal).Reason; got != reason.InUse {
+		t.Fatalf("removal: %v", got)
+	}
+	c.wantPin(true, true)
+	c.changePin(false)
+	c.must(removal)
+	if _, known := c.Members().Node("a"); known {
+		t.Error("the node is not forgotten")
+	}
+}
+
+func TestPin_AcceptsALogoutThatEndsNoWatchdog(t *testing.T) {
+	c, daemon := pinned(t)
+	direct := c.second(member.Program{})
+	persistent := lockOn("x", lock.EX)
+	persistent.Flags = lock.Persistent
+	c.ask(direct, persistent)
+	c.must(state.Logout{Session: daemon, StaysArmed: true})
+	c.must(state.Logout{Session: direct})
+	c.must(state.Logout{Session: c.must(guardLogin("boot2", member.WatchdogRaise, 0)).Login.Number})
+	c.wantPin(true, true)
+}
+
+func TestPin_ProgramJoinsOnlyUnderAWatchdogThatFits(t *testing.T) {
+	c, daemon := pinned(t)
+	c.must(state.Logout{Session: daemon})
+	l := guardLogin("boot2", member.WatchdogRaise, 0)
+	l.LoginID, l.Program = member.LoginID{2}, member.Program{Daemon: c.arm("boot2", pinTimeout+2)}
+	program := c.must(l).Login.Number
+	c.wantJoin(program, reason.WatchdogPinned)
+	c.arm("boot2", pinTimeout)
+	c.wantJoin(program, reason.None)
+}

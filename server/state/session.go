@@ -237,7 +237,7 @@ func (s *State) join(session lock.Session, req *Request) lock.Reply {
 		return lock.Reply{Reason: reason.Permission}
 	case x.Flags.Has(member.Unfenced) && req.Policy != retained.PolicyLease:
 		return lock.Reply{Reason: reason.NoFence}
-	case s.IsUncovered(x.Node):
+	case s.pinForbidsJoin(&x):
 		return lock.Reply{Reason: reason.WatchdogPinned}
 	}
 	share := uint64(0)

@@ -118,9 +118,9 @@ func (g *Guard) FirstUse() gulmv1.WatchdogUse {
 	return gulmv1.WatchdogUse_WATCHDOG_USE_RAISE
 }
 
-// Planned returns gulmv1.LoginRequest.PlannedWatchdogMs. Once the device is armed, its promise says more: it may have a fixed timeout.
+// Planned returns gulmv1.LoginRequest.PlannedWatchdogMs. Only a node daemon can handle what a pin forbids.
 func (g *Guard) Planned() int64 {
-	if g.cfg.Path == "" || g.Armed() {
+	if g.cfg.Path == "" || g.cfg.RunDir == "" {
 		return 0
 	}
 	return promiseOf(g.cfg.Timeout, g.idle != nil).ms

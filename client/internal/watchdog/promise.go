@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/proto/watchdogms"
 )
 
@@ -23,6 +24,8 @@ const (
 	withdrawMinimum = 2 * time.Second
 	// firstLook is the shortest time after which a node looks whether its promise has to be repeated.
 	firstLook = 50 * time.Millisecond
+	// consentPeriod is how often a promise that a pin forbids is repeated.
+	consentPeriod = time.Second
 	// PromisePeriod is the longest time after which a node looks whether its promise has to be repeated.
 	PromisePeriod = 5 * time.Second
 )
@@ -81,21 +84,75 @@ func (n promiser) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog
 
 	f := n.early.take()
 	if f == nil {
-		armed, failed, err := n.newFeeder(n.Log, timeout)
-		if err != nil {
-			return n.giveUpWatchdog(ctx, known, failed, err)
+		if f, err = n.armOrGiveUp(ctx, known, timeout); f == nil {
+			return err
 		}
-		f = armed
 	}
 	f.node, n.feeder = n.Session, f
+	p := promiseOf(f.timeout, idle)
+	if pinned := known.GetPinnedMs(); pinned > 0 && p.ms > pinned {
+		if err := n.awaitConsent(ctx, p); err != nil {
+			return err
+		}
+	}
 	n.Running.Go(f.runSession)
 
-	p := promiseOf(f.timeout, idle)
 	recorded, err := n.keepPromise(ctx, p)
 	if err == nil && !recorded && idle {
 		f.log.Warn("watchdog also resets this machine while it is idle, until all lock servers are upgraded")
 	}
 	return err
+}
+
+func isPinned(err error) bool { return errors.Is(gulmerr.FromStatus(err), gulmerr.ErrWatchdogPinned) }
+
+// formerTimeout returns the longest timeout that the servers accept without dropping a pin, 0 if they know none.
+func formerTimeout(known *gulmv1.KnownWatchdog) time.Duration {
+	ms, pinned := known.GetWatchdogMs(), known.GetPinnedMs()
+	return time.Duration(watchdogms.Timeout(min(cmp.Or(ms, pinned), cmp.Or(pinned, ms)))) * time.Millisecond
+}
+
+// armOrGiveUp returns no feeder and no error if the node goes on without a watchdog. If a pin forbids that, it tries the former
+// timeout, which the device has taken before.
+func (n promiser) armOrGiveUp(ctx context.Context, known *gulmv1.KnownWatchdog, timeout time.Duration) (*feeder, error) {
+	f, failed, err := n.newFeeder(n.Log, timeout)
+	if err == nil {
+		return f, nil
+	}
+	refusal := n.giveUpWatchdog(ctx, known, failed, err)
+	if !isPinned(refusal) {
+		return nil, refusal
+	}
+	timeout = cmp.Or(formerTimeout(known), timeout)
+	if f, failed, err = n.newFeeder(n.Log, timeout); err == nil {
+		n.warnOfFormer(timeout)
+		return f, nil
+	}
+	if failed != nil {
+		err = errors.Join(err, failed.LeaveArmed())
+	}
+	return nil, errors.Join(refusal, err)
+}
+
+// awaitConsent announces a device that has taken a longer timeout than the pin allows, and must not be fed before the servers accept
+// that. It waits until they do, ctx ends or the device resets the machine: each new process would feed the device by opening it.
+func (n promiser) awaitConsent(ctx context.Context, p promise) error {
+	_, err := n.announce(ctx, p)
+	if !isPinned(err) {
+		return err
+	}
+	n.Log.Error("watchdog is not fed: it will reset this machine", "dur", n.feeder.timeout, "err", err)
+	for isPinned(err) && timing.Sleep(ctx, consentPeriod) {
+		_, err = n.announce(ctx, p)
+	}
+	if err != nil {
+		n.End(false) // locks need it, even if a logout succeeds
+	}
+	return err
+}
+
+func (n promiser) warnOfFormer(timeout time.Duration) {
+	n.Log.Warn("watchdog keeps its former settings, since a lock server is missing: restart this process when all are back", "dur", timeout)
 }
 
 // agreeOnTimeout returns the timeout and mode to arm the watchdog with. They are the configured ones, unless the servers cannot
@@ -106,7 +163,7 @@ func (n promiser) agreeOnTimeout(ctx context.Context, known *gulmv1.KnownWatchdo
 	// The servers rely on the timeout of the process before. A longer one must not take effect until they know it.
 	if !isLimited && known.GetWatchdogMs() > 0 && known.GetWatchdogMs() < p.ms {
 		_, err := n.announce(ctx, p)
-		if !errors.Is(gulmerr.FromStatus(err), gulmerr.ErrWatchdogPinned) {
+		if !isPinned(err) {
 			return n.cfg.Timeout, idle, err
 		}
 		isLimited = true
@@ -114,8 +171,8 @@ func (n promiser) agreeOnTimeout(ctx context.Context, known *gulmv1.KnownWatchdo
 	if !isLimited {
 		return n.cfg.Timeout, idle, nil
 	}
-	timeout := min(n.cfg.Timeout, time.Duration(watchdogms.Timeout(cmp.Or(known.GetWatchdogMs(), pinned)))*time.Millisecond)
-	n.Log.Warn("watchdog keeps its former settings, since a lock server is missing: restart this process when all are back", "dur", timeout)
+	timeout := min(n.cfg.Timeout, formerTimeout(known))
+	n.warnOfFormer(timeout)
 	return timeout, false, nil
 }
 

@@ -228,3 +228,56 @@ func TestPromise_IsRecordedOnlyIfAllHasWorked(t *testing.T) {
 		checktest.Equal(t, fmt.Sprintf("recorded with %+v", x), n.repeatPromise(promiseOf(time.Second, true)), x.recorded)
 	}
 }
+
+// pinnedAt20s is the reply to the takeover of a session whose watchdog of 10 s is pinned.
+func pinnedAt20s() *gulmv1.KnownWatchdog {
+	return &gulmv1.KnownWatchdog{WatchdogMs: 20_000, PinnedMs: 20_000}
+}
+
+func TestStart_FeedsADeviceBeyondThePinOnlyOnceThatIsAccepted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &fakeDevice{}
+		n := newNode(t, d.config(""))
+		n.prove()
+		back := time.Now().Add(10 * time.Second)
+		n.answer = func(*gulmv1.LoginRequest, *gulmv1.KnownWatchdog) error {
+			if time.Now().After(back) {
+				return nil
+			}
+			checktest.Equal(t, "fed while refused", d.fed.Load(), false)
+			return gulmerr.ErrWatchdogPinned
+		}
+		checktest.Err(t, n.Start(t.Context(), pinnedAt20s(), n.Session), nil)
+		synctest.Wait()
+		checktest.Equal(t, "fed", d.fed.Load(), true)
+	})
+}
+
+func TestStart_ArmsWithThePinnedTimeoutIfItCannotWithdraw(t *testing.T) {
+	d := &fakeDevice{}
+	n := newNode(t, Config{Path: "fake", Timeout: time.Second, Arm: func(_ string, timeout time.Duration) (Device, time.Duration, error) {
+		if timeout != 10*time.Second {
+			return d, 0, errors.New("its pretimeout is too long")
+		}
+		return d, timeout, nil
+	}})
+	n.TookOver = true
+	n.answer = func(req *gulmv1.LoginRequest, _ *gulmv1.KnownWatchdog) error {
+		if req.GetWatchdogMs() != 20_000 {
+			return gulmerr.ErrWatchdogPinned
+		}
+		return nil
+	}
+	checktest.Err(t, n.Start(t.Context(), pinnedAt20s(), n.Session), nil)
+	checktest.Equal(t, "armed", n.Armed() && !d.disarmed.Load(), true)
+	checktest.Err(t, n.Alarm().Err, nil)
+}
+
+func TestTimeout_StaysWithinThePin(t *testing.T) {
+	for known, want := range map[int64]time.Duration{0: 10 * time.Second, 10_000: 5 * time.Second, 60_000: 10 * time.Second} {
+		n := newNode(t, Config{Timeout: time.Minute})
+		got, _, err := n.agreeOnTimeout(t.Context(), &gulmv1.KnownWatchdog{WatchdogMs: known, PinnedMs: 20_000}, false)
+		checktest.Err(t, err, nil)
+		checktest.Equal(t, fmt.Sprint("timeout after ", known), got, want)
+	}
+}

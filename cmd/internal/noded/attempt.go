@@ -21,6 +21,10 @@ const attemptPause = time.Second
 func (o origin) takeOver(c choice, signals chan os.Signal, log *slog.Logger) error {
 	for logged := ""; ; {
 		loggedIn, err := o.attempt(c, signals, log)
+		if errors.Is(err, errStopRefused) {
+			c = o.choose()
+			continue
+		}
 		if err == nil || loggedIn {
 			return err
 		}

@@ -93,7 +93,7 @@ func (k processKernel) logIn(ctx context.Context, own client.Config) (*client.No
 
 func (k processKernel) listen(d *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error) {
 	k.mu.Lock()
-	if k.process.nodeDaemon == nil {
+	if k.process.nodeDaemon != d { // a process has another one after a refused stop
 		k.process.nodeDaemon, d.programs.NoCgroup = d, jobtree.CgroupsOff
 	}
 	k.mu.Unlock()

@@ -190,6 +190,9 @@ func (d *nodeDaemon) neededBy() string {
 	return strings.Join(names, ", ")
 }
 
+// errStopRefused says that this process has to take its own session over, since nothing would start another.
+var errStopRefused = errors.New("stop refused")
+
 // end logs the node out, unless another process is to take over, and ends its goroutines.
 func (d *nodeDaemon) end() error {
 	node := d.forwarder.node
@@ -201,8 +204,11 @@ func (d *nodeDaemon) end() error {
 	defer cancel()
 	d.programs.EndDueSessions(ctx)
 	err := node.Logout(ctx)
-	if d.stop == stopByOperator && errors.Is(err, gulmerr.ErrWatchdogPinned) {
+	if d.stop != stopForShutdown && errors.Is(err, gulmerr.ErrWatchdogPinned) {
 		d.log.Error("stop refused: without the node daemon the watchdog would reset this machine", "err", err)
+		if os.Getenv(systemd.NotifyEnv) == "" {
+			return errStopRefused
+		}
 		d.replaceStop()
 		return nil
 	}

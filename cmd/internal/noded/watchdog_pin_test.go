@@ -300,7 +300,7 @@ func TestPin_StopIsRefusedWhileLocksNeedTheWatchdog(t *testing.T) {
 	withPins(t, func(g *guard) {
 		standby := g.killStandby()
 		g.loner()
-		g.machine("n1").stopDaemon()
+		g.stopForGood()
 		time.Sleep(pastReset)
 		g.wantReset("n1", false)
 		if _, w := g.known(); w.Timeout == 0 {
@@ -352,5 +352,51 @@ func TestPin_LongerExpiryTimeNeedsEveryServer(t *testing.T) {
 		if n, w := g.known(); w.Expiry != 20_000 || n.Pin.Expiry != w.Expiry {
 			t.Errorf("the servers know %+v, and the pin %+v", w, n.Pin)
 		}
+	})
+}
+
+// To the servers a direct login looks like a node daemon of 0.5.0: it plans no watchdog, and then reports one.
+func TestPin_NoneForAProcessThatCannotHandleIt(t *testing.T) {
+	withPins(t, func(g *guard) {
+		g.logOut()
+		path := g.machine("n1").dog.plug(&Settings{}).Watchdog
+		if _, err := g.machine("n1").boot.Dial(g.t.Context(), func(cfg *client.Config) { cfg.Watchdog.Path = path }); err != nil {
+			g.t.Fatal(err)
+		}
+		g.wantPin(false)
+		time.Sleep(2 * pinTime)
+		g.wantPin(false)
+		if _, w := g.known(); w.Timeout == 0 {
+			t.Error("the servers know no watchdog")
+		}
+	})
+}
+
+func TestPin_OutlastsAPauseWhileItsNodeIsAway(t *testing.T) {
+	withPins(t, func(g *guard) {
+		g.logOut()
+		g.operate(g.cluster.PauseFencing)
+		time.Sleep(pinTime)
+		g.wantPin(true)
+	})
+}
+
+func TestPin_RemovalOfANodeNeedsEveryServer(t *testing.T) {
+	withPins(t, func(g *guard) {
+		remove := func() error {
+			return g.cluster.ApplyConfiguration(func(files *gulmv1.ConfigurationFiles) {
+				files.Nodes = regexp.MustCompile(`\bn1\b`).ReplaceAllString(files.GetNodes(), "n3")
+			})
+		}
+		g.logOut()
+		standby := g.killStandby()
+		if err := remove(); err == nil || !strings.Contains(err.Error(), "first start "+standby) {
+			t.Errorf("with a missing server: %v", err)
+		}
+		g.wantPin(true)
+		g.cluster.StartServer(standby)
+		time.Sleep(pinTime)
+		g.operate(remove)
+		g.wantPin(false)
 	})
 }

@@ -621,7 +621,7 @@ type LoginRequest struct {
 	WatchdogUse WatchdogUse `protobuf:"varint,51,opt,name=watchdog_use,json=watchdogUse,proto3,enum=gulm.v1.WatchdogUse" json:"watchdog_use,omitempty"`
 	// The KnownWatchdog.withdrawal that this login ends. The node has stopped feeding its watchdog without acknowledgements.
 	EndsWithdrawal uint64 `protobuf:"varint,180,opt,name=ends_withdrawal,json=endsWithdrawal,proto3" json:"ends_withdrawal,omitempty"`
-	// The watchdog_ms that the process is going to report, 0 for none. It is no promise; see KnownWatchdog.pinned_ms.
+	// The watchdog_ms that a node daemon is set to report. It is no promise, but permits a pin; see KnownWatchdog.pinned_ms. 0 from others.
 	PlannedWatchdogMs int64 `protobuf:"varint,260,opt,name=planned_watchdog_ms,json=plannedWatchdogMs,proto3" json:"planned_watchdog_ms,omitempty"`
 	// Silence of the session ends only the session and does not fail the node, as long as
 	// it has joined no lockspace that needs a fence. Without this, as long as it has joined no

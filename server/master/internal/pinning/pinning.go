@@ -28,11 +28,13 @@ type Pins struct {
 	changing *semaphore.Weighted
 	// unpinned has the time of the last Unpin, by node.
 	unpinned map[string]time.Time
+	heeds    *Heeds
 }
 
 // New returns the Pins of a term.
-func New(t *tenure.Tenure) *Pins {
-	return &Pins{Tenure: t, changing: semaphore.NewWeighted(1), unpinned: map[string]time.Time{}}
+func New(t *tenure.Tenure, heeds *Heeds) *Pins {
+	heeds.begin(t.Number)
+	return &Pins{Tenure: t, changing: semaphore.NewWeighted(1), unpinned: map[string]time.Time{}, heeds: heeds}
 }
 
 // FollowWatchdogs keeps the pins in line with the watchdogs of the nodes, until ctx ends.
@@ -77,8 +79,9 @@ func (p *Pins) due() (drop, set []string) {
 			delete(p.unpinned, node)
 		}
 	}
-	mayDoubt := mayElectInDoubt(p.Servers())
+	voters := countVoters(p.Servers())
 	p.View(func(s *state.State) {
+		p.heeds.forgetEnded(s)
 		if s.Doubt().Open() || s.Level() < pinLevel {
 			return
 		}
@@ -86,8 +89,8 @@ func (p *Pins) due() (drop, set []string) {
 		for i := range nodes {
 			n := &nodes[i]
 			var want member.Pin
-			if _, held := p.unpinned[n.Name]; mayDoubt && !held && !s.WatchdogsPaused() {
-				want = p.wanted(s, n)
+			if _, held := p.unpinned[n.Name]; voters > 1 && !held { // a single server may lose any entry
+				want = p.wanted(s, n, voters)
 			}
 			switch {
 			case n.Pin.IsSet() && !n.Pin.HasLimitsOf(want):
@@ -103,24 +106,28 @@ func (p *Pins) due() (drop, set []string) {
 // pinLevel is the level of state.MarkPins.
 const pinLevel = 6
 
-// mayElectInDoubt reports whether a pin can help. A single server may lose any entry, and a majority of an even number loses none.
-func mayElectInDoubt(servers replica.Status) bool {
-	voters := 0
+func countVoters(servers replica.Status) (voters int) {
 	for _, peer := range servers.Peers {
 		if peer.Voter {
 			voters++
 		}
 	}
-	return voters > 1 && voters%2 == 1
+	return voters
 }
 
 // wanted returns the pin that a node should have. One that is away keeps its own: a later login may be lost.
-func (p *Pins) wanted(s *state.State, n *member.Node) member.Pin {
+func (p *Pins) wanted(s *state.State, n *member.Node, voters int) (want member.Pin) {
 	expiry := p.Settings.Expiry.Milliseconds()
-	want := s.PinFor(n.Name, expiry)
-	isClient := func(x *member.Session) bool { return !x.Flags.Has(member.Server) && !x.Expired }
-	if n.Pin.Expiry >= expiry && s.Members().FirstSession(n.Name, isClient) == nil {
+	objects := func(x *member.Session) bool {
+		heeds, told := p.heeds.of(x.Number)
+		return x.Watchdog > 0 && !heeds && (told || !n.Pin.IsSet()) // a pin waits for what the process tells a new master
+	}
+	switch {
+	case n.Pin.Expiry >= expiry && s.Members().FirstSession(n.Name, (*member.Session).IsLiveClient) == nil:
 		want = n.Pin
+	case voters%2 == 0: // their majority loses no entry
+	case !s.WatchdogsPaused() && s.Members().FirstSession(n.Name, objects) == nil:
+		want = s.PinFor(n.Name, expiry)
 	}
 	if !p.FencesByPin(n.Name, want) {
 		return member.Pin{}

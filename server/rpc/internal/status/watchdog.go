@@ -75,8 +75,7 @@ func waitForPause(s *state.State, n *member.Node, missing string) *gulmv1.Wait {
 
 // waitForUnpin describes a node whose processes cannot join a lockspace until its pin is dropped; nil for any other.
 func waitForUnpin(s *state.State, n *member.Node, missing string) *gulmv1.Wait {
-	isClient := func(x *member.Session) bool { return !x.Flags.Has(member.Server) && !x.Expired }
-	if missing == "" || !s.IsUncovered(n.Name) || s.Members().FirstSession(n.Name, isClient) == nil {
+	if missing == "" || !s.IsUncovered(n.Name) || s.Members().FirstSession(n.Name, (*member.Session).IsLiveClient) == nil {
 		return nil
 	}
 	text := fmt.Sprintf("node %s can join no lockspace without a watchdog of at most %v, and unpinning that needs every lock server: start or remove %s",

@@ -87,6 +87,8 @@ type rule struct {
 	markedIsFree bool
 	// countsAtOnce and dropsAtOnce do not wait until every server has stored the mark.
 	countsAtOnce, dropsAtOnce bool
+	// forgetsPin lets the removal of a node that uses no locks take its pin along.
+	forgetsPin bool
 	// anyTerm settles the mark of an earlier term.
 	anyTerm bool
 	// twoBadDisks is beyond the fault model.
@@ -136,6 +138,7 @@ func (r *rule) commands(w *world) iter.Seq2[string, entry] {
 		{fits.String(), now.dog != fits, func(e *entry) { e.dog = fits }},
 		{r.change.String(), now.dog == fits && (r.allowsChange || !binds || !now.joined), func(e *entry) { e.dog = r.change }},
 		{"leave", now.joined, func(e *entry) { e.joined = false }},
+		{"removal", r.forgetsPin && !now.joined, func(e *entry) { e.pin, e.mark = unpinned, 0 }},
 		{"mark", !r.pausesOnly && (now.pin != unpinned || now.dog == fits), func(e *entry) { e.pin, e.mark = marked, l.last+1 }},
 		{"count", isStored || isOwn && r.countsAtOnce, func(e *entry) { e.pin, e.mark = counts, 0 }},
 		{"drop", isStored || isOwn && r.dropsAtOnce, func(e *entry) { e.pin, e.mark = unpinned, 0 }},

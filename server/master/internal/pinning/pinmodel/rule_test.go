@@ -69,6 +69,7 @@ func TestRule_NeedsEachPart(t *testing.T) {
 		"a longer timeout is accepted":        {bounded(rule{change: longerTimeout, allowsChange: true}), "longer timeout"},
 		"a longer expiry time is accepted":    {bounded(rule{change: longerExpiry, allowsChange: true}), "longer expiry"},
 		"a join without a watchdog":           {bounded(rule{joinsUncovered: true}), "join"},
+		"a removed node loses its pin":        {bounded(rule{forgetsPin: true}), "removal"},
 		"a marked pin does not bind":          {bounded(rule{markedIsFree: true}), "mark"},
 		"a pin counts before all have it":     {bounded(rule{countsAtOnce: true}), "count"},
 		"a pin is dropped before all know":    {bounded(rule{dropsAtOnce: true}), "drop"},

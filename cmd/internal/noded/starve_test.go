@@ -123,6 +123,20 @@ func TestLeak_OfWatchesStopsNoJob(t *testing.T) {
 	f.eventually("a new watch", func() bool { return watch(t.Context()) == nil })
 }
 
+func TestLeak_OfLeasesStopsNoJobOfAnotherSocket(t *testing.T) {
+	proctest.Long(t)
+	f := newConfinedFarm(t)
+	core, logins := gulmv1.NewCoreServiceClient(f.dialSocket("n1", "lockspace-jobs.sock")), 0
+	count := f.leak(func() error {
+		logins++
+		program := &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(client.ReleaseLocks), LeaseMs: time.Hour.Milliseconds()}
+		_, err := core.Login(t.Context(), &gulmv1.LoginRequest{LoginId: fmt.Appendf(nil, "%16d", logins), Process: "leak", Program: program})
+		return err
+	})
+	f.awaitProblem(client.WaitUserLimit, fmt.Sprintf("has %d jobs and applications with a lease", count))
+	f.run("n1", "true", "--lock", "job", "--lockspace", "leased", "--lease", "10m").Exits(0)
+}
+
 func TestSocket_RejectsLargeHeaders(t *testing.T) {
 	_, health := newFarm(t, 1, "n1").dialHealth()
 	for _, size := range []int{1 << 10, 1 << 20} {

@@ -257,10 +257,6 @@ func Silence(runDir string) (session uint64, silence time.Duration, known bool) 
 	return live.Silence(runDir)
 }
 
-// SilenceReader has Silence as a method, for a process that ends jobs by it. It keeps one file open, so that it still answers when
-// the process can open no more. The zero value is ready, and is safe for concurrent use.
-type SilenceReader = live.SilenceReader
-
 // BeginProgram has no effect.
 //
 // Deprecated: WitnessProgram is enough.

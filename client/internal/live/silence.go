@@ -13,7 +13,7 @@ import (
 // release a lease whose kill is due, since the silence may be that long already.
 const firstReadPatience, firstReadPause = time.Second, 10 * time.Millisecond
 
-// SilenceReader implements client.SilenceReader.
+// SilenceReader implements kernel.SilenceReader.
 type SilenceReader struct {
 	mu sync.Mutex
 	// file is the proof as it was last opened, nil if it does not exist.

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"lock_gulmd/client"
+	kerneldlm "lock_gulmd/client/kernel"
 	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/service/bridge"
 	"lock_gulmd/cmd/internal/service/systemd"
@@ -35,7 +36,7 @@ func (k programsKernel) ShutsDown() bool { return k.stopKind() == stopForShutdow
 // linux is the kernel of a real machine.
 type linux struct{ proc.Linux }
 
-func newLinux() linux { return linux{proc.Linux{Proof: &client.SilenceReader{}}} }
+func newLinux() linux { return linux{proc.Linux{Proof: &kerneldlm.SilenceReader{}}} }
 
 func (linux) connect(ctx context.Context, cfg client.Config) (*client.Node, error) {
 	return client.Dial(ctx, cfg)

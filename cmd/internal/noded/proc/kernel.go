@@ -30,7 +30,9 @@ type Kernel interface {
 // Linux is the Kernel of this machine.
 type Linux struct {
 	// Proof is for a daemon, which has one run directory. Without it a failed read of the silence leaves that unknown.
-	Proof *client.SilenceReader
+	Proof interface {
+		Silence(runDir string) (session uint64, silence time.Duration, known bool)
+	}
 }
 
 // Uptime implements Kernel.

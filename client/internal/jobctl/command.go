@@ -70,7 +70,7 @@ type command struct {
 // Command implements client.Command.
 func (j *Jobs) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	c := &command{Context: ctx, jobs: j, reaped: make(chan struct{})}
-	c.isLeft = sync.OnceValue(func() bool { return j.isRelease(context.Cause(ctx)) && !c.root.Alive() })
+	c.isLeft = sync.OnceValue(func() bool { return j.isRelease(context.Cause(ctx)) && c.hasExited() })
 	c.inDoubt = sync.OnceValue(func() bool { return j.isDoubt(context.Cause(ctx)) })
 	c.cmd = exec.CommandContext(c, name, args...)
 	c.cmd.Cancel = c.cancel
@@ -215,7 +215,7 @@ func (c *command) started() {
 	if c.cgroup != nil {
 		_ = c.cgroup.Close()
 	}
-	// Without its root the command would count as one that has exited. If the context ends first, the whole job is killed.
+	// Without its root, the job's daemons cannot be told from the command.
 	for jobtree.IsTransient(c.tree.Started(c.cmd.Process.Pid)) && c.Context.Err() == nil {
 		time.Sleep(jobPeriod)
 	}
@@ -227,6 +227,14 @@ func (c *command) started() {
 	}
 	grace := c.cmd.WaitDelay
 	c.jobs.remember(c, func() { c.reap(grace) })
+}
+
+// hasExited reports whether the command is known to have exited. One that /proc has not shown runs until it has been waited for.
+func (c *command) hasExited() bool {
+	if c.root == (jobtree.Process{}) {
+		return errors.Is(c.cmd.Process.Signal(syscall.Signal(0)), os.ErrProcessDone)
+	}
+	return !c.root.Alive()
 }
 
 // tellRoot tells the node daemon which process is the command. Until then every process of the job keeps the lock and is killed

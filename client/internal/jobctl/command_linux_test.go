@@ -146,3 +146,24 @@ func TestJobs_OwnViewHasTheTerms(t *testing.T) {
 	checktest.Equal(t, "only the command", tree.Only, true)
 	checktest.Equal(t, "descriptor", tree.Descriptor, "/"+hex.EncodeToString(s.LoginID))
 }
+
+// /proc may not show the command, as with the mount option hidepid and sudo.
+func TestEnd_TakesNoUnknownCommandForExited(t *testing.T) {
+	for seconds, killed := range map[string]bool{"600": true, "0": false} {
+		d := &fakeDaemon{}
+		ctx, cancel := context.WithCancel(t.Context())
+		ctx, j := Begin(ctx, d.session(t), &fakeLock{}, Terms{})
+		cmd := j.Command(ctx, "sleep", seconds)
+		checktest.Err(t, cmd.Start(), nil)
+		if !killed {
+			checktest.Err(t, cmd.Wait(), nil)
+		}
+		for c := range j.started {
+			c.root = jobtree.Process{}
+			checktest.Equal(t, "exited", c.hasExited(), !killed)
+		}
+		j.End(t.Context(), cancel)
+		_ = cmd.Wait()
+		checktest.Equal(t, "killed", strings.Contains(d.called(), "KillJob"), killed)
+	}
+}

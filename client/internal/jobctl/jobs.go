@@ -240,7 +240,7 @@ func (j *Jobs) remember(c *command, reap func()) {
 	c.spare = context.AfterFunc(c.Context, reap)
 	if len(j.started) >= j.pruneAt {
 		for old := range j.started {
-			if !old.root.Alive() && old.isDone() {
+			if old.hasExited() && old.isDone() {
 				old.spare()
 				delete(j.started, old)
 			}
@@ -265,7 +265,7 @@ func (j *Jobs) End(ctx context.Context, cancel func()) {
 	j.mu.Unlock()
 	spared := map[*command]bool{}
 	for _, c := range all {
-		spared[c] = c.Context.Err() == nil && !c.root.Alive() && c.spare()
+		spared[c] = c.Context.Err() == nil && c.hasExited() && c.spare()
 	}
 	close(j.ending)
 	cancel()

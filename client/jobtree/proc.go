@@ -51,7 +51,7 @@ func readProc(pid int, file string) (string, error) {
 // readStat returns errGone if there is no such process, not even a zombie.
 func readStat(pid int) (stat, error) {
 	text, err := readProc(pid, "stat")
-	if errors.Is(err, errGone) {
+	if errors.Is(err, errGone) || errors.Is(err, fs.ErrPermission) {
 		return stat{}, confirmGone(pid)
 	}
 	if err != nil {

@@ -2,10 +2,10 @@ package runcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -51,16 +51,28 @@ func (c caller) awaitExit(ctx context.Context) bool {
 // isLiving reports whether the process is known to continue. The kernel closes the pipes of a dying process before its children get
 // another parent, and other files can delay that for any time.
 func (c caller) isLiving() bool {
-	const flagsField, exitingFlag = 9, 0x4                              // PF_EXITING in proc_pid_stat(5)
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", c)) // the pattern is valid
-	continues := slices.ContainsFunc(threads, func(path string) bool {
-		text, err := os.ReadFile(path)
-		fields := proctext.StatFields(string(text))
-		if err != nil || len(fields) <= flagsField {
-			return false
+	for !c.hasExited() {
+		if continues, err := c.hasLivingThread(); continues || !jobtree.IsTransient(err) {
+			return continues && !c.hasExited()
 		}
-		flags, err := strconv.ParseUint(fields[flagsField], 10, 64)
-		return err == nil && flags&exitingFlag == 0
-	})
-	return continues && !c.hasExited()
+		time.Sleep(exitPeriod)
+	}
+	return false
+}
+
+// hasLivingThread returns with false the errors of the calls that have failed.
+func (c caller) hasLivingThread() (bool, error) {
+	const flagsField, exitingFlag = 9, 0x4 // PF_EXITING in proc_pid_stat(5)
+	dir := fmt.Sprintf("/proc/%d/task", c)
+	threads, failed := os.ReadDir(dir)
+	for _, thread := range threads {
+		text, err := os.ReadFile(filepath.Join(dir, thread.Name(), "stat"))
+		failed = errors.Join(failed, err)
+		if fields := proctext.StatFields(string(text)); len(fields) > flagsField {
+			if flags, err := strconv.ParseUint(fields[flagsField], 10, 64); err == nil && flags&exitingFlag == 0 {
+				return true, nil
+			}
+		}
+	}
+	return false, failed
 }

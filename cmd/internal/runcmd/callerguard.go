@@ -1,15 +1,23 @@
 package runcmd
 
 import (
+	"context"
 	"errors"
+	"os"
 	"time"
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/runcmd/guard"
+	"lock_gulmd/proto/timing"
 )
 
-var errOverdue = errors.New("the calling process has kept the lock beyond its lease or its maximum run time")
+var (
+	errOverdue = errors.New("the calling process has kept the lock beyond its lease or its maximum run time")
+	// The kernel delivers no SIGKILL to the init of a PID namespace from inside it.
+	errCallerIsInit = errors.New("the calling process is PID 1 of its container, so its guard could not kill it when its lease expires: " +
+		"start the container with an init process, as with docker run --init")
+)
 
 // callerGuard is the client.Supervisor of a coprocess.
 type callerGuard struct {
@@ -28,11 +36,29 @@ func (c *callerGuard) Registered(job client.RegisteredJob) error {
 	if job.Lease == 0 && c.maxTime == 0 {
 		return nil
 	}
+	if job.Lease != 0 && os.Getppid() == 1 {
+		return errCallerIsInit
+	}
 	terms, err := c.guardTerms(job, c.granted, (*jobtree.Job).AdoptParent)
 	if err == nil {
 		c.guard, err = guard.Start(terms)
 	}
 	return err
+}
+
+// keep replaces a guard that exits, until ctx ends.
+func (c *callerGuard) keep(ctx context.Context) {
+	for c.guard != nil && timing.Sleep(ctx, guard.RevivePeriod) {
+		c.guard.Revive()
+	}
+	<-ctx.Done()
+}
+
+// leave precedes an exit without a release. It waits until a guard can be started, if the job has lost its own.
+func (c *callerGuard) leave() {
+	for c.guard != nil && !c.guard.Leave() {
+		time.Sleep(guard.RevivePeriod)
+	}
 }
 
 // isTooLate reports whether the caller's kill has begun, so that it can no longer release its lock.

@@ -108,11 +108,13 @@ func (j *job) guardTerms(job client.RegisteredJob, granted time.Time, setRoot fu
 		terms.Job.ID, terms.Job.Descriptor, terms.Job.Only = job.ID, job.Descriptor, j.commandOnly
 		err = setRoot(terms.Job)
 	}
+	if err == nil {
+		err = terms.Job.FindCgroup()
+	}
 	if err != nil {
 		// Not wrapped: ENOENT and the like would be taken for errors of the command.
 		return terms, fmt.Errorf("cannot track a job with a lease: %s", err.Error())
 	}
-	terms.Job.FindCgroup()
 	terms.Stderr = notice.Stderr(self)
 	return terms, nil
 }

@@ -15,6 +15,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/timing"
 )
 
 // The requests of "gulm_tool run --coprocess". deploy/docs/scripts.md documents the protocol, which is stable.
@@ -57,22 +58,23 @@ func (j *job) runCoprocess(ctx context.Context, env *tool.Env, mode client.Mode,
 	case j.commandOnly:
 		return usage("--coprocess cannot be combined with --command-only")
 	}
-	return j.explain(j.serve(ctx, mode, env.Stdin, tool.Verbatim(env.Stdout)))
+	return j.explain(j.serve(ctx, mode, tool.Verbatim(env.Stdout)))
 }
 
 // serve takes the lock, and holds it until the caller is done. Its goroutines can block in a pipe, so they end only with the process.
-func (j *job) serve(ctx context.Context, mode client.Mode, in io.Reader, out io.Writer) error {
+func (j *job) serve(ctx context.Context, mode client.Mode, out io.Writer) error {
 	signal.Ignore(syscall.SIGPIPE)
 	c := &coprocess{caller: caller(os.Getppid()), out: out, granted: make(chan struct{})}
 	if c.caller.isWrapper() { // the node daemon would track and kill it in place of the program that does the work
 		return usage("--coprocess shares its standard input with its parent %s[%d], which looks like a wrapper: "+
-			"start gulm_tool directly from the program that does the work, with a pipe (in a shell, use exec)", escape.Line(c.caller.name()), c.caller)
+			"let the program that does the work start the coprocess directly, with a pipe (in a shell, use exec)", escape.Line(c.caller.name()), c.caller)
 	}
 	wanted, end := context.WithCancelCause(ctx)
 	defer end(nil)
-	go func() { end(c.answerRequests(in)) }()
+	go func() { end(c.answerRequests(requests{c.caller})) }()
 	go func() {
-		if c.caller.awaitExit(wanted) { // a child of the caller may have inherited the pipe
+		// answerRequests goes first, since the caller may have sent release. But it may wait for the grant, or for a full pipe.
+		if c.caller.awaitExit(wanted) && timing.Sleep(wanted, closeGrace) {
 			end(errCallerExited)
 		}
 	}()
@@ -86,8 +88,9 @@ func (j *job) serve(ctx context.Context, mode client.Mode, in io.Reader, out io.
 			return err
 		}
 		close(c.granted)
-		<-wanted.Done() // not ctx: a doubt releases nothing
+		guard.keep(wanted) // not ctx: a doubt releases nothing
 		if !c.isRelease(ctx, context.Cause(wanted)) || guard.isTooLate() {
+			guard.leave()
 			// A return would log out. Without that, the node daemon keeps the lock until the caller's children have exited.
 			os.Exit(ExitFailed)
 		}
@@ -103,7 +106,10 @@ func (j *job) serve(ctx context.Context, mode client.Mode, in io.Reader, out io.
 
 // isRelease reports whether a living caller has given the lock up. why has ended the requests.
 func (c *coprocess) isRelease(ctx context.Context, why error) bool {
-	if errors.Is(why, errInputEnded) {
+	if errors.Is(why, errReleased) {
+		return true
+	}
+	if errors.Is(why, errInputEnded) && !isInputShutDown() {
 		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeGrace)
 		defer cancel()
 		c.caller.awaitExit(grace)
@@ -122,7 +128,7 @@ func (c *coprocess) answerRequests(in io.Reader) error {
 			_, cut, err = lines.ReadLine()
 		}
 		if err != nil {
-			return errInputEnded
+			return err
 		}
 		if request == requestRelease {
 			return errReleased

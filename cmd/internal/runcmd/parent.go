@@ -43,6 +43,8 @@ type parent struct {
 	guard *guard.Guard
 	// exits gets SIGCHLD, and passed the signals for the child.
 	exits, passed chan os.Signal
+	// revivals ticks once the job has a guard process.
+	revivals <-chan time.Time
 }
 
 // runAsParent runs this command line in a child, and ends as that does. waited is the part of --wait that is over.
@@ -56,7 +58,7 @@ func runAsParent(waited time.Duration) error {
 	}
 	status := p.await()
 	killed := p.guard != nil && p.guard.Killed()
-	if p.guard != nil {
+	if p.revivals != nil {
 		p.dismissGuard(killed && status.Signal() == syscall.SIGKILL)
 	}
 	return endAs(status, killed)
@@ -110,6 +112,8 @@ func (p *parent) await() syscall.WaitStatus {
 		select {
 		case terms := <-registered:
 			p.startGuard(terms)
+		case <-p.revivals:
+			p.guard.Revive()
 		case s := <-p.passed:
 			if s, ok := s.(syscall.Signal); ok {
 				_ = syscall.Kill(p.child, s) // a command under sudo may be out of reach
@@ -130,6 +134,9 @@ func (p *parent) startGuard(terms guard.Terms) {
 		p.guard = started
 	} else {
 		answer = err.Error()
+	}
+	if p.guard != nil && terms.Lease != 0 {
+		p.revivals = time.Tick(guard.RevivePeriod)
 	}
 	_ = json.NewEncoder(p.line).Encode(answer) // the child may have been killed
 }
@@ -152,26 +159,28 @@ func (p *parent) reap() (command syscall.WaitStatus, exited bool) {
 // dismissGuard stops the guard, unless the command may have left processes behind. dying says that those are being killed.
 func (p *parent) dismissGuard(dying bool) {
 	patience := time.After(remainsPatience)
-	for dying = dying && p.reaper != (jobtree.Process{}); p.guard.PID() != 0; p.reap() {
-		switch {
-		case p.isJobOver():
-			p.guard.Stop()
-		case !dying:
-			p.guard.Leave()
+	for dying = dying && p.reaper != (jobtree.Process{}); !p.isJobOver(); p.reap() {
+		if !dying && p.guard.Leave() {
 			return
-		default:
-			select {
-			case <-p.exits:
-			case <-patience:
-				dying = false
-			}
+		}
+		exits := p.exits
+		if !dying { // a guard that cannot start must not set the pace
+			exits = nil
+		}
+		select {
+		case <-exits:
+		case <-p.revivals:
+		case <-patience:
+			dying = false
 		}
 	}
+	p.guard.Stop()
 }
 
 func (p *parent) isJobOver() bool {
 	left, err := jobtree.Children(os.Getpid())
-	return p.reaper != (jobtree.Process{}) && err == nil && slices.Equal(left, []int{p.guard.PID()})
+	isOfJob := func(pid int) bool { return pid != p.guard.PID() }
+	return p.reaper != (jobtree.Process{}) && err == nil && !slices.ContainsFunc(left, isOfJob)
 }
 
 // endAs ends as the command has, except that a killed job never seems to have succeeded. systemd takes an end by SIGTERM for a success,

@@ -45,10 +45,13 @@ type watch struct {
 	stderr *os.File
 	// term and kill are the silences of the node at which the signals are due.
 	term, kill time.Duration
+	proof      client.SilenceReader
 	// proven is when the newest acknowledged heartbeat of the daemon's session was sent.
 	proven time.Time
 	// warned is when the job was first seen to be ended for its lease, and killed when it first got SIGKILL. Each is zero before.
 	warned, killed time.Time
+	// owesTerm: the guard has announced the kill, and has not yet succeeded in sending SIGTERM.
+	owesTerm bool
 	// searchAfter is the time from killed to the next search.
 	searchAfter time.Duration
 	// knewAll: the job had its reaper at SIGKILL, so no search would find another descendant.
@@ -65,7 +68,7 @@ func Run() error {
 	_ = SetName(processName) // else only other guards take it for a process of their job
 	w, starter := &watch{searchAfter: searchPatience, proven: time.Now()}, json.NewDecoder(os.Stdin)
 	if err := starter.Decode(&w.Terms); err != nil || w.Job == nil {
-		return fmt.Errorf("--%s is only for gulm_tool itself", Flag)
+		return fmt.Errorf("--%s is only for internal use", Flag)
 	}
 	closeInherited()
 	w.mark.File, w.ownMark.File = os.NewFile(markFD, "mark"), os.NewFile(ownMarkFD, "own mark")
@@ -77,7 +80,11 @@ func Run() error {
 	go func() { // it ends with the process
 		leaving <- starter.Decode(new(string)) == nil
 	}()
+	acknowledge()
 	for {
+		if w.alone && w.isReleased() {
+			return nil
+		}
 		w.follow()
 		pause := w.enforce()
 		if w.alone && w.isOver() {
@@ -89,12 +96,17 @@ func Run() error {
 			_ = w.stderr.Close()
 			if waits {
 				w.follow()
-				_, _ = os.Stdin.Write([]byte{0}) // it may have given up
+				acknowledge()
 			}
 		case <-wake:
 		case <-time.After(pause):
 		}
 	}
+}
+
+// acknowledge answers Guard.ask.
+func acknowledge() {
+	_, _ = os.Stdin.Write([]byte{0}) // it may have given up
 }
 
 // closeInherited closes what gulm_tool has inherited from its caller, such as pipes and the lock descriptor of an enclosing job.
@@ -113,7 +125,7 @@ func (w *watch) follow() {
 	if w.Reaper != (jobtree.Process{}) {
 		w.Job.AdoptOrphans(w.Reaper)
 	}
-	w.Job.Follow()
+	w.Job.FollowHidden()
 }
 
 // hasReaper reports whether follow finds all orphans of the job.
@@ -121,7 +133,7 @@ func (w *watch) hasReaper() bool { return w.Reaper != (jobtree.Process{}) && !w.
 
 // silence returns that of the node. A file that cannot be read, or is of another session, proves nothing new.
 func (w *watch) silence() time.Duration {
-	if session, silence, known := client.Silence(pathOf(runDirFD)); known && session == w.Session {
+	if session, silence, known := w.proof.Silence(pathOf(runDirFD)); known && session == w.Session {
 		w.proven = time.Now().Add(-silence)
 		return silence
 	}
@@ -132,7 +144,8 @@ func (w *watch) silence() time.Duration {
 // so it ends no job that a working daemon would have spared.
 func (w *watch) enforce() time.Duration {
 	silence, grace := w.silence(), w.kill-w.term
-	if w.warned.IsZero() && w.mark.Reason() == gulmv1.KillReason_KILL_REASON_LEASE {
+	// The own mark is that of an earlier guard of the job.
+	if w.warned.IsZero() && (w.mark.Reason() == gulmv1.KillReason_KILL_REASON_LEASE || w.ownMark.Reason() != 0) {
 		w.warned = time.Now()
 	}
 	// As for the daemon, SIGKILL follows SIGTERM even if the lease is renewed meanwhile.
@@ -145,21 +158,26 @@ func (w *watch) enforce() time.Duration {
 
 	// All guards of a machine have the same deadlines, so each sleeps as long as it can.
 	pause, ownTerm := min(restPeriod, w.kill-silence), w.term+min(daemonPatience, grace/2)
+	if w.Unmarked { // only the guard's own mark would tell the parent of the daemon's SIGTERM
+		ownTerm = w.term
+	}
+	if w.warned.IsZero() && silence >= ownTerm {
+		w.announce()
+		w.owesTerm = true
+	}
+	if w.owesTerm {
+		w.owesTerm = errors.Join(w.Job.SignalKnown(syscall.SIGTERM), w.Job.SignalKnown(syscall.SIGCONT)) != nil
+	}
 	switch {
 	case !w.warned.IsZero():
 		pause = min(pause, grace-time.Since(w.warned))
-	case silence >= ownTerm:
-		w.announce()
-		// SIGKILL follows in any case.
-		_ = w.Job.SignalKnown(syscall.SIGTERM)
-		_ = w.Job.SignalKnown(syscall.SIGCONT)
 	case silence >= w.term:
 		_ = w.Job.SignalKnown(0) // the daemon's SIGTERM may end the parents of some, which must not count as daemons then
 		pause = min(pause, ownTerm-silence)
 	default:
 		pause = min(pause, w.term-silence)
 	}
-	if w.Job.Cgroup == "" && !w.Job.Only && !w.hasReaper() {
+	if polls := w.Job.Cgroup == "" && !w.Job.Only && !w.hasReaper(); polls || w.owesTerm {
 		return min(pause, busyPeriod)
 	}
 	return pause
@@ -232,6 +250,16 @@ func (w *watch) isOver() (done bool) {
 		_, done = w.Job.Keepers()
 	}
 	return done && !w.isInherited()
+}
+
+// isReleased reports whether the node daemon has found the job over. It can tell daemons from keepers where the guard may not look.
+// A run directory that has lost the daemon's proof too says nothing.
+func (w *watch) isReleased() bool {
+	if _, err := os.Stat(pathOf(runDirFD) + w.Descriptor); !w.Recorded || !errors.Is(err, os.ErrNotExist) {
+		return false
+	}
+	session, _, known := w.proof.Silence(pathOf(runDirFD))
+	return known && session == w.Session && w.warned.IsZero()
 }
 
 // isInherited reports whether a process may have the lock descriptor open.

@@ -34,8 +34,12 @@ const (
 	stderrFD
 )
 
-// leavePatience bounds the wait for a guard that is stopped.
-const leavePatience = time.Second
+const (
+	// startPatience and leavePatience bound the wait for the answer of a guard that is stopped.
+	startPatience, leavePatience = 10 * time.Second, time.Second
+	// RevivePeriod is how often the process that has called Start is to call Revive.
+	RevivePeriod = time.Second
+)
 
 // Terms say what a guard is to end, and when.
 type Terms struct {
@@ -50,6 +54,10 @@ type Terms struct {
 	MaxTime time.Duration
 	// Session is that of the node daemon. Start sets it.
 	Session uint64
+	// Unmarked: the node daemon has made no kill mark, like that of release 0.5.0. Start sets it.
+	Unmarked bool
+	// Recorded: the file of the lock descriptor was seen, so its removal means something. Start sets it.
+	Recorded bool
 }
 
 // Guard is a job with a lease or a maximum run time, as the process sees it that has called Start.
@@ -63,11 +71,10 @@ type Guard struct {
 	// pid is that of the guard process, and line its standard input. pid is 0 while there is none.
 	pid  int
 	line *os.File
-	// started is when that process was.
-	started time.Time
 }
 
-// Start must precede the job's work, and the lock must be checked in between. It starts a process only for a job with a lease.
+// Start must precede the job's work, and the lock must be checked in between. It starts a process only for a job with a lease, and
+// returns when that is ready.
 func Start(terms Terms) (g *Guard, err error) {
 	g = &Guard{terms: terms, until: time.Now().Add(terms.MaxTime)}
 	if err = g.openMarks(); err == nil && terms.Lease != 0 {
@@ -86,7 +93,7 @@ func (g *Guard) openMarks() error {
 	}
 	g.ownMark.File = os.NewFile(uintptr(fd), "mark")
 	if g.mark, err = jobfiles.OpenMark(g.terms.RunDir, g.terms.Login); errors.Is(err, fs.ErrNotExist) {
-		g.mark, err = g.ownMark, nil
+		g.mark, g.terms.Unmarked, err = g.ownMark, true, nil
 	}
 	return err
 }
@@ -99,6 +106,10 @@ func (g *Guard) guardLease() (err error) {
 	if g.terms.Session, _, known = client.Silence(pathOf(g.runDir.Fd())); !known {
 		return fmt.Errorf("the liveness file in %s cannot be read", g.terms.RunDir)
 	}
+	if _, err = os.Stat(pathOf(g.runDir.Fd()) + g.terms.Descriptor); jobtree.IsTransient(err) {
+		return err
+	}
+	g.terms.Recorded = err == nil
 	return g.startProcess()
 }
 
@@ -112,17 +123,31 @@ func (g *Guard) startProcess() error {
 	if err != nil {
 		return err
 	}
-	defer its.Close()
 	_ = g.line.Close() // it may be nil
-	g.line, g.started = line, time.Now()
+	g.line = line
 	g.pid, err = syscall.ForkExec(Binary, []string{os.Args[0], "run", "--" + Flag}, &syscall.ProcAttr{
 		Dir: "/", Env: []string{"GOMAXPROCS=1"}, Sys: &syscall.SysProcAttr{Setsid: true},
 		Files: []uintptr{its.Fd(), null.Fd(), null.Fd(), runDirFD: g.runDir.Fd(), markFD: g.mark.Fd(), ownMarkFD: g.ownMark.Fd(), stderrFD: 2},
 	})
+	_ = its.Close() // so that the exit of the guard ends the wait for its answer
 	if err != nil {
 		return err
 	}
-	return json.NewEncoder(line).Encode(g.terms)
+	if err := g.ask(g.terms, startPatience); err != nil {
+		g.Stop()
+		return fmt.Errorf("it has not become ready, perhaps for a limit on tasks or memory: %s", err.Error())
+	}
+	return nil
+}
+
+// ask sends a message to the guard process, and waits for its acknowledgement.
+func (g *Guard) ask(message any, patience time.Duration) error {
+	_ = g.line.SetDeadline(time.Now().Add(patience)) // NewLine has made that possible
+	if err := json.NewEncoder(g.line).Encode(message); err != nil {
+		return err
+	}
+	_, err := g.line.Read(make([]byte, 1))
+	return err
 }
 
 // pathOf returns a path for an open directory.
@@ -131,12 +156,12 @@ func pathOf(fd uintptr) string { return fmt.Sprint("/proc/self/fd/", fd) }
 // Signalled reports whether the kill of the job is known to have begun.
 func (g *Guard) Signalled() bool { return g.mark.Reason() != 0 || g.ownMark.Reason() != 0 }
 
-// Killed reports whether the job has been signalled for its lease or its maximum run time, or is due for that.
+// Killed reports whether the job has been signalled for its lease or its maximum run time. Without a mark of the node daemon,
+// it reports whether the job is due for that.
 func (g *Guard) Killed() bool {
-	if g.Signalled() {
-		return true
+	if signalled := g.Signalled(); signalled || !g.terms.Unmarked {
+		return signalled
 	}
-	// A node daemon of release 0.5.0 sets no mark.
 	if g.terms.MaxTime != 0 && !time.Now().Before(g.until) {
 		return true
 	}
@@ -151,15 +176,21 @@ func (g *Guard) Killed() bool {
 // PID returns that of the guard process, 0 for none.
 func (g *Guard) PID() int { return g.pid }
 
-// Reaped is for a caller that reaps its children itself. It replaces a guard that was killed, unless that would repeat a crash.
+// Reaped is for a caller that reaps its children itself.
 func (g *Guard) Reaped(pid int) {
-	if pid != g.pid {
-		return
+	if pid == g.pid {
+		g.pid = 0
 	}
-	g.pid = 0
-	if time.Since(g.started) > restPeriod {
-		_ = g.startProcess() // the node daemon still ends the job
+}
+
+// Revive replaces a guard process that has exited. It returns false if the job is left without the one that it needs.
+func (g *Guard) Revive() bool {
+	if g.pid != 0 {
+		if pid, err := syscall.Wait4(g.pid, nil, syscall.WNOHANG, nil); pid == g.pid || errors.Is(err, syscall.ECHILD) {
+			g.pid = 0
+		}
 	}
+	return g.terms.Lease == 0 || g.pid != 0 || g.startProcess() == nil
 }
 
 // Stop ends the guard of a job that is over.
@@ -170,14 +201,12 @@ func (g *Guard) Stop() {
 	g.pid = 0
 }
 
-// Leave precedes the exit of the Reaper while the job continues. The guard takes note of its children.
-func (g *Guard) Leave() {
-	if g.pid == 0 {
-		return
+// Leave precedes the exit of the caller while the job continues. The guard takes note of the Reaper's children. After false the job has
+// no guard, so the caller must stay and try again.
+func (g *Guard) Leave() bool {
+	if guarded := g.Revive(); !guarded || g.pid == 0 {
+		return guarded
 	}
-	// Without an answer, the guard searches for them.
-	_ = g.line.SetDeadline(time.Now().Add(leavePatience))
-	if err := json.NewEncoder(g.line).Encode("leaving"); err == nil {
-		_, _ = g.line.Read(make([]byte, 1))
-	}
+	err := g.ask("leaving", leavePatience)
+	return err == nil || errors.Is(err, os.ErrDeadlineExceeded) // a slow guard searches for them
 }

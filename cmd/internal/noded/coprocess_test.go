@@ -143,7 +143,8 @@ func TestCoprocess_RefusesAWrapper(t *testing.T) {
 			t.Errorf("%s: exit status %d: %s", wrapped, status, c.Log)
 		}
 	}
-	f.start("caller", []string{f.socket("n1")}, "sh", "-c", "exec "+coprocess).reads(t, "locked ")
+	// The test itself must not be the caller: the processes of all other tests would be moved into its job.
+	f.start("caller", []string{f.socket("n1")}, "sh", "-c", "exec 7<&0 </dev/null; sh -c 'exec "+coprocess+"' <&7 & wait").reads(t, "locked ")
 }
 
 func TestCoprocess_KilledToolLeavesTheLockToTheCaller(t *testing.T) {

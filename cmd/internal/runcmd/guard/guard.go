@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/client/kernel"
 	"lock_gulmd/cmd/internal/jobfiles"
 	"lock_gulmd/cmd/internal/noded/notice"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -45,7 +45,7 @@ type watch struct {
 	stderr *os.File
 	// term and kill are the silences of the node at which the signals are due.
 	term, kill time.Duration
-	proof      client.SilenceReader
+	proof      kernel.SilenceReader
 	// proven is when the newest acknowledged heartbeat of the daemon's session was sent.
 	proven time.Time
 	// warned is when the job was first seen to be ended for its lease, and killed when it first got SIGKILL. Each is zero before.

@@ -151,7 +151,7 @@ func Handle(ctx context.Context, handler func() error) error {
 	if !call.keep() {
 		return status.FromContextError(ctx.Err()).Err()
 	}
-	defer context.AfterFunc(ctx, call.release)
+	defer func() { context.AfterFunc(ctx, call.release) }() // the reply may still be on its way
 	return handler()
 }
 

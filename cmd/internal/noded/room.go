@@ -14,9 +14,9 @@ import (
 
 const (
 	// jobBlocks and jobInodes are what the start of one job needs in the run directory: the records of its session and of the job, a
-	// copy of one while it is replaced, and the empty family file.
+	// copy of one while it is replaced, the empty family file, and with a lease the link that names its process.
 	jobBlocks = 3
-	jobInodes = 4
+	jobInodes = 5
 	// roomPeriod is how often that room is checked.
 	roomPeriod = 2 * time.Second
 )

@@ -137,7 +137,7 @@ func (r *rig) process(name string) (p Process) {
 		}
 		return ""
 	})
-	r.t.Cleanup(func() { p.Signal(syscall.SIGKILL) })
+	r.t.Cleanup(func() { _ = p.Signal(syscall.SIGKILL) })
 	return p
 }
 
@@ -205,7 +205,7 @@ func TestSignal_OrphanDoesNotEscape(t *testing.T) {
 		r.Close()
 		r.open(r.dir)
 		r.wantKeepers(p)
-		p.Signal(syscall.SIGSTOP)
+		_ = p.Signal(syscall.SIGSTOP)
 		r.wantKeepers(p)
 		r.Signal("s", syscall.SIGKILL)
 		r.wantKeepers()

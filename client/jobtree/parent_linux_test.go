@@ -73,7 +73,7 @@ func TestRegistry_ParentIsReleasedAlone(t *testing.T) {
 	adopt := func(j *Job) { must(t, j.AdoptParent()) }
 	add(adopt, "no cgroups", "no cgroups")
 	add(func(*Job) {}, "no cgroups", "no cgroups")
-	add(func(j *Job) { j.Only = true; j.Become() }, "", "")
+	add(func(j *Job) { j.Only = true; _ = j.Become() }, "", "")
 	if slices.ContainsFunc(r.of("s"), func(e *entry) bool { return e.Cgroup != "" }) {
 		t.Error("a job has a cgroup")
 	}
@@ -116,7 +116,7 @@ func TestAdoptParent_NotFromAnotherCgroup(t *testing.T) {
 	defer r.Close()
 	owner := startSleep(t, nil)
 	j := New(owner, os.Getuid())
-	j.Become()
+	_ = j.Become()
 	if why, err := r.Add(j, []string{"s"}, 0, ""); why != "" || err != nil {
 		proctest.Missing(t, "a writable cgroup2: %s, %v", why, err)
 	}

@@ -183,7 +183,7 @@ func TestSignal_KillsTheWholeCgroupOnlyIfAllMustDie(t *testing.T) {
 		for name, text := range map[string]string{"cgroup.events": "populated 1", "cgroup.procs": procs, "cgroup.kill": ""} {
 			must(t, os.WriteFile(filepath.Join(j.Cgroup, name), []byte(text), 0o600))
 		}
-		j.Signal(x.signal)
+		_ = j.Signal(x.signal)
 		if text, err := os.ReadFile(filepath.Join(j.Cgroup, "cgroup.kill")); err != nil || string(text) != x.written {
 			t.Errorf("%+v: written %q: %v", x, text, err)
 		}

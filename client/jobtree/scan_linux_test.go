@@ -35,14 +35,14 @@ func startSleep(t *testing.T, env []string, files ...*os.File) Process {
 
 func end(t *testing.T, p Process) {
 	t.Helper()
-	p.Signal(syscall.SIGKILL)
+	_ = p.Signal(syscall.SIGKILL)
 	awaitExit(t, []Process{p})
 }
 
 func TestEachProcess_FindsThoseThatStartMeanwhile(t *testing.T) {
 	var late Process
 	found := false
-	eachProcess(func(s stat) bool {
+	_ = eachProcess(func(s stat) bool {
 		if late == (Process{}) {
 			late = startSleep(t, nil)
 		}
@@ -120,7 +120,7 @@ func TestKeepers_SearchAgainBeforeTheyAreDone(t *testing.T) {
 	must(t, err)
 	j := New(self, os.Getuid())
 	former := startSleep(t, nil)
-	j.Started(former.PID)
+	_ = j.Started(former.PID)
 	for range 2 {
 		orphan := startSleep(t, j.Mark(nil))
 		end(t, former)
@@ -139,7 +139,7 @@ func TestSignal_KillsKnownProcessesBeforeTheSearch(t *testing.T) {
 	defer killing.Wait()
 	markSearch.running.Lock()
 	defer markSearch.running.Unlock()
-	killing.Go(func() { j.Signal(syscall.SIGKILL) })
+	killing.Go(func() { _ = j.Signal(syscall.SIGKILL) })
 	awaitExit(t, []Process{root})
 }
 

@@ -64,7 +64,7 @@ func TestSearch_IsSharedAndDelaysNoSignal(t *testing.T) {
 	commands, orphans := r.startOrphans(5)
 	r.Search([]string{"s"})
 	for _, command := range commands {
-		command.Signal(syscall.SIGKILL)
+		_ = command.Signal(syscall.SIGKILL)
 	}
 	awaitExit(t, commands)
 

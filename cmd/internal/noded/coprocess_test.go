@@ -58,7 +58,7 @@ func (f *farm) lockedCaller(flags ...string) *shellCaller {
 func (c *shellCaller) killAtEnd(pid int) {
 	child, err := proc.Find(pid, 0)
 	c.f.Must(err)
-	c.f.t.Cleanup(func() { child.InJob().Signal(syscall.SIGKILL) })
+	c.f.t.Cleanup(func() { _ = child.InJob().Signal(syscall.SIGKILL) })
 }
 
 // do executes a line, and waits for a line of output.

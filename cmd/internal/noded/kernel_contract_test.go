@@ -48,8 +48,8 @@ func realKernel(t *testing.T) kernelUnderTest {
 		putFile(t, path, nil)
 		p := sleepertest.StartHolder(t, path).ID
 		return p, func() {
-			p.InJob().Signal(unix.SIGSTOP)
-			t.Cleanup(func() { p.InJob().Signal(unix.SIGCONT) })
+			_ = p.InJob().Signal(unix.SIGSTOP)
+			t.Cleanup(func() { _ = p.InJob().Signal(unix.SIGCONT) })
 			sleepertest.AwaitKernel(t, "the stop", p.IsStopped)
 		}
 	}}
@@ -101,7 +101,7 @@ func (k kernelUnderTest) check(t *testing.T) {
 			target.Started--
 		}
 		for _, signal := range c.signals {
-			k.Signal(target, signal)
+			_ = k.Signal(target, signal)
 		}
 
 		patience, want := 50*time.Millisecond, []jobtree.Process{p.InJob()}

@@ -88,7 +88,7 @@ func TestSend_DoesNotWaitForAFullPipe(t *testing.T) {
 	filled := must(w.Write(make([]byte, must(unix.FcntlInt(w.Fd(), unix.F_GETPIPE_SZ, 0)))))
 	to, _ := start(t, w)
 	<-NewSender().Send(to, line, func(err error) { t.Error(err) })
-	to.Processes[0].Signal(syscall.SIGKILL)
+	_ = to.Processes[0].Signal(syscall.SIGKILL)
 	if got := string(must(io.ReadAll(r))[filled:]); got != line+"\n" {
 		t.Errorf("got %q", got)
 	}

@@ -220,8 +220,8 @@ func TestInspect_NamesOnlyStoppedPrograms(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		stopped := d.loggedIn(client.ReleaseLocks, 0)
 		d.loggedIn(client.ReleaseLocks, 0)
-		stopped.ID.InJob().Signal(syscall.SIGSTOP)
-		defer stopped.ID.InJob().Signal(syscall.SIGCONT)
+		_ = stopped.ID.InJob().Signal(syscall.SIGSTOP)
+		defer func() { _ = stopped.ID.InJob().Signal(syscall.SIGCONT) }()
 		sleepertest.AwaitKernel(d.t, "the stop", stopped.ID.IsStopped)
 		if got, want := d.programs.Inspect(), d.programs.Find(stopped.loginID).Session; !slices.Equal(got, []uint64{want}) {
 			d.t.Errorf("sessions %v are stopped, want %d", got, want)

@@ -42,15 +42,15 @@ func end(t *testing.T, p Process) {
 func TestEachProcess_FindsThoseThatStartMeanwhile(t *testing.T) {
 	var late Process
 	found := false
-	_ = eachProcess(func(s stat) bool {
+	_, err := eachProcess(func(s stat) bool {
 		if late == (Process{}) {
 			late = startSleep(t, nil)
 		}
 		found = found || s.Process == late
 		return true
 	})
-	if !found {
-		t.Errorf("%v is not examined", late)
+	if !found || err != nil {
+		t.Errorf("%v is not examined: %v", late, err)
 	}
 }
 

@@ -237,7 +237,7 @@ func (s *Server) refuseRemovals(changes []ccs.Change, removed []string) {
 			}
 			why := st.InUse(node)
 			if why == "" && missing != "" && st.Members().Pin(node).IsSet() {
-				why = "unpinning its watchdog needs every lock server: first start " + missing + ", or run gulm_tool server remove"
+				why = "unpinning its watchdog needs every lock server: first start " + missing + ", or run gulm_tool server remove NAME"
 			}
 			if why != "" {
 				changes[i].Effect, changes[i].Refusal = "", "node "+node+" cannot be removed: "+why

@@ -232,7 +232,7 @@ var fixedSchedules = []struct {
 	}}},
 	{"a removed server returns", "new disk admitted", schedule{1, layout{lockServers: 4, combined: true, lease: 4000 * ms}, []step{
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
-		{what: "server removed and added", node: "lk1"},
+		{what: "server removed and added", node: "lk1", pause: 60000 * ms}, // the operator sees the vote only at the next look
 	}}},
 	{"a single server gets two more", "new disk admitted", schedule{1, layout{lockServers: 3, founders: 1, combined: true, lease: 4000 * ms}, []step{
 		{what: "locks on all nodes", node: "lk1", patient: true, pause: 30000 * ms},

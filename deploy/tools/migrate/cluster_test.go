@@ -115,9 +115,13 @@ func (c *cluster) oldClient(node string) (*proctest.Command, uint64) {
 	return p, token
 }
 
+func (c *cluster) config(node, bootID string) client.Config {
+	return client.Config{Cluster: "old", Node: node, Servers: c.servers, BootID: bootID, Container: new(false)}
+}
+
 func (c *cluster) dial(ctx context.Context, node, bootID string) *client.Node {
 	c.t.Helper()
-	n, err := client.Dial(ctx, client.Config{Cluster: "old", Node: node, Servers: c.servers, BootID: bootID, Container: new(false)})
+	n, err := client.Dial(ctx, c.config(node, bootID))
 	c.must(err)
 	c.t.Cleanup(func() { n.Close() })
 	return n

@@ -8,8 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
@@ -104,7 +106,7 @@ func rejectBadInput(c *cluster) {
 	}
 }
 
-// checkServed checks the state through a client of today, and releases one node's locks in each of the three ways.
+// checkServed checks the state through a client of today, and that a fence or an acknowledgement releases a node's locks.
 func checkServed(c *cluster, lastToken uint64) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 2*proctest.Deadline)
 	defer cancel()
@@ -156,6 +158,15 @@ func checkServed(c *cluster, lastToken uint64) {
 	}
 	retained(app, "mounter")
 
+	// The old release recorded no hardware, so another boot may be a copy.
+	briefly, stop := context.WithTimeout(ctx, 3*time.Second)
+	defer stop()
+	if _, err := client.Dial(briefly, c.config("mounter", "second")); err == nil || !strings.Contains(err.Error(), "not fenced yet") {
+		c.t.Fatalf("the login of another boot: %v", err)
+	}
+	retained(app, "mounter")
+
+	c.awaitTool("new", "", "ack", "mounter", "--yes")
 	c.dial(ctx, "mounter", "second")
 	granted(app, "mounter", 0)
 	c.awaitTool("new", "0 .*mounter", "journals")

@@ -86,7 +86,7 @@ func (c *Cluster) failedNode(n *gulmv1.Node, now time.Time) []finding {
 		}
 	case asksOperator(f):
 		x.kind = KindFenceManual
-	case isEarly:
+	case isEarly, isInItsTurn(f):
 		x.kind = KindFence
 	default:
 		x.kind, x.reports = KindFenceFailed, failedDevices(f)
@@ -130,6 +130,12 @@ func noAgentHasFailed(f *gulmv1.Fence) bool {
 		outcome := fence.Outcome(a.GetOutcome())
 		return !a.GetRunning() && outcome != fence.OutcomeNotStarted && outcome != fence.OutcomeOK
 	})
+}
+
+// isInItsTurn reports whether an agent runs now, after rounds that only had to wait.
+func isInItsTurn(f *gulmv1.Fence) bool {
+	attempts := f.GetAttempts()
+	return len(attempts) > 0 && attempts[len(attempts)-1].GetRunning() && noAgentHasFailed(f)
 }
 
 // lackedQuorum reports whether the last agent was not started because the other lock servers did not confirm a quorum, as when

@@ -78,6 +78,10 @@ func TestRemedies_agree(t *testing.T) {
 		}
 		return node(&gulmv1.Node{Name: "lk3", Server: true, State: gulmv1.NodeState_NODE_STATE_EXPIRED, Fence: f})
 	}
+	thenRuns := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
+		f := s.GetNodes()[len(s.GetNodes())-1].GetFence()
+		f.Attempts = append(f.Attempts, &gulmv1.FenceAttempt{Device: "pdu", Running: true})
+	}
 	// thenMethods adds attempts of other methods, by name and outcome, to the fence of notStarted.
 	thenMethods := func(pairs ...string) change {
 		return func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
@@ -146,6 +150,8 @@ func TestRemedies_agree(t *testing.T) {
 		"restored, with majority": {[]change{leases, doubt, absent("fs4")}, "lost: wait", "start"},
 		"step in a field":         {[]change{noVote(2), down(2), addingByField}, "gulm_tool join - <lk3.bundle", "wait"},
 		"fenced in turn":          {[]change{doubt, restored("not started")}, "wait for the fences.*is being fenced", "gulm_tool ack|start|no locks"},
+		"its turn has come":       {[]change{notStarted("no quorum"), thenRuns}, "is being fenced", "cannot be fenced|gulm_tool ack"},
+		"retry of a bad device":   {[]change{notStarted("no quorum"), thenMethods("pdu", "failed"), thenRuns}, "cannot be fenced", "is being fenced"},
 		"restored, bad device":    {[]change{doubt, restored("failed")}, "may still be running.*operator's directory gulm_tool ack", "no locks"},
 		"restored, alone": {
 			[]change{leases, doubt, down(1), down(2), noVote(1), noVote(2), adding, absent("lk1"), absent("fs4")},

@@ -197,12 +197,24 @@ func TestReleaseCheck_HasTheStories(t *testing.T) {
 		"boot/nodes/guide": true, "boot/nodes/pacemaker": true, "boot/nodes/watchdogs": true, "boot/nodes/sbd": false,
 		"kernel/6.1/servers/control": true, "kernel/6.1/nodes/control": false,
 		"kernel/6.1/servers/coherence": true, "kernel/6.1/servers/stale": true, "kernel/6.1/servers/orphans": true,
-		"kernel/newest/nodes/crash": true, "boot/trixie/guide": true,
-		"kernel/newest/nodes/busy": true, "kernel/6.12/nodes/busy": false, "kernel/6.1/nodes/busy": false,
+		"kernel/newest/nodes/core": true, "kernel/newest/servers/crash": true, "boot/trixie/guide": true,
+		"kernel/6.12/nodes/busy": false, "kernel/6.1/nodes/busy": false,
 		"kernel/6.12/servers/oops": true, "kernel/6.1/nodes/oops": false, "kernel/6.1/nodes/torn": true,
 	} {
 		if strings.Contains(list, suite+" ") != want {
 			t.Errorf("want listed = %v for %s:\n%s", want, suite, list)
+		}
+	}
+}
+
+func TestReleaseCheck_RequiresTheRecommendedKernel(t *testing.T) {
+	r, _ := newCheck(t, releaseScript)
+	r.borrow("deploy/ci/kernel/stories-restart.sh")
+	_, stories, _ := strings.Cut(r.must(releaseScript, "list", "required"), "kernel/newest/nodes/")
+	stories, _, _ = strings.Cut(stories, "\n")
+	for _, story := range []string{"crash", "restart", "cut", "renaming", "busy"} {
+		if !strings.Contains(stories+" ", " "+story+" ") {
+			t.Errorf("%s is not among the required stories: %q", story, stories)
 		}
 	}
 }

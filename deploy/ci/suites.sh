@@ -15,6 +15,7 @@ required=(
 	racesim/client           # 10  has found a data race that the gate missed
 	kernel/6.1/servers/agree #  3  has found a lock that stayed after a recovery
 	kernel/6.1/nodes/core    #  4  restarts and crashes with the default dlm_master
+	kernel/newest/nodes/core #     GFS2 on the kernel that the manual recommends
 )
 
 # The other suites take turns at the end of a long run. In seconds: what counts as long, for how long suites are started, and when
@@ -28,6 +29,7 @@ side_by_side='^procedures/' lanes=5
 declare -A together=(
 	[kernel/6.1/nodes/core]='locks restart crash'
 	[kernel/6.1/servers/core]='resets locks restart crash'
+	[kernel/newest/nodes/core]='renaming busy restart crash cut gfs2'
 	[boot/nodes/core]='restart reboot shutdown outage'
 	[boot/nodes/units]='crash home alone'
 	[boot/nodes/watchdogs]='softdog pause sbd'
@@ -53,7 +55,7 @@ kernel_rows() {
 			[[ $master == servers || $about != *'(MASTER=servers only)'* ]] || continue
 			[[ ! $master/$story =~ ^nodes/(sharing|files)$ ]] || continue # they measure both
 			[[ ! $master/$story =~ ^servers/(busy|softdog|timer)$ ]] || continue # dlm_master does not matter to them
-			[[ ! $story =~ ^(crash|restart|withdraw|agree|renaming|busy)$ ]] || echo "kernel/newest/$master/$story 60m $about"
+			[[ ! $story =~ ^(crash|restart|cut|withdraw|agree|renaming|busy)$ ]] || echo "kernel/newest/$master/$story 60m $about"
 			[[ $about != *'(needs a new kernel)'* ]] || continue
 			limit=60m
 			[[ $story != coherence ]] || limit=100m

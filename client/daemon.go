@@ -218,9 +218,10 @@ func (n *Node) ShowSilentPeers(peers []SilentPeer) {
 }
 
 // ShowKernelUses says for what this machine uses lockspaces of its kernel, by lockspace, up to 64. The servers show it
-// from the next heartbeat on. The caller does not change the map any more.
-func (n *Node) ShowKernelUses(uses map[string]string) {
-	n.reports.ShowKernelUses(uses)
+// from the next heartbeat on. The caller does not change the map any more. oldGFS2 says that one of them is a GFS2
+// whose rename can crash the kernel.
+func (n *Node) ShowKernelUses(uses map[string]string, oldGFS2 bool) {
+	n.reports.ShowKernelUses(uses, oldGFS2)
 }
 
 // SendKernelLocks sends a part of the answer to a question of the servers for locks of the kernel. If the stream to

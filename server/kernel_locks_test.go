@@ -46,7 +46,7 @@ func (w *world) bootKernel(name string, answer ...*gulmv1.KernelLocks) *kernelUs
 		}
 	})
 	close(booted)
-	u.node.ShowKernelUses(map[string]string{"dlm:data": "GFS2 /srv"})
+	u.node.ShowKernelUses(map[string]string{"dlm:data": "GFS2 /srv"}, false)
 	ls, err := u.node.Join(w.t.Context(), "dlm:data", client.JoinOptions{})
 	if err != nil {
 		w.t.Fatal(err)

@@ -143,7 +143,7 @@ func describeNotices(t *testing.T) string {
 	}
 	status := &gulmv1.StatusReply{
 		Nodes: []*gulmv1.Node{
-			{Name: "NODES", Address: "192.0.2.1", State: gulmv1.NodeState_NODE_STATE_LOGGED_OUT, Incarnation: 1},
+			{Name: "NODES", Address: "192.0.2.1", State: gulmv1.NodeState_NODE_STATE_LOGGED_OUT, Incarnation: 1, OldGfs2: true},
 			{Name: "NODES", Address: "192.0.2.1", State: gulmv1.NodeState_NODE_STATE_LOGGED_OUT},
 		},
 		Servers: []*gulmv1.ServerStatus{

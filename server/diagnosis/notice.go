@@ -18,6 +18,7 @@ const (
 	noticeNeverLoggedIn = "node_never_logged_in"
 	noticeConfiguration = "configuration"
 	noticeJobKilled     = "job_killed"
+	noticeOldGFS2       = "gfs2_rename_can_crash"
 
 	noticeDeviceUnreachable = "fence_device_unreachable"
 	noticeDeviceUnknown     = "fence_device_unknown"
@@ -25,11 +26,13 @@ const (
 
 // NoticeKinds returns the kinds of notices. They are labels of metrics, so they are never renamed.
 func NoticeKinds() []string {
-	return []string{noticeLoggedOut, noticeNeverLoggedIn, noticeConfiguration, noticeDeviceUnreachable, noticeDeviceUnknown, noticeJobKilled}
+	return []string{
+		noticeLoggedOut, noticeNeverLoggedIn, noticeConfiguration, noticeDeviceUnreachable, noticeDeviceUnknown, noticeJobKilled, noticeOldGFS2,
+	}
 }
 
 // Notices returns the nodes that are absent without a failure, the lock servers that are not known to reach a fence
-// device, killed jobs, and the configuration warnings. It is never nil.
+// device, killed jobs, kernels that are unfit for their GFS2, and the configuration warnings. It is never nil.
 func (c *Cluster) Notices() []Notice {
 	all, nodes := []Notice{}, c.census()
 	if names := nodes[loggedOut]; len(names) > 0 {
@@ -42,8 +45,21 @@ func (c *Cluster) Notices() []Notice {
 		text := "In the last hour, jobs were killed or lost their locks on " + list(names, "and") + ": gulm_tool events names them."
 		all = append(all, Notice{noticeJobKilled, text, names})
 	}
+	if names := c.oldGFS2Nodes(); len(names) > 0 {
+		text := "GFS2 is mounted on " + list(names, "and") + " with a kernel that a rename can crash: the manual's filesystems.md names one that passes."
+		all = append(all, Notice{noticeOldGFS2, text, names})
+	}
 	all = append(all, c.deviceNotices()...)
 	return append(all, c.configurationWarnings()...)
+}
+
+func (c *Cluster) oldGFS2Nodes() (names []string) {
+	for _, n := range c.Best.GetNodes() {
+		if n.GetOldGfs2() {
+			names = append(names, n.GetName())
+		}
+	}
+	return names
 }
 
 // configurationWarnings names the lock servers of a warning that only some have, such as a missing agent.

@@ -29,7 +29,7 @@ func reportFromWire(m *gulmv1.SessionRequest) master.SessionReport {
 	return master.SessionReport{
 		Troubles: troublesFromWire(m.GetTroubles(), time.Now()), Stopped: m.GetStopped()[:min(len(m.GetStopped()), maxStopped)],
 		Silent: silentPeersFromWire(m.GetSilentPeers()), Uses: usesFromWire(m.GetKernelUses()), Unused: m.GetUnusedLocks(),
-		Waits: nodeWaitsFromWire(m.GetWaits(), time.Now()), Keepers: keepersFromWire(m.GetKeepers()),
+		Waits: nodeWaitsFromWire(m.GetWaits(), time.Now()), Keepers: keepersFromWire(m.GetKeepers()), OldGFS2: m.GetOldGfs2(),
 	}
 }
 

@@ -31,6 +31,7 @@ type Board struct {
 	keepers     []*gulmv1.Keepers
 	silentPeers []*gulmv1.SilentPeer
 	kernelUses  map[string]string
+	oldGFS2     bool
 	waits       []Wait
 }
 
@@ -56,10 +57,10 @@ func (b *Board) ShowSilentPeers(peers []*gulmv1.SilentPeer) {
 }
 
 // ShowKernelUses replaces the uses of the kernel's lockspaces.
-func (b *Board) ShowKernelUses(uses map[string]string) {
+func (b *Board) ShowKernelUses(uses map[string]string, oldGFS2 bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.kernelUses = uses
+	b.kernelUses, b.oldGFS2 = uses, oldGFS2
 }
 
 // ShowWaits replaces what the node waits for.
@@ -73,7 +74,8 @@ func (b *Board) ShowWaits(waits []Wait) {
 func (b *Board) AddTo(beat *gulmv1.SessionRequest, now time.Time, first Wait, last ...Wait) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	beat.Stopped, beat.KernelUses, beat.Keepers = b.stopped, b.kernelUses, b.keepers
+	beat.Stopped, beat.Keepers = b.stopped, b.keepers
+	beat.KernelUses, beat.OldGfs2 = b.kernelUses, b.oldGFS2
 	beat.SilentPeers = slices.Concat(b.silentPeers, beat.GetSilentPeers())
 	waits := slices.Clip(b.waits)
 	if first.Text != "" {

@@ -31,8 +31,11 @@ renaming() { # story: a rename waits for a stalled node, while another process r
 	use 1 2
 	for u in "${users[@]}"; do rename_beside_stall "/$u/d"; done
 	not_fenced
+	check "nodes whose GFS2 status takes for one that crashes" '' "$(with_old_gfs2)"
 	finish 1 2
 }
+
+with_old_gfs2() { gulm status --json | jq -r '[.notices[] | select(.kind == "gfs2_rename_can_crash") | .nodes[]] | join(" ")'; }
 
 rename_beside_stall() { # DIRECTORY
 	# Both nodes then have the directory's lock in shared mode, which the rename has to convert.

@@ -1653,7 +1653,9 @@ type Node struct {
 	// One of its fence methods is SBD. A pause of fencing does not affect the watchdog of sbd.
 	UsesSbd bool `protobuf:"varint,182,opt,name=uses_sbd,json=usesSbd,proto3" json:"uses_sbd,omitempty"`
 	// Its machine is known to be physical, so that it can neither be paused nor run twice.
-	Physical      bool `protobuf:"varint,190,opt,name=physical,proto3" json:"physical,omitempty"`
+	Physical bool `protobuf:"varint,190,opt,name=physical,proto3" json:"physical,omitempty"`
+	// It has mounted a GFS2 on a kernel in which a rename can crash.
+	OldGfs2       bool `protobuf:"varint,200,opt,name=old_gfs2,json=oldGfs2,proto3" json:"old_gfs2,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1887,6 +1889,13 @@ func (x *Node) GetUsesSbd() bool {
 func (x *Node) GetPhysical() bool {
 	if x != nil {
 		return x.Physical
+	}
+	return false
+}
+
+func (x *Node) GetOldGfs2() bool {
+	if x != nil {
+		return x.OldGfs2
 	}
 	return false
 }
@@ -2610,7 +2619,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\x12\x1f\n" +
 	"\vfence_stops\x18\x02 \x01(\bR\n" +
 	"fenceStops\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\x04R\amembers\"\xe4\a\n" +
+	"\amembers\x18\x03 \x03(\x04R\amembers\"\x80\b\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12(\n" +
@@ -2644,7 +2653,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\bwatchdog\x18\xb4\x01 \x01(\x0e2\x16.gulm.v1.WatchdogStateR\bwatchdog\x12$\n" +
 	"\ronly_watchdog\x18\xb5\x01 \x01(\bR\fonlyWatchdog\x12\x1a\n" +
 	"\buses_sbd\x18\xb6\x01 \x01(\bR\ausesSbd\x12\x1b\n" +
-	"\bphysical\x18\xbe\x01 \x01(\bR\bphysical\"m\n" +
+	"\bphysical\x18\xbe\x01 \x01(\bR\bphysical\x12\x1a\n" +
+	"\bold_gfs2\x18\xc8\x01 \x01(\bR\aoldGfs2\"m\n" +
 	"\x05Lease\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x17\n" +

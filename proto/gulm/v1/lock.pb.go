@@ -574,7 +574,9 @@ type SessionRequest struct {
 	// list, which is only in the master's memory. `node` and `server` are ignored.
 	Waits []*Wait `protobuf:"bytes,130,rep,name=waits,proto3" json:"waits,omitempty"`
 	// With a heartbeat of a node daemon: for up to 1024 of its programs, for display.
-	Keepers       []*Keepers `protobuf:"bytes,140,rep,name=keepers,proto3" json:"keepers,omitempty"`
+	Keepers []*Keepers `protobuf:"bytes,140,rep,name=keepers,proto3" json:"keepers,omitempty"`
+	// With a heartbeat of a node daemon: the machine has mounted a GFS2 that lacks the features of Linux 6.19, for display.
+	OldGfs2       bool `protobuf:"varint,200,opt,name=old_gfs2,json=oldGfs2,proto3" json:"old_gfs2,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -719,6 +721,13 @@ func (x *SessionRequest) GetKeepers() []*Keepers {
 		return x.Keepers
 	}
 	return nil
+}
+
+func (x *SessionRequest) GetOldGfs2() bool {
+	if x != nil {
+		return x.OldGfs2
+	}
+	return false
 }
 
 // SilentPeer is a member of a kernel lockspace that has answered a node daemon while both were members, and does
@@ -2637,7 +2646,7 @@ var File_gulm_v1_lock_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\n" +
-	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xa1\x06\n" +
+	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xbd\x06\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x06attach\x18\x01 \x01(\v2\x0f.gulm.v1.AttachR\x06attach\x12,\n" +
 	"\brequests\x18\x02 \x03(\v2\x10.gulm.v1.RequestR\brequests\x12\x1c\n" +
@@ -2655,7 +2664,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"kernelUses\x12&\n" +
 	"\funused_locks\x18H \x01(\x04H\x00R\vunusedLocks\x88\x01\x01\x12$\n" +
 	"\x05waits\x18\x82\x01 \x03(\v2\r.gulm.v1.WaitR\x05waits\x12+\n" +
-	"\akeepers\x18\x8c\x01 \x03(\v2\x10.gulm.v1.KeepersR\akeepers\x1a=\n" +
+	"\akeepers\x18\x8c\x01 \x03(\v2\x10.gulm.v1.KeepersR\akeepers\x12\x1a\n" +
+	"\bold_gfs2\x18\xc8\x01 \x01(\bR\aoldGfs2\x1a=\n" +
 	"\x0fKernelUsesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +

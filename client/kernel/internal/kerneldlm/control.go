@@ -44,8 +44,8 @@ type Servers interface {
 	KernelDLM() client.KernelDLM
 	// ShowSilentPeers tells which members do not answer.
 	ShowSilentPeers(peers []client.SilentPeer)
-	// ShowKernelUses says for what the machine uses lockspaces, by lockspace.
-	ShowKernelUses(uses map[string]string)
+	// ShowKernelUses says for what the machine uses lockspaces, by lockspace, and whether one is a GFS2 whose rename can crash.
+	ShowKernelUses(uses map[string]string, oldGFS2 bool)
 	// ServedRanges returns the byte ranges in a lockspace that this node serves by itself, in the files whose names are wanted.
 	ServedRanges(lockspace string, wanted func(name string) bool) []*gulmv1.RangeFile
 	// SendKernelLocks sends a part of the answer to a question; see ListLocks.

@@ -61,10 +61,10 @@ func (m *machine) ShowSilentPeers(peers []client.SilentPeer) {
 	m.pings.silent = peers
 }
 
-func (m *machine) ShowKernelUses(uses map[string]string) {
+func (m *machine) ShowKernelUses(uses map[string]string, oldGFS2 bool) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
-	m.uses = uses
+	m.uses, m.oldGFS2 = uses, oldGFS2
 }
 
 // block stops the answers of nodes, and of no others.

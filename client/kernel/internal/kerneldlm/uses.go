@@ -99,8 +99,17 @@ func (c *Controller) watchUses() {
 	var waits map[nodewait.Key]string
 	for timing.Sleep(c.ctx, usesPeriod) {
 		waits = c.pollWaits(waits)
-		c.servers.ShowKernelUses(c.uses())
+		c.servers.ShowKernelUses(c.uses(), c.usesOldGFS2())
 	}
+}
+
+// usesOldGFS2 reports whether a GFS2 is mounted on a kernel in which a rename can crash. The kernels that do not crash have a feature
+// of Linux 6.19, which vendors backport with the rest of GFS2. sysfs also shows the mounts of other namespaces.
+func (c *Controller) usesOldGFS2() bool {
+	return slices.ContainsFunc(c.Lockspaces(), func(name string) bool {
+		table := c.Cluster + ":" + name
+		return !c.hasNewGFS2(table) && c.exists(path.Join(gfs2, table))
+	})
 }
 
 // uses says for what this machine uses the lockspaces of its kernel, as far as that is known: "GFS2 /srv/data".

@@ -49,3 +49,30 @@ func TestUses(t *testing.T) {
 		}
 	})
 }
+
+func TestUses_NamesAGFS2WhoseRenameCanCrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const dir = gfs2 + "/c:data"
+		w := newWorld(t, 1)
+		w.startAll()
+		m := w.machines[1]
+		m.mount("data")
+		for _, step := range []struct {
+			name   string
+			change func()
+			want   bool
+		}{
+			{"another user of the DLM", func() {}, false},
+			{"GFS2 of Linux 6.12", func() { m.dirs[gfs2], m.dirs[dir] = true, true }, true},
+			{"GFS2 of Linux 6.19", func() { m.files[dir+"/tune/withdraw_helper_timeout"] = "5" }, false},
+		} {
+			m.change(step.change)
+			time.Sleep(2 * usesPeriod)
+			m.change(func() {
+				if m.oldGFS2 != step.want {
+					t.Errorf("%s: reported %v", step.name, m.oldGFS2)
+				}
+			})
+		}
+	})
+}

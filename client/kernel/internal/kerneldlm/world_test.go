@@ -93,6 +93,7 @@ type machine struct {
 	pings  pings
 	// uses and answers are what the daemon has told the servers.
 	uses    map[string]string
+	oldGFS2 bool
 	answers []*gulmv1.KernelLocks
 	serves  bool // byte ranges of files
 	// refused is the error with which the next mount fails.

@@ -33,6 +33,8 @@ type SessionReport struct {
 	Silent []SilentPeer
 	// Uses says for what a machine uses lockspaces of its kernel, by lockspace.
 	Uses map[string]string
+	// OldGFS2: one of them is a GFS2 whose rename can crash the kernel.
+	OldGFS2 bool
 	// Unused is how many locks it keeps that no caller uses.
 	Unused uint64
 	// Waits are what the node waits for.

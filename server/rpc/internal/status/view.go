@@ -118,6 +118,7 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 			w.ForwardedBy = m.cfg.Master.ForwardedBy(x.Number)
 		}
 		w.Troubles = troublesToWire(m.cfg.Master.LastReport(x.Number).Troubles, time.Now())
+		out.OldGfs2 = out.GetOldGfs2() || m.cfg.Master.LastReport(x.Number).OldGFS2
 		out.Sessions = append(out.Sessions, w)
 	}
 	return out

@@ -144,8 +144,8 @@ gulm() {
 
 master() { gulm status 2>/dev/null | sed -n '1s/^cluster .*: master \([^,]*\),.*/\1/p'; }
 
-# is N STATES: the node is in one of these states for the lock servers.
-is() { gulm status 2>/dev/null | grep -E "^node$1 +($2) " >/dev/null; }
+# is N STATES: the node is in one of these states for the lock servers. The status may have problems beside that.
+is() { { gulm status 2>/dev/null || true; } | grep -E "^node$1 +($2) " >/dev/null; }
 
 # commit_index prints the index of the newest committed log entry. It waits for a master.
 commit_index() {

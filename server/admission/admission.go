@@ -1,5 +1,5 @@
 // Package admission limits what one address or one node can take of a lock server:
-// connections and calls. Some file descriptors are never given to connections, so that
+// connections, calls and watches. Some file descriptors are never given to connections, so that
 // the disk and the fence agents have theirs under any load.
 package admission
 
@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/tap"
 
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/internal/lobby"
 )
 
 const (
@@ -54,8 +55,9 @@ type Limiter struct {
 
 	mu        sync.Mutex
 	open      map[*conn]struct{}
-	strangers int            // connections without a certificate
-	byAddress map[string]int // the same, by host
+	strangers *lobby.Lobby[*conn] // those that have shown no certificate yet
+	watches   int
+	watchesOf map[string]int // by caller
 	byNode    map[string]int
 	calls     map[string]*rate.Limiter // by node; a missing one counts as unused
 	refusals  map[string]*refusal      // by cause
@@ -75,12 +77,14 @@ type refusal struct {
 // refusal, with "limit" or "certificate"; it must not block.
 func New(files int, identify func(credentials.AuthInfo) string, log *slog.Logger, refused func(reason string)) *Limiter {
 	total := min(maxConnections, files-reserve(files))
-	return &Limiter{
+	l := &Limiter{
 		total: total, unidentified: total / 4, perAddress: total / 8, perNode: total / 2,
 		identify: identify, log: log, refused: refused,
-		open: map[*conn]struct{}{}, byAddress: map[string]int{}, byNode: map[string]int{}, calls: map[string]*rate.Limiter{},
+		open: map[*conn]struct{}{}, watchesOf: map[string]int{}, byNode: map[string]int{}, calls: map[string]*rate.Limiter{},
 		refusals: map[string]*refusal{}, handshakes: map[string]time.Time{},
 	}
+	l.strangers = lobby.New[*conn](l.unidentified, l.perAddress)
+	return l
 }
 
 // reserve returns how many files are kept for the log, the other servers and the fence
@@ -96,7 +100,8 @@ func OpenFiles() int {
 	return int(min(limit.Cur, 1<<20))
 }
 
-// Listener returns a listener whose connections count. Those beyond a limit are closed.
+// Listener returns a listener whose connections count. At a limit it closes an old connection without a certificate,
+// or the new one if there is none.
 func (l *Limiter) Listener(inner net.Listener) net.Listener { return &listener{inner, l} }
 
 type listener struct {
@@ -111,11 +116,14 @@ func (l *listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		c := &conn{Conn: inner, limiter: l.limiter, host: host(inner.RemoteAddr())}
-		if l.limiter.admit(c) {
+		c := &conn{Conn: inner, limiter: l.limiter, host: lobby.Host(inner.RemoteAddr())}
+		surplus := l.limiter.admit(c)
+		if surplus != nil {
+			_ = surplus.Conn.Close()
+		}
+		if surplus != c {
 			return c, nil
 		}
-		_ = inner.Close()
 	}
 }
 
@@ -156,35 +164,27 @@ func (l *Limiter) owner(info credentials.AuthInfo, a net.Addr) string {
 	if name := l.identify(info); name != "" {
 		return name
 	}
-	return host(a)
+	return lobby.Host(a)
 }
 
-func host(a net.Addr) string {
-	if h, _, err := net.SplitHostPort(a.String()); err == nil {
-		return h
-	}
-	return a.String()
-}
-
-// admit counts a new connection, or returns false if there are too many.
-func (l *Limiter) admit(c *conn) bool {
+// admit counts a new connection. At a limit it returns the one to close, which no longer counts and may be c itself.
+func (l *Limiter) admit(c *conn) (surplus *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
+	surplus, full := l.strangers.Enter(c.host, c)
+	l.open[c] = struct{}{}
 	switch {
-	case len(l.open) >= l.total:
-		l.logRefusal("too many connections", l.total, c.host)
-	case l.byAddress[c.host] >= l.perAddress:
-		l.logRefusal("too many connections of one address without a certificate", l.perAddress, c.host)
-	case l.strangers >= l.unidentified:
-		l.logRefusal("too many connections without a certificate", l.unidentified, c.host)
-	default:
-		l.open[c] = struct{}{}
-		l.byAddress[c.host]++
-		l.strangers++
-		return true
+	case full && l.strangers.Of(c.host) >= l.perAddress:
+		l.logRefusal("too many connections of one address without a certificate", l.perAddress, surplus.host)
+	case full:
+		l.logRefusal("too many connections without a certificate", l.unidentified, surplus.host)
+	case len(l.open) > l.total:
+		surplus, _ = l.strangers.Displace() // c is among them
+		l.logRefusal("too many connections", l.total, surplus.host)
 	}
-	return false
+	delete(l.open, surplus)
+	return surplus
 }
 
 // identifyAs counts a connection for its node from now on, or returns false if that one
@@ -199,17 +199,10 @@ func (l *Limiter) identifyAs(c *conn, node string) bool {
 		l.logRefusal("too many connections of one node", l.perNode, node)
 		return false
 	}
-	l.leaveAddress(c)
+	l.strangers.Leave(c)
 	c.identified, c.node = true, node
 	l.byNode[node]++
 	return true
-}
-
-func (l *Limiter) leaveAddress(c *conn) {
-	l.strangers--
-	if l.byAddress[c.host]--; l.byAddress[c.host] == 0 {
-		delete(l.byAddress, c.host)
-	}
 }
 
 func (l *Limiter) release(c *conn) {
@@ -220,7 +213,7 @@ func (l *Limiter) release(c *conn) {
 	}
 	delete(l.open, c)
 	if !c.identified {
-		l.leaveAddress(c)
+		l.strangers.Leave(c)
 		return
 	}
 	if l.byNode[c.node]--; l.byNode[c.node] == 0 {
@@ -289,9 +282,9 @@ func (t *transport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 }
 
 // logHandshake logs why a connection was refused, at most once per address in logPeriod. One that
-// was closed without a word is no refusal, such as that of a monitor.
+// was closed without a word is no refusal, such as that of a monitor. One that was displaced is counted already.
 func (l *Limiter) logHandshake(from net.Addr, err error) {
-	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed) {
 		return
 	}
 	l.refused("certificate")
@@ -299,10 +292,10 @@ func (l *Limiter) logHandshake(from net.Addr, err error) {
 	defer l.mu.Unlock()
 	now := time.Now()
 	maps.DeleteFunc(l.handshakes, func(_ string, logged time.Time) bool { return now.Sub(logged) >= logPeriod })
-	if _, lately := l.handshakes[host(from)]; lately || len(l.handshakes) >= maxHandshakes {
+	if _, lately := l.handshakes[lobby.Host(from)]; lately || len(l.handshakes) >= maxHandshakes {
 		return
 	}
-	l.handshakes[host(from)] = now
+	l.handshakes[lobby.Host(from)] = now
 	l.log.Warn("handshake refused", "address", from.String(), "err", err)
 }
 

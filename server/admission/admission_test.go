@@ -3,8 +3,10 @@ package admission
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -58,7 +60,7 @@ func testLimiter(files int) (*Limiter, *bytes.Buffer) {
 	return New(files, identify, slog.New(slog.NewTextHandler(&log, nil)), func(string) {}), &log
 }
 
-// connect lets n connections come from an address and returns those that are admitted.
+// connect lets n connections come from an address and returns those that are open afterwards.
 func connect(l *Limiter, from addr, n int) []*conn {
 	q := make(queue, n)
 	for range n {
@@ -69,7 +71,7 @@ func connect(l *Limiter, from addr, n int) []*conn {
 	for {
 		c, err := l.Listener(q).Accept()
 		if err != nil {
-			return out
+			return slices.DeleteFunc(out, func(c *conn) bool { return c.Conn.(*fakeConn).closed })
 		}
 		out = append(out, c.(*conn))
 	}
@@ -96,6 +98,45 @@ func TestLimiter_StrangersLeaveRoom(t *testing.T) {
 		if strings.Count(log.String(), reason) != 1 {
 			t.Errorf("%q is not logged once:\n%s", reason, log)
 		}
+	}
+}
+
+// TestLimiter_SilentConnectionsKeepNobodyOut, whichever limit they reach, and displace no connection with a certificate.
+func TestLimiter_SilentConnectionsKeepNobodyOut(t *testing.T) {
+	for name, c := range map[string]struct{ identified, addresses int }{
+		"share of the address": {1, 1},
+		"share of strangers":   {1, 50},
+		"total":                {760, 1},
+	} {
+		l, _ := testLimiter(1024)
+		var held []*conn
+		for i := range c.identified {
+			held = append(held, connect(l, "10.0.0.0:1", 1)[0])
+			l.identifyAs(held[i], fmt.Sprint("node/n", i))
+		}
+		for i := range 3000 {
+			connect(l, addr(fmt.Sprintf("10.0.0.%d:1", i%c.addresses)), 1)
+		}
+		returning := connect(l, "10.0.0.0:1", 1)
+		connect(l, "10.0.0.0:1", 1)
+		if len(returning) != 1 || !l.identifyAs(returning[0], "node/back") {
+			t.Errorf("%s: the node is kept out", name)
+		}
+		if slices.ContainsFunc(held, func(c *conn) bool { return c.Conn.(*fakeConn).closed }) || l.Connections() > l.total {
+			t.Errorf("%s: a node was disconnected, or %d connections are too many", name, l.Connections())
+		}
+	}
+}
+
+func TestLimiter_RejectsWhenAllHaveCertificates(t *testing.T) {
+	l, _ := testLimiter(1024)
+	for i := range l.total {
+		if !l.identifyAs(connect(l, "10.0.0.1:1", 1)[0], fmt.Sprint("node/n", i)) {
+			t.Fatalf("connection %d is rejected", i)
+		}
+	}
+	if n := len(connect(l, "10.0.0.2:1", 1)); n != 0 || l.Connections() != l.total {
+		t.Errorf("%d more are admitted, and %d of %d are open", n, l.Connections(), l.total)
 	}
 }
 

@@ -40,7 +40,7 @@ const (
 	DefaultMaxInFlight       = 256
 	DefaultMaxInFlightBytes  = 64 << 20
 	DefaultMaxCommand        = 1 << 20
-	DefaultMaxHandshakes     = 32
+	DefaultMaxHandshakes     = 256
 	DefaultMinFree           = 128 << 20
 	DefaultWarnFree          = 1 << 30
 )

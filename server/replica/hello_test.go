@@ -14,6 +14,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/handshake"
@@ -141,6 +143,28 @@ func TestFloodOfStrangersKeepsNoServerOut(t *testing.T) {
 		}
 		stop()
 		strangers.Wait()
+	})
+}
+
+func TestSilentConnectionsFromItsOwnAddressKeepNoServerOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		defer c.close()
+		m := c.leader()
+		back := c.others(m)[0]
+		from := &wireLayer{w: c.wire, name: back.name, closed: make(chan struct{})}
+		for range 2 * DefaultMaxHandshakes {
+			conn, err := from.Dial(m.name, time.Second)
+			must(t, err)
+			defer conn.Close()
+		}
+		synctest.Wait()
+		if n := m.r.Connections(); n > DefaultMaxHandshakes/2 {
+			t.Errorf("%d connections are open", n)
+		}
+		conn, err := back.r.layer.Dial(raft.ServerAddress(m.name), time.Second)
+		must(t, err)
+		must(t, conn.Close())
 	})
 }
 

@@ -185,6 +185,13 @@ func (e *Edge) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo
 	if err != nil {
 		return err
 	}
+	if path.Base(info.FullMethod) == "Watch" { // of the nodes, or of the health service
+		end, err := e.limiter.Watch(watcherName(ctx))
+		if err != nil {
+			return gulmerr.ToStatus(err)
+		}
+		defer end()
+	}
 	ctx, leave := e.certificates.follow(ctx)
 	defer leave()
 	master, err := e.masterToForward(ctx, info.FullMethod)
@@ -201,6 +208,14 @@ func (e *Edge) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo
 		err = cause
 	}
 	return e.status(info.FullMethod, err)
+}
+
+// watcherName returns whom a watch counts for, also if a standby has forwarded it. Without certificates that is the address.
+func watcherName(ctx context.Context) string {
+	if id := caller(ctx); id.Name != "" {
+		return id.String()
+	}
+	return callerAddress(ctx)
 }
 
 // authorized is a stream whose context has the caller's identity.

@@ -246,10 +246,9 @@ func (s *Layer) listen() {
 
 		pause = shortest
 
-		if err := s.Slots.Enter(conn); err != nil {
-			_ = conn.Close()
-			s.warnLimited("too many unidentified connections to the raft port", "", err)
-			continue
+		if old, full := s.Slots.Enter(conn); full {
+			_ = old.Close()
+			s.warnLimited("too many unidentified connections to the raft port", "", fmt.Errorf("an old one of %s is closed", old.RemoteAddr()))
 		}
 
 		tracked, err := s.track(conn, connectedDisk{accepted: true})
@@ -266,7 +265,7 @@ func (s *Layer) listen() {
 func (s *Layer) handleConnection(conn net.Conn) {
 	_ = conn.SetDeadline(time.Now().Add(s.cfg.HelloTimeout + s.Pace.RoundTrips(election.FirstRequest)))
 	peer, err := s.acceptHello(conn)
-	s.Slots.Leave(conn)
+	s.Slots.Leave(untracked(conn))
 	if err != nil {
 		_ = conn.Close()
 		if !errors.Is(err, handshake.ErrNotYet) {

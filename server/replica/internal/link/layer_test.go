@@ -67,7 +67,7 @@ func (l *lonelyLayer) meet(dials bool) net.Conn {
 		return conn
 	}
 	if conn, err := l.track(near, connectedDisk{accepted: true}); err == nil {
-		must(l.t, l.Slots.Enter(near))
+		l.Slots.Enter(near)
 		l.handleConnection(conn)
 	}
 	if len(l.ready) == 0 {

@@ -1,8 +1,6 @@
 package dlmmaster
 
 import (
-	"bufio"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -10,10 +8,11 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"lock_gulmd/proto/proctext"
 )
 
 // Listen opens a port for a member at which only the kernel is accepted, and root, who can do all that the kernel can.
@@ -57,8 +56,6 @@ func (l *kernelListener) Accept() (net.Conn, error) {
 	}
 }
 
-var errNoSocket = errors.New("its socket is not in the table of this network namespace")
-
 // check returns why a connection may not be the kernel's.
 func (l *kernelListener) check(conn net.Conn) error {
 	own, peer := conn.LocalAddr().(*net.TCPAddr).AddrPort(), conn.RemoteAddr().(*net.TCPAddr).AddrPort()
@@ -66,15 +63,14 @@ func (l *kernelListener) check(conn net.Conn) error {
 	if !addresses.Contains(peer.Addr().Unmap()) {
 		return errors.New("it does not come from the address of a member")
 	}
-	// The table is no snapshot: a line can be missing while other sockets come and go. The kernel would not send again what it has sent.
-	const tries = 5
-	err := errNoSocket
-	for i := 0; i < tries && errors.Is(err, errNoSocket) && isConnected(conn); i++ {
+	// The kernel would not send again what it has sent.
+	err := proctext.ErrNoSocket
+	for i := 0; i < proctext.SocketTries && errors.Is(err, proctext.ErrNoSocket) && isConnected(conn); i++ {
 		err = l.checkOwner(peer, own)
 	}
 	// Then the line was about this connection, and not about a later one with the same addresses.
 	if err == nil && !isConnected(conn) {
-		return errNoSocket
+		return proctext.ErrNoSocket
 	}
 	return err
 }
@@ -99,29 +95,17 @@ func (l *kernelListener) checkOwner(local, remote netip.AddrPort) error {
 }
 
 // checkOwner returns nil if the table has an open socket of root with these addresses. The table shows the users of a user namespace
-// as those that they are outside. It shows root for a socket that was closed, but no inode.
+// as those that they are outside.
 func checkOwner(table io.Reader, local, remote netip.AddrPort) error {
-	const (
-		localField, remoteField, stateField, userField, inodeField = 1, 2, 3, 7, 9
-		established                                                = "01"
-	)
-	from, to := tableAddress(local), tableAddress(remote)
-	lines := bufio.NewScanner(table)
-	for lines.Scan() {
-		switch f := strings.Fields(lines.Text()); {
-		case len(f) <= inodeField || f[localField] != from || f[remoteField] != to:
-		case f[stateField] != established || f[inodeField] == "0":
-			return errors.New("its socket is closed")
-		case f[userField] != "0":
-			return fmt.Errorf("its socket belongs to user %s", f[userField])
-		default:
-			return nil
-		}
+	switch socket, err := proctext.FindSocket(table, unmapped(local), unmapped(remote)); {
+	case err != nil:
+		return err
+	case !socket.Established:
+		return proctext.ErrSocketClosed
+	case socket.UID != 0:
+		return fmt.Errorf("its socket belongs to user %d", socket.UID)
 	}
-	return errors.Join(errNoSocket, lines.Err())
+	return nil
 }
 
-// tableAddress returns an IPv4 address as the table has it.
-func tableAddress(a netip.AddrPort) string {
-	return fmt.Sprintf("%08X:%04X", binary.NativeEndian.Uint32(a.Addr().Unmap().AsSlice()), a.Port())
-}
+func unmapped(a netip.AddrPort) netip.AddrPort { return netip.AddrPortFrom(a.Addr().Unmap(), a.Port()) }

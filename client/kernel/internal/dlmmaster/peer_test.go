@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/proctext"
 )
 
 func TestCheckOwner(t *testing.T) {
@@ -144,3 +145,5 @@ func TestListen_AcceptsOnlyWhatIsChecked(t *testing.T) {
 		t.Errorf("accepted %s, want root's %s", got, last)
 	}
 }
+
+func tableAddress(a netip.AddrPort) string { return proctext.TableAddress(unmapped(a)) }

@@ -41,6 +41,8 @@ type Options struct {
 	// HTTPListen is the address of the HTTP port, empty for none. The server also runs while that port
 	// cannot be opened.
 	HTTPListen string
+	// MayView is web.Config.MayView; may be nil.
+	MayView func(ctx context.Context, uid uint32) error
 	// Configured is called with each configuration that the server begins to use; may be nil.
 	Configured func(*ccs.Config)
 	// Dial reaches other servers' core addresses; nil is TCP.

@@ -22,7 +22,7 @@ const statusTimeout = time.Second
 
 // addPages adds the pages of the HTTP port.
 func (s *Server) addPages() {
-	s.web.Handle("/metrics", web.Readers, s.monitor.Metrics())
+	s.web.Handle("/metrics", web.Monitors, s.monitor.Metrics())
 	s.web.Handle("/healthz", web.Public, http.HandlerFunc(s.monitor.Health))
 	s.web.Handle("/readyz", web.Public, http.HandlerFunc(s.monitor.Ready))
 	console.New(s.consoleConfig()).Register(s.web)
@@ -51,8 +51,8 @@ func (s *Server) consoleConfig() console.Config {
 	}
 }
 
-// Pages answers requests as the HTTP port does, for tests.
-func (s *Server) Pages() http.Handler { return s.web }
+// Pages answers requests as the HTTP port does for the user of this process, for tests.
+func (s *Server) Pages() http.Handler { return s.web.AsOwner() }
 
 func (s *Server) ownStatus() *gulmv1.StatusReply {
 	reply, err := s.edge.Status(context.Background(), &gulmv1.StatusRequest{})

@@ -12,17 +12,25 @@ import (
 	"lock_gulmd/server/web"
 )
 
-func TestRegister_PagesNeedCertificate(t *testing.T) {
+func TestRegister_PagesAreOnlyForViewers(t *testing.T) {
 	port := web.New(web.Config{})
 	c := New(Config{Own: func() *gulmv1.StatusReply { return &gulmv1.StatusReply{} }})
 	c.until = time.Now().Add(time.Hour) // no picture is drawn
 	c.Register(port)
 	for _, path := range []string{"/", "/console/state", "/console/lock", "/console/node", "/console/find"} {
-		for scheme, forbidden := range map[string]bool{"http": false, "https": true} {
+		for _, c := range []struct {
+			caller, scheme string
+			pages          http.Handler
+			forbidden      bool
+		}{
+			{"the owner", "http", port.AsOwner(), false},
+			{"an unknown user", "http", port, true},
+			{"the owner without a certificate", "https", port.AsOwner(), true},
+		} {
 			w := httptest.NewRecorder()
-			port.ServeHTTP(w, httptest.NewRequest(http.MethodGet, scheme+"://localhost"+path, nil))
-			if (w.Code == http.StatusForbidden) != forbidden {
-				t.Errorf("%s %s without a certificate: %d", scheme, path, w.Code)
+			c.pages.ServeHTTP(w, httptest.NewRequest(http.MethodGet, c.scheme+"://localhost"+path, nil))
+			if (w.Code == http.StatusForbidden) != c.forbidden {
+				t.Errorf("%s reads %s: %d", c.caller, path, w.Code)
 			}
 		}
 	}

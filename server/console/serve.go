@@ -56,11 +56,11 @@ func (c *Console) Register(port *web.Port) {
 	if err != nil {
 		panic(err) // the folder is part of the program
 	}
-	port.Handle("/", web.Readers, http.FileServerFS(page))
-	port.Handle("/console/state", web.Readers, http.HandlerFunc(c.state))
-	port.Handle("/console/lock", web.Readers, http.HandlerFunc(c.lock))
-	port.Handle("/console/node", web.Readers, http.HandlerFunc(c.node))
-	port.Handle("/console/find", web.Readers, http.HandlerFunc(c.find))
+	port.Handle("/", web.Viewers, http.FileServerFS(page))
+	port.Handle("/console/state", web.Viewers, http.HandlerFunc(c.state))
+	port.Handle("/console/lock", web.Viewers, http.HandlerFunc(c.lock))
+	port.Handle("/console/node", web.Viewers, http.HandlerFunc(c.node))
+	port.Handle("/console/find", web.Viewers, http.HandlerFunc(c.find))
 }
 
 // state sends the picture. All viewers of a second get the same one.

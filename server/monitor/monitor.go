@@ -83,7 +83,7 @@ func (m *Monitor) Close() { m.reading.Wait() }
 
 // Metrics returns the page for Prometheus.
 func (m *Monitor) Metrics() http.Handler {
-	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{MaxRequestsInFlight: 8, ErrorHandling: promhttp.ContinueOnError})
+	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{ErrorHandling: promhttp.ContinueOnError})
 }
 
 // Health answers with status 200 while this server works, and with 503 once it has to be restarted.

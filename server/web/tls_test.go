@@ -56,7 +56,7 @@ func TestPort_RejectsUntrustedCallers(t *testing.T) {
 		"other CA":          {":1", issue(foreign), false},
 	} {
 		p := New(Config{Address: c.address, Log: slog.New(slog.DiscardHandler), Credentials: func() *identity.Credentials { return own }})
-		p.Handle("/", Readers, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+		p.Handle("/", Monitors, http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 		if got := reads(t, p, c.cert); got != c.want {
 			t.Errorf("%s: page is served: %v", name, got)
 		}

@@ -1,8 +1,8 @@
 // Package web is the HTTP port of a lock server, on which people and monitors read how the cluster is.
 // Nothing can be changed through it.
 //
-// On a loopback address it asks for no certificate: all users of the machine can read it, and ssh forwards it
-// to others. On any other address callers need a certificate of the cluster.
+// On a loopback address it asks the kernel which user calls. On any other address callers need a certificate of
+// the cluster. Audience has the rule.
 package web
 
 import (
@@ -16,26 +16,17 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/net/netutil"
-
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/lobby"
 )
 
-// Readers are the roles that may read what names nodes and locks.
-const Readers = identity.Admin | identity.Observer
-
-// Public permits callers without a certificate, also where others need one.
-const Public identity.Role = 0
-
 const (
-	// maxConnections bounds the memory of connections: a browser keeps up to six.
-	maxConnections = 256
-	maxHeaders     = 16 << 10
-	readTimeout    = 5 * time.Second
-	writeTimeout   = 30 * time.Second
-	idleTimeout    = time.Minute
-	closeTimeout   = time.Second
+	maxHeaders   = 16 << 10
+	readTimeout  = 5 * time.Second
+	writeTimeout = 30 * time.Second
+	idleTimeout  = time.Minute
+	closeTimeout = time.Second
 	// listenPause is the time between two attempts to open the port.
 	listenPause = 10 * time.Second
 )
@@ -50,6 +41,8 @@ type Config struct {
 	Address string
 	// Credentials returns the present ones of this server. Nil is development mode.
 	Credentials func() *identity.Credentials
+	// MayView returns nil if a local user is one of the Viewers, and otherwise a reason that is shown to that user. It may be nil.
+	MayView func(ctx context.Context, uid uint32) error
 	// Server is the name of this server, for the log.
 	Server string
 	Log    *slog.Logger
@@ -59,20 +52,26 @@ type Config struct {
 type Port struct {
 	cfg Config
 	mux http.ServeMux
+	// waiting has the connections for which no page is being made.
+	waiting                    *lobby.Lobby[*caller]
+	socketLookups, userLookups turns
 }
 
 // New returns a Port without pages.
-func New(cfg Config) *Port { return &Port{cfg: cfg} }
+func New(cfg Config) *Port {
+	return &Port{cfg: cfg, waiting: lobby.New[*caller](maxConnections, maxConnections), socketLookups: make(turns, 1), userLookups: make(turns, 1)}
+}
 
-// Handle adds a page for callers that have one of the roles, or for all with Public. The path is a pattern
-// of http.ServeMux without a method. Only GET and HEAD reach the handler. Call it before Run.
-func (p *Port) Handle(path string, roles identity.Role, page http.Handler) {
+// Handle adds a page. The path is a pattern of http.ServeMux without a method. Only GET and HEAD reach the handler.
+// Call it before Run.
+func (p *Port) Handle(path string, audience Audience, page http.Handler) {
+	t := make(turns, pageTurns)
 	p.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
-		if refusal := p.refuse(r, roles); refusal != "" {
-			http.Error(w, refusal, http.StatusForbidden)
+		if rejection := p.authorize(r, audience); rejection != "" {
+			http.Error(w, rejection, http.StatusForbidden)
 			return
 		}
-		page.ServeHTTP(w, r)
+		answer(w, r, page, t)
 	})
 }
 
@@ -100,32 +99,6 @@ func isLocal(host string) bool {
 	return err == nil || strings.EqualFold(host, "localhost")
 }
 
-// missingCertificate is shown to a caller without a certificate.
-const missingCertificate = `This page needs a certificate of the cluster with the role observer or admin.
-
-Issue one:                  gulm_tool cert issue observer/NAME
-Pack it for the browser:    openssl pkcs12 -export -in observer-NAME.pem -inkey observer-NAME.key -out observer-NAME.p12
-
-Without a certificate the page can be read on the lock server itself, see http_listen in lock_gulmd.toml.`
-
-// refuse returns why the caller may not read a page for these roles, "" if it may.
-func (p *Port) refuse(r *http.Request, roles identity.Role) string {
-	switch {
-	case r.TLS == nil || roles == Public:
-		return ""
-	case len(r.TLS.PeerCertificates) == 0:
-		return missingCertificate
-	}
-	id, err := p.cfg.Credentials().Identify(*r.TLS)
-	if err != nil {
-		return err.Error()
-	}
-	if id.Role&roles == 0 {
-		return fmt.Sprintf("certificate of %s does not permit this page: it needs the role observer or admin", id)
-	}
-	return ""
-}
-
 // Run serves until ctx ends. A port that cannot be opened is tried again: the locks do not depend on it.
 func (p *Port) Run(ctx context.Context) {
 	logged := ""
@@ -147,13 +120,13 @@ func (p *Port) Run(ctx context.Context) {
 
 // serve answers the connections of l until ctx ends.
 func (p *Port) serve(ctx context.Context, l net.Listener) {
-	l = netutil.LimitListener(l, maxConnections)
+	l = listener{l, p}
 	if a, err := netip.ParseAddrPort(p.cfg.Address); err != nil || !a.Addr().IsLoopback() {
 		l = tls.NewListener(l, p.tlsConfig())
 	}
 	server := http.Server{
 		Handler: p, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaders,
-		ErrorLog: slog.NewLogLogger(p.cfg.Log.Handler(), slog.LevelDebug),
+		ConnContext: withCaller, ErrorLog: slog.NewLogLogger(p.cfg.Log.Handler(), slog.LevelDebug),
 	}
 	ended := make(chan struct{})
 	go func() {

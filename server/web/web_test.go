@@ -23,7 +23,7 @@ import (
 // TestPort_local: a loopback port only answers to names of the machine itself, and only reads.
 func TestPort_local(t *testing.T) {
 	p := web.New(web.Config{Address: "127.0.0.1:1"})
-	p.Handle("/page", web.Readers, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "text") }))
+	p.Handle("/page", web.Viewers, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "text") }))
 	for _, c := range []struct {
 		method, host, path string
 		want               int
@@ -39,7 +39,7 @@ func TestPort_local(t *testing.T) {
 	} {
 		r := httptest.NewRequest(c.method, "http://"+c.host+c.path, nil)
 		w := httptest.NewRecorder()
-		p.ServeHTTP(w, r)
+		p.AsOwner().ServeHTTP(w, r)
 		if w.Code != c.want {
 			t.Errorf("%s %s%s: %d, want %d", c.method, c.host, c.path, w.Code, c.want)
 		}
@@ -101,7 +101,8 @@ func TestPort_certificates(t *testing.T) {
 		Credentials: func() *identity.Credentials { return own },
 	})
 	text := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "text") })
-	p.Handle("/page", web.Readers, text)
+	p.Handle("/page", web.Viewers, text)
+	p.Handle("/metrics", web.Monitors, text)
 	p.Handle("/health", web.Public, text)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
@@ -115,6 +116,8 @@ func TestPort_certificates(t *testing.T) {
 		text         string
 	}{
 		{"", "/page", http.StatusForbidden, "gulm_tool cert issue observer/NAME"},
+		{"", "/metrics", http.StatusForbidden, "gulm_tool cert issue observer/NAME"},
+		{"observer/monitor", "/metrics", http.StatusOK, "text"},
 		{"", "/health", http.StatusOK, "text"},
 		{"node/fs01", "/page", http.StatusForbidden, "certificate of node/fs01 does not permit this page"},
 		{"observer/monitor", "/page", http.StatusOK, "text"},

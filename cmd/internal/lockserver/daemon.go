@@ -305,7 +305,7 @@ func (d *daemon) options() server.Options {
 		Tune:         s.tuneRaft,
 	}
 	if s.HTTPListen != httpOff {
-		opt.HTTPListen = s.HTTPListen
+		opt.HTTPListen, opt.MayView = s.HTTPListen, d.mayView()
 	}
 	if !s.Development {
 		opt.MembershipDir = s.MembershipDir

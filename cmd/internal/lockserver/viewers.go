@@ -1,0 +1,80 @@
+package lockserver
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"syscall"
+
+	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/service/settings"
+)
+
+// errNoGroup: only its owner may use the node's socket.
+var errNoGroup = errors.New("no group may use the socket of this machine's node daemon")
+
+// mayView returns server.Options.MayView: a user may read the console who may use the socket of this machine's node daemon.
+func (d *daemon) mayView() func(context.Context, uint32) error {
+	if d.simulated {
+		return nil // its socket has no group, and that of the host belongs to another cluster
+	}
+	return func(_ context.Context, uid uint32) error {
+		gid, err := socketGroup(d.dir)
+		if err != nil {
+			return err
+		}
+		return checkMember(uid, gid)
+	}
+}
+
+// socketGroup returns the group that may use the node's socket. While there is no socket, as on a machine that is only a lock server,
+// it returns the group that the settings in dir would give it.
+func socketGroup(dir string) (gid string, err error) {
+	runDir, name := filepath.Split(client.DefaultSocket)
+	group := "gulm"
+	settingsErr := settings.Peek(filepath.Join(dir, "gulm_noded.toml"), []settings.Key{{Name: "run_dir", To: &runDir}, {Name: "group", To: &group}})
+	info, err := os.Stat(filepath.Join(runDir, name))
+	switch {
+	case err == nil && info.Mode()&0o020 == 0:
+		return "", errNoGroup
+	case err == nil:
+		return fmt.Sprint(info.Sys().(*syscall.Stat_t).Gid), nil
+	case !errors.Is(err, fs.ErrNotExist):
+		return "", fmt.Errorf("the group of the node's socket is unknown: %w", err)
+	case settingsErr != nil:
+		return "", errors.New("the lock server cannot read the group in gulm_noded.toml") // the error may quote that file
+	case group == "":
+		return "", errNoGroup
+	}
+	found, err := user.LookupGroup(group)
+	if err == nil {
+		return found.Gid, nil
+	}
+	if _, numberErr := strconv.ParseUint(group, 10, 31); numberErr == nil {
+		return group, nil
+	}
+	return "", err
+}
+
+// checkMember asks the user database, because a TCP socket does not show the groups of its process.
+func checkMember(uid uint32, gid string) error {
+	account, err := user.LookupId(fmt.Sprint(uid))
+	if err != nil {
+		return err
+	}
+	groups, err := account.GroupIds()
+	if err != nil || slices.Contains(groups, gid) {
+		return err
+	}
+	name := gid
+	if group, err := user.LookupGroupId(gid); err == nil {
+		name = group.Name
+	}
+	return fmt.Errorf("user %s is not in the group %s (root can run usermod --append --groups %[2]s %[1]s)", account.Username, name)
+}

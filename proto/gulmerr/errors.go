@@ -109,9 +109,9 @@ var (
 	ErrMaxLockspaces = fmt.Errorf("%w: max_lockspaces", ErrLimit)
 	// ErrMaxSessions is ErrLimit for the setting max_sessions.
 	ErrMaxSessions = fmt.Errorf("%w: max_sessions", ErrLimit)
-	// ErrNodeShare is ErrLimit for a node that has its share of max_sessions or
+	// ErrNodeShare is ErrLimit for a user of a node who has its share of max_sessions or
 	// max_lockspaces; the rest is kept for other nodes.
-	ErrNodeShare = fmt.Errorf("%w: this node's share of max_sessions or max_lockspaces", ErrLimit)
+	ErrNodeShare = fmt.Errorf("%w: this user's or node's share of max_sessions or max_lockspaces", ErrLimit)
 	// ErrUnconfirmed: the session has too many replies that it has not confirmed; attach again
 	// and confirm them.
 	ErrUnconfirmed = errors.New("too many replies are not confirmed")

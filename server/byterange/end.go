@@ -175,6 +175,7 @@ func (t *Table) retainShares(shares []uint32, session uint64, entry uint32) {
 			single, shares = append(single, shares[0]), shares[1:]
 			continue
 		}
+		t.count(o.Owner, -int(o.held))
 		o.Entry = entry
 		slab.Unlink(&from.List, &t.owners, (*lockOwner).groupLinks, owner)
 		slab.PushBack(&to.List, &t.owners, (*lockOwner).groupLinks, owner)

@@ -146,6 +146,7 @@ func (t *Table) addWait(share uint32, request WaitState, pin uint64) {
 
 	s := t.shares.Mut(share)
 	s.waiting++
+	t.count(w.Owner, 1)
 	root := &t.files.Mut(s.file).waits[w.class()]
 	*root = t.classTree().Insert(*root, slot)
 	if w.Turn {
@@ -169,6 +170,7 @@ func (t *Table) dropWait(slot uint32) {
 	w := t.waits.Mut(slot)
 	s := t.shares.Mut(w.share)
 	s.waiting--
+	t.count(w.Owner, -1)
 	root := &t.files.Mut(s.file).waits[w.class()]
 	*root = t.classTree().Remove(*root, slot)
 

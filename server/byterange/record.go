@@ -228,6 +228,7 @@ func (t *Table) makeOwner(o Owner) uint32 {
 // countHeld adds to the number of ranges of an owner and its group. A negative number wraps around, and so does the sum.
 func (t *Table) countHeld(o *lockOwner, n int) {
 	o.held += uint32(n)
+	t.count(o.Owner, n)
 	members := t.groups[o.group()]
 	members.held += n
 	t.groups[o.group()] = members

@@ -131,6 +131,8 @@ type Table struct {
 	// Frozen: what is given up is free, but no waiting request is granted, and no new one may be
 	// made. After it, GrantAll is due.
 	Frozen bool
+	// Counter may be nil.
+	Counter Counter
 
 	ranges slab.Arena[heldRange]
 	waits  slab.Arena[waitingRequest]

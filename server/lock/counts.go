@@ -60,6 +60,8 @@ func (t *Table) countLock(o *session, lockspace uint32, by int) {
 		t.nodesWithLocks += by
 	}
 	o.node.locks += by
+	t.accounts.locks += by
+	o.count(by)
 
 	if at := o.findSpace(lockspace); at < 0 {
 		o.bySpace = append(o.bySpace, spaceLocks{lockspace, 1})
@@ -75,7 +77,7 @@ func (t *Table) checkCounts() error {
 	var again Table
 	for i := range t.sessions {
 		o := &t.sessions[i]
-		counted := session{node: again.enterNode(o.id.Node, o.number)}
+		counted := session{node: again.enterNode(o.id.Node, o.number), account: &account{}}
 		for slot := o.locks.head; slot != 0; slot = t.locks.Get(slot).after {
 			again.countLock(&counted, t.resources.Get(t.locks.Get(slot).resource).lockspace, 1)
 		}
@@ -93,5 +95,5 @@ func (t *Table) checkCounts() error {
 	if t.nodes != nil && t.nodesWithLocks != again.nodesWithLocks {
 		return fmt.Errorf("%d nodes have locks, %d are counted", again.nodesWithLocks, t.nodesWithLocks)
 	}
-	return nil
+	return t.checkAccounts()
 }

@@ -84,7 +84,7 @@ func (t *Table) makeLock(o *session, req *LockRequest) Reply {
 		return refuse(reason.TryFailed)
 	}
 	if resource == 0 {
-		if t.rejects(o, req.Flags, t.liveResources(), t.limits.Resources) {
+		if t.rejectsResource(o, req.Flags, req.Lockspace) {
 			return refuse(reason.MaxResources)
 		}
 		resource = t.addResource(req.Lockspace, req.Name, role)

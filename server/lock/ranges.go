@@ -71,8 +71,8 @@ func (t *Table) RangeLock(s Session, req RangeRequest) Reply {
 	t.changeRanges(func(at *byterange.Step) {
 		if delegated { // the range exists already: the session tells it before others can have the file
 			at.Room = -1
-		} else if t.keepsReserve(o, t.records(), t.limits.Locks) && !t.ranges.Covers(req.owner(s), req.file(), req.Span) {
-			at.Room = 0 // a downgrade may split a range as an unlock may
+		} else { // a downgrade may split a range as an unlock may
+			t.keepRangeReserve(o, at, func() bool { return t.ranges.Covers(req.owner(s), req.file(), req.Span) })
 		}
 		r = t.ranges.Lock(at, byterange.Request{
 			Owner: req.owner(s), File: req.file(), Span: req.Span, ID: uint64(req.ID),
@@ -107,9 +107,10 @@ func (t *Table) RangeUnlock(s Session, req RangeRequest) Reply {
 	if invariants {
 		defer t.mustHold()
 	}
-	_, why := t.checkRange(s, &req, RangeFlock)
+	o, why := t.checkRange(s, &req, RangeFlock)
 	if why == reason.None {
 		t.giveUpRanges(s, func(at *byterange.Step) {
+			t.keepRangeReserve(o, at, func() bool { return true })
 			why = t.ranges.Unlock(at, req.owner(s), req.file(), req.Start, req.End)
 		})
 	}
@@ -239,6 +240,7 @@ func (t *Table) TakeOver(s Session) {
 		return
 	}
 	t.unacknowledged -= o.unacknowledged.Count()
+	o.count(-o.unacknowledged.Count())
 	o.unacknowledged = slab.Ordered[ID, endedRequest]{}
 	t.changeRanges(func(at *byterange.Step) { t.ranges.CancelAll(at, uint64(s), nil) })
 }
@@ -291,7 +293,7 @@ func (t *Table) changeRanges(change func(*byterange.Step)) {
 	if t.limits.Locks > 0 {
 		at.Room = max(int(t.limits.Locks)-t.records(), 0)
 	}
-	t.ranges.Frozen = t.retained.Frozen
+	t.ranges.Frozen, t.ranges.Counter = t.retained.Frozen, (*rangeCounter)(t)
 	change(at)
 
 	t.lastToken = at.Token

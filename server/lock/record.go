@@ -172,6 +172,11 @@ type session struct {
 	bySpace []spaceLocks
 	// node is nil in a clone.
 	node *nodeRecord
+	// account is nil in a clone.
+	account *account
+	process string
+	// records counts its locks, ranges, and requests that wait or are unacknowledged; spaces the lockspaces that it has joined.
+	records, spaces int
 	// successor takes over the locks if it is not empty; see SetSuccessor.
 	successor string
 	// over: it makes no more requests, so the IDs of its locks are never used again.

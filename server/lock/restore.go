@@ -43,7 +43,11 @@ func (r *Restore) Space(s SpaceState) error {
 	s.Members = slices.Clone(s.Members)
 	s.LostNames = slices.Clone(s.LostNames)
 	t.spaces = slices.Insert(t.spaces, at, space{SpaceState: s})
-	return t.checkSpaceState(&s)
+	if err := t.checkSpaceState(&s); err != nil {
+		return err
+	}
+	t.countMembers(&s)
+	return nil
 }
 
 // Ended adds a request that ended and is not acknowledged.
@@ -62,6 +66,7 @@ func (r *Restore) Ended(e EndedState) error {
 	if !o.unacknowledged.Add(endedRequest{e.ID, e.Reason, e.Mode, e.Token, e.Changed}) {
 		return fmt.Errorf("request %d of session %d ended twice", e.ID, e.Session)
 	}
+	o.count(1)
 	t.unacknowledged++
 	return nil
 }
@@ -82,7 +87,11 @@ func (r *Restore) RangeFile(f *byterange.FileState) error {
 			return fmt.Errorf("file %q: request %d of session %d ended and waits", f.Name, w.ID, w.Owner.Session)
 		}
 	}
-	return r.ranges.Add(f)
+	if err := r.ranges.Add(f); err != nil {
+		return err
+	}
+	f.Count((*rangeCounter)(r.table))
+	return nil
 }
 
 // checkRangeOwner returns why an owner cannot have or want a range of a file.

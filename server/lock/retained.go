@@ -287,11 +287,13 @@ func (t *Table) Close(s Session) {
 
 	t.leaveNode(o)
 	i, _ := t.findSession(s)
-	t.unacknowledged -= t.sessions[i].unacknowledged.Count()
-	t.sessions = slices.Delete(t.sessions, i, i+1)
+	t.unacknowledged -= o.unacknowledged.Count()
+	o.count(-o.unacknowledged.Count())
 	for i := len(t.spaces) - 1; i >= 0; i-- {
 		t.removeMember(&t.spaces[i], s)
 	}
+	t.accounts.close(o.account, o.process)
+	t.sessions = slices.Delete(t.sessions, i, i+1)
 }
 
 // HasPersistent reports whether a session has a lock with the flag Persistent, in any queue.

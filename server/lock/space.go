@@ -97,8 +97,8 @@ type JoinRequest struct {
 	// KeepValues and FairRanges are as in SpaceState. The session that creates the
 	// lockspace decides them.
 	KeepValues, FairRanges bool
-	// Share, if not 0, refuses a new lockspace if the session's node has as many for
-	// itself.
+	// Share, if not 0, is the number of lockspaces from which on a user has much. Below UserLevel it refuses a new lockspace
+	// if the session's node has as many for itself.
 	Share uint64
 }
 
@@ -138,7 +138,7 @@ func (t *Table) Join(s Session, req JoinRequest) Reply {
 		return refuse(reason.NoLockspace)
 	case i < 0 && overLimit(len(t.spaces), t.limits.Lockspaces) && t.spareSpace() == nil:
 		return refuse(reason.MaxLockspaces)
-	case i < 0 && req.Share > 0 && t.ownSpaces(s) >= req.Share:
+	case i < 0 && req.Share > 0 && t.exceedsShare(s, &req):
 		return refuse(reason.NodeShare)
 	}
 	if why := t.checkLease(i, &req); why != reason.None {
@@ -161,7 +161,11 @@ func (t *Table) Join(s Session, req JoinRequest) Reply {
 		return refuse(reason.Policy)
 	}
 	if at, ok := slices.BinarySearch(sp.Members, s); !ok {
+		if len(sp.Members) == 0 {
+			t.accounts.spaces++
+		}
 		sp.Members = slices.Insert(sp.Members, at, s)
+		t.session(s).countMember(sp.Number, 1)
 		sp.Generation++
 	}
 	return Reply{Outcome: Joined, Number: sp.Number}
@@ -216,6 +220,10 @@ func (t *Table) Leave(s Session, number uint32, force bool) Reply {
 func (t *Table) removeMember(sp *space, s Session) {
 	if at, ok := slices.BinarySearch(sp.Members, s); ok {
 		sp.Members = slices.Delete(sp.Members, at, at+1)
+		t.session(s).countMember(sp.Number, -1)
+		if len(sp.Members) == 0 {
+			t.accounts.spaces--
+		}
 		sp.Generation++
 		t.sweepSpace(sp.Number)
 	}

@@ -73,6 +73,11 @@ func (r *Registry) numberOf(node string, want Numbering) (uint32, bool) {
 // first), NoSession (the node daemon of the program is not logged in, the login is barred, or the session whose watchdog is
 // to be replaced has ended) or NodeNumber.
 func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSessions uint64) (Session, reason.Reason) {
+	return r.LoginIfRoom(req, index, stamp, r.CheckRoom(req.Node, maxSessions))
+}
+
+// LoginIfRoom is Login for a caller that knows the limit: a new session is refused with noRoom, unless that is None.
+func (r *Registry) LoginIfRoom(req LoginRequest, index uint64, stamp int64, noRoom reason.Reason) (Session, reason.Reason) {
 	if !req.valid() || req.Flags.Has(LaterRelease) && r.migrated == 0 {
 		return Session{}, reason.Invalid
 	}
@@ -93,8 +98,8 @@ func (r *Registry) Login(req LoginRequest, index uint64, stamp int64, maxSession
 	if r.isBarred(&req) {
 		return Session{}, reason.NoSession
 	}
-	if why := r.checkRoom(req.Node, maxSessions); why != reason.None {
-		return Session{}, why
+	if noRoom != reason.None {
+		return Session{}, noRoom
 	}
 	number, ok := r.numberOf(req.Node, req.Number)
 	if !ok {
@@ -149,8 +154,8 @@ func (r *Registry) addSession(n *Node, req *LoginRequest, stamp int64) Session {
 	return s
 }
 
-// checkRoom refuses another session of a node if there are too many.
-func (r *Registry) checkRoom(node string, maxSessions uint64) reason.Reason {
+// CheckRoom refuses another session of a node if there are too many.
+func (r *Registry) CheckRoom(node string, maxSessions uint64) reason.Reason {
 	switch live := uint64(len(r.sessions)); {
 	case maxSessions == 0:
 	case live >= maxSessions:

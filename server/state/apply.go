@@ -185,14 +185,10 @@ func (s *State) login(c Login, index uint64, stamp int64) Result {
 	if returned := s.returnByLogin(&c.LoginRequest, index, stamp); returned.Node != "" {
 		result = returned
 	}
-	limit := s.limits.Sessions
-	if c.Flags.Has(member.Server) {
-		limit = 0
-	}
 	if s.Level() >= liveExpiryLevel {
 		c.Expiry = s.ExpiryOfLogin(&c.LoginRequest)
 	}
-	session, why := s.members.Login(c.LoginRequest, index, stamp, limit)
+	session, why := s.members.LoginIfRoom(c.LoginRequest, index, stamp, s.roomForLogin(&c.LoginRequest))
 	if why == reason.FenceLied && s.members.NoteLie(c.Node) {
 		s.note(Event{Kind: FenceLied, NodeID: member.NodeID{Node: c.Node, Incarnation: before.Incarnation}, By: before.Fence.By})
 	}

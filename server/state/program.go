@@ -9,7 +9,7 @@ import (
 
 // openLocks makes a session known to the lock table.
 func openLocks(t *lock.Table, x *member.Session) {
-	t.Open(lock.Session(x.Number), member.NodeID{Node: x.Node, Incarnation: x.Incarnation})
+	t.OpenAs(lock.Session(x.Number), member.NodeID{Node: x.Node, Incarnation: x.Incarnation}, userOf(x.Process, x.Flags, &x.Program), x.Process)
 	if x.Program.OnEnd == member.KeepLocks {
 		t.SetSuccessor(lock.Session(x.Number), x.Process+"\x00"+x.Program.User)
 	}

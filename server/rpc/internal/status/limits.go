@@ -11,31 +11,31 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
 
 // reachedLimits describes the limits of cluster.ccs because of which requests are rejected now.
 func (m *Model) reachedLimits() (out []*gulmv1.Wait) {
-	add := func(reached bool, kind diagnosis.Kind, limit uint64) {
-		if reached {
-			out = append(out, kind.Wait(fmt.Sprintf("the limit %s = %d is reached", kind, limit), 0))
-		}
-	}
 	m.cfg.Machine.View(func(s *state.State) {
-		limits, full := s.Limits(), s.Locks().Full()
-		add(full.Locks, diagnosis.KindMaxLocks, limits.Locks)
-		add(full.Resources, diagnosis.KindMaxResources, limits.Resources)
-		add(full.Lockspaces, diagnosis.KindMaxLockspaces, limits.Lockspaces)
-		add(limits.Sessions > 0 && uint64(len(s.Members().Sessions())) >= limits.Sessions, diagnosis.KindMaxSessions, limits.Sessions)
-		if len(out) == 0 {
+		scarce := scarceLimits(s)
+		for i := range scarce {
+			out = append(out, scarce[i].reached(s)...)
+		}
+		switch {
+		case s.Level() >= lock.UserLevel:
+			for i := range scarce {
+				out = append(out, scarce[i].refusals(s)...)
+			}
+		case len(out) == 0:
 			out = append(usedShares(s), usedReserve(s)...)
 		}
 	})
 	return out
 }
 
-// usedShares names the nodes that get no further session or lockspace, since the rest is kept for others.
+// usedShares names the nodes that get no further session or lockspace, since the rest is kept for others, below lock.UserLevel.
 func usedShares(s *state.State) (out []*gulmv1.Wait) {
 	add := func(kind diagnosis.Kind, limit uint64, used map[string]uint64) {
 		share := s.Members().Share(limit)
@@ -60,7 +60,7 @@ func usedShares(s *state.State) (out []*gulmv1.Wait) {
 	return out
 }
 
-// usedReserve names the nodes that get no further lock, since the rest is kept for others.
+// usedReserve names the nodes that get no further lock, since the rest is kept for others, below lock.UserLevel.
 func usedReserve(s *state.State) (out []*gulmv1.Wait) {
 	pressure := s.Locks().Pressure()
 	kind, limit := diagnosis.KindMaxLocks, s.Limits().Locks

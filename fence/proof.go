@@ -122,7 +122,11 @@ func (rd *round) findRunning(ctx context.Context, method string, s Step) (stoppe
 		return false, rd.conclude(rd.notRun(method, s, OutcomeMayBeSuspended, neverSeenOn(rd.plan.Node, s)))
 	default:
 		rd.plan.MayBeSuspended = true
-		if err := rd.conclude(rd.start(ctx, method, s)); err != nil {
+		started := rd.start(ctx, method, s)
+		if neither && !started.Outcome.OK() { // only the status has the device's reply, which says what to repair
+			started.Reason += "; before that, " + a.Reason
+		}
+		if err := rd.conclude(started); err != nil {
 			return false, err
 		}
 	}

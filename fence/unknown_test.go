@@ -158,6 +158,17 @@ func TestUnknownState_OfAHypervisorMayBeSuspended(t *testing.T) {
 	}
 }
 
+func TestUnknownState_IsQuotedIfTheMachineDoesNotStart(t *testing.T) {
+	t.Parallel()
+	b, vm := newPDU(t, "fence_apc_snmp", "4", "4")
+	vm.Declared = KindHypervisor
+	err := b.fence(t.Context(), method("m", vm))
+	last := b.attempt[len(b.attempt)-1]
+	if _, words, _ := strings.Cut(last.Reason, "the device replied: "); err == nil || last.Action != actionOn || !strings.HasSuffix(words, "4") {
+		t.Errorf("error %v after %v", err, b.attempt)
+	}
+}
+
 func TestExitStatus2_IsNotOffAfterAnError(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {

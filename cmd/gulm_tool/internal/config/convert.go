@@ -31,11 +31,13 @@ func ConvertCommand(env *tool.Env) *cobra.Command {
 remaining manual steps. It resolves the nodes' host names. It neither overwrites a file nor contacts
 a lock server.`,
 		Args: cobra.ExactArgs(2),
-		RunE: func(cmd *cobra.Command, args []string) error { return convert(cmd.Context(), env, args[0], args[1]) },
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return convert(cmd.Context(), env, net.DefaultResolver.LookupNetIP, args[0], args[1])
+		},
 	}
 }
 
-func convert(ctx context.Context, env *tool.Env, file, dir string) error {
+func convert(ctx context.Context, env *tool.Env, lookup resolver, file, dir string) error {
 	data, err := smallfile.Read(file, smallfile.Text)
 	if err != nil {
 		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
@@ -43,11 +45,8 @@ func convert(ctx context.Context, env *tool.Env, file, dir string) error {
 	ctx, cancel := env.Limit(ctx)
 	defer cancel()
 	files, notes, err := ccs.Convert(data, func(host string) (string, error) {
-		addrs, err := net.DefaultResolver.LookupHost(ctx, host)
-		if err != nil {
-			return "", errors.New("no such host")
-		}
-		return addrs[0], nil
+		addr, err := lookup.resolve(ctx, host, "ipv4-6")
+		return addr.String(), err
 	})
 	if err != nil {
 		return gulmerr.New(gulmerr.ErrInvalid, "%s: %v", file, err)

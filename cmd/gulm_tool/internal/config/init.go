@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -35,7 +34,7 @@ mode nor the lease can be changed after the bootstrap.`
 type initOptions struct {
 	env      *tool.Env
 	machines *machineArgs
-	lookup   func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	lookup   resolver
 
 	cluster, dir, admin, corosync, dlmMaster string
 	servers, serverOnly, settings            []string

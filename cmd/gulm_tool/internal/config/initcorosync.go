@@ -2,7 +2,6 @@ package config
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"net/netip"
@@ -72,7 +71,7 @@ func (o *initOptions) addLinks(ctx context.Context, node *ccs.Node, links []stri
 			o.warn("only the first %d links of %s are used", maxLinks, node.Name)
 			break
 		}
-		addr, err := o.resolve(ctx, link, ipVersion)
+		addr, err := o.lookup.resolve(ctx, link, ipVersion)
 		switch {
 		case err != nil && i == 0 && len(node.Interfaces) == 0:
 			return fmt.Errorf("%w: write the address there, or add \"%s ADDRESS\" to the command line", err, node.Name)
@@ -88,37 +87,4 @@ func (o *initOptions) addLinks(ctx context.Context, node *ccs.Node, links []stri
 		node.Interfaces[i].Name = fmt.Sprint("eth", i)
 	}
 	return nil
-}
-
-// resolve returns the address of a link, of the family that corosync prefers.
-func (o *initOptions) resolve(ctx context.Context, link, ipVersion string) (netip.Addr, error) {
-	if addr, err := netip.ParseAddr(strings.Trim(link, "[]")); err == nil {
-		return addr.Unmap(), nil
-	}
-	found, err := o.lookup(ctx, "ip", link)
-	if err != nil {
-		return netip.Addr{}, fmt.Errorf("%.100q cannot be resolved", link)
-	}
-	// Debian maps a machine's own name to 127.0.1.1.
-	var v4, v6 []netip.Addr
-	for _, addr := range found {
-		switch addr = addr.Unmap(); {
-		case addr.IsLoopback() || addr.IsLinkLocalUnicast() || slices.Contains(v4, addr) || slices.Contains(v6, addr):
-		case addr.Is4():
-			v4 = append(v4, addr)
-		default:
-			v6 = append(v6, addr)
-		}
-	}
-	choice := v6
-	if ipVersion == "ipv4" || ipVersion == "ipv4-6" && len(v4) > 0 || ipVersion != "ipv6" && len(v6) == 0 {
-		choice = v4
-	}
-	switch len(choice) {
-	case 0:
-		return netip.Addr{}, errors.New(link + " resolves to no address that other machines can use")
-	case 1:
-		return choice[0], nil
-	}
-	return netip.Addr{}, fmt.Errorf("%s resolves to several addresses, %v", link, choice)
 }

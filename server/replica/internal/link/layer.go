@@ -268,7 +268,7 @@ func (s *Layer) handleConnection(conn net.Conn) {
 	s.Slots.Leave(untracked(conn))
 	if err != nil {
 		_ = conn.Close()
-		if !errors.Is(err, handshake.ErrNotYet) {
+		if !errors.Is(err, handshake.ErrNotYet) && !errors.Is(err, net.ErrClosed) { // listen has logged one that it closed
 			s.warnLimited("connection to the raft port refused", peer, err)
 		}
 		return

@@ -35,7 +35,7 @@ On a loopback address the page needs no certificate, see http_listen in lock_gul
 
 const localRejection = `This page shows locks and processes, and you may not read it: %v.
 
-It is for root, the user that runs the lock server, and the group that may use the node's socket (by default gulm).
+It is for the superuser, the user that runs the lock server, and the group that may use the node's socket (by default gulm).
 With ssh -L, the user who logs in to the lock server counts.
 /metrics, /healthz and /readyz are open to all local users.`
 

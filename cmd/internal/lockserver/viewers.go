@@ -72,9 +72,12 @@ func checkMember(uid uint32, gid string) error {
 	if err != nil || slices.Contains(groups, gid) {
 		return err
 	}
+	if gid == "0" { // nobody should be advised to join that one
+		return errors.New("the node's socket has the superuser's group (to share it, set group in gulm_noded.toml)")
+	}
 	name := gid
 	if group, err := user.LookupGroupId(gid); err == nil {
 		name = group.Name
 	}
-	return fmt.Errorf("user %s is not in the group %s (root can run usermod --append --groups %[2]s %[1]s)", account.Username, name)
+	return fmt.Errorf("user %s is not in the group %s (to join it: sudo usermod --append --groups %[2]s %[1]s)", account.Username, name)
 }

@@ -54,11 +54,11 @@ func TestConsole_ShowsNoMoreThanTheSocket(t *testing.T) {
 		rejection string
 	}{
 		{"", nobody, 0o660, ""},
-		{"", 0, 0o660, "usermod --append --groups root " + account.Username},
+		{"", 4711, 0o660, "usermod --append --groups 4711 " + account.Username},
 		{"", nobody, 0o600, "no group may use the socket"},
-		{`group = "65534"`, 0, 0o660, "not in the group root"},
+		{`group = "65534"`, 0, 0o660, "the superuser's group"},
 		{`group = "65534"`, noSocket, 0, ""},
-		{`group = "root"`, noSocket, 0, "not in the group root"},
+		{`group = "root"`, noSocket, 0, "the superuser's group"},
 		{`group = ""`, noSocket, 0, "no group may use the socket"},
 		{`group = "no-such-group"`, noSocket, 0, "no-such-group"},
 		{"", noSocket, 0, "group gulm"},

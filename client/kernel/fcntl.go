@@ -56,5 +56,8 @@ func (l *fcntlLocks) ByID(id uint32) (*client.Lockspace, bool) {
 	return nil, false
 }
 
+// Mount implements plock.Spaces.
+func (l *fcntlLocks) Mount(id uint32) (uint64, bool) { return l.dlm.MountOf(id) }
+
 // Node implements plock.Spaces.
 func (l *fcntlLocks) Node() int32 { return int32(l.dlm.Number()) }

@@ -190,6 +190,19 @@ func (c *Controller) Lockspaces() []string {
 	return names
 }
 
+// MountOf returns the number of the present mount of the lockspace with an ID, and false if the kernel does not have the lockspace.
+// All processes get the same number. It is 0 if the mount began under release 0.5.0.
+func (c *Controller) MountOf(id uint32) (uint64, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for name, note := range c.notes.Lockspaces {
+		if ID(name) == id {
+			return note.Mount, true
+		}
+	}
+	return 0, false
+}
+
 // Number returns the number of this node in the DLM, 0 while the DLM is not controlled.
 func (c *Controller) Number() int {
 	c.mu.Lock()
@@ -316,7 +329,7 @@ func (c *Controller) restore() error {
 	}
 	for name, asked := range waiting {
 		if asked == "joining" && c.notes.Lockspaces[name] == nil {
-			c.notes.Lockspaces[name] = &spaceNote{Joining: true, Run: stopped}
+			c.notes.Lockspaces[name] = newSpaceNote()
 		}
 	}
 	if err := c.save(); err != nil {
@@ -416,7 +429,7 @@ func (c *Controller) join(name string) {
 		s := c.spaces[name]
 		note := c.notes.Lockspaces[name]
 		if s == nil {
-			c.notes.Lockspaces[name] = &spaceNote{Joining: true, Run: stopped}
+			c.notes.Lockspaces[name] = newSpaceNote()
 			if err := c.save(); err != nil {
 				c.Log.Error("kernel lockspace is not noted", "lockspace", name, "err", err)
 			}

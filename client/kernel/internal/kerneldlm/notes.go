@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"time"
@@ -59,6 +60,8 @@ const (
 
 // spaceNote is what is known of a lockspace of the kernel.
 type spaceNote struct {
+	// Mount differs each time that the kernel joins the lockspace. It is saved before the join is answered, and 0 in a note of release 0.5.0.
+	Mount uint64 `json:"mount,omitempty"`
 	// Joining and Leaving: the kernel waits for event_done.
 	Joining bool `json:"joining,omitempty"`
 	Leaving bool `json:"leaving,omitempty"`
@@ -90,6 +93,11 @@ type spaceNote struct {
 	Unreported []int `json:"unreported,omitempty"`
 	// Hiding: their entries may have another nodeid. At most one lockspace hides, and no other one starts meanwhile.
 	Hiding bool `json:"hiding,omitempty"`
+}
+
+// newSpaceNote returns the note of a lockspace that the kernel has begun to join.
+func newSpaceNote() *spaceNote {
+	return &spaceNote{Mount: max(rand.Uint64(), 1), Joining: true, Run: stopped}
 }
 
 // member is a member of a lockspace. Another one of the same number takes its place.

@@ -496,6 +496,9 @@ func (s *space) leaveKernel(ctx context.Context) (time.Duration, error) {
 	nodes := s.nodeStates()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.save(); err != nil { // or the next process could take the note for that of the next mount
+		return 0, err
+	}
 	if err := s.prepareShutdown(nodes); err != nil {
 		return 0, err
 	}

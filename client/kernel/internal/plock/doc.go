@@ -28,13 +28,16 @@
 // owner holds, as the kernel knows it. The next process reads both, makes the lock servers agree with the second,
 // and finishes the requests of the first.
 //
+// The second file belongs to one mount of each file system, which a third one names. It ends with that mount, and is no grant: a new
+// process relies on a range only when the lock servers have confirmed it, and drops one that another node holds.
+//
 // In a lockspace with a client.Cache the client library may serve a file by itself, and the lock servers know none of its
 // ranges. So a new process doubts all that is held: it tells the lock servers, and then lets others have the files.
 //
 // # Without lock servers
 //
-// When the lock servers have not answered for Config.Timeout, requests that do not wait end. One that gives something
-// up succeeds, all others fail with ENOLCK. In both cases the lock servers may have something else than the kernel: the owner
-// is in doubt. As soon as they answer they are told what is held, before they get another request for that file
-// system. While they refuse that, since they have no room to split a range, requests end in the same way.
+// When the lock servers have not answered for Config.Timeout, requests that do not wait end. An unlock
+// succeeds, and so does a downgrade of a confirmed range. All others fail with ENOLCK. In both cases the lock servers may have
+// something else than the kernel: the owner is in doubt. As soon as they answer they are told what is held, before they get another
+// request for that file system. While they refuse that, since they have no room to split a range, requests end in the same way.
 package plock

@@ -62,6 +62,7 @@ func checkSpans(t *testing.T, held spans.List) {
 type noSpaces struct{}
 
 func (noSpaces) ByID(uint32) (*client.Lockspace, bool) { return nil, false }
+func (noSpaces) Mount(uint32) (uint64, bool)           { return unknownMount, true }
 func (noSpaces) Node() int32                           { return 1 }
 
 // answersIgnored is a device without requests.

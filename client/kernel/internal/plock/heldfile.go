@@ -163,12 +163,17 @@ func (h *heldFile) add(c change) error {
 // fewChanges is how many changes a file may have that could be shorter.
 const fewChanges = 4096
 
-// replace writes the file again, with the changes that lead to what is held now, once it has grown to four times the size
-// that it had after the last time. The work is thus proportional to the number of changes.
+// replace calls rewrite once the file has grown to four times the size that it had after the last time. The work is thus
+// proportional to the number of changes.
 func (h *heldFile) replace(changes func(yield func(change) bool)) error {
 	if n := int(h.end / changeBytes); n < fewChanges || n < 4*h.needed {
 		return nil
 	}
+	return h.rewrite(changes)
+}
+
+// rewrite writes the file again, with the changes that lead to what is held now.
+func (h *heldFile) rewrite(changes func(yield func(change) bool)) error {
 	var data []byte
 	for c := range changes {
 		data = append(data, c.encode()...)

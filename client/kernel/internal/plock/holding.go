@@ -18,6 +18,8 @@ type holding struct {
 	spans spans.List
 	// doubtful: the lock servers may have something else. settles: they will be told what is held.
 	doubtful, settles bool
+	// restored: spans are from the record, and the lock servers have not confirmed them yet. Such a holding is doubtful.
+	restored bool
 	// turns change what is held, one after the other. The first one is under way.
 	turns []func(done func())
 	// waiting are the requests that wait at the lock servers.
@@ -140,8 +142,8 @@ func (s *Server) record(h *holding, kind changeKind, to spans.Span) {
 
 // repeat applies a change that the process before has recorded.
 func (s *Server) repeat(c *change) {
+	s.fileSystem(c.fs).earlier = true
 	if c.kind == changeUsed {
-		s.fileSystem(c.fs).earlier = true
 		return
 	}
 	h := s.holding(c.claim, c.number, 0)
@@ -156,12 +158,11 @@ func (s *Server) repeat(c *change) {
 	s.tidy(h)
 }
 
-// doubtEarlier is for a new process: the one before may have served files by itself.
+// doubtEarlier is for a new process: the one before may have served files by itself, and a record is no grant.
 func (s *Server) doubtEarlier() {
 	for _, h := range s.holdings {
-		if s.fileSystem(h.fs).earlier {
-			s.setDoubt(h, true)
-		}
+		h.restored = true
+		s.setDoubt(h, true)
 	}
 }
 
@@ -185,7 +186,7 @@ func (s *Server) releaseEarlier(f *fileSystem) {
 // changes yields the changes that lead to what is held now.
 func (s *Server) changes(yield func(change) bool) {
 	for _, f := range s.fileSystems {
-		if (f.joined != nil || f.earlier) && !yield(f.used()) {
+		if (f.joined || f.earlier) && !yield(f.used()) {
 			return
 		}
 	}
@@ -225,6 +226,15 @@ func (s *Server) doubt(h *holding) {
 	s.settle(h)
 }
 
+// endDoubt is for an owner for which the lock servers have what is held.
+func (s *Server) endDoubt(h *holding) {
+	if h.doubtful {
+		h.restored = false
+		s.setDoubt(h, false)
+		s.record(h, changeSettled, spans.Span{})
+	}
+}
+
 // settle tells the lock servers all that an owner holds.
 func (s *Server) settle(h *holding) {
 	f := s.fileSystem(h.fs)
@@ -247,8 +257,7 @@ func (s *Server) settle(h *holding) {
 				f.refused = f.doubtful > 0
 				s.lose(f)
 			case !h.settles && !h.hasAbandoned():
-				s.setDoubt(h, false)
-				s.record(h, changeSettled, spans.Span{})
+				s.endDoubt(h)
 			}
 			done()
 		})
@@ -266,16 +275,22 @@ func (s *Server) tellParts(space *client.Lockspace, h *holding, parts spans.List
 		then(nil)
 		return
 	}
-	p := parts[0]
+	p, restored := parts[0], h.restored
+	var conflicts []client.RangeConflict
 	s.call(func(ctx context.Context) error {
 		if p.Mode == spans.Nothing {
 			return space.RangeUnlock(ctx, h.name(), h.rangeOf(p))
 		}
 		_, err := space.TryRangeLock(ctx, h.name(), h.rangeOf(p))
+		if restored && errors.Is(err, client.ErrTryFailed) {
+			conflicts, _ = space.RangeTest(ctx, h.name(), h.rangeOf(p)) // after an error the owner is settled again
+		}
 		return err
 	}, func(err error) {
 		switch {
 		case err == nil:
+			s.tellParts(space, h, parts[1:], then)
+		case h.restored && s.dropRefused(h, p, conflicts, space.Node().Session()):
 			s.tellParts(space, h, parts[1:], then)
 		case errors.Is(err, client.ErrLimit): // a later part may make room for the next attempt
 			s.tellParts(space, h, parts[1:], func(error) { then(err) })

@@ -32,6 +32,9 @@ type kernel struct {
 	sends    int
 	answers  int
 	locks    string // the text of /proc/locks
+	// mount counts the mounts of the file system. The newest has ended if unmounted is set.
+	mount     uint64
+	unmounted bool
 }
 
 // call is a request of a process.
@@ -41,7 +44,7 @@ type call struct {
 }
 
 func newKernel(t testing.TB, node int32) *kernel {
-	k := &kernel{t: t, node: node}
+	k := &kernel{t: t, node: node, mount: 1}
 	k.changed = sync.NewCond(&k.mu)
 	return k
 }
@@ -316,7 +319,13 @@ func (p *process) test(file uint64, s spans.Span) (spans.Span, int32, error) {
 // spacesOf are the lockspaces of one client.
 type spacesOf struct {
 	client *client.Node
-	node   int32
+	*kernel
+}
+
+func (s spacesOf) Mount(fs uint32) (uint64, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mount, fs == fsID && !s.unmounted
 }
 
 func (s spacesOf) ByID(fs uint32) (*client.Lockspace, bool) {

@@ -13,7 +13,7 @@ import (
 func (s *Server) fileSystem(id uint32) *fileSystem {
 	f := s.fileSystems[id]
 	if f == nil {
-		f = &fileSystem{id: id}
+		f = &fileSystem{id: id, mount: s.mounts[id]}
 		s.fileSystems[id] = f
 	}
 	return f
@@ -58,25 +58,19 @@ func (s *Server) expireQueue(f *fileSystem) {
 // findSpace finds the lockspace of a file system. A new one is told what is in doubt.
 func (s *Server) findSpace(f *fileSystem) bool {
 	space, ok := s.cfg.Spaces.ByID(f.id)
-	if !ok {
+	if ok && f.space == space { // each mount has a lockspace of its own
+		return true
+	}
+	if mounted := s.followMount(f); !mounted || !ok {
 		s.lose(f)
 		return false
 	}
-	if f.space == space {
-		return true
-	}
-	mounted := f.joined != nil && f.joined != space // again: the kernel has none of the former locks
-	f.space, f.joined, f.earlier = space, space, true
+	f.space, f.joined, f.earlier = space, true, true
 	if err := s.held.add(f.used()); err != nil {
 		s.cfg.Log.Error("the next node daemon will not know which file systems were used", "err", err)
 	}
 	for _, h := range s.holdings {
-		switch {
-		case h.fs != f.id:
-		case mounted:
-			s.set(h, spans.Everything)
-			fallthrough
-		case h.doubtful:
+		if h.fs == f.id && h.doubtful {
 			s.settle(h)
 		}
 	}
@@ -103,7 +97,7 @@ func (s *Server) start(r *request) {
 
 // change locks or unlocks a range. What gives something up comes last, since it cannot be undone.
 func (s *Server) change(f *fileSystem, r *request) {
-	if err := s.held.reserve(); err != nil && r.op == opLock {
+	if err := s.prepareRecord(f); err != nil && r.op == opLock && !s.isDecided(r) {
 		s.cfg.Log.Error("fcntl lock refused", "err", err)
 		s.answer(r, noLock)
 		return
@@ -119,6 +113,21 @@ func (s *Server) change(f *fileSystem, r *request) {
 	})
 }
 
+// prepareRecord makes sure that the next process will know a lock that is about to be taken.
+func (s *Server) prepareRecord(f *fileSystem) error {
+	if err := s.recordMount(f); err != nil {
+		return err
+	}
+	return s.held.reserve()
+}
+
+// isDecided reports whether the lock servers have allowed a lock request, and the record has its result. Its caller must get
+// the lock: after a failure it would rely on what it held before.
+func (s *Server) isDecided(r *request) bool {
+	h := s.holdings[r.claim()]
+	return r.applied && h != nil && len(h.spans.Missing(r.span())) == 0 && !h.spans.Weakens(r.span())
+}
+
 // attempt sends a request to the lock servers.
 func (s *Server) attempt(space *client.Lockspace, h *holding, r *request, done func()) {
 	if r.answered {
@@ -128,6 +137,10 @@ func (s *Server) attempt(space *client.Lockspace, h *holding, r *request, done f
 	s.requests.setOwner(r.place, h.number)
 	r.sent = true
 	parts := h.spans.Missing(r.span())
+	repeats := r.op == opLock && len(parts) == 0 && !h.spans.Weakens(r.span())
+	if repeats && !r.applied && space.Node().State() != client.StateSafe { // the node may have lost what it holds
+		parts = spans.List{r.span()}
+	}
 	if len(parts) == 1 && space.RangeLockLocal(h.name(), h.rangeOf(parts[0])) {
 		s.taken(space, h, r, true, nil, done)
 		return
@@ -171,6 +184,7 @@ func (s *Server) taken(space *client.Lockspace, h *holding, r *request, partly b
 		s.answer(r, resultOf(err))
 	case h.spans.Weakens(r.span()):
 		s.set(h, r.span())
+		r.applied = true
 		if r.waits() {
 			s.beginDowngrade(r)
 		}
@@ -241,17 +255,22 @@ func (s *Server) answering() {
 	}
 }
 
-// giveUp ends a request without the lock servers.
-func (s *Server) giveUp(r *request) {
-	var held spans.List
-	h := s.holdings[r.claim()]
-	if h != nil {
-		held = h.spans
+// onlyGivesUp reports whether a request takes nothing: it is an unlock, or weakens what the lock servers have confirmed
+// to this process. h is nil if the owner has nothing in the file.
+func (r *request) onlyGivesUp(h *holding) bool {
+	if r.op != opLock {
+		return r.op == opUnlock
 	}
+	return h != nil && !h.restored && len(h.spans.Missing(r.span())) == 0 && h.spans.Weakens(r.span())
+}
+
+// giveUp ends a request without the lock servers. It grants nothing that they have not granted.
+func (s *Server) giveUp(r *request) {
+	h := s.holdings[r.claim()]
 	switch {
 	case r.op == opCancel:
 		s.cancelAlone(r)
-	case r.op == opGet || len(held.Missing(r.span())) > 0:
+	case !r.onlyGivesUp(h) && !s.isDecided(r):
 		if r.sent {
 			s.doubt(h)
 		}

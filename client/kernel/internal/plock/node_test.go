@@ -38,6 +38,8 @@ type machine struct {
 	kills  int
 	// fenced: the newest daemon could not log in, since the machine had seen lost entries.
 	fenced bool
+	// joinsLate: start leaves it to the test to join the lockspace.
+	joinsLate bool
 }
 
 func logOf(t testing.TB) *slog.Logger {
@@ -114,9 +116,8 @@ func (m *machine) start() {
 		return
 	}
 	m.client = node
-	_, err = node.Join(m.t.Context(), "fs", client.JoinOptions{Cache: &client.Cache{}})
-	if err != nil {
-		m.t.Errorf("%v", err)
+	if !m.joinsLate {
+		m.join()
 	}
 	var once sync.Once
 	life.onDeath = func() {
@@ -128,7 +129,7 @@ func (m *machine) start() {
 		})
 	}
 	s := New(Config{
-		Dir: m.dir, Open: func() (Device, error) { return life, nil }, Spaces: spacesOf{node, m.node}, Timeout: 5 * time.Second,
+		Dir: m.dir, Open: func() (Device, error) { return life, nil }, Spaces: spacesOf{node, m.kernel}, Timeout: 5 * time.Second,
 		Log: logOf(m.t).With("host", name), before: life.step, procLocks: m.procLocks,
 	})
 	m.server = s
@@ -185,6 +186,36 @@ func (m *machine) keepKilling(rnd *rand.Rand, steps int) (calm func()) {
 	return func() {
 		close(stop)
 		<-over
+	}
+}
+
+// withdraw ends the mount as a GFS2 that has withdrawn does: the kernel reports no closes.
+func (m *machine) withdraw() {
+	space, _ := m.client.Lockspace("fs")
+	if err := space.LeaveForce(m.t.Context()); err != nil {
+		m.t.Fatal(err)
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.unmounted = true
+}
+
+// beginMount gives the kernel a mount, whose lockspace the daemon has yet to join.
+func (k *kernel) beginMount(mount uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.mount, k.unmounted = mount, false
+}
+
+// remount mounts the file system after withdraw.
+func (m *machine) remount() {
+	m.beginMount(m.mount + 1)
+	m.join()
+}
+
+func (m *machine) join() {
+	if _, err := m.client.Join(m.t.Context(), "fs", client.JoinOptions{Cache: &client.Cache{}}); err != nil {
+		m.t.Error(err)
 	}
 }
 

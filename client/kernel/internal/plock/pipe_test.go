@@ -126,7 +126,7 @@ func BenchmarkPairs(b *testing.B) {
 	if _, err := node.Join(b.Context(), "fs", client.JoinOptions{Cache: &client.Cache{}}); err != nil {
 		b.Fatal(err)
 	}
-	requests, answers, stop := servePipes(b, spacesOf{node, 1})
+	requests, answers, stop := servePipes(b, spacesOf{node, newKernel(b, 1)})
 	defer stop()
 
 	b.Run("delegated", func(b *testing.B) {

@@ -21,6 +21,9 @@ type Spaces interface {
 	// ByID returns the lockspace with the locks of a file system, which the kernel names by the `id` in sysfs. It
 	// returns false while this process has not joined it.
 	ByID(fs uint32) (*client.Lockspace, bool)
+	// Mount returns a number that differs for each mount of a file system, and false if there is no mount. It needs no lock
+	// server. The number is 0 for a mount that began under release 0.5.0.
+	Mount(fs uint32) (uint64, bool)
 	// Node returns the number of this node in the kernel's DLM.
 	Node() int32
 }
@@ -93,6 +96,8 @@ type Server struct {
 	fileSystems map[uint32]*fileSystem
 	holdings    map[claim]*holding
 	numbers     ownerNumbers
+	// mounts is the content of mountsFile.
+	mounts map[uint32]uint64
 }
 
 // request is a request of the kernel.
@@ -106,6 +111,8 @@ type request struct {
 	answered bool
 	// sent: the lock servers may know it.
 	sent bool
+	// applied: the record of held locks may have the result already, so the request cannot fail if that covers it.
+	applied bool
 	// released: the process before has begun this close, for an owner that held locks.
 	released bool
 	// endsWaits: this close is finished when the owner's earlier waits have ended.
@@ -119,8 +126,9 @@ func (r *record) claim() claim { return claim{r.fs, r.file, r.owner} }
 type fileSystem struct {
 	id    uint32
 	space *client.Lockspace // nil while there is none
-	// joined is the last one. It is another one after the file system was unmounted.
-	joined *client.Lockspace
+	// mount is the one to which its holdings belong. joined: this process has had the lockspace of that mount.
+	mount  uint64
+	joined bool
 	// doubtful is how many owners are in doubt. Until there are none, requests stay in the queue.
 	doubtful int
 	queue    []*request
@@ -182,6 +190,9 @@ func (s *Server) trackDevice(err error) {
 func (s *Server) openAll() (err error) {
 	if s.device, err = s.cfg.Open(); err != nil {
 		return err
+	}
+	if s.mounts, err = readMounts(s.cfg.Dir); err != nil {
+		return errors.Join(err, s.device.Close())
 	}
 	if s.requests, err = openRequests(filepath.Join(s.cfg.Dir, "fcntl-requests"), s.cfg.before); err != nil {
 		return errors.Join(err, s.device.Close())

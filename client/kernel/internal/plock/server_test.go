@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
 	"lock_gulmd/proto/spans"
 	"lock_gulmd/server/gulmtest"
 )
@@ -171,13 +170,8 @@ func TestServer_MountedAgain(t *testing.T) {
 	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a, b := m[0].process(100), m[1].process(100)
 		a.want(t, 7, spans.New(0, 9, spans.Write), granted)
-		space, _ := m[0].client.Lockspace("fs")
-		if err := space.LeaveForce(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := m[0].client.Join(t.Context(), "fs", client.JoinOptions{}); err != nil {
-			t.Fatal(err)
-		}
+		m[0].withdraw()
+		m[0].remount()
 		b.want(t, 7, spans.New(0, 9, spans.Write), granted)
 		a.want(t, 7, spans.New(0, 9, spans.Write), tryAgain)
 	})

@@ -183,6 +183,7 @@ func (s *Server) restore() {
 	for _, p := range all {
 		r := s.requestAt(p.place, time.Now())
 		r.answered, r.released = p.answered, r.closes() && p.owner != 0
+		r.applied = r.op == opLock && p.owner != 0
 		answer := decodeRecord(s.requests.bytes(p.place, answerAt))
 		if p.answered && r.op == opCancel && answer.result == granted {
 			dropped[p.owner] = true

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"path"
 	"slices"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -90,6 +91,7 @@ type Controller struct {
 	ready atomic.Bool
 	// listing: ListLocks has not finished.
 	listing atomic.Bool
+	repetition
 
 	// mu guards the rest, and what the kernel is told.
 	mu     sync.Mutex
@@ -119,7 +121,7 @@ func New(cfg Config) (*Controller, error) {
 
 // Start takes over the kernel's DLM, and returns when file systems can be mounted. For that it may wait for the
 // lock servers until Close. On a machine without the module dlm it returns at once, and goes on when the module is loaded.
-// If another program controls the DLM, that is logged, and the kernel is left alone.
+// It also returns after a failure, and keeps trying. If another program controls the DLM, that is logged, and the kernel is left alone.
 func (c *Controller) Start(servers Servers) {
 	c.servers = servers
 	events := make(chan Event, 64)
@@ -137,6 +139,8 @@ func (c *Controller) Start(servers Servers) {
 			select {
 			case nodes := <-states:
 				c.removeFormerPeers(nodes)
+			case <-c.due:
+				c.catchUp()
 			case e, open := <-events:
 				if !open {
 					return
@@ -217,30 +221,6 @@ func (c *Controller) Err() error {
 	return c.failed
 }
 
-// takeOver prepares the DLM if its module is loaded, and goes on with the lockspaces of the process before.
-func (c *Controller) takeOver() {
-	if !c.exists(dlmConfig) || c.ready.Load() {
-		return
-	}
-	own, err := c.findOwn()
-	if err == nil {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.notes.Own = own
-		if err = c.prepare(); err == nil {
-			c.ready.Store(true)
-			err = c.restore()
-		}
-		if err == nil && c.failed == nil {
-			c.Log.Info("cluster file systems can be mounted")
-		}
-	}
-	if err != nil && c.ctx.Err() == nil {
-		c.Log.Error("dlm of the kernel is not controlled", "err", err)
-	}
-	c.Waits.Track(waitControl, "the node daemon does not control the kernel's DLM", err)
-}
-
 // findOwn returns what the kernel is told of this node. The next process needs no lock server for it.
 func (c *Controller) findOwn() (own, error) {
 	if c.notes.Own.Number != 0 && c.notes.Incarnation == c.servers.Incarnation() {
@@ -269,7 +249,13 @@ func (c *Controller) askOwn() (own, error) {
 // prepare writes what must be known before the first mount. The caller holds mu.
 func (c *Controller) prepare() error {
 	former := c.notes.Peers[c.notes.Own.Number]
-	if known, err := c.Kernel.ReadDir(comms); err == nil && len(known) > 0 && former == nil {
+	known, err := c.Kernel.ReadDir(comms)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	hasOwn := slices.Contains(known, strconv.Itoa(c.notes.Own.Number))
+	isUnfinished := c.notes.AddingOwn && hasOwn && len(known) == 1
+	if len(known) > 0 && former == nil && !isUnfinished {
 		return gulmerr.New(gulmerr.ErrInUse, "another process has configured it in this boot: stop that process and reload "+
 			"the module dlm, or set kernel_dlm = false")
 	}
@@ -286,20 +272,39 @@ func (c *Controller) prepare() error {
 		}
 	}
 	c.prepareProtocol()
-	if former != nil && c.exists(fmt.Sprint(comms, "/", c.notes.Own.Number)) {
+	if former != nil && hasOwn && !c.notes.AddingOwn {
 		return nil
 	}
-	return c.addPeer(c.notes.Own.Number, c.servers.Incarnation(), c.notes.Own.Addresses)
+	return c.addOwn()
 }
 
-// restore goes on with the lockspaces that the kernel has. The caller holds mu.
+// addOwn makes this node's entry in comms. Without the note, half an entry would pass for a whole one, or for that of another
+// program. The caller holds mu.
+func (c *Controller) addOwn() error {
+	c.notes.AddingOwn = true
+	if err := c.save(); err != nil {
+		return err
+	}
+	if err := c.addPeer(c.notes.Own.Number, c.servers.Incarnation(), c.notes.Own.Addresses); err != nil {
+		return err
+	}
+	c.notes.AddingOwn = false // saved before any lockspace starts
+	return nil
+}
+
+// restore goes on with the lockspaces that the kernel has. After an error it has changed nothing. The caller holds mu.
 func (c *Controller) restore() error {
 	present, err := c.Kernel.ReadDir(lockspaces)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	waiting, logErr := c.waiting()
-	if c.notes.Incarnation != c.servers.Incarnation() {
+	isLater := c.notes.Incarnation != c.servers.Incarnation()
+	hasFailed := isLater && slices.ContainsFunc(present, func(name string) bool { return c.notes.Lockspaces[name] != nil })
+	waiting, err := c.waiting()
+	if err != nil && len(present) > 0 && !hasFailed { // without the log, a mount that only waits would be a reason for a fence
+		return err
+	}
+	if isLater {
 		// A lockspace is noted before its start, so a mount that has only been waiting for a daemon has never had a lock.
 		isNew := func(name string) bool { return c.notes.Lockspaces[name] == nil && waiting[name] == "joining" }
 		if earlier := slices.DeleteFunc(slices.Clone(present), isNew); len(earlier) > 0 {
@@ -310,9 +315,6 @@ func (c *Controller) restore() error {
 		}
 		c.notes.Incarnation = c.servers.Incarnation()
 		c.notes.Lockspaces = map[string]*spaceNote{}
-	}
-	if logErr != nil {
-		return logErr
 	}
 	for name, note := range c.notes.Lockspaces {
 		if asked, logged := waiting[name]; logged {
@@ -332,8 +334,9 @@ func (c *Controller) restore() error {
 			c.notes.Lockspaces[name] = newSpaceNote()
 		}
 	}
+	// A full run directory must not end the fcntl locks. Each step saves the notes before it changes the kernel, and is repeated until it can.
 	if err := c.save(); err != nil {
-		return err
+		c.Log.Error("kernel lockspace is not noted", "err", err)
 	}
 	for name := range c.notes.Lockspaces {
 		c.follow(name)
@@ -406,7 +409,9 @@ func (c *Controller) rescan() {
 	waiting, err := c.waiting()
 	c.Waits.Track(waitUevents, "uevents were lost, so mounts and unmounts may wait", err)
 	if err != nil {
-		c.Log.Error("kernel lockspaces may wait, uevents were lost", "err", err)
+		if c.repeatLater(err) {
+			c.Log.Error("kernel lockspaces may wait, uevents were lost", "err", err)
+		}
 		return
 	}
 	for name, asked := range waiting {

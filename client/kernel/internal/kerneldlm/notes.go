@@ -22,6 +22,8 @@ type notes struct {
 	// Incarnation is that of this node, Own what the kernel was told of it.
 	Incarnation uint64 `json:"incarnation"`
 	Own         own    `json:"own"`
+	// AddingOwn: this node's entry in comms may be incomplete. No lockspace has started with it.
+	AddingOwn bool `json:"adding_own,omitempty"`
 	// Peers are the entries in comms, by number of the node.
 	Peers      map[int]*peer         `json:"peers"`
 	Lockspaces map[string]*spaceNote `json:"lockspaces"`

@@ -1,6 +1,8 @@
 package kerneldlm
 
 import (
+	"errors"
+	"io/fs"
 	"path"
 	"strings"
 
@@ -53,7 +55,7 @@ func (c *Controller) pollWaits(before map[nodewait.Key]string) map[nodewait.Key]
 	for _, name := range c.uncontrolled() {
 		now[spaceWait(client.WaitDLM, name, causeUncontrolled)] = "the lockspace is older than the node daemon, which does not control it"
 	}
-	if !c.exists(dlmConfig) { // the module was unloaded
+	if _, err := c.Kernel.ReadDir(dlmConfig); errors.Is(err, fs.ErrNotExist) { // the module was unloaded
 		c.Waits.Clear(waitControl)
 	}
 

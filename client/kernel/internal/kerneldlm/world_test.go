@@ -202,8 +202,14 @@ func (m *machine) startFor(writes int64) {
 	m.w.t.Helper()
 	p := &process{machine: m}
 	p.writes.Store(writes)
+	m.startOn(p)
+}
+
+// startOn starts a node daemon that reaches the machine's kernel through k.
+func (m *machine) startOn(k Kernel) {
+	m.w.t.Helper()
 	c, err := New(Config{
-		Cluster: "c", Node: fmt.Sprint("n", m.number), RunDir: m.runDir, Kernel: p, Log: slog.New(slog.NewTextHandler(io.MultiWriter(m.w.t.Output(), &m.logged), nil)).With("node", m.number),
+		Cluster: "c", Node: fmt.Sprint("n", m.number), RunDir: m.runDir, Kernel: k, Log: slog.New(slog.NewTextHandler(io.MultiWriter(m.w.t.Output(), &m.logged), nil)).With("node", m.number),
 		Waits: &nodewait.List{}, PanicOnOops: !m.survivesOops,
 	})
 	if err != nil {

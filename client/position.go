@@ -47,6 +47,7 @@ func (n *Node) openRecord() error {
 	_, missing := os.Stat(older)
 	ran, isRecent := live.FormerDaemon(c.RunDir)
 	cfg.Unknown = missing == nil || ran && !isRecent
+	cfg.Reuse = true // without an inode the process would exit, and the node would be fenced
 	var err error
 	if n.record, err = logpos.Open(cfg); err == nil {
 		err = os.RemoveAll(older) // after a rollback they would be outdated

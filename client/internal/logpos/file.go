@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -140,6 +141,22 @@ func create(dir string, first entry) (*os.File, string, error) {
 	return f, path, nil
 }
 
+// reuse locks the file of a process that has ended, and returns it with its new path. Under the old one another process might remove it.
+func reuse(ended string) (*os.File, string, error) {
+	f, err := os.OpenFile(ended, os.O_RDWR, 0)
+	if err != nil {
+		return nil, "", err
+	}
+	path := filepath.Join(filepath.Dir(ended), fmt.Sprint(rand.Uint64(), "-", os.Getpid()))
+	if err = family.LockAlone(f); err == nil {
+		err = os.Rename(ended, path)
+	}
+	if err != nil {
+		return nil, "", errors.Join(err, f.Close())
+	}
+	return f, path, nil
+}
+
 // makeDir is os.MkdirAll with permissions that do not depend on the umask.
 func makeDir(dir string) error {
 	err := os.Mkdir(dir, 0o755)
@@ -157,7 +174,7 @@ func makeDir(dir string) error {
 	return os.Chmod(dir, 0o755)
 }
 
-// hasEnded reports whether the process of a file has ended. No other one writes it again.
+// hasEnded reports whether the process of a file has ended. No other one writes it again under this name.
 func hasEnded(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {

@@ -112,3 +112,24 @@ func TestOpen_UsesTheFirstWritableDirectory(t *testing.T) {
 	checktest.Err(t, err, syscall.ENOTDIR)
 	(&process{Record: r, t: t}).attach(1).sees("index: 5").cover().wantSeen("1/1/5")
 }
+
+func TestReuse_TakesOnlyTheFileOfAnEndedProcess(t *testing.T) {
+	dir := t.TempDir()
+	start(t, dir).attach(1).sees("index: 5")
+	p := &process{Record: &Record{cfg: Config{Dirs: []string{dir}}}, t: t}
+	t.Cleanup(p.Close)
+	p.ended, _ = list(p.cfg.Dirs)
+	checktest.Equal(t, "reuses the file of a running process", p.reuseEnded(), false)
+
+	start(t, dir).attach(1).sees("index: 7").Close()
+	late := start(t, dir) // it has found that file too
+	p.ended, _ = list(p.cfg.Dirs)
+	p.ended = slices.DeleteFunc(p.ended, func(path string) bool { return !hasEnded(path) })
+	checktest.Equal(t, "reuses the file of an ended process", p.reuseEnded(), true)
+	wantFiles(t, dir, "1/1/7")
+	p.attach(1)
+	checktest.Equal(t, "newest before the first index", Newest(dir).Term, math.MaxUint64)
+	late.attach(1).sees("index: 8").cover()
+	p.sees("index: 9").cover()
+	wantFiles(t, dir, "1/1/9")
+}

@@ -44,6 +44,8 @@ type Config struct {
 	BootID, Hardware string
 	// Unknown: a process of an older release has run, which has left no file.
 	Unknown bool
+	// Reuse: if no file can be created, the process takes that of one that has ended. It is for the node daemon, which cannot run without.
+	Reuse bool
 }
 
 // Record is the part of one process.
@@ -84,7 +86,25 @@ func Open(cfg Config) (*Record, error) {
 		}
 		failures = errors.Join(failures, err)
 	}
+	if cfg.Reuse && r.reuseEnded() {
+		return r, nil
+	}
 	return r, failures
+}
+
+// reuseEnded takes over the file of a process that has ended, which needs neither an inode nor a block. The position of that
+// process is overwritten, so the machine's is unknown until Cover.
+func (r *Record) reuseEnded() bool {
+	for i, ended := range r.ended {
+		file, path, err := reuse(ended)
+		if err != nil {
+			continue
+		}
+		r.file, r.path, r.stored, r.inherited = file, path, readEntry(path), true
+		r.ended = slices.Delete(r.ended, i, i+1)
+		return true
+	}
+	return false
 }
 
 func (r *Record) entry() entry { return entry{r.at, r.inherited || len(r.unplaced) > 0} }

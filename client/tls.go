@@ -2,16 +2,12 @@ package client
 
 import (
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
-	"errors"
 	"fmt"
 	"log/slog"
 
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/logqueue"
-	"lock_gulmd/proto/smallfile"
 )
 
 // TLSFiles returns the settings for Config.TLS from PEM files: the node's certificate, its key, and the
@@ -35,27 +31,16 @@ func TLSFiles(cert, key, ca string) (*tls.Config, error) {
 
 // TLSIdentity returns the cluster and the node that the certificate in a PEM file was issued for.
 func TLSIdentity(cert string) (cluster, node string, err error) {
-	data, err := smallfile.Read(cert, smallfile.PEM)
+	read, err := identity.ReadPEM(cert)
 	if err != nil {
 		return "", "", gulmerr.New(gulmerr.ErrBadConfig, "certificate: %v", err)
 	}
-	leaf, err := firstCertificate(data)
+	_, id, err := read.Leaf()
 	if err != nil {
-		return "", "", gulmerr.New(gulmerr.ErrBadConfig, "certificate %s: %v", cert, err)
+		return "", "", gulmerr.New(gulmerr.ErrBadConfig, "certificate %s %v", cert, err)
 	}
-	id, err := identity.Of(leaf)
-	if err != nil || id.Role != identity.Node {
+	if id.Role != identity.Node {
 		return "", "", gulmerr.New(gulmerr.ErrBadConfig, "certificate %s is not that of a node: it needs the URI gulm://CLUSTER/node/NAME", cert)
 	}
 	return id.Cluster, id.Name, nil
-}
-
-// firstCertificate returns the first certificate of a PEM file.
-func firstCertificate(data []byte) (*x509.Certificate, error) {
-	for block, rest := pem.Decode(data); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == "CERTIFICATE" {
-			return x509.ParseCertificate(block.Bytes)
-		}
-	}
-	return nil, errors.New("it has no certificate")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/x509"
 	"net"
+	"slices"
 	"sync"
 
 	"google.golang.org/grpc/credentials"
@@ -18,11 +19,11 @@ type dialedConns struct {
 	open map[*dialedConn]struct{}
 }
 
-// dialedConn is a connection below TLS, with the certificates of both ends.
+// dialedConn is a connection below TLS, with the certificate chains of both ends.
 type dialedConn struct {
 	net.Conn
 	all       *dialedConns
-	own, peer *x509.Certificate
+	own, peer []*x509.Certificate
 }
 
 // Close closes the connection and forgets it.
@@ -39,8 +40,8 @@ func (d *dialedConns) closeRevoked(now *identity.Credentials) {
 	var revoked []*dialedConn
 	d.mu.Lock()
 	for c := range d.open {
-		replaced := now.Revoked(c.own) && !c.own.Equal(now.Pair.Leaf)
-		if replaced || now.Revoked(c.peer) {
+		replaced := now.RevokedIn(c.own) != nil && !slices.EqualFunc(c.own, now.Chain(), (*x509.Certificate).Equal)
+		if replaced || now.RevokedIn(c.peer) != nil {
 			revoked = append(revoked, c)
 		}
 	}
@@ -59,12 +60,12 @@ type trackedTLS struct {
 
 // ClientHandshake implements credentials.TransportCredentials.
 func (t trackedTLS) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	c := &dialedConn{Conn: raw, all: t.all, own: t.current().Pair.Leaf}
+	c := &dialedConn{Conn: raw, all: t.all, own: t.current().Chain()}
 	conn, info, err := t.TransportCredentials.ClientHandshake(ctx, authority, c)
 	if err != nil {
 		return nil, nil, err
 	}
-	c.peer = info.(credentials.TLSInfo).State.PeerCertificates[0]
+	c.peer = info.(credentials.TLSInfo).State.PeerCertificates
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	if t.all.open == nil {

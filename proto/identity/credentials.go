@@ -1,9 +1,9 @@
 package identity
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"lock_gulmd/proto/escape"
-	"lock_gulmd/proto/smallfile"
 )
 
 // WarnBefore is how long before the end of a certificate warnings begin.
@@ -46,53 +45,74 @@ type Authorities struct {
 
 	revoked map[string]bool     // by issuer and serial number
 	names   map[string][]string // the citations that each revoked name needs, by nameKey
+	// revokedCAs are those of CAs that are revoked, or below a revoked one.
+	revokedCAs []*x509.Certificate
 }
 
 // Read reads the files. The error lists the faults of all of them.
-func (f Files) Read() (*Credentials, error) {
-	pair, pairErr := f.readPair()
-	text, err := smallfile.Read(f.CA, smallfile.PEM)
-	var authorities *Authorities
-	if err == nil {
-		if authorities, err = ParseAuthorities(text); err != nil {
-			err = fmt.Errorf("%s %w", f.CA, err)
+func (f Files) Read() (*Credentials, error) { return f.read(func(err error) error { return err }) }
+
+// ReadIntact is Read without the parts that cause a *FormError. It is only for a daemon that must continue the work of an
+// earlier process, and that reports the error of Read meanwhile.
+func (f Files) ReadIntact() (*Credentials, error) {
+	return f.read(func(err error) error {
+		if IsFormError(err) {
+			return nil
 		}
-	}
-	if err != nil {
-		err = fmt.Errorf("tls_ca: %w", err)
-	}
-	if err := errors.Join(pairErr, err); err != nil {
-		return nil, err
-	}
-	id, err := Of(pair.Leaf)
-	if err != nil {
-		return nil, fmt.Errorf("tls_cert: %s: %w", f.Cert, err)
-	}
-	return &Credentials{ID: id, Pair: pair, Authorities: authorities}, nil
+		return err
+	})
 }
 
-// readPair reads the certificate and its key.
-func (f Files) readPair() (*tls.Certificate, error) {
-	cert, certErr := smallfile.Read(f.Cert, smallfile.PEM)
-	if certErr != nil {
-		certErr = fmt.Errorf("tls_cert: %w", certErr)
+// read reads the files. judge returns the errors that count.
+func (f Files) read(judge func(error) error) (*Credentials, error) {
+	c := &Credentials{}
+	ca, caErr := ReadPEM(f.CA)
+	if caErr = judge(caErr); caErr == nil {
+		c.Authorities, caErr = ca.Authorities()
+		caErr = judge(inFile(f.CA, caErr))
 	}
-	key, keyErr := smallfile.Read(f.Key, smallfile.PEM)
+	readPart := func(path string) (*PEM, error) {
+		p, err := ReadPEM(path)
+		return p, judge(cmp.Or(err, inFile(path, p.checkListsAreIn(ca))))
+	}
+	cert, certErr := readPart(f.Cert)
+	if certErr == nil {
+		_, c.ID, certErr = cert.Leaf()
+		certErr = inFile(f.Cert, certErr)
+	}
+	key, keyErr := readPart(f.Key)
 	if keyErr == nil {
 		keyErr = checkMode(f.Key)
 	}
-	if keyErr != nil {
-		keyErr = fmt.Errorf("tls_key: %w", keyErr)
+
+	pairErr := errors.Join(ofSetting("tls_cert", certErr), ofSetting("tls_key", keyErr))
+	if pairErr == nil {
+		c.Pair, pairErr = cert.Pair(key)
+		pairErr = ofSetting("tls_cert "+f.Cert+" and tls_key "+f.Key, pairErr)
 	}
-	if err := errors.Join(certErr, keyErr); err != nil {
+	if err := errors.Join(pairErr, ofSetting("tls_ca", caErr)); err != nil {
 		return nil, err
 	}
+	return c, nil
+}
 
-	pair, err := tls.X509KeyPair(cert, key)
-	if err != nil {
-		return nil, fmt.Errorf("tls_cert %s and tls_key %s: %w", f.Cert, f.Key, err)
+func inFile(path string, err error) error {
+	if err == nil {
+		return nil
 	}
-	return &pair, nil
+	return fmt.Errorf("%s %w", path, err)
+}
+
+func ofSetting(name string, err error) error { return inFile(name+":", err) }
+
+// checkListsAreIn rejects a revocation list that would have no effect, since the CA file lacks it.
+func (p *PEM) checkListsAreIn(ca *PEM) error {
+	for i, list := range p.Lists {
+		if !hasList(ca.Lists, list) {
+			return &FormError{p.listLines[i], strayList}
+		}
+	}
+	return nil
 }
 
 // checkMode refuses a key file that other users may read. Its group may read it, such as the group of a
@@ -109,37 +129,63 @@ func checkMode(path string) error {
 	return nil
 }
 
-// ParseAuthorities reads a CA file. Each revocation list must be signed by one of the CAs. Its date does
-// not matter: an old list still applies, and locks no caller out.
+// ParseAuthorities reads a CA file. The text of the error follows the name of the file.
 func ParseAuthorities(text []byte) (*Authorities, error) {
-	a := &Authorities{Roots: x509.NewCertPool()}
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		switch block.Type {
-		case "CERTIFICATE":
-			cert, err := x509.ParseCertificate(block.Bytes)
-			if err != nil {
-				return nil, fmt.Errorf("has a damaged certificate: %w", err)
-			}
-			a.Roots.AddCert(cert)
-			a.CAs = append(a.CAs, cert)
-		case "X509 CRL":
-			list, err := x509.ParseRevocationList(block.Bytes)
-			if err != nil {
-				return nil, fmt.Errorf("has a damaged revocation list: %w", err)
-			}
-			a.Lists = append(a.Lists, list)
-		}
+	p, err := ParsePEM(text)
+	if err != nil {
+		return nil, err
 	}
-	if len(a.CAs) == 0 {
-		return nil, errors.New("holds no certificate in PEM format")
+	a, err := p.Authorities()
+	if err != nil {
+		return nil, err
 	}
+	return a, nil
+}
 
-	for _, list := range a.Lists {
+// Authorities returns the content as that of a CA file. Each revocation list must be signed by one of the CAs. Its date does
+// not matter: an old list still applies, and locks no caller out. With a *FormError, the result has all lists that are signed.
+func (p *PEM) Authorities() (*Authorities, error) {
+	if len(p.Certificates) == 0 {
+		return nil, ErrNoCertificate
+	}
+	a := &Authorities{Roots: x509.NewCertPool(), CAs: p.Certificates}
+	for _, ca := range a.CAs {
+		a.Roots.AddCert(ca)
+	}
+	var signed []*x509.RevocationList
+	var err error
+	for i, list := range p.Lists {
 		if a.signer(list) == nil {
-			return nil, fmt.Errorf("has a revocation list of %q that none of its CAs has signed", list.Issuer)
+			foreign := form{fmt.Sprintf("a revocation list of %q that none of its CAs has signed", list.Issuer), "add that CA, or remove the list"}
+			err = cmp.Or[error](err, &FormError{p.listLines[i], foreign})
+			continue
+		}
+		if isIndirect(list) {
+			err = cmp.Or[error](err, &FormError{p.listLines[i], indirectList})
+		}
+		signed = append(signed, list)
+	}
+	return a.WithLists(signed), err
+}
+
+// Summary counts what was read, for --check.
+func (a *Authorities) Summary() string {
+	count := func(n int, noun string) string {
+		if n != 1 {
+			noun += "s"
+		}
+		return fmt.Sprintf("%d %s", n, noun)
+	}
+	serials := map[string]bool{}
+	for _, list := range a.Lists {
+		for _, entry := range list.RevokedCertificateEntries {
+			if !IsNameRevocation(entry.SerialNumber) {
+				serials[string(list.RawIssuer)+entry.SerialNumber.String()] = true
+			}
 		}
 	}
-	return a.WithLists(a.Lists), nil
+	return count(len(a.CAs), "CA") + ", " + count(len(a.Lists), "revocation list") + ", " +
+		count(len(serials), "revoked serial number") + ", " + count(len(a.names), "revoked name")
 }
 
 // signer returns the CA that has signed a revocation list, nil for none.
@@ -165,10 +211,15 @@ func (c *Credentials) Identify(state tls.ConnectionState) (ID, error) {
 		return ID{}, err
 	case id.Cluster != c.ID.Cluster:
 		return ID{}, fmt.Errorf("certificate is for cluster %q, this is %q", id.Cluster, c.ID.Cluster)
-	case c.Revoked(leaf):
-		return ID{}, fmt.Errorf("certificate of %s is revoked (serial number %x)", id, leaf.SerialNumber)
 	}
-	return id, nil
+	switch revoked := c.RevokedIn(state.PeerCertificates); revoked {
+	case nil:
+		return id, nil
+	case leaf:
+		return ID{}, fmt.Errorf("certificate of %s is revoked (serial number %x)", id, leaf.SerialNumber)
+	default:
+		return ID{}, fmt.Errorf("certificate of %s is revoked with its CA %q (serial number %x)", id, revoked.Subject, revoked.SerialNumber)
+	}
 }
 
 // Verify checks the chain of the certificate that the other side of a connection has shown, and returns
@@ -210,17 +261,17 @@ func (e *NotNowError) Error() string {
 // Check checks that others will believe the certificate: it is signed by one of the CAs, not revoked, valid now, and
 // for the given uses. The error is a *NotNowError if only the time is wrong.
 func (c *Credentials) Check(uses ...x509.ExtKeyUsage) error {
-	if c.Revoked(c.Pair.Leaf) {
+	chain := c.Chain()
+	if revoked := c.RevokedIn(chain); revoked == c.Pair.Leaf {
 		return fmt.Errorf("certificate of %s is revoked: issue a new one", c.ID)
+	} else if revoked != nil {
+		return fmt.Errorf("certificate of %s is revoked with its CA %q: issue a new one from another CA", c.ID, revoked.Subject)
 	}
 	options := x509.VerifyOptions{Roots: c.Roots, Intermediates: x509.NewCertPool()}
-	chain := append([]*x509.Certificate{c.Pair.Leaf}, c.CAs...)
-	for _, raw := range c.Pair.Certificate[1:] {
-		if cert, err := x509.ParseCertificate(raw); err == nil {
-			options.Intermediates.AddCert(cert)
-			chain = append(chain, cert)
-		}
+	for _, between := range chain[1:] {
+		options.Intermediates.AddCert(between)
 	}
+	chain = append(chain, c.CAs...)
 
 	for _, use := range uses {
 		options.KeyUsages = []x509.ExtKeyUsage{use}

@@ -1,9 +1,12 @@
 package identity
 
 import (
+	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"math/big"
 	"slices"
 	"strings"
@@ -44,16 +47,52 @@ func IsNameRevocation(serial *big.Int) bool {
 func (a *Authorities) WithLists(lists []*x509.RevocationList) *Authorities {
 	out := &Authorities{Roots: a.Roots, CAs: a.CAs, Lists: lists, revoked: map[string]bool{}, names: map[string][]string{}}
 	for _, list := range lists {
+		issuer := a.issuerOf(list)
 		for _, entry := range list.RevokedCertificateEntries {
-			out.addRevocation(list, entry.SerialNumber)
+			out.addRevocation(issuer, entry.SerialNumber)
 		}
 	}
+	out.revokedCAs = out.findRevokedCAs()
 	return out
 }
 
+// issuerOf returns the name that the certificates of a list have as their issuer. Some tools encode it in the list with other
+// string types than the CA has.
+func (a *Authorities) issuerOf(list *x509.RevocationList) []byte {
+	if !slices.ContainsFunc(a.CAs, func(ca *x509.Certificate) bool { return bytes.Equal(ca.RawSubject, list.RawIssuer) }) {
+		if ca := a.signer(list); ca != nil {
+			return ca.RawSubject
+		}
+	}
+	return list.RawIssuer
+}
+
+// isIndirect reports whether a list has entries for the certificates of another CA than its own (RFC 5280, 5.3.3).
+func isIndirect(list *x509.RevocationList) bool {
+	certificateIssuer := asn1.ObjectIdentifier{2, 5, 29, 29}
+	return slices.ContainsFunc(list.RevokedCertificateEntries, func(entry x509.RevocationListEntry) bool {
+		return slices.ContainsFunc(entry.Extensions, func(e pkix.Extension) bool { return e.Id.Equal(certificateIssuer) })
+	})
+}
+
+// WithRevocationsOf adds the lists that can be recognized in a rejected CA file, if one of the CAs in use has signed them. So a
+// fault in that file grants nothing, and does not keep a revoked key valid either. The result is c if nothing is new.
+func (c *Credentials) WithRevocationsOf(rejected *PEM) *Credentials {
+	lists := slices.Clip(c.Lists)
+	for _, list := range rejected.Lists {
+		if !hasList(lists, list) && c.signer(list) != nil {
+			lists = append(lists, list)
+		}
+	}
+	if len(lists) == len(c.Lists) {
+		return c
+	}
+	return &Credentials{ID: c.ID, Pair: c.Pair, Authorities: c.WithLists(lists)}
+}
+
 // addRevocation records an entry of a list.
-func (a *Authorities) addRevocation(list *x509.RevocationList, serial *big.Int) {
-	a.revoked[string(list.RawIssuer)+serial.String()] = true
+func (a *Authorities) addRevocation(issuer []byte, serial *big.Int) {
+	a.revoked[string(issuer)+serial.String()] = true
 	if IsNameRevocation(serial) {
 		key := string(serial.Bytes()[:nameKeySize])
 		a.names[key] = append(a.names[key], "after revocation "+serial.Text(16)[2*nameKeySize:])
@@ -65,7 +104,7 @@ func (a *Authorities) Citations(id ID) []string {
 	return slices.Compact(slices.Sorted(slices.Values(a.names[nameKey(id)])))
 }
 
-// Revoked reports whether a certificate is revoked, by its serial number or by its name.
+// Revoked reports whether a certificate is revoked, by its serial number or by its name. RevokedIn covers its CAs too.
 func (a *Authorities) Revoked(cert *x509.Certificate) bool {
 	return a.revoked[string(cert.RawIssuer)+cert.SerialNumber.String()] || len(a.names) > 0 && a.revokedByName(cert)
 }

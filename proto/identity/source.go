@@ -108,6 +108,10 @@ func (s *Source) load() error {
 	if notNow := (*NotNowError)(nil); errors.As(err, &notNow) {
 		s.retry = time.Now().Add(retryPause)
 	}
+	if inUse := s.inUse.Load(); inUse != nil && IsFormError(err) {
+		rejected, _ := ReadPEM(s.files.CA) // err has its fault
+		s.inUse.Store(inUse.WithRevocationsOf(rejected))
+	}
 	if err != nil {
 		return err
 	}

@@ -2,8 +2,6 @@ package lockserver
 
 import (
 	"cmp"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -20,7 +18,6 @@ import (
 	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/proto/endpoint"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/smallfile"
 	"lock_gulmd/server"
 )
 
@@ -212,8 +209,10 @@ func (c *configuration) configureSelf() {
 	l, s := c.loader, &c.settings
 	var err error
 	c.self, c.nameSource, err = findSelf(c.cluster, s.Name, l.Source("name"), os.Hostname)
+	var uncertified error
 	if s.Name == "" {
-		if self, named := s.certifiedServer(c.cluster); named {
+		var self ccs.Server
+		if self, uncertified = s.certifiedServer(c.cluster); uncertified == nil {
 			c.self, c.nameSource, err = self, "the certificate", nil
 		} else if err != nil {
 			err = lateHostName(c.cluster, err)
@@ -224,10 +223,11 @@ func (c *configuration) configureSelf() {
 		return
 	}
 	if err != nil {
-		if _, missing := os.Stat(s.TLSCert); s.Name == "" && missing == nil {
-			l.Blame(settings.Fatal, "tls_cert %s is unreadable, damaged, or of no lock server of this cluster", s.TLSCert)
+		if _, missing := os.Stat(s.TLSCert); uncertified != nil && missing == nil { // the host name would not matter without this fault
+			l.Blame(settings.Fatal, "tls_cert: %v", uncertified)
+		} else {
+			l.Add(settings.Fatal, "%v", err)
 		}
-		l.Add(settings.Fatal, "%v", err)
 		return
 	}
 	for _, fault := range s.listenFaults(c.cluster, c.listenAs()) {
@@ -251,22 +251,19 @@ func (c *configuration) configureSelf() {
 }
 
 // certifiedServer returns the lock server that the certificate names. That outranks the host name, which a provider may change.
-func (s *Settings) certifiedServer(cluster *ccs.Config) (self ccs.Server, named bool) {
-	text, err := smallfile.Read(s.TLSCert, smallfile.PEM) // "" in development mode
-	block, _ := pem.Decode(text)
-	if err != nil || block == nil {
-		return self, false
-	}
-	leaf, err := x509.ParseCertificate(block.Bytes)
+func (s *Settings) certifiedServer(cluster *ccs.Config) (self ccs.Server, err error) {
+	read, err := identity.ReadPEM(s.TLSCert) // "" in development mode
 	if err != nil {
-		return self, false
+		return self, err
 	}
-	id, err := identity.Of(leaf)
-	if err != nil || id.Role != identity.Server || id.Cluster != cluster.Name {
-		return self, false
+	_, id, err := read.Leaf()
+	if err != nil {
+		return self, fmt.Errorf("%s %w", s.TLSCert, err)
 	}
-	self, err = findServer(cluster, id.Name)
-	return self, err == nil
+	if self, err = findServer(cluster, id.Name); err != nil || id.Role != identity.Server || id.Cluster != cluster.Name {
+		return ccs.Server{}, fmt.Errorf("%s is for %s, which is no lock server of the cluster %s", s.TLSCert, id.URI(), cluster.Name)
+	}
+	return self, nil
 }
 
 // hasAddress reports whether this machine has one of a server's addresses.
@@ -309,6 +306,9 @@ func (c *configuration) print(w io.Writer) error {
 			source = "default, from " + ccs.NodesFile
 		}
 		settings.Print(&b, k, source)
+	}
+	if c.certs != nil {
+		fmt.Fprintf(&b, "# tls_ca has %s\n", c.certs.Current().Summary())
 	}
 	fmt.Fprintln(&b)
 	if _, err := io.WriteString(w, b.String()); err != nil {

@@ -171,6 +171,8 @@ func TestRestart_TakesOverWithFaultyCertificates(t *testing.T) {
 		{"truncated key", func() { h.put(h.files.Key, string(h.pem[h.files.Key][:50])) }, h.files.Key},
 		{"readable key", func() { h.Must(os.Chmod(h.files.Key, 0o644)) }, "has mode 0644"},
 		{"empty CA", func() { h.put(h.files.CA, "") }, h.files.CA},
+		{"CA in DER", func() { h.put(h.files.CA, string(h.pem[h.files.CA])+string(ca.Newest().Raw)) }, h.files.CA + " has a certificate in DER form"},
+		{"text after the certificate", func() { h.put(h.files.Cert, string(h.pem[h.files.Cert])+"-----BEGIN") }, h.files.Cert + " has a damaged"},
 		{"other CA", func() { certtest.WriteCA(t, h.files.CA, certtest.New(t)) }, "unknown authority"},
 		{"other node", func() { certtest.Write(t, h.files, ca.Issue("gulm://farm/node/n2"), ca) }, `"n2"`},
 		{"other cluster", func() { certtest.Write(t, h.files, ca.Issue("gulm://barn/node/n1"), ca) }, `"barn"`},

@@ -31,6 +31,7 @@ import (
 func (s *Settings) check(l *settings.Loader, fails settings.Severity, stdout, stderr io.Writer) int {
 	if !l.Has(settings.Fatal) {
 		s.print(stdout, l)
+		s.printAuthorities(stdout)
 		s.checkWatchdog(stderr)
 		m := secrets.Locate("/", filepath.Dir(l.Path))
 		m.NodeKey = cmp.Or(s.TLSKey, m.NodeKey)
@@ -46,6 +47,13 @@ func (s *Settings) check(l *settings.Loader, fails settings.Severity, stdout, st
 	}
 	fmt.Fprintf(stdout, "node %s of cluster %s: the settings %s\n", s.Name, s.Cluster, verdict)
 	return ExitOK
+}
+
+// printAuthorities says what tls_ca has, so that a missing revocation list shows.
+func (s *Settings) printAuthorities(w io.Writer) {
+	if read, err := (identity.Files{Cert: s.TLSCert, Key: s.TLSKey, CA: s.TLSCA}).Read(); err == nil && !s.Development {
+		fmt.Fprintf(w, "# tls_ca has %s\n", read.Summary())
+	}
 }
 
 // validate fills in what follows from other settings, and notes their problems.
@@ -126,8 +134,12 @@ func (s *Settings) validateCertificate(l *settings.Loader) {
 
 	credentials, err := identity.Files{Cert: s.TLSCert, Key: s.TLSKey, CA: s.TLSCA}.Read()
 	if err != nil {
+		remedy := fmt.Sprintf(": install the files of gulm_tool cert issue node/%s, or correct the path", name)
+		if identity.IsFormError(err) { // it has its own
+			remedy = ""
+		}
 		for fault := range strings.SplitSeq(err.Error(), "\n") {
-			l.Blame(settings.Mistake, "%s: install the files of gulm_tool cert issue node/%s, or correct the path", fault, name)
+			l.Blame(settings.Mistake, "%s%s", fault, remedy)
 		}
 	} else if err := credentials.Check(x509.ExtKeyUsageClientAuth); err != nil {
 		l.Blame(settings.Mistake, "tls_cert: %s: %v", s.TLSCert, err)

@@ -54,15 +54,9 @@ func Parse(caFile, keyFile []byte) (*Authority, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the CA file %w", err)
 	}
-	var keys []crypto.Signer
-	for block, rest := pem.Decode(keyFile); block != nil; block, rest = pem.Decode(rest) {
-		key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
-		if err != nil {
-			return nil, fmt.Errorf("the file of CA keys has one that cannot be read: %w", err)
-		}
-		if signer, ok := key.(crypto.Signer); ok {
-			keys = append(keys, signer)
-		}
+	keys, err := identity.ParsePEM(keyFile)
+	if err != nil {
+		return nil, fmt.Errorf("the file of CA keys %w", err)
 	}
 
 	a := &Authority{lists: read.Lists}
@@ -71,7 +65,7 @@ func Parse(caFile, keyFile []byte) (*Authority, error) {
 			a.Cluster = cluster
 		}
 		c := ca{cert: cert}
-		for _, key := range keys {
+		for _, key := range keys.Keys {
 			if public, ok := key.Public().(*ecdsa.PublicKey); ok && public.Equal(cert.PublicKey) {
 				c.key = key
 			}

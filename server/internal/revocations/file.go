@@ -1,11 +1,12 @@
 package revocations
 
 import (
-	"bytes"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
 	"slices"
+
+	"lock_gulmd/proto/identity"
 )
 
 // File is the name of the kept lists in the data directory. It has the format of a CA file, so that
@@ -39,19 +40,16 @@ func encode(kept lists, trusted []*x509.Certificate) (text []byte) {
 
 // decode returns the intact lists of File, and an error if it has anything else. The trusted CAs make up for damaged ones.
 func decode(text []byte, trusted []*x509.Certificate) (intact lists, err error) {
-	cas := slices.Clone(trusted)
-	var understood []byte
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if ca, err := x509.ParseCertificate(block.Bytes); err == nil {
-			cas = append(cas, ca)
-		} else if l, ok := parse(block.Bytes, cas); ok {
-			intact = append(intact, l)
-		} else {
-			continue
+	read, err := identity.ParsePEM(text)
+	cas, understood := slices.Concat(trusted, read.Certificates), read.EncodeCertificates()
+	for _, l := range read.Lists {
+		if signed, ok := signedBy(l, cas); ok {
+			intact = append(intact, signed)
+			understood = append(understood, pem.EncodeToMemory(&pem.Block{Type: listBlock, Bytes: l.Raw})...)
 		}
-		understood = append(understood, pem.EncodeToMemory(block)...)
 	}
-	if !bytes.Equal(understood, text) {
+	// Only the server writes this file, so even explanatory text has taken the place of something else.
+	if err != nil || len(understood) != len(text) {
 		return intact, fmt.Errorf("%d of its %d bytes are damaged", max(1, len(text)-len(understood)), len(text))
 	}
 	return intact, nil

@@ -3,7 +3,6 @@ package cert
 import (
 	"bytes"
 	"cmp"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -87,17 +86,17 @@ func (f *caFolder) usable() (map[identity.ID]*x509.Certificate, error) {
 
 // keyOf returns the key of a certificate, nil if it was moved to its machine.
 func (f *caFolder) keyOf(id identity.ID, cert *x509.Certificate) ([]byte, error) {
-	key, err := smallfile.Read(f.certPath(id, ".key"), smallfile.PEM)
+	key, err := identity.ReadPEM(f.certPath(id, ".key"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	if _, err := tls.X509KeyPair(authority.EncodeCertificate(cert), key); err != nil {
+	if _, err := (&identity.PEM{Certificates: []*x509.Certificate{cert}}).Pair(key); err != nil {
 		return nil, nil // it is the key of an earlier certificate
 	}
-	return key, nil
+	return key.EncodeKeys(), nil
 }
 
 // writeBundles makes the bundle of each machine agree with the directory. It returns all bundles, and those of them

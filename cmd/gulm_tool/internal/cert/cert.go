@@ -269,7 +269,7 @@ func certState(cert *x509.Certificate, known *identity.Authorities) string {
 	left := time.Until(cert.NotAfter)
 	cas := slices.DeleteFunc(slices.Clone(known.CAs), func(c *x509.Certificate) bool { return !c.IsCA })
 	switch {
-	case known.Revoked(cert):
+	case known.RevokedIn([]*x509.Certificate{cert}) != nil:
 		return "revoked"
 	case len(cas) > 0 && !slices.ContainsFunc(cas, func(ca *x509.Certificate) bool { return cert.CheckSignatureFrom(ca) == nil }):
 		return "signed by another CA"

@@ -3,7 +3,6 @@ package cert
 import (
 	"crypto"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -109,31 +108,11 @@ func (f *caFolder) load() error {
 
 // readList reads a file with certificates, which may be missing.
 func (f *caFolder) readList(name string) ([]*x509.Certificate, error) {
-	text, err := smallfile.Read(f.path(name), smallfile.PEM)
+	read, err := identity.ReadPEM(f.path(name))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	certs, err := parseCertificates(text)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", f.path(name), err)
-	}
-	return certs, nil
-}
-
-// parseCertificates returns the certificates of a PEM file.
-func parseCertificates(text []byte) ([]*x509.Certificate, error) {
-	var out []*x509.Certificate
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type != "CERTIFICATE" {
-			continue
-		}
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, cert)
-	}
-	return out, nil
+	return read.Certificates, nil
 }
 
 // save writes the keys first: one more of them does no harm, a CA without a key cannot sign.

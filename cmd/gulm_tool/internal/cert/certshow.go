@@ -11,7 +11,6 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/identity/authority"
-	"lock_gulmd/proto/smallfile"
 )
 
 // certJSON is a certificate. State is valid, ends_soon, expired, not_yet_valid, revoked or signed_by_another_ca.
@@ -97,22 +96,27 @@ func (r *certResult) print(env *tool.Env) error {
 
 // readShown returns the certificates in files, and the content of all as a CA file.
 func readShown(files []string) (certs []*x509.Certificate, known *identity.Authorities, err error) {
-	var text []byte
+	var parts []*identity.PEM
 	for _, file := range files {
-		part, err := smallfile.Read(file, smallfile.PEM)
+		part, err := identity.ReadPEM(file)
 		if err != nil {
 			return nil, nil, err
 		}
-		found, err := parseCertificates(part)
-		if err != nil || len(found) == 0 {
+		if len(part.Certificates) == 0 {
 			return nil, nil, fmt.Errorf("%s has no certificate in PEM format", file)
 		}
-		certs, text = append(certs, found...), append(text, part...)
+		parts = append(parts, part)
+		certs = append(certs, part.Certificates...)
 	}
-	if known, err = identity.ParseAuthorities(text); err != nil {
-		err = fmt.Errorf("%s %w", strings.Join(files, ", "), err)
+	var lists []*x509.RevocationList
+	for i, part := range parts {
+		part.Certificates = certs // another file may have the CA of a list
+		if known, err = part.Authorities(); err != nil {
+			return nil, nil, fmt.Errorf("%s %w", files[i], err)
+		}
+		lists = append(lists, known.Lists...)
 	}
-	return certs, known, err
+	return certs, known.WithLists(lists), nil
 }
 
 // showCerts shows the certificates in files, or those of the CA in a folder.

@@ -2,15 +2,12 @@ package join
 
 import (
 	"bytes"
-	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -20,33 +17,24 @@ import (
 
 const adviceNewest = `use the current bundle; "gulm_tool cert bundle" in the operator's directory lists them`
 
-// blocks returns the PEM blocks of a text whose type has a suffix.
-func blocks(text []byte, suffix string) (out []byte) {
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if strings.HasSuffix(block.Type, suffix) {
-			out = append(out, pem.EncodeToMemory(block)...)
-		}
-	}
-	return out
+// intact returns the blocks of an installed file that can be read. Those are what a daemon may still be using.
+func intact(text []byte) *identity.PEM {
+	read, _ := identity.ParsePEM(text) // the file is about to be replaced
+	return read
 }
 
-// leafOf returns the first certificate of a PEM file, and its identity.
+// leafOf returns the first certificate of a PEM file, and its identity. The text of the error follows the name of the file.
 func leafOf(text []byte) (*x509.Certificate, identity.ID, error) {
-	block, _ := pem.Decode(blocks(text, "CERTIFICATE"))
-	if block == nil {
-		return nil, identity.ID{}, errors.New("no certificate in PEM format")
-	}
-	cert, err := x509.ParseCertificate(block.Bytes)
+	read, err := identity.ParsePEM(text)
 	if err != nil {
 		return nil, identity.ID{}, err
 	}
-	id, err := identity.Of(cert)
-	return cert, id, err
+	return read.Leaf()
 }
 
 // checkCredentials checks that the cluster would accept a certificate and key as want.
 func checkCredentials(want identity.ID, cert, key []byte, cas *identity.Authorities) (*x509.Certificate, error) {
-	pair, err := tls.X509KeyPair(cert, key)
+	pair, err := identity.ParsePair(cert, key)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +45,7 @@ func checkCredentials(want identity.ID, cert, key []byte, cas *identity.Authorit
 	if id != want {
 		return nil, fmt.Errorf("it names %s", id.URI())
 	}
-	return pair.Leaf, (&identity.Credentials{ID: id, Pair: &pair, Authorities: cas}).Check(x509.ExtKeyUsageClientAuth)
+	return pair.Leaf, (&identity.Credentials{ID: id, Pair: pair, Authorities: cas}).Check(x509.ExtKeyUsageClientAuth)
 }
 
 // checkNotOlder compares certificates by when they were issued: a replacement may well expire earlier.
@@ -96,7 +84,7 @@ func (p *plan) installCA(t *transaction) error {
 // installPair writes the certificate and key of a role, so that they match after every step, and so after a crash.
 //
 // A new key needs one rename that replaces both. For that moment the certificate file also holds the key, and the key
-// file is a link to it; readers skip the PEM blocks that they do not want. A reader whose two reads straddle that rename
+// file is a link to it; readers take the kind of block that they need. A reader whose two reads straddle that rename
 // keeps its old credentials, and reads again at its next handshake (identity.Source).
 func (p *plan) installPair(t *transaction, r *role) error {
 	certPath, keyPath := p.file(r.name+".pem"), p.file(r.name+".key")
@@ -113,13 +101,13 @@ func (p *plan) installPair(t *transaction, r *role) error {
 	}
 	with := func(cert, secret []byte) *file {
 		both := key
-		both.data = append(blocks(cert, "CERTIFICATE"), blocks(secret, "PRIVATE KEY")...)
+		both.data = append(intact(cert).EncodeCertificates(), intact(secret).EncodeKeys()...)
 		return &both
 	}
 
 	var steps []func() error
 	write := func(path string, f *file) { steps = append(steps, func() error { return t.write(path, f) }) }
-	if _, err := tls.X509KeyPair(r.cert, oldKey); err != nil && oldCert != nil {
+	if _, err := identity.ParsePair(r.cert, oldKey); err != nil && oldCert != nil {
 		write(certPath, with(oldCert, oldKey))
 		write(keyPath, &file{link: filepath.Base(certPath)})
 		write(certPath, with(r.cert, r.key))

@@ -95,7 +95,7 @@ func checkPEM(t *testing.T, text []byte) {
 			t.Errorf("%v has become %v, %v", id, again, err)
 		}
 	}
-	ca, err := authority.Parse(text, blocks(text, "PRIVATE KEY"))
+	ca, err := authority.Parse(text, intact(text).EncodeKeys())
 	if err != nil {
 		return
 	}

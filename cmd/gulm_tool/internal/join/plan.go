@@ -153,7 +153,7 @@ func (p *plan) checkIdentity() (known bool, err error) {
 		}
 		switch _, id, err := leafOf(text); {
 		case err != nil:
-			return false, reject("move that file away", "%s: %v", path, err)
+			return false, reject("move that file away", "%s %v", path, err)
 		case id.Cluster != p.bundle.Cluster:
 			return false, reject(p.adviceLeave(), "the bundle is of another cluster, %s: this machine has joined %s", p.bundle.Cluster, id.Cluster)
 		case id.Name != p.bundle.Machine:
@@ -168,7 +168,7 @@ func (p *plan) checkIdentity() (known bool, err error) {
 	}
 	installed, err := identity.ParseAuthorities(text)
 	if err != nil {
-		return false, reject("move that file away", "%s %v", path, err)
+		return false, reject("correct that file, or move it away if it has no revocation that the bundle lacks", "%s %v", path, err)
 	}
 	if p.newCA, err = p.compareCAs(path, p.cas, installed); err != nil {
 		return false, err
@@ -196,7 +196,11 @@ func (p *plan) addRole(r *role) error {
 		return nil
 	}
 	if r.key == nil { // the operator has kept no copy
-		r.key = blocks(oldKey, "PRIVATE KEY")
+		kept, err := identity.ParsePEM(oldKey)
+		if err != nil {
+			return reject("correct that file", "%s %v", p.file(r.name+".key"), err)
+		}
+		r.key = kept.EncodeKeys()
 	}
 	p.keepNewerPair(r, oldCert, oldKey)
 	id := identity.ID{Cluster: p.bundle.Cluster, Role: r.role, Name: p.bundle.Machine}

@@ -46,7 +46,7 @@ func (p *plan) keepNewerPair(r *role, cert, key []byte) {
 	}
 	if installed, _, err := leafOf(cert); err == nil && checkNotOlder("", offered, installed) != nil {
 		p.warn("%s is newer than the bundle's certificate, and is kept", p.file(r.name+".pem"))
-		r.cert, r.key = blocks(cert, "CERTIFICATE"), blocks(key, "PRIVATE KEY")
+		r.cert, r.key = intact(cert).EncodeCertificates(), intact(key).EncodeKeys()
 	}
 }
 

@@ -1,7 +1,6 @@
 package lastgood
 
 import (
-	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"sync/atomic"
 
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/smallfile"
 )
 
 // Certificates is an identity.Source, or what stands in for one while its files are unusable.
@@ -51,7 +49,7 @@ func (p *PEM) decode() (*identity.Credentials, error) {
 	if p == nil {
 		return nil, errors.New("no certificate is recorded")
 	}
-	pair, err := tls.X509KeyPair([]byte(p.Cert), []byte(p.Key))
+	pair, err := identity.ParsePair([]byte(p.Cert), []byte(p.Key))
 	if err != nil {
 		return nil, err
 	}
@@ -59,12 +57,20 @@ func (p *PEM) decode() (*identity.Credentials, error) {
 	if err != nil {
 		return nil, err
 	}
-	authorities, err := identity.ParseAuthorities([]byte(p.CA))
-	return &identity.Credentials{ID: id, Pair: &pair, Authorities: authorities}, err
+	ca, err := identity.ParsePEM([]byte(p.CA))
+	if err != nil {
+		return nil, err
+	}
+	authorities, err := ca.Authorities()
+	if authorities == nil { // otherwise it has a list that an earlier release accepted
+		return nil, err
+	}
+	return &identity.Credentials{ID: id, Pair: pair, Authorities: authorities}, nil
 }
 
 // Resume returns the certificates for a daemon that has fallen back on its record. They are those of open as soon as that
-// succeeds, at once or in a later Reload. Until then they are the recorded ones. p may be nil; then the error is that of open.
+// succeeds, at once or in a later Reload. Until then they are the recorded ones. p may be nil: then the intact parts of
+// the files stand in for the record, since an earlier release may have accepted them. Without those the error is that of open.
 func (p *PEM) Resume(files identity.Files, open func() (*identity.Source, error)) (Certificates, error) {
 	f := &fallback{caFile: files.CA, open: open}
 	recorded, unrecorded := p.decode()
@@ -73,7 +79,18 @@ func (p *PEM) Resume(files identity.Files, open func() (*identity.Source, error)
 		_, _ = InTime(f.Reload) // the caller has the faults of the files
 		return f, nil
 	}
-	err, inTime := InTime(f.Reload)
+	err, inTime := InTime(func() error {
+		err := f.Reload()
+		if !identity.IsFormError(err) {
+			return err
+		}
+		intact, unusable := files.ReadIntact()
+		if unusable != nil {
+			return err
+		}
+		f.recorded.Store(intact)
+		return nil
+	})
 	if !inTime {
 		err = errors.New(SlowFault(files.Cert, files.Key, files.CA))
 	}
@@ -127,21 +144,20 @@ func (f *fallback) Reload() error {
 }
 
 // followAuthorities prefers the CA file to the record if it has the CA of the recorded certificate. A damaged key must not bring
-// back a CA that was removed, or a certificate that was revoked.
+// back a CA that was removed, or a certificate that was revoked. A file that is rejected only adds its revocations.
 func (f *fallback) followAuthorities() {
 	recorded := f.recorded.Load()
 	if recorded == nil || !isRegular(f.caFile) {
 		return
 	}
-	text, err := smallfile.Read(f.caFile, smallfile.PEM)
-	if err != nil {
-		return
-	}
+	read, err := identity.ReadPEM(f.caFile)
 	next := *recorded
-	if next.Authorities, err = identity.ParseAuthorities(text); err != nil {
-		return
+	if err == nil {
+		next.Authorities, err = read.Authorities()
 	}
-	if isSigned(&next) || next.Revoked(next.Pair.Leaf) {
+	if err != nil {
+		f.recorded.Store(recorded.WithRevocationsOf(read))
+	} else if isSigned(&next) || next.RevokedIn(next.Chain()) != nil {
 		f.recorded.Store(&next)
 	}
 }

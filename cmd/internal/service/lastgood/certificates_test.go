@@ -62,6 +62,23 @@ func TestResume_WithoutARecordNeedsTheFilesInTime(t *testing.T) {
 	})
 }
 
+func TestResume_WithoutARecordTakesWhatAnEarlierReleaseAccepted(t *testing.T) {
+	ca := certtest.New(t)
+	_, files := newKeeper(t, ca)
+	revoked, valid := ca.Issue("gulm://test/server/lk1"), ca.Issue("gulm://test/server/lk2")
+	text := ca.CAFile()
+	must(t, ca.Revoke(revoked.Leaf))
+	revoking, err := identity.ParseAuthorities(ca.CAFile())
+	must(t, err)
+	must(t, os.WriteFile(files.CA, append(text, revoking.Lists[0].Raw...), 0o600))
+	var none *PEM
+	c, err := none.Resume(files, func() (*identity.Source, error) { return identity.Open(files, nil) })
+	must(t, err)
+	if now := c.Current(); !now.Revoked(revoked.Leaf) || now.Revoked(valid.Leaf) || !identity.IsFormError(c.Reload()) {
+		t.Errorf("in use: %s; the fault: %v", now.Summary(), c.Reload())
+	}
+}
+
 func TestResume_GoesOnWithTheSourceThatItHasOpened(t *testing.T) {
 	for _, order := range []string{"open log", "log open", "open"} {
 		ca := certtest.New(t)

@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"net/url"
 	"path/filepath"
 	"strings"
@@ -65,10 +64,9 @@ func (ca *CA) signAgain(leaf *x509.Certificate) *x509.Certificate {
 	ca.t.Helper()
 	keys, err := ca.KeyFile()
 	must(ca.t, err)
-	newest, _ := pem.Decode(keys)
-	key, err := x509.ParsePKCS8PrivateKey(newest.Bytes)
+	read, err := identity.ParsePEM(keys)
 	must(ca.t, err)
-	der, err := x509.CreateCertificate(rand.Reader, leaf, ca.Newest(), leaf.PublicKey, key)
+	der, err := x509.CreateCertificate(rand.Reader, leaf, ca.Newest(), leaf.PublicKey, read.Keys[0])
 	must(ca.t, err)
 	signed, err := x509.ParseCertificate(der)
 	must(ca.t, err)

@@ -25,18 +25,24 @@ const (
 // would be left without quorum, and an error if no master can be reached; with force
 // it always succeeds.
 func (s *Server) Leave(ctx context.Context, force bool) error {
+	if stops, err := s.leave(ctx, force); !stops {
+		return err
+	}
+	return nil
+}
+
+// leave is Leave with the result of the logout, whether or not the server stops.
+func (s *Server) leave(ctx context.Context, force bool) (stops bool, err error) {
 	s.awaitSuccessor(ctx)
 	s.leaving.Store(true)
 	if force {
-		s.endService(ctx, s.leaveInTime(ctx, true))
-		return nil
-	}
-	if err := s.sendLeave(ctx, false); err != nil {
+		err = s.leaveInTime(ctx, true)
+	} else if err = s.sendLeave(ctx, false); err != nil {
 		s.leaving.Store(false)
-		return err
+		return false, err
 	}
-	s.endService(ctx, nil)
-	return nil
+	s.endService(ctx, err)
+	return true, err
 }
 
 // Stop is Leave for a server that must stop. If nodes are logged in that would be left without a quorum, and

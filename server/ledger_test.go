@@ -166,7 +166,7 @@ func TestRehearsal_alarms(t *testing.T) {
 			}
 			return reply.GetOutlets()
 		}
-		if all := rehearse(""); len(all) != 2 || all[0].GetAlarm() != "" || !all[0].GetLive() || all[1].GetOutlet().GetPower() != "on" {
+		if all := rehearse(""); len(all) != 3 || all[0].GetAlarm() != "" || !all[0].GetLive() || all[2].GetLive() || all[1].GetOutlet().GetPower() != "on" {
 			t.Errorf("healthy: %v", all)
 		}
 		w.Power.Set("n2", sim.Behaviour{Power: fence.PowerNone})

@@ -76,6 +76,22 @@ func TestRehearsal_serverWithoutRoute(t *testing.T) {
 	}
 }
 
+func TestRehearsal_coversNodesThatAreNotLoggedIn(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		w.boot("n1")
+		for _, reachable := range []bool{true, false} {
+			for _, s := range append(w.others(w.Master()), w.Master()) {
+				w.SetFenceRoute(s, reachable)
+			}
+			reply, err := w.admin(w.Master()).RehearseFence(t.Context(), &gulmv1.RehearseFenceRequest{})
+			at := slices.IndexFunc(reply.GetOutlets(), func(x *gulmv1.FenceRehearsal) bool { return x.GetNode() == "n2" })
+			if err != nil || at < 0 || (reply.GetOutlets()[at].GetAlarm() == "") != reachable {
+				t.Errorf("device reachable: %v; rehearsal: %v, %v", reachable, reply, err)
+			}
+		}
+	})
+}
+
 func TestRehearsal_absentServerIsAskedWhenItReturns(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		standby := w.others(w.Master())[0]

@@ -104,6 +104,28 @@ func TestService_UnimportantWithALockspaceFailsTheNode(t *testing.T) {
 	})
 }
 
+func TestShutdown_ForcedReportsTheLogout(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		master := w.Master()
+		standbys := w.others(master)
+		force := func(server string) string {
+			reply, err := w.admin(server).Shutdown(t.Context(), &gulmv1.ShutdownRequest{Force: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return reply.GetLogoutError()
+		}
+		if why := force(standbys[0]); why != "" {
+			t.Errorf("with a master: %s", why)
+		}
+		w.KillServer(standbys[0])
+		w.KillServer(master)
+		if force(standbys[1]) == "" {
+			t.Error("a logout without a master")
+		}
+	})
+}
+
 // TestService_LockedBlocksShutdown: a locked service blocks a shutdown that would
 // cost the quorum, and the refusal names it; force overrides, which is logged.
 func TestService_LockedBlocksShutdown(t *testing.T) {

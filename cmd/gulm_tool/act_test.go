@@ -26,6 +26,7 @@ func TestExpire_PromisesOnlyAFenceThatWillCome(t *testing.T) {
 	c := tooltest.Start(t, 1, nil)
 	for want, n := range map[string]*gulmv1.Node{
 		"will be fenced": {}, "waits for its lease": {NoAgents: true}, "has no fence method": {NoFenceMethod: true}, "is not fenced": {NeededForQuorum: true},
+		"is fenced once the other lock servers": {Server: true},
 	} {
 		n.Name, n.State = "fs01", gulmv1.NodeState_NODE_STATE_LOGGED_IN
 		c.Servers[0].Set(func(s *tooltest.Script) { s.Status.Nodes = []*gulmv1.Node{n} })
@@ -395,12 +396,30 @@ func TestExpire_sparesALoginDuringTheQuestion(t *testing.T) {
 	}
 }
 
+func TestOutput_thatIsLostIsAFailure(t *testing.T) {
+	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer full.Close()
+	var said strings.Builder
+	if code := Main([]string{"help"}, nil, full, &said); code == 0 || !strings.Contains(said.String(), "no space left") {
+		t.Errorf("exit status %d: %s", code, &said)
+	}
+}
+
 func TestShutdown_forcedWithoutAMasterIsNoLogout(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)
 	noMaster(c)
 	r := on(c, "shutdown", "lk3", "--force")
-	if r.Code != 0 || r.Stdout != "lk3 is stopping\n" || !strings.Contains(flat(r.Stderr), "may be fenced") {
+	if r.Code != gulmerr.ExitNoQuorum || r.Stdout != "lk3 is stopping\n" || !strings.Contains(flat(r.Stderr), "may be fenced") {
 		t.Errorf("%+v", r)
+	}
+
+	c = tooltest.Start(t, 3, nil)
+	c.Servers[2].Set(func(s *tooltest.Script) { s.LogoutError = "no route to the master" })
+	if r := on(c, "shutdown", "lk3", "--force"); r.Code != gulmerr.ExitNoQuorum || r.Stdout != "lk3 is stopping\n" || !strings.Contains(flat(r.Stderr), "no route") {
+		t.Errorf("with a master that it cannot reach: %+v", r)
 	}
 }
 

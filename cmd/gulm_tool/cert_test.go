@@ -65,7 +65,9 @@ func TestCert(t *testing.T) {
 		ca.run("renew.txt", 0, "renew") // the one that ends soon
 		ca.run("renew_unknown.txt", gulmerr.ExitUsage, "renew", "node/fs02")
 		ca.run("revoke.txt", 0, "revoke", "node/fs01")
-		ca.run("revoke_unknown.txt", 0, "revoke", "node/fs02")
+		ca.run("revoke_unknown.txt", gulmerr.ExitCode(gulmerr.ErrUnknownNode), "revoke", "server/lk1", "node/fs02") // lk1 stays valid
+		ca.run("revoke_forced.txt", 0, "revoke", "--force", "node/fs02")
+		ca.run("revoke_only_ca.txt", gulmerr.ExitUsage, "revoke", "ca")
 		ca.run("renew_revoked.txt", gulmerr.ExitUsage, "renew", "node/fs01")
 		ca.run("show.json", 0, "show", "--json")
 		if _, err := ca.files("server-lk1").Read(); err != nil {

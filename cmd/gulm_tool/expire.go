@@ -117,6 +117,8 @@ func afterExpiry(n *gulmv1.Node) string {
 		return "has no fence method"
 	case n.GetNeededForQuorum():
 		return "is not fenced while its lock server is needed for quorum"
+	case n.GetServer(): // only the fence itself finds out whether the others can store the log without it
+		return "is fenced once the other lock servers have a quorum without it"
 	}
 	return "will be fenced"
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -192,7 +193,7 @@ func rehearseCommand(env *tool.Env) *cobra.Command {
 		Use:     "rehearse [NODE]",
 		Example: "  gulm_tool fence rehearse fs01",
 		Short:   "Test fence devices without fencing",
-		Long: `Queries the power state of NODE, or of all logged-in nodes, from each of its fence devices. No power
+		Long: `Queries the power state of NODE, or of all configured nodes, from each of its fence devices. No power
 is switched. It raises an alarm if an agent crashes, a device is unreachable or reports a running
 node as off, the node's watchdog is not armed, its sbd does not respond, or the timeout of fence_sbd
 is too short for msgwait, or if two nodes have the same outlet. Anything that only a real fence could
@@ -201,7 +202,7 @@ verify is listed as "not tested".
 Each lock server queries the devices in turn. One that cannot reach a device is named, and is an alarm
 if one server failure would then leave a node without a fence.
 
-Exits with status 1 if there is an alarm.`,
+Exits with status 1 if there is an alarm, or if no device could be tested.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			answers, err := rehearse(cmd.Context(), env, strings.Join(args, ""))
@@ -225,12 +226,15 @@ Exits with status 1 if there is an alarm.`,
 			if alarms > 0 {
 				return fmt.Errorf("%s from %s: these nodes could not be fenced now%s", tool.Count(uint64(alarms), "alarm"), tool.Count(uint64(len(answers)), "outlet"), when)
 			}
+			if !slices.ContainsFunc(answers, func(x *gulmv1.FenceRehearsal) bool { return x.GetOutlet().GetPower() != notTested }) {
+				return &tool.Advised{Err: errors.New("no fence device was tested"), Advice: "without a device that reports its status, only a real fence is a test; see gulm_tool help expire"}
+			}
 			return nil
 		},
 	}
 }
 
-// rehearse tests the fence devices of a node, or with "" of all nodes that are logged in.
+// rehearse tests the fence devices of a node, or with "" of all nodes.
 func rehearse(ctx context.Context, env *tool.Env, node string) (answers []*gulmv1.FenceRehearsal, err error) {
 	c, err := env.Cluster()
 	if err != nil {
@@ -251,8 +255,7 @@ func printRehearsal(env *tool.Env, answers []*gulmv1.FenceRehearsal) error {
 		return env.PrintJSON(rehearsalJSON{wirejson.List(answers)})
 	}
 	if len(answers) == 0 {
-		_, err := fmt.Fprintln(env.Stdout, "no fence device was tested: no node is logged in, or none has a device that reports its status")
-		return err
+		return nil
 	}
 	rows := [][]string{{"NODE", "METHOD", "OUTLET", "AGENT", "ANSWER", "NODE ALIVE", "TIME", "ALARM"}}
 	for _, x := range answers {
@@ -265,7 +268,7 @@ func printRehearsal(env *tool.Env, answers []*gulmv1.FenceRehearsal) error {
 		return err
 	}
 	for _, x := range answers {
-		if o := x.GetOutlet(); o.GetPower() == "not tested" {
+		if o := x.GetOutlet(); o.GetPower() == notTested {
 			fmt.Fprintf(env.Stdout, "not tested: node %s: outlet %s: %s\n", tool.Line(x.GetNode()), outletName(o), tool.Line(o.GetReason()))
 		}
 		for _, s := range x.GetServers() {
@@ -283,5 +286,8 @@ func printRehearsal(env *tool.Env, answers []*gulmv1.FenceRehearsal) error {
 
 // noAnswer is the power of an outlet that has failed its test.
 const noAnswer = "no answer"
+
+// notTested is the power of an outlet that only a real fence can test.
+const notTested = "not tested"
 
 func gotNoAnswer(s *gulmv1.ServerRehearsal) bool { return s.GetPower() == noAnswer }

@@ -79,10 +79,21 @@ func TestFenceShow(t *testing.T) {
 	golden(t, c, "fence/show_unknown.txt", gulmerr.ExitCode(gulmerr.ErrUnknownNode), on(c, "fence", "show", "fs09"))
 }
 
+// answerRehearsal gives a scripted master a working fence device.
+func answerRehearsal(s *tooltest.Script) {
+	s.Rehearsal = &gulmv1.RehearseFenceReply{Outlets: []*gulmv1.FenceRehearsal{{Node: "fs01", Outlet: &gulmv1.FenceOutlet{Device: "bmc", Power: "on"}}}}
+}
+
 // TestFenceRehearse: the answers of the devices, and an exit status of 1 for an alarm.
 func TestFenceRehearse(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)
-	golden(t, c, "fence/rehearse_nothing.txt", 0, on(c, "fence", "rehearse"))
+	golden(t, c, "fence/rehearse_nothing.txt", gulmerr.ExitFailed, on(c, "fence", "rehearse"))
+	c.Servers[0].Set(func(s *tooltest.Script) {
+		s.Rehearsal = &gulmv1.RehearseFenceReply{Outlets: []*gulmv1.FenceRehearsal{{Node: "fs01", Outlet: &gulmv1.FenceOutlet{Device: "me", Power: notTested}}}}
+	})
+	if r := on(c, "fence", "rehearse"); r.Code != gulmerr.ExitFailed {
+		t.Errorf("with a device that cannot be tested: %+v", r)
+	}
 	good := &gulmv1.FenceRehearsal{
 		Node: "fs01", Method: "power", Agent: "fence_ipmilan", DurationMs: 120, Live: true, Outlet: &gulmv1.FenceOutlet{Device: "bmc", Power: "on", StampMs: stamp},
 	}
@@ -98,7 +109,7 @@ func TestFenceRehearse(t *testing.T) {
 	})
 	golden(t, c, "fence/rehearse_alarm.txt", gulmerr.ExitFailed, on(c, "fence", "rehearse"))
 	golden(t, c, "fence/rehearse_alarm.json", gulmerr.ExitFailed, on(c, "fence", "rehearse", "--json"))
-	want := []string{"RehearseFence", `RehearseFence node:"fs01"`, "RehearseFence", "RehearseFence"}
+	want := []string{"RehearseFence", "RehearseFence", `RehearseFence node:"fs01"`, "RehearseFence", "RehearseFence"}
 	if got := c.Servers[0].Requests(); !slices.Equal(got, want) {
 		t.Errorf("requests %q, want %q", got, want)
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 func pauseCommand(env *tool.Env) *cobra.Command {
-	reason, strict := "", false
+	reason := ""
 	cmd := &cobra.Command{
 		Use:     "pause --reason TEXT",
 		Example: "  gulm_tool fence pause --reason \"new firmware for switch 2\"",
@@ -28,7 +28,7 @@ manually, but fence_watchdog cannot fence a node that has suspended its watchdog
 Nodes suspend their watchdogs and keep feeding them, so that an outage does not reset them. The
 command waits for that until --timeout, and then names the nodes that will still reset: those that
 are cut off or run release 0.3.0 or older, and all of them until the lock servers are upgraded.
-Fencing is paused in that case too. The exit status is then 0, or 5 with --fail-if-reset.
+Fencing is paused in that case too, but the exit status is 5.
 
 Applications on a node that is cut off still lose their locks, leases still end, and sbd still
 resets a machine that loses its disks. A node still resets if a probe fails there, or if an
@@ -51,11 +51,12 @@ application with FenceNode exits without a logout.`,
 			if err != nil {
 				return fmt.Errorf("pause fencing: %w", err)
 			}
-			return reportPause(ctx, env, strict)
+			return reportPause(ctx, env)
 		},
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`TEXT` to record as the reason (required)")
-	cmd.Flags().BoolVar(&strict, "fail-if-reset", false, "fail if a node has not suspended its watchdog")
+	cmd.Flags().Bool("fail-if-reset", true, "") // scripts for release 0.5.0 ask for what is now always so
+	_ = cmd.Flags().MarkHidden("fail-if-reset")
 	return cmd
 }
 
@@ -70,7 +71,8 @@ expired and fenced. If any node is missing, you are asked to type the cluster's 
 is given.
 
 Nodes resume the watchdogs that they have suspended. The command waits for that until --timeout, and
-then names the nodes that have not, because fence_watchdog cannot fence them.
+then names the nodes that have not, because fence_watchdog cannot fence them. Fencing is resumed in
+that case too, but the exit status is 5.
 
 The lock servers also pause fencing automatically when too many nodes disappear at once
 (breaker_nodes, breaker_percent and breaker_window in cluster.ccs). That pause suspends no watchdog,

@@ -106,5 +106,5 @@ func awaitMaster(ctx context.Context, env *tool.Env, c *tool.Cluster, s tool.Ser
 		}
 		time.Sleep(restartPoll)
 	}
-	warn(env, fmt.Sprintf("lock server %s does not answer as master yet: see its log", s))
+	env.Undone("lock server %s does not answer as master yet: see its log, and do not repeat this command", s)
 }

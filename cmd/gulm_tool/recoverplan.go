@@ -177,7 +177,7 @@ func (r *recovery) prepareDirectory(env *tool.Env, c *tool.Cluster, s tool.Serve
 	return err
 }
 
-// updateDirectory lets the operator's directory follow the new cluster. That has begun, so a failure is only a warning.
+// updateDirectory lets the operator's directory follow the new cluster. That has begun, so a failure does not end the command.
 func (r *recovery) updateDirectory(env *tool.Env, c *tool.Cluster, reply *gulmv1.RecoverClusterReply) {
 	warn(env, reply.GetWarnings()...)
 	if r.plan != nil && reply.GetConfiguration() == nil {
@@ -191,6 +191,6 @@ func (r *recovery) updateDirectory(env *tool.Env, c *tool.Cluster, reply *gulmv1
 		_, err = config.Adoption{Version: reply.GetConfiguration(), KeepOld: r.plan.Replaces(), Absent: r.plan.AbsentRecord()}.Write(env, dir)
 	}
 	if err != nil {
-		warn(env, fmt.Sprintf(`the directory is not up to date: %v; correct that, then run "gulm_tool config pull ./" and "gulm_tool cert bundle" there`, err))
+		env.Undone(`the directory is not up to date: %v; correct that, then run "gulm_tool config pull ./" and "gulm_tool cert bundle" there`, err)
 	}
 }

@@ -320,9 +320,10 @@ func TestRemedies_ofDiagnosis(t *testing.T) {
 
 	c.Expire("fs01")
 	c.Servers[0].Set(func(s *tooltest.Script) { s.Fences = &gulmv1.FencesReply{Nodes: []*gulmv1.FenceLedger{{Node: "fs01"}}} })
+	c.Servers[0].Set(answerRehearsal)
 	t.Setenv("GULM_CONFIG", c.Dir)
 	t.Chdir(t.TempDir())
-	for _, args := range [][]string{{"config", "pull", "./"}, {"cert", "init", "farm7"}} { // they make an operator's directory
+	for _, args := range [][]string{{"config", "pull", "./"}, {"cert", "init", "farm7"}, {"cert", "issue", "server/lk1"}} { // they make an operator's directory
 		if r := run(args...); r.Code != 0 {
 			t.Fatalf("%+v", r)
 		}

@@ -246,6 +246,7 @@ func TestJSON_everyCommand(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)
 	c.Expire("fs01")
 	c.Servers[0].Set(func(s *tooltest.Script) {
+		answerRehearsal(s)
 		s.Events = someEvents()
 		s.Fences = &gulmv1.FencesReply{Nodes: []*gulmv1.FenceLedger{{Node: "fs01", State: gulmv1.NodeState_NODE_STATE_EXPIRED}}}
 	})

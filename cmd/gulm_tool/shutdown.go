@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,10 @@ server takes over.
 
 While nodes are logged in, the command exits with status 5 instead if the cluster would lose quorum.
 A server that is still catching up after a restart or disk replacement does not count towards
-quorum.`,
+quorum.
+
+With --force the server also stops if it cannot reach the master to log out. Its host may then be
+fenced, and the exit status is 3.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return shutdown(cmd.Context(), env, args[0], force)
@@ -42,7 +46,7 @@ func shutdown(ctx context.Context, env *tool.Env, host string, force bool) error
 	ctx, cancel := env.Limit(ctx)
 	defer cancel()
 
-	name, hasMaster := "", false
+	name, noLogout := "", ""
 	server := c.Servers[0]
 	err = c.Ask(ctx, server, func(ctx context.Context, conn *grpc.ClientConn) error {
 		who, err := gulmv1.NewCoreServiceClient(conn).Locate(ctx, &gulmv1.LocateRequest{})
@@ -57,8 +61,11 @@ func shutdown(ctx context.Context, env *tool.Env, host string, force bool) error
 		if name = who.GetServer(); server.Name != "" && name != server.Name {
 			return gulmerr.New(gulmerr.ErrBadConfig, "%s answers as lock server %q, not %q; nothing was shut down", server.Address, name, server.Name)
 		}
-		hasMaster = who.GetMaster() != nil
-		_, err = gulmv1.NewAdminServiceClient(conn).Shutdown(ctx, &gulmv1.ShutdownRequest{Force: force})
+		reply, err := gulmv1.NewAdminServiceClient(conn).Shutdown(ctx, &gulmv1.ShutdownRequest{Force: force})
+		noLogout = reply.GetLogoutError()
+		if force && who.GetMaster() == nil { // which release 0.5.0 does not report
+			noLogout = "it knows no master"
+		}
 		return err
 	})
 	if others := gulmerr.Meta(err, gulmerr.MetaCatchingUp); others != "" {
@@ -72,13 +79,17 @@ func shutdown(ctx context.Context, env *tool.Env, host string, force bool) error
 	}
 
 	outcome := "has logged out and is stopping"
-	if force && !hasMaster {
+	var failure error
+	if noLogout != "" {
 		outcome = "is stopping"
-		fmt.Fprintf(env.Stderr, "warning: %s knows no master and cannot log out, so its host may be fenced once there is one\n", name)
+		failure = &tool.StatusError{Status: gulmerr.ExitNoQuorum, Err: &tool.Advised{
+			Err:    fmt.Errorf("%s has not logged out, so its host may be fenced: %s", name, noLogout),
+			Advice: "start it again, or pause fencing; gulm_tool status shows how the master sees it",
+		}}
 	}
 	if env.JSON {
-		return env.PrintJSON(shutdownJSON{name, true})
+		return cmp.Or(env.PrintJSON(shutdownJSON{name, true}), failure)
 	}
 	_, err = fmt.Fprintf(env.Stdout, "%s %s\n", name, outcome)
-	return err
+	return cmp.Or(err, failure)
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,18 +97,23 @@ func keepVanished(earlier, nodes []*gulmv1.Node) {
 	}
 }
 
-// reportPause waits until the nodes have withdrawn their watchdogs, and names those that have not. With strict, those are an error.
-func reportPause(ctx context.Context, env *tool.Env, strict bool) error {
+// reportPause waits until the nodes have withdrawn their watchdogs, and names those that have not.
+func reportPause(ctx context.Context, env *tool.Env) error {
 	first, nodes, err := awaitWatchdogs(ctx, env, willReset)
 	if err != nil {
 		return fmt.Errorf("fencing is paused, but watchdogs may still reset their nodes; repeat the command: %w", err)
 	}
 	keepVanished(first, nodes)
 	result := summarizePause(true, nodes)
-	if err := printPause(env, result); err != nil || !strict || len(result.WillReset) == 0 {
-		return err
+	return cmp.Or(printPause(env, result), failFor(result.WillReset))
+}
+
+// failFor returns the exit status for nodes whose watchdogs have not followed, nil for none. The output has named them.
+func failFor(nodes []string) error {
+	if len(nodes) == 0 {
+		return nil
 	}
-	return &tool.StatusError{Status: gulmerr.ExitCode(gulmerr.ErrWrongState), Err: errors.New("nodes will still reset"), Silent: true}
+	return &tool.StatusError{Status: gulmerr.ExitCode(gulmerr.ErrWrongState), Err: errors.New("watchdogs have not followed"), Silent: true}
 }
 
 func printPause(env *tool.Env, result pausedJSON) error {
@@ -131,10 +137,14 @@ func reportResume(ctx context.Context, env *tool.Env) error {
 		return fmt.Errorf("fencing is resumed, but watchdogs may still be suspended; see gulm_tool status: %w", err)
 	}
 	result := summarizePause(false, nodes)
+	return cmp.Or(printResume(env, result), failFor(result.Withdrawn))
+}
+
+func printResume(env *tool.Env, result pausedJSON) error {
 	if env.JSON {
 		return env.PrintJSON(result)
 	}
-	_, err = fmt.Fprint(env.Stdout, "automatic fencing is resumed\n",
+	_, err := fmt.Fprint(env.Stdout, "automatic fencing is resumed\n",
 		aboutNodes("WARNING: these nodes have not resumed their watchdogs: %s\n"+
 			"fence_watchdog cannot fence them; see gulm_tool status.\n", result.Withdrawn))
 	return err

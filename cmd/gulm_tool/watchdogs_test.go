@@ -31,7 +31,7 @@ func TestFencePauseAndResume_WaitForTheWatchdogs(t *testing.T) {
 			}
 		}
 	})
-	golden(t, c, "fence/pause_withdrawn.txt", 0, on(c, "fence", "pause", "--fail-if-reset", "--reason", "switch"))
+	golden(t, c, "fence/pause_withdrawn.txt", 0, on(c, "fence", "pause", "--reason", "switch"))
 	golden(t, c, "fence/resume_renewed.json", 0, on(c, "fence", "resume", "--yes", "--json"))
 }
 
@@ -47,10 +47,10 @@ func TestFencePauseAndResume_NameTheOtherNodes(t *testing.T) {
 			{Name: "withdrawn", Watchdog: dogWithdrawn},
 		}
 	})
-	golden(t, c, "fence/pause_resets.txt", 0, on(c, "fence", "pause", "--reason", "switch"))
-	golden(t, c, "fence/pause_resets.json", 0, on(c, "fence", "pause", "--reason", "switch", "--json"))
+	golden(t, c, "fence/pause_resets.txt", 5, on(c, "fence", "pause", "--reason", "switch"))
+	golden(t, c, "fence/pause_resets.json", 5, on(c, "fence", "pause", "--reason", "switch", "--json"))
 	golden(t, c, "fence/pause_fails.txt", 5, on(c, "fence", "pause", "--fail-if-reset", "--reason", "switch"))
-	golden(t, c, "fence/resume_withdrawn.txt", 0, on(c, "fence", "resume", "--yes"))
+	golden(t, c, "fence/resume_withdrawn.txt", 5, on(c, "fence", "resume", "--yes"))
 
 	c.Servers[0].Set(func(s *tooltest.Script) { s.Refuse = map[string]error{"Nodes": gulmerr.ErrPermission} })
 	if r := on(c, "fence", "pause", "--reason", "switch"); r.Code == 0 || !strings.Contains(r.Stderr, "may still reset") {

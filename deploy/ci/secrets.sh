@@ -14,7 +14,7 @@ secrets=(/etc/gulm/{fence.ccs,nodes.ccs,server.key,node.key})
 
 as() { setpriv --reuid "$1" --regid "$1" --init-groups "${@:2}"; }
 readable() { as "$1" find /etc/gulm/cluster.ccs "${secrets[@]}" -readable -printf '%f '; }
-warnings() { "$1" --check 2>&1 >/dev/null | sed -n '/other users can access/s/.*run: //p'; }
+warnings() { "$1" --check --lenient 2>&1 >/dev/null | sed -n '/other users can access/s/.*run: //p'; }
 
 # expose sets the permissions that release 0.2.0 wrote or allowed.
 expose() {
@@ -54,6 +54,7 @@ quiet config show "${admin[@]}"
 quiet nodelist --server lk2 "${admin[@]}"
 
 expose
+if lock_gulmd --check >/dev/null 2>&1; then die "--check passes with exposed secrets"; fi
 warnings lock_gulmd | sh -e
 restricted "the commands of --check"
 expose

@@ -43,8 +43,11 @@ func (e *Edge) WatchWaits(ctx context.Context) { e.model.WatchWaits(ctx) }
 // Shutdown logs this server out and stops it.
 func (e *Edge) Shutdown(ctx context.Context, req *gulmv1.ShutdownRequest) (*gulmv1.ShutdownReply, error) {
 	e.log.Info("shutdown asked for", "server", e.cfg.Server, "caller", caller(ctx).Name, "force", req.GetForce())
-	if err := e.cfg.Leave(ctx, req.GetForce()); err != nil {
+	switch stops, err := e.cfg.Leave(ctx, req.GetForce()); {
+	case !stops:
 		return nil, err
+	case err != nil:
+		return &gulmv1.ShutdownReply{LogoutError: err.Error()}, nil
 	}
 	return &gulmv1.ShutdownReply{}, nil
 }

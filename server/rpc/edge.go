@@ -73,9 +73,9 @@ type Config struct {
 	Machine *machine.Machine
 	Hub     *session.Hub
 	Master  *master.Master
-	// Leave logs this server out for AdminService.Shutdown. The server stops soon after
-	// it has returned nil.
-	Leave func(ctx context.Context, force bool) error
+	// Leave logs this server out for AdminService.Shutdown. err is that of the logout;
+	// with force, the server stops in spite of it.
+	Leave func(ctx context.Context, force bool) (stops bool, err error)
 	// KnownState returns a copy of all that this server knows; see replica.Replica.Commands.
 	KnownState func() (*state.State, error)
 	// Recover begins a new cluster with this server; see replica.Replica.Recover. It returns the

@@ -34,10 +34,14 @@ func (c *configuration) check(printed settings.Problems, stdout, stderr io.Write
 	if plan := c.cluster.MethodsPlan(c.settings.Name); plan.NeedsPhysical() && !boot.IsPhysical() {
 		fmt.Fprintf(stderr, "lock_gulmd: warning: %s\n", fence.NoProofWarning(plan.Node))
 	}
+	return ExitOK
+}
+
+// checkSecrets notes the secrets that other users can access.
+func (c *configuration) checkSecrets() {
 	m := locateSecrets(c.dir)
 	m.ServerKey, m.DataDir, m.RunDir = cmp.Or(c.settings.TLSKey, m.ServerKey), c.settings.DataDir, c.settings.RunDir
-	m.Warn(stderr, "lock_gulmd")
-	return ExitOK
+	m.Check(&c.loader.Problems)
 }
 
 // newDefects returns what the files cannot fence, unless the server has stored that already. It does not prevent a start: a

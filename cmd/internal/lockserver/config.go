@@ -161,6 +161,7 @@ func configure(cmd *commandLine) (*configuration, settings.Problems) {
 			c.loader.Blame(settings.Mistake, "audit_log: %v", err)
 		}
 		c.settings.rehearse(c.loader)
+		c.checkSecrets()
 		if os.Geteuid() == 0 {
 			c.settings.checkOwners(c.loader)
 		}

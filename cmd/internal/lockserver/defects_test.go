@@ -15,6 +15,25 @@ import (
 	"lock_gulmd/server"
 )
 
+func TestCheck_FailsForAnExposedPassword(t *testing.T) {
+	for devices, want := range map[string]int{
+		`switch { agent = "fence_site" proves = "power" }`: ExitOK, `switch { agent = "fence_site" proves = "power" password = "secret" }`: ExitConfig,
+	} {
+		f := newSerialFarm(t, localcluster.Config{Devices: devices})
+		check := func(mode os.FileMode, want int, args ...string) {
+			f.Must(os.Chmod(filepath.Join(f.ConfigDir(), "fence.ccs"), mode))
+			var out strings.Builder
+			got := Main(f.Machine("lk1").ServerCommand(append(args, "--check")...).Args[1:], io.Discard, &out)
+			if named := strings.Contains(out.String(), "chmod 600 "+filepath.Join(f.ConfigDir(), "fence.ccs")); got != want || named != (mode != 0o600) {
+				t.Errorf("%s with mode %v, %q: exit status %d, want %d: %s", devices, mode, args, got, want, &out)
+			}
+		}
+		check(0o600, ExitOK)
+		check(0o640, want)
+		check(0o640, ExitOK, "--lenient")
+	}
+}
+
 func TestCheck_RejectsOnlyNewDefects(t *testing.T) {
 	f := newSerialFarm(t, localcluster.Config{Devices: `switch { agent = "fence_site" proves = "power" }`})
 	check := func(want int, says string, args ...string) {

@@ -32,10 +32,10 @@ func (s *Settings) check(l *settings.Loader, fails settings.Severity, stdout, st
 	if !l.Has(settings.Fatal) {
 		s.print(stdout, l)
 		s.printAuthorities(stdout)
-		s.checkWatchdog(stderr)
+		s.checkWatchdog(l, stderr)
 		m := secrets.Locate("/", filepath.Dir(l.Path))
 		m.NodeKey = cmp.Or(s.TLSKey, m.NodeKey)
-		m.Warn(stderr, "gulm_noded")
+		m.Check(&l.Problems)
 	}
 	l.Write(stderr, "gulm_noded", fails)
 	if l.Has(fails) {

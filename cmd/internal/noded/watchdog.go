@@ -9,6 +9,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
@@ -17,8 +18,8 @@ func (s *Settings) watchdog() client.Watchdog {
 	return client.Watchdog{Path: s.Watchdog, Timeout: s.WatchdogTimeout}
 }
 
-// checkWatchdog writes the warnings of --check about the watchdog. It does not open the device, which would arm it.
-func (s *Settings) checkWatchdog(w io.Writer) {
+// checkWatchdog notes the faults of the watchdog for --check, and writes its warnings. It does not open the device, which would arm it.
+func (s *Settings) checkWatchdog(l *settings.Loader, w io.Writer) {
 	warn := func(format string, args ...any) { fmt.Fprintf(w, "gulm_noded: warning: "+format+"\n", args...) }
 	if text := s.noProofWarning(); text != "" {
 		warn("%s", text)
@@ -31,11 +32,11 @@ func (s *Settings) checkWatchdog(w io.Writer) {
 	}
 	info, err := s.watchdog().Inspect()
 	if errors.Is(err, fs.ErrNotExist) {
-		warn("watchdog: %v; the daemon exits without it, so load its driver or correct watchdog in gulm_noded.toml", err)
+		l.Add(settings.Mistake, "watchdog: %v; the daemon exits without it, so load its driver or correct watchdog in gulm_noded.toml", err)
 		return
 	}
 	if err != nil {
-		warn("watchdog %s will not be armed, so fence_watchdog cannot fence this node: %v", s.Watchdog, err)
+		l.Add(settings.Mistake, "watchdog %s will not be armed, so fence_watchdog cannot fence this node: %v", s.Watchdog, err)
 		return
 	}
 	if info.Warning != "" {

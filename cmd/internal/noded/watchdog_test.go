@@ -35,7 +35,11 @@ func TestCheck_Watchdog(t *testing.T) {
 		var out, warnings bytes.Buffer
 		status := Main(strings.Fields("--check --development --cluster c --name n --servers 127.0.0.1 --config "+dir+" "+args), &out, &warnings)
 		said := warnings.String()
-		if status != ExitOK || !strings.Contains(said, want) || want == "" && said != "" || strings.Contains(args, "--servers") && strings.Contains(said, "one lock server") {
+		wantStatus := ExitOK
+		if strings.HasSuffix(args, os.DevNull) || strings.HasSuffix(args, "/none") {
+			wantStatus = ExitConfig
+		}
+		if status != wantStatus || !strings.Contains(said, want) || want == "" && said != "" || strings.Contains(args, "--servers") && strings.Contains(said, "one lock server") {
 			t.Errorf("%s: status %d, %q; want %q", args, status, said, want)
 		}
 	}

@@ -62,6 +62,14 @@ type Env struct {
 
 	started  bool // the command line was correct
 	noMaster bool // the output comes from another server
+	undone   bool // see Undone
+}
+
+// Undone reports a part of a command's job that has failed after the main change. The command continues and prints its result,
+// but does not exit with 0.
+func (e *Env) Undone(format string, args ...any) {
+	e.undone = true
+	fmt.Fprintln(e.Stderr, "error:", Line(fmt.Sprintf(format, args...)))
 }
 
 // UsageError is a mistake in the command line; Main shows after it how the command is written.
@@ -102,7 +110,8 @@ func (e *StatusError) Unwrap() error { return e.Err }
 // command for an Env that is filled in before any RunE is called. Errors are printed
 // to stderr with their remedies.
 func Main(args []string, stdin io.Reader, stdout, stderr io.Writer, build func(*Env) *cobra.Command) int {
-	env := &Env{Stdin: stdin, Stdout: NewScreen(stdout), Stderr: NewScreen(stderr)}
+	screen := NewScreen(stdout)
+	env := &Env{Stdin: stdin, Stdout: screen, Stderr: NewScreen(stderr)}
 	root := build(env)
 
 	root.SilenceErrors, root.SilenceUsage = true, true
@@ -125,9 +134,14 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer, build func(*
 
 	root.PersistentPreRunE = func(*cobra.Command, []string) error { return env.checkFlags() }
 	cmd, err := root.ExecuteContextC(context.Background())
+	if err == nil {
+		err = screen.failed
+	}
 	switch {
 	case err == nil && env.noMaster:
 		return gulmerr.ExitNoQuorum
+	case err == nil && env.undone:
+		return gulmerr.ExitFailed
 	case err == nil:
 		return gulmerr.ExitOK
 	}

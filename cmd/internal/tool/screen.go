@@ -39,6 +39,8 @@ type Screen struct {
 	terminal bool
 	// column is where the next character goes.
 	column int
+	// failed is the error of a write. A command whose output is lost has not done its job.
+	failed error
 }
 
 // IsTerminal reports whether a stream of Env goes to a terminal.
@@ -77,6 +79,7 @@ func (s *Screen) Write(text []byte) (int, error) {
 		}
 	}
 	if _, err := io.WriteString(s.out, folded.String()); err != nil {
+		s.failed = err
 		return 0, err
 	}
 	return len(text), nil

@@ -33,10 +33,10 @@ softdog() { # story: a healthy node never reaches its watchdog's pretimeout, and
 	fed_without_pretimeout 2
 
 	step "it is disarmed and armed again during a fencing pause"
-	gulm fence pause --reason trial >>"$dir/use.log"
+	gulm --timeout 60s fence pause --reason trial >>"$dir/use.log"
 	on 1 'touch /run/hold; kill $(</run/gulm/pid); until perl /share/preset.pl 10 9 0; do sleep 0.1; done; rm /run/hold' >>"$dir/use.log"
 	fed_without_pretimeout 3
-	gulm fence resume --yes >>"$dir/use.log"
+	gulm --timeout 60s fence resume --yes >>"$dir/use.log"
 
 	step "the test in the manual"
 	on 1 'touch /run/hold; kill $(</run/gulm/pid); until grep -qx inactive /sys/class/watchdog/watchdog0/state; do sleep 0.1; done'

@@ -1109,7 +1109,9 @@ func (x *ShutdownRequest) GetForce() bool {
 }
 
 type ShutdownReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Why the server stops without a logout, which only `force` allows. Empty if it has logged out.
+	LogoutError   string `protobuf:"bytes,1,opt,name=logout_error,json=logoutError,proto3" json:"logout_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1142,6 +1144,13 @@ func (x *ShutdownReply) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ShutdownReply.ProtoReflect.Descriptor instead.
 func (*ShutdownReply) Descriptor() ([]byte, []int) {
 	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ShutdownReply) GetLogoutError() string {
+	if x != nil {
+		return x.LogoutError
+	}
+	return ""
 }
 
 type LocksReply struct {
@@ -2972,7 +2981,7 @@ func (x *ManualFence) GetAttempts() []*FenceAttempt {
 
 type RehearseFenceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty for all nodes that are logged in.
+	// Empty for all nodes.
 	Node          string `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5431,8 +5440,9 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x05nodes\x18\x01 \x03(\tR\x05nodes\x12\x12\n" +
 	"\x04kept\x18\x02 \x03(\tR\x04kept\"'\n" +
 	"\x0fShutdownRequest\x12\x14\n" +
-	"\x05force\x18\x01 \x01(\bR\x05force\"\x0f\n" +
-	"\rShutdownReply\"\x9d\x02\n" +
+	"\x05force\x18\x01 \x01(\bR\x05force\"2\n" +
+	"\rShutdownReply\x12!\n" +
+	"\flogout_error\x18\x01 \x01(\tR\vlogoutError\"\x9d\x02\n" +
 	"\n" +
 	"LocksReply\x12/\n" +
 	"\tresources\x18\x01 \x03(\v2\x11.gulm.v1.ResourceR\tresources\x12\x1c\n" +

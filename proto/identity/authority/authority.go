@@ -156,6 +156,9 @@ func (a *Authority) Replace(valid time.Duration) error {
 	return nil
 }
 
+// HasEarlier reports whether there is a CA besides the newest.
+func (a *Authority) HasEarlier() bool { return len(a.cas) > 1 }
+
 // DropEarlier removes all CAs but the newest, so that their certificates do not count any more. Their lists go too: keep
 // revoked names with MergeRevocations.
 func (a *Authority) DropEarlier() {

@@ -163,7 +163,8 @@ not undo a revocation.
 
 The name stays revoked even if another copy of this directory has issued or later renews its
 certificate. "cert issue --replace" issues a valid one, in a directory that has the revocation.
-Other copies get it with --from.
+Other copies get it with --from. A name that was neither issued here nor is in the configuration
+needs --force.
 
 "cert revoke ca" removes all but the newest CA from ca.pem, which invalidates their certificates.`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -177,12 +178,12 @@ Other copies get it with --from.
 				if len(args) == 1 && args[0] == caName && o.from == "" {
 					return f.dropCAs(o.force)
 				}
-				return f.revoke(args, o.from)
+				return f.revoke(args, o.from, o.force)
 			})
 		},
 	}
 	cmd.Flags().StringVar(&o.from, "from", "", "add the revocations in `FILE`, the revocations.pem of a lock server or any ca.pem of the cluster")
-	cmd.Flags().BoolVar(&o.force, "force", false, "remove previous CAs even if certificates still depend on them")
+	cmd.Flags().BoolVar(&o.force, "force", false, "revoke a name that this directory does not know; remove previous CAs even if certificates still depend on them")
 	return cmd
 }
 
@@ -233,7 +234,7 @@ func (o *certOptions) change(env *tool.Env, run func(*caFolder) (*certResult, er
 
 // certFault returns an error for the operator that no lock server has to do with.
 func certFault(err error) error {
-	if usage := (*tool.UsageError)(nil); errors.As(err, &usage) {
+	if usage := (*tool.UsageError)(nil); errors.As(err, &usage) || errors.Is(err, gulmerr.ErrUnknownNode) {
 		return err
 	}
 	if advised := (*tool.Advised)(nil); errors.As(err, &advised) {

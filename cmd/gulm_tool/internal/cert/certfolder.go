@@ -362,6 +362,9 @@ func (f *caFolder) dropCAs(force bool) (*certResult, error) {
 	if err := f.load(); err != nil {
 		return nil, err
 	}
+	if !f.ca.HasEarlier() {
+		return nil, &tool.Advised{Err: errors.New("there is no previous CA to remove, and the only one stays valid"), Advice: "to replace it, begin with gulm_tool cert renew ca"}
+	}
 	r := f.newCA("copy " + f.path(caFile) + " to every machine")
 	f.warnOfMissing(r)
 	removed := f.removed(r)

@@ -196,8 +196,11 @@ func (f *caFolder) bundle(names []string) (*certResult, error) {
 		if err != nil {
 			return nil, err
 		}
+		if len(all) == 0 {
+			return nil, tool.Usage("no machine has a certificate, so no bundle was written: name the machines")
+		}
 		warnings, err := f.mismatches(config, all)
-		return &certResult{bundles: all, warnings: warnings, none: "no machine has a certificate: name the machines"}, err
+		return &certResult{bundles: all, warnings: warnings}, err
 	}
 	var machines []Machine
 	for _, name := range names {

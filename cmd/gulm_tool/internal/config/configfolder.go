@@ -133,7 +133,7 @@ func (c *configurer) pull(ctx context.Context, dir string) error {
 		fmt.Fprintf(c.env.Stderr, "warning: join will treat the files as local edits: %s\n", tool.Line(err.Error()))
 	}
 	if err := c.refreshBundles(dir); err != nil {
-		fmt.Fprintf(c.env.Stderr, "warning: the bundles are not up to date: %s\n", tool.Line(err.Error()))
+		c.env.Undone("the bundles are not up to date: %v", err)
 	}
 	if c.env.JSON {
 		return c.env.PrintJSON(PulledJSON{version, dir})

@@ -74,7 +74,7 @@ func (c *configurer) hasVersion(ctx context.Context, path string, now *gulmv1.Co
 }
 
 // updateDirectory writes the new version and the bundles to the operator's directory, and returns the bundles of the
-// added machines. The change is applied by then, so a failure is only a warning.
+// added machines. The change is applied by then, so a failure does not end the command.
 func (c *configurer) updateDirectory(ctx context.Context, d *directory) cert.Bundles {
 	if d == nil {
 		if len(c.added) > 0 && c.cluster.UsesTLS() {
@@ -98,8 +98,7 @@ func (c *configurer) updateDirectory(ctx context.Context, d *directory) cert.Bun
 }
 
 func (c *configurer) warnNotUpdated(dir string, err error, commands string) {
-	fmt.Fprintf(c.env.Stderr, "warning: the change is applied, but the directory %s is not up to date: %s; correct that, then run %s there\n",
-		tool.Line(dir), tool.Line(err.Error()), commands)
+	c.env.Undone("the change is applied, but the directory %s is not up to date: %v; correct that, then run %s there", dir, err, commands)
 }
 
 // warnIfStale warns if the operator's directory names no version, as after init, and the cluster has been changed since.

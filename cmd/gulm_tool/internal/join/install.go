@@ -1,6 +1,7 @@
 package join
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -139,11 +140,15 @@ func (p *plan) installCredentials(t *transaction) error {
 // check lets the daemon of a role check its files.
 func (p *plan) check(r *role) error {
 	args := []string{"--check", "--config", p.path(ccs.DefaultDir)}
+	tolerated := len(p.exposed) > 0 // those files are not ours to correct, and were named
 	if r.role == identity.Server {
 		args = append(args, "--name", p.bundle.Machine)
-		if p.hasStoredDefects() {
-			args = append(args, "--lenient")
-		}
+		tolerated = tolerated || p.hasStoredDefects()
+	} else if p.root != "/" || p.systemctl == "" { // the watchdog may come with the boot that starts the daemon
+		tolerated = tolerated || bytes.Contains(p.bundle.Files[bundle.NodeSettings], []byte("watchdog ="))
+	}
+	if tolerated {
+		args = append(args, "--lenient")
 	}
 	return p.run(r.program, args...)
 }

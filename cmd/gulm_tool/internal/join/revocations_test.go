@@ -46,7 +46,7 @@ func TestRevoke_WhicheverCopyIssued(t *testing.T) {
 			stale := s.secondOperator()
 			stale.cert("renew admin/x")
 			stale.cert("issue admin/unknown")
-			s.cert("revoke admin/x admin/unknown")
+			s.cert("revoke --force admin/x admin/unknown")
 			s.join(s.bundle("lk1"))
 			s.cert("issue --replace admin/x")
 			s.wantRevoked(false, s.certificate("admin-x"), s.certificate("observer-x"))
@@ -113,7 +113,9 @@ func TestRevoke_FromAnOutdatedCopy(t *testing.T) {
 		if !must(s.credentials("server")).Pair.Leaf.Equal(s.certificate("server-lk1")) {
 			t.Error("the server is back at its older certificate")
 		}
-		for _, command := range []string{"renew --all", "revoke admin/x", "revoke ca"} {
+		stale.cert("renew ca")
+		s.cert("renew ca")
+		for _, command := range []string{"renew --all", "revoke --force admin/x", "revoke ca"} {
 			if !strings.Contains(stale.cert(command), "missing") || strings.Contains(s.cert(command), "missing") {
 				t.Errorf("%s must warn of fs2 only where that has no certificate", command)
 			}

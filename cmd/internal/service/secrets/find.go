@@ -68,8 +68,11 @@ func (s *survey) addConfiguration() {
 	var texts [][]byte
 	for _, name := range []string{ccs.NodesFile, ccs.FenceFile} {
 		// Also without a known password: an agent may have any name for its password, and the next edit may add one.
-		s.add(s.path(s.Dir, name), "the fence configuration", byServer)
-		texts = append(texts, read(s.path(s.Dir, name)))
+		text, before := read(s.path(s.Dir, name)), len(s.found)
+		if s.add(s.path(s.Dir, name), "the fence configuration", byServer); len(s.found) > before {
+			s.found[before].precaution = !ccs.HasSecrets(text)
+		}
+		texts = append(texts, text)
 	}
 	if s.Accepted == nil {
 		return

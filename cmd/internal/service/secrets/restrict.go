@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/proto/escape"
 )
 
@@ -22,6 +23,9 @@ type Exposure struct {
 	Path string
 	// Safe: Correct affects no other application and locks out no daemon. Otherwise the operator has to decide.
 	Safe bool
+
+	// precaution: the file has no secret that is recognized.
+	precaution bool
 
 	what string
 	info fs.FileInfo
@@ -89,6 +93,17 @@ func (e Exposure) change(do func(*os.File) error) error {
 		return fmt.Errorf("%s was replaced meanwhile", escape.ShellWord(e.Path))
 	}
 	return do(f)
+}
+
+// Check notes the exposed secrets for --check. They fail it, but keep no daemon from starting.
+func (m Machine) Check(problems *settings.Problems) {
+	for _, e := range m.Exposed() {
+		severity := settings.Mistake
+		if e.precaution {
+			severity = settings.Warning
+		}
+		problems.Add(severity, "%v", e)
+	}
 }
 
 // Warn prints a warning for each exposed secret.

@@ -223,8 +223,12 @@ func TestSetup_OperatorsDirectory(t *testing.T) {
 
 	// Permissions would not stop root.
 	c.write(c.path("farm/fs2.bundle/obstacle"), "")
-	c.tool(nil, "node add fs2 "+network+"2 --fence me --yes", "warning: the change is applied, but")
-	if out := c.tool(nil, "server move lk1 "+network+"9 --yes", "at its new address"); !strings.Contains(out, "is not up to date") {
-		t.Error(out)
+	for _, step := range [][2]string{{"node add fs2 " + network + "2 --fence me --yes", "is active"}, {"server move lk1 " + network + "9 --yes", "at its new address"}} {
+		line, want := step[0], step[1]
+		cmd := c.command(line)
+		out, _ := cmd.CombinedOutput()
+		if said := string(out); cmd.ProcessState.ExitCode() != 1 || !strings.Contains(said, want) || !strings.Contains(said, "error: the change is applied, but") {
+			t.Errorf("%s: %v:\n%s", line, cmd.ProcessState, out)
+		}
 	}
 }

@@ -25,6 +25,8 @@ import (
 
 // Script holds the answers of a Server. Tests change it with [Server.Set].
 type Script struct {
+	// LogoutError is that of the reply to Shutdown.
+	LogoutError string
 	// Status is the answer to Status; Locate and Nodes follow from it. A server
 	// whose role in it is not master refuses the calls that only a master serves.
 	Status *gulmv1.StatusReply
@@ -300,11 +302,12 @@ func (s *Server) Events(req *gulmv1.EventsRequest, stream grpc.ServerStreamingSe
 
 // Shutdown implements AdminService.
 func (s *Server) Shutdown(_ context.Context, req *gulmv1.ShutdownRequest) (*gulmv1.ShutdownReply, error) {
-	if _, err := s.answer("Shutdown"); err != nil {
+	script, err := s.answer("Shutdown")
+	if err != nil {
 		return nil, err
 	}
 	s.record("Shutdown", req)
-	return &gulmv1.ShutdownReply{}, nil
+	return &gulmv1.ShutdownReply{LogoutError: script.LogoutError}, nil
 }
 
 // ForceExpire implements AdminService.

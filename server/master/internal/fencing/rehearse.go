@@ -299,6 +299,9 @@ func (f *Fencing) awaitSign(ctx context.Context, l member.NodeID, after time.Tim
 		if f.heardOf(l, after) {
 			return true
 		}
+		if n, _ := f.Node(l.Node); n.State != member.LoggedIn { // its next sign of life is that of another incarnation
+			return false
+		}
 		if time.Now().After(until) || !timing.Sleep(ctx, f.LookPeriod()) {
 			return false
 		}
@@ -319,7 +322,21 @@ func (f *Fencing) heardOf(l member.NodeID, after time.Time) bool {
 	return f.Beats.LastMessage(sessions).After(after)
 }
 
-// RehearseNow tests the fence devices of a node, or with "" of all nodes that are logged in.
+// toRehearse lists the nodes that are logged in, and the others that have fence methods: a failed node needs its devices most.
+func (f *Fencing) toRehearse(s *state.State) []member.NodeID {
+	ids, cluster := loggedIn(s), f.Cluster()
+	for i := range cluster.Nodes {
+		name := cluster.Nodes[i].Name
+		n, _ := s.Members().Node(name)
+		neverFenced := cluster.IsServer(name) && !cluster.Lock.FenceServers && n.Incarnation == 0 // no node daemon has run there
+		if _, hasPlan := cluster.RehearsalPlan(name); hasPlan && n.State != member.LoggedIn && !neverFenced {
+			ids = append(ids, member.NodeID{Node: name, Incarnation: n.Incarnation})
+		}
+	}
+	return ids
+}
+
+// RehearseNow tests the fence devices of a node, or with "" of all nodes.
 func (f *Fencing) RehearseNow(ctx context.Context, node string) ([]Rehearsal, error) {
 	if f.devices.rehearser == nil {
 		return nil, gulmerr.New(gulmerr.ErrUnavailable, "this server cannot test fence devices")
@@ -330,7 +347,7 @@ func (f *Fencing) RehearseNow(ctx context.Context, node string) ([]Rehearsal, er
 		n, _ := f.Node(node) // a node that never logged in has outlets as well
 		ids = []member.NodeID{{Node: node, Incarnation: n.Incarnation}}
 	} else {
-		f.View(func(s *state.State) { ids = loggedIn(s) })
+		f.View(func(s *state.State) { ids = f.toRehearse(s) })
 	}
 
 	patience, cancel := context.WithTimeout(ctx, operatorPatience)

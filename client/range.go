@@ -104,8 +104,8 @@ func (n *Node) NewRangeOwner() RangeOwner {
 // The options are WithTimeout and NoVictim; others are ErrInvalid. r.Owner is the same owner as
 // that of WithOwner: a deadlock over locks and ranges is detected, too.
 //
-// Errors: ErrDeadlock (EDEADLK) if the owner would wait for itself; ErrTimedOut; ErrLimit;
-// ErrInvalid; ErrNoLockspace if the lockspace was left; what ended the session; ctx's.
+// Errors: ErrDeadlock (EDEADLK) if the owner would wait for itself, at once or, behind hundreds of ranges, within seconds;
+// ErrTimedOut; ErrLimit; ErrInvalid; ErrNoLockspace if the lockspace was left; what ended the session; ctx's.
 //
 // After an error the owner holds what it held before. If ctx ends first, the request is withdrawn. RangeLock waits up to 100 ms for
 // the answer, and succeeds if the range was granted before. A grant that arrives later is undone in the background.
@@ -244,12 +244,13 @@ func (ls *Lockspace) rangeTest(ctx context.Context, name string, r Range, flags 
 
 // fetchConflicts fetches the conflicts page by page.
 func (ls *Lockspace) fetchConflicts(ctx context.Context, name string, r Range, flags Flag) (found []RangeConflict, err error) {
+	var next *gulmv1.RangePosition
 	for {
 		msg, err := rangeMessage(gulmv1.Op_OP_RANGE_TEST, name, r, flags)
 		if err != nil {
 			return nil, err
 		}
-		msg.RangeSkip = uint64(len(found))
+		msg.RangeSkip, msg.RangeAfter = uint64(len(found)), next
 
 		reply, err := ls.askForRanges(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, func(f *file) { found = f.conflicts(r) }, nil)
 		switch {
@@ -264,6 +265,7 @@ func (ls *Lockspace) fetchConflicts(ctx context.Context, name string, r Range, f
 		if !reply.GetMore() {
 			return found, nil
 		}
+		next = reply.GetRangeNext()
 	}
 }
 

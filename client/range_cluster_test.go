@@ -193,6 +193,29 @@ func TestRange_Deadlock(t *testing.T) {
 	})
 }
 
+// TestRange_LargeFile: the conflicts come in pages, and the master finds a deadlock that is too long a search for one request.
+func TestRange_LargeFile(t *testing.T) {
+	const ranges = 600
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		n1, n2 := boot(t, c, "n1"), boot(t, c, "n2")
+		for i := range uint64(ranges) {
+			n1.lockRange("f", at(2*i, 2*i, client.RangeRead))
+		}
+		whole := at(0, client.MaxOffset, client.RangeWrite)
+		found, err := n2.ls.RangeTest(t.Context(), "f", whole)
+		if err != nil || len(found) != ranges || found[ranges-1].Start != 2*(ranges-1) {
+			t.Fatalf("%d conflicts, %v", len(found), err)
+		}
+
+		n2.lockRange("g", whole)
+		w := n1.askRange(c, "g", whole)
+		_, err = n2.ls.RangeLock(t.Context(), "f", whole)
+		wantIs(t, err, client.ErrDeadlock)
+		n2.must(n2.ls.RangeUnlock(t.Context(), "g", whole))
+		w.granted()
+	})
+}
+
 // TestFlock_OpenFiles: flock locks do not conflict with ranges, and a change of the kind unlocks
 // first.
 func TestFlock_OpenFiles(t *testing.T) {

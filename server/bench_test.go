@@ -129,7 +129,7 @@ func benchConfig(b *testing.B) *ccs.Config {
 	third := 10 + os.Getpid()%200
 	ports := proctest.FreePorts(b, fmt.Sprintf("127.0.%d.1", third), 2)
 	var nodes strings.Builder
-	for i, name := range []string{"lk1", "lk2", "lk3", "n1"} {
+	for i, name := range []string{"lk1", "lk2", "lk3", "n1", "n2"} {
 		fmt.Fprintf(&nodes, "%s { ip_interfaces { lo = \"127.0.%d.%d\" } fence { power { switch { port = %q } } } }\n", name, third, i+1, name)
 	}
 	config, err := ccs.Parse(ccs.Source{
@@ -143,18 +143,27 @@ func benchConfig(b *testing.B) *ccs.Config {
 	return config
 }
 
-// join logs sessions of node n1 in; they log out when the benchmark ends.
-func (r *benchCluster) join(b *testing.B, sessions int) []*client.Lockspace {
-	b.Helper()
+func (r *benchCluster) dial(ctx context.Context, node string) (*client.Node, error) {
 	var addresses []string
 	for _, s := range r.config.Servers() {
 		addresses = append(addresses, s.CoreAddr)
 	}
+	return client.Dial(ctx, client.Config{Cluster: "bench", Node: node, Servers: addresses, BootID: "bench", Probes: []client.Probe{}})
+}
+
+// join logs sessions of node n1 in; they log out when the benchmark ends.
+func (r *benchCluster) join(b *testing.B, sessions int) []*client.Lockspace {
+	b.Helper()
+	return r.joinAs(b, "n1", sessions)
+}
+
+func (r *benchCluster) joinAs(b *testing.B, node string, sessions int) []*client.Lockspace {
+	b.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	var spaces []*client.Lockspace
 	for range sessions {
-		n, err := client.Dial(ctx, client.Config{Cluster: "bench", Node: "n1", Servers: addresses, BootID: "bench", Probes: []client.Probe{}})
+		n, err := r.dial(ctx, node)
 		if err != nil {
 			b.Fatal(err)
 		}

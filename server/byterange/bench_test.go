@@ -78,7 +78,7 @@ func BenchmarkTest(tb *testing.B) {
 	tb.ReportAllocs()
 	for i := uint64(0); tb.Loop(); i++ {
 		start := 10 * (i * 7919 % many)
-		if found, _ := b.Test(Owner{Session: 3}, benchFile, Span{start, start + 5, Read}, 0, 0); len(found) != 1 {
+		if found, _ := b.Test(Owner{Session: 3}, benchFile, Span{start, start + 5, Read}, Page{}); len(found) != 1 {
 			tb.Fatalf("%+v", found)
 		}
 	}

@@ -98,7 +98,7 @@ func (t *Table) checkStructure() error {
 	return errors.Join(faults...)
 }
 
-// checkTrees checks the trees of a file, and that each request is blocked where it is pinned.
+// checkTrees checks the trees of a file, and that each request is blocked.
 func (t *Table) checkTrees(file uint32) error {
 	f := t.files.Get(file)
 	_, err := slab.CheckTree(t.fileTree(), f.ranges)
@@ -106,9 +106,9 @@ func (t *Table) checkTrees(file uint32) error {
 		slots, fault := slab.CheckTree(t.classTree(), root)
 		for _, slot := range slots {
 			w := t.waits.Get(slot)
-			_, blocking := t.blocker(query{file, w.share, Span{w.pin, w.pin, w.Kind}, w.Turn})
-			if blocking == 0 && !t.Frozen || !w.contains(w.pin) || w.class() != class {
-				fault = fmt.Errorf("request %+v is pinned wrongly to offset %d", w.WaitState, w.pin)
+			_, blocking := t.blocker(t.queryOf(slot))
+			if blocking == 0 && !t.Frozen || w.class() != class {
+				fault = fmt.Errorf("request %+v waits for nothing, or in the wrong class", w.WaitState)
 			}
 		}
 		err = errors.Join(err, fault)

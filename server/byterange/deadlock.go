@@ -1,8 +1,12 @@
 package byterange
 
-import "lock_gulmd/server/reason"
+import (
+	"cmp"
 
-// searchSteps bounds how many blocking ranges one search looks at: some tens of milliseconds.
+	"lock_gulmd/server/reason"
+)
+
+// searchSteps bounds how many blocking ranges one search looks at without Step.SearchSteps: some tens of milliseconds.
 const searchSteps = 1 << 19
 
 // searchMemory is how many requests a search remembers, to skip those that are blocked by the
@@ -20,21 +24,26 @@ type search struct {
 	todo   []uint32 // owners whose requests are to be followed
 	done   []query
 	steps  int
+	most   int // steps
 }
 
 // findDeadlock returns Deadlock if a new request would make its owner wait for itself, Limit if
-// that takes too long to find out, and None otherwise. The owner may be 0.
-func (t *Table) findDeadlock(owner uint32, q query) reason.Reason {
+// that takes too long to find out, and None otherwise. The owner may be 0, and most is Step.SearchSteps.
+func (t *Table) findDeadlock(owner uint32, q query, most int) reason.Reason {
 	if owner == 0 || t.owners.Get(owner).held == 0 {
 		return reason.None // no request waits for this owner
 	}
 
-	s := search{t: t, target: owner, seen: map[uint32]bool{}}
+	s := search{t: t, target: owner, seen: map[uint32]bool{}, most: cmp.Or(most, searchSteps)}
 	s.follow(q)
-	for len(s.todo) > 0 && !s.found && s.steps <= searchSteps {
+	for len(s.todo) > 0 && !s.found && s.steps <= s.most {
 		next := s.todo[len(s.todo)-1]
 		s.todo = s.todo[:len(s.todo)-1]
 		for slot := range t.waitsOf(next) {
+			// Below BoundedLevel, the first conflict of each further request still decides about the result.
+			if s.found || most > 0 && s.steps > most {
+				break
+			}
 			s.followWait(t.queryOf(slot))
 		}
 	}
@@ -42,7 +51,7 @@ func (t *Table) findDeadlock(owner uint32, q query) reason.Reason {
 	switch {
 	case s.found:
 		return reason.Deadlock
-	case s.steps > searchSteps:
+	case s.steps > s.most:
 		return reason.Limit
 	}
 	return reason.None
@@ -51,6 +60,7 @@ func (t *Table) findDeadlock(owner uint32, q query) reason.Reason {
 // followWait follows a waiting request, unless all that blocks it also blocks one that was
 // followed before, or belongs to that one's owner, who has been seen.
 func (s *search) followWait(q query) {
+	s.t.step()
 	s.steps++
 	for _, d := range s.done {
 		if q.file == d.file && q.Start >= d.Start && q.End <= d.End && q.Kind <= d.Kind {
@@ -73,6 +83,6 @@ func (s *search) follow(q query) {
 			s.todo = append(s.todo, owner)
 		}
 		s.found = s.found || owner == s.target
-		return !s.found && s.steps <= searchSteps
+		return !s.found && s.steps <= s.most
 	})
 }

@@ -17,6 +17,9 @@
 // An owner waits for the owners of the ranges that block its waiting requests. A request that
 // would make an owner wait for itself by waiting is refused. Only held ranges count.
 //
+// That search is short: see Step.SearchSteps. If it ends undecided, the request is queued, and
+// Table.Deadlocks completes the search on a clone.
+//
 // A grant can make other owners wait for the one that got it. That closes a circle only if that
 // owner has another request waiting. As on Linux such a grant is not refused; the server's search
 // for deadlocks over locks and ranges finds the circle, see Table.AtRisk.
@@ -28,10 +31,11 @@
 //
 // # Finding what can be granted
 //
-// Each waiting request is pinned to one offset at which something blocks it. It cannot be
-// granted as long as that stays. So when ranges are given up, only the requests that are pinned
-// there are looked at, and those that stay blocked get another pin. A range that thousands wait
-// for is handed on without a look at all of them.
+// When a range is given up, only requests that overlap it and fit between the held ranges on its
+// two sides can be granted, and those of the owners of these two. The trees of waiting requests
+// find the earliest of them. If something else blocks that one, all requests that overlap the same
+// range are left out at once. So a range that thousands wait for is handed on without a look at all
+// of them.
 //
-// Pins depend on the history of a server; the order and the result of grants do not.
+// The shape of the trees depends on the history of a server; the order and the result of grants do not.
 package byterange

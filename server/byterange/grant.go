@@ -1,17 +1,23 @@
 package byterange
 
-import "lock_gulmd/server/slab"
+import (
+	"cmp"
+	"slices"
+
+	"lock_gulmd/server/slab"
+)
 
 // query is a waiting request, or one that is about to wait.
 type query struct {
 	file, share uint32 // may be 0 for a new request
 	Span
-	turn bool // it also waits for its turn
+	turn  bool     // it also waits for its turn
+	after Position // ranges up to here are left out
 }
 
 func (t *Table) queryOf(slot uint32) query {
 	w := t.waits.Get(slot)
-	return query{t.shares.Get(w.share).file, w.share, w.Span, w.Turn}
+	return query{file: t.shares.Get(w.share).file, share: w.share, Span: w.Span, turn: w.Turn}
 }
 
 // blocker returns a span that blocks a request, and the share that it belongs to, which is 0 if
@@ -41,9 +47,9 @@ func (t *Table) blocker(q query) (by Span, share uint32) {
 
 // longestWaiting returns the request that has waited longest in a file, nil if there is none.
 func (t *Table) longestWaiting(f *lockedFile) *waitingRequest {
-	first := uint32(0)
+	first, all := uint32(0), around(region{end: Max})
 	for _, root := range f.waits {
-		first = t.firstPinned(root, 0, Max, first)
+		first = t.earliestIn(root, &all, first)
 	}
 	if first == 0 {
 		return nil
@@ -57,6 +63,19 @@ type region struct {
 	start, end uint64
 }
 
+// window stands for the waiting requests that overlap a region and lie wholly within [low, high].
+type window struct {
+	region
+	low, high uint64
+}
+
+// around returns the window of all requests that overlap a region.
+func around(r region) window { return window{region: r, high: Max} }
+
+func (w *window) has(s Span) bool {
+	return w.low <= s.Start && s.Start <= w.end && w.start <= s.End && s.End <= w.high
+}
+
 // candidate is a waiting request that may have become possible.
 type candidate struct {
 	order uint64
@@ -64,7 +83,7 @@ type candidate struct {
 	// class and within say where it was found, as the first of perhaps many; within.file is 0
 	// if it stands for itself.
 	class  int
-	within region
+	within window
 }
 
 func (c candidate) Before(o candidate) bool { return c.order < o.order }
@@ -76,18 +95,84 @@ type candidates struct {
 	slab.Heap[candidate]
 }
 
-// addFirst adds the first request of a class that is pinned within a region.
-func (c *candidates) addFirst(class int, in region) {
-	if slot := c.t.firstPinned(c.t.files.Get(in.file).waits[class], in.start, in.end, 0); slot != 0 {
+// addFirst adds the first request of a class in a window.
+func (c *candidates) addFirst(class int, in window) {
+	if in.low > in.end || in.high < in.start {
+		return
+	}
+	if slot := c.t.earliestIn(c.t.files.Get(in.file).waits[class], &in, 0); slot != 0 {
 		c.Push(candidate{c.t.waits.Get(slot).Order, slot, class, in})
 	}
 }
 
-// addFreed adds the requests that are pinned within some regions.
+// addFreed adds the requests that overlap some regions, which it sorts.
 func (c *candidates) addFreed(freed []region) {
-	for _, r := range freed {
-		for class := range classes {
-			c.addFirst(class, r)
+	slices.SortFunc(freed, func(a, b region) int { return cmp.Or(cmp.Compare(a.file, b.file), cmp.Compare(a.start, b.start)) })
+	for class := range classes {
+		for rest := freed; len(rest) > 0; {
+			if c.t.isWanted(c.t.files.Get(rest[0].file).waits[class], rest[0]) {
+				rest = c.addGap(class, rest)
+			} else {
+				rest = rest[1:]
+			}
+		}
+	}
+}
+
+// addGap adds the requests of a class that overlap the first region and fit between the held ranges on its sides. It takes the
+// other regions of that gap along, or each grant would be found once for each of them, and returns those that follow.
+func (c *candidates) addGap(class int, freed []region) []region {
+	in, kind := around(freed[0]), Kind(class)%kinds
+	ranges := c.t.files.Get(in.file).ranges
+	next := c.t.firstBehind(ranges, kind, in.end)
+	for ; len(freed) > 0 && freed[0].file == in.file && (next == nil || freed[0].start < next.start); freed = freed[1:] {
+		in.end = max(in.end, freed[0].end)
+		if next != nil && next.start <= in.end {
+			next = c.t.firstBehind(ranges, kind, in.end)
+		}
+	}
+
+	if last := c.t.furthestBefore(ranges, kind.weakestConflict(), in.start); last != nil && c.addOwnIfFew(class, in, last.share) {
+		in.low = last.end + 1
+	}
+	if next != nil && c.addOwnIfFew(class, in, next.share) {
+		in.high = next.start - 1
+	}
+	c.addFirst(class, in)
+	return freed
+}
+
+// firstBehind returns the first range of a file's tree that starts behind an offset and blocks requests of a kind, nil if there is none.
+func (t *Table) firstBehind(root uint32, kind Kind, offset uint64) (found *heldRange) {
+	q := query{Span: Span{offset, Max, kind}, after: Position{offset, ^uint64(0)}}
+	t.eachConflict(root, &q, func(r *heldRange) bool {
+		found = r
+		return false
+	})
+	return found
+}
+
+// fewWaits is up to how many requests of an owner are looked at so that one of its ranges can narrow a window.
+const fewWaits = 8
+
+// addOwnIfFew is addOwn, unless the owner has many requests. It reports whether it was.
+func (c *candidates) addOwnIfFew(class int, in window, share uint32) bool {
+	if c.t.shares.Get(share).waiting > 0 && c.t.ownerOf(share).waits.Count > fewWaits {
+		return false
+	}
+	c.addOwn(class, in, share)
+	return true
+}
+
+// addOwn adds the requests of a class in a window that belong to a share, and so are not blocked by it.
+func (c *candidates) addOwn(class int, in window, share uint32) {
+	if c.t.shares.Get(share).waiting == 0 {
+		return
+	}
+	for slot := range c.t.waitsOf(c.t.shares.Get(share).owner) {
+		c.t.step()
+		if w := c.t.waits.Get(slot); w.share == share && w.class() == class && in.has(w.Span) {
+			c.Push(candidate{order: w.Order, slot: slot})
 		}
 	}
 }
@@ -107,10 +192,8 @@ func (t *Table) grantFreed(at *Step, freed []region) {
 			continue
 		}
 
-		by, share := t.blockerAtPin(c.slot)
-		if share != 0 {
-			t.movePin(c.slot, by)
-		} else {
+		by, share := t.blocker(t.queryOf(c.slot))
+		if share == 0 {
 			due.addFreed(t.grantWaiting(at, c.slot))
 		}
 		due.addRest(c, by, share)
@@ -131,55 +214,26 @@ func (t *Table) GrantAll(at *Step) {
 	t.grantFreed(at, all)
 }
 
-// blockerAtPin is blocker for a waiting request. It prefers what blocks the request at its pin,
-// since that blocks others that are pinned there too.
-func (t *Table) blockerAtPin(slot uint32) (by Span, share uint32) {
-	q := t.queryOf(slot)
-	pin := t.waits.Get(slot).pin
-	atPin := q
-	atPin.Start, atPin.End = pin, pin
-	if by, share = t.blocker(atPin); share != 0 {
-		return by, share
-	}
-	return t.blocker(q)
-}
-
 // addRest adds what remains to be looked at after a candidate. A span `by` that blocks it
-// blocks the whole class there, except requests of the share that the span belongs to, which is
+// blocks all of the class that overlap the span, except requests of the share that the span belongs to, which is
 // 0 if nothing blocks the candidate.
 func (c *candidates) addRest(done candidate, by Span, share uint32) {
 	in := done.within
 	if in.file == 0 {
 		return
 	}
-	if share == 0 || by.End < in.start || by.Start > in.end {
+	if share == 0 {
 		c.addFirst(done.class, in)
 		return
 	}
 
-	if by.Start > in.start {
-		c.addFirst(done.class, region{in.file, in.start, by.Start - 1})
+	if by.Start > in.low {
+		c.addFirst(done.class, window{in.region, in.low, by.Start - 1})
 	}
-	if by.End < in.end {
-		c.addFirst(done.class, region{in.file, by.End + 1, in.end})
+	if by.End < in.high {
+		c.addFirst(done.class, window{in.region, by.End + 1, in.high})
 	}
-
-	if c.t.shares.Get(share).waiting == 0 {
-		return
-	}
-	blocked := Span{Start: max(in.start, by.Start), End: min(in.end, by.End)}
-	for slot := range c.t.waitsOf(c.t.shares.Get(share).owner) {
-		if w := c.t.waits.Get(slot); w.share == share && w.class() == done.class && blocked.contains(w.pin) {
-			c.Push(candidate{order: w.Order, slot: slot})
-		}
-	}
-}
-
-// movePin pins a waiting request to an offset at which a span blocks it.
-func (t *Table) movePin(slot uint32, by Span) {
-	if w := t.waits.Get(slot); !by.contains(w.pin) {
-		t.reclass(slot, w.Turn, max(w.Start, by.Start))
-	}
+	c.addOwn(done.class, in, share)
 }
 
 // grantWaiting turns a waiting request into a range, and returns where others may have become

@@ -35,14 +35,11 @@ func (c *change) cut(slot uint32, r *heldRange, s Span) {
 	}
 }
 
-// free notes that a range is given up or weakened; they come by start. The last region grows to cover all further ones, since
-// looking at a request that stays blocked changes nothing.
-func (c *change) free(file uint32, r *heldRange) {
-	if n := len(c.freed); n == cap(c.freed) {
-		c.freed[n-1].end = r.end
-		return
+// free notes that a range of a share is given up or weakened, if any request waits in its file.
+func (t *Table) free(c *change, r *heldRange) {
+	if file := t.shares.Get(r.share).file; t.files.Get(file).waits != [classes]uint32{} {
+		c.freed = append(c.freed, region{file, r.start, r.end})
 	}
-	c.freed = append(c.freed, region{file, r.start, r.end})
 }
 
 // planHold returns what changes when a share, which may be 0, gets a range. Ranges of the same
@@ -63,7 +60,7 @@ func (t *Table) planHold(share uint32, wanted RangeState) change {
 		case r.span().overlaps(wanted.Span):
 			c.cut(slot, r, wanted.Span)
 			if r.kind > wanted.Kind {
-				c.free(t.shares.Get(share).file, r)
+				t.free(&c, r)
 			}
 		}
 		return true
@@ -78,7 +75,7 @@ func (t *Table) planDrop(share uint32, start, end uint64) change {
 	c := t.newChange()
 	t.eachHeld(share, start, end, func(slot uint32, r *heldRange) bool {
 		c.cut(slot, r, Span{Start: start, End: end})
-		c.free(t.shares.Get(share).file, r)
+		t.free(&c, r)
 		return true
 	})
 	return c
@@ -116,31 +113,31 @@ func (t *Table) apply(share uint32, c *change) []region {
 }
 
 // endTurns makes the requests of an owner no longer wait for their turn, and returns where they
-// are pinned.
+// are.
 func (t *Table) endTurns(o *lockOwner) (freed []region) {
 	for slot := o.waits.Head; slot != 0 && o.turns > 0; slot = t.waits.Get(slot).ofOwner.Next {
 		if w := t.waits.Get(slot); w.Turn {
-			t.reclass(slot, false, w.pin)
+			t.endTurn(slot)
 			o.turns--
-			freed = append(freed, region{t.shares.Get(w.share).file, w.pin, w.pin})
+			freed = append(freed, region{t.shares.Get(w.share).file, w.Start, w.Start})
 		}
 	}
 	return freed
 }
 
-// reclass changes what decides about the place of a waiting request in the trees of its file.
-func (t *Table) reclass(slot uint32, turn bool, pin uint64) {
+// endTurn moves a request to the class of those that wait for no turn.
+func (t *Table) endTurn(slot uint32) {
 	w := t.waits.Mut(slot)
 	roots := &t.files.Mut(t.shares.Get(w.share).file).waits
 	roots[w.class()] = t.classTree().Remove(roots[w.class()], slot)
-	w.Turn, w.pin = turn, pin
+	w.Turn = false
 	roots[w.class()] = t.classTree().Insert(roots[w.class()], slot)
 }
 
-// addWait adds a waiting request to a share, pinned to an offset at which it is blocked.
-func (t *Table) addWait(share uint32, request WaitState, pin uint64) {
+// addWait adds a waiting request to a share.
+func (t *Table) addWait(share uint32, request WaitState) {
 	slot, w := t.waits.Alloc()
-	w.WaitState, w.share, w.pin = request, share, pin
+	w.WaitState, w.share = request, share
 	w.Wait = Wait(slot)
 	slab.Insert(&t.waitIndex, &t.waits, slot)
 

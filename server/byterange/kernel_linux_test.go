@@ -156,7 +156,7 @@ func compareTest(t *testing.T, b *bench, f *os.File, o Owner, s Span, get int) {
 	if err := unix.FcntlFlock(f.Fd(), get, l); err != nil {
 		t.Fatal(err)
 	}
-	found, _ := b.Test(o, benchFile, s, 0, 0)
+	found, _ := b.Test(o, benchFile, s, Page{})
 	if l.Type == unix.F_UNLCK {
 		if len(found) > 0 {
 			t.Fatalf("%+v tests %+v: %+v, the kernel says none", o, s, found)

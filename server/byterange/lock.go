@@ -6,7 +6,7 @@ func refuse(r reason.Reason) Reply { return Reply{Reason: r} }
 
 // Lock asks for a range. The reply is Granted, Queued (Step.Grants has it later, unless it is
 // cancelled), or Refused with TryFailed, Deadlock, Invalid, MaxLocks, or Limit if the search for
-// a deadlock would have taken too long. A refusal changes nothing, except that an owner loses a
+// a deadlock would have taken too long and Step.SearchSteps is 0. A refusal changes nothing, except that an owner loses a
 // lock of flock by asking for the other kind.
 func (t *Table) Lock(at *Step, req Request) Reply {
 	if req.File.Flock {
@@ -22,7 +22,7 @@ func (t *Table) Lock(at *Step, req Request) Reply {
 	file, owner := t.findFile(req.File), t.findOwner(req.Owner)
 	q := query{file: file, share: t.findShare(owner, file), Span: req.Span}
 	q.turn = req.Fair && req.Wait && (owner == 0 || t.owners.Get(owner).held == 0)
-	by, blocking := t.blocker(q)
+	_, blocking := t.blocker(q)
 	switch {
 	case blocking == 0:
 		return t.grantNew(at, &req, q.share)
@@ -31,15 +31,17 @@ func (t *Table) Lock(at *Step, req Request) Reply {
 	case !at.hasRoom(1):
 		return refuse(reason.MaxLocks)
 	}
-	if why := t.findDeadlock(owner, q); why != reason.None {
+	why := t.findDeadlock(owner, q, at.SearchSteps)
+	unsearched := why == reason.Limit && at.SearchSteps > 0
+	if why != reason.None && !unsearched {
 		return refuse(why)
 	}
 
 	at.Token++
 	t.addWait(t.makeShare(req.Owner, req.File), WaitState{
 		Owner: req.Owner, ID: req.ID, Span: req.Span, Order: at.Token, Since: at.Index, Stamp: at.Stamp,
-		Timeout: req.Timeout, Turn: q.turn, NoVictim: req.NoVictim,
-	}, max(req.Start, by.Start))
+		Timeout: req.Timeout, Turn: q.turn, NoVictim: req.NoVictim, Unsearched: unsearched,
+	})
 	return Reply{Outcome: Queued}
 }
 

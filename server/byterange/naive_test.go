@@ -242,7 +242,7 @@ func (n *naive) Unlock(at *Step, o Owner, f File, start, end uint64) reason.Reas
 	return why
 }
 
-func (n *naive) Test(o Owner, f File, s Span, skip, limit int) (found []RangeState, more bool) {
+func (n *naive) Test(o Owner, f File, s Span, page Page) (found []RangeState, more bool) {
 	if f.Flock {
 		s.Start, s.End = 0, Max
 	}
@@ -251,8 +251,11 @@ func (n *naive) Test(o Owner, f File, s Span, skip, limit int) (found []RangeSta
 	}
 	held, _ := n.blockers(&naiveWait{fileKey(f), WaitState{Owner: o, Span: s}})
 	slices.SortFunc(held, compareRanges)
-	for _, r := range held[min(skip, len(held)):] {
-		if limit > 0 && len(found) == limit {
+	held = slices.DeleteFunc(held, func(r naiveRange) bool {
+		return cmp.Or(cmp.Compare(r.Start, page.After.Start), cmp.Compare(r.Token, page.After.Token)) <= 0
+	})
+	for _, r := range held[min(page.Skip, len(held)):] {
+		if page.Limit > 0 && len(found) == page.Limit {
 			return found, true
 		}
 		found = append(found, r.RangeState)

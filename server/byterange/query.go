@@ -15,10 +15,30 @@ type Conflict struct {
 	ID         uint64 // of a request, 0 for a held range
 }
 
-// Test returns the ranges of other owners that block a range, by start. It leaves out the first
-// `skip` and returns up to `limit`, or all if that is 0; more says whether others follow. It is
+// Position is a place among the ranges of a file, which are sorted by start and token. The zero value is before all of them.
+type Position struct{ Start, Token uint64 }
+
+// Position returns the place of a range.
+func (r *RangeState) Position() Position { return Position{r.Start, r.Token} }
+
+// passed reports whether a range is at or before a position.
+func (p Position) passed(r *heldRange) bool {
+	return r.start < p.Start || r.start == p.Start && r.token <= p.Token
+}
+
+// Page selects some of the conflicts of a range.
+type Page struct {
+	// After is the position behind which it begins.
+	After Position
+	// Skip is how many conflicts it then leaves out. That takes a step for each.
+	Skip int
+	// Limit is how many it has at most, 0 for all.
+	Limit int
+}
+
+// Test returns a page of the ranges of other owners that block a range, by start; more says whether others follow. It is
 // not for clones.
-func (t *Table) Test(o Owner, f File, s Span, skip, limit int) (found []RangeState, more bool) {
+func (t *Table) Test(o Owner, f File, s Span, page Page) (found []RangeState, more bool) {
 	if f.Flock {
 		s.Start, s.End = 0, Max
 	}
@@ -27,12 +47,12 @@ func (t *Table) Test(o Owner, f File, s Span, skip, limit int) (found []RangeSta
 		return nil, false
 	}
 
-	q := query{file, t.findShare(t.findOwner(o), file), s, false}
+	q := query{file: file, share: t.findShare(t.findOwner(o), file), Span: s, after: page.After}
 	t.eachConflict(t.files.Get(file).ranges, &q, func(r *heldRange) bool {
 		switch {
-		case skip > 0:
-			skip--
-		case limit > 0 && len(found) == limit:
+		case page.Skip > 0:
+			page.Skip--
+		case page.Limit > 0 && len(found) == page.Limit:
 			more = true
 		default:
 			found = append(found, t.stateOf(r))
@@ -86,16 +106,13 @@ func (t *Table) Find(session, id uint64) Wait { return Wait(t.findWait(session, 
 func (t *Table) Blocks(o Owner, w Wait) (found Conflict, ok bool) {
 	q := t.queryOf(uint32(w))
 	share := t.findShare(t.findOwner(o), q.file)
-	if share == q.share {
+	if share == 0 || share == q.share {
 		return found, false
 	}
-	t.eachHeld(share, q.Start, q.End, func(_ uint32, r *heldRange) bool {
-		if r.span().conflicts(q.Span) {
-			found, ok = Conflict{RangeState: t.stateOf(r)}, true
-		}
-		return !ok
-	})
-	return found, ok
+	if r := t.firstHeld(t.shares.Get(share).ranges, q.Span); r != nil {
+		return Conflict{RangeState: t.stateOf(r)}, true
+	}
+	return found, false
 }
 
 // Waits yields all waiting requests, in an order that differs between servers. It works on a
@@ -114,8 +131,8 @@ func (t *Table) Waits() iter.Seq[Wait] {
 }
 
 // AtRisk yields the waiting requests whose owner was granted a range while they waited. Only
-// through such a request can there be a deadlock over ranges alone: Lock refuses those that a
-// request closes by beginning to wait.
+// through such a request, or an Unsearched one, can there be a deadlock over ranges alone: Lock
+// refuses the others that a request closes by beginning to wait.
 func (t *Table) AtRisk() iter.Seq[Wait] {
 	return func(yield func(Wait) bool) {
 		for w := range t.Waits() {

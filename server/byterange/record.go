@@ -17,8 +17,12 @@ type heldRange struct {
 	reach   [kinds]uint64
 	inFile  slab.TreeLinks
 	inShare slab.TreeLinks
-	share   uint32
-	kind    Kind
+	// sole is, by kind as reach, the share that has all those ranges. It is 0 if there are none, or several shares.
+	sole  [kinds]uint32
+	share uint32
+	kind  Kind
+	// writes says whether the subtree of the share's tree has a write range.
+	writes bool
 }
 
 func (r *heldRange) span() Span { return Span{r.start, r.end, r.kind} }
@@ -31,8 +35,9 @@ func (t *Table) stateOf(r *heldRange) RangeState {
 // its owner.
 type waitingRequest struct {
 	WaitState
-	pin     uint64 // an offset at which it is blocked
-	least   uint64 // lowest order in the subtree of the class
+	// Of the subtree of the class: the lowest order, and the lowest and the highest last offset.
+	least, minEnd, maxEnd uint64
+
 	inClass slab.TreeLinks
 	ofOwner slab.Links
 	byTime  slab.Links // of all requests with a timeout
@@ -42,8 +47,8 @@ type waitingRequest struct {
 func (w *waitingRequest) ownerLinks() *slab.Links { return &w.ofOwner }
 func (w *waitingRequest) timeLinks() *slab.Links  { return &w.byTime }
 
-// classes is the number of classes of waiting requests. What blocks one request of a class at
-// an offset blocks all others of the class there, except those of its own owner.
+// classes is the number of classes of waiting requests. What blocks one request of a class
+// blocks all others of the class that overlap it, except those of its own owner.
 const classes = 4
 
 func (w *waitingRequest) class() int {

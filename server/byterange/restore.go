@@ -71,11 +71,11 @@ func (r *Restore) addWaits(f *FileState) error {
 		}
 
 		share := t.makeShare(s.Owner, f.File)
-		by, blocking := t.blocker(query{t.shares.Get(share).file, share, s.Span, s.Turn})
+		_, blocking := t.blocker(query{file: t.shares.Get(share).file, share: share, Span: s.Span, turn: s.Turn})
 		if blocking == 0 && !r.Frozen {
 			return fmt.Errorf("request %+v waits for nothing", *s)
 		}
-		t.addWait(share, *s, max(s.Start, by.Start))
+		t.addWait(share, *s)
 	}
 	return nil
 }

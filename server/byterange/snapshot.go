@@ -46,6 +46,8 @@ type WaitState struct {
 	// Turn is true for a fair request as long as it waits for its turn.
 	Turn     bool
 	NoVictim bool
+	// Unsearched: it was queued before the search for a deadlock had ended; see Table.Deadlocks.
+	Unsearched bool
 
 	// Wait is the request in its table. It is not written.
 	Wait Wait
@@ -65,6 +67,8 @@ func (w *WaitState) Fields(c *record.Coder) {
 	record.Uint(c, 10, &w.Timeout)
 	record.Bool(c, 11, &w.Turn)
 	record.Bool(c, 12, &w.NoVictim)
+	c.Since(BoundedLevel)
+	record.Bool(c, 13, &w.Unsearched)
 }
 
 // FileState is one file: its ranges by start, and its waiting requests in order of arrival.

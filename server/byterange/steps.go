@@ -116,15 +116,15 @@ func (t *Table) endOfFirst(share uint32, n int) (end uint64) {
 	return end
 }
 
-// ReleaseInWay releases the due ranges that block a request, and grants what that allows. It stops when it has seen `others`
+// ReleaseInWay releases the due ranges behind a position that block a request, and grants what that allows. It stops when it has seen `others`
 // conflicts that are not due. It reports whether there were any.
-func (t *Table) ReleaseInWay(at *Step, o Owner, f File, s Span, others int, isDue func(entry uint32) bool) bool {
+func (t *Table) ReleaseInWay(at *Step, o Owner, f File, s Span, after Position, others int, isDue func(entry uint32) bool) bool {
 	file := t.findFile(f)
 	if file == 0 {
 		return false
 	}
 	var shares []uint32
-	q := query{file: file, share: t.findShare(t.findOwner(o), file), Span: s}
+	q := query{file: file, share: t.findShare(t.findOwner(o), file), Span: s, after: after}
 	t.eachConflict(t.files.Get(file).ranges, &q, func(r *heldRange) bool {
 		if n := len(shares); n > 0 && shares[n-1] == r.share {
 			return true

@@ -80,7 +80,7 @@ func TestReleaseSome_SameAfterRestore(t *testing.T) {
 			at.Grants = nil
 			twin, twinAt, r := reversed(t, table, at.Token), at, request(3)
 			step := func(x *Table, at *Step) {
-				x.ReleaseInWay(at, r.Owner, r.File, r.Span, 2, func(uint32) bool { return true })
+				x.ReleaseInWay(at, r.Owner, r.File, r.Span, Position{}, 2, func(uint32) bool { return true })
 				x.Lock(at, r)
 				x.ReleaseSome(at, []uint32{1}, 3)
 			}

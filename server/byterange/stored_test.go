@@ -11,7 +11,7 @@ func TestFileState_IsStoredWhole(t *testing.T) {
 	want := FileState{
 		File:   File{Lockspace: 1, Name: []byte("f"), Flock: true},
 		Ranges: []RangeState{{Owner: Owner{2, 3, 4}, Span: Span{5, 6, Write}, Token: 7, Stamp: 8}},
-		Waits:  []WaitState{{Owner: Owner{9, 10, 0}, ID: 11, Span: Span{12, 13, Write}, Order: 14, Since: 15, Stamp: 16, Timeout: 17, Turn: true, NoVictim: true}},
+		Waits:  []WaitState{{Owner: Owner{9, 10, 0}, ID: 11, Span: Span{12, 13, Write}, Order: 14, Since: 15, Stamp: 16, Timeout: 17, Turn: true, NoVictim: true, Unsearched: true}},
 	}
 	var got FileState
 	if err := record.Read(record.Append(nil, &want), &got); err != nil || !reflect.DeepEqual(got, want) {

@@ -208,7 +208,7 @@ func showSpan(s Span) string {
 func (s *story) test() string {
 	o, f, span := s.owner(), s.file(), s.span()
 	span.Kind = s.kind()
-	found, more := s.Test(o, f, span, 0, int(s.number()))
+	found, more := s.Test(o, f, span, Page{Limit: int(s.number())})
 	answer := ""
 	for _, c := range found {
 		answer += showOwner(c.Owner) + " holds " + showSpan(c.Span) + "\n"

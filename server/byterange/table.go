@@ -8,6 +8,9 @@ import (
 // Max is the last offset of a file. A range that ends there goes on to infinity.
 const Max = 1<<63 - 1
 
+// BoundedLevel is the level from which the log and snapshots have a Position or WaitState.Unsearched.
+const BoundedLevel = 6
+
 // Kind is how much a range claims. The numbers stand in snapshots.
 type Kind uint8
 
@@ -29,10 +32,9 @@ type Span struct {
 	Kind       Kind
 }
 
-func (s Span) valid() bool             { return s.Start <= s.End && s.End <= Max && s.Kind < kinds }
-func (s Span) overlaps(o Span) bool    { return s.Start <= o.End && o.Start <= s.End }
-func (s Span) conflicts(o Span) bool   { return s.overlaps(o) && s.Kind >= o.Kind.weakestConflict() }
-func (s Span) contains(at uint64) bool { return s.Start <= at && at <= s.End }
+func (s Span) valid() bool           { return s.Start <= s.End && s.End <= Max && s.Kind < kinds }
+func (s Span) overlaps(o Span) bool  { return s.Start <= o.End && o.Start <= s.End }
+func (s Span) conflicts(o Span) bool { return s.overlaps(o) && s.Kind >= o.Kind.weakestConflict() }
 
 // Owner is who holds ranges: a process, an open file, or what else the session tells apart
 // by number.
@@ -106,6 +108,8 @@ type Step struct {
 	// Room is how many ranges and waiting requests may be added, negative for no limit. Granting
 	// a request that waited may exceed it by two, since a range can be split.
 	Room int
+	// SearchSteps, unless it is 0, is after how many steps Lock queues a request without knowing whether that is a deadlock.
+	SearchSteps int
 	// Grants are the queued requests that were granted, in that order.
 	Grants []Grant
 	// Later, unless it is nil, takes over when a session closes or unlocks more than ReleaseStep ranges at once. It returns a new retained
@@ -146,6 +150,9 @@ type Table struct {
 	firstRemoved [4]uint32
 	firstFreed   [4]region
 
+	// steps, if a test sets it, counts the records that are looked at.
+	steps *int
+
 	// A clone has none of the following.
 	waitIndex  slab.Index
 	fileIndex  slab.Index
@@ -154,6 +161,12 @@ type Table struct {
 	groups     map[group]members
 	due        map[group]*slab.Heap[dueShare] // of entries whose release in steps has begun
 	lockspaces map[uint32]int                 // how many files each has
+}
+
+func (t *Table) step() {
+	if t.steps != nil {
+		*t.steps++
+	}
 }
 
 // Counts are totals for status displays: ranges that are held, requests that wait, how many of

@@ -20,7 +20,7 @@ var operations = flag.Int("operations", proctest.Size(4500, 30_000), "random ope
 type engine interface {
 	Lock(*Step, Request) Reply
 	Unlock(at *Step, o Owner, f File, start, end uint64) reason.Reason
-	Test(o Owner, f File, s Span, skip, limit int) ([]RangeState, bool)
+	Test(o Owner, f File, s Span, page Page) ([]RangeState, bool)
 	Cancel(at *Step, session uint64, ids ...uint64) int
 	CloseFile(*Step, Owner, File)
 	CloseOwner(*Step, Owner, func(File) bool)
@@ -113,7 +113,7 @@ func (o operation) apply(e engine, at Step) (a answer) {
 	case "unlock":
 		a.Reply.Reason = e.Unlock(&at, req.Owner, req.File, req.Start, req.End)
 	case "test":
-		a.Conflicts, a.More = e.Test(req.Owner, req.File, req.Span, int(req.ID)%3, o.limit)
+		a.Conflicts, a.More = e.Test(req.Owner, req.File, req.Span, Page{After: Position{req.Start * (req.ID % 2), at.Token / 2 * (req.ID % 2)}, Skip: int(req.ID) % 3, Limit: o.limit})
 	case "cancel":
 		a.Count = e.Cancel(&at, req.Owner.Session, req.ID, req.ID+1, req.ID)
 	case "close file":

@@ -53,6 +53,7 @@ func (t *Table) Admit(s Session, id ID, reports uint64, flags Flags) Reply {
 		switch waits, replays := t.awaitsReports(resource); {
 		case !waits && flags&NoQueue != 0:
 			t.locks.Mut(slot).blocking = 0 // the next request recalls it again
+			t.noteTraits(slot)
 			return refuse(reason.TryFailed)
 		case replays:
 			why = t.lacksRoom(int(reports), 3)

@@ -320,7 +320,7 @@ func (t *Table) Query(s Session, req QueryRequest) Reply {
 	}
 
 	reply := Reply{Outcome: Refused, Reason: reason.TryFailed}
-	t.eachHolder(t.resources.Get(resource), func(_ uint32, l *lockRecord) bool {
+	t.eachHolderWith(resource, heldIn(conflicts[req.Mode]), func(_ uint32, l *lockRecord) bool {
 		owner := t.waitOf(l).owner
 		own := l.session == s && l.entry == 0 && (l.id == req.ID || owner != 0 && owner == req.Owner)
 		if own || !conflicts[req.Mode].has(l.granted) {

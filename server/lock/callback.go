@@ -40,22 +40,24 @@ func (t *Table) askHolders(resource uint32, mode Mode, except uint32) {
 		}
 		c.notified |= 1 << mode
 	}
-	for slot := r.head; slot != 0; slot = t.locks.Get(slot).next {
-		if slot != except && conflicts[mode].has(t.locks.Get(slot).granted) {
-			t.ask(slot, mode)
-		}
-	}
+	t.askQueue(resource, QueueGranted, mode, except)
 }
 
-// askForTry asks all holders, converting ones included, on behalf of a request with
-// NoQueueBast that does not wait itself.
-func (t *Table) askForTry(resource uint32, mode Mode, except uint32) {
-	t.eachHolder(t.resources.Get(resource), func(slot uint32, l *lockRecord) bool {
+// askQueue asks the locks of a queue that conflict with a mode to give way, the lock `except` left out.
+func (t *Table) askQueue(resource uint32, q Queue, mode Mode, except uint32) {
+	t.eachWith(resource, q, unaskedFor(mode), func(slot uint32, l *lockRecord) bool {
 		if slot != except && conflicts[mode].has(l.granted) {
 			t.ask(slot, mode)
 		}
 		return true
 	})
+}
+
+// askForTry asks all holders, converting ones included, on behalf of a request with
+// NoQueueBast that does not wait itself.
+func (t *Table) askForTry(resource uint32, mode Mode, except uint32) {
+	t.askQueue(resource, QueueGranted, mode, except)
+	t.askQueue(resource, QueueConverting, mode, except)
 }
 
 // askForQueued asks one lock that came into the granted queue to give way to what is
@@ -84,6 +86,7 @@ func (t *Table) ask(slot uint32, mode Mode) {
 	l := t.locks.Mut(slot)
 	l.blocking |= 1 << mode
 	l.changed = t.now.index
+	t.noteTraits(slot)
 	t.events = append(t.events, Event{Session: l.session, Lock: l.id, Kind: EventBlocking, Mode: mode, Token: l.token})
 }
 

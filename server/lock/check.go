@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"fmt"
 
 	"lock_gulmd/server/retained"
@@ -16,7 +17,7 @@ func (t *Table) Check() error {
 		}
 		n, err := t.checkResource(slot)
 		if err == nil {
-			err = t.checkRole(slot)
+			err = cmp.Or(t.checkRole(slot), t.checkCrowd(slot, n))
 		}
 		if err != nil {
 			return err

@@ -151,6 +151,7 @@ func (t *Table) demote(slot uint32) {
 	l.requested = NL
 	l.status = Demoted
 	l.changed = t.now.index
+	t.noteTraits(slot)
 }
 
 // conversionDeadlock reports whether a queued conversion waits for this lock to

@@ -98,7 +98,8 @@ func (t *Table) confirmCycle(d *Denial) bool {
 		if !ok {
 			return false
 		}
-		found = found || step.Session == d.Session && step.ID == d.ID && !t.noVictim(w)
+		mayDeny := !t.noVictim(w) || w.lock == 0 && t.ranges.Request(w.span).Unsearched // see byterange.Table.Deadlocks
+		found = found || step.Session == d.Session && step.ID == d.ID && mayDeny
 	}
 	return found
 }

@@ -34,7 +34,7 @@ import (
 // victim is the youngest request in such a part that has an owner and may be a victim
 // (NoDlckWt); the shortest cycle through it is the answer. Package byterange refuses the request
 // that would close a cycle of byte ranges only; AtRisk names those that may be in one all the
-// same.
+// same. If that search was too long, byterange.Table.Deadlocks completes it.
 
 // Step is one wait of a cycle as it stands in the log.
 type Step struct {
@@ -94,10 +94,39 @@ func (c *Cycle) Denial() (Denial, bool) {
 // which are queued only if they may not be victims. It looks at no more than `budget` locks,
 // ranges and requests; complete is false if that was not enough. It also works on a clone.
 func (t *Table) Deadlocks(budget int, all bool) (cycles []Cycle, complete bool) {
+	return t.DeadlocksWithin(budget, budget, all)
+}
+
+// DeadlocksWithin is Deadlocks with a budget of its own for the steps over held ranges, which take little memory.
+func (t *Table) DeadlocksWithin(budget, rangeSteps int, all bool) (cycles []Cycle, complete bool) {
 	if t.watched.Count+t.ranges.Counts().Waiting >= budget {
-		return nil, false // newFinder looks at each of them
+		return nil, false // each of them is looked at
 	}
-	f := newFinder(t, budget)
+	unsearched, complete := t.ranges.Deadlocks(rangeSteps)
+	for _, links := range unsearched {
+		c := Cycle{Waits: make([]Wait, len(links))}
+		for i, link := range links {
+			c.Waits[i] = t.waitOver(waiting{span: link.Wait}, &edge{span: byterange.Conflict{RangeState: link.By}})
+		}
+		cycles = append(cycles, c)
+	}
+	if !all && !t.mayHaveCycle() {
+		return cycles, complete
+	}
+	f := newFinder(t, budget, rangeSteps)
+	return append(cycles, f.search(all)...), complete && f.budget > 0 && f.ranges.Budget > 0
+}
+
+// mayHaveCycle reports whether the search has a request to begin with, other than those without an owner.
+func (t *Table) mayHaveCycle() bool {
+	for range t.ranges.AtRisk() {
+		return true
+	}
+	return t.watched.Count > 0
+}
+
+func (f *finder) search(all bool) []Cycle {
+	t := f.t
 	for span := range t.ranges.AtRisk() {
 		f.visit(waiting{span: span})
 	}
@@ -107,7 +136,7 @@ func (t *Table) Deadlocks(budget int, all bool) (cycles []Cycle, complete bool) 
 				f.visit(waiting{lock: w.lock})
 			}
 		}
-		return f.cycles(f.hasOwner), f.budget > 0
+		return f.cycles(f.hasOwner)
 	}
 
 	for at := uint32(1); at < t.contentions.End() && f.budget > 0; at++ {
@@ -118,7 +147,7 @@ func (t *Table) Deadlocks(budget int, all bool) (cycles []Cycle, complete bool) 
 			}
 		}
 	}
-	return f.cycles(func(int) bool { return true }), f.budget > 0
+	return f.cycles(func(int) bool { return true })
 }
 
 // waiting is a request that waits: the slot of a queued lock, or a request for a byte range.
@@ -167,12 +196,17 @@ type finder struct {
 	path    []int // Tarjan's stack
 	groups  [][]int
 	closed  int
+
+	ranges  *byterange.Survey           // of the owners in byOwner
+	blocked map[byterange.Owner]waiting // the last request that has got edges over a range of an owner
 }
 
-func newFinder(t *Table, budget int) *finder {
+func newFinder(t *Table, budget, rangeSteps int) *finder {
 	f := &finder{
 		t: t, budget: budget, byOwner: map[byterange.Owner][]waiting{}, leading: map[uint32][]uint32{}, at: map[waiting]int{},
+		blocked: map[byterange.Owner]waiting{},
 	}
+	f.ranges = t.ranges.Survey(rangeSteps, func(o byterange.Owner) bool { return len(f.byOwner[o]) > 0 })
 	for at := t.watched.Head; at != 0; at = t.waits.Get(at).links.Next {
 		f.addRequest(waiting{lock: t.waits.Get(at).lock})
 	}
@@ -233,15 +267,16 @@ func (f *finder) leadingOn(resource uint32) []uint32 {
 func (f *finder) edgesOf(w waiting) []edge {
 	var edges []edge
 	if w.lock == 0 {
-		for c := range f.t.ranges.Blockers(w.span) {
-			if f.budget--; f.budget <= len(edges) {
+		for r := range f.ranges.Blockers(w.span) {
+			if f.budget <= len(edges) {
 				break
 			}
-			if c.Owner.Entry != 0 || c.ID != 0 {
+			if f.blocked[r.Owner] == w {
 				continue
 			}
-			for _, to := range f.byOwner[c.Owner] {
-				edges = append(edges, edge{to: to, span: c})
+			f.blocked[r.Owner] = w
+			for _, to := range f.byOwner[r.Owner] {
+				edges = append(edges, edge{to: to, span: byterange.Conflict{RangeState: r}})
 			}
 		}
 		f.budget -= len(edges)

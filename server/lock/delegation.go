@@ -23,7 +23,7 @@ func (t *Table) delegate(lockspace uint32, file []byte) (found *lockRecord) {
 	if resource == 0 {
 		return nil
 	}
-	t.eachHolder(t.resources.Get(resource), func(_ uint32, l *lockRecord) bool {
+	t.eachHolderWith(resource, heldIn(1<<EX), func(_ uint32, l *lockRecord) bool {
 		if l.granted == EX {
 			found = l
 		}

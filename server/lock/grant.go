@@ -13,7 +13,7 @@ func (t *Table) hold(slot uint32, first bool, status Status, value []byte) Reply
 		r.countOut(held)
 		r.countIn(l.requested)
 	} else {
-		t.recount(r, slot, l.requested)
+		t.recount(l.resource, slot, l.requested)
 	}
 
 	t.lastToken++

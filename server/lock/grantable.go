@@ -1,5 +1,7 @@
 package lock
 
+import "cmp"
+
 // candidate is a request that may be granted.
 type candidate struct {
 	slot  uint32 // its lock, 0 for one that does not exist yet
@@ -84,7 +86,7 @@ func (t *Table) knownObstacle(resource uint32, r *resourceRecord, c *candidate, 
 	if c.flags&Expedite != 0 {
 		return noObstacle // NL conflicts with nothing and waits for no turn
 	}
-	if t.conflictsWithHolders(r, c, mode) {
+	if t.conflictsWithHolders(resource, r, c, mode) {
 		return heldMode
 	}
 	if r.contention == 0 {
@@ -107,7 +109,7 @@ func (t *Table) knownObstacle(resource uint32, r *resourceRecord, c *candidate, 
 // conflictsWithHolders reports whether other locks hold a mode that keeps a candidate from
 // getting `mode`. The counted modes answer that for most resources; the locks are looked at
 // where retained ones may be passed.
-func (t *Table) conflictsWithHolders(r *resourceRecord, c *candidate, mode Mode) bool {
+func (t *Table) conflictsWithHolders(resource uint32, r *resourceRecord, c *candidate, mode Mode) bool {
 	own := NL
 	if c.slot != 0 {
 		own = t.locks.Get(c.slot).granted
@@ -124,7 +126,7 @@ func (t *Table) conflictsWithHolders(r *resourceRecord, c *candidate, mode Mode)
 	if !claimsMore(mode, own) {
 		return false // also beside retained locks that it passed
 	}
-	return !t.eachHolder(r, func(slot uint32, l *lockRecord) bool {
+	return !t.eachHolderWith(resource, heldIn(conflicts[mode]), func(slot uint32, l *lockRecord) bool {
 		return slot == c.slot || !t.blocks(l, mode, c.flags)
 	})
 }
@@ -147,6 +149,7 @@ func (t *Table) eachHolder(r *resourceRecord, yield func(uint32, *lockRecord) bo
 	heads := t.queueHeads(r)
 	for _, head := range heads[:QueueWaiting] {
 		for slot := head; slot != 0; {
+			t.step()
 			l := t.locks.Get(slot)
 			if !yield(slot, l) {
 				return false
@@ -160,15 +163,14 @@ func (t *Table) eachHolder(r *resourceRecord, yield func(uint32, *lockRecord) bo
 // isTurn reports whether no queued request is granted before a candidate that obeys the
 // order.
 func (t *Table) isTurn(resource uint32, q *contentionRecord, c *candidate) bool {
-	recoveryOnly := t.recoveryFirst(resource, c.flags)
-	if !c.isNew {
-		return t.before(c.slot, recoveryOnly) == 0
-	}
-
 	convertHead, waitHead := q.convertHead, q.waitHead
-	if recoveryOnly {
+	if t.recoveryFirst(resource, c.flags) {
 		convertHead, waitHead = t.firstRecovery(convertHead), t.firstRecovery(waitHead)
 	}
+	if !c.isNew {
+		return c.slot == cmp.Or(convertHead, waitHead)
+	}
+
 	toHead := c.flags&HeadQue != 0 && t.mayBypass(q)
 	if c.slot != 0 {
 		// A conversion is granted in place, before queued ones, unless it asks not to be.

@@ -188,13 +188,14 @@ func (t *Table) orphansOf(o *session, req *LockRequest) (slots []uint32) {
 	if resource == 0 {
 		return nil
 	}
-	for slot := t.resources.Get(resource).head; slot != 0; slot = t.locks.Get(slot).next {
-		if l := t.locks.Get(slot); l.entry != 0 {
+	t.eachWith(resource, QueueGranted, isRetained, func(slot uint32, l *lockRecord) bool {
+		if l.entry != 0 {
 			if e := t.retained.Get(l.entry); e.Until == retained.Adoption && e.Node == o.id.Node {
 				slots = append(slots, slot)
 			}
 		}
-	}
+		return true
+	})
 	return slots
 }
 
@@ -209,6 +210,7 @@ func (t *Table) adopt(o *session, slot uint32, req *LockRequest) {
 	l.id = req.ID
 	l.flags = req.Flags&(Persistent|NoCallbacks) | Orphan
 	l.changed = t.now.index
+	t.noteTraits(slot)
 	t.ownLock(o, slot, l)
 	t.setWait(slot, WaitOptions{Owner: req.Owner})
 	if t.keptBy(entry).count == 0 {

@@ -1,6 +1,8 @@
 package lock
 
 import (
+	"math"
+
 	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/slab"
@@ -34,12 +36,17 @@ type RangeRequest struct {
 	Flags Flags
 	// Timeout bounds the wait, milliseconds; it goes with the flag Timeout.
 	Timeout uint32
-	// Skip is how many conflicts RangeTest leaves out, to go on after More.
-	Skip uint64
+	// After is the last conflict of the previous page of a RangeTest. Skip is how many more it leaves out; see ResolveSkip.
+	After byterange.Position
+	Skip  uint64
 }
 
 // MaxConflicts is how many conflicts one RangeTest, or holders one Query, returns at most.
 const MaxConflicts = 256
+
+// searchSteps is how many ranges and requests a search for a deadlock looks at within a request, from byterange.BoundedLevel on.
+// It decides about results. The master completes longer searches.
+const searchSteps = 256
 
 // RangeLock asks for a range: Granted, Queued (an EventGranted or EventDenied
 // follows, which the session acknowledges with an Unlock of the ID), or Refused
@@ -139,8 +146,8 @@ func (t *Table) RangeTest(s Session, req RangeRequest) Reply {
 	if !delegated { // a new delegate tests the whole file, and gives the delegation back if anything is left there
 		t.releaseDueRanges(s, &req, skip+MaxConflicts+1)
 	}
-	found, more := t.ranges.Test(req.owner(s), req.file(), req.Span, skip, MaxConflicts)
-	if len(found) == 0 && skip == 0 {
+	found, more := t.ranges.Test(req.owner(s), req.file(), req.Span, byterange.Page{After: req.After, Skip: skip, Limit: MaxConflicts})
+	if len(found) == 0 && skip == 0 && req.After == (byterange.Position{}) {
 		reply := Reply{Outcome: Granted, Mode: rangeMode(req.Kind)}
 		if delegated && t.level >= 2 {
 			reply.Number = roomNumber(t.servedRoom(req.Lockspace))
@@ -148,6 +155,25 @@ func (t *Table) RangeTest(s Session, req RangeRequest) Reply {
 		return reply
 	}
 	return Reply{Outcome: Refused, Reason: reason.TryFailed, Conflicts: found, More: more}
+}
+
+// skipStep is how many conflicts one call of ResolveSkip passes.
+const skipStep = 1024
+
+// ResolveSkip turns a part of the Skip of a RangeTest into After, so that Apply need not count. Call it until it reports true: then
+// at most 1 is left.
+func (t *Table) ResolveSkip(s Session, req *RangeRequest) (done bool) {
+	if req.Skip <= 1 {
+		return true
+	}
+	n := min(req.Skip, skipStep)
+	last, _ := t.ranges.Test(req.owner(s), req.file(), req.Span, byterange.Page{After: req.After, Skip: int(n) - 1, Limit: 1})
+	if len(last) == 0 {
+		req.After, req.Skip = byterange.Position{Start: math.MaxUint64}, 0
+		return true
+	}
+	req.After, req.Skip = last[0].Position(), req.Skip-n
+	return req.Skip <= 1
 }
 
 // roomNumber returns Reply.Number for the test of a delegated file. It is never 0, which says that the servers set no limit.
@@ -292,6 +318,9 @@ func (t *Table) changeRanges(change func(*byterange.Step)) {
 	*at = byterange.Step{Index: t.now.index, Stamp: t.now.stamp, Token: t.lastToken, Room: -1}
 	if t.limits.Locks > 0 {
 		at.Room = max(int(t.limits.Locks)-t.records(), 0)
+	}
+	if t.level >= byterange.BoundedLevel {
+		at.SearchSteps = searchSteps
 	}
 	t.ranges.Frozen, t.ranges.Counter = t.retained.Frozen, (*rangeCounter)(t)
 	change(at)

@@ -66,6 +66,8 @@ type resourceRecord struct {
 	shared     [3]uint32 // how many locks are held in CR, CW and PR
 	strong     modeSet   // PW and EX, which only one lock can hold; see incompatible
 	role       Role
+	crowded    bool  // it is in Table.crowds
+	locks      uint8 // in all queues; 0 if it is crowded
 	name       slab.Name
 }
 

@@ -29,14 +29,7 @@ func (t *Table) hasPassable(resource uint32) bool {
 	if len(t.kept) == 0 {
 		return false
 	}
-	for slot := t.resources.Get(resource).head; slot != 0; {
-		l := t.locks.Get(slot)
-		if t.passable(l) {
-			return true
-		}
-		slot = l.next
-	}
-	return false
+	return !t.eachWith(resource, QueueGranted, isRetained, func(_ uint32, l *lockRecord) bool { return !t.passable(l) })
 }
 
 // recoveryFirst reports whether a request with these flags is in the queue of its own that
@@ -45,12 +38,18 @@ func (t *Table) recoveryFirst(resource uint32, flags Flags) bool {
 	return flags&Recovery != 0 && t.hasPassable(resource)
 }
 
-// firstRecovery returns the first request with Recovery from a slot on in its queue.
-func (t *Table) firstRecovery(slot uint32) uint32 {
-	for slot != 0 && t.locks.Get(slot).flags&Recovery == 0 {
-		slot = t.locks.Get(slot).next
+// firstRecovery returns the first request with Recovery in the queue that has this head, 0 if there is none. The head may be 0.
+func (t *Table) firstRecovery(head uint32) (first uint32) {
+	if head == 0 {
+		return 0
 	}
-	return slot
+	t.eachWith(t.locks.Get(head).resource, t.locks.Get(head).queue, isRecovering, func(slot uint32, l *lockRecord) bool {
+		if l.flags&Recovery != 0 {
+			first = slot
+		}
+		return first == 0
+	})
+	return first
 }
 
 // nextRecovery returns the Recovery request that comes before all other queued ones, if it
@@ -98,20 +97,21 @@ func (t *Table) releaseMode(slot uint32) {
 	if shared || r.strong&incompatible == 0 {
 		r.countOut(l.granted)
 	} else {
-		t.recount(r, slot, NL)
+		t.recount(l.resource, slot, NL)
 	}
 }
 
 // recount counts the holders of a resource again, one of which holds `mode` now.
-func (t *Table) recount(r *resourceRecord, slot uint32, mode Mode) {
+func (t *Table) recount(resource, slot uint32, mode Mode) {
 	var counted resourceRecord
 	counted.countAny(mode)
-	t.eachHolder(r, func(other uint32, l *lockRecord) bool {
+	t.eachHolderWith(resource, heldIn(allModes&^(1<<NL)), func(other uint32, l *lockRecord) bool {
 		if other != slot {
 			counted.countAny(l.granted)
 		}
 		return true
 	})
+	r := t.resources.Mut(resource)
 	r.shared = counted.shared
 	r.strong = counted.strong
 }

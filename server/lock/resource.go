@@ -154,6 +154,7 @@ func (t *Table) pushTail(slot uint32, l *lockRecord, q Queue) {
 	}
 	*tail = slot
 	t.countQueued(l, +1)
+	t.enterCrowd(slot, l)
 }
 
 func (t *Table) pushHead(slot uint32, l *lockRecord, q Queue) {
@@ -168,6 +169,7 @@ func (t *Table) pushHead(slot uint32, l *lockRecord, q Queue) {
 	}
 	*head = slot
 	t.countQueued(l, +1)
+	t.enterCrowd(slot, l)
 }
 
 // dequeue takes a lock out of the queue that it stands in.
@@ -186,6 +188,7 @@ func (t *Table) dequeue(slot uint32) {
 	}
 	l.next, l.prev = 0, 0
 	t.countQueued(l, -1)
+	t.leaveCrowd(slot, l)
 	if l.queue != QueueGranted && l.wait != 0 {
 		t.unwatch(slot)
 	}

@@ -124,6 +124,7 @@ func (t *Table) retainLock(slot uint32, by *retainer) {
 	l.blocking = 0
 	l.status = 0
 	l.denied = 0
+	t.noteTraits(slot)
 
 	i, ok := t.findKept(by.entry)
 	if !ok {
@@ -324,17 +325,17 @@ func (t *Table) countReleasing() {
 // releaseDue releases the locks on a resource that wait for nothing but the next steps, so that no new request is
 // refused because of them. The resource may be forgotten then.
 func (t *Table) releaseDue(resource uint32) {
-	released := false
-	for slot := t.resources.Get(resource).head; slot != 0; {
-		l := t.locks.Get(slot)
-		next := l.next
+	var due []uint32
+	t.eachWith(resource, QueueGranted, isRetained, func(slot uint32, l *lockRecord) bool {
 		if l.entry != 0 && t.retained.Get(l.entry).Until == 0 {
-			t.removeLock(slot)
-			released = true
+			due = append(due, slot)
 		}
-		slot = next
+		return true
+	})
+	for _, slot := range due {
+		t.removeLock(slot)
 	}
-	if released {
+	if len(due) > 0 {
 		t.grantTouched([]uint32{resource})
 		t.forgetEmptyEntries()
 		t.countReleasing()

@@ -30,7 +30,7 @@ func (t *Table) releaseDueRanges(s Session, req *RangeRequest, conflicts int) {
 	// Grants to waiting requests can merge or weaken the conflicts that were seen, and so bring further ones into the reply.
 	for found := true; found && t.releasingRanges > 0; {
 		t.changeRanges(func(at *byterange.Step) {
-			found = t.ranges.ReleaseInWay(at, req.owner(s), req.file(), req.Span, conflicts, isDue)
+			found = t.ranges.ReleaseInWay(at, req.owner(s), req.file(), req.Span, req.After, conflicts, isDue)
 		})
 		if found {
 			t.forgetEmptyEntries()

@@ -36,15 +36,16 @@ func (t *Table) awaitsAnswer(resource uint32, c *candidate) bool {
 		return false
 	}
 
-	blocked := t.level >= 2 && r.contention != 0
-	unused := t.eachHolder(r, func(slot uint32, l *lockRecord) bool {
-		if slot == c.slot || !t.blocks(l, c.mode, c.flags) {
-			return true
-		}
-		blocked = true
-		return l.mayBeUnused()
-	})
-	return blocked && unused
+	hasBlocker := func(want traits, counts func(*lockRecord) bool) bool {
+		return !t.eachHolderWith(resource, want, func(slot uint32, l *lockRecord) bool {
+			return slot == c.slot || !t.blocks(l, c.mode, c.flags) || !counts(l)
+		})
+	}
+	if hasBlocker(usedIn(conflicts[c.mode]), func(l *lockRecord) bool { return !l.mayBeUnused() }) {
+		return false
+	}
+	isBehindTries := t.level >= 2 && r.contention != 0
+	return isBehindTries || hasBlocker(unusedIn(conflicts[c.mode]), (*lockRecord).mayBeUnused)
 }
 
 // onlyTries reports whether all queued requests have NoQueue.
@@ -83,12 +84,14 @@ func (t *Table) MayBeUnused(s Session, id ID) Reply {
 		return t.InUse(s, id)
 	}
 	t.locks.Mut(slot).flags |= Cached
+	t.noteTraits(slot)
 	return Reply{Outcome: Noted}
 }
 
 // countInUse takes Cached from a lock, and refuses the requests that have waited to know that.
 func (t *Table) countInUse(slot uint32) {
 	t.locks.Mut(slot).flags &^= Cached
+	t.noteTraits(slot)
 	t.endTries(slot)
 }
 
@@ -113,14 +116,12 @@ func (t *Table) endTries(slot uint32) {
 		return
 	}
 	var ended []uint32
-	q := t.contentions.Get(at)
-	for _, head := range [2]uint32{q.convertHead, q.waitHead} {
-		for tried := head; tried != 0; tried = t.locks.Get(tried).next {
-			if l := t.locks.Get(tried); tried != slot && l.flags&NoQueue != 0 && t.blocksRequest(by, l, l.requested) {
-				ended = append(ended, tried)
-			}
+	t.eachQueuedWith(by.resource, tryingFor(conflicts[by.granted]), func(tried uint32, l *lockRecord) bool {
+		if tried != slot && l.flags&NoQueue != 0 && t.blocksRequest(by, l, l.requested) {
+			ended = append(ended, tried)
 		}
-	}
+		return true
+	})
 	for _, tried := range ended {
 		l := t.locks.Get(tried)
 		t.denyLock(tried, &Denial{Session: l.session, ID: l.id, Reason: reason.TryFailed})
@@ -130,9 +131,10 @@ func (t *Table) endTries(slot uint32) {
 // endUnanswered makes the locks in use that a request with NoQueue has waited for in vain.
 func (t *Table) endUnanswered(tried uint32) {
 	l := t.locks.Get(tried)
-	t.eachHolder(t.resources.Get(l.resource), func(slot uint32, by *lockRecord) bool {
+	t.eachHolderWith(l.resource, unusedIn(conflicts[l.requested]), func(slot uint32, by *lockRecord) bool {
 		if slot != tried && by.mayBeUnused() && t.blocksRequest(by, l, l.requested) {
 			t.locks.Mut(slot).flags &^= Cached
+			t.noteTraits(slot)
 		}
 		return true
 	})

@@ -33,6 +33,7 @@ type twins struct {
 // newTwins returns empty engines, with sessions in one lockspace.
 func newTwins(size world, pick func(int) int) (*twins, error) {
 	w := &twins{restored: newTable(), plain: newTable(), naive: newNaive()}
+	w.plain.crowdSize = 3 // the restored table walks its queues
 	w.chooser = chooser{world: size, pick: pick, t: w.plain}
 	for s := range Session(size.sessions) {
 		if err := w.do(op{"open", s + 1, func(e engine) Reply {

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/state"
@@ -100,6 +101,86 @@ func TestWaits_EveryDeadlockIsResolved(t *testing.T) {
 			r.Want("waiting after the cycles", r.watched()-crowd, 2)
 		})
 	}
+}
+
+// rangeRequest returns the session's next request, for bytes of the file "f".
+func (u *lockUser) rangeRequest(op state.Op, mode lock.Mode, r state.Range) state.Request {
+	u.seq++
+	return state.Request{Seq: u.seq, Op: op, Lock: lock.ID(u.seq), Lockspace: 1, Name: []byte("f"), Mode: mode, Range: r}
+}
+
+// readRanges locks the first n even bytes, each for the owner that a function returns.
+func (u *lockUser) readRanges(n uint64, owner func(i uint64) uint64) {
+	var all []state.Request
+	for i := range n {
+		all = append(all, u.rangeRequest(state.OpRangeLock, lock.PR, state.Range{Owner: owner(i), Start: 2 * i, End: 2 * i}))
+	}
+	u.commitRequests(u.session, all...)
+}
+
+func (r *rig) waitingForRanges() (n int) {
+	r.View(func(s *state.State) { n = s.Locks().Counts().Ranges.Waiting })
+	return n
+}
+
+// No request here has a timeout, which would wake the search by itself.
+func TestWaits_DeadlockOnALargeFileIsResolved(t *testing.T) {
+	for _, ranges := range []uint64{500, 6000} { // the second search runs on a copy
+		onRig(t, 1, func(r *rig) {
+			users := r.runWithUsers("n1", "n2")
+			a, b, last := users[0], users[1], state.Range{Start: 2 * ranges, End: 2 * ranges}
+			a.readRanges(ranges, func(i uint64) uint64 { return i / (ranges - 1) })
+			r.commitRequests(b.session, b.rangeRequest(state.OpRangeLock, lock.EX, last))
+			r.commitRequests(b.session, b.rangeRequest(state.OpRangeLock, lock.EX, state.Range{End: 2*ranges - 1}))
+			time.Sleep(3 * time.Second)
+			r.Want("waiting without a cycle", r.waitingForRanges(), 1)
+			last.Owner = 1 // its range is the last in the way
+			r.commitRequests(a.session, a.rangeRequest(state.OpRangeLock, lock.EX, last))
+			r.Want("waiting in a cycle", r.waitingForRanges(), 2)
+			time.Sleep(3 * time.Second)
+			r.Want("waiting after the cycle", r.waitingForRanges(), 1)
+			r.View(func(s *state.State) {
+				r.Want("denials of the younger", len(s.Locks().Unacknowledged(lock.Session(a.session))), 1)
+			})
+		})
+	}
+}
+
+func TestWaits_LongCycleIsResolved(t *testing.T) {
+	const owners = 1500
+	onRig(t, 1, func(r *rig) {
+		u := r.runWithUsers("n1")[0]
+		u.readRanges(owners, func(i uint64) uint64 { return i })
+		var ring []state.Request
+		for i := range uint64(owners) {
+			next := 2 * ((i + 1) % owners)
+			ring = append(ring, u.rangeRequest(state.OpRangeLock, lock.EX, state.Range{Owner: i, Start: next, End: next}))
+		}
+		r.commitRequests(u.session, ring...)
+		time.Sleep(3 * time.Second)
+		r.Want("waiting", r.waitingForRanges(), owners-1)
+	})
+}
+
+func TestSubmit_PageBeginsAtAPosition(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		users := r.runWithUsers("n1", "n2")
+		users[0].readRanges(3000, func(uint64) uint64 { return 1 })
+		u := users[1]
+		for name, x := range map[string]struct {
+			page state.Range
+			want uint64 // the start of the last conflict before the page
+		}{
+			"count":              {state.Range{Skip: 2560}, 2 * 2559},
+			"count and position": {state.Range{Skip: 2560, After: byterange.Position{Start: 10, Token: 6}}, 10},
+		} {
+			x.page.End = byterange.Max
+			g := state.Group{Session: u.session, Requests: []state.Request{u.rangeRequest(state.OpRangeTest, lock.EX, x.page)}}
+			r.Must(r.m.Submit(r.Ctx, u.node, g))
+			r.Want(name+": skip", g.Requests[0].Range.Skip, uint64(0))
+			r.Want(name+": position", g.Requests[0].Range.After.Start, x.want)
+		}
+	})
 }
 
 func TestWaits_ReleaseOfManyLocksIsContinued(t *testing.T) {

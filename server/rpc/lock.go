@@ -11,6 +11,7 @@ import (
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -351,12 +352,19 @@ func RequestsFromWire(in []*gulmv1.Request) []state.Request {
 			Lease: r.GetLeaseMs(),
 			Value: value, ValueLen: uint8(r.GetValueLen()), Journals: r.GetJournals(), JID: r.GetJid(),
 			WaitOptions: lock.WaitOptions{Owner: r.GetOwner(), Timeout: r.GetTimeoutMs()},
-			Range:       state.Range{Owner: r.GetRangeOwner(), Start: r.GetRangeStart(), End: r.GetRangeEnd(), Skip: r.GetRangeSkip()},
+			Range:       rangeFromWire(r),
 			Node:        r.GetNode()[:min(len(r.GetNode()), maxNodeName)],
 			View:        r.GetView(), Phase: small[view.Phase](r.GetPhase()),
 		}
 	}
 	return out
+}
+
+func rangeFromWire(r *gulmv1.Request) state.Range {
+	return state.Range{
+		Owner: r.GetRangeOwner(), Start: r.GetRangeStart(), End: r.GetRangeEnd(), Skip: r.GetRangeSkip(),
+		After: byterange.Position{Start: r.GetRangeAfter().GetStart(), Token: r.GetRangeAfter().GetToken()},
+	}
 }
 
 // small narrows an enum of the wire to a byte; numbers that do not fit become
@@ -379,6 +387,10 @@ func repliesToWire(in []state.Reply, nodes func() map[uint64]string) []*gulmv1.R
 		w.Token, w.Number, w.Reason = r.Token, r.Number, r.Reason.String()
 		w.Status, w.Value = uint32(r.Status), r.Value
 		w.More = r.More
+		if n := len(r.Conflicts); r.More && n > 0 {
+			next := r.Conflicts[n-1].Position()
+			w.RangeNext = &gulmv1.RangePosition{Start: next.Start, Token: next.Token}
+		}
 		if len(r.Conflicts)+len(r.Holders) > 0 {
 			if names == nil {
 				names = nodes()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
@@ -49,7 +50,7 @@ func (s *State) finish(index uint64, stamp int64, result *Result) {
 	s.takeNotes(result)
 	s.noteJournals(result.Notes)
 	s.keepEvents(index, stamp)
-	result.Watched = s.locks.Watched() > 0
+	result.Watched = s.locks.Watched() > 0 || s.Level() >= byterange.BoundedLevel && s.locks.Counts().Ranges.Waiting > 0
 	result.Releasing = s.locks.Releasing() > 0
 	s.digest = s.digest*0x9e3779b97f4a7c15 + result.sum(index) ^ s.totals()
 }

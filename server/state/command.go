@@ -1,6 +1,7 @@
 package state
 
 import (
+	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/record"
@@ -491,8 +492,9 @@ func (r *Request) Fields(c *record.Coder) {
 type Range struct {
 	Owner      uint64
 	Start, End uint64
-	// Skip is for OpRangeTest.
-	Skip uint64
+	// After and Skip are for OpRangeTest; see lock.RangeRequest. After needs level 6.
+	After byterange.Position
+	Skip  uint64
 }
 
 // Fields lists the range.
@@ -501,6 +503,9 @@ func (r *Range) Fields(c *record.Coder) {
 	record.Uint(c, 2, &r.Start)
 	record.Uint(c, 3, &r.End)
 	record.Uint(c, 4, &r.Skip)
+	c.Since(byterange.BoundedLevel)
+	record.Uint(c, 5, &r.After.Start)
+	record.Uint(c, 6, &r.After.Token)
 }
 
 // Flags of OpJoin and OpLeave, as in gulm.v1.

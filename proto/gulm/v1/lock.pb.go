@@ -1599,8 +1599,10 @@ type Request struct {
 	RangeOwner uint64 `protobuf:"varint,11,opt,name=range_owner,json=rangeOwner,proto3" json:"range_owner,omitempty"`
 	RangeStart uint64 `protobuf:"varint,12,opt,name=range_start,json=rangeStart,proto3" json:"range_start,omitempty"`
 	RangeEnd   uint64 `protobuf:"varint,13,opt,name=range_end,json=rangeEnd,proto3" json:"range_end,omitempty"`
-	// RANGE_TEST: how many conflicts to skip, to continue after `more`.
-	RangeSkip uint64 `protobuf:"varint,14,opt,name=range_skip,json=rangeSkip,proto3" json:"range_skip,omitempty"`
+	// RANGE_TEST, to continue after `more`: the number of conflicts so far, and the last reply's range_next. Send both:
+	// the number counts only without the position, and below level 6.
+	RangeSkip  uint64         `protobuf:"varint,14,opt,name=range_skip,json=rangeSkip,proto3" json:"range_skip,omitempty"`
+	RangeAfter *RangePosition `protobuf:"bytes,61,opt,name=range_after,json=rangeAfter,proto3" json:"range_after,omitempty"`
 	// DROP only: the name of the node, empty for all nodes.
 	Node []byte `protobuf:"bytes,18,opt,name=node,proto3" json:"node,omitempty"`
 	// CONFIRM_VIEW only.
@@ -1773,6 +1775,13 @@ func (x *Request) GetRangeSkip() uint64 {
 	return 0
 }
 
+func (x *Request) GetRangeAfter() *RangePosition {
+	if x != nil {
+		return x.RangeAfter
+	}
+	return nil
+}
+
 func (x *Request) GetNode() []byte {
 	if x != nil {
 		return x.Node
@@ -1812,7 +1821,9 @@ type Reply struct {
 	Conflicts []*RangeConflict `protobuf:"bytes,11,rep,name=conflicts,proto3" json:"conflicts,omitempty"`
 	More      bool             `protobuf:"varint,12,opt,name=more,proto3" json:"more,omitempty"`
 	// QUERY: the conflicting locks; `more` says that there are others than these.
-	Holders       []*Holder `protobuf:"bytes,15,rep,name=holders,proto3" json:"holders,omitempty"`
+	Holders []*Holder `protobuf:"bytes,15,rep,name=holders,proto3" json:"holders,omitempty"`
+	// RANGE_TEST with `more`: the range_after of the next page.
+	RangeNext     *RangePosition `protobuf:"bytes,16,opt,name=range_next,json=rangeNext,proto3" json:"range_next,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1924,6 +1935,66 @@ func (x *Reply) GetHolders() []*Holder {
 	return nil
 }
 
+func (x *Reply) GetRangeNext() *RangePosition {
+	if x != nil {
+		return x.RangeNext
+	}
+	return nil
+}
+
+// RangePosition is a place among the ranges of a file. A client only passes it on.
+type RangePosition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Start         uint64                 `protobuf:"varint,1,opt,name=start,proto3" json:"start,omitempty"`
+	Token         uint64                 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RangePosition) Reset() {
+	*x = RangePosition{}
+	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RangePosition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RangePosition) ProtoMessage() {}
+
+func (x *RangePosition) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RangePosition.ProtoReflect.Descriptor instead.
+func (*RangePosition) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *RangePosition) GetStart() uint64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *RangePosition) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
 // Holder is a held lock that conflicts with a query.
 type Holder struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1945,7 +2016,7 @@ type Holder struct {
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	mi := &file_gulm_v1_lock_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1957,7 +2028,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	mi := &file_gulm_v1_lock_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1970,7 +2041,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Holder) GetNode() string {
@@ -2034,7 +2105,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[15]
+	mi := &file_gulm_v1_lock_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2046,7 +2117,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[15]
+	mi := &file_gulm_v1_lock_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2059,7 +2130,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Event) GetLock() uint64 {
@@ -2165,7 +2236,7 @@ type SessionReply struct {
 
 func (x *SessionReply) Reset() {
 	*x = SessionReply{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[16]
+	mi := &file_gulm_v1_lock_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2177,7 +2248,7 @@ func (x *SessionReply) String() string {
 func (*SessionReply) ProtoMessage() {}
 
 func (x *SessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[16]
+	mi := &file_gulm_v1_lock_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2190,7 +2261,7 @@ func (x *SessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionReply.ProtoReflect.Descriptor instead.
 func (*SessionReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SessionReply) GetReplies() []*Reply {
@@ -2330,7 +2401,7 @@ type JournalEvent struct {
 
 func (x *JournalEvent) Reset() {
 	*x = JournalEvent{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[17]
+	mi := &file_gulm_v1_lock_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2342,7 +2413,7 @@ func (x *JournalEvent) String() string {
 func (*JournalEvent) ProtoMessage() {}
 
 func (x *JournalEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[17]
+	mi := &file_gulm_v1_lock_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2355,7 +2426,7 @@ func (x *JournalEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalEvent.ProtoReflect.Descriptor instead.
 func (*JournalEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{17}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JournalEvent) GetKind() JournalEventKind {
@@ -2417,7 +2488,7 @@ type ViewEvent struct {
 
 func (x *ViewEvent) Reset() {
 	*x = ViewEvent{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[18]
+	mi := &file_gulm_v1_lock_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2429,7 +2500,7 @@ func (x *ViewEvent) String() string {
 func (*ViewEvent) ProtoMessage() {}
 
 func (x *ViewEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[18]
+	mi := &file_gulm_v1_lock_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2442,7 +2513,7 @@ func (x *ViewEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewEvent.ProtoReflect.Descriptor instead.
 func (*ViewEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{18}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ViewEvent) GetLockspace() uint32 {
@@ -2523,7 +2594,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[19]
+	mi := &file_gulm_v1_lock_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2535,7 +2606,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[19]
+	mi := &file_gulm_v1_lock_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2548,7 +2619,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{19}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Attached) GetApplied() uint64 {
@@ -2735,7 +2806,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x05waits\x18\x03 \x01(\bR\x05waits\x12\x1c\n" +
 	"\tlockspace\x18\x04 \x01(\rR\tlockspace\x12\x12\n" +
 	"\x04name\x18\x05 \x01(\fR\x04name\x12\x14\n" +
-	"\x05token\x18\x06 \x01(\x04R\x05token\"\xe1\x04\n" +
+	"\x05token\x18\x06 \x01(\x04R\x05token\"\x9a\x05\n" +
 	"\aRequest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1b\n" +
 	"\x02op\x18\x02 \x01(\x0e2\v.gulm.v1.OpR\x02op\x12\x12\n" +
@@ -2760,10 +2831,12 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"rangeStart\x12\x1b\n" +
 	"\trange_end\x18\r \x01(\x04R\brangeEnd\x12\x1d\n" +
 	"\n" +
-	"range_skip\x18\x0e \x01(\x04R\trangeSkip\x12\x12\n" +
+	"range_skip\x18\x0e \x01(\x04R\trangeSkip\x127\n" +
+	"\vrange_after\x18= \x01(\v2\x16.gulm.v1.RangePositionR\n" +
+	"rangeAfter\x12\x12\n" +
 	"\x04node\x18\x12 \x01(\fR\x04node\x12\x12\n" +
 	"\x04view\x18\x19 \x01(\x04R\x04view\x12(\n" +
-	"\x05phase\x18\x1a \x01(\x0e2\x12.gulm.v1.ViewPhaseR\x05phase\"\xd1\x02\n" +
+	"\x05phase\x18\x1a \x01(\x0e2\x12.gulm.v1.ViewPhaseR\x05phase\"\x88\x03\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12*\n" +
 	"\aoutcome\x18\x02 \x01(\x0e2\x10.gulm.v1.OutcomeR\aoutcome\x12!\n" +
@@ -2775,7 +2848,12 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x05value\x18\b \x01(\fR\x05value\x124\n" +
 	"\tconflicts\x18\v \x03(\v2\x16.gulm.v1.RangeConflictR\tconflicts\x12\x12\n" +
 	"\x04more\x18\f \x01(\bR\x04more\x12)\n" +
-	"\aholders\x18\x0f \x03(\v2\x0f.gulm.v1.HolderR\aholders\"\x9f\x01\n" +
+	"\aholders\x18\x0f \x03(\v2\x0f.gulm.v1.HolderR\aholders\x125\n" +
+	"\n" +
+	"range_next\x18\x10 \x01(\v2\x16.gulm.v1.RangePositionR\trangeNext\";\n" +
+	"\rRangePosition\x12\x14\n" +
+	"\x05start\x18\x01 \x01(\x04R\x05start\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\"\x9f\x01\n" +
 	"\x06Holder\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x14\n" +
@@ -2921,7 +2999,7 @@ func file_gulm_v1_lock_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_gulm_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_gulm_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_gulm_v1_lock_proto_goTypes = []any{
 	(KernelDLM)(0),           // 0: gulm.v1.KernelDLM
 	(Op)(0),                  // 1: gulm.v1.Op
@@ -2944,84 +3022,87 @@ var file_gulm_v1_lock_proto_goTypes = []any{
 	(*HeldLock)(nil),         // 18: gulm.v1.HeldLock
 	(*Request)(nil),          // 19: gulm.v1.Request
 	(*Reply)(nil),            // 20: gulm.v1.Reply
-	(*Holder)(nil),           // 21: gulm.v1.Holder
-	(*Event)(nil),            // 22: gulm.v1.Event
-	(*SessionReply)(nil),     // 23: gulm.v1.SessionReply
-	(*JournalEvent)(nil),     // 24: gulm.v1.JournalEvent
-	(*ViewEvent)(nil),        // 25: gulm.v1.ViewEvent
-	(*Attached)(nil),         // 26: gulm.v1.Attached
-	nil,                      // 27: gulm.v1.SessionRequest.KernelUsesEntry
-	nil,                      // 28: gulm.v1.KernelLocksQuery.NodesEntry
-	(*ProbeTrouble)(nil),     // 29: gulm.v1.ProbeTrouble
-	(*MachineSeen)(nil),      // 30: gulm.v1.MachineSeen
-	(*Wait)(nil),             // 31: gulm.v1.Wait
-	(*Keepers)(nil),          // 32: gulm.v1.Keepers
-	(*LocksRequest)(nil),     // 33: gulm.v1.LocksRequest
-	(*Resource)(nil),         // 34: gulm.v1.Resource
-	(*RangeFile)(nil),        // 35: gulm.v1.RangeFile
-	(Mode)(0),                // 36: gulm.v1.Mode
-	(Policy)(0),              // 37: gulm.v1.Policy
-	(ViewPhase)(0),           // 38: gulm.v1.ViewPhase
-	(*RangeConflict)(nil),    // 39: gulm.v1.RangeConflict
-	(*ServerAddress)(nil),    // 40: gulm.v1.ServerAddress
-	(*ViewMember)(nil),       // 41: gulm.v1.ViewMember
+	(*RangePosition)(nil),    // 21: gulm.v1.RangePosition
+	(*Holder)(nil),           // 22: gulm.v1.Holder
+	(*Event)(nil),            // 23: gulm.v1.Event
+	(*SessionReply)(nil),     // 24: gulm.v1.SessionReply
+	(*JournalEvent)(nil),     // 25: gulm.v1.JournalEvent
+	(*ViewEvent)(nil),        // 26: gulm.v1.ViewEvent
+	(*Attached)(nil),         // 27: gulm.v1.Attached
+	nil,                      // 28: gulm.v1.SessionRequest.KernelUsesEntry
+	nil,                      // 29: gulm.v1.KernelLocksQuery.NodesEntry
+	(*ProbeTrouble)(nil),     // 30: gulm.v1.ProbeTrouble
+	(*MachineSeen)(nil),      // 31: gulm.v1.MachineSeen
+	(*Wait)(nil),             // 32: gulm.v1.Wait
+	(*Keepers)(nil),          // 33: gulm.v1.Keepers
+	(*LocksRequest)(nil),     // 34: gulm.v1.LocksRequest
+	(*Resource)(nil),         // 35: gulm.v1.Resource
+	(*RangeFile)(nil),        // 36: gulm.v1.RangeFile
+	(Mode)(0),                // 37: gulm.v1.Mode
+	(Policy)(0),              // 38: gulm.v1.Policy
+	(ViewPhase)(0),           // 39: gulm.v1.ViewPhase
+	(*RangeConflict)(nil),    // 40: gulm.v1.RangeConflict
+	(*ServerAddress)(nil),    // 41: gulm.v1.ServerAddress
+	(*ViewMember)(nil),       // 42: gulm.v1.ViewMember
 }
 var file_gulm_v1_lock_proto_depIdxs = []int32{
 	15, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
 	19, // 1: gulm.v1.SessionRequest.requests:type_name -> gulm.v1.Request
-	29, // 2: gulm.v1.SessionRequest.troubles:type_name -> gulm.v1.ProbeTrouble
+	30, // 2: gulm.v1.SessionRequest.troubles:type_name -> gulm.v1.ProbeTrouble
 	16, // 3: gulm.v1.SessionRequest.holdings:type_name -> gulm.v1.Holdings
 	11, // 4: gulm.v1.SessionRequest.programs:type_name -> gulm.v1.Programs
 	12, // 5: gulm.v1.SessionRequest.vouch:type_name -> gulm.v1.Vouch
-	30, // 6: gulm.v1.SessionRequest.machine:type_name -> gulm.v1.MachineSeen
+	31, // 6: gulm.v1.SessionRequest.machine:type_name -> gulm.v1.MachineSeen
 	8,  // 7: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
 	10, // 8: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
-	27, // 9: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
-	31, // 10: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
-	32, // 11: gulm.v1.SessionRequest.keepers:type_name -> gulm.v1.Keepers
-	33, // 12: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
-	28, // 13: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
-	34, // 14: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
-	35, // 15: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
+	28, // 9: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
+	32, // 10: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
+	33, // 11: gulm.v1.SessionRequest.keepers:type_name -> gulm.v1.Keepers
+	34, // 12: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
+	29, // 13: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
+	35, // 14: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
+	36, // 15: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
 	14, // 16: gulm.v1.Vouch.left:type_name -> gulm.v1.Position
 	13, // 17: gulm.v1.Vouch.programs:type_name -> gulm.v1.ProgramSeen
 	14, // 18: gulm.v1.ProgramSeen.seen:type_name -> gulm.v1.Position
 	18, // 19: gulm.v1.Holdings.locks:type_name -> gulm.v1.HeldLock
 	17, // 20: gulm.v1.Holdings.doubts:type_name -> gulm.v1.Doubt
-	36, // 21: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
+	37, // 21: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
 	1,  // 22: gulm.v1.Request.op:type_name -> gulm.v1.Op
-	36, // 23: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
-	37, // 24: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
-	38, // 25: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
-	4,  // 26: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
-	36, // 27: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
-	39, // 28: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
-	21, // 29: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
-	36, // 30: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
-	5,  // 31: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
-	36, // 32: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
-	20, // 33: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
-	22, // 34: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
-	26, // 35: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
-	24, // 36: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
-	25, // 37: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
-	40, // 38: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
-	0,  // 39: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
-	9,  // 40: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
-	18, // 41: gulm.v1.SessionReply.settled:type_name -> gulm.v1.HeldLock
-	6,  // 42: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
-	38, // 43: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
-	41, // 44: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
-	41, // 45: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
-	18, // 46: gulm.v1.Attached.differing:type_name -> gulm.v1.HeldLock
-	17, // 47: gulm.v1.Attached.newest_doubt:type_name -> gulm.v1.Doubt
-	7,  // 48: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
-	23, // 49: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
-	49, // [49:50] is the sub-list for method output_type
-	48, // [48:49] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	37, // 23: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
+	38, // 24: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
+	21, // 25: gulm.v1.Request.range_after:type_name -> gulm.v1.RangePosition
+	39, // 26: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
+	4,  // 27: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
+	37, // 28: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
+	40, // 29: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
+	22, // 30: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
+	21, // 31: gulm.v1.Reply.range_next:type_name -> gulm.v1.RangePosition
+	37, // 32: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
+	5,  // 33: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
+	37, // 34: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
+	20, // 35: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
+	23, // 36: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
+	27, // 37: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
+	25, // 38: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
+	26, // 39: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
+	41, // 40: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
+	0,  // 41: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
+	9,  // 42: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
+	18, // 43: gulm.v1.SessionReply.settled:type_name -> gulm.v1.HeldLock
+	6,  // 44: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
+	39, // 45: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
+	42, // 46: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
+	42, // 47: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
+	18, // 48: gulm.v1.Attached.differing:type_name -> gulm.v1.HeldLock
+	17, // 49: gulm.v1.Attached.newest_doubt:type_name -> gulm.v1.Doubt
+	7,  // 50: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
+	24, // 51: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
+	51, // [51:52] is the sub-list for method output_type
+	50, // [50:51] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_lock_proto_init() }
@@ -3037,7 +3118,7 @@ func file_gulm_v1_lock_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_lock_proto_rawDesc), len(file_gulm_v1_lock_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,6 +19,12 @@ const (
 	quickBudget = 1 << 12
 	fullBudget  = 1 << 22
 	fullPause   = time.Second
+	// stepsPerRange and stepsPerRequest are added to fullBudget for the steps over byte ranges, so that no file is too large.
+	stepsPerRange   = 16
+	stepsPerRequest = 256
+	// longestCycle is up to how many waits a denial carries for the state to check. A longer cycle would take too long there, and
+	// might not fit into a log entry; it is only checked that the victim still waits.
+	longestCycle = 1024
 )
 
 // deadlock is a cycle of waiting requests and its description.
@@ -59,21 +65,23 @@ func (t *Waiters) DenyDeadlocks(ctx context.Context) error {
 // quickSearch searches while the state is blocked. It reports whether it found all
 // deadlocks within its budget.
 func (t *Waiters) quickSearch() (cycles []deadlock, complete bool) {
-	t.View(func(s *state.State) { cycles, complete = searchDeadlocks(s, quickBudget) })
+	t.View(func(s *state.State) { cycles, complete = searchDeadlocks(s, quickBudget, quickBudget) })
 	return cycles, complete
 }
 
 // fullSearch searches a copy of the state.
 func (t *Waiters) fullSearch() []deadlock {
-	cycles, complete := searchDeadlocks(t.clone(), fullBudget)
+	s := t.clone()
+	n := s.Locks().Counts().Ranges
+	cycles, complete := searchDeadlocks(s, fullBudget, fullBudget+stepsPerRange*n.Ranges+stepsPerRequest*n.Waiting)
 	if !complete {
 		t.Log.Warn("too many requests wait to find all deadlocks among them")
 	}
 	return cycles
 }
 
-func searchDeadlocks(s *state.State, budget int) (cycles []deadlock, complete bool) {
-	list, complete := s.Locks().Deadlocks(budget, false)
+func searchDeadlocks(s *state.State, budget, rangeSteps int) (cycles []deadlock, complete bool) {
+	list, complete := s.Locks().DeadlocksWithin(budget, rangeSteps, false)
 	for _, c := range list {
 		cycles = append(cycles, deadlock{c, s.DescribeCycle(c.Waits)})
 	}
@@ -94,6 +102,9 @@ func (t *Waiters) resolveDeadlocks(ctx context.Context, cycles []deadlock, logge
 			continue
 		}
 
+		if len(d.Cycle) > longestCycle {
+			d.Cycle = nil
+		}
 		denied, err := t.deny(ctx, state.Deny{
 			Term: t.Number, Session: uint64(d.Session), Lock: d.ID, Since: d.Since, Reason: d.Reason, Cycle: d.Cycle,
 		})

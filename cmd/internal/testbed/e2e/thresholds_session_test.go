@@ -198,7 +198,7 @@ func crossMaxLocks(c *defaultCluster) {
 	}
 }
 
-// crossMaxSessions: one node gets three quarters of max_sessions, and another one the rest.
+// crossMaxSessions: one node gets three quarters of max_sessions, and another one all but six steps of the reserve.
 func crossMaxSessions(c *defaultCluster) {
 	var last *gulmv1.Attach
 	_, err := c.WaitStatus(c.ctx, "the server's own session", func(s *gulmv1.StatusReply) bool { return s.GetBreaker().GetLoggedIn() == 1 })
@@ -207,7 +207,7 @@ func crossMaxSessions(c *defaultCluster) {
 		node string
 		n    int
 		then error
-	}{{"n1", defaultMaxSessions/4*3 - 1, gulmerr.ErrNodeShare}, {"n2", defaultMaxSessions / 4, gulmerr.ErrMaxSessions}} {
+	}{{"n1", defaultMaxSessions/4*3 - 1, gulmerr.ErrNodeShare}, {"n2", defaultMaxSessions/4 - defaultMaxSessions/64*6, gulmerr.ErrNodeShare}} {
 		conn := c.dialAs(step.node)
 		c.must(c.each(step.n-1, func(int) error {
 			_, err := c.login(conn, step.node)
@@ -222,7 +222,7 @@ func crossMaxSessions(c *defaultCluster) {
 
 	c.restart()
 	conn := c.dialAs("n2")
-	if _, err := c.login(conn, "n2"); !errors.Is(err, gulmerr.ErrMaxSessions) {
+	if _, err := c.login(conn, "n2"); !errors.Is(err, gulmerr.ErrNodeShare) {
 		c.t.Fatalf("after a restart: %v", err)
 	}
 	_, err = gulmv1.NewCoreServiceClient(conn).Logout(c.ctx, &gulmv1.LogoutRequest{Session: last.GetSession(), LoginId: last.GetLoginId()})
@@ -246,10 +246,10 @@ func crossMaxLockspaces(c *defaultCluster) {
 		}
 	}
 	fill(n1, defaultMaxLockspaces/4*3-1, gulmerr.ErrNodeShare) // "fs" exists already
-	last := fill(n2, defaultMaxLockspaces/4, gulmerr.ErrMaxLockspaces)
+	last := fill(n2, defaultMaxLockspaces/4-defaultMaxLockspaces/64*6, gulmerr.ErrNodeShare)
 
 	c.restart()
-	if _, err := n2.Join(c.ctx, "new", client.JoinOptions{}); !errors.Is(err, gulmerr.ErrMaxLockspaces) {
+	if _, err := n2.Join(c.ctx, "new", client.JoinOptions{}); !errors.Is(err, gulmerr.ErrNodeShare) {
 		c.t.Fatalf("after a restart: %v", err)
 	}
 	c.must(last.Leave(c.ctx))

@@ -66,8 +66,8 @@ func (r *Registry) Programs(daemon uint64) []uint64 {
 	return numbers
 }
 
-// BarLogin keeps a delayed login of a program that has logged out from starting a session. Its node daemon would not know that
-// session, so nothing would end it.
+// BarLogin keeps a delayed login of a program that has logged out, or was refused, from starting a session. Its node daemon would not
+// know that session, so nothing would end it.
 func (r *Registry) BarLogin(program *Session) {
 	if d := r.session(program.Program.Daemon); d != nil {
 		kept := d.Barred[max(0, len(d.Barred)+1-maxBarred):]

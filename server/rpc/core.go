@@ -55,6 +55,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	login.Watchdog, login.WatchdogUse = req.GetWatchdogMs(), e.watchdogUse(req)
 	login.EndsWithdrawal = req.GetEndsWithdrawal()
 	login.Job = e.jobWait(req)
+	login.BarsLogin = req.GetProgram().GetLoginUnanswered() && e.cfg.Machine.ClusterLevel() >= barRefusedLevel
 	login.Flags = flagsOf(req) | e.releaseFlag(req)
 	if cluster.IsUnfenced(req.GetNode()) {
 		login.Flags |= member.Unfenced
@@ -204,8 +205,8 @@ func clip(s string) string {
 	return s
 }
 
-// barLevel is the level of state.Logout.BarsLogin.
-const barLevel = 5
+// The levels of state.Logout.BarsLogin and of state.Login.BarsLogin.
+const barLevel, barRefusedLevel = 5, 6
 
 // Logout ends a session. It is no error if the session has ended already.
 func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {

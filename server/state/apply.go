@@ -190,6 +190,9 @@ func (s *State) login(c Login, index uint64, stamp int64) Result {
 		c.Expiry = s.ExpiryOfLogin(&c.LoginRequest)
 	}
 	session, why := s.members.LoginIfRoom(c.LoginRequest, index, stamp, s.roomForLogin(&c.LoginRequest))
+	if c.BarsLogin && (why == reason.MaxSessions || why == reason.NodeShare) {
+		s.members.BarLogin(&member.Session{LoginID: c.LoginID, Program: c.Program})
+	}
 	if why == reason.FenceLied && s.members.NoteLie(c.Node) {
 		s.note(Event{Kind: FenceLied, NodeID: member.NodeID{Node: c.Node, Incarnation: before.Incarnation}, By: before.Fence.By})
 	}

@@ -72,6 +72,8 @@ type Login struct {
 	Configuration uint64
 	// TakesOver: another process goes on with the session, and does not know the requests of the former one.
 	TakesOver bool
+	// BarsLogin: an earlier attempt of this program may still be on its way, and must start no session if this one finds no room.
+	BarsLogin bool
 }
 
 // Fields lists the command.
@@ -79,6 +81,8 @@ func (l *Login) Fields(c *record.Coder) {
 	l.LoginRequest.Fields(c)
 	record.Uint(c, 30, &l.Configuration)
 	record.Bool(c, 31, &l.TakesOver)
+	c.Since(6)
+	record.Bool(c, 32, &l.BarsLogin)
 }
 
 // Logout ends a session; its locks are released.

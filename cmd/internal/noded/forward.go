@@ -191,6 +191,7 @@ func (f *forwarder) AskLogin(ctx context.Context, r *programs.Record) (reply *gu
 	req := f.node.ProgramLogin(&gulmv1.LoginRequest{
 		LoginId: id, Process: r.Name, Job: r.Job, Program: &gulmv1.Program{
 			Pid: uint32(r.PID), User: userName(r.UID), OnEnd: gulmv1.ProgramEnd(r.OnEnd), Lockspaces: r.Lockspaces,
+			LoginUnanswered: r.LoginUnanswered(),
 		},
 	})
 	err = f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) (err error) {

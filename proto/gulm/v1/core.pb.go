@@ -900,9 +900,12 @@ type Program struct {
 	Lockspaces []string `protobuf:"bytes,6,rep,name=lockspaces,proto3" json:"lockspaces,omitempty"`
 	// For the node daemon: the time-to-live of the program's locks under POLICY_LEASE, milliseconds, if
 	// the daemon is to end the program before others can get them; else 0.
-	LeaseMs       int64 `protobuf:"varint,7,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	LeaseMs int64 `protobuf:"varint,7,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
+	// An earlier attempt of this login got no answer, and may still arrive. If this one is rejected with MAX_SESSIONS or NODE_SHARE,
+	// the servers reject that one too. Ignored below level 6.
+	LoginUnanswered bool `protobuf:"varint,8,opt,name=login_unanswered,json=loginUnanswered,proto3" json:"login_unanswered,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Program) Reset() {
@@ -982,6 +985,13 @@ func (x *Program) GetLeaseMs() int64 {
 		return x.LeaseMs
 	}
 	return 0
+}
+
+func (x *Program) GetLoginUnanswered() bool {
+	if x != nil {
+		return x.LoginUnanswered
+	}
+	return false
 }
 
 type LoginReply struct {
@@ -2554,7 +2564,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"withdrawal\x18\x03 \x01(\x04R\n" +
 	"withdrawal\x12\x1b\n" +
-	"\tpinned_ms\x18\x04 \x01(\x03R\bpinnedMs\"\xd6\x01\n" +
+	"\tpinned_ms\x18\x04 \x01(\x03R\bpinnedMs\"\x81\x02\n" +
 	"\aProgram\x12\x16\n" +
 	"\x06daemon\x18\x01 \x01(\x04R\x06daemon\x12&\n" +
 	"\x0fdaemon_login_id\x18\x02 \x01(\fR\rdaemonLoginId\x12\x10\n" +
@@ -2564,7 +2574,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"lockspaces\x18\x06 \x03(\tR\n" +
 	"lockspaces\x12\x19\n" +
-	"\blease_ms\x18\a \x01(\x03R\aleaseMs\"\xde\x03\n" +
+	"\blease_ms\x18\a \x01(\x03R\aleaseMs\x12)\n" +
+	"\x10login_unanswered\x18\b \x01(\bR\x0floginUnanswered\"\xde\x03\n" +
 	"\n" +
 	"LoginReply\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +

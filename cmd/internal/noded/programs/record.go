@@ -99,7 +99,7 @@ func (r *Record) beginCall(ctx context.Context) error {
 
 func (r *Record) endCall() { <-r.calling }
 
-// LoginUnanswered reports whether the logout could overtake a login. It is for Servers.AskLogout.
+// LoginUnanswered reports whether a call could overtake a login. It is for Servers.AskLogin and Servers.AskLogout.
 func (r *Record) LoginUnanswered() bool { return r.unanswered }
 
 func (r *Record) process() proc.Process {

@@ -50,8 +50,8 @@ func isFinal(err error) bool {
 	return known && !slices.Contains(undecided, row.Reason)
 }
 
-// undecided are the errors of a login that say nothing about an earlier attempt.
-var undecided = []string{"UNAVAILABLE", "INTERNAL", "NOT_MASTER", "NO_QUORUM", "SHUTTING_DOWN", "STALE_TERM"}
+// undecided are the errors of a login that say nothing about an earlier attempt. LIMIT is for a call that has not reached the log.
+var undecided = []string{"UNAVAILABLE", "INTERNAL", "NOT_MASTER", "NO_QUORUM", "SHUTTING_DOWN", "STALE_TERM", "LIMIT"}
 
 // Logout records the logout of a program. Its watcher ends the session, as after an exit, so the program need not wait for that.
 func (p *Programs) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {

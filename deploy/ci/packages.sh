@@ -20,6 +20,16 @@ inside() {
 	/etc/init.d/gulm_noded status >/dev/null
 	pkill -KILL -f '^/usr/sbin/gulm_noded'
 	soon 10 gulm_tool run --lock trial -- true
+
+	step "the init script restarts the node daemon while /run has no inodes left"
+	mountpoint -q /run/gulm || die "the run directory has no file system of its own"
+	mount -o remount,nr_inodes=1000 /run
+	/etc/init.d/gulm_noded stop
+	while mktemp /run/fill.XXXXXX; do :; done &>/dev/null
+	/etc/init.d/gulm_noded start
+	/etc/init.d/gulm_noded status >/dev/null
+	soon 30 gulm_tool run --lock trial -- true
+	rm /run/fill.*
 	/etc/init.d/gulm_noded stop # it logs out, so it needs the lock servers
 
 	check "version" "lock_gulmd v$VERSION" "$(lock_gulmd --version)"

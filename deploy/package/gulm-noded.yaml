@@ -22,6 +22,10 @@ contents:
   - {src: bin/gulm_noded, dst: /usr/sbin/gulm_noded}
   - {src: deploy/systemd/gulm_noded.service, dst: /lib/systemd/system/gulm_noded.service}
   - {src: deploy/systemd/gulm-logins.service, dst: /lib/systemd/system/gulm-logins.service}
+  - {src: deploy/systemd/gulm-run-dir.service, dst: /lib/systemd/system/gulm-run-dir.service}
+  # Also for a daemon that is not enabled, and that Pacemaker or an operator starts later.
+  - {src: ../gulm-run-dir.service, dst: /lib/systemd/system/sysinit.target.wants/gulm-run-dir.service, type: symlink}
+  - {src: deploy/systemd/run-gulm.conf, dst: /lib/systemd/system/run-gulm.mount.d/gulm.conf}
   - {src: deploy/systemd/cluster-md@.service, dst: /lib/systemd/system/cluster-md@.service}
   - {src: deploy/systemd/lvmlockd.conf, dst: /lib/systemd/system/lvmlockd.service.d/gulm.conf}
   - {src: deploy/systemd/lvmlocks.conf, dst: /lib/systemd/system/lvmlocks.service.d/gulm.conf}

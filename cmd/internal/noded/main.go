@@ -103,6 +103,8 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	lenient := flags.Bool("lenient", false, settings.LenientUsage)
 	logins := flags.Bool(loginsFlag, false, "")
 	_ = flags.MarkHidden(loginsFlag)
+	mounts := flags.Bool(mountFlag, false, "")
+	_ = flags.MarkHidden(mountFlag)
 	o := origin{kernel: newLinux(), flags: flags, badFlags: settings.ParseFlags(flags, args), simulatedBoot: simulatedBoot}
 	if o.badFlags == nil && flags.NArg() > 0 {
 		o.badFlags = fmt.Errorf("unexpected argument %q", flags.Arg(0))
@@ -115,13 +117,16 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	case errors.Is(o.badFlags, pflag.ErrHelp):
 		fmt.Fprintf(stdout, usage, filepath.Join(defaultConfig, SettingsFile), flags.FlagUsages())
 		return ExitOK
-	case o.badFlags != nil && (*check || *showVersion || *logins):
+	case o.badFlags != nil && (*check || *showVersion || *logins || *mounts):
 		return rejectFlags()
 	case *showVersion:
 		fmt.Fprintln(stdout, "gulm_noded", version.String())
 		return ExitOK
 	case *logins:
 		return permitLogins(stderr)
+	case *mounts:
+		mountRunDirs(o.place(), stderr)
+		return ExitOK
 	case *check:
 		s, l := readSettings(flags)
 		return s.check(l, settings.Failing(true, *lenient), stdout, stderr)

@@ -58,6 +58,16 @@ tree_packages() {
 	mv "$PACKAGES.new" "$PACKAGES"
 }
 
+# release_packages VERSION FOLDER builds the packages of a release, unless they are there.
+release_packages() {
+	local source=$dir/source-$1
+	[[ ! -e $2 ]] || return 0
+	deploy/tools/migrate/unpack-release.sh "$PWD" "$(awk -v version="$1" '$1 == version { print $3 }' deploy/released/releases)" "$source"
+	go list -C "$source" -mod=mod -m all >>"$dir/packages.log" # completes go.sum for the substituted raft
+	"$source/deploy/package/build.sh" "$1" "$2.new" >>"$dir/packages.log"
+	mv "$2.new" "$2"
+}
+
 # unpack_uml gets the kernel of the machines' Debian.
 unpack_uml() {
 	local kernel=$dir/uml/usr/bin/linux.uml libraries=/usr/lib/x86_64-linux-gnu
@@ -122,9 +132,16 @@ without_packages() {
 	for p in lvmlockd lvmlocks sbd; do install -D -m 644 "deploy/systemd/$p.conf" "$root/etc/systemd/system/$p.service.d/gulm.conf"; done
 	install -m 644 deploy/udev/*.rules "$root/etc/udev/rules.d/"
 	install -D deploy/ocf/controld "$root/usr/lib/ocf/resource.d/gulm/controld"
+	install -D -m 644 deploy/systemd/run-gulm.conf "$root/etc/systemd/system/run-gulm.mount.d/gulm.conf"
+	chroot "$root" useradd --system --user-group --home-dir /var/lib/gulm --shell /usr/sbin/nologin gulm
+	for_uml "$root"
+}
+
+# for_uml ROOT changes the settings that do not suit these machines.
+for_uml() {
+	local root=$1
 	# A busy machine is slow.
 	printf '%s = "5s"\n' heartbeat_timeout election_timeout leader_lease >"$root/etc/gulm/lock_gulmd.toml"
-	chroot "$root" useradd --system --user-group --home-dir /var/lib/gulm --shell /usr/sbin/nologin gulm
 	# LVM does not take the disks of this kernel for disks.
 	sed -i 's/# use_lvmlockd = 0/use_lvmlockd = 1/; s/^devices {/&\n\ttypes = [ "ubd", 16 ]/' "$root/etc/lvm/lvm.conf"
 }

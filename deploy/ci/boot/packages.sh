@@ -5,12 +5,7 @@ packages() {
 	step "packages: build those of this tree and of release 0.1.0"
 	tree_packages
 	cp -r "$PACKAGES" "$dir/share/new"
-	if [[ ! -e $RELEASE ]]; then
-		deploy/tools/migrate/unpack-release.sh "$PWD" "$(awk '$1 == "0.1.0" { print $3 }' deploy/released/releases)" "$dir/source"
-		go list -C "$dir/source" -mod=mod -m all >>"$dir/packages.log" # completes go.sum for the substituted raft
-		"$dir/source/deploy/package/build.sh" 0.1.0 "$RELEASE.new" >>"$dir/packages.log"
-		mv "$RELEASE.new" "$RELEASE"
-	fi
+	release_packages 0.1.0 "$RELEASE"
 	cp -r "$RELEASE" "$dir/share/release"
 	declare -f intact >"$dir/share/intact"
 

@@ -21,6 +21,8 @@ const (
 	WaitRecovery WaitKind = "node_recovery"
 	// WaitDLM: the kernel's DLM cannot be used, so no cluster file system can be mounted.
 	WaitDLM WaitKind = "node_dlm"
+	// WaitDLMFilter: no packet filter keeps local users from the port of the kernel's DLM.
+	WaitDLMFilter WaitKind = "node_dlm_filter"
 	// WaitRestart: the machine must be rebooted.
 	WaitRestart WaitKind = "node_restart"
 	// WaitWithdrawn: a file system has withdrawn after an error, and must be unmounted.

@@ -288,6 +288,7 @@ func TestNodeWaits_kindsAreKnown(t *testing.T) {
 	for _, kind := range []client.WaitKind{
 		client.WaitKernelLockspace, client.WaitRecovery, client.WaitDLM, client.WaitRestart, client.WaitWithdrawn, client.WaitFcntl, client.WaitWatchdog,
 		client.WaitLimit, client.WaitStorage, client.WaitStorageUnknown, client.WaitRunDirectory, client.WaitDescriptors, client.WaitUserLimit,
+		client.WaitDLMFilter,
 	} {
 		if got := diagnosis.FromNode(string(kind)); string(got) != string(kind) {
 			t.Errorf("%s is shown as %s", kind, got)

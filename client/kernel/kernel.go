@@ -50,7 +50,7 @@ func Open(cfg Config) (*DLM, error) {
 	control, err := kerneldlm.New(kerneldlm.Config{
 		Cluster: cfg.Cluster, Node: cfg.Node, RunDir: cfg.RunDir, Kernel: kerneldlm.Linux{}, Log: cfg.Log, Waits: &nodewait.List{},
 		Master:      dlmmaster.New(dlmmaster.Config{Dir: cfg.RunDir, Listen: ports.listen, Log: cfg.Log, OnLimit: limits.Blocked}),
-		PanicOnOops: cfg.PanicOnOops,
+		PanicOnOops: cfg.PanicOnOops, OnProtocol: ports.guard,
 	})
 	if err != nil {
 		return nil, err
@@ -72,6 +72,7 @@ func (d *DLM) Start(node *client.Node) {
 	}
 	d.control.Waits.ShowWith(show)
 	d.control.Start(kerneldlm.Session{Node: node})
+	d.ports.watch(d.control)
 }
 
 // Lockspaces returns the kernel's lockspaces. While there are any, the node must not log out.
@@ -104,7 +105,7 @@ func (d *DLM) Close() {
 	d.Leave()
 	d.fcntl.running.Wait()
 	d.limits.running.Wait()
-	d.ports.running.Wait()
+	d.ports.wait()
 }
 
 // Mount is a mounted GFS2 or OCFS2.

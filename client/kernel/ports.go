@@ -6,38 +6,98 @@ import (
 	"net"
 	"net/netip"
 	"sync"
+	"sync/atomic"
+	"time"
 
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/dlmmaster"
 	"lock_gulmd/client/kernel/internal/kerneldlm"
+	"lock_gulmd/client/kernel/internal/nodewait"
 	"lock_gulmd/client/kernel/internal/shrink"
+	"lock_gulmd/proto/timing"
 )
 
-// ports opens the DLM's port at the loopback addresses of the members that this process plays. The packet filter and the memory reserve
-// come with the first one, so a machine that plays none is left as it is.
+const (
+	// startWait is how long the packet filter may delay the first mounts.
+	startWait = 5 * time.Second
+	// briefWait is how long it may delay what heartbeats depend on: a call under the controller's mutex, or a restart.
+	briefWait = 300 * time.Millisecond
+	// reportPeriod is how often its state is copied to the status.
+	reportPeriod = time.Second
+)
+
+// ports keeps local users from the DLM's port, and opens that at the loopback addresses of the members that this process plays. A machine
+// whose DLM is not controlled gets no packet filter, and one that plays no member gets no memory reserve.
 type ports struct {
 	log     *slog.Logger
+	filter  *dlmmaster.Filter
 	prepare func()
+	ctx     context.Context
 	stop    context.CancelFunc
-	running sync.WaitGroup
+	// guarded: the filter has been started. unguarded is closed when it has ended.
+	guarded   atomic.Bool
+	unguarded chan struct{}
+	running   sync.WaitGroup
 }
 
 func newPorts(cfg Config) *ports {
-	ctx, stop := context.WithCancel(context.Background())
-	p := &ports{log: cfg.Log, stop: stop}
+	p := &ports{log: cfg.Log, filter: dlmmaster.NewFilter(kerneldlm.Port, cfg.Log), unguarded: make(chan struct{})}
+	p.ctx, p.stop = context.WithCancel(context.Background())
 	p.prepare = sync.OnceFunc(func() {
 		if raised, err := shrink.KeepReserve(shrink.MinFree); err != nil {
 			cfg.Log.Warn("cannot raise vm.min_free_kbytes: the kernel may panic under memory pressure", "err", err)
 		} else if raised {
 			cfg.Log.Info("vm.min_free_kbytes raised for the kernel's dlm")
 		}
-		filter := dlmmaster.NewFilter(kerneldlm.Port, cfg.RunDir, cfg.Log)
-		p.running.Go(func() { filter.Run(ctx) })
-		filter.Wait()
+		p.guard(client.DLMOfServers)
+		p.filter.Wait(p.ctx, briefWait)
 	})
 	return p
+}
+
+// guard starts the packet filter for a mode. It does not block.
+func (p *ports) guard(mode client.KernelDLM) {
+	if mode == client.DLMOfServers {
+		p.filter.CoverMaster()
+	}
+	if !p.guarded.Swap(true) {
+		go func() {
+			defer close(p.unguarded)
+			p.filter.Run(p.ctx)
+		}()
+	}
+}
+
+// watch waits for the packet filter, and from then on reports its faults. They matter only while the kernel has lockspaces, so a node
+// that runs only jobs needs no nftables.
+func (p *ports) watch(control *kerneldlm.Controller) {
+	p.running.Go(func() {
+		for timing.Sleep(p.ctx, reportPeriod) {
+			err := p.filter.Err()
+			if err != nil && len(control.Lockspaces()) == 0 {
+				err = nil
+			}
+			control.Waits.Track(nodewait.Key{Kind: client.WaitDLMFilter}, "the packet filter is not in force", err)
+		}
+	})
+	if p.guarded.Load() {
+		p.filter.Wait(p.ctx, startWait)
+	}
 }
 
 func (p *ports) listen(number int) (net.Listener, error) {
 	p.prepare()
 	return dlmmaster.Listen(netip.AddrPortFrom(dlmmaster.Address(number), kerneldlm.Port), p.log)
+}
+
+// wait follows stop. It gives up on an nft that cannot be killed.
+func (p *ports) wait() {
+	p.running.Wait()
+	if !p.guarded.Load() {
+		return
+	}
+	select {
+	case <-p.unguarded:
+	case <-time.After(briefWait):
+	}
 }

@@ -48,11 +48,12 @@ func TestDLM_ShowsItsWaitsToTheCallerThatAsks(t *testing.T) {
 			must(t, err)
 
 			var shown []client.NodeWait
-			d := &DLM{control: control, fcntl: &fcntlLocks{dlm: control}}
+			d := &DLM{control: control, fcntl: &fcntlLocks{dlm: control}, ports: newPorts(Config{})}
 			if asks {
 				d.ShowWaitsWith(func(all []client.NodeWait) { shown = all })
 			}
 			d.Start(node)
+			d.ports.stop()
 			control.Close()
 			control.Waits.Set(nodewait.Key{Kind: client.WaitRecovery}, "a wait")
 			if (len(shown) == 1) != asks {

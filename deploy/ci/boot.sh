@@ -30,7 +30,7 @@
 #
 # After procedures or pacemaker the machines belong to Pacemaker: only these can follow.
 #
-# It needs Debian 12 on x86-64, root, /dev/net/tun, iproute2, e2fsprogs, gcc, libc6-dev, Go, current package lists (apt-get update), 5 GB of disk and
+# It needs Debian 12 on x86-64, root, /dev/net/tun, iproute2, e2fsprogs, gcc, jq, libc6-dev, Go, current package lists (apt-get update), 5 GB of disk and
 # some 30 minutes; no KVM. Nothing is installed. After a failure the logs stay in the folder that it names.
 #
 # SUITE=trixie gives the machines Debian 13 and its kernel, instead of Debian 12 (bookworm).

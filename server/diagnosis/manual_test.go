@@ -43,6 +43,7 @@ var topics = []struct{ heading, link, kinds string }{
 	{"Full disks", "servers.md#full-disk", "disk_nearly_full disk_full no_quorum_disk_full"},
 	{"Latency", "monitoring.md#slow-lock-servers", "commit_stalled disk_slow network_slow server_lagging node_slow"},
 	{"Network faults", "networking.md", "client_port_unreachable node_connections network_path_down member_silent members_unreachable members_partitioned"},
+	{"The DLM port", "networking.md#protect-the-dlm-port", "node_dlm_filter"},
 	{"Certificates", "certificates.md", "certificate revocations_differ"},
 	{"Faulty settings", "nodes.md#restart-with-faulty-files", "server_settings node_settings"},
 	{"Journals", "troubleshooting.md#gulmjournalnotreplayed", "journal_replay journal_not_replayed journal only_spectators"},

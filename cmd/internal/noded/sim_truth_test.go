@@ -69,6 +69,7 @@ var causes = map[diagnosis.Kind][]string{
 	diagnosis.KindServerAddress:     nil,
 	diagnosis.KindServerSettings:    nil,
 	diagnosis.KindNodeRunDirectory:  nil,
+	diagnosis.KindNodeDLMFilter:     nil,
 	diagnosis.KindNodeDescriptors:   nil,
 	diagnosis.KindNodeUserLimit:     nil,
 }

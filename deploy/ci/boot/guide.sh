@@ -30,9 +30,16 @@ guide() {
 	check "what fs3 reads" hello "$(tail -n 1 "$dir/desk.out")"
 	on_desk 'gulm_tool config diff . | grep "nothing differs"'
 	# On a busy host, the TLS handshakes of a machine can take longer than status waits.
-	for n in fs1 witness fs3; do soon 600 on_desk "ssh root@$n gulm_tool status --check"; done
+	for n in fs1 witness fs3; do soon 600 is_well ssh root@$n; done
 
 	renewal
+}
+
+# is_well [ssh HOST]: status has no problem but the one of this kernel, whose nftables cannot filter IP.
+is_well() {
+	on_desk "$* gulm_tool status --check" && return
+	on_desk "$* gulm_tool status --json 2>/dev/null" || return
+	jq -e '[.problems[] | .kind == "node_dlm_filter" and (tostring | test("not supported"))] | unique == [true]' "$dir/desk.out"
 }
 
 renewal() {
@@ -50,7 +57,7 @@ renewal() {
 
 	from_page deploy/docs/certificates.md 'Renew certificates' 1
 	check "machines with new credentials" 4 "$(grep -c 'has new credentials' "$dir/desk.out")"
-	soon 600 on_desk 'gulm_tool status --check'
+	soon 600 is_well
 	for m in server-fs1 server-fs2 server-witness node-fs1 node-fs2 node-fs3; do
 		! cmp -s "$dir"/{before,desk/packages/farm}/$m.pem || die "$m is not renewed"
 		check "certificate $m" "$(<"$dir/desk/packages/farm/$m.pem")" "$(on "${m#*-}" "cat /etc/gulm/${m%-*}.pem")"

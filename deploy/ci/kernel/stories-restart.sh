@@ -202,6 +202,16 @@ my %master = (LocalAddr => "127.71.0.9", PeerAddr => "127.71.0.1:21064", Timeout
 if ($what eq "connect") { # to the master, and as the master to the kernel
   die "connected to the master" if IO::Socket::INET->new(%master);
   die "connected to the kernel" if IO::Socket::INET->new(%master, LocalAddr => "127.71.0.1", PeerAddr => "127.71.0.2:21064");
+} elsif ($what eq "port") { # to these addresses of nodes
+  for my $address (@ARGV[1 .. $#ARGV]) {
+    for my $protocol (6, 132) { # TCP and SCTP
+      my ($error, $to) = Socket::getaddrinfo($address, 21064, { flags => Socket::AI_NUMERICHOST });
+      socket my $socket, $to->{family}, SOCK_STREAM, $protocol or die "protocol $protocol: $!";
+      $socket->blocking(0);
+      connect $socket, $to->{addr} or $!{EINPROGRESS} or die "protocol $protocol has reached $address: $!";
+      die "protocol $protocol has reached $address" if IO::Select->new($socket)->can_write(2); # also by a rejection
+    }
+  }
 } elsif ($what eq "listen") {
   my $port = IO::Socket::INET->new(LocalAddr => "127.71.0.99:21064", Listen => 1) or die $!;
   print "listening\n"; close STDOUT;
@@ -218,33 +228,55 @@ if ($what eq "connect") { # to the master, and as the master to the kernel
 PERL
 }
 
-anyuser() { # story: an ordinary user can pose neither as the kernel nor as its master (MASTER=servers only)
-	local as='setpriv --reuid=65534 --regid=65534 --clear-groups' run='perl /run/user.pl' space filtered=''
-	other_user >"$dir/user.pl"
-	use 1 2
-	space=$(on 1 'install -m 644 /share/user.pl /run/; cat /sys/kernel/dlm/*/id' | sed -n 1p)
-	if on 1 'nft add table ip probe && nft delete table ip probe' >/dev/null; then
-		soon 60 on 1 'nft list table ip gulm_dlm'
-		on 1 "$as $run connect"
-		on 1 "set -o pipefail; $as $run listen | $run visit"
-		filtered=yes
-		# The daemon must not load it again yet.
-		on 1 "kill -STOP \$(</run/gulm/pid); nft delete table ip gulm_dlm; mount --bind /dev/null /usr/sbin/nft; kill -CONT \$(</run/gulm/pid)"
-	else
-		step "this kernel has no nftables for IPv4: the packet filter is not tested"
-		soon 30 grep 'local users can pose as the dlm master' "$dir/noded1.log"
-	fi
+# unfiltered_are NODES: status says that exactly these have no packet filter.
+unfiltered_are() {
+	[[ $({ gulm status --json || true; } | jq -er '[.problems[] | select(.kind == "node_dlm_filter").node] | sort | join(" ")') == "$1" ]]
+}
 
+anyuser() { # story: an ordinary user reaches no DLM port, and faults of the packet filter stop no mount
+	local as='setpriv --reuid=65534 --regid=65534 --clear-groups' run='perl /run/user.pl' unfiltered='node1 node2'
+	local ports='port 10.9.0.1 10.9.0.2 10.9.1.1 10.9.1.2 127.0.0.1 ::1'
+	other_user >"$dir/user.pl"
+	on 1 'install -m 644 /share/user.pl /run/'
+	soon 60 unfiltered_are ''
+	use 1 2
+	if on 1 'nft add table inet probe && nft delete table inet probe' >/dev/null; then
+		unfiltered=''
+		on 1 "modprobe sctp; until nft list table inet gulm_dlm; do sleep 0.5; done; $as $run $ports; ! $run port 10.9.1.2" >>"$dir/use.log"
+		[[ $MASTER == nodes ]] || on 1 "$as $run connect; set -o pipefail; $as $run listen | $run visit"
+		step "a firewall removes the rules"
+		on 1 "nft flush ruleset; until nft list table inet gulm_dlm; do sleep 0.5; done; $as $run $ports" >>"$dir/use.log"
+	else
+		step "this kernel has no nftables for IP: only the faults of the packet filter are tested"
+	fi
+	soon 90 unfiltered_are "$unfiltered"
+
+	step "a restart and a mount while nft hangs"
+	finish 1
+	on 1 'cp /usr/sbin/nft /run/nft; printf "#!/bin/sh\nsleep 25\n" | install /dev/stdin /run/hanging
+		mount --bind /run/hanging /usr/sbin/nft; /run/nft flush ruleset; kill_daemon'
+	use 1
+	goes_on 1 2
+	soon 90 unfiltered_are "${unfiltered:-node1}"
+	! gulm status --check >/dev/null || die "status --check passes without the packet filter"
+	[[ $MASTER == nodes ]] || poses_as_kernel
+
+	on 1 'umount --lazy /usr/sbin/nft'
+	soon 150 unfiltered_are "$unfiltered"
+	goes_on 1 2
+	not_fenced
+	finish 1 2
+}
+
+# poses_as_kernel is the part of anyuser in which the master has to protect itself.
+poses_as_kernel() {
+	local space
+	space=$(on 1 'cat /sys/kernel/dlm/*/id' | sed -n 1p)
 	step "without the packet filter"
 	on 1 "$as $run request $space
 		$as unshare --user --map-root-user $run request $space
 		kill -STOP \$(</run/gulm/pid); $as $run close $space; kill -CONT \$(</run/gulm/pid)"
 	soon 30 grep 'only the kernel may use it.*user 65534' "$dir/noded1.log"
-	if [[ -n $filtered ]]; then
-		on 1 'umount /usr/sbin/nft'
-		soon 90 on 1 'nft list table ip gulm_dlm'
-	fi
 	goes_on 1 2
 	check "locks of the user" "" "$(gulm locks | grep kernel/dbba0 || true)"
-	finish 1 2
 }

@@ -14,7 +14,7 @@ kvm() {
 
 printed() { grep -qE "$1" "$dir/desk.out" || die "want $1, got: $(<"$dir/desk.out")"; }
 
-healthy() { soon 600 on_desk 'gulm_tool status --check || { sleep 3; false; }'; }
+healthy() { soon 600 eval 'is_well || { sleep 3; false; }'; }
 
 page_storage() {
 	step "page: packages, iSCSI and multipath"

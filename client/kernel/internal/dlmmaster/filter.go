@@ -1,6 +1,7 @@
 package dlmmaster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,17 +10,27 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"lock_gulmd/proto/timing"
 )
 
-// The kernel checks no peer. A user could connect to its port from the master's address, or listen at the master's port while no daemon
-// runs, and grant locks. Only a packet filter prevents that. Its rules outlive the process. The kernel's own sockets have no user.
+// The kernel knows a peer only by its address. A user could connect to its port from a member's address, or listen at the master's port
+// while no daemon runs, and grant locks. Only a packet filter prevents that. Its rules outlive the process. The kernel's own sockets have
+// no user.
 const (
-	filterTable = "ip gulm_dlm"
+	// A table of this name in the family inet is for both modes. One in the family ip is for the members that the master plays.
+	filterTable, filterChain = "gulm_dlm", "output"
+	// portRules name no address, so they hold for those that a node gets later. Of TCP they drop only the first segment: a user's server
+	// must be able to answer a client whose own port happens to be this one.
+	portRules = `
+		tcp dport %[1]d tcp flags & (syn | ack) == syn meta skuid > 0 drop
+		sctp dport %[1]d meta skuid > 0 drop`
 	// userRules drop what the sockets of users send, also over a connection that is older than the rules.
 	userRules = `
 		ip daddr %[1]s tcp dport %[2]d meta skuid > 0 drop
@@ -32,7 +43,7 @@ const (
 	filterScript = `table %[1]s
 delete table %[1]s
 table %[1]s {
-	chain output {
+	chain ` + filterChain + ` {
 		type filter hook output priority 0;%[2]s
 	}
 }`
@@ -41,130 +52,210 @@ table %[1]s {
 const (
 	// filterLimit bounds each run of nft, and the probe.
 	filterLimit = 20 * time.Second
-	// filterWait is how long Wait waits if an earlier process has left its rules.
-	filterWait = 300 * time.Millisecond
-	// filterPeriod is how often the rules are checked: the reload of a firewall may remove them.
+	// filterPatience is how long a check may take before the rules count as missing.
+	filterPatience = 5 * time.Second
+	// filterPoll is how often the kernel is asked for changes: the reload of a firewall may remove the rules.
+	filterPoll = time.Second
+	// filterPeriod is the pause after a check that has failed.
 	filterPeriod = 30 * time.Second
 	// probeMember has an address that the kernel does not use.
 	probeMember = 0xfffe
 )
 
-var errCookies = errors.New("net.ipv4.tcp_syncookies is 2")
+var (
+	errCookies = errors.New("net.ipv4.tcp_syncookies is 2")
+	errSlow    = errors.New("nft does not finish")
+)
 
-// Filter keeps all users but root from the DLM's port at the addresses of the members, with nftables.
+// Filter keeps all users but root from the DLM's port, with nftables.
 type Filter struct {
 	port uint16
 	log  *slog.Logger
-	// marker is a file that exists if rules were loaded since the boot.
-	marker string
 	// tried is closed after the first attempt to load the rules.
 	tried chan struct{}
+	// central: master is needed.
+	central atomic.Bool
+	// news ends the pause of Run.
+	news chan struct{}
 	// Tests replace these. cookies is the file of net.ipv4.tcp_syncookies.
-	nft        func(ctx context.Context, script string) (string, error)
-	probe      func(context.Context, netip.AddrPort) error
-	generation func() (uint32, error)
-	cookies    string
+	nft     func(ctx context.Context, script string) error
+	probe   func(context.Context, netip.AddrPort) error
+	read    func(family uint8) (string, error)
+	cookies string
 
-	// The rest belongs to Run. listed is the table as nft has shown it after it was loaded, "" if it was not.
-	listed        string
+	mu sync.Mutex
+	// fault is the result of the last check.
+	fault error
+	// checking is when the present check began, zero between checks.
+	checking time.Time
+
+	// The rest belongs to Run.
+	ports, master table
 	alwaysCookies bool
-	// checked is the generation of the ruleset before the table was last found as listed.
-	checked uint32
+	// gap is why master lacks handshakeRules.
+	gap error
 }
 
-// NewFilter returns a filter that does nothing until Run is called. dir is a directory that a boot empties.
-func NewFilter(port uint16, dir string, log *slog.Logger) *Filter {
+// table is what is known of one table of nftables.
+type table struct {
+	family uint8
+	// name includes that of the family.
+	name string
+	// loaded is the table as the kernel has described it after it was loaded, "" if it was not.
+	loaded string
+}
+
+// NewFilter returns a filter that does nothing until Run is called.
+func NewFilter(port uint16, log *slog.Logger) *Filter {
 	return &Filter{
-		port: port, log: log, marker: filepath.Join(dir, "dlm-filter"), tried: make(chan struct{}),
-		nft: nft, probe: probe, generation: rulesetGeneration, cookies: "/proc/sys/net/ipv4/tcp_syncookies",
+		port: port, log: log, tried: make(chan struct{}), news: make(chan struct{}, 1),
+		ports:  table{family: unix.NFPROTO_INET, name: "inet " + filterTable},
+		master: table{family: unix.NFPROTO_IPV4, name: "ip " + filterTable},
+		nft:    nft, probe: probe, read: readTable, cookies: "/proc/sys/net/ipv4/tcp_syncookies",
+	}
+}
+
+// CoverMaster adds the rules for the members that the master plays. It does not block.
+func (f *Filter) CoverMaster() {
+	if !f.central.Swap(true) {
+		timing.WakeUp(f.news)
 	}
 }
 
 // Run loads the rules, and again whenever they have changed, until ctx ends. It leaves them in place.
 func (f *Filter) Run(ctx context.Context) {
-	err := f.keep(ctx)
+	err := f.check(ctx)
 	close(f.tried)
 	for logged := ""; ctx.Err() == nil; {
 		if err != nil && err.Error() != logged {
 			logged = err.Error()
-			f.log.Warn("local users can pose as the dlm master to the kernel", "err", err)
+			f.log.Warn("local users can connect to the dlm port", "err", err)
 		}
-		if timing.Sleep(ctx, filterPeriod) {
-			err = f.keep(ctx)
+		pause := filterPoll
+		if err != nil {
+			pause = filterPeriod
 		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-f.news:
+		case <-time.After(pause):
+		}
+		err = f.check(ctx)
 	}
 }
 
-// Wait returns when the kernel may be told of members: Run has loaded the rules or has failed, or an earlier process has left its own.
-func (f *Filter) Wait() {
-	var limit <-chan time.Time
-	if _, err := os.Stat(f.marker); err == nil {
-		limit = time.After(filterWait)
-	}
+// Wait returns when Run has loaded the rules or has failed, and at the latest after limit.
+func (f *Filter) Wait(ctx context.Context, limit time.Duration) {
 	select {
+	case <-ctx.Done():
 	case <-f.tried:
-	case <-limit:
+	case <-time.After(limit):
 	}
 }
 
-// keep loads the rules unless they are in place. It runs nft only if that can change something: until a child has executed its binary it holds up
-// the Go scheduler, and with it the heartbeats. Under memory pressure that takes many seconds.
-func (f *Filter) keep(ctx context.Context) error {
-	generation, err := f.generation()
-	if err != nil {
-		return fmt.Errorf("nftables of the kernel: %w", err)
+// Err returns why the rules may not be in force.
+func (f *Filter) Err() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.fault == nil && !f.checking.IsZero() && time.Since(f.checking) >= filterPatience {
+		return errSlow
 	}
+	return f.fault
+}
+
+// check calls keep, and leaves its result for Err.
+func (f *Filter) check(ctx context.Context) error {
+	f.mu.Lock()
+	f.checking = time.Now()
+	f.mu.Unlock()
+	err := f.keep(ctx)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.fault, f.checking = err, time.Time{}
+	return err
+}
+
+// keep loads the rules unless they are in place. A table that fails does not keep the other one from being loaded.
+//
+// It runs nft only to load a table: until a child has executed its binary it holds up the Go scheduler, and with it the heartbeats.
+// Under memory pressure that takes many seconds.
+func (f *Filter) keep(ctx context.Context) error {
+	var masterErr, portErr error
+	if f.central.Load() {
+		masterErr = f.keepMaster(ctx)
+	}
+	if !f.isInPlace(&f.ports) {
+		portErr = f.load(ctx, &f.ports, fmt.Sprintf(portRules, f.port))
+	}
+	return cmp.Or(portErr, masterErr)
+}
+
+func (f *Filter) keepMaster(ctx context.Context) error {
 	setting, _ := os.ReadFile(f.cookies) // missing in a kernel without SYN cookies
 	alwaysCookies := strings.TrimSpace(string(setting)) == "2"
-	if f.listed != "" && alwaysCookies == f.alwaysCookies {
-		if generation == f.checked {
-			return nil
-		}
-		if now, _ := f.nft(ctx, "list table "+filterTable); now == f.listed || ctx.Err() != nil {
-			f.checked = generation
-			return nil
-		}
-		f.log.Warn("packet filter of the dlm master was changed or removed, loading it again")
+	if alwaysCookies == f.alwaysCookies && f.isInPlace(&f.master) {
+		return f.gap
 	}
-	f.listed, f.alwaysCookies = "", alwaysCookies
+	f.alwaysCookies, f.gap = alwaysCookies, nil
 	blocks := errCookies // a SYN cookie has no user
 	if !alwaysCookies {
-		if err := f.load(ctx, userRules+handshakeRules); err != nil {
+		if err := f.load(ctx, &f.master, fmt.Sprintf(userRules+handshakeRules, addresses, f.port)); err != nil {
 			return err
 		}
 		if blocks = f.probe(ctx, netip.AddrPortFrom(Address(probeMember), f.port)); blocks == nil {
 			return nil
 		}
 	}
-	if err := f.load(ctx, userRules); err != nil {
+	if err := f.load(ctx, &f.master, fmt.Sprintf(userRules, addresses, f.port)); err != nil {
 		return err
 	}
-	return fmt.Errorf("the rule for listeners would block the kernel, too: %w", blocks)
+	f.gap = fmt.Errorf("the rule for listeners would block the kernel, too: %w", blocks)
+	return f.gap
 }
 
-func (f *Filter) load(ctx context.Context, rules string) (err error) {
-	if _, err = f.nft(ctx, fmt.Sprintf(filterScript, filterTable, fmt.Sprintf(rules, addresses, f.port))); err != nil {
+// isInPlace reports whether a table is as this process has loaded it.
+func (f *Filter) isInPlace(t *table) bool {
+	if t.loaded == "" {
+		return false
+	}
+	if now, _ := f.read(t.family); now == t.loaded {
+		return true
+	}
+	f.log.Warn("packet filter of the dlm port was changed or removed, loading it again")
+	return false
+}
+
+func (f *Filter) load(ctx context.Context, t *table, rules string) error {
+	t.loaded = ""
+	if _, err := f.read(t.family); err != nil && !errors.Is(err, unix.ENOENT) {
+		return fmt.Errorf("nftables of the kernel: %w", err)
+	}
+	err := f.nft(ctx, fmt.Sprintf(filterScript, t.name, rules))
+	if err != nil {
 		return err
 	}
-	_ = os.WriteFile(f.marker, nil, 0o600) // without it the next process only waits longer
-	f.listed, err = f.nft(ctx, "list table "+filterTable)
-	return err
+	if t.loaded, err = f.read(t.family); err != nil {
+		return fmt.Errorf("read the table %s that nft has loaded: %w", t.name, err)
+	}
+	return nil
 }
 
-func nft(ctx context.Context, script string) (string, error) {
+func nft(ctx context.Context, script string) error {
 	const path = "/usr/sbin/nft" // PATH may have directories of a cluster file system
 	if _, err := os.Stat(path); err != nil {
-		return "", fmt.Errorf("install nftables: %w", err)
+		return fmt.Errorf("install nftables: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, filterLimit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, "-f", "-")
 	cmd.Stdin, cmd.Dir = strings.NewReader(script+"\n"), "/"
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("nft: %w: %s", err, strings.TrimSpace(string(out)))
+	cmd.WaitDelay = time.Second // a wrapper's children may keep the pipe open
+	if out, err := cmd.CombinedOutput(); err != nil {
+		first, _, _ := strings.Cut(string(out), "\n") // the others quote the script
+		return fmt.Errorf("nft: %w: %s", err, first)
 	}
-	return string(out), nil
+	return nil
 }
 
 // probe returns an error if root cannot connect to a listener of root. A port that is in use proves nothing.

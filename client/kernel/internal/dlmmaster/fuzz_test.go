@@ -51,7 +51,6 @@ func FuzzDecode(f *testing.F) {
 		f.Add(stream)
 	}
 	f.Add([]byte("   1: 0100007F:C1F4 0200007F:5248 01 00000000:00000000 00:00000000 00000000 0 0 1234\n"))
-	f.Add([]byte(generationReply))
 	f.Fuzz(func(t *testing.T, stream []byte) {
 		proctest.Bound(t, len(stream))
 		checkKernelReplies(t, stream)
@@ -123,7 +122,7 @@ type discardConn struct{ net.Conn }
 
 func (discardConn) Write(b []byte) (int, error) { return len(b), nil }
 
-// checkKernelReplies requires that neither a socket of root nor a generation is invented.
+// checkKernelReplies requires that no socket of root is invented.
 func checkKernelReplies(t *testing.T, data []byte) {
 	local, remote := netip.MustParseAddrPort("127.0.0.1:49652"), netip.MustParseAddrPort("127.0.0.2:21064")
 	if checkOwner(bytes.NewReader(data), local, remote) == nil {
@@ -131,22 +130,6 @@ func checkKernelReplies(t *testing.T, data []byte) {
 			if !slices.ContainsFunc(bytes.Fields(data), func(field []byte) bool { return string(field) == want }) {
 				t.Errorf("the socket is accepted without the field %s", want)
 			}
-		}
-	}
-	if n, err := parseGeneration(data); err == nil && !bytes.Contains(data, binary.BigEndian.AppendUint32(nil, n)) {
-		t.Errorf("the generation is %d", n)
-	}
-}
-
-// generationReply is a reply of nftables with the generation 7, on a little-endian machine.
-const generationReply = "\x1c\x00\x00\x00\x0f\x0a\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x07\x08\x00\x01\x00\x00\x00\x00\x07"
-
-func TestParseGeneration_NeedsTheWholeReply(t *testing.T) {
-	reply := []byte(generationReply)
-	binary.NativeEndian.PutUint16(reply[22:], 1) // the type of the attribute
-	for length := range len(reply) + 1 {
-		if n, err := parseGeneration(reply[:length]); (n == 7 && err == nil) != (length == len(reply)) {
-			t.Errorf("%d bytes: %d, %v", length, n, err)
 		}
 	}
 }

@@ -74,6 +74,8 @@ type Config struct {
 	Master *dlmmaster.Master
 	// Waits gets what operators should see in the status; it may be nil.
 	Waits *nodewait.List
+	// OnProtocol is called before the kernel's first mount with a protocol. It may be nil, and must not block.
+	OnProtocol func(client.KernelDLM)
 	// PanicOnOops: kernel.panic_on_oops is set before a lockspace is joined or taken over.
 	PanicOnOops bool
 	Log         *slog.Logger

@@ -67,6 +67,9 @@ var sctpSettings = [][2]string{{"rto_max", "2000"}, {"hb_interval", "1000"}, {"a
 // prepareProtocol prepares the kernel for its first mount over SCTP. If it does not have that, it refuses all mounts, and
 // the log says what is to be done. The caller holds mu.
 func (c *Controller) prepareProtocol() {
+	if c.OnProtocol != nil {
+		c.OnProtocol(c.notes.Own.DLM)
+	}
 	c.Waits.Clear(waitSCTP)
 	if c.notes.Own.DLM != client.DLMOverSCTP {
 		return

@@ -255,7 +255,7 @@ step_boot() {
 	local stories
 	read -ra stories < <(stories_of "boot/$1/$2")
 	shared GULM_BIN build_programs
-	[[ ! ${stories[*]} =~ guide|packages ]] || shared PACKAGES build_packages
+	[[ ! ${stories[*]} =~ guide|packages|fullrun ]] || shared PACKAGES build_packages
 	case $1 in
 	dedicated) run env LAYOUT="$1" deploy/ci/boot.sh "${stories[@]}" ;;
 	trixie) run env SUITE="$1" DEBIAN="$DEBIAN-$1" deploy/ci/boot.sh "${stories[@]}" ;;

@@ -252,10 +252,12 @@ anyuser() { # story: an ordinary user reaches no DLM port, and faults of the pac
 	soon 90 unfiltered_are "$unfiltered"
 
 	step "a restart and a mount while nft hangs"
-	finish 1
 	on 1 'cp /usr/sbin/nft /run/nft; printf "#!/bin/sh\nsleep 25\n" | install /dev/stdin /run/hanging
 		mount --bind /run/hanging /usr/sbin/nft; /run/nft flush ruleset; kill_daemon'
-	use 1
+	goes_on 1 2
+	finish 1 2
+	on 1 kill_daemon
+	use 1 2
 	goes_on 1 2
 	soon 90 unfiltered_are "${unfiltered:-node1}"
 	! gulm status --check >/dev/null || die "status --check passes without the packet filter"

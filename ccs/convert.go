@@ -11,6 +11,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/net/html/charset"
+
+	"lock_gulmd/proto/smallfile"
 )
 
 // ClusterConf is the name of the configuration of RHEL 4, which [Convert] reads.
@@ -66,8 +70,7 @@ type converter struct {
 // data is no cluster.conf. The files may have faults that [Load] reports.
 func Convert(data []byte, resolve func(host string) (string, error)) (files map[string][]byte, notes []string, err error) {
 	c := &converter{resolve: resolve, former: map[string]string{}}
-	decoder := xml.NewDecoder(bytes.NewReader(data))
-	decoder.CharsetReader = readCharset
+	decoder := newXMLDecoder(data)
 	if err := decoder.Decode(&c.conf); errors.Is(err, io.EOF) {
 		return nil, nil, fmt.Errorf("not a %s: it has no XML; for a corosync.conf, use gulm_tool init CLUSTER --corosync FILE", ClusterConf)
 	} else if err != nil {
@@ -87,25 +90,24 @@ func Convert(data []byte, resolve func(host string) (string, error)) (files map[
 		if err := root.write(&text); err != nil {
 			return nil, nil, err
 		}
+		if hasLostBytes(data, text.Bytes()) {
+			return nil, nil, errors.New("it has bytes that are invalid in its encoding: correct the encoding in its first line")
+		}
 		files[file] = text.Bytes()
 	}
 	c.noteUnread()
 	return files, c.notes, nil
 }
 
-// readCharset reads a text in the encoding that an XML file names, if that is not UTF-8.
-func readCharset(encoding string, text io.Reader) (io.Reader, error) {
-	switch strings.ToLower(encoding) {
-	case "iso-8859-1", "latin1", "us-ascii":
-	default:
-		return nil, fmt.Errorf("its encoding %s is not known: convert it to UTF-8 and correct its first line", encoding)
+// newXMLDecoder reads a file in the encoding that its first line names. A byte order mark takes precedence, as the standard says.
+func newXMLDecoder(data []byte) *xml.Decoder {
+	text := smallfile.Decode(data)
+	decoder := xml.NewDecoder(bytes.NewReader(text))
+	decoder.CharsetReader = charset.NewReaderLabel
+	if !bytes.Equal(text, data) {
+		decoder.CharsetReader = func(_ string, decoded io.Reader) (io.Reader, error) { return decoded, nil }
 	}
-	latin1, err := io.ReadAll(text)
-	runes := make([]rune, len(latin1))
-	for i, b := range latin1 {
-		runes[i] = rune(b)
-	}
-	return strings.NewReader(string(runes)), err
+	return decoder
 }
 
 func (c *converter) note(format string, args ...any) {

@@ -94,13 +94,25 @@ func TestConvert_latin1(t *testing.T) {
 <clusternode name="n1"><fence><method name="1"><device name="pdu" port="1"/></method></fence></clusternode></clusternodes>
 <fencedevices><fencedevice name="pdu" agent="fence_apc" ipaddr="10.0.9.1" login="Schl` + "\xfc" + `ssel"/></fencedevices></cluster>`
 	resolve := func(string) (string, error) { return "10.0.0.1", nil }
-	for _, encoding := range []string{"ISO-8859-1", "latin1"} {
+	for _, encoding := range []string{"ISO-8859-1", "latin1", "ISO-8859-15", "windows-1252"} {
 		files, _, err := Convert([]byte(`<?xml version="1.0" encoding="`+encoding+`"?>`+conf), resolve)
 		if err != nil || !strings.Contains(string(files[FenceFile]), `"Schlüssel"`) {
 			t.Errorf("%s: %v, %s", encoding, err, files[FenceFile])
 		}
 	}
-	if _, _, err := Convert([]byte(`<?xml version="1.0" encoding="EBCDIC"?>`+conf), resolve); err == nil || !strings.Contains(err.Error(), "convert it to UTF-8") {
+	if _, _, err := Convert([]byte(`<?xml version="1.0" encoding="EBCDIC"?>`+conf), resolve); err == nil || !strings.Contains(err.Error(), "EBCDIC") {
 		t.Errorf("an unknown encoding: %v", err)
+	}
+	for _, encoding := range []string{"UTF-8", "utf8"} {
+		if files, _, err := Convert([]byte(`<?xml version="1.0" encoding="`+encoding+`"?>`+conf), resolve); err == nil {
+			t.Errorf("Latin-1 that claims to be %s gives %s", encoding, files[FenceFile])
+		}
+	}
+	for _, encoding := range []string{"UTF-8", "UTF-16", "latin1"} {
+		for form, data := range asSaved(t, `<?xml version="1.0" encoding="`+encoding+`"?>`+strings.Replace(conf, "\xfc", "ü", 1)) {
+			if files, _, err := Convert(data, resolve); err != nil || !strings.Contains(string(files[FenceFile]), `"Schlüssel"`) {
+				t.Errorf("%s that claims to be %s: %v, %s", form, encoding, err, files[FenceFile])
+			}
+		}
 	}
 }

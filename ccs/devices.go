@@ -1,6 +1,7 @@
 package ccs
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -250,24 +251,29 @@ func secretFromFile(path string) (secret, cure string, err error) {
 	if err != nil {
 		return "", "run this as root, or as the lock server's user, which must own the file", err
 	}
-	if err := checkSecret(data); err != nil {
+	if secret, err = DecodeSecret(data); err != nil {
 		return "", "put the secret alone on the first line", fmt.Errorf("%s %w", path, err)
 	}
-	return trimLineEnd(string(data)), "", nil
+	return secret, "", nil
 }
 
-func trimLineEnd(s string) string {
-	return strings.TrimSuffix(strings.TrimSuffix(s, "\n"), "\r")
-}
-
-// checkSecret returns an error unless the file has exactly one line.
-func checkSecret(data []byte) error {
-	text := trimLineEnd(string(data))
+// DecodeSecret returns the secret in a file of one line. Bytes that are not UTF-8 stay as they are.
+// The error follows the name of the file, and never quotes its content.
+func DecodeSecret(data []byte) (string, error) {
+	text := strings.TrimRight(string(smallfile.Decode(data)), "\r\n")
 	switch {
 	case text == "":
-		return errors.New("is empty")
-	case strings.ContainsAny(text, "\r\n\x00"):
-		return errors.New("has several lines")
+		return "", errors.New("is empty")
+	case strings.ContainsAny(text, "\r\n"):
+		return "", errors.New("has several lines")
+	case strings.Contains(text, "\x00"), hasLostBytes(data, []byte(text)):
+		return "", errors.New("is not text in UTF-8")
 	}
-	return nil
+	return text, nil
+}
+
+// hasLostBytes reports whether a decoder has replaced bytes that are invalid in their encoding. They may be part of a secret.
+func hasLostBytes(data, text []byte) bool {
+	replacement := []byte("\ufffd")
+	return bytes.Contains(text, replacement) && !bytes.Contains(data, replacement)
 }

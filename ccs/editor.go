@@ -17,6 +17,7 @@ type editor struct {
 
 // newEditor reads the texts. The error is a [*Faults] if one has faults of syntax.
 func newEditor(src Source) (*editor, error) {
+	src = src.decoded()
 	e := &editor{src: src, tops: map[string]*section{}, patches: map[string][]patch{}}
 	var faults []Fault
 	texts := map[string][]byte{}

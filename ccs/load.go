@@ -131,6 +131,8 @@ func (l *loader) build(texts map[string][]byte) (*Config, error) {
 			whole = false
 			continue
 		}
+		text = smallfile.Decode(text)
+		texts[file] = text
 		root, faults := parseFile(file, text)
 		if hidden := hiddenByCR(file, text); hidden != nil && len(faults) > 0 {
 			faults = hidden // the others follow from it

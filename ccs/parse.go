@@ -20,9 +20,6 @@ const (
 	maxSyntaxFaults = 10
 )
 
-// byteOrderMark may begin a file in UTF-8.
-const byteOrderMark = "\ufeff"
-
 // errStop ends the parsing of a file after a fault that would cause many more.
 var errStop = errors.New("stop")
 
@@ -40,8 +37,8 @@ type parser struct {
 	lastEnd   int // its end in the file, in bytes
 }
 
-// parseFile parses one file. If it returns faults, the section is incomplete and must not
-// be used.
+// parseFile parses the text of one file, as smallfile.Decode returns it.
+// If it returns faults, the section is incomplete and must not be used.
 func parseFile(file string, data []byte) (*section, []Fault) {
 	p := &parser{file: file}
 	root := &section{file: file}
@@ -51,16 +48,12 @@ func parseFile(file string, data []byte) (*section, []Fault) {
 		return root, p.faults
 	}
 
-	text := strings.TrimPrefix(string(data), byteOrderMark)
-	if strings.HasPrefix(text, "\xff\xfe") || strings.HasPrefix(text, "\xfe\xff") {
-		p.fault(0, "the file is UTF-16", "save it as UTF-8")
-		return root, p.faults
-	}
+	text := string(data)
 	if strings.HasPrefix(strings.TrimSpace(text), "<") {
 		p.fault(0, "the file is XML, as "+ClusterConf+" of RHEL 4", "gulm_tool convert FILE DIR writes the three files for it")
 		return root, p.faults
 	}
-	p.lex = lexer{data: string(data), pos: len(data) - len(text), line: 1}
+	p.lex = lexer{data: text, line: 1}
 	p.advance()
 	if p.tok.kind == tokEOF {
 		p.fault(0, "the file is empty", fmt.Sprintf("begin it with %s { ... }", topSection[file]))

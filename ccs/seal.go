@@ -36,6 +36,7 @@ func Seal(src Source, key []byte) (Source, error) {
 	if err != nil {
 		return Source{}, err
 	}
+	src = src.decoded()
 	var faults []Fault
 	for _, file := range fileOrder {
 		text := src.text(file)

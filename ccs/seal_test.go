@@ -58,7 +58,7 @@ func TestSeal_hidesSecretsAndKeepsTheRest(t *testing.T) {
 		}
 		return string(text)
 	}
-	if got, want := without(sealed.Fence), without(src.Fence); got != want {
+	if got, want := without(sealed.Fence), strings.TrimPrefix(without(src.Fence), "\ufeff"); got != want {
 		t.Errorf("the layout changed:\n%s\nwant:\n%s", got, want)
 	}
 

@@ -7,11 +7,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"lock_gulmd/proto/smallfile"
 )
 
 // Source returns what the configuration was read from, with its secrets and the key that
 // opened them.
 func (c *Config) Source() Source { return *c.source }
+
+// decoded returns the texts as the parser takes them. Those that release 0.5.0 has stored may begin with a byte order mark.
+func (s Source) decoded() Source {
+	s.Cluster, s.Nodes, s.Fence = smallfile.Decode(s.Cluster), smallfile.Decode(s.Nodes), smallfile.Decode(s.Fence)
+	return s
+}
 
 // Pack returns the three texts as one compressed value, without Dir and Key.
 func (s Source) Pack() []byte {

@@ -65,6 +65,7 @@ func (s Source) Unseal(keys [][]byte) Source {
 // Borrow replaces sealed secrets with the plain ones that other has for the same node, device and parameter. It is the
 // last resort when a key is lost: they may be outdated.
 func (s Source) Borrow(other Source) Source {
+	other = other.decoded()
 	plain := map[string]string{}
 	for _, file := range fileOrder {
 		root, _ := parseFile(file, *other.text(file))
@@ -91,6 +92,7 @@ func (s Source) Sealed() (names []string) {
 
 // replaceSealed replaces each sealed secret for which plain has a value.
 func (s Source) replaceSealed(plain func(placedSecret) (string, bool)) Source {
+	s = s.decoded()
 	for _, file := range fileOrder {
 		text := s.text(file)
 		root, _ := parseFile(file, *text) // Parse reports the faults

@@ -35,6 +35,7 @@ func CutVersion(text []byte) (rest []byte, version uint64) {
 
 // Version returns the highest version that the files name, 0 for none.
 func (s Source) Version() (highest uint64) {
+	s = s.decoded()
 	for _, text := range [][]byte{s.Cluster, s.Nodes, s.Fence} {
 		_, version := CutVersion(text)
 		highest = max(highest, version)

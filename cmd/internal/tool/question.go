@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"lock_gulmd/proto/smallfile"
 )
 
 // maxAnswer is how many bytes of an answer count.
@@ -41,23 +43,24 @@ func AskSecret(stdin io.Reader, w io.Writer, question string) (string, error) {
 	if len(line) >= maxAnswer {
 		return "", Usage("the answer has %d bytes or more", maxAnswer)
 	}
+	if strings.Contains(line, "\ufffd") { // it stands for bytes that were lost
+		return "", Usage("the answer is not text in UTF-8")
+	}
 	return strings.TrimSuffix(line, "\r"), err
 }
 
-// readLine returns the bytes up to the next line feed, and reads none after it.
-func readLine(r io.Reader) (string, error) {
-	var line strings.Builder
+// readLine returns the text up to the next line feed, and reads no byte after it.
+func readLine(r io.Reader) (line string, err error) {
+	var data []byte
 	next := make([]byte, 1)
-	for line.Len() < maxAnswer {
+	for ended := false; !ended && len(line) < maxAnswer; {
 		if _, err := io.ReadFull(r, next); err != nil {
-			return line.String(), err
+			return line, err
 		}
-		if next[0] == '\n' {
-			break
-		}
-		line.WriteByte(next[0])
+		data = append(data, next[0])
+		line, ended = strings.CutSuffix(string(smallfile.Decode(data)), "\n")
 	}
-	return line.String(), nil
+	return line, nil
 }
 
 // hideTyping makes a terminal hide what is typed, until the returned function is called.

@@ -27,3 +27,13 @@ func TestAskSecret_KeepsSpaces(t *testing.T) {
 		t.Error("a secret was cut off without an error")
 	}
 }
+
+func TestAskSecret_AsWindowsSavesIt(t *testing.T) {
+	for input, want := range map[string]string{ // "" if it is rejected
+		"\ufeffpw\r\n": "pw", "\xff\xfep\x00\x0a\x01\r\x00\n\x00": "p\u010a", "\xfe\xff\x00p\x00\n": "p", "k\xf6ln\n": "k\xf6ln", "\xff\xfep\x00w": "",
+	} {
+		if got, err := AskSecret(strings.NewReader(input), new(strings.Builder), ""); got != want || (err == nil) != (want != "") {
+			t.Errorf("%q gives %q, %v; want %q", input, got, err, want)
+		}
+	}
+}

@@ -44,7 +44,7 @@ func readFolder(dir string) (*configFolder, error) {
 	f := &configFolder{dir: dir, files: &gulmv1.ConfigurationFiles{}}
 	named := ""
 	for _, file := range configFiles {
-		data, err := smallfile.Read(filepath.Join(dir, file.name), smallfile.Text)
+		data, err := smallfile.ReadText(filepath.Join(dir, file.name), smallfile.Text)
 		if err != nil {
 			return nil, &tool.Advised{Err: gulmerr.New(gulmerr.ErrBadConfig, "%v", err), Advice: "name a directory with the three files of the configuration; gulm_tool config pull DIR writes them"}
 		}

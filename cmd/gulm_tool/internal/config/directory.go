@@ -65,7 +65,8 @@ func (c *configurer) hasVersion(ctx context.Context, path string, now *gulmv1.Co
 		return false
 	}
 	for _, file := range configFiles {
-		if literal.ReplaceAllString(*file.text(f.files), "") != literal.ReplaceAllString(*file.text(now.GetFiles()), "") {
+		stored := smallfile.Decode([]byte(*file.text(now.GetFiles())))
+		if literal.ReplaceAllString(*file.text(f.files), "") != literal.ReplaceAllString(string(stored), "") {
 			return false
 		}
 	}

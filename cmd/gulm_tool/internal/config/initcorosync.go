@@ -19,7 +19,7 @@ const maxLinks = 3
 // fromCorosync returns the machines of the corosync.conf, followed by those that only the command line has. A machine
 // in both gets its fence methods from the command line, and its name or first address if that has one.
 func (o *initOptions) fromCorosync(ctx context.Context, named []ccs.Node) ([]ccs.Node, error) {
-	data, err := smallfile.Read(o.corosync, smallfile.Text)
+	data, err := smallfile.ReadText(o.corosync, smallfile.Text)
 	if err != nil {
 		return nil, err
 	}

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -196,9 +195,9 @@ func readSecrets(agent string, params []ccs.Param) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", p.Key, err)
 		}
-		secret := strings.TrimRight(strings.TrimPrefix(string(data), "\ufeff"), "\r\n")
-		if secret == "" || strings.ContainsAny(secret, "\r\n\x00") {
-			return errors.New(p.Key + ": " + p.Value + " must have the secret alone on one line, in UTF-8")
+		secret, err := ccs.DecodeSecret(data)
+		if err != nil {
+			return fmt.Errorf("%s: %s %w: it must have the secret alone on one line, in UTF-8", p.Key, p.Value, err)
 		}
 		params[i] = ccs.Param{Key: key, Value: secret}
 	}

@@ -56,11 +56,11 @@ type parser struct {
 	seen [len(nodeKeys)]bool // the keys of the last node
 }
 
-// Parse reads a file. Errors name the line, and do not quote it: the file may have a key.
+// Parse reads the text of a file. Errors name the line, and do not quote it: the file may have a key.
 func Parse(data []byte) (*Config, error) {
-	text := strings.TrimPrefix(string(data), "\ufeff")
+	text := string(data)
 	if strings.Contains(text, "\x00") {
-		return nil, errors.New("it is binary or UTF-16: save it as UTF-8")
+		return nil, errors.New("it is not text: save it as UTF-8")
 	}
 	p := &parser{coefficient: defaultCoefficient}
 	for line := range strings.Lines(strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n")) {

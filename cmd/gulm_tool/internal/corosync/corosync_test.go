@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"lock_gulmd/proto/smallfile"
 )
 
 const sample = `# Please read the corosync.conf.5 manual page
@@ -46,13 +48,14 @@ func TestParse_AsPeopleSaveIt(t *testing.T) {
 	for name, text := range map[string]string{
 		"plain":             sample,
 		"BOM and CRLF":      "\ufeff" + strings.ReplaceAll(sample, "\n", "\r\n"),
+		"UTF-16":            "\xfe\xff\x00" + strings.Join(strings.Split(sample, ""), "\x00"),
 		"CR":                strings.ReplaceAll(sample, "\n", "\r"),
 		"trailing comments": strings.ReplaceAll(sample, "\n", " # note {\n"),
 		"no spaces":         strings.NewReplacer(": ", ":", " {", "{").Replace(sample),
 		"quotes":            strings.Replace(sample, "name: fs1", `name : "fs1"`, 1),
 		"no last line feed": strings.TrimSpace(sample),
 	} {
-		if got, err := Parse([]byte(text)); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := Parse(smallfile.Decode([]byte(text))); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, %v", name, got, err)
 		}
 	}
@@ -68,7 +71,7 @@ func TestParse_Rejects(t *testing.T) {
 		"line 2: token":                    "totem {\ntoken: 30s\n}\n",
 		"line 2: consensus":                "totem {\nconsensus: -1\n}\n",
 		"no nodelist":                      "totem {\n}\n",
-		"UTF-16":                           "\xff\xfet\x00o\x00",
+		"not text":                         "t\x00o\x00",
 		"line 1: want":                     `<cluster name="farm">`,
 	} {
 		if _, err := Parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {

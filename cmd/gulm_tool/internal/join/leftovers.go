@@ -17,6 +17,7 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/endpoint"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/smallfile"
 )
 
 // localSettings is what join needs of lock_gulmd.toml and gulm_noded.toml.
@@ -34,7 +35,7 @@ func (h *host) readSettings(name string) (localSettings, error) {
 	var s localSettings
 	text, err := content(h.file(name))
 	if err == nil {
-		err = toml.Unmarshal(withoutBOM(text), &s)
+		err = toml.Unmarshal(smallfile.Decode(text), &s)
 	}
 	s.DataDir, s.MembershipDir = h.path(cmp.Or(s.DataDir, "/var/lib/gulm")), h.path(cmp.Or(s.MembershipDir, "/var/lib/gulm-membership"))
 	return s, err

@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/cmd/internal/knownservers"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/smallfile"
 )
 
 var ccsFiles = []string{ccs.ClusterFile, ccs.NodesFile, ccs.FenceFile}
@@ -273,7 +274,7 @@ func (p *plan) checkNoOtherConfiguration() error {
 		if err != nil {
 			return err
 		}
-		if old != nil && !bytes.Equal(old, p.bundle.Files[name]) && !slices.Contains(p.record.Written[name], checksum(old)) {
+		if old != nil && !bytes.Equal(smallfile.Decode(old), smallfile.Decode(p.bundle.Files[name])) && !slices.Contains(p.record.Written[name], checksum(old)) {
 			return reject("move the .ccs files away", "%s exists, and differs from the bundle's", p.file(name))
 		}
 	}

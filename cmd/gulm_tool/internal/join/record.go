@@ -11,6 +11,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
+	"lock_gulmd/proto/smallfile"
 )
 
 // recordFile, in /etc/gulm, has a record as JSON. Only root may read it: a checksum would let others guess passwords.
@@ -31,7 +32,7 @@ type record struct {
 }
 
 func checksum(value []byte) string {
-	value, _ = ccs.CutVersion(value)
+	value, _ = ccs.CutVersion(smallfile.Decode(value))
 	return fmt.Sprintf("%x", sha256.Sum256(value))
 }
 

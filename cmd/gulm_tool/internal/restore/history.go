@@ -55,7 +55,7 @@ func ReadHistory(dir string) History {
 }
 
 func readHistory(dir string) (h History, err error) {
-	data, err := smallfile.Read(filepath.Join(dir, HistoryFile), smallfile.Text)
+	data, err := smallfile.ReadText(filepath.Join(dir, HistoryFile), smallfile.Text)
 	if errors.Is(err, fs.ErrNotExist) {
 		return History{}, nil
 	}

@@ -5,14 +5,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/user"
 	"path/filepath"
 	"runtime"
-	"strconv"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"lock_gulmd/cmd/internal/accounts"
 	"lock_gulmd/cmd/internal/service/settings"
 )
 
@@ -66,13 +65,9 @@ func (s *Settings) deniedFiles(settingsFile string, uid uint32) (faults []string
 func asOwnerOf(info fs.FileInfo, check func() []string) []string {
 	stat, _ := info.Sys().(*syscall.Stat_t)
 	groups := []int{int(stat.Gid)}
-	if account, err := user.LookupId(strconv.Itoa(int(stat.Uid))); err == nil {
-		ids, _ := account.GroupIds() // the file's group is the usual one
-		for _, id := range ids {
-			if gid, err := strconv.Atoi(id); err == nil {
-				groups = append(groups, gid)
-			}
-		}
+	if user, err := accounts.Users.Find("/", fmt.Sprint(stat.Uid)); err == nil {
+		all, _ := user.Groups() // the file's group is the usual one
+		groups = append(groups, all...)
 	}
 	result := make(chan []string, 1)
 	go func() {

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"os/user"
 	"path/filepath"
-	"slices"
 	"strconv"
+	"sync"
 	"syscall"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/accounts"
 	"lock_gulmd/cmd/internal/service/settings"
 )
 
@@ -24,7 +24,10 @@ func (d *daemon) mayView() func(context.Context, uint32) error {
 	if d.simulated {
 		return nil // its socket has no group, and that of the host belongs to another cluster
 	}
+	var mu sync.Mutex // a lookup may start a process, and any local user can ask
 	return func(_ context.Context, uid uint32) error {
+		mu.Lock()
+		defer mu.Unlock()
 		gid, err := socketGroup(d.dir)
 		if err != nil {
 			return err
@@ -35,49 +38,44 @@ func (d *daemon) mayView() func(context.Context, uint32) error {
 
 // socketGroup returns the group that may use the node's socket. While there is no socket, as on a machine that is only a lock server,
 // it returns the group that the settings in dir would give it.
-func socketGroup(dir string) (gid string, err error) {
+func socketGroup(dir string) (gid int, err error) {
 	runDir, name := filepath.Split(client.DefaultSocket)
 	group := "gulm"
 	settingsErr := settings.Peek(filepath.Join(dir, "gulm_noded.toml"), []settings.Key{{Name: "run_dir", To: &runDir}, {Name: "group", To: &group}})
 	info, err := os.Stat(filepath.Join(runDir, name))
 	switch {
 	case err == nil && info.Mode()&0o020 == 0:
-		return "", errNoGroup
+		return 0, errNoGroup
 	case err == nil:
-		return fmt.Sprint(info.Sys().(*syscall.Stat_t).Gid), nil
+		return int(info.Sys().(*syscall.Stat_t).Gid), nil
 	case !errors.Is(err, fs.ErrNotExist):
-		return "", fmt.Errorf("the group of the node's socket is unknown: %w", err)
+		return 0, fmt.Errorf("the group of the node's socket is unknown: %w", err)
 	case settingsErr != nil:
-		return "", errors.New("the lock server cannot read the group in gulm_noded.toml") // the error may quote that file
+		return 0, errors.New("the lock server cannot read the group in gulm_noded.toml") // the error may quote that file
 	case group == "":
-		return "", errNoGroup
+		return 0, errNoGroup
 	}
-	found, err := user.LookupGroup(group)
-	if err == nil {
-		return found.Gid, nil
+	if gid, err = accounts.Groups.ID(group); err != nil {
+		return 0, fmt.Errorf("group %s: %w", group, err)
 	}
-	if _, numberErr := strconv.ParseUint(group, 10, 31); numberErr == nil {
-		return group, nil
-	}
-	return "", err
+	return gid, nil
 }
 
 // checkMember asks the user database, because a TCP socket does not show the groups of its process.
-func checkMember(uid uint32, gid string) error {
-	account, err := user.LookupId(fmt.Sprint(uid))
+func checkMember(uid uint32, gid int) error {
+	user, err := accounts.Users.Find("/", fmt.Sprint(uid))
 	if err != nil {
+		return fmt.Errorf("user %d: %w", uid, err)
+	}
+	if member, err := user.IsMember(gid); member || err != nil {
 		return err
 	}
-	groups, err := account.GroupIds()
-	if err != nil || slices.Contains(groups, gid) {
-		return err
-	}
-	if gid == "0" { // nobody should be advised to join that one
+	if gid == 0 { // nobody should be advised to join that one
 		return errors.New("the node's socket has the superuser's group (to share it, set group in gulm_noded.toml)")
 	}
-	name := gid
-	if group, err := user.LookupGroupId(gid); err == nil {
+	name := strconv.Itoa(gid)
+	if group, err := accounts.Groups.Find("/", name); err == nil {
 		name = group.Name
 	}
-	return fmt.Errorf("user %s is not in the group %s (to join it: sudo usermod --append --groups %[2]s %[1]s)", account.Username, name)
+	return fmt.Errorf("user %s is not in the group %s (to join it: sudo usermod --append --groups %[2]s %[1]s)", user.Name, name)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/accounts"
 	"lock_gulmd/cmd/internal/testbed/certtest"
 	"lock_gulmd/cmd/proctest"
 )
@@ -91,7 +92,7 @@ func TestSearch_order(t *testing.T) {
 	m.finds("admin/ann")
 	m.install(".", "admin-bob", "admin/bob")
 	m.finds("error: current directory: the keys of admin-ann and admin-bob")
-	m.install(".", "admin-"+userName(os.Geteuid()), "admin/self")
+	m.install(".", "admin-"+accounts.UserName(os.Geteuid()), "admin/self")
 	m.finds("admin/self")
 	m.install(".", "admin-admin", "admin/admin")
 	m.finds("admin/admin")

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/user"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/accounts"
 	"lock_gulmd/proto/endpoint"
 	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -418,11 +418,11 @@ func Operator() string {
 	if name == "" {
 		name = os.Getenv("USER")
 	}
-	if u, err := user.Current(); name == "" && err == nil {
-		name = u.Username
-	}
 	if name == "" {
 		name = "uid " + strconv.Itoa(os.Getuid())
+		if user, err := accounts.Users.Find("/", strconv.Itoa(os.Getuid())); err == nil {
+			name = user.Name
+		}
 	}
 	host, err := os.Hostname()
 	if err != nil {

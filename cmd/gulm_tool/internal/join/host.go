@@ -1,6 +1,7 @@
 package join
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -9,11 +10,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+	"lock_gulmd/cmd/internal/accounts"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/smallfile"
@@ -91,19 +92,11 @@ func (h *host) checkMachine(b *bundle.Bundle, config *ccs.Config) error {
 
 // owner returns the IDs of the lock server's account.
 func (h *host) owner() (uid, gid int, err error) {
-	text, err := smallfile.Read(h.path("/etc/passwd"), smallfile.Text)
-	if err != nil {
-		return 0, 0, err
+	user, err := accounts.Users.Find(h.path("/"), account)
+	if errors.Is(err, accounts.ErrUnknown) {
+		return 0, 0, reject("install the package lock-gulmd", "%s has no user %s", h.path("/etc/passwd"), account)
 	}
-	for line := range strings.Lines(string(text)) {
-		if f := strings.Split(line, ":"); len(f) > 3 && f[0] == account {
-			if uid, err = strconv.Atoi(f[2]); err == nil {
-				gid, err = strconv.Atoi(f[3])
-			}
-			return uid, gid, err
-		}
-	}
-	return 0, 0, reject("install the package lock-gulmd", "%s has no user %s", h.path("/etc/passwd"), account)
+	return user.ID, user.Group, err
 }
 
 // findProgram looks in PATH, and in /usr/sbin, which su leaves out of it.

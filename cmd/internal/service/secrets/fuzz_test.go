@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"lock_gulmd/cmd/internal/accounts"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -20,6 +21,9 @@ func FuzzSystemFiles(f *testing.F) {
 	if err := os.MkdirAll(filepath.Dir(m.path(file)), 0o700); err != nil {
 		f.Fatal(err)
 	}
+	if err := os.Symlink(m.path(file), m.path("/etc/passwd")); err != nil {
+		f.Fatal(err)
+	}
 	f.Fuzz(func(t *testing.T, text string) {
 		proctest.Bound(t, len(text))
 		if err := os.WriteFile(m.path(file), []byte(text+"\nexport GULM_TLS_KEY=\"/a=b\"\n#GULM_TLS_KEY=/c\ngulm:x:77:78:\n"), 0o600); err != nil {
@@ -31,7 +35,7 @@ func FuzzSystemFiles(f *testing.F) {
 		if key := m.environment("unit")["GULM_TLS_KEY"]; key != "/a=b" {
 			t.Errorf("earlier lines make the key %q", key)
 		}
-		id := m.accountID(file)
+		id := m.accountID(accounts.Users)
 		listed := strings.Contains("\n"+text, "\ngulm:") && strings.Contains(text, strings.TrimPrefix(strconv.Itoa(id), "-"))
 		if id != 77 && !listed {
 			t.Errorf("the lines of other accounts make the ID %d", id)

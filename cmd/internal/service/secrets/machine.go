@@ -9,11 +9,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/accounts"
 	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/proto/smallfile"
 )
@@ -79,16 +79,13 @@ func (m Machine) environment(unit string) map[string]string {
 	return variables
 }
 
-// accountID returns the ID of gulm in /etc/passwd or /etc/group, or none. Package os/user cannot look into an image.
-func (m Machine) accountID(database string) int {
-	for line := range strings.Lines(string(read(m.path(database)))) {
-		if fields := strings.Split(line, ":"); len(fields) > 2 && fields[0] == account {
-			if id, err := strconv.Atoi(fields[2]); err == nil {
-				return id
-			}
-		}
+// accountID returns the ID of the user or group gulm, or none.
+func (m Machine) accountID(db accounts.Database) int {
+	entry, err := db.Find(m.Root, account)
+	if err != nil {
+		return none
 	}
-	return none
+	return entry.ID
 }
 
 // observedUser returns the owner of the lock server's private files, or none. In a container or with a drop-in, that is not gulm.
@@ -119,7 +116,7 @@ func read(path string) []byte {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > smallfile.Text {
 		return nil
 	}
-	text, _ := smallfile.Read(path, smallfile.Text)
+	text, _ := smallfile.ReadText(path, smallfile.Text)
 	return text
 }
 

@@ -90,7 +90,7 @@ func upgrade(t *testing.T, entries []entry) {
 	}
 }
 
-func accounts(uid, gid int) []entry {
+func addAccounts(uid, gid int) []entry {
 	return []entry{
 		{"etc/passwd", fmt.Sprintf("gulm:x:%d:%d:::\n", uid, gid), "644", "644"},
 		{"etc/group", fmt.Sprintf("gulm:x:%d:app\n", gid), "644", "644"},
@@ -100,7 +100,7 @@ func accounts(uid, gid int) []entry {
 func TestRestrict(t *testing.T) {
 	const devices = `fence_devices { a { passwd_file = "secrets/pdu" identity_file = "/srv/id" ssh_options = "-4 -i /srv/id2"
 		password_script = "/etc/gulm/ask --ca /etc/gulm/ca.pem" snmp_priv_passwd_script = "/usr/bin/pass /srv/snmp" } unfinished {`
-	upgrade(t, append(accounts(os.Getuid(), os.Getgid()), []entry{
+	upgrade(t, append(addAccounts(os.Getuid(), os.Getgid()), []entry{
 		{"etc/gulm/fence.ccs", devices, "640", "600"},
 		{"etc/gulm/nodes.ccs", "-> ../../srv/nodes", "", ""},
 		{"srv/nodes", "", "644", "600"},
@@ -171,7 +171,7 @@ func TestRestrict_OtherUsers(t *testing.T) {
 			{"etc/gulm/hard", "= etc/fstab", "644 0:0", "644 0:0 warning"},
 		},
 	} {
-		t.Run(name, func(t *testing.T) { upgrade(t, append(accounts(901, 902), entries...)) })
+		t.Run(name, func(t *testing.T) { upgrade(t, append(addAccounts(901, 902), entries...)) })
 	}
 }
 
@@ -196,7 +196,7 @@ func TestCorrect_RejectsAReplacedFile(t *testing.T) {
 
 func TestExposed_KeysOfOtherRolesStayTheirOwners(t *testing.T) {
 	own, server := os.Getuid(), os.Getuid()+1
-	root := install(t, append(accounts(server, os.Getgid()), []entry{
+	root := install(t, append(addAccounts(server, os.Getgid()), []entry{
 		{"etc/gulm/gulm_noded.toml", `tls_key = "/srv/node"`, "644", ""},
 		{"srv/node", key, "644", ""},
 		{"etc/gulm/fence.ccs", `fence_devices { a { identity_file = "ca.key" passwd_file = "pdu" } }`, "600", ""},

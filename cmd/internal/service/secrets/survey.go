@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/cmd/internal/accounts"
 )
 
 // survey decides for each secret whether it is exposed, and what corrects that.
@@ -28,7 +29,7 @@ type survey struct {
 func (m Machine) newSurvey() *survey {
 	s := &survey{
 		Machine: m, dir: resolve(m.path(m.Dir)), defaultDir: resolve(m.path(ccs.DefaultDir)), seen: map[string]bool{},
-		uid: m.accountID("/etc/passwd"), gid: m.accountID("/etc/group"), server: m.observedUser(),
+		uid: m.accountID(accounts.Users), gid: m.accountID(accounts.Groups), server: m.observedUser(),
 	}
 	if s.observed = s.server != none; !s.observed {
 		s.server = s.uid

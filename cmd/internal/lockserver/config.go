@@ -152,7 +152,7 @@ type configuration struct {
 // configure finds, reads and checks the whole configuration, and creates nothing. It returns all problems, so that an
 // operator sees them at once. The configuration is nil if one is fatal, and incomplete if something is late.
 func configure(cmd *commandLine) (*configuration, settings.Problems) {
-	c := examine(cmd, nil)
+	c := examine(cmd)
 	if c.loader.Has(settings.Fatal) {
 		return nil, c.loader.Problems
 	}
@@ -169,21 +169,19 @@ func configure(cmd *commandLine) (*configuration, settings.Problems) {
 	return c, c.loader.Problems
 }
 
-// examine is configure with a settings.Loader.Ignore. The problems are in the result's loader.
-func examine(cmd *commandLine, ignore map[string]bool) *configuration {
+// examine is the part of configure that a start needs. The problems are in the result's loader.
+func examine(cmd *commandLine) *configuration {
 	c := &configuration{}
 	var err error
 	c.dir, c.dirSource, err = ccs.Find(cmd.config)
-	if ignore != nil { // the replicated configuration suffices
-		c.dir = cmd.place().Config
-	} else if err = cmp.Or(cmd.err, err); err != nil {
+	if err = cmp.Or(cmd.err, err); err != nil {
 		c.loader = &settings.Loader{}
 		c.loader.Add(settings.Fatal, "%v", err)
 		return c
 	}
 
 	c.stamp = cmd.stamp() // first, so that an edit in between counts as a later one
-	c.settings, c.loader = readSettingsWithout(c.dir, cmd.flags, ignore)
+	c.settings, c.loader = readSettings(c.dir, cmd.flags)
 	l := c.loader
 	if !l.Has(settings.Fatal) {
 		if c.late = checkMounted(c.settings.DataDir); c.late == nil {

@@ -135,11 +135,14 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 	}
 
 	c := cmd.choose()
-	if c.loader.Has(settings.Fatal) && err != nil {
+	if c.loader.Has(settings.Fatal) && err != nil && c.inherited == nil {
 		return rejectFlags()
 	}
 	if c.loader.Has(settings.Fatal) {
 		c.loader.Write(queue, "lock_gulmd", settings.Fatal)
+		if c.inherited != nil && c.inherited.unread != nil {
+			return ExitFailed // systemd then tries again, and the next read may succeed
+		}
 		return ExitConfig
 	}
 

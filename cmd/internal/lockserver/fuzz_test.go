@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/internal/service/lastgood"
-	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -38,7 +37,7 @@ func FuzzRestart(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		proctest.Bound(t, len(data))
 		checkLastGood(t, dir, data)
-		checkSkimmed(t, cmd, &lastgood.Record[Settings]{Config: dir, Settings: recorded}, data)
+		checkMoved(t, cmd, &lastgood.Record[Settings]{Config: dir, Settings: recorded}, data)
 		checkFstab(t, string(data))
 	})
 }
@@ -48,7 +47,8 @@ func checkLastGood(t *testing.T, dir string, data []byte) {
 		if err := os.WriteFile(filepath.Join(dir, "record"), data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return lastgood.Load(dir, Settings{})
+		r, _ := lastgood.Read(dir, Settings{})
+		return r
 	}
 	r := load(data)
 	if r == nil {
@@ -60,20 +60,11 @@ func checkLastGood(t *testing.T, dir string, data []byte) {
 	}
 }
 
-// checkSkimmed requires that no damage in other lines hides a new data directory.
-func checkSkimmed(t *testing.T, cmd *commandLine, r *lastgood.Record[Settings], data []byte) {
+// checkMoved requires that no damage in other lines hides a new data directory.
+func checkMoved(t *testing.T, cmd *commandLine, r *lastgood.Record[Settings], data []byte) {
 	path := filepath.Join(r.Config, SettingsFile)
 	if err := os.WriteFile(path, slices.Concat(data, []byte("\ndata_dir = \"/srv/moved\"\n"), data), 0o600); err != nil {
 		t.Fatal(err)
-	}
-	lines, err := settings.Skim(path, r.Settings.keys())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i, line := range lines {
-		if line.Number != i+1 || strings.ContainsAny(line.Value, "#\"'\r\n\x00") {
-			t.Errorf("line %d is %+v", i+1, line)
-		}
 	}
 	if err := cmd.relocation(r, r.Settings.storedDirs()); err == nil || !strings.Contains(err.Error(), "data_dir") {
 		t.Errorf("the move is reported as %v", err)

@@ -23,8 +23,10 @@ const recordDir = "last-good"
 // predecessor is a process of this server that has run since the boot, and has left the data of a cluster.
 type predecessor struct {
 	runDir string
-	// record is nil if it has kept none, as releases before 0.4.0 do.
+	// record is nil if it is missing, or if unread is set.
 	record *lastgood.Record[Settings]
+	// unread is why a record that may exist was not read.
+	unread error
 	// relocation is why the server must not fall back on the directories of the record; nil if it may, or has no record.
 	relocation error
 }
@@ -40,7 +42,11 @@ func (cmd *commandLine) findPredecessor(runDir, dataDir string) *predecessor {
 	if !filepath.IsAbs(runDir) || lastgood.IsLocked(runDir) && !relieves {
 		return nil
 	}
-	p := &predecessor{runDir: runDir, record: lastgood.Load(filepath.Join(runDir, recordDir), defaults())}
+	record, err := lastgood.Read(filepath.Join(runDir, recordDir), defaults())
+	if err != nil && !isMissing(err) {
+		return &predecessor{runDir: runDir, unread: err}
+	}
+	p := &predecessor{runDir: runDir, record: record}
 	if p.record != nil {
 		dataDir = p.record.Settings.DataDir
 	} else if marks, _ := filepath.Glob(filepath.Join(runDir, "*.mark")); len(marks) == 0 { // see replica.Config.MarkDir
@@ -70,7 +76,11 @@ func (cmd *commandLine) owns(r *lastgood.Record[Settings]) bool {
 // read may be.
 func hasCluster(dataDir string) bool {
 	_, err := os.Stat(filepath.Join(dataDir, server.AcceptedFile))
-	return dataDir != "" && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR)
+	return dataDir != "" && !isMissing(err)
+}
+
+func isMissing(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 
 // choose returns the configuration for a start. It is the last good one if the files are faulty and the server has a predecessor
@@ -84,7 +94,7 @@ func (cmd *commandLine) KnownPredecessor() *predecessor {
 }
 
 // Read implements lastgood.Daemon.
-func (cmd *commandLine) Read() *configuration { return examine(cmd, nil) }
+func (cmd *commandLine) Read() *configuration { return examine(cmd) }
 
 // Slow implements lastgood.Daemon. A server without last good settings can only wait for its files.
 func (cmd *commandLine) Slow(p *predecessor) (c *configuration, chosen bool) {
@@ -101,12 +111,16 @@ func (cmd *commandLine) Predecessor(known *predecessor, c *configuration) *prede
 	if known != nil {
 		return known
 	}
-	return cmd.configuredPredecessor(c)
+	return cmd.findPredecessor(c.settings.runDir(os.Getenv("XDG_RUNTIME_DIR")), c.settings.DataDir)
 }
 
 // Judge implements lastgood.Daemon.
 func (*commandLine) Judge(p *predecessor, c *configuration) (heir *configuration, faulty bool) {
 	c.inherited = p
+	// The record may name the directory that has the data, or have the settings to use instead.
+	if p.unread != nil && (c.loader.Has(settings.Fatal) || !hasCluster(c.settings.DataDir)) {
+		c.loader.Add(settings.Fatal, "the last good settings cannot be read: %v", p.unread)
+	}
 	probe := *c // its problems must not keep c from starting if there is nothing better
 	probe.loader = c.loader.Clone()
 	c.faults = p.faults(&probe)
@@ -122,19 +136,14 @@ func (*commandLine) Resume(p *predecessor, c *configuration) (*configuration, bo
 	return good, good != nil
 }
 
-// Salvage implements lastgood.Daemon.
-func (cmd *commandLine) Salvage(p *predecessor, c *configuration) *configuration {
+// Unrecorded implements lastgood.Daemon.
+func (*commandLine) Unrecorded(p *predecessor, c *configuration) *configuration {
 	if p.relocation != nil {
 		c.loader = &settings.Loader{}
 		for _, fault := range c.faults {
 			c.loader.Add(settings.Fatal, "%s", fault)
 		}
 		c.loader.Add(settings.Fatal, "the last good settings are not used, because %v: correct the fault, and start the server again", p.relocation)
-		return c
-	}
-	if rest, usable := cmd.withoutFaults(); c.loader.Has(settings.Fatal) && usable && p.record == nil {
-		rest.inherited, rest.faults = p, c.faults
-		return rest
 	}
 	return c
 }
@@ -145,37 +154,6 @@ func slowFault(dir string) string {
 		others = append(others, filepath.Join(dir, name))
 	}
 	return lastgood.SlowFault(filepath.Join(dir, SettingsFile), others...)
-}
-
-// configuredPredecessor is findPredecessor for the directories of the settings.
-func (cmd *commandLine) configuredPredecessor(c *configuration) *predecessor {
-	s := c.settings
-	if c.loader.Has(settings.Fatal) {
-		s, _ = lastgood.InTime(func() Settings {
-			rest, _ := readSettingsWithout(cmd.place().Config, cmd.flags, map[string]bool{})
-			return rest
-		})
-	}
-	return cmd.findPredecessor(s.runDir(os.Getenv("XDG_RUNTIME_DIR")), s.DataDir)
-}
-
-// withoutFaults returns the configuration without the faulty settings, and whether that suffices.
-func (cmd *commandLine) withoutFaults() (*configuration, bool) {
-	c, _ := lastgood.InTime(func() *configuration {
-		c, usable := settings.Salvage(func(ignore map[string]bool) (*configuration, *settings.Loader) {
-			c := examine(cmd, ignore)
-			return c, c.loader
-		})
-		if !usable || !hasCluster(c.settings.DataDir) {
-			return nil
-		}
-		return c
-	})
-	if c == nil {
-		return nil, false
-	}
-	guess := &lastgood.Record[Settings]{Config: c.dir, Settings: c.settings, Stamp: noStamp}
-	return c, cmd.relocation(guess, c.settings.storedDirs()) == nil
 }
 
 // faults returns what --check rejects, and the changes that are valid but would take the server out of its cluster.

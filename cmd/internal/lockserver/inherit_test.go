@@ -122,7 +122,7 @@ func TestRestart_ServesWithFaultySettings(t *testing.T) {
 	}{
 		{"wrong value", add(`log_level = "warning"`), nil, toml + `: log_level = "warning": choose debug, info, warn or error (line 5)`},
 		{"second restart", func() { h.put(toml, h.good+`log_level = "warning"`) }, nil, "(line 5)"},
-		{"syntax", add("log_level = warn"), nil, toml + ":5: "},
+		{"wrong type", add("log_level = 3"), nil, toml + ":5: "},
 		{"unknown key", add("\nverbosity = 3"), nil, "(line 6)"},
 		{"foreign address", add(`core_listen = "192.0.2.1:40040"`), nil, "192.0.2.1"},
 		{"other log_store", add("log_store = \"bolt\"\nverbosity = 3"), nil, "(line 6)"},
@@ -184,8 +184,9 @@ func TestRestart_NotOnTheOldDirectories(t *testing.T) {
 		{moved + `log_level = warn`, nil, ExitConfig, ":5: log_level"},
 		{moved + `audit_log = "/missing/audit"`, nil, ExitConfig, "audit_log"},
 		{strings.Replace(h.good, h.m.DataDir, data+"x", 1), nil, ExitConfig, "has no data"},
-		{strings.Replace(h.good, h.m.MembershipDir, membership, 1) + "x", nil, ExitConfig, "membership_dir is no longer"},
+		{strings.Replace(h.good, h.m.MembershipDir, membership, 1) + "x = 1", nil, ExitConfig, "membership_dir is no longer"},
 		{h.good + fmt.Sprintf("datadir = %q", data), nil, ExitConfig, "did you mean data_dir?"},
+		{h.good + "log_level = warn", nil, ExitConfig, "data_dir may have changed"},
 		{h.good, []string{"--datadir", data}, ExitConfig, "--datadir"},
 		{strings.Replace(h.good, h.m.DataDir, damaged, 1), nil, ExitFailed, "cannot start"},
 	} {
@@ -269,21 +270,34 @@ func TestStart_NoSecondBootstrapAfterAMistypedMove(t *testing.T) {
 	h.wantServing("corrected", "")
 }
 
-// TestRestart_WithoutARecord is also the upgrade from a release that keeps none.
-func TestRestart_WithoutARecord(t *testing.T) {
+func TestRestart_WithoutARecordUsesNoDefault(t *testing.T) {
 	h := newHeir(t)
-	for text, shown := range map[string]string{h.good + `log_level = "warning"`: "(line 5)", "log level\n" + h.good: ":1: "} {
-		h.process.End(syscall.SIGKILL)
-		h.Must(errors.Join(os.RemoveAll(filepath.Join(h.m.RunDir, "last-good")), os.RemoveAll(h.tmp), os.Mkdir(h.tmp, 0o700)))
-		h.put(h.in(SettingsFile), text)
-		h.start()
-		h.wantServing(text, shown)
-	}
-
 	h.process.End(syscall.SIGKILL)
-	h.Must(errors.Join(os.RemoveAll(filepath.Join(h.m.RunDir, "last-good")), os.RemoveAll(h.tmp), os.Mkdir(h.tmp, 0o700)))
-	h.put(h.in(SettingsFile), h.good+`datadir = "/fast/gulm"`)
-	h.start().Exits(ExitConfig)
+	h.Must(os.RemoveAll(filepath.Join(h.m.RunDir, recordDir)))
+	for _, text := range []string{h.good + `log_level = "warning"`, "log level\n" + h.good, h.good + `datadir = "/fast/gulm"`} {
+		h.put(h.in(SettingsFile), text)
+		h.start().Exits(ExitConfig)
+	}
+	h.repair()
+	h.start()
+	h.wantServing("repaired", "")
+}
+
+func TestRestart_FailedReadOfTheRecordIsNoFirstStart(t *testing.T) {
+	h := newHeir(t)
+	record := filepath.Join(h.m.RunDir, recordDir, "record")
+	h.process.End(syscall.SIGKILL)
+	h.Must(errors.Join(os.RemoveAll(record), os.Symlink(record, record))) // root cannot read that either
+	for _, text := range []string{h.good + `log_level = "warning"`, strings.Replace(h.good, h.m.DataDir, h.tmp, 1)} {
+		h.put(h.in(SettingsFile), text)
+		h.start().Exits(ExitFailed)
+		if log := h.process.Log.String(); !strings.Contains(log, record) {
+			t.Errorf("the record is not named in:\n%s", log)
+		}
+	}
+	h.repair()
+	h.start()
+	h.wantServing("with good files", "")
 }
 
 func TestStart_FailsWithNothingToContinue(t *testing.T) {

@@ -37,7 +37,7 @@ func (d *daemon) keep() (stop func(forget bool)) {
 		Dir: filepath.Join(runDir, recordDir), Home: d.cmd.place().Home(), RunDir: runDir, Log: d.log,
 		Record: lastgood.Record[Settings]{Config: config, Settings: used, Stamp: c.stamp}, Certificates: c.certs, KeyFile: used.TLSKey,
 		Check: func() []string {
-			now := examine(d.cmd, nil)
+			now := examine(d.cmd)
 			if faults := c.inherited.faults(now); len(faults) > 0 {
 				return faults
 			}
@@ -47,7 +47,7 @@ func (d *daemon) keep() (stop func(forget bool)) {
 			if hasCluster(used.DataDir) {
 				self.record = &lastgood.Record[Settings]{Settings: used}
 			}
-			return self.faults(examine(d.cmd, nil))
+			return self.faults(examine(d.cmd))
 		},
 		Reloads: d.reloads,
 		Show:    func(faults []string) { d.shownFaults.Store(&faults) },

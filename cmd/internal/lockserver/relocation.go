@@ -49,12 +49,8 @@ func (cmd *commandLine) stamp() string {
 // noStamp stands for a file of which nothing is known.
 const noStamp = "unknown"
 
-// isUnedited reports whether the settings file is the one with which a record was made. Release 0.4.0 has kept no stamp, and
-// an upgrade must not fail where its restart would not have.
+// isUnedited reports whether the settings file is the one with which a record was made.
 func (cmd *commandLine) isUnedited(r *lastgood.Record[Settings]) bool {
-	if r.Stamp == "" {
-		return true
-	}
 	now, _ := lastgood.InTime(cmd.stamp)
 	return now == r.Stamp && now != noStamp
 }
@@ -80,55 +76,65 @@ func (cmd *commandLine) relocation(r *lastgood.Record[Settings], dirs []storedDi
 	}
 
 	file := filepath.Join(cmd.place().Config, SettingsFile)
-	lines, err := skimInTime(file, r.Settings.keys())
+	values, err := valuesInTime(file)
 	switch {
 	case err == nil:
 	case errors.Is(err, fs.ErrNotExist) && cmd.place().Config == r.Config: // it sets nothing, like an empty file
-	case errors.Is(err, settings.ErrNotRegular), !errors.Is(err, fs.ErrNotExist) && cmd.isUnedited(r):
+	case errors.Is(err, errNotRegular), !errors.Is(err, fs.ErrNotExist) && cmd.isUnedited(r):
 		return nil
 	default:
-		return fmt.Errorf("%s may have changed: %w", inFile[0].key, err)
+		return fmt.Errorf("%s may have changed in %s, which cannot be read as TOML", inFile[0].key, file)
 	}
 	for _, d := range inFile {
-		if !d.isKept(lines) {
+		if !d.isKept(values) {
 			return d.changed()
 		}
 	}
-	for _, line := range lines {
-		if line.Key == "" && mayNameAnother(line.Value, dirs) {
-			return fmt.Errorf("%s:%d may name a new directory for the server's data", file, line.Number)
+	for name, value := range values {
+		known := slices.ContainsFunc(r.Settings.keys(), func(k settings.Key) bool { return strings.EqualFold(k.Name, name) })
+		if !known && mayNameAnother(fmt.Sprint(name, " ", value), dirs) {
+			return fmt.Errorf("the unknown key %.80q may name a new directory for the server's data", name)
 		}
 	}
 	return nil
 }
 
-// skimInTime is settings.Skim with an error for a file that hangs.
-func skimInTime(file string, keys []settings.Key) ([]settings.Line, error) {
+// errNotRegular stands for a directory, a FIFO or a device. Nobody has edited that.
+var errNotRegular = errors.New("not a regular file")
+
+// valuesInTime is settings.Values with an error for a file that hangs.
+func valuesInTime(file string) (map[string]any, error) {
 	type result struct {
-		lines []settings.Line
-		err   error
+		values map[string]any
+		err    error
 	}
 	r, inTime := lastgood.InTime(func() result {
-		lines, err := settings.Skim(file, keys)
-		return result{lines, err}
+		if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
+			return result{nil, errNotRegular}
+		}
+		values, err := settings.Values(file)
+		return result{values, err}
 	})
 	if !inTime {
-		return nil, fmt.Errorf("%s: %w", file, os.ErrDeadlineExceeded)
+		return nil, os.ErrDeadlineExceeded
 	}
-	return r.lines, r.err
+	return r.values, r.err
 }
 
 func (d storedDir) changed() error { return fmt.Errorf("%s is no longer %q", d.key, d.path) }
 
-// isKept reports whether no line gives the setting another value. If no line has it at all, it has returned to its default,
+// isKept reports whether the file gives the setting no other value. If the file lacks it, it has returned to its default,
 // which is a move only if something was put there.
-func (d storedDir) isKept(lines []settings.Line) bool {
+func (d storedDir) isKept(values map[string]any) bool {
 	found := d.path == d.preset
-	for _, line := range lines {
-		if line.Key == d.key && filepath.Clean(line.Value) != d.path {
+	for name, value := range values {
+		if !strings.EqualFold(name, d.key) {
+			continue
+		}
+		if filepath.Clean(fmt.Sprint(value)) != d.path {
 			return false
 		}
-		found = found || line.Key == d.key
+		found = true
 	}
 	return found || isVacant(d.preset)
 }

@@ -26,12 +26,10 @@ func TestRelocation(t *testing.T) {
 		// before is data_dir of the previous process, "" for the default. want is in the error, "" for none.
 		before, file, args, env, want string
 	}{
-		"typo elsewhere":         {file: "log_level = warn\nverbosity = 3\n[server"},
-		"other path, no quotes":  {file: "audit_log = /var/log/gulm"},
-		"comments":               {file: "# data_dir = \"/new\"\nlog level # caf\xe9, see /usr/share"},
-		"default spelled out":    {file: "data_dir = '/var/lib/gulm/' # as ever\r\nx"},
-		"same, no quotes":        {before: own, file: "data_dir = /srv/gulm"},
-		"same, key misspelled":   {file: `data-dir: "/var/lib/gulm"`},
+		"typo elsewhere":         {file: "log_level = 3\nverbosity = 3\n[server]"},
+		"comments":               {file: "# data_dir = \"/new\"\nlevel = 3 # see /usr/share"},
+		"default spelled out":    {file: "data_dir = '/var/lib/gulm/' # as ever\r\nx = 1"},
+		"same, key misspelled":   {file: `data-dir = "/var/lib/gulm"`},
 		"other key misspelled":   {file: `tls_crt = "/missing/data/server.pem"`},
 		"other flag misspelled":  {args: "--audit-lgo /missing/audit"},
 		"same, twice":            {before: own, file: "data_dir = \"/srv/gulm\"\nDATA_DIR = \"/srv/gulm\""},
@@ -41,15 +39,15 @@ func TestRelocation(t *testing.T) {
 
 		"changed":                {file: `data_dir = "/new"`, want: "data_dir is no longer"},
 		"below the old one":      {before: own, file: `data_dir = "/srv/gulm/new"`, want: "data_dir is no longer"},
-		"no quotes":              {file: "data_dir = /new", want: "data_dir is no longer"},
+		"no quotes":              {file: "data_dir = /new", want: "may have changed"},
 		"relative":               {file: `data_dir = "new"`, want: "data_dir is no longer"},
-		"appended":               {before: own, file: "data_dir = \"/srv/gulm\"\ndata_dir = \"/new\"", want: "data_dir is no longer"},
-		"invented key":           {file: "storage = " + copied, want: ":1 may name"},
+		"appended":               {before: own, file: "data_dir = \"/srv/gulm\"\ndata_dir = \"/new\"", want: "may have changed"},
+		"invented key":           {file: "storage = '" + copied + "'", want: "may name"},
 		"flag misspelled, apart": {args: "--datadir /new", want: "--datadir /new"},
-		"in a table":             {file: "[server]\ndata_dir = \"/new\"", want: "data_dir is no longer"},
-		"UTF-16":                 {file: "\xff\xfe" + strings.Join(strings.Split(`data_dir = "/new"`, ""), "\x00"), want: ":1 may name"},
-		"key misspelled":         {file: "\ndta_dir = \"/new\"", want: ":2 may name"},
-		"no newline before":      {file: `log_level = "info"data_dir = "/new"`, want: ":1 may name"},
+		"in a table":             {file: "[server]\ndata_dir = \"/new\"", want: "may name"},
+		"UTF-16":                 {file: "\xff\xfe" + strings.Join(strings.Split(`data_dir = "/new"`, ""), "\x00") + "\x00", want: "data_dir is no longer"},
+		"key misspelled":         {file: "\ndta_dir = \"/new\"", want: "may name"},
+		"no newline before":      {file: `log_level = "info"data_dir = "/new"`, want: "may have changed"},
 		"membership":             {file: `membership_dir = "/new"`, want: "membership_dir is no longer"},
 		"variable":               {env: "/new", want: "data_dir is no longer"},
 		"flag":                   {args: "--membership-dir /new", want: "membership_dir is no longer"},
@@ -87,12 +85,11 @@ func TestRelocation_WithoutTheFile(t *testing.T) {
 		steps steps
 		want  string
 	}{
-		"chmod":                   {steps: steps{func() error { return os.Chmod(file, 0) }}},
-		"edited, record of 0.4.0": {steps: steps{edit, func() error { record.Stamp = ""; return nil }}},
-		"missing":                 {steps: steps{remove}},
-		"missing, empty default":  {steps: steps{remove, put("lost+found")}},
-		"missing directory":       {steps: steps{removeDir}},
-		"emptied":                 {steps: steps{empty}},
+		"chmod":                  {steps: steps{func() error { return os.Chmod(file, 0) }}},
+		"missing":                {steps: steps{remove}},
+		"missing, empty default": {steps: steps{remove, put("lost+found")}},
+		"missing directory":      {steps: steps{removeDir}},
+		"emptied":                {steps: steps{empty}},
 
 		"edited":                  {steps{edit}, "may have changed"},
 		"variable removed":        {steps{func() error { record.Stamp = strings.Replace(record.Stamp, `""`, `"/srv/gulm"`, 1); return nil }}, "may have changed"},

@@ -48,13 +48,8 @@ func addFlags(flags *pflag.FlagSet) {
 
 // readSettings returns the settings with their defaults filled in, and the loader with their sources and problems.
 func readSettings(dir string, flags *pflag.FlagSet) (Settings, *settings.Loader) {
-	return readSettingsWithout(dir, flags, nil)
-}
-
-// readSettingsWithout is readSettings with a settings.Loader.Ignore.
-func readSettingsWithout(dir string, flags *pflag.FlagSet, ignore map[string]bool) (Settings, *settings.Loader) {
 	s := defaults()
-	l := (*serverconf.Settings)(&s).Load(dir, flags, ignore)
+	l := (*serverconf.Settings)(&s).Load(dir, flags)
 	s.fillDurations()
 	s.fillCertificates(dir)
 	return s, l

@@ -232,13 +232,12 @@ func TestParse_optionsOfGFS6(t *testing.T) {
 	}
 }
 
-// TestSettings_encodings: a file that an editor has saved with a byte order mark is read, and one in
-// another encoding is named as such.
+// TestSettings_encodings: a file with a byte order mark is read, and one that is not Unicode is rejected with its line.
 func TestSettings_encodings(t *testing.T) {
 	for text, want := range map[string]string{
-		"\ufefflog_level = \"debug\"\n":            "",
-		"# f\xfcr lk1\nlog_level = \"debug\"\n":    "not UTF-8",
-		"\xff\xfel\x00o\x00g\x00_\x00l\x00e\x00\n": "not UTF-8",
+		"\ufefflog_level = \"debug\"\n":         "",
+		"# f\xfcr lk1\nlog_level = \"debug\"\n": ".toml:1: ",
+		"\xff\xfe" + strings.Join(strings.Split("log_level = 'debug'\r\n", ""), "\x00") + "\x00": "",
 	} {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, SettingsFile), []byte(text), 0o600); err != nil {

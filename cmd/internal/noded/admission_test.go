@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -191,15 +190,15 @@ func TestWitnessed_PassesOnOnlyWhatIsRecorded(t *testing.T) {
 func TestSocket_UnknownAccountGetsNoAccess(t *testing.T) {
 	for _, c := range []struct {
 		owner, group string
-		want         os.FileMode // 0 for an error
+		want         os.FileMode
 	}{
 		{itoa(os.Getuid()), itoa(os.Getgid()), 0o660},
 		{"", "no-such-group", 0o600},
-		{"no-such-user", "", 0},
+		{"no-such-user", "", 0o660}, // it stays the daemon's
 	} {
 		dir, got := t.TempDir(), os.FileMode(0)
 		s := socket{name: "s", owner: c.owner, group: c.group, mode: 0o660}
-		if l, err := s.listen(dir, slog.New(slog.DiscardHandler)); err == nil {
+		if l, err := s.listen(dir, false); err == nil {
 			info, err := os.Stat(filepath.Join(dir, s.name))
 			if err := errors.Join(err, l.Close()); err != nil {
 				t.Fatal(err)

@@ -117,7 +117,7 @@ func (o origin) keep(ctx context.Context, c choice, certificates lastgood.Certif
 			if faults := c.inherited.faults(now); len(faults) > 0 {
 				return faults
 			}
-			now.inherits = c.inherits
+			now.inherits, now.resumed = c.inherits, c.resumed
 			return lastgood.Unapplied(c.slow, c.Settings, now.Settings)
 		},
 		CheckBoot: o.bootFaults,

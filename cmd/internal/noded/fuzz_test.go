@@ -33,7 +33,10 @@ func FuzzRestart(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		proctest.Bound(t, len(data))
 		synctest.Test(t, func(t *testing.T) { checkUnitList(t, string(data)) })
-		checkStored(t, filepath.Join(dir, "good", "record"), data, func() any { return lastgood.Load(filepath.Join(dir, "good"), Settings{}) })
+		checkStored(t, filepath.Join(dir, "good", "record"), data, func() any {
+			r, _ := lastgood.Read(filepath.Join(dir, "good"), Settings{})
+			return r
+		})
 		checkServerSetting(t, string(data))
 		checkSystemctl(t, string(data))
 	})

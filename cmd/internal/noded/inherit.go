@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -30,7 +28,7 @@ func recordDirOf(runDir string) string { return filepath.Clean(runDir) + ".last-
 // predecessor is what an earlier process of the daemon has left without logging out.
 type predecessor struct {
 	runDir string
-	// record is nil if it has kept none, as releases before 0.4.0 do.
+	// record is nil if it is missing or damaged.
 	record *lastgood.Record[Settings]
 	// unread is a failed call that has left it open what there is to take over. The attempt then fails, and the next one reads again.
 	unread error
@@ -163,11 +161,6 @@ func (o origin) Predecessor(known *predecessor, c choice) *predecessor {
 // configuredPredecessor is findPredecessor for the run directory of the settings.
 func (o origin) configuredPredecessor(r reading) *predecessor {
 	faulty := r.loader.Has(settings.Fatal)
-	if faulty && r.slow == "" && r.loader.Source("run_dir") == settings.Default {
-		if s, _ := o.withoutFaults(); s != nil {
-			r.Settings = s
-		}
-	}
 	p := findPredecessor(r.RunDir)
 	guessed := faulty && r.RunDir == defaults().RunDir
 	if guessed && o.place().Home().RunDir() != "" {
@@ -191,21 +184,14 @@ func (origin) Resume(p *predecessor, c choice) (choice, bool) {
 		return c, false
 	}
 	c.Settings = new(p.record.Settings)
-	c.RunDir = p.runDir
+	c.RunDir, c.resumed = p.runDir, true
 	return c, true
 }
 
-// Salvage implements lastgood.Daemon.
-func (o origin) Salvage(p *predecessor, c choice) choice {
-	if c.slow != "" {
-		c.unusable = true // until takeOver has read the files
-	} else if c.loader.Has(settings.Fatal) {
-		s, usable := o.withoutFaults()
-		c.Settings, c.unusable = s, !usable
-		if c.unusable {
-			c.Settings = defaults()
-		}
-		c.adoptSockets(p.runDir)
+// Unrecorded implements lastgood.Daemon.
+func (origin) Unrecorded(p *predecessor, c choice) choice {
+	if c.loader.Has(settings.Fatal) { // or slow, until takeOver has read the files
+		c.Settings, c.unusable = defaults(), true
 	}
 	c.RunDir = p.runDir
 	return c
@@ -239,45 +225,6 @@ func (p *predecessor) faults(r reading) []string {
 		}
 	}
 	return l.Texts(settings.Mistake)
-}
-
-// withoutFaults returns the settings without the faulty ones, and whether they suffice. They are nil if the files block.
-func (o origin) withoutFaults() (*Settings, bool) {
-	type result struct {
-		s      *Settings
-		usable bool
-	}
-	r, _ := lastgood.InTime(func() (r result) {
-		r.s, r.usable = settings.Salvage(func(ignore map[string]bool) (*Settings, *settings.Loader) {
-			ignore["socket"] = true // see adoptSockets
-			return readSettingsWithout(o.flags, ignore)
-		})
-		return r
-	})
-	return r.s, r.usable
-}
-
-// adoptSockets takes the sockets and their permissions from the previous process. A default in the place of a faulty line
-// could admit more users than were meant.
-func (s *Settings) adoptSockets(runDir string) {
-	s.Group, s.Sockets = "", nil
-	entries, _ := os.ReadDir(runDir) // then only node.sock is created, for the daemon's user and group
-	for _, entry := range entries {
-		info, err := entry.Info()
-		if err != nil || info.Mode().Type() != os.ModeSocket {
-			continue
-		}
-		stat, known := info.Sys().(*syscall.Stat_t)
-		if !known {
-			continue
-		}
-		owner, group := strconv.Itoa(int(stat.Uid)), strconv.Itoa(int(stat.Gid))
-		if name, ok := lockspaceOfSocket(entry.Name()); ok {
-			s.Sockets = append(s.Sockets, SocketSettings{name, owner, group, settings.Mode(info.Mode().Perm())})
-		} else if entry.Name() == nodeSocket && info.Mode().Perm()&0o070 != 0 {
-			s.Group = group
-		}
-	}
 }
 
 // recordedPEM returns nil if there is none.

@@ -139,7 +139,7 @@ func TestRestart_TakesOverWithFaultySettings(t *testing.T) {
 		{"second restart", func() {}, nil, "(line 5)"},
 		{"syntax", add("log_level = warn"), nil, h.toml() + ":5: "},
 		{"unknown key", add("\nverbosity = 3"), nil, "(line 6)"},
-		{"wrong type", add("\n\nlog_format = [1]"), nil, "(line 7)"},
+		{"wrong type", add("\n\nlog_format = [1]"), nil, h.toml() + ":7: log_format"},
 		{"no such owner", add("[[socket]]\nlockspace = \"a\"\nowner = \"no-such-user\""), nil, "no-such-user"},
 		{"no such watchdog", add(`watchdog = "/no/such/device"`), nil, "/no/such/device"},
 		{"empty", func() { h.put(h.toml(), "") }, nil, "servers is not set"},
@@ -200,16 +200,30 @@ func TestRestart_AppliesGoodSettings(t *testing.T) {
 	}
 }
 
-// TestRestart_WithoutARecord is also the upgrade from a release that keeps none.
-func TestRestart_WithoutARecord(t *testing.T) {
+func TestRestart_WithoutARecordUsesNoDefault(t *testing.T) {
 	h := newHeir(t, inheritedLease)
-	for text, shown := range map[string]string{h.good + `log_level = "warning"`: "(line 5)", "log level\n" + h.good: ":1: ", h.good + "\nverbosity = 3": "(line 6)"} {
+	for _, text := range []string{h.good + `log_level = "warning"`, "log level\n" + h.good, h.good + "\nverbosity = 3"} {
 		h.daemon.End(syscall.SIGKILL)
 		h.put(h.record(), "{")
 		h.put(h.toml(), text)
-		h.startDaemon()
-		h.wantTakenOver(text, shown)
+		h.WaitLog(h.startDaemon().Command, "cannot take over")
+		h.repair()
+		h.wantTakenOver(text, "")
 	}
+}
+
+// The record is as release 0.5.0 writes it for a file that it tolerates.
+func TestRestart_TakesOverWithTheRecordOfAnEarlierRelease(t *testing.T) {
+	h := newHeir(t, inheritedLease)
+	h.daemon.End(syscall.SIGKILL)
+	h.put(h.toml(), h.good+"fcntl_timeout = 30\n[[socket]]\nlockspace = \"jobs\"\nmode = 432\n")
+	h.put(h.record(), fmt.Sprintf(`{"config":%q,"settings":{"Servers":[%q],"TLSCert":%q,"TLSKey":%q,"TLSCA":%q,"Development":false,"Cluster":"farm",
+		"Name":"n1","RunDir":%q,"StateDir":"","Group":"gulm","SessionsPerUser":1024,"Watchdog":"","WatchdogTimeout":10000000000,"WatchdogFeedIdle":false,
+		"KernelDLM":false,"PanicOnOops":true,"FcntlTimeout":30000000000,"LogLevel":"info","LogFormat":"text",
+		"Sockets":[{"Lockspace":"jobs","Owner":"","Group":"","Mode":432}]}}`, h.dir, h.Addresses()[0], h.files.Cert, h.files.Key, h.files.CA, h.runDir("n1")))
+	h.startDaemon()
+	h.wantTakenOver("upgrade", h.toml()+`: fcntl_timeout: "30" is not a duration`)
+	h.awaitSocket(os.Getegid(), 0o660)
 }
 
 func TestStart_FailsWithNothingToTakeOver(t *testing.T) {
@@ -371,20 +385,6 @@ func TestStop_DuringTheLoginKillsLeasedJobs(t *testing.T) {
 	h.job.reads(t, "alive")
 	h.daemon.End(syscall.SIGTERM)
 	h.job.ends(t)
-}
-
-func TestSalvage_KeepsThePermissionsOfSockets(t *testing.T) {
-	dir := t.TempDir()
-	for _, name := range []string{nodeSocket, "lockspace-a.sock", "lockspace-b.sock" + newSuffix} {
-		if err := syscall.Mknod(filepath.Join(dir, name), syscall.S_IFSOCK|0o600, 0); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s := defaults()
-	s.adoptSockets(dir)
-	if want := (SocketSettings{"a", itoa(os.Geteuid()), itoa(os.Getegid()), 0o600}); s.Group != "" || len(s.Sockets) != 1 || s.Sockets[0] != want {
-		t.Errorf("group %q, sockets %+v", s.Group, s.Sockets)
-	}
 }
 
 // slowFile makes each read of a file take longer than a restart waits, as a slow directory of users would.

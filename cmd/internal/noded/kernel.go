@@ -43,7 +43,7 @@ func (linux) connect(ctx context.Context, cfg client.Config) (*client.Node, erro
 }
 
 func (linux) listen(d *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error) {
-	l, err := s.listen(d.settings.RunDir, d.log)
+	l, err := s.listen(d.settings.RunDir, d.settings.resumed)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -61,6 +61,9 @@ func (all *listeners) add(s *socket) error {
 	if all.stopped {
 		return l.Close()
 	}
+	if s.unresolved != nil {
+		all.running.Go(func() { all.d.awaitAccounts(s) })
+	}
 	server := s.server(all.d, creds)
 	all.servers = append(all.servers, server)
 	all.running.Go(func() {

@@ -3,13 +3,13 @@ package noded
 import (
 	"errors"
 	"net"
-	"os/user"
 	"strconv"
-	"sync"
 	"syscall"
+	"unicode/utf8"
 
 	"google.golang.org/grpc/credentials"
 
+	"lock_gulmd/cmd/internal/accounts"
 	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/noded/programs"
 )
@@ -39,18 +39,13 @@ func (p peerCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.A
 // Clone implements credentials.TransportCredentials.
 func (p peerCredentials) Clone() credentials.TransportCredentials { return p }
 
-// userNames remembers the names of users.
-var userNames sync.Map
+// maxUserName is the longest name in bytes that the lock servers accept in a login.
+const maxUserName = 32
 
 // userName returns the name of a user, or its number.
 func userName(uid int) string {
-	if name, ok := userNames.Load(uid); ok {
-		return name.(string)
+	if name := accounts.UserName(uid); len(name) <= maxUserName && utf8.ValidString(name) {
+		return name
 	}
-	name := strconv.Itoa(uid)
-	if u, err := user.LookupId(name); err == nil {
-		name = u.Username
-	}
-	userNames.Store(uid, name)
-	return name
+	return strconv.Itoa(uid)
 }

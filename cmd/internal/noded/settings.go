@@ -6,13 +6,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
+	"lock_gulmd/cmd/internal/accounts"
 	"lock_gulmd/cmd/internal/knownservers"
 	"lock_gulmd/cmd/internal/service/settings"
 )
@@ -69,6 +69,8 @@ type Settings struct {
 	simulatedBoot string
 	// inherits: the process takes over the sessions of an earlier one, so it does without the parts that fail.
 	inherits bool
+	// resumed: these are the last good settings.
+	resumed bool
 }
 
 // SocketSettings are a table [[socket]] in the settings file.
@@ -128,19 +130,14 @@ func addFlags(flags *pflag.FlagSet) {
 
 // readSettings returns the effective settings, and the loader with their sources and problems. It changes nothing on the machine.
 func readSettings(flags *pflag.FlagSet) (*Settings, *settings.Loader) {
-	return readSettingsWithout(flags, nil)
-}
-
-// readSettingsWithout is readSettings with a settings.Loader.Ignore.
-func readSettingsWithout(flags *pflag.FlagSet, ignore map[string]bool) (*Settings, *settings.Loader) {
 	dir, _ := flags.GetString("config")
-	s, l := defaults(), &settings.Loader{Path: filepath.Join(dir, SettingsFile), Converts: true, Ignore: ignore}
+	s, l := defaults(), &settings.Loader{Path: filepath.Join(dir, SettingsFile)}
 	var tables []settings.Table
-	l.Load(flags, append(s.keys(), settings.Key{Name: "socket", To: &tables}))
+	l.Load(flags, append(s.keys(), settings.Key{Name: "socket", To: &tables, Fields: new(SocketSettings).keys()}))
 	for _, t := range tables {
 		x := SocketSettings{Mode: defaultMode}
 		l.LoadTable("socket", t, x.keys())
-		s.addSocket(l, x, t.Line())
+		s.addSocket(l, x, t.Line)
 	}
 	if !s.Development {
 		s.TLSCert = cmp.Or(s.TLSCert, filepath.Join(dir, "node.pem"))
@@ -153,20 +150,8 @@ func readSettingsWithout(flags *pflag.FlagSet, ignore map[string]bool) (*Setting
 	return s, l
 }
 
-// The name of a lockspace's socket is between these. A daemon that inherits its settings reads the lockspace from it.
-const socketPrefix, socketSuffix = "lockspace-", ".sock"
-
 // socketName returns the file name of the socket for a lockspace.
-func socketName(lockspace string) string { return socketPrefix + lockspace + socketSuffix }
-
-// lockspaceOfSocket returns the lockspace in a socketName, and false for another name.
-func lockspaceOfSocket(name string) (lockspace string, ok bool) {
-	rest, ok := strings.CutPrefix(name, socketPrefix)
-	if !ok {
-		return "", false
-	}
-	return strings.CutSuffix(rest, socketSuffix)
-}
+func socketName(lockspace string) string { return "lockspace-" + lockspace + ".sock" }
 
 // sockets returns all sockets.
 func (s *Settings) sockets() []*socket {
@@ -203,7 +188,7 @@ func (s *Settings) noteOnDefault(key string) string {
 	case "cluster", "name":
 		return ", from the certificate"
 	case "group":
-		if _, err := groupID(s.Group); err != nil {
+		if _, err := accounts.Groups.ID(s.Group); err != nil {
 			return "; no such group here, so only the owner may use " + nodeSocket
 		}
 	case "run_dir":

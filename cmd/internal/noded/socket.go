@@ -3,14 +3,10 @@ package noded
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
-	"log/slog"
 	"net"
 	"os"
-	"os/user"
 	"path/filepath"
-	"strconv"
 	"time"
 
 	"google.golang.org/grpc"
@@ -20,7 +16,6 @@ import (
 	"google.golang.org/grpc/reflection"
 	"google.golang.org/grpc/status"
 
-	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/noded/quota"
 	"lock_gulmd/proto/forward"
@@ -42,11 +37,18 @@ type socket struct {
 	// owner and group may use it, as far as mode lets them.
 	owner, group string
 	mode         os.FileMode
+	// unresolved is why the owner or the group is not known yet, nil if both are.
+	unresolved error
 }
 
 // listen creates the socket. The folder is locked, so an old one belongs to no living process.
-func (s *socket) listen(dir string, log *slog.Logger) (*net.UnixListener, error) {
+// With resumed, the old one was created with the same settings, so its users keep their access while their directory is down.
+func (s *socket) listen(dir string, resumed bool) (*net.UnixListener, error) {
 	path := filepath.Join(dir, s.name)
+	var former fs.FileInfo
+	if resumed {
+		former, _ = os.Lstat(path) // without it, access waits for the directory
+	}
 	for _, old := range []string{path, path + newSuffix} {
 		if err := os.Remove(old); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
@@ -58,65 +60,11 @@ func (s *socket) listen(dir string, log *slog.Logger) (*net.UnixListener, error)
 		return nil, err
 	}
 	l.SetUnlinkOnClose(false)
-	if err := errors.Join(s.setRights(path+newSuffix, log), os.Rename(path+newSuffix, path), s.fillLockspaceDir(dir)); err != nil {
+	if err := errors.Join(s.setRights(path+newSuffix, former), os.Rename(path+newSuffix, path), s.fillLockspaceDir(dir)); err != nil {
 		_ = l.Close()
 		return nil, err
 	}
 	return l, nil
-}
-
-// setRights gives the socket to its owner and group. A group that does not exist is no error: only the
-// owner may use the socket then.
-func (s *socket) setRights(path string, log *slog.Logger) error {
-	mode := s.mode
-	uid, gid := -1, -1
-	if s.owner != "" {
-		var err error
-		if uid, err = userID(s.owner); err != nil {
-			return fmt.Errorf("socket %s: %w", s.name, err)
-		}
-	}
-	if s.group != "" {
-		var err error
-		if gid, err = groupID(s.group); jobtree.IsTransient(err) {
-			return fmt.Errorf("socket %s: %w", s.name, err)
-		} else if err != nil {
-			log.Warn("only the owner of the socket may use it", "file", s.name, "err", err)
-			mode &^= 0o070
-		}
-	}
-	if uid >= 0 || gid >= 0 {
-		if err := os.Chown(path, uid, gid); err != nil {
-			return err
-		}
-	}
-	return os.Chmod(path, mode)
-}
-
-// userID returns the ID of a user's name or number, as chown(1) does; -1 with an error.
-func userID(name string) (int, error) {
-	u, err := user.Lookup(name)
-	if err != nil {
-		return numericID(name, err)
-	}
-	return strconv.Atoi(u.Uid)
-}
-
-// groupID does the same for a group.
-func groupID(name string) (int, error) {
-	g, err := user.LookupGroup(name)
-	if err != nil {
-		return numericID(name, err)
-	}
-	return strconv.Atoi(g.Gid)
-}
-
-func numericID(name string, unknown error) (int, error) {
-	id, err := strconv.ParseUint(name, 10, 31)
-	if err != nil {
-		return -1, unknown
-	}
-	return int(id), nil
 }
 
 // serve returns the gRPC server of a socket.

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/accounts"
 	"lock_gulmd/cmd/internal/service/secrets"
 	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/proto/endpoint"
@@ -26,6 +27,8 @@ import (
 
 // What may still arrive while the machine boots (a key, a user of a directory service, the time) is a Mistake, not Fatal:
 // systemd does not restart a daemon that exits with ExitConfig.
+
+const accountRemedy = "correct the name, check the directory service, or create it"
 
 // check is --check. It returns the exit status.
 func (s *Settings) check(l *settings.Loader, fails settings.Severity, stdout, stderr io.Writer) int {
@@ -69,12 +72,13 @@ func (s *Settings) validate(l *settings.Loader) {
 	s.validateWatchdog(l)
 	s.validateRunDir(l)
 	if s.StateDir != "" && !filepath.IsAbs(s.StateDir) { // it is not examined, since it may hang
-		l.Blame(settings.Mistake, "state_dir = %q is not an absolute path, so none is used", s.StateDir)
-		s.StateDir = ""
+		l.Blame(settings.Fatal, `state_dir = %q: write an absolute path, or "" for none`, s.StateDir)
 	}
 	// The default group is missing wherever no package is installed; print says so.
-	if _, err := groupID(s.Group); err != nil && s.Group != "" && l.Source("group") != settings.Default {
-		l.Blame(settings.Mistake, "group = %q: %v, so only the owner may use %s: create it or correct the name", s.Group, err, nodeSocket)
+	if s.Group != "" && l.Source("group") != settings.Default {
+		if _, err := accounts.Groups.ID(s.Group); err != nil {
+			l.Blame(settings.Mistake, "group = %q: %v, so only the owner may use %s: %s", s.Group, err, nodeSocket, accountRemedy)
+		}
 	}
 
 	switch {
@@ -89,8 +93,7 @@ func (s *Settings) validate(l *settings.Loader) {
 
 func (s *Settings) validateWatchdog(l *settings.Loader) {
 	if slices.Contains([]string{"true", "false", "yes", "no", "on", "off", "none", "0", "1"}, strings.ToLower(s.Watchdog)) {
-		l.Blame(settings.Mistake, `watchdog = %q is not a device, so none is used: write "/dev/watchdog", or "" for none`, s.Watchdog)
-		s.Watchdog = ""
+		l.Blame(settings.Fatal, `watchdog = %q is not a device: write "/dev/watchdog", or "" for none`, s.Watchdog)
 	}
 	s.WatchdogTimeout = cmp.Or(s.WatchdogTimeout, client.DefaultWatchdogTimeout)
 	if s.Watchdog == "" {
@@ -161,11 +164,8 @@ func (s *Settings) validateServers(l *settings.Loader) {
 	for i, written := range s.Servers {
 		address, mistake := serverAddress(written)
 		s.Servers[i] = address
-		switch {
-		case endpoint.Hosts(address) == nil:
+		if mistake != "" {
 			l.Blame(settings.Fatal, "servers: %q %s", written, mistake)
-		case mistake != "":
-			l.Blame(settings.Mistake, "servers: %q %s; %q is used", written, mistake, address)
 		}
 		if s.Development && !endpoint.IsLoopback(address) {
 			l.Blame(settings.Fatal, "servers: %q is not a loopback address, and development mode does not encrypt: use certificates", written)
@@ -176,23 +176,18 @@ func (s *Settings) validateServers(l *settings.Loader) {
 // hostName matches what DNS or /etc/hosts may know. The last label is no number, unlike that of a mistyped IPv4 address.
 var hostName = regexp.MustCompile(`^([\w-]+\.)*[\w-]*[A-Za-z_-][\w-]*\.?$`)
 
-// serverAddress returns the HOST:PORT that a server most likely means, and what is wrong with its spelling. It looks up no host.
+// serverAddress returns a server as HOST:PORT, or what is wrong with its spelling. It looks up no host.
 func serverAddress(written string) (address, mistake string) {
-	bare := written
-	if _, rest, isURL := strings.Cut(bare, "://"); isURL {
-		bare = rest
-	}
-	bare, _, _ = strings.Cut(bare, "/")
-	host, port, err := net.SplitHostPort(bare)
+	host, port, err := net.SplitHostPort(written)
 	if err != nil {
-		host, port = strings.Trim(bare, "[]"), corePort
+		host, port = strings.Trim(written, "[]"), corePort
 	}
 	number, err := net.LookupPort("tcp", port)
 	ip, notIP := netip.ParseAddr(host)
 	switch {
 	case err != nil || number == 0:
-		port, mistake = corePort, "has no port from 1 to 65535: write HOST or HOST:PORT"
-	case bare != written || notIP != nil && !hostName.MatchString(host):
+		mistake = "has no port from 1 to 65535: write HOST or HOST:PORT"
+	case notIP != nil && !hostName.MatchString(host):
 		mistake = "is not a host: write HOST, HOST:PORT or [IPv6]:PORT"
 	case ip.Is6() && !ip.Is4In6() && ip.IsLinkLocalUnicast() && ip.Zone() == "":
 		mistake = fmt.Sprintf(`is link-local: add the interface, as in "%s%%eth0"`, ip)
@@ -213,18 +208,17 @@ func (s *Settings) addSocket(l *settings.Loader, x SocketSettings, line int) {
 	if !lockspaceName().MatchString(x.Lockspace) {
 		note(settings.Fatal, "lockspace = %.80q: write a name of 1 to 64 letters, digits, _ . : and -", x.Lockspace)
 	}
-	if _, err := userID(x.Owner); err != nil && x.Owner != "" {
-		note(settings.Mistake, "owner = %q: %v: create it or correct the name", x.Owner, err)
+	if _, err := accounts.Users.ID(x.Owner); err != nil && x.Owner != "" {
+		note(settings.Mistake, "owner = %q: %v: %s", x.Owner, err, accountRemedy)
 	}
-	if _, err := groupID(x.Group); err != nil && x.Group != "" {
-		note(settings.Mistake, "group = %q: %v, so it gets no access: create it or correct the name", x.Group, err)
+	if _, err := accounts.Groups.ID(x.Group); err != nil && x.Group != "" {
+		note(settings.Mistake, "group = %q: %v, so it gets no access: %s", x.Group, err, accountRemedy)
 	}
 	if x.Mode&0o222 == 0 {
 		note(settings.Warning, `mode = "%v" lets only root connect, since that takes write permission`, x.Mode)
 	}
-	if i := slices.IndexFunc(s.Sockets, func(other SocketSettings) bool { return other.Lockspace == x.Lockspace }); i >= 0 {
-		note(settings.Mistake, "lockspace = %q has two sockets, and the last one is used: remove one of them", x.Lockspace)
-		s.Sockets = slices.Delete(s.Sockets, i, i+1)
+	if slices.ContainsFunc(s.Sockets, func(other SocketSettings) bool { return other.Lockspace == x.Lockspace }) {
+		note(settings.Fatal, "lockspace = %q has two sockets: remove one of them", x.Lockspace)
 	}
 	s.Sockets = append(s.Sockets, x)
 }

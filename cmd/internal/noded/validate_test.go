@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -81,36 +80,39 @@ func TestCheck_spellings(t *testing.T) {
 		shown string
 	}{
 		{`fcntl_timeout = "30s"`, good, `fcntl_timeout = "30s"`},
-		{`fcntl_timeout = 30`, tolerated, `fcntl_timeout = "30s"`},
-		{`fcntl_timeout = 2.5`, tolerated, `fcntl_timeout = "2.5s"`},
-		{`fcntl_timeout = 30000`, tolerated, `fcntl_timeout = "10s"`},
-		{`fcntl_timeout = 20_000_000_000`, tolerated, `fcntl_timeout = "20s"`},
-		{`fcntl_timeout = true`, tolerated, `fcntl_timeout = "10s"`},
+		{`fcntl_timeout = 30`, rejected, `with its unit in quotes, as in "30s" or "1.5s" (line 2)`},
+		{`fcntl_timeout = 2.5`, rejected, `with its unit in quotes, as in "30s" or "1.5s" (line 2)`},
+		{`fcntl_timeout = 30000`, rejected, `with its unit in quotes, as in "30s" or "1.5s" (line 2)`},
+		{`fcntl_timeout = 20_000_000_000`, rejected, `with its unit in quotes, as in "30s" or "1.5s" (line 2)`},
+		{`fcntl_timeout = true`, rejected, `with its unit in quotes, as in "30s" or "1.5s" (line 2)`},
 		{`fcntl_timeout = "30"`, rejected, `"30s"`},
 		{`fcntl_timeout = "-1s"`, rejected, "above 0"},
-		{`fcntl_timeout = 30s`, rejected, "in quotes"},
-		{"watchdog_timeout = 0.5\nwatchdog = \"/nonexistent\"", tolerated, `watchdog_timeout = "10s"`},
+		{`fcntl_timeout = 30s`, rejected, `:2: fcntl_timeout = 30s: `},
+		{"watchdog_timeout = 0.5\nwatchdog = \"/nonexistent\"", rejected, `with its unit in quotes, as in "30s" or "1.5s" (line 2)`},
 		{"watchdog_timeout = \"1ms\"\nwatchdog = \"/nonexistent\"", rejected, `"1s" to "12h"`},
-		{`watchdog = false`, tolerated, `watchdog = ""`},
+		{`watchdog = false`, rejected, ":2: watchdog = false: "},
+		{`watchdog = "yes"`, rejected, "is not a device"},
+		{`state_dir = "state"`, rejected, "absolute path"},
 		{`kernel_dlm = "false"`, good, "kernel_dlm = false"},
-		{`kernel_dlm = 0`, tolerated, "kernel_dlm = false"},
-		{`kernel_dlm = ""`, tolerated, "kernel_dlm = false"},
+		{`kernel_dlm = 0`, good, "kernel_dlm = false"},
+		{`kernel_dlm = ""`, rejected, "true or false"},
 		{`kernel_dlm = "no"`, rejected, "true or false"},
-		{`kernel_dlm = False`, rejected, "lower case"},
+		{`kernel_dlm = False`, rejected, "key = true"},
 		{"", good, "panic_on_oops = true"},
 		{`panic_on_oops = false`, good, "panic_on_oops = false"},
 		{`panic_on_oops = "off"`, rejected, "true or false"},
 		{`sessions_per_user = "010"`, good, "sessions_per_user = 10 "},
-		{`sessions_per_user = 1e3`, tolerated, "sessions_per_user = 1000 "},
-		{`sessions_per_user = true`, tolerated, "sessions_per_user = 1024 "},
-		{"sessions_per_user =\u00a05", rejected, "no-break space"},
+		{`sessions_per_user = 1e3`, rejected, "whole number"},
+		{`sessions_per_user = 1_000`, good, "sessions_per_user = 1000 "},
+		{`sessions_per_user = true`, rejected, "whole number"},
+		{"sessions_per_user =\u00a05", rejected, ":2: sessions_per_user"},
 		{`sessions_per_user = 0`, rejected, "at least 1"},
 		{`LOG_level = "DEBUG"`, good, `log_level = "DEBUG"`},
-		{"log_level = \"warn\"\nLog_Level = \"debug\"", tolerated, `log_level = "debug"`},
+		{"log_level = \"warn\"\nLog_Level = \"debug\"", rejected, ":3: Log_Level is also written as log_level on line 2"},
 		{`log_level = "verbose"`, rejected, "debug, info, warn or error"},
-		{`log_format = ["text"]`, rejected, "text in quotes"},
+		{`log_format = ["text"]`, rejected, ":2: log_format"},
 		{`log-level = "info"`, rejected, "did you mean log_level?"},
-		{`[logging]`, tolerated, `unknown key "logging"`},
+		{`[logging]`, rejected, `unknown key "logging"`},
 		{`group = "0"`, good, `group = "0"`},
 		{`group = "no-such-group"`, tolerated, "only the owner"},
 		{`run_dir = "run"`, rejected, "absolute path"},
@@ -119,19 +121,20 @@ func TestCheck_spellings(t *testing.T) {
 		{`name = "n2"`, rejected, "leave cluster and name out"},
 		{`servers = "lk1, lk2:7,"`, good, `servers = ["lk1:40040", "lk2:7"]`},
 		{`servers = ["fe80::1%eth0", "[2001:db8::1]", "192.0.2.1"]`, good, `["[fe80::1%eth0]:40040", "[2001:db8::1]:40040", "192.0.2.1:40040"]`},
-		{`servers = ["https://192.0.2.1:7/"]`, tolerated, `servers = ["192.0.2.1:7"]`},
-		{`servers = ["lk1:70000"]`, tolerated, `servers = ["lk1:40040"]`},
-		{`servers = ["192.0.2.256"]`, tolerated, "is not a host"},
-		{`servers = ["fe80::1"]`, tolerated, "add the interface"},
-		{`servers = [""]`, tolerated, "is not a host"},
+		{`servers = ["https://192.0.2.1:7/"]`, rejected, "write HOST"},
+		{`servers = ["lk1:70000"]`, rejected, "has no port"},
+		{`servers = ["192.0.2.256"]`, rejected, "is not a host"},
+		{`servers = ["fe80::1"]`, rejected, "add the interface"},
+		{`servers = [""]`, rejected, "name one or more"},
 		{`servers = []`, rejected, "name one or more"},
 		{"\ufeff# c\rservers = [\"lk9\"]\r", good, "lk9:40040"},
-		{"[socket]\nlockspace = \"a\"", rejected, "[[socket]]"},
+		{"[socket]\nlockspace = \"a\"", good, `lockspace = "a"`},
 		{"[[socket]]\nlockspace = \"a\"\nlog_level = \"info\"", rejected, "known are lockspace owner group mode (line 4)"},
-		{"[[socket]]\nlockspace = 1.10", tolerated, `lockspace = "1.10"`},
+		{"[[socket]]\nlockspace = 1.10", rejected, ":3: lockspace"},
 		{"[[socket]]\nlockspace = \"a\"\nowner = \"no-such-user\"", tolerated, "create it"},
-		{`socket = [{lockspace = "a"}, {Lockspace = "a", mode = 600}]`, tolerated, `mode = "0600"`},
-		{"a = " + strings.Repeat("[", 1<<20), rejected, "check that it is a settings file"},
+		{`socket = [{lockspace = "a"}, {lockspace = "a", mode = 600}]`, rejected, "has two sockets"},
+		{"a = " + strings.Repeat("[", 1<<20), rejected, "nested"},
+		{strings.Repeat("[[socket]]\n", 2001), rejected, "check that it is a settings file"},
 	} {
 		s.write(tt.text)
 		texts := []string{tt.shown}
@@ -150,13 +153,12 @@ func TestSocket_modes(t *testing.T) {
 		mode      os.FileMode
 		spellings []string
 	}{
-		{good, 0o660, []string{`660`, `0o660`, `"0660"`, `"660"`, `"0o660"`, `0x1b0`, `0b110110000`, `+660`, `6_60`, `""`}},
+		{good, 0o660, []string{`660`, `0o660`, `"0660"`, `"660"`, `"0o660"`, `0x1b0`, `0b110110000`}},
 		{good, 0o600, []string{`600`, `0o600`}},
 		{good, 0o620, []string{`0o620`}},
 		{good, 0o400, []string{`400`}},
 		{good, 0o432, []string{`"0432"`}},
-		{tolerated, 0o660, []string{`432`, `"432"`, `660.0`}},
-		{tolerated, 0o600, []string{`true`, `0x294`, "600\nMode = 666"}},
+		{rejected, 0, []string{`416`, `420`, `432`, `"432"`, `436`, `504`, `660.0`, `""`, `true`, `0x294`, "600\nMode = 666"}},
 		{rejected, 0, []string{`0660`, `438`, `-660`, `1660`, `0x660`, `6.6`, `"rw-rw----"`, `[660]`}},
 	} {
 		for _, spelling := range tt.spellings {
@@ -166,7 +168,7 @@ func TestSocket_modes(t *testing.T) {
 				continue
 			}
 			socket := read(t, text, "--development", "--cluster=c", "--name=n", "--servers=127.0.0.1").sockets()[1]
-			l, err := socket.listen(s.dir, slog.New(slog.DiscardHandler))
+			l, err := socket.listen(s.dir, false)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -186,7 +188,7 @@ func TestSocket_leftByAKilledDaemon(t *testing.T) {
 		if err := syscall.Mknod(filepath.Join(dir, left), syscall.S_IFSOCK|0o600, 0); err != nil {
 			t.Fatal(err)
 		}
-		l, err := s.listen(dir, slog.New(slog.DiscardHandler))
+		l, err := s.listen(dir, false)
 		if err != nil {
 			t.Fatalf("beside %s: %v", left, err)
 		}
@@ -283,18 +285,18 @@ func TestCheck_leavesPipesToTheLogin(t *testing.T) {
 	}
 }
 
-// TestStart_withMistakes: a daemon starts with what --check rejects, and logs it.
+// TestStart_withMistakes: a daemon starts without what may still arrive, and logs it.
 func TestStart_withMistakes(t *testing.T) {
 	f := newServers(t, 1, "n1")
-	text := "fcntl_timeout = 30\n[[socket]]\nlockspace = \"jobs\"\nmode = 432\n"
+	text := "[[socket]]\nlockspace = \"jobs\"\nowner = \"no-such-user\"\ngroup = \"no-such-group\"\n"
 	if err := os.WriteFile(filepath.Join(f.ConfigDir(), SettingsFile), []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	daemon := f.startNode("n1")
 	path := filepath.Join(f.runDir("n1"), "lockspace-jobs.sock")
-	f.eventually("socket", func() bool { info, err := os.Stat(path); return err == nil && info.Mode().Perm() == 0o660 })
+	f.eventually("socket", func() bool { info, err := os.Stat(path); return err == nil && info.Mode().Perm() == 0o600 })
 	f.holder("a", "n1").reads(t, "held")
-	for _, warning := range []string{"fcntl_timeout: 30 is not a duration", "mode: 432 looks like 0660"} {
+	for _, warning := range []string{"no-such-user", "so it gets no access"} {
 		f.eventually(warning, func() bool { return strings.Contains(daemon.Log.String(), warning) })
 	}
 }

@@ -14,8 +14,8 @@ type Daemon[P, C any] interface {
 	Judge(p *P, c C) (heir C, faulty bool)
 	// Resume returns the last good configuration in the place of a faulty one, or false if there is none that may be used.
 	Resume(p *P, faulty C) (C, bool)
-	// Salvage returns what remains of a faulty configuration without a last good one. That may not suffice for a start.
-	Salvage(p *P, faulty C) C
+	// Unrecorded returns a faulty configuration for which there is no last good one. It starts only if a first start would.
+	Unrecorded(p *P, faulty C) C
 }
 
 // Choose returns the configuration for a start. Only a first start waits for its files, and has to take them as they are.
@@ -45,7 +45,7 @@ func ReadInTime[P, C any](d Daemon[P, C], p *P) (c C, chosen bool) {
 }
 
 // Continue returns the configuration with which to continue the work of p: c if it has no fault, else the last good one, else
-// what can be salvaged of c.
+// c with its faults.
 func Continue[P, C any](d Daemon[P, C], p *P, c C) C {
 	c, faulty := d.Judge(p, c)
 	if !faulty {
@@ -54,5 +54,5 @@ func Continue[P, C any](d Daemon[P, C], p *P, c C) C {
 	if good, ok := d.Resume(p, c); ok {
 		return good
 	}
-	return d.Salvage(p, c)
+	return d.Unrecorded(p, c)
 }

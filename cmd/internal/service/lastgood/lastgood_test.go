@@ -37,9 +37,15 @@ func newKeeper(t *testing.T, own *certtest.CA, others ...*certtest.CA) (*Keeper[
 	}, files
 }
 
+// load returns nil if there is no usable record.
+func load(dir string) *Record[string] {
+	r, _ := Read(dir, "")
+	return r
+}
+
 func resume(t *testing.T, k *Keeper[string], files identity.Files) Certificates {
 	t.Helper()
-	c, err := Load(k.Dir, "").PEM.Resume(files, func() (*identity.Source, error) { return identity.Open(files, nil) })
+	c, err := load(k.Dir).PEM.Resume(files, func() (*identity.Source, error) { return identity.Open(files, nil) })
 	must(t, err)
 	must(t, os.Unsetenv(slowEnv))
 	return c
@@ -51,11 +57,11 @@ func TestRecord_IsPrivate(t *testing.T) {
 	if info, err := os.Stat(filepath.Join(k.Dir, recordFile)); err != nil || info.Mode().Perm() != 0o600 {
 		t.Fatal(info, err)
 	}
-	if r := Load(k.Dir, ""); r == nil || r.Settings != "good" || r.PEM == nil {
+	if r := load(k.Dir); r == nil || r.Settings != "good" || r.PEM == nil {
 		t.Fatalf("%+v", r)
 	}
 	must(t, os.Chmod(k.Dir, 0o777))
-	if Load(k.Dir, "") != nil || k.Record.save(k.Dir) == nil {
+	if load(k.Dir) != nil || k.Record.save(k.Dir) == nil {
 		t.Error("a directory that others may write is used")
 	}
 }
@@ -65,7 +71,7 @@ func TestRecord_HasNoKeyFromAPipe(t *testing.T) {
 	k.KeyFile = files.Key + ".pipe"
 	must(t, syscall.Mkfifo(k.KeyFile, 0o600))
 	k.save()
-	if r := Load(k.Dir, ""); r == nil || r.PEM != nil {
+	if r := load(k.Dir); r == nil || r.PEM != nil {
 		t.Errorf("record: %v, or it has the key", r != nil)
 	}
 }
@@ -126,7 +132,7 @@ func TestKeeper_RetriesAFailedRecord(t *testing.T) {
 		k.Start(ctx, nil)
 		must(t, os.Mkdir(parent, 0o700))
 		time.Sleep(2 * keepPeriod)
-		if Load(k.Dir, "") == nil {
+		if load(k.Dir) == nil {
 			t.Fatal("no record")
 		}
 		k.Forget()
@@ -198,7 +204,7 @@ func TestKeeper_ChecksHealthyFilesAndOutlastsAHang(t *testing.T) {
 		want("cannot be read", 2)
 		must(t, os.Mkdir(parent, 0o700))
 		time.Sleep(2 * keepPeriod)
-		if Load(k.Dir, "") == nil {
+		if load(k.Dir) == nil {
 			t.Error("the check keeps the record from being written")
 		}
 		results <- nil

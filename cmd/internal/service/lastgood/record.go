@@ -33,14 +33,8 @@ type Record[S any] struct {
 	PEM *PEM `json:"pem,omitempty"`
 }
 
-// Load returns the record in a directory, or nil if there is none that is intact and private. Settings that it lacks keep
+// Read returns the record in a directory, or why there is none that is intact and private. Settings that it lacks keep
 // their defaults.
-func Load[S any](dir string, defaults S) *Record[S] {
-	r, _ := Read(dir, defaults)
-	return r
-}
-
-// Read is Load with the reason why there is no record, for a caller that tries again after a failed call.
 func Read[S any](dir string, defaults S) (*Record[S], error) {
 	if err := checkPrivate(dir); err != nil {
 		return nil, err
@@ -57,7 +51,7 @@ func Read[S any](dir string, defaults S) (*Record[S], error) {
 	}
 	r := &Record[S]{Settings: defaults}
 	if json.Unmarshal(data, r) != nil || r.Config == "" {
-		return nil, fmt.Errorf("%s is damaged", path)
+		return nil, fmt.Errorf("%s is damaged: remove it", path)
 	}
 	return r, nil
 }

@@ -100,11 +100,10 @@ func (s *Settings) Keys() []settings.Key {
 }
 
 // Load overwrites the settings that flags, variables or the file in dir set, and returns the loader with their sources and
-// problems. ignore is settings.Loader.Ignore.
-func (s *Settings) Load(dir string, flags *pflag.FlagSet, ignore map[string]bool) *settings.Loader {
+// problems.
+func (s *Settings) Load(dir string, flags *pflag.FlagSet) *settings.Loader {
 	l := &settings.Loader{
 		Path:      filepath.Join(dir, File),
-		Ignore:    ignore,
 		NotInFile: map[string]string{"name": "where it may be copied to another server: use --name or GULM_NAME"},
 	}
 	l.Load(flags, s.Keys())
@@ -121,7 +120,8 @@ func readForFencing(dir string) (*Settings, *settings.Loader) {
 	s := &Settings{DataDir: DefaultDataDir, AgentPath: DefaultAgentPath}
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	settings.AddFlags(flags, s.Keys())
-	return s, s.Load(dir, flags, nil)
+	_ = settings.Peek(filepath.Join(dir, File), s.Keys()) // Load takes nothing from a file with a value of the wrong type
+	return s, s.Load(dir, flags)
 }
 
 // FenceRunner returns what runs the fence agents of a server whose configuration is in dir,

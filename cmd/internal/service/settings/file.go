@@ -5,180 +5,183 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"regexp"
-	"slices"
+	"reflect"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/pelletier/go-toml/v2"
-	"github.com/pelletier/go-toml/v2/unstable"
 
 	"lock_gulmd/proto/smallfile"
 )
 
-// maxItems bounds the keys and the brackets of a file. The TOML parser recurses at each bracket, and its time grows with
-// the square of the keys.
-const maxItems = 20_000
+// maxItems bounds the keys and tables of a file. The decoder's time grows with the square of their number.
+const maxItems = 2000
 
-// value is a value as it was written. A decoded number would not tell 0o660 from 432.
-type value struct {
-	// kind is String, Bool, Integer, Float, Array, Table or one of the dates.
-	kind unstable.Kind
-	// text is the content of a string, or the spelling of another scalar.
-	text string
-	// items are the elements of an array, or the values of a table, which have a key.
-	items []*value
-	key   string
-	// line is 0 for a flag or a variable.
-	line int
-	// twice: the same key in another case has a value, too.
-	twice bool
+// document is the text of a settings file.
+type document struct {
+	path string
+	text []byte
 }
 
-// Table is one element of an array of tables; see [Loader.LoadTable].
-type Table struct{ value *value }
-
-// Line returns the line on which the table begins.
-func (t Table) Line() int { return t.value.line }
-
-// outsideValue returns the value of a flag or a variable.
-func outsideValue(v any) *value {
-	if list, ok := v.([]string); ok {
-		v = strings.Join(list, ",")
+// readDocument returns an error that names the file.
+func readDocument(path string) (document, error) {
+	text, err := smallfile.ReadText(path, smallfile.Text)
+	if err != nil {
+		return document{}, fmt.Errorf("%w: it must be a readable TOML file, in the directory that --config names", err)
 	}
-	return &value{kind: unstable.String, text: fmt.Sprint(v)}
-}
-
-func (v *value) isEmptyTable() bool {
-	return v.kind == unstable.Table && !slices.ContainsFunc(v.items, func(item *value) bool { return !item.isEmptyTable() })
-}
-
-// readFile returns the top table of a file, nil if there is no file. The error names the file, and the line if there is one.
-// With salvage it leaves out the lines that are not TOML.
-func readFile(path string, salvage bool) (*value, error) {
-	data, err := smallfile.Read(path, smallfile.Text)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, nil
-	case err != nil:
-		return nil, fmt.Errorf("%w: it must be a readable TOML file, in the directory that --config names", err)
-	case !utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0:
-		return nil, fmt.Errorf("%s: the file is not UTF-8: save it as UTF-8", path)
-	}
-	data = bytes.TrimPrefix(data, []byte("\ufeff"))
 	// TOML allows a CR only before an LF, so this changes no valid file.
-	data = bytes.ReplaceAll(bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
-
-	tooMany := fmt.Errorf("%s: more than %d keys or brackets: check that it is a settings file", path, maxItems)
-	if bytes.Count(data, []byte("["))+bytes.Count(data, []byte("{")) > maxItems {
-		return nil, tooMany
-	}
-	if salvage {
-		data = dropBadLines(data)
-	}
-	b := &builder{data: data, line: 1}
-	root := b.build()
-	if b.keys > maxItems {
-		return nil, tooMany
-	}
-	if err := toml.Unmarshal(data, new(map[string]any)); err != nil {
-		return nil, explainSyntax(path, data, err)
-	}
-	return root, nil
-}
-
-// syntaxRemedies are for the frequent reasons why a line is not TOML. The first match counts.
-var syntaxRemedies = []struct {
-	line   *regexp.Regexp
-	remedy string
-}{
-	{regexp.MustCompile(`[\x{a0}\x{2000}-\x{200f}\x{202f}\x{3000}\x{feff}]`), "the line has a no-break space or an invisible character: type it again"},
-	{regexp.MustCompile(`(?i)=\s*(true|false|yes|no|on|off)\s*(#|$)`), "write true or false in lower case, or put text in quotes"},
-	{regexp.MustCompile(`=\s*0\d+\s*(#|$)`), `a number cannot begin with 0: put a mode in quotes, as in "0660"`},
-	{regexp.MustCompile(`[“”‘’„]`), `use plain quotes (")`},
-	{regexp.MustCompile(`=[\s\[]*[^"'\s\[]`), `put text, addresses and durations in quotes, as in "10s"`},
-	{regexp.MustCompile(``), `write key = "value" or key = ["a", "b"], and begin comments with #`},
-}
-
-// explainSyntax adds line, key and remedy to an error of the TOML parser.
-func explainSyntax(path string, data []byte, err error) error {
-	var at *toml.DecodeError
-	if !errors.As(err, &at) {
-		return fmt.Errorf("%s: %w: set each key once", path, err)
-	}
-	row, _ := at.Position()
-	lines := strings.SplitN(string(data), "\n", row+1)
-	line, remedy := lines[min(row, len(lines))-1], ""
-	for _, r := range slices.Backward(syntaxRemedies) {
-		if r.line.MatchString(line) {
-			remedy = r.remedy
+	text = bytes.ReplaceAll(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
+	items := 0
+	for line := range bytes.Lines(text) {
+		if !bytes.HasPrefix(bytes.TrimSpace(line), []byte("#")) {
+			items += bytes.Count(line, []byte("=")) + min(1, bytes.Count(line, []byte("[")))
 		}
 	}
-	key := ""
-	if m := regexp.MustCompile(`^\s*([\w-]{1,40})\s*[=:]`).FindStringSubmatch(line); m != nil {
-		key = m[1] + ": "
+	if items > maxItems {
+		return document{}, fmt.Errorf("%s: more than %d keys, lists and tables: check that it is a settings file", path, maxItems)
 	}
-	return fmt.Errorf("%s:%d: %s%s: %s", path, row, key, clipTo(err.Error(), 200), remedy)
+	return document{path, text}, nil
 }
 
-// builder makes the tree of a file. It checks nothing: the tree counts only if toml.Unmarshal accepts the file.
-type builder struct {
-	data []byte
-	// line is that of the latest key, which begins at offset.
-	line, offset int
-	keys         int
+// decode runs the strict decoder. It returns the keys for which to has no field. After an error, to must not be used.
+func (d document) decode(to any) (unknown []toml.DecodeError, err error) {
+	err = toml.NewDecoder(bytes.NewReader(d.text)).DisallowUnknownFields().Decode(to)
+	if strict, ok := errors.AsType[*toml.StrictMissingError](err); ok {
+		return strict.Errors, nil
+	}
+	if at, ok := errors.AsType[*toml.DecodeError](err); ok {
+		row, _ := at.Position()
+		line := strings.SplitN(string(d.text), "\n", row+1)[row-1]
+		what, _, _ := strings.Cut(strings.TrimPrefix(at.Error(), "toml: "), " into ") // a type of Go follows
+		return nil, fmt.Errorf(`%s:%d: %s: %s; write each key once, as in key = "text", key = "30s" or key = true`,
+			d.path, row, clip(strings.ToValidUTF8(strings.TrimSpace(line), "?")), clip(what))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", d.path, err)
+	}
+	return nil, nil
 }
 
-func (b *builder) build() *value {
-	var parser unstable.Parser
-	parser.Reset(b.data)
-	root := &value{kind: unstable.Table}
-	table := root
-	for parser.NextExpression() && b.keys <= maxItems {
-		switch node := parser.Expression(); node.Kind {
-		case unstable.KeyValue:
-			b.fill(b.descend(table, node), node.Value())
-		case unstable.Table:
-			table = b.descend(root, node)
-		case unstable.ArrayTable:
-			array := b.descend(root, node)
-			table = &value{kind: unstable.Table, line: b.line}
-			array.kind, array.items = unstable.Array, append(array.items, table)
-		}
-	}
-	return root
+// literal is a value of the file that is parsed like a flag. It keeps the spelling of a number, which tells 0o660 from 432.
+type literal struct{ text string }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (v *literal) UnmarshalText(text []byte) error {
+	v.text = string(text)
+	return nil
 }
 
-// descend returns the value at the dotted key of a node. It creates what is missing as tables.
-func (b *builder) descend(v *value, node *unstable.Node) *value {
-	for parts := node.Key(); parts.Next() && b.keys <= maxItems; b.keys++ {
-		key, offset := string(parts.Node().Data), max(b.offset, int(parts.Node().Raw.Offset))
-		b.line, b.offset = b.line+bytes.Count(b.data[b.offset:offset], []byte("\n")), offset
-		if v.kind == unstable.Array && len(v.items) > 0 {
-			v = v.items[len(v.items)-1]
+func (v *literal) String() string { return v.text }
+
+// shapeOf returns a struct for the decoder, with one field for each key. A field stays nil unless the file sets it.
+func shapeOf(keys []Key) reflect.Type {
+	fields := make([]reflect.StructField, len(keys))
+	for i, k := range keys {
+		shape := reflect.TypeFor[*literal]()
+		switch k.To.(type) {
+		case *string:
+			shape = reflect.TypeFor[*string]()
+		case *[]string:
+			shape = reflect.TypeFor[any]()
+		case *[]Table:
+			shape = reflect.SliceOf(shapeOf(k.Fields))
 		}
-		i := slices.IndexFunc(v.items, func(item *value) bool { return item.key == key })
-		if i < 0 {
-			i, v.items = len(v.items), append(v.items, &value{kind: unstable.Table, key: key, line: b.line})
-		}
-		v = v.items[i]
+		fields[i] = reflect.StructField{Name: fmt.Sprint("Key", i), Type: shape, Tag: reflect.StructTag(fmt.Sprintf("toml:%q", k.Name))}
 	}
-	return v
+	return reflect.StructOf(fields)
 }
 
-// fill copies a node into a value.
-func (b *builder) fill(v *value, node *unstable.Node) {
-	v.kind, v.text = node.Kind, string(node.Data)
-	if node.Kind == unstable.InlineTable {
-		v.kind = unstable.Table
+// Table is what a file, or one element of an array of tables, sets; see [Loader.LoadTable].
+type Table struct {
+	// Line is where an element begins.
+	Line int
+	// values and lines are by the names of keys.
+	values map[string]any
+	lines  map[string]int
+}
+
+// tableOf converts a value of shapeOf(keys). It takes the line of each key from those of [document.lines].
+func tableOf(decoded reflect.Value, keys []Key, prefix string, lines map[string][]int) Table {
+	nextLine := func(name string) (line int) {
+		if left := lines[name]; len(left) > 0 {
+			line = left[0]
+			lines[name] = left[min(1, len(left)-1):] // the elements of an inline array share one
+		}
+		return line
 	}
-	for children := node.Children(); children.Next(); {
-		if child := children.Node(); child.Kind == unstable.KeyValue {
-			b.fill(b.descend(v, child), child.Value())
-		} else {
-			item := &value{line: b.line}
-			b.fill(item, child)
-			v.items = append(v.items, item)
+	t := Table{values: map[string]any{}, lines: map[string]int{}}
+	for i, k := range keys {
+		field := decoded.Field(i)
+		if field.IsNil() {
+			continue
+		}
+		value := field.Interface()
+		switch k.To.(type) {
+		case *string:
+			value = field.Elem().String()
+		case *[]Table:
+			tables := make([]Table, field.Len())
+			for j := range tables {
+				tables[j] = tableOf(field.Index(j), k.Fields, k.Name+".", lines)
+				tables[j].Line = nextLine(k.Name)
+			}
+			value = tables
+		}
+		t.values[k.Name], t.lines[k.Name] = value, nextLine(prefix+k.Name)
+	}
+	return t
+}
+
+// lines returns the lines of each key, such as "group" or "socket.group". The decoder gives positions only for keys that it does
+// not know, so it gets a struct without any keys, and then one with only the arrays of tables.
+//
+// The error is for a key in two spellings. The decoder ignores the case, and would silently drop one of the values.
+func (d document) lines(keys []Key) (map[string][]int, error) {
+	var arrays []Key
+	for _, k := range keys {
+		if k.Fields != nil {
+			arrays = append(arrays, Key{Name: k.Name, To: k.To})
 		}
 	}
+	lines, spellings := map[string][]int{}, map[string]string{}
+	for depth, known := range [][]Key{nil, arrays} {
+		found, _ := d.decode(reflect.New(shapeOf(known)).Interface()) // the caller has decoded it
+		for _, at := range found {
+			if len(at.Key()) != depth+1 {
+				continue
+			}
+			written := strings.Join(at.Key(), ".")
+			name := strings.ToLower(written)
+			row, _ := at.Position()
+			if first, seen := spellings[name]; seen && first != written {
+				return nil, fmt.Errorf("%s:%d: %s is also written as %s on line %d: set it once, in lower case", d.path, row, clip(written), clip(first), lines[name][0])
+			}
+			spellings[name], lines[name] = written, append(lines[name], row)
+		}
+	}
+	return lines, nil
+}
+
+// readFile returns what the file sets, and notes its unknown keys. A missing file sets nothing.
+func (l *Loader) readFile(keys []Key) (Table, error) {
+	d, err := readDocument(l.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Table{}, nil
+	}
+	if err != nil {
+		return Table{}, err
+	}
+	decoded := reflect.New(shapeOf(keys))
+	unknown, err := d.decode(decoded.Interface())
+	if err != nil {
+		return Table{}, err
+	}
+	for _, at := range unknown {
+		row, _ := at.Position()
+		l.Add(Fatal, "%s: unknown key %q: %s%s", l.Path, clip(strings.Join(at.Key(), ".")), l.suggest(at.Key(), keys), atLine(row))
+	}
+	lines, err := d.lines(keys)
+	if err != nil {
+		return Table{}, err
+	}
+	return tableOf(decoded.Elem(), keys, "", lines), nil
 }

@@ -30,11 +30,11 @@ func (s *everyType) keys() []Key {
 	return []Key{{Name: "text", To: &s.Text}, {Name: "list", To: &s.List}, {Name: "wait", To: &s.Wait}, {Name: "count", To: &s.Count}, {Name: "on", To: &s.On}}
 }
 
-func loadEveryType(path string, ignore map[string]bool) (everyType, *Loader) {
+func loadEveryType(path string) (everyType, *Loader) {
 	var s everyType
 	var tables []Table
-	l := &Loader{Path: path, Converts: true, Ignore: ignore}
-	l.Load(pflag.NewFlagSet("", pflag.ContinueOnError), append(s.keys(), Key{Name: "socket", To: &tables}))
+	l := &Loader{Path: path}
+	l.Load(pflag.NewFlagSet("", pflag.ContinueOnError), append(s.keys(), Key{Name: "socket", To: &tables, Fields: []Key{{Name: "mode", To: new(Mode)}}}))
 	for _, table := range tables {
 		var mode Mode
 		l.LoadTable("socket", table, []Key{{Name: "mode", To: &mode}})
@@ -43,7 +43,7 @@ func loadEveryType(path string, ignore map[string]bool) (everyType, *Loader) {
 	return s, l
 }
 
-// FuzzLoad reads a file as a first start does, and as a restart without a record does.
+// FuzzLoad reads a file as a start does.
 func FuzzLoad(f *testing.F) {
 	f.Add([]byte("text = \"a\\tb\"\nlist = [\"x\", \"y,z\"]\nwait = \"1d12h\"\ncount = 0x10\non = true\n[[socket]]\nmode = \"0660\"\n"))
 	f.Add([]byte("\ufeffwait = 1e3\r\nText = 1.5\ntext = '''\nb'''\nsocket = [{mode = 0o660}, {mode = 432}]\ncount = \"\"\"\n3\"\"\"\n[empty.table]\n"))
@@ -53,21 +53,14 @@ func FuzzLoad(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		proctest.Bound(t, len(data))
 		writeSettings(t, path, data)
-		first, l := loadEveryType(path, nil)
+		first, l := loadEveryType(path)
 		for _, p := range l.Problems {
 			if !strings.HasPrefix(p.Text, path+":") {
 				t.Errorf("%q does not name the file", p.Text)
 			}
 		}
-		salvaged, ok := Salvage(func(ignore map[string]bool) (everyType, *Loader) { return loadEveryType(path, ignore) })
-		if !ok && len(salvaged.Modes) == 0 {
-			t.Error("nothing is salvaged, although each key has a default")
-		}
 		if l.Has(Fatal) {
 			return
-		}
-		if !ok || !reflect.DeepEqual(salvaged, first) {
-			t.Errorf("a usable file gives %+v, but is salvaged as %+v, %v", first, salvaged, ok)
 		}
 		checkPrinted(t, path, first)
 	})
@@ -84,7 +77,7 @@ func checkPrinted(t *testing.T, path string, s everyType) {
 		Print(&printed, Key{Name: "mode", To: &mode}, Default)
 	}
 	writeSettings(t, path, printed.Bytes())
-	again, l := loadEveryType(path, nil)
+	again, l := loadEveryType(path)
 	if len(l.Problems) > 0 || !reflect.DeepEqual(again, s) {
 		t.Errorf("%+v is printed as\n%s\nwhich gives %+v, %v", s, &printed, again, l.Problems)
 	}

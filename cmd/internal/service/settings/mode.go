@@ -1,60 +1,30 @@
 package settings
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
-
-	"github.com/pelletier/go-toml/v2/unstable"
+	"strings"
 )
 
 // Mode is the permissions of a socket, 0 to 0o777.
 type Mode uint32
 
-// ownerOnly replaces a mode whose meaning is unknown. The default might admit more users than were meant.
-const ownerOnly Mode = 0o600
-
 // String returns the mode as chmod takes it.
 func (m Mode) String() string { return fmt.Sprintf("%04o", uint32(m)) }
 
-// decimalModes are common modes as YAML and JSON tools print them. Read as octal, these digits are of no use, and most would
-// let other users write.
-var decimalModes = map[string]Mode{"416": 0o640, "420": 0o644, "432": 0o660, "436": 0o664, "504": 0o770}
-
-// toMode reads digits as octal, as chmod does, and a number with a prefix (0o660, 0x1b0) by its value.
-func (v *value) toMode(to *Mode) *flaw {
-	const remedy = `is not a mode: write octal digits up to "0777", such as "0660"`
-	if v.twice {
-		defer func() { *to = ownerOnly }()
+// parseMode reads digits as octal, as chmod does, and a number with a prefix (0o660) by its value.
+func parseMode(text string) (Mode, error) {
+	base, marked := 8, strings.HasPrefix(text, "0")
+	if marked {
+		base = 0
 	}
-	if v.kind == unstable.String && v.text == "" {
-		return nil
+	mode, err := strconv.ParseUint(text, base, 9)
+	// YAML and JSON tools print 0o660 as 432. Read as octal, that would let every user connect.
+	owner, group, others := mode>>6, mode>>3&7, mode&7
+	implausible := owner < 6 && (group&^owner != 0 || others&^group != 0)
+	if err != nil || (implausible && !marked) {
+		return 0, errors.New(`is not a mode: write 0 and three octal digits in quotes, such as "0660"`)
 	}
-	digits := v.text
-	n, isNumber := v.number()
-	if isNumber {
-		digits = strconv.FormatFloat(n, 'f', -1, 64)
-	}
-	octal, notOctal := strconv.ParseUint(digits, 8, 9)
-
-	if prefix := v.text[:min(2, len(v.text))]; prefix == "0o" || prefix == "0x" || prefix == "0b" {
-		if mode, err := strconv.ParseUint(v.text, 0, 9); err == nil {
-			*to = Mode(mode)
-			return nil
-		}
-		*to = ownerOnly
-		return v.flaw(notOctal == nil, remedy)
-	}
-	if mode, ok := decimalModes[digits]; ok {
-		*to = mode
-		return v.flaw(true, fmt.Sprintf(`looks like %v in decimal: write "%[1]v", or "0%s" if that is meant`, mode, digits))
-	}
-	if notOctal != nil {
-		*to = ownerOnly
-		return v.flaw(v.kind == unstable.Bool, remedy)
-	}
-	*to = Mode(octal)
-	if v.kind == unstable.Float {
-		return v.flaw(true, remedy)
-	}
-	return nil
+	return Mode(mode), nil
 }

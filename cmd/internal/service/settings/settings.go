@@ -1,8 +1,7 @@
 // Package settings reads the settings of a daemon from flags, environment variables and a TOML file, in this order of
 // precedence, and collects what is wrong with them.
 //
-// A value that an earlier release accepted never prevents a start: it is a [Mistake], which fails --check, and the daemon uses the
-// intended or the default value. Package lastgood has the rule for a restart.
+// A value that cannot be decoded is [Fatal], and nothing is used in its place. Package lastgood has the rule for a restart.
 package settings
 
 import (
@@ -29,6 +28,8 @@ type Key struct {
 	// To points to the value, which is the default until it is read: a string, bool, int, time.Duration, []string or
 	// Mode, or []Table for an array of tables, which has neither flag nor variable.
 	To any
+	// Fields are the keys of each table, if To is an array of tables. Only their names and types count.
+	Fields []Key
 	// Usage is the flag's text in --help.
 	Usage string
 }
@@ -66,135 +67,91 @@ func AddFlags(flags *pflag.FlagSet, keys []Key) {
 type Loader struct {
 	// Path is the file, which may be missing.
 	Path string
-	// Converts is set for a daemon whose earlier releases converted values of the wrong type. Such a value is a Mistake
-	// for it, and Fatal for others.
-	Converts bool
 	// NotInFile has the reason for each key that the file must not set.
 	NotInFile map[string]string
-	// Ignore is nil except in Salvage. Its keys keep their defaults, and so do those in lines that cannot be read.
-	Ignore map[string]bool
 
 	Problems
 	// sources has the flag, variable or file that set a key, and lines its line in the file.
 	sources map[string]string
 	lines   map[string]int
-	// faulty has the keys whose values are Fatal.
-	faulty map[string]bool
 }
 
 // Load fills in the keys. flags must have those of AddFlags.
 func (l *Loader) Load(flags *pflag.FlagSet, keys []Key) {
 	l.sources, l.lines = map[string]string{}, map[string]int{}
-	root, err := readFile(l.Path, l.Ignore != nil)
-	if err != nil && l.Ignore == nil {
+	file, err := l.readFile(keys)
+	if err != nil {
 		l.Add(Fatal, "%v", err)
 	}
-	file := l.match(l.Path, root, keys)
 
 	outside := viper.New()
 	for _, k := range keys {
-		if l.Ignore[k.Name] {
-			continue
-		}
 		if flag := flags.Lookup(k.Flag()); flag != nil {
 			// Both fail only without a name or a flag.
 			_ = outside.BindEnv(k.Name, k.Env())
 			_ = outside.BindPFlag(k.Name, flag)
 		}
-		v := file[k.Name]
-		if why := l.NotInFile[k.Name]; v != nil && why != "" {
-			l.Add(Fatal, "%s: %s cannot be set here, %s (line %d)", l.Path, k.Name, why, v.line)
-			l.noteFaulty(Fatal, k.Name)
-			v = nil
+		value, line := file.values[k.Name], file.lines[k.Name]
+		if why := l.NotInFile[k.Name]; value != nil && why != "" {
+			l.Add(Fatal, "%s: %s cannot be set here, %s%s", l.Path, k.Name, why, atLine(line))
+			value = nil
 		}
 		switch {
 		case outside.IsSet(k.Name):
 			l.sources[k.Name] = k.Env()
-			given := outsideValue(outside.Get(k.Name))
-			if flags.Changed(k.Flag()) {
-				l.sources[k.Name] = "--" + k.Flag()
-				given.text = k.fromFlag(given.text)
+			given := fmt.Sprint(outside.Get(k.Name))
+			if list, ok := outside.Get(k.Name).([]string); ok {
+				given = strings.Join(list, ",")
 			}
-			l.checkOverridden(k, v)
-			l.set(l.sources[k.Name], k, given)
-		case v != nil:
-			l.sources[k.Name], l.lines[k.Name] = l.Path, v.line
-			l.set(l.Path, k, v)
+			if flags.Changed(k.Flag()) {
+				l.sources[k.Name], given = "--"+k.Flag(), k.fromFlag(given)
+			}
+			l.checkOverridden(k, value, line)
+			l.set(l.sources[k.Name], k, given, 0)
+		case value != nil:
+			l.sources[k.Name], l.lines[k.Name] = l.Path, line
+			l.set(l.Path, k, value, line)
 		}
 	}
 }
 
 // LoadTable fills in the keys from one table of the array with the given name.
 func (l *Loader) LoadTable(name string, t Table, keys []Key) {
-	source := fmt.Sprintf("%s: [[%s]]", l.Path, name)
-	values := l.match(source, t.value, keys)
 	for _, k := range keys {
-		if v := values[k.Name]; v != nil {
-			l.set(source, k, v)
+		if value := t.values[k.Name]; value != nil {
+			l.set(fmt.Sprintf("%s: [[%s]]", l.Path, name), k, value, t.lines[k.Name])
 		}
 	}
 }
 
-// set decodes a value into its key, and notes what is wrong with it.
-func (l *Loader) set(source string, k Key, v *value) {
-	f := decode(k.To, v)
-	switch {
-	case f == nil:
-	case f.usable && l.Converts:
-		l.Add(Mistake, "%s: %s: %s; %s is used%s", source, k.Name, f.text, Format(k.Value()), atLine(v.line))
-	default:
-		l.Add(Fatal, "%s: %s: %s%s", source, k.Name, f.text, atLine(v.line))
-		l.noteFaulty(Fatal, k.Name)
+// set stores a value in its key, or notes what is wrong with it.
+func (l *Loader) set(source string, k Key, value any, line int) {
+	if err := parse(k.To, value); err != nil {
+		l.Add(Fatal, "%s: %s: %v%s", source, k.Name, err, atLine(line))
 	}
 }
 
 // checkOverridden warns of a bad value in the file that would matter as soon as the flag or variable is gone.
-func (l *Loader) checkOverridden(k Key, v *value) {
-	if v == nil {
+func (l *Loader) checkOverridden(k Key, value any, line int) {
+	if value == nil {
 		return
 	}
-	if f := decode(k.scratch(), v); f != nil {
-		l.Add(Warning, "%s: %s: %s; %s overrides it%s", l.Path, k.Name, f.text, l.sources[k.Name], atLine(v.line))
+	if err := parse(k.scratch(), value); err != nil {
+		l.Add(Warning, "%s: %s: %v; %s overrides it%s", l.Path, k.Name, err, l.sources[k.Name], atLine(line))
 	}
 }
 
-// match returns the values of a table by the names of their keys, whose case does not matter, and notes the other ones.
-func (l *Loader) match(source string, table *value, keys []Key) map[string]*value {
-	found := map[string]*value{}
-	if table == nil {
-		return found
-	}
-	for _, v := range table.items {
-		name := strings.ToLower(v.key)
-		first := found[name]
-		switch {
-		case !slices.ContainsFunc(keys, func(k Key) bool { return k.Name == name }):
-			severity := Fatal
-			if v.isEmptyTable() || l.Ignore != nil {
-				severity = Mistake
-			}
-			l.Add(severity, "%s: unknown key %q: %s%s", source, clip(v.key), l.suggest(name, keys), atLine(v.line))
-		case first == nil:
-			found[name] = v
-		default:
-			if v.key != name { // it has always won
-				found[name] = v
-			}
-			found[name].twice = true
-			l.Add(Mistake, "%s: %s is set twice, on lines %d and %d: remove one of them", source, name, first.line, v.line)
-		}
-	}
-	return found
-}
-
-// suggest returns the key that a misspelt one may mean, or the list of all.
-func (l *Loader) suggest(name string, keys []Key) string {
+// suggest returns the key that a misspelt one may mean, or the list of all. path has the parts of a dotted key.
+func (l *Loader) suggest(path []string, keys []Key) string {
 	squeeze := func(s string) string {
-		return strings.TrimSuffix(strings.NewReplacer("_", "", "-", "", ".", "").Replace(s), "s")
+		return strings.TrimSuffix(strings.NewReplacer("_", "", "-", "").Replace(strings.ToLower(s)), "s")
 	}
 	var known []string
 	for _, k := range keys {
-		if squeeze(k.Name) == squeeze(name) {
+		if k.Fields != nil && len(path) > 1 && strings.EqualFold(k.Name, path[0]) {
+			return l.suggest(path[1:], k.Fields)
+		}
+		if squeeze(k.Name) == squeeze(strings.Join(path, "")) {
 			return "did you mean " + k.Name + "?"
 		}
 		if l.NotInFile[k.Name] == "" {
@@ -231,7 +188,6 @@ func (l *Loader) Blame(severity Severity, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	key, _, _ := strings.Cut(text, " ")
 	key = strings.TrimSuffix(key, ":")
-	l.noteFaulty(severity, key)
 	if source, ok := l.sources[key]; ok {
 		text = source + ": " + text + atLine(l.lines[key])
 	}

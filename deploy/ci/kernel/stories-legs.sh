@@ -135,7 +135,7 @@ replace_dead_leg() { # LEVEL
 	has_opened 1 '[_U]'
 	on 1 'mdadm /dev/md0 --add /dev/ubde' >>"$dir/use.log"
 	soon 120 on 1 'grep -F "[UU]" /proc/mdstat'
-	on 1 "md_close; $(blocks deploy/docs/volumes.md 'Copy a leg in full' | sed 's/--nodes=4/--nodes=3/; s/sdb/ubdd/; s/sdc/ubde/')" >>"$dir/use.log"
+	on 1 "md_close; $(blocks deploy/docs/volumes.md 'Copy a leg in full' | sed 's/--nodes=4/--nodes=3/; s|mapper/east|ubdd|; s|mapper/west|ubde|')" >>"$dir/use.log"
 	each "1 2" md_open >>"$dir/use.log"
 	check "legs of node2" '[UU]' "$(legs_of 2)"
 	on 2 md_close >>"$dir/use.log"

@@ -89,7 +89,7 @@ elif [[ $* == o2cb ]]; then
 	o2cb
 elif [[ $* == late ]]; then
 	disks=(shared plain first second)
-	cluster_up
+	cluster_up for_arrays
 	late
 elif [[ $* == migration || $* == idle ]]; then
 	cluster_up

@@ -33,9 +33,9 @@ late() {
 	each on 'systemctl stop writer'
 	each has_all_files
 	each on 'systemctl stop data.mount'
-	on fs1 'fsck.gfs2 -n /dev/md0' >"$dir/fsck.log" || die "fsck.gfs2 finds faults, see fsck.log"
+	on fs1 'fsck.gfs2 -n /dev/md0p1' >"$dir/fsck.log" || die "fsck.gfs2 finds faults, see fsck.log"
 	each on 'systemctl stop cluster-md@md0'
-	cmp -i 8M "$dir"/disk/{shared,plain} || die "the legs differ" # the data begins after 2 MB at the latest
+	cmp -i 2G "$dir"/disk/{shared,plain} || die "the legs differ"
 
 	step "late: a leg dies while all machines are off"
 	shut_down_all
@@ -48,6 +48,13 @@ late() {
 	fenced
 }
 
+# for_arrays ROOT adds sfdisk, and makes the legs large enough for the manual's partition.
+for_arrays() {
+	without_packages "$1"
+	DEBIAN_FRONTEND=noninteractive chroot "$1" apt-get install -qy --no-install-recommends fdisk
+	truncate -s 2600M "$dir"/disk/{shared,plain}
+}
+
 # install_array follows deploy/docs/volumes.md: GFS2 on a mirror at /data, and on a volume that needs two disks at /srv.
 install_array() {
 	local options=_netdev,x-systemd.device-timeout=0,x-systemd.mount-timeout=0
@@ -57,16 +64,16 @@ install_array() {
 	{
 		each on 'set -e; ln -s /usr/libexec/gulm/mdadm /usr/local/sbin/mdadm
 			systemctl enable --now lvmlockd lvmlocks'
-		on fs1 'set -e
-			mdadm --create /dev/md0 --run --assume-clean --bitmap=clustered --nodes=4 --level=1 --size=512M --raid-devices=2 /dev/ubdb /dev/ubdc
-			mdadm --detail --brief /dev/md0 >/share/array
-			mkfs.gfs2 -O -p lock_dlm -t farm:data -j 3 -J 8 /dev/md0
+		on fs1 "set -e; $(blocks deploy/docs/volumes.md 'Start an array' |
+			sed 's|/dev/mapper/east /dev/mapper/west|--run --assume-clean /dev/ubdb /dev/ubdc|') >/share/array"
+		on fs1 'set -e; udevadm settle
+			mkfs.gfs2 -O -p lock_dlm -t farm:data -j 3 -J 8 /dev/md0p1
 			vgcreate --shared vg /dev/ubdd /dev/ubde
 			lvcreate -asy -L 1200M -n data --addtag shared vg
 			mkfs.gfs2 -O -p lock_dlm -t farm:srv -j 3 -J 8 /dev/vg/data'
 		each on "set -e; cat /share/array >>/etc/mdadm/mdadm.conf
 			vgchange --lock-start vg; lvchange -asy vg/data
-			echo '/dev/md0 /data gfs2 $options 0 0' >>/etc/fstab
+			echo '/dev/md0p1 /data gfs2 $options 0 0' >>/etc/fstab
 			echo '/dev/vg/data /srv gfs2 $options 0 0' >>/etc/fstab
 			cp /share/writer.service /etc/systemd/system/
 			systemctl daemon-reload

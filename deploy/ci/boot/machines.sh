@@ -348,7 +348,7 @@ cluster_up() {
 	describe "$dir/conf" >"$dir/setup.log" 2>&1
 	debian >>"$dir/setup.log" 2>&1
 	image "${1:-without_packages}" >>"$dir/setup.log" 2>&1
-	truncate -s 1G "${disks[@]/#/$dir/disk/}"
+	truncate -s '>1G' "${disks[@]/#/$dir/disk/}"
 
 	step "boot"
 	network

@@ -40,7 +40,8 @@ used_by() {
 # pages_of KIND/STORY prints the pages that a story executes. TestInputs_HaveWhatTheStoriesRead compares them with the scripts.
 pages_of() {
 	case $1 in
-	kernel/legs | kernel/newleg | kernel/torn | boot/late) echo volumes ;;
+	kernel/legs | kernel/newleg | kernel/layout | kernel/diverged | kernel/queueing | boot/late) echo volumes ;;
+	kernel/torn) echo upgrading ;;
 	kernel/libdlm) echo kernel ;;
 	kernel/softdog | boot/sbd) echo fencing ;;
 	boot/guide) echo filesystems certificates ;;

@@ -16,6 +16,7 @@ func TestProcedures_CoverPages(t *testing.T) {
 		}
 		return string(data)
 	}
+	onKernels := text("kernel/stories-torn.sh") // for commands that need an array of Cluster MD
 	for page, scripts := range map[string][]string{
 		"servers.md": {"servers.sh"}, "upgrading.md": {"servers.sh"}, "disaster-recovery.md": {"disasters.sh"},
 		"maintenance.md": {"maintenance.sh", "servers.sh"},
@@ -26,7 +27,7 @@ func TestProcedures_CoverPages(t *testing.T) {
 		}
 		for _, block := range commandBlocks(text("../docs/" + page)) {
 			call := "follow " + page + " " + block
-			if !strings.Contains(stories, call) {
+			if !strings.Contains(stories, call) && !strings.Contains(onKernels, "blocks deploy/docs/"+page+" "+block) {
 				t.Errorf("no story in %s has: %s", scripts, call)
 			}
 			stories = strings.ReplaceAll(stories, call, "")

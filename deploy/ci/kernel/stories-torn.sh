@@ -61,7 +61,7 @@ torn_in_first_chunk() {
 	on 2 md_open >>"$dir/use.log"
 	sleep 10
 	if legs_agree; then step "this kernel has repaired the first chunk"; else step "this kernel has left the first chunk torn"; fi
-	on 1 "$(blocks deploy/docs/upgrading.md 'Repair a mirror after a node failure')"
+	on 1 "$(blocks deploy/docs/upgrading.md 'Repair a mirror after a node failure' 1)"
 	on 2 'block_write /dev/md0 1 meanwhile'
 	soon 60 legs_agree
 	check "what node1 reads of a write during the repair" meanwhile "$(on 1 'block_read /dev/md0 0 1')"

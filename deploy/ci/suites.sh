@@ -29,7 +29,7 @@ side_by_side='^procedures/' lanes=5
 declare -A together=(
 	[kernel/6.1/nodes/core]='locks restart crash'
 	[kernel/6.1/servers/core]='resets locks restart crash'
-	[kernel/newest/nodes/core]='renaming busy restart crash cut gfs2'
+	[kernel/newest/nodes/core]='renaming busy restart crash cut'
 	[boot/nodes/core]='restart reboot shutdown outage'
 	[boot/nodes/units]='crash home alone'
 	[boot/nodes/watchdogs]='softdog pause sbd'
@@ -247,6 +247,7 @@ step_kernel() {
 	[[ $1 == 6.1 ]] || expiry=60
 	[[ $2/$3 != servers/coherence ]] || local -x DURATION=1200
 	read -ra stories < <(stories_of "kernel/$1/$2/$3")
+	[[ $1/$3 != newest/core ]] || stories+=(gfs2) # the other users are safe on 6.1, which needs no emulation
 	shared GULM_BIN build_programs
 	run env KERNEL="$1" MASTER="$2" EXPIRY="${EXPIRY:-$expiry}" PAUSE="${PAUSE:-2}" deploy/ci/kernel.sh "${stories[@]}"
 }

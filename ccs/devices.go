@@ -99,6 +99,8 @@ func (l *loader) readAgent(s *section, it item) string {
 	case strings.ContainsAny(agent, " \t\r\n"):
 		l.fault(s.file, it.line, fmt.Sprintf("the agent of fence device %q contains white space", s.name),
 			"write only the executable's name; agents get parameters, no arguments")
+	case isGluePlugin(agent):
+		l.fault(s.file, it.line, fmt.Sprintf("the agent %q is a plug-in of cluster-glue, which has another interface", agent), glueCure(agent))
 	case strings.Contains(agent, "/") && !filepath.IsAbs(agent):
 		l.fault(s.file, it.line, fmt.Sprintf("the agent %q is a relative path", agent), "write a bare name or an absolute path")
 	}

@@ -41,7 +41,8 @@ type Config struct {
 	Address string
 	// Credentials returns the present ones of this server. Nil is development mode.
 	Credentials func() *identity.Credentials
-	// MayView returns nil if a local user is one of the Viewers, and otherwise a reason that is shown to that user. It may be nil.
+	// MayView returns nil if a local user is one of the Viewers, and otherwise a reason that is shown to that user.
+	// It runs for one caller at a time, and may be nil.
 	MayView func(ctx context.Context, uid uint32) error
 	// Server is the name of this server, for the log.
 	Server string

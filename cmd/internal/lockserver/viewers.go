@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"sync"
 	"syscall"
 
 	"lock_gulmd/client"
@@ -24,10 +23,7 @@ func (d *daemon) mayView() func(context.Context, uint32) error {
 	if d.simulated {
 		return nil // its socket has no group, and that of the host belongs to another cluster
 	}
-	var mu sync.Mutex // a lookup may start a process, and any local user can ask
 	return func(_ context.Context, uid uint32) error {
-		mu.Lock()
-		defer mu.Unlock()
 		gid, err := socketGroup(d.dir)
 		if err != nil {
 			return err

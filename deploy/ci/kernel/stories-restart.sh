@@ -252,7 +252,7 @@ anyuser() { # story: an ordinary user reaches no DLM port, and faults of the pac
 	soon 90 unfiltered_are "$unfiltered"
 
 	step "a restart and a mount while nft hangs"
-	on 1 'cp /usr/sbin/nft /run/nft; printf "#!/bin/sh\nsleep 25\n" | install /dev/stdin /run/hanging
+	on 1 'cp /usr/sbin/nft /run/nft; printf "#!/bin/sh\nsleep 25\n" >/run/hanging; chmod +x /run/hanging
 		mount --bind /run/hanging /usr/sbin/nft; /run/nft flush ruleset; kill_daemon'
 	goes_on 1 2
 	finish 1 2

@@ -134,6 +134,7 @@ func TestCheck_spellings(t *testing.T) {
 		{"[[socket]]\nlockspace = \"a\"\nowner = \"no-such-user\"", tolerated, "create it"},
 		{`socket = [{lockspace = "a"}, {lockspace = "a", mode = 600}]`, rejected, "has two sockets"},
 		{"a = " + strings.Repeat("[", 1<<20), rejected, "nested"},
+		{strings.Repeat("a.", 1<<20) + "a = 1", rejected, "check that it is a settings file"},
 		{strings.Repeat("[[socket]]\n", 2001), rejected, "check that it is a settings file"},
 	} {
 		s.write(tt.text)

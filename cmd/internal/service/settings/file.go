@@ -33,7 +33,8 @@ func readDocument(path string) (document, error) {
 	items := 0
 	for line := range bytes.Lines(text) {
 		if !bytes.HasPrefix(bytes.TrimSpace(line), []byte("#")) {
-			items += bytes.Count(line, []byte("=")) + min(1, bytes.Count(line, []byte("[")))
+			key, _, _ := bytes.Cut(line, []byte("=")) // each dot in it begins a table
+			items += bytes.Count(key, []byte(".")) + bytes.Count(line, []byte("=")) + min(1, bytes.Count(line, []byte("[")))
 		}
 	}
 	if items > maxItems {

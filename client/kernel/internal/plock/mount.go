@@ -82,15 +82,28 @@ func (s *Server) recordMount(f *fileSystem) error {
 	return nil
 }
 
-// dropRefused is for a restored range that the lock servers have refused. If another node has a part of it, the record is wrong,
-// since the servers give away no range of a present mount. It returns false, and keeps the range, for any other conflict.
-func (s *Server) dropRefused(h *holding, refused spans.Span, conflicts []client.RangeConflict, session uint64) bool {
+// dropRefused is for a restored range that the lock servers have refused. Where another node's range conflicts with it, the record
+// is wrong, since the servers give away no range of a present mount. The owner may rely on the rest, so that stays. It reports
+// whether it has dropped anything.
+func (s *Server) dropRefused(h *holding, refused spans.Span, conflicts []client.RangeConflict, session uint64) (dropped bool) {
 	for _, c := range conflicts {
-		if c.Session != session {
-			s.cfg.Log.Warn("recorded fcntl lock is dropped, another node holds it", "resource", h.name(), "pid", pidOf(client.RangeOwner(h.number)))
-			s.set(h, spans.New(refused.Start, refused.End, spans.Nothing))
-			return true
+		// A conflict without an owner is a delegate that does not answer. It may have no range: a node asks for a file before it knows of ours.
+		if c.Session == session || c.Owner == 0 {
+			continue
+		}
+		allowed := spans.Read
+		if c.Kind == client.RangeWrite {
+			allowed = spans.Nothing
+		}
+		for _, p := range h.spans.Parts(spans.Span{Start: max(c.Start, refused.Start), End: min(c.End, refused.End)}) {
+			if p.Mode > allowed {
+				s.set(h, spans.New(p.Start, p.End, allowed))
+				dropped = true
+			}
 		}
 	}
-	return false
+	if dropped {
+		s.cfg.Log.Warn("recorded fcntl lock is dropped, another node holds it", "resource", h.name(), "pid", pidOf(client.RangeOwner(h.number)))
+	}
+	return dropped
 }

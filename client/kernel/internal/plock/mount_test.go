@@ -109,6 +109,55 @@ func TestMount_RecordOfFormerRelease(t *testing.T) {
 	}
 }
 
+// A node asks for the delegation of a file before it learns that others have ranges there. If it hangs then, it seems to hold the whole file.
+func TestMount_SilentDelegateTakesNoRange(t *testing.T) {
+	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+		a, b := m[0].process(100), m[1].process(100)
+		share(t, m, 7)
+		a.want(t, 7, firstByte, granted)
+		space, _ := m[1].client.Lockspace("fs")
+		delegation, err := space.Lock(t.Context(), spans.Delegation("7"), client.EX)
+		if err != nil {
+			t.Fatal(err)
+		}
+		m[0].restarted(func() {})
+		time.Sleep(time.Minute)
+		if err := delegation.Unlock(); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		b.want(t, 7, firstByte, tryAgain)
+		a.want(t, 7, spans.Everything, granted)
+		b.want(t, 7, firstByte, granted)
+	})
+}
+
+// In a full run directory the record can miss an unlock or a downgrade. The owner still relies on the rest of its range.
+func TestMount_OnlyTheConflictIsDropped(t *testing.T) {
+	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+		a, b, path := m[0].process(100), m[1].process(100), filepath.Join(m[0].dir, "fcntl-held")
+		a.want(t, 7, spans.New(0, 2, spans.Write), granted)
+		outdated, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		a.want(t, 7, byteAt(1, spans.Read), granted)
+		a.want(t, 7, byteAt(2, spans.Nothing), granted)
+		b.want(t, 7, byteAt(1, spans.Read), granted)
+		b.want(t, 7, byteAt(2, spans.Write), granted)
+		m[0].restarted(func() {
+			if err := os.WriteFile(path, outdated, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		})
+		a.want(t, 7, byteAt(2, spans.Write), tryAgain)
+		b.want(t, 7, byteAt(0, spans.Read), tryAgain)
+		b.want(t, 7, byteAt(1, spans.Write), tryAgain)
+		a.want(t, 7, spans.Everything, granted)
+		b.want(t, 7, spans.New(0, 2, spans.Write), granted)
+	})
+}
+
 // Until the lock servers confirm a restored range, its owner can only unlock it. It stays held.
 func TestMount_RecordIsNoGrant(t *testing.T) {
 	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {

@@ -145,6 +145,40 @@ func TestDeadlocks_StepsAreLinear(t *testing.T) {
 	}
 }
 
+// Each reader closes a cycle through the same long chain. A list of all those cycles would be quadratic in the requests.
+func TestDeadlocks_ListLongCyclesInPortions(t *testing.T) {
+	const chain, readers = 500, 500
+	b := newBench(t)
+	b.at.SearchSteps = 16
+	for i := range uint64(chain) {
+		b.lock(1+i, i, i, Write, Granted)
+	}
+	for i := range uint64(readers) {
+		b.lock(1+chain+i, chain, chain, Read, Granted)
+	}
+	for i := range uint64(chain) {
+		b.lock(1+i, i+1, i+1, Write, Queued)
+	}
+	for i := range uint64(readers) {
+		b.lock(1+chain+i, 0, 0, Write, Queued)
+	}
+
+	denied := 0
+	for complete := false; !complete; {
+		var cycles [][]Link
+		if cycles, complete = b.Deadlocks(1 << 22); len(cycles)*chain > mostLinks+chain || len(cycles) == 0 && !complete {
+			t.Fatalf("%d cycles, complete: %v", len(cycles), complete)
+		}
+		for _, cycle := range cycles {
+			victim := b.Request(cycle[0].Wait)
+			denied += b.Cancel(&b.at, victim.Owner.Session, victim.ID)
+		}
+	}
+	if denied != readers {
+		t.Errorf("%d requests were denied, want %d", denied, readers)
+	}
+}
+
 // The denials of Deadlocks leave no cycle, as a search without a limit for each remaining request shows.
 func TestDeadlocks_LeaveNoCycle(t *testing.T) {
 	denied := 0

@@ -105,9 +105,13 @@ type Link struct {
 	By   RangeState
 }
 
+// mostLinks is after how many links Deadlocks lists no further cycle. Cycles may share waits, so a few thousand requests can have
+// millions of links.
+const mostLinks = 1 << 17
+
 // Deadlocks completes the searches that Lock has cut short. The first request of each cycle is the one to deny, and no later cycle
 // has it. Once all of those are denied, no Unsearched request is in a deadlock over ranges alone, except in one that a grant has closed
-// among requests with NoVictim. complete is false if the budget of steps was not enough. It works on a clone.
+// among requests with NoVictim. complete is false if the budget of steps was not enough, or mostLinks is reached. It works on a clone.
 func (t *Table) Deadlocks(budget int) (cycles [][]Link, complete bool) {
 	var roots []Wait
 	for w := range t.Waits() {
@@ -139,6 +143,7 @@ type descent struct {
 	finished map[uint32]bool // owners from which no cycle can be reached
 	ended    map[uint32]bool // requests that count as denied
 	cycles   [][]Link
+	links    int // in cycles
 }
 
 // visit is an owner on the path, with the request that is being followed, 0 after the last one, and the last range found in its way.
@@ -204,6 +209,9 @@ func (d *descent) breakCycle(depth int) {
 			links[i] = Link{Wait(v.wait), d.t.stateOf(v.by)}
 		}
 		d.cycles = append(d.cycles, links)
+		if d.links += len(links); d.links >= mostLinks {
+			d.Budget = 0 // the denials cause the next search
+		}
 	}
 	d.ended[cycle[at].wait] = true
 	d.retreat(depth + at + 1)

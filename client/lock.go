@@ -182,7 +182,7 @@ func (ls *Lockspace) newLock(name string, ask terms) (*Lock, error) {
 // weaker mode never waits for other holders.
 //
 // Errors leave the lock held: ErrTryFailed; ErrDeadlock; ErrTimedOut; ErrBusy while another
-// call converts it; ErrInvalid; ctx's; ErrNotHeld if it was unlocked; what ended the session.
+// call converts it; ErrLimit if an upgrade adds Persistent; ErrInvalid; ctx's; ErrNotHeld if it was unlocked; what ended the session.
 // With DemoteOnDeadlock an error may leave it in NL, and then also matches ErrDemoted.
 //
 // If ctx ends first, Convert returns at once and the conversion is withdrawn in the background.

@@ -26,7 +26,7 @@ var queCvtModes = [modes]modeSet{
 
 // Convert changes the mode of a granted lock: Granted, Queued (the lock keeps
 // its mode, or NL if that was Demoted, until an EventGranted or EventDenied), or
-// Refused with NotHeld, Busy, Invalid, TryFailed or Deadlock, which leaves the
+// Refused with NotHeld, Busy, Invalid, TryFailed, Deadlock, or a limit (rejectsPersistence), which leaves the
 // lock as it was.
 func (t *Table) Convert(s Session, req ConvertRequest) Reply {
 	if invariants {
@@ -101,7 +101,7 @@ func (t *Table) checkConvert(slot uint32, req *ConvertRequest) reason.Reason {
 	case l.queue != QueueGranted:
 		return reason.Busy
 	}
-	return reason.None
+	return t.rejectsPersistence(l, req)
 }
 
 // convertInPlace grants a conversion, and then what it allows.

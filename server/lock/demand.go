@@ -106,9 +106,30 @@ func (t *Table) lockDemand(o *session, flags Flags, used int) demand {
 func (t *Table) resourceDemand(o *session, flags Flags, sp *space) demand {
 	d := t.lockDemand(o, flags, t.liveResources())
 	if sp.KeepValues {
-		return d.withLeftovers(max(0, sp.resources-o.account.records))
+		d = d.withLeftovers(max(0, sp.resources-o.account.records))
+		// The values of other lockspaces count only for the user: a new lockspace for each run must not open the last steps.
+		d.user = max(d.user, t.liveResources()-t.admitted-t.accounts.locks)
 	}
 	return d
+}
+
+// rejectsPersistence returns the limit that refuses an upgrade with Persistent, as it would a new lock with that flag. Otherwise an
+// application could leave any number of orphans, a few in each run. A conversion that gives way is never refused.
+func (t *Table) rejectsPersistence(l *lockRecord, req *ConvertRequest) reason.Reason {
+	if req.Flags&^l.flags&Persistent == 0 || t.level < UserLevel || !claimsMore(req.Mode, l.granted) || t.leftoverLocks() == 0 {
+		return reason.None
+	}
+	o := t.session(l.session)
+	rejects := func(used int, limit uint64) bool { // the lock itself is counted already
+		return t.rejects(o, req.Flags, used-1, limit, func() demand { return t.lockDemand(o, req.Flags, used-1) })
+	}
+	switch {
+	case rejects(t.records(), t.limits.Locks):
+		return reason.MaxLocks
+	case rejects(t.liveResources(), t.limits.Resources):
+		return reason.MaxResources
+	}
+	return reason.None
 }
 
 // keepRangeReserve limits a change of a session's ranges to its part of Limits.Locks. A split is how an owner gives up a part of a range,

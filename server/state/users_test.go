@@ -72,6 +72,15 @@ func useOrphan(x *tenants, session uint64, lockspace uint32, id int) reason.Reas
 	return x.request(session, newLock(lockspace, id, lock.Persistent)).Reason
 }
 
+func useConvertedOrphan(x *tenants, session uint64, lockspace uint32, id int) reason.Reason {
+	req := newLock(lockspace, id, 0)
+	req.Mode = lock.NL
+	if why := x.request(session, req).Reason; why != reason.None {
+		return why
+	}
+	return x.request(session, state.Request{Op: state.OpConvert, Lock: lock.ID(id), Mode: lock.EX, Flags: lock.Persistent}).Reason
+}
+
 func useWait(x *tenants, session uint64, lockspace uint32, id int) reason.Reason {
 	req := newLock(lockspace, id, 0)
 	req.Name = fmt.Append(nil, "of ", session)
@@ -204,6 +213,32 @@ func TestReserve_LeakSparesNeighbours(t *testing.T) {
 				x.survives()
 			})
 		}
+	}
+}
+
+// TestReserve_LeftoversOfSmallRunsSpareTheKernel: each run of the application looks like a user who has little.
+func TestReserve_LeftoversOfSmallRunsSpareTheKernel(t *testing.T) {
+	for name, l := range map[string]leak{
+		"conversions, locks":     {limits: state.Limits{Locks: tenantLocks}, one: useConvertedOrphan},
+		"conversions, resources": {limits: state.Limits{Resources: tenantLocks}, one: useConvertedOrphan},
+		"values":                 {limits: state.Limits{Resources: tenantLocks}, one: useValue, join: state.JoinKeepValues},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newTenants(t, lock.UserLevel, l.limits)
+			for run, more := 0, true; more; run++ {
+				session := x.start("a", "nobody")
+				more = x.take(session, fmt.Sprint("run ", run), l.join, l.one, 100) > 0
+				x.fast(state.Logout{Session: session})
+			}
+			if n := x.Locks().Counts().Resources; n < tenantLocks-tenantLocks/32 {
+				t.Errorf("the application is rejected before the reserve, at %d", n)
+			}
+			x.restart()
+			x.wantNeighboursServed("root", "alice")
+			if x.take(x.start("a", "root"), "jobs", l.join, l.one, 1) != 1 {
+				t.Error("a job of root can leave nothing behind")
+			}
+		})
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 )
 
 // Change is one difference between the configuration that is in force and another one.
@@ -260,7 +260,7 @@ func movedServers(before, after *Config, arrived func(Server) bool) []string {
 	var moved []string
 	for _, was := range before.Servers() {
 		for _, is := range after.Servers() {
-			if was.Name == is.Name && !(endpoint.Overlap(was.CoreAddr, is.CoreAddr) && endpoint.Overlap(was.RaftAddr, is.RaftAddr)) && !arrived(is) {
+			if was.Name == is.Name && !(host.EndpointsOverlap(was.CoreAddr, is.CoreAddr) && host.EndpointsOverlap(was.RaftAddr, is.RaftAddr)) && !arrived(is) {
 				moved = append(moved, was.Name)
 			}
 		}
@@ -274,7 +274,7 @@ func (d *differ) isAddress(node, key string, old, now setValue) bool {
 	was, is := d.summary(topSection[NodesFile], node)
 	unquoted := func(text string) string { return strings.Trim(text, `"`) }
 	return strings.HasPrefix(key, "ip_interfaces/") && was != is &&
-		(endpoint.Overlap(unquoted(was), unquoted(old.text)) || endpoint.Overlap(unquoted(is), unquoted(now.text)))
+		(host.EndpointsOverlap(unquoted(was), unquoted(old.text)) || host.EndpointsOverlap(unquoted(is), unquoted(now.text)))
 }
 
 // followsDefault reports whether a port of a node is not its own before and after: it changes with

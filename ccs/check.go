@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 // crossCheck checks sections and files against each other. It also runs when single
@@ -42,7 +42,7 @@ func (l *loader) crossCheck() {
 	for _, file := range l.readable {
 		if line, ok := l.plainSecrets[file]; ok {
 			l.warn(file, line, "all users of this machine can read the passwords in this file",
-				"make the lock server's user its owner and run: chmod 600 "+escape.Operands(file)+", or keep them in files of their own and write passwd_file = ...")
+				"make the lock server's user its owner and run: chmod 600 "+text.Operands(file)+", or keep them in files of their own and write passwd_file = ...")
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/net/html/charset"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // ClusterConf is the name of the configuration of RHEL 4, which [Convert] reads.
@@ -101,7 +101,7 @@ func Convert(data []byte, resolve func(host string) (string, error)) (files map[
 
 // newXMLDecoder reads a file in the encoding that its first line names. A byte order mark takes precedence, as the standard says.
 func newXMLDecoder(data []byte) *xml.Decoder {
-	text := smallfile.Decode(data)
+	text := host.DecodeText(data)
 	decoder := xml.NewDecoder(bytes.NewReader(text))
 	decoder.CharsetReader = charset.NewReaderLabel
 	if !bytes.Equal(text, data) {

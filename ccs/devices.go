@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/escape"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/text"
 )
 
 // Bounds of a device's timeout in seconds.
@@ -243,11 +243,11 @@ func secretFromFile(path string) (secret, cure string, err error) {
 		return "", "name an ordinary file", fmt.Errorf("%s is not a file", path)
 	}
 	if mode := info.Mode().Perm(); mode&worldAccess != 0 {
-		return "", "run: chmod 600 " + escape.Operands(path), fmt.Errorf("%s can be accessed by all users (mode %04o)", path, mode)
+		return "", "run: chmod 600 " + text.Operands(path), fmt.Errorf("%s can be accessed by all users (mode %04o)", path, mode)
 	}
 
-	data, err := smallfile.Read(path, maxSecretFile)
-	if errors.Is(err, smallfile.ErrTooLarge) {
+	data, err := host.ReadFile(path, maxSecretFile)
+	if errors.Is(err, host.ErrTooLarge) {
 		return "", "put the secret alone on the first line", fmt.Errorf("%s has more than %d bytes", path, maxSecretFile)
 	}
 	if err != nil {
@@ -262,7 +262,7 @@ func secretFromFile(path string) (secret, cure string, err error) {
 // DecodeSecret returns the secret in a file of one line. Bytes that are not UTF-8 stay as they are.
 // The error follows the name of the file, and never quotes its content.
 func DecodeSecret(data []byte) (string, error) {
-	text := strings.TrimRight(string(smallfile.Decode(data)), "\r\n")
+	text := strings.TrimRight(string(host.DecodeText(data)), "\r\n")
 	switch {
 	case text == "":
 		return "", errors.New("is empty")

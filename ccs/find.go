@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 // The places of a configuration if the command line names no folder.
@@ -56,7 +56,7 @@ func find(flag, env, fallback string) (dir, source string, err error) {
 	old := ""
 	for _, path := range []string{filepath.Join(dir, ClusterConf), oldClusterConf} {
 		if _, err := os.Stat(path); err == nil {
-			old = fmt.Sprintf("\n%s is of RHEL 4: gulm_tool convert %s %s writes these three files", path, escape.Operands(path), escape.ShellWord(fallback))
+			old = fmt.Sprintf("\n%s is of RHEL 4: gulm_tool convert %s %s writes these three files", path, text.Operands(path), text.ShellWord(fallback))
 			break
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // topSection is the name of the one section of each file.
@@ -56,7 +56,7 @@ func LoadWithoutSecrets(dir string) (*Config, error) {
 func (l *loader) load() (*Config, error) {
 	texts := make(map[string][]byte, len(fileOrder))
 	for _, file := range fileOrder {
-		data, err := smallfile.Read(filepath.Join(l.dir, file), maxFileSize)
+		data, err := host.ReadFile(filepath.Join(l.dir, file), maxFileSize)
 		if err != nil {
 			l.fault(file, 0, "the file cannot be read: "+reason(err), fileCure(err))
 			continue
@@ -84,7 +84,7 @@ func fileCure(err error) string {
 		return "create it, or choose another directory"
 	case errors.Is(err, fs.ErrPermission):
 		return "run this as root, or as the lock server's user, which must own the file"
-	case errors.Is(err, smallfile.ErrTooLarge):
+	case errors.Is(err, host.ErrTooLarge):
 		return "check that it is a configuration file"
 	}
 	return "make it an ordinary readable file"
@@ -131,7 +131,7 @@ func (l *loader) build(texts map[string][]byte) (*Config, error) {
 			whole = false
 			continue
 		}
-		text = smallfile.Decode(text)
+		text = host.DecodeText(text)
 		texts[file] = text
 		root, faults := parseFile(file, text)
 		if hidden := hiddenByCR(file, text); hidden != nil && len(faults) > 0 {

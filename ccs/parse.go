@@ -37,7 +37,7 @@ type parser struct {
 	lastEnd   int // its end in the file, in bytes
 }
 
-// parseFile parses the text of one file, as smallfile.Decode returns it.
+// parseFile parses the text of one file, as host.DecodeText returns it.
 // If it returns faults, the section is incomplete and must not be used.
 func parseFile(file string, data []byte) (*section, []Fault) {
 	p := &parser{file: file}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // credentialKeys are the parameters of agents that name a file with credentials, beside KEY_file for a secret KEY.
@@ -17,7 +17,7 @@ var sshIdentity = regexp.MustCompile(`(?i:(?:^|\s)-i\s*|IdentityFile[=\s]+)(/[^\
 // HasSecrets reports whether a text sets a secret that is not sealed, as KEY = VALUE. The text need not be valid, and
 // comments count, so this also works for backup copies, cluster.conf and environment files.
 func HasSecrets(text []byte) bool {
-	return slices.ContainsFunc(commentSetting.FindAllSubmatch(smallfile.Decode(text), -1), func(setting [][]byte) bool {
+	return slices.ContainsFunc(commentSetting.FindAllSubmatch(host.DecodeText(text), -1), func(setting [][]byte) bool {
 		value := strings.Trim(string(setting[2]), `"'`)
 		return value != "" && !isSealed(value) && (isSecretKey(string(setting[1])) || hasPassword(value))
 	})
@@ -46,7 +46,7 @@ func SecretSources(text []byte) (files, commands []string) {
 			}
 		}
 	}
-	root, _ := parseFile(FenceFile, smallfile.Decode(text))
+	root, _ := parseFile(FenceFile, host.DecodeText(text))
 	visit(root)
 	return files, commands
 }

@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"io"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // Source returns what the configuration was read from, with its secrets and the key that
@@ -17,7 +17,7 @@ func (c *Config) Source() Source { return *c.source }
 
 // decoded returns the texts as the parser takes them. Those that release 0.5.0 has stored may begin with a byte order mark.
 func (s Source) decoded() Source {
-	s.Cluster, s.Nodes, s.Fence = smallfile.Decode(s.Cluster), smallfile.Decode(s.Nodes), smallfile.Decode(s.Fence)
+	s.Cluster, s.Nodes, s.Fence = host.DecodeText(s.Cluster), host.DecodeText(s.Nodes), host.DecodeText(s.Fence)
 	return s
 }
 

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // Optional files beside the three of the configuration.
@@ -23,7 +23,7 @@ const (
 // ReadKeys returns the keys in the [KeyFile] of a directory, none if it has no such file.
 func ReadKeys(dir string) ([][]byte, error) {
 	path := filepath.Join(dir, KeyFile)
-	data, err := smallfile.Read(path, smallfile.PEM)
+	data, err := host.ReadFile(path, host.MaxPEM)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil

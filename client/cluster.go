@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/client/internal/route"
-	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 )
 
 // NodeState is the state of a node of the cluster, as the lock servers know it.
@@ -75,7 +75,7 @@ func nodeInfo(n *gulmv1.Node) NodeInfo {
 		Incarnation: n.GetIncarnation(), Since: time.UnixMilli(n.GetSinceMs()),
 	}
 	if n.GetAddress() != "" {
-		info.Addresses = endpoint.Split(n.GetAddress())
+		info.Addresses = host.SplitEndpoint(n.GetAddress())
 	}
 	if f := n.GetFence(); f != nil {
 		info.Fence = &FenceInfo{Incarnation: f.GetIncarnation(), Reason: f.GetReason(), Since: time.UnixMilli(f.GetWantedMs()), By: f.GetBy()}

@@ -15,7 +15,7 @@ import (
 	"lock_gulmd/client/internal/live"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // DefaultSocket is where the node daemon listens.
@@ -109,7 +109,7 @@ const endedFile = "ended"
 // for the next process. The folder does not outlive the boot.
 func (n *Node) keepLogin() error {
 	path := filepath.Join(n.cfg.RunDir, loginFile)
-	old, err := smallfile.Read(path, smallfile.Line)
+	old, err := host.ReadFile(path, host.MaxLine)
 	if err == nil && len(old) == loginIDBytes {
 		n.loginID = old
 		n.takesOver.Store(true)
@@ -120,7 +120,7 @@ func (n *Node) keepLogin() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return smallfile.Replace(path, n.loginID)
+	return host.ReplaceFile(path, n.loginID)
 }
 
 // HasLogin reports whether the node daemon with this run folder is logged in, or has ended without a

@@ -11,7 +11,7 @@ import (
 	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // A file whose byte ranges only this node uses is delegated to it: the node holds a lock for the file in EX, and serves
@@ -42,7 +42,7 @@ type delegations struct {
 
 // delegationLock returns the lock for a file, which is not requested yet. It is of no interest to the caller's callbacks.
 func (ls *Lockspace) delegationLock(name string, f *file) *Lock {
-	l := ls.newClaim(spans.Delegation(name))
+	l := ls.newClaim(ranges.Delegation(name))
 	l.lockExtras, l.cachedLock = &lockExtras{file: f}, &cachedLock{}
 	return l
 }
@@ -53,10 +53,10 @@ func (ls *Lockspace) delegationLock(name string, f *file) *Lock {
 func (d *delegations) find(name string, releases bool) (f *file, asked <-chan struct{}, ask bool) {
 	f = d.files[name]
 	switch {
-	case f == nil && (releases || d.off || len(d.files) >= d.most || len(spans.Delegation(name)) > maxName):
+	case f == nil && (releases || d.off || len(d.files) >= d.most || len(ranges.Delegation(name)) > maxName):
 		return nil, nil, false
 	case f == nil:
-		f = &file{space: d.space, name: name, held: map[RangeOwner]spans.List{}}
+		f = &file{space: d.space, name: name, held: map[RangeOwner]ranges.List{}}
 		d.files[name] = f
 	case f.lock != nil:
 		f.round = d.round
@@ -311,7 +311,7 @@ func isDelegated(err error) bool { return errors.Is(err, gulmerr.ErrInUse) }
 
 // delegates returns the session to which a file is delegated as a conflict with all of its ranges.
 func (ls *Lockspace) delegates(ctx context.Context, name string) ([]RangeConflict, error) {
-	msg := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(spans.Delegation(name)), Mode: gulmv1.Mode(CW)}
+	msg := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(ranges.Delegation(name)), Mode: gulmv1.Mode(CW)}
 	reply, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
 	if err != nil && reply.GetReason() != reasonTryFailed {
 		return nil, err

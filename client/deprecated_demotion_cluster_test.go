@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -22,13 +22,13 @@ func TestPart_ExcludesADemotedConversion(t *testing.T) {
 		go func() {
 			converted := rival.Convert(t.Context(), client.EX)
 			// While n1 holds nothing, parts are announced as a guard does it.
-			_, err := n2.ls.TryFlock(t.Context(), spans.Parts("k"), guardOwner, client.RangeRead)
+			_, err := n2.ls.TryFlock(t.Context(), ranges.Parts("k"), guardOwner, client.RangeRead)
 			done <- errors.Join(converted, err, rival.UnlockWait(t.Context()))
 		}()
 		wait(t, time.Second)
 		n1.refused(client.ErrInUse, "k", 1, client.CW)
 		n2.must(<-done)
-		n2.must(n2.ls.Funlock(t.Context(), spans.Parts("k"), guardOwner))
+		n2.must(n2.ls.Funlock(t.Context(), ranges.Parts("k"), guardOwner))
 		n1.state("k", 1, client.CW, 0)
 	})
 }

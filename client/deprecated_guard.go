@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
-// The parts of a key are byte ranges of the file spans.Parts(key), and the lock servers see no relation between the two. So
+// The parts of a key are byte ranges of the file ranges.Parts(key), and the lock servers see no relation between the two. So
 // a process holds a guard as long as it has or wants parts: a CW lock on the key, and a shared flock on the file. Guards are
 // compatible with each other, and conflict with Shared and Exclusive. Deferred is CW too, so each side looks for the other
 // after its own grant, Deferred for the flock, and gives up if it finds it. Of two that come together, at least the later one does.
@@ -103,7 +103,7 @@ func (k *partedKey) takeGuard(ctx context.Context) (*Lock, error) {
 	}
 	if err := k.announceGuard(ctx); err != nil {
 		_, alive := k.gulm.space.node.live.Current()
-		_ = k.gulm.space.Funlock(alive, spans.Parts(k.key), guardSub) // the requests go on
+		_ = k.gulm.space.Funlock(alive, ranges.Parts(k.key), guardSub) // the requests go on
 		select {
 		case <-guard.giveUp():
 		case <-alive.Done():
@@ -115,7 +115,7 @@ func (k *partedKey) takeGuard(ctx context.Context) (*Lock, error) {
 
 // announceGuard takes the flock, and then looks for Deferred holders.
 func (k *partedKey) announceGuard(ctx context.Context) error {
-	if _, err := k.gulm.space.TryFlock(ctx, spans.Parts(k.key), guardSub, RangeRead); err != nil {
+	if _, err := k.gulm.space.TryFlock(ctx, ranges.Parts(k.key), guardSub, RangeRead); err != nil {
 		return err
 	}
 	whole, more, err := k.gulm.wholeHolders(ctx, k.key, guardSub, PR)
@@ -129,7 +129,7 @@ func (k *partedKey) announceGuard(ctx context.Context) error {
 }
 
 func (k *partedKey) dropGuard(ctx context.Context, guard *Lock) error {
-	err := k.gulm.space.Funlock(ctx, spans.Parts(k.key), guardSub)
+	err := k.gulm.space.Funlock(ctx, ranges.Parts(k.key), guardSub)
 	if err != nil { // no guard may stay that lacks its flock or its check
 		return errors.Join(err, guard.Unlock())
 	}
@@ -177,15 +177,15 @@ func (g *Gulm) heldLock(key string, sub uint64) *Lock {
 
 // guards returns the flocks of the guards on a key.
 func (g *Gulm) guards(ctx context.Context, key string) ([]RangeConflict, error) {
-	if len(spans.Parts(key)) > maxName {
+	if len(ranges.Parts(key)) > maxName {
 		return nil, nil
 	}
-	return g.space.FlockTest(ctx, spans.Parts(key), 0, RangeWrite)
+	return g.space.FlockTest(ctx, ranges.Parts(key), 0, RangeWrite)
 }
 
 // ownParts returns the parts that this process has of a key.
 func (g *Gulm) ownParts(ctx context.Context, key string) ([]RangeConflict, error) {
-	all, err := g.space.RangeTest(ctx, spans.Parts(key), Range{Owner: guardSub, End: MaxOffset, Kind: RangeWrite})
+	all, err := g.space.RangeTest(ctx, ranges.Parts(key), Range{Owner: guardSub, End: MaxOffset, Kind: RangeWrite})
 	session := g.space.node.Session()
 	return slices.DeleteFunc(all, func(r RangeConflict) bool { return r.Session != session || r.Retained }), err
 }
@@ -233,7 +233,7 @@ func (g *Gulm) excludeParts(ctx context.Context, holder gulmHolder, l *Lock) err
 // checkMask rejects a mask that would withdraw parts without their guard. The caller has the node's lock.
 func (g *Gulm) checkMask(mask []byte) error {
 	for holder := range g.locks {
-		if holder.sub == guardSub && !matches(mask, holder.key) && matches(mask, spans.Parts(holder.key)) {
+		if holder.sub == guardSub && !matches(mask, holder.key) && matches(mask, ranges.Parts(holder.key)) {
 			return gulmerr.New(ErrInvalid, "the mask is longer than the key %q, but matches its parts: unlock them, or change the mask", holder.key)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"lock_gulmd/client/internal/rangebook"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // Part is a part of a key, from its first to its last offset, 0 to MaxOffset. A holder may have several. A grant replaces
@@ -79,17 +79,17 @@ func (g *Gulm) UnlockPart(ctx context.Context, key string, sub uint64, p Part) e
 //
 // Deprecated: Use [Lockspace.RangeTest].
 func (g *Gulm) QueryPart(ctx context.Context, key string, sub uint64, p Part, state Mode) (found []GulmHolder, more bool, err error) {
-	var ranges []RangeConflict
+	var spans []RangeConflict
 	if err = p.check(key); err == nil {
 		found, more, err = g.wholeHolders(ctx, key, sub, state)
 	}
 	if err == nil && state != NL {
-		ranges, err = g.space.RangeTest(ctx, spans.Parts(key), p.asRange(sub, state))
+		spans, err = g.space.RangeTest(ctx, ranges.Parts(key), p.asRange(sub, state))
 	}
 	if err != nil {
 		return nil, false, g.wrapPart("query", key, p, err)
 	}
-	for _, r := range ranges {
+	for _, r := range spans {
 		found = append(found, GulmHolder{
 			Node: r.Node, Session: r.Session, Sub: uint64(r.Owner), State: Mode(r.Kind.mode()), Retained: r.Retained,
 			Start: r.Start, End: r.End, Frozen: r.Retained,
@@ -100,7 +100,7 @@ func (g *Gulm) QueryPart(ctx context.Context, key string, sub uint64, p Part, st
 
 // check returns why there is no such part of a key.
 func (p Part) check(key string) error {
-	if longest := maxName - len(spans.Parts("")); key == "" || len(key) > longest {
+	if longest := maxName - len(ranges.Parts("")); key == "" || len(key) > longest {
 		return gulmerr.New(ErrInvalid, "the key has %d bytes; with parts it must have 1 to %d", len(key), longest)
 	}
 	if p.Start > p.End || p.End > MaxOffset {
@@ -137,12 +137,12 @@ func (g *Gulm) lockPart(ctx context.Context, key string, r Range, try bool) (tok
 	switch {
 	case err != nil:
 	case try:
-		token, err = g.space.TryRangeLock(ctx, spans.Parts(key), r)
+		token, err = g.space.TryRangeLock(ctx, ranges.Parts(key), r)
 	default:
-		token, err = g.space.RangeLock(ctx, spans.Parts(key), r)
+		token, err = g.space.RangeLock(ctx, ranges.Parts(key), r)
 	}
 	if err == nil && guard.Mode() == NL { // withdrawn just before the request
-		token, err = 0, errors.Join(gulmerr.ErrCanceled, g.space.RangeUnlock(context.WithoutCancel(ctx), spans.Parts(key), r))
+		token, err = 0, errors.Join(gulmerr.ErrCanceled, g.space.RangeUnlock(context.WithoutCancel(ctx), ranges.Parts(key), r))
 	}
 	k.end(r.Owner, err != nil)
 	_ = k.releaseGuard() // a guard that stays only makes others wait, until the next call
@@ -152,7 +152,7 @@ func (g *Gulm) lockPart(ctx context.Context, key string, r Range, try bool) (tok
 func (g *Gulm) unlockPart(ctx context.Context, key string, r Range) error {
 	k, done := g.useParts(key)
 	defer done()
-	if err := g.space.RangeUnlock(ctx, spans.Parts(key), r); err != nil {
+	if err := g.space.RangeUnlock(ctx, ranges.Parts(key), r); err != nil {
 		return err
 	}
 	k.noteUnlock()

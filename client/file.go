@@ -7,7 +7,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // maxSpans is how many ranges a file may have that this node serves. The servers are faster with more.
@@ -27,7 +27,7 @@ type file struct {
 	round uint32
 
 	// The rest is empty unless the file is delegated.
-	held    map[RangeOwner]spans.List
+	held    map[RangeOwner]ranges.List
 	spans   int // in held
 	waiting []*rangeCall
 }
@@ -52,15 +52,15 @@ func (f *file) hasRoomFor(msg *gulmv1.Request) bool {
 }
 
 // spanAfter returns what a request that locks, unlocks or closes makes of its bytes.
-func spanAfter(msg *gulmv1.Request) spans.Span {
-	to := spans.New(msg.GetRangeStart(), msg.GetRangeEnd(), spans.Write)
+func spanAfter(msg *gulmv1.Request) ranges.Span {
+	to := ranges.NewSpan(msg.GetRangeStart(), msg.GetRangeEnd(), ranges.Write)
 	switch {
 	case msg.GetOp() == gulmv1.Op_OP_RANGE_CLOSE:
-		return spans.Everything
+		return ranges.Everything
 	case msg.GetOp() == gulmv1.Op_OP_RANGE_UNLOCK:
-		to.Mode = spans.Nothing
+		to.Mode = ranges.Nothing
 	case msg.GetMode() == RangeRead.mode():
-		to.Mode = spans.Read
+		to.Mode = ranges.Read
 	}
 	return to
 }
@@ -70,16 +70,16 @@ func releasesRanges(msg *gulmv1.Request) bool {
 }
 
 // spanOf and rangeOf convert ranges.
-func spanOf(r Range) spans.Span {
+func spanOf(r Range) ranges.Span {
 	if r.Kind == RangeRead {
-		return spans.New(r.Start, r.End, spans.Read)
+		return ranges.NewSpan(r.Start, r.End, ranges.Read)
 	}
-	return spans.New(r.Start, r.End, spans.Write)
+	return ranges.NewSpan(r.Start, r.End, ranges.Write)
 }
 
-func rangeOf(owner RangeOwner, s spans.Span) Range {
+func rangeOf(owner RangeOwner, s ranges.Span) Range {
 	r := Range{Owner: owner, Start: s.Start, End: s.End}
-	if s.Mode == spans.Write {
+	if s.Mode == ranges.Write {
 		r.Kind = RangeWrite
 	}
 	return r
@@ -106,7 +106,7 @@ func (f *file) grant(c *rangeCall) {
 	c.end(f.lock.state.Token(), nil)
 }
 
-func (f *file) set(owner RangeOwner, to spans.Span) {
+func (f *file) set(owner RangeOwner, to ranges.Span) {
 	before := f.held[owner]
 	after := before.Set(to)
 	count := f.spans + len(after) - len(before)
@@ -147,7 +147,7 @@ func (f *file) changed() {
 
 // unlock gives up what an owner holds in a range.
 func (f *file) unlock(r Range) {
-	f.set(r.Owner, spans.New(r.Start, r.End, spans.Nothing))
+	f.set(r.Owner, ranges.NewSpan(r.Start, r.End, ranges.Nothing))
 	f.changed()
 }
 
@@ -158,7 +158,7 @@ func (f *file) closeOwner(owner RangeOwner) {
 			f.withdraw(c)
 		}
 	}
-	f.set(owner, spans.Everything)
+	f.set(owner, ranges.Everything)
 	f.changed()
 }
 

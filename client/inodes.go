@@ -6,10 +6,10 @@ import (
 	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/pipeline"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 )
 
-// DelegateInodes, with StartLock, StartConvert and Recall, is for the node daemon. It requests the resource inoderange.Delegation in PR or
+// DelegateInodes, with StartLock, StartConvert and Recall, is for the node daemon. It requests the resource ranges.InodeDelegation in PR or
 // EX, whose holder grants the locks of those inodes by itself. The request never waits: it fails with ErrTryFailed, and below level 2
 // with ErrInvalid. After a blocking callback the holder calls Report for its locks there, and then unlocks the delegation.
 const DelegateInodes = Flag(gulmv1.Flag_FLAG_DELEGATION)
@@ -24,7 +24,7 @@ const reported = Flag(gulmv1.Flag_FLAG_REPORT)
 // InodeTerms are the conditions of a delegation of inodes.
 type InodeTerms struct {
 	// Excluded are the inodes whose locks only the servers grant.
-	Excluded inoderange.InodeSet
+	Excluded ranges.InodeSet
 	// Room is how many locks the session may grant by itself in the whole lockspace. From level 3 on it may grant more, and
 	// reports those after Admit.
 	Room int
@@ -35,8 +35,8 @@ type InodeTerms struct {
 	offer string
 }
 
-// Offer answers a conversion with inoderange.FlagsTakeBack: the locks that the session may unlock at the servers and keep under the delegation.
-func (t *InodeTerms) Offer() []inoderange.Offered { return inoderange.ParseOffer([]byte(t.offer)) }
+// Offer answers a conversion with ranges.FlagsTakeBack: the locks that the session may unlock at the servers and keep under the delegation.
+func (t *InodeTerms) Offer() []ranges.Offered { return ranges.ParseOffer([]byte(t.offer)) }
 
 // Admit asks the servers to reserve room for reports under the delegation, in place of an earlier reservation. flags are those of OP_ADMIT. It
 // does not wait: the goroutine of OnResult calls done with the new Room, or with ErrLimit, ErrTryFailed, or below level 3 ErrInvalid.
@@ -66,10 +66,10 @@ func (l *Lock) InodeTerms() *InodeTerms {
 
 // readInodeTerms takes the reply that grants a delegation.
 func (l *claim) readInodeTerms(reply *gulmv1.Reply) {
-	if value, set := reply.GetValue(), len(inoderange.InodeSet{}); len(value) >= set {
+	if value, set := reply.GetValue(), len(ranges.InodeSet{}); len(value) >= set {
 		l.ownExtras().inodes = &InodeTerms{
-			Excluded: inoderange.InodeSet(value), Room: int(reply.GetNumber()), of: l,
-			Sharing: reply.GetStatus()&inoderange.StatusSharing != 0, offer: string(value[set:]),
+			Excluded: ranges.InodeSet(value), Room: int(reply.GetNumber()), of: l,
+			Sharing: reply.GetStatus()&ranges.StatusSharing != 0, offer: string(value[set:]),
 		}
 	}
 }

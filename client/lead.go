@@ -9,7 +9,7 @@ import (
 
 	"lock_gulmd/client/internal/election"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
 
@@ -86,7 +86,7 @@ func (r *run) announce(ctx context.Context, leader *Lock) error {
 	space, session := leader.space, leader.space.node.Session()
 	rest := election.Encode(leader.Token(), *r.announced)
 	for part := 1; len(rest) > 0; part++ {
-		l, err := space.Lock(ctx, jobname.Part(leader.name, session, part), EX, Value)
+		l, err := space.Lock(ctx, names.JobPart(leader.name, session, part), EX, Value)
 		if err != nil {
 			return err
 		}
@@ -96,7 +96,7 @@ func (r *run) announce(ctx context.Context, leader *Lock) error {
 		}
 		rest = rest[size:]
 	}
-	_, err := space.Lock(ctx, jobname.Announced(leader.name, session), EX)
+	_, err := space.Lock(ctx, names.Announced(leader.name, session), EX)
 	return err
 }
 

@@ -9,7 +9,7 @@ import (
 	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 )
 
 // standing is what Valid knows of a Lock without the node's lock.
@@ -209,7 +209,7 @@ func (l *Lock) convert(ctx context.Context, mode Mode, ask terms) error {
 
 // wrap adds the operation and the lock to an error.
 func (l *claim) wrap(operation string, err error) error {
-	return fmt.Errorf("%s %s in lockspace %q: %w", operation, jobname.Quote(l.name), l.space.name, asDeadline(err))
+	return fmt.Errorf("%s %s in lockspace %q: %w", operation, names.QuoteJob(l.name), l.space.name, asDeadline(err))
 }
 
 // remove takes the lock out of the tables of the node. It is not held any more.

@@ -12,9 +12,9 @@ import (
 
 	"lock_gulmd/client/internal/route"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 )
 
 func TestDial_RefusesFaultyConfigs(t *testing.T) {
@@ -58,7 +58,7 @@ func TestConfig_Defaults(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	boot, err := boot.BootID()
+	boot, err := host.BootID()
 	if err != nil {
 		proctest.Missing(t, "the boot ID: %v", err)
 	}

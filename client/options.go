@@ -16,9 +16,8 @@ import (
 	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/route"
 	"lock_gulmd/client/internal/watchdog"
-	"lock_gulmd/proto/boot"
-	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
@@ -223,17 +222,17 @@ func (c Config) withDefaults() (Config, error) {
 	c.Process = text.Clip(c.Process, maxProcess)
 	if c.simulated = c.BootID != ""; !c.simulated {
 		c.replaceable = !c.local && c.RunDir == "" && c.OnEnd == ReleaseLocks && c.Watchdog.Path == ""
-		id, err := boot.BootID()
+		id, err := host.BootID()
 		if err != nil {
 			return c, fmt.Errorf("client: cannot read the kernel's boot ID; set Config.BootID: %w", err)
 		}
 		c.BootID = id
 	}
 	if !c.local { // the node daemon has read it
-		c.hardware = boot.Describe(c.Machine, c.simulated)
+		c.hardware = host.DescribeHardware(c.Machine, c.simulated)
 	}
 	if c.Container == nil {
-		in := boot.InContainer()
+		in := host.InContainer()
 		c.Container = &in
 	}
 
@@ -322,10 +321,10 @@ func (c Config) check() error {
 		if c.local {
 			break
 		}
-		if endpoint.Hosts(addr) == nil {
+		if host.EndpointHosts(addr) == nil {
 			return invalid("server address %q is not host:port", addr)
 		}
-		if c.TLS == nil && !endpoint.IsLoopback(addr) {
+		if c.TLS == nil && !host.IsLoopback(addr) {
 			return invalid("server %s is not a loopback address, and Config.TLS is nil: "+
 				"unencrypted connections are allowed to loopback addresses only; set Config.TLS", addr)
 		}

@@ -7,11 +7,11 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // MaxOffset is the last offset of a file. A range that ends there has no end.
-const MaxOffset = spans.Max
+const MaxOffset = ranges.Max
 
 // RangeOwner is the owner of byte ranges within a Node: a process, by its number (POSIX locks), or
 // an open file, by a number of NewRangeOwner (locks of open file descriptions, flock). Owners of

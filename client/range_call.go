@@ -11,7 +11,7 @@ import (
 	"lock_gulmd/client/internal/rangebook"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // rangeCall is a request for a byte range from when it is queued until it is granted, refused or
@@ -243,7 +243,7 @@ const undoPause = time.Second
 
 func (ls *Lockspace) sendUndo(r *rangebook.Request) {
 	op, flags, want := gulmv1.Op_OP_RANGE_UNLOCK, Flag(0), gulmv1.Outcome_OUTCOME_UNLOCKED
-	if r.Span.Mode != spans.Nothing {
+	if r.Span.Mode != ranges.Nothing {
 		op, flags, want = gulmv1.Op_OP_RANGE_LOCK, noQueue, gulmv1.Outcome_OUTCOME_GRANTED
 	}
 	if r.File.Flock {

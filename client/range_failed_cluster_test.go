@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -174,7 +174,7 @@ func TestFailedRange_UndoIsRepeated(t *testing.T) {
 		n1.lockRange("f", at(0, 9, client.RangeRead))
 		c.Net.CutOneWay("lk1", "n1")
 		n1.failLock(at(0, 9, client.RangeWrite))
-		delegation := n2.take(spans.Delegation("f"), client.EX, client.EX, 0)
+		delegation := n2.take(ranges.Delegation("f"), client.EX, client.EX, 0)
 		c.Net.HealAll()
 		time.Sleep(3 * time.Second)
 		n2.must(delegation.Unlock())

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/proto/dial"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/transport"
 )
 
 type testMemory struct {
@@ -55,7 +55,7 @@ func TestReboot_RememberedServersOfTheSameCluster(t *testing.T) {
 					}
 				})
 				m := &testMemory{id: "old", addresses: []string{master}}
-				n, err := Dial(dial.WithMemory(shortly(t, 30*time.Second), m), daemonConfig(t, c))
+				n, err := Dial(transport.WithMemory(shortly(t, 30*time.Second), m), daemonConfig(t, c))
 				if err == nil {
 					defer n.Close()
 				}

@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 )
 
 // DefaultLockspace is where RunLocked and Lead take their locks.
@@ -122,8 +122,8 @@ func (r *run) isCandidate() bool { return r.config.stands || r.announced != nil 
 // check returns what is wrong with the name of a job or with its options.
 func (r *run) check(name string) error {
 	switch {
-	case r.slots < 1 || r.slots > jobname.MaxSlots:
-		return gulmerr.New(ErrInvalid, "%d slots: want 1 to %d", r.slots, jobname.MaxSlots)
+	case r.slots < 1 || r.slots > names.MaxSlots:
+		return gulmerr.New(ErrInvalid, "%d slots: want 1 to %d", r.slots, names.MaxSlots)
 	case r.slots > 1 && r.isCandidate():
 		return gulmerr.New(ErrInvalid, "an election has one leader, so it cannot have %d slots", r.slots)
 	case r.slots == 1 && r.announced == nil:
@@ -143,14 +143,14 @@ func (r *run) check(name string) error {
 
 // checkDerivable returns an error unless the names of slots and announcements can be derived from a name.
 func checkDerivable(name string) error {
-	if name == "" || len(name) > jobname.MaxName {
-		return gulmerr.New(ErrInvalid, "the name has %d bytes: want 1 to %d", len(name), jobname.MaxName)
+	if name == "" || len(name) > names.MaxJobName {
+		return gulmerr.New(ErrInvalid, "the name has %d bytes: want 1 to %d", len(name), names.MaxJobName)
 	}
 	return checkUnreserved(name)
 }
 
 func checkUnreserved(name string) error {
-	if jobname.IsReserved(name) {
+	if names.IsReserved(name) {
 		return gulmerr.New(ErrInvalid, "the name is reserved for slots and announcements")
 	}
 	return nil
@@ -394,7 +394,7 @@ func (r *run) await(ctx context.Context, space *Lockspace, name string) (*Lock, 
 // try is tryLock for the lock of a job, or for one of its slots.
 func (r *run) try(ctx context.Context, space *Lockspace, name string, shown bool) (*Lock, error) {
 	if r.slots > 1 {
-		return trySlots(ctx, space, jobname.Slots(name, r.slots), shown)
+		return trySlots(ctx, space, names.Slots(name, r.slots), shown)
 	}
 	return tryLock(ctx, space, name, r.mode, shown)
 }
@@ -403,9 +403,9 @@ func (r *run) try(ctx context.Context, space *Lockspace, name string, shown bool
 func (r *run) queue(ctx context.Context, space *Lockspace, name string) (*Lock, error) {
 	switch {
 	case r.slots > 1:
-		return awaitSlot(ctx, space, jobname.Slots(name, r.slots))
+		return awaitSlot(ctx, space, names.Slots(name, r.slots))
 	case r.isCandidate():
-		return space.Lock(ctx, name, r.mode, WithOwner(jobname.StandbyOwner))
+		return space.Lock(ctx, name, r.mode, WithOwner(names.StandbyOwner))
 	}
 	return space.Lock(ctx, name, r.mode)
 }

@@ -9,7 +9,7 @@ import (
 	"lock_gulmd/client/internal/jobctl"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 )
 
 // SlotVariable is the environment variable in which a command under a lock finds SlotFrom, unless that is 0.
@@ -39,8 +39,8 @@ func (r *run) withSlot(ctx context.Context, l *Lock) context.Context {
 	if !r.hasSlots {
 		return ctx
 	}
-	job, _ := jobname.Split(l.name)
-	return context.WithValue(ctx, slotKey{}, 1+slices.Index(jobname.Slots(job, r.slots), l.name))
+	job, _ := names.SplitJob(l.name)
+	return context.WithValue(ctx, slotKey{}, 1+slices.Index(names.Slots(job, r.slots), l.name))
 }
 
 // trySlots is tryLock for any one of a job's slots. It overtakes no waiter, since those are queued for every slot.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/state"
 )
@@ -190,7 +190,7 @@ func TestSlots_AJobStartsWithOneSlotAndGetsNoSecond(t *testing.T) {
 
 func TestRunLocked_ChecksSlotsAndAnnouncements(t *testing.T) {
 	type options = []client.RunOption
-	two, announce, longest := client.WithSlots(2), client.WithAnnounce("a"), strings.Repeat("x", jobname.MaxName)
+	two, announce, longest := client.WithSlots(2), client.WithAnnounce("a"), strings.Repeat("x", names.MaxJobName)
 	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
 		n1 := jobHost(t, c, "n1")
 		for i, test := range []struct {
@@ -213,8 +213,8 @@ func TestRunLocked_ChecksSlotsAndAnnouncements(t *testing.T) {
 			{longest + "x", nil, ""},
 			{"", options{two}, "want 1 to 190"},
 			{"a\x00b", options{two}, ""},
-			{jobname.Slots("a", 2)[1], nil, "reserved"},
-			{jobname.Slots("a", 2)[1], options{two}, "reserved"},
+			{names.Slots("a", 2)[1], nil, "reserved"},
+			{names.Slots("a", 2)[1], options{two}, "reserved"},
 		} {
 			err := client.RunLocked(t.Context(), test.name, noWork, append(options{n1}, test.options...)...)
 			rejected := errors.Is(err, client.ErrInvalid) && strings.Contains(err.Error(), test.want)

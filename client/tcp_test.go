@@ -15,13 +15,12 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 )
 
 // certificate returns one that a CA has issued for a role and a name.
-func certificate(t *testing.T, ca *authority.Authority, role identity.Role, name string) []tls.Certificate {
+func certificate(t *testing.T, ca *identity.Authority, role identity.Role, name string) []tls.Certificate {
 	t.Helper()
-	key, err := authority.NewKey()
+	key, err := identity.NewKey()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +59,7 @@ func serveTCP(t *testing.T, c *fakeCluster, opts ...grpc.ServerOption) string {
 // goroutine is left.
 func TestNode_RealSocketsAndTLS(t *testing.T) {
 	before := goleak.IgnoreCurrent()
-	ca, err := authority.New(fakeClusterName, time.Hour)
+	ca, err := identity.NewAuthority(fakeClusterName, time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

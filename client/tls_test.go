@@ -14,18 +14,17 @@ import (
 
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 )
 
-func newAuthority(t *testing.T, cluster string) *authority.Authority {
+func newAuthority(t *testing.T, cluster string) *identity.Authority {
 	t.Helper()
-	ca, err := authority.New(cluster, time.Hour)
+	ca, err := identity.NewAuthority(cluster, time.Hour)
 	wantErr(t, err, nil)
 	return ca
 }
 
 // certificateFiles returns the arguments of TLSFiles.
-func certificateFiles(t *testing.T, ca *authority.Authority, role identity.Role) (cert, key, root string) {
+func certificateFiles(t *testing.T, ca *identity.Authority, role identity.Role) (cert, key, root string) {
 	t.Helper()
 	write := func(kind string, der []byte) string {
 		path := filepath.Join(t.TempDir(), "file.pem")
@@ -43,7 +42,7 @@ func TestTLS_AcceptsOnlyServersOfTheCluster(t *testing.T) {
 	pool := x509.NewCertPool()
 	pool.AddCert(ca.Newest())
 	pool.AddCert(other.Newest())
-	accepts := func(own *tls.Config, issuer *authority.Authority, role identity.Role) bool {
+	accepts := func(own *tls.Config, issuer *identity.Authority, role identity.Role) bool {
 		addr := serveTCP(t, newFake(t, 0), grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: certificate(t, issuer, role, "lk1")})))
 		cfg, err := Config{Cluster: fakeClusterName, Node: "n1", Servers: []string{addr}, BootID: "b", TLS: own}.withDefaults()
 		wantErr(t, err, nil)

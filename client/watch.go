@@ -13,7 +13,7 @@ import (
 	"lock_gulmd/client/internal/jobctl"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
 
@@ -147,7 +147,7 @@ func (w *watcher) announcer(ctx context.Context) (*gulmv1.Holder, error) {
 	if holder == nil {
 		return nil, err
 	}
-	return w.holderOf(ctx, jobname.Announced(w.name, holder.GetSession()))
+	return w.holderOf(ctx, names.Announced(w.name, holder.GetSession()))
 }
 
 // holderOf returns who has a lock in EX, nil for no one.
@@ -167,7 +167,7 @@ func (w *watcher) follow(ctx context.Context, holder *gulmv1.Holder) (asked time
 	defer ended()
 	waiter.Go(func() {
 		// This only makes the news faster, so an error does no harm. No leader requests this name again.
-		if l, err := w.space.Lock(leading, jobname.Announced(w.name, holder.GetSession()), CR, WithOwner(jobname.StandbyOwner)); err == nil {
+		if l, err := w.space.Lock(leading, names.Announced(w.name, holder.GetSession()), CR, WithOwner(names.StandbyOwner)); err == nil {
 			l.giveUp()
 			ended()
 		}
@@ -210,7 +210,7 @@ func (w *watcher) isLoggedIn(ctx context.Context, holder *gulmv1.Holder) bool {
 func (w *watcher) read(ctx context.Context, holder *gulmv1.Holder) (election.Leader, error) {
 	var data []byte
 	for part := 1; part <= election.MaxLen; part++ {
-		l, err := w.space.Lock(ctx, jobname.Part(w.name, holder.GetSession(), part), NL, Value)
+		l, err := w.space.Lock(ctx, names.JobPart(w.name, holder.GetSession(), part), NL, Value)
 		if err != nil {
 			return election.Leader{}, err
 		}

@@ -10,7 +10,7 @@ import (
 	"lock_gulmd/client/internal/watchdog"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/watchdogms"
+	"lock_gulmd/proto/names"
 )
 
 // Nodes lists the watchdogs of the sessions, as a server of level 1 does.
@@ -28,7 +28,7 @@ func TestWatchdog_NextProcessWithoutOneWithdrawsIt(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		cfg, _ := guarded(c)
 		cfg.RunDir = t.TempDir()
-		for _, want := range []time.Duration{2 * DefaultWatchdogTimeout, watchdogms.Void * time.Millisecond} {
+		for _, want := range []time.Duration{2 * DefaultWatchdogTimeout, names.WatchdogVoid * time.Millisecond} {
 			n, err := Dial(t.Context(), cfg)
 			wantErr(t, err, nil)
 			wantErr(t, n.Close(), nil)
@@ -63,7 +63,7 @@ func TestWatchdog_FailedArmingWithdrawsFirst(t *testing.T) {
 						}
 					})
 					return watchedDog{d, func() {
-						if known := c.watchdogTime(1); known != watchdogms.Void*time.Millisecond {
+						if known := c.watchdogTime(1); known != names.WatchdogVoid*time.Millisecond {
 							t.Errorf("%v: disarmed while the servers rely on %v", why, known)
 						}
 					}}, 0, why

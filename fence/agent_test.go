@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 func TestAgentReceivesExactlyThis(t *testing.T) {
@@ -245,7 +245,7 @@ while [ ! -e $dir/ready ]; do sleep 0.02; done; exit 0`, "off ok"},
 			}
 			b.wantOutcomes(tt.want)
 			pid := b.pid("pids")
-			if !procstat.Running(pid) {
+			if !host.IsRunning(pid) {
 				t.Error("the child is gone: the test proves nothing")
 			}
 			_ = syscall.Kill(pid, syscall.SIGKILL)

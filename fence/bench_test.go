@@ -19,7 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 func TestMain(m *testing.M) {
@@ -163,7 +163,7 @@ func (b *bench) pid(name string) int {
 func wantGone(t *testing.T, pid int) {
 	t.Helper()
 	for range 1000 {
-		if !procstat.Running(pid) {
+		if !host.IsRunning(pid) {
 			return
 		}
 		time.Sleep(10 * time.Millisecond)

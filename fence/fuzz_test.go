@@ -16,7 +16,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/agent"
 	"lock_gulmd/fence/internal/rawstate"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // FuzzAgentTexts takes its input as each text that is read around the run of an agent.
@@ -95,16 +95,16 @@ func checkAgentInput(t *testing.T, text string) {
 }
 
 func checkStatText(t *testing.T, dir, text string) {
-	read := func(stat string) (procstat.Stat, error) {
+	read := func(stat string) (host.ProcessStat, error) {
 		if err := os.WriteFile(filepath.Join(dir, "stat"), []byte(stat), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		return procstat.Read(dir)
+		return host.ReadProcess(dir)
 	}
 	if s, err := read(text); err == nil && !strings.Contains(text, fmt.Sprint(s.Start)) {
 		t.Errorf("the process is %+v", s)
 	}
-	want := procstat.Stat{State: 'S', Parent: 1, Group: 40, Start: 777}
+	want := host.ProcessStat{State: 'S', Parent: 1, Group: 40, Start: 777}
 	if s, err := read("42 (" + text + ") S 1 40 40 0 -1 0 1 0 0 0 0 0 0 0 20 0 1 0 777 8192\n"); err != nil || s != want {
 		t.Errorf("as the name of a process it gives %+v, %v", s, err)
 	}

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 )
 
 // Hooks follow a round over a plan. Each may be nil. They are called one at a time, and
@@ -101,9 +101,9 @@ func PermitFor(d time.Duration) Permit {
 	return Permit{until: sinceBoot() + d, deadline: time.Now().Add(d)}
 }
 
-// sinceBoot is boot.Elapsed. Without that clock no permit would expire.
+// sinceBoot is host.SinceBoot. Without that clock no permit would expire.
 func sinceBoot() time.Duration {
-	now := boot.Elapsed()
+	now := host.SinceBoot()
 	if now == 0 {
 		panic("fence: the clock since boot cannot be read")
 	}

@@ -8,7 +8,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 // Limits of what is kept of an agent's output.
@@ -134,7 +134,7 @@ func (s *sink) close() (tail string, dropped int) {
 // terminal or break a log line. Space at the end is removed, and with it a "\r".
 func printable(s string) string {
 	s = strings.TrimRightFunc(strings.ToValidUTF8(s, "?"), unicode.IsSpace)
-	return escape.Replace(strings.ReplaceAll(s, "\t", " "), func(string) string { return "?" })
+	return text.ReplaceUnprintable(strings.ReplaceAll(s, "\t", " "), func(string) string { return "?" })
 }
 
 // shorten cuts s to at most n bytes without splitting a character.

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 func TestResource_IsThePhysicalDevice(t *testing.T) {
@@ -102,7 +102,7 @@ esac`)
 	<-hangs
 
 	b.hooks.Begin = func(context.Context, Attempt) (Permit, error) {
-		if procstat.Running(b.pid("pid")) {
+		if host.IsRunning(b.pid("pid")) {
 			t.Error("the rehearsal's agent still runs")
 		}
 		return Permit{}, nil

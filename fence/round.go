@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 // round is one pass over the methods of a plan, for a fence or a rehearsal.
@@ -92,7 +92,7 @@ func (rd *round) refuseUnfit(method string, s Step) (Attempt, bool) {
 		return Attempt{}, false
 	case s.rule().evidence == byOperator:
 		return rd.notRun(method, s, OutcomeOperator, fmt.Sprintf(
-			"switch the machine off, then run gulm_tool ack %s", escape.Operands(rd.plan.Node))), true
+			"switch the machine off, then run gulm_tool ack %s", text.Operands(rd.plan.Node))), true
 	case s.needsWatchdog() && rd.plan.Watchdog <= 0:
 		return rd.notRun(method, s, OutcomeRefused, fmt.Sprintf(
 			"node %s has reported no armed watchdog, or may still feed it (after a pause of fencing, during possible log loss, or with watchdog_feed_idle), "+

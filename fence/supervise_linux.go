@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // Files that a supervisor is given besides the agent's own three.
@@ -161,11 +161,11 @@ func (s *sweeper) collect(pid int) {
 }
 
 // children returns the children of this process by their number.
-func (s *sweeper) children() map[int]procstat.Stat {
-	found := map[int]procstat.Stat{}
-	dirs, _ := procstat.List("/proc")
+func (s *sweeper) children() map[int]host.ProcessStat {
+	found := map[int]host.ProcessStat{}
+	dirs, _ := host.ListProcesses("/proc")
 	for _, dir := range dirs {
-		stat, err := procstat.Read(dir)
+		stat, err := host.ReadProcess(dir)
 		if err != nil || stat.Parent != s.self {
 			continue // gone, or another process's child
 		}

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 func TestSupervisor_NeedsAVerdictAndACleanExit(t *testing.T) {
@@ -82,7 +82,7 @@ func TestSupervisor_CountsAndKillsAStrayChild(t *testing.T) {
 	if v := runSupervised(t.Context(), cmd, time.Minute); *v != (verdict{kind: verdictExit, strays: 1}) {
 		t.Errorf("verdict %+v, want a success with one stray process", *v)
 	}
-	if pid := b.pid("pids"); procstat.Running(pid) {
+	if pid := b.pid("pids"); host.IsRunning(pid) {
 		t.Error("the child has outlived the verdict")
 		_ = syscall.Kill(pid, syscall.SIGKILL)
 	}

@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/proto/escape"
-	"lock_gulmd/proto/jobname"
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/names"
+	"lock_gulmd/proto/text"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/state"
 )
 
@@ -70,7 +70,7 @@ func (s *Server) eventsAfter(index uint64) (events []newEvent) {
 // servers only the master at the time of the event does.
 func (s *Server) runAlerts(ctx context.Context) {
 	index, ok := s.firstEvent(ctx)
-	for ; ok; ok = poll.Sleep(ctx, eventPeriod) {
+	for ; ok; ok = timing.SleepToPoll(ctx, eventPeriod) {
 		events := s.eventsAfter(index)
 		if len(events) == state.MaxEvents {
 			s.log.Warn("alert program is too slow, events may have been skipped", "server", s.opt.Name, "file", s.opt.AlertProgram)
@@ -123,7 +123,7 @@ func (t *tail) Write(p []byte) (int, error) {
 // alertEnvironment returns the environment in which the alert program finds the event. Each value is one printable line.
 func alertEnvironment(cluster, server string, e *state.Event) []string {
 	env := []string{"PATH=" + alertPath, "LANG=C"}
-	job, _ := jobname.Split(e.Lock)
+	job, _ := names.SplitJob(e.Lock)
 	for _, v := range [][2]string{
 		{"KIND", e.Kind.String()},
 		{"DESCRIPTION", e.Describe()},
@@ -137,7 +137,7 @@ func alertEnvironment(cluster, server string, e *state.Event) []string {
 		{"BY", e.By},
 		{"TEXT", e.Text},
 	} {
-		env = append(env, "GULM_ALERT_"+v[0]+"="+escape.Line(v[1]))
+		env = append(env, "GULM_ALERT_"+v[0]+"="+text.EscapeLine(v[1]))
 	}
 	return env
 }

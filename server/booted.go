@@ -6,7 +6,7 @@ import (
 	"math"
 	"sync/atomic"
 
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica"
 )
 
@@ -49,7 +49,7 @@ func (b *bootTracker) now() replica.Boot { return replica.BootOf(b.bootID, b.fir
 
 // keep waits for the first leader and records its term, unless ctx ends first.
 func (b *bootTracker) keep(ctx context.Context, status func() replica.Status) {
-	for more := true; more; more = poll.Sleep(ctx, rolePeriod) {
+	for more := true; more; more = timing.SleepToPoll(ctx, rolePeriod) {
 		if b.firstTerm.Load() == math.MaxUint64 {
 			st := status()
 			if st.Leader == "" {

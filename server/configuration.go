@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/datadir"
 	"lock_gulmd/server/internal/addresses"
-	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/internal/stored"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/master"
@@ -236,7 +236,7 @@ func (c *configuration) logMissing(next *ccs.Config) {
 func (c *configuration) keepFollowing(ctx context.Context) {
 	var compared time.Time
 	var with *version
-	for poll.Sleep(ctx, configurationPeriod) {
+	for timing.SleepToPoll(ctx, configurationPeriod) {
 		c.follow(ctx, false)
 		now := c.current.Load()
 		if now.number > 0 && (now != with || time.Since(compared) > filesPeriod) {

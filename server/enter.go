@@ -6,24 +6,24 @@ import (
 	"slices"
 	"strconv"
 
-	"lock_gulmd/proto/boot"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
 
 // fillIdentity sets the boot ID, the hardware and Container if they were left to be found out.
 func (o *Options) fillIdentity() error {
-	o.hardware = boot.Describe(o.Machine, o.BootID != "")
+	o.hardware = host.DescribeHardware(o.Machine, o.BootID != "")
 	if o.Container == nil {
-		in := boot.InContainer()
+		in := host.InContainer()
 		o.Container = &in
 	}
 	if o.BootID != "" {
 		return nil
 	}
-	id, err := boot.BootID()
+	id, err := host.BootID()
 	o.BootID = id
 	return err
 }
@@ -36,7 +36,7 @@ func (s *Server) announceStart(ctx context.Context) {
 
 	pause := rolePeriod
 	var login uint64 // a log index at which this server was logged in
-	for entered := false; poll.Sleep(ctx, pause); {
+	for entered := false; timing.SleepToPoll(ctx, pause); {
 		st := s.replica.Status()
 		switch {
 		case s.leaving.Load(), entered && s.isLoggedIn(login), st.Leading, st.Leader == "":

@@ -15,10 +15,10 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 )
@@ -243,7 +243,7 @@ func TestForward_Once(t *testing.T) {
 
 // forwarded returns the context of a call that a lock server forwards and another one may forward.
 func forwarded(ctx context.Context, server string) context.Context {
-	return metadata.AppendToOutgoingContext(forward.Origin{Server: server}.Add(ctx), "gulm-forward", "master")
+	return metadata.AppendToOutgoingContext(transport.Origin{Server: server}.Add(ctx), "gulm-forward", "master")
 }
 
 // TestForward_Certificates: with certificates a node that reaches one standby only has its locks, under its own name.
@@ -299,7 +299,7 @@ func TestS8_OnlyServersForward(t *testing.T) {
 			{"admin/alice", "lk1", "node/n1", false},
 		} {
 			conn := s.as(s.ca.issue("gulm://safe/" + c.certificate))
-			ctx := forward.Origin{Server: c.server, Caller: c.caller}.Add(t.Context())
+			ctx := transport.Origin{Server: c.server, Caller: c.caller}.Add(t.Context())
 			_, err := gulmv1.NewCoreServiceClient(conn).Login(ctx, &gulmv1.LoginRequest{Cluster: "safe", Node: "n1", BootId: "b", LoginId: slices.Repeat([]byte{1}, 16)})
 			if allowed := err == nil; allowed != c.allowed || !allowed && !is(err, gulmerr.ErrPermission) {
 				t.Errorf("%+v: %v", c, err)

@@ -26,7 +26,6 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 	"lock_gulmd/server"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/replica"
@@ -34,13 +33,13 @@ import (
 
 // issuer is the certificate authority of the cluster "safe".
 type issuer struct {
-	*authority.Authority
+	*identity.Authority
 	t *testing.T
 }
 
 func newIssuer(t *testing.T) *issuer {
 	t.Helper()
-	ca, err := authority.New("safe", 24*time.Hour)
+	ca, err := identity.NewAuthority("safe", 24*time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +54,7 @@ func (a *issuer) issue(name string) tls.Certificate {
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	key, err := authority.NewKey()
+	key, err := identity.NewKey()
 	if err != nil {
 		a.t.Fatal(err)
 	}

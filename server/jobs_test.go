@@ -15,7 +15,7 @@ import (
 	"lock_gulmd/fence/sim"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/console"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -168,7 +168,7 @@ func TestJobs_OfAFailedNodeLeaveAnEvent(t *testing.T) {
 
 func TestJobs_ConsoleShowsNoOtherSlotUnderTheName(t *testing.T) {
 	bubble(t, patientCluster, func(t *testing.T, w *world) {
-		names := jobname.Slots("backup", 2)
+		names := names.Slots("backup", 2)
 		w.requestJob(w.login("n1", w.Master()), 1, 0, "jobs", names[1])
 		for name, want := range map[string]int{names[0]: 404, names[1]: 200, "none": 404} {
 			if status, text := w.get(w.Master(), fmt.Sprintf("/console/lock?space=jobs&id=%x", name)); status != want {
@@ -182,8 +182,8 @@ func TestJobs_ConsoleShowsNoOtherSlotUnderTheName(t *testing.T) {
 func TestJobs_SlotsAreNamedAndWatchersAreNone(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(_ *testing.T, w *world) {
 		daemon := w.login("n1", w.Master())
-		w.requestJob(daemon, 1, 0, "jobs", jobname.Announced("boss", 7))
-		w.requestJob(daemon, 2, 0, "jobs", jobname.Slots("backup", 2)[1])
+		w.requestJob(daemon, 1, 0, "jobs", names.Announced("boss", 7))
+		w.requestJob(daemon, 2, 0, "jobs", names.Slots("backup", 2)[1])
 		w.awaitState("n1", member.Fenced, time.Minute)
 		w.wantJobEvents(`job "backup" (slot 2) in lockspace jobs loses its lock when node n1 is fenced or its lease ends: the node failed, and the job may not have finished; process raw[2]`)
 	})

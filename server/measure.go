@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/kills"
-	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/monitor"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
@@ -67,7 +67,7 @@ func (s *Server) countEvents(ctx context.Context) {
 		s.metrics.JobsKilled.WithLabelValues(r.Name)
 	}
 	index, ok := s.firstEvent(ctx)
-	for ; ok; ok = poll.Sleep(ctx, eventPeriod) {
+	for ; ok; ok = timing.SleepToPoll(ctx, eventPeriod) {
 		for _, e := range s.machine.EventsAfter(index) {
 			index = e.Index
 			s.countEvent(&e)

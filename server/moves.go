@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/proto/dial"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/internal/addresses"
-	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/replica"
 )
 
@@ -53,7 +53,7 @@ func (s *Server) followMoves(ctx context.Context) {
 		book.Recall(stored.Servers)
 	}
 	logged := map[string]addresses.Place{}
-	for more := true; more; more = poll.Sleep(ctx, searchPeriod) {
+	for more := true; more; more = timing.SleepToPoll(ctx, searchPeriod) {
 		found := book.Search(ctx, s.answersAt)
 		displaced := book.Displaced()
 		for name, p := range found {
@@ -76,7 +76,7 @@ func (s *Server) followMoves(ctx context.Context) {
 // answersAt reports whether a server of this cluster, or one with an empty disk, answers at an address. Certificates do not
 // tell a restored cluster from its predecessor.
 func (s *Server) answersAt(ctx context.Context, name, address string) bool {
-	conn, err := dial.NewClient(address, s.peers.dialOptions(name)...)
+	conn, err := transport.NewClient(address, s.peers.dialOptions(name)...)
 	if err != nil {
 		return false
 	}

@@ -19,11 +19,11 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/proto/dial"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/addresses"
 	"lock_gulmd/server/master"
@@ -122,7 +122,7 @@ func (p *peers) connect(name string) (*grpc.ClientConn, error) { return p.connec
 func (p *peers) connectWith(name string, more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	for _, server := range p.addresses.Servers(p.cluster()) {
 		if server.Name == name {
-			return dial.NewClient(p.addresses.Paths(server), append(p.dialOptions(name), more...)...)
+			return transport.NewClient(p.addresses.Paths(server), append(p.dialOptions(name), more...)...)
 		}
 	}
 	return nil, fmt.Errorf("%q is not a lock server", name)
@@ -134,7 +134,7 @@ func (p *peers) probe(ctx context.Context, name string) error {
 	if deadline, limited := ctx.Deadline(); limited {
 		retry.Connect = time.Until(deadline) // the caller knows the latency
 	}
-	conn, err := p.connectWith(name, dial.WithRetry(retry), grpc.WithContextDialer(p.dial))
+	conn, err := p.connectWith(name, transport.WithRetry(retry), grpc.WithContextDialer(p.dial))
 	if err != nil {
 		return err
 	}
@@ -152,7 +152,7 @@ func (p *peers) dialOptions(name string) []grpc.DialOption {
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds), grpc.WithDisableServiceConfig(),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: max(keepaliveTimeout, p.cluster().Expiry()/3)}),
-		dial.WithRetry(timing.ForRetry(p.cluster().Expiry())), // forwarded heartbeats take such a connection
+		transport.WithRetry(timing.ForRetry(p.cluster().Expiry())), // forwarded heartbeats take such a connection
 	}
 	return append(options, grpc.WithContextDialer(p.dialTCP))
 }

@@ -9,8 +9,8 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/sim"
-	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 )
@@ -120,7 +120,7 @@ func TestSBD_LockServersAnswerDoesNotCountForItsNode(t *testing.T) {
 func TestSBD_AnswerEndsWithTheLogout(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals}, func(t *testing.T, w *world) {
 		w.configure(`"fence_sim"`, `"fence_sbd"`)
-		r := w.login("n1", w.Master(), func(r *gulmv1.LoginRequest) { r.Hardware = boot.NamedHardware("n1") })
+		r := w.login("n1", w.Master(), func(r *gulmv1.LoginRequest) { r.Hardware = host.NamedHardware("n1") })
 		w.Await(time.Second, "the answer", func() bool { return w.trusted("n1") })
 		_, err := gulmv1.NewCoreServiceClient(r.conn).Logout(t.Context(), &gulmv1.LogoutRequest{Session: r.session, LoginId: r.loginID})
 		if err != nil || w.trusted("n1") {

@@ -17,10 +17,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/proto/dial"
-	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/rpc"
 	"lock_gulmd/server/state"
 )
@@ -67,7 +67,7 @@ func (r ProbeResult) String() string {
 func (p Probe) Run(ctx context.Context, servers []ccs.Server) []ProbeResult {
 	var results []ProbeResult
 	for _, s := range servers {
-		for _, address := range endpoint.Split(s.CoreAddr) {
+		for _, address := range host.SplitEndpoint(s.CoreAddr) {
 			if !slices.ContainsFunc(results, func(r ProbeResult) bool { return r.Address == address }) {
 				results = append(results, ProbeResult{Server: s.Name, Address: address})
 			}
@@ -198,7 +198,7 @@ func (s *Server) statusAt(ctx context.Context, address string) (*gulmv1.StatusRe
 	if s.opt.Credentials != nil {
 		options = append(options, grpc.WithTransportCredentials(credentials.NewTLS(identity.Dialing(s.opt.Credentials, nil))))
 	}
-	conn, err := dial.NewClient(address, options...)
+	conn, err := transport.NewClient(address, options...)
 	if err != nil {
 		return nil, err
 	}

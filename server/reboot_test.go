@@ -12,9 +12,9 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/fence/sim"
-	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -190,7 +190,7 @@ func TestReboot_machineThatIsBackIsNotCutOffAgain(t *testing.T) {
 			w.Node("n1").Kill()
 			firstFence(w, "n1", 700*time.Millisecond)
 			req := &gulmv1.LoginRequest{
-				Cluster: "sim", Node: "n1", BootId: "second", LoginId: make([]byte, 16), Process: "test", Hardware: boot.NamedHardware("n1"),
+				Cluster: "sim", Node: "n1", BootId: "second", LoginId: make([]byte, 16), Process: "test", Hardware: host.NamedHardware("n1"),
 			}
 			req.LoginId[0] = 1
 			if _, err := w.core(w.Master()).Login(t.Context(), req); !is(err, gulmerr.ErrNotFenced) {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/revocations"
 )
 
@@ -48,7 +48,7 @@ func (x *exchange) run(ctx context.Context) {
 		first.Wait()
 		open()
 	})
-	for poll.Sleep(ctx, certificatePeriod) {
+	for timing.SleepToPoll(ctx, certificatePeriod) {
 		x.askAll(ctx, &later)
 	}
 }

@@ -25,7 +25,6 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/replica"
@@ -39,14 +38,14 @@ type site struct {
 	*wired
 	// first is the CA file before any revocation.
 	first   []byte
-	hosts   [3]*host
+	hosts   [3]*serverHost
 	mu      sync.Mutex
 	listens map[string]*bufconn.Listener // by address; nil drops all packets
 	// tune changes the options of each server that starts; may be nil.
 	tune func(*Options)
 }
 
-type host struct {
+type serverHost struct {
 	files  atomic.Pointer[identity.Credentials]
 	disk   *replica.Memory
 	server *Server // nil while it is stopped
@@ -57,7 +56,7 @@ func withSite(t *testing.T, test func(*testing.T, *site)) {
 	withWired(t, func(t *testing.T, w *wired) {
 		s := &site{wired: w, first: w.ca.CAFile(), listens: map[string]*bufconn.Listener{}}
 		for i, name := range w.config.Lock.Servers {
-			s.hosts[i] = &host{disk: replica.NewMemory()}
+			s.hosts[i] = &serverHost{disk: replica.NewMemory()}
 			s.hosts[i].files.Store(w.issue("server/" + name)())
 		}
 		defer s.stop(0, 1, 2)
@@ -156,16 +155,16 @@ func (s *site) install(caFile []byte, hosts ...int) {
 }
 
 // revoked returns a certificate whose name is then revoked in a directory.
-func (s *site) revoked(directory *authority.Authority, name string) *identity.Credentials {
+func (s *site) revoked(directory *identity.Authority, name string) *identity.Credentials {
 	c := s.issue(name)()
 	s.must(directory.RevokeName(c.ID))
 	return c
 }
 
-func (s *site) copyDirectory() *authority.Authority {
+func (s *site) copyDirectory() *identity.Authority {
 	keys, err := s.ca.KeyFile()
 	s.must(err)
-	other, err := authority.Parse(s.ca.CAFile(), keys)
+	other, err := identity.ParseAuthority(s.ca.CAFile(), keys)
 	s.must(err)
 	return other
 }
@@ -211,7 +210,7 @@ func (s *site) wantWarning(i int, want string) {
 }
 
 func (s *site) master() int {
-	return slices.IndexFunc(s.hosts[:], func(h *host) bool { return h.server != nil && h.server.Serving() })
+	return slices.IndexFunc(s.hosts[:], func(h *serverHost) bool { return h.server != nil && h.server.Serving() })
 }
 
 func TestRevocation_SpreadsFromAStandby(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -26,7 +26,7 @@ type agentWarnings struct {
 
 // checkAgents keeps s.agents up to date until ctx ends. Agents can take seconds, so no status waits for them.
 func (s *Server) checkAgents(ctx context.Context) {
-	for poll.Sleep(ctx, configurationPeriod) {
+	for timing.SleepToPoll(ctx, configurationPeriod) {
 		now, last := s.configuration.now(), s.agents.Load()
 		if last == nil || last.config != now || len(last.list) > 0 && time.Since(last.at) > agentsPeriod {
 			s.agents.Store(&agentWarnings{now, s.opt.CheckAgents(ctx, now), time.Now()})
@@ -57,7 +57,7 @@ func (s *Server) awaitWarnings(ctx context.Context) []ccs.Fault {
 	ctx, cancel := withAgentsTimeout(ctx)
 	defer cancel()
 	for {
-		if all, complete := s.warnings(); complete || !poll.Sleep(ctx, configurationPeriod) {
+		if all, complete := s.warnings(); complete || !timing.SleepToPoll(ctx, configurationPeriod) {
 			return all
 		}
 	}

@@ -21,7 +21,6 @@ import (
 	"lock_gulmd/fence/sim"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/replica"
@@ -33,7 +32,7 @@ import (
 // wired is three servers with certificates, whose parts a test can reach.
 type wired struct {
 	t       *testing.T
-	ca      *authority.Authority
+	ca      *identity.Authority
 	trusted atomic.Pointer[identity.Authorities]
 	config  *ccs.Config
 	// ports are by address, and do not change while a server runs.
@@ -45,7 +44,7 @@ func withWired(t *testing.T, test func(t *testing.T, w *wired)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &wired{t: t, ports: map[string]*bufconn.Listener{}}
 		var err error
-		w.ca, err = authority.New("wired", time.Hour)
+		w.ca, err = identity.NewAuthority("wired", time.Hour)
 		w.must(err)
 		w.readCA()
 		nodes := ""
@@ -87,7 +86,7 @@ func (w *wired) revoke(c *identity.Credentials) {
 func (w *wired) issue(name string) func() *identity.Credentials {
 	id, err := identity.Parse("wired", name)
 	w.must(err)
-	key, err := authority.NewKey()
+	key, err := identity.NewKey()
 	w.must(err)
 	cert, err := w.ca.Issue(id, key.Public(), time.Hour)
 	w.must(err)

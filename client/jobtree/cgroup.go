@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/proto/proctext"
+	"lock_gulmd/proto/host"
 )
 
 // Prefixes of the names of the cgroups that this package makes.
@@ -65,7 +65,7 @@ func locate(member, mounts string) []cgroup {
 		return nil
 	}
 	var found []cgroup
-	for _, m := range proctext.Mounts(mounts) {
+	for _, m := range host.Mounts(mounts) {
 		if m.Type != "cgroup2" {
 			continue
 		}

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/proctext"
+	"lock_gulmd/proto/host"
 )
 
 // statAfterName is the rest of a stat file, of a process that has the parent 1 and the session 40, and has started at tick 777.
@@ -75,8 +75,8 @@ func checkMountTable(t *testing.T, text string) {
 
 	// These are all that the kernel escapes in a mount point.
 	path := strings.NewReplacer(" ", `\040`, "\t", `\011`, "\n", `\012`, `\`, `\134`).Replace("/" + text)
-	want := proctext.Mount{Device: "8:1", Root: "/" + text, Point: "/" + text, Type: "gfs2", Source: "/" + text}
-	if got := proctext.Mounts("31 1 8:1 " + path + " " + path + " rw shared:1 - gfs2 " + path + " rw\n"); len(got) != 1 || got[0] != want {
+	want := host.Mount{Device: "8:1", Root: "/" + text, Point: "/" + text, Type: "gfs2", Source: "/" + text}
+	if got := host.Mounts("31 1 8:1 " + path + " " + path + " rw shared:1 - gfs2 " + path + " rw\n"); len(got) != 1 || got[0] != want {
 		t.Errorf("as a path it gives %q", got)
 	}
 }
@@ -91,7 +91,7 @@ func checkStatusFile(t *testing.T, path, others string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ids, value := numbers(words), proctext.Value(text, "Uid")
+	ids, value := numbers(words), host.ProcValue(text, "Uid")
 	if !strings.Contains("\n"+others, "\nUid:") && (!slices.Equal(ids, []int{7, 8}) || value != "7\t8") {
 		t.Errorf("the IDs are %v and %q", ids, value)
 	}

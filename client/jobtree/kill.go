@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // CgroupsOff is the reason that the node daemon of a development cluster gives for a job without a cgroup. It is no fault.
@@ -45,7 +45,7 @@ func KillAll(dir string) error {
 	for _, f := range files {
 		var r record
 		// A file that was being written has no ID, or not the one of its name.
-		data, unread := smallfile.Read(filepath.Join(dir, f.Name()), smallfile.Text)
+		data, unread := host.ReadFile(filepath.Join(dir, f.Name()), host.MaxText)
 		if unread == nil && json.Unmarshal(data, &r) == nil && r.ID == f.Name() && !r.Released {
 			err = errors.Join(err, r.Kill())
 		} else if IsTransient(unread) {

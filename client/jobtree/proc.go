@@ -12,7 +12,7 @@ import (
 	"sync"
 	"syscall"
 
-	"lock_gulmd/proto/proctext"
+	"lock_gulmd/proto/host"
 )
 
 // Process names one process of this boot, even after its PID has been reused.
@@ -67,7 +67,7 @@ func readStat(pid int) (stat, error) {
 func parseStat(pid int, text string) (stat, bool) {
 	const name, state, parent, session, threads, started = 2, 3, 4, 6, 20, 22
 	const size, code, stack = 23, 26, 28
-	f := proctext.StatFields(text)
+	f := host.StatFields(text)
 	if len(f) <= stack {
 		return stat{}, false
 	}
@@ -317,8 +317,8 @@ func streamID(pid, fd int) (string, error) {
 	if err != nil && !errors.Is(err, errGone) {
 		return "", err
 	}
-	if inode := proctext.Value(info, "ino"); inode != "" { // since Linux 5.14; unlike the name, it survives a log rotation
-		return proctext.Value(info, "mnt_id") + ":" + inode, nil
+	if inode := host.ProcValue(info, "ino"); inode != "" { // since Linux 5.14; unlike the name, it survives a log rotation
+		return host.ProcValue(info, "mnt_id") + ":" + inode, nil
 	}
 	return link, nil
 }

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 const (
@@ -120,7 +120,7 @@ func Open(dir string, log *slog.Logger) (*Registry, error) {
 		}
 		data, err := []byte(nil), errors.New("not a regular file")
 		if f.Type().IsRegular() {
-			data, err = smallfile.Read(filepath.Join(dir, f.Name()), smallfile.Text)
+			data, err = host.ReadFile(filepath.Join(dir, f.Name()), host.MaxText)
 		}
 		if IsTransient(err) {
 			return nil, err
@@ -198,7 +198,7 @@ func (r *Registry) save(e *entry) error {
 	if err != nil || string(data) == e.saved {
 		return err
 	}
-	if err := smallfile.Replace(filepath.Join(r.dir, e.ID), data); err != nil {
+	if err := host.ReplaceFile(filepath.Join(r.dir, e.ID), data); err != nil {
 		return err
 	}
 	e.saved = string(data)

@@ -9,7 +9,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/kerneldlm"
 	"lock_gulmd/client/kernel/internal/plock"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 // fcntlLocks answers the kernel's requests for fcntl locks of cluster file systems. It begins before the login: without
@@ -50,7 +50,7 @@ func (l *fcntlLocks) ByID(id uint32) (*client.Lockspace, bool) {
 	}
 	for _, name := range l.dlm.Lockspaces() {
 		if kerneldlm.ID(name) == id {
-			return node.Lockspace(kernelname.Lockspace(name))
+			return node.Lockspace(names.KernelLockspace(name))
 		}
 	}
 	return nil, false

@@ -12,7 +12,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/kerneldlm"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -59,7 +59,7 @@ func TestFcntl_UsesTheLockspaceOfItsFileSystem(t *testing.T) {
 		d := inheriting(t, `{"lockspaces": {"a": {}, "b": {}}}`)
 		d.fcntl.node.Store(node)
 		for _, name := range []string{"a", "b"} {
-			want, err := node.Join(t.Context(), kernelname.Lockspace(name), client.JoinOptions{})
+			want, err := node.Join(t.Context(), names.KernelLockspace(name), client.JoinOptions{})
 			must(t, err)
 			if got, _ := d.fcntl.ByID(kerneldlm.ID(name)); got != want {
 				t.Errorf("file system %s does not get its lockspace", name)

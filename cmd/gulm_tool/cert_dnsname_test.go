@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/proto/identity/authority"
+	"lock_gulmd/proto/identity"
 )
 
 func TestCert_RenewAddsTheDNSName(t *testing.T) {
@@ -33,7 +33,7 @@ func TestCert_RenewAddsTheDNSName(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, name := range []string{"issued.pem", "server-lk1.pem"} {
-			if err := os.WriteFile(filepath.Join(ca.dir, name), authority.EncodeCertificate(&x509.Certificate{Raw: der}), 0o600); err != nil {
+			if err := os.WriteFile(filepath.Join(ca.dir, name), identity.EncodeCertificate(&x509.Certificate{Raw: der}), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}

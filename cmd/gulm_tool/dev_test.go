@@ -21,7 +21,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/agent"
 	"lock_gulmd/fence/process"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // onDevHost is in the environment of all processes on a devHost, except the fence agent.
@@ -90,7 +90,7 @@ func (h *devHost) awaitOutput(p *proctest.Command, want string) {
 
 // leftovers names the processes and temporary files that remain, "" if there are none.
 func (h *devHost) leftovers() (left string) {
-	dirs, _ := procstat.List("/proc")
+	dirs, _ := host.ListProcesses("/proc")
 	for _, dir := range dirs {
 		if env, _ := os.ReadFile(dir + "/environ"); strings.Contains(string(env), "TMPDIR="+h.tmp+"\x00") {
 			args, _ := os.ReadFile(dir + "/cmdline")
@@ -186,7 +186,7 @@ func TestDev_Signals(t *testing.T) {
 			if name == lateCtrlC {
 				p.Signal(syscall.SIGSTOP)
 				proctest.Eventually(t, func() string { // a pending SIGINT would be delivered first
-					if stat, err := procstat.Process(p.Process.Pid); err != nil || stat.State != 'T' {
+					if stat, err := host.Process(p.Process.Pid); err != nil || stat.State != 'T' {
 						return "gulm_tool is not stopped"
 					}
 					return ""

@@ -12,9 +12,9 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/text"
 )
 
 func expireCommand(env *tool.Env) *cobra.Command {
@@ -80,7 +80,7 @@ func expire(ctx context.Context, env *tool.Env, host []string, node, reason stri
 	}})
 	switch {
 	case errors.Is(err, gulmerr.ErrWrongState):
-		err = &tool.Advised{Err: err, Advice: "only a logged-in node can be expired; see gulm_tool nodeinfo " + escape.Operands(node)}
+		err = &tool.Advised{Err: err, Advice: "only a logged-in node can be expired; see gulm_tool nodeinfo " + text.Operands(node)}
 	case errors.Is(err, gulmerr.ErrUnknownNode):
 		err = &tool.Advised{Err: err, Advice: "only a logged-in node can be expired; gulm_tool node list shows all names and who is logged in"}
 	}
@@ -105,7 +105,7 @@ func whyUnfenceable(n *gulmv1.Node) string {
 		return ""
 	}
 	return fmt.Sprintf("%s cannot be fenced: it has suspended its watchdog for a pause of fencing, and has no other fence method. "+
-		"Its locks stay retained until you reboot it, or power it off and run gulm_tool ack %s", tool.Line(n.GetName()), escape.Operands(n.GetName()))
+		"Its locks stay retained until you reboot it, or power it off and run gulm_tool ack %s", tool.Line(n.GetName()), text.Operands(n.GetName()))
 }
 
 // afterExpiry says what happens next to an expired node in a cluster with fencing.

@@ -8,7 +8,7 @@ import (
 
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 // kernelRows returns the table of lockspaces of the kernel's DLM: file systems, mirrors and volume groups.
@@ -33,7 +33,7 @@ func usedFor(sp *gulmv1.LockspaceInfo) string { return tool.Line(cmp.Or(sp.GetUs
 // kernelMember names a member with its journal, and what it does if it does not just use the lockspace.
 func kernelMember(m *gulmv1.ViewMember) string {
 	var notes []string
-	if journal, _ := kernelname.UnmarkJournal(m.JournalNumber()); journal >= 0 {
+	if journal, _ := names.UnmarkJournal(m.JournalNumber()); journal >= 0 {
 		notes = append(notes, fmt.Sprintf("journal %d", journal))
 	}
 	switch m.GetStanding() {

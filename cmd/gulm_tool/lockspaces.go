@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 func lockspacesCommand(env *tool.Env) *cobra.Command {
@@ -93,8 +93,8 @@ func printLockspaces(w io.Writer, reply *gulmv1.LockspacesReply, members bool) e
 func memberRow(sp *gulmv1.LockspaceInfo, m *gulmv1.ViewMember, state string) []string {
 	jid, joined := "-", "-"
 	journal := m.JournalNumber()
-	if _, ofKernel := kernelname.Kernel(sp.GetLockspace()); ofKernel {
-		journal, _ = kernelname.UnmarkJournal(journal)
+	if _, ofKernel := names.InKernel(sp.GetLockspace()); ofKernel {
+		journal, _ = names.UnmarkJournal(journal)
 	}
 	if journal >= 0 {
 		jid = strconv.Itoa(journal)

@@ -19,7 +19,7 @@ var (
 	formatVerb    = regexp.MustCompile(`%(\[\d\])?[-+# \d.]*[a-zA-Z%]`)
 )
 
-// TestOperands: names and paths in printed commands go through escape.Operands, so that the commands can be pasted.
+// TestOperands: names and paths in printed commands go through text.Operands, so that the commands can be pasted.
 func TestOperands(t *testing.T) {
 	m := theModule(t)
 	for _, file := range m.sources {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence/agent"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 const (
@@ -223,7 +223,7 @@ func (in settings) failOnPurpose() error {
 
 	path = strings.TrimSuffix(path, ".pid") + ".failed"
 	failed := 0
-	text, err := smallfile.Read(path, smallfile.Line)
+	text, err := host.ReadFile(path, host.MaxLine)
 	if err == nil {
 		failed, err = strconv.Atoi(strings.TrimSpace(string(text)))
 	}

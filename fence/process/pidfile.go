@@ -9,8 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"lock_gulmd/fence/procstat"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // pidfile is the content of NODE.pid: "PID START\n", a process group and the
@@ -31,7 +30,7 @@ func WritePidfile(dir, node string, pid int) error {
 		return err
 	}
 
-	s, err := procstat.Process(pid)
+	s, err := host.Process(pid)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("write %s: there is no process %d", path, pid)
@@ -49,7 +48,7 @@ func replaceFile(path, text string) error {
 	if err != nil {
 		return err
 	}
-	return smallfile.ReplaceWith(path, tmp, func() error {
+	return host.ReplaceFileWith(path, tmp, func() error {
 		_, err := tmp.WriteString(text)
 		return errors.Join(err, tmp.Chmod(0o644))
 	})
@@ -66,7 +65,7 @@ func pidfilePath(dir, node string) (string, error) {
 // readPidfile reads what WritePidfile wrote. A missing file is an error, since nothing
 // is known of the machine then.
 func readPidfile(path string) (pidfile, error) {
-	text, err := smallfile.Read(path, smallfile.Line)
+	text, err := host.ReadFile(path, host.MaxLine)
 	if err != nil {
 		return pidfile{}, err
 	}

@@ -7,14 +7,14 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // reused reports whether the group's number now belongs to another process. The
 // kernel gives a number to no new process while a group uses it, so the group is
 // empty then, and must not be killed under that number.
 func (f pidfile) reused() (bool, error) {
-	leader, err := procstat.Process(f.pid)
+	leader, err := host.Process(f.pid)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -29,7 +29,7 @@ func (f pidfile) running() (bool, error) {
 		return false, err
 	}
 
-	dirs, err := procstat.List("/proc")
+	dirs, err := host.ListProcesses("/proc")
 	if err != nil {
 		return false, err
 	}
@@ -38,7 +38,7 @@ func (f pidfile) running() (bool, error) {
 	}
 
 	for _, dir := range dirs {
-		s, err := procstat.Read(dir)
+		s, err := host.ReadProcess(dir)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -73,17 +73,17 @@ func (f pidfile) kill() (bool, error) {
 
 // anyThreadRuns reports whether a process runs. A process is listed as a zombie as soon
 // as its first thread has ended, even if others still run.
-func anyThreadRuns(dir string, s procstat.Stat) (bool, error) {
+func anyThreadRuns(dir string, s host.ProcessStat) (bool, error) {
 	if !s.Ended() {
 		return true, nil
 	}
 
-	threads, err := procstat.List(filepath.Join(dir, "task"))
+	threads, err := host.ListProcesses(filepath.Join(dir, "task"))
 	if err != nil {
 		return false, err
 	}
 	for _, thread := range threads {
-		t, err := procstat.Read(thread)
+		t, err := host.ReadProcess(thread)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

@@ -19,7 +19,7 @@ import (
 
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/process"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // TestMain is the agent itself when the binary is called by the agent's name,
@@ -79,7 +79,7 @@ func (m *machine) pid() int { return m.cmd.Process.Pid }
 func (m *machine) wantDead() {
 	m.t.Helper()
 	for _, pid := range append(m.pids, m.pid()) {
-		if procstat.Running(pid) {
+		if host.IsRunning(pid) {
 			m.t.Errorf("process %d runs", pid)
 		}
 	}
@@ -166,7 +166,7 @@ func TestReusedNumberIsNotKilled(t *testing.T) {
 	}
 	want(t, 2, "OFF", "action=status", "pidfile="+path)
 	want(t, 0, "Already OFF", "action=off", "pidfile="+path)
-	if !procstat.Running(m.pid()) {
+	if !host.IsRunning(m.pid()) {
 		t.Error("another process was killed")
 	}
 }
@@ -250,7 +250,7 @@ func TestFailFirstCountsPerMachine(t *testing.T) {
 	lines := []string{"action=off", "nodename=n1", "fail_first=2", "pidfile_dir=" + announce(t, "n1", m.pid())}
 	want(t, 1, "number 1", lines...)
 	want(t, 1, "number 2", lines...)
-	if !procstat.Running(m.pid()) {
+	if !host.IsRunning(m.pid()) {
 		t.Error("a failing off killed")
 	}
 	want(t, 0, "Powered OFF", lines...)

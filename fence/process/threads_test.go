@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 func TestZombie_RunsWhileOneOfItsThreadsDoes(t *testing.T) {
@@ -18,7 +18,7 @@ func TestZombie_RunsWhileOneOfItsThreadsDoes(t *testing.T) {
 		if err := errors.Join(os.MkdirAll(thread, 0o700), os.WriteFile(filepath.Join(thread, "stat"), stat, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		if runs, err := anyThreadRuns(dir, procstat.Stat{State: 'Z'}); runs != want || err != nil {
+		if runs, err := anyThreadRuns(dir, host.ProcessStat{State: 'Z'}); runs != want || err != nil {
 			t.Errorf("with a thread in state %s: runs = %v, error %v", state, runs, err)
 		}
 	}

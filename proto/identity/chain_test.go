@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 )
 
 // issuer is a certificate of a site's own CA, with its key.
@@ -28,7 +27,7 @@ type issuer struct {
 func (by issuer) issue(name string, serial int64, key crypto.Signer) issuer {
 	var err error
 	if key == nil {
-		key, err = authority.NewKey()
+		key, err = identity.NewKey()
 		must(by.t, err)
 	}
 	template := &x509.Certificate{

@@ -10,7 +10,7 @@ import (
 	"os"
 	"time"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 // WarnBefore is how long before the end of a certificate warnings begin.
@@ -124,7 +124,7 @@ func checkMode(path string) error {
 	}
 	const others = fs.FileMode(0o027)
 	if info.Mode().Perm()&others != 0 {
-		return fmt.Errorf("%s has mode %#o, other users could read or replace it: chmod 600 %s", path, info.Mode().Perm(), escape.Operands(path))
+		return fmt.Errorf("%s has mode %#o, other users could read or replace it: chmod 600 %s", path, info.Mode().Perm(), text.Operands(path))
 	}
 	return nil
 }

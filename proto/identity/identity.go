@@ -1,7 +1,3 @@
-// Package identity reads the certificates that lock servers, nodes and operators identify themselves
-// with: their names, the files that hold them, and the authorities (CAs) and revocation lists that decide
-// whether they are believed. Each process reads three PEM files: its certificate, its key, and the CA
-// file, which has the CAs of the cluster and their revocation lists.
 package identity
 
 import (

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"unicode"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // PEM is the content of a file with certificates, keys and revocation lists, each kind in the order of the file.
@@ -51,7 +51,7 @@ var ErrNoCertificate = errors.New("holds no certificate in PEM format")
 // The error is a *FormError for the first fault. The result is never nil. After an error it has the blocks that are intact, and
 // also the lists that were recognized in another form, because those can only take access away.
 func ParsePEM(data []byte) (*PEM, error) {
-	s := &scanner{text: smallfile.Decode(data), line: 1}
+	s := &scanner{text: host.DecodeText(data), line: 1}
 	done := 0
 	for _, at := range pemBlock.FindAllSubmatchIndex(s.text, -1) {
 		s.between(done, at[0])
@@ -64,7 +64,7 @@ func ParsePEM(data []byte) (*PEM, error) {
 
 // ReadPEM is ParsePEM for a file. The error names it.
 func ReadPEM(path string) (*PEM, error) {
-	data, err := smallfile.Read(path, smallfile.PEM)
+	data, err := host.ReadFile(path, host.MaxPEM)
 	if err != nil {
 		return &PEM{}, err
 	}

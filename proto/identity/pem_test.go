@@ -16,7 +16,6 @@ import (
 
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 )
 
 func must(t testing.TB, err error) {
@@ -84,7 +83,7 @@ func TestFiles_AsEditorsSaveThem(t *testing.T) {
 func TestSource_RejectedCAFile(t *testing.T) {
 	p := newPKI(t)
 	gone, der := p.revokeOperator()
-	ca, list, encoded := string(authority.EncodeCertificate(p.Newest())), block("X509 CRL", der), base64.StdEncoding.EncodeToString(der)
+	ca, list, encoded := string(identity.EncodeCertificate(p.Newest())), block("X509 CRL", der), base64.StdEncoding.EncodeToString(der)
 	next := strings.Count(ca, "\n") + 1
 	const bare, glued, damaged = "a revocation list in base64 without BEGIN", "shares its BEGIN or END line", "a damaged or incomplete PEM block"
 	for name, c := range map[string]struct {
@@ -155,7 +154,7 @@ func TestFiles_ListOutsideTheCAFile(t *testing.T) {
 }
 
 func FuzzParsePEM(f *testing.F) {
-	a, err := authority.New("farm7", time.Hour)
+	a, err := identity.NewAuthority("farm7", time.Hour)
 	must(f, err)
 	must(f, a.RevokeName(identity.ID{Cluster: "farm7", Role: identity.Node, Name: "n1"}))
 	key, err := a.KeyFile()

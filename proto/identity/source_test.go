@@ -11,19 +11,18 @@ import (
 	"time"
 
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 )
 
 // pki is an authority with the files of one server.
 type pki struct {
-	*authority.Authority
+	*identity.Authority
 	t     *testing.T
 	files identity.Files
 }
 
 func newPKI(t *testing.T) *pki {
 	t.Helper()
-	a, err := authority.New("farm7", 100*24*time.Hour)
+	a, err := identity.NewAuthority("farm7", 100*24*time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +44,7 @@ func (p *pki) issue(name string, valid time.Duration) *x509.Certificate {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	key, err := authority.NewKey()
+	key, err := identity.NewKey()
 	if err != nil {
 		p.t.Fatal(err)
 	}
@@ -53,12 +52,12 @@ func (p *pki) issue(name string, valid time.Duration) *x509.Certificate {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	text, err := authority.EncodeKey(key)
+	text, err := identity.EncodeKey(key)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	p.write(p.files.Key, text)
-	p.write(p.files.Cert, authority.EncodeCertificate(cert))
+	p.write(p.files.Cert, identity.EncodeCertificate(cert))
 	p.write(p.files.CA, p.CAFile())
 	return cert
 }
@@ -138,7 +137,7 @@ func TestParseAuthorities_foreignList(t *testing.T) {
 	if err := b.Revoke(b.issue("node/fs01", time.Hour)); err != nil {
 		t.Fatal(err)
 	}
-	list := b.CAFile()[len(authority.EncodeCertificate(b.Newest())):]
+	list := b.CAFile()[len(identity.EncodeCertificate(b.Newest())):]
 	if _, err := identity.ParseAuthorities(append(a.CAFile(), list...)); err == nil || !strings.Contains(err.Error(), "none of its CAs has signed") {
 		t.Errorf("%v", err)
 	}

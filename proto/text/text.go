@@ -1,5 +1,3 @@
-// Package text keeps the texts in messages valid UTF-8: protobuf refuses to send any other, and
-// names of programs, files and lockspaces, and what people and agents write, can have any bytes.
 package text
 
 import (

@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/tap"
 
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/internal/lobby"
+	"lock_gulmd/proto/transport"
 )
 
 const (
@@ -55,7 +55,7 @@ type Limiter struct {
 
 	mu        sync.Mutex
 	open      map[*conn]struct{}
-	strangers *lobby.Lobby[*conn] // those that have shown no certificate yet
+	strangers *transport.Lobby[*conn] // those that have shown no certificate yet
 	watches   int
 	watchesOf map[string]int // by caller
 	byNode    map[string]int
@@ -83,7 +83,7 @@ func New(files int, identify func(credentials.AuthInfo) string, log *slog.Logger
 		open: map[*conn]struct{}{}, watchesOf: map[string]int{}, byNode: map[string]int{}, calls: map[string]*rate.Limiter{},
 		refusals: map[string]*refusal{}, handshakes: map[string]time.Time{},
 	}
-	l.strangers = lobby.New[*conn](l.unidentified, l.perAddress)
+	l.strangers = transport.NewLobby[*conn](l.unidentified, l.perAddress)
 	return l
 }
 
@@ -116,7 +116,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		c := &conn{Conn: inner, limiter: l.limiter, host: lobby.Host(inner.RemoteAddr())}
+		c := &conn{Conn: inner, limiter: l.limiter, host: transport.PeerHost(inner.RemoteAddr())}
 		surplus := l.limiter.admit(c)
 		if surplus != nil {
 			_ = surplus.Conn.Close()
@@ -164,7 +164,7 @@ func (l *Limiter) owner(info credentials.AuthInfo, a net.Addr) string {
 	if name := l.identify(info); name != "" {
 		return name
 	}
-	return lobby.Host(a)
+	return transport.PeerHost(a)
 }
 
 // admit counts a new connection. At a limit it returns the one to close, which no longer counts and may be c itself.
@@ -246,10 +246,10 @@ func (l *Limiter) logRefusal(cause string, limit int, caller string) {
 // Credentials returns inner with a count of the connections by node from the moment when
 // they have shown a valid certificate.
 func (l *Limiter) Credentials(inner credentials.TransportCredentials) credentials.TransportCredentials {
-	return &transport{inner, l}
+	return &countedTransport{inner, l}
 }
 
-type transport struct {
+type countedTransport struct {
 	credentials.TransportCredentials
 	limiter *Limiter
 }
@@ -257,7 +257,7 @@ type transport struct {
 var errTooMany = errors.New("too many connections of this node")
 
 // ServerHandshake implements credentials.TransportCredentials.
-func (t *transport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (t *countedTransport) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	c, counted := raw.(*conn)
 	if counted {
 		c.shaking.Store(true)
@@ -292,10 +292,10 @@ func (l *Limiter) logHandshake(from net.Addr, err error) {
 	defer l.mu.Unlock()
 	now := time.Now()
 	maps.DeleteFunc(l.handshakes, func(_ string, logged time.Time) bool { return now.Sub(logged) >= logPeriod })
-	if _, lately := l.handshakes[lobby.Host(from)]; lately || len(l.handshakes) >= maxHandshakes {
+	if _, lately := l.handshakes[transport.PeerHost(from)]; lately || len(l.handshakes) >= maxHandshakes {
 		return
 	}
-	l.handshakes[lobby.Host(from)] = now
+	l.handshakes[transport.PeerHost(from)] = now
 	l.log.Warn("handshake refused", "address", from.String(), "err", err)
 }
 
@@ -318,8 +318,8 @@ func CloseConnection(a net.Addr) {
 }
 
 // Clone implements credentials.TransportCredentials.
-func (t *transport) Clone() credentials.TransportCredentials {
-	return &transport{t.TransportCredentials.Clone(), t.limiter}
+func (t *countedTransport) Clone() credentials.TransportCredentials {
+	return &countedTransport{t.TransportCredentials.Clone(), t.limiter}
 }
 
 // Call admits a call before anything is done for it, as a tap.ServerInHandle. A node that

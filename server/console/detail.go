@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
 )
 
@@ -57,9 +57,9 @@ func lockDetail(s *scene, r *gulmv1.Resource, files []*gulmv1.RangeFile) *LockDe
 	}
 	out := &LockDetail{Chain: []Link{}, Held: []Claim{}, Queue: []Claim{}}
 	out.Lockspace, out.Name, _ = p.name()
-	out.Command = "gulm_tool locks --lockspace " + escape.ShellWord(out.Lockspace)
+	out.Command = "gulm_tool locks --lockspace " + text.ShellWord(out.Lockspace)
 	if !strings.HasPrefix(out.Name, `"`) {
-		out.Command += " --prefix " + escape.ShellWord(out.Name)
+		out.Command += " --prefix " + text.ShellWord(out.Name)
 	}
 	add := func(waits bool, c Claim) {
 		switch {
@@ -162,7 +162,7 @@ func nodeDetail(best *gulmv1.StatusReply, name string) *NodeDetail {
 	out := &NodeDetail{
 		Name: name, Address: n.GetAddress(), State: word(n.GetState(), "NODE_STATE_"), SinceMs: n.GetSinceMs(), Incarnation: n.GetIncarnation(),
 		Locks: n.GetLocks(), Programs: []Program{}, Tries: []Event{}, TimedOut: hasTimedOut(n),
-		Command: []string{"gulm_tool nodeinfo " + escape.Operands(name), "gulm_tool locks --node " + escape.ShellWord(name)},
+		Command: []string{"gulm_tool nodeinfo " + text.Operands(name), "gulm_tool locks --node " + text.ShellWord(name)},
 	}
 	for _, x := range n.GetSessions()[:min(len(n.GetSessions()), maxQueue)] {
 		p := Program{Process: x.GetProcess(), Locks: x.GetLocks(), SinceMs: x.GetSinceMs()}
@@ -181,7 +181,7 @@ func nodeDetail(best *gulmv1.StatusReply, name string) *NodeDetail {
 			out.Tries = append(out.Tries, Event{AtMs: a.GetStartMs(), Text: text, Bad: a.GetOutcome() != "ok" && !a.GetRunning()})
 		}
 		if best.GetClusterLeaseMs() == 0 {
-			out.Command = append(out.Command, "gulm_tool fence show "+escape.Operands(name))
+			out.Command = append(out.Command, "gulm_tool fence show "+text.Operands(name))
 		}
 	}
 	return out

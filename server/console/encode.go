@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"regexp"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 // jsonString matches a string in encoded JSON.
@@ -19,10 +19,10 @@ func encode(value any) []byte {
 	}
 	return jsonString.ReplaceAllFunc(encoded, func(literal []byte) []byte {
 		var s string
-		if json.Unmarshal(literal, &s) != nil || escape.IsPrintable(s) {
+		if json.Unmarshal(literal, &s) != nil || text.IsPrintable(s) {
 			return literal
 		}
-		printable, _ := json.Marshal(escape.Line(s)) // never fails for a string
+		printable, _ := json.Marshal(text.EscapeLine(s)) // never fails for a string
 		return printable
 	})
 }

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server/waits"
 )
 
@@ -282,11 +282,11 @@ func (p *place) name() (space, name, id string) {
 
 // readable returns a name as it is if people can read it, else quoted.
 func readable(name []byte) string {
-	text := string(name)
-	if escape.IsPrintable(text) && strings.TrimSpace(text) == text {
-		return text
+	content := string(name)
+	if text.IsPrintable(content) && strings.TrimSpace(content) == content {
+		return content
 	}
-	return jobname.Quote(text)
+	return names.QuoteJob(content)
 }
 
 // held says in which mode a place is held by what blocks its queue.

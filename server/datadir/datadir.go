@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/internal/stored"
 )
 
@@ -28,7 +28,7 @@ func ReadAccepted(dir, dataDir string) (*ccs.Config, error) {
 type directory string
 
 func (d directory) Load(name string) ([]byte, error) {
-	data, err := smallfile.Read(filepath.Join(string(d), name), smallfile.Text)
+	data, err := host.ReadFile(filepath.Join(string(d), name), host.MaxText)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

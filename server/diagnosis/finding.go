@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/text"
 )
 
 // finding is one instance of a kind, before its rule is applied.
@@ -70,7 +70,7 @@ func (f *finding) problem(r rule) Problem {
 	pairs = append(pairs, "{verb}", "start") // a default: the first pair of a placeholder wins
 	words := strings.NewReplacer(slices.Clone(pairs)...)
 	for i := 1; i < len(pairs); i += 2 {
-		pairs[i] = escape.Operands(pairs[i]) // in a command a placeholder is the last word
+		pairs[i] = text.Operands(pairs[i]) // in a command a placeholder is the last word
 	}
 	shell := strings.NewReplacer(pairs...)
 

@@ -19,7 +19,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/member"
@@ -297,7 +297,7 @@ func (c *Cluster) TryStartServer(name string) error {
 // machineName returns what the processes of a machine have in place of its hardware.
 func (c *Cluster) machineName(name string) string {
 	if c.opt.Virtual {
-		return boot.SimulatedVM + name
+		return host.SimulatedVM + name
 	}
 	return name
 }

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/transport"
 )
 
 // TestSimulation_findsAcknowledgement: standbys that acknowledge heartbeats which they forward are found. The node would
@@ -73,10 +73,10 @@ func (a *acknowledgers) listen(host *Host, l net.Listener) net.Listener {
 		panic(err)
 	}
 	dial := host.Dialer()
-	calls := forward.New(func(addr string) (*grpc.ClientConn, error) {
+	calls := transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) {
 		return grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(dial))
 	})
-	server := grpc.NewServer(grpc.ForceServerCodecV2(forward.Codec()), grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+	server := grpc.NewServer(grpc.ForceServerCodecV2(transport.Codec()), grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
 		method, _ := grpc.MethodFromServerStream(stream)
 		caller := &acknowledged{ServerStream: stream, session: method == gulmv1.LockService_Session_FullMethodName}
 		received, _ := metadata.FromIncomingContext(stream.Context())
@@ -109,7 +109,7 @@ type acknowledged struct {
 func (a *acknowledged) RecvMsg(message any) error {
 	err := a.ServerStream.RecvMsg(message)
 	request := &gulmv1.SessionRequest{}
-	if err != nil || !a.session || message.(*forward.Frame).Read(request) != nil || request.GetBeat() == 0 {
+	if err != nil || !a.session || message.(*transport.Frame).Read(request) != nil || request.GetBeat() == 0 {
 		return err
 	}
 	a.mu.Lock()
@@ -125,7 +125,7 @@ func (a *acknowledged) SendMsg(message any) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	reply := &gulmv1.SessionReply{}
-	if a.session && message.(*forward.Frame).Read(reply) == nil && reply.GetAttached() != nil {
+	if a.session && message.(*transport.Frame).Read(reply) == nil && reply.GetAttached() != nil {
 		a.forwarded = reply.GetAttached().GetForwardedBy() != ""
 	}
 	return a.ServerStream.SendMsg(message)

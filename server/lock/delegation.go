@@ -3,7 +3,7 @@ package lock
 import (
 	"math"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/reason"
 )
 
@@ -15,7 +15,7 @@ import (
 // delegate returns the lock of the session to which a file is delegated, nil if there is none.
 func (t *Table) delegate(lockspace uint32, file []byte) (found *lockRecord) {
 	var buffer [MaxName]byte
-	name := append(buffer[:0], spans.Delegation("")...)
+	name := append(buffer[:0], ranges.Delegation("")...)
 	if len(name)+len(file) > MaxName || t.space(lockspace).resources == 0 {
 		return nil
 	}

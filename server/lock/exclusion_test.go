@@ -4,8 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"lock_gulmd/proto/inoderange"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
@@ -120,7 +119,7 @@ func TestReleaseEarlier_KeepsOtherLockspaces(t *testing.T) {
 func TestDelegation_RetainedGivesNoRights(t *testing.T) {
 	x := newInodeTable(t)
 	x.granted(x.delegate(1, EX))
-	x.granted(x.request(1, 9, spans.Delegation("f"), EX, 0))
+	x.granted(x.request(1, 9, ranges.Delegation("f"), EX, 0))
 	x.granted(x.inode(1, 1, EX, Report))
 	x.Withdraw(1, 1, nil, retained.NoJournal)
 	x.want(x.inode(1, 2, EX, Report), Refused, reason.NotHeld)
@@ -128,7 +127,7 @@ func TestDelegation_RetainedGivesNoRights(t *testing.T) {
 }
 
 func TestDelegation_Preconditions(t *testing.T) {
-	x, name := newInodeTable(t), inoderange.Delegation(0)
+	x, name := newInodeTable(t), ranges.InodeDelegation(0)
 	keeps := x.Join(1, JoinRequest{Name: []byte("keeps"), KeepValues: true}).Number
 	x.want(x.Lock(1, LockRequest{ID: 1, Lockspace: keeps, Name: []byte(name), Mode: EX, Flags: Delegation}), Refused, reason.Invalid)
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/retained"
@@ -50,7 +50,7 @@ func (x inodeTable) wantEvents(want ...string) {
 }
 
 func (x inodeTable) delegate(s Session, mode Mode) Reply {
-	return x.Lock(s, LockRequest{ID: delegationID, Lockspace: 1, Name: []byte(inoderange.Delegation(0)), Mode: mode, Flags: Delegation})
+	return x.Lock(s, LockRequest{ID: delegationID, Lockspace: 1, Name: []byte(ranges.InodeDelegation(0)), Mode: mode, Flags: Delegation})
 }
 
 // inode requests the content of an inode, with the inode's number as the ID.
@@ -71,7 +71,7 @@ func TestInodes_Level(t *testing.T) {
 	x.SetLevel(inodeLevel)
 	x.want(x.delegate(1, PW), Refused, reason.Invalid)
 	x.want(x.delegate(1, EX), Granted, reason.None)
-	x.want(x.Lock(2, LockRequest{ID: 1, Lockspace: 1, Name: []byte(inoderange.Delegation(0))}), Refused, reason.Invalid)
+	x.want(x.Lock(2, LockRequest{ID: 1, Lockspace: 1, Name: []byte(ranges.InodeDelegation(0))}), Refused, reason.Invalid)
 	x.want(x.Convert(1, ConvertRequest{ID: delegationID, Mode: NL}), Refused, reason.Invalid)
 }
 
@@ -81,12 +81,12 @@ func TestInodes_Excluded(t *testing.T) {
 	x.inode(2, 1, NL, 0)
 	x.inode(3, 9, EX, 0)
 	x.Fail(member.NodeID{Node: "3", Incarnation: 1}, func(uint32) int { return retained.NoJournal })
-	if r := x.want(x.delegate(1, EX), Granted, reason.None); inoderange.InodeSet(r.Value) != (inoderange.InodeSet{2, 2}) {
+	if r := x.want(x.delegate(1, EX), Granted, reason.None); ranges.InodeSet(r.Value) != (ranges.InodeSet{2, 2}) {
 		t.Fatalf("excluded: %x", r.Value)
 	}
 	x.want(x.inode(1, 1, PR, Report), Refused, reason.NotHeld)
 	x.want(x.Lock(2, LockRequest{ID: 2, Lockspace: 1, Name: inodeName(5, 1), Mode: EX}), Granted, reason.None)
-	x.want(x.inode(2, inoderange.RangeInodes, EX, 0), Granted, reason.None)
+	x.want(x.inode(2, ranges.RangeInodes, EX, 0), Granted, reason.None)
 	x.wantEvents()
 	x.Unlock(2, UnlockRequest{ID: 1})
 	x.Unlock(2, UnlockRequest{ID: 2})
@@ -173,7 +173,7 @@ func TestInodes_TryPassed(t *testing.T) {
 func TestInodes_NoEarlyRecall(t *testing.T) {
 	x := newInodeTable(t)
 	x.delegate(1, EX)
-	if events := x.EarlyCallbacks(2, 0, 1, []byte(inoderange.Delegation(0)), PR, Delegation, nil); len(events) > 0 {
+	if events := x.EarlyCallbacks(2, 0, 1, []byte(ranges.InodeDelegation(0)), PR, Delegation, nil); len(events) > 0 {
 		t.Errorf("%+v", events)
 	}
 }
@@ -224,7 +224,7 @@ type inodeWorld struct {
 
 type inodeHolder struct {
 	mode     Mode
-	excluded inoderange.InodeSet
+	excluded ranges.InodeSet
 	local    [4]Mode // by inode; NL for none
 }
 
@@ -252,10 +252,10 @@ func (w *inodeWorld) step(s Session) {
 	case h == nil && what < 3:
 		mode = []Mode{PR, PR, EX}[what]
 		if r := w.both(func(x inodeTable) Reply { return x.delegate(s, mode) }); r.Outcome == Granted {
-			w.holders[s] = &inodeHolder{mode: mode, excluded: inoderange.InodeSet(r.Value)}
+			w.holders[s] = &inodeHolder{mode: mode, excluded: ranges.InodeSet(r.Value)}
 		}
 	case h != nil && what < 2:
-		if !h.excluded.Has(inoderange.Inode(inode)) && !claimsMore(mode, h.mode) {
+		if !h.excluded.Has(ranges.Inode(inode)) && !claimsMore(mode, h.mode) {
 			h.local[inode] = mode
 		}
 	case h != nil && what == 2:
@@ -287,7 +287,7 @@ func (w *inodeWorld) report(s Session, h *inodeHolder) {
 		return x.Lock(s, LockRequest{ID: id, Lockspace: 1, Name: inodeName(2, inode), Mode: h.local[inode], Flags: Report})
 	}), Granted, reason.None)
 	h.local[inode] = NL
-	h.excluded.Add(inoderange.Inode(inode))
+	h.excluded.Add(ranges.Inode(inode))
 }
 
 func (w *inodeWorld) checkExclusion() {

@@ -1,7 +1,7 @@
 package lock
 
 import (
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/byterange"
 )
 
@@ -13,7 +13,7 @@ type Named struct {
 
 // Named looks a name up, together with the slots of a job of that name. Not for clones.
 func (t *Table) Named(name []byte) (found Named) {
-	names := jobname.Slots(string(name), jobname.MaxSlots)
+	names := names.Slots(string(name), names.MaxSlots)
 	for sp := range t.Spaces(0) {
 		for _, each := range names {
 			if resource := t.findResource(sp.Number, []byte(each)); resource != 0 {

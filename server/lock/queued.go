@@ -3,7 +3,7 @@ package lock
 import (
 	"cmp"
 
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 )
 
 // QueuedRequests are those that wait on one resource, or one that waits for a byte range.
@@ -63,7 +63,7 @@ func (t *Table) yieldQueued(c *contentionRecord, q QueuedRequests, yield func(Qu
 	for _, head := range [...]uint32{c.convertHead, c.waitHead} {
 		for slot := head; slot != 0; slot = t.locks.Get(slot).next {
 			l := t.locks.Get(slot)
-			if standby := t.waitOf(l).owner == jobname.StandbyOwner; standby != q.Standby {
+			if standby := t.waitOf(l).owner == names.StandbyOwner; standby != q.Standby {
 				continue
 			}
 			if q.Count == 0 {

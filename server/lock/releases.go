@@ -3,7 +3,7 @@ package lock
 import (
 	"slices"
 
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 )
 
 // firstKernelLock is the lowest number that a node daemon gives to a lock of the kernel.
@@ -33,7 +33,7 @@ func (r *Releases) Add(s Session, id ID, mode Mode, flags Flags) bool {
 		return false
 	}
 	l, held := t.locks.Get(slot), r.modeOf(slot)
-	_, isInode := inoderange.Delegable(t.nameOf(t.resources.Get(l.resource)))
+	_, isInode := ranges.Delegable(t.nameOf(t.resources.Get(l.resource)))
 	isWeaker := l.queue == QueueGranted && mode != held && !claimsMore(mode, held)
 	mayWrite := held >= PW && flags != 0 // a node daemon does wait for the write of a value block
 	if !isInode || !isWeaker || mayWrite {

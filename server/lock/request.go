@@ -46,7 +46,7 @@ const (
 	NoOrder Flags = 0x2000
 	// Orphan takes over an orphan of the node that has exactly this name and
 	// mode, instead of making a lock. With Unlock a lock that was taken over becomes an orphan again.
-	// With Delegation it means something else: see inoderange.FlagsTakeBack.
+	// With Delegation it means something else: see ranges.FlagsTakeBack.
 	Orphan Flags = 0x4000
 	// AltPR and AltCW take PR or CW if the wanted mode is not free (AltMode).
 	AltPR Flags = 0x8000
@@ -68,7 +68,7 @@ const (
 	// MayBeUnused in place of InUse, and ReleaseEarlier in place of Purge.
 	Cached Flags = 0x4000000
 	// Delegation requests or converts the delegation of a range of inodes, and Report enters a lock that was granted
-	// under one; see inodes.go. Neither stays with the lock. Both together are inoderange.FlagsSettle.
+	// under one; see inodes.go. Neither stays with the lock. Both together are ranges.FlagsSettle.
 	Delegation Flags = 0x8000000
 	Report     Flags = 0x10000000
 	// AwaitReports lets a request with NoQueue wait until the delegations of its inode have ended. It does not stay with the lock.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/reason"
 )
 
@@ -47,7 +47,7 @@ func TestSettled_NoDelegation(t *testing.T) {
 	table := opened(t, 1)
 	table.SetLevel(inodeLevel)
 	lockIn(table, 1, EX)
-	if r := table.Lock(1, LockRequest{ID: 2, Lockspace: 1, Name: []byte(inoderange.Delegation(1)), Mode: EX, Flags: Delegation}); r.Outcome != Granted {
+	if r := table.Lock(1, LockRequest{ID: 2, Lockspace: 1, Name: []byte(ranges.InodeDelegation(1)), Mode: EX, Flags: Delegation}); r.Outcome != Granted {
 		t.Fatalf("delegation: %+v", r)
 	}
 	if got := slices.Collect(table.Settled(1)); len(got) != 1 || got[0].ID != 1 {

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 )
 
 // From level 3 on, inodes change between covered and excluded while their range stays delegated. That happens only in a grant to the
@@ -16,8 +16,8 @@ const sharingLevel = 3
 
 // Flags for the conversion of a delegation.
 const (
-	settles   Flags = inoderange.FlagsSettle
-	takesBack Flags = inoderange.FlagsTakeBack
+	settles   Flags = ranges.FlagsSettle
+	takesBack Flags = ranges.FlagsTakeBack
 )
 
 const (
@@ -49,7 +49,7 @@ func (t *Table) writtenValue(r *resourceRecord) (value []byte, invalid bool) {
 		return nil, t.firstWriteLost(r)
 	}
 	v := t.values.Get(r.value)
-	if inoderange.IsBlank(v.bytes[:v.length]) {
+	if ranges.IsBlank(v.bytes[:v.length]) {
 		return nil, v.invalid
 	}
 	return v.bytes[:v.length], v.invalid
@@ -61,23 +61,23 @@ func (t *Table) isReadOnly(r *resourceRecord) bool {
 		return false
 	}
 	value, invalid := t.writtenValue(r)
-	return value == nil && !invalid || inoderange.HasCopy(t.nameOf(r))
+	return value == nil && !invalid || ranges.HasCopy(t.nameOf(r))
 }
 
 // inodesWith returns the inodes of a range that have such a resource.
-func (t *Table) inodesWith(in inodeRange, is func(*resourceRecord) bool) (set inoderange.InodeSet) {
+func (t *Table) inodesWith(in inodeRange, is func(*resourceRecord) bool) (set ranges.InodeSet) {
 	for _, x := range t.inodes[in] {
 		if is(t.resources.Get(x.slot)) {
-			set.Add(inoderange.Inode(x.offset))
+			set.Add(ranges.Inode(x.offset))
 		}
 	}
 	return set
 }
 
 // setRole gives all resources of some inodes a role.
-func (t *Table) setRole(in inodeRange, inodes inoderange.InodeSet, role Role) {
+func (t *Table) setRole(in inodeRange, inodes ranges.InodeSet, role Role) {
 	for _, x := range t.inodes[in] {
-		if inodes.Has(inoderange.Inode(x.offset)) {
+		if inodes.Has(ranges.Inode(x.offset)) {
 			t.resources.Mut(x.slot).role = role
 		}
 	}
@@ -85,12 +85,12 @@ func (t *Table) setRole(in inodeRange, inodes inoderange.InodeSet, role Role) {
 
 // readOnlyInodes returns the excluded inodes that a shared delegation can cover, and whether they are enough for that. A lock that has
 // given way to a writer is in NL, and will do so again.
-func (t *Table) readOnlyInodes(in inodeRange) (set inoderange.InodeSet, enough bool) {
+func (t *Table) readOnlyInodes(in inodeRange) (set ranges.InodeSet, enough bool) {
 	written, count := t.inodesWith(in, func(r *resourceRecord) bool {
 		return r.role == RoleCovered || !t.isReadOnly(r) || r.head == 0 || t.locks.Get(r.head).granted == NL
 	}), 0
 	for _, x := range t.inodes[in] {
-		if inode := inoderange.Inode(x.offset); !written.Has(inode) && !set.Has(inode) {
+		if inode := ranges.Inode(x.offset); !written.Has(inode) && !set.Has(inode) {
 			set.Add(inode)
 			count++
 		}
@@ -152,18 +152,18 @@ func (t *Table) offer(in inodeRange, s Session, terms []byte) []byte {
 	shared := t.inodesWith(in, func(r *resourceRecord) bool {
 		return r.contention != 0 || r.head == 0 || r.head != r.tail || t.locks.Get(r.head).session != s || t.locks.Get(r.head).entry != 0
 	})
-	var all []inoderange.Offered
+	var all []ranges.Offered
 	for _, x := range t.inodes[in] {
-		if r, inode := t.resources.Get(x.slot), inoderange.Inode(x.offset); !shared.Has(inode) {
+		if r, inode := t.resources.Get(x.slot), ranges.Inode(x.offset); !shared.Has(inode) {
 			value, invalid := t.writtenValue(r)
-			all = append(all, inoderange.Offered{Lock: uint64(t.locks.Get(r.head).id), Inode: inode, Value: value, Invalid: invalid})
+			all = append(all, ranges.Offered{Lock: uint64(t.locks.Get(r.head).id), Inode: inode, Value: value, Invalid: invalid})
 		}
 	}
-	slices.SortFunc(all, func(a, b inoderange.Offered) int {
+	slices.SortFunc(all, func(a, b ranges.Offered) int {
 		return cmp.Or(cmp.Compare(a.Inode, b.Inode), cmp.Compare(a.Lock, b.Lock))
 	})
 
-	var listed inoderange.InodeSet
+	var listed ranges.InodeSet
 	complete := len(terms) // where the last inode ends
 	for i, o := range all {
 		if terms = o.Append(terms); len(terms) > maxOffer {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/retained"
@@ -22,16 +22,16 @@ func (x inodeTable) change(s Session, mode Mode, flags Flags) Reply {
 }
 
 // wantExcluded checks the grant of a delegation, and returns its offer.
-func (x inodeTable) wantExcluded(r Reply, inodes ...inoderange.Inode) []inoderange.Offered {
+func (x inodeTable) wantExcluded(r Reply, inodes ...ranges.Inode) []ranges.Offered {
 	x.t.Helper()
-	var want inoderange.InodeSet
+	var want ranges.InodeSet
 	for _, inode := range inodes {
 		want.Add(inode)
 	}
-	if x.want(r, Granted, reason.None); inoderange.InodeSet(r.Value) != want {
+	if x.want(r, Granted, reason.None); ranges.InodeSet(r.Value) != want {
 		x.t.Fatalf("excluded: %x, want %v", r.Value, inodes)
 	}
-	return inoderange.ParseOffer(r.Value[len(want):])
+	return ranges.ParseOffer(r.Value[len(want):])
 }
 
 func (x inodeTable) wantRecall(mode Mode) {
@@ -65,7 +65,7 @@ func TestSharing_Reader(t *testing.T) {
 func TestSharing_OlderDaemon(t *testing.T) {
 	x := newSharingTable(t)
 	x.inode(1, 9, EX, 0)
-	if r := x.delegate(1, EX); len(r.Value) != len(inoderange.InodeSet{}) {
+	if r := x.delegate(1, EX); len(r.Value) != len(ranges.InodeSet{}) {
 		t.Errorf("terms: %x", r.Value)
 	}
 	x.inode(2, 1, PR, 0)
@@ -87,7 +87,7 @@ func TestSharing_Level(t *testing.T) {
 	x.wantRecall(EX)
 	x.RaiseLevel(sharingLevel)
 	x.wantEvents("2/1 granted 0")
-	if after := x.want(x.delegate(3, PR), Granted, reason.None); before.Status != 0 || after.Status != inoderange.StatusSharing {
+	if after := x.want(x.delegate(3, PR), Granted, reason.None); before.Status != 0 || after.Status != ranges.StatusSharing {
 		t.Errorf("status %d, then %d", before.Status, after.Status)
 	}
 }
@@ -135,7 +135,7 @@ func TestSharing_TakeBack(t *testing.T) {
 	x.want(x.change(1, EX, takesBack), Refused, reason.TryFailed)
 	x.giveBack(2)
 	offer := x.wantExcluded(x.change(1, EX, takesBack), 1, 2, 3, 4)
-	if want := []inoderange.Offered{{Lock: 1, Inode: 1, Invalid: true}, {Lock: 2, Inode: 2}}; !reflect.DeepEqual(offer, want) {
+	if want := []ranges.Offered{{Lock: 1, Inode: 1, Invalid: true}, {Lock: 2, Inode: 2}}; !reflect.DeepEqual(offer, want) {
 		t.Fatalf("offer %+v, want %+v", offer, want)
 	}
 	x.want(x.change(1, EX, takesBack), Refused, reason.TryFailed)
@@ -161,7 +161,7 @@ func TestSharing_WaiterKeepsNoValueThatIsTakenBack(t *testing.T) {
 			x.Unlock(1, UnlockRequest{ID: 1})
 		}
 		x.change(1, PR, settles)
-		if value := x.TakeEvents()[0].Value; inoderange.IsBlank(value) != isTaken {
+		if value := x.TakeEvents()[0].Value; ranges.IsBlank(value) != isTaken {
 			t.Errorf("taken back: %v, value %q", isTaken, value)
 		}
 	}
@@ -169,16 +169,16 @@ func TestSharing_WaiterKeepsNoValueThatIsTakenBack(t *testing.T) {
 
 func TestSharing_OfferIsBounded(t *testing.T) {
 	x := newSharingTable(t)
-	for i := range 3 * inoderange.RangeInodes {
+	for i := range 3 * ranges.RangeInodes {
 		id := ID(delegationID + 1 + i)
 		x.Lock(1, LockRequest{ID: id, Lockspace: 1, Name: inodeName([]int{2, 5, 6}[i%3], i/3), Mode: EX})
 		x.Convert(1, ConvertRequest{ID: id, Mode: PR, Flags: ValBlk, Value: []byte("v")})
 	}
 	x.delegate(1, EX)
 	r := x.change(1, EX, takesBack)
-	list := r.Value[len(inoderange.InodeSet{}):]
-	n := len(inoderange.ParseOffer(list))
-	if len(r.Value) > maxOffer || n == 0 || n%3 != 0 || inoderange.ParseOffer(list[:len(list)-1]) != nil {
+	list := r.Value[len(ranges.InodeSet{}):]
+	n := len(ranges.ParseOffer(list))
+	if len(r.Value) > maxOffer || n == 0 || n%3 != 0 || ranges.ParseOffer(list[:len(list)-1]) != nil {
 		t.Fatalf("%d locks in %d bytes", n, len(r.Value))
 	}
 	x.want(x.inode(2, n/3-1, PR, 0), Queued, reason.None)
@@ -193,7 +193,7 @@ func (w *inodeWorld) changeTerms(s Session, h *inodeHolder) {
 		if mode = EX; r.Outcome != Granted {
 			return
 		}
-		for _, o := range inoderange.ParseOffer(r.Value[len(h.excluded):]) {
+		for _, o := range ranges.ParseOffer(r.Value[len(h.excluded):]) {
 			w.step(s%3 + 1)
 			if l := w.locks.Get(w.findLock(s, ID(o.Lock))); w.nameOf(w.resources.Get(l.resource))[7] == '2' {
 				h.local[o.Inode] = l.granted
@@ -206,5 +206,5 @@ func (w *inodeWorld) changeTerms(s Session, h *inodeHolder) {
 		w.step(s%3 + 1)
 	}
 	r := w.want(w.both(func(x inodeTable) Reply { return x.change(s, mode, settles) }), Granted, reason.None)
-	h.mode, h.excluded = mode, inoderange.InodeSet(r.Value)
+	h.mode, h.excluded = mode, ranges.InodeSet(r.Value)
 }

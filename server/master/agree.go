@@ -7,9 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
 )
@@ -109,7 +108,7 @@ func (t *term) awaitAgreement(from uint64) error {
 		case c.outvoted:
 			t.m.cfg.Replica.Fail(fmt.Errorf("the majority of the servers has another state than this one at log index %d: "+
 				"start %s with an empty data directory and admit it with \"gulm_tool server replace %s\"",
-				c.differ[0].Applied, t.m.cfg.Server, escape.Operands(t.m.cfg.Server)))
+				c.differ[0].Applied, t.m.cfg.Server, text.Operands(t.m.cfg.Server)))
 			return errDisagreement
 		}
 
@@ -129,7 +128,7 @@ func (t *term) awaitAgreement(from uint64) error {
 // the term ends.
 func (t *term) watchAgreement(ctx context.Context) error {
 	told := map[string]bool{}
-	for poll.Sleep(ctx, t.m.cfg.CheckInterval) {
+	for timing.SleepToPoll(ctx, t.m.cfg.CheckInterval) {
 		c := t.compareStates(0)
 		if len(c.differ) > 0 && !c.agreed() {
 			return errDisagreement

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/proto/machinekind"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/master/internal/arrival"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -98,7 +98,7 @@ func (m *Master) NoteCall(node, bootID string) {
 // NoteKind records that a node's machine is virtual, if the hardware of a login says so and the state takes it for physical. Errors as for Do.
 func (m *Master) NoteKind(ctx context.Context, node, hardware string) error {
 	t, err := m.master()
-	if err != nil || !slices.Contains(strings.Fields(hardware), machinekind.Virtual) {
+	if err != nil || !slices.Contains(strings.Fields(hardware), names.VirtualMachine) {
 		return err
 	}
 	var found []member.Outlet

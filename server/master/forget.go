@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -22,7 +22,7 @@ const (
 
 // forgetHosts bounds the records of hosts that come and go under a pattern of the list unfenced.
 func (t *term) forgetHosts(ctx context.Context) error {
-	for poll.Sleep(ctx, forgetPeriod) {
+	for timing.SleepToPoll(ctx, forgetPeriod) {
 		if len(t.Cluster().Unfenced) == 0 {
 			continue
 		}

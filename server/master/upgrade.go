@@ -9,7 +9,6 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/codec"
-	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
@@ -64,7 +63,7 @@ func (t *term) foundersLevel() (level uint32, release string) {
 // time. In a new cluster there is no old program to go back to.
 func (t *term) raiseLevel(ctx context.Context) error {
 	var next raising
-	for poll.Sleep(ctx, upgradePeriod) {
+	for timing.SleepToPoll(ctx, upgradePeriod) {
 		level, release := commonLevel(t.m.cfg.Replica.Status().Peers)
 		if level != next.level {
 			next = raising{level, release, time.Now().Add(raiseDelay)}

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/proto/machinekind"
+	"lock_gulmd/proto/names"
 )
 
 // hardwareKinds are the kinds of parts in a description of hardware, which is a list of
@@ -50,7 +50,7 @@ func partsOf(hardware, kind string) []string {
 
 // IsPhysical reports whether the machine of the node's present or last incarnation is known to be physical.
 func (n *Node) IsPhysical() bool {
-	return machinekind.IsPhysical(n.Hardware) && !FoundVirtual.IsOf(n, n.Incarnation)
+	return names.IsPhysical(n.Hardware) && !FoundVirtual.IsOf(n, n.Incarnation)
 }
 
 // learnHardware adds the kinds that a later session of the incarnation knows: some can be

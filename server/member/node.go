@@ -88,7 +88,7 @@ type Session struct {
 	// Watchdog is the timeout of the machine's watchdog, milliseconds, 0 if the process has
 	// armed none: the machine is reset at the latest Expiry + Watchdog after the last sign
 	// of life. See WatchdogUse. VoidWatchdog withdraws it, and any other odd number says that the process
-	// asks for the idle mode (watchdogms.AsksIdle).
+	// asks for the idle mode (names.WatchdogAsksIdle).
 	Watchdog int64
 	// FeedsIdle: the machine is not reset while this node daemon holds nothing. Never set without Watchdog.
 	FeedsIdle bool

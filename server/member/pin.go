@@ -3,7 +3,7 @@ package member
 import (
 	"slices"
 
-	"lock_gulmd/proto/watchdogms"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/record"
 )
 
@@ -39,7 +39,7 @@ func (p Pin) HasLimitsOf(other Pin) bool {
 
 // Fits reports whether a value of Session.Watchdog promises a reset in time, also of an idle machine.
 func (p Pin) Fits(watchdog int64) bool {
-	return watchdog > 0 && watchdog <= p.Timeout && watchdog != VoidWatchdog && !watchdogms.AsksIdle(watchdog)
+	return watchdog > 0 && watchdog <= p.Timeout && watchdog != VoidWatchdog && !names.WatchdogAsksIdle(watchdog)
 }
 
 // Forbids reports whether a login reports a watchdog that does not fit, or withdraws one.

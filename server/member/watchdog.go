@@ -3,7 +3,7 @@ package member
 import (
 	"slices"
 
-	"lock_gulmd/proto/watchdogms"
+	"lock_gulmd/proto/names"
 )
 
 // WatchdogUse says what a login means for the watchdog that the servers know. The numbers stand in the log; all but
@@ -33,12 +33,12 @@ const (
 func (u WatchdogUse) IsForPause() bool { return u == WatchdogPausing || u == WatchdogPaused }
 
 // VoidWatchdog is the timeout by which a process withdraws a watchdog at level 1, where timeouts only grow.
-const VoidWatchdog = watchdogms.Void
+const VoidWatchdog = names.WatchdogVoid
 
 // mayFeedIdle reports whether the session's node daemon has the idle mode or has asked for it, which its timeout says at
 // any level. The entry that started that mode may be lost.
 func (s *Session) mayFeedIdle() bool {
-	return s.FeedsIdle || watchdogms.AsksIdle(s.Watchdog)
+	return s.FeedsIdle || names.WatchdogAsksIdle(s.Watchdog)
 }
 
 // updateWatchdog is noteWatchdog for a session that exists. index is that of the login.

@@ -10,7 +10,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/metrics"
@@ -130,7 +130,7 @@ func TestWaits_lockspaces(t *testing.T) {
 // GulmLockWaitsLong reads only the waits for a holder.
 func TestWaits_standbysAreCountedApart(t *testing.T) {
 	c := newCluster(t, 4)
-	for i, owner := range []uint64{0, jobname.StandbyOwner, jobname.StandbyOwner, 0} {
+	for i, owner := range []uint64{0, names.StandbyOwner, names.StandbyOwner, 0} {
 		if got := c.read(); got["lock_wait_oldest_timestamp_seconds holder jobs"] != 0 {
 			t.Errorf("a standby waits for a holder: %v", got)
 		}

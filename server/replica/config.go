@@ -9,7 +9,7 @@ import (
 	"net"
 	"time"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/guard"
@@ -390,5 +390,5 @@ func (c Config) remedy() string {
 	if len(c.Servers) == 1 {
 		return "and put a whole copy in its place, or restore a backup with gulm_tool recover --from-file FILE; without one, bootstrap a new cluster with an empty directory and gulm_tool bootstrap"
 	}
-	return "start it with an empty directory and admit it with gulm_tool server replace " + escape.Operands(c.Server)
+	return "start it with an empty directory and admit it with gulm_tool server replace " + text.Operands(c.Server)
 }

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica/internal/succession"
 	"lock_gulmd/server/replica/internal/writes"
 )
@@ -30,7 +30,7 @@ func (r *Replica) measureDisk() {
 	var samples []time.Duration
 	var seen uint64
 	source := &r.writes
-	for r.sleep(poll.Pause(syncPeriod)) {
+	for r.sleep(timing.PollPause(syncPeriod)) {
 		if r.guard.Room.Space().Full() { // its write waits for space, which says nothing about its speed
 			continue
 		}
@@ -53,7 +53,7 @@ func (r *Replica) measureDisk() {
 
 // followExpiry copies the expiry time into the pace. Config.Expiry waits for the machine, which timeouts must not do.
 func (r *Replica) followExpiry() {
-	for r.sleep(poll.Pause(time.Second)) {
+	for r.sleep(timing.PollPause(time.Second)) {
 		r.pace.SetExpiry(r.cfg.Expiry())
 	}
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica/internal/guard"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -23,7 +23,7 @@ const (
 // start would have to apply much of the log.
 func (r *Replica) limitLog() {
 	var nextSnapshot time.Time
-	for r.sleep(poll.Pause(sizePoll)) {
+	for r.sleep(timing.PollPause(sizePoll)) {
 		space, limit := r.guard.Room.Space(), r.cfg.MaxLog
 		if space.Level != SpaceUnknown && space.Free < r.cfg.MinFree {
 			limit = min(limit, 2*storage.SegmentSize)

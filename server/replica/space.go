@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"time"
 
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica/internal/storage"
 )
 
@@ -38,7 +38,7 @@ func (r *Replica) Free() (uint64, error) {
 
 // watchRoom measures the free space, and lets a server with a full disk continue when there is enough.
 func (r *Replica) watchRoom() {
-	for r.sleep(poll.Pause(roomPoll)) {
+	for r.sleep(timing.PollPause(roomPoll)) {
 		now := r.measureRoom()
 		needed := r.guard.Room.Space().Needed
 		if needed == 0 || now.Level != SpaceUnknown && (now.Free < needed || now.Inodes < inodesNeeded) {

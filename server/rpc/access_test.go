@@ -19,10 +19,10 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/test/bufconn"
 
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -153,7 +153,7 @@ func TestAccess_OnlyServersSpeakForNodes(t *testing.T) {
 			{"node/lk1", "lk1", "node/n1", false, false},
 			{"admin/lk1", "lk1", "node/n1", false, false},
 		} {
-			ctx := forward.Origin{Server: c.server, Caller: c.caller}.Add(r.connected(r.issue(c.certificate)))
+			ctx := transport.Origin{Server: c.server, Caller: c.caller}.Add(r.connected(r.issue(c.certificate)))
 			md, _ := metadata.FromOutgoingContext(ctx)
 			if c.twice {
 				md = metadata.Join(md, md)
@@ -174,7 +174,7 @@ func TestAccess_StandbyForwardsNodeCallsOnce(t *testing.T) {
 		standby.cfg.Master = master.New(master.Config{Replica: r.cfg.Replica, Cluster: r.cfg.Cluster})
 		for name, ctx := range map[string]context.Context{
 			"node": r.as("node/n1"), "admin": r.as("admin/alice"),
-			"forwarded": context.WithValue(r.as("node/n1"), originKey{}, forward.Origin{Server: "lk1"}),
+			"forwarded": context.WithValue(r.as("node/n1"), originKey{}, transport.Origin{Server: "lk1"}),
 		} {
 			ctx, cancel := context.WithCancel(metadata.NewIncomingContext(ctx, metadata.Pairs("gulm-forward", "master")))
 			cancel() // no wait for an election

@@ -14,8 +14,7 @@ import (
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/jobname"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
@@ -186,7 +185,7 @@ func (w *lockLister) checkFilters() error {
 // hasName reports whether a resource or file has a name that the request asks for.
 func (w *lockLister) hasName(name []byte) bool {
 	if w.whole {
-		return jobname.IsSlot(string(name), string(w.req.GetPrefix()))
+		return names.IsSlot(string(name), string(w.req.GetPrefix()))
 	}
 	return bytes.HasPrefix(name, w.req.GetPrefix())
 }
@@ -199,8 +198,8 @@ func (w *lockLister) add(r *lock.View) bool {
 	}
 
 	out := &gulmv1.Resource{Lockspace: space, Name: bytes.Clone(r.Name)}
-	if _, isKernel := kernelname.Kernel(space); isKernel {
-		out.StandsFor, _ = kernelname.StandsFor(r.Name)
+	if _, isKernel := names.InKernel(space); isKernel {
+		out.StandsFor, _ = names.StandsFor(r.Name)
 	}
 	out.Policy, out.LeaseMs = w.policy(r.Lockspace)
 	for i := range r.Locks {

@@ -12,11 +12,11 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
 
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/text"
+	"lock_gulmd/proto/transport"
 )
 
 // permissions has the roles that may make each call. Calls that are not listed are refused.
@@ -84,7 +84,7 @@ func caller(ctx context.Context) identity.ID {
 
 // callerAddress returns the address that a call comes from, without the port; "" if unknown.
 func callerAddress(ctx context.Context) string {
-	if o, forwarded := ctx.Value(originKey{}).(forward.Origin); forwarded {
+	if o, forwarded := ctx.Value(originKey{}).(transport.Origin); forwarded {
 		return o.Address
 	}
 	p, ok := peer.FromContext(ctx)

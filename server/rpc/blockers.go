@@ -5,9 +5,8 @@ import (
 	"strconv"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/inoderange"
-	"lock_gulmd/proto/kernelname"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/names"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/lock"
 )
@@ -38,12 +37,12 @@ func (w *lockLister) concernsLocks(locks []lock.LockState) bool {
 // request names none. In cluster file systems the name of a file is the number of its inode.
 func (w *lockLister) concernsInode(lockspace string, name []byte) bool {
 	inode := w.req.GetInode()
-	_, isKernel := kernelname.Kernel(lockspace)
+	_, isKernel := names.InKernel(lockspace)
 	file := strconv.FormatUint(inode, 10)
-	_, of := kernelname.StandsFor(name)
-	number, delegates := inoderange.Delegated(name)
-	delegates = delegates && uint64(number) == inode/inoderange.RangeInodes
-	return inode == 0 || isKernel && (of == inode || delegates || string(name) == file || string(name) == spans.Delegation(file))
+	_, of := names.StandsFor(name)
+	number, delegates := ranges.Delegated(name)
+	delegates = delegates && uint64(number) == inode/ranges.RangeInodes
+	return inode == 0 || isKernel && (of == inode || delegates || string(name) == file || string(name) == ranges.Delegation(file))
 }
 
 // concernsRanges reports whether the requested node has a range of the file or waits for

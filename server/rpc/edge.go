@@ -22,13 +22,12 @@ import (
 	grpcstatus "google.golang.org/grpc/status"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/proto/dial"
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/admission"
 	"lock_gulmd/server/internal/addresses"
 	"lock_gulmd/server/machine"
@@ -43,7 +42,7 @@ import (
 // Limits of the gRPC server. The keepalive must let clients ping every 10 s.
 const (
 	maxRecvMessage    = 1 << 20
-	maxSendMessage    = dial.MaxReply
+	maxSendMessage    = transport.MaxReply
 	maxHeaders        = 16 << 10
 	maxStreams        = 64
 	streamWindow      = 1 << 20
@@ -131,7 +130,7 @@ type Edge struct {
 	// masterCalls lets all nodes that miss the master share one call to it.
 	masterCalls singleflight.Group
 	// forwarder forwards calls to the master, by its name.
-	forwarder     *forward.Forwarder
+	forwarder     *transport.Forwarder
 	kernelQueries kernelQueries
 	listings      listings
 	tunnels       tunnels
@@ -147,7 +146,7 @@ type Edge struct {
 func New(cfg Config) *Edge {
 	e := &Edge{cfg: cfg, log: cfg.Log, health: health.NewServer(), certificates: newCertificates()}
 	e.model = e.newModel()
-	e.forwarder = forward.New(e.connectTarget)
+	e.forwarder = transport.NewForwarder(e.connectTarget)
 	e.closing, e.end = context.WithCancel(context.Background())
 	e.listings.all = semaphore.NewWeighted(maxListings)
 	if e.log == nil {
@@ -171,7 +170,7 @@ func New(cfg Config) *Edge {
 	silence, handshake := max(keepaliveTimeout, timing.LostSilence(expiry)), max(connectTimeout, timing.ForRetry(expiry).Connect)
 	options := []grpc.ServerOption{
 		grpc.Creds(e.limiter.Credentials(creds)), grpc.InTapHandle(e.limiter.Call),
-		grpc.ForceServerCodecV2(forward.Codec()), grpc.UnaryInterceptor(e.unary), grpc.StreamInterceptor(e.stream),
+		grpc.ForceServerCodecV2(transport.Codec()), grpc.UnaryInterceptor(e.unary), grpc.StreamInterceptor(e.stream),
 		grpc.MaxRecvMsgSize(maxRecvMessage), grpc.MaxSendMsgSize(maxSendMessage), grpc.MaxHeaderListSize(maxHeaders),
 		grpc.MaxConcurrentStreams(maxStreams), grpc.ConnectionTimeout(handshake),
 		grpc.InitialWindowSize(streamWindow), grpc.InitialConnWindowSize(connectionWindow),

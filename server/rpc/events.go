@@ -6,7 +6,7 @@ import (
 	"google.golang.org/grpc"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/state"
 )
 
@@ -23,7 +23,7 @@ func (e *Edge) RecentEvents() (all []*gulmv1.ClusterEvent) {
 }
 
 func eventToWire(x *state.Event) *gulmv1.ClusterEvent {
-	job, _ := jobname.Split(x.Lock)
+	job, _ := names.SplitJob(x.Lock)
 	return &gulmv1.ClusterEvent{
 		Index: x.Index, StampMs: x.Stamp, Kind: x.Kind.String(), Description: x.Describe(), Node: x.Node, Incarnation: x.Incarnation,
 		Lockspace: x.Lockspace, Jid: x.JID, By: x.By, Text: x.Text, Lock: job,

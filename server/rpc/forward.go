@@ -8,11 +8,11 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/master"
 )
 
@@ -30,14 +30,14 @@ type originKey struct{}
 
 // forwardedBy returns the lock server that has forwarded a call, "" for none.
 func forwardedBy(ctx context.Context) string {
-	o, _ := ctx.Value(originKey{}).(forward.Origin)
+	o, _ := ctx.Value(originKey{}).(transport.Origin)
 	return o.Server
 }
 
 // originalCaller returns who has made a call that a lock server forwards. Only a lock server's certificate can speak for
 // nodes, and only in the calls that are forwarded. id is whose certificate the call has.
 func (e *Edge) originalCaller(ctx context.Context, method string, id identity.ID) (context.Context, identity.ID, error) {
-	origin, forwarded := forward.OriginOf(ctx)
+	origin, forwarded := transport.OriginOf(ctx)
 	if !forwarded {
 		return ctx, id, nil
 	}
@@ -61,7 +61,7 @@ var errNoMaster = gulmerr.ToStatus(gulmerr.NotMaster("", ""))
 // masterToForward returns the master if this server forwards a call to it, and "" if it serves the call itself. A call is
 // forwarded once only, and only if its caller allows it.
 func (e *Edge) masterToForward(ctx context.Context, method string) (master string, err error) {
-	if !forwardable[method] || !forward.IsAllowed(ctx) || forwardedBy(ctx) != "" || caller(ctx).Role&identity.Node == 0 {
+	if !forwardable[method] || !transport.MayForward(ctx) || forwardedBy(ctx) != "" || caller(ctx).Role&identity.Node == 0 {
 		return "", nil
 	}
 	e.cfg.Master.AwaitTakeover(ctx, time.Time{})
@@ -111,8 +111,8 @@ func (e *Edge) answersQuickly(name string) bool {
 }
 
 // origin returns what the master has to know of a call that this server forwards.
-func (e *Edge) origin(ctx context.Context) forward.Origin {
-	o := forward.Origin{Server: e.cfg.Server, Address: callerAddress(ctx)}
+func (e *Edge) origin(ctx context.Context) transport.Origin {
+	o := transport.Origin{Server: e.cfg.Server, Address: callerAddress(ctx)}
 	if id := caller(ctx); id.Name != "" {
 		o.Caller = id.String()
 	}
@@ -121,9 +121,9 @@ func (e *Edge) origin(ctx context.Context) forward.Origin {
 
 // forwardCall forwards a call with one request and one reply to the master.
 func (e *Edge) forwardCall(ctx context.Context, master, method string, req any) (any, error) {
-	reply := &forward.Frame{}
+	reply := &transport.Frame{}
 	err := e.forwarder.Call(e.origin(ctx).Add(ctx), e.target(master), func(ctx context.Context, conn *grpc.ClientConn) error {
-		return conn.Invoke(ctx, method, req, reply, grpc.ForceCodecV2(forward.Codec()))
+		return conn.Invoke(ctx, method, req, reply, grpc.ForceCodecV2(transport.Codec()))
 	})
 	return reply, forwardError(err)
 }
@@ -135,7 +135,7 @@ func (e *Edge) forwardStream(ctx context.Context, master, method string, stream 
 
 // forwardError removes the address of the master from a refusal, since the caller does not reach it.
 func forwardError(err error) error {
-	if errors.Is(err, forward.ErrClosed) || errors.Is(gulmerr.FromStatus(err), gulmerr.ErrNotMaster) {
+	if errors.Is(err, transport.ErrClosed) || errors.Is(gulmerr.FromStatus(err), gulmerr.ErrNotMaster) {
 		return errNoMaster
 	}
 	return err

@@ -8,7 +8,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -82,7 +82,7 @@ func (e *Edge) findHolds(req *gulmv1.EndHoldRequest) (holds []hold, kept []strin
 		}
 		for sp := range s.Locks().Spaces(0) {
 			if sp.Name == string(req.GetLockspace()) {
-				for _, name := range jobname.Slots(string(req.GetName()), jobname.MaxSlots) {
+				for _, name := range names.Slots(string(req.GetName()), names.MaxSlots) {
 					s.Locks().Holders(sp.Number, []byte(name), add)
 				}
 			}

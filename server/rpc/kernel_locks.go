@@ -10,7 +10,7 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/lock"
@@ -128,7 +128,7 @@ func (e *Edge) kernelMembers(s *state.State, lockspace string) kernelMembers {
 	m := kernelMembers{names: map[uint32]string{}, sessions: map[uint64]string{}, failed: map[string]bool{}}
 	for sp := range s.Locks().Spaces(0) {
 		v := s.Views().View(sp.Number)
-		if _, isKernel := kernelname.Kernel(sp.Name); v == nil || !isKernel || lockspace != "" && lockspace != text.Valid(sp.Name) {
+		if _, isKernel := names.InKernel(sp.Name); v == nil || !isKernel || lockspace != "" && lockspace != text.Valid(sp.Name) {
 			continue
 		}
 		for i := range v.Members {

@@ -6,7 +6,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/machinekind"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/state"
@@ -52,7 +52,7 @@ func isPinInTheWay(s *state.State, req *member.LoginRequest, planned int64) bool
 	switch {
 	case !pin.IsSet(), req.Program.Daemon != 0:
 		return false
-	case planned == 0, pin.Forbids(req), pin.Physical && !machinekind.IsPhysical(req.Hardware):
+	case planned == 0, pin.Forbids(req), pin.Physical && !names.IsPhysical(req.Hardware):
 		return true
 	}
 	return req.Watchdog == 0 && !pin.Fits(planned) // a promise says more: the device may have a fixed timeout

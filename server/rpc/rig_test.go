@@ -26,7 +26,6 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/machine"
@@ -41,7 +40,7 @@ import (
 type rig struct {
 	*Edge
 	t  *testing.T
-	ca *authority.Authority
+	ca *identity.Authority
 
 	mu  sync.Mutex
 	own *identity.Credentials
@@ -68,7 +67,7 @@ func withRigAt(t *testing.T, level uint32, test func(*testing.T, *rig)) {
 			Nodes:   []byte("nodes { " + nodes + " }"), Fence: []byte(`fence_devices { operator { agent = "fence_manual" } }`),
 		})
 		r.must(err)
-		r.ca, err = authority.New("safe", time.Hour)
+		r.ca, err = identity.NewAuthority("safe", time.Hour)
 		r.must(err)
 		r.reload()
 
@@ -126,7 +125,7 @@ func (r *rig) issue(name string) *identity.Credentials {
 	r.t.Helper()
 	id, err := identity.Parse("safe", name)
 	r.must(err)
-	key, err := authority.NewKey()
+	key, err := identity.NewKey()
 	r.must(err)
 	cert, err := r.ca.Issue(id, key.Public(), time.Hour)
 	r.must(err)

@@ -12,11 +12,11 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/proto/endpoint"
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/transport"
 )
 
 const (
@@ -62,8 +62,8 @@ func (e *Edge) Tunnel(stream grpc.BidiStreamingServer[gulmv1.TunnelFrame, gulmv1
 	if err := stream.Send(&gulmv1.TunnelFrame{}); err != nil {
 		return err
 	}
-	e.readers.Go(func() { forward.ReceiveFrames(conn, stream.Recv) })
-	forward.SendFrames(stream.Send, conn)
+	e.readers.Go(func() { transport.ReceiveFrames(conn, stream.Recv) })
+	transport.SendFrames(stream.Send, conn)
 	return nil
 }
 
@@ -74,7 +74,7 @@ func (e *Edge) dialServer(ctx context.Context, name string) (conn net.Conn, err 
 	if i < 0 {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "%q is not a lock server", clip(name))
 	}
-	for _, address := range endpoint.Split(e.cfg.Addresses.Paths(servers[i])) {
+	for _, address := range host.SplitEndpoint(e.cfg.Addresses.Paths(servers[i])) {
 		ctx, cancel := context.WithTimeout(ctx, tunnelDialTimeout)
 		if e.cfg.Dial != nil {
 			conn, err = e.cfg.Dial(ctx, address)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
@@ -25,7 +25,7 @@ func (c *cluster) wantReason(command state.Command, want reason.Reason) {
 }
 
 func bootOf(node, bootID string) state.Machine {
-	return state.Machine{Node: node, BootID: bootID, Hardware: boot.NamedHardware(node)}
+	return state.Machine{Node: node, BootID: bootID, Hardware: host.NamedHardware(node)}
 }
 
 func TestAhead_BlocksGrantsUntilAcknowledged(t *testing.T) {
@@ -81,7 +81,7 @@ func TestDoubt_RebootSettlesNothing(t *testing.T) {
 	for level, settles := range map[uint32]bool{3: true, 4: false} {
 		c := newClusterAt(t, level)
 		first, next := login("a", "1", 1), login("a", "2", 2)
-		first.Hardware, next.Hardware, next.Replaces = boot.NamedHardware("a"), boot.NamedHardware("a"), 1
+		first.Hardware, next.Hardware, next.Replaces = host.NamedHardware("a"), host.NamedHardware("a"), 1
 		c.must(first)
 		c.openDoubt(1000)
 		c.must(next)

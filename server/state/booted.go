@@ -3,7 +3,7 @@ package state
 import (
 	"slices"
 
-	"lock_gulmd/proto/machinekind"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
 	"lock_gulmd/server/record"
@@ -59,7 +59,7 @@ func (s *State) BootNow() ClusterBoot {
 
 // mayRunTwice reports whether a login from another boot may be that of a copy, beside a first instance that has only logged out.
 func (s *State) mayRunTwice(before *member.Node, req *member.LoginRequest) bool {
-	isPhysical := before.IsPhysical() && machinekind.IsPhysical(req.Hardware)
+	isPhysical := before.IsPhysical() && names.IsPhysical(req.Hardware)
 	return s.Level() >= bootLevel && before.State == member.LoggedOut && !isPhysical && !s.booted.Follows(before.Name, before.BootID)
 }
 

@@ -4,8 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"lock_gulmd/proto/inoderange"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
@@ -218,7 +217,7 @@ func (c *chooser) orphan(s *state.State, session uint64, r *state.Request) {
 func (c *chooser) anyRange(_ *state.State, _ uint64, r *state.Request) {
 	switch c.pick(12) {
 	case 0:
-		r.Op, r.Mode, r.Name = state.OpLock, lock.EX, []byte(spans.Delegation(string(r.Name)))
+		r.Op, r.Mode, r.Name = state.OpLock, lock.EX, []byte(ranges.Delegation(string(r.Name)))
 	case 1, 2, 3:
 		r.Op, r.Lock = state.OpUnlock, r.Lock+lock.ID(c.pick(2)*10)
 	case 4:
@@ -236,9 +235,9 @@ func (c *chooser) inode(s *state.State, session uint64, r *state.Request) {
 	r.Name, r.Mode = fmt.Appendf(nil, "%8x%16x", oneOf(pick, 2, 2, 5), 100+pick(2)), oneOf(pick, lock.PR, lock.EX)
 	switch pick(12) {
 	case 0, 1:
-		r.Op, r.Lock, r.Flags, r.Name = state.OpLock, delegation, lock.Delegation, []byte(inoderange.Delegation(0))
+		r.Op, r.Lock, r.Flags, r.Name = state.OpLock, delegation, lock.Delegation, []byte(ranges.InodeDelegation(0))
 	case 2:
-		r.Op, r.Lock, r.Flags = state.OpConvert, delegation, oneOf(pick, lock.Delegation, inoderange.FlagsSettle, inoderange.FlagsTakeBack)
+		r.Op, r.Lock, r.Flags = state.OpConvert, delegation, oneOf(pick, lock.Delegation, ranges.FlagsSettle, ranges.FlagsTakeBack)
 	case 3:
 		r.Op, r.Lock = oneOf(pick, state.OpAdmit, state.OpUnlock), delegation
 		r.Owner, r.Flags = uint64(pick(3)), oneOf(pick, 0, 0, lock.Recovery, lock.NoQueue)

@@ -3,7 +3,7 @@ package state_test
 import (
 	"testing"
 
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -11,7 +11,7 @@ import (
 )
 
 // delegationRequest is for the first range of the lockspace of a daemonNode.
-var delegationRequest = state.Request{Op: state.OpLock, Lock: 1, Lockspace: 1, Name: []byte(inoderange.Delegation(0)), Mode: lock.EX, Flags: lock.Delegation}
+var delegationRequest = state.Request{Op: state.OpLock, Lock: 1, Lockspace: 1, Name: []byte(ranges.InodeDelegation(0)), Mode: lock.EX, Flags: lock.Delegation}
 
 func newDelegatingNode(t *testing.T) *daemonNode {
 	d := newDaemonNode(t)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
@@ -62,7 +62,7 @@ func (s *State) jobOf(x *member.Session) (Job, bool) {
 	if x.Job == member.JobWaitUnknown && lockspace != jobsLockspace {
 		return Job{}, false
 	}
-	if s.Level() >= watcherLevel && jobname.IsAnnouncement(string(name)) {
+	if s.Level() >= watcherLevel && names.IsAnnouncement(string(name)) {
 		return Job{}, false
 	}
 	process := x.Process
@@ -177,5 +177,5 @@ func (e *Event) job() string {
 	if e.Lock == "" {
 		return "job"
 	}
-	return fmt.Sprintf("job %s in lockspace %s", jobname.Quote(e.Lock), e.Lockspace)
+	return fmt.Sprintf("job %s in lockspace %s", names.QuoteJob(e.Lock), e.Lockspace)
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/reason"
@@ -148,7 +148,7 @@ func TestRelease_NewDelegateLeavesStepsAlone(t *testing.T) {
 	c, a, b := atLevel(t, 3, state.Limits{})
 	c.askMany(a, byterange.ReleaseStep+10, func(i int) state.Request { return nthRange("one file", i) })
 	c.must(state.Logout{Session: a})
-	c.ask(b, lockOn(spans.Delegation("0"), lock.EX))
+	c.ask(b, lockOn(ranges.Delegation("0"), lock.EX))
 	if r := c.ask(b, testOfFile()); r.Reason != reason.TryFailed || c.Locks().Releasing() != 10 {
 		t.Errorf("between steps: %+v, with %d ranges left", r, c.Locks().Releasing())
 	}

@@ -9,8 +9,8 @@ import (
 	"net/netip"
 	"os"
 
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/proctext"
 )
 
 // Audience says who may read a page.
@@ -95,35 +95,35 @@ func (p *Port) checkUser(c *caller) error {
 // peerUser returns who owns the other end of a TCP connection within this network namespace.
 func peerUser(conn net.Conn) (uint32, error) {
 	if conn == nil {
-		return 0, proctext.ErrNoSocket
+		return 0, host.ErrNoSocket
 	}
 	own, ownErr := netip.ParseAddrPort(conn.LocalAddr().String())
 	peer, peerErr := netip.ParseAddrPort(conn.RemoteAddr().String())
 	if ownErr != nil || peerErr != nil {
-		return 0, proctext.ErrNoSocket
+		return 0, host.ErrNoSocket
 	}
-	for range proctext.SocketTries {
+	for range host.SocketTries {
 		socket, err := findSocket("tcp", peer, own)
-		if errors.Is(err, proctext.ErrNoSocket) {
+		if errors.Is(err, host.ErrNoSocket) {
 			// An IPv6 socket can also connect to an IPv4 address.
 			socket, err = findSocket("tcp6", asIPv6(peer), asIPv6(own))
 		}
-		if !errors.Is(err, proctext.ErrNoSocket) {
+		if !errors.Is(err, host.ErrNoSocket) {
 			return socket.UID, err
 		}
 	}
-	return 0, proctext.ErrNoSocket
+	return 0, host.ErrNoSocket
 }
 
-func findSocket(table string, local, remote netip.AddrPort) (proctext.Socket, error) {
+func findSocket(table string, local, remote netip.AddrPort) (host.Socket, error) {
 	f, err := os.Open("/proc/thread-self/net/" + table)
 	if errors.Is(err, os.ErrNotExist) { // a kernel without IPv6
-		return proctext.Socket{}, proctext.ErrNoSocket
+		return host.Socket{}, host.ErrNoSocket
 	} else if err != nil {
-		return proctext.Socket{}, err
+		return host.Socket{}, err
 	}
 	defer f.Close()
-	return proctext.FindSocket(f, local, remote)
+	return host.FindSocket(f, local, remote)
 }
 
 func asIPv6(a netip.AddrPort) netip.AddrPort {

@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/proctext"
+	"lock_gulmd/proto/host"
 )
 
 func check(t *testing.T, err error) {
@@ -145,17 +145,17 @@ func TestPort_JudgesLocalUsers(t *testing.T) {
 
 // The kernel shows root as the owner of a socket that was closed.
 func TestPeerUser_IsUnknownOnceTheSocketIsClosed(t *testing.T) {
-	for to, host := range families {
+	for to, hostname := range families {
 		t.Run(to, func(t *testing.T) {
-			l := listenOn(t, host)
+			l := listenOn(t, hostname)
 			for name, c := range map[string]struct {
 				end  func(*net.TCPConn) error
 				want error
 			}{
 				"open":          {func(*net.TCPConn) error { return nil }, nil},
 				"still reading": {(*net.TCPConn).CloseWrite, nil},
-				"closed":        {(*net.TCPConn).Close, proctext.ErrSocketClosed},
-				"reset":         {func(c *net.TCPConn) error { return errors.Join(c.SetLinger(0), c.Close()) }, proctext.ErrNoSocket},
+				"closed":        {(*net.TCPConn).Close, host.ErrSocketClosed},
+				"reset":         {func(c *net.TCPConn) error { return errors.Join(c.SetLinger(0), c.Close()) }, host.ErrNoSocket},
 			} {
 				peer := dialAs(t, os.Geteuid(), to, l)
 				conn, err := l.Accept()

@@ -7,7 +7,7 @@ import (
 	"net"
 	"net/http"
 
-	"lock_gulmd/server/internal/lobby"
+	"lock_gulmd/proto/transport"
 )
 
 const (
@@ -60,7 +60,7 @@ func (c *caller) enter() {
 	if c.Conn == nil {
 		return
 	}
-	if old, full := c.port.waiting.Enter(lobby.Host(c.RemoteAddr()), c); full {
+	if old, full := c.port.waiting.Enter(transport.PeerHost(c.RemoteAddr()), c); full {
 		_ = old.Close()
 	}
 }

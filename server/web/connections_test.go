@@ -18,7 +18,6 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 )
 
 // memoryPort serves a page in a synctest bubble, whose clock shows whether a caller has waited for a timeout.
@@ -36,9 +35,9 @@ func memoryPort(t *testing.T, cfg Config, page http.Handler) (p *Port, dial func
 }
 
 func serverCredentials(t *testing.T) func() *identity.Credentials {
-	ca, err := authority.New("farm7", time.Hour)
+	ca, err := identity.NewAuthority("farm7", time.Hour)
 	check(t, err)
-	key, err := authority.NewKey()
+	key, err := identity.NewKey()
 	check(t, err)
 	cert, err := ca.Issue(identity.ID{Cluster: "farm7", Role: identity.Server, Name: "lk1"}, key.Public(), time.Hour)
 	check(t, err)

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 )
 
 // Only a loopback address serves plain HTTP. Other addresses need a valid certificate.
@@ -25,13 +24,13 @@ func TestPort_RejectsUntrustedCallers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	ca, err := authority.New("farm7", time.Hour)
+	ca, err := identity.NewAuthority("farm7", time.Hour)
 	must(err)
-	foreign, err := authority.New("farm7", time.Hour)
+	foreign, err := identity.NewAuthority("farm7", time.Hour)
 	must(err)
 	id := identity.ID{Cluster: "farm7", Role: identity.Observer, Name: "bob"}
-	issue := func(a *authority.Authority) *tls.Certificate {
-		key, err := authority.NewKey()
+	issue := func(a *identity.Authority) *tls.Certificate {
+		key, err := identity.NewKey()
 		must(err)
 		cert, err := a.Issue(id, key.Public(), time.Hour)
 		must(err)

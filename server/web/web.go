@@ -18,7 +18,7 @@ import (
 
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/internal/lobby"
+	"lock_gulmd/proto/transport"
 )
 
 const (
@@ -54,13 +54,13 @@ type Port struct {
 	cfg Config
 	mux http.ServeMux
 	// waiting has the connections for which no page is being made.
-	waiting                    *lobby.Lobby[*caller]
+	waiting                    *transport.Lobby[*caller]
 	socketLookups, userLookups turns
 }
 
 // New returns a Port without pages.
 func New(cfg Config) *Port {
-	return &Port{cfg: cfg, waiting: lobby.New[*caller](maxConnections, maxConnections), socketLookups: make(turns, 1), userLookups: make(turns, 1)}
+	return &Port{cfg: cfg, waiting: transport.NewLobby[*caller](maxConnections, maxConnections), socketLookups: make(turns, 1), userLookups: make(turns, 1)}
 }
 
 // Handle adds a page. The path is a pattern of http.ServeMux without a method. Only GET and HEAD reach the handler.

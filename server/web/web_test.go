@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 	"lock_gulmd/server/web"
 )
 
@@ -50,13 +49,13 @@ func TestPort_local(t *testing.T) {
 }
 
 // credentials issues a certificate of a cluster and reads it as a process does.
-func credentials(t *testing.T, a *authority.Authority, name string) *identity.Credentials {
+func credentials(t *testing.T, a *identity.Authority, name string) *identity.Credentials {
 	t.Helper()
 	id, err := identity.Parse("farm7", name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	key, err := authority.NewKey()
+	key, err := identity.NewKey()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,13 +63,13 @@ func credentials(t *testing.T, a *authority.Authority, name string) *identity.Cr
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := authority.EncodeKey(key)
+	text, err := identity.EncodeKey(key)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
 	files := identity.Files{Cert: filepath.Join(dir, "cert"), Key: filepath.Join(dir, "key"), CA: filepath.Join(dir, "ca")}
-	for path, data := range map[string][]byte{files.Cert: authority.EncodeCertificate(cert), files.Key: text, files.CA: a.CAFile()} {
+	for path, data := range map[string][]byte{files.Cert: identity.EncodeCertificate(cert), files.Key: text, files.CA: a.CAFile()} {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -84,7 +83,7 @@ func credentials(t *testing.T, a *authority.Authority, name string) *identity.Cr
 
 // TestPort_certificates: other addresses than loopback ones are encrypted, and ask for a role.
 func TestPort_certificates(t *testing.T) {
-	a, err := authority.New("farm7", time.Hour)
+	a, err := identity.NewAuthority("farm7", time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}

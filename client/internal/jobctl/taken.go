@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/text"
 )
 
 const (
@@ -104,7 +104,7 @@ func Processes(reply *gulmv1.NodesReply) map[uint64]string {
 			} else if s.GetKeepers().GetCount() > 0 || s.GetKeepers().GetHoldUntilMs() != 0 {
 				words += ", finished"
 			}
-			processes[s.GetSession()] = escape.Line(words)
+			processes[s.GetSession()] = text.EscapeLine(words)
 		}
 	}
 	return processes

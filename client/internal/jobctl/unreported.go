@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 )
 
 // announceAlone comes before this process ends a job without an answer from the node daemon, which will find nothing left to
@@ -33,7 +33,7 @@ func (c *command) announceAlone() {
 	if err != nil {
 		return
 	}
-	line := fmt.Appendf(nil, "gulm: killing the job under lock %s in lockspace %q: its lock is lost\n", jobname.Quote(j.Lock), j.Lockspace)
+	line := fmt.Appendf(nil, "gulm: killing the job under lock %s in lockspace %q: its lock is lost\n", names.QuoteJob(j.Lock), j.Lockspace)
 	go func() { // not awaited: it may block. File.Write would end this process if its own standard error is a broken pipe
 		_ = raw.Control(func(fd uintptr) { _, _ = syscall.Write(int(fd), line) })
 	}()

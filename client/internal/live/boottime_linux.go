@@ -8,13 +8,13 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 )
 
 // SinceBoot returns the time since the machine was started, suspends included: the same for all
 // processes of the machine, also in containers with a time namespace of their own.
 func SinceBoot() time.Duration {
-	now := boot.Elapsed()
+	now := host.SinceBoot()
 	if now == 0 {
 		return 0
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/rundir"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // ProofFile is the name of the file, beside the sockets of the node daemon, in which local programs
@@ -71,7 +71,7 @@ func (w *ProofWriter) Close() error {
 // FormerDaemon reports whether a node daemon has been logged in since the boot, and whether the last one was of a release
 // after 0.1.0. That one writes only the first copy of the proof.
 func FormerDaemon(dir string) (ran, isRecent bool) {
-	b, err := smallfile.Read(filepath.Join(dir, ProofFile), smallfile.Line)
+	b, err := host.ReadFile(filepath.Join(dir, ProofFile), host.MaxLine)
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist), false
 	}

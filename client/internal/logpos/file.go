@@ -16,7 +16,7 @@ import (
 
 	"lock_gulmd/client/internal/family"
 	"lock_gulmd/client/internal/rundir"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // Each process has its own file, and keeps it locked. So no process waits for another, which may be stopped.
@@ -51,7 +51,7 @@ func (e entry) encode() []byte {
 
 func readEntry(path string) entry {
 	for range readTries {
-		b, err := smallfile.Read(path, smallfile.Line)
+		b, err := host.ReadFile(path, host.MaxLine)
 		if errors.Is(err, fs.ErrNotExist) {
 			return entry{}
 		}

@@ -15,7 +15,7 @@ import (
 	"lock_gulmd/client/internal/route"
 	"lock_gulmd/client/internal/rundir"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 )
 
 // FuzzRunFiles takes its input as each file of the run directory that is overwritten in place: a log position, the proof, and the
@@ -82,7 +82,7 @@ func checkServers(t *testing.T, dir string, data []byte) {
 	l.Recall(true)
 	line, _, _ := bytes.Cut(data, []byte("\n"))
 	for _, address := range l.Known() {
-		if _, body, _ := bytes.Cut(line, []byte(" ")); !endpoint.IsLoopback(address) || !bytes.HasPrefix(data, checksummed(body)) {
+		if _, body, _ := bytes.Cut(line, []byte(" ")); !host.IsLoopback(address) || !bytes.HasPrefix(data, checksummed(body)) {
 			t.Errorf("%q is recalled", address)
 		}
 	}

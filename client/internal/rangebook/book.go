@@ -8,7 +8,7 @@ import (
 	"maps"
 	"slices"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // File names a file. Its flock locks are independent of its ranges.
@@ -23,7 +23,7 @@ type Request struct {
 	// File is zero for a release in all files.
 	File File
 	// Span has the mode Nothing for a release.
-	Span spans.Span
+	Span ranges.Span
 	// Abandoned: its caller has got an error.
 	Abandoned bool
 	// downgraded: it was granted, and has turned bytes that were owned for writing into bytes for reading.
@@ -68,7 +68,7 @@ func (b *Book) Applied(r *Request) {
 			continue
 		}
 		r.downgraded = r.downgraded || p.Mode > r.Span.Mode
-		o.surplus.set(r.File, p, spans.Nothing)
+		o.surplus.set(r.File, p, ranges.Nothing)
 	}
 	o.owned.limit(r.File, r.Span)
 }
@@ -87,19 +87,19 @@ func (b *Book) DropOtherKind(r *Request) {
 func (b *Book) Accept(r *Request) {
 	o := b.owners[r.Owner]
 	for _, p := range o.surplus.parts(r.File, r.Span) {
-		if p.Mode == spans.Nothing {
+		if p.Mode == ranges.Nothing {
 			continue
 		}
 		o.owned.set(r.File, p, min(p.Mode, r.Span.Mode))
 		if p.Mode <= r.Span.Mode {
-			o.surplus.set(r.File, p, spans.Nothing)
+			o.surplus.set(r.File, p, ranges.Nothing)
 		}
 	}
 }
 
 // Downgrades reports whether the grant of an open request ends, or has ended, a right to write on which a caller may rely.
 func (b *Book) Downgrades(r *Request) bool {
-	if r.File.Flock || r.Span.Mode != spans.Read {
+	if r.File.Flock || r.Span.Mode != ranges.Read {
 		return false
 	}
 	o := b.owners[r.Owner]
@@ -149,7 +149,7 @@ func (b *Book) IsUndoing() bool {
 
 // Forget drops the ranges in the matching files, which the session has withdrawn.
 func (b *Book) Forget(matches func(name string) bool) {
-	gone := func(f File, _ spans.List) bool { return matches(f.Name) }
+	gone := func(f File, _ ranges.List) bool { return matches(f.Name) }
 	maps.DeleteFunc(b.owners, func(_ uint64, o *owner) bool {
 		maps.DeleteFunc(o.owned, gone)
 		maps.DeleteFunc(o.surplus, gone)
@@ -159,7 +159,7 @@ func (b *Book) Forget(matches func(name string) bool) {
 
 // unwanted returns the surplus in a file that no open request overlaps. There was none before a request ended, so only the
 // bytes of that one are examined.
-func (o *owner) unwanted(file File, ended *Request) spans.List {
+func (o *owner) unwanted(file File, ended *Request) ranges.List {
 	left := o.surplus[file]
 	if ended.File == file {
 		from, to := around(left, ended.Span)
@@ -172,7 +172,7 @@ func (o *owner) unwanted(file File, ended *Request) spans.List {
 			continue
 		}
 		if r.File == file || r.File == (File{}) {
-			left = left.Set(spans.New(r.Span.Start, r.Span.End, spans.Nothing))
+			left = left.Set(ranges.NewSpan(r.Span.Start, r.Span.End, ranges.Nothing))
 		}
 	}
 	return left

@@ -5,14 +5,14 @@ import (
 	"slices"
 	"testing"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // world is one owner in one file, with servers that apply its requests in order, and callers that wake up in any order.
 type world struct {
 	Book
 	// held is what the servers have. due is what they would have if abandoned requests had only downgraded.
-	held, due     spans.List
+	held, due     ranges.List
 	sent, granted []*Request
 	isUndo        map[*Request]bool
 }
@@ -40,7 +40,7 @@ func (w *world) answer(rejects bool) {
 		w.due = w.due.Set(r.Span)
 	default:
 		for _, p := range w.due.Parts(r.Span) {
-			w.due = w.due.Set(spans.New(p.Start, p.End, min(p.Mode, r.Span.Mode)))
+			w.due = w.due.Set(ranges.NewSpan(p.Start, p.End, min(p.Mode, r.Span.Mode)))
 		}
 	}
 }
@@ -48,7 +48,7 @@ func (w *world) answer(rejects bool) {
 func (w *world) wake(i int) {
 	r := w.granted[i]
 	w.granted = slices.Delete(w.granted, i, i+1)
-	if !r.Abandoned && !w.isUndo[r] && r.Span.Mode != spans.Nothing {
+	if !r.Abandoned && !w.isUndo[r] && r.Span.Mode != ranges.Nothing {
 		w.Accept(r)
 	}
 	w.end(r)
@@ -67,18 +67,18 @@ func TestBook_Random(t *testing.T) {
 			case left > 0:
 				left--
 				start := rnd.Uint64N(10)
-				r := &Request{File: File{Name: "f"}, Span: spans.New(start, start+rnd.Uint64N(6), spans.Mode(rnd.IntN(3))), Abandoned: rnd.IntN(2) == 0}
+				r := &Request{File: File{Name: "f"}, Span: ranges.NewSpan(start, start+rnd.Uint64N(6), ranges.Mode(rnd.IntN(3))), Abandoned: rnd.IntN(2) == 0}
 				w.Begin(r)
 				w.sent = append(w.sent, r)
 			}
-			if slices.ContainsFunc(w.due, func(s spans.Span) bool { return len(w.held.Missing(s)) > 0 }) {
+			if slices.ContainsFunc(w.due, func(s ranges.Span) bool { return len(w.held.Missing(s)) > 0 }) {
 				t.Fatalf("seed %d: the servers hold %v, less than %v", seed, w.held, w.due)
 			}
 		}
 		if !late && !slices.Equal(w.held, w.due) {
 			t.Fatalf("seed %d: the servers hold %v, want %v", seed, w.held, w.due)
 		}
-		all := &Request{File: File{Name: "f"}, Span: spans.Everything}
+		all := &Request{File: File{Name: "f"}, Span: ranges.Everything}
 		w.Begin(all)
 		w.Applied(all)
 		if undo := w.End(all); len(undo)+len(w.owners) > 0 {
@@ -90,7 +90,7 @@ func TestBook_Random(t *testing.T) {
 func TestBook_ForgetsWithdrawnFiles(t *testing.T) {
 	var b Book
 	grant := func(name string, accepts bool) []*Request {
-		r := &Request{File: File{Name: name}, Span: spans.New(0, spans.Max, spans.Write)}
+		r := &Request{File: File{Name: name}, Span: ranges.NewSpan(0, ranges.Max, ranges.Write)}
 		b.Begin(r)
 		b.Applied(r)
 		if accepts {

@@ -3,7 +3,7 @@ package rangebook
 import (
 	"testing"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // TestEnd_CostIgnoresOtherGrants: the node's mutex is held meanwhile, and heartbeats need it.
@@ -12,7 +12,7 @@ func TestEnd_CostIgnoresOtherGrants(t *testing.T) {
 		var b Book
 		var open []*Request
 		for i := range uint64(1000) {
-			r := &Request{File: File{Name: "file"}, Span: spans.New(2*i, 2*i, spans.Write), Abandoned: abandoned}
+			r := &Request{File: File{Name: "file"}, Span: ranges.NewSpan(2*i, 2*i, ranges.Write), Abandoned: abandoned}
 			b.Begin(r)
 			b.Applied(r)
 			open = append(open, r)

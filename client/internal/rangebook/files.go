@@ -4,31 +4,31 @@ import (
 	"slices"
 	"sort"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // files has the ranges of one owner, and no empty list. An owner may have very many, so lists are searched and changed in place.
-type files map[File]spans.List
+type files map[File]ranges.List
 
 // around returns the bounds of the ranges that overlap or touch s.
-func around(l spans.List, s spans.Span) (from, to int) {
+func around(l ranges.List, s ranges.Span) (from, to int) {
 	from = sort.Search(len(l), func(i int) bool { return l[i].End+1 >= s.Start })
 	to = sort.Search(len(l), func(i int) bool { return l[i].Start > s.End+1 })
 	return from, to
 }
 
-// parts is spans.List.Parts.
-func (f *files) parts(file File, in spans.Span) spans.List {
+// parts is ranges.List.Parts.
+func (f *files) parts(file File, in ranges.Span) ranges.List {
 	l := (*f)[file]
 	from, to := around(l, in)
 	return l[from:to].Parts(in)
 }
 
 // set gives the bytes of s a mode.
-func (f *files) set(file File, s spans.Span, mode spans.Mode) {
+func (f *files) set(file File, s ranges.Span, mode ranges.Mode) {
 	l := (*f)[file]
 	from, to := around(l, s)
-	l = slices.Replace(l, from, to, l[from:to].Set(spans.New(s.Start, s.End, mode))...)
+	l = slices.Replace(l, from, to, l[from:to].Set(ranges.NewSpan(s.Start, s.End, mode))...)
 	switch {
 	case len(l) == 0:
 		delete(*f, file)
@@ -40,7 +40,7 @@ func (f *files) set(file File, s spans.Span, mode spans.Mode) {
 }
 
 // limit weakens the bytes of s that have a stronger mode than s.
-func (f *files) limit(file File, s spans.Span) {
+func (f *files) limit(file File, s ranges.Span) {
 	for _, p := range slices.Backward(f.parts(file, s)) { // so that the release of a whole file moves nothing
 		if p.Mode > s.Mode {
 			f.set(file, p, s.Mode)

@@ -6,33 +6,33 @@ import (
 	"slices"
 	"testing"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 var fileF, fileG = File{Name: "f"}, File{Name: "g"}
 
 // opened begins a request for the first ten bytes.
-func opened(b *Book, file File, mode spans.Mode) *Request {
-	r := &Request{File: file, Span: spans.New(0, 9, mode)}
+func opened(b *Book, file File, mode ranges.Mode) *Request {
+	r := &Request{File: file, Span: ranges.NewSpan(0, 9, mode)}
 	b.Begin(r)
 	return r
 }
 
-func granted(b *Book, file File, mode spans.Mode) *Request {
+func granted(b *Book, file File, mode ranges.Mode) *Request {
 	r := opened(b, file, mode)
 	b.Applied(r)
 	return r
 }
 
-func own(b *Book, file File, mode spans.Mode) {
+func own(b *Book, file File, mode ranges.Mode) {
 	r := granted(b, file, mode)
 	b.Accept(r)
 	b.End(r)
 }
 
-func wantUndo(t *testing.T, undo []*Request, modes ...spans.Mode) {
+func wantUndo(t *testing.T, undo []*Request, modes ...ranges.Mode) {
 	t.Helper()
-	if !slices.EqualFunc(undo, modes, func(r *Request, mode spans.Mode) bool { return r.File == fileF && r.Span.Mode == mode }) {
+	if !slices.EqualFunc(undo, modes, func(r *Request, mode ranges.Mode) bool { return r.File == fileF && r.Span.Mode == mode }) {
 		t.Errorf("%d requests undo a grant, want the modes %v", len(undo), modes)
 	}
 }
@@ -43,21 +43,21 @@ func TestDowngrades_OnlyARightToWriteTheSameBytes(t *testing.T) {
 		read func(*Book) *Request
 		want bool
 	}{
-		"before the grant": {func(b *Book) *Request { own(b, fileF, spans.Write); return opened(b, fileF, spans.Read) }, true},
-		"after the grant":  {func(b *Book) *Request { own(b, fileF, spans.Write); return granted(b, fileF, spans.Read) }, true},
+		"before the grant": {func(b *Book) *Request { own(b, fileF, ranges.Write); return opened(b, fileF, ranges.Read) }, true},
+		"after the grant":  {func(b *Book) *Request { own(b, fileF, ranges.Write); return granted(b, fileF, ranges.Read) }, true},
 		"first bytes only": {func(b *Book) *Request {
-			own(b, fileF, spans.Read)
-			w := &Request{File: fileF, Span: spans.New(0, 4, spans.Write)}
+			own(b, fileF, ranges.Read)
+			w := &Request{File: fileF, Span: ranges.NewSpan(0, 4, ranges.Write)}
 			b.Begin(w)
 			b.Applied(w)
 			b.Accept(w)
 			b.End(w)
-			return granted(b, fileF, spans.Read)
+			return granted(b, fileF, ranges.Read)
 		}, true},
-		"open write":     {func(b *Book) *Request { opened(b, fileF, spans.Write); return opened(b, fileF, spans.Read) }, true},
-		"in other file":  {func(b *Book) *Request { opened(b, fileG, spans.Write); return opened(b, fileF, spans.Read) }, false},
-		"already reader": {func(b *Book) *Request { own(b, fileF, spans.Read); return granted(b, fileF, spans.Read) }, false},
-		"flock":          {func(b *Book) *Request { own(b, flock, spans.Write); return opened(b, flock, spans.Read) }, false},
+		"open write":     {func(b *Book) *Request { opened(b, fileF, ranges.Write); return opened(b, fileF, ranges.Read) }, true},
+		"in other file":  {func(b *Book) *Request { opened(b, fileG, ranges.Write); return opened(b, fileF, ranges.Read) }, false},
+		"already reader": {func(b *Book) *Request { own(b, fileF, ranges.Read); return granted(b, fileF, ranges.Read) }, false},
+		"flock":          {func(b *Book) *Request { own(b, flock, ranges.Write); return opened(b, flock, ranges.Read) }, false},
 	} {
 		var b Book
 		if got := b.Downgrades(x.read(&b)); got != x.want {
@@ -68,23 +68,23 @@ func TestDowngrades_OnlyARightToWriteTheSameBytes(t *testing.T) {
 
 func TestAccept_GivesTheWeakerOfRequestAndGrant(t *testing.T) {
 	var b Book
-	read, write := granted(&b, fileF, spans.Read), granted(&b, fileF, spans.Write)
+	read, write := granted(&b, fileF, ranges.Read), granted(&b, fileF, ranges.Write)
 	b.Accept(read)
 	b.End(read)
-	wantUndo(t, b.End(write), spans.Read)
+	wantUndo(t, b.End(write), ranges.Read)
 
 	b = Book{}
-	write, read = granted(&b, fileF, spans.Write), granted(&b, fileF, spans.Read)
+	write, read = granted(&b, fileF, ranges.Write), granted(&b, fileF, ranges.Read)
 	b.Accept(write)
 	b.End(write)
 	b.End(read)
-	wantUndo(t, b.End(granted(&b, fileF, spans.Write)), spans.Read)
+	wantUndo(t, b.End(granted(&b, fileF, ranges.Write)), ranges.Read)
 }
 
 func TestIsUndoing_UntilTheUndoIsApplied(t *testing.T) {
 	var b Book
-	own(&b, fileG, spans.Write)
-	undo := b.End(granted(&b, fileF, spans.Write))
+	own(&b, fileG, ranges.Write)
+	undo := b.End(granted(&b, fileF, ranges.Write))
 	if !b.IsUndoing() {
 		t.Error("not undoing before the reply")
 	}
@@ -96,19 +96,19 @@ func TestIsUndoing_UntilTheUndoIsApplied(t *testing.T) {
 
 func TestForget_LeavesNothingToUndo(t *testing.T) {
 	var b Book
-	r := granted(&b, fileF, spans.Write)
+	r := granted(&b, fileF, ranges.Write)
 	b.Forget(func(string) bool { return true })
 	wantUndo(t, b.End(r))
 }
 
 func TestUndo_WaitsOnlyForRequestsThatCoverItsFile(t *testing.T) {
 	var b Book
-	opened(&b, fileG, spans.Write)
-	wantUndo(t, b.End(granted(&b, fileF, spans.Write)), spans.Nothing)
+	opened(&b, fileG, ranges.Write)
+	wantUndo(t, b.End(granted(&b, fileF, ranges.Write)), ranges.Nothing)
 
 	b = Book{}
-	failed, closeAll := granted(&b, fileF, spans.Write), &Request{Span: spans.Everything}
+	failed, closeAll := granted(&b, fileF, ranges.Write), &Request{Span: ranges.Everything}
 	b.Begin(closeAll)
 	wantUndo(t, b.End(failed))
-	wantUndo(t, b.End(closeAll), spans.Nothing) // it was rejected
+	wantUndo(t, b.End(closeAll), ranges.Nothing) // it was rejected
 }

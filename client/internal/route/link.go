@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"lock_gulmd/proto/forward"
+	"lock_gulmd/proto/transport"
 )
 
 // unknownExpiry stands in for the expiry time on a connection that is opened before the login.
@@ -61,7 +61,7 @@ func (c *connection) share() bool {
 
 func (c *connection) context(ctx context.Context) context.Context {
 	if c.forwards.Load() {
-		return forward.AllowCall(ctx)
+		return transport.AllowForwardedCall(ctx)
 	}
 	return ctx
 }

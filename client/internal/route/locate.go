@@ -14,11 +14,11 @@ import (
 
 	"google.golang.org/grpc"
 
-	"lock_gulmd/proto/dial"
-	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/proto/transport"
 )
 
 // maxRedirects is how many redirects in a row are followed without a pause: two servers may each
@@ -34,7 +34,7 @@ type Locator struct {
 	// expiry is the expiry time of the session, also of one that is about to be taken over; 0 without one.
 	expiry atomic.Int64
 	// memory is nil except in the node daemon.
-	memory dial.Memory
+	memory transport.Memory
 	// attached is nil while the session has no stream.
 	attached atomic.Pointer[Link]
 
@@ -90,7 +90,7 @@ func (l *Locator) add(servers []*gulmv1.ServerAddress) {
 
 // allowed reports whether the node may connect to addr.
 func (l *Locator) allowed(addr string) bool {
-	return !l.cfg.Local && (l.cfg.TLS != nil || endpoint.IsLoopback(addr))
+	return !l.cfg.Local && (l.cfg.TLS != nil || host.IsLoopback(addr))
 }
 
 // Known returns all servers.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/host"
 )
 
 // pathPeriod is how often a node checks whether the lock servers answer on all their addresses.
@@ -16,7 +16,7 @@ const pathPeriod = time.Minute
 
 // inOrder puts the path first that is to be tried first.
 func (l *Locator) inOrder(addr string) string {
-	paths := endpoint.Split(addr)
+	paths := host.SplitEndpoint(addr)
 	first := int(l.network.Load()) % len(paths)
 	return strings.Join(slices.Concat(paths[first:], paths[:first]), ",")
 }
@@ -73,7 +73,7 @@ func logNew(now, before []string, log func(addr string)) {
 
 // silentPaths returns the addresses on which a server does not answer, nil if it answers on none.
 func (l *Locator) silentPaths(ctx context.Context, addr string) (silent []string) {
-	paths := endpoint.Split(addr)
+	paths := host.SplitEndpoint(addr)
 	if len(paths) == 1 {
 		return nil
 	}

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/proto/dial"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/transport"
 )
 
 // clusterIDs are those in the servers' answers. They tell a restored cluster from its predecessor, which has the same certificates.
@@ -19,7 +19,7 @@ type clusterIDs struct {
 }
 
 // UseMemory sets where the servers are kept across reboots; nil for nowhere. Call it before the first search.
-func (l *Locator) UseMemory(m dial.Memory) { l.memory = m }
+func (l *Locator) UseMemory(m transport.Memory) { l.memory = m }
 
 func (l *Locator) noteCluster(reply *gulmv1.LocateReply) {
 	l.mu.Lock()
@@ -77,7 +77,7 @@ func (l *Locator) askRemembered(ctx context.Context, limit time.Duration) {
 }
 
 func (l *Locator) isRemembered(a located, id string) bool {
-	if dial.IsOfCluster(a.reply, id) {
+	if transport.IsOfCluster(a.reply, id) {
 		return true
 	}
 	l.mu.Lock()

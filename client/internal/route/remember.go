@@ -13,7 +13,7 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // serversFile, in the run directory of the node daemon, has what its next process needs to reach the master in time. Only
@@ -34,7 +34,7 @@ func withChecksum(body []byte) []byte {
 }
 
 func readServersRecord(path string) (r serversRecord, err error) {
-	data, err := smallfile.Read(path, smallfile.Text)
+	data, err := host.ReadFile(path, host.MaxText)
 	if err != nil {
 		return r, err
 	}

@@ -9,10 +9,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 
-	"lock_gulmd/proto/dial"
-	"lock_gulmd/proto/endpoint"
-	"lock_gulmd/proto/forward"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/transport"
 )
 
 // Settings of connections.
@@ -38,7 +37,7 @@ func (l *Locator) withKeepalive(timeout time.Duration) grpc.DialOption {
 // the numbers of the requests make that safe on a new stream.
 func (l *Locator) Connect(w Way, more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	cfg, addr := l.cfg, w.Addr
-	if cfg.TLS == nil && !cfg.Local && !endpoint.IsLoopback(addr) {
+	if cfg.TLS == nil && !cfg.Local && !host.IsLoopback(addr) {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "server %s is not a loopback address, and Config.TLS is nil: set Config.TLS", addr)
 	}
 	creds := insecure.NewCredentials()
@@ -54,19 +53,19 @@ func (l *Locator) Connect(w Way, more ...grpc.DialOption) (*grpc.ClientConn, err
 		grpc.WithIdleTimeout(0),
 		grpc.WithInitialWindowSize(windowBytes),
 		grpc.WithInitialConnWindowSize(windowBytes),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(dial.MaxReply)),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(transport.MaxReply)),
 		l.withKeepalive(keepaliveTimeout),
-		dial.WithRetry(l.Retry()),
+		transport.WithRetry(l.Retry()),
 	}
 	if cfg.Intercept != nil {
 		options = append(options, grpc.WithChainUnaryInterceptor(cfg.Intercept))
 	}
 	options = append(options, more...)
 	if w.Forwards {
-		options = append(options, forward.Allow()...)
+		options = append(options, transport.AllowForwarding()...)
 	}
 	if cfg.Local {
 		return grpc.NewClient("passthrough:///"+url.PathEscape(addr), options...)
 	}
-	return dial.NewClient(l.inOrder(addr), options...)
+	return transport.NewClient(l.inOrder(addr), options...)
 }

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // Proxmox's watchdog-mux keeps /dev/watchdog open and feeds it for the clients of its socket:
@@ -51,7 +51,7 @@ type mux struct {
 
 // gapLeft returns how long the mux is still to be left alone.
 func (m *mux) gapLeft() time.Duration {
-	text, _ := smallfile.Read(m.stamp, smallfile.Line) // without it there is no gap
+	text, _ := host.ReadFile(m.stamp, host.MaxLine) // without it there is no gap
 	last, err := time.ParseDuration(string(text))
 	if err != nil {
 		return 0
@@ -62,7 +62,7 @@ func (m *mux) gapLeft() time.Duration {
 // write sends a byte, and starts a gap.
 func (m *mux) write(b byte) error {
 	if m.stamp != "" {
-		_ = smallfile.Replace(m.stamp, []byte(m.sinceBoot().String()))
+		_ = host.ReplaceFile(m.stamp, []byte(m.sinceBoot().String()))
 	}
 	_, err := m.conn.Write([]byte{b})
 	return err

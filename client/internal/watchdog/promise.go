@@ -13,8 +13,8 @@ import (
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/proto/watchdogms"
 )
 
 const (
@@ -39,7 +39,7 @@ type promise struct {
 
 // promiseOf returns the promise for a watchdog with this timeout.
 func promiseOf(timeout time.Duration, idle bool) promise {
-	ms := watchdogms.Encode(timeout.Milliseconds(), idle)
+	ms := names.EncodeWatchdog(timeout.Milliseconds(), idle)
 	if idle {
 		return promise{gulmv1.WatchdogUse_WATCHDOG_USE_FEED_IDLE, ms}
 	}
@@ -62,7 +62,7 @@ func (n promiser) mayAskIdle(known *gulmv1.KnownWatchdog) bool {
 		return false
 	}
 	ms := known.GetWatchdogMs()
-	promisedReset := ms > 0 && ms != watchdogms.Void && !watchdogms.AsksIdle(ms)
+	promisedReset := ms > 0 && ms != names.WatchdogVoid && !names.WatchdogAsksIdle(ms)
 	mayHavePromised := known == nil && n.TookOver
 	if promisedReset || mayHavePromised {
 		n.Log.Warn("watchdog also resets this machine while it is idle, until the node daemon is stopped and started")
@@ -109,7 +109,7 @@ func isPinned(err error) bool { return errors.Is(gulmerr.FromStatus(err), gulmer
 // formerTimeout returns the longest timeout that the servers accept without dropping a pin, 0 if they know none.
 func formerTimeout(known *gulmv1.KnownWatchdog) time.Duration {
 	ms, pinned := known.GetWatchdogMs(), known.GetPinnedMs()
-	return time.Duration(watchdogms.Timeout(min(cmp.Or(ms, pinned), cmp.Or(pinned, ms)))) * time.Millisecond
+	return time.Duration(names.WatchdogTimeout(min(cmp.Or(ms, pinned), cmp.Or(pinned, ms)))) * time.Millisecond
 }
 
 // armOrGiveUp returns no feeder and no error if the node goes on without a watchdog. If a pin forbids that, it tries the former
@@ -239,7 +239,7 @@ func (n promiser) withdrawWatchdog(ctx context.Context, use gulmv1.WatchdogUse) 
 	}
 	for _, node := range reply.GetNodes() {
 		if node.GetName() == n.Node && slices.ContainsFunc(node.GetSessions(), promised) {
-			_, err = n.announce(ctx, promise{ms: watchdogms.Void})
+			_, err = n.announce(ctx, promise{ms: names.WatchdogVoid})
 		}
 	}
 	return err
@@ -383,7 +383,7 @@ func (n promiser) announce(ctx context.Context, p promise) (recorded bool, err e
 	}
 
 	known := reply.GetWatchdog()
-	if n.feeder != nil && known.GetWatchdogMs() == watchdogms.Void {
+	if n.feeder != nil && known.GetWatchdogMs() == names.WatchdogVoid {
 		n.setWatchdogAlarm(errVoidWatchdog)
 	} else if n.feeder != nil {
 		n.setWatchdogAlarm(nil)

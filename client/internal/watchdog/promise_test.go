@@ -21,7 +21,7 @@ import (
 	"lock_gulmd/client/internal/live"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/watchdogms"
+	"lock_gulmd/proto/names"
 )
 
 // node is a promiser whose servers record what they are told. Its locks are lost until prove.
@@ -114,7 +114,7 @@ func TestIdle_OnlyIfNoResetMayHaveBeenPromised(t *testing.T) {
 		{nil, false, true},
 		{nil, true, false},
 		{&gulmv1.KnownWatchdog{}, true, true},
-		{&gulmv1.KnownWatchdog{WatchdogMs: watchdogms.Void}, true, true},
+		{&gulmv1.KnownWatchdog{WatchdogMs: names.WatchdogVoid}, true, true},
 	} {
 		n := promiser{&Guard{idle: &idleness{}}, &Session{Log: slog.New(slog.DiscardHandler), TookOver: x.tookOver}}
 		checktest.Equal(t, fmt.Sprintf("asks with %+v", x), n.mayAskIdle(x.known), x.asks)

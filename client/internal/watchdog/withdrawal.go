@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"lock_gulmd/client/internal/live"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // withdrawalFile exists in the run directory while a withdrawal lasts, and has the number of its session.
@@ -36,7 +36,7 @@ func openWithdrawal(cfg *Config) *withdrawal {
 	w := &withdrawal{path: filepath.Join(cfg.RunDir, withdrawalFile)}
 	// An older release leaves the file in place. It cannot end a withdrawal, but it can make a promise in a later session.
 	newest, _, known := live.Silence(cfg.RunDir)
-	recorded, _ := smallfile.Read(w.path, smallfile.Line) // without it there is no withdrawal
+	recorded, _ := host.ReadFile(w.path, host.MaxLine) // without it there is no withdrawal
 	w.active = known && string(recorded) == strconv.FormatUint(newest, 10)
 	return w
 }
@@ -55,7 +55,7 @@ func (w *withdrawal) begin(session uint64) error {
 	if w.path == "" {
 		return nil
 	}
-	return smallfile.Replace(w.path, []byte(strconv.FormatUint(session, 10)))
+	return host.ReplaceFile(w.path, []byte(strconv.FormatUint(session, 10)))
 }
 
 // end precedes each promise, which must not be sent after an error.

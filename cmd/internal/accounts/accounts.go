@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 const (
@@ -61,7 +61,7 @@ func (db Database) ID(name string) (int, error) {
 // Find returns the entry with a name or a number. root is "/" for this machine. Of an image, only the files are read.
 func (db Database) Find(root, key string) (Entry, error) {
 	path := filepath.Join(root, "etc", string(db))
-	text, unread := smallfile.Read(path, smallfile.State)
+	text, unread := host.ReadFile(path, host.MaxState)
 	for line := range strings.Lines(string(text)) {
 		if entry, ok := db.parse(line); ok && (entry.Name == key || strconv.Itoa(entry.ID) == key) {
 			return entry, nil
@@ -110,7 +110,7 @@ func (user Entry) Groups() ([]int, error) {
 
 func (user Entry) localGroups() []int {
 	groups := []int{user.Group}
-	text, _ := smallfile.Read("/etc/group", smallfile.State) // then only id knows them
+	text, _ := host.ReadFile("/etc/group", host.MaxState) // then only id knows them
 	for line := range strings.Lines(string(text)) {
 		members := strings.TrimSpace(line[strings.LastIndex(line, ":")+1:])
 		if group, ok := Groups.parse(line); ok && slices.Contains(strings.Split(members, ","), user.Name) {

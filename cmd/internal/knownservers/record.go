@@ -12,7 +12,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/cmd/internal/timelimit"
+	"lock_gulmd/proto/timing"
 )
 
 // DefaultDir is not the lock server's data directory, which may be another disk, and is emptied when that is replaced.
@@ -82,7 +82,7 @@ func Peek(dir, cluster string, configured []string) Record {
 	if dir == "" {
 		return Record{}
 	}
-	return timelimit.Call(peekLimit, Record{}, func() Record {
+	return timing.CallWithin(peekLimit, Record{}, func() Record {
 		r, _ := read(dir) // the daemon logs the error
 		if r.dir = dir; r.fits(cluster, configured) {
 			return r
@@ -93,7 +93,7 @@ func Peek(dir, cluster string, configured []string) Record {
 
 // Forget deletes a record that Peek has returned. It waits at most a second.
 func (r Record) Forget() error {
-	return timelimit.Call(peekLimit, fmt.Errorf("%s does not answer", r.dir), func() error {
+	return timing.CallWithin(peekLimit, fmt.Errorf("%s does not answer", r.dir), func() error {
 		_, err := run(`rm -f "${1:?}/servers.json"`, r.dir)
 		return err
 	})

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/timing"
 )
 
@@ -20,7 +20,7 @@ const (
 	maxSeen = 128
 )
 
-// Store is the dial.Memory of a node daemon.
+// Store is the transport.Memory of a node daemon.
 type Store struct {
 	dir, cluster string
 	configured   []string
@@ -38,7 +38,7 @@ func Open(ctx context.Context, dir, cluster string, configured []string, log *sl
 	return s
 }
 
-// Recall implements dial.Memory. It returns nothing once the node has heard from a master.
+// Recall implements transport.Memory. It returns nothing once the node has heard from a master.
 func (s *Store) Recall() (clusterID string, addresses []string) {
 	if r := s.loaded.Load(); r != nil && s.listed.Load() == nil {
 		return r.ClusterID, r.Servers
@@ -46,7 +46,7 @@ func (s *Store) Recall() (clusterID string, addresses []string) {
 	return "", nil
 }
 
-// Remember implements dial.Memory.
+// Remember implements transport.Memory.
 func (s *Store) Remember(clusterID string, addresses []string) {
 	next := &Record{Cluster: s.cluster, ClusterID: clusterID, Servers: addresses}
 	if reflect.DeepEqual(s.listed.Swap(next), next) {
@@ -86,7 +86,7 @@ func (s *Store) synchronize() (done bool, err error) {
 	}
 
 	next := *listed
-	seen := slices.Concat(s.configured, endpoint.Split(strings.Join(next.Servers, ",")))
+	seen := slices.Concat(s.configured, host.SplitEndpoint(strings.Join(next.Servers, ",")))
 	if old.Cluster == next.Cluster && old.ClusterID == next.ClusterID {
 		seen = append(seen, old.Seen...)
 	}

@@ -7,8 +7,8 @@ import (
 	"log/slog"
 	"os"
 
-	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/logqueue"
+	"lock_gulmd/proto/text"
 )
 
 // auditKey marks the lines of the log that belong to the audit log, too.
@@ -28,7 +28,7 @@ type auditHandler struct {
 func newAuditHandler(handler slog.Handler, path string) *auditHandler {
 	queue := logqueue.New("audit log", appender(path))
 	queue.OnError = func(err error) { slog.New(handler).Error("audit log cannot be written", "err", err) }
-	file := queue.Handler(func(w io.Writer) slog.Handler { return slog.NewJSONHandler(escape.JSONWriter(w), nil) })
+	file := queue.Handler(func(w io.Writer) slog.Handler { return slog.NewJSONHandler(text.JSONWriter(w), nil) })
 	return &auditHandler{Handler: handler, file: file, queue: queue}
 }
 

@@ -10,7 +10,7 @@ import (
 	"lock_gulmd/cmd/internal/service/secrets"
 	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server"
 )
 
@@ -31,7 +31,7 @@ func (c *configuration) check(printed settings.Problems, stdout, stderr io.Write
 			fmt.Fprintf(stderr, "lock_gulmd: warning: %v\n", w)
 		}
 	}
-	if plan := c.cluster.MethodsPlan(c.settings.Name); plan.NeedsPhysical() && !boot.IsPhysical() {
+	if plan := c.cluster.MethodsPlan(c.settings.Name); plan.NeedsPhysical() && !host.IsPhysical() {
 		fmt.Fprintf(stderr, "lock_gulmd: warning: %s\n", fence.NoProofWarning(plan.Node))
 	}
 	return ExitOK

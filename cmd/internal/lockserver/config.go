@@ -16,7 +16,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/service/lastgood"
 	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server"
 )
@@ -267,7 +267,7 @@ func (s *Settings) certifiedServer(cluster *ccs.Config) (self ccs.Server, err er
 
 // hasAddress reports whether this machine has one of a server's addresses.
 func hasAddress(addresses string) bool {
-	return slices.ContainsFunc(endpoint.Split(addresses), func(address string) bool {
+	return slices.ContainsFunc(host.SplitEndpoint(addresses), func(address string) bool {
 		host, _, _ := net.SplitHostPort(address)
 		l, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
 		if err == nil {

@@ -28,7 +28,7 @@ import (
 	"lock_gulmd/cmd/internal/service/timerslack"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
@@ -326,7 +326,7 @@ func (d *daemon) options() server.Options {
 
 // logPosition returns server.Options.Seen, nil for a simulated machine.
 func (d *daemon) logPosition(cluster string) func() (term, index uint64) {
-	bootID, err := boot.BootID() // without it the server does not start
+	bootID, err := host.BootID() // without it the server does not start
 	if d.simulated || err != nil {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server"
 )
 
@@ -68,7 +68,7 @@ func TestCheck_RejectsOnlyNewDefects(t *testing.T) {
 }
 
 func TestCheck_NamesAGuestWithoutProof(t *testing.T) {
-	for declaration, isNamed := range map[string]bool{"": !boot.IsPhysical(), `never_paused = "yes"`: false} {
+	for declaration, isNamed := range map[string]bool{"": !host.IsPhysical(), `never_paused = "yes"`: false} {
 		f := newSerialFarm(t, localcluster.Config{Devices: `switch { agent = "fence_watchdog" ` + declaration + ` }`})
 		var out strings.Builder
 		status := Main(f.Machine("lk1").ServerCommand("--check").Args[1:], io.Discard, &out)

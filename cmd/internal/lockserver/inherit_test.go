@@ -23,8 +23,8 @@ import (
 	"lock_gulmd/cmd/internal/testbed/certtest"
 	"lock_gulmd/cmd/internal/testbed/clustertest"
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/smallfile"
 	"lock_gulmd/server"
 	"lock_gulmd/server/diagnosis"
 )
@@ -227,7 +227,7 @@ func TestRestart_WithAFileThatCannotBeRead(t *testing.T) {
 		h.wantServing("chmod", "permission denied")
 	}
 
-	h.put(toml, h.good+strings.Repeat("\n", smallfile.Text))
+	h.put(toml, h.good+strings.Repeat("\n", host.MaxText))
 	h.restart()
 	h.process.Exits(ExitConfig)
 	if log := h.process.Log.String(); !strings.Contains(log, "data_dir may have changed") {

@@ -13,8 +13,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/proto/proctext"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/replica"
 )
 
@@ -93,9 +92,9 @@ func (d *daemon) awaitConfiguration(read func() (*configuration, []string)) (sta
 // lateHostName returns the error of findSelf as a lateError if the host may get another name by
 // itself: it is not the one in /etc/hostname, so it comes from DHCP or the like.
 func lateHostName(cluster *ccs.Config, err error) error {
-	host, _ := os.Hostname()
-	fixed, _ := smallfile.Read("/etc/hostname", smallfile.Text)
-	if _, isNode := cluster.Node(host); isNode || !mayBeRenamed(host, string(fixed)) {
+	hostname, _ := os.Hostname()
+	fixed, _ := host.ReadFile("/etc/hostname", host.MaxText)
+	if _, isNode := cluster.Node(hostname); isNode || !mayBeRenamed(hostname, string(fixed)) {
 		return err
 	}
 	return lateError{err}
@@ -115,7 +114,7 @@ func checkMounted(dir string) error {
 	if err := settings.CheckCreatable(dir); errors.Is(err, syscall.EROFS) {
 		return lateError{fmt.Errorf("data_dir: %s: %w: mount it for writing", dir, syscall.EROFS)}
 	}
-	fstab, err := smallfile.Read("/etc/fstab", smallfile.Text)
+	fstab, err := host.ReadFile("/etc/fstab", host.MaxText)
 	if err != nil {
 		return nil // there is none in most containers
 	}
@@ -141,14 +140,14 @@ func missingMount(dir, fstab, mountinfo string) string {
 		if len(fields) < 3 || strings.HasPrefix(line, "#") {
 			continue
 		}
-		at := filepath.Clean(proctext.Unescape(fields[1]))
+		at := filepath.Clean(host.UnescapeMount(fields[1]))
 		below := at != "/" && (dir == at || strings.HasPrefix(dir, at+"/"))
 		if below && len(at) > len(point) {
 			point = at
 		}
 	}
 
-	if slices.ContainsFunc(proctext.Mounts(mountinfo), func(m proctext.Mount) bool { return m.Point == point }) {
+	if slices.ContainsFunc(host.Mounts(mountinfo), func(m host.Mount) bool { return m.Point == point }) {
 		return ""
 	}
 	return point

@@ -13,7 +13,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 )
 
 // listener accepts connections on one or several addresses.
@@ -38,7 +38,7 @@ type accepted struct {
 // that of an adapter without a link.
 func listen(log *slog.Logger, addresses string) (*listener, error) {
 	l := &listener{log: log, accepted: make(chan accepted), closed: make(chan struct{})}
-	list := endpoint.Split(addresses)
+	list := host.SplitEndpoint(addresses)
 	var missing []error
 	for _, address := range list {
 		one, err := net.Listen("tcp", address)
@@ -62,7 +62,7 @@ func listen(log *slog.Logger, addresses string) (*listener, error) {
 
 // add listens on those of the addresses that are new. The machine need not have them yet.
 func (l *listener) add(addresses string) error {
-	for _, address := range endpoint.Split(addresses) {
+	for _, address := range host.SplitEndpoint(addresses) {
 		l.mu.Lock()
 		known := slices.Contains(l.addresses, address)
 		l.mu.Unlock()
@@ -159,7 +159,7 @@ func (d *daemon) followAddresses(c *ccs.Config, core, raft *listener) {
 		key, now, wanted string
 		listener         *listener
 	}{{"core_listen", d.settings.CoreListen, self.CoreAddr, core}, {"raft_listen", d.settings.RaftListen, self.RaftAddr, raft}} {
-		if d.loader.Source(x.key) != settings.Default || !endpoint.Overlap(x.now, x.wanted) {
+		if d.loader.Source(x.key) != settings.Default || !host.EndpointsOverlap(x.now, x.wanted) {
 			continue
 		}
 		if err := x.listener.add(x.wanted); err != nil {

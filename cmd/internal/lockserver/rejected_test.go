@@ -20,7 +20,6 @@ import (
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 )
 
 // wantAdmitted waits until a call on an operator's connection succeeds, or is rejected for a revocation.
@@ -78,9 +77,9 @@ func TestRestart_WithAListThatWasSkipped(t *testing.T) {
 
 func TestCertificates_RevokedIntermediateCA(t *testing.T) {
 	h := newHeir(t)
-	rootKey, err := authority.NewKey()
+	rootKey, err := identity.NewKey()
 	h.Must(err)
-	middleKey, err := authority.NewKey()
+	middleKey, err := identity.NewKey()
 	h.Must(err)
 	sign := func(template, by *x509.Certificate, public, key any) *x509.Certificate {
 		der, err := x509.CreateCertificate(rand.Reader, template, by, public, key)
@@ -99,7 +98,7 @@ func TestCertificates_RevokedIntermediateCA(t *testing.T) {
 	middle := sign(newCA("middle", 2), root, middleKey.Public(), rootKey)
 	pair := h.ca.Issue("gulm://farm/admin/gone")
 	pair = tls.Certificate{Certificate: [][]byte{sign(pair.Leaf, middle, pair.Leaf.PublicKey, middleKey).Raw, middle.Raw}, PrivateKey: pair.PrivateKey}
-	trusted := slices.Concat(h.ca.CAFile(), authority.EncodeCertificate(root))
+	trusted := slices.Concat(h.ca.CAFile(), identity.EncodeCertificate(root))
 	h.put(h.files.CA, string(trusted))
 	open := h.dialAs("lk1", h.ca.Dialer(pair))
 	h.wantAdmitted("before", open, true)
@@ -120,7 +119,7 @@ func TestCheck_NamesTheFaultOfTheCertificate(t *testing.T) {
 		"has a certificate in DER form":    h.ca.Newest().Raw,
 		"has its chain in the wrong order": append(h.ca.CAFile(), h.intact[h.files.Cert]...),
 		"names no role in a cluster":       h.ca.CAFile(),
-		"is for gulm://farm/server/lk9":    authority.EncodeCertificate(h.ca.Issue("gulm://farm/server/lk9").Leaf),
+		"is for gulm://farm/server/lk9":    identity.EncodeCertificate(h.ca.Issue("gulm://farm/server/lk9").Leaf),
 	} {
 		h.put(h.files.Cert, string(cert))
 		if status, output := h.check(); status != ExitConfig || !strings.Contains(output, h.files.Cert+" "+want) || strings.Contains(output, "--name") {

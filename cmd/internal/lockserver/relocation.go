@@ -15,7 +15,7 @@ import (
 
 	"lock_gulmd/cmd/internal/service/lastgood"
 	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // A server that fell back on a directory that the operator has just copied would outdate the copy. So it falls back only if its
@@ -197,7 +197,7 @@ func (s *Settings) wasMemberElsewhere(cluster, name string) bool {
 			Server  string `json:"server"`
 			DataDir string `json:"data_dir"`
 		}
-		text, err := smallfile.Read(filepath.Join(s.MembershipDir, entry.Name()), smallfile.Text)
+		text, err := host.ReadFile(filepath.Join(s.MembershipDir, entry.Name()), host.MaxText)
 		if err != nil || json.Unmarshal(text, &record) != nil {
 			return false
 		}

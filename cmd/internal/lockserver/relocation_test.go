@@ -11,13 +11,13 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/service/lastgood"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server"
 )
 
 func TestRelocation(t *testing.T) {
 	const own, both = "/srv/gulm", "--data-dir=/srv/gulm --membership-dir " + defaultMembershipDir
-	huge := strings.Repeat("\n", smallfile.Text+1)
+	huge := strings.Repeat("\n", host.MaxText+1)
 	copied := t.TempDir()
 	if err := os.WriteFile(filepath.Join(copied, server.AcceptedFile), nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -99,7 +99,7 @@ func TestRelocation_WithoutTheFile(t *testing.T) {
 	} {
 		dir, preset = t.TempDir(), filepath.Join(t.TempDir(), "default")
 		file = filepath.Join(dir, SettingsFile)
-		err := os.WriteFile(file, make([]byte, smallfile.Text+1), 0o600) // root cannot read that either
+		err := os.WriteFile(file, make([]byte, host.MaxText+1), 0o600) // root cannot read that either
 		cmd, _ := parse([]string{"--config", dir})
 		record = &lastgood.Record[Settings]{Config: dir, Stamp: cmd.stamp()}
 		for _, step := range c.steps {

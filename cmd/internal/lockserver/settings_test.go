@@ -18,7 +18,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 )
 
 const examples = "../../../deploy/examples"
@@ -281,7 +281,7 @@ func TestListenAs(t *testing.T) {
 		if c.self, err = findServer(c.cluster, "lk1"); err != nil {
 			t.Fatal(err)
 		}
-		if got := endpoint.Hosts(c.listenAs().CoreAddr)[0]; got != tt.want {
+		if got := host.EndpointHosts(c.listenAs().CoreAddr)[0]; got != tt.want {
 			t.Errorf("used last %s, files %s: listens at %s", tt.last, tt.files, got)
 		}
 	}

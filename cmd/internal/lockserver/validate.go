@@ -17,7 +17,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/replica"
 )
 
@@ -107,8 +107,8 @@ func checkAppendable(path string) error {
 // collide reports whether two lists of valid addresses cannot both be listened on.
 func collide(a, b string) bool {
 	isAll := func(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
-	return slices.ContainsFunc(endpoint.Split(a), func(a string) bool {
-		return slices.ContainsFunc(endpoint.Split(b), func(b string) bool {
+	return slices.ContainsFunc(host.SplitEndpoint(a), func(a string) bool {
+		return slices.ContainsFunc(host.SplitEndpoint(b), func(b string) bool {
 			hostA, portA, _ := net.SplitHostPort(a)
 			hostB, portB, _ := net.SplitHostPort(b)
 			return portA == portB && (hostA == hostB || isAll(hostA) || isAll(hostB))
@@ -208,7 +208,7 @@ func (s *Settings) fillHTTPListen() {
 	if s.HTTPListen != "" {
 		return
 	}
-	first, _, _ := net.SplitHostPort(endpoint.Split(s.CoreListen)[0])
+	first, _, _ := net.SplitHostPort(host.SplitEndpoint(s.CoreListen)[0])
 	host := "127.0.0.1"
 	if addr, err := netip.ParseAddr(first); err == nil && addr.IsLoopback() {
 		host = first
@@ -219,7 +219,7 @@ func (s *Settings) fillHTTPListen() {
 // checkAddresses checks addresses that are separated by commas, and reports whether only this machine can reach them.
 func checkAddresses(list string) (loopback bool, err error) {
 	loopback = true
-	for _, address := range endpoint.Split(list) {
+	for _, address := range host.SplitEndpoint(list) {
 		own, err := checkAddress(address)
 		if err != nil {
 			return false, err

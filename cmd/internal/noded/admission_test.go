@@ -18,16 +18,16 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/transport"
 )
 
-func (d *direct) frame(message any) *forward.Frame {
-	data, err := forward.Codec().Marshal(message)
+func (d *direct) frame(message any) *transport.Frame {
+	data, err := transport.Codec().Marshal(message)
 	d.must(err)
-	frame := &forward.Frame{}
-	d.must(forward.Codec().Unmarshal(data, frame))
+	frame := &transport.Frame{}
+	d.must(transport.Codec().Unmarshal(data, frame))
 	return frame
 }
 

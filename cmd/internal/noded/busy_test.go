@@ -19,7 +19,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/testbed/clustertest"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/timing"
 )
 
@@ -96,7 +96,7 @@ func TestLease_EndsOnABusyHost(t *testing.T) {
 				if silence < timing.LeaseRelease(lease, expiry) {
 					return false
 				}
-				alive = slices.DeleteFunc(pids, func(pid int) bool { return !procstat.Running(pid) })
+				alive = slices.DeleteFunc(pids, func(pid int) bool { return !host.IsRunning(pid) })
 				return true
 			})
 			if len(alive) > 0 {

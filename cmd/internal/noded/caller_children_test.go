@@ -13,7 +13,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // orphanScript leaves a process whose parent exits at once, so that no look at the caller's children finds it.
@@ -125,7 +125,7 @@ func TestCoprocess_ReleasedCallerReturnsToItsCgroup(t *testing.T) {
 	c.say(t, "")
 	c.reads(t, "both are released")
 	f.wantNoJobs(cgroup)
-	if text, err := os.ReadFile(filepath.Join(cgroup, "cgroup.procs")); len(strings.Fields(string(text))) != 2 || !procstat.Running(worker) {
+	if text, err := os.ReadFile(filepath.Join(cgroup, "cgroup.procs")); len(strings.Fields(string(text))) != 2 || !host.IsRunning(worker) {
 		t.Errorf("the caller's cgroup has %q, %v; want it and its worker", text, err)
 	}
 }

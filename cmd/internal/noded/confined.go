@@ -8,9 +8,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/transport"
 )
 
 func errConfined(lockspace string) error {
@@ -18,14 +18,14 @@ func errConfined(lockspace string) error {
 }
 
 // confinedQuery serves a query on the socket of one lockspace. pass relays it.
-func confinedQuery(lockspace string, req proto.Message, user grpc.ServerStream, pass func(proto.Message, func(*forward.Frame) error) error) error {
+func confinedQuery(lockspace string, req proto.Message, user grpc.ServerStream, pass func(proto.Message, func(*transport.Frame) error) error) error {
 	var wanted *string
 	var empty proto.Message
-	send := func(reply *forward.Frame) error { return user.SendMsg(reply) }
+	send := func(reply *transport.Frame) error { return user.SendMsg(reply) }
 	switch req := req.(type) {
 	case *gulmv1.LocksRequest:
 		wanted, empty = &req.Lockspace, &gulmv1.LocksReply{}
-		send = func(reply *forward.Frame) error { return sendWithoutDeadlocks(user, reply) }
+		send = func(reply *transport.Frame) error { return sendWithoutDeadlocks(user, reply) }
 	case *gulmv1.LockspacesRequest:
 		wanted, empty = &req.Lockspace, &gulmv1.LockspacesReply{}
 	case *gulmv1.JournalsRequest:
@@ -50,7 +50,7 @@ func confinedQuery(lockspace string, req proto.Message, user grpc.ServerStream, 
 }
 
 // sendWithoutDeadlocks passes on a LocksReply. The servers list the deadlocks of all lockspaces, even if the request names one.
-func sendWithoutDeadlocks(user grpc.ServerStream, frame *forward.Frame) error {
+func sendWithoutDeadlocks(user grpc.ServerStream, frame *transport.Frame) error {
 	reply := &gulmv1.LocksReply{}
 	if err := frame.Read(reply); err != nil {
 		return err
@@ -84,7 +84,7 @@ func (f *forwarder) confinedNodes(ctx context.Context, lockspace string, req *gu
 }
 
 // admitWatch admits every watcher of nodes. On the socket of one lockspace it sees no processes.
-func (s *socket) admitWatch(program grpc.ServerStream, _ *forward.Frame) (grpc.ServerStream, error) {
+func (s *socket) admitWatch(program grpc.ServerStream, _ *transport.Frame) (grpc.ServerStream, error) {
 	if s.lockspaces.ConfinedTo() == "" {
 		return program, nil
 	}
@@ -96,7 +96,7 @@ type withoutSessions struct{ grpc.ServerStream }
 
 // SendMsg implements grpc.ServerStream.
 func (w withoutSessions) SendMsg(message any) error {
-	frame, ok := message.(*forward.Frame)
+	frame, ok := message.(*transport.Frame)
 	if !ok {
 		return gulmerr.New(gulmerr.ErrInternal, "message of type %T is not forwarded", message)
 	}

@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // callerScript takes the lock "job" through a coprocess, and then executes the lines of its input.
@@ -116,7 +116,7 @@ func TestCoprocess_ChildKeepsTheLockOfADeadCaller(t *testing.T) {
 		child := c.startChild()
 		c.do("sleep 0.5; echo noticed", "noticed") // the node daemon may have to poll for it
 		c.say(t, death.line)
-		f.eventually("the exit of the coprocess", func() bool { return !procstat.Running(c.tool) })
+		f.eventually("the exit of the coprocess", func() bool { return !host.IsRunning(c.tool) })
 		f.wantTaken(t, "n2")
 		f.Must(syscall.Kill(child, syscall.SIGKILL))
 		f.Must(syscall.Kill(c.older, syscall.SIGKILL))
@@ -190,12 +190,12 @@ func TestCoprocess_LeaseEndsOnlyACallerThatStillHasTheLock(t *testing.T) {
 	careful.awaitInvalid()
 	careful.do("release", "released 125")
 
-	f.eventually("the kill of the caller's child", func() bool { return !procstat.Running(child) })
+	f.eventually("the kill of the caller's child", func() bool { return !host.IsRunning(child) })
 	stubborn.ends(t)
 	if got := stubborn.ProcessState.String(); got != "signal: terminated" || strings.Count(said(stubborn.command), "gulm_noded: killing") != 1 {
 		t.Errorf("%s: %s", got, stubborn.Log)
 	}
-	if procstat.Running(stubborn.older) || !procstat.Running(careful.older) {
+	if host.IsRunning(stubborn.older) || !host.IsRunning(careful.older) {
 		t.Error("a child from before the lock has not shared the fate of its parent")
 	}
 	careful.do("echo alive", "alive")

@@ -12,10 +12,10 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/noded/quota"
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/proto/transport"
 )
 
 const (
@@ -42,7 +42,7 @@ type forwarder struct {
 	feedsIdle bool
 	log       *slog.Logger
 	// calls forwards them to the server with the daemon's own stream.
-	calls *forward.Forwarder
+	calls *transport.Forwarder
 	relay relay
 	pacer pacer
 
@@ -52,8 +52,8 @@ type forwarder struct {
 func newForwarder(share int, log *slog.Logger) *forwarder {
 	f := &forwarder{share: share, quota: quota.New(share, quota.OpenFiles), log: log}
 	f.pacer.bucket = rate.NewLimiter(userCallRate, userCallBurst)
-	f.calls = forward.New(func(addr string) (*grpc.ClientConn, error) { return f.node.Connect(addr) })
-	f.relay.calls = forward.New(func(addr string) (*grpc.ClientConn, error) { return f.node.ConnectDirect(addr) })
+	f.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.Connect(addr) })
+	f.relay.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.ConnectDirect(addr) })
 	return f
 }
 
@@ -129,7 +129,7 @@ func (f *forwarder) call(ctx context.Context, do func(context.Context, gulmv1.Co
 func (f *forwarder) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.LocateReply, error) {
 	var reply *gulmv1.LocateReply
 	err := f.query(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) (err error) {
-		if reply, err = core.Locate(ctx, req); err == nil && forward.RelayTarget(ctx) != "" {
+		if reply, err = core.Locate(ctx, req); err == nil && transport.RelayTarget(ctx) != "" {
 			f.relay.learn(reply.GetServers())
 		}
 		return err
@@ -262,12 +262,12 @@ func (f *forwarder) nodes(ctx context.Context, req *gulmv1.NodesRequest) (*gulmv
 }
 
 // admission may refuse a stream by its first message. It returns the stream on which the program gets the replies.
-type admission func(program grpc.ServerStream, first *forward.Frame) (grpc.ServerStream, error)
+type admission func(program grpc.ServerStream, first *transport.Frame) (grpc.ServerStream, error)
 
 // forward returns the handler of a method whose streams are forwarded unchanged.
 func (f *forwarder) forward(method string, admit admission) grpc.StreamHandler {
 	return func(_ any, program grpc.ServerStream) error {
-		first := &forward.Frame{}
+		first := &transport.Frame{}
 		if err := program.RecvMsg(first); err != nil {
 			return err
 		}
@@ -291,7 +291,7 @@ func (f *forwarder) forward(method string, admit admission) grpc.StreamHandler {
 }
 
 // admitSession lets only the process that has logged in use its session.
-func (f *forwarder) admitSession(program grpc.ServerStream, first *forward.Frame) (grpc.ServerStream, error) {
+func (f *forwarder) admitSession(program grpc.ServerStream, first *transport.Frame) (grpc.ServerStream, error) {
 	message := &gulmv1.SessionRequest{}
 	if err := first.Read(message); err != nil {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "%v", err)
@@ -322,7 +322,7 @@ type witnessed struct {
 
 // SendMsg implements grpc.ServerStream.
 func (w witnessed) SendMsg(message any) error {
-	frame, ok := message.(*forward.Frame)
+	frame, ok := message.(*transport.Frame)
 	if !ok {
 		return gulmerr.New(gulmerr.ErrInternal, "message of type %T is not forwarded", message)
 	}

@@ -16,7 +16,7 @@ import (
 	"lock_gulmd/cmd/internal/service/lastgood"
 	"lock_gulmd/cmd/internal/service/systemd"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 )
 
 // FuzzRestart takes its input as the last good settings, as an entry of the setting servers, and as an answer of systemctl.
@@ -64,7 +64,7 @@ func checkServerSetting(t *testing.T, written string) {
 	if mistake != "" {
 		return
 	}
-	if again, mistake := serverAddress(address); again != address || mistake != "" || len(endpoint.Hosts(address)) != 1 {
+	if again, mistake := serverAddress(address); again != address || mistake != "" || len(host.EndpointHosts(address)) != 1 {
 		t.Errorf("it is accepted as %q, which gives %q %s", address, again, mistake)
 	}
 }

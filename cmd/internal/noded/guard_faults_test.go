@@ -15,7 +15,7 @@ import (
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // awaitGuard returns the living guard among the children of a process.
@@ -24,7 +24,7 @@ func (f *farm) awaitGuard(parent int) (guard int) {
 	f.eventually("a guard", func() bool {
 		all, _ := jobtree.Children(parent)
 		for _, guard = range all {
-			if name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", guard)); string(name) == "gulm_guard\n" && procstat.Running(guard) {
+			if name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", guard)); string(name) == "gulm_guard\n" && host.IsRunning(guard) {
 				return true
 			}
 		}
@@ -37,7 +37,7 @@ func (f *farm) killGuard(parent int) {
 	f.t.Helper()
 	guard := f.awaitGuard(parent)
 	f.Must(syscall.Kill(guard, syscall.SIGKILL))
-	f.eventually("the end of the guard", func() bool { return !procstat.Running(guard) })
+	f.eventually("the end of the guard", func() bool { return !host.IsRunning(guard) })
 }
 
 func TestGuard_IsReplacedEachTime(t *testing.T) {
@@ -56,7 +56,7 @@ func TestGuard_IsReplacedEachTime(t *testing.T) {
 	f.procs["n1"].End(syscall.SIGKILL)
 	f.awaitFree()
 	for name, pid := range survivors {
-		if procstat.Running(pid) {
+		if host.IsRunning(pid) {
 			t.Errorf("%s is alive after its lock has moved", name)
 			f.Must(syscall.Kill(pid, syscall.SIGKILL))
 		}
@@ -98,7 +98,7 @@ func TestGuard_KillsWhatItCannotExamine(t *testing.T) {
 			child := f.runUnprivileged(cgroup, c.hidepid, `trap "" TERM; `+c.script).readsPID(t, "child")
 			f.procs["n1"].End(syscall.SIGKILL)
 			f.run("n2", "true", "--lockspace", "leased", "--lease", "13s").Exits(0)
-			if procstat.Running(child) {
+			if host.IsRunning(child) {
 				t.Error("the job is alive after its lock has moved")
 			}
 		})
@@ -115,8 +115,8 @@ func TestGuard_EndsWithTheSessionBesideADaemonThatItCannotExamine(t *testing.T) 
 	daemon, guard := job.readsPID(t, "daemon"), f.awaitGuard(job.Process.Pid)
 	job.say(t, "")
 	job.Exits(0)
-	f.eventually("the end of the guard", func() bool { return !procstat.Running(guard) })
-	if !procstat.Running(daemon) {
+	f.eventually("the end of the guard", func() bool { return !host.IsRunning(guard) })
+	if !host.IsRunning(daemon) {
 		t.Error("the daemon was killed")
 	}
 }
@@ -135,7 +135,7 @@ func TestCoprocess_ReleaseCountsAfterTheCallersExit(t *testing.T) {
 	c := f.lockedCaller()
 	c.startChild()
 	c.say(t, "kill -STOP $tool; echo release >&${C[1]}; exit")
-	f.eventually("the exit of the caller", func() bool { return !procstat.Running(c.Process.Pid) })
+	f.eventually("the exit of the caller", func() bool { return !host.IsRunning(c.Process.Pid) })
 	f.Must(syscall.Kill(c.tool, syscall.SIGCONT))
 	f.awaitFree()
 }

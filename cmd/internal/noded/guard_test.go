@@ -16,7 +16,7 @@ import (
 	"lock_gulmd/cmd/internal/jobfiles"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // daemonFaults keep the node daemon of n1 from ending its jobs.
@@ -47,7 +47,7 @@ func TestLease_EndsWithoutTheDaemon(t *testing.T) {
 
 				breakDaemon(f)
 				next.reads(t, "held")
-				if alive := slices.DeleteFunc(pids, func(pid int) bool { return !procstat.Running(pid) }); len(alive) > 0 {
+				if alive := slices.DeleteFunc(pids, func(pid int) bool { return !host.IsRunning(pid) }); len(alive) > 0 {
 					t.Fatalf("%d of %d jobs are alive after their locks have moved", len(alive), jobs)
 				}
 				for _, job := range all {
@@ -94,12 +94,12 @@ func TestLease_EndsWithoutTheDaemonAndTheParent(t *testing.T) {
 	f.procs["n1"].End(syscall.SIGKILL)
 	f.run("n2", "true", "--lock", "caller").Exits(0)
 	for name, pid := range survivors {
-		if procstat.Running(pid) {
+		if host.IsRunning(pid) {
 			t.Errorf("%s: the job is alive after its lock has moved", name)
 			f.Must(syscall.Kill(pid, syscall.SIGKILL))
 		}
 	}
-	if !procstat.Running(daemon) {
+	if !host.IsRunning(daemon) {
 		t.Error("a process that keeps no lock was killed")
 	}
 }

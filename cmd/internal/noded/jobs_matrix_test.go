@@ -16,7 +16,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/testbed/clustertest"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // jobKinds are scripts that end in the writer.
@@ -49,7 +49,7 @@ func outageUntilKilled(word string) func(*farm, []*trial) {
 	return func(f *farm, all []*trial) {
 		f.Kill("lk1")
 		f.eventually("the writers to be killed", func() bool {
-			return !slices.ContainsFunc(all, func(x *trial) bool { return strings.Contains(x.name, word) && procstat.Running(x.writer) })
+			return !slices.ContainsFunc(all, func(x *trial) bool { return strings.Contains(x.name, word) && host.IsRunning(x.writer) })
 		})
 		f.StartServer("lk1")
 	}

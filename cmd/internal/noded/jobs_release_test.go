@@ -13,7 +13,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // detachAndSleep starts a daemon. That can write while setsid, its parent, still ties it to the job.
@@ -85,7 +85,7 @@ func TestJob_OwnCancelLeavesNoDaemon(t *testing.T) {
 	x.queue()
 	f.procs["n1"].End(syscall.SIGKILL)
 	x.launcher.Signal(syscall.SIGINT)
-	f.eventually("the application to kill the writer", func() bool { return !procstat.Running(x.writer) })
+	f.eventually("the application to kill the writer", func() bool { return !host.IsRunning(x.writer) })
 }
 
 // TestJob_ExplicitReleaseSparesWhatIsLeft of a finished command, but kills one that runs.
@@ -104,7 +104,7 @@ func TestJob_ExplicitReleaseSparesWhatIsLeft(t *testing.T) {
 		x.queue()
 		x.f.Must(x.launcher.stdin.Close())
 		x.next.reads(t, "held")
-		f.eventually("the writer to be killed", func() bool { return !procstat.Running(x.writer) })
+		f.eventually("the writer to be killed", func() bool { return !host.IsRunning(x.writer) })
 	}
 	f.noneFenced()
 }

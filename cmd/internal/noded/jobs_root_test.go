@@ -17,7 +17,7 @@ import (
 
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // onlyFile returns the path of the one file in a directory of a node daemon.
@@ -60,7 +60,7 @@ func TestJob_LeaseOfAnExistingLockspace(t *testing.T) {
 		t.Fatalf("the job is killed after a silence of %v, want %v", got, want)
 	}
 	f.Kill("lk1")
-	f.eventually("the writer to be killed", func() bool { return !procstat.Running(x.writer) })
+	f.eventually("the writer to be killed", func() bool { return !host.IsRunning(x.writer) })
 }
 
 // TestJob_DescriptorHolderOfAnotherUser is killed with the job, unless it is older than the application.

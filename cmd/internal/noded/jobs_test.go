@@ -22,8 +22,8 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/host"
 )
 
 // jobLease is the shortest lease of a cluster with default settings.
@@ -228,7 +228,7 @@ func (x *trial) wantNotKept() {
 
 func (x *trial) wantAlive() {
 	x.t.Helper()
-	if !procstat.Running(x.writer) {
+	if !host.IsRunning(x.writer) {
 		x.t.Errorf("%s: the writer was killed", x.name)
 	}
 }
@@ -299,7 +299,7 @@ func (x *trial) wantCancelled() {
 	x.launcher.Signal(syscall.SIGINT)
 	x.launcher.reads(x.t, "ended")
 	x.wantHandOver()
-	if !procstat.Running(bystander) || !procstat.Running(x.launcher.Process.Pid) {
+	if !host.IsRunning(bystander) || !host.IsRunning(x.launcher.Process.Pid) {
 		x.t.Errorf("%s: the application or its other child was killed", x.name)
 	}
 	x.t.Cleanup(func() { _ = x.launcher.stdin.Close() })
@@ -344,7 +344,7 @@ func TestJob_CancelWhileTheDaemonIsAway(t *testing.T) {
 	x.queue()
 	f.procs["n1"].End(syscall.SIGKILL)
 	x.launcher.Signal(syscall.SIGINT)
-	f.eventually("the writer to be killed", func() bool { return !procstat.Running(x.writer) })
+	f.eventually("the writer to be killed", func() bool { return !host.IsRunning(x.writer) })
 }
 
 // TestJob_WithoutNodeDaemon: RunLocked waits for what a command leaves behind, and cancellation kills it.
@@ -388,7 +388,7 @@ func TestJob_KilledWhenTheSessionIsOver(t *testing.T) {
 			} else {
 				f.startNode("n1") // which cannot log in
 			}
-			f.eventually("the job to be killed", func() bool { return !procstat.Running(x.writer) && !x.launcher.Running() })
+			f.eventually("the job to be killed", func() bool { return !host.IsRunning(x.writer) && !x.launcher.Running() })
 			f.WaitLog(f.procs["n1"].Command, `"job is killed" reason="its session is over"`)
 		})
 	}

@@ -30,11 +30,11 @@ import (
 	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/cmd/internal/service/systemd"
 	"lock_gulmd/cmd/internal/version"
-	"lock_gulmd/proto/dial"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/logqueue"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/transport"
 )
 
 // Exit statuses.
@@ -213,7 +213,7 @@ func lockFolder(dir string) (unlock func(), err error) {
 		return nil, err
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
-		pid, _ := smallfile.Read(path, smallfile.Line)
+		pid, _ := host.ReadFile(path, host.MaxLine)
 		_ = f.Close()
 		return nil, gulmerr.New(gulmerr.ErrInUse, "another node daemon runs on this machine: process %s (%s)", strings.TrimSpace(string(pid)), path)
 	}
@@ -305,7 +305,7 @@ func (d *nodeDaemon) login(certificates lastgood.Certificates, signals chan os.S
 	defer cancel()
 	// The default directory belongs to the machine's real daemon.
 	if trial := s.Development || s.simulatedBoot != ""; s.StateDir != "" && (!trial || s.StateDir != knownservers.DefaultDir) {
-		ctx = dial.WithMemory(ctx, knownservers.Open(d.programs.Context(), s.StateDir, s.Cluster, s.Servers, d.log))
+		ctx = transport.WithMemory(ctx, knownservers.Open(d.programs.Context(), s.StateDir, s.Cluster, s.Servers, d.log))
 	}
 	untilShutdown, shutDown := context.WithCancel(ctx)
 	defer shutDown()

@@ -10,9 +10,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/boot"
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/diagnosis"
 )
 
@@ -22,7 +22,7 @@ const proofLimit = 2 * time.Second
 // noProofWarning returns the warning of --check for a virtual machine, "" if it needs none. Only the lock servers
 // have its fence methods, so they are asked through the running daemon.
 func (s *Settings) noProofWarning() string {
-	if boot.IsPhysical() {
+	if host.IsPhysical() {
 		return ""
 	}
 	switch isNamed, known := s.isWithoutProof(); {
@@ -44,7 +44,7 @@ func (s *Settings) isWithoutProof() (isNamed, known bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), proofLimit)
 	defer cancel()
 	located, _ := gulmv1.NewCoreServiceClient(conn).Locate(ctx, &gulmv1.LocateRequest{}) // without a master the next call fails
-	reply, err := gulmv1.NewAdminServiceClient(conn).Status(forward.RelayTo(ctx, located.GetMaster().GetAddress()), &gulmv1.StatusRequest{})
+	reply, err := gulmv1.NewAdminServiceClient(conn).Status(transport.RelayTo(ctx, located.GetMaster().GetAddress()), &gulmv1.StatusRequest{})
 	isNamed = slices.ContainsFunc(reply.GetWaits(), func(w *gulmv1.Wait) bool {
 		return w.GetKind() == string(diagnosis.KindFenceNoProof) && w.GetNode() == s.Name
 	})

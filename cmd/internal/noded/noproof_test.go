@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/testbed/clustertest"
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 )
 
 // The daemons have the kind of the machine that runs the test.
@@ -25,7 +25,7 @@ func TestCheck_NamesAGuestWithoutProof(t *testing.T) {
 		t.Helper()
 		var said strings.Builder
 		Main(f.Machine(node).NodeCommand("--check", "--watchdog", os.DevNull).Args[1:], io.Discard, &said)
-		if boot.IsPhysical() {
+		if host.IsPhysical() {
 			want = ""
 		}
 		if !strings.Contains(said.String(), want) || strings.Contains(said.String(), "never_paused") != (want != "") {

@@ -25,9 +25,9 @@ import (
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/transport"
 )
 
 func TestPace_usersTakeTurns(t *testing.T) {
@@ -70,7 +70,7 @@ func TestPace_allQueriesCount(t *testing.T) {
 	conn := f.dialSocket("n1", nodeSocket)
 	plain, cancel := context.WithTimeout(t.Context(), 4*proctest.Deadline)
 	defer cancel()
-	relayed := forward.RelayTo(plain, f.Addresses()[0])
+	relayed := transport.RelayTo(plain, f.Addresses()[0])
 	const seconds = 3
 	began := time.Now()
 	var callers sync.WaitGroup
@@ -117,11 +117,11 @@ func (s *oneRequest) RecvMsg(any) error {
 func TestPace_callThatCannotWaitIsRejected(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		f, a := d.forwarder, d.newApplicant()
-		admitAll := func(s grpc.ServerStream, _ *forward.Frame) (grpc.ServerStream, error) { return s, nil }
+		admitAll := func(s grpc.ServerStream, _ *transport.Frame) (grpc.ServerStream, error) { return s, nil }
 		query := func(ctx context.Context) error {
 			return f.query(ctx, func(context.Context, gulmv1.CoreServiceClient) error { return nil })
 		}
-		target, _ := metadata.FromOutgoingContext(forward.RelayTo(a.ctx, f.node.Servers()[0]))
+		target, _ := metadata.FromOutgoingContext(transport.RelayTo(a.ctx, f.node.Servers()[0]))
 		for what, call := range map[string]func(context.Context) error{
 			"query":         query,
 			"relayed query": func(ctx context.Context) error { return query(metadata.NewIncomingContext(ctx, target)) },
@@ -164,17 +164,17 @@ func TestRelay_userWhoDoesNotRead(t *testing.T) {
 				return grpc.NewClient("passthrough:///lk1", grpc.WithTransportCredentials(insecure.NewCredentials()),
 					grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
 			}
-			r := relay{calls: forward.New(connect)}
+			r := relay{calls: transport.NewForwarder(connect)}
 			defer r.calls.Close()
 
 			// One server relays to its own endless list.
 			var handlers atomic.Int64
-			server := grpc.NewServer(grpc.ForceServerCodecV2(forward.Codec()), grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) (err error) {
+			server := grpc.NewServer(grpc.ForceServerCodecV2(transport.Codec()), grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) (err error) {
 				handlers.Add(1)
 				defer handlers.Add(-1)
 				if method, _ := grpc.MethodFromServerStream(s); method == "/test/Relay" {
 					return r.call(s.Context(), slot{follows: follows}, "lk1", func(ctx context.Context, conn *grpc.ClientConn) error {
-						return receiveAll(ctx, conn, "/test/List", &gulmv1.LocksRequest{}, func(reply *forward.Frame) error { return s.SendMsg(reply) })
+						return receiveAll(ctx, conn, "/test/List", &gulmv1.LocksRequest{}, func(reply *transport.Frame) error { return s.SendMsg(reply) })
 					})
 				}
 				for err == nil {

@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/cmd/internal/jobfiles"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // readsPID returns the number after a word in the output.
@@ -110,18 +110,18 @@ func TestParent_KilledOrStoppedFreesNothing(t *testing.T) {
 	p.Signal(syscall.SIGSTOP)
 	f.wantTaken(t, "n2")
 	p.End(syscall.SIGKILL)
-	f.eventually("the end of the command", func() bool { return !procstat.Running(command) })
+	f.eventually("the end of the command", func() bool { return !host.IsRunning(command) })
 	f.wantTaken(t, "n2")
 
 	waiter := f.run("n2", "echo held", "--verbose")
 	f.WaitLog(waiter.Command, "waiting")
 	waiter.End(syscall.SIGKILL)
-	if !procstat.Running(guard) {
+	if !host.IsRunning(guard) {
 		t.Error("the guard has left a running job")
 	}
 	f.Must(syscall.Kill(child, syscall.SIGKILL))
 	f.awaitFree()
-	f.eventually("the end of the guard", func() bool { return !procstat.Running(guard) })
+	f.eventually("the end of the guard", func() bool { return !host.IsRunning(guard) })
 	for line := range waiter.lines {
 		t.Errorf("the killed waiter has run: %s", line)
 	}

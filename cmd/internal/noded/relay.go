@@ -14,9 +14,9 @@ import (
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/transport"
 )
 
 const (
@@ -48,7 +48,7 @@ var queries = map[string]proto.Message{
 // relay passes the queries of local users to the lock server that they name, with the node's certificate. It needs no master,
 // and shares no connection with sessions.
 type relay struct {
-	calls *forward.Forwarder
+	calls *transport.Forwarder
 
 	mu sync.Mutex
 	// named are the addresses in the newest relayed LocateReply, which the daemon's own session may not have seen.
@@ -117,7 +117,7 @@ func (f *forwarder) relayCall(ctx context.Context, follows bool, do func(context
 	if err != nil {
 		return gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
-	target, s := forward.RelayTarget(ctx), slot{c.User(), follows}
+	target, s := transport.RelayTarget(ctx), slot{c.User(), follows}
 	if err := f.relay.begin(s, target, f.node.Servers()); err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (r *relay) call(ctx context.Context, s slot, target string, do func(context
 
 // query makes a call that only reads: on the lock server that the caller has named, or else on the master.
 func (f *forwarder) query(ctx context.Context, do func(context.Context, gulmv1.CoreServiceClient) error) error {
-	if forward.RelayTarget(ctx) == "" {
+	if transport.RelayTarget(ctx) == "" {
 		if err := f.Pace(ctx, 1); err != nil {
 			return err
 		}
@@ -198,7 +198,7 @@ func (f *forwarder) relayQuery(s *socket, method string, user grpc.ServerStream)
 	if err := user.RecvMsg(req); err != nil {
 		return err
 	}
-	pass := func(req proto.Message, send func(*forward.Frame) error) error {
+	pass := func(req proto.Message, send func(*transport.Frame) error) error {
 		events, _ := req.(*gulmv1.EventsRequest)
 		return f.relayCall(user.Context(), events.GetFollow(), func(ctx context.Context, conn *grpc.ClientConn) error {
 			return receiveAll(ctx, conn, method, req, send)
@@ -207,12 +207,12 @@ func (f *forwarder) relayQuery(s *socket, method string, user grpc.ServerStream)
 	if lockspace := s.lockspaces.ConfinedTo(); lockspace != "" {
 		return confinedQuery(lockspace, req, user, pass)
 	}
-	return pass(req, func(reply *forward.Frame) error { return user.SendMsg(reply) })
+	return pass(req, func(reply *transport.Frame) error { return user.SendMsg(reply) })
 }
 
 // receiveAll makes a call with one request, and passes its replies to send.
-func receiveAll(ctx context.Context, conn *grpc.ClientConn, method string, req proto.Message, send func(*forward.Frame) error) error {
-	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, method, grpc.ForceCodecV2(forward.Codec()))
+func receiveAll(ctx context.Context, conn *grpc.ClientConn, method string, req proto.Message, send func(*transport.Frame) error) error {
+	stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, method, grpc.ForceCodecV2(transport.Codec()))
 	if err != nil {
 		return err
 	}
@@ -220,7 +220,7 @@ func receiveAll(ctx context.Context, conn *grpc.ClientConn, method string, req p
 		return err
 	}
 	for err == nil {
-		reply := &forward.Frame{}
+		reply := &transport.Frame{}
 		if err = stream.RecvMsg(reply); errors.Is(err, io.EOF) {
 			return nil
 		} else if err == nil {
@@ -231,7 +231,7 @@ func receiveAll(ctx context.Context, conn *grpc.ClientConn, method string, req p
 }
 
 // sendUntilDone gives up on a user who does not read. gRPC has no timeout for sending, but ends it when the handler returns.
-func sendUntilDone(ctx context.Context, send func(*forward.Frame) error, reply *forward.Frame) error {
+func sendUntilDone(ctx context.Context, send func(*transport.Frame) error, reply *transport.Frame) error {
 	sent := make(chan error, 1)
 	go func() { sent <- send(reply) }()
 	select {

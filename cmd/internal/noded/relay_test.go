@@ -19,9 +19,9 @@ import (
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/runcmd"
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/transport"
 )
 
 // dialSocket connects to a socket of a node daemon.
@@ -63,7 +63,7 @@ func newConfinedFarm(t *testing.T) *farm {
 // TestRelay_onlyQueries runs in development mode, in which the server would accept every call.
 func TestRelay_onlyQueries(t *testing.T) {
 	f := newConfinedFarm(t)
-	ctx := forward.RelayTo(t.Context(), f.Addresses()[0])
+	ctx := transport.RelayTo(t.Context(), f.Addresses()[0])
 	var methods []string
 	for _, m := range gulmv1.AdminService_ServiceDesc.Methods {
 		methods = append(methods, m.MethodName)
@@ -84,7 +84,7 @@ func TestRelay_onlyQueries(t *testing.T) {
 		}
 	}
 
-	elsewhere := forward.RelayTo(t.Context(), f.Machine("lk1").HTTP)
+	elsewhere := transport.RelayTo(t.Context(), f.Machine("lk1").HTTP)
 	for _, method := range []string{gulmv1.AdminService_Status_FullMethodName, gulmv1.CoreService_Locate_FullMethodName} {
 		if err := callEmpty(elsewhere, f.dialSocket("n1", nodeSocket), method); !errors.Is(err, gulmerr.ErrInvalid) {
 			t.Errorf("%s at an address that is no lock server's: %v", method, err)
@@ -117,7 +117,7 @@ func TestRelay_limits(t *testing.T) {
 
 func TestSocket_showsOnlyItsLockspace(t *testing.T) {
 	f := newConfinedFarm(t)
-	ctx := forward.RelayTo(t.Context(), f.Addresses()[0])
+	ctx := transport.RelayTo(t.Context(), f.Addresses()[0])
 	f.run("n1", "echo held; read x", "--lockspace", "jobz").reads(t, "held")
 	confined := f.dialSocket("n1", "lockspace-jobs.sock")
 	_, err := gulmv1.NewAdminServiceClient(confined).Lockspaces(ctx, &gulmv1.LockspacesRequest{Lockspace: "jobs"})

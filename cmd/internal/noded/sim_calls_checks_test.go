@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 const (
@@ -51,7 +51,7 @@ func (a *actor) returned(what string, due time.Time, err error) {
 type holding struct {
 	by              *caller
 	resource, owner string
-	span            spans.Span
+	span            ranges.Span
 	valid           func() error
 }
 
@@ -64,7 +64,7 @@ type holderBook struct {
 }
 
 // hold checks a grant against all others, and records it until release.
-func (a *actor) hold(resource, owner string, span spans.Span, valid func() error) (release func()) {
+func (a *actor) hold(resource, owner string, span ranges.Span, valid func() error) (release func()) {
 	b, h := &a.callers.holders, holding{a.host, resource, owner, span, valid}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -85,8 +85,8 @@ func (a *actor) hold(resource, owner string, span spans.Span, valid func() error
 }
 
 func (a *actor) holdLock(l *client.Lock) (release func()) {
-	mode := map[client.Mode]spans.Mode{client.PR: spans.Read, client.EX: spans.Write}[l.Mode()]
-	return a.hold(l.Lockspace().Name()+"/"+l.Name(), fmt.Sprintf("%s with token %d", a.name, l.Token()), spans.Span{Mode: mode}, l.Valid)
+	mode := map[client.Mode]ranges.Mode{client.PR: ranges.Read, client.EX: ranges.Write}[l.Mode()]
+	return a.hold(l.Lockspace().Name()+"/"+l.Name(), fmt.Sprintf("%s with token %d", a.name, l.Token()), ranges.Span{Mode: mode}, l.Valid)
 }
 
 // endCalls ends the callers on defective machines, and lets the others complete their calls. Their long sessions remain.

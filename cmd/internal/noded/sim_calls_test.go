@@ -18,7 +18,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/proto/timing"
 )
 
@@ -317,10 +317,10 @@ func (a *actor) useRanges(space *client.Lockspace) {
 	file, owner := oneOf(a.rnd, "shared", a.host.machine.name, a.name), space.Node().NewRangeOwner()
 	var granted []client.Range
 	var releases []func()
-	for _, mode := range []spans.Mode{spans.Read, spans.Write, spans.Write}[a.rnd.IntN(3):] {
+	for _, mode := range []ranges.Mode{ranges.Read, ranges.Write, ranges.Write}[a.rnd.IntN(3):] {
 		start := a.rnd.Uint64N(12)
 		r := client.Range{Owner: owner, Start: start, End: start + a.rnd.Uint64N(6)}
-		if mode == spans.Write {
+		if mode == ranges.Write {
 			r.Kind = client.RangeWrite
 		}
 		err := a.try("RangeLock", func(ctx context.Context) (err error) {
@@ -333,7 +333,7 @@ func (a *actor) useRanges(space *client.Lockspace) {
 		})
 		if err == nil {
 			granted = append(granted, r)
-			releases = append(releases, a.hold("file "+space.Name()+"/"+file, a.name, spans.New(r.Start, r.End, mode), space.Node().Valid))
+			releases = append(releases, a.hold("file "+space.Name()+"/"+file, a.name, ranges.NewSpan(r.Start, r.End, mode), space.Node().Valid))
 		}
 		time.Sleep(upTo(a.rnd, 200))
 	}
@@ -358,7 +358,7 @@ func (a *actor) useFlock(space *client.Lockspace) {
 	if err != nil {
 		return
 	}
-	release := a.hold("flock "+space.Name()+"/"+file, a.name, spans.Span{Mode: spans.Write}, space.Node().Valid)
+	release := a.hold("flock "+space.Name()+"/"+file, a.name, ranges.Span{Mode: ranges.Write}, space.Node().Valid)
 	time.Sleep(upTo(a.rnd, 300))
 	release()
 	_ = a.try("RangeCloseAll", func(ctx context.Context) error { return space.RangeCloseAll(ctx, owner) })

@@ -23,7 +23,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/timing"
 )
 
@@ -233,7 +233,7 @@ func (m *machine) writeSettings() {
 			settings.Print(file, k, "")
 		}
 	}
-	if err := errors.Join(os.MkdirAll(m.configDir(), 0o700), smallfile.Replace(filepath.Join(m.configDir(), SettingsFile), file.Bytes())); err != nil {
+	if err := errors.Join(os.MkdirAll(m.configDir(), 0o700), host.ReplaceFile(filepath.Join(m.configDir(), SettingsFile), file.Bytes())); err != nil {
 		m.sim.t.Errorf("%v", err)
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 	"lock_gulmd/cmd/internal/noded/programs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/timing"
 )
 
@@ -48,7 +48,7 @@ func (w *room) damageFileStep(s step) bool {
 	if pid != 0 {
 		w.running.Go(func() { w.expireForDamage(m, m.incarnation.Load()) })
 	}
-	return smallfile.Replace(path, data[:len(data)/2]) == nil
+	return host.ReplaceFile(path, data[:len(data)/2]) == nil
 }
 
 // expireForDamage follows nodes.md: the locks of an application without a record stay held until its node is expired.

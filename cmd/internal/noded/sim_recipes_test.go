@@ -12,7 +12,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/runcmd"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
 
@@ -62,7 +62,7 @@ func (w *room) useSlot(u *app) {
 	u.minHold = oneOf(u.rnd, 0, time.Second)
 	_ = client.RunLocked(u.ask, u.lock.name, func(ctx context.Context) error { // it fails if its machine does
 		w.hit("slot taken")
-		u.lock.name = jobname.Slots(u.lock.name, deckSlots)[client.SlotFrom(ctx)-1]
+		u.lock.name = names.Slots(u.lock.name, deckSlots)[client.SlotFrom(ctx)-1]
 		w.writeAWhile(u)
 		return nil
 	}, u.runOptions(client.WithSlots(deckSlots), client.WithMinHold(u.minHold))...)

@@ -18,9 +18,9 @@ import (
 
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/noded/quota"
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/transport"
 )
 
 // nodeSocket is the socket for all lockspaces.
@@ -71,7 +71,7 @@ func (s *socket) listen(dir string, resumed bool) (*net.UnixListener, error) {
 func (s *socket) server(d *nodeDaemon, creds credentials.TransportCredentials) *grpc.Server {
 	f := d.forwarder
 	server := grpc.NewServer(
-		grpc.Creds(creds), grpc.InTapHandle(f.admitCall), grpc.ForceServerCodecV2(forward.Codec()),
+		grpc.Creds(creds), grpc.InTapHandle(f.admitCall), grpc.ForceServerCodecV2(transport.Codec()),
 		grpc.UnaryInterceptor(handleCall), grpc.StreamInterceptor(handleStream),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
 		grpc.InitialWindowSize(1<<20), grpc.InitialConnWindowSize(1<<20), grpc.MaxRecvMsgSize(4<<20), grpc.MaxHeaderListSize(16<<10),

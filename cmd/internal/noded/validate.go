@@ -21,7 +21,7 @@ import (
 	"lock_gulmd/cmd/internal/accounts"
 	"lock_gulmd/cmd/internal/service/secrets"
 	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
 )
 
@@ -167,7 +167,7 @@ func (s *Settings) validateServers(l *settings.Loader) {
 		if mistake != "" {
 			l.Blame(settings.Fatal, "servers: %q %s", written, mistake)
 		}
-		if s.Development && !endpoint.IsLoopback(address) {
+		if s.Development && !host.IsLoopback(address) {
 			l.Blame(settings.Fatal, "servers: %q is not a loopback address, and development mode does not encrypt: use certificates", written)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/proto/proctext"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/timing"
 )
 
@@ -68,7 +68,7 @@ func (c caller) hasLivingThread() (bool, error) {
 	for _, thread := range threads {
 		text, err := os.ReadFile(filepath.Join(dir, thread.Name(), "stat"))
 		failed = errors.Join(failed, err)
-		if fields := proctext.StatFields(string(text)); len(fields) > flagsField {
+		if fields := host.StatFields(string(text)); len(fields) > flagsField {
 			if flags, err := strconv.ParseUint(fields[flagsField], 10, 64); err == nil && flags&exitingFlag == 0 {
 				return true, nil
 			}

@@ -14,7 +14,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
 )
 
@@ -67,7 +67,7 @@ func (j *job) serve(ctx context.Context, mode client.Mode, out io.Writer) error 
 	c := &coprocess{caller: caller(os.Getppid()), out: out, granted: make(chan struct{})}
 	if c.caller.isWrapper() { // the node daemon would track and kill it in place of the program that does the work
 		return usage("--coprocess shares its standard input with its parent %s[%d], which looks like a wrapper: "+
-			"let the program that does the work start the coprocess directly, with a pipe (in a shell, use exec)", escape.Line(c.caller.name()), c.caller)
+			"let the program that does the work start the coprocess directly, with a pipe (in a shell, use exec)", text.EscapeLine(c.caller.name()), c.caller)
 	}
 	wanted, end := context.WithCancelCause(ctx)
 	defer end(nil)
@@ -170,7 +170,7 @@ func Answer(lock *client.Lock, request string) string {
 		return "error unknown request: want " + requestCheck + " or " + requestRelease
 	}
 	if err := lock.Valid(); err != nil {
-		return "invalid " + escape.Line(err.Error())
+		return "invalid " + text.EscapeLine(err.Error())
 	}
 	return "valid"
 }

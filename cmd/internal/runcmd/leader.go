@@ -13,8 +13,8 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/text"
 )
 
 const leaderLong = `Prints the value that the holder of a lock has announced with the flag --announce of run, or with
@@ -93,7 +93,7 @@ func (q *leaderQuery) printValue(env *tool.Env, name string, leader client.Leade
 	case leader.Token == 0:
 		return &tool.StatusError{Status: gulmerr.ExitNotFound, Err: fmt.Errorf("no leader of %s has announced a value", election)}
 	}
-	_, err := fmt.Fprintln(tool.Verbatim(env.Stdout), escape.Line(leader.Value))
+	_, err := fmt.Fprintln(tool.Verbatim(env.Stdout), text.EscapeLine(leader.Value))
 	return err
 }
 
@@ -104,7 +104,7 @@ func leaderLine(leader client.Leader) string {
 	case leader.Token == 0:
 		return "none"
 	}
-	return escape.Line(fmt.Sprintf("leader %d %s %s", leader.Token, leader.Node, leader.Value))
+	return text.EscapeLine(fmt.Sprintf("leader %d %s %s", leader.Token, leader.Node, leader.Value))
 }
 
 func explainWatch(err error) error {

@@ -19,8 +19,8 @@ import (
 	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/runcmd/guard"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/text"
 )
 
 // Exit statuses of the tool itself, as timeout and env have them. Others are those of the command.
@@ -160,7 +160,7 @@ func Command(env *tool.Env) *cobra.Command {
 			}
 			// Not by default without a terminal: cron would mail the line after each run that has waited.
 			if verbose || !j.quiet && tool.IsTerminal(env.Stderr) {
-				j.onWait = func(why string) { fmt.Fprintln(env.Stderr, "gulm_tool: waiting:", escape.Line(why)) }
+				j.onWait = func(why string) { fmt.Fprintln(env.Stderr, "gulm_tool: waiting:", text.EscapeLine(why)) }
 			}
 			return j.run(cmd.Context(), env, args)
 		},
@@ -276,7 +276,7 @@ func (j *job) explain(err error) error {
 	case errors.Is(err, gulmerr.ErrUnavailable):
 		return failed(&tool.Advised{Err: err, Advice: daemonAdvice})
 	case errors.Is(err, gulmerr.ErrTryFailed), errors.Is(err, gulmerr.ErrTimedOut):
-		advice := "gulm_tool locks --lockspace " + escape.ShellWord(j.lockspace) + " shows the holder"
+		advice := "gulm_tool locks --lockspace " + text.ShellWord(j.lockspace) + " shows the holder"
 		return &tool.StatusError{Status: j.conflictStatus, Err: &tool.Advised{Err: err, Advice: advice}, Silent: j.quiet}
 	case errors.Is(err, gulmerr.ErrVersion):
 		return failed(&tool.Advised{Err: err, Advice: "upgrade gulm_noded and restart it (systemctl restart gulm_noded); running jobs keep their locks"})

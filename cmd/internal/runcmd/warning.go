@@ -9,7 +9,7 @@ import (
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 // trackingLog returns a log that prints only the library's warning about a job without a cgroup. It is nil unless stderr is a
@@ -41,6 +41,6 @@ func (h trackingHandler) Handle(_ context.Context, r slog.Record) error {
 		}
 		line += ": " + attr.Value.String()
 	}
-	_, err := fmt.Fprintln(h.stderr, "gulm_tool: warning:", escape.Line(line))
+	_, err := fmt.Fprintln(h.stderr, "gulm_tool: warning:", text.EscapeLine(line))
 	return err
 }

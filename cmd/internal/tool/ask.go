@@ -17,10 +17,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/proto/dial"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
+	"lock_gulmd/proto/transport"
 )
 
 const (
@@ -82,7 +82,7 @@ func (c *Cluster) Ask(ctx context.Context, s Server, call func(context.Context, 
 	if c.credential != nil {
 		creds = &watchedHandshake{toServer(c.credential, s.Name), d.note}
 	}
-	conn, err := dial.NewClient(paths,
+	conn, err := transport.NewClient(paths,
 		grpc.WithTransportCredentials(creds), grpc.WithContextDialer(d.dial),
 		grpc.WithDisableServiceConfig(), grpc.WithDisableRetry(), grpc.WithChainUnaryInterceptor(repairRequest, c.watchContact(s)),
 	)

@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
 )
 
@@ -202,21 +202,21 @@ func (c *Cluster) configured() []Server {
 
 // parseServer reads HOST[:PORT] or the name of a configured server. localhost is the server on this
 // machine, which listens on its address in nodes.ccs only.
-func (c *Cluster) parseServer(host string) (Server, error) {
+func (c *Cluster) parseServer(hostname string) (Server, error) {
 	configured := c.configured()
 	for _, s := range configured {
-		if strings.EqualFold(s.Name, host) {
+		if strings.EqualFold(s.Name, hostname) {
 			return s, nil
 		}
 	}
 
-	address, err := c.addPort(host)
+	address, err := c.addPort(hostname)
 	if err != nil {
 		return Server{}, err
 	}
 	bare, port, _ := net.SplitHostPort(address)
 	for _, s := range configured {
-		if slices.Contains(endpoint.Split(s.Address), address) || slices.Contains(endpoint.Hosts(s.Address), host) {
+		if slices.Contains(host.SplitEndpoint(s.Address), address) || slices.Contains(host.EndpointHosts(s.Address), hostname) {
 			return s, nil
 		}
 	}
@@ -232,7 +232,7 @@ func (c *Cluster) parseServer(host string) (Server, error) {
 		}
 		return Server{}, noServer(n.Name+" is a node and", configured)
 	}
-	if endpoint.IsLoopback(address) {
+	if host.IsLoopback(address) {
 		return localServer(configured)
 	}
 	return Server{Address: address}, nil
@@ -240,13 +240,13 @@ func (c *Cluster) parseServer(host string) (Server, error) {
 
 // IsServer reports whether HOST[:PORT] stands for a lock server of the configuration, or for this
 // machine.
-func (e *Env) IsServer(host string) bool {
+func (e *Env) IsServer(hostname string) bool {
 	c, err := e.Cluster()
 	if err != nil {
 		c = &Cluster{}
 	}
-	s, err := c.parseServer(host)
-	return err == nil && (s.Name != "" || endpoint.IsLoopback(s.Address))
+	s, err := c.parseServer(hostname)
+	return err == nil && (s.Name != "" || host.IsLoopback(s.Address))
 }
 
 // localServer returns the lock server that runs on this machine.
@@ -257,10 +257,10 @@ func localServer(configured []Server) (Server, error) {
 	}
 	for _, s := range configured {
 		isOwn := slices.ContainsFunc(own, func(a net.Addr) bool {
-			host, _, _ := strings.Cut(a.String(), "/")
-			return slices.Contains(endpoint.Hosts(s.Address), host)
+			hostname, _, _ := strings.Cut(a.String(), "/")
+			return slices.Contains(host.EndpointHosts(s.Address), hostname)
 		})
-		if isOwn || endpoint.IsLoopback(s.Address) {
+		if isOwn || host.IsLoopback(s.Address) {
 			return s, nil
 		}
 	}
@@ -319,7 +319,7 @@ func (c *Cluster) mayAsk(s Server) error {
 	if c.socket != "" && s.Name == "" && !slices.Contains(c.listed, s) {
 		return noServer(s.Address, c.listed)
 	}
-	if c.credential != nil || c.socket != "" || endpoint.IsLoopback(s.Address) {
+	if c.credential != nil || c.socket != "" || host.IsLoopback(s.Address) {
 		return nil
 	}
 	if host, names := c.unknownName(s); host != "" {

@@ -15,8 +15,8 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
-	"lock_gulmd/proto/endpoint"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
 )
 
@@ -94,7 +94,7 @@ func (s *search) allowsPlaintext(stated *Cluster, err error) bool {
 func (c *Cluster) isConfiguredOnLoopback() bool {
 	configured := c.configured()
 	return !slices.ContainsFunc(slices.Concat(configured, c.Servers), func(s Server) bool {
-		return !endpoint.IsLoopback(s.Address) || !slices.Contains(configured, s)
+		return !host.IsLoopback(s.Address) || !slices.Contains(configured, s)
 	})
 }
 

@@ -16,10 +16,10 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/accounts"
-	"lock_gulmd/proto/endpoint"
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/text"
 )
 
 // AckCommand returns the command that acknowledges the fence of a node. use is its
@@ -110,7 +110,7 @@ func (e *Env) acknowledge(ctx context.Context, node string, sure bool) error {
 // Doubtful adds a remedy to the error of a call about a node if the master may have
 // carried out the call without an answer.
 func Doubtful(err error, node string) error {
-	return AdviseIfDoubtful(err, "it is unknown whether it took effect: see gulm_tool nodeinfo "+escape.Operands(node))
+	return AdviseIfDoubtful(err, "it is unknown whether it took effect: see gulm_tool nodeinfo "+text.Operands(node))
 }
 
 // AdviseIfDoubtful adds the advice to the error of any call, if the master may have carried it out.
@@ -146,7 +146,7 @@ func (c *Cluster) pending(ctx context.Context, name string) (*gulmv1.Node, error
 	if err != nil {
 		return nil, err
 	}
-	byAddress := slices.DeleteFunc(slices.Clone(nodes), func(n *gulmv1.Node) bool { return !slices.Contains(endpoint.Split(n.GetAddress()), name) })
+	byAddress := slices.DeleteFunc(slices.Clone(nodes), func(n *gulmv1.Node) bool { return !slices.Contains(host.SplitEndpoint(n.GetAddress()), name) })
 	if len(byAddress) == 1 { // servers on one machine share theirs
 		name = byAddress[0].GetName()
 	}
@@ -170,7 +170,7 @@ func UnknownNode(nodes []*gulmv1.Node, name string) error {
 	meant := ""
 	for _, n := range nodes {
 		names = append(names, n.GetName())
-		if slices.Contains(endpoint.Split(n.GetAddress()), name) {
+		if slices.Contains(host.SplitEndpoint(n.GetAddress()), name) {
 			meant = fmt.Sprintf("; did you mean %q?", n.GetName())
 		}
 	}
@@ -308,7 +308,7 @@ func describeLocks(n *gulmv1.Node) string {
 // AwaitsOperator returns the command that an operator has to run for a node whose locks wait
 // for an acknowledgement.
 func AwaitsOperator(n *gulmv1.Node) string {
-	text := "waits for the operator: gulm_tool ack " + escape.Operands(n.GetName())
+	text := "waits for the operator: gulm_tool ack " + text.Operands(n.GetName())
 	if n.GetAwaiting() > 0 {
 		text += ", for " + Count(n.GetAwaiting(), "lock")
 	}

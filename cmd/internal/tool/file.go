@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // File modes for keys and passwords, and for what all users may read.
@@ -36,7 +36,7 @@ func replaceFile(path string, mode fs.FileMode, write func(io.Writer) error, syn
 	if err != nil {
 		return err
 	}
-	err = smallfile.ReplaceWith(path, tmp, func() error {
+	err = host.ReplaceFileWith(path, tmp, func() error {
 		if err := write(tmp); err != nil {
 			return err
 		}

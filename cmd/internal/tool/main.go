@@ -19,8 +19,8 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/version"
-	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/text"
 )
 
 // Environment variables that are used if a flag is not given.
@@ -245,14 +245,14 @@ func (e *Env) PrintJSONLine(v any) error {
 
 // exactJSON returns v as indented JSON without numbers that programs would round.
 func exactJSON(v any) ([]byte, error) {
-	var text bytes.Buffer
-	enc := json.NewEncoder(&text)
+	var content bytes.Buffer
+	enc := json.NewEncoder(&content)
 	enc.SetIndent("", "  ")
 	enc.SetEscapeHTML(false)
 	if err := enc.Encode(v); err != nil {
 		return nil, err
 	}
-	return longNumber.ReplaceAllFunc(escape.JSON(text.Bytes()), func(match []byte) []byte {
+	return longNumber.ReplaceAllFunc(text.EscapeJSON(content.Bytes()), func(match []byte) []byte {
 		m := longNumber.FindSubmatch(match)
 		if n, err := strconv.ParseInt(string(m[2]), 10, 64); err == nil && n >= -1<<53 && n <= 1<<53 {
 			return match

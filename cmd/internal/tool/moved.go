@@ -9,9 +9,9 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/knownservers"
 	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/cmd/internal/timelimit"
-	"lock_gulmd/proto/dial"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/proto/transport"
 )
 
 // acceptedLimit bounds the wait for the lock server's data directory: status must work while that disk hangs.
@@ -35,7 +35,7 @@ func Remembered(dir, cluster string) knownservers.Record {
 // listRemembered is listFrom for a record. It changes nothing unless a server of the recorded cluster answers.
 func (c *Cluster) listRemembered(r knownservers.Record) bool {
 	before := c.listed
-	found := c.listIf(r.Servers, func(reply *gulmv1.LocateReply) bool { return dial.IsOfCluster(reply, r.ClusterID) })
+	found := c.listIf(r.Servers, func(reply *gulmv1.LocateReply) bool { return transport.IsOfCluster(reply, r.ClusterID) })
 	if !found {
 		c.listed = before
 	}
@@ -65,7 +65,7 @@ func (c *Cluster) acceptedAddresses(dir string) (addresses []string) {
 	}
 	dataDir := "/var/lib/gulm"
 	_ = settings.Peek(filepath.Join(dir, serverSettings), []settings.Key{{Name: "data_dir", To: &dataDir}}) // as in Remembered
-	config := timelimit.Call(acceptedLimit, nil, func() *ccs.Config {
+	config := timing.CallWithin(acceptedLimit, nil, func() *ccs.Config {
 		accepted, _ := c.env.Accepted(dir, fromRoot(dataDir)) // the files remain
 		return accepted
 	})

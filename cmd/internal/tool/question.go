@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // maxAnswer is how many bytes of an answer count.
@@ -58,7 +58,7 @@ func readLine(r io.Reader) (line string, err error) {
 			return line, err
 		}
 		data = append(data, next[0])
-		line, ended = strings.CutSuffix(string(smallfile.Decode(data)), "\n")
+		line, ended = strings.CutSuffix(string(host.DecodeText(data)), "\n")
 	}
 	return line, nil
 }

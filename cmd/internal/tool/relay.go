@@ -17,10 +17,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
-	"lock_gulmd/proto/dial"
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/transport"
 )
 
 // relayed returns the cluster of the node daemon, which relays queries for a user without a certificate.
@@ -67,7 +66,7 @@ func (c *Cluster) daemonServers(socket string) (reply *gulmv1.ServersReply, err 
 
 // askDaemon makes a call on the socket of a node daemon.
 func askDaemon(ctx context.Context, socket string, call func(context.Context, *grpc.ClientConn) error) error {
-	conn, err := dial.NewClient("localhost",
+	conn, err := transport.NewClient("localhost",
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", socket)
@@ -84,7 +83,7 @@ func askDaemon(ctx context.Context, socket string, call func(context.Context, *g
 // askRelayed is Ask through the node daemon. That relays only queries, so a call without an answer has had no effect.
 func (c *Cluster) askRelayed(ctx context.Context, s Server, call func(context.Context, *grpc.ClientConn) error) error {
 	start := time.Now()
-	err := gulmerr.FromStatus(askDaemon(forward.RelayTo(ctx, s.Address), c.socket, call))
+	err := gulmerr.FromStatus(askDaemon(transport.RelayTo(ctx, s.Address), c.socket, call))
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
 		return &Unreachable{Server: s, Why: fmt.Errorf("no answer within %v", time.Since(start).Round(100*time.Millisecond))}

@@ -145,7 +145,7 @@ func fold(out *strings.Builder, line string, column, width, hang int) int {
 	return column
 }
 
-// quotedWord matches the start of a word that escape.ShellWord has quoted.
+// quotedWord matches the start of a word that text.ShellWord has quoted.
 var quotedWord = regexp.MustCompile(`^'[^']*'(\\'|"[^"]*"|'[^']*')*`)
 
 // splitWords splits a line at each space outside quoted shell words: a line break there would change the name.

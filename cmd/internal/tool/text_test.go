@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 func TestScreen_keepsOnlyItsOwnColours(t *testing.T) {
@@ -20,7 +20,7 @@ func TestScreen_keepsOnlyItsOwnColours(t *testing.T) {
 }
 
 func TestScreen_doesNotFoldInsideAQuotedName(t *testing.T) {
-	name := escape.ShellWord("it's a\u202e  night job")
+	name := text.ShellWord("it's a\u202e  night job")
 	for n := range usualWidth {
 		var out strings.Builder
 		fmt.Fprintln(&Screen{out: &out, width: usualWidth}, strings.Repeat("x", n), "the node's gulm_tool locks --lockspace", name, "shows it")

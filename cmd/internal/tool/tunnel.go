@@ -11,10 +11,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"lock_gulmd/proto/dial"
-	"lock_gulmd/proto/endpoint"
-	"lock_gulmd/proto/forward"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/transport"
 )
 
 // tunnelLimit bounds the opening of a tunnel. It is below askLimit.
@@ -33,7 +32,7 @@ func (c *Cluster) gateways(s Server) (all []Server) {
 	}
 	for _, g := range slices.Concat(c.entrances, c.Servers) {
 		known := slices.ContainsFunc(all, func(x Server) bool { return x.Address == g.Address })
-		if !known && g.Name != s.Name && (c.credential != nil || endpoint.IsLoopback(g.Address)) {
+		if !known && g.Name != s.Name && (c.credential != nil || host.IsLoopback(g.Address)) {
 			all = append(all, g)
 		}
 	}
@@ -65,7 +64,7 @@ func (c *Cluster) openTunnel(ctx context.Context, gateway Server, target string)
 	if c.credential != nil {
 		creds = toServer(c.credential, "") // a load balancer leads to any of them
 	}
-	outer, err := dial.NewClient(gateway.Address, grpc.WithTransportCredentials(creds), grpc.WithDisableServiceConfig())
+	outer, err := transport.NewClient(gateway.Address, grpc.WithTransportCredentials(creds), grpc.WithDisableServiceConfig())
 	if err != nil {
 		return nil, err
 	}
@@ -88,7 +87,7 @@ func (c *Cluster) openTunnel(ctx context.Context, gateway Server, target string)
 	}
 	near, far := net.Pipe()
 	t := &tunnel{Conn: near, gateway: Gateway{gateway}, outer: outer}
-	t.copying.Go(func() { forward.SendFrames(stream.Send, far) })
-	t.copying.Go(func() { forward.ReceiveFrames(far, stream.Recv) })
+	t.copying.Go(func() { transport.SendFrames(stream.Send, far) })
+	t.copying.Go(func() { transport.ReceiveFrames(far, stream.Recv) })
 	return t, nil
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/text"
 )
 
 // Role returns the word for a server's role.
@@ -64,7 +64,7 @@ func Bytes(name []byte) string { return strconv.Quote(string(name)) }
 
 // Clean makes received text safe for a terminal: it escapes unprintable characters
 // other than line feeds and tabs.
-func Clean(text string) string { return escape.Lines(text) }
+func Clean(content string) string { return text.EscapeLines(content) }
 
 // Line makes received text fit for the cell of a table: one line without tabs, with
 // unprintable characters escaped, and "-" for empty text.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/member"
@@ -238,9 +238,9 @@ func (c *conversion) convertFiles() error {
 			continue
 		}
 		if old.Gulm {
-			if f.Name = []byte(spans.Parts(string(old.Name))); len(f.Name) > lock.MaxName {
+			if f.Name = []byte(ranges.Parts(string(old.Name))); len(f.Name) > lock.MaxName {
 				return fmt.Errorf("key %q of lockspace %q is held in parts and has more than %d bytes: start the old servers again, and unlock it",
-					old.Name, c.space(old.Lockspace).Name, lock.MaxName-len(spans.Parts("")))
+					old.Name, c.space(old.Lockspace).Name, lock.MaxName-len(ranges.Parts("")))
 			}
 			guards[key{old.Lockspace, string(old.Name)}] = c.addGuards(&f)
 		}
@@ -259,7 +259,7 @@ func (c *conversion) convertFiles() error {
 	return nil
 }
 
-// addGuards adds the flocks that go with the parts of a key, and returns the locks on the key itself; see spans.Parts.
+// addGuards adds the flocks that go with the parts of a key, and returns the locks on the key itself; see ranges.Parts.
 func (c *conversion) addGuards(parts *byterange.FileState) (guards []lock.LockState) {
 	flocks := byterange.FileState{File: byterange.File{Lockspace: parts.Lockspace, Name: parts.Name, Flock: true}}
 	for _, p := range parts.Ranges {
@@ -273,7 +273,7 @@ func (c *conversion) addGuards(parts *byterange.FileState) (guards []lock.LockSt
 			Session: lock.Session(p.Owner.Session), Entry: p.Owner.Entry, Granted: lock.CW, Requested: lock.CW,
 			ID: firstGuardID + lock.ID(order), Order: order, Token: p.Token, Stamp: p.Stamp,
 		})
-		p.Span = byterange.Span{End: spans.Max, Kind: byterange.Read}
+		p.Span = byterange.Span{End: ranges.Max, Kind: byterange.Read}
 		flocks.Ranges = append(flocks.Ranges, p)
 	}
 	c.image.RangeFiles = append(c.image.RangeFiles, flocks)

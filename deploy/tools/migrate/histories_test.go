@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/machine"
 	"lock_gulmd/server/member"
@@ -120,7 +120,7 @@ func heldBefore(old *oldState, settled bool) (held []string) {
 	for _, f := range old.Files {
 		name := string(f.Name)
 		if f.Gulm && len(f.Ranges) > 0 {
-			name, held = spans.Parts(name), append(held, fmt.Sprint("guard ", f.Lockspace, f.Name), fmt.Sprint("flock ", f.Lockspace, f.Name))
+			name, held = ranges.Parts(name), append(held, fmt.Sprint("guard ", f.Lockspace, f.Name), fmt.Sprint("flock ", f.Lockspace, f.Name))
 		}
 		for _, x := range f.Ranges {
 			held = append(held, fmt.Sprint("range ", f.Lockspace, name, x.Start, x.End, x.Kind, x.Token))
@@ -151,7 +151,7 @@ func (r *rerun) held(settled bool) (held []string) {
 		}
 	}
 	for f := range r.Locks().Ranges().Walk() {
-		if key, guard := bytes.CutSuffix(f.Name, []byte(spans.Parts(""))); guard && f.Flock {
+		if key, guard := bytes.CutSuffix(f.Name, []byte(ranges.Parts(""))); guard && f.Flock {
 			held = append(held, fmt.Sprint("flock ", f.Lockspace, key))
 			continue
 		}

@@ -9,11 +9,12 @@
 package gulmv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -142,7 +143,7 @@ const (
 	// delegations of the range have ended, also with RECOVERY; QUERY does not see unreported locks.
 	// INVALID for a program of a node daemon.
 	// From level 3 on, the session may grant more, see OP_ADMIT, and NL, CR and PR do not wait for shared delegations. CONVERT with REPORT excludes
-	// the inodes with granted locks; with ORPHAN it appends to `value` the locks that the session may take back (proto/inoderange).
+	// the inodes with granted locks; with ORPHAN it appends to `value` the locks that the session may take back (proto/ranges).
 	Flag_FLAG_DELEGATION Flag = 134217728
 	// With LOCK: the session has granted this lock under its delegation. GRANTED in spite of any limit, or NOTED if the session
 	// has it already. VALBLK and IVVALBLK write the value block if the delegation is exclusive. With CONVERT: see DELEGATION.
@@ -2524,39 +2525,42 @@ func file_gulm_v1_types_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_types_proto_rawDescData
 }
 
-var file_gulm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_gulm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
-var file_gulm_v1_types_proto_goTypes = []any{
-	(Mode)(0),             // 0: gulm.v1.Mode
-	(Flag)(0),             // 1: gulm.v1.Flag
-	(JoinFlag)(0),         // 2: gulm.v1.JoinFlag
-	(LeaveFlag)(0),        // 3: gulm.v1.LeaveFlag
-	(RangeFlag)(0),        // 4: gulm.v1.RangeFlag
-	(Status)(0),           // 5: gulm.v1.Status
-	(NodeState)(0),        // 6: gulm.v1.NodeState
-	(ServerRole)(0),       // 7: gulm.v1.ServerRole
-	(Policy)(0),           // 8: gulm.v1.Policy
-	(ViewPhase)(0),        // 9: gulm.v1.ViewPhase
-	(ViewStanding)(0),     // 10: gulm.v1.ViewStanding
-	(Queue)(0),            // 11: gulm.v1.Queue
-	(*ProbeTrouble)(nil),  // 12: gulm.v1.ProbeTrouble
-	(*Error)(nil),         // 13: gulm.v1.Error
-	(*ServerAddress)(nil), // 14: gulm.v1.ServerAddress
-	(*ViewMember)(nil),    // 15: gulm.v1.ViewMember
-	(*LocksRequest)(nil),  // 16: gulm.v1.LocksRequest
-	(*Resource)(nil),      // 17: gulm.v1.Resource
-	(*Lock)(nil),          // 18: gulm.v1.Lock
-	(*LockBlocker)(nil),   // 19: gulm.v1.LockBlocker
-	(*RangeFile)(nil),     // 20: gulm.v1.RangeFile
-	(*RangeLock)(nil),     // 21: gulm.v1.RangeLock
-	(*RangeConflict)(nil), // 22: gulm.v1.RangeConflict
-	(*Wait)(nil),          // 23: gulm.v1.Wait
-	(*Keepers)(nil),       // 24: gulm.v1.Keepers
-	(*Keeper)(nil),        // 25: gulm.v1.Keeper
-	(*LogPosition)(nil),   // 26: gulm.v1.LogPosition
-	(*MachineSeen)(nil),   // 27: gulm.v1.MachineSeen
-	nil,                   // 28: gulm.v1.Error.MetadataEntry
-}
+var (
+	file_gulm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
+	file_gulm_v1_types_proto_msgTypes  = make([]protoimpl.MessageInfo, 17)
+	file_gulm_v1_types_proto_goTypes   = []any{
+		Mode(0),               // 0: gulm.v1.Mode
+		Flag(0),               // 1: gulm.v1.Flag
+		JoinFlag(0),           // 2: gulm.v1.JoinFlag
+		LeaveFlag(0),          // 3: gulm.v1.LeaveFlag
+		RangeFlag(0),          // 4: gulm.v1.RangeFlag
+		Status(0),             // 5: gulm.v1.Status
+		NodeState(0),          // 6: gulm.v1.NodeState
+		ServerRole(0),         // 7: gulm.v1.ServerRole
+		Policy(0),             // 8: gulm.v1.Policy
+		ViewPhase(0),          // 9: gulm.v1.ViewPhase
+		ViewStanding(0),       // 10: gulm.v1.ViewStanding
+		Queue(0),              // 11: gulm.v1.Queue
+		(*ProbeTrouble)(nil),  // 12: gulm.v1.ProbeTrouble
+		(*Error)(nil),         // 13: gulm.v1.Error
+		(*ServerAddress)(nil), // 14: gulm.v1.ServerAddress
+		(*ViewMember)(nil),    // 15: gulm.v1.ViewMember
+		(*LocksRequest)(nil),  // 16: gulm.v1.LocksRequest
+		(*Resource)(nil),      // 17: gulm.v1.Resource
+		(*Lock)(nil),          // 18: gulm.v1.Lock
+		(*LockBlocker)(nil),   // 19: gulm.v1.LockBlocker
+		(*RangeFile)(nil),     // 20: gulm.v1.RangeFile
+		(*RangeLock)(nil),     // 21: gulm.v1.RangeLock
+		(*RangeConflict)(nil), // 22: gulm.v1.RangeConflict
+		(*Wait)(nil),          // 23: gulm.v1.Wait
+		(*Keepers)(nil),       // 24: gulm.v1.Keepers
+		(*Keeper)(nil),        // 25: gulm.v1.Keeper
+		(*LogPosition)(nil),   // 26: gulm.v1.LogPosition
+		(*MachineSeen)(nil),   // 27: gulm.v1.MachineSeen
+		nil,                   // 28: gulm.v1.Error.MetadataEntry
+	}
+)
+
 var file_gulm_v1_types_proto_depIdxs = []int32{
 	28, // 0: gulm.v1.Error.metadata:type_name -> gulm.v1.Error.MetadataEntry
 	10, // 1: gulm.v1.ViewMember.standing:type_name -> gulm.v1.ViewStanding

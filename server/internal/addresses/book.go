@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 )
 
 // recheckPeriod is how often a server is asked that answers at its configured address although the local files have another.
@@ -62,7 +62,7 @@ func (b *Book) Recall(displaced map[string]Place) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for name, p := range displaced {
-		if e, known := b.members[name]; known && !endpoint.Overlap(p.Core, e.configured.Core) {
+		if e, known := b.members[name]; known && !host.EndpointsOverlap(p.Core, e.configured.Core) {
 			b.members[name] = entry{configured: e.configured, last: p, absent: true}
 		}
 	}
@@ -75,7 +75,7 @@ func (b *Book) SetMembers(servers []ccs.Server) {
 	next := map[string]entry{}
 	for _, s := range servers {
 		e, known := b.members[s.Name]
-		if e.configured = PlaceOf(s); !known || endpoint.Overlap(e.last.Core, s.CoreAddr) {
+		if e.configured = PlaceOf(s); !known || host.EndpointsOverlap(e.last.Core, s.CoreAddr) {
 			e.last = e.configured
 		}
 		next[s.Name] = e
@@ -129,7 +129,7 @@ func (b *Book) Core(s ccs.Server) (address, other string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch e, known := b.members[s.Name]; {
-	case !known || endpoint.Overlap(e.last.Core, s.CoreAddr):
+	case !known || host.EndpointsOverlap(e.last.Core, s.CoreAddr):
 		return s.CoreAddr, ""
 	case e.absent:
 		return s.CoreAddr, e.last.Core
@@ -152,7 +152,7 @@ func (b *Book) MayBeAt(server string, p Place) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	e := b.members[server]
-	return (p == e.last || p == b.local[server]) && !endpoint.Overlap(p.Core, e.configured.Core)
+	return (p == e.last || p == b.local[server]) && !host.EndpointsOverlap(p.Core, e.configured.Core)
 }
 
 // Changes counts how often a search has found a server at another place, or the leaving servers have changed. It is 0 for a nil Book.
@@ -220,7 +220,7 @@ func (b *Book) candidates() map[string][]Place {
 	for name, e := range b.members {
 		places := []Place{e.configured}
 		for _, p := range []Place{b.local[name], e.last} {
-			if p.Core != "" && !endpoint.Overlap(p.Core, e.configured.Core) && !slices.Contains(places, p) {
+			if p.Core != "" && !host.EndpointsOverlap(p.Core, e.configured.Core) && !slices.Contains(places, p) {
 				places = append(places, p)
 			}
 		}

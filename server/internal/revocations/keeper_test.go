@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 )
 
 func must(t *testing.T, err error) {
@@ -39,7 +38,7 @@ type ownCA struct {
 
 func newCA(t *testing.T) *ownCA {
 	t.Helper()
-	key, err := authority.NewKey()
+	key, err := identity.NewKey()
 	must(t, err)
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "site"}, IsCA: true, BasicConstraintsValid: true,
@@ -73,7 +72,7 @@ func (ca *ownCA) list(number int64, serials ...int64) []byte {
 
 // file returns a CA file.
 func (ca *ownCA) file(lists ...[]byte) []byte {
-	text := authority.EncodeCertificate(ca.cert)
+	text := identity.EncodeCertificate(ca.cert)
 	for _, der := range lists {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: listBlock, Bytes: der})...)
 	}
@@ -358,11 +357,11 @@ func TestRun_StoresBeforeItEnds(t *testing.T) {
 }
 
 func TestFile_UpdatesAnOperatorsDirectory(t *testing.T) {
-	first, err := authority.New("farm", time.Hour)
+	first, err := identity.NewAuthority("farm", time.Hour)
 	must(t, err)
 	keys, err := first.KeyFile()
 	must(t, err)
-	second, err := authority.Parse(first.CAFile(), keys)
+	second, err := identity.ParseAuthority(first.CAFile(), keys)
 	must(t, err)
 	must(t, first.RevokeName(identity.ID{Cluster: "farm", Role: identity.Node, Name: "n1"}))
 	s := newServer(t, first.CAFile())

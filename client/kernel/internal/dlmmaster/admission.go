@@ -7,7 +7,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/rangestate"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 )
 
 // From level 3 on, any number of locks stay local. The servers cannot refuse a report, so this file asks them for room first. Until there is
@@ -74,7 +74,7 @@ func (s *Space) endAdmission(d *delegation, reports, room int, err error) {
 	case errors.Is(err, client.ErrLimit):
 		d.refusedSince, s.recallRefusedAt = cmp.Or(d.refusedSince, now), now
 		s.noteLimit()
-		s.showRefusal(Refused{Resource: inoderange.Delegation(d.number), Since: d.refusedSince, Err: err, Reports: reports})
+		s.showRefusal(Refused{Resource: ranges.InodeDelegation(d.number), Since: d.refusedSince, Err: err, Reports: reports})
 		s.after(time.Until(now.Truncate(repeatPause).Add(repeatPause)), goOn) // all repetitions share a log entry
 	case errors.Is(err, client.ErrTryFailed): // no request waits any more
 		d.refusedSince = time.Time{}

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -23,7 +23,7 @@ func runSmall(t *testing.T, setting string, f func(t *testing.T, c *gulmtest.Clu
 
 // spread names so many open locks in each range.
 func spread(each int) func(int) string {
-	return func(i int) string { return nameOfInode(0, uint64(i/each*inoderange.RangeInodes+i%each)) }
+	return func(i int) string { return nameOfInode(0, uint64(i/each*ranges.RangeInodes+i%each)) }
 }
 
 func (k *kernel) wantRecalled(want bool) {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 )
 
 // A kernel evicts inodes much faster than the log takes their releases, and all requests of a node reach the servers in one order. So
@@ -48,7 +48,7 @@ type backlog struct {
 }
 
 type deferredLock struct {
-	inode inoderange.Inode
+	inode ranges.Inode
 	lock  *kernelLock
 }
 
@@ -136,11 +136,11 @@ func (b *backlog) sendInode(name string) {
 	if b.count == 0 {
 		return
 	}
-	inode, ok := inoderange.Delegable(name)
+	inode, ok := ranges.Delegable(name)
 	if !ok {
 		return
 	}
-	for _, k := range b.take(inode.Range(), func(x inoderange.Inode) bool { return x == inode }) {
+	for _, k := range b.take(inode.Range(), func(x ranges.Inode) bool { return x == inode }) {
 		if k.isEnding() && k.lock.Mode() != client.NL { // other nodes may be releasing the inode too; see weakenToNull
 			k.tasks = slices.Insert(k.tasks, 0, task{kind: weaken, mode: client.NL})
 		}
@@ -150,13 +150,13 @@ func (b *backlog) sendInode(name string) {
 
 // sendRange sends the deferred releases of a range, whose delegation is about to change.
 func (b *backlog) sendRange(number uint32) {
-	for _, k := range b.take(number, func(inoderange.Inode) bool { return true }) {
+	for _, k := range b.take(number, func(ranges.Inode) bool { return true }) {
 		b.send(k)
 	}
 }
 
 // take removes the locks of some inodes from a range. The caller sends them.
-func (b *backlog) take(number uint32, match func(inoderange.Inode) bool) (due []*kernelLock) {
+func (b *backlog) take(number uint32, match func(ranges.Inode) bool) (due []*kernelLock) {
 	if !b.hasRange(number) {
 		return nil
 	}

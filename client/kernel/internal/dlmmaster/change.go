@@ -6,7 +6,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/rangestate"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 )
 
 // This file runs the state machine of a delegation: it turns the servers' messages into events, and carries out the
@@ -14,8 +14,8 @@ import (
 
 // Flags for the conversion of a delegation.
 const (
-	settles   = client.Flag(inoderange.FlagsSettle)
-	takesBack = client.Flag(inoderange.FlagsTakeBack)
+	settles   = client.Flag(ranges.FlagsSettle)
+	takesBack = client.Flag(ranges.FlagsTakeBack)
 )
 
 // step takes one event, and returns the actions that it has carried out.
@@ -23,7 +23,7 @@ func (s *Space) step(d *delegation, e rangestate.Event) rangestate.Actions {
 	next, actions := d.state.Step(e)
 	if next.Note() != d.state.Note() {
 		if err := d.store(s.present, next.Note()); err != nil {
-			s.log.Error("delegation of inodes is not noted", "resource", inoderange.Delegation(d.number), "err", err)
+			s.log.Error("delegation of inodes is not noted", "resource", ranges.InodeDelegation(d.number), "err", err)
 			next, actions = d.state.Fail(e)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/rangestate"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -53,7 +53,7 @@ func TestDelegation_CountsFollowItsLife(t *testing.T) {
 type noDelegations struct{ Locks }
 
 func (n noDelegations) StartLock(ctx context.Context, name string, mode client.Mode, options ...client.Option) (*client.Lock, error) {
-	if _, is := inoderange.Delegated([]byte(name)); is {
+	if _, is := ranges.Delegated([]byte(name)); is {
 		return nil, client.ErrInvalid
 	}
 	return n.Locks.StartLock(ctx, name, mode, options...)
@@ -171,7 +171,7 @@ func TestAllowance_IsBounded(t *testing.T) {
 // A process inherits a delegation that the servers do not grant to it, so it cannot ask them for room.
 func TestAdmission_NotAskedWithoutAGrant(t *testing.T) {
 	runSmall(t, "max_locks", func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		a.hold(nameOfInode(1, inoderange.RangeInodes)) // its grant tells the level
+		a.hold(nameOfInode(1, ranges.RangeInodes)) // its grant tells the level
 		a.fillCache(smallTable/4, spread(smallTable), client.PR, 0)
 		b.holdIn(nameOfInode(1, 1), client.PR)
 		a.inSpace(func(s *Space) {

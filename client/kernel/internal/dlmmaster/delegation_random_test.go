@@ -11,7 +11,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -25,7 +25,7 @@ func TestDelegation_agrees(t *testing.T) {
 				for _, k := range []*kernel{a, b}[:1+rnd.IntN(2)] {
 					nodes = append(nodes, nil)
 					for range 1 + rnd.IntN(4)/3 {
-						nodes[len(nodes)-1] = append(nodes[len(nodes)-1], &double{kernel: k, name: nameOfInode(1, i*inoderange.RangeInodes)})
+						nodes[len(nodes)-1] = append(nodes[len(nodes)-1], &double{kernel: k, name: nameOfInode(1, i*ranges.RangeInodes)})
 					}
 				}
 				s, before := newSequence(t, rnd, nodes...), a.local()+b.local()
@@ -53,7 +53,7 @@ func TestDelegation_restarts(t *testing.T) {
 				mu.Lock()
 				defer mu.Unlock()
 				first += rnd.Uint64N(5) / 4
-				name := nameOfInode(rnd.IntN(2), (first+rnd.Uint64N(3))*inoderange.RangeInodes+rnd.Uint64N(2))
+				name := nameOfInode(rnd.IntN(2), (first+rnd.Uint64N(3))*ranges.RangeInodes+rnd.Uint64N(2))
 				names[name] = true
 				return name
 			})

@@ -13,7 +13,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -171,7 +171,7 @@ func TestDelegation_TryWaits(t *testing.T) {
 func TestDelegation_Restart(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		x := makeInode(a, 1)[1]
-		reader := a.holdIn(nameOfInode(1, inoderange.RangeInodes), client.PR)
+		reader := a.holdIn(nameOfInode(1, ranges.RangeInodes), client.PR)
 		for range 2 {
 			a.withoutDaemon(func() {})
 			a.restart(3)
@@ -211,7 +211,7 @@ func TestDelegation_Failure(t *testing.T) {
 		x.write("lost", client.EX)
 		a.kill()
 		a.kill = func() {}
-		b.holdIn(nameOfInode(1, inoderange.RangeInodes), client.EX)
+		b.holdIn(nameOfInode(1, ranges.RangeInodes), client.EX)
 		y := b.lock(x.name, client.NL, flagValue)
 		select {
 		case <-y.results:
@@ -243,7 +243,7 @@ func TestDelegation_LostEntries(t *testing.T) {
 	for _, isLost := range []bool{false, true} {
 		run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 			makeInode(a, 1)
-			inode := map[bool]uint64{false: 2, true: inoderange.RangeInodes}[isLost]
+			inode := map[bool]uint64{false: 2, true: ranges.RangeInodes}[isLost]
 			c.LoseEntries(func() { makeInode(a, inode) })
 			if !b.isGrantedWithin("free", 10*time.Minute) {
 				t.Error("the doubt does not end")
@@ -346,7 +346,7 @@ func TestDelegation_Level(t *testing.T) {
 			time.Sleep(10 * time.Second)
 		}
 		time.Sleep(11 * time.Minute) // until the master raises the level
-		makeInode(a, inoderange.RangeInodes)
+		makeInode(a, ranges.RangeInodes)
 		a.wantLocal(2)
 	})
 }
@@ -367,7 +367,7 @@ func BenchmarkLocalLocks(b *testing.B) {
 			k := &kernelLock{number: i + 1, name: nameOfInode(int(i%2), uint64(i/2*5))}
 			d := s.delegationOf(k.name)
 			if d == nil {
-				d = newDelegation(i / 2 * 5 / inoderange.RangeInodes)
+				d = newDelegation(i / 2 * 5 / ranges.RangeInodes)
 				s.delegations[d.number] = d
 			}
 			s.byNumber[k.number] = k

@@ -17,7 +17,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 )
 
 var (
@@ -35,7 +35,7 @@ func nodeAddresses(t *testing.T) []string {
 // deviceName returns the name of a resource, with -inodes that of an inode of OCFS2 in a range of its own.
 func deviceName(prefix string, number uint64) string {
 	if *inodes {
-		return fmt.Sprintf("M000000%016x%.5s000", (1000*uint64(len(prefix))+number)*inoderange.RangeInodes, prefix)
+		return fmt.Sprintf("M000000%016x%.5s000", (1000*uint64(len(prefix))+number)*ranges.RangeInodes, prefix)
 	}
 	return fmt.Sprint(prefix, number)
 }

@@ -9,7 +9,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/rangestate"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -134,7 +134,7 @@ func TestTakeBack_OnlyLocksThatAreAsOffered(t *testing.T) {
 			if s.lockAtServers(s.ofServers(x.id)) != k || s.lockAtServers(uint64(x.id)) != nil {
 				t.Error("a lock is not found by its whole number alone")
 			}
-			if !k.canRecover(inoderange.Offered{}) || k.canRecover(inoderange.Offered{Invalid: true}) {
+			if !k.canRecover(ranges.Offered{}) || k.canRecover(ranges.Offered{Invalid: true}) {
 				t.Error("after a restart an invalid block of zeros would count as valid")
 			}
 		})

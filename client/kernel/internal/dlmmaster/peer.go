@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/proto/proctext"
+	"lock_gulmd/proto/host"
 )
 
 // Listen opens a port for a member at which only the kernel is accepted, and root, who can do all that the kernel can.
@@ -64,13 +64,13 @@ func (l *kernelListener) check(conn net.Conn) error {
 		return errors.New("it does not come from the address of a member")
 	}
 	// The kernel would not send again what it has sent.
-	err := proctext.ErrNoSocket
-	for i := 0; i < proctext.SocketTries && errors.Is(err, proctext.ErrNoSocket) && isConnected(conn); i++ {
+	err := host.ErrNoSocket
+	for i := 0; i < host.SocketTries && errors.Is(err, host.ErrNoSocket) && isConnected(conn); i++ {
 		err = l.checkOwner(peer, own)
 	}
 	// Then the line was about this connection, and not about a later one with the same addresses.
 	if err == nil && !isConnected(conn) {
-		return proctext.ErrNoSocket
+		return host.ErrNoSocket
 	}
 	return err
 }
@@ -97,11 +97,11 @@ func (l *kernelListener) checkOwner(local, remote netip.AddrPort) error {
 // checkOwner returns nil if the table has an open socket of root with these addresses. The table shows the users of a user namespace
 // as those that they are outside.
 func checkOwner(table io.Reader, local, remote netip.AddrPort) error {
-	switch socket, err := proctext.FindSocket(table, unmapped(local), unmapped(remote)); {
+	switch socket, err := host.FindSocket(table, unmapped(local), unmapped(remote)); {
 	case err != nil:
 		return err
 	case !socket.Established:
-		return proctext.ErrSocketClosed
+		return host.ErrSocketClosed
 	case socket.UID != 0:
 		return fmt.Errorf("its socket belongs to user %d", socket.UID)
 	}

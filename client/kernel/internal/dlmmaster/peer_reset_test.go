@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"lock_gulmd/proto/proctext"
+	"lock_gulmd/proto/host"
 )
 
 // After a reset, root's line in the table may be about a later connection with the same addresses.
@@ -35,7 +35,7 @@ func TestListen_ResetWhileTheTableIsRead(t *testing.T) {
 	defer conn.Close()
 	line := fmt.Sprintf("0: %s %s 01 0 0 0 0 0 7\n", tableAddress(peer.LocalAddr().(*net.TCPAddr).AddrPort()), tableAddress(own.AddrPort()))
 
-	for _, want := range []error{nil, proctext.ErrNoSocket} {
+	for _, want := range []error{nil, host.ErrNoSocket} {
 		l := &kernelListener{sockets: filepath.Join(t.TempDir(), "tcp")}
 		must(syscall.Mkfifo(l.sockets, 0o600))
 		result := make(chan error, 1)

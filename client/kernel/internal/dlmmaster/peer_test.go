@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/proctext"
+	"lock_gulmd/proto/host"
 )
 
 func TestCheckOwner(t *testing.T) {
@@ -146,4 +146,4 @@ func TestListen_AcceptsOnlyWhatIsChecked(t *testing.T) {
 	}
 }
 
-func tableAddress(a netip.AddrPort) string { return proctext.TableAddress(unmapped(a)) }
+func tableAddress(a netip.AddrPort) string { return host.TableAddress(unmapped(a)) }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 )
 
 // This file decides when a down-conversion or an unlock goes to the servers, and when the kernel gets its answer.
@@ -15,7 +15,7 @@ const leaveLimit = 5 * time.Second
 
 // isPlain reports whether the servers have the lock, it belongs to an inode, and nothing but a deferred release is outstanding.
 func (k *kernelLock) isPlain() bool {
-	_, isOfInode := inoderange.Delegable(k.name)
+	_, isOfInode := ranges.Delegable(k.name)
 	isIdle := len(k.tasks) == 0 || k.deferred
 	return isOfInode && isIdle && k.in == nil && k.marks == 0 && !k.writing
 }

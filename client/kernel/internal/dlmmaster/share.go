@@ -8,7 +8,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/rangestate"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 )
 
 // This file converts exclusive delegations to shared ones when another node wants to read.
@@ -140,10 +140,10 @@ func (y *yield) end() {
 
 // writtenLocks returns all local locks of the inodes that have a mode or a value block of which a reader must know.
 func (d *delegation) writtenLocks() (locks []*kernelLock) {
-	var written inoderange.InodeSet
+	var written ranges.InodeSet
 	for _, k := range d.locks {
-		hasValue := k.invalid || !inoderange.IsBlank(d.values[k])
-		valueCounts := !inoderange.HasCopy(k.name) || k.needsCopy()
+		hasValue := k.invalid || !ranges.IsBlank(d.values[k])
+		valueCounts := !ranges.HasCopy(k.name) || k.needsCopy()
 		hasValueToShow := hasValue && valueCounts
 		if conflict(k.held, client.PR) || hasValueToShow {
 			written.Add(k.inode())
@@ -160,11 +160,11 @@ func (d *delegation) writtenLocks() (locks []*kernelLock) {
 
 // needsCopy reports whether a program uses a name whose value block OCFS2 itself can do without.
 func (k *kernelLock) needsCopy() bool {
-	return k.newest.internal&isUserLock != 0 && inoderange.HasCopy(k.name)
+	return k.newest.internal&isUserLock != 0 && ranges.HasCopy(k.name)
 }
 
 // inode is for a lock that can be delegated.
-func (k *kernelLock) inode() inoderange.Inode {
-	inode, _ := inoderange.Delegable(k.name)
+func (k *kernelLock) inode() ranges.Inode {
+	inode, _ := ranges.Delegable(k.name)
 	return inode
 }

@@ -12,13 +12,13 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
 var (
 	smallFiles = tree{files: 340, step: 3}
-	largeFiles = tree{files: 100, step: inoderange.RangeInodes + 3}
+	largeFiles = tree{files: 100, step: ranges.RangeInodes + 3}
 )
 
 // wantCost uses all files of a tree, and checks the log entries for each.
@@ -69,7 +69,7 @@ func TestSharing_CostOfLargeFiles(t *testing.T) {
 		m[1].wantCost(c, "stat elsewhere", largeFiles, client.PR, 0.5)
 		m[1].leave(largeFiles)
 		m[0].wantCost(c, "owner afterwards", largeFiles, client.EX, 0.5)
-		m[1].use((groupRanges-1)*inoderange.RangeInodes, client.EX)
+		m[1].use((groupRanges-1)*ranges.RangeInodes, client.EX)
 		time.Sleep(time.Second)
 		m[0].k.wantDelegations(int(largeFiles.files))
 	})
@@ -87,7 +87,7 @@ func (k *kernel) wantDelegations(want int) {
 func TestSharing_UnusedDelegationsAreBounded(t *testing.T) {
 	runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
 		for i := range uint64(3 * (maxGroups + 2)) {
-			a.hold(nameOfInode(1, (i/3*groupRanges+i%3)*inoderange.RangeInodes))
+			a.hold(nameOfInode(1, (i/3*groupRanges+i%3)*ranges.RangeInodes))
 		}
 		time.Sleep(time.Second)
 		a.wantDelegations(maxGroups*groupRanges + 2*3)
@@ -110,7 +110,7 @@ func TestSharing_ContendedRangePrefetchesNothing(t *testing.T) {
 
 func TestSharing_NotAtLevel2(t *testing.T) {
 	runMounted(t, gulmtest.ClusterOptions{Level: 2}, func(_ *testing.T, _ *gulmtest.Cluster, m []*mount) {
-		x := tree{files: 40, step: inoderange.RangeInodes / 10}
+		x := tree{files: 40, step: ranges.RangeInodes / 10}
 		m[0].useAll(x, client.EX)
 		m[0].k.wantDelegations(4)
 		m[1].useAll(x, client.PR)
@@ -345,7 +345,7 @@ func TestTakeBack_RestartRevivesNoOldValue(t *testing.T) {
 			read.change(client.EX, 0)
 			a.withoutDaemon(func() {})
 			x.change(client.PR, flagValue)
-			x.wantValue(map[bool]string{false: "new", true: "?"}[inoderange.HasCopy(name)])
+			x.wantValue(map[bool]string{false: "new", true: "?"}[ranges.HasCopy(name)])
 		})
 	}
 }
@@ -401,7 +401,7 @@ func TestSharing_random(t *testing.T) {
 					})
 				}
 				own := []*rand.Rand{split(), split(), split()}
-				together(all, func(i int, m *mount) { m.work(turn/8*inoderange.RangeInodes, own[i]) })
+				together(all, func(i int, m *mount) { m.work(turn/8*ranges.RangeInodes, own[i]) })
 				fault.Wait()
 			}
 		})
@@ -433,7 +433,7 @@ func (m *mount) work(first uint64, rnd *rand.Rand) {
 func TestSharing_OnlySparseRangeTakesNeighbors(t *testing.T) {
 	for _, isEmpty := range []bool{false, true} {
 		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-			neighbor, x := makeInode(a, inoderange.RangeInodes), a.hold(nameOfInode(1, 1))
+			neighbor, x := makeInode(a, ranges.RangeInodes), a.hold(nameOfInode(1, 1))
 			if x.change(client.PR, 0); isEmpty {
 				x.release()
 			}

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 )
 
 // This file makes locks of the servers local again, when no other node has a lock on their inodes.
@@ -34,7 +34,7 @@ type takeBacks struct {
 	misses, patience int
 	// released has the inodes of which the servers have unlocked a lock since the last offer, nil for none. Their
 	// exclusion may have ended.
-	released *inoderange.InodeSet
+	released *ranges.InodeSet
 	// refreshes counts the offers that were requested for such an inode since the last local grant.
 	refreshes int
 }
@@ -74,7 +74,7 @@ func (t *takeBacks) unlocking(k *kernelLock) {
 		return
 	}
 	if t.released == nil {
-		t.released = new(inoderange.InodeSet)
+		t.released = new(ranges.InodeSet)
 	}
 	t.released.Add(k.inode())
 }
@@ -102,11 +102,11 @@ func (k *kernelLock) isAsOffered() bool {
 
 // canRecover reports whether the next process would get the value block right, which another node may have written last. It goes by the
 // buffer of a local lock; see toldValue.
-func (k *kernelLock) canRecover(o inoderange.Offered) bool {
+func (k *kernelLock) canRecover(o ranges.Offered) bool {
 	if k.newest.internal&isUserLock != 0 {
 		return !isWriteNumber(k.newest.valueNumber)
 	}
-	if inoderange.HasCopy(k.name) {
+	if ranges.HasCopy(k.name) {
 		return true
 	}
 	return !o.Invalid && bytes.Equal(bytes.TrimRight(o.Value, "\x00"), bytes.TrimRight(k.lock.Value(), "\x00"))
@@ -115,13 +115,13 @@ func (k *kernelLock) canRecover(o inoderange.Offered) bool {
 // toldValue returns the value block of a told local lock, and whether that is known.
 func (k *kernelLock) toldValue(t *told) (value []byte, isKnown bool) {
 	isKernels := t.internal&isUserLock == 0
-	if isKernels && inoderange.HasCopy(k.name) && k.mode < client.PR { // it may have been taken back with a newer block
+	if isKernels && ranges.HasCopy(k.name) && k.mode < client.PR { // it may have been taken back with a newer block
 		return nil, false
 	}
 	value = t.localValue()
 	// A file system keeps one buffer for a lock. Without this case no inode could be shared after a restart.
 	isSpoiled := client.Flag(t.flags)&client.SpoilValue != 0
-	isUnwritten := isKernels && inoderange.IsBlank(t.value) && !isSpoiled
+	isUnwritten := isKernels && ranges.IsBlank(t.value) && !isSpoiled
 	return value, value != nil || isUnwritten
 }
 
@@ -129,7 +129,7 @@ func (k *kernelLock) toldValue(t *told) (value []byte, isKnown bool) {
 // protects them.
 func (t *takeBacks) unlockOffered(host takeBackHost, d *delegation) {
 	offer := d.lock.InodeTerms().Offer()
-	var busy inoderange.InodeSet
+	var busy ranges.InodeSet
 	for _, o := range offer {
 		k := host.lockAtServers(o.Lock)
 		if k == nil || !k.isAsOffered() || !k.canRecover(o) {

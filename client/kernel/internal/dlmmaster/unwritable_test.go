@@ -11,7 +11,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/rangestate"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -86,9 +86,9 @@ func TestStore_FailedWriteLeavesANote(t *testing.T) {
 		"return begins": {0, held, returning, rangestate.Note{Held: rangestate.Exclusive, Returning: rangestate.Exclusive}},
 		"change ends":   {0, returning, held, returning},
 		// With this number the offsets wrap around, so that the file rejects the other byte.
-		"return is not noted": {inoderange.Ranges, held, returning, held},
+		"return is not noted": {ranges.InodeRanges, held, returning, held},
 	} {
-		d, file := &delegation{number: c.number, noted: c.from}, present{file: shortFile(t, firstReturning+inoderange.Ranges)}
+		d, file := &delegation{number: c.number, noted: c.from}, present{file: shortFile(t, firstReturning+ranges.InodeRanges)}
 		if err := d.store(file, c.to); err == nil || d.noted != c.stored {
 			t.Errorf("%s: stored %+v, want %+v and an error: %v", name, d.noted, c.stored, err)
 		}
@@ -167,7 +167,7 @@ func TestUnwritable_TakenLocksAreReportedAgain(t *testing.T) {
 func TestUnwritable_SearchForRoomEnds(t *testing.T) {
 	runOn(t, gulmtest.ClusterOptions{Servers: 1, Level: 2}, func(_ *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
 		a.hold(nameOfInode(1, 1))
-		a.hold(nameOfInode(1, inoderange.RangeInodes))
+		a.hold(nameOfInode(1, ranges.RangeInodes))
 		a.inSpace(func(s *Space) { s.room = s.served })
 		restore := a.useFile(nil)
 		x := a.lock(nameOfInode(1, 2), client.EX, 0)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/inoderange"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -140,7 +140,7 @@ func TestOpenTry_OnlyTheFirstTryOfGFS2Waits(t *testing.T) {
 
 func TestOpenTry_LimitCancelsNoLaterRequest(t *testing.T) {
 	runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		reader := b.holdIn(nameOfInode(0, inoderange.Ranges*inoderange.RangeInodes), client.PR) // beyond all delegations
+		reader := b.holdIn(nameOfInode(0, ranges.InodeRanges*ranges.RangeInodes), client.PR) // beyond all delegations
 		deleter, began := a.holdIn(reader.name, client.NL), time.Now()
 		deleter.convert(client.EX, uint32(notifyingTry))
 		<-reader.wanted

@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/dlmmaster"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 // TestCentral_Slots: a member keeps its journal, and a new one gets the lowest that no other has.
@@ -32,7 +32,7 @@ func TestCentral_Slots(t *testing.T) {
 			map[int]int{1: masterSlot, 2: 2, 3: 1, 5: 3},
 		},
 		"after a withdrawal": {
-			client.View{Members: []client.ViewMember{member(2, kernelname.MarkJournal(2)), member(6, client.NoJournal)}, Gone: []client.ViewMember{member(3, kernelname.MarkJournal(0))}},
+			client.View{Members: []client.ViewMember{member(2, names.MarkJournal(2)), member(6, client.NoJournal)}, Gone: []client.ViewMember{member(3, names.MarkJournal(0))}},
 			map[int]int{1: masterSlot, 2: 3, 6: 1},
 		},
 		"after a failure": {

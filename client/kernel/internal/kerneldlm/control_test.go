@@ -13,7 +13,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 // checkMembers reports a kernel that does not run with these members.
@@ -119,7 +119,7 @@ func (w *world) checkJournal(name string, want int) {
 	time.Sleep(5 * time.Second)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if v := w.groups[kernelname.Lockspace(name)].view; v.Phase != client.ViewReady || v.Members[0].Journal != want {
+	if v := w.groups[names.KernelLockspace(name)].view; v.Phase != client.ViewReady || v.Members[0].Journal != want {
 		w.t.Errorf("view %+v, want it ready with journal %d", v, want)
 	}
 }

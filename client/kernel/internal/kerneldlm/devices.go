@@ -5,9 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/proto/kernelname"
-	"lock_gulmd/proto/proctext"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/names"
 )
 
 // Device is a kernel.Device.
@@ -20,18 +19,18 @@ type Device struct {
 // mutex may be held by a call that waits for a file system. File systems are taken from sysfs, which also lists them during a mount or
 // unmount, and in other mount namespaces.
 func Devices(k Kernel, runDir string) (devices []Device) {
-	names, _ := k.ReadDir(lockspaces) // each of these directories is missing without its module
-	if len(names) == 0 {
+	list, _ := k.ReadDir(lockspaces) // each of these directories is missing without its module
+	if len(list) == 0 {
 		return nil
 	}
 	table, _ := k.ReadFile("/proc/self/mountinfo")
 	mounted := map[string]string{}
-	for _, m := range proctext.Mounts(table) {
+	for _, m := range host.Mounts(table) {
 		mounted[m.Device] = m.Type
 	}
 	add := func(name, number string) {
-		if number != "" && slices.Contains(names, name) {
-			devices = append(devices, Device{Lockspace: kernelname.Lockspace(name), Number: number, Mounted: mounted[number] != ""})
+		if number != "" && slices.Contains(list, name) {
+			devices = append(devices, Device{Lockspace: names.KernelLockspace(name), Number: number, Mounted: mounted[number] != ""})
 		}
 	}
 
@@ -42,7 +41,7 @@ func Devices(k Kernel, runDir string) (devices []Device) {
 		add(name, number)
 	}
 	for _, number := range ocfs2Devices(k, mounted) {
-		if name, _ := smallfile.Read(ocfs2Record(runDir, number), smallfile.Line); len(name) > 0 {
+		if name, _ := host.ReadFile(ocfs2Record(runDir, number), host.MaxLine); len(name) > 0 {
 			add(string(name), number)
 		} else {
 			devices = append(devices, Device{Number: number, Mounted: mounted[number] != ""})

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 // filter makes a firewall drop new connections from one node to another.
@@ -98,7 +98,7 @@ func TestPaths_RestartDuringCancel(t *testing.T) {
 		time.AfterFunc(time.Second, slow.daemon.Close)
 		time.AfterFunc(joiner.daemon.joinTimeout(), func() {
 			joiner.change(func() {
-				if g := w.groups[kernelname.Lockspace("a")]; g.view.Phase != client.ViewStopping || g.leaving[3] == nil {
+				if g := w.groups[names.KernelLockspace("a")]; g.view.Phase != client.ViewStopping || g.leaving[3] == nil {
 					t.Errorf("node 3 is not leaving view %+v", g.view)
 				}
 			})

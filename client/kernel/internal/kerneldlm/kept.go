@@ -8,7 +8,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/nodewait"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 // All lockspaces share the entries in comms. One that has no slot for a failed member keeps its entry until it has started. One that
@@ -75,7 +75,7 @@ func (c *Controller) entryWaits() map[nodewait.Key]string {
 		for _, m := range s.blockedMembers() {
 			if keeper := c.keeperOf(m.Number); keeper != "" {
 				waits[spaceWait(client.WaitRecovery, s.name, causeEntry)] = fmt.Sprintf(
-					"lockspace %s has to recover from the failure of node %s first", kernelname.Lockspace(keeper), m.Node)
+					"lockspace %s has to recover from the failure of node %s first", names.KernelLockspace(keeper), m.Node)
 			}
 		}
 	}

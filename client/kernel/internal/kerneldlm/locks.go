@@ -13,7 +13,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/dlmmaster"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 const (
@@ -37,13 +37,13 @@ func (c *Controller) ListLocks(q *gulmv1.KernelLocksQuery) {
 		defer c.listing.Store(false)
 		l := &lister{query: q, kernel: c.Kernel, own: c.Number(), send: c.servers.SendKernelLocks, until: time.Now().Add(time.Duration(q.GetTimeMs()) * time.Millisecond)}
 		for _, name := range c.Lockspaces() {
-			if wanted := q.GetRequest().GetLockspace(); wanted == "" || wanted == kernelname.Lockspace(name) {
+			if wanted := q.GetRequest().GetLockspace(); wanted == "" || wanted == names.KernelLockspace(name) {
 				if c.dlm() != client.DLMOfServers {
 					l.list(name)
 				} else if !q.GetRequest().GetContended() { // the lock servers have all others
 					l.addLocal(name, c.Master)
 				}
-				l.addFiles(c.servers.ServedRanges(kernelname.Lockspace(name), l.wantsFile))
+				l.addFiles(c.servers.ServedRanges(names.KernelLockspace(name), l.wantsFile))
 			}
 		}
 		l.flush(true)
@@ -73,7 +73,7 @@ func (l *lister) list(name string) {
 		if errors.Is(err, fs.ErrNotExist) {
 			err = errors.New("debugfs is not mounted at /sys/kernel/debug, or the kernel was built without CONFIG_DLM_DEBUG")
 		}
-		l.part.Missing = append(l.part.Missing, fmt.Sprintf("locks of %s: %v", kernelname.Lockspace(name), err))
+		l.part.Missing = append(l.part.Missing, fmt.Sprintf("locks of %s: %v", names.KernelLockspace(name), err))
 		return
 	}
 	defer file.Close()
@@ -88,9 +88,9 @@ func (l *lister) list(name string) {
 	switch {
 	case errors.Is(err, errLate):
 		l.part.Missing = append(l.part.Missing, fmt.Sprintf("locks of %s: only the first %d resources were read within %v: raise --timeout",
-			kernelname.Lockspace(name), resources, time.Duration(l.query.GetTimeMs())*time.Millisecond))
+			names.KernelLockspace(name), resources, time.Duration(l.query.GetTimeMs())*time.Millisecond))
 	case err != nil:
-		l.part.Missing = append(l.part.Missing, fmt.Sprintf("locks of %s: %s_all: %v", kernelname.Lockspace(name), name, err))
+		l.part.Missing = append(l.part.Missing, fmt.Sprintf("locks of %s: %s_all: %v", names.KernelLockspace(name), name, err))
 	}
 }
 
@@ -110,7 +110,7 @@ func (l *lister) wants(r *kernelResource) bool {
 		return false
 	}
 	if wanted := l.query.GetRequest().GetInode(); wanted != 0 {
-		if _, inode := kernelname.StandsFor(r.name); inode != wanted {
+		if _, inode := names.StandsFor(r.name); inode != wanted {
 			return false
 		}
 	}
@@ -125,8 +125,8 @@ func (l *lister) isAbsent(manager int) bool {
 
 // add lists a resource, unless its locks are not asked for. It returns errStop if there is no room for it.
 func (l *lister) add(lockspace string, r *kernelResource) error {
-	text, _ := kernelname.StandsFor(r.name)
-	out := &gulmv1.Resource{Lockspace: kernelname.Lockspace(lockspace), Name: r.name, StandsFor: text}
+	text, _ := names.StandsFor(r.name)
+	out := &gulmv1.Resource{Lockspace: names.KernelLockspace(lockspace), Name: r.name, StandsFor: text}
 	used, contended, concerned := false, false, l.query.GetRequest().GetNode() == ""
 	for i := range r.locks {
 		lock := l.lock(r, &r.locks[i])

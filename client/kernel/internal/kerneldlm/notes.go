@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // notesFile is in the run folder.
@@ -121,7 +121,7 @@ func (m *member) is(v client.ViewMember) bool {
 // readNotes reads what the process before has left. After a boot there is nothing.
 func readNotes(dir string) (*notes, error) {
 	n := &notes{}
-	data, err := smallfile.Read(filepath.Join(dir, notesFile), smallfile.State)
+	data, err := host.ReadFile(filepath.Join(dir, notesFile), host.MaxState)
 	switch {
 	case err == nil:
 		err = json.Unmarshal(data, n)
@@ -150,5 +150,5 @@ func (n *notes) save(dir string) error {
 	if err != nil {
 		return err
 	}
-	return smallfile.Replace(filepath.Join(dir, notesFile), data)
+	return host.ReplaceFile(filepath.Join(dir, notesFile), data)
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 // mounted returns a world of five nodes, of which some have two lockspaces.
@@ -168,7 +168,7 @@ func TestPaths_SlowMember(t *testing.T) {
 		time.Sleep(time.Second)
 		slow.daemon.Close()
 		slow.change(func() {
-			if g := w.groups[kernelname.Lockspace("a")]; g.view.Phase != client.ViewListing || !g.confirmed[1] || !g.confirmed[3] {
+			if g := w.groups[names.KernelLockspace("a")]; g.view.Phase != client.ViewListing || !g.confirmed[1] || !g.confirmed[3] {
 				t.Errorf("view %+v, confirmed by %v", g.view, g.confirmed)
 			}
 			slow.pings.cut = 0

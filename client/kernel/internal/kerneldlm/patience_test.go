@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 func (m *machine) checkLogged(text string, want bool) {
@@ -137,7 +137,7 @@ func TestStart_IsNotInterruptedByMountsAndUnmounts(t *testing.T) {
 		changes.Go(func() { w.machines[5].mount("a") })
 		w.machines[2].checkWaits("node_recovery dlm:a")
 		w.machines[1].change(func() {
-			if v := w.groups[kernelname.Lockspace("a")].view; v.Phase != client.ViewStarting {
+			if v := w.groups[names.KernelLockspace("a")].view; v.Phase != client.ViewStarting {
 				t.Errorf("view %+v, want it still starting", v)
 			}
 		})

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 func TestRemoveMember_ReportsOnlyWhatCanBeReplayed(t *testing.T) {
@@ -42,7 +42,7 @@ func TestRemoveMember_ReportsOnlyWhatCanBeReplayed(t *testing.T) {
 			noError(t, s.stop())
 			s.note.Slots, s.note.OldSlots, m.dirs[s.fileSystem()] = c.hasSlots, false, !c.notGFS2
 			c.member.Number, c.member.Incarnation = 2, 1
-			gone := client.ViewMember{Number: 2, Incarnation: 1, Withdrawn: c.withdrawn, Journal: kernelname.MarkJournal(1)}
+			gone := client.ViewMember{Number: 2, Incarnation: 1, Withdrawn: c.withdrawn, Journal: names.MarkJournal(1)}
 			err := s.removeMember(c.member, []client.ViewMember{gone}, client.NodeInfo{Incarnation: 1, State: client.NodeLoggedIn})
 
 			got := unreported
@@ -78,7 +78,7 @@ func (w *journalWatch) ConfirmView(_ context.Context, _ client.View, journal int
 
 // Without the mark, the other members would not replay the journal of one that withdraws.
 func TestCentral_PassesTheMarkOfAWithdrawalOn(t *testing.T) {
-	for told, want := range map[int]int{client.NoJournal: 3, kernelname.MarkJournal(3): kernelname.MarkJournal(3)} {
+	for told, want := range map[int]int{client.NoJournal: 3, names.MarkJournal(3): names.MarkJournal(3)} {
 		servers := &journalWatch{}
 		views := &centralViews{Views: servers, own: 2, slots: map[int]int{2: 4}}
 		if noError(t, views.ConfirmView(t.Context(), client.View{Phase: client.ViewReady}, told)); servers.told != want {

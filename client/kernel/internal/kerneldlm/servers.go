@@ -5,7 +5,7 @@ import (
 
 	"lock_gulmd/client"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 // Session is the session of the node daemon.
@@ -14,7 +14,7 @@ type Session struct{ *client.Node }
 // JoinViews implements Servers.
 func (s Session) JoinViews(ctx context.Context, name string, how client.JoinOptions) (Views, error) {
 	how.Cache = &client.Cache{} // for files that only this machine uses
-	ls, err := s.Join(ctx, kernelname.Lockspace(name), how)
+	ls, err := s.Join(ctx, names.KernelLockspace(name), how)
 	if err != nil {
 		return nil, err
 	}

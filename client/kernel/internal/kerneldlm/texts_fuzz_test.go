@@ -15,8 +15,8 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/inoderange"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
+	"lock_gulmd/proto/ranges"
 )
 
 // someFiles is a kernel that only has files to read.
@@ -48,10 +48,10 @@ func FuzzNotesAndNames(f *testing.F) {
 	f.Add([]byte("       2           1f3a0"))
 	f.Add([]byte("M00000000000000000002071a2b3c4d"))
 	f.Add([]byte("N0000000000000207\x00\x00\x00\x00\x00\x00\x00\x02\x08\x00\x00\x00\x00\x00"))
-	f.Add([]byte(inoderange.Delegation(3)))
+	f.Add([]byte(ranges.InodeDelegation(3)))
 	f.Add([]byte("my-group"))
 	f.Add([]byte("dlm: data: dlm_recover 5 error -110"))
-	f.Add(inoderange.Offered{Lock: 1, Inode: 2, Value: []byte("value"), Invalid: true}.Append(nil))
+	f.Add(ranges.Offered{Lock: 1, Inode: 2, Value: []byte("value"), Invalid: true}.Append(nil))
 	f.Add([]byte("c:data.3"))
 	f.Add([]byte("c:data.s"))
 	f.Add([]byte("Journal ID: 0\nSpectator:   1\n"))
@@ -68,7 +68,7 @@ func FuzzNotesAndNames(f *testing.F) {
 			t.Errorf("a line of another lockspace gives %+v", r)
 		}
 		var offer []byte
-		for _, o := range inoderange.ParseOffer(data) {
+		for _, o := range ranges.ParseOffer(data) {
 			offer = o.Append(offer)
 		}
 		if offer != nil && len(offer) != len(data) {
@@ -118,11 +118,11 @@ func checkGroupName(t *testing.T, group string) {
 
 // checkResourceName requires that the inode that is delegated is the one that people are shown.
 func checkResourceName(t *testing.T, name []byte) {
-	text, shown := kernelname.StandsFor(name)
-	if inode, ok := inoderange.Delegable(name); ok && shown != 0 && uint64(inode) != shown {
+	text, shown := names.StandsFor(name)
+	if inode, ok := ranges.Delegable(name); ok && shown != 0 && uint64(inode) != shown {
 		t.Errorf("inode %d is delegated, and shown as %q", inode, text)
 	}
-	if number, ok := inoderange.Delegated(name); ok && inoderange.Delegation(number) != string(name) {
+	if number, ok := ranges.Delegated(name); ok && ranges.InodeDelegation(number) != string(name) {
 		t.Errorf("it is a second name of delegation %d", number)
 	}
 }

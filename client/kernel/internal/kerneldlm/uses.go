@@ -11,9 +11,8 @@ import (
 	"time"
 
 	"lock_gulmd/client/kernel/internal/nodewait"
-	"lock_gulmd/proto/kernelname"
-	"lock_gulmd/proto/proctext"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
 
@@ -41,7 +40,7 @@ func findMounts(k Kernel, findOCFS2 func(device, disk string) string) []Mount {
 		return nil
 	}
 	var mounts []Mount
-	for _, line := range proctext.Mounts(table) {
+	for _, line := range host.Mounts(table) {
 		isClustered := line.Type == "gfs2" || line.Type == "ocfs2"
 		if !isClustered || line.Source == "" {
 			continue
@@ -52,7 +51,7 @@ func findMounts(k Kernel, findOCFS2 func(device, disk string) string) []Mount {
 			name = findOCFS2(m.Device, line.Source)
 		}
 		if name != "" {
-			m.Lockspace = kernelname.Lockspace(name)
+			m.Lockspace = names.KernelLockspace(name)
 			mounts = append(mounts, m)
 		}
 	}
@@ -120,7 +119,7 @@ func (c *Controller) uses() map[string]string {
 		return uses
 	}
 	for _, name := range lockspaces {
-		space := kernelname.Lockspace(name)
+		space := names.KernelLockspace(name)
 		if group, isLVM := strings.CutPrefix(name, "lvm_"); isLVM {
 			uses[space] = "LVM " + group
 		} else if array := c.findArray(name); array != "" {
@@ -133,8 +132,8 @@ func (c *Controller) uses() map[string]string {
 		}
 	}
 	for _, name := range lockspaces {
-		if space := kernelname.Lockspace(name); c.isSpectator(c.Cluster + ":" + name) {
-			uses[space] = kernelname.MarkSpectator(cmp.Or(uses[space], "GFS2"))
+		if space := names.KernelLockspace(name); c.isSpectator(c.Cluster + ":" + name) {
+			uses[space] = names.MarkSpectator(cmp.Or(uses[space], "GFS2"))
 		}
 	}
 	return uses
@@ -154,7 +153,7 @@ func (c *Controller) isSpectator(table string) bool {
 // a recovery is over, and a thread that waits there would keep this process from exiting.
 func (c *Controller) findOCFS2(device, disk string) string {
 	record := ocfs2Record(c.RunDir, device)
-	if name, err := smallfile.Read(record, smallfile.Line); err == nil && slices.Contains(c.Lockspaces(), string(name)) {
+	if name, err := host.ReadFile(record, host.MaxLine); err == nil && slices.Contains(c.Lockspaces(), string(name)) {
 		return string(name)
 	}
 	name := readOCFS2(c.Kernel, disk)

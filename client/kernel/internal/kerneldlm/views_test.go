@@ -11,7 +11,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/dlmmaster"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 // group is the views of a lockspace as the lock servers keep them; see client.ViewPhase.
@@ -43,7 +43,7 @@ type membership struct {
 }
 
 func (m *machine) JoinViews(_ context.Context, name string, _ client.JoinOptions) (Views, error) {
-	name = kernelname.Lockspace(name)
+	name = names.KernelLockspace(name)
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	g := m.w.groups[name]

@@ -8,7 +8,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/nodewait"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 )
 
 // Waits of the whole machine.
@@ -31,7 +31,7 @@ const (
 )
 
 func spaceWait(kind client.WaitKind, name, cause string) nodewait.Key {
-	return nodewait.Key{Kind: kind, Lockspace: kernelname.Lockspace(name), Cause: cause}
+	return nodewait.Key{Kind: kind, Lockspace: names.KernelLockspace(name), Cause: cause}
 }
 
 // pollWaits reports the waits that begin or end without a uevent. before is the result of the last call.

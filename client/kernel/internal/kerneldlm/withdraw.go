@@ -8,9 +8,9 @@ import (
 	"strconv"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
+	"lock_gulmd/proto/text"
 )
 
 // A GFS2 that withdraws after an error leaves its lockspace with a dirty journal. Up to Linux 6.18 it first asks the other kernels
@@ -29,13 +29,13 @@ const noNode = "0"
 
 // journalOf returns the journal of a member without that mark.
 func journalOf(m client.ViewMember) int {
-	journal, _ := kernelname.UnmarkJournal(m.Journal)
+	journal, _ := names.UnmarkJournal(m.Journal)
 	return journal
 }
 
 // asksForReport reports whether a member has marked its journal.
 func asksForReport(m client.ViewMember) bool {
-	_, marked := kernelname.UnmarkJournal(m.Journal)
+	_, marked := names.UnmarkJournal(m.Journal)
 	return marked
 }
 
@@ -55,7 +55,7 @@ func (s *space) askForReport() {
 	}
 	journal, _ := s.journal()
 	// No view has number 0, so this confirms nothing. It fails only if the membership or the session has ended, and LeaveViews follows.
-	_ = s.views.ConfirmView(s.ctx, client.View{Phase: client.ViewReady}, kernelname.MarkJournal(journal))
+	_ = s.views.ConfirmView(s.ctx, client.View{Phase: client.ViewReady}, names.MarkJournal(journal))
 }
 
 // acknowledgeWithdrawal lets a GFS2 continue that has stopped using the disk after an error, and waits until that is known.
@@ -111,7 +111,7 @@ func (s *space) reportWithdrawal(m client.ViewMember) error {
 	}
 	if !setNodeID(s.Kernel, s.entry(m.Number), noNode) { // a test, with an entry that the kernel does not read again
 		return gulmerr.New(gulmerr.ErrWrongState, "node %s has withdrawn from %s, and this kernel can replay its journal only after a fence: "+
-			"run gulm_tool expire --reason withdrawn %s", m.Node, s.name, escape.Operands(m.Node))
+			"run gulm_tool expire --reason withdrawn %s", m.Node, s.name, text.Operands(m.Node))
 	}
 	s.note.Unreported = append(s.note.Unreported, m.Number)
 	return s.save()

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -16,7 +16,7 @@ func TestDoubt_NewDaemon(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprint("the range is lost: ", lost), func(t *testing.T) {
 			inCluster(t, []string{"n1", "n2"}, func(t *testing.T, c *gulmtest.Cluster, m []*machine) {
-				a, b, all := m[0].process(100), m[1].process(100), spans.New(0, 99, spans.Write)
+				a, b, all := m[0].process(100), m[1].process(100), ranges.NewSpan(0, 99, ranges.Write)
 				if !lost {
 					a.want(t, 7, all, granted)
 				}

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
-func byteAt(at uint64, mode spans.Mode) spans.Span { return spans.New(at, at, mode) }
+func byteAt(at uint64, mode ranges.Mode) ranges.Span { return ranges.NewSpan(at, at, mode) }
 
 func (p *process) wantStillWaiting(t *testing.T, c *call) {
 	t.Helper()
@@ -22,17 +22,17 @@ func (p *process) wantStillWaiting(t *testing.T, c *call) {
 
 func TestExclusion_EveryMissingPartIsTaken(t *testing.T) {
 	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
-		a, b, all := m[0].process(100), m[0].process(101), spans.New(0, 9, spans.Read)
-		a.want(t, 7, byteAt(4, spans.Write), granted)
-		b.want(t, 7, byteAt(8, spans.Write), granted)
+		a, b, all := m[0].process(100), m[0].process(101), ranges.NewSpan(0, 9, ranges.Read)
+		a.want(t, 7, byteAt(4, ranges.Write), granted)
+		b.want(t, 7, byteAt(8, ranges.Write), granted)
 		a.want(t, 7, all, tryAgain)
 		wait := a.beginWait(7, all)
 		a.wantStillWaiting(t, wait)
 
 		// The byte that it held when the wait began changes hands.
-		a.want(t, 7, byteAt(4, spans.Nothing), granted)
-		b.want(t, 7, byteAt(4, spans.Write), granted)
-		b.want(t, 7, byteAt(8, spans.Nothing), granted)
+		a.want(t, 7, byteAt(4, ranges.Nothing), granted)
+		b.want(t, 7, byteAt(4, ranges.Write), granted)
+		b.want(t, 7, byteAt(8, ranges.Nothing), granted)
 		a.wantStillWaiting(t, wait)
 		b.close(7)
 		a.wantResult(t, wait, granted)
@@ -43,8 +43,8 @@ func TestExclusion_OwnersOfOneProcess(t *testing.T) {
 	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a, b := m[0].process(100), m[0].process(100)
 		b.owner++
-		a.want(t, 7, byteAt(0, spans.Write), granted)
-		b.want(t, 7, byteAt(0, spans.Write), tryAgain)
+		a.want(t, 7, byteAt(0, ranges.Write), granted)
+		b.want(t, 7, byteAt(0, ranges.Write), tryAgain)
 	})
 }
 
@@ -53,11 +53,11 @@ func TestExclusion_WhileTheNextDaemonTellsItsRanges(t *testing.T) {
 	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		holder, near, far := m[0].process(100), m[0].process(101), m[1].process(100)
 		for at := range uint64(10) {
-			holder.want(t, 7, byteAt(2*at, spans.Write), granted)
+			holder.want(t, 7, byteAt(2*at, ranges.Write), granted)
 		}
 		m[0].life.limit(0)
 		<-m[0].ended
-		nearWait, farWait := near.beginWait(7, byteAt(16, spans.Write)), far.beginWait(7, byteAt(18, spans.Write))
+		nearWait, farWait := near.beginWait(7, byteAt(16, ranges.Write)), far.beginWait(7, byteAt(18, ranges.Write))
 		m[0].start()
 		near.wantStillWaiting(t, nearWait)
 		far.wantStillWaiting(t, farWait)
@@ -70,10 +70,10 @@ func TestExclusion_WhileTheNextDaemonTellsItsRanges(t *testing.T) {
 func TestExclusion_NoLockThatCannotBeRecorded(t *testing.T) {
 	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a, s := m[0].process(100), m[0].server
-		a.want(t, 7, byteAt(0, spans.Write), granted)
+		a.want(t, 7, byteAt(0, ranges.Write), granted)
 		s.step(func() { _ = s.held.close() })
-		a.want(t, 7, byteAt(2, spans.Write), noLock)
-		a.want(t, 7, byteAt(0, spans.Nothing), granted)
+		a.want(t, 7, byteAt(2, ranges.Write), noLock)
+		a.want(t, 7, byteAt(0, ranges.Nothing), granted)
 	})
 }
 

@@ -17,7 +17,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -30,7 +30,7 @@ func encoded(r record) []byte {
 
 // FuzzRecord: an answer has the fields by which the kernel finds its request, and a valid record names a range of a file.
 func FuzzRecord(f *testing.F) {
-	f.Add(encoded(record{op: opLock, exclusive: true, wait: true, pid: 7, file: 1, end: spans.Max, owner: 1 << 63}))
+	f.Add(encoded(record{op: opLock, exclusive: true, wait: true, pid: 7, file: 1, end: ranges.Max, owner: 1 << 63}))
 	f.Add(encoded(record{op: opUnlock, flags: flagClose, start: 2, end: 1}))
 	f.Add(bytes.Repeat([]byte{0xff}, recordBytes))
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -44,15 +44,15 @@ func FuzzRecord(f *testing.F) {
 			t.Errorf("%x is encoded as %x", in, out)
 		}
 		if r.valid() {
-			checkSpans(t, spans.List{spans.New(5, 9, spans.Read)}.Set(r.span()))
+			checkSpans(t, ranges.List{ranges.NewSpan(5, 9, ranges.Read)}.Set(r.span()))
 		}
 	})
 }
 
-func checkSpans(t *testing.T, held spans.List) {
+func checkSpans(t *testing.T, held ranges.List) {
 	t.Helper()
 	for i, s := range held {
-		if s.Start > s.End || s.End > spans.Max || s.Mode != spans.Read && s.Mode != spans.Write || i > 0 && s.Start <= held[i-1].End {
+		if s.Start > s.End || s.End > ranges.Max || s.Mode != ranges.Read && s.Mode != ranges.Write || i > 0 && s.Start <= held[i-1].End {
 			t.Errorf("held: %v", held)
 		}
 	}
@@ -87,10 +87,10 @@ func FuzzRunFiles(f *testing.F) {
 		b[numberAt], b[ownerAt], b[answeredAt] = number, owner, answered
 		return b
 	}
-	held := change{claim{fsID, 7, 1}, 100, changeMode, spans.New(0, 9, spans.Write)}
+	held := change{claim{fsID, 7, 1}, 100, changeMode, ranges.NewSpan(0, 9, ranges.Write)}
 	used := change{claim: claim{fs: fsID}, kind: changeUsed}
 	wait, cancel := record{op: opLock, wait: true, file: 7, owner: 1}, record{op: opCancel, file: 7, owner: 1}
-	closes := record{op: opUnlock, flags: flagClose, file: 7, end: spans.Max, owner: 1}
+	closes := record{op: opUnlock, flags: flagClose, file: 7, end: ranges.Max, owner: 1}
 	f.Add(slices.Concat(place(wait, 1, 100, 0), place(closes, 2, 0, 0), place(closes, 3, 0, 0)), slices.Concat(used.encode(), held.encode()))
 	f.Add(slices.Concat(place(wait, 1, 100, 0), place(cancel, 2, 1, 1)), held.encode()[:40])
 	f.Add(slices.Concat(place(wait, 1, 0, 0), place(cancel, 2, 0, 0), place(record{op: opUnlock, file: 7, start: 9, owner: 1}, 2, 0, 0)), held.encode())
@@ -128,8 +128,8 @@ func FuzzProcLocks(f *testing.F) {
 }
 
 func TestHeldFile_Damaged(t *testing.T) {
-	good := change{claim{fsID, 7, 1}, 100, changeMode, spans.New(0, 9, spans.Write)}
-	for _, span := range []spans.Span{good.Span, spans.New(9, 0, spans.Read), spans.New(0, spans.Max+1, spans.Read), spans.New(0, 9, 3)} {
+	good := change{claim{fsID, 7, 1}, 100, changeMode, ranges.NewSpan(0, 9, ranges.Write)}
+	for _, span := range []ranges.Span{good.Span, ranges.NewSpan(9, 0, ranges.Read), ranges.NewSpan(0, ranges.Max+1, ranges.Read), ranges.NewSpan(0, 9, 3)} {
 		second := good
 		second.Span = span
 		path := writeRunFiles(t, nil, slices.Concat(good.encode(), second.encode())) + "/fcntl-held"
@@ -168,10 +168,10 @@ func TestHeldFile_ManyRanges(t *testing.T) {
 func TestServer_InvalidRecord(t *testing.T) {
 	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a := m[0].process(100)
-		a.want(t, 7, spans.New(0, 9, spans.Write), granted)
-		a.want(t, 7, spans.New(5, 4, spans.Nothing), noLock)
-		a.want(t, 7, spans.New(0, spans.Max+1, spans.Read), noLock)
+		a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
+		a.want(t, 7, ranges.NewSpan(5, 4, ranges.Nothing), noLock)
+		a.want(t, 7, ranges.NewSpan(0, ranges.Max+1, ranges.Read), noLock)
 		a.wantResult(t, a.send(a.request(opCancel+1, 7, firstByte)), noLock)
-		m[0].process(101).want(t, 7, spans.New(4, 5, spans.Read), tryAgain)
+		m[0].process(101).want(t, 7, ranges.NewSpan(4, 5, ranges.Read), tryAgain)
 	})
 }

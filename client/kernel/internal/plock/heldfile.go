@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // claim names a lock owner in a file of a file system.
@@ -25,9 +25,9 @@ type claim struct {
 // change is an entry of the file with all that is held.
 type change struct {
 	claim
-	number     uint64 // the owner's, for the lock servers
-	kind       changeKind
-	spans.Span // of a changeMode
+	number      uint64 // the owner's, for the lock servers
+	kind        changeKind
+	ranges.Span // of a changeMode
 }
 
 // changeKind says what a change is about.
@@ -60,7 +60,7 @@ func decodeChange(b []byte) change {
 	for i := range v {
 		v[i] = binary.NativeEndian.Uint64(b[8*i:])
 	}
-	return change{claim{uint32(v[1]), v[2], v[3]}, v[4], changeKind(v[0]), spans.New(v[5], v[6], spans.Mode(v[7]))}
+	return change{claim{uint32(v[1]), v[2], v[3]}, v[4], changeKind(v[0]), ranges.NewSpan(v[5], v[6], ranges.Mode(v[7]))}
 }
 
 // heldFile has the changes of what is held. They are read in order by the next process.
@@ -82,7 +82,7 @@ func openHeld(path string, before func()) (*heldFile, []change, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	data, err := smallfile.Read(path, smallfile.State)
+	data, err := host.ReadFile(path, host.MaxState)
 	if err != nil {
 		_ = f.Close()
 		return nil, nil, err
@@ -94,7 +94,7 @@ func openHeld(path string, before func()) (*heldFile, []change, error) {
 		if c.kind == 0 {
 			break
 		}
-		if c.kind == changeMode && (c.Start > c.End || c.End > spans.Max || c.Mode > spans.Write) {
+		if c.kind == changeMode && (c.Start > c.End || c.End > ranges.Max || c.Mode > ranges.Write) {
 			_ = f.Close()
 			return nil, nil, fmt.Errorf("%s: entry %d is damaged, so the held locks are unknown: reboot this node", path, len(changes)+1)
 		}

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // holding is what an owner has in a file.
@@ -15,7 +15,7 @@ type holding struct {
 	claim
 	number uint64
 	// spans are held as the kernel knows it.
-	spans spans.List
+	spans ranges.List
 	// doubtful: the lock servers may have something else. settles: they will be told what is held.
 	doubtful, settles bool
 	// restored: spans are from the record, and the lock servers have not confirmed them yet. Such a holding is doubtful.
@@ -110,7 +110,7 @@ func (s *Server) tidy(h *holding) {
 }
 
 // set changes what is held.
-func (s *Server) set(h *holding, to spans.Span) {
+func (s *Server) set(h *holding, to ranges.Span) {
 	if parts := h.spans.Parts(to); len(parts) == 1 && parts[0].Mode == to.Mode {
 		return
 	}
@@ -134,7 +134,7 @@ func (h *holding) disturb() {
 	}
 }
 
-func (s *Server) record(h *holding, kind changeKind, to spans.Span) {
+func (s *Server) record(h *holding, kind changeKind, to ranges.Span) {
 	if err := s.held.add(change{h.claim, h.number, kind, to}); err != nil {
 		s.cfg.Log.Error("the next node daemon will not know of a change of fcntl locks", "err", err)
 	}
@@ -196,7 +196,7 @@ func (s *Server) changes(yield func(change) bool) {
 				return
 			}
 		}
-		if h.doubtful && !yield(change{h.claim, h.number, changeDoubt, spans.Span{}}) {
+		if h.doubtful && !yield(change{h.claim, h.number, changeDoubt, ranges.Span{}}) {
 			return
 		}
 	}
@@ -221,7 +221,7 @@ func (s *Server) setDoubt(h *holding, doubtful bool) {
 func (s *Server) doubt(h *holding) {
 	if !h.doubtful {
 		s.setDoubt(h, true)
-		s.record(h, changeDoubt, spans.Span{})
+		s.record(h, changeDoubt, ranges.Span{})
 	}
 	s.settle(h)
 }
@@ -231,7 +231,7 @@ func (s *Server) endDoubt(h *holding) {
 	if h.doubtful {
 		h.restored = false
 		s.setDoubt(h, false)
-		s.record(h, changeSettled, spans.Span{})
+		s.record(h, changeSettled, ranges.Span{})
 	}
 }
 
@@ -248,7 +248,7 @@ func (s *Server) settle(h *holding) {
 			done()
 			return
 		}
-		s.tell(f.space, h, spans.Everything, func(err error) {
+		s.tell(f.space, h, ranges.Everything, func(err error) {
 			switch {
 			case err != nil:
 				if !f.refused && errors.Is(err, client.ErrLimit) {
@@ -265,12 +265,12 @@ func (s *Server) settle(h *holding) {
 }
 
 // tell tells the lock servers what an owner holds in a range, after some of it was given up.
-func (s *Server) tell(space *client.Lockspace, h *holding, in spans.Span, then func(error)) {
+func (s *Server) tell(space *client.Lockspace, h *holding, in ranges.Span, then func(error)) {
 	h.disturb()
 	s.tellParts(space, h, h.spans.Parts(in), then)
 }
 
-func (s *Server) tellParts(space *client.Lockspace, h *holding, parts spans.List, then func(error)) {
+func (s *Server) tellParts(space *client.Lockspace, h *holding, parts ranges.List, then func(error)) {
 	if len(parts) == 0 {
 		then(nil)
 		return
@@ -278,7 +278,7 @@ func (s *Server) tellParts(space *client.Lockspace, h *holding, parts spans.List
 	p, restored := parts[0], h.restored
 	var conflicts []client.RangeConflict
 	s.call(func(ctx context.Context) error {
-		if p.Mode == spans.Nothing {
+		if p.Mode == ranges.Nothing {
 			return space.RangeUnlock(ctx, h.name(), h.rangeOf(p))
 		}
 		_, err := space.TryRangeLock(ctx, h.name(), h.rangeOf(p))
@@ -303,9 +303,9 @@ func (s *Server) tellParts(space *client.Lockspace, h *holding, parts spans.List
 // name returns the name of the file in the lockspace: its inode number.
 func (c *claim) name() string { return strconv.FormatUint(c.file, 10) }
 
-func (h *holding) rangeOf(p spans.Span) client.Range {
+func (h *holding) rangeOf(p ranges.Span) client.Range {
 	r := client.Range{Owner: client.RangeOwner(h.number), Start: p.Start, End: p.End}
-	if p.Mode == spans.Write {
+	if p.Mode == ranges.Write {
 		r.Kind = client.RangeWrite
 	}
 	return r

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // fsID is the file system of all tests.
@@ -223,14 +223,14 @@ func (k *kernel) process(pid uint32) *process {
 	return &process{k, pid, 0xffff_8880_0000_0000 | uint64(pid)<<12}
 }
 
-func (p *process) request(op operation, file uint64, s spans.Span) record {
-	return record{op: op, exclusive: s.Mode == spans.Write, pid: p.pid, file: file, start: s.Start, end: s.End, owner: p.owner}
+func (p *process) request(op operation, file uint64, s ranges.Span) record {
+	return record{op: op, exclusive: s.Mode == ranges.Write, pid: p.pid, file: file, start: s.Start, end: s.End, owner: p.owner}
 }
 
 // try is fcntl(F_SETLK), and unlocks with the mode nothing.
-func (p *process) try(file uint64, s spans.Span) int32 {
+func (p *process) try(file uint64, s ranges.Span) int32 {
 	op := opLock
-	if s.Mode == spans.Nothing {
+	if s.Mode == ranges.Nothing {
 		op = opUnlock
 	}
 	return p.await(p.send(p.request(op, file, s))).result
@@ -238,7 +238,7 @@ func (p *process) try(file uint64, s spans.Span) int32 {
 
 // close closes a file. Nothing tells when that has been done.
 func (p *process) close(file uint64) {
-	r := p.request(opUnlock, file, spans.Everything)
+	r := p.request(opUnlock, file, ranges.Everything)
 	r.flags = flagClose
 	p.send(r)
 }
@@ -267,7 +267,7 @@ func (k *kernel) procLocks() ([]byte, error) {
 }
 
 // lock is fcntl(F_SETLKW). It is interrupted when ctx ends.
-func (p *process) lock(ctx context.Context, file uint64, s spans.Span) int32 {
+func (p *process) lock(ctx context.Context, file uint64, s ranges.Span) int32 {
 	r := p.request(opLock, file, s)
 	r.wait = true
 	c := p.send(r)
@@ -301,13 +301,13 @@ func (p *process) lock(ctx context.Context, file uint64, s spans.Span) int32 {
 }
 
 // test is fcntl(F_GETLK): the conflicting lock and its pid as a program sees it, below 0 for another node.
-func (p *process) test(file uint64, s spans.Span) (spans.Span, int32, error) {
+func (p *process) test(file uint64, s ranges.Span) (ranges.Span, int32, error) {
 	r := p.await(p.send(p.request(opGet, file, s)))
 	if r.result < 0 {
-		return spans.Span{}, 0, errors.New("not known")
+		return ranges.Span{}, 0, errors.New("not known")
 	}
 	if r.result == 0 {
-		return spans.Span{}, 0, nil
+		return ranges.Span{}, 0, nil
 	}
 	pid := int32(r.pid)
 	if r.node != p.node {

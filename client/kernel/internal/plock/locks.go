@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 func (s *Server) fileSystem(id uint32) *fileSystem {
@@ -139,7 +139,7 @@ func (s *Server) attempt(space *client.Lockspace, h *holding, r *request, done f
 	parts := h.spans.Missing(r.span())
 	repeats := r.op == opLock && len(parts) == 0 && !h.spans.Weakens(r.span())
 	if repeats && !r.applied && space.Node().State() != client.StateSafe { // the node may have lost what it holds
-		parts = spans.List{r.span()}
+		parts = ranges.List{r.span()}
 	}
 	if len(parts) == 1 && space.RangeLockLocal(h.name(), h.rangeOf(parts[0])) {
 		s.taken(space, h, r, true, nil, done)
@@ -156,7 +156,7 @@ func (s *Server) attempt(space *client.Lockspace, h *holding, r *request, done f
 }
 
 // take requests parts of a range, one after the other. left is how many of them were not granted.
-func (s *Server) take(space *client.Lockspace, h *holding, parts spans.List, then func(left int, err error)) {
+func (s *Server) take(space *client.Lockspace, h *holding, parts ranges.List, then func(left int, err error)) {
 	if len(parts) == 0 {
 		then(0, nil)
 		return

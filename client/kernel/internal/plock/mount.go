@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/smallfile"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/ranges"
 )
 
 // A GFS2 that has withdrawn reports no closes, so the record of held locks can outlast its mount. This file ends it.
@@ -24,7 +24,7 @@ const unknownMount = 0
 
 func readMounts(dir string) (map[uint32]uint64, error) {
 	path := filepath.Join(dir, mountsFile)
-	data, err := smallfile.Read(path, smallfile.State)
+	data, err := host.ReadFile(path, host.MaxState)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -54,7 +54,7 @@ func (s *Server) endMount(f *fileSystem) {
 	for _, h := range s.holdings {
 		if h.fs == f.id {
 			s.endDoubt(h)
-			s.set(h, spans.Everything)
+			s.set(h, ranges.Everything)
 			s.tidy(h)
 		}
 	}
@@ -75,7 +75,7 @@ func (s *Server) recordMount(f *fileSystem) error {
 	if err != nil {
 		return err
 	}
-	if err := smallfile.Replace(filepath.Join(s.cfg.Dir, mountsFile), data); err != nil {
+	if err := host.ReplaceFile(filepath.Join(s.cfg.Dir, mountsFile), data); err != nil {
 		return err
 	}
 	s.mounts = mounts
@@ -85,19 +85,19 @@ func (s *Server) recordMount(f *fileSystem) error {
 // dropRefused is for a restored range that the lock servers have refused. Where another node's range conflicts with it, the record
 // is wrong, since the servers give away no range of a present mount. The owner may rely on the rest, so that stays. It reports
 // whether it has dropped anything.
-func (s *Server) dropRefused(h *holding, refused spans.Span, conflicts []client.RangeConflict, session uint64) (dropped bool) {
+func (s *Server) dropRefused(h *holding, refused ranges.Span, conflicts []client.RangeConflict, session uint64) (dropped bool) {
 	for _, c := range conflicts {
 		// A conflict without an owner is a delegate that does not answer. It may have no range: a node asks for a file before it knows of ours.
 		if c.Session == session || c.Owner == 0 {
 			continue
 		}
-		allowed := spans.Read
+		allowed := ranges.Read
 		if c.Kind == client.RangeWrite {
-			allowed = spans.Nothing
+			allowed = ranges.Nothing
 		}
-		for _, p := range h.spans.Parts(spans.Span{Start: max(c.Start, refused.Start), End: min(c.End, refused.End)}) {
+		for _, p := range h.spans.Parts(ranges.Span{Start: max(c.Start, refused.Start), End: min(c.End, refused.End)}) {
 			if p.Mode > allowed {
-				s.set(h, spans.New(p.Start, p.End, allowed))
+				s.set(h, ranges.NewSpan(p.Start, p.End, allowed))
 				dropped = true
 			}
 		}

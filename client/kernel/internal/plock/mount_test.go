@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -72,7 +72,7 @@ func TestMount_KilledAtEachStep(t *testing.T) {
 			a.wantResult(t, lock, granted)
 			b.want(t, 8, firstByte, tryAgain)
 			b.want(t, 7, firstByte, granted)
-			b.want(t, 7, spans.Everything, granted)
+			b.want(t, 7, ranges.Everything, granted)
 		}
 	})
 }
@@ -99,7 +99,7 @@ func TestMount_RecordOfFormerRelease(t *testing.T) {
 				restart()
 				a.want(t, 7, firstByte, tryAgain)
 				a.want(t, 8, firstByte, granted)
-				b.want(t, 7, spans.Everything, granted)
+				b.want(t, 7, ranges.Everything, granted)
 				restart()
 				time.Sleep(time.Second)
 				b.want(t, 7, firstByte, granted)
@@ -116,7 +116,7 @@ func TestMount_SilentDelegateTakesNoRange(t *testing.T) {
 		share(t, m, 7)
 		a.want(t, 7, firstByte, granted)
 		space, _ := m[1].client.Lockspace("fs")
-		delegation, err := space.Lock(t.Context(), spans.Delegation("7"), client.EX)
+		delegation, err := space.Lock(t.Context(), ranges.Delegation("7"), client.EX)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -127,7 +127,7 @@ func TestMount_SilentDelegateTakesNoRange(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		b.want(t, 7, firstByte, tryAgain)
-		a.want(t, 7, spans.Everything, granted)
+		a.want(t, 7, ranges.Everything, granted)
 		b.want(t, 7, firstByte, granted)
 	})
 }
@@ -136,25 +136,25 @@ func TestMount_SilentDelegateTakesNoRange(t *testing.T) {
 func TestMount_OnlyTheConflictIsDropped(t *testing.T) {
 	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a, b, path := m[0].process(100), m[1].process(100), filepath.Join(m[0].dir, "fcntl-held")
-		a.want(t, 7, spans.New(0, 2, spans.Write), granted)
+		a.want(t, 7, ranges.NewSpan(0, 2, ranges.Write), granted)
 		outdated, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		a.want(t, 7, byteAt(1, spans.Read), granted)
-		a.want(t, 7, byteAt(2, spans.Nothing), granted)
-		b.want(t, 7, byteAt(1, spans.Read), granted)
-		b.want(t, 7, byteAt(2, spans.Write), granted)
+		a.want(t, 7, byteAt(1, ranges.Read), granted)
+		a.want(t, 7, byteAt(2, ranges.Nothing), granted)
+		b.want(t, 7, byteAt(1, ranges.Read), granted)
+		b.want(t, 7, byteAt(2, ranges.Write), granted)
 		m[0].restarted(func() {
 			if err := os.WriteFile(path, outdated, 0o600); err != nil {
 				t.Fatal(err)
 			}
 		})
-		a.want(t, 7, byteAt(2, spans.Write), tryAgain)
-		b.want(t, 7, byteAt(0, spans.Read), tryAgain)
-		b.want(t, 7, byteAt(1, spans.Write), tryAgain)
-		a.want(t, 7, spans.Everything, granted)
-		b.want(t, 7, spans.New(0, 2, spans.Write), granted)
+		a.want(t, 7, byteAt(2, ranges.Write), tryAgain)
+		b.want(t, 7, byteAt(0, ranges.Read), tryAgain)
+		b.want(t, 7, byteAt(1, ranges.Write), tryAgain)
+		a.want(t, 7, ranges.Everything, granted)
+		b.want(t, 7, ranges.NewSpan(0, 2, ranges.Write), granted)
 	})
 }
 
@@ -166,21 +166,21 @@ func TestMount_RecordIsNoGrant(t *testing.T) {
 		a.want(t, 8, firstByte, granted)
 		m[0].restartUnjoined()
 		a.want(t, 7, firstByte, noLock)
-		a.want(t, 7, byteAt(0, spans.Read), noLock)
-		a.want(t, 8, spans.Everything, granted)
+		a.want(t, 7, byteAt(0, ranges.Read), noLock)
+		a.want(t, 8, ranges.Everything, granted)
 		m[0].join()
 		time.Sleep(time.Second)
-		b.want(t, 7, byteAt(0, spans.Read), tryAgain)
+		b.want(t, 7, byteAt(0, ranges.Read), tryAgain)
 		b.want(t, 8, firstByte, granted)
 		a.want(t, 7, firstByte, granted)
-		a.want(t, 7, byteAt(0, spans.Read), granted)
+		a.want(t, 7, byteAt(0, ranges.Read), granted)
 	})
 }
 
 // The caller of a downgrade that the killed process has recorded must not be told that it failed: it would continue to write.
 func TestMount_DowngradeOfKilledProcess(t *testing.T) {
 	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
-		a, b, read := m[0].process(100), m[1].process(100), byteAt(0, spans.Read)
+		a, b, read := m[0].process(100), m[1].process(100), byteAt(0, ranges.Read)
 		share(t, m, 7)
 		for step := 0; ; step++ {
 			a.want(t, 7, firstByte, granted)
@@ -196,7 +196,7 @@ func TestMount_DowngradeOfKilledProcess(t *testing.T) {
 			if other := b.try(7, read); (result == granted) != (other == granted) {
 				t.Fatalf("killed at step %d: the downgrade ends with %d, the read lock of another node with %d", step, result, other)
 			}
-			b.want(t, 7, spans.Everything, granted)
+			b.want(t, 7, ranges.Everything, granted)
 		}
 	})
 }

@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/proto/timing"
 )
 
 // heldSpans is what one owner holds, by inode number.
-type heldSpans map[uint64]spans.List
+type heldSpans map[uint64]ranges.List
 
 // listedLock is an fcntl lock in /proc/locks.
 type listedLock struct {
@@ -25,7 +25,7 @@ type listedLock struct {
 	openFile bool
 	pid      uint32
 	file     uint64
-	spans.Span
+	ranges.Span
 }
 
 func readProcLocks() ([]byte, error) {
@@ -65,15 +65,15 @@ func parseListedLock(line string) (listedLock, bool) {
 		return listedLock{}, false
 	}
 	if f[7] == "EOF" {
-		f[7] = fmt.Sprint(uint64(spans.Max))
+		f[7] = fmt.Sprint(uint64(ranges.Max))
 	}
 	pid, err1 := strconv.ParseInt(f[4], 10, 32)
 	file, err2 := strconv.ParseUint(f[5][strings.LastIndexByte(f[5], ':')+1:], 10, 64)
 	start, err3 := strconv.ParseUint(f[6], 10, 63)
 	end, err4 := strconv.ParseUint(f[7], 10, 63)
-	l := listedLock{f[1] == "OFDLCK", uint32(pid), file, spans.New(start, end, spans.Read)}
+	l := listedLock{f[1] == "OFDLCK", uint32(pid), file, ranges.NewSpan(start, end, ranges.Read)}
 	if f[3] == "WRITE" {
-		l.Mode = spans.Write
+		l.Mode = ranges.Write
 	}
 	return l, errors.Join(err1, err2, err3, err4) == nil && start <= end
 }
@@ -83,7 +83,7 @@ func parseListedLock(line string) (listedLock, bool) {
 func listedForOpenFile(text string, held heldSpans, pid uint32) bool {
 	type key struct {
 		file uint64
-		spans.Span
+		ranges.Span
 	}
 	ofOpenFile, ofProcess := map[key]bool{}, map[key]bool{}
 	for line := range strings.Lines(text) {

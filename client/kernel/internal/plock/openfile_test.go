@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // The real /proc/locks tells the locks of a process from those of an open file.
@@ -35,11 +35,11 @@ func TestOfOpenFile_RealKernel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for s, want := range map[spans.Span]bool{
-		spans.New(0, 0, spans.Write):         false,
-		spans.New(2, 2, spans.Read):          false, // both have it
-		spans.New(5, 5, spans.Write):         false, // neither has it
-		spans.New(9, spans.Max, spans.Write): true,
+	for s, want := range map[ranges.Span]bool{
+		ranges.NewSpan(0, 0, ranges.Write):          false,
+		ranges.NewSpan(2, 2, ranges.Read):           false, // both have it
+		ranges.NewSpan(5, 5, ranges.Write):          false, // neither has it
+		ranges.NewSpan(9, ranges.Max, ranges.Write): true,
 	} {
 		if got := listedForOpenFile(string(text), heldSpans{stat.Ino: {s}}, uint32(os.Getpid())); got != want {
 			t.Errorf("%v: %v in\n%s", s, got, text)

@@ -9,20 +9,20 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
 var (
-	firstByte  = spans.New(0, 0, spans.Write)
-	secondByte = spans.New(1, 1, spans.Write)
+	firstByte  = ranges.NewSpan(0, 0, ranges.Write)
+	secondByte = ranges.NewSpan(1, 1, ranges.Write)
 )
 
 // share keeps a file from being delegated: a process holds a distant byte, which another node has asked for.
 func share(t *testing.T, m []*machine, file uint64) {
 	t.Helper()
 	for _, x := range m {
-		x.process(99).want(t, file, spans.New(99, 99, spans.Read), granted)
+		x.process(99).want(t, file, ranges.NewSpan(99, 99, ranges.Read), granted)
 	}
 }
 
@@ -70,7 +70,7 @@ func (m *machine) reviveAfter(d time.Duration) bool {
 }
 
 // beginWait begins fcntl(F_SETLKW).
-func (p *process) beginWait(file uint64, s spans.Span) *call {
+func (p *process) beginWait(file uint64, s ranges.Span) *call {
 	r := p.request(opLock, file, s)
 	r.wait = true
 	return p.send(r)
@@ -94,7 +94,7 @@ func (p *process) wantResult(t *testing.T, c *call, want int32) {
 	}
 }
 
-func (p *process) wantNoConflict(t *testing.T, file uint64, s spans.Span) {
+func (p *process) wantNoConflict(t *testing.T, file uint64, s ranges.Span) {
 	t.Helper()
 	if _, pid, err := p.test(file, s); pid != 0 || err != nil {
 		t.Fatalf("F_GETLK on node %d finds process %d: %v", p.node, pid, err)
@@ -165,7 +165,7 @@ func TestOrder_KilledWaiter(t *testing.T) {
 						waiter.close(7)
 					}
 					a.close(7)
-					try := b.send(b.request(opLock, 7, spans.New(0, 1, spans.Write)))
+					try := b.send(b.request(opLock, 7, ranges.NewSpan(0, 1, ranges.Write)))
 					killed = m[0].reviveAfter(500 * time.Millisecond)
 					b.wantResult(t, try, granted)
 					b.close(7)
@@ -193,7 +193,7 @@ func TestOrder_AcrossNodes(t *testing.T) {
 				b.wantNoConflict(t, 7, firstByte)
 			}
 			b.want(t, 7, firstByte, granted)
-			b.want(t, 7, spans.New(0, 0, spans.Nothing), granted)
+			b.want(t, 7, ranges.NewSpan(0, 0, ranges.Nothing), granted)
 		}
 	})
 }
@@ -219,9 +219,9 @@ func TestOrder_CloseBesideSlowRequest(t *testing.T) {
 // When F_SETLKW has turned a write lock into a read lock, other nodes can read.
 func TestOrder_DowngradeByWait(t *testing.T) {
 	inBothWays(t, func(t *testing.T, c *gulmtest.Cluster, m []*machine) {
-		a, b, read := m[0].process(100), m[1].process(100), spans.New(0, 0, spans.Read)
+		a, b, read := m[0].process(100), m[1].process(100), ranges.NewSpan(0, 0, ranges.Read)
 		m[0].setDelay(50 * time.Millisecond)
-		a.want(t, 7, spans.New(0, 1, spans.Write), granted)
+		a.want(t, 7, ranges.NewSpan(0, 1, ranges.Write), granted)
 		b.want(t, 7, read, tryAgain)
 		a.wantResult(t, a.beginWait(7, read), granted)
 		b.want(t, 7, read, granted)
@@ -231,7 +231,7 @@ func TestOrder_DowngradeByWait(t *testing.T) {
 		}
 		interrupted, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if got := a.lock(interrupted, 7, spans.New(1, 1, spans.Read)); got != granted {
+		if got := a.lock(interrupted, 7, ranges.NewSpan(1, 1, ranges.Read)); got != granted {
 			t.Errorf("a downgrade without quorum: %d", got)
 		}
 	})
@@ -277,11 +277,11 @@ func TestErrors_NoDeadlockOfOpenFiles(t *testing.T) {
 			}
 			second := b.beginWait(7, firstByte)
 			b.wantWaiting(t, second)
-			a.want(t, 7, spans.New(0, 0, spans.Nothing), granted)
+			a.want(t, 7, ranges.NewSpan(0, 0, ranges.Nothing), granted)
 			b.wantResult(t, second, granted)
 			b.close(7)
 			a.wantResult(t, first, granted)
-			a.want(t, 7, spans.Everything, granted)
+			a.want(t, 7, ranges.Everything, granted)
 		}
 	})
 }
@@ -347,7 +347,7 @@ func TestOrder_WaiterGoneWithoutQuorum(t *testing.T) {
 		}
 		time.Sleep(30 * time.Second)
 		m[0].setDelay(50 * time.Millisecond)
-		other.want(t, 7, spans.New(0, 0, spans.Nothing), granted)
+		other.want(t, 7, ranges.NewSpan(0, 0, ranges.Nothing), granted)
 		other.want(t, 7, firstByte, granted)
 		a.want(t, 7, firstByte, tryAgain)
 	})

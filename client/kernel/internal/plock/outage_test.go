@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -52,39 +52,39 @@ func TestOutage_CloseKeepsWait(t *testing.T) {
 		start()
 		time.Sleep(time.Minute)
 		b.want(t, 7, firstByte, granted)
-		b.want(t, 7, spans.Everything, granted)
+		b.want(t, 7, ranges.Everything, granted)
 		a.wantResult(t, w, granted)
 	})
 }
 
 // fillFile takes single bytes from the offset 1000 on until one is refused.
 func (p *process) fillFile(file uint64) {
-	for at := uint64(1000); p.try(file, spans.New(at, at, spans.Write)) == granted; at += 2 {
+	for at := uint64(1000); p.try(file, ranges.NewSpan(at, at, ranges.Write)) == granted; at += 2 {
 	}
 }
 
 // While the lock servers have no room to split a range, requests end, and any unlock makes room.
 func TestLimit_RefusedSplit(t *testing.T) {
-	for name, split := range map[string]spans.Span{"downgrade": spans.New(4, 5, spans.Read), "unlock": spans.New(4, 5, spans.Nothing)} {
+	for name, split := range map[string]ranges.Span{"downgrade": ranges.NewSpan(4, 5, ranges.Read), "unlock": ranges.NewSpan(4, 5, ranges.Nothing)} {
 		for owner, pid := range map[string]uint32{"the same owner": 100, "another owner": 101} {
 			t.Run(name+", filled by "+owner, func(t *testing.T) {
 				inLightCluster(t, "max_locks = 31", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 					a, filler, b := m[0].process(100), m[0].process(pid), m[1].process(100)
 					share(t, m, 7)
-					a.want(t, 7, spans.New(0, 9, spans.Write), granted)
+					a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
 					filler.fillFile(7)
 					a.want(t, 7, split, granted)
-					lock := a.send(a.request(opLock, 7, spans.New(500, 500, spans.Write)))
+					lock := a.send(a.request(opLock, 7, ranges.NewSpan(500, 500, ranges.Write)))
 					time.Sleep(10 * time.Second)
 					if !a.hasEnded(lock) {
 						t.Fatal("a lock request outlasts the timeout")
 					}
 					a.wantResult(t, lock, noLock)
-					filler.want(t, 7, spans.New(1000, spans.Max, spans.Nothing), granted)
+					filler.want(t, 7, ranges.NewSpan(1000, ranges.Max, ranges.Nothing), granted)
 					time.Sleep(time.Second)
-					a.want(t, 7, spans.New(500, 500, spans.Write), granted)
-					b.want(t, 7, spans.New(4, 5, spans.Read), granted)
-					b.want(t, 7, spans.New(3, 3, spans.Read), tryAgain)
+					a.want(t, 7, ranges.NewSpan(500, 500, ranges.Write), granted)
+					b.want(t, 7, ranges.NewSpan(4, 5, ranges.Read), granted)
+					b.want(t, 7, ranges.NewSpan(3, 3, ranges.Read), tryAgain)
 				})
 			})
 		}

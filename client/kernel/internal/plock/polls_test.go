@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -16,7 +16,7 @@ import (
 func (p *process) pairs(t *testing.T) (n int) {
 	for began := time.Now(); time.Since(began) < time.Second; n++ {
 		p.want(t, 99, firstByte, granted)
-		p.want(t, 99, spans.New(0, 0, spans.Nothing), granted)
+		p.want(t, 99, ranges.NewSpan(0, 0, ranges.Nothing), granted)
 		time.Sleep(time.Millisecond)
 	}
 	return n
@@ -66,7 +66,7 @@ func TestPoller_SlowsNoOtherFile(t *testing.T) {
 // Polling costs only the poller its wait for a close, and only while it polls.
 func TestPoller_LeavesNoFalseConflicts(t *testing.T) {
 	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
-		holder, poller, unlock := m[0].process(100), m[1].process(100), spans.New(0, 0, spans.Nothing)
+		holder, poller, unlock := m[0].process(100), m[1].process(100), ranges.NewSpan(0, 0, ranges.Nothing)
 		share(t, m, 7)
 		m[0].setDelay(50 * time.Millisecond)
 		m[1].setDelay(time.Millisecond)

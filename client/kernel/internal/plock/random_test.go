@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -23,7 +23,7 @@ var operations = flag.Int("operations", 100, "random requests of TestServer_like
 const fileBytes = 12
 
 // linux is what all processes hold, byte by byte.
-type linux map[linuxByte]spans.Mode
+type linux map[linuxByte]ranges.Mode
 
 type linuxByte struct {
 	process *process
@@ -32,9 +32,9 @@ type linuxByte struct {
 }
 
 // conflicts returns whether a process could not get a range.
-func (l linux) conflicts(p *process, file uint64, want spans.Span) bool {
+func (l linux) conflicts(p *process, file uint64, want ranges.Span) bool {
 	for b, held := range l {
-		if b.process != p && b.file == file && b.at >= want.Start && b.at <= want.End && (held == spans.Write || want.Mode == spans.Write && held == spans.Read) {
+		if b.process != p && b.file == file && b.at >= want.Start && b.at <= want.End && (held == ranges.Write || want.Mode == ranges.Write && held == ranges.Read) {
 			return true
 		}
 	}
@@ -42,7 +42,7 @@ func (l linux) conflicts(p *process, file uint64, want spans.Span) bool {
 }
 
 // weakens returns whether a process holds some of a range in a stronger mode.
-func (l linux) weakens(p *process, file uint64, to spans.Span) bool {
+func (l linux) weakens(p *process, file uint64, to ranges.Span) bool {
 	for b, held := range l {
 		if b.process == p && b.file == file && b.at >= to.Start && b.at <= to.End && held > to.Mode {
 			return true
@@ -51,18 +51,18 @@ func (l linux) weakens(p *process, file uint64, to spans.Span) bool {
 	return false
 }
 
-func (l linux) set(p *process, file uint64, to spans.Span) {
+func (l linux) set(p *process, file uint64, to ranges.Span) {
 	for at := to.Start; at <= min(to.End, fileBytes); at++ {
 		l[linuxByte{p, file, at}] = to.Mode
 	}
 }
 
 // randomSpan returns a range of one of the files, sometimes one that has no end.
-func randomSpan(rnd *rand.Rand) (uint64, spans.Span) {
-	s := spans.Span{Start: rnd.Uint64N(fileBytes), Mode: spans.Mode(rnd.IntN(3))}
+func randomSpan(rnd *rand.Rand) (uint64, ranges.Span) {
+	s := ranges.Span{Start: rnd.Uint64N(fileBytes), Mode: ranges.Mode(rnd.IntN(3))}
 	s.End = s.Start + rnd.Uint64N(fileBytes-s.Start)
 	if rnd.IntN(10) == 0 {
-		s.End = spans.Everything.End
+		s.End = ranges.Everything.End
 	}
 	return rnd.Uint64N(2), s
 }
@@ -123,15 +123,15 @@ func compareWithLinux(t *testing.T, m []*machine, rnd *rand.Rand, n int, pause t
 
 // exit closes both files. Sometimes the process is killed while it waits for a lock.
 func (l linux) exit(p *process, rnd *rand.Rand) {
-	if file, s := randomSpan(rnd); s.Mode != spans.Nothing && l.conflicts(p, file, s) {
+	if file, s := randomSpan(rnd); s.Mode != ranges.Nothing && l.conflicts(p, file, s) {
 		wait := p.beginWait(file, s)
 		time.Sleep(time.Duration(rnd.IntN(100)) * time.Millisecond)
 		p.killWaiting(wait)
 	}
 	for file := range uint64(2) {
-		if l.weakens(p, file, spans.Everything) { // Linux reports no other close
+		if l.weakens(p, file, ranges.Everything) { // Linux reports no other close
 			p.close(file)
-			l.set(p, file, spans.Everything)
+			l.set(p, file, ranges.Everything)
 		}
 	}
 }
@@ -139,16 +139,16 @@ func (l linux) exit(p *process, rnd *rand.Rand) {
 // request sends a random request, and returns what is wrong with the answer.
 func (l linux) request(ctx context.Context, p *process, rnd *rand.Rand) string {
 	file, s := randomSpan(rnd)
-	refused := s.Mode != spans.Nothing && l.conflicts(p, file, s)
+	refused := s.Mode != ranges.Nothing && l.conflicts(p, file, s)
 	want := granted
 	switch kind := rnd.IntN(10); {
-	case kind < 2 && s.Mode != spans.Nothing:
+	case kind < 2 && s.Mode != ranges.Nothing:
 		_, pid, err := p.test(file, s)
 		if err != nil || (pid != 0) != refused {
 			return fmt.Sprintf("F_GETLK of %v finds process %d, %v", s, pid, err)
 		}
 		return ""
-	case kind < 4 && s.Mode != spans.Nothing:
+	case kind < 4 && s.Mode != ranges.Nothing:
 		if refused {
 			want = aborted
 		}
@@ -188,13 +188,13 @@ type disk struct {
 }
 
 // tell adds to the story. The caller holds mu.
-func (d *disk) tell(p *process, file uint64, want spans.Span, what string) {
+func (d *disk) tell(p *process, file uint64, want ranges.Span, what string) {
 	d.story = append(d.story, fmt.Sprintf("%s node %d process %d file %d: %v %s", time.Now().Format("04:05.000"), p.node, p.pid, file, want, what))
 	d.story = d.story[max(0, len(d.story)-200):]
 }
 
 // begin records what a process holds for certain during a request, and returns what it held before.
-func (d *disk) begin(p *process, file uint64, want spans.Span) linux {
+func (d *disk) begin(p *process, file uint64, want ranges.Span) linux {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.tell(p, file, want, "requested")
@@ -208,7 +208,7 @@ func (d *disk) begin(p *process, file uint64, want spans.Span) linux {
 }
 
 // finish records what a process holds after a request.
-func (d *disk) finish(p *process, file uint64, want spans.Span, before linux, result int32) {
+func (d *disk) finish(p *process, file uint64, want ranges.Span, before linux, result int32) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.tell(p, file, want, fmt.Sprint("ends with ", result))
@@ -217,7 +217,7 @@ func (d *disk) finish(p *process, file uint64, want spans.Span, before linux, re
 			held = want.Mode
 		}
 		d.held[b] = held
-		if held != spans.Nothing && d.held.conflicts(p, file, spans.New(b.at, b.at, held)) {
+		if held != ranges.Nothing && d.held.conflicts(p, file, ranges.NewSpan(b.at, b.at, held)) {
 			d.t.Fatalf("process %d of node %d holds byte %d of file %d with another process:\n%s", p.pid, p.node, b.at, file, strings.Join(d.story, "\n"))
 		}
 	}
@@ -231,16 +231,16 @@ func (d *disk) use(ctx context.Context, p *process, rnd *rand.Rand, counts *resu
 		result := int32(0)
 		switch kind := rnd.IntN(20); {
 		case kind == 0:
-			d.finish(p, file, spans.Everything, d.begin(p, file, spans.Everything), granted)
+			d.finish(p, file, ranges.Everything, d.begin(p, file, ranges.Everything), granted)
 			p.close(file)
 			continue
-		case kind < 10 && want.Mode != spans.Nothing:
+		case kind < 10 && want.Mode != ranges.Nothing:
 			limited, cancel := context.WithTimeout(context.Background(), time.Duration(rnd.IntN(2000))*time.Millisecond)
 			result = p.lock(limited, file, want)
 			cancel()
 		default:
 			result = p.try(file, want)
-			if want.Mode == spans.Nothing && result != granted {
+			if want.Mode == ranges.Nothing && result != granted {
 				d.t.Errorf("an unlock fails: %d", result)
 			}
 		}
@@ -249,7 +249,7 @@ func (d *disk) use(ctx context.Context, p *process, rnd *rand.Rand, counts *resu
 		time.Sleep(time.Duration(rnd.IntN(100)) * time.Millisecond)
 	}
 	for file := range uint64(2) {
-		d.begin(p, file, spans.Everything)
+		d.begin(p, file, ranges.Everything)
 		p.close(file)
 	}
 }
@@ -302,8 +302,8 @@ func TestServer_storm(t *testing.T) {
 			for file := range uint64(2) {
 				for _, x := range m {
 					last := x.process(99)
-					last.want(t, file, spans.New(0, spans.Everything.End, spans.Write), granted)
-					last.want(t, file, spans.New(0, spans.Everything.End, spans.Nothing), granted)
+					last.want(t, file, ranges.NewSpan(0, ranges.Everything.End, ranges.Write), granted)
+					last.want(t, file, ranges.NewSpan(0, ranges.Everything.End, ranges.Nothing), granted)
 				}
 			}
 			t.Logf("results %v, kills %d %d %d", counts.n, m[0].kills, m[1].kills, m[2].kills)

@@ -5,7 +5,7 @@ import (
 	"syscall"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // operation is what the kernel asks for.
@@ -80,7 +80,7 @@ func bit(b bool) byte {
 
 // valid reports whether the operation is known, and the range lies within a file.
 func (r *record) valid() bool {
-	return r.op >= opLock && r.op <= opCancel && r.start <= r.end && r.end <= spans.Max
+	return r.op >= opLock && r.op <= opCancel && r.start <= r.end && r.end <= ranges.Max
 }
 
 // closes reports whether the record says that a file was closed.
@@ -90,13 +90,13 @@ func (r *record) closes() bool { return r.op == opUnlock && r.flags&flagClose !=
 func (r *record) waits() bool { return r.op == opLock && r.wait }
 
 // span returns the range, in the mode that is to be held.
-func (r *record) span() spans.Span {
-	to := spans.New(r.start, r.end, spans.Read)
+func (r *record) span() ranges.Span {
+	to := ranges.NewSpan(r.start, r.end, ranges.Read)
 	switch {
 	case r.op == opUnlock:
-		to.Mode = spans.Nothing
+		to.Mode = ranges.Nothing
 	case r.exclusive:
-		to.Mode = spans.Write
+		to.Mode = ranges.Write
 	}
 	return to
 }

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -29,7 +29,7 @@ func TestRefusal_SlowClose(t *testing.T) {
 				b.wantNoConflict(t, 7, firstByte)
 			}
 			b.want(t, 7, firstByte, granted)
-			b.want(t, 7, spans.New(0, 0, spans.Nothing), granted)
+			b.want(t, 7, ranges.NewSpan(0, 0, ranges.Nothing), granted)
 		}
 	})
 }

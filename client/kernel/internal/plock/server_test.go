@@ -8,11 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
-func (p *process) want(t *testing.T, file uint64, s spans.Span, want int32) {
+func (p *process) want(t *testing.T, file uint64, s ranges.Span, want int32) {
 	t.Helper()
 	if got := p.try(file, s); got != want {
 		t.Fatalf("process %d of node %d requests %v: %d, want %d", p.pid, p.node, s, got, want)
@@ -24,31 +24,31 @@ func (p *process) want(t *testing.T, file uint64, s spans.Span, want int32) {
 func TestServer_betweenNodes(t *testing.T) {
 	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a, b, c := m[0].process(100), m[0].process(101), m[1].process(100)
-		a.want(t, 7, spans.New(0, 99, spans.Write), granted)
-		b.want(t, 7, spans.New(50, 50, spans.Read), tryAgain)
-		c.want(t, 7, spans.New(50, 50, spans.Read), tryAgain)
-		c.want(t, 8, spans.New(50, 50, spans.Write), granted)
+		a.want(t, 7, ranges.NewSpan(0, 99, ranges.Write), granted)
+		b.want(t, 7, ranges.NewSpan(50, 50, ranges.Read), tryAgain)
+		c.want(t, 7, ranges.NewSpan(50, 50, ranges.Read), tryAgain)
+		c.want(t, 8, ranges.NewSpan(50, 50, ranges.Write), granted)
 		for _, x := range []struct {
 			by  *process
 			pid int32
 		}{{b, 100}, {c, -100}, {a, 0}} {
-			found, pid, err := x.by.test(7, spans.New(90, 200, spans.Read))
-			if want := spans.New(0, 99, spans.Write); err != nil || pid != x.pid || pid != 0 && found != want {
+			found, pid, err := x.by.test(7, ranges.NewSpan(90, 200, ranges.Read))
+			if want := ranges.NewSpan(0, 99, ranges.Write); err != nil || pid != x.pid || pid != 0 && found != want {
 				t.Fatalf("node %d sees %v of process %d: %v", x.by.node, found, pid, err)
 			}
 		}
 
 		results := make(chan int32)
-		go func() { results <- c.lock(t.Context(), 7, spans.New(10, 19, spans.Read)) }()
+		go func() { results <- c.lock(t.Context(), 7, ranges.NewSpan(10, 19, ranges.Read)) }()
 		synctest.Wait()
-		a.want(t, 7, spans.New(0, 9, spans.Nothing), granted)
-		a.want(t, 7, spans.New(10, 99, spans.Read), granted)
+		a.want(t, 7, ranges.NewSpan(0, 9, ranges.Nothing), granted)
+		a.want(t, 7, ranges.NewSpan(10, 99, ranges.Read), granted)
 		if got := <-results; got != granted {
 			t.Fatalf("got %d", got)
 		}
-		a.want(t, 7, spans.New(10, 19, spans.Write), tryAgain)
+		a.want(t, 7, ranges.NewSpan(10, 19, ranges.Write), tryAgain)
 		interrupted, interrupt := context.WithCancel(t.Context())
-		go func() { results <- a.lock(interrupted, 7, spans.New(10, 19, spans.Write)) }()
+		go func() { results <- a.lock(interrupted, 7, ranges.NewSpan(10, 19, ranges.Write)) }()
 		time.Sleep(time.Second)
 		interrupt()
 		if got := <-results; got != aborted {
@@ -56,10 +56,10 @@ func TestServer_betweenNodes(t *testing.T) {
 		}
 		c.close(7)
 		time.Sleep(time.Second)
-		b.want(t, 7, spans.New(0, 99, spans.Write), tryAgain) // a still reads
+		b.want(t, 7, ranges.NewSpan(0, 99, ranges.Write), tryAgain) // a still reads
 		a.close(7)
 		time.Sleep(time.Second)
-		b.want(t, 7, spans.New(0, 99, spans.Write), granted)
+		b.want(t, 7, ranges.NewSpan(0, 99, ranges.Write), granted)
 	})
 }
 
@@ -67,17 +67,17 @@ func TestServer_betweenNodes(t *testing.T) {
 func TestServer_CanceledWhileItWeakens(t *testing.T) {
 	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a, b := m[0].process(100), m[1].process(100)
-		a.want(t, 7, spans.New(0, 9, spans.Write), granted)
+		a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
 		for interrupt := range 20 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(interrupt)*time.Millisecond)
-			got := a.lock(ctx, 7, spans.New(0, 9, spans.Read))
+			got := a.lock(ctx, 7, ranges.NewSpan(0, 9, ranges.Read))
 			cancel()
 			time.Sleep(time.Second)
-			if other := b.try(7, spans.New(0, 9, spans.Read)); got == granted && other != granted || got == aborted && other != tryAgain {
+			if other := b.try(7, ranges.NewSpan(0, 9, ranges.Read)); got == granted && other != granted || got == aborted && other != tryAgain {
 				t.Fatalf("after %d ms: %d, and %d for another node", interrupt, got, other)
 			}
-			b.want(t, 7, spans.New(0, 9, spans.Nothing), granted)
-			a.want(t, 7, spans.New(0, 9, spans.Write), granted)
+			b.want(t, 7, ranges.NewSpan(0, 9, ranges.Nothing), granted)
+			a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
 		}
 	})
 }
@@ -87,26 +87,26 @@ func TestServer_WithoutQuorum(t *testing.T) {
 	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, c *gulmtest.Cluster, m []*machine) {
 		a, b, other := m[0].process(100), m[0].process(101), m[1].process(100)
 		for file := range uint64(3) {
-			a.want(t, file, spans.New(0, 9, spans.Write), granted)
-			other.want(t, file, spans.New(99, 99, spans.Write), granted) // or the node would serve it by itself
-			other.want(t, file, spans.New(99, 99, spans.Nothing), granted)
+			a.want(t, file, ranges.NewSpan(0, 9, ranges.Write), granted)
+			other.want(t, file, ranges.NewSpan(99, 99, ranges.Write), granted) // or the node would serve it by itself
+			other.want(t, file, ranges.NewSpan(99, 99, ranges.Nothing), granted)
 		}
 		servers := c.Config.Lock.Servers[:2]
 		for _, s := range servers {
 			c.KillServer(s)
 		}
 		began := time.Now()
-		b.want(t, 0, spans.New(20, 29, spans.Write), noLock)
+		b.want(t, 0, ranges.NewSpan(20, 29, ranges.Write), noLock)
 		if took := time.Since(began); took < 5*time.Second || took > 6*time.Second {
 			t.Errorf("the call ends after %v", took)
 		}
 		began = time.Now()
-		if _, _, err := b.test(0, spans.New(0, 9, spans.Read)); err == nil {
+		if _, _, err := b.test(0, ranges.NewSpan(0, 9, ranges.Read)); err == nil {
 			t.Error("F_GETLK has a result")
 		}
-		a.want(t, 0, spans.New(0, 4, spans.Nothing), granted)
-		a.want(t, 1, spans.New(0, 9, spans.Read), granted)
-		a.want(t, 1, spans.New(0, 20, spans.Read), noLock)
+		a.want(t, 0, ranges.NewSpan(0, 4, ranges.Nothing), granted)
+		a.want(t, 1, ranges.NewSpan(0, 9, ranges.Read), granted)
+		a.want(t, 1, ranges.NewSpan(0, 20, ranges.Read), noLock)
 		a.close(2)
 		if took := time.Since(began); took > time.Second {
 			t.Errorf("later calls end after %v", took)
@@ -116,12 +116,12 @@ func TestServer_WithoutQuorum(t *testing.T) {
 			c.StartServer(s)
 		}
 		time.Sleep(30 * time.Second)
-		other.want(t, 0, spans.New(5, 5, spans.Read), tryAgain)
-		other.want(t, 0, spans.New(0, 4, spans.Write), granted)
-		other.want(t, 0, spans.New(10, 29, spans.Write), granted)
-		other.want(t, 1, spans.New(0, 9, spans.Read), granted)
-		other.want(t, 1, spans.New(10, 20, spans.Write), granted)
-		other.want(t, 2, spans.New(0, spans.Everything.End, spans.Write), granted)
+		other.want(t, 0, ranges.NewSpan(5, 5, ranges.Read), tryAgain)
+		other.want(t, 0, ranges.NewSpan(0, 4, ranges.Write), granted)
+		other.want(t, 0, ranges.NewSpan(10, 29, ranges.Write), granted)
+		other.want(t, 1, ranges.NewSpan(0, 9, ranges.Read), granted)
+		other.want(t, 1, ranges.NewSpan(10, 20, ranges.Write), granted)
+		other.want(t, 2, ranges.NewSpan(0, ranges.Everything.End, ranges.Write), granted)
 	})
 }
 
@@ -129,21 +129,21 @@ func TestServer_WithoutQuorum(t *testing.T) {
 func TestServer_KilledWhileServing(t *testing.T) {
 	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a, b, other := m[0].process(100), m[0].process(101), m[1].process(100)
-		a.want(t, 7, spans.New(0, 9, spans.Write), granted)
-		b.want(t, 7, spans.New(10, 19, spans.Read), granted)
-		b.want(t, 8, spans.New(0, 9, spans.Write), granted)
-		b.want(t, 8, spans.New(0, 9, spans.Nothing), granted)
+		a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
+		b.want(t, 7, ranges.NewSpan(10, 19, ranges.Read), granted)
+		b.want(t, 8, ranges.NewSpan(0, 9, ranges.Write), granted)
+		b.want(t, 8, ranges.NewSpan(0, 9, ranges.Nothing), granted)
 		m[0].life.limit(0)
 		<-m[0].ended
-		other.want(t, 7, spans.New(5, 5, spans.Read), tryAgain)
+		other.want(t, 7, ranges.NewSpan(5, 5, ranges.Read), tryAgain)
 		m[0].start()
 		time.Sleep(time.Second)
-		other.want(t, 7, spans.New(5, 5, spans.Read), tryAgain)
-		other.want(t, 7, spans.New(10, 19, spans.Write), tryAgain)
-		other.want(t, 7, spans.New(10, 99, spans.Read), granted)
-		other.want(t, 8, spans.New(0, 9, spans.Write), granted)
-		a.want(t, 7, spans.New(0, 9, spans.Nothing), granted)
-		other.want(t, 7, spans.New(0, 9, spans.Write), granted)
+		other.want(t, 7, ranges.NewSpan(5, 5, ranges.Read), tryAgain)
+		other.want(t, 7, ranges.NewSpan(10, 19, ranges.Write), tryAgain)
+		other.want(t, 7, ranges.NewSpan(10, 99, ranges.Read), granted)
+		other.want(t, 8, ranges.NewSpan(0, 9, ranges.Write), granted)
+		a.want(t, 7, ranges.NewSpan(0, 9, ranges.Nothing), granted)
+		other.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
 	})
 }
 
@@ -151,11 +151,11 @@ func TestServer_KilledWhileServing(t *testing.T) {
 func TestServer_RestartedSlowly(t *testing.T) {
 	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a, other := m[0].process(100), m[1].process(100)
-		a.want(t, 7, spans.New(0, 9, spans.Write), granted)
+		a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
 		m[0].life.limit(0)
 		<-m[0].ended
 		result := make(chan int32)
-		go func() { result <- other.try(7, spans.New(10, 19, spans.Write)) }()
+		go func() { result <- other.try(7, ranges.NewSpan(10, 19, ranges.Write)) }()
 		time.Sleep(3 * time.Second)
 		m[0].start()
 		if got := <-result; got != granted {
@@ -169,11 +169,11 @@ func TestServer_RestartedSlowly(t *testing.T) {
 func TestServer_MountedAgain(t *testing.T) {
 	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a, b := m[0].process(100), m[1].process(100)
-		a.want(t, 7, spans.New(0, 9, spans.Write), granted)
+		a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
 		m[0].withdraw()
 		m[0].remount()
-		b.want(t, 7, spans.New(0, 9, spans.Write), granted)
-		a.want(t, 7, spans.New(0, 9, spans.Write), tryAgain)
+		b.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
+		a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), tryAgain)
 	})
 }
 
@@ -183,21 +183,21 @@ func TestServer_ThreadsOfOneProcess(t *testing.T) {
 	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
 		a, b := m[0].process(100), m[1].process(100)
 		for try := range 40 {
-			a.want(t, 7, spans.New(0, 4, spans.Read), granted)
-			b.want(t, 7, spans.New(5, 9, spans.Write), granted)
+			a.want(t, 7, ranges.NewSpan(0, 4, ranges.Read), granted)
+			b.want(t, 7, ranges.NewSpan(5, 9, ranges.Write), granted)
 			result := make(chan int32)
-			go func() { result <- a.lock(t.Context(), 7, spans.New(0, 9, spans.Write)) }()
+			go func() { result <- a.lock(t.Context(), 7, ranges.NewSpan(0, 9, ranges.Write)) }()
 			time.Sleep(time.Second)
-			unlock := a.send(a.request(opUnlock, 7, spans.Span{End: 4}))
+			unlock := a.send(a.request(opUnlock, 7, ranges.Span{End: 4}))
 			time.Sleep(time.Duration(try%10) * time.Millisecond)
-			b.want(t, 7, spans.New(5, 9, spans.Nothing), granted)
+			b.want(t, 7, ranges.NewSpan(5, 9, ranges.Nothing), granted)
 			a.await(unlock)
 			if got := <-result; got != granted {
 				t.Fatalf("got %d", got)
 			}
 			time.Sleep(time.Second)
-			b.want(t, 7, spans.New(0, 4, spans.Read), tryAgain)
-			a.want(t, 7, spans.New(0, 9, spans.Nothing), granted)
+			b.want(t, 7, ranges.NewSpan(0, 4, ranges.Read), tryAgain)
+			a.want(t, 7, ranges.NewSpan(0, 9, ranges.Nothing), granted)
 		}
 	})
 }
@@ -209,15 +209,15 @@ func TestServer_KilledAtEachStep(t *testing.T) {
 		other := m[1].process(100)
 		for step := 0; m[0].kills == step; step++ {
 			m[0].life.limit(step)
-			for _, mode := range []spans.Mode{spans.Write, spans.Read, spans.Nothing} {
+			for _, mode := range []ranges.Mode{ranges.Write, ranges.Read, ranges.Nothing} {
 				var calls []*call
 				for i := range uint32(3) {
 					op := opLock
-					if mode == spans.Nothing {
+					if mode == ranges.Nothing {
 						op = opUnlock
 					}
 					p := m[0].process(100 + i)
-					calls = append(calls, p.send(p.request(op, uint64(i), spans.New(0, 9, mode))))
+					calls = append(calls, p.send(p.request(op, uint64(i), ranges.NewSpan(0, 9, mode))))
 				}
 				time.Sleep(time.Second)
 				if m[0].life.isDead() {
@@ -232,11 +232,11 @@ func TestServer_KilledAtEachStep(t *testing.T) {
 				}
 
 				result := tryAgain
-				if mode == spans.Nothing {
+				if mode == ranges.Nothing {
 					result = granted
 				}
-				other.want(t, 0, spans.New(0, 9, spans.Write), result)
-				other.want(t, 0, spans.New(0, 9, spans.Nothing), granted)
+				other.want(t, 0, ranges.NewSpan(0, 9, ranges.Write), result)
+				other.want(t, 0, ranges.NewSpan(0, 9, ranges.Nothing), granted)
 			}
 		}
 		t.Logf("killed at %d steps", m[0].kills)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/proto/spans"
+	"lock_gulmd/proto/ranges"
 )
 
 // waitState is what a request that waits has beside others.
@@ -26,7 +26,7 @@ type waitState struct {
 }
 
 // await sends a request that waits to the lock servers. Of several parts, which are rare, each waits by itself.
-func (s *Server) await(space *client.Lockspace, h *holding, r *request, parts spans.List) {
+func (s *Server) await(space *client.Lockspace, h *holding, r *request, parts ranges.List) {
 	var ctx context.Context
 	ctx, r.withdraw = context.WithCancel(s.ctx)
 	r.disturbed = false
@@ -38,7 +38,7 @@ func (s *Server) await(space *client.Lockspace, h *holding, r *request, parts sp
 }
 
 // awaited takes the answer of the lock servers.
-func (s *Server) awaited(space *client.Lockspace, h *holding, r *request, left spans.List, err error) {
+func (s *Server) awaited(space *client.Lockspace, h *holding, r *request, left ranges.List, err error) {
 	r.withdraw()
 	r.withdraw = nil
 	r.partly = r.partly || err == nil || errors.Is(err, client.ErrLost)

@@ -9,7 +9,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/dlmmaster"
 	"lock_gulmd/client/kernel/internal/nodewait"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
 
@@ -27,7 +27,7 @@ func (s *Shrinker) Report(ctx context.Context, waits *nodewait.List) {
 		now := map[nodewait.Key]string{}
 		for _, u := range s.cfg.Usage() {
 			if kind, text := s.describe(&u); text != "" {
-				key := nodewait.Key{Kind: kind, Lockspace: kernelname.Lockspace(u.Name), Cause: "requests"}
+				key := nodewait.Key{Kind: kind, Lockspace: names.KernelLockspace(u.Name), Cause: "requests"}
 				now[key] = text
 				waits.Set(key, text)
 			}

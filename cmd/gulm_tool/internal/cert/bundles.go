@@ -21,11 +21,9 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/endpoint"
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/text"
 )
 
 // Bundles are bundle files that the operator has to install.
@@ -41,11 +39,11 @@ func (all Bundles) Print(w io.Writer) error {
 	if len(all) == 0 {
 		return nil
 	}
-	text := "Install the bundles, on machines that have the packages:\n"
+	content := "Install the bundles, on machines that have the packages:\n"
 	for _, b := range all {
-		text += fmt.Sprintf("  ssh %s gulm_tool join - <%s\n", escape.ShellWord("root@"+b.Machine), escape.ShellWord(b.File))
+		content += fmt.Sprintf("  ssh %s gulm_tool join - <%s\n", text.ShellWord("root@"+b.Machine), text.ShellWord(b.File))
 	}
-	_, err := io.WriteString(tool.Verbatim(w), text)
+	_, err := io.WriteString(tool.Verbatim(w), content)
 	return err
 }
 
@@ -125,7 +123,7 @@ func (f *caFolder) writeBundles(config *ccs.Config) (all, changed Bundles, err e
 			continue
 		}
 		all = append(all, entry)
-		if old, _ := smallfile.Read(entry.File, bundle.MaxSize); bytes.Equal(old, data) {
+		if old, _ := host.ReadFile(entry.File, bundle.MaxSize); bytes.Equal(old, data) {
 			continue
 		}
 		if err := tool.WriteFile(entry.File, data, tool.SecretMode); err != nil {
@@ -153,7 +151,7 @@ func (f *caFolder) encodeBundle(name string, certs map[identity.ID]*x509.Certifi
 		if certs[id] == nil {
 			continue
 		}
-		b.Files[role.String()+".pem"] = authority.EncodeCertificate(certs[id])
+		b.Files[role.String()+".pem"] = identity.EncodeCertificate(certs[id])
 		key, err := f.keyOf(id, certs[id])
 		if err != nil {
 			return nil, err
@@ -178,7 +176,7 @@ func (f *caFolder) encodeBundle(name string, certs map[identity.ID]*x509.Certifi
 
 // setRevision places a bundle after the one that it replaces. A missing or damaged file counts as none.
 func (f *caFolder) setRevision(b *bundle.Bundle, config *ccs.Config) {
-	data, _ := smallfile.Read(f.path(b.Machine+bundle.Suffix), bundle.MaxSize)
+	data, _ := host.ReadFile(f.path(b.Machine+bundle.Suffix), bundle.MaxSize)
 	previous, _ := bundle.Decode(data)
 	ids := Clusters(f.dir)
 	from := bundle.Origin{ClusterID: cmp.Or(ids...), Current: f.current}
@@ -206,7 +204,7 @@ func addConfiguration(b *bundle.Bundle, config *ccs.Config) {
 	}
 	var servers []string
 	for _, s := range config.Servers() {
-		for _, address := range endpoint.Split(s.CoreAddr) {
+		for _, address := range host.SplitEndpoint(s.CoreAddr) {
 			if host, port, _ := net.SplitHostPort(address); port == strconv.Itoa(tool.DefaultPort) {
 				address = host
 			}

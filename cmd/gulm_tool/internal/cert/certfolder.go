@@ -14,9 +14,8 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
-	"lock_gulmd/proto/smallfile"
 )
 
 // The files of a CA.
@@ -32,7 +31,7 @@ type caFolder struct {
 	// current: the .ccs files have just been written from the cluster's configuration.
 	current bool
 	dir     string
-	ca      *authority.Authority
+	ca      *identity.Authority
 	issued  []*x509.Certificate // in the order in which they were issued
 	// revoked are those of them that were revoked when an earlier release dropped a CA.
 	revoked []*x509.Certificate
@@ -63,7 +62,7 @@ func initCA(dir, cluster string, valid time.Duration) (*certResult, error) {
 		}
 	}
 	var err error
-	if f.ca, err = authority.New(cluster, valid); err != nil {
+	if f.ca, err = identity.NewAuthority(cluster, valid); err != nil {
 		return nil, err
 	}
 	if err := f.save(); err != nil {
@@ -81,21 +80,21 @@ func (f *caFolder) path(name string) string { return filepath.Join(f.dir, name) 
 
 // load reads the files.
 func (f *caFolder) load() error {
-	ca, err := smallfile.Read(f.path(caFile), smallfile.PEM)
+	ca, err := host.ReadFile(f.path(caFile), host.MaxPEM)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &tool.Advised{Err: fmt.Errorf("%s does not exist", f.path(caFile)), Advice: "name the directory of the CA with --dir, or create one: gulm_tool cert init CLUSTER"}
 	}
 	if err != nil {
 		return err
 	}
-	keys, err := smallfile.Read(f.path(caKeyFile), smallfile.PEM)
+	keys, err := host.ReadFile(f.path(caKeyFile), host.MaxPEM)
 	if errors.Is(err, fs.ErrNotExist) {
 		return &tool.Advised{Err: err, Advice: "name the operator's directory with --dir; if it is lost, see certificates.md. With a CA of your own, use its tools"}
 	}
 	if err != nil {
 		return err
 	}
-	if f.ca, err = authority.Parse(ca, keys); err != nil {
+	if f.ca, err = identity.ParseAuthority(ca, keys); err != nil {
 		return fmt.Errorf("%s: %w", f.dir, err)
 	}
 
@@ -133,7 +132,7 @@ func (f *caFolder) record(certs ...*x509.Certificate) error {
 	f.issued = append(f.issued, certs...)
 	var text []byte
 	for _, cert := range f.issued {
-		text = append(text, authority.EncodeCertificate(cert)...)
+		text = append(text, identity.EncodeCertificate(cert)...)
 	}
 	return tool.WriteFile(f.path(issuedFile), text, tool.PublicMode)
 }
@@ -196,11 +195,11 @@ func (f *caFolder) issue(args []string, valid time.Duration, replace bool) (*cer
 func (f *caFolder) issueKeys(ids []identity.ID, valid time.Duration) (*certResult, error) {
 	r := &certResult{}
 	for _, id := range ids {
-		key, err := authority.NewKey()
+		key, err := identity.NewKey()
 		if err != nil {
 			return nil, err
 		}
-		secret, err := authority.EncodeKey(key)
+		secret, err := identity.EncodeKey(key)
 		if err != nil {
 			return nil, err
 		}
@@ -214,7 +213,7 @@ func (f *caFolder) issueKeys(ids []identity.ID, valid time.Duration) (*certResul
 		if err := tool.WriteFile(f.certPath(id, ".key"), secret, tool.SecretMode); err != nil {
 			return nil, err
 		}
-		if err := tool.WriteFile(f.certPath(id, ".pem"), authority.EncodeCertificate(cert), tool.PublicMode); err != nil {
+		if err := tool.WriteFile(f.certPath(id, ".pem"), identity.EncodeCertificate(cert), tool.PublicMode); err != nil {
 			return nil, err
 		}
 		r.certs = append(r.certs, certToJSON(cert, "valid", f.certPath(id, ".pem"), f.certPath(id, ".key")))
@@ -328,7 +327,7 @@ func (f *caFolder) renewOne(r *certResult, old *x509.Certificate, valid time.Dur
 	if err := f.record(cert); err != nil {
 		return err
 	}
-	if err := tool.WriteFile(f.certPath(id, ".pem"), authority.EncodeCertificate(cert), tool.PublicMode); err != nil {
+	if err := tool.WriteFile(f.certPath(id, ".pem"), identity.EncodeCertificate(cert), tool.PublicMode); err != nil {
 		return err
 	}
 	r.certs = append(r.certs, certToJSON(cert, "valid", f.certPath(id, ".pem"), ""))

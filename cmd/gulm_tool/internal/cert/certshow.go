@@ -10,7 +10,6 @@ import (
 
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 )
 
 // certJSON is a certificate. State is valid, ends_soon, expired, not_yet_valid, revoked or signed_by_another_ca.
@@ -36,7 +35,7 @@ func certToJSON(cert *x509.Certificate, state, file, keyFile string) certJSON {
 	if id, err := identity.Of(cert); err == nil {
 		out.Name, out.Cluster, out.Permits = id.String(), id.Cluster, permits[id.Role]
 	} else if cert.IsCA {
-		out.Name, out.Cluster, out.Permits = caName, authority.ClusterOf(cert), "sign certificates"
+		out.Name, out.Cluster, out.Permits = caName, identity.ClusterOf(cert), "sign certificates"
 	}
 	return out
 }

@@ -18,7 +18,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 const (
@@ -32,7 +32,7 @@ var clusterIDLine = regexp.MustCompile(`(?m)^[0-9a-f]{32}$`)
 
 // Clusters returns the IDs that the cluster is known to have had, that of the last contact first.
 func Clusters(dir string) []string {
-	text, _ := smallfile.Read(filepath.Join(dir, ccs.MarkFile), smallfile.Text) // none is known then
+	text, _ := host.ReadFile(filepath.Join(dir, ccs.MarkFile), host.MaxText) // none is known then
 	return clusterIDLine.FindAllString(string(text), -1)
 }
 
@@ -80,7 +80,7 @@ func mark(dir, id string, key []byte, write func(path string, data []byte) error
 		ids = slices.Insert(slices.DeleteFunc(ids, func(x string) bool { return x == id }), 0, id)
 	}
 	path, text := filepath.Join(dir, ccs.MarkFile), markText+strings.Join(append(ids, ""), "\n")
-	if old, _ := smallfile.Read(path, smallfile.Text); string(old) != text {
+	if old, _ := host.ReadFile(path, host.MaxText); string(old) != text {
 		if err := write(path, []byte(text)); err != nil {
 			return err
 		}
@@ -105,7 +105,7 @@ func mark(dir, id string, key []byte, write func(path string, data []byte) error
 
 // markBundle changes nothing else in a bundle, since the directory may have edits that are not meant for it yet.
 func markBundle(path string, write func(path string, data []byte) error) error {
-	data, err := smallfile.Read(path, bundle.MaxSize)
+	data, err := host.ReadFile(path, bundle.MaxSize)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func addMark(dir string, b *bundle.Bundle) error {
 	if b.Files[ccs.FenceFile] == nil { // not for a server that was removed
 		return nil
 	}
-	keys, err := smallfile.Read(filepath.Join(dir, ccs.KeyFile), smallfile.PEM)
+	keys, err := host.ReadFile(filepath.Join(dir, ccs.KeyFile), host.MaxPEM)
 	if len(keys) > 0 {
 		b.Files[bundle.KeyFile] = keys
 	}

@@ -7,8 +7,8 @@ import (
 
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/smallfile"
 )
 
 // revoke adds the revocations of the CA file from, unless that is empty, and revokes each name. Without force,
@@ -29,7 +29,7 @@ func (f *caFolder) revoke(args []string, from string, force bool) (*certResult, 
 	}
 	r := &certResult{}
 	if from != "" {
-		text, err := smallfile.Read(from, smallfile.PEM)
+		text, err := host.ReadFile(from, host.MaxPEM)
 		if err != nil {
 			return nil, err
 		}

@@ -18,7 +18,7 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // configFiles are the files of a configuration, by name.
@@ -44,7 +44,7 @@ func readFolder(dir string) (*configFolder, error) {
 	f := &configFolder{dir: dir, files: &gulmv1.ConfigurationFiles{}}
 	named := ""
 	for _, file := range configFiles {
-		data, err := smallfile.ReadText(filepath.Join(dir, file.name), smallfile.Text)
+		data, err := host.ReadText(filepath.Join(dir, file.name), host.MaxText)
 		if err != nil {
 			return nil, &tool.Advised{Err: gulmerr.New(gulmerr.ErrBadConfig, "%v", err), Advice: "name a directory with the three files of the configuration; gulm_tool config pull DIR writes them"}
 		}

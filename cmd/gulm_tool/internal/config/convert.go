@@ -17,7 +17,7 @@ import (
 	"lock_gulmd/cmd/internal/service/secrets"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/text"
 )
 
@@ -38,7 +38,7 @@ a lock server.`,
 }
 
 func convert(ctx context.Context, env *tool.Env, lookup resolver, file, dir string) error {
-	data, err := smallfile.Read(file, smallfile.Text)
+	data, err := host.ReadFile(file, host.MaxText)
 	if err != nil {
 		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}

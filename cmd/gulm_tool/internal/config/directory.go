@@ -15,7 +15,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/restore"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // directory is the operator's directory: the one with the CA of the cluster that is being changed.
@@ -65,7 +65,7 @@ func (c *configurer) hasVersion(ctx context.Context, path string, now *gulmv1.Co
 		return false
 	}
 	for _, file := range configFiles {
-		stored := smallfile.Decode([]byte(*file.text(now.GetFiles())))
+		stored := host.DecodeText([]byte(*file.text(now.GetFiles())))
 		if literal.ReplaceAllString(*file.text(f.files), "") != literal.ReplaceAllString(string(stored), "") {
 			return false
 		}
@@ -146,7 +146,7 @@ func (c *configurer) keepEdits(dir, suffix string) error {
 	kept := false
 	for _, file := range configFiles {
 		path := filepath.Join(dir, file.name)
-		data, err := smallfile.Read(path, smallfile.Text)
+		data, err := host.ReadFile(path, host.MaxText)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}

@@ -17,8 +17,8 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/text"
 )
 
 // stagingDir is where init assembles its files, inside the new directory. The next run removes one that is left over.
@@ -272,6 +272,6 @@ func (o *initOptions) print(config *ccs.Config, bundles cert.Bundles) error {
 	if err := bundles.Print(w); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(tool.Verbatim(w), check, escape.Operands(o.dir))
+	_, err := fmt.Fprintf(tool.Verbatim(w), check, text.Operands(o.dir))
 	return err
 }

@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/corosync"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // maxLinks is how many addresses a node of nodes.ccs may have.
@@ -19,7 +19,7 @@ const maxLinks = 3
 // fromCorosync returns the machines of the corosync.conf, followed by those that only the command line has. A machine
 // in both gets its fence methods from the command line, and its name or first address if that has one.
 func (o *initOptions) fromCorosync(ctx context.Context, named []ccs.Node) ([]ccs.Node, error) {
-	data, err := smallfile.ReadText(o.corosync, smallfile.Text)
+	data, err := host.ReadText(o.corosync, host.MaxText)
 	if err != nil {
 		return nil, err
 	}

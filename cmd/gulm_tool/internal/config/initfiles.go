@@ -10,7 +10,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // The files of a new cluster, before the editor fills them in.
@@ -191,7 +191,7 @@ func readSecrets(agent string, params []ccs.Param) error {
 		if key == "" {
 			continue
 		}
-		data, err := smallfile.Read(p.Value, smallfile.Line)
+		data, err := host.ReadFile(p.Value, host.MaxLine)
 		if err != nil {
 			return fmt.Errorf("%s: %w", p.Key, err)
 		}

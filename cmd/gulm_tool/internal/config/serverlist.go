@@ -14,8 +14,8 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/timing"
 )
 
@@ -186,7 +186,7 @@ func (c *configurer) learned(ctx context.Context, server tool.Server, version ui
 // runsAt reports whether the server that gave a status answers at an address. Releases before level 3 list the configured one.
 func runsAt(status *gulmv1.StatusReply, address netip.Addr) bool {
 	return status.GetLevel() >= 3 && slices.ContainsFunc(status.GetServers(), func(s *gulmv1.ServerStatus) bool {
-		return s.GetName() == status.GetServer() && slices.Contains(endpoint.Hosts(s.GetAddress()), address.String())
+		return s.GetName() == status.GetServer() && slices.Contains(host.EndpointHosts(s.GetAddress()), address.String())
 	})
 }
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 const sample = `# Please read the corosync.conf.5 manual page
@@ -55,7 +55,7 @@ func TestParse_AsPeopleSaveIt(t *testing.T) {
 		"quotes":            strings.Replace(sample, "name: fs1", `name : "fs1"`, 1),
 		"no last line feed": strings.TrimSpace(sample),
 	} {
-		if got, err := Parse(smallfile.Decode([]byte(text))); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := Parse(host.DecodeText([]byte(text))); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v, %v", name, got, err)
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	"lock_gulmd/cmd/internal/dev/devcluster"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 const long = `Starts a lock server and a node daemon on loopback addresses, for development and tests. It needs
@@ -176,17 +176,17 @@ func use(c *devcluster.Cluster, env *tool.Env, args []string, signals <-chan os.
 
 // describe returns a shell script that sets the environment. Its last line says that it is complete.
 func describe(c *devcluster.Cluster, tools string) string {
-	var text strings.Builder
+	var content strings.Builder
 	for _, variable := range c.Variables(firstNode) {
 		name, value, _ := strings.Cut(variable, "=")
-		fmt.Fprintf(&text, "export %s=%s\n", name, escape.ShellWord(value))
+		fmt.Fprintf(&content, "export %s=%s\n", name, text.ShellWord(value))
 	}
-	fmt.Fprintf(&text, "export PATH=%s:\"$PATH\"\n", escape.ShellWord(tools))
+	fmt.Fprintf(&content, "export PATH=%s:\"$PATH\"\n", text.ShellWord(tools))
 	for _, name := range c.Servers {
-		fmt.Fprintf(&text, "# Console of %s: http://%s/\n", name, c.Machine(name).HTTP)
+		fmt.Fprintf(&content, "# Console of %s: http://%s/\n", name, c.Machine(name).HTTP)
 	}
-	fmt.Fprintf(&text, "# Logs: %s\n# Ready. Paste these lines into another shell; Ctrl-C stops the cluster.\n", escape.Line(filepath.Join(c.Directory(), "log")))
-	return text.String()
+	fmt.Fprintf(&content, "# Logs: %s\n# Ready. Paste these lines into another shell; Ctrl-C stops the cluster.\n", text.EscapeLine(filepath.Join(c.Directory(), "log")))
+	return content.String()
 }
 
 // watch reports daemons that exit, and boots nodes again after their fence, until the returned function is called.

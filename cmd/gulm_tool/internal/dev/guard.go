@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/cmd/internal/runcmd"
-	"lock_gulmd/fence/procstat"
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/text"
 )
 
 // The guard is the parent of the command. It adopts the command's orphans, which only a process without other children can
@@ -92,7 +92,7 @@ func RunGuard() {
 		status, err = guardCommand(os.NewFile(uintptr(fd), "signals"), os.Args[2:])
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "gulm_tool:", escape.Line(err.Error()))
+		fmt.Fprintln(os.Stderr, "gulm_tool:", text.EscapeLine(err.Error()))
 	}
 	os.Exit(status)
 }
@@ -195,9 +195,9 @@ func sweep() error {
 	for began := time.Now(); ; time.Sleep(sweepPause) {
 		reap(0)
 		var left []int
-		dirs, err := procstat.List("/proc")
+		dirs, err := host.ListProcesses("/proc")
 		for _, dir := range dirs {
-			if s, err := procstat.Read(dir); err == nil && s.Parent == os.Getpid() {
+			if s, err := host.ReadProcess(dir); err == nil && s.Parent == os.Getpid() {
 				pid, _ := strconv.Atoi(filepath.Base(dir)) // List returns only numbers
 				left = append(left, pid)
 				_ = syscall.Kill(pid, syscall.SIGKILL) // if it survives, it is reported

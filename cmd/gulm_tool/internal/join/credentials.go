@@ -59,7 +59,7 @@ func checkNotOlder(path string, offered, installed *x509.Certificate) error {
 
 // compareCAs rejects a CA file of another cluster, and one that would undo a rotation. added is true if it
 // has a new CA. The newest CA comes first in a file.
-func (h *host) compareCAs(path string, offered, installed *identity.Authorities) (added bool, err error) {
+func (h *localHost) compareCAs(path string, offered, installed *identity.Authorities) (added bool, err error) {
 	isInstalled := func(ca *x509.Certificate) bool { return slices.ContainsFunc(installed.CAs, ca.Equal) }
 	if !slices.ContainsFunc(offered.CAs, isInstalled) {
 		return false, reject(`if the operator's directory was lost, follow "Recover from a lost directory" in certificates.md; `+h.adviceLeave(),

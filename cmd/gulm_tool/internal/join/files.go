@@ -10,7 +10,7 @@ import (
 	"slices"
 	"syscall"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // scratch is the name under which a file is prepared. It is always the same, so that the next run removes what an
@@ -104,7 +104,7 @@ func load(path string) (*file, error) {
 	f := &file{mode: info.Mode().Perm(), uid: int(stat.Uid), gid: int(stat.Gid)}
 	switch info.Mode().Type() {
 	case 0:
-		f.data, err = smallfile.Read(path, smallfile.PEM)
+		f.data, err = host.ReadFile(path, host.MaxPEM)
 	case fs.ModeSymlink:
 		f.link, err = os.Readlink(path)
 	default:
@@ -115,7 +115,7 @@ func load(path string) (*file, error) {
 
 // content returns what a daemon would read from a path, nil if there is nothing.
 func content(path string) ([]byte, error) {
-	data, err := smallfile.Read(path, smallfile.PEM)
+	data, err := host.ReadFile(path, host.MaxPEM)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -11,9 +11,8 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
-	"lock_gulmd/proto/smallfile"
 )
 
 // FuzzSetLine edits a settings file that an operator has written.
@@ -26,7 +25,7 @@ func FuzzSetLine(f *testing.F) {
 	f.Add([]byte(`{"revision":{"version":2},"written":{"nodes.ccs":["ab"],"fence.ccs":null}}`))
 	f.Add([]byte("192.0.2.1, [2001:db8::1]:7,lk3"))
 	addPEMSeeds(f)
-	h := &host{options: options{root: proctest.MemoryDir(f)}, warnings: io.Discard}
+	h := &localHost{options: options{root: proctest.MemoryDir(f)}, warnings: io.Discard}
 	if err := os.MkdirAll(h.file(""), 0o700); err != nil {
 		f.Fatal(err)
 	}
@@ -49,14 +48,14 @@ func FuzzSetLine(f *testing.F) {
 	})
 }
 
-func checkHostFiles(t *testing.T, h *host, text []byte) {
+func checkHostFiles(t *testing.T, h *localHost, text []byte) {
 	for path, data := range map[string][]byte{h.path("/etc/passwd"): slices.Concat(text, []byte("\ngulm:x:77:78:\n")), h.file(recordFile): text} {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	listed := bytes.HasPrefix(text, []byte("gulm:")) || bytes.Contains(text, []byte("\ngulm:"))
-	if uid, gid, err := h.owner(); !listed && len(text) < smallfile.Text/2 && (err != nil || uid != 77 || gid != 78) {
+	if uid, gid, err := h.owner(); !listed && len(text) < host.MaxText/2 && (err != nil || uid != 77 || gid != 78) {
 		t.Errorf("the lines of other accounts make the owner %d:%d, %v", uid, gid, err)
 	}
 	if r, err := h.readRecord(); err == nil && r.Written == nil {
@@ -73,7 +72,7 @@ func checkServerList(t *testing.T, text string) {
 
 // addPEMSeeds adds a CA with its key, and the certificate of a node.
 func addPEMSeeds(f *testing.F) {
-	ca, err := authority.New("a", time.Hour)
+	ca, err := identity.NewAuthority("a", time.Hour)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -86,16 +85,16 @@ func addPEMSeeds(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Add(slices.Concat(ca.CAFile(), keys))
-	f.Add(authority.EncodeCertificate(leaf))
+	f.Add(identity.EncodeCertificate(leaf))
 }
 
 func checkPEM(t *testing.T, text []byte) {
 	if leaf, id, err := leafOf(text); err == nil {
-		if _, again, err := leafOf(authority.EncodeCertificate(leaf)); err != nil || again != id {
+		if _, again, err := leafOf(identity.EncodeCertificate(leaf)); err != nil || again != id {
 			t.Errorf("%v has become %v, %v", id, again, err)
 		}
 	}
-	ca, err := authority.Parse(text, intact(text).EncodeKeys())
+	ca, err := identity.ParseAuthority(text, intact(text).EncodeKeys())
 	if err != nil {
 		return
 	}
@@ -103,7 +102,7 @@ func checkPEM(t *testing.T, text []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if again, err := authority.Parse(ca.CAFile(), keys); err != nil || !again.Newest().Equal(ca.Newest()) {
+	if again, err := identity.ParseAuthority(ca.CAFile(), keys); err != nil || !again.Newest().Equal(ca.Newest()) {
 		t.Errorf("the CA does not survive being saved: %v", err)
 	}
 }

@@ -16,15 +16,15 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
 	"lock_gulmd/cmd/internal/accounts"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/escape"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/text"
 )
 
 // account runs the lock server. The packages create it.
 const account = "gulm"
 
-// host is the machine, or the image of one, that joins.
-type host struct {
+// localHost is the machine, or the image of one, that joins.
+type localHost struct {
 	options
 	hostname  string
 	addresses []netip.Addr
@@ -37,12 +37,12 @@ type host struct {
 	step func() error
 }
 
-func findHost(o options, warnings io.Writer) (*host, error) {
-	h := &host{options: o, warnings: warnings, step: func() error { return nil }}
+func findHost(o options, warnings io.Writer) (*localHost, error) {
+	h := &localHost{options: o, warnings: warnings, step: func() error { return nil }}
 	var err error
 	if h.root, err = filepath.Abs(o.root); o.root != "" && h.root != "/" {
 		h.image = true
-		name, _ := smallfile.Read(h.path("/etc/hostname"), smallfile.Line) // without it, --name is needed
+		name, _ := host.ReadFile(h.path("/etc/hostname"), host.MaxLine) // without it, --name is needed
 		h.hostname = strings.TrimSpace(string(name))
 		return h, err
 	}
@@ -62,14 +62,16 @@ func findHost(o options, warnings io.Writer) (*host, error) {
 	return h, err
 }
 
-func (h *host) path(parts ...string) string { return filepath.Join(h.root, filepath.Join(parts...)) }
+func (h *localHost) path(parts ...string) string {
+	return filepath.Join(h.root, filepath.Join(parts...))
+}
 
 // file returns the path of a file in /etc/gulm.
-func (h *host) file(name string) string { return h.path(ccs.DefaultDir, name) }
+func (h *localHost) file(name string) string { return h.path(ccs.DefaultDir, name) }
 
 // checkMachine rejects the bundle of another machine: with it, a fence would power off the wrong one. config is nil
 // if the bundle has none.
-func (h *host) checkMachine(b *bundle.Bundle, config *ccs.Config) error {
+func (h *localHost) checkMachine(b *bundle.Bundle, config *ccs.Config) error {
 	hasAddress := slices.ContainsFunc(b.Addresses, func(a netip.Addr) bool { return slices.Contains(h.addresses, a.WithZone("")) })
 	namesOther := false
 	if config != nil {
@@ -80,7 +82,7 @@ func (h *host) checkMachine(b *bundle.Bundle, config *ccs.Config) error {
 	case h.name == b.Machine, ccs.SameHost(h.hostname, b.Machine) && !namesOther:
 	case hasAddress && !namesOther:
 	default:
-		return reject("use this machine's bundle; if this is the right machine, add --name "+escape.ShellWord(b.Machine),
+		return reject("use this machine's bundle; if this is the right machine, add --name "+text.ShellWord(b.Machine),
 			"the bundle is for the machine %s %v, but this is %q", b.Machine, b.Addresses, h.hostname)
 	}
 	if !hasAddress && !h.image && len(b.Addresses) > 0 {
@@ -91,7 +93,7 @@ func (h *host) checkMachine(b *bundle.Bundle, config *ccs.Config) error {
 }
 
 // owner returns the IDs of the lock server's account.
-func (h *host) owner() (uid, gid int, err error) {
+func (h *localHost) owner() (uid, gid int, err error) {
 	user, err := accounts.Users.Find(h.path("/"), account)
 	if errors.Is(err, accounts.ErrUnknown) {
 		return 0, 0, reject("install the package lock-gulmd", "%s has no user %s", h.path("/etc/passwd"), account)
@@ -111,7 +113,7 @@ func findProgram(name, advice string) (string, error) {
 
 // run runs a program without the GULM_ variables, which services do not inherit either. Its messages become
 // warnings, or part of the error.
-func (h *host) run(program string, args ...string) error {
+func (h *localHost) run(program string, args ...string) error {
 	var messages strings.Builder
 	cmd := exec.Command(program, args...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "GULM_") })
@@ -128,12 +130,12 @@ func (h *host) run(program string, args ...string) error {
 	return nil
 }
 
-func (h *host) warn(format string, args ...any) {
+func (h *localHost) warn(format string, args ...any) {
 	fmt.Fprintf(h.warnings, "warning: %s\n", tool.Line(fmt.Sprintf(format, args...)))
 }
 
 // control runs systemctl for the machine.
-func (h *host) control(systemctl string, args ...string) error {
+func (h *localHost) control(systemctl string, args ...string) error {
 	if h.image {
 		args = append([]string{"--root=" + h.root}, args...)
 	}
@@ -142,7 +144,7 @@ func (h *host) control(systemctl string, args ...string) error {
 
 // startServices enables and starts units, and returns those that were not running. It does not wait for them, since they
 // wait for the other machines.
-func (h *host) startServices(t *transaction, systemctl string, units []string) ([]string, error) {
+func (h *localHost) startServices(t *transaction, systemctl string, units []string) ([]string, error) {
 	run := func(args ...string) error { return h.control(systemctl, args...) }
 	for _, unit := range units {
 		if run("is-enabled", unit) != nil {

@@ -12,12 +12,12 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
 )
 
 // join installs a bundle, or changes nothing.
-func (h *host) join(b *bundle.Bundle) (*JSON, error) {
+func (h *localHost) join(b *bundle.Bundle) (*JSON, error) {
 	// /etc/gulm may not exist yet.
 	unlock, err := cert.LockDirectory(h.path("/etc"))
 	if err != nil {
@@ -33,7 +33,7 @@ func (h *host) join(b *bundle.Bundle) (*JSON, error) {
 	if err == nil {
 		p.reportItems(result)
 		p.warnDisabled()
-		if b.NeedsPhysical && !boot.IsPhysical() {
+		if b.NeedsPhysical && !host.IsPhysical() {
 			fmt.Fprintf(p.warnings, "warning: %s\n", fence.NoProofWarning(b.Machine))
 		}
 		p.endUpdates(t)

@@ -12,8 +12,8 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/smallfile"
 )
 
 const (
@@ -76,7 +76,7 @@ func (p *plan) itemsOf(r *role) (items []*item, err error) {
 		if it.key != "" {
 			it.local = findLine(it.local, it.key)
 		} else if it.local != nil && it.wanted != nil {
-			it.local, it.wanted = smallfile.Decode(it.local), smallfile.Decode(it.wanted)
+			it.local, it.wanted = host.DecodeText(it.local), host.DecodeText(it.wanted)
 		}
 	}
 	return items, nil
@@ -90,12 +90,12 @@ func linePattern(key string) *regexp.Regexp {
 
 // findLine returns the line that sets a key, without white space around it.
 func findLine(text []byte, key string) []byte {
-	return bytes.TrimSpace(linePattern(key).Find(smallfile.Decode(text)))
+	return bytes.TrimSpace(linePattern(key).Find(host.DecodeText(text)))
 }
 
 // setLine replaces the line of a key, or removes it for an empty one. A new line comes first, and so before any table.
 func setLine(text []byte, key string, line []byte) []byte {
-	if text = smallfile.Decode(text); len(line) > 0 {
+	if text = host.DecodeText(text); len(line) > 0 {
 		line = slices.Concat(line, []byte("\n"))
 	}
 	at := linePattern(key).FindIndex(text)
@@ -108,7 +108,7 @@ func setLine(text []byte, key string, line []byte) []byte {
 // valueOf returns a key's value in a TOML text, nil if it has none or is faulty.
 func valueOf(text []byte, key string) any {
 	var values map[string]any
-	if toml.Unmarshal(smallfile.Decode(text), &values) != nil {
+	if toml.Unmarshal(host.DecodeText(text), &values) != nil {
 		return nil
 	}
 	return values[key]

@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/cmd/internal/service/secrets"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // options is the command line.
@@ -80,7 +80,7 @@ func read(stdin io.Reader, path string) (*bundle.Bundle, error) {
 		path = "standard input"
 		data, err = io.ReadAll(io.LimitReader(stdin, bundle.MaxSize+1))
 	} else {
-		data, err = smallfile.Read(path, bundle.MaxSize)
+		data, err = host.ReadFile(path, bundle.MaxSize)
 	}
 	if err != nil {
 		return nil, reject("name the file NAME.bundle from the operator's directory", "%v", err)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 )
 
 func TestJoin_InstallsChecksAndStarts(t *testing.T) {
@@ -79,7 +79,7 @@ func TestJoin_ToleratesOnlyStoredDefects(t *testing.T) {
 func TestJoin_NamesAGuestWithoutProof(t *testing.T) {
 	withSite(t, func(t *testing.T, s *site) {
 		for device, isNamed := range map[string]bool{
-			`agent = "fence_watchdog"`:                      !boot.IsPhysical(),
+			`agent = "fence_watchdog"`:                      !host.IsPhysical(),
 			`agent = "fence_watchdog" never_paused = "yes"`: false,
 			`agent = "fence_manual"`:                        false,
 		} {

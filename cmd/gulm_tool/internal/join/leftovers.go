@@ -15,9 +15,8 @@ import (
 
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/smallfile"
 )
 
 // localSettings is what join needs of lock_gulmd.toml and gulm_noded.toml.
@@ -31,30 +30,30 @@ type localSettings struct {
 }
 
 // readSettings reads a settings file in /etc/gulm, which may be missing. After an error the result has the defaults.
-func (h *host) readSettings(name string) (localSettings, error) {
+func (h *localHost) readSettings(name string) (localSettings, error) {
 	var s localSettings
 	text, err := content(h.file(name))
 	if err == nil {
-		err = toml.Unmarshal(smallfile.Decode(text), &s)
+		err = toml.Unmarshal(host.DecodeText(text), &s)
 	}
 	s.DataDir, s.MembershipDir = h.path(cmp.Or(s.DataDir, "/var/lib/gulm")), h.path(cmp.Or(s.MembershipDir, "/var/lib/gulm-membership"))
 	return s, err
 }
 
 // stateDirs returns the directories in which a lock server remembers its cluster.
-func (h *host) stateDirs() (data, membership string) {
+func (h *localHost) stateDirs() (data, membership string) {
 	s, _ := h.readSettings("lock_gulmd.toml") // the daemon's --check reports faults
 	return s.DataDir, s.MembershipDir
 }
 
-func (h *host) adviceLeave() string {
+func (h *localHost) adviceLeave() string {
 	data, membership := h.stateDirs()
 	return fmt.Sprintf("use this machine's bundle; to give it a new identity, first stop its services and empty %s, %s and %s", h.file(""), data, membership)
 }
 
 // configured reports whether the machine has the configuration of a role. A faulty one counts, so that it does not hold
 // up a renewal.
-func (h *host) configured(r *role) bool {
+func (h *localHost) configured(r *role) bool {
 	if r.role == identity.Server {
 		return slices.ContainsFunc(ccsFiles, func(name string) bool {
 			_, err := os.Lstat(h.file(name))
@@ -67,7 +66,7 @@ func (h *host) configured(r *role) bool {
 
 // checkNoData keeps a new lock server from resuming an earlier cluster, whose replicated configuration would take
 // precedence over the bundle's.
-func (h *host) checkNoData() error {
+func (h *localHost) checkNoData() error {
 	data, membership := h.stateDirs()
 	entries, err := os.ReadDir(data)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -107,7 +106,7 @@ func serverAddresses(setting any) (addresses []netip.AddrPort, hasNames bool) {
 		items = []any{setting}
 	}
 	for _, item := range items {
-		for _, text := range endpoint.Split(fmt.Sprint(item)) {
+		for _, text := range host.SplitEndpoint(fmt.Sprint(item)) {
 			text = strings.TrimSpace(text)
 			if _, _, err := net.SplitHostPort(text); err != nil {
 				text = net.JoinHostPort(strings.Trim(text, "[]"), fmt.Sprint(tool.DefaultPort))

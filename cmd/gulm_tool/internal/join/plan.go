@@ -11,8 +11,8 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
 	"lock_gulmd/cmd/internal/knownservers"
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/smallfile"
 )
 
 var ccsFiles = []string{ccs.ClusterFile, ccs.NodesFile, ccs.FenceFile}
@@ -56,7 +56,7 @@ func (r *role) secret(data []byte) *file {
 
 // plan is a bundle that was checked against a host. Making one changes nothing.
 type plan struct {
-	*host
+	*localHost
 	bundle *bundle.Bundle
 	// caFile is the bundle's, with any installed revocation lists that are kept. cas is its content.
 	caFile []byte
@@ -81,11 +81,11 @@ type plan struct {
 	systemctl string
 }
 
-func (h *host) plan(b *bundle.Bundle) (*plan, error) {
+func (h *localHost) plan(b *bundle.Bundle) (*plan, error) {
 	if b.Files[bundle.MarkFile] == nil && b.Source().Version() > 0 { // an earlier release wrote it for a running cluster
 		b.Files[bundle.MarkFile] = []byte(bundle.MarkText)
 	}
-	p := &plan{host: h, bundle: b, caFile: b.Files[bundle.CAFile], newCA: true}
+	p := &plan{localHost: h, bundle: b, caFile: b.Files[bundle.CAFile], newCA: true}
 	var err error
 	if p.cas, err = identity.ParseAuthorities(p.caFile); err != nil {
 		return nil, reject(adviceNewest, "the bundle's %s %v", bundle.CAFile, err)
@@ -274,7 +274,7 @@ func (p *plan) checkNoOtherConfiguration() error {
 		if err != nil {
 			return err
 		}
-		if old != nil && !bytes.Equal(smallfile.Decode(old), smallfile.Decode(p.bundle.Files[name])) && !slices.Contains(p.record.Written[name], checksum(old)) {
+		if old != nil && !bytes.Equal(host.DecodeText(old), host.DecodeText(p.bundle.Files[name])) && !slices.Contains(p.record.Written[name], checksum(old)) {
 			return reject("move the .ccs files away", "%s exists, and differs from the bundle's", p.file(name))
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // recordFile, in /etc/gulm, has a record as JSON. Only root may read it: a checksum would let others guess passwords.
@@ -32,12 +32,12 @@ type record struct {
 }
 
 func checksum(value []byte) string {
-	value, _ = ccs.CutVersion(smallfile.Decode(value))
+	value, _ = ccs.CutVersion(host.DecodeText(value))
 	return fmt.Sprintf("%x", sha256.Sum256(value))
 }
 
 // readRecord returns the machine's record, or what its .ccs files tell if it has none.
-func (h *host) readRecord() (r record, err error) {
+func (h *localHost) readRecord() (r record, err error) {
 	data, err := content(h.file(recordFile))
 	if err != nil {
 		return r, err
@@ -104,7 +104,7 @@ func private(data []byte) *file { return &file{data: data, mode: 0o600, uid: -1,
 
 // predatesCredentials reports whether a file is unchanged since the credentials of a role were installed. Releases without a
 // record wrote those last.
-func (h *host) predatesCredentials(path string, r *role) bool {
+func (h *localHost) predatesCredentials(path string, r *role) bool {
 	info, err := os.Stat(path)
 	for _, suffix := range []string{".key", ".pem"} {
 		if other, otherErr := os.Stat(h.file(r.name + suffix)); err != nil || otherErr != nil || info.ModTime().After(other.ModTime()) {

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/timelimit"
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
 )
 
@@ -100,7 +100,7 @@ func coreAddresses(config *ccs.Config) (all []netip.AddrPort) {
 
 // isListening reports whether a process on this machine listens on an address of a list.
 func isListening(list string) bool {
-	return list != "" && slices.ContainsFunc(endpoint.Split(list), func(address string) bool {
+	return list != "" && slices.ContainsFunc(host.SplitEndpoint(list), func(address string) bool {
 		l, err := net.Listen("tcp", address)
 		if err == nil {
 			_ = l.Close()
@@ -110,8 +110,8 @@ func isListening(list string) bool {
 }
 
 // hasAccepted reports whether the lock server has stored a replicated configuration. It is false if its disk hangs.
-func (h *host) hasAccepted(dataDir string) bool {
-	return timelimit.Call(5*time.Second, false, func() bool {
+func (h *localHost) hasAccepted(dataDir string) bool {
+	return timing.CallWithin(5*time.Second, false, func() bool {
 		accepted, _ := server.ReadAccepted(h.file(""), dataDir)
 		return accepted != nil
 	})

@@ -5,18 +5,18 @@ import (
 	"path/filepath"
 
 	"lock_gulmd/cmd/internal/service/secrets"
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server"
 )
 
-func (h *host) exposedSecrets() []secrets.Exposure {
+func (h *localHost) exposedSecrets() []secrets.Exposure {
 	m := secrets.Locate(h.root, "")
 	m.Accepted = server.ReadAccepted
 	return m.Exposed()
 }
 
 // restrictKey gives a key that is about to be written the permissions that restrictSecrets would, so that it is never exposed.
-func (h *host) restrictKey(path string, key *file) {
+func (h *localHost) restrictKey(path string, key *file) {
 	target, _ := filepath.EvalSymlinks(path)
 	for _, e := range h.exposedSecrets() {
 		if e.Safe && e.Path == target {
@@ -47,8 +47,8 @@ func (p *plan) restrictSecrets(t *transaction) (corrected []string, err error) {
 }
 
 // warnOfBundle warns of a copy of a bundle that other users can read. It is the operator's file, so it stays as it is.
-func (h *host) warnOfBundle(path string) {
+func (h *localHost) warnOfBundle(path string) {
 	if info, err := os.Stat(path); err == nil && path != "-" && info.Mode().IsRegular() && info.Mode()&0o044 != 0 {
-		h.warn("other users can read the keys and passwords in %s; delete it, or run: chmod 600 %s", path, escape.Operands(path))
+		h.warn("other users can read the keys and passwords in %s; delete it, or run: chmod 600 %s", path, text.Operands(path))
 	}
 }

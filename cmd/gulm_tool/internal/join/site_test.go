@@ -43,7 +43,7 @@ esac
 type site struct {
 	t        *testing.T
 	dir, bin string
-	host     *host
+	host     *localHost
 	warnings strings.Builder
 }
 
@@ -95,7 +95,7 @@ func serverIDs() (uid, gid int) {
 }
 
 func (s *site) newMachine(hostname string, addresses ...netip.Addr) {
-	s.host = &host{options: options{root: proctest.MemoryDir(s.t)}, hostname: hostname, addresses: addresses, warnings: &s.warnings, step: func() error { return nil }}
+	s.host = &localHost{options: options{root: proctest.MemoryDir(s.t)}, hostname: hostname, addresses: addresses, warnings: &s.warnings, step: func() error { return nil }}
 	uid, gid := serverIDs()
 	s.write(s.host.path("etc/passwd"), fmt.Sprintf("root:x:0:0:::\ngulm:x:%d:%d:::\n", uid, gid))
 	s.write(s.host.path("etc/group"), fmt.Sprintf("gulm:x:%d:app\n", gid))

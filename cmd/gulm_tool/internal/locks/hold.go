@@ -13,10 +13,10 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
+	"lock_gulmd/proto/text"
 )
 
 // EndHoldCommand builds "gulm_tool end-hold".
@@ -82,7 +82,7 @@ func (l *List) printEndHold(w io.Writer, r *gulmv1.Resource) {
 		return x.GetHold() || !x.GetRetained() && l.sessions[x.GetSession()].GetKeepers().GetHoldUntilMs() != 0
 	}
 	if slices.ContainsFunc(r.GetLocks(), finished) {
-		job, _ := jobname.Split(string(r.GetName()))
-		fmt.Fprintf(tool.Verbatim(w), "  to end the hold: gulm_tool end-hold --lockspace %s %s\n", escape.ShellWord(r.GetLockspace()), escape.Operands(job))
+		job, _ := names.SplitJob(string(r.GetName()))
+		fmt.Fprintf(tool.Verbatim(w), "  to end the hold: gulm_tool end-hold --lockspace %s %s\n", text.ShellWord(r.GetLockspace()), text.Operands(job))
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
 )
 
@@ -187,7 +187,7 @@ func printLocks(w io.Writer, list *List) error {
 // ResourceName returns the lockspace and the name of a resource. Names of the kernel's DLM are for programs, so what they
 // stand for takes their place.
 func ResourceName(r *gulmv1.Resource) string {
-	name := jobname.Quote(string(r.GetName()))
+	name := names.QuoteJob(string(r.GetName()))
 	if r.GetStandsFor() != "" {
 		name = tool.Line(r.GetStandsFor())
 	}

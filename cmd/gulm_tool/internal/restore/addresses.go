@@ -10,8 +10,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
-	"lock_gulmd/proto/endpoint"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // Addresses has each host:port that a lock server has been given, by the server's name.
@@ -20,7 +19,7 @@ type Addresses map[string][]string
 // Add adds the addresses of servers.
 func (a Addresses) Add(servers ...ccs.Server) {
 	for _, s := range servers {
-		all := append(a[s.Name], endpoint.Split(s.CoreAddr)...)
+		all := append(a[s.Name], host.SplitEndpoint(s.CoreAddr)...)
 		slices.Sort(all)
 		a[s.Name] = slices.Compact(all)
 	}
@@ -91,7 +90,7 @@ func sourceOfFile(dir, name string) (ccs.Source, error) {
 	files := map[string][]byte{}
 	switch suffix, isNodes := strings.CutPrefix(name, ccs.NodesFile); {
 	case strings.HasSuffix(name, bundle.Suffix):
-		data, err := smallfile.Read(filepath.Join(dir, name), bundle.MaxSize)
+		data, err := host.ReadFile(filepath.Join(dir, name), bundle.MaxSize)
 		if err != nil {
 			return ccs.Source{}, err
 		}
@@ -102,7 +101,7 @@ func sourceOfFile(dir, name string) (ccs.Source, error) {
 		files = b.Files
 	case isNodes && (suffix == "" || strings.HasPrefix(suffix, ".before-")):
 		for _, file := range []string{ccs.ClusterFile, ccs.NodesFile, ccs.FenceFile} {
-			data, err := smallfile.Read(filepath.Join(dir, file+suffix), smallfile.Text)
+			data, err := host.ReadFile(filepath.Join(dir, file+suffix), host.MaxText)
 			if err != nil {
 				return ccs.Source{}, err
 			}

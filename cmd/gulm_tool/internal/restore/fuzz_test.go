@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 )
 
 // FuzzHistory: a recovery asks every address of the history, or warns that it cannot read it.
@@ -33,7 +33,7 @@ func FuzzHistory(f *testing.F) {
 			t.Errorf("the error is %v, and the warnings are %q", damaged, warnings)
 		}
 		for _, s := range h.Servers.Servers() {
-			for _, address := range endpoint.Split(s.CoreAddr) {
+			for _, address := range host.SplitEndpoint(s.CoreAddr) {
 				if !slices.Contains(asked[s.Name], address) {
 					t.Errorf("%q of %q is not among %q", address, s.Name, asked)
 				}

@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // HistoryFile is the file of the History in the operator's directory.
@@ -55,7 +55,7 @@ func ReadHistory(dir string) History {
 }
 
 func readHistory(dir string) (h History, err error) {
-	data, err := smallfile.ReadText(filepath.Join(dir, HistoryFile), smallfile.Text)
+	data, err := host.ReadText(filepath.Join(dir, HistoryFile), host.MaxText)
 	if errors.Is(err, fs.ErrNotExist) {
 		return History{}, nil
 	}

@@ -9,8 +9,8 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/endpoint"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/host"
 )
 
 // The values of --use.
@@ -200,7 +200,7 @@ func (p *Plan) DroppedServers() []string {
 // BothHave reports whether the newest version of each copy gives an address to a lock server.
 func (p *Plan) BothHave(address string) bool {
 	for _, c := range []*ccs.Config{p.saved, p.files} {
-		if c != nil && !slices.ContainsFunc(c.Servers(), func(s ccs.Server) bool { return endpoint.Overlap(s.CoreAddr, address) }) {
+		if c != nil && !slices.ContainsFunc(c.Servers(), func(s ccs.Server) bool { return host.EndpointsOverlap(s.CoreAddr, address) }) {
 			return false
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 // maxListed is how many items a message lists.
@@ -43,7 +43,7 @@ func (p *Plan) Print(w io.Writer) error {
 		return err
 	}
 	for _, name := range p.Absent {
-		fmt.Fprintf(w, "Nothing is granted until you have verified that %s is off or retired, and run: gulm_tool ack %s\n", tool.Line(name), escape.Operands(name))
+		fmt.Fprintf(w, "Nothing is granted until you have verified that %s is off or retired, and run: gulm_tool ack %s\n", tool.Line(name), text.Operands(name))
 	}
 	_, err := fmt.Fprint(w, "If other hardware has taken the name of a machine, power the old one off yourself first.\n\n")
 	return err

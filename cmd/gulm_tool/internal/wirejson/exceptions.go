@@ -24,7 +24,7 @@ var exceptions = map[protoreflect.FullName]Key{
 	// It is never null.
 	"gulm.v1.FenceRehearsal.outlet": converted("outlet", func(r *gulmv1.FenceRehearsal) Object[*gulmv1.FenceOutlet] { return Of(r.GetOutlet()) }),
 
-	// The key is the number that the member has told, -1 for none. It keeps the mark of kernelname.MarkJournal.
+	// The key is the number that the member has told, -1 for none. It keeps the mark of names.MarkJournal.
 	"gulm.v1.ViewMember.journal": converted("jid", (*gulmv1.ViewMember).JournalNumber),
 	"gulm.v1.ViewMember.standing": converted("state", func(m *gulmv1.ViewMember) string {
 		return word(m.GetStanding().Descriptor(), m.GetStanding().Number())

@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // Extras is what gulm_bench does with the code of other projects, which this module does not need otherwise.
@@ -109,7 +109,7 @@ linearizable.`,
 
 // check judges the history in a file.
 func check(w io.Writer, path, picture string, judge func([]Operation, string) error) error {
-	data, err := smallfile.Read(path, smallfile.State)
+	data, err := host.ReadFile(path, host.MaxState)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/proctext"
+	"lock_gulmd/proto/host"
 )
 
 // localServers are three lock servers for measurements, with their data in a temporary directory.
@@ -98,7 +98,7 @@ func (s *localServers) Memory(server string) (int64, error) {
 		return 0, err
 	}
 	const residentPages = 24
-	pages, err := strconv.ParseInt(proctext.StatFields(string(stat))[residentPages], 10, 64)
+	pages, err := strconv.ParseInt(host.StatFields(string(stat))[residentPages], 10, 64)
 	return pages * int64(os.Getpagesize()), err
 }
 

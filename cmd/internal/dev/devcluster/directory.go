@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/text"
 )
 
 const (
@@ -83,7 +83,7 @@ func openDirectory(ctx context.Context, path string) (d *directory, err error) {
 		return nil, errors.Join(err, d.close())
 	}
 	d.short = d.path
-	if len(d.path) > maxPath || strings.Contains(d.path, ":") || !escape.IsPrintable(d.path) {
+	if len(d.path) > maxPath || strings.Contains(d.path, ":") || !text.IsPrintable(d.path) {
 		d.short = fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), d.lock.Fd())
 	}
 	return d, nil
@@ -111,7 +111,7 @@ func (d *directory) acquire(ctx context.Context) error {
 // claim returns the manifest of the directory. It writes one if the directory is empty. A 0 in want matches any number.
 func (d *directory) claim(want shape) (m manifest, err error) {
 	path := filepath.Join(d.path, manifestFile)
-	text, err := smallfile.Read(path, smallfile.Text)
+	text, err := host.ReadFile(path, host.MaxText)
 	if errors.Is(err, fs.ErrNotExist) {
 		if names, _ := d.lock.Readdirnames(1); len(names) > 0 {
 			return m, gulmerr.New(gulmerr.ErrInvalid, "%s is not empty, and has no %s of a development cluster: choose a new directory", d.path, manifestFile)
@@ -140,7 +140,7 @@ func (d *directory) save(m manifest) error {
 	if err != nil {
 		return err
 	}
-	return smallfile.Replace(filepath.Join(d.path, manifestFile), append(text, '\n'))
+	return host.ReplaceFile(filepath.Join(d.path, manifestFile), append(text, '\n'))
 }
 
 // close unlocks the directory, and removes a temporary one.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
 )
 
 // certLifetime is long enough that no daemon warns of the expiry.
@@ -26,7 +25,7 @@ func (c *Cluster) Issue(role identity.Role, name string) error {
 	if c.CA == nil {
 		return errors.New("the local cluster has no CA: set Config.TLS")
 	}
-	key, err := authority.NewKey()
+	key, err := identity.NewKey()
 	if err != nil {
 		return err
 	}
@@ -34,12 +33,12 @@ func (c *Cluster) Issue(role identity.Role, name string) error {
 	if err != nil {
 		return err
 	}
-	secret, err := authority.EncodeKey(key)
+	secret, err := identity.EncodeKey(key)
 	if err != nil {
 		return err
 	}
 	files := c.Cert(role, name)
-	return errors.Join(os.WriteFile(files.Key, secret, 0o600), os.WriteFile(files.Cert, authority.EncodeCertificate(cert), 0o600))
+	return errors.Join(os.WriteFile(files.Key, secret, 0o600), os.WriteFile(files.Cert, identity.EncodeCertificate(cert), 0o600))
 }
 
 // ToolArgs returns the flags with which gulm_tool administers the cluster.
@@ -64,7 +63,7 @@ func (c *Cluster) createAuthority() (err error) {
 	if !c.TLS {
 		return nil
 	}
-	if c.CA, err = authority.New(c.Name, certLifetime); err != nil {
+	if c.CA, err = identity.NewAuthority(c.Name, certLifetime); err != nil {
 		return err
 	}
 	secret, err := c.CA.KeyFile()

@@ -29,8 +29,8 @@ import (
 	"sync"
 	"syscall"
 
-	"lock_gulmd/proto/identity/authority"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/identity"
 )
 
 // Names of the binaries that a cluster runs.
@@ -82,7 +82,7 @@ type Cluster struct {
 	// AdminTLS has the certificate of the operator "admin". It is nil without TLS.
 	AdminTLS *tls.Config
 	// CA has issued the certificates in cert/. It is nil without TLS.
-	CA *authority.Authority
+	CA *identity.Authority
 
 	network *network
 
@@ -220,7 +220,7 @@ func (c *Cluster) WriteConfig() error {
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		// Running servers read these files, and must not see half of one.
-		if err := smallfile.Replace(filepath.Join(c.ConfigDir(), name), []byte(files[name])); err != nil {
+		if err := host.ReplaceFile(filepath.Join(c.ConfigDir(), name), []byte(files[name])); err != nil {
 			return err
 		}
 	}

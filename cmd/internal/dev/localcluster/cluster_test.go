@@ -18,7 +18,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/process"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 func TestMain(m *testing.M) {
@@ -136,12 +136,12 @@ func TestStart_ChildDiesWithParent(t *testing.T) {
 	must(t, err)
 	var pid int
 	_, err = fmt.Fscan(bufio.NewReader(out), &pid)
-	if err != nil || !procstat.Running(pid) {
+	if err != nil || !host.IsRunning(pid) {
 		t.Fatalf("child %d does not run: %v", pid, err)
 	}
 	parent.Kill()
 	proctest.Eventually(t, func() string {
-		if procstat.Running(pid) {
+		if host.IsRunning(pid) {
 			return "the child runs"
 		}
 		return ""

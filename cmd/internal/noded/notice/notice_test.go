@@ -15,7 +15,7 @@ import (
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 const line = `100% "$(text)" \n`
@@ -45,7 +45,7 @@ func start(t *testing.T, stderr *os.File) (to Target, finish func()) {
 		_ = cmd.Process.Kill() // it may have finished
 		_ = cmd.Wait()
 	})
-	to.Processes = []jobtree.Process{{PID: cmd.Process.Pid, Started: must(procstat.Process(cmd.Process.Pid)).Start}}
+	to.Processes = []jobtree.Process{{PID: cmd.Process.Pid, Started: must(host.Process(cmd.Process.Pid)).Start}}
 	pidfd := must(unix.PidfdOpen(cmd.Process.Pid, 0))
 	defer unix.Close(pidfd)
 	fd, err := unix.PidfdGetfd(pidfd, 0, 0)

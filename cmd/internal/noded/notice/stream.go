@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/proto/proctext"
+	"lock_gulmd/proto/host"
 )
 
 // stream is a descriptor of a process. It is examined only through /proc, since stat could wait for its file system.
@@ -72,7 +72,7 @@ func (s stream) path() string { return fmt.Sprintf("/proc/%d/fd/%d", s.PID, s.fd
 // lineOf returns the value of a key in a file of a process, "" if there is none.
 func lineOf(pid int, file, key string) string {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
-	return proctext.Value(string(text), key)
+	return host.ProcValue(string(text), key)
 }
 
 func (s stream) info(key string) string { return lineOf(s.PID, "fdinfo/"+strconv.Itoa(s.fd), key) }
@@ -106,7 +106,7 @@ func mountTypes(pid int) map[string]string {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/mountinfo", pid))
 	types := map[string]string{}
 	for line := range strings.Lines(string(text)) {
-		if mounts := proctext.Mounts(line); len(mounts) > 0 {
+		if mounts := host.Mounts(line); len(mounts) > 0 {
 			id, _, _ := strings.Cut(line, " ")
 			types[id] = mounts[0].Type
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 )
 
 // BirthMark divides the processes that have started before a moment from the later ones. Start times alone are too coarse for that.
@@ -24,7 +24,7 @@ func MarkBirths() BirthMark {
 	load, _ := os.ReadFile("/proc/loadavg")
 	text := strings.TrimSpace(string(load))
 	lastPID, _ := strconv.Atoi(text[strings.LastIndexByte(text, ' ')+1:]) // without it, the processes of this tick count as later
-	return BirthMark{uint64(boot.Elapsed() / tick), lastPID}
+	return BirthMark{uint64(host.SinceBoot() / tick), lastPID}
 }
 
 // IsAfter reports whether a process has started before the mark.

@@ -8,7 +8,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 )
 
 // Kernel is the clock and the processes of a machine. The simulator has its own.
@@ -36,7 +36,7 @@ type Linux struct {
 }
 
 // Uptime implements Kernel.
-func (Linux) Uptime() time.Duration { return boot.Elapsed() }
+func (Linux) Uptime() time.Duration { return host.SinceBoot() }
 
 // Silence implements Kernel.
 func (l Linux) Silence(runDir string) (uint64, time.Duration, bool) {

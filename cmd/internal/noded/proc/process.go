@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 // Process is a local process, which the kernel names.
@@ -23,7 +23,7 @@ type Process struct {
 
 // Find returns the process that has a pid now.
 func Find(pid, uid int) (Process, error) {
-	stat, err := procstat.Process(pid)
+	stat, err := host.Process(pid)
 	if err != nil {
 		return Process{}, fmt.Errorf("process %d: %w", pid, err)
 	}
@@ -32,7 +32,7 @@ func Find(pid, uid int) (Process, error) {
 
 // IsStopped reports whether the process is stopped by a signal or a debugger.
 func (p Process) IsStopped() bool {
-	now, err := procstat.Process(p.PID)
+	now, err := host.Process(p.PID)
 	return err == nil && now.Start == p.Started && (now.State == 'T' || now.State == 't')
 }
 

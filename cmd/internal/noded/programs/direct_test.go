@@ -21,8 +21,8 @@ import (
 	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/testbed/sleepertest"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/host"
 )
 
 // direct has the programs of a node that is logged in. Nothing watches them, so a test runs all passes itself.
@@ -69,7 +69,7 @@ func withManualPasses(t *testing.T, test func(*direct)) {
 // writeProof records an acknowledged heartbeat as the library does, and checks that the library reads it.
 func writeProof(t *testing.T, dir string) {
 	proof := binary.LittleEndian.AppendUint64(nil, nodeSession.Number)
-	proof = binary.LittleEndian.AppendUint64(proof, uint64(boot.Elapsed()))
+	proof = binary.LittleEndian.AppendUint64(proof, uint64(host.SinceBoot()))
 	proof = binary.LittleEndian.AppendUint32(proof, crc32.ChecksumIEEE(proof))
 	err := os.WriteFile(filepath.Join(dir, "proof"), proof, 0o600)
 	if session, silence, known := client.Silence(dir); !known || session != nodeSession.Number || silence.Abs() > time.Hour {

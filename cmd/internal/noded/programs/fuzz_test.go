@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 )
 
 // FuzzRecords takes its input as the record of a program and as the report of a kill. It starts no watcher, which would act on the
@@ -63,7 +63,7 @@ func loadedProgram(t *testing.T, dir string) *Record {
 }
 
 func loadedKill(t *testing.T, dir string) *killReport {
-	k := openKillReports(dir, boot.Elapsed, slog.New(slog.DiscardHandler))
+	k := openKillReports(dir, host.SinceBoot, slog.New(slog.DiscardHandler))
 	if _, err := os.Stat(k.path(1)); (err == nil) != (len(k.pending) == 1) {
 		t.Errorf("the reports are %+v, and the file: %v", k.pending, err)
 	}

@@ -10,9 +10,9 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/notice"
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
+	"lock_gulmd/proto/text"
 )
 
 // Why a job is killed.
@@ -197,9 +197,9 @@ func (k *killing) announce(reason gulmv1.KillReason, victims []jobtree.Condemned
 		report := killedJob{Key: job.ID, Lockspace: lockspace, Lock: lock, Process: r.String(), Reason: reason}
 		k.unrecorded.reports, k.hasVictims = append(k.unrecorded.reports, report), true
 
-		what := escape.Line(r.String())
+		what := text.EscapeLine(r.String())
 		if lock != "" {
-			what = fmt.Sprintf("the job under lock %s in lockspace %q", jobname.Quote(lock), lockspace)
+			what = fmt.Sprintf("the job under lock %s in lockspace %q", names.QuoteJob(lock), lockspace)
 		}
 		to := notice.Target{Processes: job.Keepers, Stream: terms.Exec.Stderr, UID: job.UID}
 		failed := func(err error) {

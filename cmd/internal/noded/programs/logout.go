@@ -8,7 +8,7 @@ import (
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 const (
@@ -64,7 +64,7 @@ func (p *Programs) readNote(r *Record) (string, error) {
 	var content []byte
 	info, err := os.Stat(path)
 	if err == nil && info.Size() > 0 { // the usual case takes one system call
-		content, err = smallfile.Read(path, smallfile.Line)
+		content, err = host.ReadFile(path, host.MaxLine)
 	}
 	if jobtree.IsTransient(err) {
 		return "", err

@@ -16,9 +16,9 @@ import (
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/testbed/sleepertest"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 )
 
 // pass runs a pass to its end, including the SIGTERM that waits for a line.
@@ -65,7 +65,7 @@ func TestPass_SearchesOnceForAllJobs(t *testing.T) {
 			for _, r := range d.programs.List() {
 				d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
 			}
-			d.pass(func(k *killing) { k.guardMaxTime(boot.Elapsed()) }, d.programs.List()...)
+			d.pass(func(k *killing) { k.guardMaxTime(host.SinceBoot()) }, d.programs.List()...)
 		}, syscall.SIGTERM},
 		"end of the session": {func(d *direct) { d.programs.KillAllJobs() }, syscall.SIGKILL},
 		"cleanup after a stop": {func(d *direct) {
@@ -85,7 +85,7 @@ func TestPass_SearchesOnceForAllJobs(t *testing.T) {
 			for _, s := range processes {
 				d.wantFate(name+": a process", s, c.want)
 			}
-			if got := len(openKillReports(d.programs.dir, boot.Elapsed, d.log).pending); got != jobs {
+			if got := len(openKillReports(d.programs.dir, host.SinceBoot, d.log).pending); got != jobs {
 				d.t.Errorf("%s: %d reports for %d jobs", name, got, jobs)
 			}
 		})
@@ -223,7 +223,7 @@ func TestPass_NextProcessContinuesAfterTheWarning(t *testing.T) {
 		if saved := next.byID[r.LoginID]; saved.Ending.Reason != leaseExpiring || saved.Hold.For != 0 {
 			d.t.Errorf("the record has %+v and %+v", saved.Ending, saved.Hold)
 		}
-		if got := len(openKillReports(d.programs.dir, boot.Elapsed, d.log).pending); got != 1 {
+		if got := len(openKillReports(d.programs.dir, host.SinceBoot, d.log).pending); got != 1 {
 			d.t.Errorf("%d reports, want 1", got)
 		}
 

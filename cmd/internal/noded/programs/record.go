@@ -18,7 +18,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // Record is what the daemon knows of a program. It is in a file before the servers are asked to log the
@@ -123,7 +123,7 @@ func (p *Programs) load() error {
 		if !f.Type().IsRegular() {
 			continue
 		}
-		data, err := smallfile.Read(filepath.Join(p.dir, RecordDir, f.Name()), smallfile.Text)
+		data, err := host.ReadFile(filepath.Join(p.dir, RecordDir, f.Name()), host.MaxText)
 		if jobtree.IsTransient(err) {
 			return err
 		}
@@ -149,7 +149,7 @@ func (p *Programs) beginSave(r *Record) (write func() error) {
 		if err != nil {
 			return err
 		}
-		return smallfile.Replace(filepath.Join(p.dir, RecordDir, r.LoginID), data)
+		return host.ReplaceFile(filepath.Join(p.dir, RecordDir, r.LoginID), data)
 	}
 }
 

@@ -19,7 +19,7 @@ import (
 	"lock_gulmd/client/jobtree"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
 )
@@ -93,7 +93,7 @@ func (k *killReports) load(f os.DirEntry) (r killReport, err error) {
 		return r, errNoReport
 	}
 	path := filepath.Join(k.dir, f.Name())
-	data, err := smallfile.Read(path, smallfile.Line)
+	data, err := host.ReadFile(path, host.MaxLine)
 	if err != nil {
 		return r, err
 	}
@@ -125,7 +125,7 @@ func (k *killReports) report(j killedJob) {
 	}
 	k.pending = append(k.pending, r)
 	data, _ := json.Marshal(r) // all its types can be encoded
-	if err := smallfile.Replace(k.path(r.ID), data); err != nil {
+	if err := host.ReplaceFile(k.path(r.ID), data); err != nil {
 		k.log.Warn("report of a killed job will not survive a restart of the node daemon", "process", r.Process, "err", err)
 	}
 	timing.WakeUp(k.added)

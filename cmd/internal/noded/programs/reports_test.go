@@ -14,13 +14,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 )
 
 func reportsIn(dir string) *killReports {
-	return openKillReports(dir, boot.Elapsed, slog.New(slog.DiscardHandler))
+	return openKillReports(dir, host.SinceBoot, slog.New(slog.DiscardHandler))
 }
 
 // flushedLocks returns the locks that the pending reports name.

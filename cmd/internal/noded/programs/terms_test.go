@@ -18,9 +18,9 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/testbed/sleepertest"
-	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 )
 
 // onSocketOf returns the context of an applicant's call on the socket of a lockspace.
@@ -153,7 +153,7 @@ func TestMaxTime_IsTheShortestOfASession(t *testing.T) {
 			overdue bool
 		}{{math.MaxInt64, false}, {1000, true}, {math.MaxInt64, true}} {
 			d.must(errorOf(d.local.AddJob(a.ctx, &gulmv1.AddJobRequest{LoginId: a.loginID, NoCgroup: "test", MaxTimeMs: c.ms})))
-			if got := d.programs.termsOf(d.recordOf(a)).isOverdue(boot.Elapsed() + time.Hour); got != c.overdue {
+			if got := d.programs.termsOf(d.recordOf(a)).isOverdue(host.SinceBoot() + time.Hour); got != c.overdue {
 				d.t.Errorf("an hour after a job with %d ms, the session is overdue: %v", c.ms, got)
 			}
 		}
@@ -176,7 +176,7 @@ func TestMaxTime_EndsWhatIsLeftOfAJob(t *testing.T) {
 		withManualPasses(t, func(d *direct) {
 			a := d.loggedIn(client.ReleaseLocks, 0)
 			r, left := d.recordOf(a), leave(d, a)
-			d.must(d.programs.update(r, func() { r.Terms.Until, r.Terms.Exec.Launcher = boot.Elapsed(), "" }))
+			d.must(d.programs.update(r, func() { r.Terms.Until, r.Terms.Exec.Launcher = host.SinceBoot(), "" }))
 			d.programs.guardAll()
 			d.programs.FinishKills(KillTimeout)
 			d.wantFate(name, left, syscall.SIGTERM)
@@ -224,7 +224,7 @@ func TestMaxTime_GraceBeginsNoEarlierThanItsEnd(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		for after, want := range map[time.Duration]syscall.Signal{endGrace - 1: sleepertest.Spared, endGrace: syscall.SIGKILL} {
 			a := d.withJob(0)
-			r, until := d.recordOf(a), boot.Elapsed()+time.Hour
+			r, until := d.recordOf(a), host.SinceBoot()+time.Hour
 			d.condemn(r, lockInDoubt)
 			d.must(d.programs.update(r, func() { r.Terms.Until = until }))
 			d.guardMaxTime(r, until+after)
@@ -246,7 +246,7 @@ func TestMaxTime_KillsAfterTheGrace(t *testing.T) {
 		late := d.withJob(0)
 		r := d.programs.Find(late.loginID)
 		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
-		d.guardMaxTime(r, boot.Elapsed())
+		d.guardMaxTime(r, host.SinceBoot())
 		d.wantFate("a job that is long overdue", late.Sleeper, syscall.SIGTERM)
 	})
 }
@@ -256,7 +256,7 @@ func TestMaxTime_SparesAnApplicationThatGoesOn(t *testing.T) {
 		a := d.loggedIn(client.ReleaseLocks, 0)
 		child, r := d.heir(a), d.programs.Find(a.loginID)
 		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
-		d.guardMaxTime(r, boot.Elapsed()+time.Hour)
+		d.guardMaxTime(r, host.SinceBoot()+time.Hour)
 		d.wantFate("its child", child, sleepertest.Spared)
 		d.wantFate("the application", a.Sleeper, sleepertest.Spared)
 	})
@@ -281,7 +281,7 @@ func TestNewJob_KnowsWhatTellsAChildFromADaemon(t *testing.T) {
 }
 
 func TestMinHold_countsFromTheStart(t *testing.T) {
-	now := boot.Elapsed()
+	now := host.SinceBoot()
 	for _, c := range []struct {
 		hold        minHold
 		least, most time.Duration
@@ -291,7 +291,7 @@ func TestMinHold_countsFromTheStart(t *testing.T) {
 		{minHold{now - time.Hour, 3 * time.Hour}, time.Hour, 2 * time.Hour},
 		{minHold{now + 9*time.Hour, time.Hour}, time.Hour, time.Hour}, // a record of an earlier boot
 	} {
-		if left := c.hold.left(boot.Elapsed()); left < c.least || left > c.most {
+		if left := c.hold.left(host.SinceBoot()); left < c.least || left > c.most {
 			t.Errorf("%+v: %v left, want %v to %v", c.hold, left, c.least, c.most)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"lock_gulmd/cmd/internal/jobfiles"
 	"lock_gulmd/cmd/internal/noded/notice"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/jobname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
 
@@ -196,7 +196,7 @@ func (w *watch) announce() {
 		_ = mark.Set(gulmv1.KillReason_KILL_REASON_NO_DAEMON) // the second may be read-only
 	}
 	line := fmt.Sprintf("gulm_tool: killing the job under lock %s in lockspace %q: its lease is expiring, and gulm_noded has not ended it",
-		jobname.Quote(w.Lock), w.Lockspace)
+		names.QuoteJob(w.Lock), w.Lockspace)
 	if written := w.say(line); written != nil {
 		select {
 		case <-written:

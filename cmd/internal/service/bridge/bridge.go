@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/cmd/internal/service/systemd"
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 )
 
 // Hook is the argument of a unit's ExecStop=, which must make the binary call StartForUnit.
@@ -130,7 +130,7 @@ func Await(dir, unit string, needed func() bool, log *slog.Logger) bool {
 
 // outlive makes this process the bridge, lets Start return, and waits until the daemon has exited.
 func outlive(dir string) error {
-	boot.Remember()
+	host.RememberHardware()
 	daemon, err := openProcess(For())
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func Relieve(dir string, limit time.Duration) {
 	if !Exists(dir) {
 		return
 	}
-	boot.Remember()
+	host.RememberHardware()
 	pid, _ := holder(dir)
 	end(pid, limit)
 }

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 const recordFile = "record"
@@ -45,7 +45,7 @@ func Read[S any](dir string, defaults S) (*Record[S], error) {
 	} else if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
-	data, err := smallfile.Read(path, smallfile.State)
+	data, err := host.ReadFile(path, host.MaxState)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +74,7 @@ func (r *Record[S]) save(dir string) error {
 	if err := makePrivate(dir); err != nil {
 		return err
 	}
-	return smallfile.Replace(filepath.Join(dir, recordFile), data)
+	return host.ReplaceFile(filepath.Join(dir, recordFile), data)
 }
 
 func makePrivate(dir string) error {

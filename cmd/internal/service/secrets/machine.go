@@ -15,7 +15,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/accounts"
 	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 const (
@@ -113,10 +113,10 @@ func statOf(info fs.FileInfo) *syscall.Stat_t {
 
 // read returns nil for anything but a readable regular file of moderate size.
 func read(path string) []byte {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > smallfile.Text {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > host.MaxText {
 		return nil
 	}
-	text, _ := smallfile.ReadText(path, smallfile.Text)
+	text, _ := host.ReadText(path, host.MaxText)
 	return text
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 // PackageHook is the only argument with which a package runs its daemon after an installation, to call [Machine.Restrict].
@@ -45,7 +45,7 @@ func (e Exposure) Wanted() (uid int, mode fs.FileMode) { return e.uid, e.mode() 
 
 // Command returns the shell command that does the same as Correct.
 func (e Exposure) Command() string {
-	path := escape.Operands(e.Path)
+	path := text.Operands(e.Path)
 	chmod := fmt.Sprintf("chmod %o %s", e.mode(), path)
 	if e.user == "" {
 		return chmod
@@ -59,7 +59,7 @@ func (e Exposure) String() string {
 	if !e.Safe {
 		caution = "unless another application needs it, "
 	}
-	return fmt.Sprintf("other users can access %s in %s; %srun: %s", e.what, escape.ShellWord(e.Path), caution, e.Command())
+	return fmt.Sprintf("other users can access %s in %s; %srun: %s", e.what, text.ShellWord(e.Path), caution, e.Command())
 }
 
 // Correct restricts the file. The owner changes first, so the lock server can read it at every moment.
@@ -90,7 +90,7 @@ func (e Exposure) change(do func(*os.File) error) error {
 	}
 	defer f.Close()
 	if now, err := f.Stat(); err != nil || !os.SameFile(now, e.info) {
-		return fmt.Errorf("%s was replaced meanwhile", escape.ShellWord(e.Path))
+		return fmt.Errorf("%s was replaced meanwhile", text.ShellWord(e.Path))
 	}
 	return do(f)
 }

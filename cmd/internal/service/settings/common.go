@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"syscall"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 // CheckLog notes the problems of log_level and log_format.
@@ -29,7 +29,7 @@ func LogHandler(w io.Writer, level, format string) slog.Handler {
 	_ = least.UnmarshalText([]byte(level))
 	options := &slog.HandlerOptions{Level: least}
 	if format == "json" {
-		return slog.NewJSONHandler(escape.JSONWriter(w), options)
+		return slog.NewJSONHandler(text.JSONWriter(w), options)
 	}
 	return slog.NewTextHandler(w, options)
 }

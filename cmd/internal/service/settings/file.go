@@ -10,7 +10,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // maxItems bounds the keys and tables of a file. The decoder's time grows with the square of their number.
@@ -24,7 +24,7 @@ type document struct {
 
 // readDocument returns an error that names the file.
 func readDocument(path string) (document, error) {
-	text, err := smallfile.ReadText(path, smallfile.Text)
+	text, err := host.ReadText(path, host.MaxText)
 	if err != nil {
 		return document{}, fmt.Errorf("%w: it must be a readable TOML file, in the directory that --config names", err)
 	}

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 // Severity says what a problem prevents.
@@ -61,9 +61,9 @@ func (p Problems) Write(w io.Writer, program string, fails Severity) {
 			fmt.Fprintf(w, "%s: and %d more problems\n", program, len(p)-i)
 			return
 		case one.Severity < fails:
-			fmt.Fprintf(w, "%s: warning: %s\n", program, escape.Lines(one.Text))
+			fmt.Fprintf(w, "%s: warning: %s\n", program, text.EscapeLines(one.Text))
 		default:
-			fmt.Fprintf(w, "%s: %s\n", program, escape.Lines(one.Text))
+			fmt.Fprintf(w, "%s: %s\n", program, text.EscapeLines(one.Text))
 		}
 	}
 }

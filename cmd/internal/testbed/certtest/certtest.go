@@ -12,14 +12,13 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/identity/authority"
-	"lock_gulmd/proto/smallfile"
 )
 
 // CA is an authority whose errors fail the test.
 type CA struct {
-	*authority.Authority
+	*identity.Authority
 	// Lifetime is that of the certificates that are issued from now on.
 	Lifetime time.Duration
 
@@ -29,13 +28,13 @@ type CA struct {
 // New returns a new CA.
 func New(t testing.TB) *CA {
 	t.Helper()
-	a, err := authority.New("test", 365*24*time.Hour)
+	a, err := identity.NewAuthority("test", 365*24*time.Hour)
 	must(t, err)
 	return Of(t, a)
 }
 
 // Of returns an existing authority as a CA.
-func Of(t testing.TB, a *authority.Authority) *CA {
+func Of(t testing.TB, a *identity.Authority) *CA {
 	return &CA{Authority: a, Lifetime: 300 * 24 * time.Hour, t: t}
 }
 
@@ -47,7 +46,7 @@ func (ca *CA) Issue(uri string, malform ...func(*x509.Certificate)) tls.Certific
 	must(ca.t, err)
 	id, err := identity.Parse(name.Host, strings.TrimPrefix(name.Path, "/"))
 	must(ca.t, err)
-	key, err := authority.NewKey()
+	key, err := identity.NewKey()
 	must(ca.t, err)
 	leaf, err := ca.Authority.Issue(id, key.Public(), ca.Lifetime)
 	must(ca.t, err)
@@ -102,9 +101,9 @@ func TempFiles(t testing.TB) identity.Files {
 // Write replaces a certificate, its key and the CA file, each atomically.
 func Write(t testing.TB, files identity.Files, pair tls.Certificate, trusted ...*CA) {
 	t.Helper()
-	key, err := authority.EncodeKey(pair.PrivateKey.(crypto.Signer))
+	key, err := identity.EncodeKey(pair.PrivateKey.(crypto.Signer))
 	must(t, err)
-	replace(t, files.Cert, authority.EncodeCertificate(pair.Leaf))
+	replace(t, files.Cert, identity.EncodeCertificate(pair.Leaf))
 	replace(t, files.Key, key)
 	WriteCA(t, files.CA, trusted...)
 }
@@ -121,7 +120,7 @@ func WriteCA(t testing.TB, path string, trusted ...*CA) {
 
 func replace(t testing.TB, path string, data []byte) {
 	t.Helper()
-	must(t, smallfile.Replace(path, data))
+	must(t, host.ReplaceFile(path, data))
 }
 
 func must(t testing.TB, err error) {

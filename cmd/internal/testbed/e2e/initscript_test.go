@@ -13,7 +13,7 @@ import (
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 // The Go runtime ends on SIGABRT as after a panic.
@@ -23,9 +23,9 @@ func TestInitScript_RestartsADaemonAfterAPanic(t *testing.T) {
 	script, err := os.ReadFile(filepath.Join(root, "deploy/init.d/lock_gulmd"))
 	c.Must(err)
 	keep := func(name string, daemon *exec.Cmd) int {
-		dir, line := t.TempDir(), "#!/bin/sh\nunset GOTRACEBACK\nexec "+escape.ShellWord(daemon.Path)
+		dir, line := t.TempDir(), "#!/bin/sh\nunset GOTRACEBACK\nexec "+text.ShellWord(daemon.Path)
 		for _, arg := range daemon.Args[1:] {
-			line += " " + escape.ShellWord(arg)
+			line += " " + text.ShellWord(arg)
 		}
 		c.Must(os.WriteFile(filepath.Join(dir, name), []byte(line), 0o700))
 		cmd := exec.Command("sh", "-c", strings.NewReplacer("lock_gulmd", name, "/usr/sbin", dir).Replace(string(script)), "init", "keep")

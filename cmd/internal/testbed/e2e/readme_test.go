@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 )
 
 // page is a document with code that readers copy.
@@ -46,7 +46,7 @@ func freshClone(t *testing.T) string {
 	if err := errors.Join(listSources(), os.Mkdir(clone, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	paste(t, root, "cp -R go.mod go.sum ccs client cmd fence proto server "+escape.ShellWord(clone))
+	paste(t, root, "cp -R go.mod go.sum ccs client cmd fence proto server "+text.ShellWord(clone))
 	return clone
 }
 

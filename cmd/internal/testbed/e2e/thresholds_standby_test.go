@@ -18,7 +18,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/replica"
 )
 
@@ -92,7 +92,7 @@ func (c *defaultCluster) snapshotAfter(index uint64, fill func(entries int)) {
 	c.t.Helper()
 	for _, name := range c.Servers {
 		m := c.Machine(name)
-		if stat, err := procstat.Process(m.Server().Pid()); err != nil || !m.Server().Running() || stat.State == 'T' {
+		if stat, err := host.Process(m.Server().Pid()); err != nil || !m.Server().Running() || stat.State == 'T' {
 			continue
 		}
 		for had := newestSnapshot(m); had <= index; had = newestSnapshot(m) {
@@ -150,7 +150,7 @@ func (c *defaultCluster) killDuringTransfer(m *localcluster.Machine) {
 
 	snapshots := filepath.Join(m.DataDir, "snapshots")
 	c.must(c.Wait(c.ctx, "a part of a snapshot", func(context.Context) error {
-		if stat, err := procstat.Process(p.Pid()); err != nil || stat.State != 'T' {
+		if stat, err := host.Process(p.Pid()); err != nil || stat.State != 'T' {
 			if !p.Running() {
 				c.t.Fatalf("%s has exited", m.Name)
 			}

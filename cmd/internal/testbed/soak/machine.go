@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/fence/procstat"
+	"lock_gulmd/proto/host"
 )
 
 //go:embed boot.sh
@@ -135,7 +135,7 @@ func (m *machine) signalAll(signal syscall.Signal) (pids []int, err error) {
 	for found := true; found && err == nil; {
 		found = false
 		var dirs []string
-		dirs, err = procstat.List("/proc")
+		dirs, err = host.ListProcesses("/proc")
 		for _, dir := range dirs {
 			pid, _ := strconv.Atoi(filepath.Base(dir))
 			if ns, _ := os.Readlink(filepath.Join(dir, "ns/net")); ns == own && !slices.Contains(pids, pid) {

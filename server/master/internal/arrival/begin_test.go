@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/state"
 )
@@ -96,7 +96,7 @@ func TestAwaited_UntilALoginNeedsTheFence(t *testing.T) {
 			awaited := func() bool { return r.Awaited(r.State())["n1"] }
 			r.Want(name+": before the login", awaited(), true)
 			req := r.Request("n1", x.bootID)
-			req.Hardware = boot.NamedHardware(x.hardware)
+			req.Hardware = host.NamedHardware(x.hardware)
 			r.Want(name+": replaces", r.Replaces(req, ""), uint64(0))
 			r.Want(name, awaited(), x.awaited)
 			time.Sleep(claimPeriod + time.Second)

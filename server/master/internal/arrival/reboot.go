@@ -3,7 +3,7 @@ package arrival
 import (
 	"time"
 
-	"lock_gulmd/proto/machinekind"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -17,7 +17,7 @@ func (a *Arrivals) Replaces(req member.LoginRequest, address string) uint64 {
 	sameMachine, isPhysical := false, false
 	a.View(func(s *state.State) {
 		n, _ = s.Members().Node(req.Node)
-		isPhysical = n.IsPhysical() && machinekind.IsPhysical(req.Hardware)
+		isPhysical = n.IsPhysical() && names.IsPhysical(req.Hardware)
 		for x := range s.Members().SessionsOf(req.Node) {
 			// What an earlier lock server may still do, the replicated log prevents.
 			if !x.Flags.Has(member.Server) && x.Program.Daemon == 0 {
@@ -55,7 +55,7 @@ func (a *Arrivals) Replaces(req member.LoginRequest, address string) uint64 {
 // WhyNoProof returns why another boot of the described machine does not prove that the earlier one has ended, "" if it does. It is for
 // a boot that has been heard since the last boot of the whole cluster.
 func (a *Arrivals) WhyNoProof(hardware string) string {
-	return a.whyNoProof(false, machinekind.IsPhysical(hardware))
+	return a.whyNoProof(false, names.IsPhysical(hardware))
 }
 
 // WhyNoProofFor is WhyNoProof for the present incarnation of a node. Call it in the View that s is from.

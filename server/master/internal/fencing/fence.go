@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/escape"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
@@ -75,7 +75,7 @@ func (f *Fencing) fenceOnce(ctx context.Context, log *slog.Logger, l member.Node
 	plan, ok := f.Cluster().FencePlan(l.Node)
 	if !ok {
 		return proof, gulmerr.New(gulmerr.ErrUnknownNode,
-			"node %s has no fence methods in the configuration: add them, or acknowledge with gulm_tool ack %s", l.Node, escape.Operands(l.Node))
+			"node %s has no fence methods in the configuration: add them, or acknowledge with gulm_tool ack %s", l.Node, text.Operands(l.Node))
 	}
 
 	if !f.outwaitPings(ctx, l.Node) {

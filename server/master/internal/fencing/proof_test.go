@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/sim"
-	"lock_gulmd/proto/watchdogms"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -40,7 +40,7 @@ func TestWatchdog_FedWhileIdleProvesNoReset(t *testing.T) {
 	for name, change := range map[string]func(*member.Session){
 		"always":   func(*member.Session) {},
 		"fed idle": func(x *member.Session) { x.FeedsIdle = true },
-		"asks":     func(x *member.Session) { x.Watchdog = watchdogms.Encode(1000, true) },
+		"asks":     func(x *member.Session) { x.Watchdog = names.EncodeWatchdog(1000, true) },
 	} {
 		onRig(t, 1, func(r *rig) {
 			r.Login("n1", func(req *member.LoginRequest) { req.Watchdog = 1000 })

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
@@ -49,7 +49,7 @@ func (f *Fencing) accessCut(node string, o fence.Outlet) (cut bool, why string) 
 					cut = true
 					rebootProves := n.IsPhysical() && f.arrivals.WhyNoProof(n.Fence.Hardware) == ""
 					if n.CutOff() && !(n.Fence.Rebooted && rebootProves) {
-						why = "confirm with gulm_tool ack " + escape.Operands(node) + " that nothing of its failed incarnation can still write"
+						why = "confirm with gulm_tool ack " + text.Operands(node) + " that nothing of its failed incarnation can still write"
 						if rebootProves {
 							why = "reboot the machine, or " + why
 						}

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 )
 
@@ -49,7 +49,7 @@ func (r *Reports) add(x Report) {
 // DeliverAll tells the present master, which may be this server, the ends of attempts that
 // are not recorded, until ctx ends.
 func (r *Reports) DeliverAll(ctx context.Context, deliver func(context.Context, Report) bool) {
-	for poll.Sleep(ctx, reportPeriod) {
+	for timing.SleepToPoll(ctx, reportPeriod) {
 		r.mu.Lock()
 		waiting := slices.Clone(r.waiting)
 		r.waiting = nil

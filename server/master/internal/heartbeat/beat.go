@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/internal/tick"
 	"lock_gulmd/server/member"
 )
 
@@ -84,7 +83,7 @@ type contact struct {
 }
 
 // restartTimer lets the session's silence count from the given time at the earliest.
-func (c *contact) restartTimer(at time.Time) { c.timer = tick.Later(c.timer, at) }
+func (c *contact) restartTimer(at time.Time) { c.timer = timing.Later(c.timer, at) }
 
 // timerAt returns timer, which does not run while the session waits for this server.
 func (c *contact) timerAt(now time.Time) time.Time {
@@ -169,7 +168,7 @@ func (b *Beats) RecordContact(node string, session uint64, at time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	c := b.contact(session)
-	c.message = tick.Later(c.message, at)
+	c.message = timing.Later(c.message, at)
 	c.restartTimer(at.Add(timing.ServerSlack))
 	b.machine(node).noteArrival(at)
 }
@@ -203,7 +202,7 @@ func (b *Beats) LastHeard(session uint64) (time.Time, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if c := b.contacts[session]; c != nil {
-		return tick.Later(c.message, c.known), true
+		return timing.Later(c.message, c.known), true
 	}
 	return time.Time{}, false
 }

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
@@ -100,7 +100,7 @@ func TestExpired_WhichReportCounts(t *testing.T) {
 	for name, call := range map[string]func(*rig, *gulmv1.LoginRequest){
 		"its own": report,
 		"other hardware": func(r *rig, login *gulmv1.LoginRequest) {
-			login.Hardware = boot.NamedHardware("other")
+			login.Hardware = host.NamedHardware("other")
 			report(r, login)
 		},
 		"after a recovery": func(r *rig, login *gulmv1.LoginRequest) {

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/proto/boot"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -20,7 +20,7 @@ const lostIndex = 1000
 // seen returns the report of a boot of n1 that has seen the log of a term up to an index.
 func (r *rig) seen(bootID string, term, index uint64) *gulmv1.MachineSeen {
 	return &gulmv1.MachineSeen{
-		BootId: bootID, Hardware: boot.NamedHardware("n1"), Positions: []*gulmv1.LogPosition{{Log: LogOf(r.State()), Term: term, Index: index}},
+		BootId: bootID, Hardware: host.NamedHardware("n1"), Positions: []*gulmv1.LogPosition{{Log: LogOf(r.State()), Term: term, Index: index}},
 	}
 }
 
@@ -116,7 +116,7 @@ func TestAhead_OnlyAnotherBootOfTheSameMachineEndsIt(t *testing.T) {
 	for name, change := range map[string]func(*rig, *gulmv1.MachineSeen){
 		"rebooted":       func(*rig, *gulmv1.MachineSeen) {},
 		"same boot":      func(_ *rig, m *gulmv1.MachineSeen) { m.BootId = "lost boot" },
-		"other hardware": func(_ *rig, m *gulmv1.MachineSeen) { m.Hardware = boot.NamedHardware("other") },
+		"other hardware": func(_ *rig, m *gulmv1.MachineSeen) { m.Hardware = host.NamedHardware("other") },
 		"unknown":        func(_ *rig, m *gulmv1.MachineSeen) { m.Unknown = true },
 		"not trusted":    func(r *rig, _ *gulmv1.MachineSeen) { r.Settings.TrustReboot = false },
 		"still calls": func(r *rig, _ *gulmv1.MachineSeen) {
@@ -318,7 +318,7 @@ func TestAhead_AdviceOffersTheAcknowledgementAfterAReboot(t *testing.T) {
 
 func TestAhead_RebootCountsAfterTheToldExpiry(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		r.Must(r.MarkAhead(state.Machine{Node: "n1", BootID: "boot", Hardware: boot.NamedHardware("n1")}, 2*rigtest.Expiry))
+		r.Must(r.MarkAhead(state.Machine{Node: "n1", BootID: "boot", Hardware: host.NamedHardware("n1")}, 2*rigtest.Expiry))
 		for _, admitted := range []bool{false, true} {
 			time.Sleep(rigtest.Expiry + time.Second)
 			r.Want("admitted", r.checkLogin(r.seen("next boot", 0, 0)) == nil, admitted)
@@ -329,7 +329,7 @@ func TestAhead_RebootCountsAfterTheToldExpiry(t *testing.T) {
 func TestAhead_OlderContainerProvesNoReboot(t *testing.T) {
 	for _, container := range []bool{false, true} {
 		onRig(t, 1, func(r *rig) {
-			hardware := boot.NamedHardware("n1")
+			hardware := host.NamedHardware("n1")
 			r.Must(r.MarkAhead(state.Machine{Node: "n1", BootID: "boot", Hardware: hardware}, 0))
 			time.Sleep(rigtest.Expiry + time.Second)
 			err := r.CheckLogin(r.Ctx, &gulmv1.LoginRequest{Node: "n1", BootId: "next boot", Hardware: hardware, Container: container})
@@ -399,7 +399,7 @@ func TestAhead_RebootedMachineIsNotExpiredAgain(t *testing.T) {
 		onRig(t, 1, func(r *rig) {
 			r.Enter("lk1")
 			r.loseAndElect()
-			ahead := state.Machine{Node: "lk1", BootID: "lost boot", Hardware: boot.NamedHardware("lk1")}
+			ahead := state.Machine{Node: "lk1", BootID: "lost boot", Hardware: host.NamedHardware("lk1")}
 			r.Apply(state.FoundAhead{Term: r.Number, Machine: ahead})
 			r.Elect()
 			if x.server {

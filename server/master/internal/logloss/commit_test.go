@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/proto/boot"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/retained"
@@ -51,7 +51,7 @@ func (r *rig) supersede() { r.Apply(state.BeginTerm{Term: r.Number + 1, Server: 
 
 // bootOfN1 returns one boot of the machine of n1.
 func bootOfN1(bootID string) state.Machine {
-	return state.Machine{Node: "n1", BootID: bootID, Hardware: boot.NamedHardware("n1")}
+	return state.Machine{Node: "n1", BootID: bootID, Hardware: host.NamedHardware("n1")}
 }
 
 func isClosed(c <-chan struct{}) bool {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -18,28 +18,28 @@ func (t *Doubt) Describe(s *state.State) string {
 	if t.IsIncomplete(s) {
 		return t.waitingForMajority(s)
 	}
-	text := "committed entries may be lost, so nothing is granted yet"
+	content := "committed entries may be lost, so nothing is granted yet"
 	if absent := t.stillAbsent(s); len(absent) > 0 {
-		text += fmt.Sprintf("; without an answer: lock server %s", strings.Join(absent, ", "))
+		content += fmt.Sprintf("; without an answer: lock server %s", strings.Join(absent, ", "))
 	}
 
 	if leases := t.waitingForLeases(s); leases != "" {
-		return text + leases
+		return content + leases
 	}
 	nodes := t.unaccounted(s)
 	if len(nodes) == 0 {
 		left := tenure.LongestExpiry(t.Cluster(), s) - time.Since(t.waitsSince)
-		return text + fmt.Sprintf("; all nodes are accounted for, it ends in %v", max(left, 0).Round(time.Second))
+		return content + fmt.Sprintf("; all nodes are accounted for, it ends in %v", max(left, 0).Round(time.Second))
 	}
 	if ahead := t.Ahead(s); len(ahead) > 0 {
-		text += fmt.Sprintf("; node %s has seen lost entries and must be reset: unless it is fenced automatically, "+
+		content += fmt.Sprintf("; node %s has seen lost entries and must be reset: unless it is fenced automatically, "+
 			"reboot it or power it off; if the wait remains after that and no other copy of the machine runs, run gulm_tool ack %s",
-			strings.Join(ahead, ", "), escape.Operands(operand(ahead)))
+			strings.Join(ahead, ", "), text.Operands(operand(ahead)))
 	}
 	if nodes = slices.DeleteFunc(nodes, func(node string) bool { return t.IsAhead(s, node) }); len(nodes) == 0 {
-		return text
+		return content
 	}
-	return text + t.waitingForNodes(s, nodes) + t.remedies(s, nodes)
+	return content + t.waitingForNodes(s, nodes) + t.remedies(s, nodes)
 }
 
 // stillAbsent returns the lock servers that the election went on without, and that have not answered since.
@@ -113,7 +113,7 @@ func (t *Doubt) whatToSwitchOff(node string) string {
 	case !c.IsServer(node):
 		return all
 	case len(c.Lock.Servers) == 1:
-		return "switch off every other copy of the machine, then run gulm_tool ack " + escape.Operands(node)
+		return "switch off every other copy of the machine, then run gulm_tool ack " + text.Operands(node)
 	}
 	return all + ", but only once the other lock servers have a quorum without it"
 }
@@ -121,7 +121,7 @@ func (t *Doubt) whatToSwitchOff(node string) string {
 // remedies says what an operator can do who knows that nodes will not come: the fence of one that
 // seems logged in can begin at once, and of others an acknowledgement is enough. A node that the master
 // fences anyway may be running, so the diagnosis offers its acknowledgement only after that fence has failed.
-func (t *Doubt) remedies(s *state.State, nodes []string) (text string) {
+func (t *Doubt) remedies(s *state.State, nodes []string) (content string) {
 	var loggedIn, others []string
 	for _, name := range nodes {
 		n, _ := s.Members().Node(name)
@@ -133,12 +133,12 @@ func (t *Doubt) remedies(s *state.State, nodes []string) (text string) {
 		}
 	}
 	if len(loggedIn) > 0 {
-		text += fmt.Sprintf("; to fence %s at once: gulm_tool expire --reason TEXT %s", strings.Join(loggedIn, ", "), escape.Operands(operand(loggedIn)))
+		content += fmt.Sprintf("; to fence %s at once: gulm_tool expire --reason TEXT %s", strings.Join(loggedIn, ", "), text.Operands(operand(loggedIn)))
 	}
 	if len(others) > 0 {
-		text += fmt.Sprintf("; if %s is off: gulm_tool ack %s", strings.Join(others, ", "), escape.Operands(operand(others)))
+		content += fmt.Sprintf("; if %s is off: gulm_tool ack %s", strings.Join(others, ", "), text.Operands(operand(others)))
 	}
-	return text
+	return content
 }
 
 // operand returns the last argument of a command that takes one of the nodes: a placeholder if there are several.

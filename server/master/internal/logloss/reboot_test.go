@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -65,7 +65,7 @@ func TestReboot_AbandonedClaimDelaysTheExpiryForALimitedTime(t *testing.T) {
 func TestReboot_LockServerProvesNoneFromTheSameBootOrAContainer(t *testing.T) {
 	for _, entered := range []state.ServerEntered{{BootID: "boot"}, {BootID: "next boot", Flags: member.Container}} {
 		onRig(t, 1, func(r *rig) {
-			entered.Server, entered.Hardware = "n1", boot.NamedHardware("n1")
+			entered.Server, entered.Hardware = "n1", host.NamedHardware("n1")
 			r.Apply(entered)
 			r.Must(r.MarkAhead(bootOfN1("boot"), 0))
 			r.WantWait("the expiry", rigtest.Expiry, r.awaitExpiry)

@@ -12,7 +12,7 @@ import (
 
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/watchdogms"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
@@ -238,7 +238,7 @@ func TestRefusal_LastsForTheLongestToldExpiryUpToALimit(t *testing.T) {
 
 func TestExpiry_Level1AcceptsItForANodeThatAsksToFeedWhileIdle(t *testing.T) {
 	atLevel(t, 1, func(r *rig) {
-		r.Login("n1", func(req *member.LoginRequest) { req.Expiry, req.Watchdog = 6000, watchdogms.Encode(1000, true) })
+		r.Login("n1", func(req *member.LoginRequest) { req.Expiry, req.Watchdog = 6000, names.EncodeWatchdog(1000, true) })
 		r.openDoubt()
 		r.Want("committed", rigtest.Succeeds(r.expireUnheard(r.Ctx, verdictOn(r.State(), "n1", "test"))), true)
 		r.Want("state", r.StateOf("n1"), member.Expired)

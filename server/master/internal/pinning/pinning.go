@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/replica"
@@ -39,7 +39,7 @@ func New(t *tenure.Tenure, heeds *Heeds) *Pins {
 
 // FollowWatchdogs keeps the pins in line with the watchdogs of the nodes, until ctx ends.
 func (p *Pins) FollowWatchdogs(ctx context.Context) error {
-	for poll.Sleep(ctx, p.LookPeriod()) && p.changing.Acquire(ctx, 1) == nil {
+	for timing.SleepToPoll(ctx, p.LookPeriod()) && p.changing.Acquire(ctx, 1) == nil {
 		drop, set := p.due()
 		err := p.change(ctx, drop, false)
 		if err == nil {

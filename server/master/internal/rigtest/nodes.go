@@ -7,7 +7,7 @@ import (
 
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/sim"
-	"lock_gulmd/proto/boot"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/master/internal/heartbeat"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
@@ -51,7 +51,7 @@ func (r *Rig) HasSession(number uint64) bool {
 // Request returns a login from the node's own machine.
 func (r *Rig) Request(node, bootID string) member.LoginRequest {
 	r.logins++
-	return member.LoginRequest{Node: node, BootID: bootID, Hardware: boot.NamedHardware(node), LoginID: member.LoginID{r.logins}, Process: "test"}
+	return member.LoginRequest{Node: node, BootID: bootID, Hardware: host.NamedHardware(node), LoginID: member.LoginID{r.logins}, Process: "test"}
 }
 
 // Login logs a session of a node in, and returns its number.
@@ -96,7 +96,7 @@ func (r *Rig) Join(session uint64, policy retained.Policy, lease time.Duration) 
 // Enter logs a lock server in like a node.
 func (r *Rig) Enter(server string) {
 	r.T.Helper()
-	r.Apply(state.ServerEntered{Server: server, BootID: "boot", Hardware: boot.NamedHardware(server), Follows: true})
+	r.Apply(state.ServerEntered{Server: server, BootID: "boot", Hardware: host.NamedHardware(server), Follows: true})
 }
 
 // Expire commits that a node was silent for too long.
@@ -153,7 +153,7 @@ func (r *Rig) PauseFencing() {
 // Reboot returns a login of n1 from another boot of some hardware, which wants to replace its first incarnation.
 func (r *Rig) Reboot(hardware string) member.LoginRequest {
 	req := r.Request("n1", "next boot")
-	req.Replaces, req.Hardware = 1, boot.NamedHardware(hardware)
+	req.Replaces, req.Hardware = 1, host.NamedHardware(hardware)
 	return req
 }
 

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/tenure"
 	"lock_gulmd/server/member"
@@ -112,7 +112,7 @@ func (t *Arranger) carryOut(ctx context.Context, l *lineup, s step) error {
 	case replaceDisk:
 		shown, err := t.list.ShowDisk(s.server)
 		if err == nil && shown.Generation != s.disk.Generation {
-			err = fmt.Errorf("server %s has a different disk from the one that was admitted: repeat gulm_tool server replace %s", s.server, escape.Operands(s.server))
+			err = fmt.Errorf("server %s has a different disk from the one that was admitted: repeat gulm_tool server replace %s", s.server, text.Operands(s.server))
 		}
 		if err != nil {
 			return err

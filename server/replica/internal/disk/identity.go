@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/storage"
 )
@@ -251,5 +251,5 @@ func (cfg Config) CheckMember(r handshake.Roster) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s of cluster %s; to add it again, move its data directory away and run gulm_tool server add %s",
-		ErrRemoved, cfg.Server, cfg.Cluster, escape.Operands(cfg.Server))
+		ErrRemoved, cfg.Server, cfg.Cluster, text.Operands(cfg.Server))
 }

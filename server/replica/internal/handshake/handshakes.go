@@ -3,7 +3,7 @@ package handshake
 import (
 	"net"
 
-	"lock_gulmd/server/internal/lobby"
+	"lock_gulmd/proto/transport"
 )
 
 // Of Config.MaxHandshakes, one address may use a quarter. The addresses of configured servers share one half, and
@@ -16,18 +16,18 @@ const (
 // Slots counts the connections that have not yet said who they are.
 type Slots struct {
 	isServer           func(host string) bool
-	servers, strangers *lobby.Lobby[net.Conn]
+	servers, strangers *transport.Lobby[net.Conn]
 }
 
 // NewSlots holds up to most connections. isServer reports whether a configured server has an address on a host.
 func NewSlots(most int, isServer func(host string) bool) *Slots {
 	strangers, perHost := most/StrangerShare, most/addressShare
-	return &Slots{isServer: isServer, servers: lobby.New[net.Conn](most-strangers, perHost), strangers: lobby.New[net.Conn](strangers, perHost)}
+	return &Slots{isServer: isServer, servers: transport.NewLobby[net.Conn](most-strangers, perHost), strangers: transport.NewLobby[net.Conn](strangers, perHost)}
 }
 
 // Enter counts a new connection until Leave. At a limit it returns an older one, which the caller closes.
 func (h *Slots) Enter(conn net.Conn) (displaced net.Conn, full bool) {
-	host := lobby.Host(conn.RemoteAddr())
+	host := transport.PeerHost(conn.RemoteAddr())
 	if h.isServer(host) {
 		return h.servers.Enter(host, conn)
 	}

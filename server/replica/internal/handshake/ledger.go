@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"sync"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server/replica/internal/storage"
 )
 
@@ -86,7 +86,7 @@ func CompareDisks(was, now KnownDisk, h Hello) Verdict {
 		return Verdict{}
 	}
 
-	cure := fmt.Sprintf("; stop it and give it the right disk, or, if that is lost, an empty directory and gulm_tool server replace %s", escape.Operands(h.Server))
+	cure := fmt.Sprintf("; stop it and give it the right disk, or, if that is lost, an empty directory and gulm_tool server replace %s", text.Operands(h.Server))
 	old := func(format string, args ...any) Verdict {
 		return Verdict{VerdictOldDisk, fmt.Sprintf("server %s runs on a restored or copied disk (%s)%s", h.Server, fmt.Sprintf(format, args...), cure)}
 	}

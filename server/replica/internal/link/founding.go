@@ -11,7 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/handshake"
 	"lock_gulmd/server/replica/internal/roster"
@@ -154,7 +154,7 @@ func (s *Layer) followRoster() {
 		select {
 		case <-s.closed:
 			return
-		case <-time.After(poll.Pause(RosterPoll)):
+		case <-time.After(timing.PollPause(RosterPoll)):
 		}
 
 		if err := s.RefreshRoster(); err != nil {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/replica/internal/roster"
 )
 
@@ -28,7 +28,7 @@ const (
 
 // connect connects to a server over the first path that works, and returns that path if there are several.
 func (s *Layer) connect(list string, timeout time.Duration) (net.Conn, string, error) {
-	paths := s.inDialOrder(endpoint.Split(list))
+	paths := s.inDialOrder(host.SplitEndpoint(list))
 	if len(paths) == 1 {
 		conn, err := s.cfg.Stream.Dial(list, timeout)
 		return conn, "", err
@@ -105,7 +105,7 @@ func (s *Layer) watchPaths() {
 
 // checkPaths adds the addresses on which a server does not answer to broken, unless it answers on none.
 func (s *Layer) checkPaths(p roster.Peer, broken map[string]brokenPath) {
-	paths := endpoint.Split(p.RaftAddr)
+	paths := host.SplitEndpoint(p.RaftAddr)
 	if len(paths) == 1 {
 		return
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -52,7 +52,7 @@ func (s *Layer) replaceDead() {
 		if s.cfg.Servers.SeveralNetworks() {
 			period = s.cfg.HeartbeatTimeout / checksPerSilence
 		}
-		if !s.pause(poll.Pause(period)) {
+		if !s.pause(timing.PollPause(period)) {
 			return
 		}
 		all := s.sockets(before)

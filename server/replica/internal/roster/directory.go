@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"lock_gulmd/proto/endpoint"
+	"lock_gulmd/proto/host"
 )
 
 // Peer is one server of the cluster as configured.
@@ -38,7 +38,7 @@ func (d *Directory) Set(peers []Peer) {
 	d.peers = slices.Clone(peers)
 	for _, p := range peers {
 		known := d.addresses[p.Name]
-		if len(known) == 0 || endpoint.Overlap(known[0], p.RaftAddr) {
+		if len(known) == 0 || host.EndpointsOverlap(known[0], p.RaftAddr) {
 			d.addresses[p.Name] = []string{p.RaftAddr}
 			continue
 		}
@@ -48,7 +48,7 @@ func (d *Directory) Set(peers []Peer) {
 
 // SeveralNetworks reports whether a server has several addresses.
 func (d *Directory) SeveralNetworks() bool {
-	return slices.ContainsFunc(d.All(), func(p Peer) bool { return len(endpoint.Split(p.RaftAddr)) > 1 })
+	return slices.ContainsFunc(d.All(), func(p Peer) bool { return len(host.SplitEndpoint(p.RaftAddr)) > 1 })
 }
 
 // All returns the configured servers.
@@ -92,9 +92,9 @@ func (d *Directory) Moving() (peers []Peer) {
 }
 
 // IsHost reports whether a configured server has an address on the given host.
-func (d *Directory) IsHost(host string) bool {
+func (d *Directory) IsHost(hostname string) bool {
 	return slices.ContainsFunc(d.All(), func(p Peer) bool {
-		return slices.Contains(endpoint.Hosts(p.RaftAddr), host)
+		return slices.Contains(host.EndpointHosts(p.RaftAddr), hostname)
 	})
 }
 

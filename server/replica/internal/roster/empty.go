@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server/replica/internal/handshake"
 )
 
@@ -81,7 +81,7 @@ func (r *Registry) Waits() []string {
 		case !known:
 			out = append(out, answerWait(p.Name)+": the cluster bootstraps when all servers have an empty data directory")
 		case s.Err != nil:
-			out = append(out, fmt.Sprintf("%s (%v): the cluster bootstraps when all servers have an empty data directory; without it: gulm_tool bootstrap --without %s", answerWait(p.Name), s.Err, escape.ShellWord(p.Name)))
+			out = append(out, fmt.Sprintf("%s (%v): the cluster bootstraps when all servers have an empty data directory; without it: gulm_tool bootstrap --without %s", answerWait(p.Name), s.Err, text.ShellWord(p.Name)))
 		case s.Refusal.Code != handshake.VerdictUnfounded:
 			out = append(out, s.Refusal.Text)
 		case s.Hello.Former != "":

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"sync"
 
-	"lock_gulmd/proto/escape"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server/replica/internal/disk"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/handshake"
@@ -239,10 +239,10 @@ func newDiskCode(r handshake.Roster, server string) handshake.VerdictCode {
 // newDiskText says what a server with an empty disk waits for.
 func newDiskText(r handshake.Roster, server string) string {
 	if r.Disks[server] == "" {
-		return fmt.Sprintf("server %s is new to the cluster: the master admits it automatically if the configuration of the cluster names it, else run gulm_tool server replace %s", server, escape.Operands(server))
+		return fmt.Sprintf("server %s is new to the cluster: the master admits it automatically if the configuration of the cluster names it, else run gulm_tool server replace %s", server, text.Operands(server))
 	}
 	return fmt.Sprintf("server %s has an empty data folder, which does not belong to the cluster: if its disk is not mounted, mount it and restart the server; "+
-		"if the data is lost, run gulm_tool server replace %s, or gulm_tool recover --from NAME if a majority of the disks is lost", server, escape.Operands(server))
+		"if the data is lost, run gulm_tool server replace %s, or gulm_tool recover --from NAME if a majority of the disks is lost", server, text.Operands(server))
 }
 
 // NoteChanged records that a server is removed or added in a term.

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 const (
@@ -115,7 +115,7 @@ func (c *crashFS) ReadFile(path string, limit int64) ([]byte, error) {
 	case !exists:
 		return nil, fs.ErrNotExist
 	case int64(len(c.files[inode].now)) > limit:
-		return nil, smallfile.ErrTooLarge
+		return nil, host.ErrTooLarge
 	default:
 		return append([]byte{}, c.files[inode].now...), nil
 	}

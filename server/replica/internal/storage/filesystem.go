@@ -5,7 +5,7 @@ import (
 	"os"
 	"syscall"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // fileSystem is what the WAL, the record and the small files need of the operating system. A name that was created, renamed or
@@ -55,7 +55,7 @@ func (osFiles) List(dir string) ([]string, error) {
 	return names, err
 }
 
-func (osFiles) ReadFile(path string, limit int64) ([]byte, error) { return smallfile.Read(path, limit) }
+func (osFiles) ReadFile(path string, limit int64) ([]byte, error) { return host.ReadFile(path, limit) }
 func (osFiles) Rename(from, to string) error                      { return os.Rename(from, to) }
 func (osFiles) Remove(path string) error                          { return os.Remove(path) }
 func (osFiles) SyncDir(dir string) error                          { return SyncFolder(dir) }

@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/server/replica/internal/storetest"
 )
 
@@ -25,7 +25,7 @@ func randomCalls(files fileSystem, dir string, seed uint64) (results []string) {
 	rnd := rand.New(rand.NewPCG(seed, 1))
 	path := func() string { return filepath.Join(dir, []string{"a", "b", "c", "missing/d"}[rnd.IntN(4)]) }
 	note := func(op string, value any, err error) {
-		kind := slices.IndexFunc([]error{nil, io.EOF, fs.ErrNotExist, fs.ErrClosed, smallfile.ErrTooLarge}, func(e error) bool { return errors.Is(err, e) })
+		kind := slices.IndexFunc([]error{nil, io.EOF, fs.ErrNotExist, fs.ErrClosed, host.ErrTooLarge}, func(e error) bool { return errors.Is(err, e) })
 		results = append(results, fmt.Sprintf("%s: %v, error of kind %d", op, value, kind))
 	}
 	var open []file

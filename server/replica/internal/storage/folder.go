@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // SmallFiles keeps files of a few kilobytes, each replaced as a whole.
@@ -30,7 +30,7 @@ func NewFolder(dir string) Folder { return Folder{osFiles{}, dir} }
 
 // Load implements SmallFiles.
 func (f Folder) Load(name string) ([]byte, error) {
-	b, err := f.files.ReadFile(filepath.Join(f.dir, name), smallfile.Text)
+	b, err := f.files.ReadFile(filepath.Join(f.dir, name), host.MaxText)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

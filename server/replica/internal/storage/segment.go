@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lock_gulmd/proto/smallfile"
+	"lock_gulmd/proto/host"
 )
 
 // SegmentSize is the usual length of a segment file. All of it is allocated when the file
@@ -193,7 +193,7 @@ func openSegment(files fileSystem, path string, first, cut uint64) (*segment, er
 	if err != nil {
 		return nil, err
 	}
-	b, err := files.ReadFile(path, smallfile.State)
+	b, err := files.ReadFile(path, host.MaxState)
 	if err == nil {
 		err = syncFile(f) // a killed process may have left entries unsynced, and raft acknowledges those that it finds
 	}

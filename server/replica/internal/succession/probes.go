@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/replica/internal/election"
 	"lock_gulmd/server/replica/internal/reach"
 )
@@ -108,7 +108,7 @@ func (pr *Probes) ForgetEarlierStart(server string, start uint64) {
 
 // probeOthers probes the other servers until the replica is closed.
 func (pr *Probes) probeOthers() {
-	for pr.sleep(poll.Pause(reachPoll)) {
+	for pr.sleep(timing.PollPause(reachPoll)) {
 		last, isAsked, accused := pr.read()
 		leader, term := pr.presentLeader()
 		// Packet loss delays Raft's frequent messages long before a node notices it.

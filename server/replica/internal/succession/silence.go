@@ -8,7 +8,6 @@ import (
 	"github.com/hashicorp/raft"
 
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/replica/internal/election"
 )
 
@@ -75,7 +74,7 @@ func (f *Failover) isCalm(of Sighting) bool {
 // rest waits for the next wake-up that the server has anyway. It returns how long it meant to wait, and false if it was disturbed.
 func (f *Failover) rest() (planned time.Duration, undisturbed bool) {
 	began := time.Now()
-	planned = poll.Pause(min(reachPoll, f.HeartbeatTimeout/calmShare))
+	planned = timing.PollPause(min(reachPoll, f.HeartbeatTimeout/calmShare))
 	select {
 	case <-time.After(planned):
 		return planned, true

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/server/internal/poll"
+	"lock_gulmd/proto/timing"
 )
 
 const (
@@ -29,7 +29,7 @@ func (h *Handover) WatchNodes(missesNodes func() bool) { h.missesNodes.Store(&mi
 // since the leader opens its connections.
 func (h *Handover) watchDeafness() {
 	served := time.Now() // when no node was known to need another master
-	for h.sleep(poll.Pause(reachPoll)) {
+	for h.sleep(timing.PollPause(reachPoll)) {
 		l := h.LeadershipNow()
 		v := h.probes.ReachView(l)
 		failing, better := v.Failing(h.Server), v.Successors()

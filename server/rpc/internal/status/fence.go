@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
@@ -121,7 +121,7 @@ func (m *Model) faultyFences(s *state.State) (nodes []string) {
 
 // manualText says what a fence waits for whose last method is an operator.
 func manualText(node string) string {
-	return "an operator: switch the machine off, then gulm_tool ack " + escape.Operands(node)
+	return "an operator: switch the machine off, then gulm_tool ack " + text.Operands(node)
 }
 
 // waitsFor returns what a pending fence or a blocked login waits for, "" if there is none.
@@ -135,7 +135,7 @@ func waitsFor(n *member.Node, paused, needed bool, held time.Duration, orReboot 
 	case paused && n.Fence.Operator == "":
 		return "automatic fencing is paused: gulm_tool fence resume"
 	case needed:
-		return neededText + orReboot + "; or gulm_tool ack " + escape.Operands(n.Name)
+		return neededText + orReboot + "; or gulm_tool ack " + text.Operands(n.Name)
 	case len(n.Fence.Attempts) == 0:
 		return "the first attempt"
 	}
@@ -147,7 +147,7 @@ func waitsFor(n *member.Node, paused, needed bool, held time.Duration, orReboot 
 	if a.Outcome == string(fence.OutcomeOperator) {
 		return manualText(n.Name) + orReboot
 	}
-	return fmt.Sprintf("the next attempt, after %s/%s %s: %s%s; or gulm_tool ack %s", a.Method, a.Device, a.Agent, a.Outcome, orReboot, escape.Operands(n.Name))
+	return fmt.Sprintf("the next attempt, after %s/%s %s: %s%s; or gulm_tool ack %s", a.Method, a.Device, a.Agent, a.Outcome, orReboot, text.Operands(n.Name))
 }
 
 func outletToWire(o *member.Outlet) *gulmv1.FenceOutlet {

@@ -9,7 +9,7 @@ import (
 
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/rpc/internal/wire"
@@ -74,7 +74,7 @@ func (m *Model) addView(s *state.State, info *gulmv1.LockspaceInfo, v *view.View
 // ofKernels returns the lockspaces of the kernels' DLM, by name.
 func ofKernels(spaces []*gulmv1.LockspaceInfo) []*gulmv1.LockspaceInfo {
 	out := slices.DeleteFunc(slices.Clone(spaces), func(sp *gulmv1.LockspaceInfo) bool {
-		_, isKernel := kernelname.Kernel(sp.GetLockspace())
+		_, isKernel := names.InKernel(sp.GetLockspace())
 		return !isKernel
 	})
 	slices.SortFunc(out, func(a, b *gulmv1.LockspaceInfo) int { return strings.Compare(a.GetLockspace(), b.GetLockspace()) })
@@ -85,7 +85,7 @@ func ofKernels(spaces []*gulmv1.LockspaceInfo) []*gulmv1.LockspaceInfo {
 func (m *Model) usedFor(lockspace string, v *view.View) string {
 	for i := range v.Members {
 		if use := m.cfg.Master.LastReport(v.Members[i].Session).Uses[lockspace]; use != "" {
-			use, _ = kernelname.CutSpectator(use)
+			use, _ = names.CutSpectator(use)
 			return use
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/journal"
 	"lock_gulmd/server/member"
@@ -51,11 +51,11 @@ func isAbsent(n *member.Node) bool { return n.State == member.LoggedOut || n.Sta
 
 // leftText says what the orphans or the withdrawn locks of an absent node wait for.
 func leftText(node string, until retained.Condition) string {
-	text := "replay or drop of what node " + node + " gave up"
+	content := "replay or drop of what node " + node + " gave up"
 	if until&retained.Adoption != 0 {
-		text = "return of node " + node + ", which has logged out and left locks"
+		content = "return of node " + node + ", which has logged out and left locks"
 	}
-	return fmt.Sprintf("%s (if it is permanently off: gulm_tool ack %s)", text, escape.Operands(node))
+	return fmt.Sprintf("%s (if it is permanently off: gulm_tool ack %s)", content, text.Operands(node))
 }
 
 // waitForLeft describes the absent nodes with orphans or withdrawn locks. Nothing notices if their machines die.
@@ -75,10 +75,10 @@ func (m *Model) waitForLeft() (out []*gulmv1.Wait) {
 // blockedText says what must happen before a node that may still write counts as gone.
 func blockedText(node string, until retained.Condition) string {
 	if until&retained.Boot != 0 {
-		return fmt.Sprintf("boot of the machine of node %s, which shut down with applications that relied on their locks (if it is permanently off: gulm_tool ack %s)", node, escape.Operands(node))
+		return fmt.Sprintf("boot of the machine of node %s, which shut down with applications that relied on their locks (if it is permanently off: gulm_tool ack %s)", node, text.Operands(node))
 	}
 	if until&retained.Operator != 0 {
-		return fmt.Sprintf("acknowledgement of node %s by an operator (gulm_tool ack %s)", node, escape.Operands(node))
+		return fmt.Sprintf("acknowledgement of node %s by an operator (gulm_tool ack %s)", node, text.Operands(node))
 	}
 	return heldForFence(node)
 }

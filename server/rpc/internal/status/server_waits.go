@@ -11,7 +11,6 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/internal/poll"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/rpc/internal/wire"
@@ -109,7 +108,7 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 
 // WatchWaits notes when the waits of this server begin and end, so that their ages are right, until ctx ends.
 func (m *Model) WatchWaits(ctx context.Context) {
-	for poll.Sleep(ctx, watchPeriod) {
+	for timing.SleepToPoll(ctx, watchPeriod) {
 		m.serverWaits(m.cfg.Replica.Status())
 	}
 }

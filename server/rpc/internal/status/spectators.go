@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/kernelname"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/state"
 	"lock_gulmd/server/view"
@@ -12,7 +12,7 @@ import (
 
 // isSpectator reports whether a member says that it has a spectator mount, which has no journal and replays none.
 func (m *Model) isSpectator(lockspace string, x view.Member) bool {
-	_, spectator := kernelname.CutSpectator(m.cfg.Master.LastReport(x.Session).Uses[lockspace])
+	_, spectator := names.CutSpectator(m.cfg.Master.LastReport(x.Session).Uses[lockspace])
 	return spectator
 }
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master"
@@ -220,20 +220,20 @@ func waitForFailed(nodes []*gulmv1.Node, orReboot func(string) string) (out []*g
 			continue
 		}
 		f := n.GetFence()
-		text := fmt.Sprintf("fence of node %s (incarnation %d, %d locks retained): round %d", n.GetName(), n.GetIncarnation(), n.GetLocks(), f.GetRounds())
+		content := fmt.Sprintf("fence of node %s (incarnation %d, %d locks retained): round %d", n.GetName(), n.GetIncarnation(), n.GetLocks(), f.GetRounds())
 		if k := len(f.GetAttempts()); k > 0 {
 			a := f.GetAttempts()[k-1]
 			if a.GetOutcome() == string(fence.OutcomeOperator) {
-				out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), text+", waits for "+manualText(n.GetName())+orReboot(n.GetName()), sinceMillis(f.GetWantedMs())))
+				out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), content+", waits for "+manualText(n.GetName())+orReboot(n.GetName()), sinceMillis(f.GetWantedMs())))
 				continue
 			}
-			text += fmt.Sprintf(", last attempt %s/%s: %s (see gulm_tool fence show %s)", a.GetMethod(), a.GetDevice(), a.GetOutcome(), escape.Operands(n.GetName()))
+			content += fmt.Sprintf(", last attempt %s/%s: %s (see gulm_tool fence show %s)", a.GetMethod(), a.GetDevice(), a.GetOutcome(), text.Operands(n.GetName()))
 		}
 		if n.GetNeededForQuorum() {
-			text += "; " + neededText
+			content += "; " + neededText
 		}
-		text += orReboot(n.GetName()) + "; or gulm_tool ack " + escape.Operands(n.GetName())
-		out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), text, sinceMillis(f.GetWantedMs())))
+		content += orReboot(n.GetName()) + "; or gulm_tool ack " + text.Operands(n.GetName())
+		out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), content, sinceMillis(f.GetWantedMs())))
 	}
 	for _, n := range nodes {
 		out = append(out, waitForLeases(n)...)

@@ -7,7 +7,7 @@ import (
 
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/watchdogms"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/master"
 	"lock_gulmd/server/member"
@@ -79,7 +79,7 @@ func waitForUnpin(s *state.State, n *member.Node, missing string) *gulmv1.Wait {
 		return nil
 	}
 	text := fmt.Sprintf("node %s can join no lockspace without a watchdog of at most %v, and unpinning that needs every lock server: start or remove %s",
-		n.Name, wire.Millis(watchdogms.Timeout(n.Pin.Timeout)), missing)
+		n.Name, wire.Millis(names.WatchdogTimeout(n.Pin.Timeout)), missing)
 	return nodeWait(diagnosis.KindWatchdogPinned, n.Name, text, 0)
 }
 

@@ -4,7 +4,6 @@ package wire
 import (
 	"time"
 
-	"lock_gulmd/proto/escape"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/master"
@@ -17,7 +16,7 @@ const MaxText = 256
 
 // Printable makes a node's text one short line without control characters, whichever program displays it.
 func Printable(s string) string {
-	return escape.Replace(text.Clip(s, MaxText), func(string) string { return " " })
+	return text.ReplaceUnprintable(text.Clip(s, MaxText), func(string) string { return " " })
 }
 
 // maxMillis is the longest time that a node may report: a year.

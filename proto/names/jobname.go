@@ -1,0 +1,66 @@
+package names
+
+import (
+	"strconv"
+	"strings"
+)
+
+const (
+	// separator follows the job's name. No argument of a command can contain it.
+	separator = "\x00gulm "
+	// MaxJobName is the longest name of a job from which others are derived, in bytes.
+	MaxJobName = 190
+	// MaxSlots is how many slots a job can have. A waiting job has a request for each.
+	MaxSlots = 100
+	// StandbyOwner is the owner of a request that waits for the end of a leader. Such a wait is normal, however long it lasts.
+	StandbyOwner = 0x7374616e6462
+)
+
+// Slots returns the locks of the slots 1 to n. The first is the job's own, so a job without slots has one slot.
+func Slots(job string, n int) []string {
+	names := []string{job}
+	for slot := 2; slot <= n; slot++ {
+		names = append(names, job+separator+"slot "+strconv.Itoa(slot))
+	}
+	return names
+}
+
+// Announced returns the lock that the leader with this session holds once its announcement is complete.
+func Announced(job string, session uint64) string {
+	return job + separator + "announcement of session " + strconv.FormatUint(session, 10)
+}
+
+// JobPart returns the lock whose value block has a part of that announcement, counted from 1.
+func JobPart(job string, session uint64, part int) string {
+	return Announced(job, session) + ", part " + strconv.Itoa(part)
+}
+
+// SplitJob returns the job from which a name is derived, and what the name stands for, such as "slot 2". For any other name it
+// returns that name and "". The role is safe to print.
+func SplitJob(name string) (job, role string) {
+	job, role, _ = strings.Cut(name, separator)
+	if role == "" || strings.Trim(role, "abcdefghijklmnopqrstuvwxyz0123456789, ") != "" {
+		return name, ""
+	}
+	return job, role
+}
+
+// IsReserved reports whether a name could collide with a derived one.
+func IsReserved(name string) bool { return strings.Contains(name, separator) }
+
+// IsSlot reports whether name is the lock of one of a job's slots, the first included.
+func IsSlot(name, job string) bool {
+	return name == job || strings.HasPrefix(name, job+separator+"slot ")
+}
+
+// IsAnnouncement reports whether a name is one of Announced or Part.
+func IsAnnouncement(name string) bool { return strings.Contains(name, separator+"announcement ") }
+
+// QuoteJob returns the name of a lock for display: "backup" in quotation marks, followed by its role if it has one.
+func QuoteJob(name string) string {
+	job, role := SplitJob(name)
+	if role == "" {
+		return strconv.Quote(job)
+	}
+	return strconv.Quote(job) + " (" + role + ")"
+}

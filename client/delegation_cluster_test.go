@@ -13,7 +13,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -172,14 +172,14 @@ func TestDelegation_NodeFails(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
 		n1, n2 := boot(t, c, "n1").withFiles(true), boot(t, c, "n2").withFiles(true)
 		n1.lockRange("f", at(0, 9, client.RangeWrite))
-		c.Power.Set("n1", sim.Behaviour{Hang: true})
+		c.Power.Set("n1", fencetest.Behaviour{Hang: true})
 		c.Node("n1").Kill()
 		began := time.Now()
 		found, err := n2.ls.RangeTest(t.Context(), "f", at(5, 5, client.RangeRead))
 		if n2.must(err); len(found) != 1 || found[0].Node != "n1" || found[0].Kind != client.RangeWrite {
 			t.Errorf("conflicts %v", found)
 		}
-		c.Power.Set("n1", sim.Behaviour{})
+		c.Power.Set("n1", fencetest.Behaviour{})
 		if _, err := n2.ls.RangeLock(t.Context(), "f", at(5, 5, client.RangeRead)); err != nil || time.Since(began) < n2.node.Expiry()/2 {
 			t.Errorf("after %v: %v", time.Since(began), err)
 		}

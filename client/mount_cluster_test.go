@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -208,7 +208,7 @@ func TestRecovery(t *testing.T) {
 		n1.answer = make(chan error)
 		n2.take("held", client.EX, client.EX, 0)
 		n2.take("read", client.PR, client.PR, 0)
-		c.Power.Set("n2", sim.Behaviour{Delay: 20 * time.Second})
+		c.Power.Set("n2", fencetest.Behaviour{Delay: 20 * time.Second})
 		c.Node("n2").Kill()
 		held, read := n1.askLater("held"), n1.askLater("read")
 		wait(t, 15*time.Second)

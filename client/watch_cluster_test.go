@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/lock"
@@ -133,7 +133,7 @@ func TestWatchLeader_IsUnsureWhileTheLeadersNodeHasFailed(t *testing.T) {
 		defer f.stop()
 		f.knows(t, time.Second, first.asLeader("n1", "one"))
 		c.Net.Partition([]string{"n1"}, c.Config.Lock.Servers)
-		c.Power.Set("n1", sim.Behaviour{Hang: true})
+		c.Power.Set("n1", fencetest.Behaviour{Hang: true})
 		f.knows(t, c.Config.Expiry()*3/2, unsure)
 		c.Await(time.Minute, "the next leader", func() bool { return second.lock.Load() != nil })
 		f.knows(t, 2*time.Second, second.asLeader("n2", "two"))

@@ -10,8 +10,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"lock_gulmd/fence/internal/rawstate"
 )
 
 // EnvCommand is set, to the name of the node, in the environment of a program that fences
@@ -34,7 +32,7 @@ type job struct {
 	// command is run in place of the agent, without input; nil for the agent.
 	command []string
 	// transcript gets the debug messages of the agent, unless it is nil.
-	transcript *rawstate.Transcript
+	transcript *rawTranscript
 	// meanwhile runs beside the agent, from its start. The job waits for it. It may be nil.
 	meanwhile func(ended <-chan struct{})
 }

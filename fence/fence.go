@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"time"
-
-	"lock_gulmd/fence/internal/rawstate"
 )
 
 // Errors that a Fencer returns, wrapped with the node and the reasons.
@@ -126,7 +124,7 @@ type Attempt struct {
 	// unconfirmed: it found the power off, as it does for an unknown state, and the reply of the device was not seen.
 	unconfirmed bool
 	// reply is what the device itself has said, if the agent found the outlet off.
-	reply rawstate.State
+	reply rawState
 }
 
 // foundOff reports whether the attempt has succeeded because the outlet was already off.

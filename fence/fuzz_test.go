@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/agent"
-	"lock_gulmd/fence/internal/rawstate"
 	"lock_gulmd/proto/host"
 )
 
@@ -29,28 +27,26 @@ func FuzzAgentTexts(f *testing.F) {
 	f.Add("0\tn1\tclear\t\n1\tn2\treset\tn1\n")
 	f.Add((&verdict{kind: verdictExit, code: 1, strays: 2, text: "why\nnot"}).encode())
 	f.Add("Sent: virsh domstate n1\x00Received: \nshut off\n\x00")
-	f.Add("# comment\naction=off\n power-timeout=1.5\n")
 	f.Add("42 (a) b) S 1 40 40 0 -1 0 1 0 0 0 0 0 0 0 20 0 1 0 777 8192\n")
 	f.Add("Usage: fence_x\n  -o action\nERROR: no plug\n")
 	f.Add("http://user:p%40ss@proxy.example:3128/")
 	f.Add("1, 2,,B3")
 	f.Add("1.5e3")
 	dir := proctest.MemoryDir(f)
-	virsh, _ := rawstate.For("fence_virsh", "n1")
+	virsh, _ := rawReaderFor("fence_virsh", "n1")
 	f.Fuzz(func(t *testing.T, text string) {
 		proctest.Bound(t, len(text))
 		checkConfiguredText(t, text)
 		checkFailureText(t, text)
 		checkMetadataText(t, text)
 		checkSBDText(t, text)
-		checkAgentInput(t, text)
 		checkStatText(t, dir, text)
 		if v := decodeVerdict(text); v != nil {
 			if again := decodeVerdict(v.encode()); again == nil || *again != *v {
 				t.Errorf("the verdict %#v has become %#v", v, again)
 			}
 		}
-		if state, _ := virsh.Read(text + "\x00Sent: virsh domstate n1\x00Received: \nrunning\n\x00"); state != rawstate.NotOff {
+		if state, _ := virsh.Read(text + "\x00Sent: virsh domstate n1\x00Received: \nrunning\n\x00"); state != rawNotOff {
 			t.Errorf("the messages before the reply of a running machine make its state %v", state)
 		}
 	})
@@ -83,15 +79,6 @@ func checkSBDText(t *testing.T, text string) {
 	if !ok || message != slotPing && !(strings.Contains(text, "n2") && strings.Contains(text, message)) {
 		t.Errorf("the slot holds %q, %v", message, ok)
 	}
-}
-
-func checkAgentInput(t *testing.T, text string) {
-	_ = agent.ReadInput(strings.NewReader(text), func(key, value string) error {
-		if strings.ContainsAny(key, "=-\n") || strings.HasPrefix(key, "#") || !strings.Contains(text, "="+value) {
-			t.Errorf("it sets %q to %q", key, value)
-		}
-		return nil
-	})
 }
 
 func checkStatText(t *testing.T, dir, text string) {

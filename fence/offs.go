@@ -6,8 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"lock_gulmd/fence/internal/rawstate"
 )
 
 // Off says whether a pending fence has sent an off to an outlet that can stop its machine. The strings are kept in
@@ -29,7 +27,7 @@ const (
 
 // provedBy reports whether an attempt that found the outlet off completes the change that an off of this grade began.
 func (off Off) provedBy(a Attempt) bool {
-	return off == OffSentWhileOn || off == OffDoubted && a.reply == rawstate.Off
+	return off == OffSentWhileOn || off == OffDoubted && a.reply == rawOff
 }
 
 // loginFailed is what the library of fence-agents prints if an agent ends before its first command.

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-
-	"lock_gulmd/fence/internal/rawstate"
 )
 
 // statusOff matches what the library of fence-agents prints before it exits with exitOff.
@@ -23,14 +21,14 @@ func (s Step) stockName(m Metadata) string {
 
 // needsChange reports whether the step switches the power with an agent whose device never tells off from unknown.
 func (s Step) needsChange(m Metadata) bool {
-	reader, ambiguous := rawstate.For(s.stockName(m), s.Outlet().Plug)
+	reader, ambiguous := rawReaderFor(s.stockName(m), s.Outlet().Plug)
 	return ambiguous && len(reader) == 0 && s.stopsMachine()
 }
 
 // mayNeedChange reports whether the step switches the power with an agent that reports unknown as off. Only its run shows whether
 // the device's reply can be read.
 func (s Step) mayNeedChange(m Metadata) bool {
-	_, ambiguous := rawstate.For(s.stockName(m), s.Outlet().Plug)
+	_, ambiguous := rawReaderFor(s.stockName(m), s.Outlet().Plug)
 	return ambiguous && s.stopsMachine()
 }
 
@@ -38,10 +36,10 @@ func (s Step) mayNeedChange(m Metadata) bool {
 // not said so, the outcome is OutcomeUnknown.
 func (rd *round) runReading(ctx context.Context, j job, m Metadata) Attempt {
 	agent := j.step.stockName(m)
-	reader, ambiguous := rawstate.For(agent, j.step.Outlet().Plug)
+	reader, ambiguous := rawReaderFor(agent, j.step.Outlet().Plug)
 	if ambiguous && len(reader) > 0 {
 		var err error
-		if j.transcript, err = rawstate.NewTranscript(); err != nil {
+		if j.transcript, err = newRawTranscript(); err != nil {
 			rd.runner.log().Warn("replies of the fence device cannot be read", "device", j.step.Device, "agent", j.step.Agent, "err", err)
 		} else {
 			defer j.transcript.Close()
@@ -59,7 +57,7 @@ func (rd *round) runReading(ctx context.Context, j job, m Metadata) Attempt {
 	case ambiguous && (exitedOff || a.foundOff()):
 		rd.confirmOff(&a, j, reader)
 	}
-	if a.reply == rawstate.NotOff && (j.step.Kind() == KindHypervisor || KindOf(agent) == KindHypervisor) {
+	if a.reply == rawNotOff && (j.step.Kind() == KindHypervisor || KindOf(agent) == KindHypervisor) {
 		rd.doubtOffs(ctx)
 	}
 	return a
@@ -72,13 +70,13 @@ func failsWithExitOff(agent, output string) bool {
 }
 
 // confirmOff compares an agent's report of off with the reply of its device.
-func (rd *round) confirmOff(a *Attempt, j job, reader rawstate.Reader) {
-	state, words := rawstate.Unseen, ""
+func (rd *round) confirmOff(a *Attempt, j job, reader rawReader) {
+	state, words := rawUnseen, ""
 	if j.transcript != nil {
 		state, words = reader.Read(j.transcript.Text())
 	}
-	a.reply, a.unconfirmed = state, state == rawstate.Unseen
-	if state == rawstate.NotOff {
+	a.reply, a.unconfirmed = state, state == rawUnseen
+	if state == rawNotOff {
 		words, _ = shorten(printable(rd.runner.redactor(j).redactOutput(words)), maxTailLine)
 		a.fail(OutcomeUnknown, fmt.Sprintf("the agent reports outlet %v as off, but the device replied: %s", j.step.Outlet(), cmp.Or(words, "no state")))
 		a.Tail = "" // it says "Success"

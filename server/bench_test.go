@@ -16,7 +16,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server"
 	"lock_gulmd/server/replica"
 )
@@ -100,7 +100,7 @@ func newBenchCluster(b *testing.B, store string) *benchCluster {
 			b.Fatal(err)
 		}
 		opt := server.Options{
-			Cluster: r.config, Name: s.Name, Core: core, Raft: replica.OverTCP(raft, nil, nil), Insecure: true, Fencer: &sim.Switch{},
+			Cluster: r.config, Name: s.Name, Core: core, Raft: replica.OverTCP(raft, nil, nil), Insecure: true, Fencer: &fencetest.Switch{},
 			Tune: func(c *replica.Config) { c.MinFree, c.WarnFree = 1, 1 },
 		}
 		if store == "memory" {

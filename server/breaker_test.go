@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
@@ -138,7 +138,7 @@ func TestBreaker_PausedByHand(t *testing.T) {
 		w.Node("n1").Kill()
 		time.Sleep(10 * expiry)
 		w.checkNoneExpired()
-		w.Power.Set("n2", sim.Behaviour{Delay: expiry})
+		w.Power.Set("n2", fencetest.Behaviour{Delay: expiry})
 		if _, err := admin.ForceExpire(ctx, &gulmv1.ForceExpireRequest{Node: "n2", Operator: "bob", Reason: "on fire"}); err != nil {
 			t.Fatal(err)
 		}

@@ -9,7 +9,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -147,7 +147,7 @@ func TestFence_UnderWayProceedsAfterPowerCut(t *testing.T) {
 				w.awaitServers()
 				w.boot("n1").take("a", client.EX)
 				w.boot("n2").take("b", client.EX)
-				w.Power.Set(victim, sim.Behaviour{Hang: true})
+				w.Power.Set(victim, fencetest.Behaviour{Hang: true})
 				if victim == "n1" {
 					w.Node("n1").Kill()
 				} else {
@@ -155,7 +155,7 @@ func TestFence_UnderWayProceedsAfterPowerCut(t *testing.T) {
 				}
 				w.Await(time.Minute, "the agent", func() bool { return len(w.Power.CallsFor(victim)) > 0 })
 				time.Sleep(time.Second)
-				w.Power.Set(victim, sim.Behaviour{})
+				w.Power.Set(victim, fencetest.Behaviour{})
 
 				w.cutAllPower()
 				w.cutServers(w.others(victim)...)
@@ -192,7 +192,7 @@ func TestDoubt_DoesNotWaitForFailedMachine(t *testing.T) {
 				held := u.take("held", client.EX)
 				w.boot("n2").take("b", client.EX)
 				if c.state == member.Expired {
-					w.Power.Set(c.victim, sim.Behaviour{Fail: -1})
+					w.Power.Set(c.victim, fencetest.Behaviour{Fail: -1})
 				}
 				if c.victim == "n2" {
 					w.Node("n2").Kill()
@@ -204,7 +204,7 @@ func TestDoubt_DoesNotWaitForFailedMachine(t *testing.T) {
 				time.Sleep(time.Second)
 
 				w.cutServers(c.cut...)
-				w.Power.Set(c.victim, sim.Behaviour{})
+				w.Power.Set(c.victim, fencetest.Behaviour{})
 				began := time.Now()
 				at := u.startLock("x", client.EX).granted(2 * expiry)
 				calls := w.Power.CallsFor(c.victim)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/gulmtest"
@@ -193,7 +193,7 @@ func TestDoubt_otherLog(t *testing.T) {
 func TestDoubt_rebootAfterRefusal(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, func(t *testing.T, w *world) {
 		a := w.boot("n1")
-		w.Power.Set("n2", sim.Behaviour{Fail: -1})
+		w.Power.Set("n2", fencetest.Behaviour{Fail: -1})
 		w.LoseEntries(func() { w.boot("n2").take("x", client.EX) })
 		x := a.startLock("x", client.EX)
 		time.Sleep(time.Minute)
@@ -269,7 +269,7 @@ func TestDoubt_lastsLong(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, func(t *testing.T, w *world) {
 		a := w.boot("n1", func(c *client.Config) { c.Probes = []client.Probe{client.RoundTripProbe()} })
 		held := a.take("held", client.EX)
-		w.Power.Set("n2", sim.Behaviour{Fail: -1})
+		w.Power.Set("n2", fencetest.Behaviour{Fail: -1})
 		w.ForgetSince("lk1", w.CopyDisk("lk1"))
 		w.AwaitMaster(time.Minute)
 		x := a.startLock("x", client.EX)
@@ -278,7 +278,7 @@ func TestDoubt_lastsLong(t *testing.T) {
 		if x.answered() || a.node.State() != client.StateSafe || held.Valid() != nil {
 			t.Fatalf("a request was answered: %v; the node is %v", x.answered(), a.node.State())
 		}
-		w.Power.Set("n2", sim.Behaviour{})
+		w.Power.Set("n2", fencetest.Behaviour{})
 		x.granted(time.Hour)
 		if len(w.logs.find("node expired", "node=n1")) > 0 {
 			t.Error("the node was expired")

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -166,7 +166,7 @@ func TestAudit(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		w.boot("n1").take("r", client.EX)
 		admin := w.admin(w.Master())
-		w.Power.Set("n1", sim.Behaviour{Fail: -1})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 		for range 2 {
 			_, _ = admin.ForceExpire(t.Context(), &gulmv1.ForceExpireRequest{Node: "n1", Reason: "hangs", Operator: "anna"}) // the second is refused
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 )
@@ -18,7 +18,7 @@ func TestReconfigure_DuringFenceAttempt(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		const agentRuns = 2 * time.Second
 		w.boot("n1").take("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Delay: agentRuns, Fail: 3})
+		w.Power.Set("n1", fencetest.Behaviour{Delay: agentRuns, Fail: 3})
 		w.Node("n1").Kill()
 		w.Await(2*time.Minute, "the third round, before a pause of 20 s", func() bool { return len(w.logs.find("fence begins")) == 3 })
 		w.configure(`agent = "fence_sim"`, `agent = "fence_sim" passwd = "corrected"`)

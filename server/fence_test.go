@@ -11,7 +11,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
@@ -42,7 +42,7 @@ func TestS2_LocksInEveryModeStayUntilTheFenceIsProved(t *testing.T) {
 				if m.held == client.NL {
 					x.granted(time.Second)
 				}
-				w.Power.Set("n1", sim.Behaviour{Delay: slow})
+				w.Power.Set("n1", fencetest.Behaviour{Delay: slow})
 				died := time.Now()
 				w.Node("n1").Kill()
 				at := x.granted(2 * time.Minute)
@@ -81,7 +81,7 @@ func TestS2_FailingFenceIsRepeatedWithGrowingPauses(t *testing.T) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		n1.take("r", client.EX)
 		x := n2.enqueue("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Fail: 5})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: 5})
 		w.Node("n1").Kill()
 		at := x.granted(5 * time.Minute)
 		calls := w.Power.CallsFor("n1")
@@ -116,7 +116,7 @@ func TestS2S7_FailingFenceKeepsLocks(t *testing.T) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		n1.take("r", client.EX)
 		x := n2.enqueue("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Fail: -1})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 		w.Node("n1").Kill()
 		admin := w.admin(w.Master())
 		time.Sleep(expiry / 2)
@@ -204,7 +204,7 @@ func TestS7_ForceExpire(t *testing.T) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		n1.take("r", client.PR)
 		x := n2.enqueue("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Delay: 20 * time.Second})
+		w.Power.Set("n1", fencetest.Behaviour{Delay: 20 * time.Second})
 		admin := w.admin(w.Master())
 		for req, want := range map[*gulmv1.ForceExpireRequest]error{
 			{Node: "n1"}:                     gulmerr.ErrInvalid,
@@ -244,7 +244,7 @@ func TestS2_FencesOfTwoNodesRunInParallel(t *testing.T) {
 		n1.take("a", client.EX)
 		n2.take("b", client.EX)
 		a, b := n3.enqueue("a", client.EX), n3.enqueue("b", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Hang: true})
+		w.Power.Set("n1", fencetest.Behaviour{Hang: true})
 		w.Node("n1").Kill()
 		w.Node("n2").Kill()
 		died := time.Now()
@@ -255,7 +255,7 @@ func TestS2_FencesOfTwoNodesRunInParallel(t *testing.T) {
 		if a.answered() {
 			t.Fatal("lock was granted while the fence hung")
 		}
-		w.Power.Set("n1", sim.Behaviour{})
+		w.Power.Set("n1", fencetest.Behaviour{})
 		a.granted(3 * time.Minute)
 	})
 }
@@ -269,7 +269,7 @@ func TestS2_LyingFence(t *testing.T) {
 		h1 := gulmtest.Holder{Node: "n1", Incarnation: 1}
 		w.Disk.Granted(h1, "r", gulmtest.EX, l.Token())
 		x := n2.enqueue("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Lie: true})
+		w.Power.Set("n1", fencetest.Behaviour{Lie: true})
 		w.disconnect("n1")
 		writes := 0
 		for !x.answered() {
@@ -297,7 +297,7 @@ func TestS2_LoginWaitsForFence(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		n1 := w.boot("n1")
 		l := n1.take("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Delay: 15 * time.Second})
+		w.Power.Set("n1", fencetest.Behaviour{Delay: 15 * time.Second})
 		login := func(id byte) (*gulmv1.LoginReply, error) {
 			return w.core(w.Master()).Login(t.Context(), &gulmv1.LoginRequest{
 				Cluster: "sim", Node: "n1", BootId: "second", LoginId: slices.Repeat([]byte{id}, 16), Process: "test",

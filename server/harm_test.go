@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 )
@@ -96,7 +96,7 @@ func TestHandover_EndsIfNoServerCanFence(t *testing.T) {
 		t.Run(fmt.Sprintf("device answers: %v", reachable), func(t *testing.T) {
 			bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 				_, n2 := w.lockHolder("n1"), w.lockHolder("n2")
-				w.Power.Set("n1", sim.Behaviour{Fail: -1})
+				w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 				for _, s := range w.servers() {
 					w.SetFenceRoute(s, reachable)
 				}
@@ -110,7 +110,7 @@ func TestHandover_EndsIfNoServerCanFence(t *testing.T) {
 
 				w.SetFenceRoute(w.Master(), false)
 				w.SetFenceRoute(w.others(w.Master())[1], true)
-				w.Power.Set("n1", sim.Behaviour{})
+				w.Power.Set("n1", fencetest.Behaviour{})
 				waiting.granted(3 * time.Minute)
 				n2.checkServed()
 			})
@@ -145,7 +145,7 @@ func TestHandover_NotForOneFailureOfADeviceThatAnswers(t *testing.T) {
 	for failures, want := range map[int]uint64{1: 0, 2: 1} {
 		bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 			w.lockHolder("n1")
-			w.Power.Set("n1", sim.Behaviour{Fail: failures})
+			w.Power.Set("n1", fencetest.Behaviour{Fail: failures})
 			if n := w.electionsDuring(func() { w.Node("n1").Kill(); w.awaitState("n1", member.Fenced, 4*expiry) }); n != want {
 				t.Errorf("%d elections after %d failures, want %d", n, failures, want)
 			}
@@ -156,7 +156,7 @@ func TestHandover_NotForOneFailureOfADeviceThatAnswers(t *testing.T) {
 func TestHandover_TakesBoundedTurnsWithAnUntestedDevice(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		w.lockHolder("n1")
-		w.Power.Set("n1", sim.Behaviour{Fail: -1, Power: fence.PowerUntested})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: -1, Power: fence.PowerUntested})
 		w.Node("n1").Kill()
 		for _, phase := range []struct {
 			lasts     time.Duration

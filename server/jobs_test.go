@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/names"
@@ -192,7 +192,7 @@ func TestJobs_SlotsAreNamedAndWatchersAreNone(t *testing.T) {
 // Beside the advice to acknowledge a fence, nothing may suggest that the machine is idle.
 func TestJobs_MayRunUntilTheFence(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		w.Power.Set("n1", sim.Behaviour{Fail: -1})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 		w.requestJob(w.login("n1", w.Master()), 1, 0, "jobs", "backup")
 		want := func(running, ended int) {
 			t.Helper()
@@ -213,7 +213,7 @@ func TestJobs_MayRunUntilTheFence(t *testing.T) {
 		if p := w.headline(); !strings.Contains(p.Effect, "may still be running") {
 			t.Errorf("%+v", p)
 		}
-		w.Power.Set("n1", sim.Behaviour{})
+		w.Power.Set("n1", fencetest.Behaviour{})
 		w.awaitState("n1", member.Fenced, 5*time.Minute)
 		want(0, 1)
 	})

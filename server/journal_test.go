@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 )
@@ -57,7 +57,7 @@ func TestJournals_named(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		n2.take("r", client.EX)
-		w.Power.Set("n2", sim.Behaviour{Delay: 10 * time.Second})
+		w.Power.Set("n2", fencetest.Behaviour{Delay: 10 * time.Second})
 		w.Node("n2").Kill()
 		time.Sleep(10 * time.Second)
 		says(1, "fence of node n2")

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -154,7 +154,7 @@ func TestS7_KernelLocksAreListed(t *testing.T) {
 		}
 
 		// n3 fails. Its fence does not succeed, so its locks are kept.
-		w.Power.Set("n3", sim.Behaviour{Hang: true})
+		w.Power.Set("n3", fencetest.Behaviour{Hang: true})
 		w.Node("n3").Kill()
 		w.awaitState("n3", member.Expired, time.Minute)
 		n1.mu.Lock()

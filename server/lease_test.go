@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -202,7 +202,7 @@ func TestLease_MixedNode(t *testing.T) {
 		n1.take("r", client.EX)
 		a.take("r", client.EX)
 		x, y := b.enqueue("r", client.EX), n2.enqueue("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Fail: -1})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 		w.disconnect("n1")
 		time.Sleep(expiry / 2)
 		last := w.lastSign("n1")
@@ -217,7 +217,7 @@ func TestLease_MixedNode(t *testing.T) {
 		if y.answered() {
 			t.Fatal("the lock under a fence was granted without proof")
 		}
-		w.Power.Set("n1", sim.Behaviour{})
+		w.Power.Set("n1", fencetest.Behaviour{})
 		y.granted(3 * time.Minute)
 		if f := w.member("n1").Fence; f.State != member.FenceSucceeded {
 			t.Errorf("the record says %+v", f)

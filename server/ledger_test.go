@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
@@ -38,7 +38,7 @@ func TestS2_AbandonedFenceBlocksLogin(t *testing.T) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		n1.take("r", client.EX)
 		x := n2.enqueue("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Fail: 1, Late: true})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: 1, Late: true})
 		w.Node("n1").Kill()
 		x.granted(time.Minute)
 		w.awaitState("n1", member.Fenced, time.Second)
@@ -74,7 +74,7 @@ func TestS2_FenceAttemptOfLostMaster(t *testing.T) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		n1.take("r", client.EX)
 		x := n2.enqueue("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Delay: 30 * time.Second})
+		w.Power.Set("n1", fencetest.Behaviour{Delay: 30 * time.Second})
 		w.Node("n1").Kill()
 		w.Await(time.Minute, "an agent to run", func() bool { return len(w.Power.CallsFor("n1")) == 1 })
 		w.Await(time.Second, "the attempt to be in the ledger", func() bool {
@@ -83,7 +83,7 @@ func TestS2_FenceAttemptOfLostMaster(t *testing.T) {
 		})
 		first := w.Master()
 		w.KillServer(first)
-		w.Power.Set("n1", sim.Behaviour{})
+		w.Power.Set("n1", fencetest.Behaviour{})
 		x.granted(time.Minute)
 		fenced := time.Now()
 		n := w.member("n1")
@@ -113,7 +113,7 @@ func TestS2_AcknowledgedWhileAnAgentRuns(t *testing.T) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		n1.take("r", client.EX)
 		x := n2.enqueue("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Hang: true})
+		w.Power.Set("n1", fencetest.Behaviour{Hang: true})
 		w.Node("n1").Kill()
 		w.Await(time.Minute, "an agent to run", func() bool { return len(w.member("n1").Fence.Attempts) == 1 })
 		w.Disk.FenceReported("n1", 1)
@@ -169,11 +169,11 @@ func TestRehearsal_alarms(t *testing.T) {
 		if all := rehearse(""); len(all) != 3 || all[0].GetAlarm() != "" || !all[0].GetLive() || all[2].GetLive() || all[1].GetOutlet().GetPower() != "on" {
 			t.Errorf("healthy: %v", all)
 		}
-		w.Power.Set("n2", sim.Behaviour{Power: fence.PowerNone})
+		w.Power.Set("n2", fencetest.Behaviour{Power: fence.PowerNone})
 		if all := rehearse("n2"); len(all) != 1 || !strings.Contains(all[0].GetAlarm(), "does not answer: told not to answer") {
 			t.Errorf("silent device: %v", all)
 		}
-		w.Power.Set("n1", sim.Behaviour{Power: fence.PowerOff})
+		w.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerOff})
 		if all := rehearse("n1"); len(all) != 1 || !strings.Contains(all[0].GetAlarm(), "reports off, but the node is alive") {
 			t.Errorf("wrong outlet: %v", all)
 		}
@@ -210,7 +210,7 @@ func TestRehearsal_powerLoss(t *testing.T) {
 		n1.take("r", client.EX)
 		x := n2.enqueue("r", client.EX)
 		time.Sleep(firstRehearse + 5*time.Second)
-		w.Power.Set("n1", sim.Behaviour{Power: fence.PowerOff})
+		w.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerOff})
 		w.Node("n1").Kill()
 		reply, err := w.admin(w.Master()).RehearseFence(t.Context(), &gulmv1.RehearseFenceRequest{Node: "n1"})
 		if err != nil || len(reply.GetOutlets()) != 1 || reply.GetOutlets()[0].GetAlarm() != "" || reply.GetOutlets()[0].GetLive() {
@@ -227,7 +227,7 @@ func TestRehearsal_powerLoss(t *testing.T) {
 func TestRehearsal_correctedConfiguration(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		w.boot("n1")
-		w.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
+		w.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone})
 		if _, err := w.admin(w.Master()).RehearseFence(t.Context(), &gulmv1.RehearseFenceRequest{Node: "n1"}); err != nil {
 			t.Fatal(err)
 		}
@@ -256,7 +256,7 @@ func TestS2_UnknownOutletThatIsOffProvesNothing(t *testing.T) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		n1.take("r", client.EX)
 		x := n2.enqueue("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Power: fence.PowerOff})
+		w.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerOff})
 		time.Sleep(time.Minute)
 		rehearsed := w.Power.Asked("n1") // a failed fence asks the device, too
 		w.Node("n1").Kill()
@@ -267,7 +267,7 @@ func TestS2_UnknownOutletThatIsOffProvesNothing(t *testing.T) {
 		if f := w.member("n1").Fence; len(f.Attempts) == 0 || f.Attempts[0].Outcome != string(fence.OutcomeNotBelieved) {
 			t.Errorf("ledger has %+v", f)
 		}
-		w.Power.Set("n1", sim.Behaviour{})
+		w.Power.Set("n1", fencetest.Behaviour{})
 		x.granted(2 * time.Minute)
 	})
 }
@@ -278,7 +278,7 @@ func TestS2_UnknownOutletThatIsOffProvesNothing(t *testing.T) {
 func TestAccessIsGivenBackAfterAReboot(t *testing.T) {
 	for _, confirmed := range []bool{false, true} {
 		bubble(t, gulmtest.ClusterOptions{Servers: fewServers, Proves: "access", Settings: "fence_rehearsal_interval = 30"}, func(t *testing.T, w *world) {
-			w.Power.Set("n1", sim.Behaviour{Access: true})
+			w.Power.Set("n1", fencetest.Behaviour{Access: true})
 			same := bootID("the same")
 			w.boot("n1", same)
 			time.Sleep(firstRehearse + 5*time.Second)
@@ -326,7 +326,7 @@ func TestFenceLedger(t *testing.T) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		n1.take("r", client.EX)
 		x := n2.enqueue("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Delay: 20 * time.Second})
+		w.Power.Set("n1", fencetest.Behaviour{Delay: 20 * time.Second})
 		w.Node("n1").Kill()
 		w.Await(time.Minute, "an agent to run", func() bool { return len(w.member("n1").Fence.Attempts) == 1 })
 		time.Sleep(5 * time.Second)
@@ -391,7 +391,7 @@ func TestWatchdogIsPartOfThePlan(t *testing.T) {
 func TestLoginBlock_goesOnWithTheNextMaster(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		w.boot("n1")
-		w.Power.Set("n1", sim.Behaviour{Fail: 1, Late: true})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: 1, Late: true})
 		w.Node("n1").Kill()
 		w.awaitState("n1", member.Fenced, time.Minute)
 		fenced := time.Now()

@@ -14,7 +14,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -415,7 +415,7 @@ func TestServers_MasterThatIsToBeRemovedFencesItsSuccessorFirst(t *testing.T) {
 		w.awaitServers()
 		master := w.Master()
 		stays, leaves := w.others(master)[0], w.others(master)[1]
-		w.Power.Set(stays, sim.Behaviour{Delay: 5 * time.Second})
+		w.Power.Set(stays, fencetest.Behaviour{Delay: 5 * time.Second})
 		if _, err := w.admin(master).ForceExpire(t.Context(), &gulmv1.ForceExpireRequest{Node: stays, Operator: "alice", Reason: "hung"}); err != nil {
 			t.Fatal(err)
 		}
@@ -436,7 +436,7 @@ func TestServers_ReturnEndsAFenceFromBeforeAChange(t *testing.T) {
 			bubble(t, growing, func(t *testing.T, w *world) {
 				w.awaitServers()
 				failed := w.others(w.Master())[0]
-				w.Power.Set(failed, sim.Behaviour{Fail: -1})
+				w.Power.Set(failed, fencetest.Behaviour{Fail: -1})
 				w.PowerOffServer(failed)
 				w.awaitState(failed, member.Expired, time.Minute)
 				if change == "removal" {

@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
@@ -76,7 +76,7 @@ func shedsAtLeast(times int) func(*world, *user) bool {
 
 func retriesAtLeast(rounds int) func(*world, *user) bool {
 	return func(w *world, u *user) bool {
-		w.Power.Set(u.name, sim.Behaviour{Fail: -1})
+		w.Power.Set(u.name, fencetest.Behaviour{Fail: -1})
 		w.Node(u.name).Kill()
 		time.Sleep(time.Minute)
 		return int(w.member(u.name).Fence.Rounds) >= rounds
@@ -123,12 +123,12 @@ var liveSettings = map[string]struct {
 	"breaker_percent":       {"", "30", pausesFencing(0)},
 	"breaker_window":        {"breaker_nodes = 2", "300", pausesFencing(40 * time.Second)},
 	"fence_rehearsal_interval": {"fence_rehearsal_interval = 0", "5", func(w *world, u *user) bool {
-		w.Power.Set(u.name, sim.Behaviour{Power: fence.PowerNone})
+		w.Power.Set(u.name, fencetest.Behaviour{Power: fence.PowerNone})
 		time.Sleep(30 * time.Second)
 		return len(w.status(w.Master()).GetFaultyFences()) > 0
 	}},
 	"fence_settle_time": {"", "1000", func(w *world, u *user) bool {
-		w.Power.Set(u.name, sim.Behaviour{Fail: 1, Late: true})
+		w.Power.Set(u.name, fencetest.Behaviour{Fail: 1, Late: true})
 		w.Node(u.name).Kill()
 		time.Sleep(10 * time.Minute)
 		return w.member(u.name).Ledger.Held

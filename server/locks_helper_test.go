@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -36,4 +36,4 @@ func drain[T any](stream grpc.ServerStreamingClient[T], f func(*T)) (int, error)
 }
 
 // behaviourHang is a power switch that never answers.
-var behaviourHang = sim.Behaviour{Hang: true}
+var behaviourHang = fencetest.Behaviour{Hang: true}

@@ -13,7 +13,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -249,7 +249,7 @@ func recoverWithoutMaster(t *testing.T, m killPoint, failed []string, stumbles b
 		waiters := map[string]*waiter{}
 		for i, name := range failed {
 			nodes[i].take("data-"+name, client.EX)
-			w.Power.Set(name, sim.Behaviour{Delay: agentTime})
+			w.Power.Set(name, fencetest.Behaviour{Delay: agentTime})
 			waiters[name] = bystander.enqueue("data-"+name, client.EX)
 		}
 		a.mu.Lock()

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -92,7 +92,7 @@ nodes_expired_total{cause="silence"} 0
 fence_duration_seconds_count 0
 `)
 
-		w.Power.Set("n1", sim.Behaviour{Fail: -1})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 		w.Node("n1").Kill()
 		w.awaitState("n1", member.Expired, time.Minute)
 		w.agree()
@@ -139,7 +139,7 @@ func TestMetrics_master(t *testing.T) {
 			t.Fatal(err)
 		}
 		waits.granted(time.Minute)
-		w.Power.Set("n1", sim.Behaviour{Fail: 1})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: 1})
 		w.disconnect("n1")
 		time.Sleep(expiry*2/3 + 500*time.Millisecond)
 		w.reconnect("n1")

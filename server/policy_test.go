@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
@@ -95,7 +95,7 @@ func TestS2_ManualOnlyIsNotFencedByAgents(t *testing.T) {
 		if _, err := m1.Lock(t.Context(), "r", client.PR); err != nil {
 			t.Fatal(err)
 		}
-		w.Power.Set("n1", sim.Behaviour{})
+		w.Power.Set("n1", fencetest.Behaviour{})
 		w.Node("n1").Kill()
 		w.awaitState("n1", member.Expired, time.Minute)
 		time.Sleep(5 * time.Minute)

@@ -12,7 +12,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
@@ -38,7 +38,7 @@ func withPowerOn(t *testing.T, opt gulmtest.ClusterOptions, test func(t *testing
 }
 
 // failHolder kills n1 while it holds a lock, and returns the request of n2 for that lock.
-func (w *world) failHolder(b sim.Behaviour) *waiter {
+func (w *world) failHolder(b fencetest.Behaviour) *waiter {
 	n1, n2 := w.boot("n1"), w.boot("n2")
 	n1.take("r", client.EX)
 	x := n2.enqueue("r", client.EX)
@@ -68,7 +68,7 @@ func (w *world) acknowledgeAs(name string) error {
 func TestPowerOn_LocksDoNotWaitForIt(t *testing.T) {
 	for _, level := range []uint32{1, 2} {
 		withPowerOn(t, gulmtest.ClusterOptions{Level: level}, func(t *testing.T, w *world) {
-			x := w.failHolder(sim.Behaviour{OnDelay: 15 * time.Second})
+			x := w.failHolder(fencetest.Behaviour{OnDelay: 15 * time.Second})
 			w.awaitOff("n1")
 			off := time.Now()
 			if took := x.granted(time.Minute).Sub(off); (took > 14*time.Second) != (level == 1) || level == 2 && took > time.Second {
@@ -104,7 +104,7 @@ func TestPowerOn_MasterKilledAtEachStep(t *testing.T) {
 				withPowerOn(t, opt, func(_ *testing.T, w *world) {
 					first := w.Master()
 					kill.Store(new(func() { w.KillServer(first) }))
-					x := w.failHolder(sim.Behaviour{Delay: time.Second, Lands: true, Late: true, OnDelay: time.Second})
+					x := w.failHolder(fencetest.Behaviour{Delay: time.Second, Lands: true, Late: true, OnDelay: time.Second})
 					w.Await(time.Minute, "the step", func() bool { return w.Server(first) == nil })
 					x.granted(time.Minute)
 					w.awaitOn("n1", lostAgent+time.Minute)
@@ -118,7 +118,7 @@ func TestPowerOn_MasterKilledAtEachStep(t *testing.T) {
 
 // TestPowerOn_AfterOvertakenFence: the machine is back while the switch works on the off, which then takes effect.
 func TestPowerOn_AfterOvertakenFence(t *testing.T) {
-	slow := sim.Behaviour{Delay: 20 * time.Second, Lands: true, Late: true}
+	slow := fencetest.Behaviour{Delay: 20 * time.Second, Lands: true, Late: true}
 	overtake := func(w *world, name string, boot func()) {
 		w.Await(time.Minute, "the agent", func() bool { return len(w.Power.CallsFor(name)) > 0 })
 		boot()
@@ -156,7 +156,7 @@ func TestPowerOn_AfterOvertakenFence(t *testing.T) {
 
 func TestPowerOn_PauseOfFencing(t *testing.T) {
 	withPowerOn(t, gulmtest.ClusterOptions{Servers: fewServers}, func(t *testing.T, w *world) {
-		w.failHolder(sim.Behaviour{Fail: 1, Late: true})
+		w.failHolder(fencetest.Behaviour{Fail: 1, Late: true})
 		w.awaitState("n1", member.Fenced, time.Minute)
 		if _, err := w.admin(w.Master()).PauseFencing(t.Context(), &gulmv1.PauseFencingRequest{Operator: "alice", Reason: "work"}); err != nil {
 			t.Fatal(err)
@@ -168,7 +168,7 @@ func TestPowerOn_PauseOfFencing(t *testing.T) {
 func TestPowerOn_FailsUntilRepairedOrAcknowledged(t *testing.T) {
 	for _, acknowledged := range []bool{false, true} {
 		withPowerOn(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-			w.failHolder(sim.Behaviour{OnFails: true}).granted(time.Minute)
+			w.failHolder(fencetest.Behaviour{OnFails: true}).granted(time.Minute)
 			time.Sleep(settle)
 			w.checkShown(diagnosis.KindPowerOnFailed, diagnosis.Warning)
 			if acknowledged {
@@ -176,7 +176,7 @@ func TestPowerOn_FailsUntilRepairedOrAcknowledged(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			w.Power.Set("n1", sim.Behaviour{})
+			w.Power.Set("n1", fencetest.Behaviour{})
 			time.Sleep(70 * time.Second)
 			if w.Power.Off("n1") != acknowledged {
 				t.Errorf("acknowledged: %v, off: %v", acknowledged, !acknowledged)
@@ -192,7 +192,7 @@ func TestPowerOn_FailsUntilRepairedOrAcknowledged(t *testing.T) {
 func TestPowerOn_NotOwed(t *testing.T) {
 	t.Run("acknowledged fence", func(t *testing.T) {
 		withPowerOn(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-			w.failHolder(sim.Behaviour{Delay: 10 * time.Second, Lands: true, Late: true})
+			w.failHolder(fencetest.Behaviour{Delay: 10 * time.Second, Lands: true, Late: true})
 			w.Await(time.Minute, "the debt", func() bool { return len(w.member("n1").Ledger.PowerOn.Owed) == 1 })
 			w.Disk.FenceReported("n1", 1)
 			if err := w.acknowledgeAs("n1"); err != nil {
@@ -206,7 +206,7 @@ func TestPowerOn_NotOwed(t *testing.T) {
 	})
 	t.Run("fabric", func(t *testing.T) {
 		withPowerOn(t, gulmtest.ClusterOptions{Servers: 1, Proves: "access"}, func(t *testing.T, w *world) {
-			w.failHolder(sim.Behaviour{}).granted(time.Minute)
+			w.failHolder(fencetest.Behaviour{}).granted(time.Minute)
 			time.Sleep(settle)
 			if p := w.member("n1").Ledger.PowerOn; !w.Power.Off("n1") || len(p.Owed) > 0 {
 				t.Errorf("switched on, or about to be: %+v", p)
@@ -221,10 +221,10 @@ func TestS2_LatePowerOnDoesNotUndoNewerFence(t *testing.T) {
 		withPowerOn(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 			var ons atomic.Int32
 			w.Power.PoweredOn = func(string) { ons.Add(1) }
-			w.failHolder(sim.Behaviour{OnDelay: 35 * time.Second}).granted(time.Minute)
+			w.failHolder(fencetest.Behaviour{OnDelay: 35 * time.Second}).granted(time.Minute)
 			w.Await(time.Second, "the on", func() bool { return w.member("n1").Ledger.PowerOn.Running != 0 })
 			w.boot("n1")
-			w.Power.Set("n1", sim.Behaviour{OnFails: true})
+			w.Power.Set("n1", fencetest.Behaviour{OnFails: true})
 			w.kill("n1")
 			if failover {
 				w.KillServer(w.Master())
@@ -262,7 +262,7 @@ func TestPowerOn_AfterFenceByHand(t *testing.T) {
 				if err := w.boot("n1").node.Logout(t.Context()); err != nil {
 					t.Fatal(err)
 				}
-				w.Power.Set("n1", sim.Behaviour{OnDelay: 2 * time.Second})
+				w.Power.Set("n1", fencetest.Behaviour{OnDelay: 2 * time.Second})
 				w.Power.Cut("n1")
 				began := time.Now()
 				if _, err := w.admin(w.Master()).RecordFence(t.Context(), &gulmv1.RecordFenceRequest{Node: "n1", Operator: "alice", Fence: c.run}); err != nil {
@@ -280,7 +280,7 @@ func TestPowerOn_AfterFenceByHand(t *testing.T) {
 // TestPowerOn_DeviceWithoutAnswer: a BMC does not answer while its machine is off, which keeps the login blocked.
 func TestPowerOn_DeviceWithoutAnswer(t *testing.T) {
 	withPowerOn(t, gulmtest.ClusterOptions{Servers: fewServers}, func(t *testing.T, w *world) {
-		w.failHolder(sim.Behaviour{Fail: 1, Late: true, Power: fence.PowerNone}).granted(time.Minute)
+		w.failHolder(fencetest.Behaviour{Fail: 1, Late: true, Power: fence.PowerNone}).granted(time.Minute)
 		w.Await(settle+5*time.Second, "the on", func() bool { return !w.Power.Off("n1") })
 		if !w.member("n1").Ledger.Held {
 			t.Fatal("the login is not blocked any more")
@@ -295,13 +295,13 @@ func TestPowerOn_Level1NamesTheMachineThatIsOff(t *testing.T) {
 	withPowerOn(t, gulmtest.ClusterOptions{Level: 1}, func(_ *testing.T, w *world) {
 		w.boot("n1")
 		time.Sleep(firstRehearse + 5*time.Second)
-		w.Power.Set("n1", sim.Behaviour{Delay: 20 * time.Second, Lands: true, Late: true, Power: fence.PowerOff})
+		w.Power.Set("n1", fencetest.Behaviour{Delay: 20 * time.Second, Lands: true, Late: true, Power: fence.PowerOff})
 		w.kill("n1")
 		w.Await(time.Minute, "the agent", func() bool { return len(w.Power.CallsFor("n1")) > 0 })
 		w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) { _, _ = boot.Dial(ctx) })
 		time.Sleep(2 * settle)
 		w.checkShown(diagnosis.KindMachineOff, diagnosis.Warning)
-		w.Power.Set("n1", sim.Behaviour{})
+		w.Power.Set("n1", fencetest.Behaviour{})
 		w.boot("n1")
 		w.awaitWell()
 	})
@@ -311,7 +311,7 @@ func TestPowerOn_Level1NamesTheMachineThatIsOff(t *testing.T) {
 func TestPowerOn_FenceCommandIsNotInterruptedByAReboot(t *testing.T) {
 	for _, acknowledged := range []bool{false, true} {
 		withPowerOn(t, gulmtest.ClusterOptions{Servers: fewServers, Settings: `fence_command = "/usr/local/sbin/site-fence"`}, func(t *testing.T, w *world) {
-			w.failHolder(sim.Behaviour{Delay: 20 * time.Second})
+			w.failHolder(fencetest.Behaviour{Delay: 20 * time.Second})
 			w.Await(time.Minute, "the command", func() bool { return len(w.Power.CallsFor("n1")) > 0 })
 			if acknowledged {
 				w.Disk.FenceReported("n1", 1)

@@ -8,7 +8,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/server/gulmtest"
@@ -43,7 +43,7 @@ func TestSBD_AnswerBelongsToOneIncarnation(t *testing.T) {
 		w.boot("n1").take("r", client.EX)
 		w.Await(time.Second, "the answer", func() bool { return w.trusted("n1") })
 
-		w.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone, Fail: -1})
+		w.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone, Fail: -1})
 		w.Node("n1").Kill()
 		w.KillServer(w.Master())
 		w.AwaitMaster(time.Minute)
@@ -52,7 +52,7 @@ func TestSBD_AnswerBelongsToOneIncarnation(t *testing.T) {
 		if !w.trusted("n1") {
 			t.Fatal("the failed node's answer is lost")
 		}
-		w.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
+		w.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone})
 		w.awaitState("n1", member.Fenced, time.Minute)
 		plan := w.Power.CallsFor("n1")[0].Plan
 		if quiet := plan.PingsEnd.Sub(elected); quiet < fence.PingTime {
@@ -67,7 +67,7 @@ func TestSBD_AnswerBelongsToOneIncarnation(t *testing.T) {
 		if w.trusted("n1") {
 			t.Fatal("the answer of the earlier incarnation counts")
 		}
-		w.Power.Set("n1", sim.Behaviour{})
+		w.Power.Set("n1", fencetest.Behaviour{})
 		w.Await(2*time.Minute, "the answer of an sbd that starts late", func() bool { return w.trusted("n1") })
 	})
 }
@@ -82,7 +82,7 @@ func TestSBD_SilenceOfALiveNodeWithdrawsTheAnswer(t *testing.T) {
 			if asked := w.Power.Asked("n1"); asked != 1 {
 				t.Errorf("level %d: asked %d times", level, asked)
 			}
-			w.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
+			w.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone})
 			if w.rehearse("n1"); w.trusted("n1") {
 				t.Errorf("level %d: an sbd that has left still counts", level)
 			}
@@ -105,13 +105,13 @@ func TestSBD_LockServersAnswerDoesNotCountForItsNode(t *testing.T) {
 				done <- err
 			}()
 			w.Await(time.Second, "the ping", func() bool { return w.Power.Asked("lk1") > asked })
-			w.Power.Set("lk1", sim.Behaviour{Power: fence.PowerUntested}) // neither answers nor withdraws
+			w.Power.Set("lk1", fencetest.Behaviour{Power: fence.PowerUntested}) // neither answers nor withdraws
 			n := w.member("lk1")
 			w.login("lk1", w.Master(), func(r *gulmv1.LoginRequest) { r.BootId = n.BootID })
 			if err := <-done; err != nil || w.member("lk1").Incarnation != n.Incarnation || w.trusted("lk1") {
 				t.Errorf("level %d: lk1 is %+v, error %v", level, w.member("lk1"), err)
 			}
-			w.Power.Set("lk1", sim.Behaviour{})
+			w.Power.Set("lk1", fencetest.Behaviour{})
 			w.Await(10*time.Second, "the new answer", func() bool { return w.trusted("lk1") })
 		})
 	}
@@ -136,7 +136,7 @@ func TestSBD_AnswerOutlivesItsMastersMachine(t *testing.T) {
 			w.configure(`"fence_sim"`, `"fence_sbd"`)
 			dead := w.Master()
 			w.Await(time.Minute, "the answer", func() bool { return w.trusted(dead) })
-			w.Power.Set(dead, sim.Behaviour{Power: fence.PowerNone, Fail: -1})
+			w.Power.Set(dead, fencetest.Behaviour{Power: fence.PowerNone, Fail: -1})
 			w.KillServer(dead)
 			w.AwaitMaster(time.Minute)
 			w.awaitState(dead, member.Expired, 5*time.Minute)
@@ -154,7 +154,7 @@ func TestSBD_IsPingedUnderFenceCommand(t *testing.T) {
 		w.boot("n1").take("r", client.EX)
 		w.Await(time.Second, "the answer", func() bool { return w.trusted("n1") })
 
-		w.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone, Fail: -1})
+		w.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone, Fail: -1})
 		w.Node("n1").Kill()
 		w.KillServer(w.Master())
 		w.AwaitMaster(time.Minute)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
@@ -90,7 +90,7 @@ func TestServers_QuorumLostDuringFence(t *testing.T) {
 		n2 := w.boot("n2")
 		node.take("r", client.EX)
 		x := n2.startLock("r", client.EX)
-		w.Power.Set(machine, sim.Behaviour{Delay: 500 * time.Millisecond})
+		w.Power.Set(machine, fencetest.Behaviour{Delay: 500 * time.Millisecond})
 		w.logs.on(func(e entry) {
 			if e.is("fence agent starts", "node="+machine) {
 				go w.KillServer(other)
@@ -116,7 +116,7 @@ func TestServers_MasterDiesDuringFence(t *testing.T) {
 		w.awaitServers()
 		master, machine := w.Master(), w.others(w.Master())[0]
 		w.boot("n1", func(c *client.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0")).take("r", client.EX)
-		w.Power.Set(machine, sim.Behaviour{Hang: true})
+		w.Power.Set(machine, fencetest.Behaviour{Hang: true})
 		w.Node("n1").Kill()
 		w.awaitState(machine, member.Expired, time.Minute)
 		time.Sleep(time.Second) // the agent starts
@@ -135,7 +135,7 @@ func TestServers_RestartOnAnExpiredMachineCountsForQuorum(t *testing.T) {
 		w.awaitServers()
 		machine, dies := w.others(w.Master())[0], w.others(w.Master())[1]
 		w.boot("n1", func(c *client.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0")).take("r", client.EX)
-		w.Power.Set(machine, sim.Behaviour{Fail: -1})
+		w.Power.Set(machine, fencetest.Behaviour{Fail: -1})
 		w.Node("n1").Kill()
 		w.awaitState(machine, member.Expired, time.Minute)
 		w.TerminateServer(t.Context(), machine, false)
@@ -165,7 +165,7 @@ func TestBreaker_PauseDuringFence(t *testing.T) {
 				}()
 			}
 		})
-		w.Power.Set("n1", sim.Behaviour{Delay: time.Second, Fail: 1})
+		w.Power.Set("n1", fencetest.Behaviour{Delay: time.Second, Fail: 1})
 		w.Node("n1").Kill()
 		<-paused
 		time.Sleep(10 * expiry)
@@ -255,7 +255,7 @@ func TestServers_twoMachinesAreNotCutOffTogether(t *testing.T) {
 		for i, m := range machines {
 			node := w.boot([]string{"n1", "n2"}[i], func(c *client.Config) { c.Node, c.Machine = m, m }, bootID("boot-"+m+"-0"))
 			node.take("job of "+m, client.EX)
-			w.Power.Set(m, sim.Behaviour{Delay: 2 * time.Second})
+			w.Power.Set(m, fencetest.Behaviour{Delay: 2 * time.Second})
 			defer w.rebooting(m, 20*time.Second)()
 		}
 		n3 := w.boot("n3")
@@ -270,7 +270,7 @@ func TestServers_twoMachinesAreNotCutOffTogether(t *testing.T) {
 		}
 		for _, m := range machines {
 			w.awaitState(m, member.LoggedIn, time.Minute)
-			cuts := slices.DeleteFunc(w.Power.CallsFor(m), func(c sim.Call) bool { return !c.Cut })
+			cuts := slices.DeleteFunc(w.Power.CallsFor(m), func(c fencetest.Call) bool { return !c.Cut })
 			if len(cuts) != 1 {
 				t.Errorf("%s was cut off %d times", m, len(cuts))
 			}

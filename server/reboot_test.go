@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/host"
@@ -88,7 +88,7 @@ func TestReboot_NotTrusted(t *testing.T) {
 				n1, n2 := w.boot("n1", c.first...), w.boot("n2")
 				n1.take("r", client.EX)
 				x := n2.enqueue("r", client.EX)
-				w.Power.Set("n1", sim.Behaviour{Delay: 30 * time.Second})
+				w.Power.Set("n1", fencetest.Behaviour{Delay: 30 * time.Second})
 				w.kill("n1")
 				began := time.Now()
 				dialled := make(chan error, 1)
@@ -179,7 +179,7 @@ func TestReboot_machineThatIsBackIsNotCutOffAgain(t *testing.T) {
 	const nextAttempt = 5 * time.Second
 	// firstFence returns so long before the next attempt.
 	firstFence := func(w *world, node string, lead time.Duration) {
-		w.Power.Set(node, sim.Behaviour{Fail: 1})
+		w.Power.Set(node, fencetest.Behaviour{Fail: 1})
 		w.Await(time.Minute, "the first fence of "+node, func() bool { return len(w.Power.CallsFor(node)) == 1 })
 		time.Sleep(nextAttempt - lead)
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -37,7 +37,7 @@ func TestDiagnosis_FenceMethodDoesNotReboot(t *testing.T) {
 func TestS2_FenceOutwaitsReopen(t *testing.T) {
 	for _, reopened := range []bool{false, true} {
 		bubble(t, gulmtest.ClusterOptions{Servers: fewServers, Proves: "access"}, func(t *testing.T, w *world) {
-			w.Power.Set("n1", sim.Behaviour{Access: true})
+			w.Power.Set("n1", fencetest.Behaviour{Access: true})
 			w.boot("n1", bootID("first"))
 			time.Sleep(2 * firstRehearse)
 			w.kill("n1")

@@ -15,7 +15,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/codec"
@@ -300,7 +300,7 @@ func TestReconfigure_PendingFence(t *testing.T) {
 	proctest.Long(t)
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		w.boot("n1").take("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Fail: -1})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 		w.Node("n1").Kill()
 		time.Sleep(10*time.Minute + 10*time.Second) // pauses take a minute now
 		if state := w.member("n1").State; state != member.Expired {
@@ -310,7 +310,7 @@ func TestReconfigure_PendingFence(t *testing.T) {
 		w.Await(2*time.Minute, "one more attempt", func() bool {
 			return len(w.logs.find("node is not fenced, its locks stay retained")) > len(failed)
 		})
-		w.Power.Set("n1", sim.Behaviour{})
+		w.Power.Set("n1", fencetest.Behaviour{})
 		w.configure(`agent = "fence_sim"`, `agent = "fence_sim" passwd = "geheim"`)
 		w.awaitState("n1", member.Fenced, 3*time.Second)
 	})

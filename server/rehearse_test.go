@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
@@ -112,7 +112,7 @@ func TestRehearsal_absentServerIsAskedWhenItReturns(t *testing.T) {
 
 // busySwitch answers only a rehearsal that may ping sbd. Any other keeps a session until shortly after it is cancelled.
 type busySwitch struct {
-	sim.Switch
+	fencetest.Switch
 	queue    fence.Runner
 	sessions atomic.Int32
 }
@@ -167,7 +167,7 @@ func TestRehearsal_standbyLeavesTheDevice(t *testing.T) {
 
 // twoSwitches reports on to the master. Until the repair it reports off to the standbys, after a few seconds.
 type twoSwitches struct {
-	sim.Switch
+	fencetest.Switch
 	repaired atomic.Bool
 }
 

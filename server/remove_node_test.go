@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/reason"
@@ -36,11 +36,11 @@ func TestRemoveNode(t *testing.T) {
 		w.boot("n1").take("r", client.EX)
 		refused("logged in", "it is logged in")
 
-		w.Power.Set("n1", sim.Behaviour{Fail: -1})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 		w.Node("n1").Kill()
 		w.awaitState("n1", member.Expired, time.Minute)
 		refused("expired", "it is expired")
-		w.Power.Set("n1", sim.Behaviour{})
+		w.Power.Set("n1", fencetest.Behaviour{})
 		w.awaitState("n1", member.Fenced, 5*time.Minute)
 
 		before := w.member("n1")

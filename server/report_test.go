@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -56,7 +56,7 @@ func TestReport_attemptThatNeverStartedBlocksNoLogin(t *testing.T) {
 func TestReport_rebootDuringAFence(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Servers: fewServers}, func(t *testing.T, w *world) {
 		w.boot("n1").take("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Hang: true, Late: true})
+		w.Power.Set("n1", fencetest.Behaviour{Hang: true, Late: true})
 		w.kill("n1")
 		w.Await(time.Minute, "an agent to run", func() bool { return len(w.member("n1").Fence.Attempts) == 1 })
 		began := time.Now()

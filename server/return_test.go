@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/member"
 )
 
@@ -18,7 +18,7 @@ func TestServers_ReturnAfterLateAttemptLogsInLater(t *testing.T) {
 		w.awaitServers()
 		time.Sleep(time.Minute) // the first rehearsals of the fence devices are over
 		standby := w.others(w.Master())[0]
-		w.Power.Set(standby, sim.Behaviour{Fail: -1, Late: true})
+		w.Power.Set(standby, fencetest.Behaviour{Fail: -1, Late: true})
 		w.Net.Partition([]string{standby}, w.others(standby))
 		w.Await(time.Minute, "a failed fence", func() bool { return len(w.logs.find("node is not fenced, its locks stay retained")) > 0 })
 		w.Net.HealAll()

@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
@@ -116,7 +116,7 @@ func (s *site) start(hosts ...int) {
 		opt := Options{
 			Cluster: s.config, Name: self.Name, Memory: h.disk, Dial: s.slowDial, Credentials: h.files.Load,
 			Core: s.listen(self.CoreAddr, bufconn.Listen(1<<16)), Raft: siteStream{raft, s, identity.Dialing(h.files.Load, nil)},
-			Fencer: &sim.Switch{}, BootID: "boot", Machine: self.Name, Container: new(bool),
+			Fencer: &fencetest.Switch{}, BootID: "boot", Machine: self.Name, Container: new(bool),
 		}
 		if s.tune != nil {
 			s.tune(&opt)

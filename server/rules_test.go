@@ -18,7 +18,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -173,7 +173,7 @@ func TestAlerts_fence(t *testing.T) {
 		p.boot("n1").take("r", client.EX)
 		n2 := p.boot("n2")
 		n2.enqueue("r", client.EX)
-		p.Power.Set("n1", sim.Behaviour{Fail: -1})
+		p.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 		p.Node("n1").Kill()
 		p.record(time.Minute)
 		down := p.Master()
@@ -255,7 +255,7 @@ func TestAlerts_fencing(t *testing.T) {
 		p.Node("n1").Kill()
 		p.awaitState("n1", member.Fenced, time.Minute)
 		p.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) { _, _ = boot.Dial(ctx, same) })
-		p.Power.Set("n2", sim.Behaviour{Power: fence.PowerNone})
+		p.Power.Set("n2", fencetest.Behaviour{Power: fence.PowerNone})
 		if _, err := p.admin(p.Master()).PauseFencing(p.t.Context(), &gulmv1.PauseFencingRequest{Operator: "anna", Reason: "new switch"}); err != nil {
 			p.t.Fatal(err)
 		}

@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 )
@@ -144,7 +144,7 @@ func TestServers_ExpiredServerThatBecomesMasterHandsOver(t *testing.T) {
 			w.Net.HealAll()
 			w.agree()
 			time.Sleep(expiry) // until it is probed again, the others stand first
-			w.Power.Set(cut, sim.Behaviour{Delay: time.Second})
+			w.Power.Set(cut, fencetest.Behaviour{Delay: time.Second})
 			w.KillServer(master)
 			w.AwaitMaster(time.Minute)
 			time.Sleep(expiry / 2)
@@ -286,7 +286,7 @@ func TestServers_returnEndsFence(t *testing.T) {
 					server = w.others(server)[0]
 				}
 				l := w.boot("n1").take("r", client.EX)
-				w.Power.Set(server, sim.Behaviour{Fail: -1})
+				w.Power.Set(server, fencetest.Behaviour{Fail: -1})
 				w.Net.Partition([]string{server}, append(w.others(server), w.NodeNames()...))
 				time.Sleep(19 * time.Second)
 				if n := w.member(server); n.State != member.Expired {
@@ -315,7 +315,7 @@ func TestServers_returnDoesNotReleaseLocks(t *testing.T) {
 		node := w.boot("n1", func(c *client.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0"))
 		node.take("r", client.EX)
 		x := w.boot("n2").enqueue("r", client.EX)
-		w.Power.Set(machine, sim.Behaviour{Fail: -1})
+		w.Power.Set(machine, fencetest.Behaviour{Fail: -1})
 		w.Net.Partition([]string{machine, "n1"}, append(w.others(machine), "n2"))
 		w.awaitState(machine, member.Expired, time.Minute)
 		w.Net.HealAll()

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
@@ -184,7 +184,7 @@ func TestForceExpire_StopsAcks(t *testing.T) {
 			w.Net.SetDelay(s, master, 100*time.Millisecond, 0)
 		}
 		time.Sleep(expiry)
-		w.Power.Set("n1", sim.Behaviour{Delay: expiry})
+		w.Power.Set("n1", fencetest.Behaviour{Delay: expiry})
 		var decided time.Time
 		w.logs.on(func(e entry) {
 			if e.is("node expired", "node=n1") {

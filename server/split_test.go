@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 )
@@ -45,7 +45,7 @@ func TestS3_SidesOfASplitNeverFenceEachOther(t *testing.T) {
 				w.awaitServers()
 				other := slices.DeleteFunc(slices.Clone(w.servers()), func(s string) bool { return slices.Contains(split.side, s) })
 				for _, s := range w.servers() {
-					w.Power.Set(s, sim.Behaviour{Delay: 5 * expiry})
+					w.Power.Set(s, fencetest.Behaviour{Delay: 5 * expiry})
 				}
 				if split.oneWay {
 					for _, a := range split.side {
@@ -92,7 +92,7 @@ func TestS2S5_ClientThatIsCutOffLosesItsLocksAfterItsFence(t *testing.T) {
 		n1, n2 := w.boot("n1"), w.boot("n2")
 		l := n1.take("r", client.EX)
 		x := n2.enqueue("r", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Delay: 2 * expiry})
+		w.Power.Set("n1", fencetest.Behaviour{Delay: 2 * expiry})
 		w.disconnect("n1")
 		at := x.granted(5 * time.Minute)
 		w.awaitState("n1", member.Fenced, time.Minute)
@@ -125,7 +125,7 @@ func TestServers_HeldMasterLogsInLater(t *testing.T) {
 			w.awaitServers()
 			master := w.Master()
 			held := w.others(master)[seed%2]
-			w.Power.Set(held, sim.Behaviour{Fail: 1, Late: true})
+			w.Power.Set(held, fencetest.Behaviour{Fail: 1, Late: true})
 			w.KillServer(held)
 			w.awaitState(held, member.Fenced, time.Minute)
 			w.StartServer(held)

@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 )
@@ -119,8 +119,8 @@ func TestStart_pendingFenceWaits(t *testing.T) {
 	bubble(t, fenced, func(t *testing.T, w *world) {
 		w.awaitServers()
 		w.boot("n1").take("a", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Fail: -1})
-		w.Power.Set("lk3", sim.Behaviour{Fail: -1})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
+		w.Power.Set("lk3", fencetest.Behaviour{Fail: -1})
 		w.Node("n1").Kill()
 		w.PowerOffServer("lk3")
 		w.awaitState("n1", member.Expired, time.Minute)
@@ -147,14 +147,14 @@ func TestStart_pendingFenceWaits(t *testing.T) {
 func TestStart_expiredMachineThatRunsOnIsFenced(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		w.boot("n1", bootID("same")).take("a", client.EX)
-		w.Power.Set("n1", sim.Behaviour{Fail: -1})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 		w.Node("n1").Kill()
 		w.awaitState("n1", member.Expired, time.Minute)
 		for _, s := range w.servers() {
 			w.KillServer(s)
 		}
 		time.Sleep(2 * expiry)
-		w.Power.Set("n1", sim.Behaviour{})
+		w.Power.Set("n1", fencetest.Behaviour{})
 		w.StartAll()
 		w.AwaitMaster(time.Minute)
 
@@ -192,7 +192,7 @@ func TestStart_containerLogsInAfterItsFence(t *testing.T) {
 		w.cutAllPower()
 		w.StartAll()
 		w.AwaitMaster(time.Minute)
-		w.Power.Set("n1", sim.Behaviour{Lie: true}) // access is cut, the machine runs on
+		w.Power.Set("n1", fencetest.Behaviour{Lie: true}) // access is cut, the machine runs on
 		began := time.Now()
 		w.boot("n1", inContainer).take("a", client.EX)
 		if took := time.Since(began); took > 4*expiry {

@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 )
@@ -56,7 +56,7 @@ func TestFence_FailsIfTheMachineIsHeardAfterwards(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				bubble(t, c.opt, func(t *testing.T, w *world) {
 					for _, n := range w.NodeNames() {
-						w.Power.Set(n, sim.Behaviour{Lie: lies})
+						w.Power.Set(n, fencetest.Behaviour{Lie: lies})
 					}
 					machine := c.fail(w)
 					time.Sleep(10 * expiry)
@@ -83,7 +83,7 @@ func TestFence_FailsIfTheMachineIsHeardAfterwards(t *testing.T) {
 						t.Fatalf("the refuted method has counted: %+v", n.Fence)
 					}
 
-					w.Power.Set(machine, sim.Behaviour{})
+					w.Power.Set(machine, fencetest.Behaviour{})
 					w.change(func(s ccs.Source) (ccs.Source, error) {
 						s.Nodes = []byte(strings.Replace(string(s.Nodes), `port = "`+machine+`"`, `port = "corrected"`, 1))
 						return s, nil
@@ -105,13 +105,13 @@ func (w *world) hangBesideServer() string {
 
 func TestFence_FabricAndAcknowledgementNeedNoSilence(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Proves: "access"}, func(t *testing.T, w *world) {
-		w.Power.Set("n1", sim.Behaviour{Lie: true, Access: true})
+		w.Power.Set("n1", fencetest.Behaviour{Lie: true, Access: true})
 		w.joinAndReturn("n1")
 		w.must(w.ForceExpire("n1"))
 		w.Await(time.Second, "the fence", func() bool { return w.member("n1").Fence.State == member.FenceSucceeded })
 	})
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		w.Power.Set("n1", sim.Behaviour{Lie: true})
+		w.Power.Set("n1", fencetest.Behaviour{Lie: true})
 		w.joinAndReturn("n1")
 		w.must(w.ForceExpire("n1"))
 		time.Sleep(2 * expiry)
@@ -127,7 +127,7 @@ func TestFence_NextBootIsNoEvidence(t *testing.T) {
 	opt := gulmtest.ClusterOptions{Combined: true, FenceServers: true, Virtual: true}
 	bubble(t, opt, func(t *testing.T, w *world) {
 		machine := w.hangBesideServer()
-		w.Power.Set(machine, sim.Behaviour{Lie: true, Delay: 3 * expiry})
+		w.Power.Set(machine, fencetest.Behaviour{Lie: true, Delay: 3 * expiry})
 		w.awaitState(machine, member.Expired, time.Minute)
 		w.Node(machine).Kill()
 		w.PowerOffServer(machine)

@@ -8,7 +8,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -40,7 +40,7 @@ func TestS2S3_MasterDiesAtEachStepOfAnExpiry(t *testing.T) {
 				n1, n2 := w.boot("n1"), w.boot("n2")
 				n1.take("r", client.EX)
 				x := n2.enqueue("r", client.EX)
-				w.Power.Set("n1", sim.Behaviour{Delay: 3 * time.Second})
+				w.Power.Set("n1", fencetest.Behaviour{Delay: 3 * time.Second})
 				first := w.Master()
 				if step.at != nil {
 					var once sync.Once

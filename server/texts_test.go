@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -17,7 +17,7 @@ import (
 func TestNames_NotUTF8(t *testing.T) {
 	const odd = "caf\xe9\x00\xff"
 	bubble(t, gulmtest.ClusterOptions{Servers: fewServers}, func(t *testing.T, w *world) {
-		w.Power.Set("n1", sim.Behaviour{Fail: -1})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 		r := w.login("n1", w.Master())
 		r.attach(0)
 		join := func(name string, policy gulmv1.Policy, lease uint32) uint32 {

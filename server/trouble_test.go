@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -80,7 +80,7 @@ func TestS7_ProbeTroubleIsShown(t *testing.T) {
 		w.KillServer(w.Master())
 		w.AwaitMaster(time.Minute)
 		w.Await(10*time.Second, "the new master to know", func() bool { return len(w.troubles("n1")) == 1 })
-		w.Power.Set("n1", sim.Behaviour{Delay: expiry})
+		w.Power.Set("n1", fencetest.Behaviour{Delay: expiry})
 		w.awaitState("n1", member.Expired, 2*bound)
 		told = w.troubles("n1")
 		if len(told) != 1 || told[0].GetStopsInMs() != 0 || began() != 3 { // one for each term in which it began or was learned

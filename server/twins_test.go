@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/member"
@@ -33,7 +33,7 @@ func TestTwins_SecondMachineWaitsForTheFence(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, gulmtest.ClusterOptions{Servers: fewServers}, func(t *testing.T, w *world) {
 				first := w.boot("n1").take("disk", client.EX)
-				w.Power.Set("n1", sim.Behaviour{Delay: fenceTakes})
+				w.Power.Set("n1", fencetest.Behaviour{Delay: fenceTakes})
 				if !c.early {
 					w.disconnect("n1")
 				}
@@ -135,7 +135,7 @@ func TestReboot_QuickRebootOfAServer(t *testing.T) {
 func TestTwins_FirstMachineStaysCutOff(t *testing.T) {
 	for machine, cut := range map[string]bool{"another": true, "n1": false} {
 		bubble(t, gulmtest.ClusterOptions{Servers: fewServers, Proves: "access", Settings: "fence_rehearsal_interval = 30"}, func(t *testing.T, w *world) {
-			w.Power.Set("n1", sim.Behaviour{Access: true})
+			w.Power.Set("n1", fencetest.Behaviour{Access: true})
 			w.boot("n1")
 			time.Sleep(firstRehearse + 5*time.Second)
 			w.kill("n1")

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
@@ -141,7 +141,7 @@ func TestS7_WatchSeesEveryState(t *testing.T) {
 				seen = append(seen, fmt.Sprintf("%s/%d %s", n.GetName(), n.GetIncarnation(), strings.TrimPrefix(n.GetState().String(), "NODE_STATE_")))
 			}
 		}()
-		w.Power.Set("n1", sim.Behaviour{Delay: 5 * time.Second})
+		w.Power.Set("n1", fencetest.Behaviour{Delay: 5 * time.Second})
 		w.boot("n1")
 		w.Node("n1").Kill()
 		w.awaitState("n1", member.Fenced, time.Minute)

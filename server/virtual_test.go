@@ -11,7 +11,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
@@ -29,7 +29,7 @@ func (w *world) dialOn(node string) {
 
 // endedByReboot reports whether the next boot of a node ends its first incarnation while its fence device is dead.
 func (w *world) endedByReboot(node string) bool {
-	w.Power.Set(node, sim.Behaviour{Fail: -1})
+	w.Power.Set(node, fencetest.Behaviour{Fail: -1})
 	w.dialOn(node)
 	time.Sleep(10 * expiry)
 	return w.member(node).Incarnation > 1
@@ -138,7 +138,7 @@ func TestVirtual_RebootIsProofOnlyAfterABootOfTheWholeCluster(t *testing.T) {
 			bubble(t, gulmtest.ClusterOptions{Virtual: !c.physical, Level: c.level}, func(t *testing.T, w *world) {
 				w.boot("n1").take("r", client.EX)
 				w.boot("n2")
-				w.Power.Set("n1", sim.Behaviour{Fail: -1})
+				w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 				if w.kill("n1"); !c.survives {
 					w.kill("n2")
 				}
@@ -161,7 +161,7 @@ func TestVirtual_CopyOfAMachineThatOutlastedTheCluster(t *testing.T) {
 		w.StartAll()
 		w.AwaitMaster(time.Minute)
 		time.Sleep(expiry)
-		w.Power.Set("n1", sim.Behaviour{Fail: -1})
+		w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 		w.kill("n1")
 		if w.endedByReboot("n1") {
 			t.Error("the copy has ended the incarnation")
@@ -169,7 +169,7 @@ func TestVirtual_CopyOfAMachineThatOutlastedTheCluster(t *testing.T) {
 		if said := strings.Join(w.status(w.Master()).GetWaitingFor(), "\n"); strings.Contains(said, "or reboot") {
 			t.Errorf("status advises a reboot: %s", said)
 		}
-		w.Power.Set("n1", sim.Behaviour{})
+		w.Power.Set("n1", fencetest.Behaviour{})
 		w.awaitState("n1", member.Fenced, 2*time.Minute)
 	})
 }
@@ -224,7 +224,7 @@ func TestReboot_UntrustedMachinesAreFencedWithoutAPause(t *testing.T) {
 					w.boot(n).take(n, client.EX)
 				}
 				for i, n := range w.NodeNames() {
-					w.Power.Set(n, sim.Behaviour{Delay: time.Duration(i) * expiry})
+					w.Power.Set(n, fencetest.Behaviour{Delay: time.Duration(i) * expiry})
 					w.kill(n)
 					w.dialOn(n)
 				}
@@ -246,7 +246,7 @@ func TestReboot_UntrustedLockServersAreFencedInTurn(t *testing.T) {
 		w.awaitServers()
 		for _, s := range w.servers() {
 			w.boot(s, func(c *client.Config) { c.Dialer = w.Dialer(s + "-node") }).take(s, client.EX)
-			w.Power.Set(s, sim.Behaviour{Delay: 2 * expiry, Late: true})
+			w.Power.Set(s, fencetest.Behaviour{Delay: 2 * expiry, Late: true})
 		}
 		w.cutAllPower()
 		w.StartAll()

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server/codec"
@@ -122,7 +122,7 @@ func (w *wired) options(i int, certificate string) Options {
 	return Options{
 		Cluster: w.config, Name: s.Name, Memory: replica.NewMemory(), Core: w.ports[s.CoreAddr], Dial: w.dial, Credentials: current,
 		Raft:   wiredStream{tls.NewListener(w.ports[s.RaftAddr], identity.Listening(current, nil)), w, identity.Dialing(current, nil)},
-		Fencer: &sim.Switch{}, BootID: "boot", Machine: s.Name, Container: new(bool),
+		Fencer: &fencetest.Switch{}, BootID: "boot", Machine: s.Name, Container: new(bool),
 	}
 }
 

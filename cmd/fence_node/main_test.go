@@ -20,7 +20,7 @@ import (
 
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/process"
+	"lock_gulmd/fence/agents"
 )
 
 func TestMain(m *testing.M) {
@@ -28,7 +28,7 @@ func TestMain(m *testing.M) {
 	fence.Supervise()
 	testscript.Main(m, map[string]func(){
 		"fence_node":    main,
-		"fence_process": func() { os.Exit(process.Main(os.Stdin, os.Stdout, os.Stderr, os.Args[1:])) },
+		"fence_process": func() { os.Exit(agents.Process(os.Stdin, os.Stdout, os.Stderr, os.Args[1:])) },
 	})
 }
 
@@ -44,7 +44,7 @@ func machine(ts *testscript.TestScript, neg bool, args []string) {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	ts.Check(process.WritePidfile(ts.Getenv("WORK"), args[0], cmd.Process.Pid))
+	ts.Check(agents.WritePidfile(ts.Getenv("WORK"), args[0], cmd.Process.Pid))
 }
 
 // dead is "[!] dead NODE": the machine runs no more.
@@ -53,7 +53,7 @@ func dead(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: [!] dead NODE")
 	}
 	in := fmt.Sprintf("action=status\nnodename=%s\npidfile_dir=%s\n", args[0], ts.Getenv("WORK"))
-	switch code := process.Main(strings.NewReader(in), io.Discard, ts.Stderr(), nil); {
+	switch code := agents.Process(strings.NewReader(in), io.Discard, ts.Stderr(), nil); {
 	case code == 1:
 		ts.Fatalf("status of %s failed", args[0])
 	case (code == 2) == neg:

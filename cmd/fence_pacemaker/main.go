@@ -8,12 +8,12 @@ import (
 	"os/signal"
 	"syscall"
 
-	"lock_gulmd/fence/pacemaker"
+	"lock_gulmd/fence/agents"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	code := pacemaker.Main(ctx, os.Stdin, os.Stdout, os.Stderr, os.Args[1:])
+	code := agents.Pacemaker(ctx, os.Stdin, os.Stdout, os.Stderr, os.Args[1:])
 	stop()
 	os.Exit(code)
 }

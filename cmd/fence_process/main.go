@@ -5,9 +5,9 @@ package main
 import (
 	"os"
 
-	"lock_gulmd/fence/process"
+	"lock_gulmd/fence/agents"
 )
 
 func main() {
-	os.Exit(process.Main(os.Stdin, os.Stdout, os.Stderr, os.Args[1:]))
+	os.Exit(agents.Process(os.Stdin, os.Stdout, os.Stderr, os.Args[1:]))
 }

@@ -9,12 +9,12 @@ import (
 	"os/signal"
 	"syscall"
 
-	"lock_gulmd/fence/watchdog"
+	"lock_gulmd/fence/agents"
 )
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	code := watchdog.Main(ctx, os.Stdin, os.Stdout, os.Stderr, os.Args[1:])
+	code := agents.Watchdog(ctx, os.Stdin, os.Stdout, os.Stderr, os.Args[1:])
 	stop()
 	os.Exit(code)
 }

@@ -19,8 +19,7 @@ import (
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/agent"
-	"lock_gulmd/fence/process"
+	"lock_gulmd/fence/agents"
 	"lock_gulmd/proto/host"
 )
 
@@ -285,7 +284,7 @@ func TestDev_AgentAlsoServesTheDemo(t *testing.T) {
 	sleep.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	machine := proctest.Start(t, sleep)
 	self, err := os.Executable()
-	if err := errors.Join(err, process.WritePidfile(h.work, "n1", machine.Process.Pid)); err != nil {
+	if err := errors.Join(err, agents.WritePidfile(h.work, "n1", machine.Process.Pid)); err != nil {
 		t.Fatal(err)
 	}
 	call := func(action string, status int) {
@@ -293,8 +292,8 @@ func TestDev_AgentAlsoServesTheDemo(t *testing.T) {
 		input := strings.NewReader("action=" + action + "\nnodename=n1\npidfile_dir=" + h.work + "\n")
 		proctest.Start(t, &exec.Cmd{Path: self, Args: []string{filepath.Join(h.work, "bin", localcluster.AgentBinary)}, Stdin: input}).Exits(status)
 	}
-	call("status", agent.OK)
-	call("off", agent.OK)
+	call("status", agents.ExitOK)
+	call("off", agents.ExitOK)
 	machine.Exits(-1)
-	call("status", agent.Off)
+	call("status", agents.ExitOff)
 }

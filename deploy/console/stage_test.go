@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/console"
 	"lock_gulmd/server/gulmtest"
 )
@@ -194,7 +194,7 @@ func trouble(s *stage) {
 	time.Sleep(20 * time.Minute)
 
 	lost := "lk1"
-	s.Power.Set(lost, sim.Behaviour{Delay: time.Second})
+	s.Power.Set(lost, fencetest.Behaviour{Delay: time.Second})
 	s.KillServer(lost)
 	time.Sleep(15 * time.Minute)
 
@@ -204,7 +204,7 @@ func trouble(s *stage) {
 	s.hold("n7", "quota user 1204", client.EX, 1)
 	s.hold("n1", "inode 9001", client.EX, 1)
 	s.hold("n5", "inode 120044", client.EX, 1)
-	s.Power.Set("n3", sim.Behaviour{Delay: 3 * time.Second, Fail: -1})
+	s.Power.Set("n3", fencetest.Behaviour{Delay: 3 * time.Second, Fail: -1})
 	s.Node("n3").Kill()
 	time.Sleep(time.Second)
 	s.Node("n2").Kill()

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/replica"
@@ -356,7 +356,7 @@ func (x *Chaos) breakConnections() bool {
 // removeFaults undoes all faults.
 func (x *Chaos) removeFaults() {
 	for _, name := range x.Cluster.NodeNames() {
-		x.Cluster.Power.Set(name, sim.Behaviour{})
+		x.Cluster.Power.Set(name, fencetest.Behaviour{})
 	}
 	x.Cluster.Net.HealAll()
 	for _, a := range append(append([]string(nil), x.servers()...), x.Cluster.NodeNames()...) {

@@ -4,14 +4,14 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
 )
 
 // breakFencer lets the next fences of a node fail, take long, hang, or lie.
 func (x *Chaos) breakFencer() bool {
-	b := sim.Behaviour{Delay: time.Duration(x.roll("delay", 15)) * time.Second}
+	b := fencetest.Behaviour{Delay: time.Duration(x.roll("delay", 15)) * time.Second}
 	switch x.roll("how", 3) {
 	case 0:
 		b.Fail = 1 + x.roll("failures", 3)

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/replica"
 	"lock_gulmd/server/state"
@@ -164,12 +164,12 @@ func (x *Chaos) expireHolder() bool {
 		return false
 	}
 	calls := len(c.Power.Calls())
-	c.Power.Set(x.target("holder", name), sim.Behaviour{Delay: 2 * time.Second, Fail: 1})
+	c.Power.Set(x.target("holder", name), fencetest.Behaviour{Delay: 2 * time.Second, Fail: 1})
 	c.Net.Host(name).Pause()
 	expired := within(time.Minute, func() bool { return len(c.Power.Calls()) > calls })
 	c.Net.Host(name).Resume()
 	return expired && within(time.Minute, func() bool {
-		return slices.ContainsFunc(c.Power.Calls()[calls:], func(call sim.Call) bool { return call.Cut })
+		return slices.ContainsFunc(c.Power.Calls()[calls:], func(call fencetest.Call) bool { return call.Cut })
 	})
 }
 

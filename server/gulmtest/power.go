@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 )
 
 // agentLimit bounds one call of the switch, as the time limit of a real agent
@@ -14,9 +14,9 @@ const agentLimit = time.Minute
 
 // PowerSwitch is a fencer whose outlets are the hosts of a Network and whose
 // doings the Disk learns. How it behaves (delay, failure, hanging, lying) is
-// set per node by the sim.Switch inside.
+// set per node by the fencetest.Switch inside.
 type PowerSwitch struct {
-	*sim.Switch
+	*fencetest.Switch
 
 	net         *Network
 	disk        *Disk
@@ -31,7 +31,7 @@ var _ fence.Fencer = (*PowerSwitch)(nil)
 // lock held.
 func NewPowerSwitch(net *Network, disk *Disk, incarnation func(node string) uint64) *PowerSwitch {
 	s := &PowerSwitch{net: net, disk: disk, incarnation: incarnation}
-	s.Switch = &sim.Switch{PowerOff: s.cut}
+	s.Switch = &fencetest.Switch{PowerOff: s.cut}
 	return s
 }
 

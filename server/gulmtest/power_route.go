@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 )
 
 // SetFenceRoute sets whether a server reaches the PowerSwitch. Without a route its fences and power-ons fail, and its
@@ -41,8 +41,8 @@ func (s routedSwitch) device(node string) powerDevice {
 	if !s.noRoute.Load() {
 		return s.PowerSwitch
 	}
-	silent := &sim.Switch{PoweredOn: s.PoweredOn}
-	silent.Set(node, sim.Behaviour{Fail: -1, Power: fence.PowerNone, OnFails: true})
+	silent := &fencetest.Switch{PoweredOn: s.PoweredOn}
+	silent.Set(node, fencetest.Behaviour{Fail: -1, Power: fence.PowerNone, OnFails: true})
 	silent.Cut(node) // or a power-on that asks first would succeed
 	return silent
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -17,11 +17,11 @@ func TestPowerSwitch_cutsHostAndDisk(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *gulmtest.Network) {
 		d := gulmtest.NewDisk(1)
 		s := gulmtest.NewPowerSwitch(n, d, func(string) uint64 { return 4 })
-		s.Set("b", sim.Behaviour{Delay: 7 * time.Second})
+		s.Set("b", fencetest.Behaviour{Delay: 7 * time.Second})
 		a, b := pair(t, n)
 		h := gulmtest.Holder{Node: "b", Incarnation: 4}
 		d.Granted(h, "r", gulmtest.EX, 1)
-		if err := s.Fence(t.Context(), sim.Plan("b"), fence.Hooks{}); err != nil {
+		if err := s.Fence(t.Context(), fencetest.Plan("b"), fence.Hooks{}); err != nil {
 			t.Fatal(err)
 		}
 		readFails(t, b, net.ErrClosed)
@@ -41,10 +41,10 @@ func TestPowerSwitch_failureTellsNobody(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *gulmtest.Network) {
 		d := gulmtest.NewDisk(1)
 		s := gulmtest.NewPowerSwitch(n, d, func(string) uint64 { return 4 })
-		s.Set("b", sim.Behaviour{Fail: 1})
+		s.Set("b", fencetest.Behaviour{Fail: 1})
 		h := gulmtest.Holder{Node: "b", Incarnation: 4}
 		d.Granted(h, "r", gulmtest.EX, 1)
-		if err := s.Fence(t.Context(), sim.Plan("b"), fence.Hooks{}); !errors.Is(err, fence.ErrNotFenced) {
+		if err := s.Fence(t.Context(), fencetest.Plan("b"), fence.Hooks{}); !errors.Is(err, fence.ErrNotFenced) {
 			t.Fatal(err)
 		}
 		if err := n.Host("b").Await(t.Context()); err != nil {
@@ -59,10 +59,10 @@ func TestPowerSwitch_lieIsFoundOut(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *gulmtest.Network) {
 		d := gulmtest.NewDisk(1)
 		s := gulmtest.NewPowerSwitch(n, d, func(string) uint64 { return 4 })
-		s.Set("b", sim.Behaviour{Lie: true})
+		s.Set("b", fencetest.Behaviour{Lie: true})
 		h := gulmtest.Holder{Node: "b", Incarnation: 4}
 		d.Granted(h, "r", gulmtest.EX, 1)
-		if err := s.Fence(t.Context(), sim.Plan("b"), fence.Hooks{}); err != nil {
+		if err := s.Fence(t.Context(), fencetest.Plan("b"), fence.Hooks{}); err != nil {
 			t.Fatal(err)
 		}
 		if err := n.Host("b").Await(t.Context()); err != nil {

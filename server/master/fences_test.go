@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -34,7 +34,7 @@ func TestRehearsal_OnlyMessagesContradictAnOutlet(t *testing.T) {
 			machine, number := r.Combined()
 			r.watch(0)
 			servers.Silence(machine)
-			r.Power.Set(machine, sim.Behaviour{Power: fence.PowerOff})
+			r.Power.Set(machine, fencetest.Behaviour{Power: fence.PowerOff})
 			r.Loops.Go(func() {
 				time.Sleep(10 * time.Millisecond)
 				event(r, machine, number)
@@ -60,7 +60,7 @@ func TestAbsent_NodeLogsOutBesideAServerThatCannot(t *testing.T) {
 			if returns {
 				r.Login(machine)
 			}
-			r.Power.Set(machine, sim.Behaviour{Power: fence.PowerOff})
+			r.Power.Set(machine, fencetest.Behaviour{Power: fence.PowerOff})
 			r.watch(2 * rigtest.Expiry)
 			r.Loop(r.fencing.FenceExpired)
 			time.Sleep(time.Second)
@@ -73,7 +73,7 @@ func TestAbsent_NodeLogsOutBesideAServerThatCannot(t *testing.T) {
 func TestFence_AcknowledgementNamesTheIncarnationAndStopsTheAgent(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.Fail("n1")
-		r.Power.Set("n1", sim.Behaviour{Hang: true})
+		r.Power.Set("n1", fencetest.Behaviour{Hang: true})
 		r.Loop(r.fencing.FenceExpired)
 		r.Await("the agent", func() bool { return len(rigtest.First(r.m.reader.Node("n1")).Fence.Attempts) > 0 })
 		r.Want("another incarnation is accepted", r.m.Acknowledge(r.Ctx, "n1", 2, "alice") == nil, false)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/master/internal/rigtest"
@@ -135,7 +135,7 @@ func TestPowerOn_OnlyANewFenceLetsItFinish(t *testing.T) {
 			time.Sleep(rigtest.Expiry) // the node's silence
 			r.Fail("n1")
 			r.Must(r.fencing.FenceExpired(r.Within(time.Second)))
-			r.Power.Set("n1", sim.Behaviour{OnDelay: 3 * time.Second})
+			r.Power.Set("n1", fencetest.Behaviour{OnDelay: 3 * time.Second})
 			r.Loop(r.fencing.PowerOnNodes)
 			time.Sleep(time.Second)
 			if number := r.Holder("n1", nextBoot); fails {

@@ -11,7 +11,7 @@ import (
 
 	"lock_gulmd/cmd/internal/service/lastgood"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 )
@@ -362,7 +362,7 @@ func (w *room) breakFenceDevice(s step) *defect {
 	if !w.hasSwitch() {
 		return nil
 	}
-	b := oneOf(s.rnd, sim.Behaviour{}, sim.Behaviour{Fail: -1}, sim.Behaviour{Fail: -1}, sim.Behaviour{Hang: true})
+	b := oneOf(s.rnd, fencetest.Behaviour{}, fencetest.Behaviour{Fail: -1}, fencetest.Behaviour{Fail: -1}, fencetest.Behaviour{Hang: true})
 	b.Delay = anyOrder(s.rnd, 100*time.Millisecond, 15*time.Second)
 	b.Power = oneOf(s.rnd, "", "", fence.PowerNone, fence.PowerOff)
 	return w.misbehave(s, b)
@@ -377,13 +377,13 @@ func (w *room) delayFenceDevice(s step) *defect {
 		return nil
 	}
 	delay := anyOrder(s.rnd, time.Second, longestFenceDelay)
-	return w.misbehave(s, sim.Behaviour{Delay: delay, Late: true, Lands: true, OnDelay: oneOf(s.rnd, 0, delay), OnFails: s.rnd.IntN(4) == 0})
+	return w.misbehave(s, fencetest.Behaviour{Delay: delay, Late: true, Lands: true, OnDelay: oneOf(s.rnd, 0, delay), OnFails: s.rnd.IntN(4) == 0})
 }
 
 // misbehave counts as a defect of all servers, so that any majority gets its repair.
-func (w *room) misbehave(s step, b sim.Behaviour) *defect {
+func (w *room) misbehave(s step, b fencetest.Behaviour) *defect {
 	power := w.cluster.Power
-	return &defect{at: w.servers, aftermath: 3 * time.Minute, apply: func() { power.Set(s.node, b) }, undo: func() { power.Set(s.node, sim.Behaviour{}) }}
+	return &defect{at: w.servers, aftermath: 3 * time.Minute, apply: func() { power.Set(s.node, b) }, undo: func() { power.Set(s.node, fencetest.Behaviour{}) }}
 }
 
 // pauseFencing leaves it to the operator to resume.

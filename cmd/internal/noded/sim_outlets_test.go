@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
@@ -38,7 +38,7 @@ func (w *room) watchOutlets() {
 			case time.Since(since[name]) > noticeTime:
 				w.checkOutlet(name, since[name])
 				w.hit("switched on by the operator")
-				_ = w.cluster.Power.PowerOn(w.ctx, sim.Plan(name), fence.Feed{}, true, fence.Hooks{}) // it is repeated
+				_ = w.cluster.Power.PowerOn(w.ctx, fencetest.Plan(name), fence.Feed{}, true, fence.Hooks{}) // it is repeated
 				delete(since, name)
 			}
 		}

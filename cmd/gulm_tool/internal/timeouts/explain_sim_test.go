@@ -13,7 +13,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/rpc"
 )
@@ -87,7 +87,7 @@ func (f failure) measure(t *testing.T) (time.Duration, *explanation) {
 			c.Net.SetDelay(from, to, f.delay, f.jitter)
 		}
 	}
-	c.Power.Set("n1", sim.Behaviour{Delay: f.fence})
+	c.Power.Set("n1", fencetest.Behaviour{Delay: f.fence})
 	c.StartAll()
 	c.AwaitMaster(time.Minute)
 	hold(t, c, "n1")

@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/internal/noded"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/fence/process"
+	"lock_gulmd/fence/agents"
 )
 
 // ownBinaries are the binaries of a local cluster that Main stands in for.
@@ -28,7 +28,7 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer, extras Extra
 	case localcluster.NodeBinary:
 		return noded.MainSimulated(args, stdout, stderr)
 	case localcluster.AgentBinary:
-		return process.Main(stdin, stdout, stderr, args)
+		return agents.Process(stdin, stdout, stderr, args)
 	}
 	return tool.Main(args, stdin, stdout, stderr, func(env *tool.Env) *cobra.Command { return rootCommand(env, extras) })
 }

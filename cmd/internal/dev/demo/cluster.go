@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/fence/process"
+	"lock_gulmd/fence/agents"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -91,7 +91,7 @@ func (c *cluster) startNode(name string) (message, error) {
 	if err != nil {
 		return message{}, err
 	}
-	if err := process.WritePidfile(c.Path("pid"), name, p.Pid()); err != nil {
+	if err := agents.WritePidfile(c.Path("pid"), name, p.Pid()); err != nil {
 		return message{}, err
 	}
 	return p.waitFor("ready")

@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/process"
+	"lock_gulmd/fence/agents"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	case AsServer:
 		os.Exit(lockserver.Main(os.Args[1:], os.Stdout, os.Stderr))
 	case AsAgent:
-		os.Exit(process.Main(os.Stdin, os.Stdout, os.Stderr, os.Args[1:]))
+		os.Exit(agents.Process(os.Stdin, os.Stdout, os.Stderr, os.Args[1:]))
 	case AsNode:
 		os.Exit(NodeMain(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	case asBusy:

@@ -19,7 +19,7 @@ import (
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/service/systemd"
-	"lock_gulmd/fence/process"
+	"lock_gulmd/fence/agents"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
@@ -131,7 +131,7 @@ func (c *Cluster) powerOn(machine, name string, cmd *exec.Cmd) error {
 	if err != nil {
 		return err
 	}
-	return process.WritePidfile(c.Path("pid"), machine, p.Pid())
+	return agents.WritePidfile(c.Path("pid"), machine, p.Pid())
 }
 
 // await calls wait, and cancels it if one of the processes exits. The error then has the end of its log.

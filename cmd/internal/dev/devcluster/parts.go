@@ -12,8 +12,7 @@ import (
 	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/internal/noded"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/agent"
-	"lock_gulmd/fence/process"
+	"lock_gulmd/fence/agents"
 )
 
 // RunPart runs a process of a local cluster and exits, if this binary was started under the name of one.
@@ -40,7 +39,7 @@ func agentMain(dir string, args []string) int {
 	input, values := bytes.NewBufferString("pidfile_dir="+filepath.Join(dir, "pid")+"\n"), map[string]string{}
 	var err error
 	if len(args) == 0 {
-		err = agent.ReadInput(io.TeeReader(os.Stdin, input), func(key, value string) error {
+		err = agents.ReadInput(io.TeeReader(os.Stdin, input), func(key, value string) error {
 			values[key] = value
 			return nil
 		})
@@ -49,18 +48,18 @@ func agentMain(dir string, args []string) int {
 		return agentFailed(err)
 	}
 	if values["pidfile_dir"] != "" { // the demo, whose machines are plain processes
-		return process.Main(input, os.Stdout, os.Stderr, args)
+		return agents.Process(input, os.Stdout, os.Stderr, args)
 	}
 	var output bytes.Buffer
-	status := process.Main(input, &output, os.Stderr, args)
+	status := agents.Process(input, &output, os.Stderr, args)
 	runDir := filepath.Join(dir, "run", values["nodename"])
 	switch action := values["action"]; {
-	case status == agent.Off:
+	case status == agents.ExitOff:
 		if _, err := os.Stat(filepath.Join(runDir, offFile)); err != nil {
 			fmt.Println("Status: ON")
-			return agent.OK
+			return agents.ExitOK
 		}
-	case status == agent.OK && (action == "off" || action == "reboot"):
+	case status == agents.ExitOK && (action == "off" || action == "reboot"):
 		// The jobs are not in the process group of the node daemon.
 		if err := errors.Join(noded.KillJobs(runDir), os.WriteFile(filepath.Join(runDir, offFile), nil, 0o600)); err != nil {
 			return agentFailed(err)
@@ -72,5 +71,5 @@ func agentMain(dir string, args []string) int {
 
 func agentFailed(err error) int {
 	fmt.Fprintln(os.Stderr, "Failed:", err)
-	return agent.Error
+	return agents.ExitError
 }

@@ -17,7 +17,7 @@ import (
 	"lock_gulmd/cmd/internal/noded"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/process"
+	"lock_gulmd/fence/agents"
 	"lock_gulmd/proto/host"
 )
 
@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	case NodeBinary:
 		os.Exit(noded.Main(os.Args[1:], os.Stdout, os.Stderr))
 	case AgentBinary:
-		os.Exit(process.Main(os.Stdin, os.Stdout, os.Stderr, os.Args[1:]))
+		os.Exit(agents.Process(os.Stdin, os.Stdout, os.Stderr, os.Args[1:]))
 	case "parent":
 		fmt.Println(runParent(os.Args[1]))
 		os.Exit(1)

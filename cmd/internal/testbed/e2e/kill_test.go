@@ -15,7 +15,7 @@ import (
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/testbed/clustertest"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/process"
+	"lock_gulmd/fence/agents"
 	"lock_gulmd/proto/timing"
 )
 
@@ -54,7 +54,7 @@ func killToGrant(t *testing.T, servers int) {
 	})
 	// The holder cannot log in yet, so the rehearsal after its login finds the pid file.
 	holder := startApplication(c, "lock_holder", "fs01", "inode 7")
-	c.Must(process.WritePidfile(pids, "fs01", holder.Process.Pid))
+	c.Must(agents.WritePidfile(pids, "fs01", holder.Process.Pid))
 	c.StartServers()
 	c.WaitLog(holder, "held")
 

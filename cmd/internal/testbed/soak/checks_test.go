@@ -18,7 +18,7 @@ import (
 
 	"lock_gulmd/cmd/internal/dev/bench"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/fence/agent"
+	"lock_gulmd/fence/agents"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -138,7 +138,7 @@ func TestPowerSwitch_FindsFenceWithoutFault(t *testing.T) {
 		m.excuse(excused)
 		wantError(t, "before the fence", m.checkUp(), "n1 is down")
 		got := []int{ask("status", "n1"), ask("off", "n9"), ask("off", "n1"), ask("status", "n1")}
-		if !slices.Equal(got, []int{agent.OK, agent.Error, agent.OK, agent.Off}) {
+		if !slices.Equal(got, []int{agents.ExitOK, agents.ExitError, agents.ExitOK, agents.ExitOff}) {
 			t.Errorf("exit statuses of the agent: %v", got)
 		}
 		wantError(t, "result of the run", context.Cause(ctx), want)

@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lock_gulmd/fence/agent"
+	"lock_gulmd/fence/agents"
 )
 
 const agentMetadata = `<?xml version="1.0" ?>
@@ -30,12 +30,12 @@ const (
 
 // agentMain is the fence agent. It sends "ACTION PORT" to the power switch, which answers with the exit status.
 func agentMain(stdin io.Reader, stdout, stderr io.Writer, args []string) int {
-	if code, done := agent.Switches(args, "fence_soak: the power switch of the soak test\n", agentMetadata, stdout, stderr); done {
+	if code, done := agents.Switches(args, "fence_soak: the power switch of the soak test\n", agentMetadata, stdout, stderr); done {
 		return code
 	}
 	input := map[string]string{}
-	err := agent.ReadInput(stdin, func(key, value string) error { input[key] = value; return nil })
-	code := agent.OK
+	err := agents.ReadInput(stdin, func(key, value string) error { input[key] = value; return nil })
+	code := agents.ExitOK
 	if err == nil && input["action"] == "metadata" {
 		_, err = io.WriteString(stdout, agentMetadata)
 	} else if err == nil {
@@ -43,7 +43,7 @@ func agentMain(stdin io.Reader, stdout, stderr io.Writer, args []string) int {
 	}
 	if err != nil {
 		_, _ = fmt.Fprintln(stderr, err)
-		return agent.Error
+		return agents.ExitError
 	}
 	return code
 }
@@ -96,7 +96,7 @@ func (p *powerSwitch) serve(ctx context.Context) {
 // do carries out a command and returns the agent's exit status. m is nil for an unknown port.
 func (p *powerSwitch) do(ctx context.Context, action string, m *machine) int {
 	if m == nil {
-		return agent.Error
+		return agents.ExitError
 	}
 	if action == "off" {
 		p.judge(ctx, m)
@@ -105,7 +105,7 @@ func (p *powerSwitch) do(ctx context.Context, action string, m *machine) int {
 		} else {
 			p.turnOff(m)
 		}
-		return agent.OK
+		return agents.ExitOK
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -115,11 +115,11 @@ func (p *powerSwitch) do(ctx context.Context, action string, m *machine) int {
 		m.off = false
 		m.bootAfter(bootTime)
 	case action == "status" && m.off:
-		return agent.Off
+		return agents.ExitOff
 	case action != "on" && action != "status":
-		return agent.Error
+		return agents.ExitError
 	}
-	return agent.OK
+	return agents.ExitOK
 }
 
 // judge checks an off when it arrives, which may be long before it takes effect.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -47,7 +47,7 @@ func TestAbsent_StaysOffIfFoundOff(t *testing.T) {
 	} {
 		onDesk(t, func(r *rig, _ rigtest.LockServers) {
 			tt.leave(r, r.seenOn())
-			r.Power.Set("n1", sim.Behaviour{Power: tt.found})
+			r.Power.Set("n1", fencetest.Behaviour{Power: tt.found})
 			for range 3 {
 				r.tryFence(r.suspectLogin())
 				r.Want(name+": state", r.StateOf("n1"), member.Fenced)
@@ -64,11 +64,11 @@ func TestAbsent_FenceRemembersThatItFoundTheMachineOn(t *testing.T) {
 	onDesk(t, func(r *rig, servers rigtest.LockServers) {
 		r.Apply(state.Logout{Session: r.seenOn()})
 		id := r.suspectLogin()
-		r.Power.Set("n1", sim.Behaviour{Fail: 1})
+		r.Power.Set("n1", fencetest.Behaviour{Fail: 1})
 		r.tryFence(id)
 		servers.Restart()
 		r.listen()
-		r.Power.Set("n1", sim.Behaviour{Power: fence.PowerOff})
+		r.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerOff})
 		r.tryFence(id)
 		r.Want("is powered on", r.Record("n1").PowerOnDue(), true)
 	})
@@ -82,7 +82,7 @@ func TestAbsent_StaysOffWithoutDeferredPowerOn(t *testing.T) {
 		onDesk(t, func(r *rig, _ rigtest.LockServers) {
 			r.devices.fencer = immediate{r.Power}
 			r.Apply(state.Logout{Session: r.seenOn()})
-			r.Power.Set("n1", sim.Behaviour{Power: found})
+			r.Power.Set("n1", fencetest.Behaviour{Power: found})
 			r.tryFence(r.suspectLogin())
 			r.Want("off", r.Power.Off("n1"), found == fence.PowerOff)
 		})

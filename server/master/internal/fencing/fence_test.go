@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/retained"
@@ -54,8 +54,8 @@ func TestFence_AgentNeedsACommitAndThenAMajority(t *testing.T) {
 		"deposed after the start":  {func(r *rig) { rigtest.OnCommit(r.Rig, func(state.FenceStarted) { r.Depose() }) }, 1, false},
 		"blocked after the intent": {func(r *rig) { rigtest.OnCommit(r.Rig, func(state.FenceBegin) { r.Replaces(r.Reboot("n1"), "") }) }, 1, false},
 		"newer term":               {func(r *rig) { r.Apply(state.BeginTerm{Term: r.Number + 1, Server: "lk2"}) }, 0, false},
-		"failing device":           {func(r *rig) { r.Power.Set("n1", sim.Behaviour{Fail: -1}) }, 1, false},
-		"unknown outlet is off":    {func(r *rig) { r.Power.Set("n1", sim.Behaviour{Power: fence.PowerOff}) }, 1, false},
+		"failing device":           {func(r *rig) { r.Power.Set("n1", fencetest.Behaviour{Fail: -1}) }, 1, false},
+		"unknown outlet is off":    {func(r *rig) { r.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerOff}) }, 1, false},
 	} {
 		onRig(t, 1, func(r *rig) {
 			r.Fail("n1")
@@ -142,7 +142,7 @@ func TestTrust_FollowsWhatTheOutletSaidOfALiveNode(t *testing.T) {
 			{fence.PowerOff, false, fence.TrustSeen},
 			{fence.PowerOff, true, fence.TrustWrong},
 		} {
-			r.Power.Set("n1", sim.Behaviour{Power: tt.power})
+			r.Power.Set("n1", fencetest.Behaviour{Power: tt.power})
 			if tt.alive {
 				time.AfterFunc(time.Second, func() { r.Beats.Received("n1", number, 1) })
 			}
@@ -172,7 +172,7 @@ func TestPing_NeedsAPermit(t *testing.T) {
 		r.Want("rehearsal after the expiry", rigtest.Succeeds(r.mayPing(rigtest.N1, member.LoggedIn)(r.Ctx)), false)
 		r.Want("other incarnation", rigtest.Succeeds(r.mayPing(member.NodeID{Node: "n1", Incarnation: 2}, member.Expired)(r.Ctx)), false)
 
-		r.Power.Set("n1", sim.Behaviour{Fail: -1})
+		r.Power.Set("n1", fencetest.Behaviour{Fail: -1})
 		r.tryFence(rigtest.N1)
 		plan := r.Power.Calls()[0].Plan
 		r.Want("end of a former master's pings", plan.PingsEnd.Sub(r.Began), startLimit+fence.PingTime)
@@ -252,11 +252,11 @@ func TestLogin_BlockedUntilLateAgentsHaveSettled(t *testing.T) {
 		"late": rigtest.Settle, "silent device": maxDeviceChecks * rigtest.Settle, "unreported": rigtest.Settle + startLimit + time.Minute,
 	} {
 		onRig(t, 1, func(r *rig) {
-			r.Power.Set("n1", sim.Behaviour{Fail: 1, Late: true})
+			r.Power.Set("n1", fencetest.Behaviour{Fail: 1, Late: true})
 			r.tryFence(r.Fail("n1"))
 			switch name {
 			case "silent device":
-				r.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
+				r.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone})
 			case "unreported":
 				r.Want("agent starts", rigtest.Succeeds(r.beginAttempt(r.Ctx, r.Log, rigtest.N1, offAttempt, nil)), true)
 			}

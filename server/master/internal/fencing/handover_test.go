@@ -12,7 +12,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/master/internal/tenure"
@@ -88,7 +88,7 @@ func TestHandover_OnlyToAServerWithABetterChance(t *testing.T) {
 			{on, on, false, 0, true},
 		} {
 			r.Began = time.Now().Add(-tt.age)
-			r.Power.Set("n1", sim.Behaviour{Power: tt.own})
+			r.Power.Set("n1", fencetest.Behaviour{Power: tt.own})
 			s.answer.Power, s.answer.Tried = tt.other, tt.tried
 			r.Want(fmt.Sprintf("%+v", tt), mayDoBetter(s.first), tt.want)
 		}
@@ -97,7 +97,7 @@ func TestHandover_OnlyToAServerWithABetterChance(t *testing.T) {
 		r.Want("a server that is to be fenced", mayDoBetter(r.Standbys[0]), false)
 		servers.Silence(r.Standbys[1])
 		r.Await("its silence", func() bool { return !r.Follows(r.Standbys[1]) })
-		r.Power.Set("n1", sim.Behaviour{Power: none})
+		r.Power.Set("n1", fencetest.Behaviour{Power: none})
 		r.Want("a silent server", mayDoBetter(r.Standbys[1]), false)
 	})
 }
@@ -115,7 +115,7 @@ func TestHandover_IsBoundedForEachFence(t *testing.T) {
 
 func TestHandover_FollowsThePauseUnlessTheFenceIsBlockedOrOver(t *testing.T) {
 	withSuccession(t, func(r *rig, s *succession, _ rigtest.LockServers) {
-		r.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
+		r.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone})
 		r.Want("without the device", r.failRound(s, rigtest.N1, 0), "first")
 		s.offers = nil
 		r.pauseOrHandOver(r.Within(r.fencePause(1)/2), r.Log, rigtest.N1, 1, r.Config)
@@ -128,7 +128,7 @@ func TestHandover_FollowsThePauseUnlessTheFenceIsBlockedOrOver(t *testing.T) {
 func TestHandover_ServerThatFailedToTakeOverLosesItsTurn(t *testing.T) {
 	for failure, want := range map[error]string{replica.ErrTransferRefused: "first", errors.New("timeout"): "second"} {
 		withSuccession(t, func(r *rig, s *succession, _ rigtest.LockServers) {
-			r.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
+			r.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone})
 			ask := r.devices.AskStandby
 			r.devices.AskStandby = func(ctx context.Context, server string, l member.NodeID, o fence.Outlet) (Answer, error) {
 				if server != s.first {
@@ -148,7 +148,7 @@ func TestHandover_ServerThatFailedToTakeOverLosesItsTurn(t *testing.T) {
 
 func TestHandover_SlowDeviceGetsMoreTimeInEachRound(t *testing.T) {
 	withSuccession(t, func(r *rig, s *succession, _ rigtest.LockServers) {
-		r.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
+		r.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone})
 		s.delay = firstTestLimit + time.Second
 		r.Want("first round", r.failRound(s, rigtest.N1, 0), "")
 		r.Want("second round", r.failRound(s, rigtest.N1, 1), "first")

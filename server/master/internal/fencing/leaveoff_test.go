@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -17,7 +17,7 @@ import (
 // leftOff reports whether a round of a fence leaves the machine off if its outlet gives this answer.
 func (r *rig) leftOff(l member.NodeID, power fence.Power) bool {
 	r.T.Helper()
-	r.Power.Set("n1", sim.Behaviour{Power: power})
+	r.Power.Set("n1", fencetest.Behaviour{Power: power})
 	off, err := r.leavesOff(r.Ctx, l, r.Plan())
 	r.Must(err)
 	return off
@@ -27,7 +27,7 @@ func TestAbsent_LaterRoundsKeepTheFirstFinding(t *testing.T) {
 	for first, want := range map[fence.Power]bool{fence.PowerOn: false, fence.PowerOff: true} {
 		onRig(t, 1, func(r *rig) {
 			r.Apply(state.Logout{Session: r.seenOn()})
-			r.Power.Set("n1", sim.Behaviour{Power: fence.PowerOff})
+			r.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerOff})
 			r.tryFence(r.suspectLogin())
 			id := r.suspectLogin()
 			r.Want("first round", r.leftOff(id, first), want)

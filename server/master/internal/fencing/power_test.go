@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 	"lock_gulmd/server/state"
@@ -63,7 +63,7 @@ func TestPowerOn_WaitsUntilDueAndSettled(t *testing.T) {
 }
 
 func TestPowerOn_NextFenceOutwaitsIt(t *testing.T) {
-	for b, want := range map[sim.Behaviour]time.Duration{
+	for b, want := range map[fencetest.Behaviour]time.Duration{
 		{}: 0, {OnFails: true}: rigtest.Settle, {OnDelay: time.Hour}: startLimit + time.Minute + rigtest.Settle,
 	} {
 		onRig(t, 1, func(r *rig) {

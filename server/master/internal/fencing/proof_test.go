@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
@@ -83,7 +83,7 @@ func TestSBD_OnlyALiveNodeLosesItsAnswer(t *testing.T) {
 			r.UseAgent(fence.SBDAgent)
 			number := r.Holder("n1")
 			r.recordAnswer(r.Ctx, r.Log, number, fence.Sighting{Node: "n1", Outlet: r.Outlet(), Power: fence.PowerOn, Answered: true})
-			r.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
+			r.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone})
 			if alive {
 				time.AfterFunc(time.Second, func() { r.Beats.Received("n1", number, 1) })
 			}

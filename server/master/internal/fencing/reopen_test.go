@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/member"
 )
 
 // cutOff fences n1 by a fabric, and returns its next incarnation, which has booted since.
 func (r *rig) cutOff() member.NodeID {
-	r.Power.Set("n1", sim.Behaviour{Access: true})
+	r.Power.Set("n1", fencetest.Behaviour{Access: true})
 	r.tryFence(r.Fail("n1"))
 	r.Holder("n1", func(req *member.LoginRequest) { req.BootID = "next boot" })
 	return member.NodeID{Node: "n1", Incarnation: 2}
@@ -60,7 +60,7 @@ func TestReopen_NextFenceOutwaitsIt(t *testing.T) {
 	}{{true, "", settled}, {false, "alice", settled}, {false, "", 0}} {
 		onRig(t, 1, func(r *rig) {
 			r.cutOff()
-			r.Power.Set("n1", sim.Behaviour{})
+			r.Power.Set("n1", fencetest.Behaviour{})
 			r.Record("n1").Fence.Rebooted, r.Record("n1").Fence.AcknowledgedBy = tt.rebooted, tt.operator
 			r.WantWait("the fence", tt.want, func() { r.fenceNode(r.Within(2*settled), r.Ctx, r.Expire("n1")) })
 		})

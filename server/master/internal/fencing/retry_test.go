@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/master/internal/rigtest"
 	"lock_gulmd/server/master/internal/tenure"
@@ -46,7 +46,7 @@ func TestRetry_ProofIsProposedUntilItIsCommitted(t *testing.T) {
 
 func TestRetry_BlockedLoginPausesAfterEachFailedCommit(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		r.Power.Set("n1", sim.Behaviour{Fail: 1, Late: true})
+		r.Power.Set("n1", fencetest.Behaviour{Fail: 1, Late: true})
 		r.tryFence(r.Fail("n1"))
 		r.Acknowledge("n1")
 		r.Term.Leader = &rejecting[state.LoginBlocked]{&rejecting[state.FenceReleased]{r.Term.Leader, 3}, 3}
@@ -76,7 +76,7 @@ func TestRetry_SilentSBDIsAskedWithGrowingPauses(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.UseAgent(fence.SBDAgent)
 		number := r.Holder("n1")
-		r.Power.Set("n1", sim.Behaviour{Power: fence.PowerNone})
+		r.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone})
 		ctx := r.Within(time.Minute)
 		r.Loops.Go(func() {
 			for ; ctx.Err() == nil; time.Sleep(time.Second) {

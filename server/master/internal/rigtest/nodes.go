@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/server/master/internal/heartbeat"
 	"lock_gulmd/server/master/internal/tenure"
@@ -167,11 +167,11 @@ func Group(session uint64, from, to int) state.Group {
 }
 
 // Fabric is a switch whose metadata shows that it cuts only the access to the storage.
-type Fabric struct{ *sim.Switch }
+type Fabric struct{ *fencetest.Switch }
 
 // Refine implements fence.Refiner.
 func (Fabric) Refine(plan fence.Plan) fence.Plan {
-	plan = sim.Plan(plan.Node)
+	plan = fencetest.Plan(plan.Node)
 	plan.Methods[0].Name, plan.Methods[0].Steps[0].Declared = "power", fence.KindAccess
 	return plan
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/codec"
 	"lock_gulmd/server/master/internal/tenure"
@@ -35,7 +35,7 @@ const (
 type Rig struct {
 	T      *testing.T
 	Config *ccs.Config
-	Power  *sim.Switch
+	Power  *fencetest.Switch
 	// Term is the present term, and Subject the code that is tested in it.
 	Term    *tenure.Tenure
 	Subject Subject
@@ -70,7 +70,7 @@ type Subject struct {
 }
 
 func newRig(t *testing.T, servers int) *Rig {
-	r := &Rig{T: t, Power: &sim.Switch{PoweredOn: func(string) {}}, Machines: map[string]*Machine{}, requests: map[uint64]uint64{}}
+	r := &Rig{T: t, Power: &fencetest.Switch{PoweredOn: func(string) {}}, Machines: map[string]*Machine{}, requests: map[uint64]uint64{}}
 	r.Subject = Subject{
 		TakeOver: r.takeOver,
 		Pulse:    r.pulse,

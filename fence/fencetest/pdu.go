@@ -1,4 +1,4 @@
-package sim
+package fencetest
 
 import (
 	"fmt"
@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"lock_gulmd/fence/agent"
+	"lock_gulmd/fence/agents"
 )
 
 // pduMetadata lists a status action, so that a fencer checks an off with it.
@@ -75,11 +75,11 @@ func (r Rack) countDark(machine string) error {
 // and on at once, as on real strips.
 func PDUMain(stdin io.Reader, stdout, stderr io.Writer) int {
 	in := map[string]string{"action": "reboot"}
-	err := agent.ReadInput(stdin, func(key, value string) error {
+	err := agents.ReadInput(stdin, func(key, value string) error {
 		in[key] = value
 		return nil
 	})
-	code := agent.Error
+	code := agents.ExitError
 	if err == nil {
 		code, err = PDU{in["ip"]}.carryOut(in["action"], in["plug"], stdout)
 	}
@@ -93,26 +93,26 @@ func PDUMain(stdin io.Reader, stdout, stderr io.Writer) int {
 func (p PDU) carryOut(action, outlet string, stdout io.Writer) (int, error) {
 	if action == "metadata" {
 		fmt.Fprintln(stdout, pduMetadata)
-		return agent.OK, nil
+		return agents.ExitOK, nil
 	}
 	if info, err := os.Stat(p.Dir); err != nil || !info.IsDir() || outlet == "" {
-		return agent.Error, fmt.Errorf("no strip %q with outlet %q", p.Dir, outlet)
+		return agents.ExitError, fmt.Errorf("no strip %q with outlet %q", p.Dir, outlet)
 	}
 
 	wasOn := p.On(outlet)
 	switch action {
 	case "monitor":
-		return agent.OK, nil
+		return agents.ExitOK, nil
 	case "status":
 		if wasOn {
-			return agent.OK, nil
+			return agents.ExitOK, nil
 		}
-		return agent.Off, nil
+		return agents.ExitOff, nil
 	case "on":
-		return agent.OK, p.Set(outlet, true)
+		return agents.ExitOK, p.Set(outlet, true)
 	case "off", "reboot":
 	default:
-		return agent.Error, fmt.Errorf("action %q is not known", action)
+		return agents.ExitError, fmt.Errorf("action %q is not known", action)
 	}
 
 	if !wasOn {
@@ -126,7 +126,7 @@ func (p PDU) carryOut(action, outlet string, stdout io.Writer) (int, error) {
 		err = p.Set(outlet, true)
 	}
 	if err != nil {
-		return agent.Error, err
+		return agents.ExitError, err
 	}
-	return agent.OK, nil
+	return agents.ExitOK, nil
 }

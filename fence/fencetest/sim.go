@@ -1,7 +1,7 @@
-// Package sim is a power switch for tests: a fence.Fencer without agents,
+// Package fencetest is a power switch for tests: a fence.Fencer without agents,
 // processes or devices, whose behaviour is set per node. It uses no clock but that of
 // package time, so it works inside synctest bubbles.
-package sim
+package fencetest
 
 import (
 	"cmp"

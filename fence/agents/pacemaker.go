@@ -1,4 +1,4 @@
-package pacemaker
+package agents
 
 import (
 	"bytes"
@@ -10,11 +10,9 @@ import (
 	"io"
 	"os/exec"
 	"strings"
-
-	"lock_gulmd/fence/agent"
 )
 
-//go:embed metadata.xml
+//go:embed pacemaker.xml
 var metadata string
 
 const usage = `fence_pacemaker: a fence agent that delegates fencing to Pacemaker.
@@ -26,27 +24,27 @@ It runs stonith_admin, which requires root or membership of the group haclient.
 Options: -h shows this help, -o metadata prints the XML metadata.
 `
 
-// Main runs the agent once and returns its exit status: 0 done, 1 failed or unknown. args are the command line
+// Pacemaker runs the agent once and returns its exit status: 0 done, 1 failed or unknown. args are the command line
 // without the program's name; a fencer gives none.
-func Main(ctx context.Context, stdin io.Reader, stdout, stderr io.Writer, args []string) int {
-	if code, done := agent.Switches(args, usage, metadata, stdout, stderr); done {
+func Pacemaker(ctx context.Context, stdin io.Reader, stdout, stderr io.Writer, args []string) int {
+	if code, done := Switches(args, usage, metadata, stdout, stderr); done {
 		return code
 	}
-	if err := run(ctx, stdin, stdout); err != nil {
+	if err := runPacemaker(ctx, stdin, stdout); err != nil {
 		fmt.Fprintf(stderr, "Failed: %v\n", err)
-		return agent.Error
+		return ExitError
 	}
-	return agent.OK
+	return ExitOK
 }
 
-// run carries out the action of the input.
-func run(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
+// runPacemaker carries out the action of the input.
+func runPacemaker(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	in := map[string]string{"action": "reboot"}
 	set := func(key, value string) error {
 		in[key] = value
 		return nil
 	}
-	if err := agent.ReadInput(stdin, set); err != nil {
+	if err := ReadInput(stdin, set); err != nil {
 		return err
 	}
 	if in["action"] == "metadata" {
@@ -64,9 +62,9 @@ func run(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	var err error
 	switch in["action"] {
 	case "off":
-		err = fence(ctx, node, "--fence", "off")
+		err = askPacemaker(ctx, node, "--fence", "off")
 	case "reboot":
-		err = fence(ctx, node, "--reboot", "reboot")
+		err = askPacemaker(ctx, node, "--reboot", "reboot")
 	case "on":
 		_, err = admin(ctx, "--unfence="+node)
 	case "monitor":
@@ -80,8 +78,8 @@ func run(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	return err
 }
 
-// fence returns nil if Pacemaker has recorded an action on the node that it had not recorded before.
-func fence(ctx context.Context, node, option, action string) error {
+// askPacemaker returns nil if Pacemaker has recorded an action on the node that it had not recorded before.
+func askPacemaker(ctx context.Context, node, option, action string) error {
 	before, err := history(ctx, node, action)
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package agent_test
+package agents_test
 
 import (
 	"errors"
@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/fence/agent"
+	"lock_gulmd/fence/agents"
 )
 
 func TestSwitches(t *testing.T) {
@@ -16,14 +16,14 @@ func TestSwitches(t *testing.T) {
 		done        bool
 		out, errors string
 	}{
-		{nil, agent.OK, false, "", ""},
-		{[]string{"-h"}, agent.OK, true, "usage", ""},
-		{[]string{"-o", "metadata"}, agent.OK, true, "metadata", ""},
-		{[]string{"--action=metadata"}, agent.OK, true, "metadata", ""},
-		{[]string{"-x"}, agent.Error, true, "", "usage"},
+		{nil, agents.ExitOK, false, "", ""},
+		{[]string{"-h"}, agents.ExitOK, true, "usage", ""},
+		{[]string{"-o", "metadata"}, agents.ExitOK, true, "metadata", ""},
+		{[]string{"--action=metadata"}, agents.ExitOK, true, "metadata", ""},
+		{[]string{"-x"}, agents.ExitError, true, "", "usage"},
 	} {
 		var out, errs strings.Builder
-		code, done := agent.Switches(c.args, "usage", "metadata", &out, &errs)
+		code, done := agents.Switches(c.args, "usage", "metadata", &out, &errs)
 		if code != c.code || done != c.done || out.String() != c.out || errs.String() != c.errors {
 			t.Errorf("%v: %d, %v, %q, %q", c.args, code, done, out.String(), errs.String())
 		}
@@ -32,7 +32,7 @@ func TestSwitches(t *testing.T) {
 
 func TestReadInput(t *testing.T) {
 	read := func(input string, fail error) (got []string, err error) {
-		err = agent.ReadInput(strings.NewReader(input), func(key, value string) error {
+		err = agents.ReadInput(strings.NewReader(input), func(key, value string) error {
 			got = append(got, key+" is "+value)
 			return fail
 		})

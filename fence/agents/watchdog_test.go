@@ -1,4 +1,4 @@
-package watchdog_test
+package agents_test
 
 import (
 	"bytes"
@@ -9,12 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/fence/watchdog"
+	"lock_gulmd/fence/agents"
 )
 
-func ask(ctx context.Context, lines ...string) (code int, out string) {
+func askWatchdog(ctx context.Context, lines ...string) (code int, out string) {
 	var b bytes.Buffer
-	code = watchdog.Main(ctx, strings.NewReader(strings.Join(lines, "\n")), &b, &b, nil)
+	code = agents.Watchdog(ctx, strings.NewReader(strings.Join(lines, "\n")), &b, &b, nil)
 	return code, b.String()
 }
 
@@ -31,7 +31,7 @@ func TestWaitsForTheWholeTime(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			start := time.Now()
-			code, out := ask(t.Context(), append(tt.lines, "nodename=n1")...)
+			code, out := askWatchdog(t.Context(), append(tt.lines, "nodename=n1")...)
 			if took := time.Since(start); code != 0 || took != tt.want {
 				t.Errorf("%q: exit %d after %v, want 0 after %v", tt.lines, code, took, tt.want)
 			}
@@ -45,7 +45,7 @@ func TestWaitsForTheWholeTime(t *testing.T) {
 func TestProvesNothingWithoutAnArmedWatchdog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, lines := range [][]string{{"nodename=n1", "expiry=6", "watchdog_timeout=10"}, {"nodename=n1", "armed_ms=0"}} {
-			if code, out := ask(t.Context(), lines...); code != 1 || !strings.Contains(out, "Failed: armed_ms") {
+			if code, out := askWatchdog(t.Context(), lines...); code != 1 || !strings.Contains(out, "Failed: armed_ms") {
 				t.Errorf("%q: exit %d, output %q", lines, code, out)
 			}
 		}
@@ -56,7 +56,7 @@ func TestStoppedProvesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()
-		if code, out := ask(ctx, "armed_ms=10000", "expiry=6"); code != 1 || !strings.Contains(out, "stopped") {
+		if code, out := askWatchdog(ctx, "armed_ms=10000", "expiry=6"); code != 1 || !strings.Contains(out, "stopped") {
 			t.Errorf("exit %d, output %q", code, out)
 		}
 	})
@@ -65,7 +65,7 @@ func TestStoppedProvesNothing(t *testing.T) {
 func TestNumbersThatCannotBeReadAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, line := range []string{"armed_ms=soon", "expiry=-1", "margin=NaN", "hardware_timeout=1e12", "no line", "action=on"} {
-			if code, out := ask(t.Context(), "armed_ms=1", line); code != 1 || !strings.Contains(out, "Failed") {
+			if code, out := askWatchdog(t.Context(), "armed_ms=1", line); code != 1 || !strings.Contains(out, "Failed") {
 				t.Errorf("%q: exit %d, output %q", line, code, out)
 			}
 		}
@@ -74,20 +74,20 @@ func TestNumbersThatCannotBeReadAreRefused(t *testing.T) {
 
 func TestMonitorAndStatusSayTheTime(t *testing.T) {
 	const says = "takes 31s (expiry 6s + watchdog 10s + hardware 5s + margin 10s)"
-	if code, out := ask(t.Context(), "action=monitor", "expiry=6", "armed_ms=10000"); code != 0 || !strings.Contains(out, says) {
+	if code, out := askWatchdog(t.Context(), "action=monitor", "expiry=6", "armed_ms=10000"); code != 0 || !strings.Contains(out, says) {
 		t.Errorf("monitor: exit %d, output %q", code, out)
 	}
-	if code, out := ask(t.Context(), "action=status", "expiry=6", "armed_ms=10000"); code != 1 || !strings.Contains(out, says) {
+	if code, out := askWatchdog(t.Context(), "action=status", "expiry=6", "armed_ms=10000"); code != 1 || !strings.Contains(out, says) {
 		t.Errorf("status: exit %d, output %q", code, out)
 	}
 }
 
-func TestMetadata(t *testing.T) {
+func TestWatchdogMetadata(t *testing.T) {
 	var b bytes.Buffer
-	if code := watchdog.Main(t.Context(), strings.NewReader(""), &b, &b, []string{"-o", "metadata"}); code != 0 {
+	if code := agents.Watchdog(t.Context(), strings.NewReader(""), &b, &b, []string{"-o", "metadata"}); code != 0 {
 		t.Fatalf("exit %d", code)
 	}
-	if _, out := ask(t.Context(), "action=metadata"); out != b.String() {
+	if _, out := askWatchdog(t.Context(), "action=metadata"); out != b.String() {
 		t.Error("by switch and by input differ")
 	}
 	var doc struct {
@@ -99,7 +99,7 @@ func TestMetadata(t *testing.T) {
 	if err := xml.Unmarshal(b.Bytes(), &doc); err != nil || len(doc.Actions) != 4 {
 		t.Errorf("%v, actions %v", err, doc.Actions)
 	}
-	if code := watchdog.Main(t.Context(), strings.NewReader(""), &b, &b, []string{"-x"}); code != 1 {
+	if code := agents.Watchdog(t.Context(), strings.NewReader(""), &b, &b, []string{"-x"}); code != 1 {
 		t.Errorf("unknown switch: exit %d", code)
 	}
 }

@@ -1,4 +1,4 @@
-package pacemaker_test
+package agents_test
 
 import (
 	"bytes"
@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/fence/pacemaker"
+	"lock_gulmd/fence/agents"
 )
 
 // admin is a stand-in for stonith_admin. A fence adds the event in the file next to its history, if there is one.
@@ -40,9 +40,9 @@ func newAdmin(t *testing.T, files map[string]string) string {
 	return dir
 }
 
-func ask(t *testing.T, lines ...string) (code int, out string) {
+func askPacemakerAgent(t *testing.T, lines ...string) (code int, out string) {
 	var b bytes.Buffer
-	code = pacemaker.Main(t.Context(), strings.NewReader(strings.Join(lines, "\n")), &b, &b, nil)
+	code = agents.Pacemaker(t.Context(), strings.NewReader(strings.Join(lines, "\n")), &b, &b, nil)
 	return code, b.String()
 }
 
@@ -63,7 +63,7 @@ func TestOff_succeedsOnlyByANewFence(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			newAdmin(t, map[string]string{"history": earlier, "next": tt.next, "status": tt.status})
-			if code, out := ask(t, "action=off", "nodename=fs2"); code != tt.code || !strings.Contains(out, tt.says) {
+			if code, out := askPacemakerAgent(t, "action=off", "nodename=fs2"); code != tt.code || !strings.Contains(out, tt.says) {
 				t.Errorf("exit %d, output %q; want exit %d and %q", code, out, tt.code, tt.says)
 			}
 		})
@@ -83,7 +83,7 @@ func TestActions(t *testing.T) {
 		{[]string{"action=off"}, 1, ""},
 	} {
 		dir := newAdmin(t, map[string]string{"next": fenced("success", "reboot", "fs2", "2026-01-01 11:00:00Z")})
-		code, out := ask(t, tt.lines...)
+		code, out := askPacemakerAgent(t, tt.lines...)
 		calls, _ := os.ReadFile(filepath.Join(dir, "calls"))
 		if code != tt.code || !strings.Contains(string(calls), tt.call) || tt.call == "" && len(calls) > 0 {
 			t.Errorf("%q: exit %d, output %q, calls %q", tt.lines, code, out, calls)
@@ -93,7 +93,7 @@ func TestActions(t *testing.T) {
 
 // TestMetadata: the master must not ask for a status, which does not exist.
 func TestMetadata(t *testing.T) {
-	code, out := ask(t, "action=metadata")
+	code, out := askPacemakerAgent(t, "action=metadata")
 	var doc struct {
 		XMLName xml.Name `xml:"resource-agent"`
 	}
@@ -106,7 +106,7 @@ func TestMetadata(t *testing.T) {
 func TestOff_needsTheEarlierHistory(t *testing.T) {
 	for history, want := range map[string]int{"<!-- -->": 0, "<!-- ": 1} {
 		newAdmin(t, map[string]string{"history": history, "next": "-->" + fenced("success", "off", "fs2", "2026-01-01 10:00:00Z")})
-		if code, out := ask(t, "action=off", "nodename=fs2"); code != want {
+		if code, out := askPacemakerAgent(t, "action=off", "nodename=fs2"); code != want {
 			t.Errorf("history %q: exit %d, output %q", history, code, out)
 		}
 	}

@@ -1,4 +1,4 @@
-package sim_test
+package fencetest_test
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 )
 
 // device is what the switch and the real runner have in common.
@@ -43,12 +43,12 @@ var devices = map[string]func(t *testing.T, access bool) (device, func() bool){
 		}
 	},
 	"simulated": func(t *testing.T, access bool) (device, func() bool) {
-		s := &sim.Switch{PoweredOn: func(string) {}}
-		s.Set("n1", sim.Behaviour{Access: access})
+		s := &fencetest.Switch{PoweredOn: func(string) {}}
+		s.Set("n1", fencetest.Behaviour{Access: access})
 		return s, func() bool {
 			off := s.Off("n1")
 			if access {
-				_ = s.Rehearse(t.Context(), sim.Plan("n1"), func(x fence.Sighting) { off = x.Power == fence.PowerOff })
+				_ = s.Rehearse(t.Context(), fencetest.Plan("n1"), func(x fence.Sighting) { off = x.Power == fence.PowerOff })
 			}
 			return off
 		}
@@ -59,7 +59,7 @@ var devices = map[string]func(t *testing.T, access bool) (device, func() bool){
 func wantSent(t *testing.T, kind, action string, ask func(context.Context) (fence.Permit, error), want bool) {
 	t.Helper()
 	d, isOff := devices[kind](t, action == "reopen")
-	plan := sim.Plan("n1")
+	plan := fencetest.Plan("n1")
 	step := &plan.Methods[0].Steps[0]
 	step.Params[0].Value, step.AccessOnly, plan.MayReopen = "reboot", action == "reopen", ask
 	hooks := fence.Hooks{DeferPowerOn: true}
@@ -127,9 +127,9 @@ func TestPermit_ExpiresInSimulatedTime(t *testing.T) {
 					wantSent(t, "simulated", action, ask, sent)
 				}
 
-				plan, answered := sim.Plan("n1"), false
+				plan, answered := fencetest.Plan("n1"), false
 				plan.Methods[0].Steps[0].Agent, plan.LoggedIn, plan.MayPing = fence.SBDAgent, true, ask
-				err := new(sim.Switch).Rehearse(t.Context(), plan, func(x fence.Sighting) { answered = x.Answered })
+				err := new(fencetest.Switch).Rehearse(t.Context(), plan, func(x fence.Sighting) { answered = x.Answered })
 				if err != nil || answered != sent {
 					t.Errorf("ping after %v of %v: answered = %v, error %v", stall, limit, answered, err)
 				}

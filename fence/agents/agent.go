@@ -1,6 +1,4 @@
-// Package agent implements the protocol of the fence-agents project for agents written
-// in Go.
-package agent
+package agents
 
 import (
 	"bufio"
@@ -11,12 +9,12 @@ import (
 
 // Exit statuses of the fence-agents project.
 const (
-	// OK means that the action succeeded; for status, that the power is on.
-	OK = 0
-	// Error means that the action failed.
-	Error = 1
-	// Off means, for status only, that the power is off.
-	Off = 2
+	// ExitOK means that the action succeeded; for status, that the power is on.
+	ExitOK = 0
+	// ExitError means that the action failed.
+	ExitError = 1
+	// ExitOff means, for status only, that the power is off.
+	ExitOff = 2
 )
 
 // maxInput bounds what is read, in bytes.
@@ -28,16 +26,16 @@ const maxInput = 64 << 10
 func Switches(args []string, usage, metadata string, stdout, stderr io.Writer) (code int, done bool) {
 	switch strings.Join(args, " ") {
 	case "":
-		return OK, false
+		return ExitOK, false
 	case "-h", "--help":
 		fmt.Fprint(stdout, usage)
-		return OK, true
+		return ExitOK, true
 	case "-o metadata", "--action metadata", "--action=metadata":
 		fmt.Fprint(stdout, metadata)
-		return OK, true
+		return ExitOK, true
 	}
 	fmt.Fprint(stderr, usage)
-	return Error, true
+	return ExitError, true
 }
 
 // ReadInput calls set for each key=value line of standard input, in order, with - in

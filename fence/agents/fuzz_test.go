@@ -1,4 +1,4 @@
-package process
+package agents
 
 import (
 	"fmt"
@@ -11,8 +11,6 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/fence/agent"
-	"lock_gulmd/fence/watchdog"
 )
 
 // FuzzPidfile: no file names a group whose SIGKILL would hit all processes, or the agent. It only reads the file.
@@ -24,8 +22,10 @@ func FuzzPidfile(f *testing.F) {
 	path := filepath.Join(proctest.MemoryDir(f), "n1.pid")
 	f.Add("action=OFF\npower_timeout=1.5\ndelay=2\nfail_first=1\n")
 	f.Add("armed_ms=30000\nexpiry=999999999\nwatchdog-timeout=60\nhardware_timeout=0\nmargin=0.5\n")
+	f.Add("# comment\naction=off\n power-timeout=1.5\n")
 	f.Fuzz(func(t *testing.T, text string) {
 		proctest.Bound(t, len(text))
+		checkAgentInput(t, text)
 		checkParameters(t, text)
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -45,16 +45,25 @@ func FuzzPidfile(f *testing.F) {
 
 // checkParameters requires that no time is negative, and that no parameter makes fence_watchdog wait less than the node has reported.
 func checkParameters(t *testing.T, text string) {
-	if in, err := readInput(strings.NewReader(text)); err == nil && min(in.delay, in.powerTimeout) < 0 {
+	if in, err := readProcessInput(strings.NewReader(text)); err == nil && min(in.delay, in.powerTimeout) < 0 {
 		t.Errorf("it is accepted as %+v", in)
 	}
 	text = text[:min(len(text), 32<<10)] // an agent ignores the end of a long input, and would then wait
 	var out strings.Builder
-	if watchdog.Main(t.Context(), strings.NewReader("armed_ms=7000\n"+text+"\naction=monitor\n"), &out, io.Discard, nil) != agent.OK {
+	if Watchdog(t.Context(), strings.NewReader("armed_ms=7000\n"+text+"\naction=monitor\n"), &out, io.Discard, nil) != ExitOK {
 		return
 	}
 	total, _, _ := strings.Cut(strings.TrimPrefix(out.String(), "a fence by watchdog takes "), " ")
 	if wait, err := time.ParseDuration(total); err != nil || wait < 7*time.Second {
 		t.Errorf("fence_watchdog says %q", out.String())
 	}
+}
+
+func checkAgentInput(t *testing.T, text string) {
+	_ = ReadInput(strings.NewReader(text), func(key, value string) error {
+		if strings.ContainsAny(key, "=-\n") || strings.HasPrefix(key, "#") || !strings.Contains(text, "="+value) {
+			t.Errorf("it sets %q to %q", key, value)
+		}
+		return nil
+	})
 }

@@ -1,4 +1,4 @@
-package process_test
+package agents_test
 
 import (
 	"bufio"
@@ -18,7 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/process"
+	"lock_gulmd/fence/agents"
 	"lock_gulmd/proto/host"
 )
 
@@ -26,7 +26,7 @@ import (
 // as by the Runner, which gives its agents neither arguments nor environment.
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == "fence_process" {
-		os.Exit(process.Main(os.Stdin, os.Stdout, os.Stderr, os.Args[1:]))
+		os.Exit(agents.Process(os.Stdin, os.Stdout, os.Stderr, os.Args[1:]))
 	}
 	goleak.VerifyTestMain(m)
 }
@@ -85,17 +85,17 @@ func (m *machine) wantDead() {
 	}
 }
 
-// ask runs the agent with the given input lines.
-func ask(lines ...string) (code int, out string) {
+// askProcess runs the agent with the given input lines.
+func askProcess(lines ...string) (code int, out string) {
 	var b bytes.Buffer
-	code = process.Main(strings.NewReader(strings.Join(lines, "\n")), &b, &b, nil)
+	code = agents.Process(strings.NewReader(strings.Join(lines, "\n")), &b, &b, nil)
 	return code, b.String()
 }
 
 // want asks and checks the exit status and a part of the output.
 func want(t *testing.T, code int, text string, lines ...string) {
 	t.Helper()
-	if c, out := ask(lines...); c != code || !strings.Contains(out, text) {
+	if c, out := askProcess(lines...); c != code || !strings.Contains(out, text) {
 		t.Errorf("%q: exit %d, output %q; want %d and %q", lines, c, out, code, text)
 	}
 }
@@ -103,7 +103,7 @@ func want(t *testing.T, code int, text string, lines ...string) {
 func announce(t *testing.T, node string, pid int) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
-	if err := process.WritePidfile(dir, node, pid); err != nil {
+	if err := agents.WritePidfile(dir, node, pid); err != nil {
 		t.Fatal(err)
 	}
 	return dir
@@ -206,10 +206,10 @@ func TestBadInputIsRefused(t *testing.T) {
 		want(t, 1, "Failed: ", "action=off", "nodename=n1", line)
 	}
 	var b bytes.Buffer
-	if code := process.Main(strings.NewReader(""), &b, &b, []string{"-o", "off"}); code != 1 {
+	if code := agents.Process(strings.NewReader(""), &b, &b, []string{"-o", "off"}); code != 1 {
 		t.Errorf("switches: exit %d", code)
 	}
-	if code := process.Main(strings.NewReader(""), &b, &b, []string{"-h"}); code != 0 || !strings.Contains(b.String(), "pidfile_dir") {
+	if code := agents.Process(strings.NewReader(""), &b, &b, []string{"-h"}); code != 0 || !strings.Contains(b.String(), "pidfile_dir") {
 		t.Errorf("help: exit %d, output %q", code, b.String())
 	}
 }
@@ -224,10 +224,10 @@ func TestInputIsReadAsTheProtocolSays(t *testing.T) {
 
 func TestMetadataIsWellFormed(t *testing.T) {
 	var b bytes.Buffer
-	if code := process.Main(strings.NewReader(""), &b, &b, []string{"-o", "metadata"}); code != 0 {
+	if code := agents.Process(strings.NewReader(""), &b, &b, []string{"-o", "metadata"}); code != 0 {
 		t.Fatalf("exit %d", code)
 	}
-	code, text := ask("action=metadata")
+	code, text := askProcess("action=metadata")
 	if code != 0 || text != b.String() {
 		t.Errorf("exit %d; by switch and by input differ", code)
 	}
@@ -270,11 +270,11 @@ func TestWritePidfileRefusesProcessesThatLeadNoGroup(t *testing.T) {
 	dir := t.TempDir()
 	m := start(t, "sleep 1000 & echo $!; echo ready; wait")
 	for node, pid := range map[string]int{"member": m.pids[0], "gone": 1 << 30, "zero": 0, "../n1": m.pid(), "": m.pid()} {
-		if err := process.WritePidfile(dir, node, pid); err == nil {
+		if err := agents.WritePidfile(dir, node, pid); err == nil {
 			t.Errorf("%q: process %d was accepted", node, pid)
 		}
 	}
-	if err := process.WritePidfile(dir+"/none", "n1", m.pid()); !errors.Is(err, os.ErrNotExist) {
+	if err := agents.WritePidfile(dir+"/none", "n1", m.pid()); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("missing directory: %v", err)
 	}
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 0 {

@@ -1,4 +1,4 @@
-package rawstate
+package fence
 
 import (
 	"archive/zip"
@@ -24,15 +24,15 @@ const (
 // maxTranscript bounds what is read of a transcript, in bytes.
 const maxTranscript = 4 << 20
 
-// Transcript collects the debug messages of one run of an agent that is written in Python. Its files are
+// rawTranscript collects the debug messages of one run of an agent that is written in Python. Its files are
 // in memory, since they contain passwords, and since a fence must not wait for a disk.
-type Transcript struct{ module, messages *os.File }
+type rawTranscript struct{ module, messages *os.File }
 
-// NewTranscript returns an empty transcript, which the caller must close.
-func NewTranscript() (*Transcript, error) {
+// newRawTranscript returns an empty transcript, which the caller must close.
+func newRawTranscript() (*rawTranscript, error) {
 	archive, archiveErr := memoryFile("fence-module")
 	messages, messagesErr := memoryFile("fence-transcript")
-	t := &Transcript{archive, messages}
+	t := &rawTranscript{archive, messages}
 	err := errors.Join(archiveErr, messagesErr)
 	if err == nil {
 		err = writeModule(archive)
@@ -64,14 +64,14 @@ func writeModule(to io.Writer) error {
 
 // Attach makes a command write to the transcript. It replaces ExtraFiles, and leaves the first entries free.
 // A PYTHONPATH of the command wins, and the transcript then stays empty.
-func (t *Transcript) Attach(cmd *exec.Cmd) {
+func (t *rawTranscript) Attach(cmd *exec.Cmd) {
 	const firstExtra = 3
 	cmd.ExtraFiles = []*os.File{moduleFD - firstExtra: t.module, transcriptFD - firstExtra: t.messages}
 	cmd.Env = append([]string{fmt.Sprint("PYTHONPATH=/proc/self/fd/", moduleFD)}, cmd.Env...)
 }
 
 // Text returns all messages, or none: a part might lack the reply that matters. It must never be logged.
-func (t *Transcript) Text() string {
+func (t *rawTranscript) Text() string {
 	text, err := io.ReadAll(io.NewSectionReader(t.messages, 0, maxTranscript))
 	if err != nil || len(text) == maxTranscript {
 		return ""
@@ -80,7 +80,7 @@ func (t *Transcript) Text() string {
 }
 
 // Close frees the transcript.
-func (t *Transcript) Close() {
+func (t *rawTranscript) Close() {
 	_ = t.module.Close()
 	_ = t.messages.Close()
 }

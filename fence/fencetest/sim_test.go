@@ -1,4 +1,4 @@
-package sim_test
+package fencetest_test
 
 import (
 	"context"
@@ -8,19 +8,19 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 )
 
 // recorded is a switch whose power cuts and attempts are gathered.
-func recorded() (s *sim.Switch, cuts *[]string, outcomes *[]fence.Outcome, hooks fence.Hooks) {
+func recorded() (s *fencetest.Switch, cuts *[]string, outcomes *[]fence.Outcome, hooks fence.Hooks) {
 	cuts, outcomes = new([]string), new([]fence.Outcome)
-	s = &sim.Switch{PowerOff: func(node string) { *cuts = append(*cuts, node) }}
+	s = &fencetest.Switch{PowerOff: func(node string) { *cuts = append(*cuts, node) }}
 	return s, cuts, outcomes, fence.Hooks{End: func(a fence.Attempt) { *outcomes = append(*outcomes, a.Outcome) }}
 }
 
 func TestSwitchCutsPowerBeforeItReportsSuccess(t *testing.T) {
 	s, cuts, outcomes, hooks := recorded()
-	if err := s.Fence(t.Context(), sim.Plan("n1"), hooks); err != nil {
+	if err := s.Fence(t.Context(), fencetest.Plan("n1"), hooks); err != nil {
 		t.Fatal(err)
 	}
 	if len(*cuts) != 1 || (*cuts)[0] != "n1" {
@@ -33,16 +33,16 @@ func TestSwitchCutsPowerBeforeItReportsSuccess(t *testing.T) {
 
 func TestSwitchFailsAsOftenAsTold(t *testing.T) {
 	s, cuts, outcomes, hooks := recorded()
-	s.Set("n1", sim.Behaviour{Fail: 2})
+	s.Set("n1", fencetest.Behaviour{Fail: 2})
 	for i := range 2 {
-		if err := s.Fence(t.Context(), sim.Plan("n1"), hooks); !errors.Is(err, fence.ErrNotFenced) {
+		if err := s.Fence(t.Context(), fencetest.Plan("n1"), hooks); !errors.Is(err, fence.ErrNotFenced) {
 			t.Fatalf("call %d: %v, want ErrNotFenced", i, err)
 		}
 	}
 	if len(*cuts) != 0 {
 		t.Fatalf("a failing call cut %v", *cuts)
 	}
-	if err := s.Fence(t.Context(), sim.Plan("n1"), hooks); err != nil {
+	if err := s.Fence(t.Context(), fencetest.Plan("n1"), hooks); err != nil {
 		t.Fatal(err)
 	}
 	if got := len(*outcomes); got != 3 {
@@ -59,8 +59,8 @@ func TestSwitchFailsAsOftenAsTold(t *testing.T) {
 
 func TestSwitchLies(t *testing.T) {
 	s, cuts, _, hooks := recorded()
-	s.Set("n1", sim.Behaviour{Lie: true})
-	if err := s.Fence(t.Context(), sim.Plan("n1"), hooks); err != nil {
+	s.Set("n1", fencetest.Behaviour{Lie: true})
+	if err := s.Fence(t.Context(), fencetest.Plan("n1"), hooks); err != nil {
 		t.Fatal(err)
 	}
 	if len(*cuts) != 0 || s.Calls()[0].Cut {
@@ -71,11 +71,11 @@ func TestSwitchLies(t *testing.T) {
 func TestSwitchHangsUntilCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, cuts, outcomes, hooks := recorded()
-		s.Set("n1", sim.Behaviour{Hang: true, Fail: 1})
+		s.Set("n1", fencetest.Behaviour{Hang: true, Fail: 1})
 		gone := errors.New("no longer master")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		done := make(chan error)
-		go func() { done <- s.Fence(ctx, sim.Plan("n1"), hooks) }()
+		go func() { done <- s.Fence(ctx, fencetest.Plan("n1"), hooks) }()
 		time.Sleep(time.Hour)
 		if calls := s.Calls(); len(calls) != 1 || calls[0].Done {
 			t.Errorf("calls %+v, want one that runs", calls)
@@ -93,8 +93,8 @@ func TestSwitchHangsUntilCancelled(t *testing.T) {
 func TestSwitchTakesItsTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, cuts, _, hooks := recorded()
-		s.Set("n1", sim.Behaviour{Delay: 7 * time.Second})
-		if err := s.Fence(t.Context(), sim.Plan("n1"), hooks); err != nil {
+		s.Set("n1", fencetest.Behaviour{Delay: 7 * time.Second})
+		if err := s.Fence(t.Context(), fencetest.Plan("n1"), hooks); err != nil {
 			t.Fatal(err)
 		}
 		if got := s.Calls()[0].Dur; got != 7*time.Second {
@@ -102,7 +102,7 @@ func TestSwitchTakesItsTime(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 6*time.Second)
 		defer cancel()
-		if err := s.Fence(ctx, sim.Plan("n1"), fence.Hooks{}); !errors.Is(err, context.DeadlineExceeded) {
+		if err := s.Fence(ctx, fencetest.Plan("n1"), fence.Hooks{}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%v, want DeadlineExceeded", err)
 		}
 		if len(*cuts) != 1 {

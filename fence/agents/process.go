@@ -1,4 +1,4 @@
-package process
+package agents
 
 import (
 	_ "embed"
@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/fence/agent"
 	"lock_gulmd/proto/host"
 )
 
@@ -21,10 +20,10 @@ const (
 	pollInterval        = 10 * time.Millisecond
 )
 
-//go:embed metadata.xml
-var metadata string
+//go:embed process.xml
+var processMetadata string
 
-const usage = `fence_process: a fence agent that kills a process group instead of a host.
+const processUsage = `fence_process: a fence agent that kills a process group instead of a host.
 It reads its parameters as key=value lines from standard input:
   action         off, reboot, status, monitor or metadata (default reboot)
   nodename       the node to fence
@@ -36,27 +35,27 @@ It reads its parameters as key=value lines from standard input:
 Options: -h shows this help, -o metadata prints the XML metadata.
 `
 
-// Main runs the agent once and returns its exit status: 0 done (or on), 1
+// Process runs the agent once and returns its exit status: 0 done (or on), 1
 // failed, 2 the status is off. args are the command line without the program's
 // name; a fencer gives none. Off succeeds only when the group that the pidfile
 // names was seen to be gone.
-func Main(stdin io.Reader, stdout, stderr io.Writer, args []string) int {
-	if code, done := agent.Switches(args, usage, metadata, stdout, stderr); done {
+func Process(stdin io.Reader, stdout, stderr io.Writer, args []string) int {
+	if code, done := Switches(args, processUsage, processMetadata, stdout, stderr); done {
 		return code
 	}
-	code, err := run(stdin, stdout)
+	code, err := runProcess(stdin, stdout)
 	if err != nil {
 		fmt.Fprintf(stderr, "Failed: %v\n", err)
-		return agent.Error
+		return ExitError
 	}
 	return code
 }
 
-// run carries out the action of the input and returns the exit status.
-func run(stdin io.Reader, stdout io.Writer) (int, error) {
-	in, err := readInput(stdin)
+// runProcess carries out the action of the input and returns the exit status.
+func runProcess(stdin io.Reader, stdout io.Writer) (int, error) {
+	in, err := readProcessInput(stdin)
 	if err != nil {
-		return agent.Error, err
+		return ExitError, err
 	}
 
 	switch in.action {
@@ -65,35 +64,35 @@ func run(stdin io.Reader, stdout io.Writer) (int, error) {
 		if err == nil {
 			fmt.Fprintf(stdout, "Success: %s\n", done)
 		}
-		return agent.OK, err
+		return ExitOK, err
 	case "status":
 		return in.printStatus(stdout)
 	case "monitor":
-		return agent.OK, in.checkFolder()
+		return ExitOK, in.checkFolder()
 	case "metadata":
-		fmt.Fprint(stdout, metadata)
-		return agent.OK, nil
+		fmt.Fprint(stdout, processMetadata)
+		return ExitOK, nil
 	}
-	return agent.Error, fmt.Errorf("action %q is not one of off, reboot, status, monitor, metadata", in.action)
+	return ExitError, fmt.Errorf("action %q is not one of off, reboot, status, monitor, metadata", in.action)
 }
 
-// settings are the agent's input.
-type settings struct {
+// processSettings are the agent's input.
+type processSettings struct {
 	action, node, dir, file string
 	powerTimeout, delay     time.Duration
 	failFirst               int
 }
 
-// readInput reads the settings. Unknown keys are ignored; of a key that is given twice
+// readProcessInput reads the settings. Unknown keys are ignored; of a key that is given twice
 // the last value counts.
-func readInput(stdin io.Reader) (settings, error) {
-	in := settings{action: "reboot", powerTimeout: defaultPowerTimeout}
-	err := agent.ReadInput(stdin, in.set)
+func readProcessInput(stdin io.Reader) (processSettings, error) {
+	in := processSettings{action: "reboot", powerTimeout: defaultPowerTimeout}
+	err := ReadInput(stdin, in.set)
 	return in, err
 }
 
 // set takes one setting.
-func (in *settings) set(key, value string) (err error) {
+func (in *processSettings) set(key, value string) (err error) {
 	switch key {
 	case "action", "option":
 		in.action = strings.ToLower(value)
@@ -126,7 +125,7 @@ func seconds(key, value string) (time.Duration, error) {
 }
 
 // path returns the pidfile of the machine.
-func (in settings) path() (string, error) {
+func (in processSettings) path() (string, error) {
 	switch {
 	case in.file != "":
 		return in.file, nil
@@ -137,7 +136,7 @@ func (in settings) path() (string, error) {
 }
 
 // load reads the pidfile of the machine.
-func (in settings) load() (pidfile, error) {
+func (in processSettings) load() (pidfile, error) {
 	path, err := in.path()
 	if err != nil {
 		return pidfile{}, err
@@ -146,25 +145,25 @@ func (in settings) load() (pidfile, error) {
 }
 
 // printStatus writes whether the machine runs and returns that as an exit status.
-func (in settings) printStatus(stdout io.Writer) (int, error) {
+func (in processSettings) printStatus(stdout io.Writer) (int, error) {
 	f, err := in.load()
 	if err != nil {
-		return agent.Error, err
+		return ExitError, err
 	}
 	on, err := f.running()
 	switch {
 	case err != nil:
-		return agent.Error, err
+		return ExitError, err
 	case on:
 		fmt.Fprintln(stdout, "Status: ON")
-		return agent.OK, nil
+		return ExitOK, nil
 	}
 	fmt.Fprintln(stdout, "Status: OFF")
-	return agent.Off, nil
+	return ExitOff, nil
 }
 
 // checkFolder returns an error if the folder of the pidfiles cannot be read.
-func (in settings) checkFolder() error {
+func (in processSettings) checkFolder() error {
 	dir := in.dir
 	if in.file != "" {
 		dir = filepath.Dir(in.file)
@@ -176,7 +175,7 @@ func (in settings) checkFolder() error {
 // powerOff kills the group and waits until none of its processes runs. It serves
 // reboots too, since there is no way to switch such a machine on; the protocol
 // counts a reboot as done when its off half is.
-func (in settings) powerOff() (done string, err error) {
+func (in processSettings) powerOff() (done string, err error) {
 	time.Sleep(in.delay)
 	if err := in.failOnPurpose(); err != nil {
 		return "", err
@@ -212,7 +211,7 @@ func (in settings) powerOff() (done string, err error) {
 
 // failOnPurpose fails the first calls for a machine, which it counts in a file
 // beside the pidfile.
-func (in settings) failOnPurpose() error {
+func (in processSettings) failOnPurpose() error {
 	if in.failFirst <= 0 {
 		return nil
 	}

@@ -1,4 +1,4 @@
-package watchdog
+package agents
 
 import (
 	"context"
@@ -10,14 +10,13 @@ import (
 	"strings"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/agent"
 	"lock_gulmd/proto/timing"
 )
 
-//go:embed metadata.xml
-var metadata string
+//go:embed watchdog.xml
+var watchdogMetadata string
 
-const usage = `fence_watchdog: a fence agent that waits until the node's watchdog has reset it.
+const watchdogUsage = `fence_watchdog: a fence agent that waits until the node's watchdog has reset it.
 It reads its parameters as key=value lines from standard input:
   action            off, reboot (both wait), status, monitor, metadata (default reboot)
   nodename          the node to fence
@@ -32,30 +31,30 @@ The total wait is expiry + timeout + hardware_timeout + margin.
 Options: -h shows this help, -o metadata prints the XML metadata.
 `
 
-// Main runs the agent once and returns its exit status: 0 done, 1 failed, or
+// Watchdog runs the agent once and returns its exit status: 0 done, 1 failed, or
 // stopped because ctx ended. args are the command line without the program's name;
 // a fencer gives none.
-func Main(ctx context.Context, stdin io.Reader, stdout, stderr io.Writer, args []string) int {
-	if code, done := agent.Switches(args, usage, metadata, stdout, stderr); done {
+func Watchdog(ctx context.Context, stdin io.Reader, stdout, stderr io.Writer, args []string) int {
+	if code, done := Switches(args, watchdogUsage, watchdogMetadata, stdout, stderr); done {
 		return code
 	}
-	if err := run(ctx, stdin, stdout); err != nil {
+	if err := runWatchdog(ctx, stdin, stdout); err != nil {
 		fmt.Fprintf(stderr, "Failed: %v\n", err)
-		return agent.Error
+		return ExitError
 	}
-	return agent.OK
+	return ExitOK
 }
 
-// run carries out the action of the input.
-func run(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
-	in, err := readInput(stdin)
+// runWatchdog carries out the action of the input.
+func runWatchdog(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
+	in, err := readWatchdogInput(stdin)
 	if err != nil {
 		return err
 	}
 
 	switch in.action {
 	case "metadata":
-		fmt.Fprint(stdout, metadata)
+		fmt.Fprint(stdout, watchdogMetadata)
 		return nil
 	case "monitor":
 		fmt.Fprintf(stdout, "a fence by watchdog takes %s\n", describeWait(in.times))
@@ -97,10 +96,10 @@ var numbers = map[string]bool{
 	"armed_ms": true, "expiry": true, "expiry_ms": true, "watchdog_timeout": true, "hardware_timeout": true, "margin": true,
 }
 
-// readInput reads the settings; unknown keys are ignored.
-func readInput(stdin io.Reader) (settings, error) {
+// readWatchdogInput reads the settings; unknown keys are ignored.
+func readWatchdogInput(stdin io.Reader) (settings, error) {
 	in := settings{action: "reboot"}
-	if err := agent.ReadInput(stdin, in.set); err != nil {
+	if err := ReadInput(stdin, in.set); err != nil {
 		return in, err
 	}
 	in.times = fence.WatchdogOf(in.params)

@@ -1,4 +1,4 @@
-package sim_test
+package fencetest_test
 
 import (
 	"io"
@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
-	"lock_gulmd/fence/sim"
+	"lock_gulmd/fence/fencetest"
 )
 
 // TestMain is the agent itself when the binary is called by the agent's name.
@@ -18,15 +18,15 @@ func TestMain(m *testing.M) {
 	proctest.EndAtOnce()
 	fence.Supervise()
 	if filepath.Base(os.Args[0]) == "fence_sim_pdu" {
-		os.Exit(sim.PDUMain(os.Stdin, os.Stdout, os.Stderr))
+		os.Exit(fencetest.PDUMain(os.Stdin, os.Stdout, os.Stderr))
 	}
 	os.Exit(m.Run())
 }
 
 // rack is two strips that both feed n1, and a step for each.
-func rack(t *testing.T) (sim.Rack, []fence.Step, *fence.Runner) {
+func rack(t *testing.T) (fencetest.Rack, []fence.Step, *fence.Runner) {
 	t.Helper()
-	r := sim.Rack{Dir: t.TempDir()}
+	r := fencetest.Rack{Dir: t.TempDir()}
 	var steps []fence.Step
 	for _, name := range []string{"a", "b"} {
 		p, err := r.PDU(name)
@@ -58,7 +58,7 @@ func TestDoubleFeed(t *testing.T) {
 	r, steps, runner := rack(t)
 	for _, s := range steps {
 		in := "action=reboot\nplug=n1\nip=" + s.Params[0].Value + "\n"
-		if code := sim.PDUMain(strings.NewReader(in), io.Discard, io.Discard); code != 0 {
+		if code := fencetest.PDUMain(strings.NewReader(in), io.Discard, io.Discard); code != 0 {
 			t.Fatalf("exit %d", code)
 		}
 	}
@@ -74,7 +74,7 @@ func TestDoubleFeed(t *testing.T) {
 		t.Errorf("the machine was dark %d times, want once", n)
 	}
 	for _, s := range steps {
-		if !(sim.PDU{Dir: s.Params[0].Value}).On("n1") {
+		if !(fencetest.PDU{Dir: s.Params[0].Value}).On("n1") {
 			t.Errorf("%s is off afterwards", s.Device)
 		}
 	}

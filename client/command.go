@@ -12,8 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client/internal/drop"
-	"lock_gulmd/client/internal/jobctl"
+	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/route"
 )
 
@@ -26,7 +25,7 @@ import (
 // RunLocked has returned. Start fails with ErrUnavailable if the node daemon is away for five seconds. Whatever ctx says, it also
 // fails while the lock is in doubt, and after the servers have ended the session.
 func Command(ctx context.Context, name string, args ...string) *exec.Cmd {
-	j := jobctl.From(ctx)
+	j := job.From(ctx)
 	if j == nil {
 		return exec.CommandContext(ctx, name, args...)
 	}
@@ -44,7 +43,7 @@ func Exec(ctx context.Context, name string, args ...string) error {
 		return err
 	}
 	env := os.Environ()
-	if j := jobctl.From(ctx); j != nil {
+	if j := job.From(ctx); j != nil {
 		l := LockFrom(ctx)
 		l.space.node.drainForExec(ctx)
 		var undo func()
@@ -57,7 +56,7 @@ func Exec(ctx context.Context, name string, args ...string) error {
 			return err
 		}
 	}
-	return &fs.PathError{Op: "execute", Path: path, Err: jobctl.ExecFile(path, append([]string{name}, args...), env)}
+	return &fs.PathError{Op: "execute", Path: path, Err: job.ExecFile(path, append([]string{name}, args...), env)}
 }
 
 // HoldForParent lets the parent process work under the lock of a job of RunLocked, as "gulm_tool run --coprocess" does. Until the
@@ -67,7 +66,7 @@ func Exec(ctx context.Context, name string, args ...string) error {
 // Errors: ErrInvalid outside a job, without a node daemon, or if the parent belongs to another user, cgroup or PID namespace;
 // gulmerr.ErrVersion if the node daemon is too old; those of Lock.Valid.
 func HoldForParent(ctx context.Context) error {
-	j := jobctl.From(ctx)
+	j := job.From(ctx)
 	if j == nil {
 		return fmt.Errorf("client: HoldForParent needs the context of a job: %w", ErrInvalid)
 	}
@@ -108,7 +107,7 @@ func (n *Node) drainForExec(ctx context.Context) {
 	}
 }
 
-// jobLock is a lock as a jobctl.Lock.
+// jobLock is a lock as a job.Lock.
 type jobLock struct{ *Lock }
 
 func (l jobLock) Held() bool { return l.held.Load() }
@@ -118,9 +117,9 @@ func (l jobLock) IsUnlock(cause error) bool { return errors.Is(cause, ErrUnlocke
 func (l jobLock) Wrap(operation string, err error) error { return l.wrap(operation, err) }
 
 // run calls job, and ends the session.
-func (a *admission) run(ctx context.Context, r *run, job func(context.Context) error) (err error) {
+func (a *admission) run(ctx context.Context, r *run, work func(context.Context) error) (err error) {
 	l, held, returned := a.lock, a.held, false
-	within, commands := jobctl.Begin(ctx, l.space.node.jobs, jobLock{l}, jobctl.Terms{
+	within, commands := job.Begin(ctx, l.space.node.jobs, jobLock{l}, job.Terms{
 		Lockspace: l.space.name, Lock: l.name, Only: r.commandOnly, Lease: a.lease, MaxTime: r.maxTime, LoginHasLease: r.config.Lease != 0,
 		OnRegistered: r.tellRegistered(l.space.node),
 	})
@@ -140,7 +139,7 @@ func (a *admission) run(ctx context.Context, r *run, job func(context.Context) e
 		}
 	}()
 
-	err = r.held(ctx, l, job)(running)
+	err = r.held(ctx, l, work)(running)
 	returned = true
 	switch doubt := l.Valid(); {
 	case doubt == nil || errors.Is(doubt, ErrNotHeld): // job may have unlocked it
@@ -157,7 +156,7 @@ func (a *admission) run(ctx context.Context, r *run, job func(context.Context) e
 func (n *Node) logoutOfRun(ctx context.Context) error {
 	minimum, send := logoutMinimum, n.sendLogout
 	if n.cfg.local {
-		minimum, send = drop.Grace, n.dropBriefly
+		minimum, send = job.LogoutGrace, n.dropBriefly
 	}
 	if !n.returnInherited(ctx, minimum, 0) {
 		return n.logOutLater(ctx)
@@ -241,7 +240,7 @@ type Supervisor interface {
 }
 
 // RegisteredJob is a job as the node daemon has recorded it.
-type RegisteredJob = jobctl.Registered
+type RegisteredJob = job.Registered
 
 // WithSupervisor sets the Supervisor of a job.
 func WithSupervisor(s Supervisor) RunOption { return func(r *run) { r.supervisor = s } }

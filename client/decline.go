@@ -6,7 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lock_gulmd/client/internal/lockstate"
-	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -46,22 +46,22 @@ func (l *claim) declines(grant grantMessage) bool {
 }
 
 // undoRequest returns the request that undoes the grant of the call. A lock that an earlier process has left to this node stays with the node.
-func (l *claim) undoRequest() *pipeline.Request {
+func (l *claim) undoRequest() *stream.Request {
 	if !l.call.isLock() {
 		kept := l.call.flags & (cached | Persistent | NoBlocking)
-		return &pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: l.number, Mode: gulmv1.Mode(l.mode()), Flags: uint32(kept)}}
+		return &stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: l.number, Mode: gulmv1.Mode(l.mode()), Flags: uint32(kept)}}
 	}
 	l.space.abandoned++
-	return &pipeline.Request{
+	return &stream.Request{
 		Msg:  &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: l.number, Flags: uint32(AdoptOrphan)},
 		Done: func(*gulmv1.Reply, error) { l.space.removeAbandoned() },
 	}
 }
 
 // requestAgain replaces the answered request of the call with a new one.
-func (l *claim) requestAgain() *pipeline.Request {
+func (l *claim) requestAgain() *stream.Request {
 	old := l.call.req
-	l.call.req = &pipeline.Request{Msg: proto.CloneOf(old.Msg), Done: old.Done, Of: l, Droppable: old.Droppable, Recalls: old.Recalls}
+	l.call.req = &stream.Request{Msg: proto.CloneOf(old.Msg), Done: old.Done, Of: l, Droppable: old.Droppable, Recalls: old.Recalls}
 	return l.call.req
 }
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/ranges"
@@ -79,7 +79,7 @@ func (d *delegations) find(name string, releases bool) (f *file, asked <-chan st
 // Errors: ErrNoLockspace; ctx's, after which the request goes on; what ended the session.
 func (ls *Lockspace) ReleaseEarlier(ctx context.Context) error {
 	msg := &gulmv1.Request{Op: gulmv1.Op_OP_PURGE, Flags: uint32(cached), Lock: ls.node.firstLock}
-	_, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, func(*pipeline.Request) { ls.delegations.most = ls.cacheSize() })
+	_, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, func(*stream.Request) { ls.delegations.most = ls.cacheSize() })
 	if err != nil {
 		return fmt.Errorf("release what an earlier process had in lockspace %q: %w", ls.name, err)
 	}
@@ -255,7 +255,7 @@ func (f *file) giveBackThen(done func()) {
 			msg.Lockspace = ls.number
 			left++
 			entry := ls.beginRange(msg)
-			n.pipe.Push(&pipeline.Request{Msg: msg, Done: func(reply *gulmv1.Reply, err error) {
+			n.pipe.Push(&stream.Request{Msg: msg, Done: func(reply *gulmv1.Reply, err error) {
 				ls.book.Applied(entry) // after a rejection the delegation protects the range
 				ls.book.Accept(entry)
 				ls.endRange(entry)
@@ -379,7 +379,7 @@ func (d *delegations) giveBack(all bool) {
 // askForRanges is ask for a request about the byte ranges of a file, or of all. What is delegated to this node gets the
 // request by a call of local.
 func (ls *Lockspace) askForRanges(
-	ctx context.Context, msg *gulmv1.Request, want gulmv1.Outcome, local func(*file), onSuccess func(*pipeline.Request),
+	ctx context.Context, msg *gulmv1.Request, want gulmv1.Outcome, local func(*file), onSuccess func(*stream.Request),
 ) (*gulmv1.Reply, error) {
 	name := string(msg.GetName())
 	slot, f, err := ls.lockForRanges(ctx, msg)

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"lock_gulmd/client/internal/rangebook"
+	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/ranges"
 )
@@ -132,7 +132,7 @@ func (g *Gulm) lockPart(ctx context.Context, key string, r Range, try bool) (tok
 	if !k.begin(r.Owner) {
 		return 0, ErrBusy
 	}
-	ctx = rangebook.Patient(ctx) // releaseGuard asks the servers which parts are left
+	ctx = lockstate.Patient(ctx) // releaseGuard asks the servers which parts are left
 	guard, err := k.takeGuard(ctx)
 	switch {
 	case err != nil:

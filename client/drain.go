@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client/internal/pipeline"
 	"lock_gulmd/client/internal/route"
+	"lock_gulmd/client/internal/stream"
 )
 
 // Some calls return before their reply. This file waits for those replies before the process gives up its stream.
@@ -46,7 +46,7 @@ func (n *Node) unconfirmed() unconfirmed {
 		names = append(names, "unlocks that wait for OnGiveBack")
 	}
 	for r := range n.pipe.NeedingReply {
-		writes = writes || pipeline.AboutLock(r.Msg.GetOp()) && Flag(r.Msg.GetFlags())&Value != 0
+		writes = writes || stream.AboutLock(r.Msg.GetOp()) && Flag(r.Msg.GetFlags())&Value != 0
 		if count++; count > namedRequests {
 			continue
 		}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"lock_gulmd/client/internal/lockstate"
-	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -96,7 +96,7 @@ func (n *Node) Purge(ctx context.Context, session uint64) (int, error) {
 		defer n.mu.Unlock()
 		return 0, fmt.Errorf("purge orphans: %w", n.err)
 	}
-	r := &pipeline.Request{HasSlot: slot.use(), Msg: &gulmv1.Request{Op: gulmv1.Op_OP_PURGE, Lock: session}}
+	r := &stream.Request{HasSlot: slot.use(), Msg: &gulmv1.Request{Op: gulmv1.Op_OP_PURGE, Lock: session}}
 	answered := n.submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, nil)
 	n.mu.Unlock()
 

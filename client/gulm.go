@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -436,7 +436,7 @@ func (g *Gulm) startWithdraw(mask []byte) (answered <-chan answer, ends []contex
 
 	ls.delegations.giveBack(true)
 	ends = ls.removeLocks(mask, ErrUnlocked)
-	r := &pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW, Lockspace: ls.number, Name: slices.Clone(mask)}}
+	r := &stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW, Lockspace: ls.number, Name: slices.Clone(mask)}}
 	answered = n.submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, func(err error) {
 		if err == nil {
 			ls.book.Forget(func(name string) bool { return matches(mask, name) })

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"lock_gulmd/client/internal/lockstate"
-	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/ranges"
 )
@@ -53,7 +53,7 @@ func (t *InodeTerms) Admit(reports int, flags Flag, done func(room int, err erro
 		answer(nil, err)
 		return
 	}
-	n.pipe.Push(&pipeline.Request{Done: answer, Msg: &gulmv1.Request{Op: gulmv1.Op_OP_ADMIT, Lock: l.number, Owner: uint64(reports), Flags: uint32(flags)}})
+	n.pipe.Push(&stream.Request{Done: answer, Msg: &gulmv1.Request{Op: gulmv1.Op_OP_ADMIT, Lock: l.number, Owner: uint64(reports), Flags: uint32(flags)}})
 }
 
 // InodeTerms returns the conditions of the newest grant with DelegateInodes, for reading only. They are nil before the first one.
@@ -114,7 +114,7 @@ func (ls *Lockspace) Report(x InodeLock, done func(error)) *Lock {
 	if x.ValueInvalid {
 		flags |= SpoilValue
 	}
-	r := &pipeline.Request{Msg: &gulmv1.Request{
+	r := &stream.Request{Msg: &gulmv1.Request{
 		Op: gulmv1.Op_OP_LOCK, Lock: x.Number, Lockspace: ls.number, Name: []byte(x.Name), Mode: gulmv1.Mode(x.Mode), Flags: uint32(flags), Value: value,
 	}}
 	r.Done = func(reply *gulmv1.Reply, err error) {

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"lock_gulmd/client/internal/election"
+	"lock_gulmd/client/internal/job"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
@@ -84,7 +84,7 @@ func (r *run) announce(ctx context.Context, leader *Lock) error {
 	ctx, cancel := r.answerContext(ctx)
 	defer cancel()
 	space, session := leader.space, leader.space.node.Session()
-	rest := election.Encode(leader.Token(), *r.announced)
+	rest := job.EncodeAnnouncement(leader.Token(), *r.announced)
 	for part := 1; len(rest) > 0; part++ {
 		l, err := space.Lock(ctx, names.JobPart(leader.name, session, part), EX, Value)
 		if err != nil {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"lock_gulmd/client/internal/jobctl"
+	"lock_gulmd/client/internal/job"
 	"lock_gulmd/proto/timing"
 )
 
@@ -32,7 +32,7 @@ func (ls *Lockspace) learnLease(ctx context.Context) {
 	n := ls.node
 	ctx, cancel := context.WithTimeout(ctx, n.servers.Allow(logoutMinimum, 1))
 	defer cancel()
-	length := jobctl.Lease(ls.askMembers(ctx, "ask for the lease", n.Session()), ls.name, n.Expiry())
+	length := job.Lease(ls.askMembers(ctx, "ask for the lease", n.Session()), ls.name, n.Expiry())
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	ls.lease.length = length

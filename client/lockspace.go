@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"lock_gulmd/client/internal/pipeline"
-	"lock_gulmd/client/internal/rangebook"
+	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -54,7 +54,7 @@ type Lockspace struct {
 	gulm          *Gulm  // nil until it is used
 	cache         *cache // nil without JoinOptions.Cache
 	delegations   delegations
-	book          rangebook.Book // the byte ranges that the servers have
+	book          lockstate.RangeBook // the byte ranges that the servers have
 	membership    *membership
 	queued        map[string][]*claim // by resource, in the order of the servers' queue: see places.go
 	warned        trap                // those of which the log has told
@@ -141,7 +141,7 @@ func (n *Node) startJoin(ctx context.Context, name string, opts JoinOptions) (ls
 		}
 		n.running.Go(func() { ls.cache.run(n.ctx) })
 	}
-	n.pipe.Push(&pipeline.Request{HasSlot: slot.use(), Done: ls.handleJoinReply, Msg: &gulmv1.Request{
+	n.pipe.Push(&stream.Request{HasSlot: slot.use(), Done: ls.handleJoinReply, Msg: &gulmv1.Request{
 		Op: gulmv1.Op_OP_JOIN, Name: []byte(name), Policy: gulmv1.Policy(opts.Policy),
 		Flags: opts.flags(), ValueLen: uint32(opts.ValueLen),
 		LeaseMs: uint32((opts.Lease + time.Millisecond - 1) / time.Millisecond),
@@ -214,7 +214,7 @@ func (ls *Lockspace) pushLeave(flags gulmv1.LeaveFlag) <-chan struct{} {
 
 func (ls *Lockspace) sendLeave(flags gulmv1.LeaveFlag) {
 	ls.phase = spaceLeaving
-	ls.node.pipe.Push(&pipeline.Request{Done: ls.handleLeaveReply, Msg: &gulmv1.Request{
+	ls.node.pipe.Push(&stream.Request{Done: ls.handleLeaveReply, Msg: &gulmv1.Request{
 		Op: gulmv1.Op_OP_LEAVE, Lockspace: ls.number, Flags: uint32(flags),
 	}})
 }
@@ -415,7 +415,7 @@ func (ls *Lockspace) lockWith(slot *slot) (*slot, error) {
 // nil if the reply has the wanted outcome. onSuccess, unless nil, is called with the request then,
 // the node's lock held.
 func (ls *Lockspace) ask(
-	ctx context.Context, msg *gulmv1.Request, want gulmv1.Outcome, onSuccess func(*pipeline.Request),
+	ctx context.Context, msg *gulmv1.Request, want gulmv1.Outcome, onSuccess func(*stream.Request),
 ) (*gulmv1.Reply, error) {
 	slot, err := ls.lockForRequest(ctx)
 	if err != nil {
@@ -425,10 +425,10 @@ func (ls *Lockspace) ask(
 }
 
 // submit queues a request about the lockspace, and unlocks the node.
-func (ls *Lockspace) submit(slot *slot, msg *gulmv1.Request, want gulmv1.Outcome, onSuccess func(*pipeline.Request)) <-chan answer {
+func (ls *Lockspace) submit(slot *slot, msg *gulmv1.Request, want gulmv1.Outcome, onSuccess func(*stream.Request)) <-chan answer {
 	defer slot.unlock()
 	msg.Lockspace = ls.number
-	r := &pipeline.Request{HasSlot: slot.use(), Msg: msg}
+	r := &stream.Request{HasSlot: slot.use(), Msg: msg}
 	return ls.node.submit(r, want, func(err error) {
 		if err == nil && onSuccess != nil {
 			onSuccess(r)

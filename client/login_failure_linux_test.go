@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/live"
-	"lock_gulmd/client/internal/probe"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -228,7 +227,7 @@ func TestProbe_FailureWhileConnectingSendsNoAttach(t *testing.T) {
 
 func stopHeartbeats(n *Node) {
 	synctest.Wait()
-	n.health.Start(n.ctx, &n.running, []probe.Probe{{Name: "disk", Run: func(context.Context) error { return errBroken }, Every: time.Hour, Limit: time.Hour}})
+	n.health.Start(n.ctx, &n.running, []live.Probe{{Name: "disk", Run: func(context.Context) error { return errBroken }, Every: time.Hour, Limit: time.Hour}})
 	synctest.Wait()
 }
 

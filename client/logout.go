@@ -7,8 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"lock_gulmd/client/internal/caller"
-	"lock_gulmd/client/internal/drop"
+	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -46,7 +45,7 @@ var ErrNotConfirmed = errors.New("lock servers have not confirmed earlier calls"
 //   - With KeepLocks or FenceNode, a panic runs the call, as in "defer node.Logout(ctx)". A call within a deferred function logs out,
 //     since that function may have recovered.
 func (n *Node) Logout(ctx context.Context) error {
-	if caller.IsPanic() && n.leaveToOnEnd(ctx) {
+	if job.CallerIsPanic() && n.leaveToOnEnd(ctx) {
 		return ErrClosed
 	}
 	lost, err := n.logout(ctx, logoutMinimum, n.sendLogout)
@@ -237,9 +236,9 @@ func (n *Node) sendLogoutFor(ctx context.Context, shutdown bool) error {
 }
 
 // localLogout returns the logout of a program of the node daemon, whose login may have failed.
-func (n *Node) localLogout() drop.Logout {
+func (n *Node) localLogout() job.Logout {
 	cancelsHold := n.jobs != nil && n.jobs.CancelsHold()
-	return drop.Logout{
+	return job.Logout{
 		Daemon:      n.servers,
 		Request:     &gulmv1.LogoutRequest{Session: n.session, LoginId: n.loginID, AfterJobs: n.jobs != nil && n.jobs.Awaited()},
 		CancelsHold: cancelsHold,
@@ -261,7 +260,7 @@ func (n *Node) grace() time.Duration {
 	if n.cfg.OnEnd == FenceNode {
 		return logoutMinimum
 	}
-	return drop.Grace
+	return job.LogoutGrace
 }
 
 // dropExpired frees the node daemon's record of a session if the servers have ended that.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
@@ -72,7 +72,7 @@ type Mount struct {
 
 	// The node's lock protects the rest.
 	phase mountPhase
-	req   *pipeline.Request
+	req   *stream.Request
 	// queued: the servers have answered that the request waits.
 	queued bool
 	jid    int
@@ -161,7 +161,7 @@ func (ls *Lockspace) startMount(ctx context.Context, opts MountOptions) (*Mount,
 	if opts.Spectator {
 		flags = gulmv1.MountFlag_MOUNT_FLAG_SPECTATOR
 	}
-	m.req = &pipeline.Request{Droppable: true, HasSlot: slot.use(), Done: m.handleReply, Msg: &gulmv1.Request{
+	m.req = &stream.Request{Droppable: true, HasSlot: slot.use(), Done: m.handleReply, Msg: &gulmv1.Request{
 		Op: gulmv1.Op_OP_MOUNT, Lockspace: ls.number, Flags: uint32(flags), Journals: uint32(opts.Journals),
 	}}
 	ls.mount = m
@@ -222,7 +222,7 @@ func (m *Mount) abandon() bool {
 // giveUp ends a mount that no caller has had.
 func (m *Mount) giveUp() {
 	if pipe := &m.space.node.pipe; m.phase == mountHeld || !pipe.RemoveUnsent(m.req) {
-		pipe.Push(&pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNMOUNT, Lockspace: m.space.number}})
+		pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNMOUNT, Lockspace: m.space.number}})
 	}
 	m.remove(gulmerr.ErrCanceled)
 }
@@ -479,7 +479,7 @@ func (m *Mount) ask(ctx context.Context, msg *gulmv1.Request, onAnswer func(erro
 		return ErrNotMounted
 	}
 	msg.Lockspace = m.space.number
-	answered := n.submit(&pipeline.Request{Msg: msg}, gulmv1.Outcome_OUTCOME_NOTED, onAnswer)
+	answered := n.submit(&stream.Request{Msg: msg}, gulmv1.Outcome_OUTCOME_NOTED, onAnswer)
 	n.mu.Unlock()
 	_, err := awaitAnswer(ctx, answered)
 	return err

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"lock_gulmd/client/internal/family"
+	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/logpos"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -70,7 +70,7 @@ func (c *Config) positionDirs() []string {
 	if c.simulated {
 		return dirs
 	}
-	if own := family.LoginDir(c.Cluster, c.Node, c.BootID); own != "" { // for a user who cannot write to the run directory
+	if own := job.LoginDir(c.Cluster, c.Node, c.BootID); own != "" { // for a user who cannot write to the run directory
 		dirs = append(dirs, own)
 	}
 	return dirs

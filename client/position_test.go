@@ -14,10 +14,9 @@ import (
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 
-	"lock_gulmd/client/internal/family"
+	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/logpos"
-	"lock_gulmd/client/internal/rundir"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -142,7 +141,7 @@ func TestTakeover_PositionOfAnOlderDaemonIsUnknown(t *testing.T) {
 		},
 		"0.1.0": func(t *testing.T, dir string) {
 			proveLife(t, dir)
-			wantErr(t, os.Truncate(filepath.Join(dir, live.ProofFile), rundir.PairBytes), nil)
+			wantErr(t, os.Truncate(filepath.Join(dir, live.ProofFile), live.PairBytes), nil)
 		},
 	} {
 		t.Run(release, func(t *testing.T) {
@@ -217,7 +216,7 @@ func TestDial_PrivateDirectoryIfTheRunDirectoryIsNotWritable(t *testing.T) {
 		wantErr(t, err, nil)
 		joinSpace(t, n)
 		wantErr(t, n.Logout(t.Context()), nil)
-		own := family.LoginDir(fakeClusterName, "n1", n.cfg.BootID)
+		own := job.LoginDir(fakeClusterName, "n1", n.cfg.BootID)
 		wantEqual(t, "term", logpos.Newest(logpos.Dir(own, fakeClusterName, "n1", n.cfg.BootID)).Term, fakeTerm)
 	})
 }

@@ -7,8 +7,8 @@ import (
 	"os"
 	"time"
 
-	"lock_gulmd/client/internal/pipeline"
-	"lock_gulmd/client/internal/probe"
+	"lock_gulmd/client/internal/live"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -68,7 +68,7 @@ func DefaultProbes() []Probe {
 // of processes. command is a program without arguments that succeeds; "" means "true". On a machine
 // without "true" the kernel creates a process and then finds no program, which proves most of it.
 func ProcessProbe(command string) Probe {
-	start := probe.Process(command)
+	start := live.ProbeProcess(command)
 	return Probe{Name: "start a process", Run: func(ctx context.Context, _ *Node) error { return start(ctx) }}
 }
 
@@ -79,7 +79,7 @@ func FileProbe(dir string) Probe {
 	if dir == "" {
 		dir = os.TempDir()
 	}
-	return Probe{Name: "write a file", Run: func(context.Context, *Node) error { return probe.WriteFile(dir) }}
+	return Probe{Name: "write a file", Run: func(context.Context, *Node) error { return live.ProbeFile(dir) }}
 }
 
 // RoundTripProbe sends a request that changes nothing through the servers' log, like all requests, and
@@ -100,10 +100,10 @@ func (n *Node) Trouble() error {
 
 // startProbes starts Config.Probes, and returns what waits for their first attempts.
 func (n *Node) startProbes() (await func(context.Context) error) {
-	var all []probe.Probe
+	var all []live.Probe
 	for _, p := range n.cfg.Probes {
 		run := func(ctx context.Context) error { return p.Run(ctx, n) }
-		all = append(all, probe.Probe{Name: p.Name, Run: run, Every: p.Every, Limit: p.Limit, Bound: p.Bound, Doubt: p.Doubt, Expiry: n.Expiry})
+		all = append(all, live.Probe{Name: p.Name, Run: run, Every: p.Every, Limit: p.Limit, Bound: p.Bound, Doubt: p.Doubt, Expiry: n.Expiry})
 	}
 	return n.health.Start(n.ctx, &n.running, all)
 }
@@ -149,7 +149,7 @@ func (n *Node) startRoundTrip() <-chan struct{} {
 	}
 
 	n.roundTrip = answered
-	n.pipe.Push(&pipeline.Request{
+	n.pipe.Push(&stream.Request{
 		Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL}, Droppable: true,
 		Done: func(*gulmv1.Reply, error) {
 			n.roundTrip = nil

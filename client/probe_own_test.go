@@ -4,19 +4,19 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 func TestRoundTrip_FailsOnlyIfTheServersWork(t *testing.T) {
 	for name, x := range map[string]struct {
-		change func(*fakeCluster, *pipeline.Pipeline)
+		change func(*fakeCluster, *stream.Pipeline)
 		want   error
 	}{
-		"working":   {func(*fakeCluster, *pipeline.Pipeline) {}, errNoAnswer},
-		"no quorum": {func(c *fakeCluster, _ *pipeline.Pipeline) { c.with(func(f *faults) { f.mute = true }) }, nil},
-		"paused":    {func(_ *fakeCluster, p *pipeline.Pipeline) { p.SetPaused(true) }, nil},
-		"resumed":   {func(_ *fakeCluster, p *pipeline.Pipeline) { p.SetPaused(true); p.SetPaused(false) }, nil},
+		"working":   {func(*fakeCluster, *stream.Pipeline) {}, errNoAnswer},
+		"no quorum": {func(c *fakeCluster, _ *stream.Pipeline) { c.with(func(f *faults) { f.mute = true }) }, nil},
+		"paused":    {func(_ *fakeCluster, p *stream.Pipeline) { p.SetPaused(true) }, nil},
+		"resumed":   {func(_ *fakeCluster, p *stream.Pipeline) { p.SetPaused(true); p.SetPaused(false) }, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, c *fakeCluster) {
@@ -42,7 +42,7 @@ func TestRoundTrip_BacklogIsNoFailure(t *testing.T) {
 		c.with(func(f *faults) { f.deaf = true })
 		earlier := &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL}
 		n.mu.Lock()
-		n.pipe.Push(&pipeline.Request{Msg: earlier})
+		n.pipe.Push(&stream.Request{Msg: earlier})
 		n.mu.Unlock()
 		result := later(func() error { return n.checkRoundTrip(shortly(t, c.expiry)) })
 		time.Sleep(time.Second)

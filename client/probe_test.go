@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/probe"
+	"lock_gulmd/client/internal/live"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -139,7 +139,7 @@ func TestProbe_Hangs(t *testing.T) {
 		time.Sleep(time.Minute)
 		b.hangs.Store(true)
 		time.Sleep(10 * time.Second)
-		wantErr(t, n.Trouble(), probe.ErrHangs)
+		wantErr(t, n.Trouble(), live.ErrProbeHangs)
 		runs := b.runs.Load()
 		<-n.Lost()
 		wantErr(t, l.Valid(), ErrLost)
@@ -158,7 +158,7 @@ func TestProbe_Hangs(t *testing.T) {
 		if err := n.Logout(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if took := time.Since(start); took > 2*probe.Grace {
+		if took := time.Since(start); took > 2*live.ProbeGrace {
 			t.Fatalf("logout took %v", took)
 		}
 		b.release <- struct{}{}

@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"lock_gulmd/client/internal/pipeline"
-	"lock_gulmd/client/internal/rangebook"
+	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/ranges"
@@ -22,9 +22,9 @@ type rangeCall struct {
 	name   string
 	wanted Range
 	flags  Flag
-	req    *pipeline.Request
+	req    *stream.Request
 	// entry is the request in the lockspace's book, nil unless it has gone to the servers.
-	entry *rangebook.Request
+	entry *lockstate.RangeRequest
 	// file is that in which the request waits on this node since some time, nil if it does not. Then timer tells
 	// the servers.
 	file  *file
@@ -106,7 +106,7 @@ func (ls *Lockspace) startRangeCall(ctx context.Context, name string, r Range, f
 	n.lastLock++
 	msg.Lock, msg.Lockspace = n.lastLock, ls.number
 	c := &rangeCall{space: ls, number: n.lastLock, name: name, wanted: r, flags: Flag(msg.GetFlags()), ended: make(chan struct{})}
-	c.req = &pipeline.Request{Msg: msg, Done: c.handleReply}
+	c.req = &stream.Request{Msg: msg, Done: c.handleReply}
 	n.ranges[c.number] = c
 	if f != nil {
 		f.start(c)
@@ -146,7 +146,7 @@ func (c *rangeCall) await(ctx context.Context) error {
 // node's locks are lost, an answer may never come.
 func (c *rangeCall) awaitVerdict(ctx context.Context) error {
 	var limit <-chan time.Time
-	if !rangebook.IsPatient(ctx) && c.canUndo() {
+	if !lockstate.IsPatient(ctx) && c.canUndo() {
 		limit = time.After(verdictLimit)
 	}
 	defer time.AfterFunc(overdueLimit, c.warnOverdue).Stop()
@@ -207,16 +207,16 @@ func (c *rangeCall) settle() {
 }
 
 // beginRange enters a request that locks, unlocks or closes in the book. endRange follows.
-func (ls *Lockspace) beginRange(msg *gulmv1.Request) *rangebook.Request {
-	r := &rangebook.Request{
-		Owner: msg.GetRangeOwner(), File: rangebook.File{Name: string(msg.GetName()), Flock: Flag(msg.GetFlags())&rangeFlock != 0}, Span: spanAfter(msg),
+func (ls *Lockspace) beginRange(msg *gulmv1.Request) *lockstate.RangeRequest {
+	r := &lockstate.RangeRequest{
+		Owner: msg.GetRangeOwner(), File: lockstate.RangeFile{Name: string(msg.GetName()), Flock: Flag(msg.GetFlags())&rangeFlock != 0}, Span: spanAfter(msg),
 	}
 	ls.book.Begin(r)
 	return r
 }
 
 // endRange closes a request in the book, and undoes the grants that no caller wants any more.
-func (ls *Lockspace) endRange(r *rangebook.Request) {
+func (ls *Lockspace) endRange(r *lockstate.RangeRequest) {
 	undo := ls.book.End(r)
 	ls.node.noteProgress()
 	if ls.node.err != nil || ls.phase == spaceLeft {
@@ -241,7 +241,7 @@ func (n *Node) undoesRanges() bool {
 // another session was asking for the file's delegation.
 const undoPause = time.Second
 
-func (ls *Lockspace) sendUndo(r *rangebook.Request) {
+func (ls *Lockspace) sendUndo(r *lockstate.RangeRequest) {
 	op, flags, want := gulmv1.Op_OP_RANGE_UNLOCK, Flag(0), gulmv1.Outcome_OUTCOME_UNLOCKED
 	if r.Span.Mode != ranges.Nothing {
 		op, flags, want = gulmv1.Op_OP_RANGE_LOCK, noQueue, gulmv1.Outcome_OUTCOME_GRANTED
@@ -251,7 +251,7 @@ func (ls *Lockspace) sendUndo(r *rangebook.Request) {
 	}
 	msg, _ := rangeMessage(op, r.File.Name, rangeOf(RangeOwner(r.Owner), r.Span), flags) // it is part of a valid one
 	msg.Lockspace = ls.number
-	ls.node.submit(&pipeline.Request{Msg: msg}, want, func(err error) {
+	ls.node.submit(&stream.Request{Msg: msg}, want, func(err error) {
 		if err == nil {
 			ls.book.Applied(r)
 			ls.endRange(r)
@@ -266,10 +266,10 @@ func (ls *Lockspace) sendUndo(r *rangebook.Request) {
 }
 
 // submitRelease is submit for a request that unlocks or closes.
-func (ls *Lockspace) submitRelease(slot *slot, msg *gulmv1.Request, onSuccess func(*pipeline.Request)) <-chan answer {
+func (ls *Lockspace) submitRelease(slot *slot, msg *gulmv1.Request, onSuccess func(*stream.Request)) <-chan answer {
 	defer slot.unlock()
 	msg.Lockspace = ls.number
-	r, entry := &pipeline.Request{HasSlot: slot.use(), Msg: msg}, ls.beginRange(msg)
+	r, entry := &stream.Request{HasSlot: slot.use(), Msg: msg}, ls.beginRange(msg)
 	return ls.node.submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, func(err error) {
 		defer ls.endRange(entry)
 		if err != nil {
@@ -294,7 +294,7 @@ func (c *rangeCall) withdraw() {
 	case n.pipe.RemoveUnsent(c.req):
 		c.end(0, gulmerr.ErrCanceled)
 	case c.flags&noQueue == 0:
-		n.pipe.Push(&pipeline.Request{
+		n.pipe.Push(&stream.Request{
 			Msg:  &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: c.number},
 			Done: func(reply *gulmv1.Reply, _ error) { c.handleCancelReply(reply) },
 		})
@@ -378,7 +378,7 @@ func (ls *Lockspace) endRangeCalls() {
 
 // endCallsBefore ends the matching calls whose requests the servers got before r: r has withdrawn
 // them without an event.
-func (ls *Lockspace) endCallsBefore(r *pipeline.Request, matching func(*rangeCall) bool) {
+func (ls *Lockspace) endCallsBefore(r *stream.Request, matching func(*rangeCall) bool) {
 	for _, c := range ls.node.ranges {
 		if c.space == ls && matching(c) && c.req.Sent() && c.req.Msg.GetSeq() < r.Msg.GetSeq() {
 			c.endAcknowledged(0, gulmerr.ErrCanceled)
@@ -392,7 +392,7 @@ func (ls *Lockspace) rangeClose(ctx context.Context, name string, owner RangeOwn
 	msg, err := rangeMessage(gulmv1.Op_OP_RANGE_CLOSE, name, Range{Owner: owner}, 0)
 	if err == nil {
 		msg.RangeEnd = 0
-		_, err = ls.askForRanges(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, func(f *file) { f.closeOwner(owner) }, func(r *pipeline.Request) {
+		_, err = ls.askForRanges(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, func(f *file) { f.closeOwner(owner) }, func(r *stream.Request) {
 			ls.endCallsBefore(r, func(c *rangeCall) bool {
 				return c.wanted.Owner == owner && (name == "" || name == c.name && c.flags&rangeFlock == 0)
 			})

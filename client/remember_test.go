@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/family"
+	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -158,7 +158,7 @@ func TestRemember_TakeoverWithinGrace(t *testing.T) {
 
 // The lock server on the same machine must not take the node for idle between two sessions of the daemon.
 func TestHasLogin_UntilALogout(t *testing.T) {
-	n := &Node{cfg: Config{RunDir: t.TempDir()}, loginID: make([]byte, loginIDBytes), family: &family.Family{}}
+	n := &Node{cfg: Config{RunDir: t.TempDir()}, loginID: make([]byte, loginIDBytes), family: &job.Family{}}
 	for _, loggedOut := range []bool{false, true} {
 		if err := n.keepLogin(); err != nil || n.takesOver.Load() {
 			t.Fatalf("takes over: %v, %v", n.takesOver.Load(), err)

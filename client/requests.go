@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 
-	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -61,7 +61,7 @@ type answer struct {
 
 // submit queues a request and returns the channel of its answer. onAnswer, unless nil, gets the
 // error of the answer first. The node's lock is held here and there.
-func (n *Node) submit(r *pipeline.Request, want gulmv1.Outcome, onAnswer func(error)) <-chan answer {
+func (n *Node) submit(r *stream.Request, want gulmv1.Outcome, onAnswer func(error)) <-chan answer {
 	out := make(chan answer, 1)
 	r.Done = func(reply *gulmv1.Reply, err error) {
 		err = checkOutcome(reply, err, want)

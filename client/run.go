@@ -7,8 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client/internal/election"
-	"lock_gulmd/client/internal/jobctl"
+	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -22,7 +21,7 @@ const DefaultLockspace = "jobs"
 const TokenVariable = "GULM_TOKEN"
 
 // ErrHolderFailed says that the lock of a job is not free because a failed node has it, so that no host may be doing the job.
-var ErrHolderFailed = jobctl.ErrHolderFailed
+var ErrHolderFailed = job.ErrHolderFailed
 
 // run is how RunLocked takes its lock.
 type run struct {
@@ -133,8 +132,8 @@ func (r *run) check(name string) error {
 	case r.config.OnEnd == KeepLocks: // the next process would not ask for the same names
 		return gulmerr.New(ErrInvalid, "slots and announcements cannot be combined with KeepLocks")
 	case r.announced == nil:
-	case *r.announced == "" || len(*r.announced) > election.MaxValue:
-		return gulmerr.New(ErrInvalid, "the value to announce has %d bytes: want 1 to %d", len(*r.announced), election.MaxValue)
+	case *r.announced == "" || len(*r.announced) > job.MaxValue:
+		return gulmerr.New(ErrInvalid, "the value to announce has %d bytes: want 1 to %d", len(*r.announced), job.MaxValue)
 	case r.minHold != 0:
 		return gulmerr.New(ErrInvalid, "a leader that announces a value cannot have a minimum hold: watchers would see it after its end")
 	}
@@ -309,16 +308,16 @@ func (r *run) awaitValid(ctx context.Context, l *Lock) (context.Context, error) 
 	}
 }
 
-// answerContext bounds a step that needs an answer by the rest of the wait, or jobctl.AnswerTimeout if that is longer, unless RunLocked may wait for any time.
+// answerContext bounds a step that needs an answer by the rest of the wait, or job.AnswerTimeout if that is longer, unless RunLocked may wait for any time.
 func (r *run) answerContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	if r.wait < 0 {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeoutCause(ctx, max(time.Until(r.deadline), jobctl.AnswerTimeout), r.noAnswer())
+	return context.WithTimeoutCause(ctx, max(time.Until(r.deadline), job.AnswerTimeout), r.noAnswer())
 }
 
 func (r *run) noAnswer() error {
-	return noAnswer{within: max(r.wait, jobctl.AnswerTimeout), waited: r.wait > 0}
+	return noAnswer{within: max(r.wait, job.AnswerTimeout), waited: r.wait > 0}
 }
 
 // extendForLatency returns the context for the attach, the join and the first request. It outlasts login by the time that these
@@ -384,7 +383,7 @@ func (r *run) await(ctx context.Context, space *Lockspace, name string) (*Lock, 
 	asking, cancel := r.answerContext(ctx)
 	defer cancel()
 	l, err = r.try(asking, space, name, true)
-	if taken := (*jobctl.TakenError)(nil); errors.As(err, &taken) {
+	if taken := (*job.TakenError)(nil); errors.As(err, &taken) {
 		taken.Kind, taken.What = ErrTimedOut, fmt.Sprintf("not obtained within %v", r.wait)
 		return nil, lockError(r.lockspace, name, taken)
 	}
@@ -410,14 +409,14 @@ func (r *run) queue(ctx context.Context, space *Lockspace, name string) (*Lock, 
 	return space.Lock(ctx, name, r.mode)
 }
 
-// tryLock is TryLock for a job. If the lock is not free the error is a *jobctl.TakenError, or wraps ErrDeadlock if waiting cannot help.
+// tryLock is TryLock for a job. If the lock is not free the error is a *job.TakenError, or wraps ErrDeadlock if waiting cannot help.
 // With shown, the error will be read, which is worth one more call for the names of the processes.
 func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, shown bool) (*Lock, error) {
 	l, err := space.TryLock(ctx, name, mode)
 	if !errors.Is(err, ErrTryFailed) {
 		return l, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, space.node.servers.Allow(jobctl.ExplainTimeout, 2))
+	ctx, cancel := context.WithTimeout(ctx, space.node.servers.Allow(job.ExplainTimeout, 2))
 	defer cancel()
 	holders := holdersAgainst(ctx, space, name, mode)
 	if len(holders) == 0 && mode != EX { // it queues behind a request that may wait for any holder
@@ -434,7 +433,7 @@ func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, show
 
 // takenError says who has the lock of a job. shown is as for tryLock.
 func takenError(ctx context.Context, space *Lockspace, what string, holders []*gulmv1.Holder, shown bool) error {
-	taken := &jobctl.TakenError{Kind: ErrTryFailed, What: what, Holders: holders, Unsure: len(holders) == 0 && ctx.Err() != nil}
+	taken := &job.TakenError{Kind: ErrTryFailed, What: what, Holders: holders, Unsure: len(holders) == 0 && ctx.Err() != nil}
 	if shown && len(taken.Holders) > 0 {
 		var sessions []uint64
 		for _, h := range taken.Holders {

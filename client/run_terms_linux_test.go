@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/jobctl"
+	"lock_gulmd/client/internal/job"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -89,7 +89,7 @@ func TestRunLocked_ReaderBehindAWriterLearnsTheHolder(t *testing.T) {
 			})
 			return runOn(t.Context(), c, "n3", emptyJob, WithMode(PR), WithWait(0))
 		}, WithMode(PR))
-		if taken := (*jobctl.TakenError)(nil); !errors.As(err, &taken) || len(taken.Holders) != 1 {
+		if taken := (*job.TakenError)(nil); !errors.As(err, &taken) || len(taken.Holders) != 1 {
 			t.Errorf("%v, want one holder", err)
 		}
 		wantErr(t, <-writer, nil)
@@ -100,7 +100,7 @@ func TestRunLocked_ReaderBehindAWriterLearnsTheHolder(t *testing.T) {
 func TestRunLocked_LoginMayTakeTheWholeWait(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		c.with(func(f *faults) { f.login = ErrNoQuorum })
-		time.AfterFunc(2*jobctl.AnswerTimeout, func() { c.with(func(f *faults) { f.login = nil }) })
+		time.AfterFunc(2*job.AnswerTimeout, func() { c.with(func(f *faults) { f.login = nil }) })
 		wantErr(t, runOn(t.Context(), c, "n1", emptyJob, WithWait(time.Minute)), nil)
 	})
 }

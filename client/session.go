@@ -3,8 +3,8 @@ package client
 import (
 	"time"
 
+	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/logpos"
-	"lock_gulmd/client/internal/order"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -78,7 +78,7 @@ func (n streamSession) Resume(a *gulmv1.Attached) error {
 		}
 	}
 	n.pipe.Restart()
-	n.order = order.New(a, n.pipe.Numbered())
+	n.order = lockstate.NewStream(a, n.pipe.Numbered())
 	n.pipe.SetPaused(a.GetDoubt())
 	return nil
 }
@@ -183,7 +183,7 @@ func (n *Node) handleInOrder(message *gulmv1.SessionReply) error {
 	return nil
 }
 
-// receiver is the node as an order.Receiver. The node's lock is held.
+// receiver is the node as an lockstate.Receiver. The node's lock is held.
 type receiver struct{ *Node }
 
 func (n receiver) Confirmed() uint64 { return n.pipe.Confirmed() }

@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"lock_gulmd/client/internal/drop"
+	"lock_gulmd/client/internal/job"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -207,7 +207,7 @@ func TestRunLocked_WaitForAnUnlockAfterItsContext(t *testing.T) {
 		lock, unlock Flag
 		want         time.Duration
 	}{
-		"plain":          {want: drop.Grace},
+		"plain":          {want: job.LogoutGrace},
 		"without daemon": {direct: true, want: logoutMinimum},
 		"persistent":     {lock: Persistent, want: logoutMinimum},
 		"writes":         {unlock: Value, want: logoutMinimum},

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -79,8 +79,8 @@ func TestSettledLocks_AreDropped(t *testing.T) {
 		after func(n *Node)
 		kept  bool
 	}{
-		"not in time":        {func(*Node) { time.Sleep(pipeline.SettledLifetime) }, true},
-		"after a long time":  {func(*Node) { time.Sleep(pipeline.SettledLifetime + time.Second) }, false},
+		"not in time":        {func(*Node) { time.Sleep(stream.SettledLifetime) }, true},
+		"after a long time":  {func(*Node) { time.Sleep(stream.SettledLifetime + time.Second) }, false},
 		"in a doubt":         {func(n *Node) { n.pipe.Settled.Note(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Doubt: true}}) }, false},
 		"not for a view":     {pushing(gulmv1.Op_OP_CONFIRM_VIEW, 1), true},
 		"with a withdrawal":  {pushing(gulmv1.Op_OP_WITHDRAW, 1), false},
@@ -101,5 +101,5 @@ func TestSettledLocks_AreDropped(t *testing.T) {
 }
 
 func pushing(op gulmv1.Op, space uint32) func(*Node) {
-	return func(n *Node) { n.pipe.Push(&pipeline.Request{Msg: &gulmv1.Request{Op: op, Lockspace: space}}) }
+	return func(n *Node) { n.pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: op, Lockspace: space}}) }
 }

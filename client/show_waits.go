@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"lock_gulmd/client/internal/report"
+	"lock_gulmd/client/internal/live"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/proto/timing"
@@ -68,38 +68,38 @@ type NodeWait struct {
 // every heartbeat, so "gulm_tool status" shows it from the next one on, also after a failover. Call it
 // again without a wait when that has ended. It has no effect in an application behind a node daemon.
 func (n *Node) ShowWaits(waits []NodeWait) {
-	var shown []report.Wait
+	var shown []live.Wait
 	for _, w := range waits {
-		shown = append(shown, report.Wait{Kind: string(w.Kind), Lockspace: w.Lockspace, Text: w.Text, Since: w.Since})
+		shown = append(shown, live.Wait{Kind: string(w.Kind), Lockspace: w.Lockspace, Text: w.Text, Since: w.Since})
 	}
 	n.reports.ShowWaits(shown)
 }
 
 // addReports adds all that is shown to a heartbeat, and the waits that the library reports by itself.
 func (n *Node) addReports(beat *gulmv1.SessionRequest, now time.Time) {
-	var first report.Wait
+	var first live.Wait
 	if alarm := n.guard.Alarm(); alarm.Err != nil {
-		first = report.Wait{Kind: string(WaitWatchdog), Text: alarm.Err.Error(), Since: alarm.Since}
+		first = live.Wait{Kind: string(WaitWatchdog), Text: alarm.Err.Error(), Since: alarm.Since}
 	}
-	n.reports.AddTo(beat, now, first, report.Wait{Kind: string(WaitLog), Text: logqueue.Of(n.cfg.Log).Warning()}, n.slowAnswers(), n.blockedConnection())
+	n.reports.AddTo(beat, now, first, live.Wait{Kind: string(WaitLog), Text: logqueue.Of(n.cfg.Log).Warning()}, n.slowAnswers(), n.blockedConnection())
 }
 
 // blockedConnection returns a wait without a text unless a connection of Connect cannot be opened.
-func (n *Node) blockedConnection() report.Wait {
+func (n *Node) blockedConnection() live.Wait {
 	b := n.stream.Blocked()
 	if b == nil {
-		return report.Wait{}
+		return live.Wait{}
 	}
-	return report.Wait{Kind: string(waitBlocked), Text: "it cannot open a second connection to " + b.Addr, Since: b.Since}
+	return live.Wait{Kind: string(waitBlocked), Text: "it cannot open a second connection to " + b.Addr, Since: b.Since}
 }
 
 // slowAnswers returns a wait without a text unless the master answers too slowly for a harmless failover.
-func (n *Node) slowAnswers() report.Wait {
+func (n *Node) slowAnswers() live.Wait {
 	latency, limit := n.servers.Latency(), timing.AckLimit(n.servers.Expiry())
 	if latency <= limit {
-		return report.Wait{}
+		return live.Wait{}
 	}
-	return report.Wait{
+	return live.Wait{
 		Kind: string(waitSlow),
 		Text: fmt.Sprintf("its heartbeats are acknowledged after %dms; the expiry time allows %dms", latency.Milliseconds(), limit.Milliseconds()),
 	}

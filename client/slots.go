@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"lock_gulmd/client/internal/jobctl"
+	"lock_gulmd/client/internal/job"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/names"
@@ -68,7 +68,7 @@ func trySlots(ctx context.Context, space *Lockspace, names []string, shown bool)
 			return l, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, space.node.servers.Allow(jobctl.ExplainTimeout, 1))
+	ctx, cancel := context.WithTimeout(ctx, space.node.servers.Allow(job.ExplainTimeout, 1))
 	defer cancel()
 	return nil, lockError(space.name, names[0], takenError(ctx, space, "no slot is free", holders, shown))
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"lock_gulmd/client/internal/lockstate"
-	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -103,7 +103,7 @@ func (l *Lock) weaken(mode Mode, flags Flag, done func()) error {
 // pushWeaken queues a conversion to the lock's new mode. It is granted at once, unless its value is too long.
 func (l *Lock) pushWeaken(w lockstate.Write, done func()) {
 	msg := &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: l.number, Mode: gulmv1.Mode(l.mode()), Flags: w.Flags, Value: w.Value}
-	l.space.node.pipe.Push(&pipeline.Request{Of: l.claim, Msg: msg, Done: l.weakened(done)})
+	l.space.node.pipe.Push(&stream.Request{Of: l.claim, Msg: msg, Done: l.weakened(done)})
 }
 
 // weakened returns what takes the reply to such a conversion.
@@ -135,7 +135,7 @@ func (l *Lock) InUse() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.err == nil && l.isHeld() {
-		n.pipe.Push(&pipeline.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number}})
+		n.pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number}})
 	}
 }
 

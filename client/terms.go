@@ -6,7 +6,7 @@ import (
 	"math"
 	"time"
 
-	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -61,7 +61,7 @@ func (o numberOption) apply(t *terms) { t.number = uint64(o) }
 func WithNumber(number uint64) Option { return numberOption(number) }
 
 // FirstOwnNumber is the least that WithNumber takes, 1 << 63.
-const FirstOwnNumber = pipeline.FirstOwnNumber
+const FirstOwnNumber = stream.FirstOwnNumber
 
 type timeoutOption time.Duration
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"lock_gulmd/client/internal/lockstate"
-	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -130,7 +130,7 @@ func (l *claim) release(flags Flag, value []byte, done func(*gulmv1.Reply, error
 // value, which is marked as not valid.
 func (l *claim) pushWrite(msg *gulmv1.Request, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
 	msg.Lock, msg.Flags, msg.Value = l.number, uint32(flags), value
-	r := &pipeline.Request{Msg: msg, Of: l, Done: done}
+	r := &stream.Request{Msg: msg, Of: l, Done: done}
 	if len(value) > 0 {
 		r.Done = func(reply *gulmv1.Reply, err error) {
 			if err == nil && reply.GetOutcome() == gulmv1.Outcome_OUTCOME_REFUSED && reply.GetReason() == reasonInvalid {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"lock_gulmd/client/internal/pipeline"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -106,7 +106,7 @@ func (ls *Lockspace) EnterViews(ctx context.Context, onView func(View)) error {
 		onView: onView, wake: make(chan struct{}, 1), left: make(chan struct{}), resumed: make(chan struct{}, 1), missed: make(chan struct{}, 1),
 	}
 	ls.membership = m
-	answered := m.enter(ls, &pipeline.Request{HasSlot: slot.use()}, gulmv1.ViewFlag_VIEW_FLAG_NONE)
+	answered := m.enter(ls, &stream.Request{HasSlot: slot.use()}, gulmv1.ViewFlag_VIEW_FLAG_NONE)
 	slot.unlock()
 
 	if _, err := awaitAnswer(ctx, answered); err != nil {
@@ -123,7 +123,7 @@ func (ls *Lockspace) EnterViews(ctx context.Context, onView func(View)) error {
 
 // enter queues a request that makes the session a member unless it is one. A leave that the former process began can end at any
 // time, so the reply decides whether the membership continues. The node's lock is held.
-func (m *membership) enter(ls *Lockspace, r *pipeline.Request, flags gulmv1.ViewFlag) <-chan answer {
+func (m *membership) enter(ls *Lockspace, r *stream.Request, flags gulmv1.ViewFlag) <-chan answer {
 	m.entering++
 	r.Msg = &gulmv1.Request{Op: gulmv1.Op_OP_ENTER_VIEW, Lockspace: ls.number, Flags: uint32(flags)}
 	return ls.node.submit(r, gulmv1.Outcome_OUTCOME_NOTED, func(err error) {
@@ -171,7 +171,7 @@ func (m *membership) askAgain(ls *Lockspace) {
 	ls.node.mu.Lock()
 	defer ls.node.mu.Unlock()
 	if !m.told && !m.leaving && ls.checkJoined() == nil { // after a leave, the request would begin another membership
-		m.enter(ls, &pipeline.Request{Droppable: true}, gulmv1.ViewFlag_VIEW_FLAG_NONE)
+		m.enter(ls, &stream.Request{Droppable: true}, gulmv1.ViewFlag_VIEW_FLAG_NONE)
 	}
 }
 
@@ -260,7 +260,7 @@ func (ls *Lockspace) renewViews(ctx context.Context) error {
 		slot.unlock()
 		return errNoMember
 	}
-	answered := m.enter(ls, &pipeline.Request{HasSlot: slot.use()}, gulmv1.ViewFlag_VIEW_FLAG_RENEWS)
+	answered := m.enter(ls, &stream.Request{HasSlot: slot.use()}, gulmv1.ViewFlag_VIEW_FLAG_RENEWS)
 	slot.unlock()
 	if _, err = awaitAnswer(ctx, answered); errors.Is(err, ErrInUse) { // the former process has withdrawn
 		return errNoMember

@@ -9,8 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client/internal/election"
-	"lock_gulmd/client/internal/jobctl"
+	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
@@ -44,11 +43,11 @@ func WatchLeader(ctx context.Context, name string, options ...RunOption) iter.Se
 	r.config.job, r.config.OnEnd, r.config.Lease = gulmv1.JobWait_JOB_WAIT_UNSPECIFIED, ReleaseLocks, 0 // it protects no work
 	// A lockspace that a watcher had created with the wrong policy would shut the candidates out.
 	r.join = JoinOptions{Policy: r.join.Policy, Lease: r.join.Lease, Existing: true}
-	observe := func(ctx context.Context, report func(election.Sighting)) error {
+	observe := func(ctx context.Context, report func(job.Sighting)) error {
 		return (&watcher{options: r, name: name, report: report}).run(ctx)
 	}
 	return func(yield func(Leader, error) bool) {
-		err := election.Follow(ctx, observe, jobctl.AnswerTimeout, func(l election.Leader) bool { return yield(Leader(l), nil) })
+		err := job.FollowLeader(ctx, observe, job.AnswerTimeout, func(l job.Leader) bool { return yield(Leader(l), nil) })
 		if err != nil {
 			yield(Leader{Unsure: true}, fmt.Errorf("watch leader of %q in lockspace %q: %w", name, r.lockspace, err))
 		}
@@ -67,7 +66,7 @@ const (
 type watcher struct {
 	options *run
 	name    string
-	report  func(election.Sighting)
+	report  func(job.Sighting)
 
 	// node is the present session, and space what the present look has joined.
 	node  *Node
@@ -84,7 +83,7 @@ func (w *watcher) run(ctx context.Context) error {
 		if !stream.EndsSession(err) && !errors.Is(err, ErrLimit) {
 			return err
 		}
-		w.report(election.Sighting{Leader: election.Leader{Unsure: true}})
+		w.report(job.Sighting{Leader: job.Leader{Unsure: true}})
 		if !timing.Sleep(ctx, limitPause) {
 			return context.Cause(ctx)
 		}
@@ -114,8 +113,8 @@ func (w *watcher) runSession(ctx context.Context) error {
 func (w *watcher) period() time.Duration { return w.node.Expiry() / looksPerExpiry }
 
 // saw reports the answer to a question that was asked at the given time.
-func (w *watcher) saw(l election.Leader, asked time.Time) {
-	w.report(election.Sighting{Leader: l, Until: asked.Add(2 * w.period())})
+func (w *watcher) saw(l job.Leader, asked time.Time) {
+	w.report(job.Sighting{Leader: l, Until: asked.Add(2 * w.period())})
 }
 
 // look reports the present state. If there is a leader, it follows that one to its end, and returns true.
@@ -123,7 +122,7 @@ func (w *watcher) look(ctx context.Context) (followed bool, err error) {
 	asked := time.Now()
 	w.space, err = w.options.joinOn(ctx, w.node)
 	if errors.Is(err, ErrNoLockspace) {
-		w.saw(election.Leader{}, asked)
+		w.saw(job.Leader{}, asked)
 		return false, nil
 	}
 	if err != nil {
@@ -136,7 +135,7 @@ func (w *watcher) look(ctx context.Context) (followed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	w.saw(election.Leader{}, asked)
+	w.saw(job.Leader{}, asked)
 	// A member would keep the lockspace, so that the next candidates could not change its lease.
 	return holder != nil, w.space.Leave(ctx)
 }
@@ -187,7 +186,7 @@ func (w *watcher) follow(ctx context.Context, holder *gulmv1.Holder) (asked time
 		case loggedIn && !now.GetRetained():
 			w.saw(leader, asked)
 		default:
-			w.saw(election.Leader{Unsure: true}, asked)
+			w.saw(job.Leader{Unsure: true}, asked)
 		}
 		if !timing.Sleep(leading, w.period()) {
 			return asked, nil
@@ -207,18 +206,18 @@ func (w *watcher) isLoggedIn(ctx context.Context, holder *gulmv1.Holder) bool {
 }
 
 // read returns an announcement. It ignores ValueNotValid: the log has the writes before the grant that completes the announcement.
-func (w *watcher) read(ctx context.Context, holder *gulmv1.Holder) (election.Leader, error) {
+func (w *watcher) read(ctx context.Context, holder *gulmv1.Holder) (job.Leader, error) {
 	var data []byte
-	for part := 1; part <= election.MaxLen; part++ {
+	for part := 1; part <= job.MaxAnnouncementLen; part++ {
 		l, err := w.space.Lock(ctx, names.JobPart(w.name, holder.GetSession(), part), NL, Value)
 		if err != nil {
-			return election.Leader{}, err
+			return job.Leader{}, err
 		}
 		data = append(data, l.Value()...)
 		l.giveUp()
-		if token, value, complete := election.Decode(data); complete {
-			return election.Leader{Token: token, Node: holder.GetNode(), Value: value}, nil
+		if token, value, complete := job.DecodeAnnouncement(data); complete {
+			return job.Leader{Token: token, Node: holder.GetNode(), Value: value}, nil
 		}
 	}
-	return election.Leader{Unsure: true}, nil
+	return job.Leader{Unsure: true}, nil
 }

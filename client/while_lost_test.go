@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/jobctl"
-	"lock_gulmd/client/internal/probe"
+	"lock_gulmd/client/internal/job"
+	"lock_gulmd/client/internal/live"
 )
 
 // loseLocks acts like a long suspend of the machine. The result acknowledges a new heartbeat.
@@ -91,7 +91,7 @@ func TestLost_ContextsEnd(t *testing.T) {
 			loseLocks(t, l.space.node)
 			synctest.Wait()
 			wantErr(t, context.Cause(ctx), ErrLost)
-			_, _, err := jobctl.From(ctx).Become(ctx, nil)
+			_, _, err := job.From(ctx).Become(ctx, nil)
 			wantErr(t, err, ErrLost)
 			return nil
 		}), ErrLost)
@@ -131,11 +131,11 @@ func TestProbe_FailureEndsTheStreamAtOnce(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		n := dialNode(t, c, "n1")
 		for _, stopped := range []bool{false, true} {
-			p := probe.Probe{Name: fmt.Sprint(stopped), Run: func(context.Context) error { return errBroken }, Every: time.Hour, Limit: time.Hour}
+			p := live.Probe{Name: fmt.Sprint(stopped), Run: func(context.Context) error { return errBroken }, Every: time.Hour, Limit: time.Hour}
 			if !stopped {
 				p.Bound = time.Hour
 			}
-			n.health.Start(n.ctx, &n.running, []probe.Probe{p})
+			n.health.Start(n.ctx, &n.running, []live.Probe{p})
 			synctest.Wait()
 			wantEqual(t, "in jeopardy", n.State() == StateJeopardy, stopped)
 			wantEqual(t, "without a stream", n.Master() == "", stopped)

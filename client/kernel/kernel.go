@@ -11,15 +11,15 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/kernel/internal/dlmmaster"
-	"lock_gulmd/client/kernel/internal/kerneldlm"
+	"lock_gulmd/client/kernel/internal/central"
+	"lock_gulmd/client/kernel/internal/dlm"
+	"lock_gulmd/client/kernel/internal/fcntl"
 	"lock_gulmd/client/kernel/internal/nodewait"
-	"lock_gulmd/client/kernel/internal/plock"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // DefaultFcntlTimeout is the usual Config.FcntlTimeout.
-const DefaultFcntlTimeout = plock.DefaultTimeout
+const DefaultFcntlTimeout = fcntl.DefaultTimeout
 
 // Config says whose DLM is controlled. All fields but PanicOnOops are required.
 type Config struct {
@@ -35,7 +35,7 @@ type Config struct {
 
 // DLM is the kernel's DLM on this machine. Its methods are safe for concurrent use.
 type DLM struct {
-	control *kerneldlm.Controller
+	control *dlm.Controller
 	fcntl   *fcntlLocks
 	limits  *limits
 	ports   *ports
@@ -47,9 +47,9 @@ type DLM struct {
 // Open reads what the previous process has recorded of the kernel's lockspaces, and starts to answer fcntl locks.
 func Open(cfg Config) (*DLM, error) {
 	limits, ports := newLimits(cfg), newPorts(cfg)
-	control, err := kerneldlm.New(kerneldlm.Config{
-		Cluster: cfg.Cluster, Node: cfg.Node, RunDir: cfg.RunDir, Kernel: kerneldlm.Linux{}, Log: cfg.Log, Waits: &nodewait.List{},
-		Master:      dlmmaster.New(dlmmaster.Config{Dir: cfg.RunDir, Listen: ports.listen, Log: cfg.Log, OnLimit: limits.Blocked}),
+	control, err := dlm.New(dlm.Config{
+		Cluster: cfg.Cluster, Node: cfg.Node, RunDir: cfg.RunDir, Kernel: dlm.Linux{}, Log: cfg.Log, Waits: &nodewait.List{},
+		Master:      central.New(central.Config{Dir: cfg.RunDir, Listen: ports.listen, Log: cfg.Log, OnLimit: limits.Blocked}),
 		PanicOnOops: cfg.PanicOnOops, OnProtocol: ports.guard,
 	})
 	if err != nil {
@@ -71,7 +71,7 @@ func (d *DLM) Start(node *client.Node) {
 		show = *d.showWaits
 	}
 	d.control.Waits.ShowWith(show)
-	d.control.Start(kerneldlm.Session{Node: node})
+	d.control.Start(dlm.Session{Node: node})
 	d.ports.watch(d.control)
 }
 
@@ -82,7 +82,7 @@ func (d *DLM) Lockspaces() []string { return d.control.Lockspaces() }
 func (d *DLM) Holds() bool { return d.control.Holds() }
 
 // LeftHolding is Holds for a process that does not call Open: an earlier process may have left lockspaces in the kernel.
-func LeftHolding(runDir string) bool { return kerneldlm.LeftHolding(runDir) }
+func LeftHolding(runDir string) bool { return dlm.LeftHolding(runDir) }
 
 // ListLocks answers a query of the lock servers in the background; see client.Config.OnKernelLocks.
 func (d *DLM) ListLocks(q *gulmv1.KernelLocksQuery) { d.control.ListLocks(q) }
@@ -119,7 +119,7 @@ type Mount struct {
 // Mounts returns the cluster file systems on this machine. It finds an OCFS2 only if the caller may read its device.
 func Mounts() []Mount {
 	var mounts []Mount
-	for _, m := range kerneldlm.Mounts(kerneldlm.Linux{}) {
+	for _, m := range dlm.Mounts(dlm.Linux{}) {
 		mounts = append(mounts, Mount{Path: m.Path, Device: m.Device, Lockspace: m.Lockspace})
 	}
 	return mounts
@@ -138,7 +138,7 @@ type Device struct {
 // Devices returns the devices of this machine's lockspaces, without reading from any. runDir is Config.RunDir.
 func Devices(runDir string) []Device {
 	var devices []Device
-	for _, d := range kerneldlm.Devices(kerneldlm.Linux{}, runDir) {
+	for _, d := range dlm.Devices(dlm.Linux{}, runDir) {
 		devices = append(devices, Device(d))
 	}
 	return devices

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/kernel/internal/kerneldlm"
+	"lock_gulmd/client/kernel/internal/dlm"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/server/gulmtest"
 )
@@ -21,7 +21,7 @@ func inheriting(t *testing.T, notes string) *DLM {
 	t.Helper()
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "kernel.json"), []byte(notes), 0o600))
-	control, err := kerneldlm.New(kerneldlm.Config{RunDir: dir})
+	control, err := dlm.New(dlm.Config{RunDir: dir})
 	must(t, err)
 	t.Cleanup(control.Close)
 	return &DLM{control: control, fcntl: &fcntlLocks{dlm: control}}
@@ -61,7 +61,7 @@ func TestFcntl_UsesTheLockspaceOfItsFileSystem(t *testing.T) {
 		for _, name := range []string{"a", "b"} {
 			want, err := node.Join(t.Context(), names.KernelLockspace(name), client.JoinOptions{})
 			must(t, err)
-			if got, _ := d.fcntl.ByID(kerneldlm.ID(name)); got != want {
+			if got, _ := d.fcntl.ByID(dlm.ID(name)); got != want {
 				t.Errorf("file system %s does not get its lockspace", name)
 			}
 		}

@@ -4,16 +4,15 @@ import (
 	"context"
 	"sync"
 
-	"lock_gulmd/client/kernel/internal/dlmmaster"
+	"lock_gulmd/client/kernel/internal/central"
 	"lock_gulmd/client/kernel/internal/nodewait"
-	"lock_gulmd/client/kernel/internal/shrink"
 	"lock_gulmd/proto/timing"
 )
 
 // limits keeps the kernel's locks within the limits of the lock servers.
 type limits struct {
-	*shrink.Shrinker
-	master *dlmmaster.Master
+	*central.Shrinker
+	master *central.Master
 	// shed has an element while the master has to be told of a call of Shed.
 	shed    chan struct{}
 	stop    context.CancelFunc
@@ -23,13 +22,13 @@ type limits struct {
 // newLimits returns limits that do nothing until start.
 func newLimits(cfg Config) *limits {
 	l := &limits{shed: make(chan struct{}, 1)}
-	l.Shrinker = shrink.New(shrink.Config{
-		Usage: func() []dlmmaster.Usage { return l.master.Usage() }, OnHang: func() { l.master.Unblock() }, Spawn: shrink.Spawn(shrink.DropCaches), Log: cfg.Log,
+	l.Shrinker = central.NewShrinker(central.ShrinkerConfig{
+		Usage: func() []central.Usage { return l.master.Usage() }, OnHang: func() { l.master.Unblock() }, Spawn: central.Spawn(central.DropCaches), Log: cfg.Log,
 	})
 	return l
 }
 
-func (l *limits) start(master *dlmmaster.Master, waits *nodewait.List) {
+func (l *limits) start(master *central.Master, waits *nodewait.List) {
 	ctx, stop := context.WithCancel(context.Background())
 	l.master, l.stop = master, stop
 	l.running.Go(func() { l.Run(ctx) })

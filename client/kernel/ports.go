@@ -10,10 +10,9 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/kernel/internal/dlmmaster"
-	"lock_gulmd/client/kernel/internal/kerneldlm"
+	"lock_gulmd/client/kernel/internal/central"
+	"lock_gulmd/client/kernel/internal/dlm"
 	"lock_gulmd/client/kernel/internal/nodewait"
-	"lock_gulmd/client/kernel/internal/shrink"
 	"lock_gulmd/proto/timing"
 )
 
@@ -30,7 +29,7 @@ const (
 // whose DLM is not controlled gets no packet filter, and one that plays no member gets no memory reserve.
 type ports struct {
 	log     *slog.Logger
-	filter  *dlmmaster.Filter
+	filter  *central.Filter
 	prepare func()
 	ctx     context.Context
 	stop    context.CancelFunc
@@ -41,10 +40,10 @@ type ports struct {
 }
 
 func newPorts(cfg Config) *ports {
-	p := &ports{log: cfg.Log, filter: dlmmaster.NewFilter(kerneldlm.Port, cfg.Log), unguarded: make(chan struct{})}
+	p := &ports{log: cfg.Log, filter: central.NewFilter(dlm.Port, cfg.Log), unguarded: make(chan struct{})}
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	p.prepare = sync.OnceFunc(func() {
-		if raised, err := shrink.KeepReserve(shrink.MinFree); err != nil {
+		if raised, err := central.KeepReserve(central.MinFree); err != nil {
 			cfg.Log.Warn("cannot raise vm.min_free_kbytes: the kernel may panic under memory pressure", "err", err)
 		} else if raised {
 			cfg.Log.Info("vm.min_free_kbytes raised for the kernel's dlm")
@@ -70,7 +69,7 @@ func (p *ports) guard(mode client.KernelDLM) {
 
 // watch waits for the packet filter, and from then on reports its faults. They matter only while the kernel has lockspaces, so a node
 // that runs only jobs needs no nftables.
-func (p *ports) watch(control *kerneldlm.Controller) {
+func (p *ports) watch(control *dlm.Controller) {
 	p.running.Go(func() {
 		for timing.Sleep(p.ctx, reportPeriod) {
 			err := p.filter.Err()
@@ -87,7 +86,7 @@ func (p *ports) watch(control *kerneldlm.Controller) {
 
 func (p *ports) listen(number int) (net.Listener, error) {
 	p.prepare()
-	return dlmmaster.Listen(netip.AddrPortFrom(dlmmaster.Address(number), kerneldlm.Port), p.log)
+	return central.Listen(netip.AddrPortFrom(central.Address(number), dlm.Port), p.log)
 }
 
 // wait follows stop. It gives up on an nft that cannot be killed.

@@ -11,19 +11,19 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/kernel/internal/kerneldlm"
+	"lock_gulmd/client/kernel/internal/dlm"
 	"lock_gulmd/client/kernel/internal/nodewait"
 	"lock_gulmd/server/gulmtest"
 )
 
 // withoutModule is a kernel that has not loaded the DLM.
-type withoutModule struct{ kerneldlm.Kernel }
+type withoutModule struct{ dlm.Kernel }
 
 func (withoutModule) ReadDir(string) ([]string, error) { return nil, os.ErrNotExist }
 
 func (withoutModule) ReadFile(string) (string, error) { return "", os.ErrNotExist }
 
-func (withoutModule) Events(ctx context.Context, _ func(kerneldlm.Event)) error {
+func (withoutModule) Events(ctx context.Context, _ func(dlm.Event)) error {
 	<-ctx.Done()
 	return ctx.Err()
 }
@@ -42,7 +42,7 @@ func TestDLM_ShowsItsWaitsToTheCallerThatAsks(t *testing.T) {
 			})
 			node, err := (<-boots).Dial(t.Context())
 			must(t, err)
-			control, err := kerneldlm.New(kerneldlm.Config{
+			control, err := dlm.New(dlm.Config{
 				RunDir: t.TempDir(), Kernel: withoutModule{}, Log: slog.New(slog.DiscardHandler), Waits: &nodewait.List{},
 			})
 			must(t, err)

@@ -32,7 +32,7 @@ used_by() {
 	for story in $(stories_of "$1"); do
 		for page in $(pages_of "${1%%/*}/$story"); do echo "deploy/docs/$page.md"; done
 		case ${1%%/*}/$story in
-		kernel/agree | kernel/granted | kernel/values) echo client/kernel/internal/dlmmaster/ ;; # they run its tests
+		kernel/agree | kernel/granted | kernel/values) echo client/kernel/internal/central/ ;; # they run its tests
 		esac
 	done
 }

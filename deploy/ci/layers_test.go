@@ -21,7 +21,7 @@ var parents = []string{"server/replica", "cmd/internal/noded"}
 // testEquipment is in no shipped binary, like every package whose name ends with "test".
 var testEquipment = []string{
 	"cmd/internal/testbed", "fence/fencetest", "server/internal/story", "server/internal/property",
-	masterParts + "/logloss/rulemodel", masterParts + "/pinning/pinmodel", "client/kernel/internal/delegationmodel",
+	masterParts + "/logloss/rulemodel", masterParts + "/pinning/pinmodel",
 }
 
 func TestLayers(t *testing.T) {

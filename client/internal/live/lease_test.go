@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/checktest"
-	"lock_gulmd/client/internal/rundir"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -120,7 +119,7 @@ func TestProof_CountsOnlyIfSound(t *testing.T) {
 		"another session": func(w ProofWriter) error { w.session++; return w.Write(0, 5*time.Second) },
 		"torn": func(w ProofWriter) error {
 			b := proof{w.session, w.sinceBoot()}.encode()
-			b[rundir.PairBytes-1]++
+			b[PairBytes-1]++
 			_, err := w.file.WriteAt(b, 0)
 			return err
 		},

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"lock_gulmd/client/internal/rundir"
 	"lock_gulmd/proto/host"
 )
 
@@ -24,10 +23,10 @@ type proof struct {
 	sent    time.Duration
 }
 
-func (p proof) encode() []byte { return rundir.EncodePair(p.session, uint64(p.sent)) }
+func (p proof) encode() []byte { return EncodePair(p.session, uint64(p.sent)) }
 
 func decodeProof(b []byte) (proof, bool) {
-	session, sent, ok := rundir.DecodePair(b)
+	session, sent, ok := DecodePair(b)
 	return proof{session, time.Duration(sent)}, ok
 }
 
@@ -75,7 +74,7 @@ func FormerDaemon(dir string) (ran, isRecent bool) {
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist), false
 	}
-	return true, len(b) == 0 || len(b) == 2*rundir.PairBytes && bytes.Equal(b[:rundir.PairBytes], b[rundir.PairBytes:])
+	return true, len(b) == 0 || len(b) == 2*PairBytes && bytes.Equal(b[:PairBytes], b[PairBytes:])
 }
 
 // ProofReader reads the file for a local program.
@@ -102,7 +101,7 @@ func (r *ProofReader) Close() error { return r.file.Close() }
 
 // readProof reads the file.
 func readProof(f *os.File) (proof, bool) {
-	b := make([]byte, rundir.PairBytes)
+	b := make([]byte, PairBytes)
 	for range 3 { // the daemon may be writing
 		if _, err := f.ReadAt(b, 0); err != nil {
 			return proof{}, false

@@ -1,4 +1,3 @@
-// Package live knows whether a node's locks are held at this moment, from acknowledged heartbeats or the node daemon's proof of life.
 package live
 
 import (

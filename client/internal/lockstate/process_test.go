@@ -5,16 +5,15 @@ package lockstate
 import (
 	"slices"
 
-	"lock_gulmd/client/internal/order"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/state"
 )
 
-// process is the client of the search: the product's Lock and order.Stream, a list of requests, and what the application was told.
+// process is the client of the search: the product's Lock and Stream, a list of requests, and what the application was told.
 type process struct {
 	scalars
-	stream order.Stream
+	stream Stream
 	// window has the unanswered requests. The first has the number confirmed+1.
 	window []pending
 }
@@ -245,7 +244,7 @@ func (p *process) granted(out Output) {
 	}
 }
 
-// The methods of order.Receiver.
+// The methods of Receiver.
 
 func (p *process) Confirmed() uint64            { return p.confirmed }
 func (p *process) Unplaced()                    {}

@@ -3,7 +3,6 @@ package lockstate
 import (
 	"slices"
 
-	"lock_gulmd/client/internal/order"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -54,7 +53,7 @@ func (l *Lock) Reply(r *gulmv1.Reply) Output {
 	switch {
 	case c.request != asked: // the lock was unlocked meanwhile
 		return Output{}
-	case order.Waits(r, c.recalls):
+	case ReplyWaits(r, c.recalls):
 		c.request = answered
 		if r.GetOutcome() == gulmv1.Outcome_OUTCOME_REFUSED && c.mode == PW { // an older release has requested PR or CW itself
 			c.orCW, c.orPR = c.orCW || l.mode == PR, c.orPR || l.mode == CW

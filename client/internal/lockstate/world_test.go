@@ -3,7 +3,6 @@
 package lockstate
 
 import (
-	"lock_gulmd/client/internal/order"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/lock"
 	"lock_gulmd/server/state"
@@ -209,7 +208,7 @@ func (w *world) commit(v *servers, e entry) {
 
 func (w *world) cut() {
 	w.outbox, w.filled, w.wire, w.next, w.stray = nil, false, nil, 0, w.process.sent
-	w.process.stream = order.Stream{}
+	w.process.stream = Stream{}
 }
 
 // replace replaces the master or the process. No request of an earlier stream is applied after that.
@@ -222,7 +221,7 @@ func (w *world) replace(v *servers, kind entryKind) {
 
 func (w *world) attach(v *servers, missed []lock.Event) {
 	w.outbox, w.filled = v.open(w.replica.index, missed), true
-	w.process.stream = order.New(&gulmv1.Attached{Applied: w.replica.applied, Ordered: !v.older}, w.process.sent)
+	w.process.stream = NewStream(&gulmv1.Attached{Applied: w.replica.applied, Ordered: !v.older}, w.process.sent)
 }
 
 // violation returns what must never be, or "".

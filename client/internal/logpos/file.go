@@ -14,8 +14,8 @@ import (
 	"strings"
 	"syscall"
 
-	"lock_gulmd/client/internal/family"
-	"lock_gulmd/client/internal/rundir"
+	"lock_gulmd/client/internal/job"
+	"lock_gulmd/client/internal/live"
 	"lock_gulmd/proto/host"
 )
 
@@ -46,7 +46,7 @@ func (e entry) encode() []byte {
 	if e.unknown {
 		flag = 1
 	}
-	return slices.Concat(rundir.EncodePair(e.Term, e.Index), rundir.EncodePair(e.Log, flag))
+	return slices.Concat(live.EncodePair(e.Term, e.Index), live.EncodePair(e.Log, flag))
 }
 
 func readEntry(path string) entry {
@@ -55,11 +55,11 @@ func readEntry(path string) entry {
 		if errors.Is(err, fs.ErrNotExist) {
 			return entry{}
 		}
-		if err != nil || len(b) != 2*rundir.PairBytes {
+		if err != nil || len(b) != 2*live.PairBytes {
 			continue
 		}
-		term, index, first := rundir.DecodePair(b[:rundir.PairBytes])
-		log, flag, second := rundir.DecodePair(b[rundir.PairBytes:])
+		term, index, first := live.DecodePair(b[:live.PairBytes])
+		log, flag, second := live.DecodePair(b[live.PairBytes:])
 		if first && second {
 			return entry{Position{log, term, index}, flag != 0}
 		}
@@ -132,7 +132,7 @@ func create(dir string, first entry) (*os.File, string, error) {
 	}
 	_, _ = f.Write(first.encode()) // in a full directory it stays empty
 	path := filepath.Join(dir, strings.TrimPrefix(filepath.Base(f.Name()), newFile)+fmt.Sprint("-", os.Getpid()))
-	if err = errors.Join(family.LockAlone(f), f.Chmod(0o644)); err == nil {
+	if err = errors.Join(job.LockAlone(f), f.Chmod(0o644)); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
@@ -148,7 +148,7 @@ func reuse(ended string) (*os.File, string, error) {
 		return nil, "", err
 	}
 	path := filepath.Join(filepath.Dir(ended), fmt.Sprint(rand.Uint64(), "-", os.Getpid()))
-	if err = family.LockAlone(f); err == nil {
+	if err = job.LockAlone(f); err == nil {
 		err = os.Rename(ended, path)
 	}
 	if err != nil {
@@ -181,5 +181,5 @@ func hasEnded(path string) bool {
 		return false
 	}
 	defer f.Close()
-	return family.LockAlone(f) == nil
+	return job.LockAlone(f) == nil
 }

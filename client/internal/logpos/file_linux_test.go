@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"lock_gulmd/client/internal/checktest"
-	"lock_gulmd/client/internal/rundir"
+	"lock_gulmd/client/internal/live"
 )
 
 func TestCover_RemovesOnlyTheFilesOfEndedProcesses(t *testing.T) {
@@ -36,8 +36,8 @@ func TestSeen_DamagedFileIsUnknown(t *testing.T) {
 		return b
 	}
 	for name, content := range map[string][]byte{
-		"empty": nil, "torn": good[:rundir.PairBytes], "too long": append(slices.Clone(good), 0),
-		"first half": flipped(0), "second half": flipped(rundir.PairBytes),
+		"empty": nil, "torn": good[:live.PairBytes], "too long": append(slices.Clone(good), 0),
+		"first half": flipped(0), "second half": flipped(live.PairBytes),
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -13,7 +13,6 @@ import (
 
 	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/route"
-	"lock_gulmd/client/internal/rundir"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
 )
@@ -24,7 +23,7 @@ func FuzzRunFiles(f *testing.F) {
 	const servers = `{"cluster":"a","configured":["127.0.0.1:1"],"known":["127.0.0.2:1,[::1]:1","192.0.2.1:1"],"expiry_ms":10000}`
 	f.Add(entry{Position: Position{Log: 1, Term: 2, Index: 3}}.encode())
 	f.Add(entry{unknown: true}.encode())
-	f.Add(bytes.Repeat(rundir.EncodePair(7, 1e9), 2))
+	f.Add(bytes.Repeat(live.EncodePair(7, 1e9), 2))
 	f.Add([]byte(servers))
 	f.Add(checksummed([]byte(servers)))
 	dir, positions := proctest.MemoryDir(f), proctest.MemoryDir(f)
@@ -51,9 +50,9 @@ func overwrite(t *testing.T, dir, name string, data []byte) {
 func checkPosition(t *testing.T, dir string, data []byte) {
 	overwrite(t, dir, "1", data)
 	want := Position{Term: math.MaxUint64, Index: math.MaxUint64}
-	if len(data) == 2*rundir.PairBytes {
+	if len(data) == 2*live.PairBytes {
 		at := func(offset int) uint64 { return binary.LittleEndian.Uint64(data[offset:]) }
-		if e := (entry{Position: Position{Log: at(rundir.PairBytes), Term: at(0), Index: at(8)}}); bytes.Equal(e.encode(), data) {
+		if e := (entry{Position: Position{Log: at(live.PairBytes), Term: at(0), Index: at(8)}}); bytes.Equal(e.encode(), data) {
 			want = e.Position
 		}
 	}
@@ -66,7 +65,7 @@ func checkPosition(t *testing.T, dir string, data []byte) {
 func checkProof(t *testing.T, dir string, data []byte) {
 	overwrite(t, dir, live.ProofFile, data)
 	session, _, known := live.Silence(dir)
-	intact := len(data) >= rundir.PairBytes && bytes.HasPrefix(data, rundir.EncodePair(session, binary.LittleEndian.Uint64(data[8:])))
+	intact := len(data) >= live.PairBytes && bytes.HasPrefix(data, live.EncodePair(session, binary.LittleEndian.Uint64(data[8:])))
 	if known != intact {
 		t.Errorf("the silence of session %d is known: %v", session, known)
 	}

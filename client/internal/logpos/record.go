@@ -18,7 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"lock_gulmd/client/internal/live"
-	"lock_gulmd/client/internal/order"
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -246,13 +246,13 @@ func (s *Stream) Note(m *gulmv1.SessionReply) error {
 	s.term = max(s.term, m.GetAttached().GetTerm())
 	index := max(m.GetIndex(), m.GetNewestIndex())
 	switch {
-	case index == 0 && m.GetAttached() == nil && !order.HasResults(m):
+	case index == 0 && m.GetAttached() == nil && !lockstate.HasResults(m):
 		return nil
 	case r.closed:
 		return live.ErrClosed
 	case s.term != r.term:
 		return errOtherTerm
-	case index == 0 && !order.HasResults(m):
+	case index == 0 && !lockstate.HasResults(m):
 		return nil
 	case index != 0:
 		delete(r.unplaced, s)

@@ -1,4 +1,3 @@
-// Package stream keeps a session's stream to the master: it attaches, sends heartbeats and requests, and replaces a stream that is silent.
 package stream
 
 import (
@@ -10,7 +9,6 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/client/internal/live"
-	"lock_gulmd/client/internal/probe"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -41,7 +39,7 @@ type Config struct {
 	Session Session
 	Servers *route.Locator
 	Live    *live.Liveness
-	Health  *probe.Health
+	Health  *live.Health
 	Log     *slog.Logger
 	// Local: the stream leads to the node daemon, which watches the servers.
 	Local bool

@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/grpc/connectivity"
 
-	"lock_gulmd/client/internal/probe"
+	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -111,7 +111,7 @@ func (s *stream) attach() (err error) {
 		return gulmerr.FromStatus(err)
 	}
 	if s.keeper.Health.Failure() != nil { // the servers would take the attach for a sign of life
-		return probe.ErrFailed
+		return live.ErrProbeFailed
 	}
 	s.first, err = Handshake(s.grpc, s.keeper.Session, s.Addr)
 	return err
@@ -214,7 +214,7 @@ func (s *stream) resume() error {
 	k := s.keeper
 	k.cut.Store(&s.cancel)
 	if k.Health.Failure() != nil { // a probe failed before it could cut this stream
-		return probe.ErrFailed
+		return live.ErrProbeFailed
 	}
 	if err := k.Session.Resume(s.first.GetAttached()); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/checktest"
-	"lock_gulmd/client/internal/probe"
+	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -25,7 +25,7 @@ func withRunner(t *testing.T, test func(t *testing.T, r *runner, session *record
 		})
 		k.Servers.SetExpiry(6 * time.Second)
 		k.Local = true // no search
-		k.Health = probe.New(slog.New(slog.DiscardHandler), k.Live, k.Cut)
+		k.Health = live.NewHealth(slog.New(slog.DiscardHandler), k.Live, k.Cut)
 		s.answers, s.began = newSilenceTimer(time.Hour, func() {}), time.Now()
 		defer s.answers.stop()
 		s.answerBeat(t, 1)
@@ -226,7 +226,7 @@ func TestHold_EndedStreamDeliversNothing(t *testing.T) {
 	withStream(t, func(t *testing.T, s *stream, session *recorder) {
 		s.hold()
 		s.answerBeat(t, 1)
-		s.cancel(probe.ErrFailed)
+		s.cancel(live.ErrProbeFailed)
 		s.release()
 		session.want(t)
 	})

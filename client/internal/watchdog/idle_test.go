@@ -10,7 +10,6 @@ import (
 
 	"lock_gulmd/client/internal/checktest"
 	"lock_gulmd/client/internal/live"
-	"lock_gulmd/client/internal/rundir"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -41,7 +40,7 @@ func TestIdle_OnlyWhileNothingCanBeHeld(t *testing.T) {
 	wantIdle("with orphans", i.expect()(false, false), false)
 	wantIdle("after an overtaken reply", overtaken(false, true), false)
 	wantIdle("without orphans", i.expect()(false, true), true)
-	checktest.Err(t, os.Truncate(filepath.Join(cfg.RunDir, live.ProofFile), rundir.PairBytes), nil)
+	checktest.Err(t, os.Truncate(filepath.Join(cfg.RunDir, live.ProofFile), live.PairBytes), nil)
 	checktest.Equal(t, "idle after release 0.1.0", open().holdsNothing(), false)
 }
 

@@ -30,7 +30,7 @@ build_wrapped() {
 }
 
 build_traced_server() { build_wrapped lock_gulmd server/state State request trace.go.in; }
-build_stale_daemon() { build_wrapped gulm_noded client/kernel/internal/dlmmaster Space tell stale.go.in; }
+build_stale_daemon() { build_wrapped gulm_noded client/kernel/internal/central Space tell stale.go.in; }
 
 coherence_setup() {
 	local word

@@ -9,7 +9,7 @@ test_devices() {
 	# dlm_user_request uses a freed lock if the rejection of a try arrives before it returns. Newer kernels can preempt it even on one CPU.
 	[[ $KERNEL =~ ^6\.(1|12)$ ]] || priority='chrt --reset-on-fork --fifo 1'
 	serve_device >"$dir/device.pl"
-	[[ -e $dir/bin/agree ]] || CGO_ENABLED=0 go test -tags e2e -trimpath -c -o "$dir/bin/agree" ./client/kernel/internal/dlmmaster
+	[[ -e $dir/bin/agree ]] || CGO_ENABLED=0 go test -tags e2e -trimpath -c -o "$dir/bin/agree" ./client/kernel/internal/central
 	rm -f "$dir"/begins?
 	each "1 2" 'mountpoint -q /sys/kernel/debug || mount -t debugfs debug /sys/kernel/debug 2>/dev/null || true
 		'"$priority"' perl /share/device.pl >/share/device$NODE.log 2>&1 & echo $! >/run/device'

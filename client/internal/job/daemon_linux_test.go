@@ -1,0 +1,105 @@
+//go:build e2e
+
+package job
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"fmt"
+	"log/slog"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"lock_gulmd/client/internal/checktest"
+	"lock_gulmd/client/internal/route"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+// fakeLock is a lock whose Valid returns err.
+type fakeLock struct {
+	err      error
+	released bool
+}
+
+func (l *fakeLock) Valid() error                 { return l.err }
+func (*fakeLock) Context() context.Context       { return context.Background() }
+func (l *fakeLock) Held() bool                   { return !l.released }
+func (*fakeLock) IsUnlock(error) bool            { return false }
+func (*fakeLock) Wrap(_ string, err error) error { return err }
+
+// fakeDaemon answers the calls of a session in the place of the node daemon. It has no socket.
+type fakeDaemon struct {
+	// old: it enforces no terms, like release 0.3.0.
+	old bool
+	// tracksParent: it follows a request for the parent process.
+	tracksParent bool
+	// rejects is a call that fails with ErrPermission, and withoutFamily makes a login leave no lock descriptor.
+	rejects       string
+	withoutFamily bool
+
+	dir string
+	// prefix makes its job IDs unique, since a kill reaches every process that has the ID.
+	prefix string
+
+	mu    sync.Mutex
+	calls []string
+	jobs  []*gulmv1.AddJobRequest
+	login *gulmv1.LoginRequest
+}
+
+func (d *fakeDaemon) familyPath(loginID []byte) string {
+	return filepath.Join(d.dir, FamilyDir, hex.EncodeToString(loginID))
+}
+
+func (d *fakeDaemon) answer(_ context.Context, method string, in, out any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) (err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	call := path.Base(method)
+	switch req := in.(type) {
+	case *gulmv1.AddJobRequest:
+		d.jobs = append(d.jobs, req)
+		reply := out.(*gulmv1.AddJobReply)
+		reply.Job, reply.NoCgroup, reply.EnforcesTerms = fmt.Sprint(d.prefix, len(d.jobs)), "not wanted", !d.old
+		reply.TracksParent = d.tracksParent && req.GetParent()
+		call += fmt.Sprint(len(d.jobs))
+	case *gulmv1.DropJobRequest:
+		call += strings.TrimPrefix(req.GetJob(), d.prefix)
+	case *gulmv1.LoginRequest:
+		if d.login = req; !d.withoutFamily {
+			err = os.WriteFile(d.familyPath(req.GetLoginId()), nil, 0o600)
+		}
+	}
+	if d.calls = append(d.calls, call); call == d.rejects {
+		return gulmerr.ErrPermission
+	}
+	return err
+}
+
+func (d *fakeDaemon) called() string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return strings.Join(d.calls, " ")
+}
+
+// session returns one that the daemon has logged in.
+func (d *fakeDaemon) session(t *testing.T) *Session {
+	t.Helper()
+	d.dir, d.prefix = t.TempDir(), rand.Text()
+	s := &Session{LoginID: []byte("0123456789abcdef"), Local: true, Socket: filepath.Join(d.dir, "socket"), Log: slog.New(slog.DiscardHandler)}
+	s.Servers = route.New(&route.Config{Local: true, Socket: s.Socket, Log: s.Log, Intercept: d.answer, CallLimit: time.Minute})
+	s.Family = NewFamily(s.LoginID, s.Log)
+	checktest.Err(t, os.Mkdir(filepath.Join(d.dir, FamilyDir), 0o700), nil)
+	checktest.Err(t, os.WriteFile(d.familyPath(s.LoginID), nil, 0o600), nil)
+	checktest.Err(t, s.Family.Open(s.Socket), nil)
+	t.Cleanup(func() { _ = s.Family.File().Close() })
+	return s
+}

@@ -1,0 +1,306 @@
+package job
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"maps"
+	"os"
+	"os/exec"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"lock_gulmd/client/internal/live"
+	"lock_gulmd/client/internal/route"
+	"lock_gulmd/client/jobtree"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+// reapTimeout is how long RunLocked waits for the kill of commands whose context has ended. They keep the lock in any case.
+const reapTimeout = time.Second
+
+// Jobs are the commands of one call of RunLocked.
+type Jobs struct {
+	Terms
+	session *Session
+	lock    Lock
+	// outer are those of the enclosing call of RunLocked, nil for none.
+	outer *Jobs
+	// firstStart returns the time of its first call, from which MaxTime counts.
+	firstStart func() time.Time
+	// ending is closed when the function of RunLocked has returned.
+	ending chan struct{}
+	// registered: the node daemon has been told of a Command.
+	registered atomic.Bool
+
+	mu sync.Mutex
+	// started has at least the commands whose jobs are not done. The others are removed when it has grown to pruneAt.
+	started map[*command]bool
+	pruneAt int
+}
+
+// jobsKey is the key of the jobs in the context of RunLocked's function.
+type jobsKey struct{}
+
+// Begin returns the jobs under a lock, and a context from which From gets them.
+func Begin(ctx context.Context, s *Session, l Lock, terms Terms) (context.Context, *Jobs) {
+	j := &Jobs{Terms: terms, session: s, lock: l, outer: From(ctx), ending: make(chan struct{}), started: map[*command]bool{}}
+	j.firstStart = sync.OnceValue(time.Now)
+	return context.WithValue(ctx, jobsKey{}, j), j
+}
+
+// From returns the innermost jobs of a context, nil for none.
+func From(ctx context.Context) *Jobs {
+	j, _ := ctx.Value(jobsKey{}).(*Jobs)
+	return j
+}
+
+// isRelease reports whether Unlock or Logout is the cause with which a command's context has ended.
+func (j *Jobs) isRelease(cause error) bool {
+	for ; j != nil; j = j.outer {
+		if j.lock.IsUnlock(cause) || errors.Is(cause, live.ErrClosed) && j.session.loggedOut.Load() {
+			return true
+		}
+	}
+	return false
+}
+
+// checkLocks returns an error if the lock of these jobs or of enclosing ones is in doubt or lost. One that the application has released
+// itself protects no command any more.
+func (j *Jobs) checkLocks() error {
+	for ; j != nil; j = j.outer {
+		err := j.lock.Valid()
+		released := errors.Is(err, gulmerr.ErrNotHeld) || j.isRelease(err)
+		if err != nil && !released {
+			return j.lock.Wrap("start a command under lock", err)
+		}
+	}
+	return nil
+}
+
+// isDoubt reports whether a command whose context has ended with a cause is killed for the state of its locks, and not at the
+// application's request.
+func (j *Jobs) isDoubt(cause error) bool {
+	if errors.Is(cause, live.ErrLost) { // the doubt may be over by now
+		return true
+	}
+	err := j.checkLocks()
+	return err != nil && !errors.Is(err, live.ErrClosed)
+}
+
+// newTree returns this process's view of the job of a command.
+func (j *Jobs) newTree(self jobtree.Process, cmd *exec.Cmd) (*jobtree.Job, error) {
+	tree := jobtree.New(self, os.Geteuid())
+	tree.Only, tree.Descriptor = j.Only, "/"+hex.EncodeToString(j.session.LoginID)
+	var failed error
+	for _, stream := range []any{cmd.Stdin, cmd.Stdout, cmd.Stderr} { // the command may exit before anyone has seen them
+		f, _ := stream.(*os.File)
+		if raw, err := f.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { failed = errors.Join(failed, tree.AddStream(self.PID, int(fd))) })
+		}
+	}
+	return tree, failed
+}
+
+// ask makes a call to the node daemon, and repeats it while the daemon is away. It needs neither a master nor the session.
+func (j *Jobs) ask(ctx context.Context, call func(gulmv1.LocalServiceClient) error) error {
+	n := j.session
+	for pause := (route.Pauses{Min: jobPeriod, Max: killAnswer}); ; {
+		conn, err := n.Servers.Connect(route.Way{Addr: n.Socket})
+		if err != nil {
+			return err
+		}
+		err = gulmerr.FromStatus(call(gulmv1.NewLocalServiceClient(conn)))
+		_ = conn.Close()
+		if !errors.Is(err, gulmerr.ErrUnavailable) || !pause.Wait(ctx) {
+			return err
+		}
+	}
+}
+
+// describe adds the locks that a job keeps to its request, and the shortest of their leases.
+func (j *Jobs) describe(req *gulmv1.AddJobRequest) {
+	req.LoginId, req.CommandOnly, req.LeaseMs, req.OuterLoginIds = j.session.LoginID, j.Only, j.Lease.Milliseconds(), nil
+	req.Lockspace, req.Lock, req.MaxTimeMs = []byte(j.Lockspace), []byte(j.Lock), j.timeLeftMs()
+	for outer := j.outer; outer != nil; outer = outer.outer {
+		n := outer.session
+		if !n.Local || outer.Only && !j.Only {
+			continue
+		}
+		req.OuterLoginIds = append(req.OuterLoginIds, n.LoginID)
+		if ms := outer.Lease.Milliseconds(); ms != 0 && (req.LeaseMs == 0 || ms < req.LeaseMs) {
+			req.LeaseMs = ms
+		}
+		if !req.GetExec() {
+			outer.registered.Store(true)
+		}
+	}
+}
+
+// add tells the node daemon about a job, which also belongs to the sessions of more. The reply is nil if there is no daemon, or
+// one that is too old for that.
+func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest, more ...[]byte) (reply *gulmv1.AddJobReply, err error) {
+	n := j.session
+	why := "the application has no node daemon"
+	if n.Local {
+		j.describe(req)
+		req.OuterLoginIds = append(req.OuterLoginIds, more...)
+		asking, cancel := context.WithTimeout(ctx, AnswerTimeout)
+		defer cancel()
+		err = j.ask(asking, func(daemon gulmv1.LocalServiceClient) (err error) {
+			reply, err = daemon.AddJob(asking, req)
+			return err
+		})
+		switch why = reply.GetNoCgroup(); {
+		case errors.Is(err, gulmerr.ErrVersion):
+			why = "the node daemon is too old"
+		case ctx.Err() != nil && err != nil:
+			return nil, context.Cause(ctx)
+		case asking.Err() != nil && err != nil:
+			return nil, gulmerr.New(gulmerr.ErrUnavailable, "no answer from the node daemon within %v", AnswerTimeout)
+		case err != nil:
+			return nil, err
+		}
+	}
+	if err := j.checkMaxTime(ctx, reply); err != nil {
+		return nil, err
+	}
+	if why != "" {
+		n.Log.Warn("job has no cgroup, some of its processes may go unnoticed", "reason", why)
+	}
+	return reply, nil
+}
+
+// drop tells the node daemon that the command of a job was not started. id is "" if the daemon does not know the job.
+func (j *Jobs) drop(ctx context.Context, id string) {
+	if id == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), AnswerTimeout)
+	defer cancel()
+	err := j.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
+		_, err := daemon.DropJob(ctx, &gulmv1.DropJobRequest{Job: id})
+		return err
+	})
+	if err != nil {
+		j.session.Log.Warn("node daemon keeps the job of a command that was not started", "err", err)
+	}
+}
+
+// Become makes this process a job, before it executes a command with the returned environment. undo is for when that fails.
+func (j *Jobs) Become(ctx context.Context, env []string) (_ []string, undo func(), err error) {
+	n := j.session
+	if !j.Only || !n.Local {
+		err = n.Family.KeepOverExec()
+	}
+	if err := errors.Join(err, j.lock.Valid()); err != nil {
+		return nil, nil, err
+	}
+	reply, undo, err := j.addSelf(ctx)
+	if err != nil {
+		return nil, nil, j.lock.Wrap("start a command under lock", err)
+	}
+	if err := j.tellRegistered(reply); err != nil {
+		undo()
+		return nil, nil, j.lock.Wrap("start a command under lock", err)
+	}
+	if reply.GetNoCgroup() != "" {
+		env = (&jobtree.Job{ID: reply.GetJob()}).Mark(env)
+	}
+	return env, undo, nil
+}
+
+// AddParent implements client.HoldForParent. The logout undoes it.
+func (j *Jobs) AddParent(ctx context.Context) error {
+	if !j.session.Local {
+		return gulmerr.New(gulmerr.ErrInvalid, "only a node daemon can track the parent process")
+	}
+	reply, err := j.add(ctx, &gulmv1.AddJobRequest{Parent: true})
+	if err != nil {
+		return err
+	}
+	if !reply.GetTracksParent() {
+		j.drop(ctx, reply.GetJob())
+		return gulmerr.New(gulmerr.ErrVersion, "the running node daemon is too old to hold a lock for the calling process")
+	}
+	j.registered.Store(true)
+	if err := j.tellRegistered(reply); err != nil {
+		return err
+	}
+	return j.lock.Valid() // the node daemon may have taken long
+}
+
+// remember adds a command that has started. reap is called when its context ends.
+func (j *Jobs) remember(c *command, reap func()) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	c.spare = context.AfterFunc(c.Context, reap)
+	if len(j.started) >= j.pruneAt {
+		for old := range j.started {
+			if old.hasExited() && old.isDone() {
+				old.spare()
+				delete(j.started, old)
+			}
+		}
+		j.pruneAt = 2*len(j.started) + 16
+	}
+	j.started[c] = true
+}
+
+func (j *Jobs) forget(c *command) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	delete(j.started, c)
+}
+
+// End prepares the logout after the function of RunLocked has returned. It calls cancel, which ends the function's context and
+// so kills the commands that still run. What a finished command has left behind continues, and keeps the lock. ctx is that
+// of RunLocked.
+func (j *Jobs) End(ctx context.Context, cancel func()) {
+	j.mu.Lock()
+	all := slices.Collect(maps.Keys(j.started))
+	j.mu.Unlock()
+	spared := map[*command]bool{}
+	for _, c := range all {
+		spared[c] = c.Context.Err() == nil && c.hasExited() && c.spare()
+	}
+	close(j.ending)
+	cancel()
+
+	patience, stop := context.WithTimeout(context.WithoutCancel(ctx), reapTimeout)
+	defer stop()
+	for _, c := range all {
+		if !spared[c] && c.Context.Err() != nil {
+			select {
+			case <-c.reaped:
+			case <-patience.Done():
+			}
+		}
+	}
+	n := j.session
+	if !n.loggedOut.Load() {
+		j.await(ctx, slices.DeleteFunc(all, func(c *command) bool { return c.id != "" }), spared)
+	}
+	if j.registered.Load() && j.lock.Held() {
+		n.awaited.Store(true)
+		_ = n.Family.File().Close() // the daemon waits for all who have it open
+	}
+}
+
+// await waits for jobs that the node daemon does not know, since the logout would release their lock.
+func (j *Jobs) await(ctx context.Context, commands []*command, spared map[*command]bool) {
+	held := j.lock.Context()
+	for pause := (route.Pauses{Min: time.Millisecond, Max: killAnswer}); j.lock.Held(); pause.Wait(context.WithoutCancel(ctx)) {
+		if commands = slices.DeleteFunc(commands, (*command).isDone); len(commands) == 0 {
+			return
+		}
+		for _, c := range commands {
+			if !c.immortal && (spared[c] && (ctx.Err() != nil || held.Err() != nil) || !spared[c] && c.Context.Err() != nil && !c.root.Alive()) {
+				c.kill()
+			}
+		}
+	}
+}

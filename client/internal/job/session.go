@@ -1,0 +1,77 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"lock_gulmd/client/internal/route"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+// AnswerTimeout is how long the node daemon and the lock servers have to answer, however short the wait for the lock is. It
+// covers an election, or a restart of the daemon.
+const AnswerTimeout = 5 * time.Second
+
+// briefTimeout bounds calls without whose answer the job can go on.
+const briefTimeout = 2 * time.Second
+
+// Session is what jobs need of the session that holds their lock.
+type Session struct {
+	Node    string
+	LoginID []byte
+	// Local: the node daemon at Socket has logged it in.
+	Local   bool
+	Socket  string
+	Servers *route.Locator
+	Family  *Family
+	Log     *slog.Logger
+
+	// awaited: the logout is to wait for the jobs; see gulmv1.LogoutRequest.
+	awaited atomic.Bool
+	// cancelsHold: the logout is to cancel the minimum hold time.
+	cancelsHold atomic.Bool
+	// loggedOut tells Logout from Close, which releases nothing.
+	loggedOut atomic.Bool
+}
+
+// Awaited reports whether the node daemon is to keep the session after its logout, until the jobs have ended.
+func (s *Session) Awaited() bool { return s.awaited.Load() }
+
+// CancelHold makes CancelsHold true.
+func (s *Session) CancelHold() { s.cancelsHold.Store(true) }
+
+// CancelsHold reports whether the logout is to cancel the minimum hold time.
+func (s *Session) CancelsHold() bool { return s.cancelsHold.Load() }
+
+// NoteLogout is called before a logout ends the contexts of the locks.
+func (s *Session) NoteLogout() { s.loggedOut.Store(true) }
+
+// Lock is the lock of a job. Valid and Context are those of client.Lock.
+type Lock interface {
+	Valid() error
+	Context() context.Context
+	// Held is false once it is unlocked.
+	Held() bool
+	// IsUnlock reports whether its Unlock is the cause with which a context has ended.
+	IsUnlock(cause error) bool
+	// Wrap adds an operation and the lock's name to an error.
+	Wrap(operation string, err error) error
+}
+
+// SetHold asks the node daemon to keep the session for d from now on.
+func (s *Session) SetHold(ctx context.Context, d time.Duration) error {
+	_, err := s.Servers.WithMaster(ctx, "set the minimum hold time", func(ctx context.Context, conn *grpc.ClientConn) error {
+		_, err := gulmv1.NewLocalServiceClient(conn).Hold(ctx, &gulmv1.HoldRequest{LoginId: s.LoginID, HoldMs: d.Milliseconds()})
+		return err
+	})
+	if errors.Is(err, gulmerr.ErrVersion) {
+		return gulmerr.New(gulmerr.ErrVersion, "the running node daemon is too old for a minimum hold time")
+	}
+	return err
+}

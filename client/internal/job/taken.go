@@ -1,0 +1,124 @@
+package job
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/text"
+)
+
+const (
+	// ExplainTimeout bounds the questions about a lock that is not free. They only improve the error.
+	ExplainTimeout = 2 * time.Second
+	// maxNamedHolders keeps the error short if many readers hold the lock.
+	maxNamedHolders = 3
+)
+
+// TakenError says that the lock of a job is not free, and who has it.
+type TakenError struct {
+	// Kind is ErrTryFailed or ErrTimedOut, and What says the same in words.
+	Kind error
+	What string
+	// Holders is empty if they are not known, or if earlier requests wait.
+	Holders []*gulmv1.Holder
+	// Processes describes those of the holders' sessions that are known.
+	Processes map[uint64]string
+	// Failed has the sessions of the holders whose node has failed.
+	Failed map[uint64]bool
+	// Unsure: the lock servers have not said whether there are any.
+	Unsure bool
+}
+
+// ErrHolderFailed is client.ErrHolderFailed.
+var ErrHolderFailed = errors.New("a failed node has the lock")
+
+func (e *TakenError) Unwrap() error { return e.Kind }
+
+// Is tells a lock that another job has from one that may block all of them.
+func (e *TakenError) Is(target error) bool {
+	return target == ErrHolderFailed && len(e.Failed) > 0 || target == gulmerr.ErrUnavailable && e.Unsure
+}
+
+// Describe sets Processes and Failed. members is nil if they are not known.
+func (e *TakenError) Describe(members *gulmv1.NodesReply, leasesOnly bool) {
+	e.Processes, e.Failed = Processes(members), map[uint64]bool{}
+	for _, h := range e.Holders {
+		// In a leases-only cluster, the minimum hold of a finished job is a retained lock too. Only its session is over.
+		if h.GetRetained() && !leasesOnly {
+			e.Failed[h.GetSession()] = true
+		}
+	}
+	// There the locks of a failed node look like any others until their lease ends.
+	for _, node := range members.GetNodes() {
+		for _, s := range node.GetSessions() {
+			if node.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED {
+				e.Failed[s.GetSession()] = true
+			}
+		}
+	}
+}
+
+func (e *TakenError) Error() string {
+	var names []string
+	for _, h := range e.Holders {
+		name := "held by node " + h.GetNode()
+		if e.Failed[h.GetSession()] {
+			name = "retained for failed node " + h.GetNode()
+		} else if h.GetRetained() {
+			name = "retained for node " + h.GetNode()
+		} else if process := e.Processes[h.GetSession()]; process != "" {
+			name += " (" + process + ")"
+		}
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	if len(names) > maxNamedHolders {
+		names = append(names[:maxNamedHolders], "and others")
+	}
+	if len(names) == 0 {
+		return e.What
+	}
+	return e.What + ": " + strings.Join(names, ", ")
+}
+
+// Processes describes the processes of some nodes by session, each in one line.
+func Processes(reply *gulmv1.NodesReply) map[uint64]string {
+	processes := map[uint64]string{}
+	for _, node := range reply.GetNodes() {
+		for _, s := range node.GetSessions() {
+			words := s.GetProcess()
+			if p := s.GetProgram(); p != nil {
+				words = fmt.Sprintf("%s[%d] of %s", words, p.GetPid(), p.GetUser())
+			}
+			if s.GetStopped() {
+				words += ", stopped"
+			} else if s.GetKeepers().GetCount() > 0 || s.GetKeepers().GetHoldUntilMs() != 0 {
+				words += ", finished"
+			}
+			processes[s.GetSession()] = text.EscapeLine(words)
+		}
+	}
+	return processes
+}
+
+// IsEnclosedBy reports whether the node daemon knows that one of the holders is a job to which this process belongs.
+func (s *Session) IsEnclosedBy(ctx context.Context, holders []*gulmv1.Holder) bool {
+	if !s.Local || !slices.ContainsFunc(holders, func(h *gulmv1.Holder) bool { return h.GetNode() == s.Node }) {
+		return false
+	}
+	var reply *gulmv1.EnclosingReply
+	_, err := s.Servers.WithMaster(ctx, "list enclosing jobs", func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+		reply, err = gulmv1.NewLocalServiceClient(conn).Enclosing(ctx, &gulmv1.EnclosingRequest{LoginId: s.LoginID})
+		return err
+	})
+	return err == nil && slices.ContainsFunc(holders, func(h *gulmv1.Holder) bool { return slices.Contains(reply.GetSessions(), h.GetSession()) })
+}

@@ -1,0 +1,114 @@
+//go:build e2e
+
+package lockstate
+
+import (
+	"slices"
+	"testing"
+
+	"lock_gulmd/proto/ranges"
+)
+
+var fileF, fileG = RangeFile{Name: "f"}, RangeFile{Name: "g"}
+
+// opened begins a request for the first ten bytes.
+func opened(b *RangeBook, file RangeFile, mode ranges.Mode) *RangeRequest {
+	r := &RangeRequest{File: file, Span: ranges.NewSpan(0, 9, mode)}
+	b.Begin(r)
+	return r
+}
+
+func granted(b *RangeBook, file RangeFile, mode ranges.Mode) *RangeRequest {
+	r := opened(b, file, mode)
+	b.Applied(r)
+	return r
+}
+
+func own(b *RangeBook, file RangeFile, mode ranges.Mode) {
+	r := granted(b, file, mode)
+	b.Accept(r)
+	b.End(r)
+}
+
+func wantUndo(t *testing.T, undo []*RangeRequest, modes ...ranges.Mode) {
+	t.Helper()
+	if !slices.EqualFunc(undo, modes, func(r *RangeRequest, mode ranges.Mode) bool { return r.File == fileF && r.Span.Mode == mode }) {
+		t.Errorf("%d requests undo a grant, want the modes %v", len(undo), modes)
+	}
+}
+
+func TestDowngrades_OnlyARightToWriteTheSameBytes(t *testing.T) {
+	flock := RangeFile{Name: "f", Flock: true}
+	for name, x := range map[string]struct {
+		read func(*RangeBook) *RangeRequest
+		want bool
+	}{
+		"before the grant": {func(b *RangeBook) *RangeRequest { own(b, fileF, ranges.Write); return opened(b, fileF, ranges.Read) }, true},
+		"after the grant":  {func(b *RangeBook) *RangeRequest { own(b, fileF, ranges.Write); return granted(b, fileF, ranges.Read) }, true},
+		"first bytes only": {func(b *RangeBook) *RangeRequest {
+			own(b, fileF, ranges.Read)
+			w := &RangeRequest{File: fileF, Span: ranges.NewSpan(0, 4, ranges.Write)}
+			b.Begin(w)
+			b.Applied(w)
+			b.Accept(w)
+			b.End(w)
+			return granted(b, fileF, ranges.Read)
+		}, true},
+		"open write":     {func(b *RangeBook) *RangeRequest { opened(b, fileF, ranges.Write); return opened(b, fileF, ranges.Read) }, true},
+		"in other file":  {func(b *RangeBook) *RangeRequest { opened(b, fileG, ranges.Write); return opened(b, fileF, ranges.Read) }, false},
+		"already reader": {func(b *RangeBook) *RangeRequest { own(b, fileF, ranges.Read); return granted(b, fileF, ranges.Read) }, false},
+		"flock":          {func(b *RangeBook) *RangeRequest { own(b, flock, ranges.Write); return opened(b, flock, ranges.Read) }, false},
+	} {
+		var b RangeBook
+		if got := b.Downgrades(x.read(&b)); got != x.want {
+			t.Errorf("%s: %v, want %v", name, got, x.want)
+		}
+	}
+}
+
+func TestAccept_GivesTheWeakerOfRequestAndGrant(t *testing.T) {
+	var b RangeBook
+	read, write := granted(&b, fileF, ranges.Read), granted(&b, fileF, ranges.Write)
+	b.Accept(read)
+	b.End(read)
+	wantUndo(t, b.End(write), ranges.Read)
+
+	b = RangeBook{}
+	write, read = granted(&b, fileF, ranges.Write), granted(&b, fileF, ranges.Read)
+	b.Accept(write)
+	b.End(write)
+	b.End(read)
+	wantUndo(t, b.End(granted(&b, fileF, ranges.Write)), ranges.Read)
+}
+
+func TestIsUndoing_UntilTheUndoIsApplied(t *testing.T) {
+	var b RangeBook
+	own(&b, fileG, ranges.Write)
+	undo := b.End(granted(&b, fileF, ranges.Write))
+	if !b.IsUndoing() {
+		t.Error("not undoing before the reply")
+	}
+	b.Applied(undo[0])
+	if b.End(undo[0]); b.IsUndoing() {
+		t.Error("undoing after the reply")
+	}
+}
+
+func TestForget_LeavesNothingToUndo(t *testing.T) {
+	var b RangeBook
+	r := granted(&b, fileF, ranges.Write)
+	b.Forget(func(string) bool { return true })
+	wantUndo(t, b.End(r))
+}
+
+func TestUndo_WaitsOnlyForRequestsThatCoverItsFile(t *testing.T) {
+	var b RangeBook
+	opened(&b, fileG, ranges.Write)
+	wantUndo(t, b.End(granted(&b, fileF, ranges.Write)), ranges.Nothing)
+
+	b = RangeBook{}
+	failed, closeAll := granted(&b, fileF, ranges.Write), &RangeRequest{Span: ranges.Everything}
+	b.Begin(closeAll)
+	wantUndo(t, b.End(failed))
+	wantUndo(t, b.End(closeAll), ranges.Nothing) // it was rejected
+}

@@ -1,0 +1,7 @@
+// Package stream keeps a session's stream to the master: it attaches, sends heartbeats and requests, and replaces a stream that is silent.
+//
+// The part in lostwrites.go, pipeline.go, settled.go, unclaimed.go and unconfirmed.go
+// numbers a session's requests and keeps them until they are answered, so that each is applied once.
+//
+// events.go passes a node's events to an application that may be slow to read them.
+package stream

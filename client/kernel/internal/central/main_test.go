@@ -1,0 +1,14 @@
+//go:build e2e
+
+package central
+
+import (
+	"testing"
+
+	"lock_gulmd/cmd/proctest"
+)
+
+func TestMain(m *testing.M) {
+	proctest.TuneForSimulation()
+	m.Run()
+}

@@ -7,9 +7,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/master"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 func (s *fakeServer) check() error {
@@ -69,11 +67,11 @@ func (s *fakeServer) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulm
 		return nil, gulmerr.ToStatus(err)
 	}
 	// A program of the node daemon names neither its node nor the boot.
-	result := c.commit(state.Login{TakesOver: req.GetTakesOver(), LoginRequest: member.LoginRequest{
-		Node: cmp.Or(req.GetNode(), "local"), BootID: cmp.Or(req.GetBootId(), "boot"), LoginID: member.LoginID(req.GetLoginId()),
+	result := c.commit(servertest.StateLogin{TakesOver: req.GetTakesOver(), LoginRequest: servertest.MemberLoginRequest{
+		Node: cmp.Or(req.GetNode(), "local"), BootID: cmp.Or(req.GetBootId(), "boot"), LoginID: servertest.MemberLoginID(req.GetLoginId()),
 		Process: req.GetProcess(), Expiry: c.expiry.Milliseconds(),
 	}})
-	if err := master.Refused(result.Reason, "login"); err != nil {
+	if err := servertest.MasterRefused(result.Reason, "login"); err != nil {
 		c.mu.Unlock()
 		return nil, gulmerr.ToStatus(err)
 	}
@@ -108,6 +106,6 @@ func (s *fakeServer) Logout(_ context.Context, req *gulmv1.LogoutRequest) (*gulm
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.logouts++
-	c.commit(state.Logout{Session: req.GetSession()})
+	c.commit(servertest.StateLogout{Session: req.GetSession()})
 	return &gulmv1.LogoutReply{}, nil
 }

@@ -8,10 +8,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/reason"
-	"lock_gulmd/server/rpc"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // Session serves one stream.
@@ -63,7 +60,7 @@ func (c *fakeCluster) attach(a *gulmv1.Attach) (*fakeSession, *fakeStream, error
 	switch found, ok := c.state.Members().Session(a.GetSession()); {
 	case c.faults.attach != nil:
 		return nil, nil, c.faults.attach
-	case !ok || found.LoginID != member.LoginID(a.GetLoginId()):
+	case !ok || found.LoginID != servertest.MemberLoginID(a.GetLoginId()):
 		return nil, nil, gulmerr.ErrNoSession
 	case found.Expired:
 		return nil, nil, gulmerr.ErrNodeExpired
@@ -76,7 +73,7 @@ func (c *fakeCluster) attach(a *gulmv1.Attach) (*fakeSession, *fakeStream, error
 		attached.SeenIndex = 0
 	}
 	a.ListSettled = false // a server need not list them
-	box := c.hub.Attach(s.number, rpc.Missed(c.state, a, attached))
+	box := c.hub.Attach(s.number, servertest.RpcMissed(c.state, a, attached))
 	<-box.Wake() // the stream begins with a take
 	s.stream = &fakeStream{box: box, forged: []*gulmv1.SessionReply{{Attached: attached}}, wake: make(chan struct{}, 1)}
 	return s, s.stream, nil
@@ -95,7 +92,7 @@ func (c *fakeCluster) take(s *fakeSession, out *fakeStream, due bool) (messages 
 		if err != nil {
 			return nil, false, err
 		}
-		messages = slices.AppendSeq(messages, rpc.MessageToWire(&m, c.nodeNames))
+		messages = slices.AppendSeq(messages, servertest.RpcMessageToWire(&m, c.nodeNames))
 	}
 	if rewrite := c.faults.rewrite; rewrite != nil {
 		for _, m := range messages {
@@ -153,12 +150,12 @@ func (c *fakeCluster) submit(s *fakeSession, requests []*gulmv1.Request) {
 			c.last[req.GetOp()] = req
 		}
 	}
-	group := state.Group{Session: s.number, Confirmed: s.confirmed, Requests: rpc.RequestsFromWire(requests)}
-	for _, r := range c.commit(&state.Batch{Groups: []state.Group{group}}).Replies {
-		numberInUse := r.Reason == reason.Invalid && slices.ContainsFunc(requests, func(req *gulmv1.Request) bool {
+	group := servertest.StateGroup{Session: s.number, Confirmed: s.confirmed, Requests: servertest.RpcRequestsFromWire(requests)}
+	for _, r := range c.commit(&servertest.StateBatch{Groups: []servertest.StateGroup{group}}).Replies {
+		numberInUse := r.Reason == servertest.ReasonInvalid && slices.ContainsFunc(requests, func(req *gulmv1.Request) bool {
 			return req.GetSeq() == r.Seq && req.GetOp() == gulmv1.Op_OP_LOCK && req.GetFlags() == 0 // the library checks name and mode
 		})
-		if r.Reason == reason.OutOfOrder || r.Reason == reason.Unconfirmed || numberInUse {
+		if r.Reason == servertest.ReasonOutOfOrder || r.Reason == servertest.ReasonUnconfirmed || numberInUse {
 			c.tb.Errorf("request %d of session %d: %v", r.Seq, s.number, r.Reason)
 		}
 	}

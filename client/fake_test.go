@@ -15,9 +15,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/codec"
-	"lock_gulmd/server/session"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // fakeCluster puts the lock servers' real state and outboxes behind gRPC servers that fail on demand. All share one log, which commits at
@@ -30,8 +28,8 @@ type fakeCluster struct {
 	master   string // address
 	rate     time.Duration
 	expiry   time.Duration
-	state    *state.State
-	hub      *session.Hub
+	state    *servertest.State
+	hub      *servertest.OutboxHub
 	sessions map[uint64]*fakeSession
 	faults   faults
 
@@ -84,7 +82,7 @@ type fakeSession struct {
 
 // fakeStream is one stream, between its outbox and the node.
 type fakeStream struct {
-	box *session.Outbox
+	box *servertest.Outbox
 	// forged are sent before what the outbox has.
 	forged []*gulmv1.SessionReply
 	// err ends the stream, and drops what is not sent.
@@ -99,11 +97,11 @@ const fakeClusterName = "alpha"
 func newFake(tb testing.TB, servers int) *fakeCluster {
 	c := &fakeCluster{
 		tb: tb, servers: map[string]*fakeServer{}, rate: 2 * time.Second, expiry: 6 * time.Second,
-		state: state.New(), hub: session.NewHub(0), sessions: map[uint64]*fakeSession{}, applied: map[string]int{},
+		state: servertest.StateNew(), hub: servertest.OutboxNewHub(0), sessions: map[uint64]*fakeSession{}, applied: map[string]int{},
 		last: map[gulmv1.Op]*gulmv1.Request{},
 	}
 	c.limitInFlight(1024)
-	c.mustCommit(state.RaiseLevel{Term: fakeTerm, Level: codec.Newest})
+	c.mustCommit(servertest.StateRaiseLevel{Term: fakeTerm, Level: servertest.CodecNewest})
 	for i := range servers {
 		c.start(fmt.Sprintf("127.0.0.%d:40040", i+1))
 	}

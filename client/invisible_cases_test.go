@@ -13,7 +13,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // pair has two nodes in one lockspace. Only own may have a cache.
@@ -179,7 +179,7 @@ func TestCache_RangesKeepTheLimit(t *testing.T) {
 				}
 			}
 			most := map[uint32]int{1: limit + 256, 2: limit}[level]
-			p.c.Server(p.c.Master()).View(func(s *state.State) {
+			p.c.Server(p.c.Master()).View(func(s *servertest.State) {
 				if known := s.Locks().Ranges().Counts(); held > most || held < limit-limit/32 {
 					t.Errorf("level %d: %d ranges, want at most %d; the servers have %+v", level, held, most, known)
 				}

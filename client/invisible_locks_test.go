@@ -13,12 +13,14 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/server/lock"
+	"lock_gulmd/server/servertest"
 )
 
 const forever = time.Duration(math.MaxInt64)
 
-func conflict(a, b client.Mode) bool { return lock.Mode(a).ConflictsWith(lock.Mode(b)) }
+func conflict(a, b client.Mode) bool {
+	return servertest.LockMode(a).ConflictsWith(servertest.LockMode(b))
+}
 
 // atMost reports whether mode a conflicts with nothing that b is compatible with.
 func atMost(a, b client.Mode) bool {

@@ -12,7 +12,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 func setOf(mode client.Mode, names ...string) (entries []client.SetEntry) {
@@ -29,7 +29,7 @@ func noLocksLeft(t *testing.T, c *gulmtest.Cluster) {
 	c.Await(time.Minute, "the locks to go", func() bool {
 		left := -1
 		if s := c.Server(c.Master()); s != nil {
-			s.View(func(st *state.State) {
+			s.View(func(st *servertest.State) {
 				left = st.Locks().Counts().Locks + len(st.Locks().Ended())
 			})
 		}

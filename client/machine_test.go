@@ -22,7 +22,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/servertest"
 )
 
 // TestMain runs the examples on a machine with a node daemon, so that they are what users write.
@@ -101,7 +101,7 @@ func startMachine() (stop func(), err error) {
 	if err := errors.Join(err, coreErr, raftErr, socketErr, os.Mkdir(filepath.Join(dir, "families"), 0o700)); err != nil {
 		return nil, err
 	}
-	s, err := server.Open(server.Options{Cluster: config, Name: "lk1", Memory: replica.NewMemory(), Core: core, Raft: alone{raft}, Insecure: true})
+	s, err := server.Open(server.Options{Cluster: config, Name: "lk1", Memory: servertest.ReplicaNewMemory(), Core: core, Raft: alone{raft}, Insecure: true})
 	if err != nil {
 		return nil, err
 	}

@@ -10,9 +10,8 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/byterange"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // at is a range of owner 1.
@@ -73,9 +72,9 @@ func (a *asked) granted() uint64 {
 	return a.token
 }
 
-func rangeCounts(c *gulmtest.Cluster) (n byterange.Counts) {
+func rangeCounts(c *gulmtest.Cluster) (n servertest.ByterangeCounts) {
 	if s := c.Server(c.Master()); s != nil {
-		s.View(func(st *state.State) { n = st.Locks().Counts().Ranges })
+		s.View(func(st *servertest.State) { n = st.Locks().Counts().Ranges })
 	}
 	return n
 }
@@ -87,7 +86,7 @@ func nothingLeft(t *testing.T, c *gulmtest.Cluster) {
 	c.Await(time.Minute, "all to be forgotten", func() bool {
 		left := -1
 		if s := c.Server(c.Master()); s != nil {
-			s.View(func(st *state.State) {
+			s.View(func(st *servertest.State) {
 				n := st.Locks().Counts().Ranges
 				left = n.Ranges + n.Waiting + n.Files + n.Owners
 				left += len(st.Locks().Ended())

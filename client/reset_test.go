@@ -15,7 +15,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // These tests aim a connection reset at requests that are being committed. The master applies them right after it has walked the session's
@@ -120,7 +120,7 @@ func eachRacingLock(f func(i int)) {
 
 func TestReset(t *testing.T) {
 	proctest.Long(t)
-	c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Servers: 1, HeartbeatRate: time.Minute, OnStore: func(_ string, stored bool, _ state.Command) {
+	c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Servers: 1, HeartbeatRate: time.Minute, OnStore: func(_ string, stored bool, _ servertest.StateCommand) {
 		if !stored {
 			time.Sleep(time.Millisecond)
 		}

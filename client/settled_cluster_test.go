@@ -15,7 +15,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 const firstOwn uint64 = client.FirstOwnNumber
@@ -45,8 +45,8 @@ func withRestartable(t *testing.T, test func(t *testing.T, d *restartable)) {
 	})
 }
 
-func (d *restartable) onStore(_ string, _ bool, command state.Command) {
-	batch, ok := command.(*state.Batch)
+func (d *restartable) onStore(_ string, _ bool, command servertest.StateCommand) {
+	batch, ok := command.(*servertest.StateBatch)
 	if !ok {
 		return
 	}
@@ -54,7 +54,7 @@ func (d *restartable) onStore(_ string, _ bool, command state.Command) {
 	defer d.mu.Unlock()
 	for _, g := range batch.Groups {
 		for i := range g.Requests {
-			if r := &g.Requests[i]; r.Op == state.OpConvert {
+			if r := &g.Requests[i]; r.Op == servertest.StateOpConvert {
 				d.converted[uint64(r.Lock)] = true
 			}
 		}

@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // jobHost boots a node, and returns the option with which jobs log in there.
@@ -59,7 +59,7 @@ func (j *backgroundJob) wantSlot(t *testing.T, want int32) {
 }
 
 func countLocks(c *gulmtest.Cluster) (n int) {
-	c.Server(c.Master()).View(func(s *state.State) { n = s.Locks().Counts().Locks })
+	c.Server(c.Master()).View(func(s *servertest.State) { n = s.Locks().Counts().Locks })
 	return n
 }
 
@@ -234,11 +234,11 @@ func TestRunLocked_ChecksSlotsAndAnnouncements(t *testing.T) {
 }
 
 func TestRunLocked_StartsNoJobBeforeItsOtherRequestsAreAnswered(t *testing.T) {
-	for op, option := range map[state.Op]client.RunOption{state.OpCancel: client.WithSlots(2), state.OpConvert: client.WithAnnounce("db1")} {
+	for op, option := range map[servertest.StateOp]client.RunOption{servertest.StateOpCancel: client.WithSlots(2), servertest.StateOpConvert: client.WithAnnounce("db1")} {
 		var cluster atomic.Pointer[gulmtest.Cluster]
-		cutOff := func(_ string, _ bool, command state.Command) {
-			batch, ok := command.(*state.Batch)
-			if ok && slices.ContainsFunc(batch.Groups[0].Requests, func(r state.Request) bool { return r.Op == op }) {
+		cutOff := func(_ string, _ bool, command servertest.StateCommand) {
+			batch, ok := command.(*servertest.StateBatch)
+			if ok && slices.ContainsFunc(batch.Groups[0].Requests, func(r servertest.StateRequest) bool { return r.Op == op }) {
 				cluster.Load().Net.Partition([]string{"n2"}, cluster.Load().Config.Lock.Servers)
 			}
 		}

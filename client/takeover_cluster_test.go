@@ -12,8 +12,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/reason"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // takeover kills the master once, when it denies a request.
@@ -23,7 +22,7 @@ type takeover struct {
 	// standby has "copied" it. With "unheard" the denied node is cut off while the denial is
 	// applied, and the master dies later.
 	at  string
-	why reason.Reason
+	why servertest.Reason
 	// deaf is the node that is denied.
 	deaf string
 
@@ -32,8 +31,8 @@ type takeover struct {
 	victim string
 }
 
-func (k *takeover) onStore(server string, stored bool, c state.Command) {
-	deny, ok := c.(state.Deny)
+func (k *takeover) onStore(server string, stored bool, c servertest.StateCommand) {
+	deny, ok := c.(servertest.StateDeny)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !ok || k.over || deny.Reason != k.why {
@@ -68,7 +67,7 @@ func (k *takeover) done() {
 }
 
 // takingOver runs a test for each moment at which the master can die.
-func takingOver(t *testing.T, name string, why reason.Reason, deaf string, test func(t *testing.T, c *gulmtest.Cluster, k *takeover)) {
+func takingOver(t *testing.T, name string, why servertest.Reason, deaf string, test func(t *testing.T, c *gulmtest.Cluster, k *takeover)) {
 	for _, at := range []string{"before", "stored", "copied", "unheard"} {
 		if !proctest.Full() && at != "copied" {
 			continue // the moment at which the new master tells what the old one decided
@@ -152,7 +151,7 @@ func TestTakeover_Timeouts(t *testing.T) {
 func TestTakeover_TimeoutDenied(t *testing.T) {
 	const most = 5 * time.Second
 	for _, p := range timedRequests() {
-		takingOver(t, p.name, reason.TimedOut, "n2", func(t *testing.T, c *gulmtest.Cluster, k *takeover) {
+		takingOver(t, p.name, servertest.ReasonTimedOut, "n2", func(t *testing.T, c *gulmtest.Cluster, k *takeover) {
 			n1, n2 := boot(t, c, "n1"), boot(t, c, "n2")
 			start := time.Now()
 			done, after := p.ask(t, c, n1, n2, client.WithTimeout(most))
@@ -238,7 +237,7 @@ func cycles() []cycle {
 // the youngest one is denied, also by a new master. The others wait on and are granted.
 func TestTakeover_Deadlocks(t *testing.T) {
 	for _, x := range cycles() {
-		takingOver(t, x.name, reason.Deadlock, x.victim, func(t *testing.T, c *gulmtest.Cluster, k *takeover) {
+		takingOver(t, x.name, servertest.ReasonDeadlock, x.victim, func(t *testing.T, c *gulmtest.Cluster, k *takeover) {
 			u := map[string]*user{}
 			for _, name := range c.NodeNames() {
 				u[name] = boot(t, c, name)

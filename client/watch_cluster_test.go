@@ -16,8 +16,7 @@ import (
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/lock"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // follower records what WatchLeader says about the election "boss".
@@ -99,9 +98,9 @@ func TestWatchLeader_FollowsEachChange(t *testing.T) {
 func TestWatchLeader_SeesAnAnnouncementWhoseWriteWasLost(t *testing.T) {
 	var cluster atomic.Pointer[gulmtest.Cluster]
 	var once sync.Once
-	cutOff := func(_ string, _ bool, command state.Command) {
-		batch, ok := command.(*state.Batch)
-		if ok && slices.ContainsFunc(batch.Groups[0].Requests, func(r state.Request) bool { return r.Flags&lock.ValBlk != 0 }) {
+	cutOff := func(_ string, _ bool, command servertest.StateCommand) {
+		batch, ok := command.(*servertest.StateBatch)
+		if ok && slices.ContainsFunc(batch.Groups[0].Requests, func(r servertest.StateRequest) bool { return r.Flags&servertest.LockValBlk != 0 }) {
 			once.Do(func() { cluster.Load().Net.CutOneWay("n1", "lk1") }) // the grant of the first part still arrives
 		}
 	}
@@ -204,8 +203,8 @@ func TestStandbysAndWatchers_AreToldFromOtherWaiters(t *testing.T) {
 		defer startJob(t, "boss", n1, client.WithAnnounce("two")).stop()
 		defer startJob(t, "boss", n1).stop()
 		counts := map[bool]int{}
-		c.Server(c.Master()).View(func(s *state.State) {
-			s.Locks().WalkQueued(func(q lock.QueuedRequests) { counts[q.Standby] += q.Count })
+		c.Server(c.Master()).View(func(s *servertest.State) {
+			s.Locks().WalkQueued(func(q servertest.LockQueuedRequests) { counts[q.Standby] += q.Count })
 		})
 		if counts[true] != 3 || counts[false] != 1 {
 			t.Errorf("%d standbys and %d other waiters, want 3 and 1", counts[true], counts[false])

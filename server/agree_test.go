@@ -7,7 +7,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
 )
 
 // forgetLocks stops a server and makes its log say that no lock was ever requested.

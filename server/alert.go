@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
 )
 
 // TestAlertEnvironment_UserTextStaysText: a reason can add no header to a mail, and cannot drive or mislead a terminal.

@@ -12,7 +12,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
 )
 
 // TestBatch_RequestsDuringACommitShareAnEntry: the first request is written at once, and those of other nodes that

@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
 )
 
 // bootFile, in the data directory, has a bootRecord as JSON.

@@ -8,7 +8,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
 )
 
 // TestS5_BusyStateDelaysNoHeartbeat: heartbeats are acknowledged while a command takes long on the master,

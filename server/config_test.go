@@ -17,7 +17,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/server"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
 )
 
 // simulated returns the configuration of a simulated cluster with one text replaced.

@@ -11,13 +11,12 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/datadir"
-	"lock_gulmd/server/internal/addresses"
-	"lock_gulmd/server/internal/stored"
-	"lock_gulmd/server/machine"
-	"lock_gulmd/server/master"
-	"lock_gulmd/server/record"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/config"
+	"lock_gulmd/server/internal/machine"
+	"lock_gulmd/server/internal/master"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/record"
 )
 
 const (
@@ -30,7 +29,7 @@ const (
 	// storePeriod is the pause before a server tries again to store a version, as on a full disk.
 	storePeriod = time.Second
 	// AcceptedFile is the file in the data folder with the version that was in use last.
-	AcceptedFile = stored.AcceptedFile
+	AcceptedFile = datadir.AcceptedFile
 )
 
 // configuration holds the cluster's configuration as this server uses it: the newest version in
@@ -46,7 +45,7 @@ type configuration struct {
 	// changed is called with each new configuration before it is in use.
 	changed func(*ccs.Config)
 	// addresses has where its servers answer.
-	addresses *addresses.Book
+	addresses *config.AddressBook
 
 	current atomic.Pointer[version]
 	// differing are the settings in which the files of this machine differ. compared are the files and
@@ -87,14 +86,14 @@ func openConfiguration(opt *Options, log *slog.Logger) (*configuration, error) {
 	c.current.Store(&version{Config: opt.Cluster})
 	c.differing.Store(&[]string{})
 
-	accepted, config, err := stored.LoadAccepted(c.disk, c.keys.all, opt.Cluster.Source().Dir)
+	accepted, cfg, err := datadir.LoadAccepted(c.disk, c.keys.all, opt.Cluster.Source().Dir)
 	if err != nil {
 		log.Error("configuration that was in use last cannot be read, the files count until the log is applied", "server", opt.Name, "err", err)
-	} else if config != nil {
+	} else if cfg != nil {
 		c.newest = accepted
-		c.current.Store(&version{config, accepted.Version})
+		c.current.Store(&version{cfg, accepted.Version})
 	}
-	c.addresses = addresses.New(c.now().Servers())
+	c.addresses = config.NewAddressBook(c.now().Servers())
 	c.addresses.SetLocal(opt.Cluster.Servers())
 	return c, nil
 }
@@ -144,7 +143,7 @@ func (c *configuration) follow(ctx context.Context, complete bool) {
 		}
 	}
 	c.newest = newest
-	config, err := stored.ParseVersion(&newest, key, c.opt.Cluster.Source().Dir)
+	config, err := datadir.ParseVersion(&newest, key, c.opt.Cluster.Source().Dir)
 	if err != nil {
 		c.log.Error("new configuration cannot be read, the one before stays in use", "server", c.opt.Name, "version", newest.Version, "err", err)
 		return
@@ -271,7 +270,7 @@ func (c *configuration) compareFiles(now *version) {
 	keys := changedKeys(files, now.Config)
 	base := max(1, files.Source().Version())
 	if i := slices.IndexFunc(history, func(v state.Configuration) bool { return v.Version == base }); i >= 0 && len(keys) > 0 {
-		origin, err := stored.ParseVersion(&history[i], c.keys.find(history[i].Key), files.Source().Dir)
+		origin, err := datadir.ParseVersion(&history[i], c.keys.find(history[i].Key), files.Source().Dir)
 		if err == nil && len(ccs.Changes(files, origin)) == 0 {
 			keys = nil
 		}

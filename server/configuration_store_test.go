@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/server/record"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/record"
 )
 
 // A version that came while the disk was full is stored later, and never without its key.

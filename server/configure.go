@@ -10,12 +10,12 @@ import (
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/internal/stored"
-	"lock_gulmd/server/master"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/reason"
-	"lock_gulmd/server/rpc"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/datadir"
+	"lock_gulmd/server/internal/master"
+	"lock_gulmd/server/internal/rpc"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
+	"lock_gulmd/server/internal/state/reason"
 )
 
 // maxConfiguration is the length in bytes of the largest configuration, compressed and with sealed
@@ -163,7 +163,7 @@ func (s *Server) propose(ctx context.Context, config *ccs.Config, next state.Con
 		return gulmerr.New(gulmerr.ErrInvalid, "the configuration has %d bytes when it is compressed, at most %d are possible: name passwords once, in fence.ccs",
 			len(next.Files), maxConfiguration)
 	}
-	if _, err := stored.ParseVersion(&next, key, config.Source().Dir); err != nil {
+	if _, err := datadir.ParseVersion(&next, key, config.Source().Dir); err != nil {
 		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}
 	if err := s.master.UnpinBelow(ctx, config.Expiry()); err != nil {

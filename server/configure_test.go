@@ -17,9 +17,9 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // configuration returns the present configuration as a server has it; it waits for the first one.

@@ -9,8 +9,8 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/codec"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/codec"
 )
 
 func (w *world) finishUpgradeOfAll() {

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"lock_gulmd/client"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
 )
 
 // busyCallers is how many callers repeat a request without a pause.

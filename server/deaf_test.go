@@ -12,8 +12,8 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state/member"
 )
 
 const clientPort, raftPort = ":40040", ":40041"

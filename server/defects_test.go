@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 func TestConfigure_RejectsWhatCannotFence(t *testing.T) {

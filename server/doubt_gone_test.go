@@ -12,8 +12,8 @@ import (
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // serverGone cuts the power of all machines, starts a bare majority of the servers, then all others but the last, and boots

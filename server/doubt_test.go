@@ -12,9 +12,9 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/codec"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/codec"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // grantedAfterFence waits for a lock, and fails the test unless the node was fenced before the grant.

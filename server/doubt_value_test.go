@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/server/codec"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state/codec"
 )
 
 // space joins another lockspace.

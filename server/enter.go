@@ -9,8 +9,8 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // fillIdentity sets the boot ID, the hardware and Container if they were left to be found out.

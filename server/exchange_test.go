@@ -11,7 +11,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
 )
 
 // exchange has nodes that lock GFS2's inodes as node daemons do, and counts log entries.

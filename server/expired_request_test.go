@@ -8,7 +8,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // A waiting call of each kind. prepare makes the resource busy, and returns what frees it.

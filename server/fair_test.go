@@ -12,7 +12,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
 )
 
 // TestBusyNode_DelaysOthersByTheirQuietLatency: a lock takes at most twice as long while another node has

@@ -9,7 +9,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // TestReconfigure_DuringFenceAttempt: a correction that is applied while an agent still runs with the old configuration

@@ -20,7 +20,7 @@ import (
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // forwardedBy returns the lock server that forwards a node's stream, according to the master's status.

@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // refuseNew blocks new connections to the client port of a server, and leaves established ones.

@@ -28,7 +28,7 @@ import (
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
 )
 
 // issuer is the certificate authority of the cluster "safe".

@@ -16,10 +16,10 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/names"
-	"lock_gulmd/server/console"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
+	"lock_gulmd/server/internal/web/console"
 )
 
 // patientCluster lets sessions without heartbeats outlast a failover.

@@ -12,8 +12,8 @@ import (
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/internal/stored"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/datadir"
+	"lock_gulmd/server/internal/replica"
 )
 
 const (
@@ -36,7 +36,7 @@ type keyring struct {
 }
 
 func openKeyring(files replica.Files, dir string) (*keyring, error) {
-	keys, err := stored.LoadKeys(files)
+	keys, err := datadir.LoadKeys(files)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func keyID(key []byte) string { return ccs.KeyID(key) }
 
 // all returns the keys beside the configuration files, then those of the data folder, the newest last.
 func (k *keyring) all() [][]byte {
-	keys := stored.KeysBeside(k.dir)
+	keys := datadir.KeysBeside(k.dir)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return append(keys, k.keys...)

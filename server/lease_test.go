@@ -16,7 +16,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // lease is the time-to-live of the lockspace "app" of these tests.

@@ -16,8 +16,8 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
 )
 
 func TestLeasesOnly_DeadMachineIsNoLogout(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/master"
+	"lock_gulmd/server/internal/master"
 )
 
 // locateLost asks a server as a node does that misses the master.

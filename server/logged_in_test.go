@@ -6,11 +6,11 @@ import (
 	"testing"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/server/codec"
-	"lock_gulmd/server/machine"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/reason"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/machine"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/codec"
+	"lock_gulmd/server/internal/state/member"
+	"lock_gulmd/server/internal/state/reason"
 )
 
 func TestIsLoggedIn_NeedsAServerSessionOfThisBootUnlessTheStateLags(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/rpc"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/rpc"
+	"lock_gulmd/server/internal/state"
 )
 
 // TestMarked_NoAutomaticBootstrap: one marked server is enough, whichever it is. An operator can still bootstrap.

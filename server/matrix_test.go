@@ -15,8 +15,8 @@ import (
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // A recoveryStep lies between a node's failure and the release of its locks. The

@@ -7,14 +7,14 @@ import (
 
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/internal/kills"
-	"lock_gulmd/server/monitor"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/metrics"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/web"
 )
 
-func (s *Server) monitorConfig() monitor.Config {
-	return monitor.Config{
+func (s *Server) monitorConfig() web.MonitorConfig {
+	return web.MonitorConfig{
 		Server: s.opt.Name, Version: s.opt.Version, Cluster: s.configuration.now, Machine: s.machine, Master: s.master, Replica: s.replica,
 		Metrics: s.metrics, Connections: s.edge.Connections, Certificates: s.certificateEnds, Answers: s.statuses,
 	}
@@ -63,7 +63,7 @@ func (s *Server) reportMismatch(m replica.Mismatch) {
 func (s *Server) countEvents(ctx context.Context) {
 	s.metrics.NodesExpired.WithLabelValues("silence")
 	s.metrics.NodesExpired.WithLabelValues("operator")
-	for _, r := range kills.Reasons {
+	for _, r := range metrics.KillReasons {
 		s.metrics.JobsKilled.WithLabelValues(r.Name)
 	}
 	index, ok := s.firstEvent(ctx)

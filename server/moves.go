@@ -11,8 +11,8 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/proto/transport"
-	"lock_gulmd/server/internal/addresses"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/config"
+	"lock_gulmd/server/internal/replica"
 )
 
 const (
@@ -25,8 +25,8 @@ const (
 
 // displacedRecord has the servers that last answered at another address than their configured one.
 type displacedRecord struct {
-	ClusterID string                     `json:"cluster_id"`
-	Servers   map[string]addresses.Place `json:"servers"`
+	ClusterID string                  `json:"cluster_id"`
+	Servers   map[string]config.Place `json:"servers"`
 }
 
 // readDisplaced returns an empty record if the file is missing or damaged: it only has hints.
@@ -52,7 +52,7 @@ func (s *Server) followMoves(ctx context.Context) {
 	if stored.ClusterID == s.replica.Status().Cluster {
 		book.Recall(stored.Servers)
 	}
-	logged := map[string]addresses.Place{}
+	logged := map[string]config.Place{}
 	for more := true; more; more = timing.SleepToPoll(ctx, searchPeriod) {
 		found := book.Search(ctx, s.answersAt)
 		displaced := book.Displaced()
@@ -89,5 +89,5 @@ func (s *Server) answersAt(ctx context.Context, name, address string) bool {
 
 // hasArrived reports whether a server already runs where a new configuration puts it.
 func (s *Server) hasArrived(ctx context.Context, wanted ccs.Server) bool {
-	return s.configuration.addresses.MayBeAt(wanted.Name, addresses.PlaceOf(wanted)) && s.answersAt(ctx, wanted.Name, wanted.CoreAddr)
+	return s.configuration.addresses.MayBeAt(wanted.Name, config.PlaceOf(wanted)) && s.answersAt(ctx, wanted.Name, wanted.CoreAddr)
 }

@@ -19,7 +19,7 @@ import (
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
 )
 
 // tlsCluster is three servers with certificates, on a network of their own.

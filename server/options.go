@@ -10,7 +10,7 @@ import (
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/logqueue"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
 )
 
 // Options configure a Server.

@@ -10,7 +10,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // TestS3_MinorityMasterExpiresNoNode: the old master, cut off with one node, expires

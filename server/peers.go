@@ -25,10 +25,10 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/internal/addresses"
-	"lock_gulmd/server/master"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/rpc"
+	"lock_gulmd/server/internal/config"
+	"lock_gulmd/server/internal/master"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/rpc"
 )
 
 const (
@@ -54,7 +54,7 @@ const (
 type peers struct {
 	opt        *Options
 	cluster    func() *ccs.Config
-	addresses  *addresses.Book
+	addresses  *config.AddressBook
 	mismatches chan replica.Mismatch
 	dialed     dialedConns
 

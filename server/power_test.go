@@ -17,8 +17,8 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // lostAgent is how long the agent of a lost master may take effect: its start, its timeout and the settle time.

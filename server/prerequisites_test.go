@@ -12,7 +12,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 const noRehearsals = "fence_rehearsal_interval = 0"

@@ -21,8 +21,8 @@ import (
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/transport"
-	"lock_gulmd/server/rpc"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/rpc"
+	"lock_gulmd/server/internal/state"
 )
 
 const (

@@ -17,7 +17,7 @@ import (
 	"lock_gulmd/proto/host"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // inContainer makes a client whose boot ID proves nothing.

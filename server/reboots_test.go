@@ -11,7 +11,7 @@ import (
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 func TestDiagnosis_FenceMethodDoesNotReboot(t *testing.T) {

@@ -18,10 +18,10 @@ import (
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/codec"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/codec"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // maxGap is how long requests of a load may wait during a planned change.

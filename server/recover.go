@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/server/codec"
-	"lock_gulmd/server/machine"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/reason"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/rpc"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/machine"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/rpc"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/codec"
+	"lock_gulmd/server/internal/state/member"
+	"lock_gulmd/server/internal/state/reason"
 )
 
 // recover begins a new cluster with this server, after a majority of the disks was lost for good. It

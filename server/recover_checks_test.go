@@ -11,9 +11,9 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/rpc"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/rpc"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
 )
 
 func TestRecover_ProbesTheSurvivorAndTheCallersAddresses(t *testing.T) {

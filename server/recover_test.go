@@ -20,8 +20,8 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // recoverFrom asks a server to begin a new cluster, as gulm_tool does. saved is a saved state, nil for

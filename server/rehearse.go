@@ -13,8 +13,8 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/master"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/master"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // releaseWait is how long a fence waits at most for a standby to confirm that its agent has left the device. The fence

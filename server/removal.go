@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
 )
 
 // findLeaving lets a server keep its address until its disk is removed from the state. Until then it may vote, and be the master.

@@ -11,9 +11,9 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/reason"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
+	"lock_gulmd/server/internal/state/reason"
 )
 
 // TestRemoveNode: a node leaves the configuration only when nothing of it is left, and then it is

@@ -17,8 +17,8 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
 )
 
 // letIn lets the empty disk in that a server shows, as gulm_tool does. If the master dies

@@ -10,8 +10,8 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // TestReport_attemptThatNeverStartedBlocksNoLogin: a master is cut off after it has recorded that

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/server/internal/stored"
-	"lock_gulmd/server/rpc"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/datadir"
+	"lock_gulmd/server/internal/rpc"
+	"lock_gulmd/server/internal/state"
 )
 
 // restoreConfiguration gives the first state of a recovered cluster a configuration whose key this server has, and returns
@@ -38,7 +38,7 @@ func (s *Server) restoreConfiguration(st *state.State, r rpc.Recovery) (*ccs.Con
 		v.Files, v.Key = source.Pack(), keyID(key)
 	}
 
-	config, err := stored.ParseVersion(&v, key, s.opt.Cluster.Source().Dir)
+	config, err := datadir.ParseVersion(&v, key, s.opt.Cluster.Source().Dir)
 	switch {
 	case err != nil:
 		return nil, err

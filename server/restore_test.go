@@ -15,10 +15,10 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/machine"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/machine"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // backUp returns the master's state, or the key with an ID.

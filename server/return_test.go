@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence/fencetest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // TestServers_ReturnAfterLateAttemptLogsInLater: the return of a standby ends its fence, but a failed attempt may still

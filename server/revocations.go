@@ -10,7 +10,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/internal/revocations"
+	"lock_gulmd/server/internal/config"
 )
 
 // firstExchangeLimit is the longest that a server holds back calls after its start, for peers that do not answer. It must serve
@@ -19,7 +19,7 @@ const firstExchangeLimit = 2 * time.Second
 
 // exchange compares the revocations of this server with those of each other one, and passes lists both ways if they differ.
 type exchange struct {
-	keeper *revocations.Keeper
+	keeper *config.Revocations
 	peers  *peers
 	// first is closed when every peer was asked once, or at the latest after firstExchangeLimit.
 	first chan struct{}
@@ -31,7 +31,7 @@ type exchange struct {
 	digests map[string][]byte
 }
 
-func newExchange(keeper *revocations.Keeper, peers *peers) *exchange {
+func newExchange(keeper *config.Revocations, peers *peers) *exchange {
 	return &exchange{keeper: keeper, peers: peers, first: make(chan struct{}), asking: map[string]bool{}, digests: map[string][]byte{}}
 }
 
@@ -73,7 +73,7 @@ func (x *exchange) askAll(ctx context.Context, calls *sync.WaitGroup) {
 }
 
 // offer returns the message for a server with the given digest.
-func (x *exchange) offer(known *revocations.Known, theirs []byte) *gulmv1.Revocations {
+func (x *exchange) offer(known *config.KnownRevocations, theirs []byte) *gulmv1.Revocations {
 	m := &gulmv1.Revocations{Server: x.peers.opt.Name, Digest: known.Digest}
 	if !bytes.Equal(known.Digest, theirs) {
 		m.Lists = known.Lists()

@@ -13,7 +13,7 @@ import (
 
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/internal/revocations"
+	"lock_gulmd/server/internal/config"
 )
 
 // damagedRevocations is a data directory whose revocations cannot be read.
@@ -30,7 +30,7 @@ func TestRevocation_DamageEndsOnlyWhenAnotherServerAgrees(t *testing.T) {
 		files := s.hosts[0].files.Load
 		p := newPeers(&Options{Name: "lk1", Credentials: files, Dial: s.dial}, func() *ccs.Config { return s.config })
 		defer p.close()
-		x := newExchange(revocations.Open(files, damagedRevocations{}, slog.New(slog.DiscardHandler)), p)
+		x := newExchange(config.OpenRevocations(files, damagedRevocations{}, slog.New(slog.DiscardHandler)), p)
 		askAll := func() {
 			var calls sync.WaitGroup
 			x.askAll(t.Context(), &calls)

@@ -27,7 +27,7 @@ import (
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
 )
 
 // settleTime is ample for a change to reach every server.

@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // TestServers_VanishedStandbyIsFenced like any node, and logs in as a new

@@ -11,7 +11,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // TestS5_NodeThatCannotWorkIsFenced: a node has a good connection but cannot work

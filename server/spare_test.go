@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // TestSpare_ImpairedServerIsNone: the cluster is idle, and the alarm ends with its cause.

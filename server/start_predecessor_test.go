@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // The first master after a start of the whole cluster fails while machines still have time to boot. Its successor has

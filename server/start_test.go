@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // startDelay is the default of fence_start_delay.

@@ -13,7 +13,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // awaitOnlyAbsent waits until the only problem is a failed node that has not returned.

@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // joinAndReturn lets a node join a lockspace, and log in again whenever its session ends, as a node daemon does.

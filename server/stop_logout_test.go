@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
 )
 
 func TestStop_LogsOutEvenIfNodesLoseTheQuorum(t *testing.T) {

@@ -22,7 +22,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // TestStream_FirstMessage: a stream must begin by attaching to a live session of the

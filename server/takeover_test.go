@@ -10,8 +10,8 @@ import (
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // steps are the moments of an expiry at which a master may die. at reports whether a

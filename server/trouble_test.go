@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // troubles returns the failing probes that the master shows for a node with one

@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // TestTwins_SecondMachineWaitsForTheFence: two machines were installed from one image, and both

@@ -13,7 +13,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
 )
 
 // oldProgram is a cluster whose servers run a program of the first level.

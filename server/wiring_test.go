@@ -21,12 +21,12 @@ import (
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/server/codec"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/rpc"
-	"lock_gulmd/server/session"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/outbox"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/rpc"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/codec"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // wired is three servers with certificates, whose parts a test can reach.
@@ -260,7 +260,7 @@ func TestReplicaConfig_PassesSafetyChecks(t *testing.T) {
 func TestOpen_SnapshotEndsAttachedStreams(t *testing.T) {
 	withWired(t, func(t *testing.T, w *wired) {
 		s := w.open(w.options(0, "server/lk1"))
-		outbox := s.hub.Attach(1, session.Message{})
+		outbox := s.hub.Attach(1, outbox.Message{})
 		_, before := outbox.Take()
 		s.machine.OnRestore()
 		if _, after := outbox.Take(); before != nil || after == nil {

@@ -19,9 +19,7 @@ import (
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/machine"
-	"lock_gulmd/server/reason"
-	replicated "lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 const savedClusterID = "0f1e2d3c4b5a69788796a5b4c3d2e1f0"
@@ -50,27 +48,27 @@ func putSource(t *testing.T, dir, suffix string, s ccs.Source) {
 }
 
 // stateWith returns the state of a cluster that has had these versions of the configuration.
-func stateWith(t *testing.T, versions ...ccs.Source) *replicated.State {
+func stateWith(t *testing.T, versions ...ccs.Source) *servertest.State {
 	t.Helper()
-	st := replicated.New()
+	st := servertest.StateNew()
 	for i, s := range versions {
-		v := replicated.Configuration{Version: uint64(i + 1), At: 1_700_000_000_000, Files: s.Pack(), Servers: []string{"lk1"}}
+		v := servertest.StateConfiguration{Version: uint64(i + 1), At: 1_700_000_000_000, Files: s.Pack(), Servers: []string{"lk1"}}
 		if s.Key != nil {
 			v.Key = ccs.KeyID(s.Key)
 		}
 		st.RestoreConfiguration(v)
 	}
-	if why := st.Recover(4711, 1, replicated.Recovery{Term: 1, Operator: "alice", Disks: replicated.Disks{Cluster: savedClusterID, Version: 1}}); why != reason.None {
+	if why := st.Recover(4711, 1, servertest.StateRecovery{Term: 1, Operator: "alice", Disks: servertest.StateDisks{Cluster: savedClusterID, Version: 1}}); why != servertest.ReasonNone {
 		t.Fatal(why)
 	}
 	return st
 }
 
 // backupOf returns the path of a backup of a state.
-func backupOf(t *testing.T, st *replicated.State) string {
+func backupOf(t *testing.T, st *servertest.State) string {
 	t.Helper()
 	var data bytes.Buffer
-	if err := machine.Save(&data, st); err != nil {
+	if err := servertest.MachineSave(&data, st); err != nil {
 		t.Fatal(err)
 	}
 	path := filepath.Join(t.TempDir(), "farm.state")

@@ -15,8 +15,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/codec"
-	replicated "lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // sealedFarm returns a directory with the key of a configuration that has a password, and that configuration.
@@ -104,9 +103,9 @@ func TestStateCheck_Faults(t *testing.T) {
 	}
 
 	later := stateWith(t, source)
-	later.Apply(later.Index()+1, 1, replicated.RaiseLevel{Term: later.Term(), Level: codec.Newest + 1, Release: "v9.0.0"})
+	later.Apply(later.Index()+1, 1, servertest.StateRaiseLevel{Term: later.Term(), Level: servertest.CodecNewest + 1, Release: "v9.0.0"})
 	rejected(backupOf(t, later), dir, "v9.0.0")
-	rejected(backupOf(t, replicated.New()), dir, "no state of a cluster")
+	rejected(backupOf(t, servertest.StateNew()), dir, "no state of a cluster")
 	rejected(backupOf(t, stateWith(t, ccs.Source{Cluster: []byte("{")}, source)), dir, "version 1 of the configuration")
 
 	if r := run("state", "check", backupOf(t, stateWith(t)), "--config", dir); r.Code != 0 || !strings.Contains(r.Stderr, "lacks the configuration") {

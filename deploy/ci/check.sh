@@ -78,12 +78,12 @@ step_tests() { as_user go test ./...; }
 # With the step tests, this covers go test -tags e2e -short ./...
 step_slow() { as_user go run ./deploy/internal/slowtests; }
 
-step_nextlevel() { must_run 'TestNext_.*' -tags e2e,nextlevel ./ccs ./server/codec ./server; }
+step_nextlevel() { must_run 'TestNext_.*' -tags e2e,nextlevel ./ccs ./server/internal/state/codec ./server; }
 
-step_invariants() { run go test -vet=off -short -tags e2e,invariants ./server/lock ./server/state; }
+step_invariants() { run go test -vet=off -short -tags e2e,invariants ./server/internal/state/lock ./server/internal/state; }
 
 step_releases() {
-	must_run 'TestUpgrade|TestUpgrade_switchStore|TestRelease_SameResults|TestReset_ClientOfRelease' -tags e2e ./cmd/internal/testbed/e2e ./server/state ./client
+	must_run 'TestUpgrade|TestUpgrade_switchStore|TestRelease_SameResults|TestReset_ClientOfRelease' -tags e2e ./cmd/internal/testbed/e2e ./server/internal/state ./client
 	run go test -C deploy/tools/migrate -vet=off -tags e2e ./...
 }
 

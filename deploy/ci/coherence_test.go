@@ -29,7 +29,7 @@ func TestCoherence_WrappersFitTheCode(t *testing.T) {
 	if out, err := run("build_traced_server; build_stale_daemon"); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
-	if out, err := run("build_wrapped lock_gulmd server/state State gone trace.go.in"); err == nil || !strings.Contains(out, "no method State.gone") {
+	if out, err := run("build_wrapped lock_gulmd server/internal/state State gone trace.go.in"); err == nil || !strings.Contains(out, "no method State.gone") {
 		t.Errorf("a missing method gives %v\n%s", err, out)
 	}
 }

@@ -229,17 +229,17 @@ func TestDocuments_planted(t *testing.T) {
 		{"link within", "# Here it is\n[x](#here-it-is)", ""},
 		{"link to nothing", "[x](d.md)", "a/a.md:1: links to d.md"},
 		{"link to no heading", "\n[x](../b/c.md#three)", "a/a.md:2: links to ../b/c.md#three, and b/c.md has no such heading"},
-		{"test", "`server/lock`: TestStory, TestTwin; `fence` TestX", ""},
+		{"test", "`server/internal/state/lock`: TestStory, TestTwin; `fence` TestX", ""},
 		{"test of no package", "see `TestStory`", ""},
 		{"no such test", "see `TestStori`", "names TestStori, which is not there"},
-		{"another package", "| x | `fence`: TestX, TestStory |", "names TestStory in fence, it is in server/lock"},
+		{"another package", "| x | `fence`: TestX, TestStory |", "names TestStory in fence, it is in server/internal/state/lock"},
 		{"story of a test", "`TestStory/gulm_*`", ""},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			d := documents{
 				texts: map[string][]byte{"a/a.md": []byte(test.text), "a/b.md": nil, "b/c.md": []byte(other)},
-				tests: map[string][]string{"TestStory": {"server/lock"}, "TestTwin": {"server/lock"}, "TestX": {"fence"}},
+				tests: map[string][]string{"TestStory": {"server/internal/state/lock"}, "TestTwin": {"server/internal/state/lock"}, "TestX": {"fence"}},
 			}
 			d.exists = func(name string) bool { _, ok := d.texts[name]; return ok }
 			expect(t, d.check(), test.want)

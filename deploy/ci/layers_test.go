@@ -12,16 +12,15 @@ var topLevel = []string{"proto", "fence", "ccs", "client", "server", "cmd", "dep
 // simulator runs clients and servers together, and is in no binary.
 const simulator = "server/gulmtest"
 
-// masterParts has the packages of which server/master consists.
-const masterParts = "server/master/internal"
+// masterParts has the packages of which server/internal/master consists.
+const masterParts = "server/internal/master/internal"
 
 // parents are packages whose parts do not import them.
-var parents = []string{"server/replica", "cmd/internal/noded"}
+var parents = []string{"server/internal/replica", "cmd/internal/noded"}
 
 // testEquipment is in no shipped binary, like every package whose name ends with "test".
 var testEquipment = []string{
-	"cmd/internal/testbed", "fence/fencetest", "server/internal/story", "server/internal/property",
-	masterParts + "/logloss/rulemodel", masterParts + "/pinning/pinmodel",
+	"cmd/internal/testbed", "fence/fencetest", "server/internal/statetest", "server/internal/statetest",
 }
 
 func TestLayers(t *testing.T) {
@@ -42,24 +41,24 @@ func TestLayers_planted(t *testing.T) {
 		pkg, imported string
 		allowed       bool
 	}{
-		{"server/master", modulePath + "/fence", true},
-		{"fence", modulePath + "/server/master", false},
+		{"server/internal/master", modulePath + "/fence", true},
+		{"fence", modulePath + "/server/internal/master", false},
 		{"client", modulePath + "/proto/timing", true},
 		{"client", modulePath + "/ccs", false},
 		{"client/kernel", modulePath + "/client", true},
 		{"client/internal/route", modulePath + "/client", false},
 		{simulator, modulePath + "/client", true},
-		{"server/rpc", modulePath + "/client", false},
+		{"server/internal/rpc", modulePath + "/client", false},
 		{"cmd/gulm_tool", modulePath + "/" + simulator, false},
-		{"server/replica/internal/guard", "github.com/hashicorp/raft", true},
-		{"server/master", "github.com/hashicorp/raft", false},
+		{"server/internal/replica/guard", "github.com/hashicorp/raft", true},
+		{"server/internal/master", "github.com/hashicorp/raft", false},
 		{masterParts + "/fencing", modulePath + "/" + masterParts + "/tenure", true},
 		{masterParts + "/fencing", modulePath + "/" + masterParts + "/expiry", false},
 		{masterParts + "/fencing", modulePath + "/" + masterParts + "/logloss", false},
 		{masterParts + "/expiry", modulePath + "/" + masterParts + "/fencing", false},
-		{masterParts + "/batch", modulePath + "/server/master", false},
-		{"server/replica", modulePath + "/server/replica/internal/link", true},
-		{"server/replica/internal/link", modulePath + "/server/replica", false},
+		{masterParts + "/batch", modulePath + "/server/internal/master", false},
+		{"server/internal/replica", modulePath + "/server/internal/replica/link", true},
+		{"server/internal/replica/link", modulePath + "/server/internal/replica", false},
 		{"cmd/internal/noded/programs", modulePath + "/cmd/internal/noded", false},
 		{"cmd/internal/noded", modulePath + "/cmd/internal/service/bridge", true},
 		{"cmd/internal/service/bridge", modulePath + "/cmd/internal/lockserver", false},
@@ -83,7 +82,7 @@ func TestLayers_fenceNodeLinksNoServer(t *testing.T) {
 	}
 	for _, p := range linked {
 		isRaft := within(p.ImportPath, "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/boltdb")
-		if isRaft || within(p.ImportPath, modulePath+"/server/replica", modulePath+"/server/master") {
+		if isRaft || within(p.ImportPath, modulePath+"/server/internal/replica", modulePath+"/server/internal/master") {
 			t.Errorf("fence_node links %s", p.ImportPath)
 		}
 	}
@@ -119,8 +118,8 @@ func refuseImport(pkg, imported string) string {
 	switch {
 	case within(pkg, simulator):
 		return ""
-	case within(imported, "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/boltdb") && !within(pkg, "server/replica"):
-		return "only server/replica uses Raft and its stores"
+	case within(imported, "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/boltdb") && !within(pkg, "server/internal/replica"):
+		return "only server/internal/replica uses Raft and its stores"
 	case within(imported, "github.com/spf13") && within(pkg, "client", "proto"):
 		return "applications would inherit it"
 	case !own:
@@ -132,7 +131,7 @@ func refuseImport(pkg, imported string) string {
 	case within(pkg, masterParts+"/fencing") && within(inner, masterParts+"/expiry", masterParts+"/logloss"),
 		within(pkg, masterParts+"/expiry") && within(inner, masterParts+"/fencing"):
 		return "expiry and fencing meet only in the state"
-	case within(pkg, masterParts) && inner == "server/master":
+	case within(pkg, masterParts) && inner == "server/internal/master":
 		return "the parts of the master name what they need from it"
 	case slices.Contains(parents, inner) && within(pkg, inner):
 		return "a part names what it needs from its parent"

@@ -31,8 +31,8 @@ var reservedKeys = []string{"resource", "mode"}
 // freeLogs are the functions that may log a message or key that is no constant
 // of theirs, with the reason.
 var freeLogs = map[string]string{
-	"server/replica/internal/raftlog/hclog.go:Log": "passes on what the raft library logs",
-	"server/master/note.go:Note":                   "the messages are the table of server/journal/note.go",
+	"server/internal/replica/link/hclog.go:Log": "passes on what the raft library logs",
+	"server/internal/master/note.go:Note":       "the messages are the table of server/internal/state/journal/note.go",
 }
 
 // messageAt says which argument of a method of *slog.Logger is the message; -1

@@ -21,7 +21,7 @@ func TestCheckPure_planted(t *testing.T) {
 	}{
 		{"time", `import "time"; func F() int64 { return time.Now().Unix() }`, "may not import time"},
 		{"random", `import "math/rand/v2"; func F() int { return rand.Int() }`, "may not import math/rand/v2"},
-		{"upward import", `import _ "` + modulePath + `/server/codec"`, "may not import"},
+		{"upward import", `import _ "` + modulePath + `/server/internal/state/codec"`, "may not import"},
 		{"dot import", `import . "fmt"; func F() string { return Sprint(1) }`, "dot import"},
 		{"go statement", `func F() { go F() }`, "go statement"},
 		{"select", `func F() { select {} }`, "select statement"},
@@ -62,7 +62,7 @@ func TestCheckPure_planted(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			fset := token.NewFileSet()
-			file, err := parseSource(fset, "server/lock/planted.go", "planted.go", "package planted; "+test.source)
+			file, err := parseSource(fset, "server/internal/state/lock/planted.go", "planted.go", "package planted; "+test.source)
 			if err != nil {
 				t.Fatal(err)
 			}

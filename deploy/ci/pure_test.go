@@ -21,7 +21,7 @@ import (
 // commands to its own copy, so nothing in them may depend on anything else: no
 // clock, no random number, no goroutine, no order of a map, no rounding.
 // Those of the client are pure so that an exhaustive search can drive them.
-var purePackages = []string{"proto/ranges", "proto/names", "server/reason", "server/slab", "server/record", "server/byterange", "server/member", "server/retained", "server/view", "server/lock", "server/journal", "server/state", "client/internal/lockstate", "client/kernel/internal/rangestate"}
+var purePackages = []string{"proto/ranges", "proto/names", "server/internal/state/reason", "server/internal/state/slab", "server/internal/state/record", "server/internal/state/byterange", "server/internal/state/member", "server/internal/state/retained", "server/internal/state/view", "server/internal/state/lock", "server/internal/state/journal", "server/internal/state", "client/internal/lockstate", "client/kernel/internal/rangestate"}
 
 // wireTypes has the messages that the client's pure packages take and return.
 const wireTypes = "proto/gulm/v1"

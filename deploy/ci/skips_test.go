@@ -16,8 +16,8 @@ const skipper = "cmd/proctest"
 
 // otherSkips are the skips that depend neither on the machine nor on the tier, as file:function, each with its reason.
 var otherSkips = map[string]string{
-	"server/replica/founding_test.go:TestInterruptedFoundingGoesOn": "it tries a failure at each write, up to a number beyond the last",
-	"client/kernel/internal/central/device_test.go:nodeAddresses":   "deploy/ci/kernel.sh runs these tests against virtual machines",
+	"server/internal/replica/founding_test.go:TestInterruptedFoundingGoesOn": "it tries a failure at each write, up to a number beyond the last",
+	"client/kernel/internal/central/device_test.go:nodeAddresses":            "deploy/ci/kernel.sh runs these tests against virtual machines",
 }
 
 func TestSkips(t *testing.T) {

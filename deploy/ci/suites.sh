@@ -148,10 +148,10 @@ test_rest() {
 	run go test -tags e2e -vet=off -timeout 40m "$@" "${packages[@]}"
 }
 
-step_twins() { must_run 'TestTwin_bulk|TestTwin' -tags e2e ./server/lock ./server/byterange -operations 500000; }
+step_twins() { must_run 'TestTwin_bulk|TestTwin' -tags e2e ./server/internal/state/lock ./server/internal/state/byterange -operations 500000; }
 
 step_state() {
-	must_run 'TestLaw_everything|TestSearch|TestSearch_leases|TestSearch_journals' -tags e2e ./server/state -logs 150 -states 15000
+	must_run 'TestLaw_everything|TestSearch|TestSearch_leases|TestSearch_journals' -tags e2e ./server/internal/state -logs 150 -states 15000
 }
 
 step_install() { run deploy/ci/install.sh; }

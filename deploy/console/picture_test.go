@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/server/console"
+	"lock_gulmd/server/servertest"
 )
 
 // TestPicture: each situation is named in one sentence, also by a standby and without a master, and the waits lead
@@ -19,7 +19,7 @@ func TestPicture(t *testing.T) {
 			continue
 		}
 		t.Run(s.name, func(t *testing.T) {
-			var p console.Picture
+			var p servertest.ConsolePicture
 			if err := json.Unmarshal(play(t, s.name, s.story)["/console/state"].Body.Bytes(), &p); err != nil {
 				t.Fatal(err)
 			}

@@ -1,7 +1,7 @@
 //go:build e2e
 
 // Package console tests the console as its readers see it: situations of real clusters in simulated time, and
-// the page in a browser. The page is in server/console.
+// the page in a browser. The page is in server/internal/web/console.
 package console
 
 import (
@@ -17,8 +17,8 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/fence/fencetest"
-	"lock_gulmd/server/console"
 	"lock_gulmd/server/gulmtest"
+	"lock_gulmd/server/servertest"
 )
 
 // hostile is the name of a lock that must stay text.
@@ -69,7 +69,7 @@ func play(t *testing.T, name string, story func(*stage)) recording {
 
 func record(t *testing.T, server string, story func(*stage)) recording {
 	t.Helper()
-	pages, picture := recording{}, &console.Picture{}
+	pages, picture := recording{}, &servertest.ConsolePicture{}
 	synctest.Test(t, func(t *testing.T) {
 		s := &stage{t: t, nodes: map[string]*actor{}}
 		s.Cluster = gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Nodes: 10, FenceServers: true, Settings: "fence_retry_pause = 20"})
@@ -96,8 +96,8 @@ func record(t *testing.T, server string, story func(*stage)) recording {
 		for _, n := range picture.Nodes {
 			get("/console/node?name=" + n.Name)
 		}
-		var locks func([]console.Place)
-		locks = func(all []console.Place) {
+		var locks func([]servertest.ConsolePlace)
+		locks = func(all []servertest.ConsolePlace) {
 			for _, p := range all {
 				get("/console/lock?space=" + url.QueryEscape(p.Lockspace) + "&id=" + p.ID)
 				for _, w := range p.Waiters {

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated table of metrics.md")
@@ -56,7 +56,7 @@ func eventsBySubject() map[string][]string {
 		"fence": "fencing", "fencing": "fencing", "job": "jobs", "journal": "journals", "doubt": "possible log loss",
 	}
 	rows := map[string][]string{}
-	for kind := state.MasterElected; kind.String() != state.EventKind(0).String(); kind++ {
+	for kind := servertest.StateMasterElected; kind.String() != servertest.StateEventKind(0).String(); kind++ {
 		prefix, _, _ := strings.Cut(kind.String(), "_")
 		subject, ok := subjects[prefix]
 		if !ok {

@@ -17,15 +17,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/server/metrics"
-	"lock_gulmd/server/monitor"
+	"lock_gulmd/server/servertest"
 )
 
 // exported returns the labels of each metric that a server exports, by its name.
 func exported(t *testing.T) map[string][]string {
 	t.Helper()
 	found := make(chan *prometheus.Desc, 1000)
-	monitor.New(monitor.Config{Metrics: metrics.New()}).Describe(found)
+	servertest.WebNewMonitor(servertest.WebMonitorConfig{Metrics: servertest.MetricsNew()}).Describe(found)
 	close(found)
 	labels := map[string][]string{}
 	for d := range found {

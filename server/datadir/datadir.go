@@ -1,4 +1,3 @@
-// Package datadir reads the data directory of a lock server, for programs that must not link the server and Raft.
 package datadir
 
 import (
@@ -8,23 +7,22 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/proto/host"
-	"lock_gulmd/server/internal/stored"
 )
 
 // ReadAccepted returns the configuration that the server with this data directory used last, nil if there
 // is none or if it cannot be read. Files with secrets are looked for in dir.
 func ReadAccepted(dir, dataDir string) (*ccs.Config, error) {
 	files := directory(dataDir)
-	own, err := stored.LoadKeys(files)
+	own, err := LoadKeys(files)
 	if err != nil {
 		return nil, err
 	}
-	keys := func() [][]byte { return append(stored.KeysBeside(dir), own...) }
-	_, config, err := stored.LoadAccepted(files, keys, dir)
+	keys := func() [][]byte { return append(KeysBeside(dir), own...) }
+	_, config, err := LoadAccepted(files, keys, dir)
 	return config, err
 }
 
-// directory implements stored.Files.
+// directory implements Files.
 type directory string
 
 func (d directory) Load(name string) ([]byte, error) {

@@ -1,5 +1,3 @@
-// Package diagnosis decides from the status of the lock servers how a cluster is, what is wrong with it, and
-// what to do about that. The console and gulm_tool ask it, and so say the same.
 package diagnosis
 
 import (

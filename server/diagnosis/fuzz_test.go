@@ -7,8 +7,8 @@ import (
 
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // FuzzReportedTexts takes its input as each text that is parsed after a server, a node or a fence agent has reported it.

@@ -10,10 +10,10 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
-	"lock_gulmd/server/view"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
+	"lock_gulmd/server/internal/state/view"
 )
 
 // Chaos injects faults into a running cluster for a while, then removes them and

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
 )
 
 // badDisks damages the disks of lock servers when their machines lose power: they lose the

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
 )
 
 // withBadDisks are the events that must be met with disks that forget and lie.

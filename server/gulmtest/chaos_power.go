@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"lock_gulmd/fence/fencetest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // breakFencer lets the next fences of a node fail, take long, hang, or lie.

@@ -9,8 +9,8 @@ import (
 
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
 )
 
 // operator is what the operator knows who changes the cluster.

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
 )
 
 // TestSimulation_nextLevel replaces the programs of lock servers at random, among all other faults. No

@@ -21,10 +21,10 @@ import (
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/server"
-	"lock_gulmd/server/codec"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/codec"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // Ports of every simulated server.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"lock_gulmd/fence/fencetest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // A directed schedule leaves nothing that it requires to chance. Its steps set up what they need and wait for their outcome,

@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
 )
 
 // TestSimulation_forgetfulDisk: a server loses the newest entries of its log again and again while nodes

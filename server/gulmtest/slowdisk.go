@@ -7,7 +7,7 @@ import (
 
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
 )
 
 // syncAfterStop is the longest that a slow write continues after its server has stopped.

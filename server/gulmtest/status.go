@@ -15,7 +15,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/master"
+	"lock_gulmd/server/internal/master"
 )
 
 // Status asks a server for its status, as gulm_tool does from the server's own machine.

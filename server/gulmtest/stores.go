@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"lock_gulmd/server"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
 )
 
 // useDirectories gives the servers real data directories. They are in memory where the machine has a tmpfs for it,

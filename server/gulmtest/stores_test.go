@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
 )
 
 // snapshotInstalled is counted when a standby has caught up from the master's snapshot.

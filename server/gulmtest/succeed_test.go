@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/internal/replica"
 )
 
 // TestSimulation_elections kills masters and breaks connections between servers that go on, while nodes work. A

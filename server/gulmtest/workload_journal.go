@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/journal"
+	"lock_gulmd/server/internal/state/journal"
 )
 
 // mountUse is one mount of one boot, with the workers that use it until it ends.

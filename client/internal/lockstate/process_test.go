@@ -6,8 +6,7 @@ import (
 	"slices"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/lock"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // process is the client of the search: the product's Lock and Stream, a list of requests, and what the application was told.
@@ -81,8 +80,8 @@ func (p *process) sum() uint64 {
 	return addWord(h, shallowSum(s))
 }
 
-func (p *process) push(op state.Op, mode Mode, w Write, to route) *pending {
-	p.window = append(p.window, pending{request: request{op, mode, lock.Flags(w.Flags), firstByte(w.Value)}, route: to})
+func (p *process) push(op servertest.StateOp, mode Mode, w Write, to route) *pending {
+	p.window = append(p.window, pending{request: request{op, mode, servertest.LockFlags(w.Flags), firstByte(w.Value)}, route: to})
 	return &p.window[len(p.window)-1]
 }
 
@@ -110,15 +109,15 @@ func (p *process) forget() {
 }
 
 // toWrite sets a value that differs from the present one, if the request may write.
-func (p *process) toWrite(flags lock.Flags) Write {
-	if flags&lock.ValBlk != 0 && p.lock.Used() >= PW {
+func (p *process) toWrite(flags servertest.LockFlags) Write {
+	if flags&servertest.LockValBlk != 0 && p.lock.Used() >= PW {
 		p.lock.SetValue([]byte{firstByte(p.lock.Value()) + 1})
 	}
 	return p.lock.ToWrite(uint32(flags))
 }
 
 func (p *process) begin(r request) {
-	if r.op == state.OpLock {
+	if r.op == servertest.StateOpLock {
 		p.lock = Lock{}
 	}
 	w := p.toWrite(r.flags)
@@ -145,19 +144,19 @@ func (p *process) abandon() {
 func (p *process) weaken(r request) {
 	w, _ := p.lock.Weaken(r.mode, p.toWrite(r.flags))
 	p.lock.Lower(r.mode)
-	p.push(state.OpConvert, r.mode, w, toConfirm)
+	p.push(servertest.StateOpConvert, r.mode, w, toConfirm)
 	if p.told, p.interrupted = r.mode, false; w.Stores() {
 		p.expects, p.knows = firstByte(w.Value), true
 	}
 }
 
-func (p *process) unlock(flags lock.Flags) {
-	writes := flags&lock.ValBlk != 0 && p.lock.Relied() >= PW
+func (p *process) unlock(flags servertest.LockFlags) {
+	writes := flags&servertest.LockValBlk != 0 && p.lock.Relied() >= PW
 	w, eventMayFollow := p.lock.Unlock(p.toWrite(flags))
 	if writes != (w.Stores() && len(w.Value) > 0) {
 		p.wrong = "an unlock drops a writer's value, or stores that of a lock which may have lost its mode"
 	}
-	p.push(state.OpUnlock, NL, w, toNothing).barrier = eventMayFollow
+	p.push(servertest.StateOpUnlock, NL, w, toNothing).barrier = eventMayFollow
 	p.forget()
 }
 
@@ -167,7 +166,7 @@ func (p *process) passOn(mode Mode) {
 	p.lock.Keep()
 	p.lock.Pass(mode)
 	p.lock.Lower(mode)
-	p.push(state.OpConvert, mode, Write{}, toNothing)
+	p.push(servertest.StateOpConvert, mode, Write{}, toNothing)
 	p.told, p.interrupted, p.knows, p.inexact = mode, false, false, true
 }
 
@@ -177,8 +176,8 @@ func (p *process) restart(r *replica, keepsWaiting bool) {
 	*p = process{scalars: scalars{confirmed: r.applied, sent: r.applied}}
 	if phase != Held { // Lockspace.Release
 		p.forget()
-		p.push(state.OpCancel, NL, Write{}, toNothing)
-		p.push(state.OpUnlock, NL, Write{Flags: uint32(lock.ValBlk | lock.IvValBlk)}, toRelease)
+		p.push(servertest.StateOpCancel, NL, Write{}, toNothing)
+		p.push(servertest.StateOpUnlock, NL, Write{Flags: uint32(servertest.LockValBlk | servertest.LockIvValBlk)}, toRelease)
 		return
 	}
 	if !keepsWaiting {
@@ -191,17 +190,17 @@ func (p *process) restart(r *replica, keepsWaiting bool) {
 		return
 	}
 	if cancelFirst {
-		p.push(state.OpCancel, NL, Write{}, toNothing)
+		p.push(servertest.StateOpCancel, NL, Write{}, toNothing)
 	}
-	p.push(state.OpConvert, wanted, Write{}, toReply).recalls = true
+	p.push(servertest.StateOpConvert, wanted, Write{}, toReply).recalls = true
 }
 
 func (p *process) follow(out Output) {
 	switch out.Send {
 	case SendCancel:
-		p.push(state.OpCancel, NL, Write{}, toCancelReply)
+		p.push(servertest.StateOpCancel, NL, Write{}, toCancelReply)
 	case SendAcknowledge, SendRelease:
-		p.push(state.OpUnlock, NL, Write{}, toNothing)
+		p.push(servertest.StateOpUnlock, NL, Write{}, toNothing)
 	}
 	switch out.Result {
 	case Blocks:
@@ -222,7 +221,7 @@ func (p *process) follow(out Output) {
 func (p *process) granted(out Output) {
 	mode, flags := p.lock.Relied(), p.asked.flags
 	switch {
-	case mode != p.asked.mode && (mode != PR || flags&lock.AltPR == 0) && (mode != CW || flags&lock.AltCW == 0):
+	case mode != p.asked.mode && (mode != PR || flags&servertest.LockAltPR == 0) && (mode != CW || flags&servertest.LockAltCW == 0):
 		p.wrong = "a call succeeds in a mode that it has not requested"
 	case p.lock.Token() <= p.token:
 		p.wrong = "a grant has no new token"
@@ -233,7 +232,7 @@ func (p *process) granted(out Output) {
 		p.told, p.interrupted = mode, false
 	}
 	switch {
-	case flags&lock.ValBlk == 0:
+	case flags&servertest.LockValBlk == 0:
 		p.knows = false
 	case p.from == EX:
 		p.expects, p.knows = p.asked.value, true

@@ -11,8 +11,7 @@ import (
 	"unsafe"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/server/lock"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // bounds limits the moves of a run. Commits, messages and timeouts have no limit.
@@ -24,7 +23,7 @@ type scenario struct {
 	holds, rivalHolds Mode
 	// modes and flags are those of the application's calls.
 	modes []Mode
-	flags lock.Flags
+	flags servertest.LockFlags
 	cache bool
 	rival []request
 	kinds []moveKind // of faults
@@ -32,13 +31,13 @@ type scenario struct {
 	older bool // see servers
 }
 
-func rivalLocks(mode Mode) request    { return request{op: state.OpLock, mode: mode} }
-func rivalConverts(mode Mode) request { return request{op: state.OpConvert, mode: mode} }
+func rivalLocks(mode Mode) request    { return request{op: servertest.StateOpLock, mode: mode} }
+func rivalConverts(mode Mode) request { return request{op: servertest.StateOpConvert, mode: mode} }
 
 var (
-	rivalUnlocks = request{op: state.OpUnlock}
-	rivalWrites  = request{op: state.OpUnlock, flags: lock.ValBlk, value: 100}
-	rivalSpoils  = request{op: state.OpUnlock, flags: lock.IvValBlk}
+	rivalUnlocks = request{op: servertest.StateOpUnlock}
+	rivalWrites  = request{op: servertest.StateOpUnlock, flags: servertest.LockValBlk, value: 100}
+	rivalSpoils  = request{op: servertest.StateOpUnlock, flags: servertest.LockIvValBlk}
 	allFaults    = []moveKind{breaks, failsOver, restarts, recalls}
 
 	reusedNumbers = scenario{
@@ -52,19 +51,19 @@ var (
 		holds: PR, rivalHolds: PR, modes: []Mode{EX}, rival: []request{rivalLocks(PR), rivalUnlocks}, bounds: bounds{4, 2, 0},
 	}
 	demotions = scenario{
-		holds: PR, rivalHolds: PR, modes: []Mode{EX}, flags: lock.ConvDeadlk, rival: []request{rivalConverts(EX), rivalUnlocks},
+		holds: PR, rivalHolds: PR, modes: []Mode{EX}, flags: servertest.LockConvDeadlk, rival: []request{rivalConverts(EX), rivalUnlocks},
 		kinds: allFaults, bounds: bounds{2, 2, 1},
 	}
 	otherModes = scenario{
-		holds: CW, rivalHolds: CR, modes: []Mode{CR, EX}, flags: lock.AltPR, cache: true, rival: []request{rivalConverts(CW), rivalUnlocks},
+		holds: CW, rivalHolds: CR, modes: []Mode{CR, EX}, flags: servertest.LockAltPR, cache: true, rival: []request{rivalConverts(CW), rivalUnlocks},
 		kinds: []moveKind{failsOver}, bounds: bounds{2, 2, 1},
 	}
 	values = scenario{
-		holds: EX, modes: []Mode{NL, PR}, flags: lock.ValBlk, rival: []request{rivalLocks(EX), rivalWrites, rivalSpoils},
+		holds: EX, modes: []Mode{NL, PR}, flags: servertest.LockValBlk, rival: []request{rivalLocks(EX), rivalWrites, rivalSpoils},
 		kinds: []moveKind{breaks}, bounds: bounds{2, 2, 1},
 	}
 	demotedWriters = scenario{
-		holds: PW, rivalHolds: CR, modes: []Mode{EX}, flags: lock.ValBlk | lock.ConvDeadlk, rival: []request{rivalConverts(EX), rivalWrites},
+		holds: PW, rivalHolds: CR, modes: []Mode{EX}, flags: servertest.LockValBlk | servertest.LockConvDeadlk, rival: []request{rivalConverts(EX), rivalWrites},
 		bounds: bounds{3, 2, 0},
 	}
 	daemonRestarts = scenario{
@@ -119,7 +118,7 @@ func search(t *testing.T, s *scenario) int {
 	defer debug.SetGCPercent(debug.SetGCPercent(proctest.Size(400, 100))) // replays leave much garbage
 	v, r := newServers(s.older)
 	w := world{process: &process{scalars: scalars{confirmed: r.applied, sent: r.applied}}, replica: r}
-	w.do(v, move{calls, request{op: state.OpLock, mode: s.holds, flags: s.flags & lock.ValBlk}})
+	w.do(v, move{calls, request{op: servertest.StateOpLock, mode: s.holds, flags: s.flags & servertest.LockValBlk}})
 	if s.rivalHolds != NL {
 		w.do(v, move{rivals, rivalLocks(s.rivalHolds)})
 	}
@@ -187,7 +186,7 @@ func (x *searcher) fail(what string) {
 			text += " " + x.servers.take(w.outbox).message.String()
 		}
 		w.do(x.servers, m)
-		lines = append(lines, fmt.Sprintf("client %v, servers %v after: %s", lock.Mode(w.process.lock.Relied()), lock.Mode(w.replica.own.mode), text))
+		lines = append(lines, fmt.Sprintf("client %v, servers %v after: %s", servertest.LockMode(w.process.lock.Relied()), servertest.LockMode(w.replica.own.mode), text))
 	}
 	x.t.Fatalf("%s (older server: %v)\n%s", what, x.scenario.older, strings.Join(lines, "\n"))
 }

@@ -7,17 +7,10 @@ import (
 	"slices"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/codec"
-	"lock_gulmd/server/lock"
-	"lock_gulmd/server/machine"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/reason"
-	"lock_gulmd/server/rpc"
-	"lock_gulmd/server/session"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
-// The servers of the search are the real state.State and session.Hub. Neither can be copied for writing, so each of their transitions is
+// The servers of the search are the real state.State and outbox.Hub. Neither can be copied for writing, so each of their transitions is
 // computed once, by a replay, and then looked up.
 
 const (
@@ -28,18 +21,18 @@ const (
 
 // request is a gulmv1.Request that can be compared. The value block has one byte, and 0 stands for no value.
 type request struct {
-	op    state.Op
+	op    servertest.StateOp
 	mode  Mode
-	flags lock.Flags
+	flags servertest.LockFlags
 	value byte
 }
 
 func (r request) String() string {
-	return fmt.Sprintf("%v %v flags %#x", gulmv1.Op(r.op), lock.Mode(r.mode), uint32(r.flags))
+	return fmt.Sprintf("%v %v flags %#x", gulmv1.Op(r.op), servertest.LockMode(r.mode), uint32(r.flags))
 }
 
-func (r request) numbered(seq uint64) state.Request {
-	out := state.Request{Seq: seq, Op: r.op, Lock: number, Lockspace: 1, Name: []byte("r"), Mode: lock.Mode(r.mode), Flags: r.flags}
+func (r request) numbered(seq uint64) servertest.StateRequest {
+	out := servertest.StateRequest{Seq: seq, Op: r.op, Lock: number, Lockspace: 1, Name: []byte("r"), Mode: servertest.LockMode(r.mode), Flags: r.flags}
 	if r.value != 0 {
 		out.Value = []byte{r.value}
 	}
@@ -64,26 +57,26 @@ type entry struct {
 	requests [12]request
 }
 
-func login(node string, takesOver bool) state.Command {
-	return state.Login{LoginRequest: member.LoginRequest{Node: node, BootID: "boot", LoginID: member.LoginID{node[1]}, Expiry: 6000}, TakesOver: takesOver}
+func login(node string, takesOver bool) servertest.StateCommand {
+	return servertest.StateLogin{LoginRequest: servertest.MemberLoginRequest{Node: node, BootID: "boot", LoginID: servertest.MemberLoginID{node[1]}, Expiry: 6000}, TakesOver: takesOver}
 }
 
-func batch(from uint64, requests ...state.Request) state.Command {
-	return &state.Batch{Groups: []state.Group{{Session: from, Requests: requests}}}
+func batch(from uint64, requests ...servertest.StateRequest) servertest.StateCommand {
+	return &servertest.StateBatch{Groups: []servertest.StateGroup{{Session: from, Requests: requests}}}
 }
 
-func (e *entry) command(s *state.State) state.Command {
+func (e *entry) command(s *servertest.State) servertest.StateCommand {
 	switch e.kind {
 	case rivalRequest:
 		return batch(rivalSession, e.requests[0].numbered(s.Applied(rivalSession)+1))
 	case timeout:
-		return state.Deny{Term: s.Term(), Session: ownSession, Lock: number, Reason: reason.TimedOut}
+		return servertest.StateDeny{Term: s.Term(), Session: ownSession, Lock: number, Reason: servertest.ReasonTimedOut}
 	case newTerm:
-		return state.BeginTerm{Term: s.Term() + 1, Server: "s2"}
+		return servertest.StateBeginTerm{Term: s.Term() + 1, Server: "s2"}
 	case takeover:
 		return login("n1", true)
 	}
-	var requests []state.Request
+	var requests []servertest.StateRequest
 	for i, r := range e.requests[:slices.Index(e.requests[:], request{})] {
 		requests = append(requests, r.numbered(e.first+uint64(i)))
 	}
@@ -94,7 +87,7 @@ func (e *entry) command(s *state.State) state.Command {
 type replica struct {
 	// The log that leads to it is that of before, and last.
 	before *replica
-	last   state.Command
+	last   servertest.StateCommand
 
 	index, applied uint64
 	// own and rival are zero without a lock.
@@ -103,7 +96,7 @@ type replica struct {
 	invalid, settled bool
 	// changed are the events for a stream that has seen less than changedAt, inherited those for a new process, and
 	// unacknowledged the denials among them.
-	changed, inherited, unacknowledged []lock.Event
+	changed, inherited, unacknowledged []servertest.LockEvent
 	changedAt                          uint64
 }
 
@@ -116,9 +109,9 @@ type holder struct {
 	calledBack bool
 }
 
-func (r *replica) replay() *state.State {
+func (r *replica) replay() *servertest.State {
 	if r == nil {
-		return state.New()
+		return servertest.StateNew()
 	}
 	s := r.before.replay()
 	s.Apply(r.index, 1, r.last)
@@ -128,14 +121,14 @@ func (r *replica) replay() *state.State {
 // commit is the effect of an entry. Of its results it keeps those for the own session.
 type commit struct {
 	to      *replica
-	applied *machine.Applied
+	applied *servertest.MachineApplied
 }
 
 // outbox is one value of the session's outbox: what it began with, or another one after an entry.
 type outbox struct {
-	began   session.Message
+	began   servertest.OutboxMessage
 	before  *outbox
-	applied *machine.Applied
+	applied *servertest.MachineApplied
 	// taken is what the stream would send now.
 	taken *wire
 }
@@ -152,7 +145,7 @@ type servers struct {
 	older    bool
 	replicas map[uint64]*replica
 	commits  map[commitKey]commit
-	results  map[uint64]*machine.Applied
+	results  map[uint64]*servertest.MachineApplied
 	outboxes map[uint64]*outbox
 	messages map[uint64]*gulmv1.SessionReply
 	wires    map[wire]*wire
@@ -165,14 +158,14 @@ type commitKey struct {
 
 func newServers(older bool) (*servers, *replica) {
 	v := &servers{
-		older: older, replicas: map[uint64]*replica{}, commits: map[commitKey]commit{}, results: map[uint64]*machine.Applied{},
+		older: older, replicas: map[uint64]*replica{}, commits: map[commitKey]commit{}, results: map[uint64]*servertest.MachineApplied{},
 		outboxes: map[uint64]*outbox{}, messages: map[uint64]*gulmv1.SessionReply{}, wires: map[wire]*wire{},
 	}
-	join := state.Request{Seq: 1, Op: state.OpJoin, Name: []byte("s"), ValueLen: 1, Flags: state.JoinKeepValues}
+	join := servertest.StateRequest{Seq: 1, Op: servertest.StateOpJoin, Name: []byte("s"), ValueLen: 1, Flags: servertest.StateJoinKeepValues}
 	var r *replica
-	for _, c := range []state.Command{
-		state.BeginTerm{Term: 1, Server: "s1"},
-		state.RaiseLevel{Term: 1, Level: codec.Newest, Release: "v1"},
+	for _, c := range []servertest.StateCommand{
+		servertest.StateBeginTerm{Term: 1, Server: "s1"},
+		servertest.StateRaiseLevel{Term: 1, Level: servertest.CodecNewest, Release: "v1"},
 		login("n1", false), login("n2", false), batch(ownSession, join), batch(rivalSession, join),
 	} {
 		r = v.apply(r, r.replay(), c).to
@@ -198,12 +191,12 @@ func (v *servers) commit(from *replica, e entry) commit {
 }
 
 // apply applies a command to s, which is the state of from.
-func (v *servers) apply(from *replica, s *state.State, c state.Command) commit {
+func (v *servers) apply(from *replica, s *servertest.State, c servertest.StateCommand) commit {
 	result := s.Apply(s.Index()+1, 1, c)
-	if result.Reason != reason.None {
+	if result.Reason != servertest.ReasonNone {
 		panic(fmt.Sprintf("%+v is rejected: %v", c, result.Reason))
 	}
-	var kept []state.Reply
+	var kept []servertest.StateReply
 	if sessions := s.Image().Sessions; len(sessions) > 0 {
 		kept = sessions[0].Kept
 	}
@@ -211,19 +204,19 @@ func (v *servers) apply(from *replica, s *state.State, c state.Command) commit {
 		return describe(s, &replica{before: from, last: c})
 	})}
 	if len(result.Replies) > 0 && result.Replies[0].Session == ownSession ||
-		slices.ContainsFunc(result.Events, func(e lock.Event) bool { return e.Session == ownSession }) {
-		out.applied = once(v.results, sum(s.Index(), result.Replies, result.Events, result.Marks), func() *machine.Applied {
-			return &machine.Applied{Index: s.Index(), Command: c, Result: result}
+		slices.ContainsFunc(result.Events, func(e servertest.LockEvent) bool { return e.Session == ownSession }) {
+		out.applied = once(v.results, sum(s.Index(), result.Replies, result.Events, result.Marks), func() *servertest.MachineApplied {
+			return &servertest.MachineApplied{Index: s.Index(), Command: c, Result: result}
 		})
 	}
 	return out
 }
 
-func describe(s *state.State, r *replica) *replica {
+func describe(s *servertest.State, r *replica) *replica {
 	t := s.Locks()
 	r.index, r.applied = s.Index(), s.Applied(ownSession)
-	missed := func(seen uint64, takesOver bool) []lock.Event {
-		return rpc.Missed(s, &gulmv1.Attach{Session: ownSession, ListSettled: takesOver}, &gulmv1.Attached{SeenIndex: seen}).Events
+	missed := func(seen uint64, takesOver bool) []servertest.LockEvent {
+		return servertest.RpcMissed(s, &gulmv1.Attach{Session: ownSession, ListSettled: takesOver}, &gulmv1.Attached{SeenIndex: seen}).Events
 	}
 	r.changed, r.inherited, r.unacknowledged = missed(0, false), missed(0, true), t.Unacknowledged(ownSession)
 	// There is one lock number, so a stream gets all of these events or none.
@@ -231,10 +224,10 @@ func describe(s *state.State, r *replica) *replica {
 		r.changedAt--
 	}
 	r.settled = len(slices.Collect(t.Settled(ownSession))) > 0
-	t.Walk(func(resource *lock.ResourceState) bool {
+	t.Walk(func(resource *servertest.LockResourceState) bool {
 		r.value, r.invalid = firstByte(resource.Value), resource.ValueInvalid
 		for _, l := range resource.Locks {
-			h := holder{exists: true, waits: l.Queue != lock.QueueGranted, mode: Mode(l.Granted), token: l.Token, calledBack: l.Blocking != 0}
+			h := holder{exists: true, waits: l.Queue != servertest.LockQueueGranted, mode: Mode(l.Granted), token: l.Token, calledBack: l.Blocking != 0}
 			if l.Session == ownSession {
 				r.own = h
 			} else {
@@ -254,16 +247,18 @@ func firstByte(value []byte) byte {
 }
 
 // open returns an outbox that begins with these events.
-func (v *servers) open(index uint64, events []lock.Event) *outbox {
-	return once(v.outboxes, sum(index, events), func() *outbox { return &outbox{began: session.Message{Index: index, Events: slices.Clip(events)}} })
+func (v *servers) open(index uint64, events []servertest.LockEvent) *outbox {
+	return once(v.outboxes, sum(index, events), func() *outbox {
+		return &outbox{began: servertest.OutboxMessage{Index: index, Events: slices.Clip(events)}}
+	})
 }
 
 // deliver returns an outbox after an entry.
-func (v *servers) deliver(o *outbox, a *machine.Applied) *outbox {
+func (v *servers) deliver(o *outbox, a *servertest.MachineApplied) *outbox {
 	return once(v.outboxes, shallowSum([2]any{o, a}), func() *outbox { return &outbox{before: o, applied: a} })
 }
 
-func (o *outbox) replay(h *session.Hub) *session.Outbox {
+func (o *outbox) replay(h *servertest.OutboxHub) *servertest.Outbox {
 	if o.before == nil {
 		return h.Attach(ownSession, o.began)
 	}
@@ -284,7 +279,7 @@ func (v *servers) take(o *outbox) *wire {
 	if o.taken != nil {
 		return o.taken
 	}
-	m, err := o.replay(session.NewHub(0)).Take()
+	m, err := o.replay(servertest.OutboxNewHub(0)).Take()
 	if err != nil {
 		panic(err)
 	}
@@ -292,7 +287,7 @@ func (v *servers) take(o *outbox) *wire {
 		m.Cuts = nil
 	}
 	for _, part := range slices.Backward(slices.Collect(m.Parts)) {
-		w := wire{once(v.messages, sum(part), func() *gulmv1.SessionReply { return slices.Collect(rpc.MessageToWire(&part, nil))[0] }), o.taken}
+		w := wire{once(v.messages, sum(part), func() *gulmv1.SessionReply { return slices.Collect(servertest.RpcMessageToWire(&part, nil))[0] }), o.taken}
 		o.taken = once(v.wires, w, func() *wire { return &w })
 	}
 	return o.taken

@@ -6,7 +6,7 @@ import (
 	"hash/maphash"
 	"reflect"
 
-	"lock_gulmd/server/slab"
+	"lock_gulmd/server/servertest"
 )
 
 // The search tells states apart by hashes of 64 bits. Among ten million, two collide in one of 300,000 runs.
@@ -24,7 +24,7 @@ func sum(values ...any) uint64 {
 	return h
 }
 
-func addWord(h, word uint64) uint64 { return slab.Mix64(h*0x9e3779b97f4a7c15 + word + 1) }
+func addWord(h, word uint64) uint64 { return servertest.SlabMix64(h*0x9e3779b97f4a7c15 + word + 1) }
 
 func addValue(h uint64, v reflect.Value) uint64 {
 	switch v.Kind() {

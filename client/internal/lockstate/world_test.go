@@ -4,8 +4,7 @@ package lockstate
 
 import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/lock"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // world is one state of the search. A move changes a copy, and replaces what that points to.
@@ -82,18 +81,18 @@ func (w *world) choices(s *scenario, moves []move) []move {
 	if w.left.calls > 0 {
 		for _, mode := range s.modes {
 			changes := held && !l.Calling() && mode != l.Used()
-			offer(p.mayLock() && mode != NL, calls, request{op: state.OpLock, mode: mode, flags: s.flags &^ lock.ConvDeadlk})
-			offer(changes, calls, request{op: state.OpConvert, mode: mode, flags: s.flags})
-			offer(changes && Covers(l.Used(), mode), weakens, request{op: state.OpConvert, mode: mode, flags: s.flags & lock.ValBlk})
-			offer(changes && Covers(l.Used(), mode) && s.cache, passesOn, request{op: state.OpConvert, mode: mode})
+			offer(p.mayLock() && mode != NL, calls, request{op: servertest.StateOpLock, mode: mode, flags: s.flags &^ servertest.LockConvDeadlk})
+			offer(changes, calls, request{op: servertest.StateOpConvert, mode: mode, flags: s.flags})
+			offer(changes && Covers(l.Used(), mode), weakens, request{op: servertest.StateOpConvert, mode: mode, flags: s.flags & servertest.LockValBlk})
+			offer(changes && Covers(l.Used(), mode) && s.cache, passesOn, request{op: servertest.StateOpConvert, mode: mode})
 		}
 		offer(p.blocked && l.call.cancel == idle, cancels, request{})
 		offer(p.blocked && !l.call.recalls, abandons, request{})
-		offer(held && !p.blocked, unlocks, request{flags: s.flags & lock.ValBlk})
+		offer(held && !p.blocked, unlocks, request{flags: s.flags & servertest.LockValBlk})
 	}
 	if w.left.rivals > 0 {
 		for _, r := range s.rival {
-			offer(rival.exists != (r.op == state.OpLock) && (r.op != state.OpConvert || !rival.waits && rival.mode != r.mode), rivals, r)
+			offer(rival.exists != (r.op == servertest.StateOpLock) && (r.op != servertest.StateOpConvert || !rival.waits && rival.mode != r.mode), rivals, r)
 		}
 	}
 	offer(w.replica.own.waits, timesOut, request{})
@@ -152,7 +151,7 @@ func (w *world) doInProcess(v *servers, m move) {
 			w.cut()
 		}
 	case attaches:
-		var missed []lock.Event
+		var missed []servertest.LockEvent
 		if p.seen < w.replica.changedAt {
 			missed = w.replica.changed
 		}
@@ -219,7 +218,7 @@ func (w *world) replace(v *servers, kind entryKind) {
 	w.commit(v, entry{kind: kind})
 }
 
-func (w *world) attach(v *servers, missed []lock.Event) {
+func (w *world) attach(v *servers, missed []servertest.LockEvent) {
 	w.outbox, w.filled = v.open(w.replica.index, missed), true
 	w.process.stream = NewStream(&gulmv1.Attached{Applied: w.replica.applied, Ordered: !v.older}, w.process.sent)
 }

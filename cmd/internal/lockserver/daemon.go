@@ -32,7 +32,6 @@ import (
 	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
-	"lock_gulmd/server/replica"
 )
 
 // Exit statuses of Main.
@@ -250,7 +249,7 @@ func (d *daemon) run() (status int, unopened error) {
 		case err := <-opened:
 			if err != nil {
 				d.log.Error("cannot start", "server", d.self.Name, "err", err)
-				if errors.Is(err, replica.ErrRemoved) {
+				if errors.Is(err, server.ErrRemoved) {
 					return ExitConfig, nil // another attempt is of no use
 				}
 				return ExitFailed, err
@@ -348,7 +347,7 @@ func (d *daemon) listen(opt server.Options) error {
 		return err
 	}
 	listening, dialing := d.raftTLS()
-	opt.Core, opt.Raft = core, replica.OverTCP(raft, listening, dialing)
+	opt.Core, opt.Raft = core, server.RaftOverTCP(raft, listening, dialing)
 	opt.Configured = func(c *ccs.Config) { d.followAddresses(c, core, raft) }
 
 	opened, err := server.Open(opt)
@@ -372,7 +371,7 @@ func (s *Settings) runDir(user string) string {
 }
 
 // tuneRaft applies the settings of raft.
-func (s *Settings) tuneRaft(cfg *replica.Config) {
+func (s *Settings) tuneRaft(cfg *server.RaftConfig) {
 	cfg.LogStore = s.LogStore
 	cfg.HeartbeatTimeout = s.HeartbeatTimeout
 	cfg.ElectionTimeout = s.ElectionTimeout
@@ -405,7 +404,7 @@ func (d *daemon) serve() (status int, again bool) {
 			d.notify("READY=1\nSTATUS=taking part")
 			ready = nil
 		case <-d.server.Done():
-			if errors.Is(d.server.Err(), replica.ErrRecovered) && d.closeServer() == nil {
+			if errors.Is(d.server.Err(), server.ErrRecovered) && d.closeServer() == nil {
 				return ExitOK, true
 			}
 			if status := d.stop(); status != ExitOK {

@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/proto/host"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server"
 )
 
 // A server outlives what comes late while its machine boots: an address, the host's name, the
@@ -40,7 +40,7 @@ func (e lateError) Unwrap() error { return e.error }
 // waitsAfter reports whether another attempt to start may succeed after an error. waited is how
 // long the server has tried already.
 func waitsAfter(err error, waited time.Duration) bool {
-	busy := errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, replica.ErrLocked)
+	busy := errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, server.ErrLocked)
 	full := errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 	return addressMissing(err) || full || busy && waited < busyLimit
 }

@@ -16,7 +16,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/servertest"
 )
 
 // TestPowerCut_ForgottenLock: a lock is known to two servers of three. Both lose power, the
@@ -74,7 +74,7 @@ func TestPowerCut_ForgottenLock(t *testing.T) {
 func (f *farm) logBeforeNow(name string) (forget func()) {
 	f.T.Helper()
 	dir := f.Machine(name).DataDir
-	if localcluster.LogStore() == replica.LogStoreWAL {
+	if localcluster.LogStore() == servertest.ReplicaLogStoreWAL {
 		return func() { zeroEnd(f.T, filepath.Join(dir, "log.wal"), 300) }
 	}
 	// The pages of a bolt file fit together only while the server does not write.

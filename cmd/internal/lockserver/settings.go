@@ -10,7 +10,7 @@ import (
 	"lock_gulmd/cmd/internal/service/serverconf"
 	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/fence"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server"
 )
 
 // SettingsFile is the file of the daemon's settings, in the folder of the
@@ -36,7 +36,7 @@ func (s *Settings) keys() []settings.Key { return (*serverconf.Settings)(s).Keys
 func defaults() Settings {
 	return Settings{
 		DataDir: defaultDataDir, RunDir: defaultRunDir, MembershipDir: defaultMembershipDir, LogLevel: "info", LogFormat: "text",
-		LogStore: replica.LogStoreWAL, AgentPath: defaultAgentPath, HeartbeatTimeout: replica.DefaultHeartbeatTimeout,
+		LogStore: server.LogStoreWAL, AgentPath: defaultAgentPath, HeartbeatTimeout: server.DefaultHeartbeatTimeout,
 	}
 }
 
@@ -64,10 +64,10 @@ func (s *Settings) runner(log *slog.Logger) *fence.Runner {
 // package replica.
 func (s *Settings) fillDurations() {
 	if s.ElectionTimeout == 0 {
-		s.ElectionTimeout = max(replica.DefaultElectionTimeout, s.HeartbeatTimeout)
+		s.ElectionTimeout = max(server.DefaultElectionTimeout, s.HeartbeatTimeout)
 	}
 	if s.RaftLease == 0 {
-		s.RaftLease = max(replica.DefaultLeaderLease, s.HeartbeatTimeout) // raft's word
+		s.RaftLease = max(server.DefaultLeaderLease, s.HeartbeatTimeout) // raft's word
 	}
 }
 

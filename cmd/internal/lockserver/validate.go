@@ -18,7 +18,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/service/settings"
 	"lock_gulmd/proto/host"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server"
 )
 
 // Bounds of the durations between servers.
@@ -32,8 +32,8 @@ func (s *Settings) validate(l *settings.Loader) {
 	bad := func(format string, args ...any) { l.Blame(settings.Fatal, format, args...) }
 
 	l.CheckLog(s.LogLevel, s.LogFormat)
-	if s.LogStore != replica.LogStoreWAL && s.LogStore != replica.LogStoreBolt {
-		bad("log_store = %q: choose %s or %s", s.LogStore, replica.LogStoreWAL, replica.LogStoreBolt)
+	if s.LogStore != server.LogStoreWAL && s.LogStore != server.LogStoreBolt {
+		bad("log_store = %q: choose %s or %s", s.LogStore, server.LogStoreWAL, server.LogStoreBolt)
 	}
 
 	for _, dir := range filepath.SplitList(s.AgentPath) {

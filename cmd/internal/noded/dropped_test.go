@@ -26,7 +26,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // resident is a process on n1 that outlives its sessions.
@@ -93,7 +93,7 @@ func (r *resident) wantSessions(want int) {
 	if records := d.programs.List(); len(records) != want {
 		r.t.Errorf("the node daemon has %d records, want %d", len(records), want)
 	}
-	r.cluster.Server("lk1").View(func(s *state.State) {
+	r.cluster.Server("lk1").View(func(s *servertest.State) {
 		got := 0
 		for session := range s.Members().SessionsOf("n1") {
 			if session.Program.Daemon != 0 {

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // hang stops the node daemon of n1 at a step of its end.
 type hang struct {
 	// at is the step: a command that the servers have stored, or nil for the signal.
-	at func(c state.Command) bool
+	at func(c servertest.StateCommand) bool
 
 	once    sync.Once
 	machine *machine // nil until the test wants it to hang
@@ -31,7 +31,7 @@ func (h *hang) arm(m *machine) {
 	}
 }
 
-func (h *hang) onStore(_ string, stored bool, c state.Command) {
+func (h *hang) onStore(_ string, stored bool, c servertest.StateCommand) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.machine != nil && stored && h.at != nil && h.at(c) {
@@ -43,14 +43,14 @@ func (h *hang) onStore(_ string, stored bool, c state.Command) {
 // machine goes off, or is fenced. A lock that a program has left to the machine goes to no other one before that
 // machine is fenced or has booted.
 func TestStop_HangsWithKeptLocks(t *testing.T) {
-	steps := map[string]func(state.Command) bool{
+	steps := map[string]func(servertest.StateCommand) bool{
 		"signal": nil,
-		"end of the last program": func(c state.Command) bool {
-			out, ok := c.(state.Logout)
+		"end of the last program": func(c servertest.StateCommand) bool {
+			out, ok := c.(servertest.StateLogout)
 			return ok && out.Ended
 		},
-		"logout without an answer": func(c state.Command) bool {
-			out, ok := c.(state.Logout)
+		"logout without an answer": func(c servertest.StateCommand) bool {
+			out, ok := c.(servertest.StateLogout)
 			return ok && out.Shutdown
 		},
 	}

@@ -12,8 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // These checks hold the master to the times of the manual: it must neither act early, nor leave its work undone.
@@ -75,7 +74,7 @@ func (w *room) checkBounds() {
 	}
 	heirs := slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool { return w.defects.has(name) || w.cluster.Server(name) == nil })
 	inStep := w.serversInStep()
-	master.View(func(st *state.State) {
+	master.View(func(st *servertest.State) {
 		w.checkTerms(st.Term(), prompt)
 		w.checkEvents(st.Events())
 		if prompt {
@@ -130,7 +129,7 @@ func (w *room) checkTerms(term uint64, prompt bool) {
 }
 
 // checkServerLogins fails the test if a lock server that is in step stays logged out, and so does not count for quorum.
-func (w *room) checkServerLogins(st *state.State, inStep []string) {
+func (w *room) checkServerLogins(st *servertest.State, inStep []string) {
 	const limit = 10 * time.Second
 	for _, name := range st.ServersLeft() {
 		if slices.Contains(inStep, name) && st.Disks().Has(name) && w.bounds.outlasts(limit, fmt.Sprint(st.Term(), name, "left")) {
@@ -140,31 +139,33 @@ func (w *room) checkServerLogins(st *state.State, inStep []string) {
 }
 
 // checkEvents fails the test if a new event has come too early (S6).
-func (w *room) checkEvents(events []state.Event) {
-	last := map[state.EventKind]state.Event{}
+func (w *room) checkEvents(events []servertest.StateEvent) {
+	last := map[servertest.StateEventKind]servertest.StateEvent{}
 	for _, e := range events {
-		since := func(kind state.EventKind) time.Duration { return time.Duration(e.Stamp-last[kind].Stamp) * ms }
+		since := func(kind servertest.StateEventKind) time.Duration {
+			return time.Duration(e.Stamp-last[kind].Stamp) * ms
+		}
 		isEarly, sinceResume := false, time.Duration(math.MaxInt64)
-		if last[state.FencingPaused].By != "" { // missing nodes get time to reconnect only after the operator's pause
-			sinceResume = since(state.FencingResumed)
+		if last[servertest.StateFencingPaused].By != "" { // missing nodes get time to reconnect only after the operator's pause
+			sinceResume = since(servertest.StateFencingResumed)
 		}
 		switch {
 		case e.Stamp <= w.bounds.judged:
-		case e.Kind == state.NodeExpired && strings.Contains(e.Text, "has not come since"):
+		case e.Kind == servertest.StateNodeExpired && strings.Contains(e.Text, "has not come since"):
 			isEarly = sinceResume < w.expiry()
-		case e.Kind == state.NodeExpired && strings.Contains(e.Text, "has not shown its log position"): // it is warned an expiry time before
-			isEarly = w.expiry() < sinceResume && sinceResume < 2*w.expiry() && since(state.FencingPaused) > sinceResume
-		case e.Kind == state.NodeExpired && strings.Contains(e.Text, "was silent for"):
-			isEarly = since(state.MasterElected) < w.expiry()
-		case e.Kind == state.DoubtClosed && strings.Contains(e.Text, "lease has passed"):
-			isEarly = since(state.MasterElected) < w.lease
-		case e.Kind == state.DoubtClosed && !strings.Contains(e.Text, "no later entries"):
-			isEarly = since(state.MasterElected) < w.expiry()
-		case e.Kind == state.DiskReplaced && e.By == "":
+		case e.Kind == servertest.StateNodeExpired && strings.Contains(e.Text, "has not shown its log position"): // it is warned an expiry time before
+			isEarly = w.expiry() < sinceResume && sinceResume < 2*w.expiry() && since(servertest.StateFencingPaused) > sinceResume
+		case e.Kind == servertest.StateNodeExpired && strings.Contains(e.Text, "was silent for"):
+			isEarly = since(servertest.StateMasterElected) < w.expiry()
+		case e.Kind == servertest.StateDoubtClosed && strings.Contains(e.Text, "lease has passed"):
+			isEarly = since(servertest.StateMasterElected) < w.lease
+		case e.Kind == servertest.StateDoubtClosed && !strings.Contains(e.Text, "no later entries"):
+			isEarly = since(servertest.StateMasterElected) < w.expiry()
+		case e.Kind == servertest.StateDiskReplaced && e.By == "":
 			isEarly = !strings.Contains(w.settings, `replace_servers = "auto"`)
 		}
 		if isEarly {
-			w.stuck("an event is early, %v after the election: %s", since(state.MasterElected), e.Describe())
+			w.stuck("an event is early, %v after the election: %s", since(servertest.StateMasterElected), e.Describe())
 		}
 		last[e.Kind] = e
 	}
@@ -174,7 +175,7 @@ func (w *room) checkEvents(events []state.Event) {
 }
 
 // waitedFor returns the nodes that block a request, or that are in a view with a running machine.
-func (w *room) waitedFor(st *state.State) []string {
+func (w *room) waitedFor(st *servertest.State) []string {
 	runs := func(session uint64) bool {
 		x, _ := st.Members().Session(session)
 		m := w.machine(x.Node)
@@ -184,13 +185,13 @@ func (w *room) waitedFor(st *state.State) []string {
 }
 
 // checkPause fails the test if an automatic pause of fencing outlasts its cause.
-func (w *room) checkPause(st *state.State, prompt bool, soundServers []string) {
-	isMissing := func(n member.Node) bool {
+func (w *room) checkPause(st *servertest.State, prompt bool, soundServers []string) {
+	isMissing := func(n servertest.MemberNode) bool {
 		m := w.live(n.Name)
 		isBack := m != nil && m.incarnation.Load() == n.Incarnation && !locked(&w.power.mu, func() bool { return w.power.faulty[m] })
-		isBack = isBack || !slices.Contains(w.nodeNames(), n.Name) && n.State == member.LoggedIn && slices.Contains(soundServers, n.Name)
+		isBack = isBack || !slices.Contains(w.nodeNames(), n.Name) && n.State == servertest.MemberLoggedIn && slices.Contains(soundServers, n.Name)
 		_, mustReboot := st.Doubt().AheadOf(n.Name) // so it runs, but sends no heartbeats
-		return (n.State == member.LoggedIn || n.State == member.Expired) && (!isBack || mustReboot)
+		return (n.State == servertest.MemberLoggedIn || n.State == servertest.MemberExpired) && (!isBack || mustReboot)
 	}
 	isDue := prompt && len(w.defects.list()) == 0 && !slices.ContainsFunc(st.Members().Nodes(), isMissing)
 	limit := 4 * w.longestExpiry()
@@ -206,12 +207,12 @@ func (w *room) checkPause(st *state.State, prompt bool, soundServers []string) {
 const promisePeriod = 5 * time.Second
 
 // noteSuspension marks a machine that has had time to learn of the operator's pause, and whose watchdog must then be fed.
-func (w *room) noteSuspension(st *state.State, n *member.Node, prompt, allInStep bool) {
+func (w *room) noteSuspension(st *servertest.State, n *servertest.MemberNode, prompt, allInStep bool) {
 	m, b := w.live(n.Name), st.Breaker()
 	if m == nil || m.dog == nil {
 		return
 	}
-	isHeard := prompt && n.State == member.LoggedIn && n.Incarnation == m.incarnation.Load() && !w.defects.isolate(n.Name)
+	isHeard := prompt && n.State == servertest.MemberLoggedIn && n.Incarnation == m.incarnation.Load() && !w.defects.isolate(n.Name)
 	if n.Pin.IsSet() && !allInStep { // unpinning needs every lock server
 		m.pinnedAt.Store(time.Now().UnixNano())
 	}
@@ -227,7 +228,7 @@ func (w *room) noteSuspension(st *state.State, n *member.Node, prompt, allInStep
 const settleTime = 30 * time.Second
 
 // checkSettleTime fails the test if a node may log in while a late command could still switch it off.
-func (w *room) checkSettleTime(n *member.Node) {
+func (w *room) checkSettleTime(n *servertest.MemberNode) {
 	b := &w.bounds
 	isEarly := time.Since(time.UnixMilli(n.Fence.Settled)) < settleTime-time.Second
 	if b.held[n.Name] && !n.Ledger.Held && n.Fence.Late && n.Fence.AcknowledgedBy == "" && isEarly && w.power.isHonest() {
@@ -237,19 +238,19 @@ func (w *room) checkSettleTime(n *member.Node) {
 }
 
 // checkDueWork fails the test if a prompt master leaves something undone for a node. heirs are the sound lock servers.
-func (w *room) checkDueWork(st *state.State, n *member.Node, heirs []string) {
+func (w *room) checkDueWork(st *servertest.State, n *servertest.MemberNode, heirs []string) {
 	mustEnd := func(limit time.Duration, what string, isDue bool) {
 		if isDue && w.bounds.outlasts(limit, fmt.Sprint(st.Term(), n.Name, n.Incarnation, what)) {
 			w.stuck("for %v, %s %s", limit, n.Name, what)
 		}
 	}
-	isServer, expired := slices.Contains(w.servers, n.Name), n.State == member.Expired
+	isServer, expired := slices.Contains(w.servers, n.Name), n.State == servertest.MemberExpired
 	m := w.machine(n.Name)
 	isOff := m != nil && m.ctx.Err() != nil && !isServer && !st.Doubt().Open()
 	mayFence := !st.Breaker().Paused && !st.Doubt().Open() && st.ReturnBy() == 0
 	hasSoundDevice := w.hasSwitch() && !w.defects.include(fenceDefects...)
 
-	mustEnd(3*w.longestExpiry(), "is off and not expired", isOff && n.State == member.LoggedIn && (mayFence || st.Unfenced(n.Name)))
+	mustEnd(3*w.longestExpiry(), "is off and not expired", isOff && n.State == servertest.MemberLoggedIn && (mayFence || st.Unfenced(n.Name)))
 	mustEnd(2*time.Second, "is off and its fence does not begin",
 		isOff && expired && mayFence && st.NeedsAgents(n.Name) && n.Fence.Rounds == 0 && n.Ledger.PowerOn.Settles() <= st.Clock())
 	for _, l := range st.LeasesOf(n.Name) {
@@ -261,7 +262,7 @@ func (w *room) checkDueWork(st *state.State, n *member.Node, heirs []string) {
 	// Another server has a route to the switch. The first pause of a new master is short.
 	isHeir := func(name string) bool {
 		heir, _ := st.Members().Node(name)
-		return heir.State != member.Expired
+		return heir.State != servertest.MemberExpired
 	}
 	mustEnd(15*time.Second, "is not passed on to a server that can fence it", expired && mayFence && !isServer && n.Fence.Rounds > 0 &&
 		w.defects.areAmong("no fence route") && !w.defects.haveIncluded("fence device faulty", "fence acts late") && w.defects.has(st.Master()) &&
@@ -280,9 +281,9 @@ func (w *room) checkPowerCut(name string) {
 		return server == name || w.cluster.Server(server) == nil && (ranAt == nil || time.Since(ranAt.(time.Time)) > time.Second)
 	}
 	costsQuorum := len(slices.DeleteFunc(slices.Clone(w.servers), isDown)) <= len(w.servers)/2
-	master.View(func(st *state.State) {
+	master.View(func(st *servertest.State) {
 		n, _ := st.Members().Node(name)
-		if n.State != member.Expired || !st.NeedsAgents(name) || name == masterName || costsQuorum && len(w.defects.wiped()) == 0 {
+		if n.State != servertest.MemberExpired || !st.NeedsAgents(name) || name == masterName || costsQuorum && len(w.defects.wiped()) == 0 {
 			w.stuck("%s is switched off by %s; it is %v, and quorum is lost: %v", name, masterName, n.State, costsQuorum)
 		}
 		if w.mayBeBooting(st, &n) {
@@ -298,7 +299,7 @@ func (w *room) noteOutage() {
 }
 
 // mayBeBooting reports whether a node has lost its power with the lock servers, and has a right to fence_start_delay.
-func (w *room) mayBeBooting(st *state.State, n *member.Node) bool {
+func (w *room) mayBeBooting(st *servertest.State, n *servertest.MemberNode) bool {
 	m, outageAt := w.machine(n.Name), time.Unix(0, w.bounds.outageAt.Load())
 	_, hasNoTime := w.bounds.noTimeToBoot.Load(n.Name)
 	if hasNoTime || slices.Contains(w.waitedFor(st), n.Name) || slices.Contains(w.servers, n.Name) || !w.power.isHonest() {

@@ -15,9 +15,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/proc"
-	"lock_gulmd/server/lock"
-	"lock_gulmd/server/retained"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // A caller is an application that makes random calls of the library, with short deadlines and panics. It keeps running after its last
@@ -189,13 +187,13 @@ func (w *room) heldJobsStep(s step) bool {
 
 // checkHeldJobs fails the test if the session of one of these processes, or a hold, has more than one lock.
 func (w *room) checkHeldJobs(processes []string) {
-	w.cluster.Server(w.cluster.AwaitMaster(time.Minute)).View(func(st *state.State) {
+	w.cluster.Server(w.cluster.AwaitMaster(time.Minute)).View(func(st *servertest.State) {
 		for _, x := range st.Members().Sessions() {
 			if !slices.Contains(processes, x.Process) {
 				continue
 			}
 			w.hit("held job seen")
-			if locks, ranges, _ := st.Locks().Held(lock.Session(x.Number)); locks > 1 || ranges > 0 {
+			if locks, ranges, _ := st.Locks().Held(servertest.LockSession(x.Number)); locks > 1 || ranges > 0 {
 				w.stuck("the minimum hold of %s keeps %d locks and %d byte ranges", x.Process, locks, ranges)
 			}
 		}
@@ -203,7 +201,7 @@ func (w *room) checkHeldJobs(processes []string) {
 			w.stuck("minimum holds keep byte ranges: %+v", n)
 		}
 		for _, e := range st.Retained().All() { // with leases only, a hold needs no session
-			if e.Until&retained.Hold == 0 {
+			if e.Until&servertest.RetainedHold == 0 {
 				continue
 			}
 			w.hit("held job seen")

@@ -12,9 +12,8 @@ import (
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/codec"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // These steps are actions of the operator.
@@ -107,15 +106,15 @@ func (w *room) upgradeStep(s step) bool {
 	}
 	w.running.Go(func() {
 		for _, name := range gulmtest.Deal(s.rnd, w.servers, len(w.servers)) {
-			w.install(s, name, codec.Newest)
+			w.install(s, name, servertest.CodecNewest)
 			if s.rnd.IntN(3) == 0 {
 				w.hit("server rolled back")
-				w.install(s, name, codec.Newest-1)
-				w.install(s, name, codec.Newest)
+				w.install(s, name, servertest.CodecNewest-1)
+				w.install(s, name, servertest.CodecNewest)
 			}
 		}
 		for timing.Sleep(w.ctx, time.Second) { // also after a success, which may be lost
-			if _, err := callMaster(w, gulmv1.AdminServiceClient.FinishUpgrade, &gulmv1.FinishUpgradeRequest{Operator: "operator", Level: codec.Newest}); err == nil {
+			if _, err := callMaster(w, gulmv1.AdminServiceClient.FinishUpgrade, &gulmv1.FinishUpgradeRequest{Operator: "operator", Level: servertest.CodecNewest}); err == nil {
 				w.hit("upgrade finished")
 			}
 		}
@@ -139,7 +138,7 @@ func (w *room) install(s step, name string, level uint32) {
 // isUpgraded reports whether there is a master at the newest level.
 func (w *room) isUpgraded() (is bool) {
 	if master := w.cluster.Server(w.cluster.Master()); master != nil {
-		master.View(func(st *state.State) { is = st.Level() == codec.Newest })
+		master.View(func(st *servertest.State) { is = st.Level() == servertest.CodecNewest })
 	}
 	return is
 }

@@ -14,10 +14,8 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/codec"
 	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // excuse notes that safety.md allows the present boot of a node to be fenced.
@@ -67,9 +65,9 @@ func (w *room) checkTold() {
 		return
 	}
 	for _, u := range w.appsThat(func(u *app) bool { return u.held.Load() != nil }) {
-		var n member.Node
-		master.View(func(st *state.State) { n, _ = st.Members().Node(u.machine.name) })
-		if n.State == member.Expired && !n.Fence.Alive && n.Incarnation == u.node.Incarnation() && u.held.Load().Valid() == nil {
+		var n servertest.MemberNode
+		master.View(func(st *servertest.State) { n, _ = st.Members().Node(u.machine.name) })
+		if n.State == servertest.MemberExpired && !n.Fence.Alive && n.Incarnation == u.node.Incarnation() && u.held.Load().Valid() == nil {
 			w.stuck("the lock of %s is valid, although its node is expired", u.name)
 		}
 	}
@@ -82,14 +80,14 @@ func (w *room) checkSnapshot(checked uint64) uint64 {
 	if master == nil {
 		return checked
 	}
-	master.View(func(st *state.State) {
+	master.View(func(st *servertest.State) {
 		if st.Index() == checked {
 			return
 		}
 		checked = st.Index()
 		var snapshot bytes.Buffer
-		written := codec.WriteSnapshot(&snapshot, st)
-		if loaded, err := codec.ReadSnapshot(&snapshot); err != nil || loaded.Digest() != st.Digest() {
+		written := servertest.CodecWriteSnapshot(&snapshot, st)
+		if loaded, err := servertest.CodecReadSnapshot(&snapshot); err != nil || loaded.Digest() != st.Digest() {
 			w.stuck("a snapshot does not restore the state: %v", errors.Join(written, err))
 		}
 	})
@@ -155,7 +153,7 @@ func (w *room) checkOrderly(name string) {
 		return
 	}
 	inDoubt := false
-	master.View(func(st *state.State) { inDoubt = st.Doubt().Open() })
+	master.View(func(st *servertest.State) { inDoubt = st.Doubt().Open() })
 	if !inDoubt && w.harm.doubtAt.Load() < m.booted.UnixNano() {
 		w.stuck("%s is fenced after an orderly shutdown", name)
 	}
@@ -249,7 +247,7 @@ func (w *room) leftover() (left string) {
 	if master == nil {
 		return "there is no master"
 	}
-	master.View(func(st *state.State) {
+	master.View(func(st *servertest.State) {
 		for _, x := range st.Members().Sessions() {
 			if x.Program.Daemon != 0 && w.isLoggedIn(x.Node) && !w.defects.has(x.Node) {
 				left = fmt.Sprintf("the master has session %d of %s", x.Number, x.Node)
@@ -305,7 +303,7 @@ func (w *room) unusedState() (left string) {
 	if master == nil || len(w.defects.list()) > 0 {
 		return ""
 	}
-	master.View(func(st *state.State) {
+	master.View(func(st *servertest.State) {
 		c, jobs := st.Locks().Counts(), st.Jobs()
 		holds, _ := st.Holds()
 		mayBeRetained := len(st.Retained().All()) > 0 && !w.lastingCallers
@@ -325,7 +323,7 @@ func (w *room) unequalReplica() string {
 			return name + " is down"
 		}
 		var err error
-		s.View(func(st *state.State) {
+		s.View(func(st *servertest.State) {
 			own := [2]uint64{st.Digest(), st.Locks().Digest()}
 			if other, known := digests[st.Index()]; known && other != own {
 				w.stuck("the state of %s differs from another at index %d", name, st.Index())

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // Most faults need a step in the middle of a rare piece of work, which a random pause hardly ever hits. So a step can wait for a
@@ -43,7 +43,7 @@ func (c *cues) Write(line []byte) (int, error) {
 }
 
 // onStore is ClusterOptions.OnStore. The entry is not committed yet.
-func (c *cues) onStore(server string, stored bool, command state.Command) {
+func (c *cues) onStore(server string, stored bool, command servertest.StateCommand) {
 	if stored {
 		c.give(server, fmt.Sprintf("%T", command))
 	}

@@ -7,13 +7,13 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/servertest"
 )
 
 // These are the defects of the lock servers' disks.
 
 // hangTime is how long a write to a hanging disk takes. A server gives up before that.
-const hangTime = 2 * replica.DefaultStoreStallLimit
+const hangTime = 2 * servertest.ReplicaDefaultStoreStallLimit
 
 func (w *room) slowDisks(s step) *defect {
 	return w.delayWrites(oneOrAll(s, w.anyServer(s), w.servers), s.delay)

@@ -23,8 +23,7 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
 	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 const (
@@ -334,7 +333,7 @@ func (w *room) stopBlockedMaster(status *gulmv1.StatusReply) {
 		return s != nil && s.Status().Doubtful
 	})
 	master := w.cluster.Server(name)
-	hasNeverFollowed := master != nil && slices.ContainsFunc(master.Status().Peers, func(p replica.PeerStatus) bool {
+	hasNeverFollowed := master != nil && slices.ContainsFunc(master.Status().Peers, func(p servertest.ReplicaPeerStatus) bool {
 		return !p.Self && !p.Counts && w.cluster.Server(p.Name) != nil
 	})
 	mayStay := lacksVote || hasNeverFollowed || w.isLoggedIn(name)
@@ -480,7 +479,7 @@ func (w *room) reset(n *gulmv1.Node) {
 	}
 	provesReboot := n.GetBootId() != "" && !w.distrustsReboots && !w.virtual && slices.Contains(w.nodes, name)
 	if master := w.cluster.Server(w.cluster.Master()); master != nil {
-		master.View(func(st *state.State) { provesReboot = provesReboot && !st.LoginPresumed(name) })
+		master.View(func(st *servertest.State) { provesReboot = provesReboot && !st.LoginPresumed(name) })
 	}
 	if n.GetNeededForQuorum() && !provesReboot && w.operator.rebooted[name] == n.GetIncarnation() {
 		w.acknowledge(name)

@@ -13,7 +13,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // With layout.powersOn, a fenced machine stays off until the master or the operator switches its outlet on.
@@ -62,7 +62,7 @@ func (w *room) checkOutlet(name string, offSince time.Time) {
 // settles reports whether an abandoned fence command may still switch a machine off. Its power-on waits for that.
 func (w *room) settles(name string) (isHeld bool) {
 	if master := w.cluster.Server(w.cluster.Master()); master != nil {
-		master.View(func(st *state.State) {
+		master.View(func(st *servertest.State) {
 			n, _ := st.Members().Node(name)
 			isHeld = n.Ledger.Held
 		})

@@ -13,7 +13,7 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/servertest"
 )
 
 // power says which machines of a room are off. All others are started, also after a fence.
@@ -101,7 +101,7 @@ func (w *room) startMachines() {
 			continue
 		}
 		if isServer && c.Server(name) == nil && p.held[serverOn(name)] == 0 {
-			if err := c.TryStartServer(name); err != nil && (!errors.Is(err, replica.ErrRemoved) || !slices.Contains(w.defects.wiped(), name)) {
+			if err := c.TryStartServer(name); err != nil && (!errors.Is(err, servertest.ReplicaErrRemoved) || !slices.Contains(w.defects.wiped(), name)) {
 				w.stuck("server %s does not start: %v", name, err)
 			}
 		}
@@ -452,14 +452,14 @@ func (w *room) loseEntries(rnd *rand.Rand, f func()) {
 }
 
 // giveBack lets the disk of a server return to an older copy.
-func (w *room) giveBack(name string, older *replica.Memory) {
+func (w *room) giveBack(name string, older *servertest.ReplicaMemory) {
 	if !w.keepsVote {
 		w.cluster.SetDisk(name, older)
 		return
 	}
-	w.cluster.ChangeDisk(name, func(disk *replica.Memory) {
-		disk.Revert(replica.PartLog, older)
-		disk.Revert(replica.PartSnapshots, older)
+	w.cluster.ChangeDisk(name, func(disk *servertest.ReplicaMemory) {
+		disk.Revert(servertest.ReplicaPartLog, older)
+		disk.Revert(servertest.ReplicaPartSnapshots, older)
 	})
 }
 

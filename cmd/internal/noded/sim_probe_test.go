@@ -9,8 +9,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 const (
@@ -83,8 +82,8 @@ func (w *room) hasOnlyDirectLogins(m *machine) (only bool) {
 	if master == nil || !w.defects.has(m.name) || !w.hadDirectLogin(m) {
 		return false
 	}
-	isOfDaemon := func(x member.Session) bool { return x.Node == m.name && x.Process == "gulm_noded" }
-	master.View(func(st *state.State) { only = !slices.ContainsFunc(st.Members().Sessions(), isOfDaemon) })
+	isOfDaemon := func(x servertest.MemberSession) bool { return x.Node == m.name && x.Process == "gulm_noded" }
+	master.View(func(st *servertest.State) { only = !slices.ContainsFunc(st.Members().Sessions(), isOfDaemon) })
 	return only
 }
 

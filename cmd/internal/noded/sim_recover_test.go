@@ -10,7 +10,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/servertest"
 )
 
 // recoverStep loses the disks of all lock servers but one, and follows disaster-recovery.md. It returns when all servers have a
@@ -108,6 +108,6 @@ func (w *room) recoverFrom(survivor string, lost []string, backup []byte) string
 // allVote reports whether there is a master that counts each lock server.
 func (w *room) allVote() bool {
 	master := w.cluster.Server(w.cluster.Master())
-	lacksVote := func(p replica.PeerStatus) bool { return !p.Voter }
+	lacksVote := func(p servertest.ReplicaPeerStatus) bool { return !p.Voter }
 	return master != nil && len(slices.DeleteFunc(master.Status().Peers, lacksVote)) == len(w.servers)
 }

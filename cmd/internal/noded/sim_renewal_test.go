@@ -13,8 +13,7 @@ import (
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // Here the operator brings lock servers with empty disks into the cluster. Such a disk counts as a defect until it has a vote.
@@ -111,7 +110,7 @@ func (w *room) startFounders() (grow func()) {
 // isListed reports whether there is a master whose configuration has a lock server.
 func (w *room) isListed(name string) (listed bool) {
 	if master := w.cluster.Server(w.cluster.Master()); master != nil {
-		master.View(func(st *state.State) { listed = slices.Contains(st.Configuration().Servers, name) })
+		master.View(func(st *servertest.State) { listed = slices.Contains(st.Configuration().Servers, name) })
 	}
 	return listed
 }
@@ -119,10 +118,10 @@ func (w *room) isListed(name string) (listed bool) {
 // isRemoved reports whether there is a master that has forgotten the disk and the vote of a lock server.
 func (w *room) isRemoved(name string) (removed bool) {
 	master := w.cluster.Server(w.cluster.Master())
-	if master == nil || slices.ContainsFunc(master.Status().Peers, func(p replica.PeerStatus) bool { return p.Name == name }) {
+	if master == nil || slices.ContainsFunc(master.Status().Peers, func(p servertest.ReplicaPeerStatus) bool { return p.Name == name }) {
 		return false
 	}
-	master.View(func(st *state.State) { removed = !st.Disks().Has(name) })
+	master.View(func(st *servertest.State) { removed = !st.Disks().Has(name) })
 	return removed
 }
 
@@ -198,7 +197,7 @@ func (w *room) admitDisk(name string) bool {
 	if master == nil || server == nil {
 		return false
 	}
-	votes := func(p replica.PeerStatus) bool { return p.Name == name && p.Voter }
+	votes := func(p servertest.ReplicaPeerStatus) bool { return p.Name == name && p.Voter }
 	if s, m := server.Status(), master.Status(); s.AppliedIndex > 0 && !s.Doubtful && slices.ContainsFunc(m.Peers, votes) {
 		return w.within(2*w.expiry(), func() bool { // until it is committed, the next master may drop that vote
 			now := master.Status()

@@ -11,9 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/server/codec"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/servertest"
 )
 
 // schedule is all that happens to a room. It prints as Go source.
@@ -125,10 +124,10 @@ func (l layout) clusterOptions() gulmtest.ClusterOptions {
 		opt.ClusterLease = l.lease
 	}
 	if l.upgrades {
-		opt.Level = codec.Newest - 1
+		opt.Level = servertest.CodecNewest - 1
 	}
 	if l.shortLog {
-		opt.Tune = func(cfg *replica.Config) {
+		opt.Tune = func(cfg *servertest.ReplicaConfig) {
 			cfg.MaxInFlight, cfg.TrailingLogs, cfg.SnapshotThreshold, cfg.SnapshotInterval = 16, 32, 40, time.Second
 		}
 	}

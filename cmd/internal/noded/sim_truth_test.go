@@ -13,8 +13,7 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
 	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // These checks compare what the status says during the steps with the truth.
@@ -280,8 +279,8 @@ func (w *room) checkCauseOfDoubt() {
 	if master == nil || len(w.servers) < 4 || w.upgrades || !isHonest {
 		return
 	}
-	var d state.Doubt
-	master.View(func(st *state.State) { d = *st.Doubt() })
+	var d servertest.StateDoubt
+	master.View(func(st *servertest.State) { d = *st.Doubt() })
 	if d.Opened != 0 && d.Opened == d.Term && len(d.Absent) < 2 {
 		w.stuck("log loss is suspected, although the election has missed only %v", d.Absent)
 	}
@@ -305,7 +304,7 @@ func (w *room) checkCountdown(status *gulmv1.StatusReply) {
 			n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && slices.ContainsFunc(n.GetSessions(), (*gulmv1.Session).GetServer)
 	})
 	// A master that has lost its quorum in this way still announces its own time until it steps down.
-	noticed := locked(&w.power.mu, func() time.Time { return w.power.serverOffAt }).Add(2 * replica.DefaultLeaderLease)
+	noticed := locked(&w.power.mu, func() time.Time { return w.power.serverOffAt }).Add(2 * servertest.ReplicaDefaultLeaderLease)
 	if !status.GetInDoubt() || !knowsItsBoot || !noticed.Before(last.at) {
 		*last = announcement{}
 	}

@@ -7,8 +7,7 @@ import (
 	"maps"
 
 	"lock_gulmd/client"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // watchNodes is a program that follows the states of all nodes.
@@ -36,11 +35,11 @@ func (w *room) staleWatcher() (wrong string) {
 		if master == nil {
 			return "there is no master"
 		}
-		master.View(func(st *state.State) {
+		master.View(func(st *servertest.State) {
 			for _, name := range w.nodes {
 				n, _ := st.Members().Node(name)
 				seen := (*u.watched.Load())[name]
-				if seen.Incarnation != n.Incarnation || (seen.State == client.NodeLoggedIn) != (n.State == member.LoggedIn) {
+				if seen.Incarnation != n.Incarnation || (seen.State == client.NodeLoggedIn) != (n.State == servertest.MemberLoggedIn) {
 					wrong = fmt.Sprintf("%s sees %+v, and the master has %v in incarnation %d", u.name, seen, n.State, n.Incarnation)
 				}
 			}

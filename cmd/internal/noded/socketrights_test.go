@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"lock_gulmd/server/member"
+	"lock_gulmd/server/servertest"
 )
 
 // awaitSocket waits until the socket of the lockspace jobs has a group and a mode.
@@ -62,7 +62,7 @@ func TestSocket_GroupOfADirectoryThatFails(t *testing.T) {
 }
 
 func TestUserName_FitsALogin(t *testing.T) {
-	bin, longest := t.TempDir(), strings.Repeat("x", member.MaxUser)
+	bin, longest := t.TempDir(), strings.Repeat("x", servertest.MemberMaxUser)
 	script := fmt.Sprintf("#!/bin/sh\ncase $2 in 1900000001) echo %s:*:$2:0: ;; *) echo %[1]sx:*:$2:0: ;; esac\n", longest)
 	if err := os.WriteFile(filepath.Join(bin, "getent"), []byte(script), 0o700); err != nil {
 		t.Fatal(err)

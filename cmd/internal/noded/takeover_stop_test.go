@@ -10,13 +10,12 @@ import (
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
-func (o *outage) stateOf(node string) member.State {
-	var n member.Node
-	o.cluster.Server(o.cluster.AwaitMaster(time.Minute)).View(func(st *state.State) { n, _ = st.Members().Node(node) })
+func (o *outage) stateOf(node string) servertest.MemberState {
+	var n servertest.MemberNode
+	o.cluster.Server(o.cluster.AwaitMaster(time.Minute)).View(func(st *servertest.State) { n, _ = st.Members().Node(node) })
 	return n.State
 }
 
@@ -59,7 +58,7 @@ func TestTakeover_LogsOutAtAShutdownIfAMasterReturnsInTime(t *testing.T) {
 			}
 			o.cluster.StartServer("lk1")
 			time.Sleep(4 * time.Second)
-			if got := o.stateOf("n1"); (got == member.LoggedOut) != want {
+			if got := o.stateOf("n1"); (got == servertest.MemberLoggedOut) != want {
 				o.t.Errorf("with a master after %v, n1 is %v", away, got)
 			}
 		})
@@ -89,7 +88,7 @@ func TestCrashedAgent_FailsOnlyItsOwnIncarnation(t *testing.T) {
 		child := m.fork(agent.simulated)
 		agent.exit()
 		time.Sleep(time.Minute)
-		if got := o.stateOf("n1"); got != member.Expired {
+		if got := o.stateOf("n1"); got != servertest.MemberExpired {
 			o.t.Fatalf("after the crash n1 is %v", got)
 		}
 		o.admin(func(admin gulmv1.AdminServiceClient) error {
@@ -99,7 +98,7 @@ func TestCrashedAgent_FailsOnlyItsOwnIncarnation(t *testing.T) {
 		for range 2 { // the first has stopped talking to the servers, and the second restart is a routine one
 			m.killDaemon()
 			time.Sleep(time.Minute)
-			if got := o.stateOf("n1"); got != member.LoggedIn || m.incarnation.Load() != 2 {
+			if got := o.stateOf("n1"); got != servertest.MemberLoggedIn || m.incarnation.Load() != 2 {
 				o.t.Fatalf("after the acknowledgement n1 is %v in incarnation %d", got, m.incarnation.Load())
 			}
 		}

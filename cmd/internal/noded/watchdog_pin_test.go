@@ -15,8 +15,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // pinTime is enough for the master to set or drop a pin, and to notice that a lock server is missing.
@@ -72,7 +71,7 @@ func (g *guard) loseEntries(f func()) {
 	g.cluster.StartServer(standbys[1])
 	g.cluster.Net.HealAll()
 	g.cutOff("n1")
-	g.cluster.Server(g.cluster.AwaitMaster(time.Minute)).View(func(s *state.State) {
+	g.cluster.Server(g.cluster.AwaitMaster(time.Minute)).View(func(s *servertest.State) {
 		if !s.Doubt().Open() {
 			g.t.Fatal("no log loss is reported")
 		}
@@ -111,7 +110,7 @@ func (g *guard) stopForGood() {
 func (g *guard) logOut() {
 	g.t.Helper()
 	g.stopForGood()
-	if n, _ := g.known(); n.State != member.LoggedOut {
+	if n, _ := g.known(); n.State != servertest.MemberLoggedOut {
 		g.t.Fatalf("n1 is %v", n.State)
 	}
 }
@@ -201,7 +200,7 @@ func TestPin_UnpinnedWatchdogIsNoProof(t *testing.T) {
 		g.loseEntries(g.stopForGood)
 		time.Sleep(3 * time.Minute)
 		g.wantReset("n1", false)
-		if n, _ := g.known(); n.State != member.Expired {
+		if n, _ := g.known(); n.State != servertest.MemberExpired {
 			t.Errorf("n1 is %v", n.State)
 		}
 	})
@@ -274,7 +273,7 @@ func TestPin_RestartWithALongerTimeout(t *testing.T) {
 				defer g.hold(client.ReleaseLocks).exit()
 				c.before(g)
 				g.restart(func(s *Settings) { s.WatchdogFeedIdle, s.WatchdogTimeout = false, time.Minute })
-				if n, w := g.known(); w.Timeout != c.want || n.State != member.LoggedIn || n.Incarnation != 1 {
+				if n, w := g.known(); w.Timeout != c.want || n.State != servertest.MemberLoggedIn || n.Incarnation != 1 {
 					t.Errorf("n1 is %v, and the servers know %+v", n.State, w)
 				}
 				if c.want == 20_000 { // the simulated device has only that timeout
@@ -324,7 +323,7 @@ func TestPin_ShutdownLeavesTheWatchdogArmedInsteadOfAFence(t *testing.T) {
 		m := g.machine("n1")
 		close(m.shutdown)
 		time.Sleep(2 * time.Minute)
-		if n, _ := g.known(); n.State != member.LoggedOut || n.Fence.State != member.FenceNone {
+		if n, _ := g.known(); n.State != servertest.MemberLoggedOut || n.Fence.State != servertest.MemberFenceNone {
 			t.Errorf("n1 is %v, with the fence %+v", n.State, n.Fence)
 		}
 		if locked(&m.dog.mu, func() bool { return m.dog.fedAt.IsZero() }) {

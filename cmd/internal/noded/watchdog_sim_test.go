@@ -11,8 +11,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 func withWatchdogs(t *testing.T, opt gulmtest.ClusterOptions, test func(*guard)) {
@@ -57,10 +56,10 @@ func (g *guard) restart(change func(*Settings)) {
 }
 
 // known returns what the master knows of n1.
-func (g *guard) known() (n member.Node, watchdog member.Guard) {
-	g.cluster.Server(g.cluster.AwaitMaster(time.Minute)).View(func(s *state.State) {
+func (g *guard) known() (n servertest.MemberNode, watchdog servertest.MemberGuard) {
+	g.cluster.Server(g.cluster.AwaitMaster(time.Minute)).View(func(s *servertest.State) {
 		n, _ = s.Members().Node("n1")
-		watchdog = s.Members().Guard(member.NodeID{Node: n.Name, Incarnation: n.Incarnation})
+		watchdog = s.Members().Guard(servertest.MemberNodeID{Node: n.Name, Incarnation: n.Incarnation})
 	})
 	return n, watchdog
 }
@@ -208,7 +207,7 @@ func TestWatchdog_IdleFenceIsNoPowerLoss(t *testing.T) {
 			time.Sleep(time.Minute)
 			g.wantReset("n1", !feedsIdle)
 			n, _ := g.known()
-			if n.Fence.State != member.FenceSucceeded || n.Fence.Power == feedsIdle || feedsIdle && n.State != member.LoggedIn {
+			if n.Fence.State != servertest.MemberFenceSucceeded || n.Fence.Power == feedsIdle || feedsIdle && n.State != servertest.MemberLoggedIn {
 				g.t.Errorf("n1 is %v after the fence %+v", n.State, n.Fence)
 			}
 		})

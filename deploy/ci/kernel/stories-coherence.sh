@@ -29,7 +29,7 @@ build_wrapped() {
 	CGO_ENABLED=0 go build -trimpath -buildvcs=false -overlay "$dir/overlay.json" -o "$dir/built/" "./cmd/$1"
 }
 
-build_traced_server() { build_wrapped lock_gulmd server/state State request trace.go.in; }
+build_traced_server() { build_wrapped lock_gulmd server/internal/state State request trace.go.in; }
 build_stale_daemon() { build_wrapped gulm_noded client/kernel/internal/central Space tell stale.go.in; }
 
 coherence_setup() {

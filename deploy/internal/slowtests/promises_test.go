@@ -11,7 +11,7 @@ const root = "../../.."
 
 // kept has what the default tier must not give away to the gate.
 var kept = map[string]test{
-	"S1":                {pkg: "./server/lock", name: "TestEveryMode"},
+	"S1":                {pkg: "./server/internal/state/lock", name: "TestEveryMode"},
 	"S2":                {pkg: "./server", name: "TestS2_LocksInEveryModeStayUntilTheFenceIsProved"},
 	"S3":                {pkg: "./server", name: "TestS3_MinorityMasterExpiresNoNode"},
 	"S4":                {pkg: "./server", name: "TestS4_EveryRequestIsAppliedOnce"},

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"lock_gulmd/proto/ranges"
-	"lock_gulmd/server/byterange"
-	"lock_gulmd/server/lock"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/reason"
-	"lock_gulmd/server/retained"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/byterange"
+	"lock_gulmd/server/internal/state/lock"
+	"lock_gulmd/server/internal/state/member"
+	"lock_gulmd/server/internal/state/reason"
+	"lock_gulmd/server/internal/state/retained"
 )
 
 // level is the first one that has state.Image.Migrated. It keeps out servers that would serve old clients.

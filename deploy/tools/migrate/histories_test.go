@@ -12,11 +12,11 @@ import (
 	"testing"
 
 	"lock_gulmd/proto/ranges"
-	"lock_gulmd/server/lock"
-	"lock_gulmd/server/machine"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/retained"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/machine"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/lock"
+	"lock_gulmd/server/internal/state/member"
+	"lock_gulmd/server/internal/state/retained"
 )
 
 // TestConvert_ReleasesLikeTheRelease converts random states of the release. The result holds the same locks, ranges and values,

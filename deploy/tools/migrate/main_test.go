@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/server/byterange"
-	"lock_gulmd/server/lock"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/byterange"
+	"lock_gulmd/server/internal/state/lock"
+	"lock_gulmd/server/internal/state/member"
 )
 
 func TestRun_CommandLine(t *testing.T) {

@@ -1,11 +1,11 @@
 package main
 
 import (
-	"lock_gulmd/server/byterange"
-	"lock_gulmd/server/lock"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/retained"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/byterange"
+	"lock_gulmd/server/internal/state/lock"
+	"lock_gulmd/server/internal/state/member"
+	"lock_gulmd/server/internal/state/retained"
 )
 
 // oldState is the state of the release. encoding/gob matches fields by their names there. Types of today stand where names and

@@ -3,9 +3,9 @@ package main
 import (
 	"slices"
 
-	"lock_gulmd/server/journal"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/retained"
+	"lock_gulmd/server/internal/state/journal"
+	"lock_gulmd/server/internal/state/member"
+	"lock_gulmd/server/internal/state/retained"
 )
 
 // holding is what an old owner has in a lockspace. For an owner that stands for a node, origin is the session that left it.

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/server/machine"
-	"lock_gulmd/server/replica"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/internal/machine"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
 )
 
 // checkTarget returns the absolute path of the new directory, or why it cannot be created.

@@ -14,10 +14,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/lock"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/reason"
-	"lock_gulmd/server/retained"
+	"lock_gulmd/server/servertest"
 )
 
 // TestMaster_Agrees: random sequences of requests give the same results over the wire as in the lock engine alone, which is
@@ -55,7 +52,7 @@ type requester interface {
 type sequence struct {
 	t      *testing.T
 	rnd    *rand.Rand
-	engine *lock.Table
+	engine *servertest.LockTable
 	users  []*user
 	// wait waits until the kernels have told all results of a request, which are probably those that are wanted.
 	wait    func(by *user, isAll func() bool)
@@ -66,23 +63,23 @@ type sequence struct {
 // user has at most one lock.
 type user struct {
 	requester
-	id      lock.ID
-	session lock.Session
+	id      servertest.LockID
+	session servertest.LockSession
 	has     bool // also a lock that was never granted
-	held    lock.Mode
-	flags   lock.Flags // of the newest request
+	held    servertest.LockMode
+	flags   servertest.LockFlags // of the newest request
 	waits   bool
 }
 
 // newSequence takes the users of each node.
 func newSequence(t *testing.T, rnd *rand.Rand, nodes ...[]requester) *sequence {
-	s := &sequence{t: t, rnd: rnd, engine: lock.New(lock.Limits{}, &retained.Table{})}
+	s := &sequence{t: t, rnd: rnd, engine: servertest.LockNew(servertest.LockLimits{}, &servertest.RetainedTable{})}
 	for i, requesters := range nodes {
-		session := lock.Session(i + 1)
-		s.engine.Open(session, member.NodeID{Node: fmt.Sprint(i + 1), Incarnation: 1})
-		s.engine.Join(session, lock.JoinRequest{Name: []byte("fs"), ValueLen: valueLen})
+		session := servertest.LockSession(i + 1)
+		s.engine.Open(session, servertest.MemberNodeID{Node: fmt.Sprint(i + 1), Incarnation: 1})
+		s.engine.Join(session, servertest.LockJoinRequest{Name: []byte("fs"), ValueLen: valueLen})
 		for _, r := range requesters {
-			s.users = append(s.users, &user{requester: r, session: session, id: lock.ID(len(s.users) + 1)})
+			s.users = append(s.users, &user{requester: r, session: session, id: servertest.LockID(len(s.users) + 1)})
 		}
 	}
 	return s
@@ -102,32 +99,32 @@ func (s *sequence) step() bool {
 	u := s.users[s.rnd.IntN(len(s.users))]
 	s.index++
 	s.engine.Begin(s.index, 0)
-	mode, flags, value := lock.Mode(s.rnd.IntN(6)), s.flags(), fmt.Appendf(nil, "%-32d", s.index)
-	var reply lock.Reply
+	mode, flags, value := servertest.LockMode(s.rnd.IntN(6)), s.flags(), fmt.Appendf(nil, "%-32d", s.index)
+	var reply servertest.LockReply
 	what := ""
 	switch {
 	case !u.has:
 		what = "lock"
 		u.has, u.held, u.flags = true, never, flags
 		u.lock(client.Mode(mode), uint32(flags))
-		reply = s.engine.Lock(u.session, lock.LockRequest{ID: u.id, Lockspace: 1, Name: []byte("agree"), Mode: mode, Flags: flags})
+		reply = s.engine.Lock(u.session, servertest.LockLockRequest{ID: u.id, Lockspace: 1, Name: []byte("agree"), Mode: mode, Flags: flags})
 	case u.waits:
 		what = "cancel"
 		u.cancel()
 		reply = s.engine.Cancel(u.session, u.id)
 	case s.rnd.IntN(5) == 0:
 		what = "unlock"
-		flags = u.flags & lock.ValBlk // Linux takes that from the request before
+		flags = u.flags & servertest.LockValBlk // Linux takes that from the request before
 		u.unlock(uint32(flags), value)
-		reply = s.engine.Unlock(u.session, lock.UnlockRequest{ID: u.id, Flags: flags, Value: value})
+		reply = s.engine.Unlock(u.session, servertest.LockUnlockRequest{ID: u.id, Flags: flags, Value: value})
 	default:
 		what = "convert"
-		if mode > u.held && flags&lock.NoQueue == 0 {
-			flags |= []lock.Flags{0, lock.QueCvt, lock.ConvDeadlk}[s.rnd.IntN(3)]
+		if mode > u.held && flags&servertest.LockNoQueue == 0 {
+			flags |= []servertest.LockFlags{0, servertest.LockQueCvt, servertest.LockConvDeadlk}[s.rnd.IntN(3)]
 		}
 		u.flags = flags
 		u.convert(client.Mode(mode), uint32(flags), value)
-		reply = s.engine.Convert(u.session, lock.ConvertRequest{ID: u.id, Mode: mode, Flags: flags, Value: value})
+		reply = s.engine.Convert(u.session, servertest.LockConvertRequest{ID: u.id, Mode: mode, Flags: flags, Value: value})
 	}
 	want, got := s.expect(u, what, &reply), make([]string, len(s.users))
 	s.wait(u, func() bool {
@@ -140,41 +137,41 @@ func (s *sequence) step() bool {
 	return slices.Equal(got, want)
 }
 
-func (s *sequence) flags() lock.Flags {
-	return []lock.Flags{0, lock.NoQueue}[s.rnd.IntN(2)] | []lock.Flags{0, lock.ValBlk}[s.rnd.IntN(2)]
+func (s *sequence) flags() servertest.LockFlags {
+	return []servertest.LockFlags{0, servertest.LockNoQueue}[s.rnd.IntN(2)] | []servertest.LockFlags{0, servertest.LockValBlk}[s.rnd.IntN(2)]
 }
 
 // never is the mode of a lock that was never granted.
-const never = lock.Mode(none)
+const never = servertest.LockMode(none)
 
 // expect returns what each user is told, as told does.
-func (s *sequence) expect(u *user, what string, reply *lock.Reply) []string {
+func (s *sequence) expect(u *user, what string, reply *servertest.LockReply) []string {
 	want := make([]string, len(s.users))
-	tell := func(u *user, result int32, mode lock.Mode, value []byte) {
+	tell := func(u *user, result int32, mode servertest.LockMode, value []byte) {
 		u.waits, u.held = false, mode
 		u.has = result != unlocked && mode != never
 		want[u.id-1] += resultText(result, value)
 	}
 	switch {
-	case reply.Outcome == lock.Granted:
+	case reply.Outcome == servertest.LockGranted:
 		tell(u, granted, reply.Mode, reply.Value)
-	case reply.Outcome == lock.Queued:
+	case reply.Outcome == servertest.LockQueued:
 		u.waits = true
-	case reply.Outcome == lock.Unlocked:
-		tell(u, unlocked, lock.NL, nil)
-	case reply.Outcome == lock.Cancelled && u.held == never:
+	case reply.Outcome == servertest.LockUnlocked:
+		tell(u, unlocked, servertest.LockNL, nil)
+	case reply.Outcome == servertest.LockCancelled && u.held == never:
 		tell(u, canceled, never, nil)
-	case reply.Outcome == lock.Cancelled:
+	case reply.Outcome == servertest.LockCancelled:
 		tell(u, canceled, reply.Mode, nil)
-	case reply.Reason == reason.TryFailed:
+	case reply.Reason == servertest.ReasonTryFailed:
 		tell(u, notGranted, u.held, nil)
-	case reply.Reason == reason.Deadlock:
+	case reply.Reason == servertest.ReasonDeadlock:
 		tell(u, deadlock, u.held, nil)
 	default:
 		s.t.Errorf("%s: engine answers %+v", what, reply)
 	}
 	for _, e := range s.engine.TakeEvents() {
-		if e.Kind == lock.EventGranted {
+		if e.Kind == servertest.LockEventGranted {
 			tell(s.users[e.Lock-1], granted, e.Mode, e.Value)
 		}
 	}

@@ -11,8 +11,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/lock"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 var (
@@ -91,8 +90,8 @@ func (k *kernel) evictCache(cached []*lkb) {
 }
 
 // tableOf returns the master's totals and log index.
-func tableOf(c *gulmtest.Cluster) (counts lock.Counts, index uint64) {
-	c.Server(c.Master()).View(func(s *state.State) { counts, index = s.Locks().Counts(), s.Index() })
+func tableOf(c *gulmtest.Cluster) (counts servertest.LockCounts, index uint64) {
+	c.Server(c.Master()).View(func(s *servertest.State) { counts, index = s.Locks().Counts(), s.Index() })
 	return counts, index
 }
 

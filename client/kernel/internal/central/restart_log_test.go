@@ -9,7 +9,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // TestRestart_LogDoesNotGrowWithLocks: a restart writes as many entries and grants as much with many locks as with none.
@@ -17,7 +17,7 @@ func TestRestart_LogDoesNotGrowWithLocks(t *testing.T) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		position := func() (index, token uint64) {
 			time.Sleep(time.Second)
-			c.Server(c.Master()).View(func(s *state.State) { index, token = s.Index(), s.Locks().Counters().Token })
+			c.Server(c.Master()).View(func(s *servertest.State) { index, token = s.Index(), s.Locks().Counters().Token })
 			return index, token
 		}
 		restart := func() (entries, grants uint64) {

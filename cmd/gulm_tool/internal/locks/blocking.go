@@ -2,19 +2,19 @@ package locks
 
 import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/waits"
+	"lock_gulmd/server/diagnosis"
 )
 
 // lockIndex finds the locks of one resource, whose queue may be too long to search for each request.
 type lockIndex struct {
 	resource *gulmv1.Resource
-	locks    map[waits.Key]*gulmv1.Lock
+	locks    map[diagnosis.WaitKey]*gulmv1.Lock
 }
 
 func indexLocks(r *gulmv1.Resource) lockIndex {
-	x := lockIndex{r, map[waits.Key]*gulmv1.Lock{}}
+	x := lockIndex{r, map[diagnosis.WaitKey]*gulmv1.Lock{}}
 	for _, l := range r.GetLocks() {
-		x.locks[waits.KeyOf(r, l)] = l
+		x.locks[diagnosis.WaitKeyOf(r, l)] = l
 	}
 	return x
 }
@@ -24,7 +24,7 @@ func indexLocks(r *gulmv1.Resource) lockIndex {
 // was truncated, are left out.
 func (x lockIndex) blockers(waiter *gulmv1.Lock) (by []*gulmv1.Lock, behind *gulmv1.Lock) {
 	for _, b := range waiter.GetBlockers() {
-		switch l := x.locks[waits.KeyOf(x.resource, b)]; {
+		switch l := x.locks[diagnosis.WaitKeyOf(x.resource, b)]; {
 		case l == nil:
 		case b.GetBehind():
 			behind = l

@@ -7,7 +7,7 @@ import (
 
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/waits"
+	"lock_gulmd/server/diagnosis"
 )
 
 // maxChainLines bounds how many lines of wait chains are printed.
@@ -18,7 +18,7 @@ const notWaiting = ", not known to be waiting for another lock"
 
 // chains prints the waiting requests of the list of locks and ranges, and what each of them waits for.
 type chains struct {
-	*waits.Graph
+	*diagnosis.WaitGraph
 	w     io.Writer
 	lines int
 	cut   bool
@@ -26,11 +26,11 @@ type chains struct {
 }
 
 func newChains(w io.Writer, resources []*gulmv1.Resource, files []*gulmv1.RangeFile) *chains {
-	return &chains{Graph: waits.New(resources, files), w: w}
+	return &chains{WaitGraph: diagnosis.NewWaitGraph(resources, files), w: w}
 }
 
 // requestID names a request as in the tables.
-func requestID(x *waits.Request) string {
+func requestID(x *diagnosis.WaitingRequest) string {
 	if x.Lock != nil {
 		return lockID(x.Lock)
 	}
@@ -38,7 +38,7 @@ func requestID(x *waits.Request) string {
 }
 
 // requested says what a request is for: the mode or range, and of which name.
-func requested(x *waits.Request) string {
+func requested(x *diagnosis.WaitingRequest) string {
 	if x.Lock != nil {
 		return tool.Mode(x.Lock.GetRequested()) + " on " + ResourceName(x.Resource)
 	}
@@ -47,7 +47,7 @@ func requested(x *waits.Request) string {
 }
 
 // describe returns what blocks a request, and what is printed behind it if it is not known to wait for a request.
-func describe(x *waits.Request, b *waits.Blocker) (text, end string) {
+func describe(x *diagnosis.WaitingRequest, b *diagnosis.Blocker) (text, end string) {
 	if b.ByRange != nil {
 		return describeRange(x.File.GetFlock(), b)
 	}
@@ -89,7 +89,7 @@ func (c *chains) print() error {
 			limit = ", at most " + tool.Ago(int64(timeout))
 		}
 		c.line(1, "%s waits for %s for %s%s", requestID(x), requested(x), tool.Ago(x.AgeMs()), limit)
-		c.printBlockers(2, x, map[*waits.Request]bool{})
+		c.printBlockers(2, x, map[*diagnosis.WaitingRequest]bool{})
 	}
 
 	if c.cut {
@@ -115,7 +115,7 @@ func (c *chains) line(depth int, format string, args ...any) {
 
 // printBlockers prints the blockers of a request, and what they wait for. above are the
 // requests of the chain so far.
-func (c *chains) printBlockers(depth int, x *waits.Request, above map[*waits.Request]bool) {
+func (c *chains) printBlockers(depth int, x *diagnosis.WaitingRequest, above map[*diagnosis.WaitingRequest]bool) {
 	if above[x] {
 		c.line(depth, "which is a deadlock: %s waits for itself", requestID(x))
 		return

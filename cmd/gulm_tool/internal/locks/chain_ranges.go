@@ -5,7 +5,7 @@ import (
 
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/waits"
+	"lock_gulmd/server/diagnosis"
 )
 
 // rangeText describes a range, or the flock of a whole file.
@@ -17,7 +17,7 @@ func rangeText(flock bool, start, end uint64, mode gulmv1.Mode) string {
 }
 
 // describeRange is describe for a range, or a request for one.
-func describeRange(flock bool, blocker *waits.Blocker) (text, end string) {
+func describeRange(flock bool, blocker *diagnosis.Blocker) (text, end string) {
 	b, r := blocker.ByRange, blocker.Range
 	what := rangeText(flock, b.GetStart(), b.GetEnd(), b.GetMode())
 	by := rangeOwner(b.GetNode(), b.GetSession(), b.GetOwner())

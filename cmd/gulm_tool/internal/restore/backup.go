@@ -5,8 +5,7 @@ import (
 	"slices"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/server/machine"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server"
 )
 
 // Backup is what a saved state, or a surviving lock server, knows of the configuration.
@@ -25,20 +24,20 @@ type Backup struct {
 
 // Version is a version of the configuration with its texts.
 type Version struct {
-	state.Configuration
+	server.Configuration
 	Source ccs.Source
 }
 
 // ReadBackup reads a saved state.
 func ReadBackup(r io.Reader, name string) (*Backup, error) {
-	st, err := machine.Load(r)
+	st, err := server.LoadBackup(r)
 	if err != nil {
 		return nil, err
 	}
 	return backupOf(st, name)
 }
 
-func backupOf(st *state.State, name string) (*Backup, error) {
+func backupOf(st *server.Backup, name string) (*Backup, error) {
 	b := &Backup{Name: name, ClusterID: st.Disks().Cluster}
 	for _, n := range st.Members().Nodes() {
 		b.Nodes = append(b.Nodes, n.Name)

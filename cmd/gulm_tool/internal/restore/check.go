@@ -8,8 +8,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/server/codec"
-	"lock_gulmd/server/machine"
+	"lock_gulmd/server"
 )
 
 // Contents is what a backup holds. It is the object of "gulm_tool state check --json".
@@ -43,15 +42,15 @@ type ServerJSON struct {
 
 // Check reads a whole backup, verifies what a restore verifies, and tries the keys on its passwords.
 func Check(r io.Reader, keys [][]byte) (*Contents, error) {
-	st, err := machine.Load(r)
+	st, err := server.LoadBackup(r)
 	if err == nil {
 		err = st.Check()
 	}
 	if err != nil {
 		return nil, err
 	}
-	if st.Level() > codec.Newest {
-		return nil, fmt.Errorf("it has level %d, and this release supports up to level %d: install %s or later", st.Level(), codec.Newest, tool.Line(st.Upgrade().Release))
+	if st.Level() > server.NewestLevel {
+		return nil, fmt.Errorf("it has level %d, and this release supports up to level %d: install %s or later", st.Level(), server.NewestLevel, tool.Line(st.Upgrade().Release))
 	}
 	b, err := backupOf(st, "the backup")
 	if err != nil {

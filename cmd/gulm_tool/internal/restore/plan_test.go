@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 var key = bytes.Repeat([]byte{1}, ccs.KeySize)
@@ -36,7 +36,7 @@ func backupAt(t *testing.T, version int) *Backup {
 		if err != nil {
 			t.Fatal(err)
 		}
-		v := Version{state.Configuration{Version: uint64(i + 1), At: int64(i+1) * 1000, Key: ccs.KeyID(key)}, sealed}
+		v := Version{servertest.StateConfiguration{Version: uint64(i + 1), At: int64(i+1) * 1000, Key: ccs.KeyID(key)}, sealed}
 		if v.Version == 4 {
 			v.Removed = []string{"fs5"}
 		}

@@ -15,7 +15,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/rpc"
+	"lock_gulmd/server/servertest"
 )
 
 var explained = flag.Int("explained", 0, "how many simulated failures TestExplain_HoldsInSimulation measures, 0 for its default")
@@ -160,7 +160,7 @@ func hold(t *testing.T, c *gulmtest.Cluster, node string) *client.Lockspace {
 // needs all its time.
 func (f failure) explain(t *testing.T, c *gulmtest.Cluster) *explanation {
 	t.Helper()
-	s := rpc.TimeoutsOf(c.Config, 0, 0)
+	s := servertest.RpcTimeoutsOf(c.Config, 0, 0)
 	for _, n := range s.GetNodes() {
 		step := n.GetMethods()[0].GetSteps()[0]
 		step.LimitMs, step.Runs, step.Rounds = f.fence.Milliseconds(), []string{step.GetAction()}, 3

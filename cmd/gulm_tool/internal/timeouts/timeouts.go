@@ -17,7 +17,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/rpc"
+	"lock_gulmd/server"
 )
 
 // Command builds "gulm_tool timeouts".
@@ -81,7 +81,7 @@ func configuredTimeouts(env *tool.Env) (*gulmv1.TimeoutsReply, error) {
 	if err != nil {
 		return nil, gulmerr.New(gulmerr.ErrBadConfig, "%v", err)
 	}
-	return rpc.TimeoutsOf(c, 0, 0), nil
+	return server.DefaultTimeouts(c), nil
 }
 
 // timeoutsOf returns the settings of the master and its nodes; offline those of the

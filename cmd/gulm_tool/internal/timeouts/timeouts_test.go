@@ -13,7 +13,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
-	"lock_gulmd/server/rpc"
+	"lock_gulmd/server/servertest"
 )
 
 // attempts returns a node whose fence attempts took these times.
@@ -119,7 +119,7 @@ func TestTimeouts_DefaultSettings(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	settings := rpc.TimeoutsOf(c, 0, 0)
+	settings := servertest.RpcTimeoutsOf(c, 0, 0)
 	settings.RoundMs = 50 // what disks that have other things to do need
 	list, err := explainAll(settings, nil, nil)
 	if err != nil {

@@ -22,11 +22,11 @@ import (
 	"lock_gulmd/cmd/internal/testbed/clustertest"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/servertest"
 )
 
 // Two stories of lock servers with one bad disk, told with real processes. Each once gave one exclusive
-// lock to two nodes. Run them with -count=20 after changes to server/replica: how the disk is bad is
+// lock to two nodes. Run them with -count=20 after changes to server/internal/replica: how the disk is bad is
 // chosen at random.
 
 // voteFile has a server's term and vote, logFolder or boltFile its log.
@@ -111,7 +111,7 @@ func (f *badDiskFarm) copyLog(name string) map[string][]byte {
 	if err != nil {
 		f.T.Fatal(err)
 	}
-	if localcluster.LogStore() == replica.LogStoreBolt {
+	if localcluster.LogStore() == servertest.ReplicaLogStoreBolt {
 		// Its pages fit together only while the server does not write.
 		files = []string{filepath.Join(f.dataDir(name), boltFile)}
 		f.Procs[name].Signal(syscall.SIGSTOP)
@@ -317,7 +317,7 @@ func TestBadDisk_endOfLog(t *testing.T) {
 
 			f.PowerCut(master)
 			f.PowerCut(witness)
-			if localcluster.LogStore() == replica.LogStoreWAL && rand.IntN(2) == 0 {
+			if localcluster.LogStore() == servertest.ReplicaLogStoreWAL && rand.IntN(2) == 0 {
 				t.Log("the log has lost its end")
 				f.forgetSince(witness, path, end)
 			} else {

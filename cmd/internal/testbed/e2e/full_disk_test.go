@@ -20,18 +20,18 @@ import (
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/servertest"
 )
 
 // beyondExpiry is longer than the master waits for a silent lock server.
-const beyondExpiry = 2 * replica.DefaultExpiry
+const beyondExpiry = 2 * servertest.ReplicaDefaultExpiry
 
 // TestFullDisk runs lock servers on small file systems that run out of bytes and inodes.
 func TestFullDisk(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
 	tests := map[string]func(*testing.T){}
-	for _, store := range []string{replica.LogStoreWAL, replica.LogStoreBolt} {
+	for _, store := range []string{servertest.ReplicaLogStoreWAL, servertest.ReplicaLogStoreBolt} {
 		tests[store+"/three"] = func(t *testing.T) { fillThreeDisks(newSmallDisks(t, store, 3)) }
 		tests[store+"/lone"] = func(t *testing.T) { fillLoneDisk(newSmallDisks(t, store, 1)) }
 	}

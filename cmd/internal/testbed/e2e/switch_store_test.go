@@ -9,7 +9,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/servertest"
 )
 
 // TestUpgrade_switchStore: the present server converts a log of each release, and the release opens the result.
@@ -20,7 +20,7 @@ func TestUpgrade_switchStore(t *testing.T) {
 
 func switchStoreOf(t *testing.T, from proctest.Release) {
 	f := newUpgraded(t, from, "fs01")
-	const wal, bolt = replica.LogStoreWAL, replica.LogStoreBolt
+	const wal, bolt = servertest.ReplicaLogStoreWAL, servertest.ReplicaLogStoreBolt
 	start := func(name, binary, store string) {
 		t.Helper()
 		f.Machine(name).ServerBinary = binary

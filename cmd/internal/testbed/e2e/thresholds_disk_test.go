@@ -18,10 +18,10 @@ import (
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/servertest"
 )
 
-// Thresholds that server/replica does not export.
+// Thresholds that server/internal/replica does not export.
 const (
 	walSegmentSize = 16 << 20
 	snapshotsKept  = 2
@@ -63,7 +63,7 @@ func (c *defaultCluster) waitTrimmed(dataDir string, index uint64, limit int64) 
 		}
 		return nil
 	})
-	if last := c.status().GetCommitIndex(); last >= replica.DefaultTrailingLogs {
+	if last := c.status().GetCommitIndex(); last >= servertest.ReplicaDefaultTrailingLogs {
 		c.t.Fatalf("the log has had %d entries, so their number may have caused the trimming", last)
 	}
 }
@@ -71,7 +71,7 @@ func (c *defaultCluster) waitTrimmed(dataDir string, index uint64, limit int64) 
 // crossLogSize writes few and large entries, so that only their bytes can cause snapshots and trimming.
 func crossLogSize(t *testing.T) {
 	const kib = 64
-	c := startDefaultCluster(t, localcluster.Config{ServerArgs: []string{"--log-store", replica.LogStoreWAL}})
+	c := startDefaultCluster(t, localcluster.Config{ServerArgs: []string{"--log-store", servertest.ReplicaLogStoreWAL}})
 	ls := c.join("n1", client.JoinOptions{})
 	held := c.lockMany(ls, "before", 100)
 	_, standbys := c.roles()
@@ -87,7 +87,7 @@ func crossLogSize(t *testing.T) {
 	written := 0
 	for round := range snapshotsKept + 1 {
 		before := c.status().GetCommitIndex()
-		entries := replica.DefaultSnapshotBytes/(kib<<10) + 300 // also more than a segment
+		entries := servertest.ReplicaDefaultSnapshotBytes/(kib<<10) + 300 // also more than a segment
 		c.appendEntries(entries, kib)
 		written += entries
 		for _, m := range running {
@@ -110,9 +110,9 @@ func crossLogSize(t *testing.T) {
 	})
 
 	held = append(held, c.lockMany(ls, "meanwhile", 100)...)
-	c.appendEntries(replica.DefaultMaxLog/(kib<<10)+1-written, kib)
+	c.appendEntries(servertest.ReplicaDefaultMaxLog/(kib<<10)+1-written, kib)
 	for _, m := range running {
-		c.waitTrimmed(m.DataDir, left+1, replica.DefaultMaxLog)
+		c.waitTrimmed(m.DataDir, left+1, servertest.ReplicaDefaultMaxLog)
 	}
 	c.start(standby)
 	c.waitLog(standby, snapshotInstalled)
@@ -124,7 +124,7 @@ func crossLogSize(t *testing.T) {
 // crossBoltSize is crossLogSize for bolt. Its file does not shrink, but stops growing once the log is trimmed.
 func crossBoltSize(t *testing.T) {
 	const kib, mib = 64, 1024 / 64
-	c := startDefaultCluster(t, localcluster.Config{Servers: []string{"lk1"}, ServerArgs: []string{"--log-store", replica.LogStoreBolt}})
+	c := startDefaultCluster(t, localcluster.Config{Servers: []string{"lk1"}, ServerArgs: []string{"--log-store", servertest.ReplicaLogStoreBolt}})
 	held := c.lockMany(c.join("n1", client.JoinOptions{}), "held", 100)
 	m := c.Machine("lk1")
 	snapshotAfter := func(entries int) {
@@ -145,7 +145,7 @@ func crossBoltSize(t *testing.T) {
 
 	// The log is trimmed only as far as a snapshot covers it. With an early snapshot alone it would stay just below
 	// its limit, and the file would have no free pages for the last entries.
-	const limit = replica.DefaultMaxLog >> 20 * mib
+	const limit = servertest.ReplicaDefaultMaxLog >> 20 * mib
 	c.appendEntries(limit*3/4, kib)
 	snapshotAfter(20 * mib)
 	snapshotAfter(limit/4 - 20*mib)
@@ -164,7 +164,7 @@ func crossBoltSize(t *testing.T) {
 // crossFreeSpace runs a server on a file system that has little more than MinFree.
 func crossFreeSpace(t *testing.T) {
 	const mount = `mkdir -p "$0" && mount -t tmpfs -o size=140m,mode=700 none "$0"`
-	c := newDefaultCluster(t, localcluster.Config{Servers: []string{"lk1"}, ServerArgs: []string{"--log-store", replica.LogStoreWAL}})
+	c := newDefaultCluster(t, localcluster.Config{Servers: []string{"lk1"}, ServerArgs: []string{"--log-store", servertest.ReplicaLogStoreWAL}})
 	m := c.Machine("lk1")
 	if out, err := withOwnMounts(mount, m.DataDir).CombinedOutput(); err != nil {
 		proctest.Missing(t, "a user namespace that may mount a tmpfs: %v: %s", err, out)

@@ -13,7 +13,7 @@ import (
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 const (
@@ -90,7 +90,7 @@ func crossHoldings(t *testing.T) {
 	c.start(c.Machine("lk2"))
 
 	c.wait("the suspicion of log loss", func(context.Context) error {
-		if !slices.ContainsFunc(c.events(c.admin()), func(e *gulmv1.ClusterEvent) bool { return e.GetKind() == state.DoubtOpened.String() }) {
+		if !slices.ContainsFunc(c.events(c.admin()), func(e *gulmv1.ClusterEvent) bool { return e.GetKind() == servertest.StateDoubtOpened.String() }) {
 			return errors.New("there is no such event")
 		}
 		return nil

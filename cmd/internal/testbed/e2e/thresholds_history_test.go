@@ -20,8 +20,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/member"
-	"lock_gulmd/server/state"
+	"lock_gulmd/server/servertest"
 )
 
 // Thresholds that their packages do not export.
@@ -33,9 +32,9 @@ const (
 
 // Each history gets more than it keeps. The state shortens its events when it has twice as many as it shows.
 const (
-	fencesMade   = member.MaxPast + 2
-	devicesUsed  = member.MaxAttempts + 2
-	recordsMade  = 2*state.MaxEvents + 100
+	fencesMade   = servertest.MemberMaxPast + 2
+	devicesUsed  = servertest.MemberMaxAttempts + 2
+	recordsMade  = 2*servertest.StateMaxEvents + 100
 	versionsMade = versionsKept + 3
 )
 
@@ -172,7 +171,7 @@ func (c *defaultCluster) checkEvents(admin gulmv1.AdminServiceClient) {
 	c.t.Helper()
 	events, next := c.events(admin), recordsMade
 	for _, e := range slices.Backward(events) {
-		if e.GetKind() != state.NodeFencedByHand.String() {
+		if e.GetKind() != servertest.StateNodeFencedByHand.String() {
 			continue // such as the election after a restart
 		}
 		if !strings.HasSuffix(e.GetText(), fmt.Sprint("record ", next)) {
@@ -180,7 +179,7 @@ func (c *defaultCluster) checkEvents(admin gulmv1.AdminServiceClient) {
 		}
 		next--
 	}
-	if len(events) != state.MaxEvents || events[0].GetKind() != state.NodeFencedByHand.String() {
+	if len(events) != servertest.StateMaxEvents || events[0].GetKind() != servertest.StateNodeFencedByHand.String() {
 		c.t.Errorf("%d events, from %v", len(events), events[0])
 	}
 }
@@ -191,11 +190,11 @@ func (c *defaultCluster) checkLedger(admin gulmv1.AdminServiceClient) {
 	c.must(err)
 	ledger := reply.GetNodes()[0]
 	latest, past, manual := ledger.GetFence(), ledger.GetPast(), ledger.GetManual()
-	if len(latest.GetAttempts()) != member.MaxAttempts || len(past) != member.MaxPast || len(manual) != member.MaxManual {
+	if len(latest.GetAttempts()) != servertest.MemberMaxAttempts || len(past) != servertest.MemberMaxPast || len(manual) != servertest.MemberMaxManual {
 		c.t.Fatalf("%d attempts, %d earlier fences, %d manual ones", len(latest.GetAttempts()), len(past), len(manual))
 	}
 	for i, f := range past {
-		if f.GetIncarnation() != latest.GetIncarnation()-uint64(len(past)-i) || len(f.GetAttempts()) != member.MaxPastAttempts {
+		if f.GetIncarnation() != latest.GetIncarnation()-uint64(len(past)-i) || len(f.GetAttempts()) != servertest.MemberMaxPastAttempts {
 			c.t.Errorf("earlier fence %d, before that of incarnation %d: %v", i, latest.GetIncarnation(), f)
 		}
 	}

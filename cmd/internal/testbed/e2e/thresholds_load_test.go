@@ -17,7 +17,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/session"
+	"lock_gulmd/server/servertest"
 )
 
 // Thresholds that their packages do not export.
@@ -72,7 +72,7 @@ func (c *defaultCluster) listedByTool(args ...string) (resources, locks int) {
 // crossOutbox grants one session more locks with one log entry than its outbox holds. It is disconnected, attaches again
 // and gets every grant once. When it logs out, its locks are released in steps.
 func crossOutbox(c *defaultCluster) {
-	const waiters = session.DefaultMaxQueued + 1000
+	const waiters = servertest.OutboxDefaultMaxQueued + 1000
 	writer := c.join("n1", client.JoinOptions{})
 	blocker, err := writer.Lock(c.ctx, "hot", client.EX)
 	c.must(err)

@@ -19,7 +19,7 @@ import (
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
-	"lock_gulmd/server/replica"
+	"lock_gulmd/server/servertest"
 )
 
 // snapshotInstalled is what raft logs when it has installed a snapshot of the master.
@@ -43,7 +43,7 @@ func TestThresholds_StandbyNeedsSnapshot(t *testing.T) {
 	start := (*defaultCluster).start
 
 	tests := map[string]func(*testing.T){}
-	for _, store := range []string{replica.LogStoreWAL, replica.LogStoreBolt} {
+	for _, store := range []string{servertest.ReplicaLogStoreWAL, servertest.ReplicaLogStoreBolt} {
 		for name, a := range map[string]absence{
 			"stopped":      {stop, start},
 			"killed":       {kill, start},
@@ -71,8 +71,8 @@ func standbyNeedsSnapshot(c *defaultCluster, a absence) {
 	c.must(c.each(100, func(i int) error { return held[i].UnlockWait(c.ctx) }))
 	held = append(held[100:], c.lockMany(ls, "meanwhile", 20_000)...)
 	// The standby may still get requests that the master has filled before it trims its log.
-	const inFlight = 2 * replica.DefaultMaxAppendEntries
-	c.snapshotAfter(c.status().GetCommitIndex()+inFlight+replica.DefaultTrailingLogs, func(n int) { c.appendEntries(n, 0) })
+	const inFlight = 2 * servertest.ReplicaDefaultMaxAppendEntries
+	c.snapshotAfter(c.status().GetCommitIndex()+inFlight+servertest.ReplicaDefaultTrailingLogs, func(n int) { c.appendEntries(n, 0) })
 	held = append(held, c.lockMany(ls, "after", 100)...)
 
 	a.back(c, standby)
@@ -96,7 +96,7 @@ func (c *defaultCluster) snapshotAfter(index uint64, fill func(entries int)) {
 			continue
 		}
 		for had := newestSnapshot(m); had <= index; had = newestSnapshot(m) {
-			if due, have := max(index, had+replica.DefaultSnapshotThreshold)+1, c.status().GetCommitIndex(); have < due {
+			if due, have := max(index, had+servertest.ReplicaDefaultSnapshotThreshold)+1, c.status().GetCommitIndex(); have < due {
 				fill(int(due - have))
 			}
 			c.wait("a snapshot of "+name, func(context.Context) error {

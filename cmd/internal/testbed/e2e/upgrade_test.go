@@ -17,7 +17,7 @@ import (
 	"lock_gulmd/cmd/internal/testbed/clustertest"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/codec"
+	"lock_gulmd/server/servertest"
 )
 
 // upgraded is a farm whose servers run the program of a release, or a newer one.
@@ -39,7 +39,7 @@ func eachRelease(t *testing.T, test func(*testing.T, proctest.Release)) {
 // with the next level. Node daemons and gulm_tool are those of the release.
 func newUpgraded(t *testing.T, from proctest.Release, nodes ...string) *upgraded {
 	t.Helper()
-	f := &upgraded{older: from.Level, newer: codec.Newest, next: binary(t, localcluster.ServerBinary)}
+	f := &upgraded{older: from.Level, newer: servertest.CodecNewest, next: binary(t, localcluster.ServerBinary)}
 	source, bin := from.Source(t, binDir), t.TempDir() // tests that call this do not run in parallel
 	f.Cluster = newCluster(t, localcluster.Config{Nodes: nodes})
 	f.Must(goBuild(source, bin, "./cmd/lock_gulmd", "./cmd/gulm_noded", "./cmd/gulm_tool"))

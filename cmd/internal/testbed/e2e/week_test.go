@@ -14,7 +14,7 @@ import (
 
 	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/server/codec"
+	"lock_gulmd/server/servertest"
 )
 
 // heldLocks are held all the week by one machine.
@@ -199,7 +199,7 @@ func (s *site) upgrade(program string) {
 	if r := s.run("config", "apply", files, "--yes"); r.Code == 0 || !strings.Contains(r.Stderr, "next_interval") {
 		s.T.Errorf("a setting that a lock server may not know is applied: %+v", r)
 	}
-	if status := s.types("gulm_tool upgrade status"); !strings.Contains(status, fmt.Sprintf("the cluster has level %d; ", codec.Newest)) {
+	if status := s.types("gulm_tool upgrade status"); !strings.Contains(status, fmt.Sprintf("the cluster has level %d; ", servertest.CodecNewest)) {
 		s.T.Errorf("before the end of the upgrade:\n%s", status)
 	}
 	s.types("gulm_tool upgrade finish --yes")

@@ -1,0 +1,113 @@
+package fencing
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"time"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/server/internal/master/tenure"
+	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
+)
+
+// maxHandovers is how often one server hands over for one fence, whatever the devices and the other servers answer.
+const maxHandovers = 3
+
+// untestedTurn is how long a master retries a device that cannot be tested, once all servers have failed with it.
+const untestedTurn = 3 * time.Minute
+
+// A server's test of a dead device must not hold up the next round for a whole timeout. Its limit grows with each round, for
+// devices that are only slow.
+const (
+	firstTestLimit = 5 * time.Second
+	maxTestLimit   = 30 * time.Second
+)
+
+// pauseOrHandOver waits after a failed round, and then lets another server make the next one if that may help. A changed
+// configuration ends both, since it may be what the fence needs.
+func (f *Fencing) pauseOrHandOver(ctx context.Context, log *slog.Logger, l member.NodeID, round int, failedWith *ccs.Config) {
+	ctx, stop := f.whileConfigured(ctx, failedWith)
+	defer stop()
+	pausing, cancel := context.WithTimeout(ctx, f.fencePause(round))
+	defer cancel()
+
+	stays := f.fenceBlocked(l) != "" // any master would have to wait
+	if !stays {
+		// A device that answers this server may only have been busy, which is not worth an election.
+		stays = !f.devices.HasFailed(l) && f.askServer(pausing, f.Server, l, maxTestLimit).reach == reachYes
+		f.devices.noteFailed(l)
+	}
+	if !stays {
+		f.passOn(ctx, log, l, min(time.Duration(round+1)*firstTestLimit, maxTestLimit), pausing.Done())
+	}
+	<-pausing.Done()
+}
+
+// passOn offers the mastership to a server that may complete a fence which has failed here. A device that no server reaches
+// causes no election, and one that fails for all of them causes one for each standby. The offer waits until due is closed.
+func (f *Fencing) passOn(ctx context.Context, log *slog.Logger, l member.NodeID, testLimit time.Duration, due <-chan struct{}) {
+	before := f.FenceHandovers.Load(l.Node)
+	if before.Incarnation != l.Incarnation {
+		before = tenure.Handovers{Incarnation: l.Incarnation, Offered: f.Server}
+	}
+	if before.Count >= maxHandovers {
+		return
+	}
+
+	// Each server gets its turn, even if one never manages to take over.
+	servers := f.fencersOf(l.Node)
+	next := slices.Index(servers, before.Offered) + 1
+	for _, server := range slices.Concat(servers[next:], servers[:next]) {
+		if !f.mayDoBetter(ctx, server, l, testLimit) {
+			continue
+		}
+		<-due
+		if ctx.Err() != nil {
+			return
+		}
+		if err := f.Offer(ctx, server); err != nil {
+			log.Warn("fence has failed here, and another lock server cannot take over", "peer", server, "err", err)
+			if !errors.Is(err, replica.ErrTransferRefused) {
+				f.FenceHandovers.Store(l.Node, tenure.Handovers{Incarnation: l.Incarnation, Count: before.Count, Offered: server})
+			}
+			continue
+		}
+		f.FenceHandovers.Store(l.Node, tenure.Handovers{Incarnation: l.Incarnation, Count: before.Count + 1, Offered: f.Server})
+		log.Warn("fence has failed here, so the master has handed over", "peer", server)
+		return
+	}
+}
+
+// mayDoBetter reports whether another server has a chance to complete a fence that this one lacks.
+func (f *Fencing) mayDoBetter(ctx context.Context, server string, l member.NodeID, testLimit time.Duration) bool {
+	if !f.Follows(server) || slices.Contains(f.expiredNodes(), server) {
+		return false
+	}
+	other := f.askServer(ctx, server, l, testLimit)
+	if other.reach == reachNo {
+		return false
+	}
+	if other.reach == reachYes && !other.tried {
+		return true
+	}
+	if own := f.askServer(ctx, f.Server, l, testLimit); own.reach != other.reach {
+		return other.reach > own.reach
+	}
+	// Without a test, nothing shows that its attempt has only met an outage of the device.
+	isDue := other.reach == reachUnknown && time.Since(f.Began) > untestedTurn
+	return !other.tried || isDue
+}
+
+// expiredNodes returns the machines that are to be fenced. A server on one of them would hand over again.
+func (f *Fencing) expiredNodes() (expired []string) {
+	f.View(func(s *state.State) {
+		for _, l := range s.Members().Pending() {
+			expired = append(expired, l.Node)
+		}
+	})
+	return expired
+}

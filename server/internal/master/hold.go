@@ -1,0 +1,50 @@
+package master
+
+import (
+	"context"
+	"time"
+
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/state"
+)
+
+// maxHold keeps the end of a minimum hold, in milliseconds, far from an overflow.
+const maxHold = int64(100 * 365 * 24 * time.Hour / time.Millisecond)
+
+// AddHold makes a logout retain the locks of a finished job for so many milliseconds. Errors: ErrNotMaster, ErrInvalid
+// unless the cluster has leases only, ErrMaxSessions.
+func (m *Master) AddHold(c *state.Logout, ms int64) error {
+	t, err := m.master()
+	if err != nil {
+		return err
+	}
+	holds := 0
+	t.View(func(s *state.State) { holds, _ = s.Holds() })
+	switch {
+	case !t.Cluster().LeasesOnly():
+		return gulmerr.New(gulmerr.ErrInvalid, "hold_ms needs a leases-only cluster")
+	case holds >= t.Cluster().Lock.MaxSessions:
+		return gulmerr.New(gulmerr.ErrMaxSessions, "the lock servers keep %d minimum holds, no more are allowed (max_sessions)", holds)
+	}
+	c.Clock = t.Clock()
+	c.HoldUntil = c.Clock + min(ms, maxHold)
+	return nil
+}
+
+// HoldLeft returns the rest of a minimum hold that the state keeps.
+func (m *Master) HoldLeft(s *state.State, until int64) time.Duration { return m.left(s, until) }
+
+// endHolds ends the minimum holds whose time is over.
+func (t *term) endHolds(ctx context.Context) error {
+	for t.Cluster().LeasesOnly() && timing.Sleep(ctx, t.LookPeriod()) {
+		var end int64
+		t.View(func(s *state.State) { _, end = s.Holds() })
+		if now := t.Clock(); end != 0 && end <= now {
+			if _, err := t.Do(ctx, state.EndHolds{Term: t.Number, Clock: now}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,58 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/internal/replica"
+)
+
+// ReplaceServer lets in the empty disk that a server shows, or only returns it.
+func (e *Edge) ReplaceServer(ctx context.Context, req *gulmv1.ReplaceServerRequest) (*gulmv1.ReplaceServerReply, error) {
+	server := req.GetServer()
+	if !e.cfg.Master.Serving() {
+		return nil, e.notMaster()
+	}
+	if !e.cfg.Cluster().IsServer(server) {
+		return nil, gulmerr.New(gulmerr.ErrUnknownNode, "%q is not a lock server of cluster %q%s", clip(server), e.cfg.Cluster().Name, e.cfg.Cluster().DidYouMean(server))
+	}
+
+	disk, err := e.cfg.Replica.ShowDisk(server)
+	if err != nil {
+		return nil, gulmerr.New(gulmerr.ErrWrongState, "%v", err)
+	}
+	reply := &gulmv1.ReplaceServerReply{Generation: disk.Generation, CreatedMs: disk.Created.UnixMilli(), Host: disk.Host}
+	if req.GetGeneration() == "" {
+		return reply, nil
+	}
+
+	if req.GetGeneration() != disk.Generation {
+		return nil, gulmerr.New(gulmerr.ErrWrongState, "server %s now has a different disk, which was first used on %s", server, disk.Host)
+	}
+	who, err := operator(ctx, req.GetOperator())
+	if err != nil {
+		return nil, err
+	}
+	return reply, e.cfg.Master.ReplaceDisk(ctx, server, disk.Generation, who)
+}
+
+// FoundCluster founds the cluster at an operator's request.
+func (e *Edge) FoundCluster(ctx context.Context, req *gulmv1.FoundClusterRequest) (*gulmv1.FoundClusterReply, error) {
+	who, err := operator(ctx, req.GetOperator())
+	if err != nil {
+		return nil, err
+	}
+
+	err = e.cfg.Replica.Found(replica.Founding{Without: req.GetWithout(), Former: req.GetFormer()})
+	var former *replica.FormerClusterError
+	switch {
+	case errors.As(err, &former):
+		return &gulmv1.FoundClusterReply{Former: former.Cluster, FormerServers: former.Servers}, nil
+	case err != nil:
+		return nil, gulmerr.New(gulmerr.ErrWrongState, "%v", err)
+	}
+	e.log.Warn("cluster bootstrapped by an operator", "server", e.cfg.Server, "operator", who, "servers", len(e.cfg.Replica.Roster().Disks))
+	return &gulmv1.FoundClusterReply{}, nil
+}

@@ -1,0 +1,67 @@
+package rpc
+
+import (
+	"context"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/text"
+	"lock_gulmd/server/internal/master"
+	"lock_gulmd/server/internal/metrics"
+	"lock_gulmd/server/internal/rpc/status"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/lock"
+	"lock_gulmd/server/internal/state/member"
+)
+
+// jobLevel is the level from which the log has member.LoginRequest.Job and state.ReportKill.
+const jobLevel = 4
+
+// jobWait returns what a login says about its job, as far as the cluster can record it. It is never a reason to reject a login.
+func (e *Edge) jobWait(req *gulmv1.LoginRequest) member.JobWait {
+	wait := small[member.JobWait](req.GetJob())
+	if wait > member.JobWaitUnlimited || e.cfg.Machine.ClusterLevel() < jobLevel {
+		return member.JobWaitUnknown
+	}
+	return wait
+}
+
+// ReportKill records that a job was killed on the caller's node. It cuts what is too long: a report that was rejected for its
+// content would block the node's later ones.
+func (e *Edge) ReportKill(ctx context.Context, req *gulmv1.ReportKillRequest) (*gulmv1.ReportKillReply, error) {
+	if !e.cfg.Master.Serving() {
+		return nil, e.notMaster()
+	}
+	var daemon member.Session
+	var err error
+	e.cfg.Machine.View(func(s *state.State) { daemon, err = e.session(ctx, s, req.GetSession(), req.GetLoginId()) })
+	if err != nil {
+		return nil, e.confirmed(ctx, err)
+	}
+	if e.cfg.Machine.ClusterLevel() < jobLevel {
+		return nil, gulmerr.New(gulmerr.ErrVersion, "events of jobs need level %d: finish the upgrade of the lock servers", jobLevel)
+	}
+
+	result, err := e.cfg.Master.Do(ctx, state.ReportKill{
+		NodeID: member.NodeID{Node: daemon.Node, Incarnation: daemon.Incarnation}, Report: req.GetId(),
+		Lockspace: text.Clip(string(req.GetLockspace()), member.MaxLockspaceName), Lock: text.Clip(string(req.GetLock()), lock.MaxName),
+		By: metrics.KillReasonOf(req.GetReason()).Name, Text: killText(req),
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &gulmv1.ReportKillReply{}, master.Refused(result.Reason, "report of a killed job")
+}
+
+// killText returns the text of a report's event. The event has the time of the report, so the text says how late that is.
+func killText(req *gulmv1.ReportKillRequest) string {
+	words := metrics.KillReasonOf(req.GetReason()).Text
+	if req.GetProcess() != "" {
+		words += "; process " + status.Printable(req.GetProcess())
+	}
+	if age := status.Millis(req.GetAgeMs()).Truncate(time.Second); age > 0 {
+		words += "; reported " + age.String() + " later"
+	}
+	return words
+}

@@ -1,0 +1,27 @@
+package status
+
+import (
+	"lock_gulmd/fence"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
+)
+
+// guestsWithoutProof lists the virtual machines that are logged in and have only methods for physical ones.
+func (m *Model) guestsWithoutProof() (out []*gulmv1.Wait) {
+	var guests []string
+	m.cfg.Machine.View(func(s *state.State) {
+		for _, n := range s.Members().Nodes() {
+			if n.State == member.LoggedIn && !n.IsPhysical() {
+				guests = append(guests, n.Name)
+			}
+		}
+	})
+	for _, node := range guests {
+		if m.cfg.Master.Refine(m.cfg.Cluster().MethodsPlan(node)).NeedsPhysical() {
+			out = append(out, nodeWait(diagnosis.KindFenceNoProof, node, "node "+node+": "+fence.MayBePaused, 0))
+		}
+	}
+	return out
+}

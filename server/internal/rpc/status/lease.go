@@ -1,0 +1,104 @@
+package status
+
+import (
+	"fmt"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
+)
+
+// addLeases adds the leases of a node: of an expired one those that have not ended.
+func (m *Model) addLeases(s *state.State, n *member.Node, out *gulmv1.Node) {
+	expired := n.State == member.Expired
+	leases := s.LeasesJoined(n.Name)
+	if expired {
+		leases = s.LeasesOf(n.Name)
+	}
+	for _, l := range leases {
+		w := &gulmv1.Lease{Lockspace: text.Valid(s.Locks().Space(l.Lockspace).Name), TimeMs: int64(l.Time), LeftMs: -1, Locks: uint64(l.Held)}
+		if left, ok := m.cfg.Master.LeaseLeft(s, n, l); ok && expired {
+			w.LeftMs = left.Milliseconds()
+		}
+		out.Leases = append(out.Leases, w)
+	}
+}
+
+// waitForLeases describes the leases of an expired node that have not ended.
+func waitForLeases(n *gulmv1.Node) (out []*gulmv1.Wait) {
+	if n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED {
+		return nil
+	}
+	for _, l := range n.GetLeases() {
+		what := fmt.Sprintf("%d locks retained", l.GetLocks())
+		if l.GetLocks() == 0 {
+			what = "the login of the node is blocked"
+		}
+		text := fmt.Sprintf("%s in lockspace %q; %s; no fence", leaseText(n.GetName(), l.GetLeftMs()), l.GetLockspace(), what)
+		out = append(out, inLockspace(l.GetLockspace(), nodeWait(diagnosis.KindLease, n.GetName(), text, 0)))
+	}
+	return out
+}
+
+// leaseText describes the wait for the end of a lease; leftMs is -1 if the time is unknown. gulm_tool recognizes its first words.
+func leaseText(node string, leftMs int64) string {
+	text := "lease of node " + node + " to end"
+	if leftMs < 0 {
+		return text
+	}
+	left := time.Duration(leftMs) * time.Millisecond
+	return fmt.Sprintf("%s, %v left", text, left.Round(100*time.Millisecond))
+}
+
+// waitsForLease describes the lease that an expired node waits for instead of a fence, ""
+// for any other node.
+func (m *Model) waitsForLease(s *state.State, n *member.Node) string {
+	if n.State != member.Expired || !s.Unfenced(n.Name) {
+		return ""
+	}
+	last := state.Lease{}
+	for _, l := range s.LeasesOf(n.Name) {
+		if l.Time >= last.Time {
+			last = l
+		}
+	}
+	return leaseText(n.Name, m.leaseLeft(s, n, last))
+}
+
+// leaseLeft returns the rest of a lease in milliseconds, -1 if it is unknown.
+func (m *Model) leaseLeft(s *state.State, n *member.Node, l state.Lease) int64 {
+	if left, ok := m.cfg.Master.LeaseLeft(s, n, l); ok {
+		return left.Milliseconds()
+	}
+	return -1
+}
+
+// LeaseInTheWay describes the lease that blocks the login of a node, and what else ends the wait. It is "" if no lease does.
+func (m *Model) LeaseInTheWay(node string) (text string) {
+	m.cfg.Machine.View(func(s *state.State) {
+		if n, known := s.Members().Node(node); known {
+			text = m.waitsForLease(s, &n)
+		}
+		if text != "" {
+			text += m.orReboot(s, node)
+		}
+	})
+	return text
+}
+
+// HeldForLease describes the lease for which the locks of an expired session stay held, "" for any other session. While its
+// node may return, the lock table does not have them as retained.
+func (m *Model) HeldForLease(s *state.State, session uint64, lockspace uint32) string {
+	x, _ := s.Members().Session(session)
+	if !x.Expired {
+		return ""
+	}
+	n, _ := s.Members().Node(x.Node)
+	if !n.Fence.Revocable {
+		return ""
+	}
+	return leaseText(n.Name, m.leaseLeft(s, &n, state.Lease{Lockspace: lockspace, Time: s.Locks().Space(lockspace).Lease}))
+}

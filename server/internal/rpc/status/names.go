@@ -1,0 +1,64 @@
+package status
+
+import (
+	"cmp"
+	"fmt"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/internal/master"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/member"
+)
+
+// ConflictText says, as the end of a sentence, whether two machines use a node's name.
+func (m *Model) ConflictText(node string) string {
+	c, _ := m.cfg.Master.Claim(node)
+	return conflictTexts[c.Conflict]
+}
+
+// FailureText says what an incarnation that does not log out must do before the next one can log in.
+func (m *Model) FailureText(node string) string {
+	if m.needsNoFence(node) {
+		return "expire with its leases"
+	}
+	return "expire and be fenced"
+}
+
+// conflictTexts are the ends of sentences about a refused login.
+var conflictTexts = [...]string{
+	master.NoConflict:       "",
+	master.PossibleConflict: "; it is not known to be a reboot of the same machine, so two machines may use this name",
+	master.TwoMachines:      "; two machines use this name: rename one of them",
+}
+
+// waitForNames lists the logins that are refused because two machines use one name, or may.
+func (m *Model) waitForNames() (out []*gulmv1.Wait) {
+	for _, n := range m.cfg.Cluster().Nodes {
+		c, refused := m.cfg.Master.Claim(n.Name)
+		if !refused || c.Conflict == master.NoConflict || m.hasGivenUpName(n.Name) {
+			continue
+		}
+		if c.Conflict == master.PossibleConflict && m.needsNoFence(n.Name) {
+			continue // most likely a reboot. It waits for the end of a lease, which has its own record
+		}
+		text := fmt.Sprintf("login of node %s from %s (boot id %s): another boot of the node must log out, or %s, first%s",
+			n.Name, cmp.Or(c.Address, "an unknown address"), c.BootID, m.FailureText(n.Name), conflictTexts[c.Conflict])
+		out = append(out, nodeWait(diagnosis.KindNameConflict, n.Name, text, 0))
+	}
+	return out
+}
+
+func (m *Model) needsNoFence(node string) (unfenced bool) {
+	m.cfg.Machine.View(func(s *state.State) { unfenced = s.Unfenced(node) })
+	return unfenced
+}
+
+// hasGivenUpName reports whether the earlier boot of a node is fenced, or is about to be in a recovery, where new hardware is usual.
+func (m *Model) hasGivenUpName(node string) (gone bool) {
+	m.cfg.Machine.View(func(s *state.State) {
+		n, _ := s.Members().Node(node)
+		gone = n.State == member.Fenced || n.State == member.Expired && m.cfg.Master.Unaccounted(s, node)
+	})
+	return gone
+}

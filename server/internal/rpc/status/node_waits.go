@@ -1,0 +1,54 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/internal/master"
+)
+
+const (
+	// MaxNodeWaits is how many waits are kept of a session, and shown of a node.
+	MaxNodeWaits = 16
+	// manyNodeWaits bounds the status: beyond that many, further nodes show one wait each.
+	manyNodeWaits = 512
+)
+
+// waitsOfNodes returns what the nodes that are logged in have reported last. The name is that of the session's
+// login, so no node can speak for another. Applications behind a node daemon may belong to any user, and do not count.
+func (m *Model) waitsOfNodes(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
+	for _, n := range nodes {
+		var reported []master.NodeWait
+		for _, s := range n.GetSessions() {
+			if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && s.GetProgram() == nil {
+				reported = append(reported, m.cfg.Master.LastReport(s.GetSession()).Waits...)
+			}
+		}
+		if !acksShowLatency(n) {
+			reported = slices.DeleteFunc(reported, func(w master.NodeWait) bool { return w.Kind == diagnosis.KindNodeSlow })
+		}
+		limit := MaxNodeWaits
+		if len(out) >= manyNodeWaits {
+			limit = 1
+		}
+		for _, w := range reported[:min(len(reported), limit)] {
+			where := ""
+			if w.Lockspace != "" {
+				where = fmt.Sprintf(" for lockspace %q", w.Lockspace)
+			}
+			what := fmt.Sprintf("node %s reports%s: %s", n.GetName(), where, w.Text)
+			out = append(out, inLockspace(w.Lockspace, nodeWait(w.Kind, n.GetName(), what, time.Since(w.Since))))
+		}
+	}
+	return out
+}
+
+// acksShowLatency reports whether late acknowledgements of a node's heartbeats mean a slow link. The master holds them back
+// if several sessions of the node send heartbeats, and a new session has measured little more than its login.
+func acksShowLatency(n *gulmv1.Node) bool {
+	direct := slices.DeleteFunc(slices.Clone(n.GetSessions()), func(s *gulmv1.Session) bool { return s.GetServer() || s.GetProgram() != nil })
+	return len(direct) == 1 && sinceMillis(direct[0].GetSinceMs()).Milliseconds() > direct[0].GetExpiryMs()
+}

@@ -1,0 +1,318 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lock_gulmd/fence"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/internal/master"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/lock"
+	"lock_gulmd/server/internal/state/member"
+	"lock_gulmd/server/internal/state/retained"
+)
+
+// Nodes returns every node of the configuration, and those that only the state
+// still knows, by name.
+func (m *Model) Nodes() []*gulmv1.Node {
+	var out []*gulmv1.Node
+	m.cfg.Machine.View(func(s *state.State) {
+		sessions := map[string][]*member.Session{}
+		for i := range s.Members().Sessions() {
+			x := &s.Members().Sessions()[i]
+			sessions[x.Node] = append(sessions[x.Node], x)
+		}
+		for _, c := range m.cfg.Cluster().Nodes {
+			out = append(out, m.nodeToWire(s, c.Name, sessions[c.Name]))
+		}
+		for _, n := range s.Members().Nodes() {
+			if _, configured := m.cfg.Cluster().Node(n.Name); !configured {
+				out = append(out, m.nodeToWire(s, n.Name, sessions[n.Name]))
+			}
+		}
+		for _, name := range m.cfg.Master.Ahead(s) {
+			if !slices.ContainsFunc(out, func(n *gulmv1.Node) bool { return n.GetName() == name }) {
+				out = append(out, m.nodeToWire(s, name, nil))
+			}
+		}
+	})
+	slices.SortFunc(out, func(a, b *gulmv1.Node) int { return strings.Compare(a.GetName(), b.GetName()) })
+	return out
+}
+
+// Node returns one node and the log index at which it was so.
+func (m *Model) Node(name string) (n *gulmv1.Node, index uint64) {
+	m.cfg.Machine.View(func(s *state.State) {
+		n, index = m.nodeToWire(s, name, slices.Collect(s.Members().SessionsOf(name))), s.Index()
+	})
+	return n, index
+}
+
+// nodeToWire returns what the state and the master know of a node with these sessions.
+func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Session) *gulmv1.Node {
+	out := &gulmv1.Node{Name: name, LastBeatMs: -1, Server: m.cfg.Cluster().IsServer(name)}
+	out.CertificateEndsMs = m.cfg.CertificateEnds(identity.ID{Cluster: m.cfg.Cluster().Name, Role: identity.Node, Name: name})
+	if c, ok := m.cfg.Cluster().Node(name); ok {
+		out.Address = c.Address()
+	}
+	out.Unaccounted = m.cfg.Master.Unaccounted(s, name)
+	m.addWatchdog(s, out)
+	fences := s.ClusterLease() == 0 && !m.cfg.Cluster().LeasesOnly() // the state may have lost its first configuration
+	out.AheadOfLog = fences && slices.Contains(m.cfg.Master.Ahead(s), name)
+	n, known := s.Members().Node(name)
+	if n.State == member.Expired || out.GetAheadOfLog() {
+		_, planned := m.cfg.Cluster().FencePlan(name)
+		out.NoFenceMethod = !planned
+	}
+	if !known {
+		return out
+	}
+	out.Number, out.Departure = n.Number, gulmv1.Departure(n.Departure)
+	out.State, out.Incarnation, out.BootId, out.SinceMs = gulmv1.NodeState(n.State), n.Incarnation, n.BootID, n.Since
+	out.Held, out.Physical = n.Ledger.Held, n.IsPhysical()
+	out.AwaitsOperator = s.NeedsOperator(name)
+	out.PowerOnOwed = n.PowerOnDue()
+	out.Awaiting, out.AwaitsBoot = s.RetainedBy(name, retained.Operator), s.RetainedBy(name, retained.Boot)
+	out.NoAgents = n.State == member.Expired && !s.NeedsAgents(name)
+	if n.Fence.State != member.FenceNone {
+		out.Fence = fenceToWire(&n)
+	}
+	m.addLeases(s, &n, out)
+	if n.State != member.LoggedIn {
+		out.Locks = s.RetainedBy(name, retained.Acknowledgeable)
+	}
+	if n.State == member.Expired {
+		out.NeededForQuorum = m.needed(name, master.ServersAway(s))
+	}
+	proves := master.WatchdogProves(s, s.Guard(member.NodeID{Node: name, Incarnation: n.Incarnation}))
+	for _, x := range sessions {
+		locks, _, _ := s.Locks().Held(lock.Session(x.Number))
+		out.Locks += uint64(locks)
+		w := &gulmv1.Session{
+			Session: x.Number, Process: x.Process, Locks: uint64(locks), Attached: m.cfg.Hub.Attached(x.Number),
+			WatchdogMs: x.Watchdog, ExpiryMs: x.Expiry, LastBeatMs: -1,
+			Unimportant: x.Flags.Has(member.Unimportant), Locked: x.Flags.Has(member.Locked), Container: x.Flags.Has(member.Container),
+			Server: x.Flags.Has(member.Server), SinceMs: x.Since, Program: programToWire(&x.Program),
+			Stopped: slices.Contains(m.cfg.Master.LastReport(x.Program.Daemon).Stopped, x.Number),
+			Keepers: keepersToWire(x.Number, m.cfg.Master.LastReport(x.Program.Daemon).Keepers),
+		}
+		if !proves || out.GetAheadOfLog() {
+			w.WatchdogMs = 0 // fence_node would rely on it
+		}
+		if at, ok := m.cfg.Master.LastAlive(x.Number); ok && n.State == member.LoggedIn {
+			w.LastBeatMs = time.Since(at).Milliseconds()
+			if !w.Server || len(sessions) == 1 { // beside a node, its silence is not the machine's
+				out.LastBeatMs = max(out.LastBeatMs, w.LastBeatMs)
+			}
+		}
+		if w.Attached {
+			w.ForwardedBy = m.cfg.Master.ForwardedBy(x.Number)
+		}
+		w.Troubles = troublesToWire(m.cfg.Master.LastReport(x.Number).Troubles, time.Now())
+		out.OldGfs2 = out.GetOldGfs2() || m.cfg.Master.LastReport(x.Number).OldGFS2
+		out.Sessions = append(out.Sessions, w)
+	}
+	return out
+}
+
+// programToWire returns nil for a process that has logged in itself.
+func programToWire(p *member.Program) *gulmv1.Program {
+	if p.Daemon == 0 {
+		return nil
+	}
+	return &gulmv1.Program{Daemon: p.Daemon, Pid: p.PID, User: p.User, OnEnd: gulmv1.ProgramEnd(p.OnEnd), Lockspaces: p.Lockspaces}
+}
+
+func fenceToWire(n *member.Node) *gulmv1.Fence {
+	f := &n.Fence
+	out := &gulmv1.Fence{
+		Node: n.Name, Incarnation: f.Incarnation, State: gulmv1.FenceState(f.State), Reason: f.Reason, WantedMs: f.Wanted,
+		SettledMs: f.Settled, Rounds: f.Rounds, By: f.By, Power: f.Power, Operator: f.Operator, AcknowledgedBy: f.AcknowledgedBy,
+	}
+	for _, a := range f.Attempts {
+		out.Attempts = append(out.Attempts, AttemptToWire(a))
+	}
+	return out
+}
+
+// needed reports, on the master, whether the quorum needs a node's lock server, so
+// that the node is not fenced. away are master.ServersAway.
+func (m *Model) needed(node string, away []string) bool {
+	return m.cfg.Master.Serving() && !m.cfg.Master.QuorumWithout(node, away)
+}
+
+// orReboot names the reboot of an expired node among the ways to end its fence, if that is a proof.
+func (m *Model) orReboot(s *state.State, node string) string {
+	if !m.cfg.Master.RebootProves(s, node) {
+		return ""
+	}
+	return "; or reboot " + node
+}
+
+// neededText says why a node is not fenced.
+const neededText = "without this machine the lock servers have no quorum, so it is not fenced: start another server"
+
+// waitForReturns describes the nodes that have not come back since the whole cluster started.
+func (m *Model) waitForReturns() (out []*gulmv1.Wait) {
+	m.cfg.Machine.View(func(s *state.State) {
+		timeLeft := m.cfg.Master.AwaitedIn(s)
+		for _, n := range s.Members().Nodes() {
+			if left, awaited := timeLeft(&n); awaited {
+				out = append(out, nodeWait(diagnosis.KindNotReturned, n.Name, awaitedText(s, n.Name, left), 0))
+			}
+		}
+	})
+	return out
+}
+
+// awaitedText says why a silent node is not fenced after a start of the whole cluster.
+func awaitedText(s *state.State, node string, left time.Duration) string {
+	text := fmt.Sprintf("node %s has not come back since the whole cluster started: it is fenced in %v", node, left.Round(time.Second))
+	if s.Doubt().Open() { // no request reaches the state
+		return text
+	}
+	return text + ", or as soon as a request waits for its locks"
+}
+
+// waitForLogins describes the fenced nodes that cannot log in yet.
+func (m *Model) waitForLogins() (out []*gulmv1.Wait) {
+	m.cfg.Machine.View(func(s *state.State) {
+		for _, n := range s.Members().Nodes() {
+			if left, blocked := m.cfg.Master.LoginBlockedFor(s, &n); blocked {
+				text := fmt.Sprintf("settle time of node %s: it is fenced, but an abandoned fence attempt may still cut it off; "+
+					"it may log in after about %v and a check of its fence devices", n.Name, left.Round(time.Second))
+				out = append(out, nodeWait(diagnosis.KindLoginDelayed, n.Name, text, sinceMillis(n.Fence.Settled)))
+			}
+		}
+	})
+	return out
+}
+
+// ineffectiveFences names the fenced nodes whose login was rejected, since they have not booted although their power
+// was reported as cut.
+func (m *Model) ineffectiveFences(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
+	events := sync.OnceValue(func() []state.Event { return m.cfg.Machine.EventsAfter(0) })
+	for _, n := range nodes {
+		lied := func(x state.Event) bool {
+			return x.Kind == state.FenceLied && x.Node == n.GetName() && x.Incarnation == n.GetIncarnation()
+		}
+		if n.GetState() == gulmv1.NodeState_NODE_STATE_FENCED && n.GetFence().GetPower() && slices.ContainsFunc(events(), lied) {
+			text := "reboot of node " + n.GetName() + ": it cannot log in with the boot id that it had before its fence"
+			out = append(out, nodeWait(diagnosis.KindFenceIneffective, n.GetName(), text, 0))
+		}
+	}
+	return out
+}
+
+// waitForFailed describes what must happen before the locks of failed nodes are released.
+func waitForFailed(nodes []*gulmv1.Node, orReboot func(string) string) (out []*gulmv1.Wait) {
+	for _, n := range nodes {
+		if n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED || n.GetNoAgents() {
+			continue
+		}
+		f := n.GetFence()
+		content := fmt.Sprintf("fence of node %s (incarnation %d, %d locks retained): round %d", n.GetName(), n.GetIncarnation(), n.GetLocks(), f.GetRounds())
+		if k := len(f.GetAttempts()); k > 0 {
+			a := f.GetAttempts()[k-1]
+			if a.GetOutcome() == string(fence.OutcomeOperator) {
+				out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), content+", waits for "+manualText(n.GetName())+orReboot(n.GetName()), sinceMillis(f.GetWantedMs())))
+				continue
+			}
+			content += fmt.Sprintf(", last attempt %s/%s: %s (see gulm_tool fence show %s)", a.GetMethod(), a.GetDevice(), a.GetOutcome(), text.Operands(n.GetName()))
+		}
+		if n.GetNeededForQuorum() {
+			content += "; " + neededText
+		}
+		content += orReboot(n.GetName()) + "; or gulm_tool ack " + text.Operands(n.GetName())
+		out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), content, sinceMillis(f.GetWantedMs())))
+	}
+	for _, n := range nodes {
+		out = append(out, waitForLeases(n)...)
+	}
+	for _, n := range nodes {
+		if n.GetAwaitsOperator() {
+			out = append(out, nodeWait(diagnosis.KindOperator, n.GetName(), blockedText(n.GetName(), retained.Operator), 0))
+		}
+		if n.GetAwaitsBoot() > 0 {
+			out = append(out, nodeWait(diagnosis.KindBoot, n.GetName(), blockedText(n.GetName(), retained.Boot), 0))
+		}
+	}
+	return out
+}
+
+// waitForLocks describes ordinary contention.
+func waitForLocks(waiters uint64) []*gulmv1.Wait {
+	if waiters == 0 {
+		return nil
+	}
+	return []*gulmv1.Wait{diagnosis.KindContention.Wait(fmt.Sprintf("locks: %d requests wait, see gulm_tool locks --contended", waiters), 0)}
+}
+
+// Members lists the sessions that have joined the requested lockspace, and their nodes.
+func (m *Model) Members(req *gulmv1.NodesRequest) *gulmv1.NodesReply {
+	var wanted []lock.Session
+	for _, number := range req.GetSessions()[:min(len(req.GetSessions()), lock.MaxConflicts)] {
+		wanted = append(wanted, lock.Session(number))
+	}
+	slices.Sort(wanted)
+
+	reply := &gulmv1.NodesReply{}
+	m.cfg.Machine.View(func(s *state.State) {
+		var space lock.SpaceState
+		for sp := range s.Locks().Spaces(0) {
+			if sp.Name == string(req.GetLockspace()) {
+				space = *sp
+			}
+		}
+		listed := space.Members
+		if wanted != nil {
+			listed = slices.Compact(wanted)
+		}
+		byNode := map[string][]*member.Session{}
+		for _, number := range listed {
+			if x, ok := s.Members().Session(uint64(number)); ok && space.Joined(number) {
+				byNode[x.Node], reply.Members = append(byNode[x.Node], &x), append(reply.Members, x.Number)
+			}
+		}
+		for _, name := range slices.Sorted(maps.Keys(byNode)) {
+			if wanted == nil {
+				byNode[name] = slices.Collect(s.Members().SessionsOf(name))
+			}
+			reply.Nodes = append(reply.Nodes, m.nodeToWire(s, name, byNode[name]))
+		}
+	})
+	return reply
+}
+
+// keepersToWire returns those of one session, nil for none.
+func keepersToWire(session uint64, all map[uint64]master.Keepers) *gulmv1.Keepers {
+	keepers, ok := all[session]
+	if !ok {
+		return nil
+	}
+	out := &gulmv1.Keepers{Session: session, Count: keepers.Count, HoldUntilMs: keepers.HoldUntilMs}
+	for _, p := range keepers.Processes {
+		out.Processes = append(out.Processes, &gulmv1.Keeper{Pid: p.PID, Name: []byte(p.Name)})
+	}
+	return out
+}
+
+// troublesToWire returns failing probes with their times relative to now.
+func troublesToWire(in []master.Trouble, now time.Time) []*gulmv1.ProbeTrouble {
+	var out []*gulmv1.ProbeTrouble
+	for _, t := range in {
+		out = append(out, &gulmv1.ProbeTrouble{
+			Probe: t.Probe, Error: t.Text, FailingMs: now.Sub(t.Since).Milliseconds(), StopsInMs: max(0, t.Stops.Sub(now).Milliseconds()),
+			SinceMs: t.Since.UnixMilli(),
+		})
+	}
+	return out
+}

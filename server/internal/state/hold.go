@@ -1,0 +1,56 @@
+package state
+
+import (
+	"lock_gulmd/server/internal/state/lock"
+	"lock_gulmd/server/internal/state/reason"
+	"lock_gulmd/server/internal/state/record"
+	"lock_gulmd/server/internal/state/retained"
+)
+
+// EndHolds releases the locks of finished jobs whose minimum hold time is over; see Logout.HoldUntil.
+type EndHolds struct {
+	Term uint64
+	// Clock is as in ClockAdvanced.
+	Clock int64
+	// Session is that of a job whose hold an operator ends early, 0 for none.
+	Session uint64
+}
+
+func (EndHolds) command() {}
+
+// Fields lists the command.
+func (h *EndHolds) Fields(c *record.Coder) {
+	record.Uint(c, 1, &h.Term)
+	record.Int(c, 2, &h.Clock)
+	record.Uint(c, 3, &h.Session)
+}
+
+// Holds returns how many minimum holds the state keeps, and the Clock at which the first ends, 0 if there is none.
+func (s *State) Holds() (count int, firstEnd int64) {
+	for i := range s.retained.All() {
+		until := s.retained.All()[i].HoldUntil
+		if until == 0 {
+			continue
+		}
+		if count++; firstEnd == 0 || until < firstEnd {
+			firstEnd = until
+		}
+	}
+	return count, firstEnd
+}
+
+func (s *State) beginHold(c Logout) {
+	if c.HoldUntil > 0 {
+		s.advanceClock(c.Clock) // or the next master would add all the time since the clock was last written
+		s.locks.Hold(lock.Session(c.Session), c.HoldUntil)
+	}
+}
+
+func (s *State) endHolds(c EndHolds) Result {
+	return s.ledger(c.Term, "", func() reason.Reason {
+		s.advanceClock(c.Clock)
+		s.retained.EndHolds(func(e *retained.Entry) bool { return e.HoldUntil <= s.clock || e.Session == c.Session })
+		s.releaseRetained()
+		return reason.None
+	})
+}

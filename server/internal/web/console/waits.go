@@ -1,0 +1,315 @@
+package console
+
+import (
+	"cmp"
+	"encoding/hex"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
+	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
+)
+
+// What the picture of the waits has at most. The rest is a number.
+const (
+	maxCauses  = 20
+	maxPlaces  = 8 // locks of one cause
+	maxSingles = 6 // requests for a lock that are shown one by one
+	maxGroups  = 5 // nodes whose requests for a lock are counted
+	maxDepth   = 3 // locks behind each other
+)
+
+// Waits are all waiting requests, from the causes to those who wait.
+type Waits struct {
+	Requests int     `json:"requests"`
+	OldestMs int64   `json:"oldest_ms"`
+	Causes   []Cause `json:"causes"`
+	// More is how many causes are left out.
+	More int `json:"more"`
+}
+
+// Cause is what has to change before requests are granted.
+type Cause struct {
+	// Kind is failed, replay, operator, holder, deadlock or other.
+	Kind string `json:"kind"`
+	Node string `json:"node"`
+	// Title and Note say what it is.
+	Title   string  `json:"title"`
+	Note    string  `json:"note"`
+	SinceMs int64   `json:"since_ms"`
+	Places  []Place `json:"places"`
+	// Blocked is how many requests wait for it, also behind others. More locks are left out.
+	Blocked int `json:"blocked"`
+	More    int `json:"more"`
+
+	urgency int
+	holding string // the end of Title, for the kind holder
+}
+
+// Place is a lock, or the ranges of a file, with the requests that wait there.
+type Place struct {
+	// Lockspace is for people, Space the same name for a URL.
+	Lockspace string `json:"lockspace"`
+	Space     string `json:"space"`
+	// Name is for people, ID the same name as hexadecimal digits.
+	Name string `json:"name"`
+	ID   string `json:"id"`
+	// Held says in which mode.
+	Held    string   `json:"held"`
+	Waiting int      `json:"waiting"`
+	Blocked int      `json:"blocked"`
+	Waiters []Waiter `json:"waiters"`
+	// More requests are left out.
+	More int `json:"more"`
+}
+
+// Waiter is a waiting request, or the number of similar ones of a node.
+type Waiter struct {
+	Node    string `json:"node"`
+	Count   int    `json:"count"`
+	Wants   string `json:"wants"`
+	SinceMs int64  `json:"since_ms"`
+	Blocked int    `json:"blocked"`
+	// Holds are the locks that others do not get because of this request.
+	Holds []Place `json:"holds"`
+}
+
+// place is a resource or file with waiting requests.
+type place struct {
+	resource *gulmv1.Resource
+	file     *gulmv1.RangeFile
+	queue    []*diagnosis.WaitingRequest
+	// holders block the queue, each once.
+	holders []*diagnosis.Blocker
+	// under is the request for which the holder waits itself.
+	under *diagnosis.WaitingRequest
+	drawn bool
+}
+
+// scene has the waiting requests by place and by cause.
+type scene struct {
+	now      int64
+	best     *gulmv1.StatusReply
+	nodes    map[string]*gulmv1.Node
+	sessions map[uint64]*gulmv1.Session
+	places   []*place
+	at       map[any]*place // by resource or file
+	above    map[*diagnosis.WaitingRequest][]*place
+	waiting  map[string]int // requests by node
+	oldest   int64
+	count    int
+}
+
+func newScene(best *gulmv1.StatusReply, resources []*gulmv1.Resource, files []*gulmv1.RangeFile, now int64) *scene {
+	s := &scene{now: now, best: best, nodes: map[string]*gulmv1.Node{}, sessions: map[uint64]*gulmv1.Session{}, above: map[*diagnosis.WaitingRequest][]*place{}, waiting: map[string]int{}, at: map[any]*place{}}
+	for _, n := range best.GetNodes() {
+		s.nodes[n.GetName()] = n
+		for _, x := range n.GetSessions() {
+			s.sessions[x.GetSession()] = x
+		}
+	}
+
+	for _, x := range diagnosis.NewWaitGraph(resources, files).Requests {
+		p := s.placeOf(x)
+		if p == nil {
+			p = &place{resource: x.Resource, file: x.File}
+			s.at[target(x)] = p
+			s.places = append(s.places, p)
+		}
+		p.add(x)
+		s.count++
+		s.waiting[x.Node()]++
+		if since := s.since(x); s.oldest == 0 || since < s.oldest {
+			s.oldest = since
+		}
+	}
+	for _, p := range s.places {
+		if p.under = p.waitsFor(); p.under != nil {
+			s.above[p.under] = append(s.above[p.under], p)
+		}
+	}
+	return s
+}
+
+// target returns what a request is for, to compare.
+func target(x *diagnosis.WaitingRequest) any {
+	if x.File != nil {
+		return x.File
+	}
+	return x.Resource
+}
+
+func (s *scene) placeOf(x *diagnosis.WaitingRequest) *place { return s.at[target(x)] }
+
+func (s *scene) since(x *diagnosis.WaitingRequest) int64 { return s.now - x.AgeMs() }
+
+func (p *place) add(x *diagnosis.WaitingRequest) {
+	p.queue = append(p.queue, x)
+	for i := range x.Blockers {
+		b := &x.Blockers[i]
+		known := slices.ContainsFunc(p.holders, func(h *diagnosis.Blocker) bool {
+			return h.Lock == b.Lock && h.Range == b.Range && (b.Lock != nil || b.Range != nil)
+		})
+		if !known && !b.IsNext && !b.ByLock.GetBehind() && !b.ByRange.GetWaiting() {
+			p.holders = append(p.holders, b)
+		}
+	}
+}
+
+// waitsFor returns a request for which all holders of the place wait in turn, nil if one does not.
+func (p *place) waitsFor() *diagnosis.WaitingRequest {
+	for _, h := range p.holders {
+		if len(h.Next) == 0 || isRetained(h) {
+			return nil
+		}
+	}
+	for _, h := range p.holders {
+		for _, next := range h.Next {
+			if !slices.Contains(p.queue, next) {
+				return next
+			}
+		}
+	}
+	return nil
+}
+
+func isRetained(b *diagnosis.Blocker) bool { return b.Lock.GetRetained() || b.ByRange.GetRetained() }
+
+// draw returns the picture, the most urgent cause first.
+func (s *scene) draw() Waits {
+	out := Waits{Requests: s.count, OldestMs: s.oldest, Causes: []Cause{}}
+	index := map[string]int{}
+	add := func(p *place, c Cause) {
+		key := fmt.Sprint(c.Kind, c.Node, c.Note, c.holding)
+		i, ok := index[key]
+		if !ok {
+			i = len(out.Causes)
+			index[key] = i
+			out.Causes = append(out.Causes, c)
+		}
+		out.Causes[i].Places = append(out.Causes[i].Places, s.drawPlace(p, 1))
+	}
+	for _, p := range s.places {
+		if p.under == nil {
+			add(p, s.cause(p))
+		}
+	}
+	for _, p := range s.places { // each of these waits for itself
+		if !p.drawn {
+			add(p, Cause{Kind: "deadlock", Title: "Deadlock", Note: "the servers deny its youngest request", urgency: 1})
+		}
+	}
+
+	for i := range out.Causes {
+		c := &out.Causes[i]
+		slices.SortStableFunc(c.Places, func(a, b Place) int { return cmp.Compare(b.Blocked, a.Blocked) })
+		for _, p := range c.Places {
+			c.Blocked += p.Blocked
+		}
+		c.More = max(0, len(c.Places)-maxPlaces)
+		c.Places = c.Places[:len(c.Places)-c.More]
+	}
+	slices.SortStableFunc(out.Causes, func(a, b Cause) int {
+		return cmp.Or(cmp.Compare(b.urgency, a.urgency), cmp.Compare(b.Blocked, a.Blocked))
+	})
+	out.More = max(0, len(out.Causes)-maxCauses)
+	out.Causes = out.Causes[:len(out.Causes)-out.More]
+	return out
+}
+
+// drawPlace returns a place with its waiters: single ones, and those that hold up others; the rest by node.
+func (s *scene) drawPlace(p *place, depth int) Place {
+	p.drawn = true
+	out := Place{Waiting: len(p.queue), Waiters: []Waiter{}, Held: p.held()}
+	out.Lockspace, out.Name, out.ID = p.name()
+	out.Space = url.QueryEscape(out.Lockspace)
+
+	var groups []Waiter
+	for _, x := range p.queue {
+		w := Waiter{Node: x.Node(), Count: 1, Wants: wants(x), SinceMs: s.since(x), Blocked: 1, Holds: []Place{}}
+		for _, held := range s.above[x] {
+			if held.drawn {
+				continue
+			}
+			place := s.drawPlace(held, depth+1)
+			w.Holds = append(w.Holds, place)
+			w.Blocked += place.Blocked
+		}
+		out.Blocked += w.Blocked
+		if len(w.Holds) > 0 || len(p.queue) <= maxSingles {
+			out.Waiters = append(out.Waiters, w)
+			continue
+		}
+		i := slices.IndexFunc(groups, func(g Waiter) bool { return g.Node == w.Node })
+		if i < 0 {
+			groups = append(groups, w)
+			continue
+		}
+		g := &groups[i]
+		g.Count, g.Blocked, g.SinceMs = g.Count+1, g.Blocked+1, min(g.SinceMs, w.SinceMs)
+		if g.Wants != w.Wants {
+			g.Wants = "wants it"
+		}
+	}
+
+	byBlocked := func(a, b Waiter) int { return cmp.Compare(b.Blocked, a.Blocked) }
+	slices.SortStableFunc(out.Waiters, byBlocked)
+	slices.SortStableFunc(groups, byBlocked)
+	if len(groups) > maxGroups+1 {
+		for _, g := range groups[maxGroups:] {
+			out.More += g.Count
+		}
+		groups = groups[:maxGroups]
+	}
+	out.Waiters = append(out.Waiters, groups...)
+	if depth > maxDepth { // there is no room for more links: only their number is shown
+		out.Waiters, out.More = []Waiter{}, out.Blocked
+	}
+	return out
+}
+
+// name returns the lockspace, the name for people, and its identification.
+func (p *place) name() (space, name, id string) {
+	if p.file != nil {
+		return p.file.GetLockspace(), readable(p.file.GetName()), hex.EncodeToString(p.file.GetName())
+	}
+	return p.resource.GetLockspace(), readable(p.resource.GetName()), hex.EncodeToString(p.resource.GetName())
+}
+
+// readable returns a name as it is if people can read it, else quoted.
+func readable(name []byte) string {
+	content := string(name)
+	if text.IsPrintable(content) && strings.TrimSpace(content) == content {
+		return content
+	}
+	return names.QuoteJob(content)
+}
+
+// held says in which mode a place is held by what blocks its queue.
+func (p *place) held() string {
+	switch {
+	case p.file.GetFlock():
+		return "flock"
+	case p.file != nil:
+		return "byte ranges"
+	case len(p.holders) == 0:
+		return ""
+	}
+	return "held in " + mode(p.holders[0].Lock.GetGranted())
+}
+
+func wants(x *diagnosis.WaitingRequest) string {
+	switch {
+	case x.Lock != nil:
+		return "wants " + mode(x.Lock.GetRequested())
+	case x.Range.GetMode() == gulmv1.Mode_MODE_PR:
+		return "wants to read"
+	}
+	return "wants to write"
+}
+
+func mode(m gulmv1.Mode) string { return strings.TrimPrefix(m.String(), "MODE_") }

@@ -1,0 +1,14 @@
+package servertest
+
+import "lock_gulmd/server/internal/state/codec"
+
+// Constants of package codec.
+const (
+	CodecNewest = codec.Newest
+)
+
+// Functions and errors of package codec.
+var (
+	CodecReadSnapshot  = codec.ReadSnapshot
+	CodecWriteSnapshot = codec.WriteSnapshot
+)

@@ -1,0 +1,9 @@
+package servertest
+
+import "lock_gulmd/server/internal/web/console"
+
+// Types of package console.
+type (
+	ConsolePicture = console.Picture
+	ConsolePlace   = console.Place
+)

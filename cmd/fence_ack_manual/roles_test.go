@@ -9,20 +9,20 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"lock_gulmd/cmd/internal/testbed/certtest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/proto/gulmerr"
 )
 
 func TestOnlyAnAdminIsAsked(t *testing.T) {
-	ca := certtest.New(t)
+	ca := testbed.NewCA(t)
 	c := tooltest.Start(t, 1, func(name string) credentials.TransportCredentials {
 		return credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{ca.Issue("gulm://farm7/server/" + name)}, MinVersion: tls.VersionTLS13})
 	})
 	c.Expire("fs01")
 	runAs := func(who string) tooltest.Result {
-		files := certtest.TempFiles(t)
-		certtest.Write(t, files, ca.Issue("gulm://farm7/"+who), ca)
+		files := testbed.TempFiles(t)
+		testbed.WriteCertificate(t, files, ca.Issue("gulm://farm7/"+who), ca)
 		return run(c, "fs01\n", "fs01", "--tls-cert", files.Cert, "--tls-key", files.Key, "--tls-ca", files.CA)
 	}
 

@@ -39,7 +39,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/service/serverconf"
+	"lock_gulmd/cmd/internal/serverconf"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"

@@ -9,10 +9,10 @@ import (
 	"runtime/debug"
 
 	"lock_gulmd/cmd/internal/noded"
-	"lock_gulmd/cmd/internal/service/reclaim"
+	"lock_gulmd/cmd/internal/service"
 )
 
 func main() {
 	debug.SetTraceback("crash") // otherwise a panic exits with status 2, after which no init system restarts the daemon
-	os.Exit(noded.MainWith(reclaim.Protect, os.Args[1:], os.Stdout, os.Stderr))
+	os.Exit(noded.MainWith(service.ProtectFromReclaim, os.Args[1:], os.Stdout, os.Stderr))
 }

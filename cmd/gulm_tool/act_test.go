@@ -15,7 +15,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"lock_gulmd/cmd/internal/testbed/certtest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -300,15 +300,15 @@ func TestAck(t *testing.T) {
 }
 
 // certFlags returns the flags that give gulm_tool a new certificate.
-func certFlags(t *testing.T, ca *certtest.CA, uri string, malform ...func(*x509.Certificate)) []string {
-	files := certtest.TempFiles(t)
-	certtest.Write(t, files, ca.Issue(uri, malform...), ca)
+func certFlags(t *testing.T, ca *testbed.CA, uri string, malform ...func(*x509.Certificate)) []string {
+	files := testbed.TempFiles(t)
+	testbed.WriteCertificate(t, files, ca.Issue(uri, malform...), ca)
 	return []string{"--tls-cert", files.Cert, "--tls-key", files.Key, "--tls-ca", files.CA}
 }
 
 // serverCredentials returns those of a server that requires a certificate of the CA. Its own is valid for
 // servers even if it names another role, so that only the name can be wrong.
-func serverCredentials(ca *certtest.CA, uri string) credentials.TransportCredentials {
+func serverCredentials(ca *testbed.CA, uri string) credentials.TransportCredentials {
 	pair := ca.Issue(uri, func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} })
 	return credentials.NewTLS(&tls.Config{
 		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.Pool(),
@@ -317,7 +317,7 @@ func serverCredentials(ca *certtest.CA, uri string) credentials.TransportCredent
 
 func TestTLS(t *testing.T) {
 	unfolded(t)
-	a := certtest.New(t)
+	a := testbed.NewCA(t)
 	c := tooltest.Start(t, 3, func(name string) credentials.TransportCredentials {
 		return serverCredentials(a, "gulm://farm7/server/"+name)
 	})
@@ -338,7 +338,7 @@ func TestTLS(t *testing.T) {
 
 func TestTLS_refused(t *testing.T) {
 	unfolded(t)
-	a, stranger := certtest.New(t), certtest.New(t)
+	a, stranger := testbed.NewCA(t), testbed.NewCA(t)
 	uris := map[string]string{"lk1": "gulm://farm7/node/lk1", "lk2": "gulm://other/server/lk2", "lk3": "gulm://farm7/server/lk4"}
 	c := tooltest.Start(t, 3, func(name string) credentials.TransportCredentials { return serverCredentials(a, uris[name]) })
 	r := on(c, append(certFlags(t, a, "gulm://farm7/admin/alice"), "status")...)

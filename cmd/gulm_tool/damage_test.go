@@ -15,14 +15,14 @@ import (
 	"testing"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/proctest"
 )
 
 // damagedServers is a cluster of three lock servers with certificates. The data folder of lk2 is damaged.
 type damagedServers struct {
-	*clustertest.Cluster
+	*testbed.Cluster
 }
 
 func (c *damagedServers) data(name string) string { return c.Machine(name).DataDir }

@@ -11,14 +11,14 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
 )
 
 // installed returns a directory with a certificate under the name base, and with the .ccs files or the settings of a node.
-func installed(t *testing.T, c *clustertest.Cluster, role identity.Role, name, base string) string {
+func installed(t *testing.T, c *testbed.Cluster, role identity.Role, name, base string) string {
 	t.Helper()
 	dir, cert := t.TempDir(), c.Cert(role, name)
 	c.Must(os.Chmod(dir, 0o700))
@@ -54,7 +54,7 @@ func says(t *testing.T, line string, code int, texts ...string) {
 
 func TestDiscover_realCluster(t *testing.T) {
 	unfolded(t)
-	c := clustertest.New(t, localcluster.Config{Servers: []string{"lk1"}, Nodes: []string{"fs01"}, NodeSettings: `unfenced = ["web"]`, TLS: true})
+	c := testbed.NewCluster(t, localcluster.Config{Servers: []string{"lk1"}, Nodes: []string{"fs01"}, NodeSettings: `unfenced = ["web"]`, TLS: true})
 	c.StartServers()
 	c.StartNode("fs01")
 	c.Must(c.Issue(identity.Node, "web"))
@@ -122,8 +122,8 @@ func TestDiscover_realCluster(t *testing.T) {
 
 // TestDiscover_developmentServersStayUnencrypted although a certificate lies beside their configuration.
 func TestDiscover_developmentServersStayUnencrypted(t *testing.T) {
-	secure := clustertest.New(t, localcluster.Config{Servers: []string{"lk1"}, TLS: true})
-	plain := clustertest.New(t, localcluster.Config{Servers: []string{"lk1"}})
+	secure := testbed.NewCluster(t, localcluster.Config{Servers: []string{"lk1"}, TLS: true})
+	plain := testbed.NewCluster(t, localcluster.Config{Servers: []string{"lk1"}})
 	plain.StartServers()
 	byAddress := "nodelist --server " + plain.Addresses()[0]
 	t.Chdir(t.TempDir())

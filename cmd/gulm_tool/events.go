@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
-	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -60,7 +59,7 @@ func listEvents(ctx context.Context, env *tool.Env, hosts []string) error {
 	if env.JSON {
 		out := eventsJSON{Server: server, Events: []eventJSON{}}
 		for _, e := range all {
-			out.Events = append(out.Events, wirejson.Of(e))
+			out.Events = append(out.Events, wireJSON(e))
 		}
 		return env.PrintJSON(out)
 	}
@@ -87,7 +86,7 @@ func followEvents(ctx context.Context, env *tool.Env, hosts []string) error {
 					printEvent(env.Stdout, e)
 					continue
 				}
-				if err := env.PrintJSONLine(wirejson.Of(e)); err != nil {
+				if err := env.PrintJSONLine(wireJSON(e)); err != nil {
 					return err
 				}
 			}

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"time"
 
-	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
@@ -17,20 +16,20 @@ import (
 
 // These objects have a key for each field of their message, which the .proto files explain.
 type (
-	nodeJSON         = wirejson.Object[*gulmv1.Node]
-	fenceJSON        = wirejson.Object[*gulmv1.Fence]
-	ledgerJSON       = wirejson.Object[*gulmv1.FenceLedger]
-	rehearsedJSON    = wirejson.Object[*gulmv1.FenceRehearsal]
-	breakerJSON      = wirejson.Object[*gulmv1.Breaker]
-	deviceAccessJSON = wirejson.Object[*gulmv1.DeviceAccess]
-	waitJSON         = wirejson.Object[*gulmv1.Wait]
-	revocationsJSON  = wirejson.Object[*gulmv1.RevocationStatus]
-	lockspaceJSON    = wirejson.Object[*gulmv1.LockspaceInfo]
-	lockspacesJSON   = wirejson.Object[*gulmv1.LockspacesReply]
-	journalSpaceJSON = wirejson.Object[*gulmv1.JournalSpace]
-	journalsJSON     = wirejson.Object[*gulmv1.JournalsReply]
-	eventJSON        = wirejson.Object[*gulmv1.ClusterEvent]
-	upgradeJSON      = wirejson.Object[*gulmv1.UpgradeReply]
+	nodeJSON         = wireObject[*gulmv1.Node]
+	fenceJSON        = wireObject[*gulmv1.Fence]
+	ledgerJSON       = wireObject[*gulmv1.FenceLedger]
+	rehearsedJSON    = wireObject[*gulmv1.FenceRehearsal]
+	breakerJSON      = wireObject[*gulmv1.Breaker]
+	deviceAccessJSON = wireObject[*gulmv1.DeviceAccess]
+	waitJSON         = wireObject[*gulmv1.Wait]
+	revocationsJSON  = wireObject[*gulmv1.RevocationStatus]
+	lockspaceJSON    = wireObject[*gulmv1.LockspaceInfo]
+	lockspacesJSON   = wireObject[*gulmv1.LockspacesReply]
+	journalSpaceJSON = wireObject[*gulmv1.JournalSpace]
+	journalsJSON     = wireObject[*gulmv1.JournalsReply]
+	eventJSON        = wireObject[*gulmv1.ClusterEvent]
+	upgradeJSON      = wireObject[*gulmv1.UpgradeReply]
 )
 
 // statusJSON is the object of "gulm_tool status --json". It combines the replies of all servers, so a new field of
@@ -146,12 +145,12 @@ func (v *view) json() statusJSON {
 	out := statusJSON{
 		Cluster: b.GetCluster(), State: v.service(), Problems: v.problems, Quorate: v.Serving != nil, Master: v.Serving.GetServer(), View: b.GetServer(), Quorum: b.GetQuorum(),
 		Disagreements: append([]string{}, v.Contradictions...), WaitingFor: append([]string{}, v.waitingFor()...),
-		Servers: []serverJSON{}, Nodes: wirejson.List(b.GetNodes()), PendingFences: wirejson.List(b.GetPendingFences()),
-		FaultyFences: append([]string{}, b.GetFaultyFences()...), EndingCertificates: []string{}, KernelLockspaces: wirejson.List(b.GetKernelLockspaces()),
-		Notices: v.Notices(), Breaker: wirejson.Of(b.GetBreaker()), Counters: countersToJSON(b.GetCounters()),
+		Servers: []serverJSON{}, Nodes: wireList(b.GetNodes()), PendingFences: wireList(b.GetPendingFences()),
+		FaultyFences: append([]string{}, b.GetFaultyFences()...), EndingCertificates: []string{}, KernelLockspaces: wireList(b.GetKernelLockspaces()),
+		Notices: v.Notices(), Breaker: wireJSON(b.GetBreaker()), Counters: countersToJSON(b.GetCounters()),
 		Locks: b.GetLocks(), Unused: b.GetUnusedLocks(), Waiters: b.GetWaiters(), Resources: b.GetResources(), Lockspaces: b.GetLockspaces(), Sessions: b.GetSessions(),
-		Ranges: b.GetRanges(), RangeWaiters: b.GetRangeWaiters(), RangeFiles: b.GetRangeFiles(), Waits: wirejson.List(v.Waits()),
-		InDoubt: b.GetInDoubt(), DirtyJournals: wirejson.List(b.GetDirtyJournals()), ClusterLeaseMs: b.GetClusterLeaseMs(),
+		Ranges: b.GetRanges(), RangeWaiters: b.GetRangeWaiters(), RangeFiles: b.GetRangeFiles(), Waits: wireList(v.Waits()),
+		InDoubt: b.GetInDoubt(), DirtyJournals: wireList(b.GetDirtyJournals()), ClusterLeaseMs: b.GetClusterLeaseMs(),
 		KilledJobNodes: append([]string{}, b.GetKilledJobNodes()...),
 	}
 
@@ -168,7 +167,7 @@ func (v *view) serverToJSON(a *diagnosis.Answer) serverJSON {
 	known := v.Reported(a.Name)
 	out := serverJSON{
 		Name: a.Name, Address: a.Address, LastContactMs: -1, LoggedOut: known.GetLoggedOut(), NoVote: known.GetNoVote(),
-		DifferingFiles: []string{}, ConfigurationWarnings: []string{}, Refusals: []string{}, FenceDevices: wirejson.List(known.GetFenceDevices()),
+		DifferingFiles: []string{}, ConfigurationWarnings: []string{}, Refusals: []string{}, FenceDevices: wireList(known.GetFenceDevices()),
 		RefusalReasons: map[string]string{},
 	}
 	disk, network := v.Latency(a)
@@ -202,7 +201,7 @@ func (v *view) serverToJSON(a *diagnosis.Answer) serverJSON {
 	out.KeyID = s.GetKeyId()
 	out.Refusals = append(out.Refusals, s.GetRefusals()...)
 	maps.Copy(out.RefusalReasons, s.GetRefusalReasons())
-	out.Revocations = wirejson.Optional(s.GetRevocations())
+	out.Revocations = optionalWireJSON(s.GetRevocations())
 	return out
 }
 

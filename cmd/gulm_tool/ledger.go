@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
-	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -38,7 +37,7 @@ the latest fence of every other node, and the fence devices that have failed.`,
 			}
 
 			if env.JSON {
-				return env.PrintJSON(ledgersJSON{wirejson.List(nodes)})
+				return env.PrintJSON(ledgersJSON{wireList(nodes)})
 			}
 			return printLedgers(env.Stdout, nodes)
 		},
@@ -60,7 +59,7 @@ of its fence devices, and manual fences.`,
 			}
 
 			if env.JSON {
-				return env.PrintJSON(wirejson.Of(nodes[0]))
+				return env.PrintJSON(wireJSON(nodes[0]))
 			}
 			return printLedger(env.Stdout, nodes[0])
 		},
@@ -252,7 +251,7 @@ func rehearse(ctx context.Context, env *tool.Env, node string) (answers []*gulmv
 
 func printRehearsal(env *tool.Env, answers []*gulmv1.FenceRehearsal) error {
 	if env.JSON {
-		return env.PrintJSON(rehearsalJSON{wirejson.List(answers)})
+		return env.PrintJSON(rehearsalJSON{wireList(answers)})
 	}
 	if len(answers) == 0 {
 		return nil

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
@@ -46,7 +45,7 @@ func lockspaces(ctx context.Context, env *tool.Env, name string) error {
 	}
 
 	if env.JSON {
-		return env.PrintJSON(wirejson.Of(reply))
+		return env.PrintJSON(wireJSON(reply))
 	}
 	return printLockspaces(env.Stdout, reply, name != "")
 }

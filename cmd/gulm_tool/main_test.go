@@ -18,7 +18,7 @@ import (
 
 	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/internal/noded"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/internal/version"
@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	for _, name := range []string{"GULM_CONFIG", tool.EnvSocket, tool.EnvCert, tool.EnvKey, tool.EnvCA} {
 		os.Unsetenv(name)
 	}
-	clustertest.SetParallel(10)
+	testbed.SetParallel(10)
 	testscript.Main(everyTest{m}, map[string]func(){
 		"lock_gulmd": func() { os.Exit(lockserver.Main(os.Args[1:], os.Stdout, os.Stderr)) },
 		"gulm_noded": func() { os.Exit(noded.Main(os.Args[1:], os.Stdout, os.Stderr)) },

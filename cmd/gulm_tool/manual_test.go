@@ -11,7 +11,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/lockserver"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -69,7 +69,7 @@ func TestManual_golden(t *testing.T) {
 func TestManual_realServer(t *testing.T) {
 	t.Parallel()
 	c := realCluster(t, 1, false)
-	c.Settings = clustertest.ShortExpiry // a reboot counts after that silence
+	c.Settings = testbed.ShortExpiry // a reboot counts after that silence
 	c.Must(c.WriteConfig())
 	dir, address, server := c.ConfigDir(), c.Addresses()[0], c.StartServer("lk1")
 	args := func(more ...string) []string { return append([]string{"--config", dir}, more...) }

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/cmd/gulm_tool/internal/locks"
-	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -49,7 +48,7 @@ prints the node as one object.`,
 				env.WarnNoMaster(v.Best)
 			}
 			if env.JSON {
-				err = env.PrintJSON(wirejson.Of(v.Best.GetNodes()[i]))
+				err = env.PrintJSON(wireJSON(v.Best.GetNodes()[i]))
 			} else {
 				err = printNode(env.Stdout, v.Best.GetNodes()[i], waitsFor(v, args[0]))
 			}

@@ -4,7 +4,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/cmd/gulm_tool/internal/config"
-	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 )
 
@@ -34,7 +33,7 @@ With --json, prints one object with the keys view (the server that responded), q
 
 			switch {
 			case env.JSON:
-				err = env.PrintJSON(nodelistJSON{v.Best.GetServer(), v.Serving != nil, wirejson.List(v.Best.GetNodes())})
+				err = env.PrintJSON(nodelistJSON{v.Best.GetServer(), v.Serving != nil, wireList(v.Best.GetNodes())})
 			case v.Best != nil:
 				if v.Serving == nil {
 					env.WarnNoMaster(v.Best)

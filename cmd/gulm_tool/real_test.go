@@ -13,7 +13,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/lockserver"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/gulmerr"
@@ -42,9 +42,9 @@ func eventually(t *testing.T, what string, good func(tooltest.Result) bool, args
 }
 
 // realCluster configures real lock servers, and the nodes fs01 and fs02, which only an operator fences.
-func realCluster(t *testing.T, servers int, secure bool) *clustertest.Cluster {
+func realCluster(t *testing.T, servers int, secure bool) *testbed.Cluster {
 	t.Helper()
-	return clustertest.New(t, localcluster.Config{
+	return testbed.NewCluster(t, localcluster.Config{
 		Name: "farm7", Servers: localcluster.Names("lk", servers), Nodes: []string{"fs01", "fs02"}, TLS: secure,
 		Devices: `people { agent = "fence_manual" }`, Methods: func(string) string { return "m { people { } }" },
 	})

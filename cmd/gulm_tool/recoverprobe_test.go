@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/testbed/certtest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -192,7 +192,7 @@ func TestRecover_BesideHungServer(t *testing.T) {
 
 func TestRecover_BesideClusterWithAnotherCA(t *testing.T) {
 	unfolded(t)
-	ca := certtest.New(t)
+	ca := testbed.NewCA(t)
 	live := tooltest.Start(t, 1, func(name string) credentials.TransportCredentials {
 		pair := ca.Issue("gulm://farm7/server/" + name)
 		return credentials.NewServerTLSFromCert(&pair)

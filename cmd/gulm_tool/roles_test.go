@@ -9,14 +9,14 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"lock_gulmd/cmd/internal/testbed/certtest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
 
 func TestOnlyAnAdminIsAskedToConfirm(t *testing.T) {
-	ca := certtest.New(t)
+	ca := testbed.NewCA(t)
 	c := tooltest.Start(t, 1, func(name string) credentials.TransportCredentials {
 		return serverCredentials(ca, "gulm://farm7/server/"+name)
 	})
@@ -25,8 +25,8 @@ func TestOnlyAnAdminIsAskedToConfirm(t *testing.T) {
 		s.Upgrade = &gulmv1.UpgradeReply{Level: 1, NextLevel: 2, NextVersion: "v1.3.0"}
 	})
 	runAs := func(who string, args []string) tooltest.Result {
-		files := certtest.TempFiles(t)
-		certtest.Write(t, files, ca.Issue("gulm://farm7/"+who), ca)
+		files := testbed.TempFiles(t)
+		testbed.WriteCertificate(t, files, ca.Issue("gulm://farm7/"+who), ca)
 		return typing(c, "no\n", slices.Concat(args, []string{"--tls-cert", files.Cert, "--tls-key", files.Key, "--tls-ca", files.CA})...)
 	}
 

@@ -24,7 +24,6 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/locks"
 	"lock_gulmd/cmd/gulm_tool/internal/restore"
 	"lock_gulmd/cmd/gulm_tool/internal/timeouts"
-	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -151,7 +150,7 @@ func messageSchema(t testing.TB, m protoreflect.Message) *jsonschema.Schema {
 	s := &jsonschema.Schema{
 		Type: "object", Properties: map[string]*jsonschema.Schema{}, AdditionalProperties: &jsonschema.Schema{Not: &jsonschema.Schema{}},
 	}
-	for _, key := range wirejson.Keys(m.Descriptor()) {
+	for _, key := range wireKeys(m.Descriptor()) {
 		s.Properties[key.Name] = keySchema(t, m, key)
 		s.Required = append(s.Required, key.Name)
 		s.PropertyOrder = append(s.PropertyOrder, key.Name)
@@ -159,7 +158,7 @@ func messageSchema(t testing.TB, m protoreflect.Message) *jsonschema.Schema {
 	return s
 }
 
-func keySchema(t testing.TB, m protoreflect.Message, key wirejson.Key) *jsonschema.Schema {
+func keySchema(t testing.TB, m protoreflect.Message, key wireKey) *jsonschema.Schema {
 	f := key.Field
 	switch {
 	case f == nil:

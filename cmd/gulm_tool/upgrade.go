@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lock_gulmd/cmd/gulm_tool/internal/wirejson"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -45,7 +44,7 @@ func upgradeStatusCommand(env *tool.Env) *cobra.Command {
 			case err != nil:
 				return err
 			case env.JSON:
-				return env.PrintJSON(wirejson.Of(reply))
+				return env.PrintJSON(wireJSON(reply))
 			}
 			return printUpgrade(env.Stdout, reply)
 		},

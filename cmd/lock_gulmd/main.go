@@ -11,12 +11,12 @@ import (
 	"runtime/debug"
 
 	"lock_gulmd/cmd/internal/lockserver"
-	"lock_gulmd/cmd/internal/service/reclaim"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/fence"
 )
 
 func main() {
 	debug.SetTraceback("crash") // otherwise a panic exits with status 2, after which no init system restarts the daemon
 	fence.Supervise()
-	os.Exit(lockserver.MainWith(reclaim.Protect, os.Args[1:], os.Stdout, os.Stderr))
+	os.Exit(lockserver.MainWith(service.ProtectFromReclaim, os.Args[1:], os.Stdout, os.Stderr))
 }

@@ -60,8 +60,8 @@ func TestLayers_planted(t *testing.T) {
 		{"server/internal/replica", modulePath + "/server/internal/replica/link", true},
 		{"server/internal/replica/link", modulePath + "/server/internal/replica", false},
 		{"cmd/internal/noded/programs", modulePath + "/cmd/internal/noded", false},
-		{"cmd/internal/noded", modulePath + "/cmd/internal/service/bridge", true},
-		{"cmd/internal/service/bridge", modulePath + "/cmd/internal/lockserver", false},
+		{"cmd/internal/noded", modulePath + "/cmd/internal/service", true},
+		{"cmd/internal/service", modulePath + "/cmd/internal/lockserver", false},
 		{"ccs", "github.com/spf13/viper", true},
 		{"proto/text", "github.com/spf13/viper", false},
 	} {

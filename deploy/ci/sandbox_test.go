@@ -63,7 +63,7 @@ func TestUnits_TouchNoClusterFileSystem(t *testing.T) {
 	}
 }
 
-// TestUnits_ProtectMemory: both daemons get what cmd/internal/service/reclaim needs, and a cgroup whose protection counts.
+// TestUnits_ProtectMemory: both daemons get what cmd/internal/service needs, and a cgroup whose protection counts.
 func TestUnits_ProtectMemory(t *testing.T) {
 	for _, name := range []string{"gulm_noded.service", "lock_gulmd.service"} {
 		unit := serviceSettings(t, filepath.Join("../systemd", name))

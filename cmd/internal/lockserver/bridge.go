@@ -4,7 +4,7 @@ import (
 	"log/slog"
 	"os"
 
-	"lock_gulmd/cmd/internal/service/bridge"
+	"lock_gulmd/cmd/internal/service"
 )
 
 // unitName is that of the server's systemd unit.
@@ -15,11 +15,11 @@ func bridgeDir() string { return os.Getenv("RUNTIME_DIRECTORY") }
 
 // takeTurn returns when this process may open the data directory. It returns false in a bridge that is not needed.
 func takeTurn(log *slog.Logger) bool {
-	if bridge.For() != 0 {
-		return bridgeDir() != "" && bridge.Await(bridgeDir(), unitName, bridge.HasLockspaces, log)
+	if service.BridgeFor() != 0 {
+		return bridgeDir() != "" && service.AwaitBridge(bridgeDir(), unitName, service.HasLockspaces, log)
 	}
 	if bridgeDir() != "" {
-		bridge.Relieve(bridgeDir(), leaveLimit+closeLimit)
+		service.RelieveBridge(bridgeDir(), leaveLimit+closeLimit)
 	}
 	return true
 }

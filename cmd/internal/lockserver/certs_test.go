@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/testbed/certtest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/proto/identity"
 )
 
@@ -75,7 +75,7 @@ func connection(t *testing.T) (caller, callee net.Conn) {
 }
 
 func TestCerts_refused(t *testing.T) {
-	ca, other := certtest.New(t), certtest.New(t)
+	ca, other := testbed.NewCA(t), testbed.NewCA(t)
 	const mine = "gulm://farm7/server/lk1"
 	good := ca.Issue(mine)
 	tests := []struct {
@@ -105,8 +105,8 @@ func TestCerts_refused(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			f := certtest.TempFiles(t)
-			certtest.Write(t, f, test.pair, ca)
+			f := testbed.TempFiles(t)
+			testbed.WriteCertificate(t, f, test.pair, ca)
 			if test.change != nil {
 				if err := test.change(f); err != nil {
 					t.Fatal(err)
@@ -121,7 +121,7 @@ func TestCerts_refused(t *testing.T) {
 }
 
 func TestCerts_allFaults(t *testing.T) {
-	_, err := openCerts(settingsOf(certtest.TempFiles(t)), farm7(t), "lk1")
+	_, err := openCerts(settingsOf(testbed.TempFiles(t)), farm7(t), "lk1")
 	for _, key := range []string{"tls_cert: ", "tls_key: ", "tls_ca: "} {
 		if err == nil || !strings.Contains(err.Error(), key) {
 			t.Errorf("no error for %q: %v", key, err)
@@ -132,11 +132,11 @@ func TestCerts_allFaults(t *testing.T) {
 // TestCerts_renewed: renewed files are used at the next handshake, in both
 // directions; files that are not good are not.
 func TestCerts_renewed(t *testing.T) {
-	ca, next := certtest.New(t), certtest.New(t)
+	ca, next := testbed.NewCA(t), testbed.NewCA(t)
 	const mine = "gulm://farm7/server/lk1"
-	f := certtest.TempFiles(t)
+	f := testbed.TempFiles(t)
 	first := ca.Issue(mine)
-	certtest.Write(t, f, first, ca)
+	testbed.WriteCertificate(t, f, first, ca)
 	c, err := openCerts(settingsOf(f), farm7(t), "lk1")
 	if err != nil {
 		t.Fatal(err)
@@ -144,7 +144,7 @@ func TestCerts_renewed(t *testing.T) {
 	var log bytes.Buffer
 	c.SetLog(slog.New(slog.NewTextHandler(&log, nil)))
 	core := identity.Listening(c.Current, nil, "h2")
-	shown := func(ca *certtest.CA) string {
+	shown := func(ca *testbed.CA) string {
 		t.Helper()
 		state, err, _ := shake(t, ca.Dialer(ca.Issue("gulm://farm7/node/fs01")), core)
 		if err != nil {
@@ -156,7 +156,7 @@ func TestCerts_renewed(t *testing.T) {
 		t.Errorf("certificate %s is shown, want the first", got)
 	}
 	second := ca.Issue(mine)
-	certtest.Write(t, f, second, ca)
+	testbed.WriteCertificate(t, f, second, ca)
 	if got := shown(ca); got != second.Leaf.SerialNumber.String() {
 		t.Errorf("certificate %s is shown, want the second", got)
 	}
@@ -165,7 +165,7 @@ func TestCerts_renewed(t *testing.T) {
 		t.Errorf("calling with certificate %v (%v), want the second", pair.Leaf.SerialNumber, err)
 	}
 
-	certtest.Write(t, f, ca.Issue("gulm://farm7/server/lk2"), ca)
+	testbed.WriteCertificate(t, f, ca.Issue("gulm://farm7/server/lk2"), ca)
 	for range 3 {
 		if got := shown(ca); got != second.Leaf.SerialNumber.String() {
 			t.Errorf("another server's certificate %s is shown", got)
@@ -182,7 +182,7 @@ func TestCerts_renewed(t *testing.T) {
 		t.Error("a node of the next CA is let in before its time")
 	}
 	third := next.Issue(mine)
-	certtest.Write(t, f, third, next)
+	testbed.WriteCertificate(t, f, third, next)
 	if got := shown(next); got != third.Leaf.SerialNumber.String() {
 		t.Errorf("certificate %s is shown, want the third", got)
 	}
@@ -197,9 +197,9 @@ func TestCerts_renewed(t *testing.T) {
 // TestCerts_raft: only lock servers of the cluster get through, whichever side
 // they are on, also one that this server does not know yet.
 func TestCerts_raft(t *testing.T) {
-	ca, other := certtest.New(t), certtest.New(t)
-	f := certtest.TempFiles(t)
-	certtest.Write(t, f, ca.Issue("gulm://farm7/server/lk1"), ca)
+	ca, other := testbed.NewCA(t), testbed.NewCA(t)
+	f := testbed.TempFiles(t)
+	testbed.WriteCertificate(t, f, ca.Issue("gulm://farm7/server/lk1"), ca)
 	source, err := openCerts(settingsOf(f), farm7(t), "lk1")
 	if err != nil {
 		t.Fatal(err)

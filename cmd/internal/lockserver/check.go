@@ -7,8 +7,8 @@ import (
 	"io"
 	"slices"
 
-	"lock_gulmd/cmd/internal/service/secrets"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/serverconf"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/server"
@@ -57,8 +57,8 @@ func (c *configuration) newDefects() (problems settings.Problems) {
 	return problems
 }
 
-func locateSecrets(dir string) secrets.Machine {
-	m := secrets.Locate("/", dir)
+func locateSecrets(dir string) serverconf.Machine {
+	m := serverconf.Locate("/", dir)
 	m.Accepted = server.ReadAccepted
 	return m
 }

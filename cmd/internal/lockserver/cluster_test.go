@@ -6,16 +6,15 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/certtest"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/identity"
 )
 
 // farm is a cluster of real lock servers, which TestMain provides.
 type farm struct {
-	*clustertest.Cluster
-	ca *certtest.CA // nil without TLS
+	*testbed.Cluster
+	ca *testbed.CA // nil without TLS
 }
 
 // quickElections are the ServerArgs of a test that needs raft's default timers. With them a stall of the host may change the master.
@@ -34,9 +33,9 @@ func newSerialFarm(t *testing.T, cfg localcluster.Config) *farm {
 	if cfg.ServerArgs == nil && !proctest.Full() {
 		cfg.ServerArgs = []string{"--leader-lease=10s"} // the master outlasts a stall, to which standbys adapt by themselves
 	}
-	f := &farm{Cluster: clustertest.New(t, cfg)}
+	f := &farm{Cluster: testbed.NewCluster(t, cfg)}
 	if cfg.TLS {
-		f.ca = certtest.Of(t, f.CA)
+		f.ca = testbed.CAOf(t, f.CA)
 	}
 	return f
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/service/lastgood"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server"
@@ -134,8 +134,8 @@ type configuration struct {
 	self           ccs.Server
 	nameSource     string
 	settings       Settings
-	loader         *settings.Loader      // has the source of each setting, and their problems
-	certs          lastgood.Certificates // nil in development mode
+	loader         *settings.Loader     // has the source of each setting, and their problems
+	certs          service.Certificates // nil in development mode
 	// stamp is that of the file from which the settings were read; see commandLine.stamp.
 	stamp string
 	// late is what the rest of the configuration waits for, nil for nothing; see late.go.

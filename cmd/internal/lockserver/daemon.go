@@ -21,11 +21,9 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/service/bridge"
-	"lock_gulmd/cmd/internal/service/secrets"
-	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/cmd/internal/service/systemd"
-	"lock_gulmd/cmd/internal/service/timerslack"
+	"lock_gulmd/cmd/internal/serverconf"
+	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/host"
@@ -66,7 +64,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	return MainWith(func(*slog.Logger) {}, args, stdout, stderr)
 }
 
-// MainWith is Main for the binary lock_gulmd. It calls protect before the server starts anything; see reclaim.Protect.
+// MainWith is Main for the binary lock_gulmd. It calls protect before the server starts anything; see service.ProtectFromReclaim.
 func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Writer) int {
 	return start(protect, false, args, stdout, stderr)
 }
@@ -85,24 +83,24 @@ func hookStatus(err error) int {
 }
 
 func start(protect func(*slog.Logger), simulated bool, args []string, stdout, stderr io.Writer) int {
-	if slices.Equal(args, []string{secrets.PackageHook}) {
+	if slices.Equal(args, []string{serverconf.PackageHook}) {
 		locateSecrets("").Restrict(stderr, "lock_gulmd")
 		return ExitOK
 	}
-	if len(args) == 2 && args[0] == systemd.WatchFlag {
-		return hookStatus(systemd.System().WatchRestart(unitName, args[1]))
+	if len(args) == 2 && args[0] == service.WatchFlag {
+		return hookStatus(service.SystemManager().WatchRestart(unitName, args[1]))
 	}
 	if slices.Equal(args, []string{stopHook}) {
-		return hookStatus(systemd.System().ExpediteRestart(unitName))
+		return hookStatus(service.SystemManager().ExpediteRestart(unitName))
 	}
-	if slices.Equal(args, []string{bridge.Hook}) {
-		if !bridge.HasLockspaces() {
+	if slices.Equal(args, []string{service.BridgeHook}) {
+		if !service.HasLockspaces() {
 			return ExitOK
 		}
-		return hookStatus(bridge.StartForUnit())
+		return hookStatus(service.StartBridgeForUnit())
 	}
-	if slices.Equal(args, []string{bridge.KeepHook}) {
-		return hookStatus(bridge.Keep(bridgeDir(), unitName))
+	if slices.Equal(args, []string{service.KeepBridgeHook}) {
+		return hookStatus(service.KeepBridge(bridgeDir(), unitName))
 	}
 
 	queue := logqueue.New("log", stderr)
@@ -153,7 +151,7 @@ func start(protect func(*slog.Logger), simulated bool, args []string, stdout, st
 	}
 	log := slog.New(handler)
 	protect(log)
-	timerslack.Set(timerSlack) // it waits for all threads, and takeTurn may leave one that waits for this server
+	service.SetTimerSlack(timerSlack) // it waits for all threads, and takeTurn may leave one that waits for this server
 	if !takeTurn(log) {
 		return ExitOK
 	}
@@ -464,7 +462,7 @@ func (d *daemon) close() error {
 	select {
 	case <-d.server.Done():
 	default:
-		shutdown, err := systemd.ShutsDown(askLimit)
+		shutdown, err := service.ShutsDown(askLimit)
 		if err != nil {
 			d.log.Warn("unknown whether the machine shuts down, nodes are not waited for", "server", d.self.Name, "err", err)
 		}
@@ -499,7 +497,7 @@ func (d *daemon) exitStatus(err error) int {
 
 // notify sends a state to systemd.
 func (d *daemon) notify(state string) {
-	if err := systemd.Notify(state); err != nil {
+	if err := service.Notify(state); err != nil {
 		d.log.Warn("cannot notify systemd", "state", state, "err", err)
 	}
 }

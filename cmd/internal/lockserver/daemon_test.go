@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/proto/timing"
 )
 
@@ -157,8 +157,8 @@ func TestStop(t *testing.T) {
 }
 
 func TestNotify(t *testing.T) {
-	t.Setenv(systemd.NotifyEnv, "")
-	if err := systemd.Notify("READY=1"); err != nil {
+	t.Setenv(service.NotifyEnv, "")
+	if err := service.Notify("READY=1"); err != nil {
 		t.Errorf("without a socket: %v", err)
 	}
 	path := filepath.Join(t.TempDir(), "s")
@@ -167,8 +167,8 @@ func TestNotify(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Setenv(systemd.NotifyEnv, name)
-		if err := systemd.Notify("READY=1"); err != nil {
+		t.Setenv(service.NotifyEnv, name)
+		if err := service.Notify("READY=1"); err != nil {
 			t.Error(err)
 		}
 		buf := make([]byte, 64)
@@ -178,7 +178,7 @@ func TestNotify(t *testing.T) {
 		}
 		_ = conn.Close()
 	}
-	if err := systemd.Notify("READY=1"); err == nil {
+	if err := service.Notify("READY=1"); err == nil {
 		t.Error("a socket without a reader: no error")
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/cmd/internal/service/lastgood"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -19,7 +19,7 @@ import (
 func FuzzRestart(f *testing.F) {
 	recorded := Settings{}
 	recorded.DataDir, recorded.MembershipDir, recorded.HeartbeatTimeout = "/srv/gulm", "/srv/member", minTimeout
-	record, err := json.Marshal(lastgood.Record[Settings]{Config: "/etc/gulm", Settings: recorded, Stamp: "1 2"})
+	record, err := json.Marshal(service.Record[Settings]{Config: "/etc/gulm", Settings: recorded, Stamp: "1 2"})
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -37,17 +37,17 @@ func FuzzRestart(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		proctest.Bound(t, len(data))
 		checkLastGood(t, dir, data)
-		checkMoved(t, cmd, &lastgood.Record[Settings]{Config: dir, Settings: recorded}, data)
+		checkMoved(t, cmd, &service.Record[Settings]{Config: dir, Settings: recorded}, data)
 		checkFstab(t, string(data))
 	})
 }
 
 func checkLastGood(t *testing.T, dir string, data []byte) {
-	load := func(data []byte) *lastgood.Record[Settings] {
+	load := func(data []byte) *service.Record[Settings] {
 		if err := os.WriteFile(filepath.Join(dir, "record"), data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		r, _ := lastgood.Read(dir, Settings{})
+		r, _ := service.ReadRecord(dir, Settings{})
 		return r
 	}
 	r := load(data)
@@ -61,7 +61,7 @@ func checkLastGood(t *testing.T, dir string, data []byte) {
 }
 
 // checkMoved requires that no damage in other lines hides a new data directory.
-func checkMoved(t *testing.T, cmd *commandLine, r *lastgood.Record[Settings], data []byte) {
+func checkMoved(t *testing.T, cmd *commandLine, r *service.Record[Settings], data []byte) {
 	path := filepath.Join(r.Config, SettingsFile)
 	if err := os.WriteFile(path, slices.Concat(data, []byte("\ndata_dir = \"/srv/moved\"\n"), data), 0o600); err != nil {
 		t.Fatal(err)

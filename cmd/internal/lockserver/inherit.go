@@ -10,9 +10,8 @@ import (
 	"syscall"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/service/bridge"
-	"lock_gulmd/cmd/internal/service/lastgood"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server"
 )
@@ -24,25 +23,25 @@ const recordDir = "last-good"
 type predecessor struct {
 	runDir string
 	// record is nil if it is missing, or if unread is set.
-	record *lastgood.Record[Settings]
+	record *service.Record[Settings]
 	// unread is why a record that may exist was not read.
 	unread error
 	// relocation is why the server must not fall back on the directories of the record; nil if it may, or has no record.
 	relocation error
 }
 
-func (cmd *commandLine) place() lastgood.Place {
+func (cmd *commandLine) place() service.Place {
 	dir, _ := filepath.Abs(cmp.Or(cmd.config, os.Getenv(ccs.EnvDir), ccs.DefaultDir))
-	return lastgood.Place{Config: dir, RunDir: settings.Outside(cmd.flags, "run_dir"), DefaultConfig: ccs.DefaultDir, DefaultRunDir: defaultRunDir}
+	return service.Place{Config: dir, RunDir: settings.Outside(cmd.flags, "run_dir"), DefaultConfig: ccs.DefaultDir, DefaultRunDir: defaultRunDir}
 }
 
 // findPredecessor returns nil unless this server has used a run directory, and has ended. dataDir counts only without a record.
 func (cmd *commandLine) findPredecessor(runDir, dataDir string) *predecessor {
-	relieves := bridge.For() != 0 || bridgeDir() != "" && bridge.Exists(bridgeDir())
-	if !filepath.IsAbs(runDir) || lastgood.IsLocked(runDir) && !relieves {
+	relieves := service.BridgeFor() != 0 || bridgeDir() != "" && service.BridgeExists(bridgeDir())
+	if !filepath.IsAbs(runDir) || service.IsLocked(runDir) && !relieves {
 		return nil
 	}
-	record, err := lastgood.Read(filepath.Join(runDir, recordDir), defaults())
+	record, err := service.ReadRecord(filepath.Join(runDir, recordDir), defaults())
 	if err != nil && !isMissing(err) {
 		return &predecessor{runDir: runDir, unread: err}
 	}
@@ -62,7 +61,7 @@ func (cmd *commandLine) findPredecessor(runDir, dataDir string) *predecessor {
 }
 
 // owns reports whether a record is this server's. Several servers on one machine may share a run directory.
-func (cmd *commandLine) owns(r *lastgood.Record[Settings]) bool {
+func (cmd *commandLine) owns(r *service.Record[Settings]) bool {
 	if cmd.place().Home().InUnit {
 		return true
 	}
@@ -85,18 +84,18 @@ func isMissing(err error) bool {
 
 // choose returns the configuration for a start. It is the last good one if the files are faulty and the server has a predecessor
 // with the same directories. Its loader has a fatal problem if the server cannot start.
-func (cmd *commandLine) choose() *configuration { return lastgood.Choose(cmd) }
+func (cmd *commandLine) choose() *configuration { return service.ChooseSettings(cmd) }
 
-// KnownPredecessor implements lastgood.Daemon.
+// KnownPredecessor implements service.Daemon.
 func (cmd *commandLine) KnownPredecessor() *predecessor {
 	place := cmd.place()
 	return cmp.Or(cmd.findPredecessor(place.RunDir, ""), cmd.findPredecessor(place.Home().RunDir(), ""))
 }
 
-// Read implements lastgood.Daemon.
+// Read implements service.Daemon.
 func (cmd *commandLine) Read() *configuration { return examine(cmd) }
 
-// Slow implements lastgood.Daemon. A server without last good settings can only wait for its files.
+// Slow implements service.Daemon. A server without last good settings can only wait for its files.
 func (cmd *commandLine) Slow(p *predecessor) (c *configuration, chosen bool) {
 	slow := slowFault(cmd.place().Config)
 	if good := p.resume([]string{slow}); good != nil {
@@ -106,7 +105,7 @@ func (cmd *commandLine) Slow(p *predecessor) (c *configuration, chosen bool) {
 	return cmd.Read(), false
 }
 
-// Predecessor implements lastgood.Daemon.
+// Predecessor implements service.Daemon.
 func (cmd *commandLine) Predecessor(known *predecessor, c *configuration) *predecessor {
 	if known != nil {
 		return known
@@ -114,7 +113,7 @@ func (cmd *commandLine) Predecessor(known *predecessor, c *configuration) *prede
 	return cmd.findPredecessor(c.settings.runDir(os.Getenv("XDG_RUNTIME_DIR")), c.settings.DataDir)
 }
 
-// Judge implements lastgood.Daemon.
+// Judge implements service.Daemon.
 func (*commandLine) Judge(p *predecessor, c *configuration) (heir *configuration, faulty bool) {
 	c.inherited = p
 	// The record may name the directory that has the data, or have the settings to use instead.
@@ -127,7 +126,7 @@ func (*commandLine) Judge(p *predecessor, c *configuration) (heir *configuration
 	return c, len(c.faults) > 0
 }
 
-// Resume implements lastgood.Daemon.
+// Resume implements service.Daemon.
 func (*commandLine) Resume(p *predecessor, c *configuration) (*configuration, bool) {
 	good := p.resume(c.faults)
 	if good != nil {
@@ -136,7 +135,7 @@ func (*commandLine) Resume(p *predecessor, c *configuration) (*configuration, bo
 	return good, good != nil
 }
 
-// Unrecorded implements lastgood.Daemon.
+// Unrecorded implements service.Daemon.
 func (*commandLine) Unrecorded(p *predecessor, c *configuration) *configuration {
 	if p.relocation != nil {
 		c.loader = &settings.Loader{}
@@ -153,7 +152,7 @@ func slowFault(dir string) string {
 	for _, name := range []string{ccs.ClusterFile, ccs.NodesFile, ccs.FenceFile, ccs.KeyFile, "server.pem", "server.key", "ca.pem"} {
 		others = append(others, filepath.Join(dir, name))
 	}
-	return lastgood.SlowFault(filepath.Join(dir, SettingsFile), others...)
+	return service.SlowFault(filepath.Join(dir, SettingsFile), others...)
 }
 
 // faults returns what --check rejects, and the changes that are valid but would take the server out of its cluster.
@@ -169,7 +168,7 @@ func (p *predecessor) faults(c *configuration) []string {
 	// The audit log may be on a file system that waits for this server.
 	if p.record != nil && s.AuditLog != p.record.Settings.AuditLog {
 		path := s.AuditLog
-		if err, _ := lastgood.InTime(func() error { return checkAppendable(path) }); err != nil {
+		if err, _ := service.InTime(func() error { return checkAppendable(path) }); err != nil {
 			l.Blame(settings.Mistake, "audit_log: %v", err)
 		}
 	}
@@ -231,7 +230,7 @@ func readAccepted(dir, dataDir string) *ccs.Config {
 		accepted, _ := server.ReadAccepted(dir, dataDir) // the start of the server says why not
 		return accepted
 	}
-	if accepted, inTime := lastgood.InTime(func() *ccs.Config { return read(dir) }); inTime {
+	if accepted, inTime := service.InTime(func() *ccs.Config { return read(dir) }); inTime {
 		return accepted
 	}
 	return read("")

@@ -19,9 +19,8 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/cmd/internal/testbed/certtest"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
@@ -41,7 +40,7 @@ type heir struct {
 
 func newHeir(t *testing.T) *heir {
 	t.Helper()
-	f := newFarm(t, localcluster.Config{Servers: []string{"lk1"}, TLS: true, Settings: clustertest.LongExpiry})
+	f := newFarm(t, localcluster.Config{Servers: []string{"lk1"}, TLS: true, Settings: testbed.LongExpiry})
 	h := &heir{farm: f, m: f.Machine("lk1"), tmp: t.TempDir(), intact: map[string][]byte{}}
 	h.files = identity.Files{Cert: h.in("server.pem"), Key: h.in("server.key"), CA: h.in("ca.pem")}
 	h.good = fmt.Sprintf("data_dir = %q\nrun_dir = %q\nmembership_dir = %q\nhttp_listen = \"off\"\n", h.m.DataDir, h.m.RunDir, h.m.MembershipDir)
@@ -133,9 +132,9 @@ func TestRestart_ServesWithFaultySettings(t *testing.T) {
 		{"unknown flag", func() {}, []string{"--verbose"}, "--verbose"},
 		{"other name", func() {}, []string{"--name", "lk9"}, "lk9"},
 		{"no certificate", func() { h.Must(os.Remove(h.files.Cert)) }, []string{"--name", "lk1"}, h.files.Cert},
-		{"other CA", func() { certtest.WriteCA(t, h.files.CA, certtest.New(t)) }, nil, "unknown authority"},
+		{"other CA", func() { testbed.WriteCA(t, h.files.CA, testbed.NewCA(t)) }, nil, "unknown authority"},
 		{"expired", func() {
-			certtest.Write(t, h.files, h.ca.Issue("gulm://farm/server/lk1", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Hour) }), h.ca)
+			testbed.WriteCertificate(t, h.files, h.ca.Issue("gulm://farm/server/lk1", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Hour) }), h.ca)
 		}, nil, "expired"},
 		{"readable key", func() { h.Must(os.Chmod(h.files.Key, 0o644)) }, nil, "has mode 0644"},
 	} {
@@ -321,7 +320,7 @@ func TestRestart_NotWithARevokedCertificate(t *testing.T) {
 	own, err := h.files.Read()
 	h.Must(err)
 	h.Must(h.ca.Revoke(own.Pair.Leaf))
-	certtest.WriteCA(t, h.files.CA, h.ca)
+	testbed.WriteCA(t, h.files.CA, h.ca)
 	h.start().Exits(ExitConfig)
 }
 

@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/cmd/internal/service/lastgood"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/settings"
 )
 
 // toRecord returns the settings for the next process: with the server's name, and without the addresses that follow nodes.ccs.
@@ -33,19 +33,19 @@ func (d *daemon) keep() (stop func(forget bool)) {
 	config, _ := filepath.Abs(c.dir)
 	self := &predecessor{runDir: runDir} // it gets its record once the server is part of a cluster
 	d.reloads = make(chan struct{}, 1)
-	k := &lastgood.Keeper[Settings]{
+	k := &service.Keeper[Settings]{
 		Dir: filepath.Join(runDir, recordDir), Home: d.cmd.place().Home(), RunDir: runDir, Log: d.log,
-		Record: lastgood.Record[Settings]{Config: config, Settings: used, Stamp: c.stamp}, Certificates: c.certs, KeyFile: used.TLSKey,
+		Record: service.Record[Settings]{Config: config, Settings: used, Stamp: c.stamp}, Certificates: c.certs, KeyFile: used.TLSKey,
 		Check: func() []string {
 			now := examine(d.cmd)
 			if faults := c.inherited.faults(now); len(faults) > 0 {
 				return faults
 			}
-			return lastgood.Unapplied(c.unapplied, used, now.toRecord())
+			return service.Unapplied(c.unapplied, used, now.toRecord())
 		},
 		CheckBoot: func() []string {
 			if hasCluster(used.DataDir) {
-				self.record = &lastgood.Record[Settings]{Settings: used}
+				self.record = &service.Record[Settings]{Settings: used}
 			}
 			return self.faults(examine(d.cmd))
 		},

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/server"
 )

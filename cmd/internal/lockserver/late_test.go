@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/certtest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -124,19 +124,19 @@ func TestLate_PortInUse(t *testing.T) {
 
 // TestLate_Clock: a machine without a battery starts in the past, until it has asked for the time.
 func TestLate_Clock(t *testing.T) {
-	ca := certtest.New(t)
+	ca := testbed.NewCA(t)
 	const mine = "gulm://farm7/server/lk1"
 	late := func(c *x509.Certificate) {
 		c.NotBefore, c.NotAfter = time.Now().Add(time.Hour), time.Now().Add(2*time.Hour)
 	}
 	over := func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Hour) }
-	f := certtest.TempFiles(t)
+	f := testbed.TempFiles(t)
 	for _, change := range []func(*x509.Certificate){late, over} {
-		certtest.Write(t, f, ca.Issue(mine, change), ca)
+		testbed.WriteCertificate(t, f, ca.Issue(mine, change), ca)
 		if _, err := openCerts(settingsOf(f), farm7(t), "lk1"); !errors.As(err, &lateError{}) {
 			t.Errorf("a certificate for another time: %v", err)
 		}
-		certtest.Write(t, f, ca.Issue("gulm://farm7/server/lk2", change), ca)
+		testbed.WriteCertificate(t, f, ca.Issue("gulm://farm7/server/lk2", change), ca)
 		if _, err := openCerts(settingsOf(f), farm7(t), "lk1"); err == nil || errors.As(err, &lateError{}) {
 			t.Errorf("another server's certificate for another time: %v", err)
 		}

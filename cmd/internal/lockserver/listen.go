@@ -12,7 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/host"
 )
 

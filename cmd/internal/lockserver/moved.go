@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/server"
 )
 

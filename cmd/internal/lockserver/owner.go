@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/cmd/internal/accounts"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/settings"
 )
 
 // checkOwners is for --check as root, whom no permission stops. It notes the directories and files that the server's user cannot use.
@@ -65,7 +65,7 @@ func (s *Settings) deniedFiles(settingsFile string, uid uint32) (faults []string
 func asOwnerOf(info fs.FileInfo, check func() []string) []string {
 	stat, _ := info.Sys().(*syscall.Stat_t)
 	groups := []int{int(stat.Gid)}
-	if user, err := accounts.Users.Find("/", fmt.Sprint(stat.Uid)); err == nil {
+	if user, err := proc.Users.Find("/", fmt.Sprint(stat.Uid)); err == nil {
 		all, _ := user.Groups() // the file's group is the usual one
 		groups = append(groups, all...)
 	}

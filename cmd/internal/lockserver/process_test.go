@@ -22,8 +22,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/service/systemd"
-	"lock_gulmd/cmd/internal/testbed/certtest"
+	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
@@ -119,7 +119,7 @@ func TestSystemd(t *testing.T) {
 	cmd := f.Machine("lk1").ServerCommand()
 	// Two of the usual settings come from the environment.
 	cmd.Args = slices.DeleteFunc(cmd.Args, func(arg string) bool { return arg == "--development" || arg == "--name" || arg == "lk1" })
-	cmd.Env = append(cmd.Env, systemd.NotifyEnv+"="+path, "GULM_DEVELOPMENT=true", "GULM_NAME=lk1", "GULM_LOG_FORMAT=json")
+	cmd.Env = append(cmd.Env, service.NotifyEnv+"="+path, "GULM_DEVELOPMENT=true", "GULM_NAME=lk1", "GULM_LOG_FORMAT=json")
 	p := proctest.Start(t, cmd)
 	next("STATUS=waiting for a majority of the lock servers")
 	if err := conn.SetReadDeadline(time.Now().Add(time.Second)); err != nil {
@@ -156,10 +156,10 @@ func (f *farm) dialAs(server string, conf *tls.Config) gulmv1.AdminServiceClient
 }
 
 // renew gives a server, a node or the operator a new certificate of a CA. The CA file, which all share, then has those trusted.
-func (f *farm) renew(role identity.Role, name string, ca *certtest.CA, trusted ...*certtest.CA) *x509.Certificate {
+func (f *farm) renew(role identity.Role, name string, ca *testbed.CA, trusted ...*testbed.CA) *x509.Certificate {
 	f.T.Helper()
 	pair := ca.Issue(identity.ID{Cluster: f.Name, Role: role, Name: name}.URI())
-	certtest.Write(f.T, f.Cert(role, name), pair, trusted...)
+	testbed.WriteCertificate(f.T, f.Cert(role, name), pair, trusted...)
 	return pair.Leaf
 }
 
@@ -191,7 +191,7 @@ func TestCertificates(t *testing.T) {
 			t.Errorf("a %s at the raft port: %v", who, err)
 		}
 	}
-	stranger := certtest.New(t)
+	stranger := testbed.NewCA(t)
 	if err := knock(f.Machine(master).Raft, ca.Dialer(stranger.Issue("gulm://farm/server/lk2"))); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("a server of another CA at the raft port: %v", err)
 	}
@@ -218,7 +218,7 @@ func TestCertificates(t *testing.T) {
 // TestCertificates_newCA moves a running cluster to another CA without a restart.
 func TestCertificates_newCA(t *testing.T) {
 	f := newFarm(t, localcluster.Config{TLS: true})
-	old, next := f.ca, certtest.New(t)
+	old, next := f.ca, testbed.NewCA(t)
 	master := f.StartServers()
 	for _, name := range f.Servers { // all servers trust both
 		f.renew(identity.Server, name, old, old, next)

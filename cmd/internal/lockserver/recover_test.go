@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -20,7 +20,7 @@ import (
 // folder of a server is refused.
 func TestRecover(t *testing.T) {
 	proctest.Long(t)
-	f := newFarm(t, localcluster.Config{Settings: clustertest.ShortExpiry, ServerArgs: quickElections})
+	f := newFarm(t, localcluster.Config{Settings: testbed.ShortExpiry, ServerArgs: quickElections})
 	data := func(name string) string { return f.Machine(name).DataDir }
 	f.StartServers()
 	take := func(node string) *client.Lock {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"lock_gulmd/cmd/internal/service/lastgood"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/host"
 )
 
@@ -50,14 +50,14 @@ func (cmd *commandLine) stamp() string {
 const noStamp = "unknown"
 
 // isUnedited reports whether the settings file is the one with which a record was made.
-func (cmd *commandLine) isUnedited(r *lastgood.Record[Settings]) bool {
-	now, _ := lastgood.InTime(cmd.stamp)
+func (cmd *commandLine) isUnedited(r *service.Record[Settings]) bool {
+	now, _ := service.InTime(cmd.stamp)
 	return now == r.Stamp && now != noStamp
 }
 
 // relocation returns why the operator may mean other directories than dirs, which are those of the record, or nil if nothing
 // suggests that.
-func (cmd *commandLine) relocation(r *lastgood.Record[Settings], dirs []storedDir) error {
+func (cmd *commandLine) relocation(r *service.Record[Settings], dirs []storedDir) error {
 	var inFile []storedDir
 	for _, d := range dirs {
 		if given := settings.Outside(cmd.flags, d.key); given == "" {
@@ -108,7 +108,7 @@ func valuesInTime(file string) (map[string]any, error) {
 		values map[string]any
 		err    error
 	}
-	r, inTime := lastgood.InTime(func() result {
+	r, inTime := service.InTime(func() result {
 		if info, err := os.Stat(file); err == nil && !info.Mode().IsRegular() {
 			return result{nil, errNotRegular}
 		}
@@ -162,7 +162,7 @@ func mayNameAnother(text string, dirs []storedDir) bool {
 	if likeStoredKey.MatchString(key) {
 		return true
 	}
-	isCopy, _ := lastgood.InTime(func() bool { return hasCluster(path) }) // the path may be on a file system that waits for this server
+	isCopy, _ := service.InTime(func() bool { return hasCluster(path) }) // the path may be on a file system that waits for this server
 	return isCopy
 }
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/service/lastgood"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/server"
 )
@@ -64,7 +64,7 @@ func TestRelocation(t *testing.T) {
 		}
 		t.Setenv("GULM_DATA_DIR", c.env)
 		cmd, _ := parse(append([]string{"--config", dir}, strings.Fields(c.args)...))
-		if err := cmd.relocation(&lastgood.Record[Settings]{Config: dir, Settings: before, Stamp: noStamp}, before.storedDirs()); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if err := cmd.relocation(&service.Record[Settings]{Config: dir, Settings: before, Stamp: noStamp}, before.storedDirs()); (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}
@@ -72,7 +72,7 @@ func TestRelocation(t *testing.T) {
 
 func TestRelocation_WithoutTheFile(t *testing.T) {
 	var dir, file, preset string
-	var record *lastgood.Record[Settings]
+	var record *service.Record[Settings]
 	edit := func() error { return os.Chtimes(file, time.Time{}, time.Unix(1, 0)) }
 	remove := func() error { return os.Remove(file) }
 	removeDir := func() error { return os.RemoveAll(dir) }
@@ -101,7 +101,7 @@ func TestRelocation_WithoutTheFile(t *testing.T) {
 		file = filepath.Join(dir, SettingsFile)
 		err := os.WriteFile(file, make([]byte, host.MaxText+1), 0o600) // root cannot read that either
 		cmd, _ := parse([]string{"--config", dir})
-		record = &lastgood.Record[Settings]{Config: dir, Stamp: cmd.stamp()}
+		record = &service.Record[Settings]{Config: dir, Stamp: cmd.stamp()}
 		for _, step := range c.steps {
 			err = errors.Join(err, step())
 		}

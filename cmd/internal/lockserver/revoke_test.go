@@ -19,8 +19,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/certtest"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -31,14 +30,14 @@ import (
 func (f *farm) revoke(cert *x509.Certificate) {
 	f.T.Helper()
 	f.Must(f.ca.Revoke(cert))
-	certtest.WriteCA(f.T, f.Cert(identity.Admin, localcluster.Admin).CA, f.ca)
+	testbed.WriteCA(f.T, f.Cert(identity.Admin, localcluster.Admin).CA, f.ca)
 }
 
 // newTLSFarm is newFarm with TLS. The test runs alone unless clusters are light: beside other clusters, a handshake under
 // the race detector can take longer than a client waits.
 func newTLSFarm(t *testing.T, settings string) *farm {
 	t.Helper()
-	if clustertest.IsLight() {
+	if testbed.IsLight() {
 		t.Parallel()
 	}
 	return newSerialFarm(t, localcluster.Config{TLS: true, Settings: settings})
@@ -81,7 +80,7 @@ func (f *farm) event(node *client.Node, kind client.EventKind) error {
 
 // TestCertificates_revokedNode: the stream of a revoked node ends, with the reason on both sides, and it gets no other.
 func TestCertificates_revokedNode(t *testing.T) {
-	f, master, issued := startCertified(t, clustertest.ShortExpiry)
+	f, master, issued := startCertified(t, testbed.ShortExpiry)
 	node := f.Login("fs01")
 	status, err := f.Status(master)
 	if err != nil {
@@ -121,7 +120,7 @@ func TestCertificates_revokedNode(t *testing.T) {
 // TestCertificates_revokedServer: the other lock servers do without a revoked one, also if it was the master, and it
 // logs why.
 func TestCertificates_revokedServer(t *testing.T) {
-	f, first, issued := startCertified(t, clustertest.LongExpiry)
+	f, first, issued := startCertified(t, testbed.LongExpiry)
 	f.revoke(issued[first])
 	proctest.Eventually(f.T, func() string {
 		for _, name := range f.Standbys(first) {
@@ -137,8 +136,8 @@ func TestCertificates_revokedServer(t *testing.T) {
 
 // TestCertificates_refusedHandshake: both sides log why a node is refused.
 func TestCertificates_refusedHandshake(t *testing.T) {
-	f, master, _ := startCertified(t, clustertest.LongExpiry)
-	f.renew(identity.Node, "fs01", certtest.New(t), f.ca)
+	f, master, _ := startCertified(t, testbed.LongExpiry)
+	f.renew(identity.Node, "fs01", testbed.NewCA(t), f.ca)
 	cfg := f.Machine("fs01").ClientConfig()
 	cfg.Servers = []string{f.Machine(master).Core}
 	for range 20 { // each time, although the connection is closed at once
@@ -170,10 +169,10 @@ func TestCertificates_refusedHandshake(t *testing.T) {
 // TestCertificates_missedRevocation: a server that was off rejects a revoked administrator although its CA file is old,
 // also when it later starts alone.
 func TestCertificates_missedRevocation(t *testing.T) {
-	f := newTLSFarm(t, clustertest.LongExpiry)
+	f := newTLSFarm(t, testbed.LongExpiry)
 	standbys := f.Standbys(f.StartServers())
 	stale, old := standbys[0], f.Path("cert", "old-ca.pem")
-	certtest.WriteCA(t, old, f.ca)
+	testbed.WriteCA(t, old, f.ca)
 	former, valid := f.ca.Issue("gulm://farm/admin/former"), f.ca.Issue("gulm://farm/admin/valid")
 	// rejects waits for the stale server's first answer to a certificate.
 	rejects := func(pair tls.Certificate) bool {

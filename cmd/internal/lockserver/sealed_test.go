@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/service/serverconf"
+	"lock_gulmd/cmd/internal/serverconf"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"lock_gulmd/cmd/internal/service/serverconf"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/serverconf"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/fence"
 	"lock_gulmd/server"
 )

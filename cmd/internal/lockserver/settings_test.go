@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/host"
 )
 

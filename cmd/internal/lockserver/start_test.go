@@ -13,7 +13,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/service/bridge"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -50,7 +50,7 @@ func TestOptions_HaveTheEvidenceOfAnEarlierLog(t *testing.T) {
 }
 
 func TestBridge_DoesNotServeWithoutLockspaces(t *testing.T) {
-	if bridge.HasLockspaces() {
+	if service.HasLockspaces() {
 		proctest.Missing(t, "a kernel without lockspaces")
 	}
 	t.Setenv("RUNTIME_DIRECTORY", t.TempDir())

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/service/bridge"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
 )
@@ -37,7 +37,7 @@ func TestUnit(t *testing.T) {
 		"RestartPreventExitStatus": fmt.Sprint(ExitConfig, " ", ExitLeft),
 		"SuccessExitStatus":        strconv.Itoa(ExitLeft),
 		"ExecStopPost":             "-+/usr/sbin/lock_gulmd " + stopHook,
-		"ExecStop":                 "-+/usr/sbin/lock_gulmd " + bridge.KeepHook,
+		"ExecStop":                 "-+/usr/sbin/lock_gulmd " + service.KeepBridgeHook,
 		"ExecReload":               "/bin/kill -HUP $MAINPID",
 		"TimerSlackNSec":           timerSlack.String(),
 		"Nice":                     strconv.Itoa(serverNice), // the user of the unit may not change it

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/server"
 )

@@ -11,8 +11,8 @@ import (
 	"syscall"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/accounts"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/settings"
 )
 
 // errNoGroup: only its owner may use the node's socket.
@@ -51,7 +51,7 @@ func socketGroup(dir string) (gid int, err error) {
 	case group == "":
 		return 0, errNoGroup
 	}
-	if gid, err = accounts.Groups.ID(group); err != nil {
+	if gid, err = proc.Groups.ID(group); err != nil {
 		return 0, fmt.Errorf("group %s: %w", group, err)
 	}
 	return gid, nil
@@ -59,7 +59,7 @@ func socketGroup(dir string) (gid int, err error) {
 
 // checkMember asks the user database, because a TCP socket does not show the groups of its process.
 func checkMember(uid uint32, gid int) error {
-	user, err := accounts.Users.Find("/", fmt.Sprint(uid))
+	user, err := proc.Users.Find("/", fmt.Sprint(uid))
 	if err != nil {
 		return fmt.Errorf("user %d: %w", uid, err)
 	}
@@ -70,7 +70,7 @@ func checkMember(uid uint32, gid int) error {
 		return errors.New("the node's socket has the superuser's group (to share it, set group in gulm_noded.toml)")
 	}
 	name := strconv.Itoa(gid)
-	if group, err := accounts.Groups.Find("/", name); err == nil {
+	if group, err := proc.Groups.Find("/", name); err == nil {
 		name = group.Name
 	}
 	return fmt.Errorf("user %s is not in the group %s (to join it: sudo usermod --append --groups %[2]s %[1]s)", user.Name, name)

@@ -9,8 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/service/bridge"
-	"lock_gulmd/cmd/internal/service/lastgood"
+	"lock_gulmd/cmd/internal/service"
 )
 
 // attemptPause is the time between two attempts to take over.
@@ -84,7 +83,7 @@ func (o origin) attempt(c choice, signals chan os.Signal, log *slog.Logger) (log
 		if d.refuseStop(); d.stop != stopForRestart {
 			d.programs.KillLeased()
 			if d.neededBy() == "" { // a node whose cluster is gone cannot log out, and must be able to join another
-				_ = lastgood.Remove(recordDirOf(c.RunDir))
+				_ = service.RemoveRecord(recordDirOf(c.RunDir))
 			}
 		}
 		return false, nil
@@ -104,13 +103,13 @@ func (o origin) attempt(c choice, signals chan os.Signal, log *slog.Logger) (log
 }
 
 // keep records the settings with which the node has logged in, and shows the faults of the files until they are corrected.
-func (o origin) keep(ctx context.Context, c choice, certificates lastgood.Certificates, d *nodeDaemon) (forget func()) {
+func (o origin) keep(ctx context.Context, c choice, certificates service.Certificates, d *nodeDaemon) (forget func()) {
 	if o.simulatedBoot != "" { // each process is a boot
 		return func() {}
 	}
-	k := &lastgood.Keeper[Settings]{
+	k := &service.Keeper[Settings]{
 		Dir: recordDirOf(c.RunDir), Home: o.place().Home(), RunDir: c.RunDir, Log: d.log,
-		Record:       lastgood.Record[Settings]{Config: o.place().Config, Settings: *c.Settings, PEM: c.recordedPEM()},
+		Record:       service.Record[Settings]{Config: o.place().Config, Settings: *c.Settings, PEM: c.recordedPEM()},
 		Certificates: certificates, KeyFile: c.TLSKey,
 		Check: func() []string {
 			now := o.read()
@@ -118,7 +117,7 @@ func (o origin) keep(ctx context.Context, c choice, certificates lastgood.Certif
 				return faults
 			}
 			now.inherits, now.resumed = c.inherits, c.resumed
-			return lastgood.Unapplied(c.slow, c.Settings, now.Settings)
+			return service.Unapplied(c.slow, c.Settings, now.Settings)
 		},
 		CheckBoot: o.bootFaults,
 		Show:      func(faults []string) { d.showFaults("files", faults...) },
@@ -130,7 +129,7 @@ func (o origin) keep(ctx context.Context, c choice, certificates lastgood.Certif
 // guardAfterStop is for ExecStopPost=. It kills the jobs whose lease is ending, in case each new process fails before it can.
 func (o origin) guardAfterStop(log *slog.Logger) {
 	left := o.KnownPredecessor()
-	if left == nil || bridge.Exists(left.runDir) {
+	if left == nil || service.BridgeExists(left.runDir) {
 		return
 	}
 	unlock, err := lockFolder(left.runDir)

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
@@ -39,7 +39,7 @@ func (f *farm) startLoggingTo(pipe *os.File, daemon *exec.Cmd) *command {
 }
 
 func TestBlockedLog_MasterGrantsAndFences(t *testing.T) {
-	f := newServersWith(t, clustertest.ShortExpiry, 1, "n1", "n2")
+	f := newServersWith(t, testbed.ShortExpiry, 1, "n1", "n2")
 	f.Master()
 	f.Stop("lk1")
 	server := f.startLoggingTo(f.fullPipe(), f.Machine("lk1").ServerCommand("--audit-log", f.fullPipe().Name()))
@@ -59,7 +59,7 @@ func TestBlockedLog_MasterGrantsAndFences(t *testing.T) {
 }
 
 func TestBlockedLog_JobEndsWithItsLease(t *testing.T) {
-	f := newServersWith(t, clustertest.ShortExpiry, 1, "n1")
+	f := newServersWith(t, testbed.ShortExpiry, 1, "n1")
 	f.startLoggingTo(f.fullPipe(), f.Machine("n1").NodeCommand())
 	f.awaitNode("n1")
 	job := f.run("n1", `trap "" TERM; echo held; read line`, "--lockspace", "leased", "--lease", "5s")

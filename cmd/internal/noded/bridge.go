@@ -13,8 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	kerneldlm "lock_gulmd/client/kernel"
-	"lock_gulmd/cmd/internal/service/bridge"
-	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/cmd/internal/service"
 )
 
 // reliefLimit is how long a bridge may take to exit. It may send no heartbeats meanwhile.
@@ -22,19 +21,19 @@ const reliefLimit = 2 * time.Second
 
 // awaitGap reports whether this process, a bridge, is to run as the daemon.
 func awaitGap(s *Settings, log *slog.Logger) bool {
-	if err := inheritMux(bridge.For(), s.Watchdog); err != nil {
+	if err := inheritMux(service.BridgeFor(), s.Watchdog); err != nil {
 		log.Warn("restart has no bridge, and may hang if a file system evicts inodes", "err", fmt.Errorf("connection to %s: %w", s.Watchdog, err))
 		return false
 	}
-	return bridge.Await(s.RunDir, unit, func() bool { return kerneldlm.LeftHolding(s.RunDir) }, log)
+	return service.AwaitBridge(s.RunDir, unit, func() bool { return kerneldlm.LeftHolding(s.RunDir) }, log)
 }
 
 // bridgeSignals passes each signal on once there is a bridge, until from is closed. ExecStop= has started none if the signal is not
 // from systemd, or the daemon was not ready yet.
 func bridgeSignals(from <-chan os.Signal, to chan<- os.Signal, runDir string, log *slog.Logger) {
 	for signal := range from {
-		if os.Getenv(systemd.NotifyEnv) != "" && kerneldlm.LeftHolding(runDir) && !bridge.Exists(runDir) {
-			if err := bridge.Start(os.Getpid()); err != nil {
+		if os.Getenv(service.NotifyEnv) != "" && kerneldlm.LeftHolding(runDir) && !service.BridgeExists(runDir) {
+			if err := service.StartBridge(os.Getpid()); err != nil {
 				log.Warn("restart has no bridge, and may hang if a file system evicts inodes", "err", err)
 			}
 		}

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"lock_gulmd/cmd/internal/service/bridge"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -19,11 +19,11 @@ const mounted = `{"lockspaces": {"data": {}}}`
 func TestBridge_ServesUntilTheNextDaemon(t *testing.T) {
 	f, s, noded, a := managed(t)
 	dir := f.runDir("n1")
-	t.Cleanup(func() { bridge.Relieve(dir, reliefLimit) })
+	t.Cleanup(func() { service.RelieveBridge(dir, reliefLimit) })
 	s.job("restart")
 	noded.Signal(syscall.SIGTERM)
 	<-noded.Exited
-	if bridge.Exists(dir) {
+	if service.BridgeExists(dir) {
 		t.Fatal("a machine without lockspaces has a bridge")
 	}
 
@@ -39,13 +39,13 @@ func TestBridge_ServesUntilTheNextDaemon(t *testing.T) {
 	}
 	restart()
 	noded = f.startUnit(s, "n1")
-	if bridge.Exists(dir) {
+	if service.BridgeExists(dir) {
 		t.Error("the bridge outlives the start of the next daemon")
 	}
 
 	restart()
 	s.write("show", "Id="+unit+"\nActiveState=inactive\nJob=\n")
-	f.eventually("the bridge to end with its unit", func() bool { return !bridge.Exists(dir) })
+	f.eventually("the bridge to end with its unit", func() bool { return !service.BridgeExists(dir) })
 	f.startUnit(s, "n1")
 	a.say(t, "logout")
 	f.holder("b", "n1").reads(t, "held")

@@ -17,7 +17,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/timing"
@@ -79,7 +79,7 @@ func TestLease_EndsOnABusyHost(t *testing.T) {
 	for name, subgroups := range map[string]string{"cgroup": "max", "fallback": "0"} {
 		t.Run(name, func(t *testing.T) {
 			cgroup := makeCgroup(t)
-			f := &farm{t: t, procs: map[string]*command{}, Cluster: clustertest.NewAsShipped(t, localcluster.Config{
+			f := &farm{t: t, procs: map[string]*command{}, Cluster: testbed.NewAsShipped(t, localcluster.Config{
 				Name: "farm", Servers: []string{"lk1"}, Nodes: []string{"n1"},
 			})}
 			f.Must(os.WriteFile(filepath.Join(cgroup, "cgroup.max.descendants"), []byte(subgroups), 0))

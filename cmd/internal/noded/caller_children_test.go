@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"

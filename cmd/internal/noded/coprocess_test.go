@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/internal/runcmd"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -66,7 +66,7 @@ func writeExecutable(path, content string) error {
 }
 
 func TestRun_edges(t *testing.T) {
-	f := newServersWith(t, clustertest.LongExpiry, 1, "n1").startNodes()
+	f := newServersWith(t, testbed.LongExpiry, 1, "n1").startNodes()
 	script := filepath.Join(t.TempDir(), "script")
 	f.Must(writeExecutable(script, `[ "$1" = "a b" ] && exit 7`))
 	for _, c := range []struct {

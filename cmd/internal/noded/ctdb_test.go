@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -18,7 +18,7 @@ import (
 func ctdbFarm(t *testing.T, methods map[string]string) *farm {
 	t.Parallel()
 	cfg := localcluster.Config{
-		Name: "farm", Servers: []string{"lk1"}, Settings: clustertest.ShortExpiry + ` fence_servers = "no"`,
+		Name: "farm", Servers: []string{"lk1"}, Settings: testbed.ShortExpiry + ` fence_servers = "no"`,
 		Devices: `hand { agent = "fence_manual" } san { agent = "fence_san" proves = "access" } site { agent = "fence_san" }`,
 		Scripts: map[string]string{"fence_san": "#!/bin/sh\nexit 1\n"},
 		Methods: func(machine string) string {
@@ -31,7 +31,7 @@ func ctdbFarm(t *testing.T, methods map[string]string) *farm {
 	for node := range methods {
 		cfg.Nodes = append(cfg.Nodes, node)
 	}
-	f := &farm{t: t, procs: map[string]*command{}, Cluster: clustertest.New(t, cfg)}
+	f := &farm{t: t, procs: map[string]*command{}, Cluster: testbed.NewCluster(t, cfg)}
 	f.StartServer("lk1")
 	for node := range methods {
 		f.startNode(node)

@@ -17,7 +17,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/testbed/sleepertest"
+	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -59,14 +59,14 @@ func (d *direct) must(err error) {
 	}
 }
 
-func (d *direct) wantFate(what string, s *sleepertest.Sleeper, want syscall.Signal) {
+func (d *direct) wantFate(what string, s *testbed.Sleeper, want syscall.Signal) {
 	d.t.Helper()
 	s.WantFate(d.t, what, want)
 }
 
 // applicant is a caller of the daemon. Signals go to its sleeper, which outlives machine.end as a job would.
 type applicant struct {
-	*sleepertest.Sleeper
+	*testbed.Sleeper
 	sim     *simulated
 	ctx     context.Context
 	loginID []byte
@@ -74,7 +74,7 @@ type applicant struct {
 }
 
 func (d *direct) newApplicant() *applicant {
-	a := &applicant{Sleeper: sleepertest.Start(d.t), sim: d.n1.start()}
+	a := &applicant{Sleeper: testbed.StartSleeper(d.t), sim: d.n1.start()}
 	d.n1.mu.Lock()
 	defer d.n1.mu.Unlock()
 	a.sim.Process = a.ID
@@ -118,9 +118,9 @@ func (d *direct) fileOf(a *applicant, dir string) string {
 }
 
 // heir starts a process that has nothing of an applicant but its lock descriptor.
-func (d *direct) heir(a *applicant) *sleepertest.Sleeper {
+func (d *direct) heir(a *applicant) *testbed.Sleeper {
 	d.t.Helper()
-	return sleepertest.StartHolder(d.t, d.fileOf(a, programs.FamilyDir))
+	return testbed.StartHolder(d.t, d.fileOf(a, programs.FamilyDir))
 }
 
 // wantSession checks whether the lock server still has the session of an applicant after some heartbeats.

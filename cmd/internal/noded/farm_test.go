@@ -24,7 +24,7 @@ import (
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/internal/runcmd"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
@@ -33,7 +33,7 @@ import (
 func TestMain(m *testing.M) {
 	proctest.EndAtOnce()
 	fence.Supervise()
-	clustertest.SetParallel(12)
+	testbed.SetParallel(12)
 	testscript.Main(tuned{m}, map[string]func(){
 		"lock_gulmd": func() { os.Exit(lockserver.Main(os.Args[1:], os.Stdout, os.Stderr)) },
 		"gulm_noded": func() { os.Exit(Main(os.Args[1:], os.Stdout, os.Stderr)) },
@@ -62,7 +62,7 @@ func toolCommand(env *tool.Env) *cobra.Command {
 // farm is a cluster of real processes on loopback addresses: lock servers, and a node daemon for each
 // node, each with a run folder of its own.
 type farm struct {
-	*clustertest.Cluster
+	*testbed.Cluster
 	t       testing.TB
 	procs   map[string]*command
 	nodeEnv []string // is added to the environment of node daemons
@@ -82,7 +82,7 @@ func newFarm(t testing.TB, servers int, nodes ...string) *farm {
 }
 
 // pastExpiry is longer than the expiry time of newExpiringFarm.
-const pastExpiry = clustertest.ShortExpiryTime + time.Second
+const pastExpiry = testbed.ShortExpiryTime + time.Second
 
 // steadyExpiry is for a test whose locks must still be safe after the expiry time. They are in jeopardy after a stall of half of it.
 const (
@@ -93,7 +93,7 @@ const (
 // newExpiringFarm is newFarm with one lock server, for a test that waits for the expiry time.
 func newExpiringFarm(t testing.TB, nodes ...string) *farm {
 	t.Helper()
-	return newServersWith(t, clustertest.ShortExpiry, 1, nodes...).startNodes()
+	return newServersWith(t, testbed.ShortExpiry, 1, nodes...).startNodes()
 }
 
 func (f *farm) startNodes() *farm {
@@ -117,7 +117,7 @@ func (f *farm) awaitNode(name string) {
 func newServers(t testing.TB, servers int, nodes ...string) *farm {
 	t.Helper()
 	// Only with the shorter time does a gap in the heartbeats show as a fence.
-	return newServersWith(t, proctest.Size(clustertest.LongExpiry, steadyExpiry), servers, nodes...)
+	return newServersWith(t, proctest.Size(testbed.LongExpiry, steadyExpiry), servers, nodes...)
 }
 
 func newServersWith(t testing.TB, settings string, servers int, nodes ...string) *farm {
@@ -125,7 +125,7 @@ func newServersWith(t testing.TB, settings string, servers int, nodes ...string)
 	if t, ok := t.(*testing.T); ok {
 		t.Parallel() // most of the time nothing happens
 	}
-	f := &farm{t: t, procs: map[string]*command{}, Cluster: clustertest.New(t, localcluster.Config{
+	f := &farm{t: t, procs: map[string]*command{}, Cluster: testbed.NewCluster(t, localcluster.Config{
 		Name: "farm", Servers: localcluster.Names("lk", servers), Nodes: nodes, Settings: settings, NodeSettings: `unfenced = ["web-*"]`,
 	})}
 	for _, name := range f.Servers {

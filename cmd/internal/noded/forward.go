@@ -11,7 +11,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/noded/quota"
+	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -37,7 +37,7 @@ type forwarder struct {
 	programs *programs.Programs
 	// share is how many programs one user may have.
 	share int
-	quota *quota.Ledger
+	quota *proc.Ledger
 	// feedsIdle: see Settings.WatchdogFeedIdle.
 	feedsIdle bool
 	log       *slog.Logger
@@ -50,7 +50,7 @@ type forwarder struct {
 }
 
 func newForwarder(share int, log *slog.Logger) *forwarder {
-	f := &forwarder{share: share, quota: quota.New(share, quota.OpenFiles), log: log}
+	f := &forwarder{share: share, quota: proc.NewQuota(share, proc.OpenFiles), log: log}
 	f.pacer.bucket = rate.NewLimiter(userCallRate, userCallBurst)
 	f.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.Connect(addr) })
 	f.relay.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.ConnectDirect(addr) })
@@ -170,10 +170,10 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 func (f *forwarder) addProgram(c programs.Caller, req *gulmv1.LoginRequest) (*programs.Record, error) {
 	if f.programs.Find(req.GetLoginId()) == nil {
 		if f.programs.Count(c.User()) >= f.share {
-			f.quota.NoteRefusal(c.User(), quota.Sessions, 0)
+			f.quota.NoteRefusal(c.User(), proc.Sessions, 0)
 			return nil, gulmerr.New(gulmerr.ErrLimit, "user %s has %d applications logged in on this node, no more are allowed (sessions_per_user)", userName(c.UID), f.share)
 		}
-		release, err := f.quota.Take(c.InQuota(), quota.Sessions)
+		release, err := f.quota.Take(c.InQuota(), proc.Sessions)
 		if err != nil {
 			return nil, err
 		}

@@ -13,8 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/cmd/internal/service/lastgood"
-	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
 )
@@ -34,7 +33,7 @@ func FuzzRestart(f *testing.F) {
 		proctest.Bound(t, len(data))
 		synctest.Test(t, func(t *testing.T) { checkUnitList(t, string(data)) })
 		checkStored(t, filepath.Join(dir, "good", "record"), data, func() any {
-			r, _ := lastgood.Read(filepath.Join(dir, "good"), Settings{})
+			r, _ := service.ReadRecord(filepath.Join(dir, "good"), Settings{})
 			return r
 		})
 		checkServerSetting(t, string(data))
@@ -71,7 +70,7 @@ func checkServerSetting(t *testing.T, written string) {
 
 // checkSystemctl requires that the lines about other units change nothing.
 func checkSystemctl(t *testing.T, others string) {
-	answer := func(own string) systemd.Manager {
+	answer := func(own string) service.Manager {
 		return func(...string) (string, error) { return others + "\n\n" + own, nil }
 	}
 	if waits, err := answer("7 own.service stop waiting\n").StopWaits("own.service"); !waits || err != nil {
@@ -86,7 +85,7 @@ func checkSystemctl(t *testing.T, others string) {
 func checkUnitList(t *testing.T, others string) {
 	const login = "systemd-user-sessions.service"
 	shown := false
-	m := systemd.Manager(func(args ...string) (string, error) {
+	m := service.Manager(func(args ...string) (string, error) {
 		switch {
 		case args[0] == "start":
 			t.Error("logins do not wait for the mount")

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/jobfiles"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
@@ -164,7 +164,7 @@ func TestGuard_BesideTheDaemonOfRelease050(t *testing.T) {
 	before := f.run("n1", graceful, "--lock", "before")
 	before.reads(t, "held")
 	restart(old)
-	jobfiles.SetLeasesOnly(f.runDir("n1"), false)
+	proc.SetLeasesOnly(f.runDir("n1"), false)
 	f.run("n1", graceful, "--max-time", "2s").Exits(runcmd.ExitKilled)
 	during := f.run("n1", graceful, "--lock", "during")
 	during.reads(t, "held")

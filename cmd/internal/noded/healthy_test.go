@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"lock_gulmd/cmd/internal/knownservers"
-	"lock_gulmd/cmd/internal/testbed/sleepertest"
+	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/testbed"
 )
 
 // TestDaemon_NeedsOnlyWhatLocksNeed: without a directory for temporary files, and although no process that it starts
@@ -61,5 +61,5 @@ func TestDaemon_RecordsServersForTheNextBoot(t *testing.T) {
 	f.start("n1", nil, args[0], args[1:]...)
 	f.awaitNode("n1")
 	cluster := args[slices.Index(args, "--cluster")+1]
-	sleepertest.AwaitKernel(t, "the record of the lock servers", func() bool { return len(knownservers.Peek(dir, cluster, nil).Servers) == 1 })
+	testbed.AwaitKernel(t, "the record of the lock servers", func() bool { return len(settings.PeekKnownServers(dir, cluster, nil).Servers) == 1 })
 }

@@ -15,9 +15,8 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/service/bridge"
-	"lock_gulmd/cmd/internal/service/lastgood"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/identity"
 )
 
@@ -29,13 +28,13 @@ func recordDirOf(runDir string) string { return filepath.Clean(runDir) + ".last-
 type predecessor struct {
 	runDir string
 	// record is nil if it is missing or damaged.
-	record *lastgood.Record[Settings]
+	record *service.Record[Settings]
 	// unread is a failed call that has left it open what there is to take over. The attempt then fails, and the next one reads again.
 	unread error
 }
 
 func loadPredecessor(runDir string) *predecessor {
-	record, err := lastgood.Read(recordDirOf(runDir), *defaults())
+	record, err := service.ReadRecord(recordDirOf(runDir), *defaults())
 	p := &predecessor{runDir: filepath.Clean(runDir), record: record}
 	if jobtree.IsTransient(err) {
 		p.unread = err
@@ -48,8 +47,8 @@ func findPredecessor(runDir string) *predecessor {
 	if !filepath.IsAbs(runDir) {
 		return nil
 	}
-	relieves := bridge.For() != 0 || bridge.Exists(runDir)
-	if lastgood.IsLocked(filepath.Join(runDir, pidFile)) && !relieves {
+	relieves := service.BridgeFor() != 0 || service.BridgeExists(runDir)
+	if service.IsLocked(filepath.Join(runDir, pidFile)) && !relieves {
 		return nil
 	}
 	p := loadPredecessor(runDir)
@@ -74,10 +73,10 @@ type origin struct {
 	simulatedBoot string
 }
 
-func (o origin) place() lastgood.Place {
+func (o origin) place() service.Place {
 	dir, _ := o.flags.GetString("config")
 	dir, _ = filepath.Abs(dir)
-	return lastgood.Place{Config: dir, RunDir: settings.Outside(o.flags, "run_dir"), DefaultConfig: defaultConfig, DefaultRunDir: defaults().RunDir}
+	return service.Place{Config: dir, RunDir: settings.Outside(o.flags, "run_dir"), DefaultConfig: defaultConfig, DefaultRunDir: defaults().RunDir}
 }
 
 // reading is what the flags, variables and files say.
@@ -107,13 +106,13 @@ func (o origin) bootFaults() []string {
 	return r.loader.Texts(settings.Mistake)
 }
 
-// Read implements lastgood.Daemon.
+// Read implements service.Daemon.
 func (o origin) Read() choice { return choice{reading: o.read()} }
 
-// Slow implements lastgood.Daemon. The daemon has leases to guard, so it takes slow files for faulty ones.
+// Slow implements service.Daemon. The daemon has leases to guard, so it takes slow files for faulty ones.
 func (o origin) Slow(*predecessor) (c choice, chosen bool) {
 	in := func(name string) string { return filepath.Join(o.place().Config, name) }
-	r := reading{defaults(), &settings.Loader{}, lastgood.SlowFault(in(SettingsFile), in("node.pem"), in("node.key"), in("ca.pem"))}
+	r := reading{defaults(), &settings.Loader{}, service.SlowFault(in(SettingsFile), in("node.pem"), in("node.key"), in("ca.pem"))}
 	r.loader.Add(settings.Fatal, "%s", r.slow)
 	return choice{reading: r}, false
 }
@@ -129,7 +128,7 @@ type choice struct {
 	unusable bool
 }
 
-// KnownPredecessor implements lastgood.Daemon.
+// KnownPredecessor implements service.Daemon.
 func (o origin) KnownPredecessor() *predecessor {
 	return cmp.Or(findPredecessor(o.place().RunDir), findPredecessor(o.place().Home().RunDir()))
 }
@@ -139,21 +138,21 @@ func (o origin) choose() choice {
 	if o.simulatedBoot != "" {
 		return o.Read()
 	}
-	return lastgood.Choose(o)
+	return service.ChooseSettings(o)
 }
 
 // chooseAgain is choose after an attempt to take over has failed. It waits for the files if only they were too slow.
 func (o origin) chooseAgain(runDir string, waitForFiles bool) choice {
 	if waitForFiles {
-		return lastgood.Continue(o, loadPredecessor(runDir), o.Read())
+		return service.Continue(o, loadPredecessor(runDir), o.Read())
 	}
 	time.Sleep(attemptPause)
 	p := loadPredecessor(runDir)
-	c, _ := lastgood.ReadInTime(o, p)
-	return lastgood.Continue(o, p, c)
+	c, _ := service.ReadInTime(o, p)
+	return service.Continue(o, p, c)
 }
 
-// Predecessor implements lastgood.Daemon.
+// Predecessor implements service.Daemon.
 func (o origin) Predecessor(known *predecessor, c choice) *predecessor {
 	return cmp.Or(o.configuredPredecessor(c.reading), known)
 }
@@ -172,13 +171,13 @@ func (o origin) configuredPredecessor(r reading) *predecessor {
 	return p
 }
 
-// Judge implements lastgood.Daemon.
+// Judge implements service.Daemon.
 func (origin) Judge(p *predecessor, c choice) (heir choice, faulty bool) {
 	c.inherited, c.faults = p, p.faults(c.reading)
 	return c, len(c.faults) > 0
 }
 
-// Resume implements lastgood.Daemon.
+// Resume implements service.Daemon.
 func (origin) Resume(p *predecessor, c choice) (choice, bool) {
 	if p.record == nil {
 		return c, false
@@ -188,7 +187,7 @@ func (origin) Resume(p *predecessor, c choice) (choice, bool) {
 	return c, true
 }
 
-// Unrecorded implements lastgood.Daemon.
+// Unrecorded implements service.Daemon.
 func (origin) Unrecorded(p *predecessor, c choice) choice {
 	if c.loader.Has(settings.Fatal) { // or slow, until takeOver has read the files
 		c.Settings, c.unusable = defaults(), true
@@ -228,7 +227,7 @@ func (p *predecessor) faults(r reading) []string {
 }
 
 // recordedPEM returns nil if there is none.
-func (c *choice) recordedPEM() *lastgood.PEM {
+func (c *choice) recordedPEM() *service.PEM {
 	if c.inherited == nil || c.inherited.record == nil {
 		return nil
 	}
@@ -236,7 +235,7 @@ func (c *choice) recordedPEM() *lastgood.PEM {
 }
 
 // certificates returns nil in development mode.
-func (c *choice) certificates() (lastgood.Certificates, error) {
+func (c *choice) certificates() (service.Certificates, error) {
 	if c.Development {
 		return nil, nil
 	}

@@ -17,9 +17,8 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/service/bridge"
-	"lock_gulmd/cmd/internal/testbed/certtest"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server/diagnosis"
@@ -38,7 +37,7 @@ type heir struct {
 func newHeir(t *testing.T, clusterSettings string) *heir {
 	t.Helper()
 	t.Parallel()
-	f := &farm{t: t, procs: map[string]*command{}, Cluster: clustertest.New(t, localcluster.Config{
+	f := &farm{t: t, procs: map[string]*command{}, Cluster: testbed.NewCluster(t, localcluster.Config{
 		Name: "farm", Servers: []string{"lk1"}, Nodes: []string{"n1", "n2"}, TLS: true, Settings: clusterSettings, Methods: func(string) string { return "" },
 	})}
 	f.StartServer("lk1")
@@ -161,7 +160,7 @@ func TestRestart_TakesOverWithFaultySettings(t *testing.T) {
 
 func TestRestart_TakesOverWithFaultyCertificates(t *testing.T) {
 	h := newHeir(t, inheritedLease)
-	ca := certtest.Of(t, h.CA)
+	ca := testbed.CAOf(t, h.CA)
 	for _, c := range []struct {
 		what   string
 		damage func()
@@ -173,9 +172,9 @@ func TestRestart_TakesOverWithFaultyCertificates(t *testing.T) {
 		{"empty CA", func() { h.put(h.files.CA, "") }, h.files.CA},
 		{"CA in DER", func() { h.put(h.files.CA, string(h.pem[h.files.CA])+string(ca.Newest().Raw)) }, h.files.CA + " has a certificate in DER form"},
 		{"text after the certificate", func() { h.put(h.files.Cert, string(h.pem[h.files.Cert])+"-----BEGIN") }, h.files.Cert + " has a damaged"},
-		{"other CA", func() { certtest.WriteCA(t, h.files.CA, certtest.New(t)) }, "unknown authority"},
-		{"other node", func() { certtest.Write(t, h.files, ca.Issue("gulm://farm/node/n2"), ca) }, `"n2"`},
-		{"other cluster", func() { certtest.Write(t, h.files, ca.Issue("gulm://barn/node/n1"), ca) }, `"barn"`},
+		{"other CA", func() { testbed.WriteCA(t, h.files.CA, testbed.NewCA(t)) }, "unknown authority"},
+		{"other node", func() { testbed.WriteCertificate(t, h.files, ca.Issue("gulm://farm/node/n2"), ca) }, `"n2"`},
+		{"other cluster", func() { testbed.WriteCertificate(t, h.files, ca.Issue("gulm://barn/node/n1"), ca) }, `"barn"`},
 	} {
 		h.repair()
 		c.damage()
@@ -358,7 +357,7 @@ func TestRestart_GoesOnWithoutAWatchdogThatIsGone(t *testing.T) {
 
 func TestRestart_GoesOnWithoutAnUnusedDLM(t *testing.T) {
 	s := &Settings{RunDir: t.TempDir(), KernelDLM: true}
-	if bridge.HasLockspaces() {
+	if service.HasLockspaces() {
 		proctest.Missing(t, "this host's kernel has lockspaces")
 	}
 	if err := os.WriteFile(filepath.Join(s.RunDir, "kernel.json"), []byte("{"), 0o600); err != nil {
@@ -495,7 +494,7 @@ func (h *heir) awaitFault(text string) {
 
 func TestBridge_TakesOverWithFaultyFiles(t *testing.T) {
 	h := newHeir(t, inheritedLease)
-	t.Cleanup(func() { bridge.Relieve(h.runDir("n1"), reliefLimit) })
+	t.Cleanup(func() { service.RelieveBridge(h.runDir("n1"), reliefLimit) })
 	h.underSystemd("running")
 	h.restart()
 	h.wantTakenOver("under systemd", "")

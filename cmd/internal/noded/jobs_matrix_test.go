@@ -14,7 +14,7 @@ import (
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
 )
@@ -79,7 +79,7 @@ func newRootFarm(t *testing.T) (f *farm, cgroup string) {
 	t.Parallel()
 	proctest.Need(t, "bash")
 	cgroup = makeCgroup(t)
-	f = &farm{t: t, procs: map[string]*command{}, Cluster: clustertest.NewAsShipped(t, localcluster.Config{
+	f = &farm{t: t, procs: map[string]*command{}, Cluster: testbed.NewAsShipped(t, localcluster.Config{
 		Name: "farm", Servers: []string{"lk1"}, Nodes: []string{"n1", "n2"},
 	})}
 	f.StartServer("lk1")

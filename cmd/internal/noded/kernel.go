@@ -10,9 +10,8 @@ import (
 
 	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
-	"lock_gulmd/cmd/internal/noded/proc"
-	"lock_gulmd/cmd/internal/service/bridge"
-	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/service"
 )
 
 // kernel is what the daemon asks the operating system. A simulated machine has another one.
@@ -52,4 +51,4 @@ func (linux) listen(d *nodeDaemon, s *socket) (net.Listener, credentials.Transpo
 
 func (linux) stopKind() stopKind { return askStopKind() }
 
-func (linux) restarts() bool { return os.Getenv(systemd.NotifyEnv) != "" || bridge.For() != 0 }
+func (linux) restarts() bool { return os.Getenv(service.NotifyEnv) != "" || service.BridgeFor() != 0 }

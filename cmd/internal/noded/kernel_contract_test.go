@@ -19,9 +19,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/testbed/sleepertest"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -46,11 +46,11 @@ func realKernel(t *testing.T) kernelUnderTest {
 	return kernelUnderTest{proc.Linux{}, dir, func(login string) (proc.Process, func()) {
 		path := filepath.Join(dir, programs.FamilyDir, login)
 		putFile(t, path, nil)
-		p := sleepertest.StartHolder(t, path).ID
+		p := testbed.StartHolder(t, path).ID
 		return p, func() {
 			_ = p.InJob().Signal(unix.SIGSTOP)
 			t.Cleanup(func() { _ = p.InJob().Signal(unix.SIGCONT) })
-			sleepertest.AwaitKernel(t, "the stop", p.IsStopped)
+			testbed.AwaitKernel(t, "the stop", p.IsStopped)
 		}
 	}}
 }

@@ -13,7 +13,7 @@ import (
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/runcmd"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -22,14 +22,14 @@ import (
 func newLeasesFarm(t *testing.T, settings string) *farm {
 	t.Helper()
 	t.Parallel()
-	f := &farm{t: t, procs: map[string]*command{}, Cluster: clustertest.New(t, localcluster.Config{
+	f := &farm{t: t, procs: map[string]*command{}, Cluster: testbed.NewCluster(t, localcluster.Config{
 		Name: "farm", Servers: []string{"lk1"}, Nodes: []string{"n1", "n2"}, Settings: settings, Methods: func(string) string { return "" },
 	})}
 	f.StartServer("lk1")
 	return f.startNodes()
 }
 
-const longLease = clustertest.LongExpiry + " cluster_lease = 600"
+const longLease = testbed.LongExpiry + " cluster_lease = 600"
 
 func (f *farm) endHold() error {
 	conn, err := grpc.NewClient(f.Addresses()[0], grpc.WithTransportCredentials(insecure.NewCredentials()))

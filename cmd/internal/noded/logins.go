@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/cmd/internal/service"
 )
 
 // loginsFlag makes the binary the command of gulm-logins.service.
@@ -12,7 +12,7 @@ const loginsFlag = "permit-logins"
 
 // permitLogins returns the exit status. It reads no settings: the operator may have to log in to correct them.
 func permitLogins(stderr io.Writer) int {
-	if err := systemd.System().PermitLogins(stderr); err != nil {
+	if err := service.SystemManager().PermitLogins(stderr); err != nil {
 		fmt.Fprintln(stderr, "gulm_noded:", err)
 		return ExitFailed
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 )
 
 // TestNoDaemon_NextProcessLogsOutTheFormer: where no node daemon runs, a program that fails and is started
@@ -53,7 +53,7 @@ func TestNoDaemon_OtherProcessLogsOutTheFailed(t *testing.T) {
 // TestNoDaemon_MountedFileSystemNeedsAFence: nothing but a fence proves that a file system is not
 // written any more.
 func TestNoDaemon_MountedFileSystemNeedsAFence(t *testing.T) {
-	f := newServersWith(t, clustertest.ShortExpiry, 1, "n1")
+	f := newServersWith(t, testbed.ShortExpiry, 1, "n1")
 	a := f.loner("a", "n1", "mount")
 	a.reads(t, "held")
 	a.End(syscall.SIGKILL)

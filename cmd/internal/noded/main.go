@@ -21,14 +21,11 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
 	kerneldlm "lock_gulmd/client/kernel"
-	"lock_gulmd/cmd/internal/knownservers"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
-	"lock_gulmd/cmd/internal/service/bridge"
-	"lock_gulmd/cmd/internal/service/lastgood"
-	"lock_gulmd/cmd/internal/service/secrets"
-	"lock_gulmd/cmd/internal/service/settings"
-	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/cmd/internal/serverconf"
+	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/host"
@@ -66,10 +63,10 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	return MainWith(func(*slog.Logger) {}, args, stdout, stderr)
 }
 
-// MainWith is Main for the binary gulm_noded. It calls protect before the daemon starts anything; see reclaim.Protect.
+// MainWith is Main for the binary gulm_noded. It calls protect before the daemon starts anything; see service.ProtectFromReclaim.
 func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Writer) int {
-	if len(args) == 2 && args[0] == systemd.WatchFlag {
-		if systemd.System().WatchRestart(unit, args[1]) != nil {
+	if len(args) == 2 && args[0] == service.WatchFlag {
+		if service.SystemManager().WatchRestart(unit, args[1]) != nil {
 			return ExitFailed
 		}
 		return ExitOK
@@ -82,14 +79,14 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 		storageprobe.Serve()
 		return ExitOK
 	}
-	if len(args) == 1 && args[0] == secrets.PackageHook {
-		secrets.Locate("/", "").Restrict(stderr, "gulm_noded")
+	if len(args) == 1 && args[0] == serverconf.PackageHook {
+		serverconf.Locate("/", "").Restrict(stderr, "gulm_noded")
 		return ExitOK
 	}
 	queue := logqueue.New("log", stderr)
 	defer queue.Flush(flushLimit)
-	if len(args) == 1 && args[0] == bridge.Hook {
-		if err := bridge.StartForUnit(); err != nil {
+	if len(args) == 1 && args[0] == service.BridgeHook {
+		if err := service.StartBridgeForUnit(); err != nil {
 			fmt.Fprintf(queue, "gulm_noded: cannot start the bridge for a restart: %v\n", err)
 			return ExitFailed
 		}
@@ -130,7 +127,7 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	case *check:
 		s, l := readSettings(flags)
 		return s.check(l, settings.Failing(true, *lenient), stdout, stderr)
-	case os.Getenv(systemd.ResultEnv) != "":
+	case os.Getenv(service.ResultEnv) != "":
 		o.guardAfterStop(slog.New(settings.LogHandler(queue, "error", "text")))
 		if !afterStop() {
 			return ExitOK
@@ -148,7 +145,7 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	}
 	log := slog.New(settings.StartLog(queue, c.LogLevel, c.LogFormat))
 	protect(log) // first: its exec would discard queued lines
-	if bridge.For() != 0 && !awaitGap(c.Settings, log) {
+	if service.BridgeFor() != 0 && !awaitGap(c.Settings, log) {
 		return ExitOK
 	}
 	c.loader.Log(log)
@@ -168,15 +165,15 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 
 // run runs the daemon until a signal stops it, or its session is over.
 func (o origin) run(c choice, log *slog.Logger) error {
-	if os.Getenv(systemd.ResultEnv) != "" {
+	if os.Getenv(service.ResultEnv) != "" {
 		return superviseStandIns(c.Settings, log)
 	}
 	received, signals := make(chan os.Signal, 1), make(chan os.Signal, 1)
 	signal.Notify(received, syscall.SIGTERM, syscall.SIGINT)
 	defer close(received)
 	defer signal.Stop(received)
-	if bridge.For() == 0 {
-		bridge.Relieve(c.RunDir, reliefLimit)
+	if service.BridgeFor() == 0 {
+		service.RelieveBridge(c.RunDir, reliefLimit)
 	}
 	unlock, err := c.claimRunDir()
 	if err != nil {
@@ -191,7 +188,7 @@ func (o origin) run(c choice, log *slog.Logger) error {
 func (c *choice) claimRunDir() (unlock func(), err error) {
 	unlock, err = lockFolder(c.RunDir)
 	if err == nil && c.inherited == nil { // a record is then of an earlier boot or login, and would pass for that of this one
-		_ = lastgood.Remove(recordDirOf(c.RunDir))
+		_ = service.RemoveRecord(recordDirOf(c.RunDir))
 	}
 	return unlock, err
 }
@@ -253,7 +250,7 @@ func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 	d.programs.Quota = d.forwarder.quota
 	if d.dlm, err = openDLM(s, d.showKernelWaits, log); err != nil {
 		// Lockspaces without a daemon would block the other members until this machine is fenced.
-		if !s.inherits || bridge.HasLockspaces() {
+		if !s.inherits || service.HasLockspaces() {
 			d.programs.Close()
 			return nil, err
 		}
@@ -294,7 +291,7 @@ func (d *nodeDaemon) config() client.Config {
 
 // login logs the node in, or takes the session of the process before over. It leaves no node if a signal
 // comes first. At a shutdown a takeover gets logoutTimeout more.
-func (d *nodeDaemon) login(certificates lastgood.Certificates, signals chan os.Signal) error {
+func (d *nodeDaemon) login(certificates service.Certificates, signals chan os.Signal) error {
 	s, cfg := d.settings, d.config()
 	if certificates != nil {
 		certificates.SetLog(d.log)
@@ -304,8 +301,8 @@ func (d *nodeDaemon) login(certificates lastgood.Certificates, signals chan os.S
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	// The default directory belongs to the machine's real daemon.
-	if trial := s.Development || s.simulatedBoot != ""; s.StateDir != "" && (!trial || s.StateDir != knownservers.DefaultDir) {
-		ctx = transport.WithMemory(ctx, knownservers.Open(d.programs.Context(), s.StateDir, s.Cluster, s.Servers, d.log))
+	if trial := s.Development || s.simulatedBoot != ""; s.StateDir != "" && (!trial || s.StateDir != settings.KnownServersDir) {
+		ctx = transport.WithMemory(ctx, settings.OpenKnownServers(d.programs.Context(), s.StateDir, s.Cluster, s.Servers, d.log))
 	}
 	untilShutdown, shutDown := context.WithCancel(ctx)
 	defer shutDown()

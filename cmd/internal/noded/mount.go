@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/cmd/internal/service/lastgood"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/settings"
 )
 
 // mountFlag makes the binary the command of gulm-run-dir.service.
@@ -22,7 +22,7 @@ const mountFlag = "mount-run-dir"
 
 // mountRunDirs gives each directory that a takeover writes to a file system of its own. It never fails, since the daemon also
 // works without one, as it must in a container.
-func mountRunDirs(p lastgood.Place, stderr io.Writer) {
+func mountRunDirs(p service.Place, stderr io.Writer) {
 	runDir := p.DefaultRunDir
 	// The daemon reports a faulty file.
 	_ = settings.Peek(filepath.Join(p.Config, SettingsFile), []settings.Key{{Name: "run_dir", To: &runDir}})

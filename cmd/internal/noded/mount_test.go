@@ -13,12 +13,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/cmd/internal/service/lastgood"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/cmd/proctest"
 )
 
 // onSmallRun moves the calling goroutine into a mount namespace of its own. The default run directory is on a small tmpfs there.
-func onSmallRun(t *testing.T) (run string, p lastgood.Place) {
+func onSmallRun(t *testing.T) (run string, p service.Place) {
 	t.Helper()
 	run, config := t.TempDir(), t.TempDir()
 	runtime.LockOSThread() // never unlocked, so the thread exits with the test
@@ -32,7 +32,7 @@ func onSmallRun(t *testing.T) (run string, p lastgood.Place) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = unix.Unmount(run, unix.MNT_DETACH) })
-	return run, lastgood.Place{Config: config, DefaultRunDir: filepath.Join(run, "gulm")}
+	return run, service.Place{Config: config, DefaultRunDir: filepath.Join(run, "gulm")}
 }
 
 func hasNoLimits(t *testing.T, dir string) bool {

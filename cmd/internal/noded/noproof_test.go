@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/proto/host"
 )
 
@@ -17,7 +17,7 @@ import (
 func TestCheck_NamesAGuestWithoutProof(t *testing.T) {
 	t.Parallel()
 	methods := map[string]string{"bare": "reset { dog { } }", "declared": `reset { dog { never_paused = "yes" } }`}
-	f := &farm{t: t, procs: map[string]*command{}, Cluster: clustertest.New(t, localcluster.Config{
+	f := &farm{t: t, procs: map[string]*command{}, Cluster: testbed.NewCluster(t, localcluster.Config{
 		Name: "farm", Servers: []string{"lk1"}, Nodes: []string{"bare", "declared"}, Devices: `dog { agent = "fence_watchdog" }`,
 		Methods: func(machine string) string { return methods[strings.Replace(machine, "lk1", "bare", 1)] },
 	})}

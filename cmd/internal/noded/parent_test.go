@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/jobfiles"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
@@ -137,7 +137,7 @@ func TestParent_LeavesNothingBehind(t *testing.T) {
 		t.Error("the guard is not reaped")
 	}
 	f.eventually("the removal of the kill mark", func() bool {
-		marks, err := os.ReadDir(filepath.Join(f.runDir("n1"), jobfiles.MarkDir))
+		marks, err := os.ReadDir(filepath.Join(f.runDir("n1"), proc.MarkDir))
 		return err == nil && len(marks) == 0
 	})
 }
@@ -156,10 +156,10 @@ func TestParent_GuardKeepsNoPipeOpen(t *testing.T) {
 // A node daemon of release 0.5.0 does not say before the login that the cluster has leases only.
 func TestParent_ForALeaseThatTheLoginShows(t *testing.T) {
 	f := newLeasesFarm(t, longLease)
-	if !jobfiles.IsLeasesOnly(f.runDir("n1")) {
+	if !proc.IsLeasesOnly(f.runDir("n1")) {
 		t.Error("each run logs in twice")
 	}
-	jobfiles.SetLeasesOnly(f.runDir("n1"), false)
+	proc.SetLeasesOnly(f.runDir("n1"), false)
 	p := f.run("n1", "echo parent $PPID", "--wait", "0", "--min-hold", "1h")
 	if got := p.readsPID(t, "parent"); got != p.Process.Pid {
 		t.Errorf("the parent is %d, want %d", got, p.Process.Pid)

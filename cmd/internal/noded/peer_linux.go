@@ -9,9 +9,8 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"lock_gulmd/cmd/internal/accounts"
-	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/proc"
 )
 
 // peerCredentials asks the kernel who connects to a socket.
@@ -44,7 +43,7 @@ const maxUserName = 32
 
 // userName returns the name of a user, or its number.
 func userName(uid int) string {
-	if name := accounts.UserName(uid); len(name) <= maxUserName && utf8.ValidString(name) {
+	if name := proc.UserName(uid); len(name) <= maxUserName && utf8.ValidString(name) {
 		return name
 	}
 	return strconv.Itoa(uid)

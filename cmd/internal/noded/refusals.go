@@ -10,7 +10,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/noded/quota"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
@@ -34,7 +34,7 @@ func (f *forwarder) admitCall(ctx context.Context, call *tap.Info) (context.Cont
 // watchRefusals names the users who are refused in the status and the log, until the daemon ends.
 func (d *nodeDaemon) watchRefusals() {
 	ctx, ledger := d.programs.Context(), d.forwarder.quota
-	var shown []quota.Complaint
+	var shown []proc.Complaint
 	for more := true; more; more = timing.Sleep(ctx, refusalPeriod) {
 		if len(shown) == 0 {
 			select {
@@ -47,7 +47,7 @@ func (d *nodeDaemon) watchRefusals() {
 		var waits []client.NodeWait
 		for _, c := range all {
 			text := describeComplaint(c)
-			if !slices.ContainsFunc(shown, func(old quota.Complaint) bool { return describeUser(old.Largest) == describeUser(c.Largest) }) {
+			if !slices.ContainsFunc(shown, func(old proc.Complaint) bool { return describeUser(old.Largest) == describeUser(c.Largest) }) {
 				d.log.Warn("connections or calls refused", "reason", text)
 			}
 			waits = append(waits, client.NodeWait{Kind: client.WaitUserLimit, Text: text, Since: c.Since})
@@ -57,14 +57,14 @@ func (d *nodeDaemon) watchRefusals() {
 	}
 }
 
-func describeUser(p quota.Process) string {
+func describeUser(p proc.QuotaProcess) string {
 	if p.Lockspace == "" {
 		return userName(p.UID)
 	}
 	return fmt.Sprintf("%s on the socket of lockspace %q", userName(p.UID), p.Lockspace)
 }
 
-func describeComplaint(c quota.Complaint) string {
+func describeComplaint(c proc.Complaint) string {
 	user := describeUser(c.Largest)
 	if c.Count == 0 {
 		return fmt.Sprintf("user %s was refused more %v", user, c.Kind)

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/noded/quota"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/timing"
 )
 
@@ -47,7 +47,7 @@ func findLack(runDir string) (client.WaitKind, error) {
 	case err == nil:
 		_ = unix.Close(fd)
 	case errors.Is(err, unix.EMFILE):
-		return client.WaitDescriptors, fmt.Errorf("it has reached its limit of %d open files", quota.OpenFiles())
+		return client.WaitDescriptors, fmt.Errorf("it has reached its limit of %d open files", proc.OpenFiles())
 	case errors.Is(err, unix.ENFILE):
 		return client.WaitDescriptors, errors.New("the machine has reached its limit of open files, fs.file-max")
 	}

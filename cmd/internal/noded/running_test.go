@@ -9,13 +9,13 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 func TestCallDuring_RefutesAFenceThatHasMissedTheMachine(t *testing.T) {
 	t.Parallel()
-	c := clustertest.New(t, localcluster.Config{
+	c := testbed.NewCluster(t, localcluster.Config{
 		Name: "farm", Servers: []string{"lk1"}, Nodes: []string{"calling", "silent"}, Settings: steadyExpiry + ` fence_servers = "no"`,
 		Devices: `switch { agent = "fence_site" proves = "power" verify = "no" }`, Scripts: map[string]string{"fence_site": "#!/bin/sh\ncat >/dev/null\n"},
 	})

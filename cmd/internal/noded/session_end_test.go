@@ -15,7 +15,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/testbed/sleepertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -53,7 +53,7 @@ func TestSession_OutlastsAllKeepers(t *testing.T) {
 				d.wantSession("while it runs", a, true)
 				d.restart()
 				d.wantSession("after a restart", a, true)
-				d.wantFate("the keeper", keeper, sleepertest.Spared)
+				d.wantFate("the keeper", keeper, testbed.Spared)
 				d.wantSession("after its exit", a, false)
 			})
 		})
@@ -106,7 +106,7 @@ func TestKilledAgent_FailsTheNodeUnlessItShutsDown(t *testing.T) {
 }
 
 func TestAwaitEnd_ReturnsOnlyForAProcessThatIsGone(t *testing.T) {
-	s := sleepertest.Start(t)
+	s := testbed.StartSleeper(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if err := s.ID.AwaitEnd(ctx); err == nil {
@@ -166,7 +166,7 @@ func TestJob_OfAnEarlierSessionIsKilled(t *testing.T) {
 		d.must(err)
 		time.Sleep(2 * programs.GuardPeriod)
 		d.wantFate("the job of the earlier session", earlier.Sleeper, syscall.SIGKILL)
-		d.wantFate("the job of the present one", present.Sleeper, sleepertest.Spared)
+		d.wantFate("the job of the present one", present.Sleeper, testbed.Spared)
 	})
 }
 
@@ -180,7 +180,7 @@ func TestJob_IsKilledWithTheSessionOfTheNode(t *testing.T) {
 			end(d)
 			time.Sleep(2 * stopPeriod)
 			d.wantFate(name+": the job", job.Sleeper, syscall.SIGKILL)
-			d.wantFate(name+": a program without a job", plain.Sleeper, sleepertest.Spared)
+			d.wantFate(name+": a program without a job", plain.Sleeper, testbed.Spared)
 		})
 	}
 }
@@ -192,7 +192,7 @@ func TestShutdown_KillsOnlyProgramsThatReleaseTheirLocks(t *testing.T) {
 			d.t.Error("no error, although both sessions remain")
 		}
 		d.wantFate("the program that releases them", releasing.Sleeper, syscall.SIGKILL)
-		d.wantFate("the one that keeps them", keeping.Sleeper, sleepertest.Spared)
+		d.wantFate("the one that keeps them", keeping.Sleeper, testbed.Spared)
 	})
 }
 

@@ -12,9 +12,8 @@ import (
 
 	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
-	"lock_gulmd/cmd/internal/accounts"
-	"lock_gulmd/cmd/internal/knownservers"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/settings"
 )
 
 // SettingsFile has the settings, in the folder of --config.
@@ -89,7 +88,7 @@ func defaults() *Settings {
 	return &Settings{
 		RunDir: filepath.Dir(client.DefaultSocket), Group: "gulm", SessionsPerUser: 1024, WatchdogTimeout: client.DefaultWatchdogTimeout,
 		KernelDLM: true, PanicOnOops: true, FcntlTimeout: kerneldlm.DefaultFcntlTimeout, LogLevel: "info", LogFormat: "text",
-		StateDir: knownservers.DefaultDir,
+		StateDir: settings.KnownServersDir,
 	}
 }
 
@@ -188,7 +187,7 @@ func (s *Settings) noteOnDefault(key string) string {
 	case "cluster", "name":
 		return ", from the certificate"
 	case "group":
-		if _, err := accounts.Groups.ID(s.Group); err != nil {
+		if _, err := proc.Groups.ID(s.Group); err != nil {
 			return "; no such group here, so only the owner may use " + nodeSocket
 		}
 	case "run_dir":

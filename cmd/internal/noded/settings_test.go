@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/settings"
 )
 
 // read returns the settings of a file with this text, with options.

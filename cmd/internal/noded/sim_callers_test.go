@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/server/servertest"
 )
 

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/proto/timing"

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/cmd/internal/service/lastgood"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -488,7 +488,7 @@ func (w *room) breakSettings(s step) *defect {
 		m.writeSettings()
 	}
 	write(oneOf(s.rnd, `servers = [`, `servers = []`, `name = "stranger"`, `log_level = "loud"`, `no_such_key = 1`))
-	unrecorded := s.rnd.IntN(4) == 0 && lastgood.Remove(recordDirOf(m.runDir)) == nil
+	unrecorded := s.rnd.IntN(4) == 0 && service.RemoveRecord(recordDirOf(m.runDir)) == nil
 	if s.rnd.IntN(4) > 0 {
 		m.killDaemon()
 	}

@@ -16,8 +16,8 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
 )

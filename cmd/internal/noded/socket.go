@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/noded/quota"
+	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/transport"
@@ -98,7 +98,7 @@ func (s *socket) server(d *nodeDaemon, creds credentials.TransportCredentials) *
 }
 
 func handleCall(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (reply any, err error) {
-	err = quota.Handle(ctx, func() (err error) {
+	err = proc.Handle(ctx, func() (err error) {
 		reply, err = handler(ctx, req)
 		return err
 	})
@@ -106,7 +106,7 @@ func handleCall(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler g
 }
 
 func handleStream(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
-	return statusOf(quota.Handle(stream.Context(), func() error { return handler(srv, stream) }))
+	return statusOf(proc.Handle(stream.Context(), func() error { return handler(srv, stream) }))
 }
 
 // statusOf keeps what a lock server has answered.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/cmd/internal/accounts"
+	"lock_gulmd/cmd/internal/proc"
 )
 
 // The pause between two lookups of a socket's owner and group doubles from the first of these to the second.
@@ -28,7 +28,7 @@ func (s *socket) setRights(path string, former fs.FileInfo) error {
 		}
 	}
 	s.unresolved = nil
-	find := func(db accounts.Database, role, name string, standIn int) int {
+	find := func(db proc.AccountDatabase, role, name string, standIn int) int {
 		id, err := db.ID(name)
 		if err != nil {
 			s.unresolved = errors.Join(s.unresolved, fmt.Errorf("%s %q: %w", role, name, err))
@@ -37,10 +37,10 @@ func (s *socket) setRights(path string, former fs.FileInfo) error {
 		return id
 	}
 	if s.owner != "" {
-		uid = find(accounts.Users, "owner", s.owner, formerUID)
+		uid = find(proc.Users, "owner", s.owner, formerUID)
 	}
 	if s.group != "" {
-		if gid = find(accounts.Groups, "group", s.group, formerGID); gid < 0 {
+		if gid = find(proc.Groups, "group", s.group, formerGID); gid < 0 {
 			mode &^= 0o070
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/proto/timing"
 )
 
@@ -27,7 +27,7 @@ const (
 	mostStandIns = 10
 	// shutdownQuestions is how often shutsDown asks, and questionPause the time in between.
 	shutdownQuestions, questionPause = 3, 200 * time.Millisecond
-	// supervisorEnv carries the answer of afterStop across the exec of reclaim.Protect.
+	// supervisorEnv carries the answer of afterStop across the exec of service.ProtectFromReclaim.
 	supervisorEnv = "_GULM_SUPERVISOR"
 )
 
@@ -38,8 +38,8 @@ func afterStop() (needsStandIn bool) {
 		return true
 	}
 	// After an error Restart= still applies. It is not printed: the restart would wait for the log's reader.
-	_ = systemd.System().ExpediteRestart(unit)
-	if os.Getenv(systemd.ResultEnv) == "success" {
+	_ = service.SystemManager().ExpediteRestart(unit)
+	if os.Getenv(service.ResultEnv) == "success" {
 		return false
 	}
 	shutdown := shutsDown()
@@ -52,7 +52,7 @@ func afterStop() (needsStandIn bool) {
 // shutsDown repeats a question that systemd has not answered, but only briefly: without a shutdown the restart waits for this.
 func shutsDown() bool {
 	for try := 1; ; try++ {
-		if shutdown, err := systemd.ShutsDown(askTimeout); err == nil || try == shutdownQuestions {
+		if shutdown, err := service.ShutsDown(askTimeout); err == nil || try == shutdownQuestions {
 			return shutdown
 		}
 		time.Sleep(questionPause)
@@ -91,7 +91,7 @@ func runStandIn(socket string) error {
 
 	cmd := exec.CommandContext(ctx, binary)
 	cmd.Args, cmd.Stderr = os.Args, os.Stderr
-	cmd.Env = append(os.Environ(), systemd.ResultEnv+"=", systemd.NotifyEnv+"="+socket)
+	cmd.Env = append(os.Environ(), service.ResultEnv+"=", service.NotifyEnv+"="+socket)
 	if err := cmd.Start(); err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func runStandIn(socket string) error {
 		kill()
 	})
 	watching.Go(func() {
-		awaitTurn(ctx, systemd.SystemUntil(ctx), &loggedIn)
+		awaitTurn(ctx, service.SystemManagerUntil(ctx), &loggedIn)
 		_ = cmd.Process.Signal(syscall.SIGTERM) // it may have exited
 	})
 	return cmd.Wait()
@@ -125,7 +125,7 @@ func awaitSilence(conn net.Conn, loggedIn *atomic.Bool) {
 
 // awaitTurn returns when a stand-in is to stop, or ctx ends. It can log out only after it has logged in, so it gets time for that.
 // A systemd that fails to answer for shutdownTimeout has no order left to keep.
-func awaitTurn(ctx context.Context, manager systemd.Manager, loggedIn *atomic.Bool) {
+func awaitTurn(ctx context.Context, manager service.Manager, loggedIn *atomic.Bool) {
 	answered := time.Now()
 	mustWait := func() bool {
 		waits, err := manager.StopWaits(unit)

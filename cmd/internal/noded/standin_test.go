@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/cmd/internal/service"
 )
 
 func TestAwaitTurn_FailedCallIsNoTurn(t *testing.T) {
@@ -39,8 +39,8 @@ func TestAfterStop_AsksUntilItHasAnAnswer(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)
 	t.Setenv(supervisorEnv, "")
-	t.Setenv(systemd.ResultEnv, "signal")
-	t.Setenv(systemd.NotifyEnv, filepath.Join(dir, "notify"))
+	t.Setenv(service.ResultEnv, "signal")
+	t.Setenv(service.NotifyEnv, filepath.Join(dir, "notify"))
 	if afterStop() {
 		t.Error("a stand-in without a shutdown")
 	}

@@ -10,8 +10,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/service/bridge"
-	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -39,7 +38,7 @@ const (
 
 // notify sends a state such as READY=1 to systemd, if it runs the daemon. Without an answer there is
 // nothing to do: systemd starts the daemon again.
-func notify(state string) { _ = systemd.Notify(state) }
+func notify(state string) { _ = service.Notify(state) }
 
 // stopKind says why the daemon is asked to end.
 type stopKind int
@@ -57,16 +56,16 @@ const (
 
 // askStopKind asks systemd.
 func askStopKind() stopKind {
-	if bridge.For() != 0 {
+	if service.BridgeFor() != 0 {
 		return stopForRestart
 	}
-	if os.Getenv(systemd.NotifyEnv) == "" {
+	if os.Getenv(service.NotifyEnv) == "" {
 		return stopUnmanaged
 	}
 	if shutsDown() {
 		return stopForShutdown
 	}
-	jobs, err := systemd.Ask(askTimeout, "list-jobs", "--no-legend", "--plain")
+	jobs, err := service.Ask(askTimeout, "list-jobs", "--no-legend", "--plain")
 	if err != nil {
 		return stopUnmanaged
 	}
@@ -114,7 +113,7 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 		case <-alive.C:
 			notify("WATCHDOG=1")
 			// systemd has not answered, perhaps during a long eviction, and sends no second signal.
-			if !stopping.IsZero() && d.stop == stopUnmanaged && os.Getenv(systemd.NotifyEnv) != "" && d.learnStop() {
+			if !stopping.IsZero() && d.stop == stopUnmanaged && os.Getenv(service.NotifyEnv) != "" && d.learnStop() {
 				return nil
 			}
 		case <-check:
@@ -157,7 +156,7 @@ func (d *nodeDaemon) refuseStop() {
 
 // replaceStop turns an operator's stop of the unit into a restart.
 func (d *nodeDaemon) replaceStop() {
-	if _, err := systemd.Ask(askTimeout, "start", "--no-block", unit); err != nil {
+	if _, err := service.Ask(askTimeout, "start", "--no-block", unit); err != nil {
 		d.log.Error("node daemon is not started again: start it before the node expires", "err", err)
 	}
 	d.stop = stopForRestart
@@ -206,7 +205,7 @@ func (d *nodeDaemon) end() error {
 	err := node.Logout(ctx)
 	if d.stop != stopForShutdown && errors.Is(err, gulmerr.ErrWatchdogPinned) {
 		d.log.Error("stop refused: without the node daemon the watchdog would reset this machine", "err", err)
-		if os.Getenv(systemd.NotifyEnv) == "" {
+		if os.Getenv(service.NotifyEnv) == "" {
 			return errStopRefused
 		}
 		d.replaceStop()

@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/noded/proc"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -86,7 +86,7 @@ func (s *fakeSystemd) awaits(state string) {
 // startUnit starts the node daemon of a node as systemd does.
 func (f *farm) startUnit(s *fakeSystemd, node string) *command {
 	f.t.Helper()
-	f.nodeEnv = []string{systemd.NotifyEnv + "=" + filepath.Join(s.dir, "notify"), "PATH=" + s.dir + ":" + os.Getenv("PATH")}
+	f.nodeEnv = []string{service.NotifyEnv + "=" + filepath.Join(s.dir, "notify"), "PATH=" + s.dir + ":" + os.Getenv("PATH")}
 	p := f.startNode(node)
 	s.awaits("READY=1")
 	return p

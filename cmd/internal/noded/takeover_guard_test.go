@@ -24,9 +24,8 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
-	"lock_gulmd/cmd/internal/service/bridge"
-	"lock_gulmd/cmd/internal/service/systemd"
-	"lock_gulmd/cmd/internal/testbed/sleepertest"
+	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -58,8 +57,8 @@ func (o orphanedDir) put(folder, name, content string) {
 }
 
 // leave starts a program, and writes its record.
-func (o orphanedDir) leave(r *programs.Record) *sleepertest.Sleeper {
-	s := sleepertest.Start(o.t)
+func (o orphanedDir) leave(r *programs.Record) *testbed.Sleeper {
+	s := testbed.StartSleeper(o.t)
 	r.LoginID, r.PID, r.UID, r.Started = itoa(s.ID.PID), s.ID.PID, s.ID.UID, s.ID.Started
 	data, err := json.Marshal(r)
 	o.must(err)
@@ -117,7 +116,7 @@ func TestTakeOver_GivesUpWithoutLeases(t *testing.T) {
 			if err == nil || !strings.Contains(err.Error(), c.want) || time.Since(began) > 0 {
 				o.t.Errorf("%s: %v after %v", name, err, time.Since(began))
 			}
-			if got := fenced.Fate(); got != sleepertest.Spared {
+			if got := fenced.Fate(); got != testbed.Spared {
 				o.t.Errorf("%s: a program without a lease got signal %d", name, got)
 			}
 		})
@@ -125,7 +124,7 @@ func TestTakeOver_GivesUpWithoutLeases(t *testing.T) {
 }
 
 func TestTakeOver_GuardsLeasesUntilItIsStopped(t *testing.T) {
-	t.Setenv(systemd.NotifyEnv, "")
+	t.Setenv(service.NotifyEnv, "")
 	withManualPasses(t, func(d *direct) {
 		a, signals := d.loggedIn(client.ReleaseLocks, 100_000*time.Hour), make(chan os.Signal, 1)
 		pass := d.programs.WitnessGrants(d.recordOf(a), func(*gulmv1.SessionReply) error { return nil })
@@ -185,7 +184,7 @@ func TestPostStop_LeavesAloneWhatItCannotTakeOver(t *testing.T) {
 		}
 		s := o.leave(&programs.Record{})
 		o.must(os.Symlink("gone", filepath.Join(o.dir, programs.JobDir)))
-		if origin.guardAfterStop(slowKillLog(0)); s.Fate() != sleepertest.Spared {
+		if origin.guardAfterStop(slowKillLog(0)); s.Fate() != testbed.Spared {
 			o.t.Error("a program without a lease is killed")
 		}
 	})
@@ -194,15 +193,15 @@ func TestPostStop_LeavesAloneWhatItCannotTakeOver(t *testing.T) {
 // The bridge could not take over while the cleanup has locked the run directory.
 func TestPostStop_LeavesTheLeasesToAWaitingBridge(t *testing.T) {
 	withOrphanedDir(t, func(o orphanedDir) {
-		leased, daemon := o.leave(&programs.Record{Lease: programs.LeaseDeadlines{Term: 1, Kill: 2}}), sleepertest.Start(o.t)
+		leased, daemon := o.leave(&programs.Record{Lease: programs.LeaseDeadlines{Term: 1, Kill: 2}}), testbed.StartSleeper(o.t)
 		o.put("", "kernel.json", mounted)
 		waiting := exec.Command("gulm_noded", "--config", o.t.TempDir(), "--run-dir", o.dir, "--kernel-dlm=false")
 		waiting.Env = append(os.Environ(), "_GULM_BRIDGE_FOR="+itoa(daemon.ID.PID))
 		o.must(waiting.Start())
 		defer func() { _, _ = waiting.Process.Kill(), waiting.Wait() }()
-		sleepertest.AwaitKernel(o.t, "the bridge", func() bool { return bridge.Exists(o.dir) || !leased.ID.InJob().Alive() })
+		testbed.AwaitKernel(o.t, "the bridge", func() bool { return service.BridgeExists(o.dir) || !leased.ID.InJob().Alive() })
 		originWithoutFiles(o.t, o.dir).guardAfterStop(slowKillLog(0))
-		if got := leased.Fate(); got != sleepertest.Spared {
+		if got := leased.Fate(); got != testbed.Spared {
 			o.t.Errorf("the program got signal %d", got)
 		}
 	})
@@ -212,9 +211,9 @@ func TestBridge_TakesNothingOverWithoutLockspaces(t *testing.T) {
 	o := orphanedDir{t, t.TempDir()}
 	leased := o.leave(&programs.Record{Lease: programs.LeaseDeadlines{Term: 1, Kill: 2}})
 	cmd := exec.CommandContext(t.Context(), "gulm_noded", "--config", t.TempDir(), "--run-dir", o.dir, "--kernel-dlm=false")
-	cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir(), "_GULM_BRIDGE_FOR="+itoa(sleepertest.Start(t).ID.PID))
+	cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir(), "_GULM_BRIDGE_FOR="+itoa(testbed.StartSleeper(t).ID.PID))
 	out, err := cmd.CombinedOutput()
-	if got := leased.Fate(); err != nil || got != sleepertest.Spared {
+	if got := leased.Fate(); err != nil || got != testbed.Spared {
 		t.Errorf("%v, and the program got signal %d:\n%s", err, got, out)
 	}
 }
@@ -273,7 +272,7 @@ func TestStart_KillsTheHoldersOfEveryDamagedRecord(t *testing.T) {
 		content string
 		want    syscall.Signal
 	}{
-		"intact":             {`{"login_id":"01"}`, sleepertest.Spared},
+		"intact":             {`{"login_id":"01"}`, testbed.Spared},
 		"of another session": {`{"login_id":"02"}`, syscall.SIGKILL},
 		"unreadable lease":   {`{"login_id":"01","lease":"?"}`, syscall.SIGKILL},
 	} {
@@ -284,12 +283,12 @@ func TestStart_KillsTheHoldersOfEveryDamagedRecord(t *testing.T) {
 			o.must(err)
 			defer f.Close()
 			o.must(syscall.Flock(int(f.Fd()), syscall.LOCK_SH))
-			holder := sleepertest.Start(o.t, f)
+			holder := testbed.StartSleeper(o.t, f)
 			p, err := programs.Open(o.dir, nil, programsKernel{linux{}}, slowKillLog(0))
 			o.must(err)
 			p.Close()
 			left, _ := filepath.Glob(filepath.Join(o.dir, "*", "01"))
-			if got, kept := holder.Fate(), map[bool]int{true: 1}[c.want == sleepertest.Spared]; got != c.want || len(left) != 2*kept || len(p.List()) != kept {
+			if got, kept := holder.Fate(), map[bool]int{true: 1}[c.want == testbed.Spared]; got != c.want || len(left) != 2*kept || len(p.List()) != kept {
 				o.t.Errorf("%s: signal %d, the files %q and the sessions %v", name, got, left, p.List())
 			}
 		})
@@ -357,7 +356,7 @@ func TestStart_SaysWhyItDoesNotRun(t *testing.T) {
 		{in(orphaned.dir), ExitConfig, "", errUnusable.Error()},
 	} {
 		cmd := exec.CommandContext(t.Context(), "gulm_noded", c.args...)
-		cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir(), systemd.NotifyEnv+"=")
+		cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir(), service.NotifyEnv+"=")
 		out, _ := cmd.CombinedOutput()
 		if cmd.ProcessState.ExitCode() != c.status || !strings.HasPrefix(string(out), c.begins) || !strings.Contains(string(out), c.has) {
 			t.Errorf("%q: %v:\n%s", c.args, cmd.ProcessState, out)
@@ -371,7 +370,7 @@ func TestAwaitTurn_EndsWithTheStandIn(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
 		defer cancel()
 		began := time.Now()
-		var unasked systemd.Manager
+		var unasked service.Manager
 		if awaitTurn(ctx, unasked, new(atomic.Bool)); time.Since(began) != time.Second/2 {
 			t.Errorf("returned after %v", time.Since(began))
 		}

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/service/bridge"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/proto/timing"
 )
 
@@ -32,7 +32,7 @@ func TestUnit(t *testing.T) {
 		"Type":                     "notify", // see notify
 		"ExecStart":                "/usr/sbin/gulm_noded",
 		"ExecStopPost":             "/usr/sbin/gulm_noded", // see afterStop
-		"ExecStop":                 "-/usr/sbin/gulm_noded " + bridge.Hook,
+		"ExecStop":                 "-/usr/sbin/gulm_noded " + service.BridgeHook,
 		"NotifyAccess":             "exec", // so that it can ask systemd
 		"RuntimeDirectory":         strings.TrimPrefix(runDir, "/run/"),
 		"RuntimeDirectoryPreserve": "yes", // the next process needs it

@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/accounts"
-	"lock_gulmd/cmd/internal/service/secrets"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/serverconf"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
 )
@@ -36,7 +36,7 @@ func (s *Settings) check(l *settings.Loader, fails settings.Severity, stdout, st
 		s.print(stdout, l)
 		s.printAuthorities(stdout)
 		s.checkWatchdog(l, stderr)
-		m := secrets.Locate("/", filepath.Dir(l.Path))
+		m := serverconf.Locate("/", filepath.Dir(l.Path))
 		m.NodeKey = cmp.Or(s.TLSKey, m.NodeKey)
 		m.Check(&l.Problems)
 	}
@@ -76,7 +76,7 @@ func (s *Settings) validate(l *settings.Loader) {
 	}
 	// The default group is missing wherever no package is installed; print says so.
 	if s.Group != "" && l.Source("group") != settings.Default {
-		if _, err := accounts.Groups.ID(s.Group); err != nil {
+		if _, err := proc.Groups.ID(s.Group); err != nil {
 			l.Blame(settings.Mistake, "group = %q: %v, so only the owner may use %s: %s", s.Group, err, nodeSocket, accountRemedy)
 		}
 	}
@@ -208,10 +208,10 @@ func (s *Settings) addSocket(l *settings.Loader, x SocketSettings, line int) {
 	if !lockspaceName().MatchString(x.Lockspace) {
 		note(settings.Fatal, "lockspace = %.80q: write a name of 1 to 64 letters, digits, _ . : and -", x.Lockspace)
 	}
-	if _, err := accounts.Users.ID(x.Owner); err != nil && x.Owner != "" {
+	if _, err := proc.Users.ID(x.Owner); err != nil && x.Owner != "" {
 		note(settings.Mistake, "owner = %q: %v: %s", x.Owner, err, accountRemedy)
 	}
-	if _, err := accounts.Groups.ID(x.Group); err != nil && x.Group != "" {
+	if _, err := proc.Groups.ID(x.Group); err != nil && x.Group != "" {
 		note(settings.Mistake, "group = %q: %v, so it gets no access: %s", x.Group, err, accountRemedy)
 	}
 	if x.Mode&0o222 == 0 {

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/testbed/certtest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/proto/identity"
 )
 
@@ -32,14 +32,14 @@ const (
 type site struct {
 	t     *testing.T
 	dir   string
-	ca    *certtest.CA
+	ca    *testbed.CA
 	files identity.Files
 }
 
 func newSite(t *testing.T) *site {
 	dir := t.TempDir()
-	s := &site{t, dir, certtest.New(t), identity.Files{Cert: dir + "/node.pem", Key: dir + "/node.key", CA: dir + "/ca.pem"}}
-	certtest.Write(t, s.files, s.ca.Issue("gulm://test/node/n1"), s.ca)
+	s := &site{t, dir, testbed.NewCA(t), identity.Files{Cert: dir + "/node.pem", Key: dir + "/node.key", CA: dir + "/ca.pem"}}
+	testbed.WriteCertificate(t, s.files, s.ca.Issue("gulm://test/node/n1"), s.ca)
 	return s
 }
 
@@ -232,10 +232,10 @@ func TestCheck_certificates(t *testing.T) {
 	}
 	s.expect("no key, no CA", tolerated, []string{"--tls-key=none.key", "--tls-ca=none.pem"}, "none.key", "none.pem")
 	s.expect("endless CA", tolerated, []string{"--tls-ca=/dev/zero"}, "too large")
-	certtest.WriteCA(t, s.files.CA, certtest.New(t))
+	testbed.WriteCA(t, s.files.CA, testbed.NewCA(t))
 	s.expect("another CA", tolerated, nil, "signed by a CA of the cluster")
 	early := func(c *x509.Certificate) { c.NotBefore = time.Now().Add(24 * time.Hour) }
-	certtest.Write(t, s.files, s.ca.Issue("gulm://test/node/n1", early), s.ca)
+	testbed.WriteCertificate(t, s.files, s.ca.Issue("gulm://test/node/n1", early), s.ca)
 	s.expect("not yet valid", tolerated, nil, "renew it")
 }
 

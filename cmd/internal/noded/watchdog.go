@@ -9,7 +9,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )

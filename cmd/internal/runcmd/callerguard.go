@@ -8,7 +8,6 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/runcmd/guard"
 	"lock_gulmd/proto/timing"
 )
 
@@ -25,7 +24,7 @@ type callerGuard struct {
 	// granted is not later than the start of the maximum run time.
 	granted time.Time
 	// guard is nil unless the caller has a lease or a maximum run time.
-	guard *guard.Guard
+	guard *Guard
 }
 
 // LoggedIn implements client.Supervisor.
@@ -41,14 +40,14 @@ func (c *callerGuard) Registered(job client.RegisteredJob) error {
 	}
 	terms, err := c.guardTerms(job, c.granted, (*jobtree.Job).AdoptParent)
 	if err == nil {
-		c.guard, err = guard.Start(terms)
+		c.guard, err = Start(terms)
 	}
 	return err
 }
 
 // keep replaces a guard that exits, until ctx ends.
 func (c *callerGuard) keep(ctx context.Context) {
-	for c.guard != nil && timing.Sleep(ctx, guard.RevivePeriod) {
+	for c.guard != nil && timing.Sleep(ctx, RevivePeriod) {
 		c.guard.Revive()
 	}
 	<-ctx.Done()
@@ -57,7 +56,7 @@ func (c *callerGuard) keep(ctx context.Context) {
 // leave precedes an exit without a release. It waits until a guard can be started, if the job has lost its own.
 func (c *callerGuard) leave() {
 	for c.guard != nil && !c.guard.Leave() {
-		time.Sleep(guard.RevivePeriod)
+		time.Sleep(RevivePeriod)
 	}
 }
 

@@ -15,9 +15,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/jobfiles"
-	"lock_gulmd/cmd/internal/noded/notice"
-	"lock_gulmd/cmd/internal/runcmd/guard"
+	"lock_gulmd/cmd/internal/proc"
 )
 
 // parentVariable tells the child of runAsParent the descriptor of its socket, and the nanoseconds of --wait that are over.
@@ -45,7 +43,7 @@ func (j *job) newLauncher() *launcher {
 	}
 	_ = os.Unsetenv(parentVariable) // never fails
 	syscall.CloseOnExec(fd)
-	_ = guard.SetName(filepath.Base(os.Args[0])) // only for display
+	_ = SetName(filepath.Base(os.Args[0])) // only for display
 	l.parent, j.wait = os.NewFile(uintptr(fd), "parent"), max(j.wait-waited, 0)
 	return l
 }
@@ -55,7 +53,7 @@ func (l *launcher) needsParent() bool {
 	if l.parent != nil {
 		return false
 	}
-	return l.lease != 0 || l.maxTime != 0 || jobfiles.IsLeasesOnly(filepath.Dir(cmp.Or(os.Getenv("GULM_SOCKET"), client.DefaultSocket)))
+	return l.lease != 0 || l.maxTime != 0 || proc.IsLeasesOnly(filepath.Dir(cmp.Or(os.Getenv("GULM_SOCKET"), client.DefaultSocket)))
 }
 
 // LoggedIn implements client.Supervisor.
@@ -94,8 +92,8 @@ func (l *launcher) Registered(job client.RegisteredJob) error {
 }
 
 // guardTerms describes a job of this process as the node daemon sees it. setRoot makes a process its command.
-func (j *job) guardTerms(job client.RegisteredJob, granted time.Time, setRoot func(*jobtree.Job) error) (guard.Terms, error) {
-	terms := guard.Terms{RegisteredJob: job}
+func (j *job) guardTerms(job client.RegisteredJob, granted time.Time, setRoot func(*jobtree.Job) error) (Terms, error) {
+	terms := Terms{RegisteredJob: job}
 	if j.maxTime != 0 {
 		terms.MaxTime = max(j.maxTime-time.Since(granted), 1)
 	}
@@ -115,6 +113,6 @@ func (j *job) guardTerms(job client.RegisteredJob, granted time.Time, setRoot fu
 		// Not wrapped: ENOENT and the like would be taken for errors of the command.
 		return terms, fmt.Errorf("cannot track a job with a lease: %s", err.Error())
 	}
-	terms.Stderr = notice.Stderr(self)
+	terms.Stderr = proc.Stderr(self)
 	return terms, nil
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/duration"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
@@ -56,7 +56,7 @@ func LeaderCommand(env *tool.Env) *cobra.Command {
 		RunE:    func(cmd *cobra.Command, args []string) error { return q.run(cmd.Context(), env, args[0]) },
 	}
 	cmd.Flags().StringVar(&q.lockspace, "lockspace", client.DefaultLockspace, "lockspace `L` of the lock")
-	duration.Var(cmd.Flags(), &q.lease, "lease", 0, "the candidates' lease `D`, if they give one")
+	settings.DurationVar(cmd.Flags(), &q.lease, "lease", 0, "the candidates' lease `D`, if they give one")
 	cmd.Flags().BoolVar(&q.watch, "watch", false, "print each change until interrupted")
 	return cmd
 }

@@ -14,7 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/runcmd/guard"
 	"lock_gulmd/cmd/internal/tool"
 )
 
@@ -40,7 +39,7 @@ type parent struct {
 	// reaper is this process if all its descendants belong to the job, and zero otherwise.
 	reaper jobtree.Process
 	// guard is nil until the child has the lock.
-	guard *guard.Guard
+	guard *Guard
 	// exits gets SIGCHLD, and passed the signals for the child.
 	exits, passed chan os.Signal
 	// revivals ticks once the job has a guard process.
@@ -82,7 +81,7 @@ func (p *parent) start(waited time.Duration) error {
 	if older, err := jobtree.Children(os.Getpid()); err == nil && len(older) == 0 && unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == nil {
 		p.reaper, _ = jobtree.Self() // zero after an error
 	}
-	line, its, err := guard.NewLine()
+	line, its, err := NewLine()
 	if err != nil {
 		return err
 	}
@@ -93,7 +92,7 @@ func (p *parent) start(waited time.Duration) error {
 		return err
 	}
 	env := append(os.Environ(), fmt.Sprintf("%s=%d %d", parentVariable, its.Fd(), waited))
-	p.child, err = syscall.ForkExec(guard.Binary, os.Args, &syscall.ProcAttr{
+	p.child, err = syscall.ForkExec(Binary, os.Args, &syscall.ProcAttr{
 		Env: env, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL},
 	})
 	return err
@@ -101,9 +100,9 @@ func (p *parent) start(waited time.Duration) error {
 
 // await passes signals on until the child has exited. One goroutine signals and reaps, so no signal hits a reused PID.
 func (p *parent) await() syscall.WaitStatus {
-	registered := make(chan guard.Terms, 1)
+	registered := make(chan Terms, 1)
 	go func() { // it ends at the child's exec or exit
-		var terms guard.Terms
+		var terms Terms
 		if json.NewDecoder(p.line).Decode(&terms) == nil {
 			registered <- terms
 		}
@@ -127,16 +126,16 @@ func (p *parent) await() syscall.WaitStatus {
 }
 
 // startGuard answers the child with the text of an error, "" for none.
-func (p *parent) startGuard(terms guard.Terms) {
+func (p *parent) startGuard(terms Terms) {
 	terms.Reaper = p.reaper
 	answer := ""
-	if started, err := guard.Start(terms); err == nil {
+	if started, err := Start(terms); err == nil {
 		p.guard = started
 	} else {
 		answer = err.Error()
 	}
 	if p.guard != nil && terms.Lease != 0 {
-		p.revivals = time.Tick(guard.RevivePeriod)
+		p.revivals = time.Tick(RevivePeriod)
 	}
 	_ = json.NewEncoder(p.line).Encode(answer) // the child may have been killed
 }

@@ -1,5 +1,3 @@
-// Package runcmd has the commands of gulm_tool that need only the node daemon. The main one is "run": it takes a lock and then
-// becomes the command that needs it. With a lease or a maximum run time, its child does both.
 package runcmd
 
 import (
@@ -16,8 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/duration"
-	"lock_gulmd/cmd/internal/runcmd/guard"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
@@ -145,7 +142,7 @@ func Command(env *tool.Env) *cobra.Command {
 		PersistentPreRunE:     checkGlobalFlags,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if isGuard {
-				if err := guard.Run(); err != nil {
+				if err := Run(); err != nil {
 					return failed(err)
 				}
 				return nil
@@ -169,11 +166,11 @@ func Command(env *tool.Env) *cobra.Command {
 	flags.SetInterspersed(false)
 	flags.StringVar(&j.lock, "lock", "", "`NAME` of the lock (default: the command's name)")
 	flags.StringVar(&j.mode, "mode", client.EX.String(), "`MODE` of the lock: EX (exclusive) or PR (shared)")
-	duration.Var(flags, &j.wait, "wait", 0, "wait at most `D` for the lock, 0 to fail immediately (default: no limit)")
+	settings.DurationVar(flags, &j.wait, "wait", 0, "wait at most `D` for the lock, 0 to fail immediately (default: no limit)")
 	flags.StringVar(&j.lockspace, "lockspace", client.DefaultLockspace, "lockspace `L` of the lock")
-	duration.Var(flags, &j.lease, "lease", 0, "use a lease of `D` instead of fencing; needs --lockspace")
-	duration.Var(flags, &j.minHold, "min-hold", 0, "keep the lock until at least `D` after the command has started")
-	duration.Var(flags, &j.maxTime, "max-time", 0, "terminate the job `D` after the command has started (default: no limit)")
+	settings.DurationVar(flags, &j.lease, "lease", 0, "use a lease of `D` instead of fencing; needs --lockspace")
+	settings.DurationVar(flags, &j.minHold, "min-hold", 0, "keep the lock until at least `D` after the command has started")
+	settings.DurationVar(flags, &j.maxTime, "max-time", 0, "terminate the job `D` after the command has started (default: no limit)")
 	flags.IntVarP(&j.conflictStatus, "conflict-exit-code", "E", ExitNotObtained, "exit status `N` if another job has the lock")
 	flags.BoolVar(&j.quiet, "quiet", false, "print nothing if another job has the lock")
 	flags.BoolVar(&verbose, "verbose", false, "name the holder before waiting, also without a terminal")
@@ -181,8 +178,8 @@ func Command(env *tool.Env) *cobra.Command {
 	flags.IntVar(&j.slots, "slots", 1, "let up to `N` jobs have the lock at a time, at most 100")
 	flags.StringVar(&j.announce, "announce", "", "tell `VALUE`, such as an address, to the watchers of the lock")
 	flags.BoolVar(&j.coprocess, "coprocess", false, "hold the lock for the calling process instead of running a command")
-	flags.BoolVar(&isGuard, guard.Flag, false, "be the guard of a job with a lease")
-	_ = flags.MarkHidden(guard.Flag) // it exists
+	flags.BoolVar(&isGuard, Flag, false, "be the guard of a job with a lease")
+	_ = flags.MarkHidden(Flag) // it exists
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(flagError(cmd, err)) })
 	return cmd
 }

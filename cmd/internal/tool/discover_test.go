@@ -9,15 +9,15 @@ import (
 	"testing"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/accounts"
-	"lock_gulmd/cmd/internal/testbed/certtest"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 )
 
 // machine has a configuration directory and a current one, both empty.
 type machine struct {
 	t   *testing.T
-	ca  *certtest.CA
+	ca  *testbed.CA
 	etc string
 	env *Env
 }
@@ -26,7 +26,7 @@ func newMachine(t *testing.T) *machine {
 	t.Setenv(ccs.EnvDir, "")
 	t.Setenv(EnvSocket, "")
 	t.Chdir(t.TempDir())
-	m := &machine{t: t, ca: certtest.New(t), etc: t.TempDir()}
+	m := &machine{t: t, ca: testbed.NewCA(t), etc: t.TempDir()}
 	m.must(os.Chmod(".", 0o700))
 	m.env = &Env{Stderr: io.Discard, machineDir: m.etc}
 	return m
@@ -40,7 +40,7 @@ func (m *machine) must(err error) {
 }
 
 func (m *machine) install(dir, base, who string) {
-	certtest.Write(m.t, pairIn(dir, base), m.ca.Issue("gulm://farm/"+who), m.ca)
+	testbed.WriteCertificate(m.t, pairIn(dir, base), m.ca.Issue("gulm://farm/"+who), m.ca)
 }
 
 func (m *machine) write(dir, name, text string) {
@@ -92,7 +92,7 @@ func TestSearch_order(t *testing.T) {
 	m.finds("admin/ann")
 	m.install(".", "admin-bob", "admin/bob")
 	m.finds("error: current directory: the keys of admin-ann and admin-bob")
-	m.install(".", "admin-"+accounts.UserName(os.Geteuid()), "admin/self")
+	m.install(".", "admin-"+proc.UserName(os.Geteuid()), "admin/self")
 	m.finds("admin/self")
 	m.install(".", "admin-admin", "admin/admin")
 	m.finds("admin/admin")

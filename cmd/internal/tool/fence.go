@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/accounts"
+	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/host"
@@ -420,7 +420,7 @@ func Operator() string {
 	}
 	if name == "" {
 		name = "uid " + strconv.Itoa(os.Getuid())
-		if user, err := accounts.Users.Find("/", strconv.Itoa(os.Getuid())); err == nil {
+		if user, err := proc.Users.Find("/", strconv.Itoa(os.Getuid())); err == nil {
 			name = user.Name
 		}
 	}

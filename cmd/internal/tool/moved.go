@@ -7,8 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/knownservers"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/settings"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/proto/transport"
@@ -18,22 +17,22 @@ import (
 const acceptedLimit = time.Second
 
 // Remembered returns what the node daemon with its settings in dir has recorded about the lock servers of a cluster.
-func Remembered(dir, cluster string) knownservers.Record {
+func Remembered(dir, cluster string) settings.KnownServersRecord {
 	var servers []string
-	stateDir := knownservers.DefaultDir
+	stateDir := settings.KnownServersDir
 	// The search for the node's certificate reports a faulty file.
 	_ = settings.Peek(filepath.Join(dir, nodeSettings), []settings.Key{{Name: "servers", To: &servers}, {Name: "state_dir", To: &stateDir}})
 	if len(servers) == 0 {
-		return knownservers.Record{}
+		return settings.KnownServersRecord{}
 	}
 	for i, host := range servers {
 		servers[i], _ = new(Cluster).addPort(strings.TrimSpace(host)) // a faulty one fits no record
 	}
-	return knownservers.Peek(fromRoot(stateDir), cluster, servers)
+	return settings.PeekKnownServers(fromRoot(stateDir), cluster, servers)
 }
 
 // listRemembered is listFrom for a record. It changes nothing unless a server of the recorded cluster answers.
-func (c *Cluster) listRemembered(r knownservers.Record) bool {
+func (c *Cluster) listRemembered(r settings.KnownServersRecord) bool {
 	before := c.listed
 	found := c.listIf(r.Servers, func(reply *gulmv1.LocateReply) bool { return transport.IsOfCluster(reply, r.ClusterID) })
 	if !found {

@@ -15,8 +15,8 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/accounts"
-	"lock_gulmd/cmd/internal/service/settings"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/identity"
 )
 
@@ -41,7 +41,7 @@ func operatorFiles(dir string) (identity.Files, error) {
 				pairs = append(pairs, base)
 			}
 		}
-		for _, preferred := range []string{role + "admin", role + accounts.UserName(os.Geteuid())} {
+		for _, preferred := range []string{role + "admin", role + proc.UserName(os.Geteuid())} {
 			if slices.Contains(pairs, preferred) {
 				pairs = []string{preferred}
 			}
@@ -142,7 +142,7 @@ func checkOwner(path string, info fs.FileInfo) error {
 	case !ok:
 		return fmt.Errorf("%s has an unknown owner", path)
 	case stat.Uid != 0 && int(stat.Uid) != os.Geteuid():
-		return fmt.Errorf("%s belongs to user %s", path, accounts.UserName(int(stat.Uid)))
+		return fmt.Errorf("%s belongs to user %s", path, proc.UserName(int(stat.Uid)))
 	case mode&fs.ModeSymlink != 0: // its mode means nothing
 		return nil
 	case mode&0o002 != 0 || mode&0o020 != 0 && !isPrivateGroup(int(stat.Gid)):
@@ -153,8 +153,8 @@ func checkOwner(path string, info fs.FileInfo) error {
 
 // isPrivateGroup reports whether a group is this user's own, for which many systems set the umask 002.
 func isPrivateGroup(gid int) bool {
-	group, err := accounts.Groups.Find("/", strconv.Itoa(gid))
-	return err == nil && gid == os.Getegid() && group.Name == accounts.UserName(os.Geteuid())
+	group, err := proc.Groups.Find("/", strconv.Itoa(gid))
+	return err == nil && gid == os.Getegid() && group.Name == proc.UserName(os.Geteuid())
 }
 
 // exists is also true if that is not known, so that reading the file tells why.

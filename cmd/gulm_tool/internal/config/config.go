@@ -1,5 +1,3 @@
-// Package config implements the commands of gulm_tool that read or change the cluster configuration:
-// init, config, node, convert, and server add, remove and move.
 package config
 
 import (

@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/cert"
 	"lock_gulmd/cmd/gulm_tool/internal/join"
 	"lock_gulmd/cmd/gulm_tool/internal/restore"
-	"lock_gulmd/cmd/internal/service/secrets"
+	"lock_gulmd/cmd/internal/serverconf"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -86,7 +86,7 @@ func (f *configFolder) write(version uint64) error {
 			return err
 		}
 	}
-	return secrets.Locate("/", f.dir).Adopt()
+	return serverconf.Locate("/", f.dir).Adopt()
 }
 
 // replaceConfigFile writes a file for its user only. One that exists keeps its group and what the group

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/service/secrets"
+	"lock_gulmd/cmd/internal/serverconf"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/host"
@@ -105,7 +105,7 @@ func writeConfig(dir string, files map[string][]byte) error {
 			return err
 		}
 	}
-	return secrets.Locate("/", dir).Adopt()
+	return serverconf.Locate("/", dir).Adopt()
 }
 
 // ConvertedJSON is the object of "gulm_tool convert --json". Notes say what is left to do.

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/gulm_tool/internal/corosync"
 	"lock_gulmd/proto/host"
 )
 
@@ -23,7 +22,7 @@ func (o *initOptions) fromCorosync(ctx context.Context, named []ccs.Node) ([]ccs
 	if err != nil {
 		return nil, err
 	}
-	conf, err := corosync.Parse(data)
+	conf, err := parseCorosync(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", o.corosync, err)
 	}

@@ -14,7 +14,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
-	"lock_gulmd/cmd/internal/accounts"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/text"
@@ -94,8 +94,8 @@ func (h *localHost) checkMachine(b *bundle.Bundle, config *ccs.Config) error {
 
 // owner returns the IDs of the lock server's account.
 func (h *localHost) owner() (uid, gid int, err error) {
-	user, err := accounts.Users.Find(h.path("/"), account)
-	if errors.Is(err, accounts.ErrUnknown) {
+	user, err := proc.Users.Find(h.path("/"), account)
+	if errors.Is(err, proc.ErrUnknownAccount) {
 		return 0, 0, reject("install the package lock-gulmd", "%s has no user %s", h.path("/etc/passwd"), account)
 	}
 	return user.ID, user.Group, err

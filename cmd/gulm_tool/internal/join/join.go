@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
-	"lock_gulmd/cmd/internal/service/secrets"
+	"lock_gulmd/cmd/internal/serverconf"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/host"
@@ -143,7 +143,7 @@ func (r *JSON) print(env *tool.Env) error {
 		_, err = fmt.Fprintf(tool.Verbatim(env.Stdout), "Running daemons need a restart. On %s:\n  systemctl restart --no-block %s\n", tool.Line(r.Machine), strings.Join(r.Restart, " "))
 	}
 	if err == nil && len(r.restricted) > 0 {
-		_, err = fmt.Fprintf(env.Stdout, "corrected the permissions of %s\n%s\n", tool.Line(strings.Join(r.restricted, ", ")), secrets.AdviceReplace)
+		_, err = fmt.Fprintf(env.Stdout, "corrected the permissions of %s\n%s\n", tool.Line(strings.Join(r.restricted, ", ")), serverconf.AdviceReplace)
 	}
 	return err
 }

@@ -9,7 +9,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
-	"lock_gulmd/cmd/internal/knownservers"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/identity"
@@ -64,7 +64,7 @@ type plan struct {
 	// config is the bundle's, and before the machine's. Each is nil if it is missing or faulty.
 	config, before *ccs.Config
 	// remembered are the lock servers that the node daemon has recorded.
-	remembered knownservers.Record
+	remembered settings.KnownServersRecord
 	// restored: the bundle is the first of its cluster ID on this machine.
 	restored bool
 	record   record

@@ -4,13 +4,13 @@ import (
 	"os"
 	"path/filepath"
 
-	"lock_gulmd/cmd/internal/service/secrets"
+	"lock_gulmd/cmd/internal/serverconf"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server"
 )
 
-func (h *localHost) exposedSecrets() []secrets.Exposure {
-	m := secrets.Locate(h.root, "")
+func (h *localHost) exposedSecrets() []serverconf.Exposure {
+	m := serverconf.Locate(h.root, "")
 	m.Accepted = server.ReadAccepted
 	return m.Exposed()
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
-	"lock_gulmd/cmd/internal/knownservers"
+	"lock_gulmd/cmd/internal/settings"
 )
 
 func (s *site) replace(path, old, with string) {
@@ -200,7 +200,7 @@ func TestUpdate_RememberedServers(t *testing.T) {
 			s.join(first)
 			s.write(s.host.file("servers.json"), fmt.Sprintf(`{"cluster": "farm", "cluster_id": %q, "servers": ["192.0.2.9:40040"]}`, id))
 			p := must(s.host.plan(second))
-			p.remembered = knownservers.Peek(s.host.file(""), "farm", nil) // plan does not look in a system image
+			p.remembered = settings.PeekKnownServers(s.host.file(""), "farm", nil) // plan does not look in a system image
 			r := must(p.apply(&transaction{step: s.host.step}))
 			if p.reportItems(r); slices.Contains(r.Restart, "gulm_noded") != stale {
 				t.Errorf("%s cluster: restart %q", id, r.Restart)

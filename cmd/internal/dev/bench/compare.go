@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lock_gulmd/cmd/internal/duration"
+	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/tool"
 )
 
@@ -157,7 +157,7 @@ func compareCommand(env *tool.Env, extras Extras) *cobra.Command {
 		},
 	}
 	cmd.Flags().IntVar(&s.rounds, "rounds", s.rounds, "`NUMBER` of rounds per service and workload")
-	duration.Var(cmd.Flags(), &s.slice, "time", s.slice, "duration `D` of a round")
+	settings.DurationVar(cmd.Flags(), &s.slice, "time", s.slice, "duration `D` of a round")
 	cmd.Flags().IntVar(&failovers, "failovers", failovers, "also measure `NUMBER` failovers per service and kind of fault")
 	cmd.Flags().StringVar(&s.dir, "dir", "", "directory `DIR` for the servers' data (default: the temporary directory)")
 	return cmd

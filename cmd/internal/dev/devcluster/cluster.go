@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/fence/agents"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -179,7 +179,7 @@ func (c *Cluster) Environ(node string) []string {
 
 // daemonEnv keeps the settings of a real installation from the daemons, and the daemons from the caller's systemd unit.
 func daemonEnv() []string {
-	return environWithout("GULM_", systemd.NotifyEnv+"=", systemd.ResultEnv+"=", "CREDENTIALS_DIRECTORY=")
+	return environWithout("GULM_", service.NotifyEnv+"=", service.ResultEnv+"=", "CREDENTIALS_DIRECTORY=")
 }
 
 func environWithout(prefixes ...string) []string {

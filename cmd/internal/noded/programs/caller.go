@@ -8,8 +8,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/noded/proc"
-	"lock_gulmd/cmd/internal/noded/quota"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -38,8 +37,8 @@ func (c Caller) User() jobtree.User {
 }
 
 // InQuota returns the caller as package quota knows it.
-func (c Caller) InQuota() quota.Process {
-	return quota.Process{PID: c.PID, UID: c.UID, Lockspace: c.Lockspaces.ConfinedTo()}
+func (c Caller) InQuota() proc.QuotaProcess {
+	return proc.QuotaProcess{PID: c.PID, UID: c.UID, Lockspace: c.Lockspaces.ConfinedTo()}
 }
 
 // AuthType implements credentials.AuthInfo.

@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/noded/proc"
-	"lock_gulmd/cmd/internal/testbed/sleepertest"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/host"
@@ -79,13 +79,13 @@ func writeProof(t *testing.T, dir string) {
 
 // applicant is a caller. Signals go to its sleeper.
 type applicant struct {
-	*sleepertest.Sleeper
+	*testbed.Sleeper
 	ctx     context.Context
 	loginID []byte
 }
 
 func (d *direct) newApplicant() *applicant {
-	a := &applicant{Sleeper: sleepertest.Start(d.t)}
+	a := &applicant{Sleeper: testbed.StartSleeper(d.t)}
 	a.ctx = peer.NewContext(d.t.Context(), &peer.Peer{AuthInfo: Caller{Process: a.ID}})
 	a.loginID = binary.BigEndian.AppendUint64(make([]byte, 8), uint64(a.ID.PID))
 	return a
@@ -112,7 +112,7 @@ func (d *direct) must(err error) {
 	}
 }
 
-func (d *direct) wantFate(what string, s *sleepertest.Sleeper, want syscall.Signal) {
+func (d *direct) wantFate(what string, s *testbed.Sleeper, want syscall.Signal) {
 	d.t.Helper()
 	s.WantFate(d.t, what, want)
 }
@@ -142,7 +142,7 @@ func (d *direct) withJob(lease time.Duration) *applicant {
 }
 
 // heir starts a process that has nothing of an applicant but its lock descriptor.
-func (d *direct) heir(a *applicant) *sleepertest.Sleeper {
+func (d *direct) heir(a *applicant) *testbed.Sleeper {
 	d.t.Helper()
-	return sleepertest.StartHolder(d.t, d.fileOf(a, FamilyDir))
+	return testbed.StartHolder(d.t, d.fileOf(a, FamilyDir))
 }

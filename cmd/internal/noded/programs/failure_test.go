@@ -18,8 +18,8 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/noded/proc"
-	"lock_gulmd/cmd/internal/testbed/sleepertest"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -144,7 +144,7 @@ func TestFailedSearch_IsRepeated(t *testing.T) {
 }
 
 func TestDamagedRecord_LeasedApplicationIsKilledWithoutItsDescriptor(t *testing.T) {
-	for loggedOut, want := range map[bool]syscall.Signal{false: syscall.SIGKILL, true: sleepertest.Spared} {
+	for loggedOut, want := range map[bool]syscall.Signal{false: syscall.SIGKILL, true: testbed.Spared} {
 		withManualPasses(t, func(d *direct) {
 			a := d.loggedIn(client.ReleaseLocks, time.Minute)
 			if loggedOut {

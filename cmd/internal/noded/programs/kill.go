@@ -9,7 +9,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/noded/notice"
+	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
@@ -201,7 +201,7 @@ func (k *killing) announce(reason gulmv1.KillReason, victims []jobtree.Condemned
 		if lock != "" {
 			what = fmt.Sprintf("the job under lock %s in lockspace %q", names.QuoteJob(lock), lockspace)
 		}
-		to := notice.Target{Processes: job.Keepers, Stream: terms.Exec.Stderr, UID: job.UID}
+		to := proc.NoticeTarget{Processes: job.Keepers, Stream: terms.Exec.Stderr, UID: job.UID}
 		failed := func(err error) {
 			k.Log.Warn("killed job gets no message on its standard error", "process", r, "err", err)
 		}

@@ -13,8 +13,8 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/noded/proc"
-	"lock_gulmd/cmd/internal/testbed/sleepertest"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -36,8 +36,8 @@ func (d *direct) expectCommand(a *applicant, lease time.Duration) (job string) {
 }
 
 // knownCommand starts such a job, and makes its process known.
-func (d *direct) knownCommand(a *applicant, lease time.Duration) *sleepertest.Sleeper {
-	s := sleepertest.StartMarked(d.t, d.expectCommand(a, lease), "")
+func (d *direct) knownCommand(a *applicant, lease time.Duration) *testbed.Sleeper {
+	s := testbed.StartMarkedSleeper(d.t, d.expectCommand(a, lease), "")
 	d.programs.jobs.Search([]string{d.recordOf(a).LoginID})
 	return s
 }
@@ -64,7 +64,7 @@ func TestGuard_JudgesASessionInEveryPass(t *testing.T) {
 		guard()
 		d.wantKillReports("without a proof of life", 1)
 		d.wantFate("the program with a lease", leased.Sleeper, syscall.SIGKILL)
-		d.wantFate("the job without", fenced.Sleeper, sleepertest.Spared)
+		d.wantFate("the job without", fenced.Sleeper, testbed.Spared)
 	})
 }
 
@@ -86,7 +86,7 @@ func TestKill_EndsACommandButNotItsApplication(t *testing.T) {
 	}{"its lease ends": {time.Minute, false}, "the session is over": {0, true}} {
 		withManualPasses(t, func(d *direct) {
 			a := d.loggedIn(client.ReleaseLocks, 0)
-			r, command := d.recordOf(a), sleepertest.StartMarked(d.t, d.expectCommand(a, c.lease), "")
+			r, command := d.recordOf(a), testbed.StartMarkedSleeper(d.t, d.expectCommand(a, c.lease), "")
 			before := jobtree.Searches()
 			d.guard(r, 0, false)
 			if jobtree.Searches() != before {
@@ -95,7 +95,7 @@ func TestKill_EndsACommandButNotItsApplication(t *testing.T) {
 			d.guard(r, time.Hour, c.over)
 			d.wantFate(name+": the command, which only a search finds,", command, syscall.SIGKILL)
 			d.programs.addHolder(r, a.ID.InJob(), syscall.SIGKILL) // it has the lock descriptor too
-			d.wantFate(name+": the application", a.Sleeper, sleepertest.Spared)
+			d.wantFate(name+": the application", a.Sleeper, testbed.Spared)
 			if c.over {
 				d.wantKillReports(name, 1)
 			}
@@ -108,7 +108,7 @@ func TestKill_EndsACommandThatStartsAfterTheSession(t *testing.T) {
 		a := d.loggedIn(client.ReleaseLocks, 0)
 		job := d.expectCommand(a, 0)
 		d.guard(d.recordOf(a), 0, true)
-		command := sleepertest.StartMarked(d.t, job, "")
+		command := testbed.StartMarkedSleeper(d.t, job, "")
 		time.Sleep(time.Second)
 		d.wantFate("the command", command, syscall.SIGKILL)
 	})
@@ -119,7 +119,7 @@ func TestKill_SparesTheChildrenOfAnApplicationWithoutAJob(t *testing.T) {
 		plain, job := d.loggedIn(client.ReleaseLocks, 0), d.withJob(0)
 		child, holder := d.heir(plain), d.heir(job)
 		d.pass((*killing).killLostJobs, d.programs.List()...)
-		d.wantFate("the child of the application", child, sleepertest.Spared)
+		d.wantFate("the child of the application", child, testbed.Spared)
 		d.wantFate("the child of the job", holder, syscall.SIGKILL)
 	})
 }
@@ -130,9 +130,9 @@ func TestKill_SparesAProgramThatNoLongerUsesItsLocks(t *testing.T) {
 			after func(a *applicant, r *Record)
 			want  syscall.Signal
 		}{
-			"a logout":           {func(_ *applicant, r *Record) { d.programs.logOutAfterJobs(r) }, sleepertest.Spared},
-			"its session's end":  {func(_ *applicant, r *Record) { d.programs.forget(r) }, sleepertest.Spared},
-			"an exit":            {func(a *applicant, _ *Record) { a.Fate() }, sleepertest.Spared},
+			"a logout":           {func(_ *applicant, r *Record) { d.programs.logOutAfterJobs(r) }, testbed.Spared},
+			"its session's end":  {func(_ *applicant, r *Record) { d.programs.forget(r) }, testbed.Spared},
+			"an exit":            {func(a *applicant, _ *Record) { a.Fate() }, testbed.Spared},
 			"an incomplete note": {func(a *applicant, _ *Record) { d.must(os.WriteFile(d.fileOf(a, FamilyDir), []byte("logged"), 0)) }, syscall.SIGKILL},
 		} {
 			a := d.leasedHolder(time.Minute)
@@ -152,7 +152,7 @@ func TestKill_EndsTheCommandOfAProgramThatHasLoggedOut(t *testing.T) {
 		d.programs.logOutAfterJobs(d.recordOf(a))
 		d.guard(d.recordOf(a), time.Hour, false)
 		d.wantFate("the command", command, syscall.SIGKILL)
-		d.wantFate("the program", a.Sleeper, sleepertest.Spared)
+		d.wantFate("the program", a.Sleeper, testbed.Spared)
 	})
 }
 
@@ -160,7 +160,7 @@ func TestKill_EndsAndReportsHoldersThatOutliveTheProgram(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		for _, want := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 			a := d.leasedHolder(time.Minute)
-			r, holders := d.recordOf(a), []*sleepertest.Sleeper{d.heir(a), d.heir(a)}
+			r, holders := d.recordOf(a), []*testbed.Sleeper{d.heir(a), d.heir(a)}
 			a.Fate()
 			d.guard(r, map[syscall.Signal]time.Duration{syscall.SIGTERM: r.Lease.Term, syscall.SIGKILL: r.Lease.Kill}[want], false)
 			for _, holder := range holders {
@@ -227,13 +227,13 @@ func TestKill_GraceCountsFromTheFirstWarningOfTheLease(t *testing.T) {
 }
 
 func TestWarning_ContinuesAStoppedProcessOnce(t *testing.T) {
-	s := sleepertest.StartMarked(t, "none", "trap '' TERM")
+	s := testbed.StartMarkedSleeper(t, "none", "trap '' TERM")
 	var w warning
 	for _, warned := range []bool{true, false} {
 		if err := s.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
-		sleepertest.AwaitKernel(t, "the stop", s.ID.IsStopped)
+		testbed.AwaitKernel(t, "the stop", s.ID.IsStopped)
 		if w.send(proc.Linux{}, []jobtree.Process{s.ID.InJob()}); s.ID.IsStopped() == warned {
 			t.Errorf("the process is warned: %v, want %v", !warned, warned)
 		}

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/testbed/sleepertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -37,10 +37,10 @@ func TestLease_Deadlines(t *testing.T) {
 			// The fates of a program with a lease, of a job with one, and of a job without.
 			program, leased, fenced syscall.Signal
 		}{
-			{term - 1, false, sleepertest.Spared, sleepertest.Spared, sleepertest.Spared},
-			{term, false, syscall.SIGTERM, syscall.SIGTERM, sleepertest.Spared},
-			{kill - 1, false, syscall.SIGTERM, syscall.SIGTERM, sleepertest.Spared},
-			{kill, false, syscall.SIGKILL, syscall.SIGKILL, sleepertest.Spared},
+			{term - 1, false, testbed.Spared, testbed.Spared, testbed.Spared},
+			{term, false, syscall.SIGTERM, syscall.SIGTERM, testbed.Spared},
+			{kill - 1, false, syscall.SIGTERM, syscall.SIGTERM, testbed.Spared},
+			{kill, false, syscall.SIGKILL, syscall.SIGKILL, testbed.Spared},
 			{0, true, syscall.SIGKILL, syscall.SIGKILL, syscall.SIGKILL},
 		} {
 			program, leased, fenced := d.loggedIn(client.ReleaseLocks, lease), d.withJob(lease), d.withJob(0)
@@ -55,7 +55,7 @@ func TestLease_Deadlines(t *testing.T) {
 			d.wantFate(when+"its child", heir, c.program)
 			d.wantFate(when+"the job with a lease", leased.Sleeper, c.leased)
 			d.wantFate(when+"a holder of its descriptor", jobHeir, c.leased)
-			d.wantFate(when+"a program that only waits", standby.Sleeper, sleepertest.Spared)
+			d.wantFate(when+"a program that only waits", standby.Sleeper, testbed.Spared)
 			if killed := command.Fate() == syscall.SIGKILL; killed != (c.leased == syscall.SIGKILL) {
 				d.t.Errorf("%sa job whose session has no lease is killed: %v", when, killed)
 			}
@@ -72,8 +72,8 @@ func TestLease_IsOverWithoutAProofOfLife(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer p.Close()
-		for lease, want := range map[time.Duration]syscall.Signal{0: sleepertest.Spared, 100_000 * time.Hour: syscall.SIGKILL} {
-			s := sleepertest.Start(t)
+		for lease, want := range map[time.Duration]syscall.Signal{0: testbed.Spared, 100_000 * time.Hour: syscall.SIGKILL} {
+			s := testbed.StartSleeper(t)
 			p.mu.Lock()
 			p.byID["01"] = &Record{LoginID: "01", PID: s.ID.PID, Started: s.ID.Started, Lease: newLeaseDeadlines(lease, time.Minute)}
 			p.mu.Unlock()
@@ -87,7 +87,7 @@ func TestLease_IsOverWithoutAProofOfLife(t *testing.T) {
 
 func TestJob_IsKilledOnlyForItsOwner(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
-		for own, want := range map[bool]syscall.Signal{true: syscall.SIGKILL, false: sleepertest.Spared} {
+		for own, want := range map[bool]syscall.Signal{true: syscall.SIGKILL, false: testbed.Spared} {
 			owner := d.loggedIn(client.ReleaseLocks, 0)
 			id, err := d.addJob(owner, 0)
 			d.must(err)
@@ -143,7 +143,7 @@ func TestMayGrant(t *testing.T) {
 
 func TestLease_KillFollowsTheWarningDespiteARenewal(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
-		for ago, want := range map[time.Duration]syscall.Signal{-time.Hour: sleepertest.Spared, endGrace: syscall.SIGKILL} {
+		for ago, want := range map[time.Duration]syscall.Signal{-time.Hour: testbed.Spared, endGrace: syscall.SIGKILL} {
 			a := d.withJob(time.Minute)
 			r := d.programs.Find(a.loginID)
 			d.condemn(r, leaseExpiring)                   // as if it had ignored SIGTERM
@@ -157,7 +157,7 @@ func TestLease_KillFollowsTheWarningDespiteARenewal(t *testing.T) {
 
 func TestLease_SparesAProgramWhoseExecHasFailed(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
-		for dropped, want := range map[bool]syscall.Signal{true: sleepertest.Spared, false: syscall.SIGKILL} {
+		for dropped, want := range map[bool]syscall.Signal{true: testbed.Spared, false: syscall.SIGKILL} {
 			a := d.loggedIn(client.ReleaseLocks, 0)
 			id, err := d.addJob(a, time.Minute)
 			d.must(err)
@@ -173,7 +173,7 @@ func TestLease_SparesAProgramWhoseExecHasFailed(t *testing.T) {
 
 func TestDropped_IsNotKilledForItsLease(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
-		for note, want := range map[string]syscall.Signal{"": syscall.SIGKILL, "logged out\n": sleepertest.Spared} {
+		for note, want := range map[string]syscall.Signal{"": syscall.SIGKILL, "logged out\n": testbed.Spared} {
 			a := d.loggedIn(client.ReleaseLocks, time.Minute)
 			r := d.programs.Find(a.loginID)
 			if err := errors.Join(d.programs.endWaiting(r), os.WriteFile(d.programs.dir+r.descriptor(), []byte(note), 0)); err != nil {

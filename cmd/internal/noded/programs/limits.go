@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/noded/quota"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -28,7 +28,7 @@ func (p *Programs) admitJob(r *Record) error {
 	if count < p.jobLimit {
 		return nil
 	}
-	p.Quota.NoteRefusal(r.user(), quota.Jobs, count)
+	p.Quota.NoteRefusal(r.user(), proc.Jobs, count)
 	return gulmerr.New(gulmerr.ErrLimit, "this user has %d unfinished jobs on this node, no more are allowed", count)
 }
 
@@ -49,7 +49,7 @@ func (p *Programs) admitLeased(user jobtree.User, expiry time.Duration) (done fu
 	largest := slices.MaxFunc(slices.AppendSeq([]jobtree.User{user}, maps.Keys(byUser)), func(a, b jobtree.User) int {
 		return cmp.Compare(byUser[a], byUser[b])
 	})
-	p.Quota.NoteRefusal(largest, quota.Leases, byUser[largest])
+	p.Quota.NoteRefusal(largest, proc.Leases, byUser[largest])
 	return nil, gulmerr.New(gulmerr.ErrLimit,
 		"this node has %d jobs and applications with a lease, and could not end more in time: run it later or on another node", count)
 }

@@ -13,7 +13,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/noded/quota"
+	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -34,7 +34,7 @@ func (d *direct) takeLeases(user jobtree.User) (count int) {
 	}
 }
 
-func (d *direct) wantComplaint(uid int, k quota.Kind, count int) {
+func (d *direct) wantComplaint(uid int, k proc.Kind, count int) {
 	d.t.Helper()
 	if got := d.programs.Quota.Complaints(); len(got) != 1 || got[0].Largest.UID != uid || got[0].Kind != k || got[0].Count != count {
 		d.t.Errorf("complaints: %+v, want user %d with %d %v", got, uid, count, k)
@@ -55,7 +55,7 @@ func TestLeases_OfOneUserLockNobodyOut(t *testing.T) {
 				want(jobtree.User{UID: 1 + uid}, count)
 			}
 			want(jobtree.User{}, min(first, 50))
-			d.wantComplaint(first, quota.Leases, maxLeased)
+			d.wantComplaint(first, proc.Leases, maxLeased)
 		})
 	}
 }
@@ -78,7 +78,7 @@ func TestJobs_AreLimitedPerUser(t *testing.T) {
 		if _, err := d.addJob(b, 0); !errors.Is(err, gulmerr.ErrLimit) {
 			d.t.Errorf("beyond the limit: %v", err)
 		}
-		d.wantComplaint(a.ID.UID, quota.Jobs, 3)
+		d.wantComplaint(a.ID.UID, proc.Jobs, 3)
 		d.must(errorOf(d.local.DropJob(a.ctx, &gulmv1.DropJobRequest{Job: id})))
 		d.expectCommand(b, 0)
 

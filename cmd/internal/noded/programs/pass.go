@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/cmd/internal/noded/notice"
+	"lock_gulmd/cmd/internal/proc"
 )
 
 const (
@@ -33,7 +33,7 @@ type pass struct {
 	silence func() nodeSilence
 	// jobCount is Programs.crowd before step 1.
 	jobCount int
-	notices  *notice.Sender
+	notices  *proc.NoticeSender
 }
 
 // judge gives the orders for one session.
@@ -81,7 +81,7 @@ func (p *Programs) listIdle() []*Record {
 }
 
 func (p *Programs) newPass() *pass {
-	return &pass{silence: sync.OnceValue(p.readSilence), notices: notice.NewSender()}
+	return &pass{silence: sync.OnceValue(p.readSilence), notices: proc.NewNoticeSender()}
 }
 
 func (p *Programs) runPass(sessions []*Record, decide judge, jobCount int, afterSearch bool) {

@@ -14,7 +14,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/testbed/sleepertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -40,7 +40,7 @@ func (d *direct) condemn(r *Record, reason gulmv1.KillReason) {
 }
 
 // leasedJobs starts jobs with a lease of a minute. Each has a second process that only a search can find.
-func (d *direct) leasedJobs(count int) (processes []*sleepertest.Sleeper) {
+func (d *direct) leasedJobs(count int) (processes []*testbed.Sleeper) {
 	for range count {
 		a := d.withJob(time.Minute)
 		processes = append(processes, a.Sleeper, d.heir(a))
@@ -93,7 +93,7 @@ func TestPass_SearchesOnceForAllJobs(t *testing.T) {
 }
 
 // awaitRealExit polls without the clock of the bubble, which stands still while a goroutine waits for a mutex.
-func (d *direct) awaitRealExit(what string, s *sleepertest.Sleeper) {
+func (d *direct) awaitRealExit(what string, s *testbed.Sleeper) {
 	d.t.Helper()
 	pause := syscall.NsecToTimespec(time.Millisecond.Nanoseconds())
 	for range proctest.Deadline / time.Millisecond {
@@ -134,7 +134,7 @@ func TestPass_NothingDelaysASignal(t *testing.T) {
 			other, first, second, fenced := d.withJob(time.Minute), d.withJob(time.Minute), d.withJob(time.Minute), d.withJob(0)
 			program := d.loggedIn(client.ReleaseLocks, time.Minute)
 			d.must(d.programs.endWaiting(d.programs.Find(program.loginID)))
-			heirs := []*sleepertest.Sleeper{d.heir(other), d.heir(first), d.heir(second)}
+			heirs := []*testbed.Sleeper{d.heir(other), d.heir(first), d.heir(second)}
 			unblock := block(d, d.programs.Find(other.loginID))
 
 			for _, all := range [][]*applicant{{other, first, fenced, program}, {second}} {
@@ -153,7 +153,7 @@ func TestPass_NothingDelaysASignal(t *testing.T) {
 			for _, s := range append(heirs, other.Sleeper) {
 				d.wantFate("after "+name+", a process", s, syscall.SIGKILL)
 			}
-			d.wantFate("the job without a lease", fenced.Sleeper, sleepertest.Spared)
+			d.wantFate("the job without a lease", fenced.Sleeper, testbed.Spared)
 		})
 	}
 }
@@ -172,7 +172,7 @@ func TestPass_KillsWhatAnEarlierSearchHasFound(t *testing.T) {
 
 func TestPass_KillsAHolderAsSoonAsItIsFound(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
-		for signal, want := range map[syscall.Signal]syscall.Signal{syscall.SIGTERM: sleepertest.Spared, syscall.SIGKILL: syscall.SIGKILL} {
+		for signal, want := range map[syscall.Signal]syscall.Signal{syscall.SIGTERM: testbed.Spared, syscall.SIGKILL: syscall.SIGKILL} {
 			a := d.withJob(time.Minute)
 			heir, r := d.heir(a), d.programs.Find(a.loginID)
 			d.condemn(r, leaseExpiring)
@@ -188,7 +188,7 @@ func TestPass_KillsNoHolderBeforeItIsAnnounced(t *testing.T) {
 		a := d.withJob(time.Minute)
 		heir := d.heir(a)
 		d.programs.searchRemains([]*killing{{r: d.recordOf(a), forHolders: syscall.SIGKILL}})
-		d.wantFate("the holder", heir, sleepertest.Spared)
+		d.wantFate("the holder", heir, testbed.Spared)
 	})
 }
 
@@ -196,7 +196,7 @@ func TestPass_KillsHoldersThatOutlastTheLostJob(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		a := d.withJob(0)
 		heir, r := d.heir(a), d.programs.Find(a.loginID)
-		d.wantFate("the job", a.Sleeper, sleepertest.Spared)
+		d.wantFate("the job", a.Sleeper, testbed.Spared)
 		d.pass(func(k *killing) {
 			if k.afterSearch { // a slow search ends after the job's removal
 				k.jobs.Keepers(r.LoginID)
@@ -234,7 +234,7 @@ func TestPass_NextProcessContinuesAfterTheWarning(t *testing.T) {
 		if got := d.programs.holders(r); len(got) != 1 {
 			d.t.Errorf("known holders before SIGKILL: %v, want one", got)
 		}
-		d.wantFate("the holder", heir, sleepertest.Spared)
+		d.wantFate("the holder", heir, testbed.Spared)
 	})
 }
 
@@ -250,7 +250,7 @@ func TestPass_WarnsNoProcessThatStartsAfterTheWarning(t *testing.T) {
 		unblock()
 		d.programs.FinishKills(KillTimeout)
 		d.wantFate("the older process", older, syscall.SIGTERM)
-		d.wantFate("the younger process", younger, sleepertest.Spared)
+		d.wantFate("the younger process", younger, testbed.Spared)
 	})
 }
 

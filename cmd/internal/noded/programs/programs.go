@@ -15,9 +15,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/jobfiles"
-	"lock_gulmd/cmd/internal/noded/proc"
-	"lock_gulmd/cmd/internal/noded/quota"
+	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -70,7 +68,7 @@ type Programs struct {
 	// ServersHold: the lock servers keep the minimum holds of finished jobs, as in a leases-only cluster. It is set before Restore.
 	ServersHold bool
 	// Quota counts the sessions, and learns of refusals. It may be replaced before Restore.
-	Quota *quota.Ledger
+	Quota *proc.Ledger
 
 	ctx      context.Context
 	cancel   context.CancelFunc
@@ -98,7 +96,7 @@ type Programs struct {
 // nil for s.
 func Open(dir string, s Servers, k Kernel, log *slog.Logger) (*Programs, error) {
 	p := &Programs{dir: dir, servers: s, kernel: k, Log: log, jobLimit: maxJobs, leasedLimit: maxLeased, byID: map[string]*Record{}}
-	p.Quota = quota.New(0, quota.OpenFiles)
+	p.Quota = proc.NewQuota(0, proc.OpenFiles)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	for _, folder := range []string{RecordDir, FamilyDir} {
 		if err := remakeDir(filepath.Join(dir, folder), 0o755); err != nil {
@@ -198,7 +196,7 @@ func (p *Programs) forget(r *Record) {
 	}
 	delete(p.byID, r.LoginID)
 	_ = p.endWaiting(r) // without the record its file means nothing
-	jobfiles.RemoveMark(p.dir, r.LoginID)
+	proc.RemoveMark(p.dir, r.LoginID)
 	p.unshare(r)
 	p.removeProcessLink(r)
 	r.forgotten()

@@ -15,7 +15,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/host"

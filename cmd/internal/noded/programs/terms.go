@@ -8,8 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/noded/notice"
-	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -29,7 +28,7 @@ type JobTerms struct {
 type ExecTerms struct {
 	Job   string         `json:"job"`
 	Lease LeaseDeadlines `json:"lease"`
-	// Stderr is the standard error with which it has started; see notice.Target.
+	// Stderr is the standard error with which it has started; see proc.NoticeTarget.
 	Stderr string `json:"stderr,omitempty"`
 	// Launcher is the binary of the program before its exec.
 	Launcher string `json:"launcher,omitempty"`
@@ -39,9 +38,9 @@ type ExecTerms struct {
 func (p *Programs) setTerms(r *Record, job string, lease LeaseDeadlines, req *gulmv1.AddJobRequest) error {
 	var exec ExecTerms
 	if req.GetParent() {
-		exec = ExecTerms{Job: job, Lease: lease, Stderr: notice.Stderr(r.process().InJob())}
+		exec = ExecTerms{Job: job, Lease: lease, Stderr: proc.Stderr(r.process().InJob())}
 	} else if req.GetExec() {
-		exec = ExecTerms{Job: job, Lease: lease, Stderr: notice.Stderr(r.process().InJob()), Launcher: r.process().Binary()}
+		exec = ExecTerms{Job: job, Lease: lease, Stderr: proc.Stderr(r.process().InJob()), Launcher: r.process().Binary()}
 	}
 	if isLimited := lease.Kill != 0 || req.GetMaxTimeMs() != 0; isLimited && exec.Job != "" {
 		if err := p.createMark(r); err != nil {

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/testbed/sleepertest"
+	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/host"
@@ -161,13 +161,13 @@ func TestMaxTime_IsTheShortestOfASession(t *testing.T) {
 }
 
 func TestMaxTime_EndsWhatIsLeftOfAJob(t *testing.T) {
-	for name, leave := range map[string]func(*direct, *applicant) *sleepertest.Sleeper{
-		"a command of an application that goes on": func(d *direct, a *applicant) *sleepertest.Sleeper { return d.knownCommand(a, 0) },
-		"a holder of the descriptor": func(d *direct, a *applicant) *sleepertest.Sleeper {
+	for name, leave := range map[string]func(*direct, *applicant) *testbed.Sleeper{
+		"a command of an application that goes on": func(d *direct, a *applicant) *testbed.Sleeper { return d.knownCommand(a, 0) },
+		"a holder of the descriptor": func(d *direct, a *applicant) *testbed.Sleeper {
 			defer a.Fate()
 			return d.heir(a)
 		},
-		"a command whose job record is lost": func(d *direct, a *applicant) *sleepertest.Sleeper {
+		"a command whose job record is lost": func(d *direct, a *applicant) *testbed.Sleeper {
 			job, err := d.addJob(a, 0)
 			d.must(errors.Join(err, d.programs.jobs.Drop(job, a.ID.InJob())))
 			return a.Sleeper
@@ -195,7 +195,7 @@ func TestMaxTime_WarnsAHolderThatIsFoundAfterTheCommandHasExited(t *testing.T) {
 		unblock()
 		d.programs.FinishKills(KillTimeout)
 		d.wantFate("the holder", holder, syscall.SIGTERM)
-		d.wantFate("the application", a.Sleeper, sleepertest.Spared)
+		d.wantFate("the application", a.Sleeper, testbed.Spared)
 	})
 }
 
@@ -206,7 +206,7 @@ func TestMaxTime_WaitsBrieflyForTheExec(t *testing.T) {
 			late   time.Duration
 			want   syscall.Signal
 		}{
-			"before the exec":    {func(*applicant, *Record) {}, execPatience - 1, sleepertest.Spared},
+			"before the exec":    {func(*applicant, *Record) {}, execPatience - 1, testbed.Spared},
 			"an exec that hangs": {func(*applicant, *Record) {}, execPatience, syscall.SIGTERM},
 			"after the exec":     {func(_ *applicant, r *Record) { r.Terms.Exec.Launcher = "/gulm_tool" }, 0, syscall.SIGTERM},
 			"after the exit":     {func(a *applicant, _ *Record) { a.Fate() }, 0, syscall.SIGTERM},
@@ -222,7 +222,7 @@ func TestMaxTime_WaitsBrieflyForTheExec(t *testing.T) {
 
 func TestMaxTime_GraceBeginsNoEarlierThanItsEnd(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
-		for after, want := range map[time.Duration]syscall.Signal{endGrace - 1: sleepertest.Spared, endGrace: syscall.SIGKILL} {
+		for after, want := range map[time.Duration]syscall.Signal{endGrace - 1: testbed.Spared, endGrace: syscall.SIGKILL} {
 			a := d.withJob(0)
 			r, until := d.recordOf(a), host.SinceBoot()+time.Hour
 			d.condemn(r, lockInDoubt)
@@ -235,7 +235,7 @@ func TestMaxTime_GraceBeginsNoEarlierThanItsEnd(t *testing.T) {
 
 func TestMaxTime_KillsAfterTheGrace(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
-		for after, want := range map[time.Duration]syscall.Signal{endGrace - 1: sleepertest.Spared, endGrace: syscall.SIGKILL} {
+		for after, want := range map[time.Duration]syscall.Signal{endGrace - 1: testbed.Spared, endGrace: syscall.SIGKILL} {
 			a := d.withJob(0)
 			r := d.programs.Find(a.loginID)
 			d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
@@ -257,8 +257,8 @@ func TestMaxTime_SparesAnApplicationThatGoesOn(t *testing.T) {
 		child, r := d.heir(a), d.programs.Find(a.loginID)
 		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
 		d.guardMaxTime(r, host.SinceBoot()+time.Hour)
-		d.wantFate("its child", child, sleepertest.Spared)
-		d.wantFate("the application", a.Sleeper, sleepertest.Spared)
+		d.wantFate("its child", child, testbed.Spared)
+		d.wantFate("the application", a.Sleeper, testbed.Spared)
 	})
 }
 

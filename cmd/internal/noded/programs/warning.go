@@ -8,8 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/jobfiles"
-	"lock_gulmd/cmd/internal/noded/proc"
+	"lock_gulmd/cmd/internal/proc"
 )
 
 // warning is the SIGTERM of a session. Record.killing guards it.
@@ -43,7 +42,7 @@ func (p *Programs) warn(r *Record, order killOrder) bool {
 	if err != nil {
 		return false
 	}
-	if order.reason == leaseExpiring && len(known) > 0 && jobfiles.MarkOf(p.dir, r.LoginID) == 0 {
+	if order.reason == leaseExpiring && len(known) > 0 && proc.MarkOf(p.dir, r.LoginID) == 0 {
 		p.markKilled(jobtree.Condemned{Logins: []string{r.LoginID}, Keepers: known}, order.reason)
 	}
 	r.warning.sent = proc.MarkBirths()

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/jobfiles"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/timing"
 )
 
@@ -16,7 +16,7 @@ const retryPeriod = 200 * time.Millisecond
 // Restore takes over the programs of the process that ran before.
 func (p *Programs) Restore() {
 	p.readSilence() // the kernel keeps the file open from now on
-	jobfiles.SetLeasesOnly(p.dir, p.ServersHold)
+	proc.SetLeasesOnly(p.dir, p.ServersHold)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range p.byID {

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/noded/proc"
-	"lock_gulmd/cmd/internal/testbed/sleepertest"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -222,7 +222,7 @@ func TestInspect_NamesOnlyStoppedPrograms(t *testing.T) {
 		d.loggedIn(client.ReleaseLocks, 0)
 		_ = stopped.ID.InJob().Signal(syscall.SIGSTOP)
 		defer func() { _ = stopped.ID.InJob().Signal(syscall.SIGCONT) }()
-		sleepertest.AwaitKernel(d.t, "the stop", stopped.ID.IsStopped)
+		testbed.AwaitKernel(d.t, "the stop", stopped.ID.IsStopped)
 		if got, want := d.programs.Inspect(), d.programs.Find(stopped.loginID).Session; !slices.Equal(got, []uint64{want}) {
 			d.t.Errorf("sessions %v are stopped, want %d", got, want)
 		}

@@ -15,7 +15,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -45,7 +45,7 @@ func (p params) String() string {
 // site is three lock servers and one machine for each scenario. Each machine has a device of its own, so that no
 // fence waits for another. All scenarios run at once, and share one failover.
 type site struct {
-	*clustertest.Cluster
+	*testbed.Cluster
 	t        *testing.T
 	device   device
 	machines []*machine
@@ -75,7 +75,7 @@ func newSite(t *testing.T, d device, scenarios []scenario) *site {
 		cfg.Binaries[name] = filepath.Join(binDir, name)
 	}
 	maps.Copy(cfg.Scripts, d.scripts)
-	s.Cluster = clustertest.New(t, cfg)
+	s.Cluster = testbed.NewCluster(t, cfg)
 	s.Must(buildBinaries())
 	for i, sc := range scenarios {
 		m := &machine{scenario: sc, t: t, name: fmt.Sprint("n", i+1), state: running, granted: make(chan struct{})}

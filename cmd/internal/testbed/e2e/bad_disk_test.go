@@ -19,7 +19,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/servertest"
@@ -38,7 +38,7 @@ const (
 
 // badDiskFarm has two nodes, whose writes under one exclusive lock are watched.
 type badDiskFarm struct {
-	*clustertest.Cluster
+	*testbed.Cluster
 	nodes []*writer
 
 	mu    sync.Mutex

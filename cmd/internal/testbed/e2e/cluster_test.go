@@ -15,14 +15,14 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/identity"
 )
 
 // newCluster configures a cluster of the binaries that TestMain has built.
-func newCluster(t testing.TB, cfg localcluster.Config) *clustertest.Cluster {
+func newCluster(t testing.TB, cfg localcluster.Config) *testbed.Cluster {
 	t.Helper()
 	cfg.Binaries = map[string]string{}
 	for _, name := range []string{"lock_gulmd", "gulm_noded", "gulm_tool", "fence_process"} {
@@ -31,7 +31,7 @@ func newCluster(t testing.TB, cfg localcluster.Config) *clustertest.Cluster {
 	for name := range applications {
 		cfg.Self = append(cfg.Self, name)
 	}
-	return clustertest.NewAsShipped(t, cfg)
+	return testbed.NewAsShipped(t, cfg)
 }
 
 // nextServer returns the lock_gulmd of the next level, which has one command, one field and one setting more.
@@ -54,7 +54,7 @@ var applications = map[string]func(ctx context.Context, node *client.Node, locks
 }
 
 // startApplication starts one of applications, which logs in as a machine without a node daemon.
-func startApplication(c *clustertest.Cluster, application, machine string, locks ...string) *proctest.Command {
+func startApplication(c *testbed.Cluster, application, machine string, locks ...string) *proctest.Command {
 	c.T.Helper()
 	var cert identity.Files
 	if c.TLS {
@@ -117,7 +117,7 @@ esac
 `
 
 // runTool runs gulm_tool as the cluster's operator. Its lines are not folded, so that phrases can be found.
-func runTool(c *clustertest.Cluster, args ...string) tooltest.Result {
+func runTool(c *testbed.Cluster, args ...string) tooltest.Result {
 	c.T.Helper()
 	if args[0] == "cert" {
 		args = append([]string{"cert", "--dir", c.Path("cert")}, args[1:]...)
@@ -134,7 +134,7 @@ func runTool(c *clustertest.Cluster, args ...string) tooltest.Result {
 }
 
 // waitTool runs gulm_tool until it succeeds with an output that satisfies ok, or with any if ok is nil.
-func waitTool(c *clustertest.Cluster, ok func(stdout string) bool, args ...string) (stdout string) {
+func waitTool(c *testbed.Cluster, ok func(stdout string) bool, args ...string) (stdout string) {
 	c.T.Helper()
 	proctest.Eventually(c.T, func() string {
 		r := runTool(c, args...)

@@ -16,7 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/certtest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/identity"
 )
@@ -287,9 +287,9 @@ func startOnOwnDisk(f *farm) error {
 func diskFaults(f *faults, farm *farm) {
 	f.await(f.T, fmt.Sprintf(`gulm_server_role{cluster=%q, role="master"} == 1`, f.cluster), true)
 	f.before("GulmCertificateExpiresSoon", "GulmSyncSlow", "GulmDataFolderFull")
-	ca := certtest.Of(f.T, farm.CA)
+	ca := testbed.CAOf(f.T, farm.CA)
 	ca.Lifetime = 10 * 24 * time.Hour
-	certtest.Write(f.T, farm.Cert(identity.Node, "fs00"), ca.Issue("gulm://disk/node/fs00"), ca)
+	testbed.WriteCertificate(f.T, farm.Cert(identity.Node, "fs00"), ca.Issue("gulm://disk/node/fs00"), ca)
 	farm.startNode("fs00", "a")
 	f.after("GulmCertificateExpiresSoon")
 

@@ -16,11 +16,11 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/runcmd"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 )
 
 // jobCluster starts three lock servers without TLS, and the node daemons of the first few nodes.
-func jobCluster(b *testing.B, nodes []string, daemons int) *clustertest.Cluster {
+func jobCluster(b *testing.B, nodes []string, daemons int) *testbed.Cluster {
 	c := newCluster(b, localcluster.Config{Nodes: nodes, Settings: "fence_rehearsal_interval = 0.0 heartbeat_rate = 30.0"})
 	c.StartServers()
 	for _, name := range nodes[:daemons] {

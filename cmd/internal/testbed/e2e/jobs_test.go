@@ -10,12 +10,12 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 )
 
 // startJob starts gulm_tool run with flags and a shell command, and returns when that has begun.
-func startJob(c *clustertest.Cluster, node, flags, script string) *proctest.Command {
+func startJob(c *testbed.Cluster, node, flags, script string) *proctest.Command {
 	args := append(strings.Fields("run "+flags), "--", "sh", "-c", "echo begun; "+script)
 	job := proctest.Start(c.T, c.Machine(node).Command("gulm_tool", args...))
 	c.WaitLog(job, "begun")
@@ -45,7 +45,7 @@ func TestKilledJob_IsReportedByALaterSession(t *testing.T) {
 	proctest.Long(t)
 	t.Parallel()
 	c := newCluster(t, localcluster.Config{
-		Servers: []string{"lk1"}, Nodes: []string{"n1"}, TLS: true, Settings: clustertest.ShortExpiry + " cluster_lease = 8",
+		Servers: []string{"lk1"}, Nodes: []string{"n1"}, TLS: true, Settings: testbed.ShortExpiry + " cluster_lease = 8",
 		Methods: func(string) string { return "" },
 	})
 	const script = "#!/bin/sh\necho $GULM_ALERT_KIND $GULM_ALERT_NODE $GULM_ALERT_LOCKSPACE $GULM_ALERT_LOCK $GULM_ALERT_BY >>\"$0.out\"\n"

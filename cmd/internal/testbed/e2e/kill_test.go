@@ -13,7 +13,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/agents"
 	"lock_gulmd/proto/timing"
@@ -83,7 +83,7 @@ func killToGrant(t *testing.T, servers int) {
 	c.Must(err)
 	// The master had a heartbeat at this time or later. The explanation assumes a kill before the next one is
 	// due; a holder that is kept from running is silent earlier.
-	heard := asked.Add(-time.Duration(clustertest.NodeOf(status, "fs01").GetLastBeatMs()+1) * time.Millisecond)
+	heard := asked.Add(-time.Duration(testbed.NodeOf(status, "fs01").GetLastBeatMs()+1) * time.Millisecond)
 	killed := time.Now()
 	holder.Signal(syscall.SIGKILL)
 	l, err := waiter.Lock(ctx, "inode 7", client.EX)

@@ -14,7 +14,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -93,7 +93,7 @@ func TestS6_MasterStoppedUnderLoad(t *testing.T) {
 		}
 		if s, err := c.Machine(name).Status(limit); err != nil {
 			t.Error(err)
-		} else if n := clustertest.NodeOf(s, "n1"); n.GetState() != gulmv1.NodeState_NODE_STATE_LOGGED_IN || n.GetFence().GetState() != gulmv1.FenceState_FENCE_STATE_NONE {
+		} else if n := testbed.NodeOf(s, "n1"); n.GetState() != gulmv1.NodeState_NODE_STATE_LOGGED_IN || n.GetFence().GetState() != gulmv1.FenceState_FENCE_STATE_NONE {
 			t.Errorf("%s says of n1: %v", name, n)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -52,7 +52,7 @@ func workMounted(ctx context.Context, node *client.Node, locks []string) error {
 
 // farm is a cluster that Prometheus scrapes. Its name is its label there.
 type farm struct {
-	*clustertest.Cluster
+	*testbed.Cluster
 	nodes map[string]*proctest.Command
 }
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -23,7 +23,7 @@ import (
 // own. Each boot has its own processes, mounts and boot ID. The processes of a machine have its own group ID, by which nftables and
 // the fence agent tell it from the others. The methods are for one goroutine, which must call operatePDU often.
 type rack struct {
-	*clustertest.Cluster
+	*testbed.Cluster
 	network *localcluster.Process
 	// boots has the machines that are up.
 	boots map[string]*localcluster.Process

@@ -17,7 +17,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/proctest"
 )
@@ -28,7 +28,7 @@ const patience = proctest.Deadline
 // site is a computer centre: lock servers as processes on addresses of their own, machines that use locks
 // without a pause, certificates, and an operator who types commands.
 type site struct {
-	*clustertest.Cluster
+	*testbed.Cluster
 	// documented are the commands that the documentation shows.
 	documented string
 	machines   map[string]*machine

@@ -14,7 +14,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/testbed/clustertest"
+	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/servertest"
@@ -22,7 +22,7 @@ import (
 
 // upgraded is a farm whose servers run the program of a release, or a newer one.
 type upgraded struct {
-	*clustertest.Cluster
+	*testbed.Cluster
 	// released and next are the two versions' lock_gulmd, older and newer their levels.
 	released, next string
 	older, newer   uint32

@@ -175,7 +175,7 @@ func (f *fault) reboot(m *machine) error {
 
 // whenRunning calls hit until it has met a process of the service. A job has none between two runs, and a fault of the
 // machine may take it away for a whole recovery.
-func (f *fault) whenRunning(v *service, hit func() bool) error {
+func (f *fault) whenRunning(v *managedService, hit func() bool) error {
 	return f.await(f.ctx, 2*recoveryLimit+lostAgentTime, "a process of "+v.name(), func(context.Context) error {
 		if !hit() {
 			return errors.New("it does not run")
@@ -185,7 +185,7 @@ func (f *fault) whenRunning(v *service, hit func() bool) error {
 }
 
 // signal returns the process of the service that has got the signal.
-func (f *fault) signal(v *service, sig syscall.Signal) (proc *localcluster.Process, err error) {
+func (f *fault) signal(v *managedService, sig syscall.Signal) (proc *localcluster.Process, err error) {
 	err = f.whenRunning(v, func() bool {
 		proc, _ = v.process() // nil if there is none
 		return proc != nil && proc.Signal(sig) == nil
@@ -194,7 +194,7 @@ func (f *fault) signal(v *service, sig syscall.Signal) (proc *localcluster.Proce
 }
 
 // killAndStart is a crash of a service that systemd starts again.
-func (f *fault) killAndStart(v *service) error {
+func (f *fault) killAndStart(v *managedService) error {
 	f.say("%s", v.name())
 	if err := f.whenRunning(v, v.kill); err != nil {
 		return err
@@ -230,7 +230,7 @@ func (f *fault) pauseApp() error {
 
 // failClient hits a client that has logged in by itself, after which its machine must be fenced. Beside a node daemon
 // such a client runs only for this fault.
-func (f *fault) failClient(m *machine, hit func(*service) error) error {
+func (f *fault) failClient(m *machine, hit func(*managedService) error) error {
 	f.say("%s", m.Name)
 	client := m.service(roleClient)
 	if m.service(roleNoded) != nil {
@@ -243,11 +243,11 @@ func (f *fault) failClient(m *machine, hit func(*service) error) error {
 }
 
 func (f *fault) killClient(m *machine) error {
-	return f.failClient(m, func(client *service) error { return f.whenRunning(client, client.kill) })
+	return f.failClient(m, func(client *managedService) error { return f.whenRunning(client, client.kill) })
 }
 
 func (f *fault) hungHolder() error {
-	return f.failClient(f.pick(f.nodedNames), func(client *service) error {
+	return f.failClient(f.pick(f.nodedNames), func(client *managedService) error {
 		_, err := f.signal(client, syscall.SIGSTOP)
 		return err
 	})

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/cmd/internal/service/systemd"
+	"lock_gulmd/cmd/internal/service"
 )
 
 const (
@@ -42,7 +42,7 @@ func (f *fault) shutdownBesideDeadServer() error {
 }
 
 // restartUnderSystemd replaces a daemon's process by one that asks systemctl why it is stopped.
-func (f *fault) restartUnderSystemd(v *service) error {
+func (f *fault) restartUnderSystemd(v *managedService) error {
 	if err := os.WriteFile(f.Path("bin", "systemctl"), []byte(systemctlScript), 0o755); err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (f *fault) restartUnderSystemd(v *service) error {
 		defer v.m.mu.Unlock()
 		v.template.Env = env
 	}
-	setEnv(slices.Concat(usual, []string{systemd.NotifyEnv + "=/run/notify", "PATH=" + f.Path("bin") + ":" + os.Getenv("PATH")}))
+	setEnv(slices.Concat(usual, []string{service.NotifyEnv + "=/run/notify", "PATH=" + f.Path("bin") + ":" + os.Getenv("PATH")}))
 	defer setEnv(usual)
 	return errors.Join(f.killAndStart(v), f.awaitRecovery(f.ctx))
 }
@@ -62,7 +62,7 @@ func (f *fault) shutDown(m *machine) error {
 	if err := m.writeFile(stoppingFile, ""); err != nil {
 		return err
 	}
-	apps, noded := []*service{m.service(roleApp), m.service(roleLoad), m.service(roleJob)}, m.service(roleNoded)
+	apps, noded := []*managedService{m.service(roleApp), m.service(roleLoad), m.service(roleJob)}, m.service(roleNoded)
 	for _, v := range apps {
 		v.remove()
 	}

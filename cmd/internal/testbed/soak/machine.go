@@ -33,7 +33,7 @@ type machine struct {
 	uuid string
 	// image is the file of its data disk, and mountPoint where it is mounted. Both are empty without a lock server.
 	image, mountPoint string
-	services          []*service
+	services          []*managedService
 
 	mu sync.Mutex
 	// init keeps the namespaces. It is nil while the machine is down; no service has a process then.
@@ -205,7 +205,7 @@ func (m *machine) checkUp() error {
 }
 
 // service returns the service of a role, nil if the machine has none.
-func (m *machine) service(role string) *service {
+func (m *machine) service(role string) *managedService {
 	for _, v := range m.services {
 		if v.role == role {
 			return v

@@ -32,7 +32,7 @@ type incident struct {
 }
 
 // daemons returns the lock servers and node daemons of all machines.
-func (s *soak) daemons() (all []*service) {
+func (s *soak) daemons() (all []*managedService) {
 	for _, m := range s.machines {
 		for _, v := range m.services {
 			if v.log != nil {

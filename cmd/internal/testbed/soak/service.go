@@ -23,8 +23,8 @@ const (
 // restartDelay is the pause before a service without a unit is started again.
 const restartDelay = 300 * time.Millisecond
 
-// service is a process that a machine starts at each boot, as systemd would. m.mu guards its state.
-type service struct {
+// managedService is a process that a machine starts at each boot, as systemd would. m.mu guards its state.
+type managedService struct {
 	m    *machine
 	role string
 	// template is copied for each start. The process finds its unique name in $SOAK_WRITER.
@@ -45,16 +45,16 @@ type service struct {
 	starts int
 }
 
-func (m *machine) addService(role string, template *exec.Cmd) *service {
-	v := &service{m: m, role: role, template: template, delay: restartDelay}
+func (m *machine) addService(role string, template *exec.Cmd) *managedService {
+	v := &managedService{m: m, role: role, template: template, delay: restartDelay}
 	m.services = append(m.services, v)
 	return v
 }
 
-func (v *service) name() string { return v.m.Name + "-" + v.role }
+func (v *managedService) name() string { return v.m.Name + "-" + v.role }
 
 // launch starts a process unless one runs, or none should. The caller holds m.mu.
-func (v *service) launch() error {
+func (v *managedService) launch() error {
 	if v.proc != nil || v.disabled || v.m.init == nil {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (v *service) launch() error {
 }
 
 // watch judges the exit of a process, and starts the next one.
-func (v *service) watch(proc *localcluster.Process) {
+func (v *managedService) watch(proc *localcluster.Process) {
 	<-proc.Done()
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
@@ -92,14 +92,14 @@ func (v *service) watch(proc *localcluster.Process) {
 }
 
 // restart is launch for a caller that does not hold m.mu.
-func (v *service) restart() error {
+func (v *managedService) restart() error {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	return v.launch()
 }
 
 // doom lets the running process exit.
-func (v *service) doom() {
+func (v *managedService) doom() {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	v.doomed = v.proc
@@ -112,7 +112,7 @@ func mayExit(role string, excused, disabled bool) bool {
 }
 
 // disown returns the process, which the caller then ends, or nil. The caller holds m.mu.
-func (v *service) disown() *localcluster.Process {
+func (v *managedService) disown() *localcluster.Process {
 	proc := v.proc
 	if proc != nil {
 		v.m.s.killed.Store(v.writer, now())
@@ -122,7 +122,7 @@ func (v *service) disown() *localcluster.Process {
 }
 
 // process returns the running process.
-func (v *service) process() (*localcluster.Process, error) {
+func (v *managedService) process() (*localcluster.Process, error) {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	if v.proc == nil {
@@ -132,7 +132,7 @@ func (v *service) process() (*localcluster.Process, error) {
 }
 
 // start enables the service, and starts it if the machine is up.
-func (v *service) start() error {
+func (v *managedService) start() error {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	v.disabled = false
@@ -140,14 +140,14 @@ func (v *service) start() error {
 }
 
 // disable lets the process exit, and keeps the next one from starting.
-func (v *service) disable() {
+func (v *managedService) disable() {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	v.disabled = true
 }
 
 // kill kills the process, and reports whether there was one. The service starts again at the next boot, or with start.
-func (v *service) kill() bool {
+func (v *managedService) kill() bool {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	proc := v.disown()
@@ -156,13 +156,13 @@ func (v *service) kill() bool {
 }
 
 // remove disables the service and kills its process.
-func (v *service) remove() {
+func (v *managedService) remove() {
 	v.disable()
 	v.kill()
 }
 
 // stop disables the service and stops it with SIGTERM, after which it must exit with status 0.
-func (v *service) stop(ctx context.Context) error {
+func (v *managedService) stop(ctx context.Context) error {
 	v.m.mu.Lock()
 	v.disabled = true
 	proc := v.disown()

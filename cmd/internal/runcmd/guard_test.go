@@ -1,0 +1,82 @@
+//go:build e2e
+
+package runcmd
+
+import (
+	"os"
+	"os/exec"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"lock_gulmd/client/jobtree"
+)
+
+// TestMain makes the test binary a guard, or one that crashes at its start if its run directory has the file "crash".
+func TestMain(m *testing.M) {
+	if !slices.Contains(os.Args, "--"+Flag) {
+		os.Exit(m.Run())
+	}
+	if _, err := os.Stat(pathOf(runDirFD) + "/crash"); err == nil {
+		_, _ = os.Stdin.Read(make([]byte, 1<<16))
+		os.Exit(2)
+	}
+	if Run() != nil {
+		os.Exit(1)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newGuard returns one without a process, for a command that sleeps. Its run directory is empty.
+func newGuard(t *testing.T) (*Guard, *exec.Cmd) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "sleep", "1000")
+	must(t, cmd.Start())
+	self, err := jobtree.Self()
+	must(t, err)
+	g := &Guard{terms: Terms{Job: jobtree.New(self, os.Geteuid())}}
+	g.terms.RunDir, g.terms.Login, g.terms.Descriptor = t.TempDir(), "01", "/01"
+	g.terms.Lease, g.terms.Expiry, g.terms.Job.Only = time.Hour, time.Minute, true
+	must(t, g.terms.Job.Started(cmd.Process.Pid))
+	must(t, g.openMarks())
+	g.runDir, err = os.Open(g.terms.RunDir)
+	must(t, err)
+	t.Cleanup(g.Stop)
+	return g, cmd
+}
+
+func TestRevive_CountsOnlyAGuardThatIsReady(t *testing.T) {
+	g, _ := newGuard(t)
+	crash := g.terms.RunDir + "/crash"
+	must(t, os.WriteFile(crash, nil, 0o600))
+	if g.Revive() || g.Leave() || g.PID() != 0 {
+		t.Error("a guard that has crashed counts")
+	}
+	must(t, os.Remove(crash))
+	if !g.Revive() || g.PID() == 0 {
+		t.Error("no new guard is started")
+	}
+}
+
+// The daemon may have sent SIGTERM, and the lease may be renewed before the job exits.
+func TestEnforce_WaitsOnlyForADaemonThatMarksItsKills(t *testing.T) {
+	for _, unmarked := range []bool{false, true} {
+		g, cmd := newGuard(t)
+		w := &watch{Terms: g.terms, mark: g.mark, ownMark: g.ownMark, kill: time.Hour}
+		w.Unmarked = unmarked
+		w.proof.Silence(pathOf(runDirFD)) // the first reading may take long
+		w.proven = time.Now()
+		if w.enforce(); g.Signalled() != unmarked {
+			t.Errorf("unmarked %v: signalled %v", unmarked, g.Signalled())
+		}
+		_ = cmd.Process.Signal(syscall.SIGKILL)
+		_ = cmd.Wait()
+	}
+}

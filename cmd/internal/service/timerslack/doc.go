@@ -1,2 +1,0 @@
-// Package timerslack lets the kernel merge the timer wake-ups of this process.
-package timerslack

@@ -1,0 +1,13 @@
+// Package settings reads the settings of a daemon from flags, environment variables and a TOML file, in this order of
+// precedence, and collects what is wrong with them.
+//
+// A value that cannot be decoded is [Fatal], and nothing is used in its place. Package lastgood has the rule for a restart.
+//
+// duration.go parses the durations that users write in flags and settings.
+//
+// The part in record.go and store.go
+// keeps the lock servers' addresses in the node daemon's state directory, for the next boot.
+//
+// Only child processes touch that directory. A thread that waits for a frozen file system cannot be killed, so it would keep
+// the daemon from being restarted, and the machine would be fenced.
+package settings

@@ -64,8 +64,8 @@ func readLines(t *testing.T, path string) []string {
 // TestLevels: the keys of a release stay, and one that comes afterwards has a level of its own.
 func TestLevels(t *testing.T) {
 	const file = "testdata/levels.txt"
-	before, released := readLines(t, file), readLines(t, "../deploy/released/settings.txt")
-	releasedLevel, err := strconv.Atoi(readLines(t, "../deploy/released/level")[0])
+	before, released := readLines(t, file), readLines(t, "../deploy/ci/released/settings.txt")
+	releasedLevel, err := strconv.Atoi(readLines(t, "../deploy/ci/released/level")[0])
 	if err != nil {
 		t.Fatal(err)
 	}

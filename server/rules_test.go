@@ -39,7 +39,7 @@ type prometheus struct {
 
 func newPrometheus(t *testing.T, w *world) *prometheus {
 	t.Helper()
-	rules, err := filepath.Abs("../deploy/monitoring/gulm.rules.yml")
+	rules, err := filepath.Abs("../deploy/package/monitoring/gulm.rules.yml")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -235,7 +235,7 @@ func TestRemedies_inMessages(t *testing.T) {
 		}
 		return nil
 	})
-	rules, readErr := os.ReadFile(filepath.Join(moduleRoot, "deploy/monitoring/gulm.rules.yml"))
+	rules, readErr := os.ReadFile(filepath.Join(moduleRoot, "deploy/package/monitoring/gulm.rules.yml"))
 	if err = errors.Join(err, readErr); err != nil {
 		t.Fatal(err)
 	}

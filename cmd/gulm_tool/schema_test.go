@@ -31,7 +31,7 @@ import (
 )
 
 // schemas is the folder that the packages install.
-var schemas, _ = filepath.Abs("../../deploy/schemas")
+var schemas, _ = filepath.Abs("../../deploy/package/schemas")
 
 // outputs has each command with the object that it prints with --json, and a command line that does. They are run in
 // this order.

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// Release is a line of deploy/released/releases.
+// Release is a line of deploy/ci/released/releases.
 type Release struct {
 	// Version is a number such as 0.2.0.
 	Version string
@@ -24,7 +24,7 @@ type Release struct {
 // source tree. It needs no git.
 func Releases(t testing.TB, root string) []Release {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, "deploy/released/releases"))
+	text, err := os.ReadFile(filepath.Join(root, "deploy/ci/released/releases"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,7 @@ func Race() bool {
 }
 
 // Gate leaves a test to the gate, as the build tag e2e does for a whole file. It must be the first statement of the test's
-// function, where deploy/internal/slowtests looks for it.
+// function, where deploy/ci/slowtests looks for it.
 func Gate(t testing.TB) {
 	t.Helper()
 	if !EndToEnd {

@@ -56,7 +56,7 @@ step_tidy() {
 
 step_generated() {
 	run go run ./deploy/tools/protogen -check
-	run go run ./deploy/internal/mutants -check
+	run go run ./deploy/ci/mutants -check
 }
 
 # GOGC=400 trades memory for time. The daemons of the other steps keep their default.
@@ -76,7 +76,7 @@ step_lint() { GOGC=400 run deploy/ci/lint.sh; }
 step_tests() { as_user go test ./...; }
 
 # With the step tests, this covers go test -tags e2e -short ./...
-step_slow() { as_user go run ./deploy/internal/slowtests; }
+step_slow() { as_user go run ./deploy/ci/slowtests; }
 
 step_nextlevel() { must_run 'TestNext_.*' -tags e2e,nextlevel ./ccs ./server/internal/state/codec ./server; }
 

@@ -8,7 +8,7 @@ import (
 
 // TestClusterMDStart_ChoosesLegs gives the script superblocks as mdadm prints them. The stories legs and diverged of kernel.sh have real ones.
 func TestClusterMDStart_ChoosesLegs(t *testing.T) {
-	const script = "deploy/systemd/cluster-md-start"
+	const script = "deploy/package/systemd/cluster-md-start"
 	type disk struct {
 		name        string
 		leg, events int

@@ -9,7 +9,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 )
 
-// Programs other than mdadm and two tools of OCFS2 that load the library of deploy/cmap reach the next libcmap in their search path.
+// Programs other than mdadm and two tools of OCFS2 that load the library of deploy/package/cmap reach the next libcmap in their search path.
 func TestCmap_ShadowsNothing(t *testing.T) {
 	proctest.Gate(t)
 	cc, dir := proctest.Need(t, "cc"), t.TempDir()
@@ -32,7 +32,7 @@ func TestCmap_ShadowsNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	source, err := filepath.Abs("../cmap/libcmap.c")
+	source, err := filepath.Abs("../package/cmap/libcmap.c")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 
 // TestContainerfile: what the description of the image names exists, and it has the Go version of this module.
 func TestContainerfile(t *testing.T) {
-	text, err := os.ReadFile("../container/Containerfile")
+	text, err := os.ReadFile("../package/container/Containerfile")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,10 +32,10 @@ func main() { data, _ := os.ReadFile(os.Args[2] + "/list"); os.Stdout.Write(data
 		{protocolFile, "protocol.txt", "rpc A\n"},
 	} {
 		r.write(f[0], f[2])
-		r.write("deploy/released/"+f[1], f[2])
+		r.write("deploy/ci/released/"+f[1], f[2])
 	}
-	r.write("deploy/released/level", "1\n")
-	r.write("deploy/released/commit", r.commit()+"\n")
+	r.write("deploy/ci/released/level", "1\n")
+	r.write("deploy/ci/released/commit", r.commit()+"\n")
 	r.commit()
 	return r
 }
@@ -50,7 +50,7 @@ func TestFreeze_RecordsAdditions(t *testing.T) {
 	r.write(protocolFile, "rpc A\nrpc B\n")
 	commit := r.commit()
 	r.must(freezeScript, "HEAD")
-	got := r.must("sh", "-c", "cd deploy/released && cat commit level log.txt settings.txt protocol.txt")
+	got := r.must("sh", "-c", "cd deploy/ci/released && cat commit level log.txt settings.txt protocol.txt")
 	if want := commit + "\n2\n" + r.must("cat", goldenFile, levelsFile, protocolFile); got != want {
 		t.Errorf("recorded\n%s\nwant\n%s", got, want)
 	}
@@ -68,7 +68,7 @@ func TestFreeze_RejectsChangesToRelease(t *testing.T) {
 		{goldenFile, "command 1 A 01\ncommand 2 B 02\n", "changes log.txt at a released level"},
 		{levelsFile, "cluster/name level 2\n", "changes settings.txt at a released level"},
 		{protocolFile, "rpc B\n", "lacks these released lines"},
-		{"deploy/released/commit", strings.Repeat("1", 40), "git fetch --unshallow"},
+		{"deploy/ci/released/commit", strings.Repeat("1", 40), "git fetch --unshallow"},
 	} {
 		r.must("git", "reset", "--hard", start)
 		r.write(test.file, test.text)
@@ -78,7 +78,7 @@ func TestFreeze_RejectsChangesToRelease(t *testing.T) {
 		}
 	}
 
-	r.write("deploy/released/commit", start)
+	r.write("deploy/ci/released/commit", start)
 	r.fails("does not descend from", freezeScript, start+"~1")
 }
 
@@ -95,7 +95,7 @@ func TestFreeze_KeepsEarlierReleases(t *testing.T) {
 	r.write(versionFile, "1.1.0\n")
 	second := r.commit()
 	r.must(freezeScript, second)
-	if got, want := r.must("cat", "deploy/released/releases"), "1.0.0 1 "+first+"\n1.1.0 2 "+second; got != want {
+	if got, want := r.must("cat", "deploy/ci/released/releases"), "1.0.0 1 "+first+"\n1.1.0 2 "+second; got != want {
 		t.Errorf("recorded\n%s\nwant\n%s", got, want)
 	}
 }

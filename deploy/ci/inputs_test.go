@@ -49,7 +49,7 @@ func TestInputs_Rules(t *testing.T) {
 	users := map[string]string{
 		"server/internal/state/lock/table.go":             machines + " " + tests,
 		"server/internal/web/console/page/help.md":        machines + " " + tests,
-		"deploy/systemd/gulm_noded.service":               machines + " " + tests,
+		"deploy/package/systemd/gulm_noded.service":       machines + " " + tests,
 		"deploy/ci/steps.sh":                              machines + " " + tests,
 		"something/new":                                   machines + " " + tests,
 		"server/internal/state/lock/table_test.go":        tests,

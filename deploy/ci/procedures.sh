@@ -86,7 +86,7 @@ if [[ -z ${GULM_BIN-} ]]; then
 fi
 if [[ -z ${GULM_RELEASE_BIN-} && ${chosen[*]} == *upgrade* ]]; then
 	export GULM_RELEASE_BIN=$work/release/bin
-	deploy/tools/migrate/unpack-release.sh "$PWD" "$(<deploy/released/commit)" "$work/release"
+	deploy/tools/migrate/unpack-release.sh "$PWD" "$(<deploy/ci/released/commit)" "$work/release"
 	go build -C "$work/release" -o bin/ ./cmd/{lock_gulmd,gulm_noded,gulm_tool}
 fi
 for story in "${chosen[@]}"; do

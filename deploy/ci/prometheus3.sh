@@ -16,4 +16,4 @@ export PATH=$dir/usr/bin:$PATH GULM_REQUIRE_TOOLS=1
 for program in prometheus promtool; do
 	"$program" --version | grep ', version 3\.' || die "$program is not version 3"
 done
-go test -count=1 -p 1 -tags e2e -run '^(TestRules|TestDashboard|TestAlerts_|TestScrape_|TestFaults$)' ./deploy/monitoring ./server ./cmd/internal/testbed/e2e
+go test -count=1 -p 1 -tags e2e -run '^(TestRules|TestDashboard|TestAlerts_|TestScrape_|TestFaults$)' ./deploy/package/monitoring ./server ./cmd/internal/testbed/e2e

@@ -42,8 +42,8 @@ func TestUnits_TouchNoClusterFileSystem(t *testing.T) {
 	withPaths := strings.Fields("ExecStartPre ExecStart ExecReload ExecStop ExecStopPost Environment EnvironmentFile LoadCredential")
 	local := strings.Fields("/bin /sbin /usr/bin /usr/sbin /usr/libexec /usr/lib/gulm /usr/local/lib/gulm /etc/default /var/lib/gulm /dev /sys")
 
-	services, _ := filepath.Glob("../systemd/*.service")
-	dropIns, _ := filepath.Glob("../systemd/*.conf")
+	services, _ := filepath.Glob("../package/systemd/*.service")
+	dropIns, _ := filepath.Glob("../package/systemd/*.conf")
 	if len(services) == 0 || len(dropIns) == 0 {
 		t.Fatal("no units")
 	}
@@ -66,7 +66,7 @@ func TestUnits_TouchNoClusterFileSystem(t *testing.T) {
 // TestUnits_ProtectMemory: both daemons get what cmd/internal/service needs, and a cgroup whose protection counts.
 func TestUnits_ProtectMemory(t *testing.T) {
 	for _, name := range []string{"gulm_noded.service", "lock_gulmd.service"} {
-		unit := serviceSettings(t, filepath.Join("../systemd", name))
+		unit := serviceSettings(t, filepath.Join("../package/systemd", name))
 		for key, want := range map[string]string{"LimitMEMLOCK": "infinity", "Slice": "-.slice", "ManagedOOMPreference": "omit"} {
 			if !slices.Contains(unit[key], want) {
 				t.Errorf("%s: %s=%s, want %s", name, key, unit[key], want)

@@ -27,7 +27,7 @@ func TestSBDStop_WaitsForTheLogout(t *testing.T) {
 		if err := sbd.Start(); err != nil {
 			t.Fatal(err)
 		}
-		stop := exec.CommandContext(t.Context(), "../systemd/sbd-stop", strconv.Itoa(sbd.Process.Pid))
+		stop := exec.CommandContext(t.Context(), "../package/systemd/sbd-stop", strconv.Itoa(sbd.Process.Pid))
 		stop.Env = append(os.Environ(), "GULM_RUN_DIR="+run)
 		out, err := stop.StdoutPipe()
 		if err != nil {

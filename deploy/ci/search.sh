@@ -12,5 +12,5 @@ export GOFLAGS="-buildvcs=false -trimpath" CGO_ENABLED=0 GOWORK=off
 # A seed means the same only on the same commit.
 echo "commit $(git describe --always --dirty --abbrev=12 2>/dev/null || echo unknown)"
 # Not go run, which passes on no signal.
-go build -o bin/ci/ ./deploy/internal/search
+go build -o bin/ci/ ./deploy/ci/search
 exec bin/ci/search "$@"

@@ -11,7 +11,7 @@ root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
 
-set -- --units "$root/deploy/systemd" "$@"
+set -- --units "$root/deploy/package/systemd" "$@"
 go build -C "$root/cmd/gulm_bench/full" -buildvcs=false -o "$bin/" ./soak
 # Bad arguments and missing tools are reported before the longer builds.
 "$bin/soak" --check "$@"

@@ -136,7 +136,7 @@ build_packages() { deploy/package/build.sh 99.0.0 "$1" >/dev/null; }
 
 build_release() {
 	rm -rf "$1.source"
-	deploy/tools/migrate/unpack-release.sh "$PWD" "$(<deploy/released/commit)" "$1.source"
+	deploy/tools/migrate/unpack-release.sh "$PWD" "$(<deploy/ci/released/commit)" "$1.source"
 	go build -C "$1.source" -o "$1/" ./cmd/{lock_gulmd,gulm_noded,gulm_tool}
 }
 
@@ -160,7 +160,7 @@ step_simulation() {
 	must_run 'TestSimulation|TestSimulation_badDisks' -tags e2e ./server/gulmtest -schedules 90
 	must_run TestSimulation_nextLevel -tags e2e,nextlevel ./server/gulmtest -schedules 30
 	# Fixed seeds should give fixed runs. The search tries other orders of goroutines.
-	must_run TestSimulation_anySteps -tags e2e -overlay "$(go run ./deploy/internal/seeded)" -cpu 1 -parallel 1 ./cmd/internal/noded -schedules 500
+	must_run TestSimulation_anySteps -tags e2e -overlay "$(go run ./deploy/ci/seeded)" -cpu 1 -parallel 1 ./cmd/internal/noded -schedules 500
 	must_run TestS4_EveryRequestIsAppliedOnce -tags e2e ./server -seeds 20
 }
 

@@ -34,7 +34,7 @@ func TestBootOrder(t *testing.T) {
 		"gulm_noded.service": "gulm_noded.service", "cluster-md@.service": "cluster-md@.service",
 		"lvmlockd.conf": "lvmlockd.service.d/gulm.conf", "lvmlocks.conf": "lvmlocks.service.d/gulm.conf",
 	} {
-		text, err := os.ReadFile(filepath.Join("../systemd", from))
+		text, err := os.ReadFile(filepath.Join("../package/systemd", from))
 		if err != nil {
 			t.Fatal(err)
 		}

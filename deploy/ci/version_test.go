@@ -40,8 +40,8 @@ func TestVersion_FollowsTheReleases(t *testing.T) {
 	if !slices.Equal(got, want) {
 		t.Errorf("CHANGELOG.md has the sections %q, want %q", got, want)
 	}
-	if last := releases[len(releases)-1]; last.Commit != treeFile(t, "deploy/released/commit") || fmt.Sprint(last.Level) != treeFile(t, "deploy/released/level") {
-		t.Errorf("deploy/released describes another release than %+v", last)
+	if last := releases[len(releases)-1]; last.Commit != treeFile(t, "deploy/ci/released/commit") || fmt.Sprint(last.Level) != treeFile(t, "deploy/ci/released/level") {
+		t.Errorf("deploy/ci/released describes another release than %+v", last)
 	}
 }
 
@@ -52,7 +52,7 @@ func TestVersion_NotInDocumentedCommands(t *testing.T) {
 		t.Fatalf("no pages: %v", err)
 	}
 	labels := regexp.MustCompile(`(build\.sh |release\.sh |git tag v|VERSION=v?)\d+\.\d+\.\d+`)
-	for _, page := range append(pages, "../../README.md", "../../CONTRIBUTING.md", "../container/Containerfile") {
+	for _, page := range append(pages, "../../README.md", "../../CONTRIBUTING.md", "../package/container/Containerfile") {
 		page = filepath.Join("deploy/ci", page)
 		if command := labels.FindString(treeFile(t, page)); command != "" {
 			t.Errorf("%s: %q must take the version from %s", page, command, versionFile)

@@ -17,7 +17,7 @@ if (($# != 2)); then
 	exit 2
 fi
 export VERSION=$1
-if grep -qs "^$VERSION " deploy/released/releases; then
+if grep -qs "^$VERSION " deploy/ci/released/releases; then
 	echo "warning: $VERSION is an earlier release; omit it to build this tree as $(<cmd/internal/version/VERSION)" >&2
 fi
 mkdir -p "$2"
@@ -52,7 +52,7 @@ cat >"$FILES/changelog.yaml" <<-END
 	  deb: {urgency: medium, distributions: [stable]}
 	  changes: [{note: "NEWS.gz says what is new."}]
 END
-sed 's/lock_gulmd/gulm_noded/g' deploy/init.d/lock_gulmd >"$FILES/gulm_noded.init"
+sed 's/lock_gulmd/gulm_noded/g' deploy/package/init.d/lock_gulmd >"$FILES/gulm_noded.init"
 for daemon in lock_gulmd gulm_noded; do
 	sed "s/lock_gulmd/$daemon/g" deploy/package/scripts/{account,init-saves}.sh >"$FILES/$daemon.pre"
 	sed "s/lock_gulmd/$daemon/g" deploy/package/scripts/init-restores.sh >"$FILES/$daemon.posttrans"
@@ -62,8 +62,8 @@ cat deploy/package/scripts/server-installed.sh >>"$FILES/lock_gulmd.posttrans"
 cp deploy/package/gulm-noded.yaml "$FILES/"
 compiler=$(compiler_for "$ARCH")
 if command -v "$compiler" >/dev/null; then
-	"$compiler" -shared -fPIC -O2 -s -Wall -D_FORTIFY_SOURCE=2 -Wl,-z,relro,-z,now,-soname,libcmap.so.4,--version-script=deploy/cmap/libcmap.map \
-		-o "$FILES/libcmap.so.4" deploy/cmap/libcmap.c -ldl
+	"$compiler" -shared -fPIC -O2 -s -Wall -D_FORTIFY_SOURCE=2 -Wl,-z,relro,-z,now,-soname,libcmap.so.4,--version-script=deploy/package/cmap/libcmap.map \
+		-o "$FILES/libcmap.so.4" deploy/package/cmap/libcmap.c -ldl
 else
 	echo "warning: $compiler is not installed, so gulm-noded lacks the library that Cluster MD and fsck.ocfs2 need" >&2
 	sed -i '/src: libcmap/d' "$FILES/gulm-noded.yaml"
@@ -86,7 +86,7 @@ done <<-'PAGES'
 	gulm-tools gulm_tool*.8 gulm_bench*.8 fence_node.8
 PAGES
 
-(cd deploy/package && go build -o "$FILES/package" .)
+(cd deploy/package/nfpm && go build -o "$FILES/package" .)
 ln -s "$PWD/deploy" "$FILES/deploy"
 cd "$FILES" # the descriptions name files from here
 ./package "$out" deploy/package/lock-gulmd.yaml gulm-noded.yaml deploy/package/gulm-tools.yaml

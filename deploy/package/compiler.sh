@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# The packages contain one C library, deploy/cmap.
+# The packages contain one C library, deploy/package/cmap.
 
 # compiler_for ARCH prints the name of the C compiler for an architecture of Go.
 compiler_for() {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Records what a release promises, in deploy/released:
+# Records what a release promises, in deploy/ci/released:
 #
 #   deploy/package/freeze.sh COMMIT        such as v0.2.0
 #
@@ -20,7 +20,7 @@ git archive "$commit" proto server/internal/state/codec/testdata ccs/testdata/le
 
 new=$work/released
 mkdir "$new"
-cd deploy/released
+cd deploy/ci/released
 cp "$work/server/internal/state/codec/testdata/golden.txt" "$new/log.txt"
 cp "$work/ccs/testdata/levels.txt" "$new/settings.txt"
 sed -nE 's/^level ([0-9]+) .*/\1/p;1i 1' "$new/log.txt" | sort -n | tail -n 1 >"$new/level"
@@ -28,7 +28,7 @@ go run ../tools/protogen -list "$work/proto" >"$new/protocol.txt"
 echo "$commit" >"$new/commit"
 
 reject() {
-	echo "$*; deploy/released is unchanged" >&2
+	echo "$*; deploy/ci/released is unchanged" >&2
 	exit 1
 }
 

@@ -17,13 +17,13 @@ contents:
   - {src: bin/gulm_bench, dst: /usr/bin/gulm_bench}
   - {src: bin/fence_node, dst: /usr/sbin/fence_node}
   - {src: documents/*, dst: /usr/share/doc/gulm-tools}
-  - {src: deploy/schemas/*, dst: /usr/share/doc/gulm-tools/schemas}
+  - {src: deploy/package/schemas/*, dst: /usr/share/doc/gulm-tools/schemas}
   - {src: deploy/examples/*.*, dst: /usr/share/doc/gulm-tools/examples}
   - {src: deploy/examples/one/*, dst: /usr/share/doc/gulm-tools/examples/one}
   - {src: deploy/examples/three/*, dst: /usr/share/doc/gulm-tools/examples/three}
-  - {src: deploy/monitoring/dashboard.json, dst: /usr/share/doc/gulm-tools/examples/monitoring/dashboard.json}
-  - {src: deploy/monitoring/gulm.rules.yml, dst: /usr/share/doc/gulm-tools/examples/monitoring/gulm.rules.yml}
-  - {src: deploy/cmap/*, dst: /usr/share/doc/gulm-tools/examples/cmap}
+  - {src: deploy/package/monitoring/dashboard.json, dst: /usr/share/doc/gulm-tools/examples/monitoring/dashboard.json}
+  - {src: deploy/package/monitoring/gulm.rules.yml, dst: /usr/share/doc/gulm-tools/examples/monitoring/gulm.rules.yml}
+  - {src: deploy/package/cmap/*, dst: /usr/share/doc/gulm-tools/examples/cmap}
   - {src: proto/*, dst: /usr/share/doc/gulm-tools/proto/gulm/v1}
   - {src: completion/bash, dst: /usr/share/bash-completion/completions/gulm_tool}
   - {src: completion/zsh, dst: /usr/share/zsh/vendor-completions/_gulm_tool}

@@ -23,10 +23,10 @@ contents:
   - {dst: /usr/libexec/gulm, type: dir}
   - {src: bin/fence_watchdog, dst: /usr/libexec/gulm/fence_watchdog}
   - {src: bin/fence_pacemaker, dst: /usr/libexec/gulm/fence_pacemaker}
-  - {src: deploy/systemd/lock_gulmd.service, dst: /lib/systemd/system/lock_gulmd.service}
-  - {src: deploy/init.d/lock_gulmd, dst: /etc/init.d/lock_gulmd, type: config|noreplace, file_info: {mode: 0755}, packager: deb}
+  - {src: deploy/package/systemd/lock_gulmd.service, dst: /lib/systemd/system/lock_gulmd.service}
+  - {src: deploy/package/init.d/lock_gulmd, dst: /etc/init.d/lock_gulmd, type: config|noreplace, file_info: {mode: 0755}, packager: deb}
   # In /etc/init.d it would conflict with Red Hat's chkconfig, and break systemctl enable on SUSE.
-  - {src: deploy/init.d/lock_gulmd, dst: /usr/share/doc/lock-gulmd/examples/lock_gulmd.init, type: doc, file_info: {mode: 0644}, packager: rpm}
+  - {src: deploy/package/init.d/lock_gulmd, dst: /usr/share/doc/lock-gulmd/examples/lock_gulmd.init, type: doc, file_info: {mode: 0644}, packager: rpm}
   - {dst: /etc/gulm, type: dir}
   - {src: man/lock-gulmd/man5/*, dst: /usr/share/man/man5}
   - {src: man/lock-gulmd/man8/*, dst: /usr/share/man/man8}

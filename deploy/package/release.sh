@@ -29,7 +29,7 @@ trap 'rm -rf "$work"' EXIT
 git clone --quiet --no-hardlinks . "$work/src"
 cd "$work/src"
 # A release is recorded only after its own commit, so this is a later one.
-if grep -q "^$version " deploy/released/releases; then
+if grep -q "^$version " deploy/ci/released/releases; then
 	echo "$version is already released: check out that release, or omit the version" >&2
 	exit 1
 fi

@@ -18,7 +18,7 @@ import (
 // TestUnit shows that the systemd unit in deploy fits the program: how it
 // starts, what it is told, where its data lies, and which exit status is final.
 func TestUnit(t *testing.T) {
-	text, err := os.ReadFile("../../../deploy/systemd/lock_gulmd.service")
+	text, err := os.ReadFile("../../../deploy/package/systemd/lock_gulmd.service")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestUnit(t *testing.T) {
 
 // TestUnit_agentsWork: fence agents run in the sandbox of the unit, which must not take away what some of them need.
 func TestUnit_agentsWork(t *testing.T) {
-	text, err := os.ReadFile("../../../deploy/systemd/lock_gulmd.service")
+	text, err := os.ReadFile("../../../deploy/package/systemd/lock_gulmd.service")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,7 @@ func TestSimulation_anySteps(t *testing.T) {
 		}
 	}
 	if !t.Failed() {
-		t.Logf("pairs: %v", pairs) // for deploy/internal/search
+		t.Logf("pairs: %v", pairs) // for deploy/ci/search
 	}
 }
 

@@ -87,7 +87,7 @@ func TestSystemd_LoginsWithoutQuorum(t *testing.T) {
 	f := newServers(t, 1, "n1")
 	f.Procs["lk1"].Signal(syscall.SIGSTOP)
 	s := f.bootNode("")
-	logins, err := os.ReadFile("../../../deploy/systemd/gulm-logins.service")
+	logins, err := os.ReadFile("../../../deploy/package/systemd/gulm-logins.service")
 	f.Must(err)
 	const once = "\n[Service]\nType=oneshot\nRemainAfterExit=yes\nExecStart=/bin/true\n"
 	s.install("gulm-logins.service", string(logins))

@@ -160,7 +160,7 @@ func (s *realSystemd) logged(file, text string) func() bool {
 // systemd runs before it ends the program.
 func (f *farm) bootNode(stopJob string) *realSystemd {
 	f.t.Helper()
-	text, err := os.ReadFile("../../../deploy/systemd/" + unit)
+	text, err := os.ReadFile("../../../deploy/package/systemd/" + unit)
 	if err != nil {
 		f.t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ import (
 
 // TestUnit: the systemd unit in deploy fits the program.
 func TestUnit(t *testing.T) {
-	text, err := os.ReadFile("../../../deploy/systemd/" + unit)
+	text, err := os.ReadFile("../../../deploy/package/systemd/" + unit)
 	if err != nil {
 		t.Fatal(err)
 	}

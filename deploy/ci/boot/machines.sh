@@ -62,7 +62,7 @@ tree_packages() {
 release_packages() {
 	local source=$dir/source-$1
 	[[ ! -e $2 ]] || return 0
-	deploy/tools/migrate/unpack-release.sh "$PWD" "$(awk -v version="$1" '$1 == version { print $3 }' deploy/released/releases)" "$source"
+	deploy/tools/migrate/unpack-release.sh "$PWD" "$(awk -v version="$1" '$1 == version { print $3 }' deploy/ci/released/releases)" "$source"
 	go list -C "$source" -mod=mod -m all >>"$dir/packages.log" # completes go.sum for the substituted raft
 	"$source/deploy/package/build.sh" "$1" "$2.new" >>"$dir/packages.log"
 	mv "$2.new" "$2"
@@ -123,16 +123,16 @@ image() {
 without_packages() {
 	local root=$1 p
 	install "$dir"/bin/* "$root/usr/sbin/"
-	install -D -t "$root/usr/libexec/gulm" "$dir"/libexec/* deploy/systemd/{sbd-stop,cluster-md-start} deploy/cmap/mdadm
+	install -D -t "$root/usr/libexec/gulm" "$dir"/libexec/* deploy/package/systemd/{sbd-stop,cluster-md-start} deploy/package/cmap/mdadm
 	mkdir -p "$root/usr/lib/gulm"
-	cc -shared -fPIC "-Wl,-soname,libcmap.so.4,--version-script=deploy/cmap/libcmap.map" -o "$root/usr/lib/gulm/libcmap.so.4" deploy/cmap/libcmap.c
-	install -m 644 deploy/systemd/*.service "$root/etc/systemd/system/"
+	cc -shared -fPIC "-Wl,-soname,libcmap.so.4,--version-script=deploy/package/cmap/libcmap.map" -o "$root/usr/lib/gulm/libcmap.so.4" deploy/package/cmap/libcmap.c
+	install -m 644 deploy/package/systemd/*.service "$root/etc/systemd/system/"
 	mkdir "$root/etc/systemd/system/lock_gulmd.service.d"
 	printf '[Service]\nSupplementaryGroups=disk\n' >"$root/etc/systemd/system/lock_gulmd.service.d/sbd.conf"
-	for p in lvmlockd lvmlocks sbd; do install -D -m 644 "deploy/systemd/$p.conf" "$root/etc/systemd/system/$p.service.d/gulm.conf"; done
-	install -m 644 deploy/udev/*.rules "$root/etc/udev/rules.d/"
-	install -D deploy/ocf/controld "$root/usr/lib/ocf/resource.d/gulm/controld"
-	install -D -m 644 deploy/systemd/run-gulm.conf "$root/etc/systemd/system/run-gulm.mount.d/gulm.conf"
+	for p in lvmlockd lvmlocks sbd; do install -D -m 644 "deploy/package/systemd/$p.conf" "$root/etc/systemd/system/$p.service.d/gulm.conf"; done
+	install -m 644 deploy/package/udev/*.rules "$root/etc/udev/rules.d/"
+	install -D deploy/package/ocf/controld "$root/usr/lib/ocf/resource.d/gulm/controld"
+	install -D -m 644 deploy/package/systemd/run-gulm.conf "$root/etc/systemd/system/run-gulm.mount.d/gulm.conf"
 	chroot "$root" useradd --system --user-group --home-dir /var/lib/gulm --shell /usr/sbin/nologin gulm
 	for_uml "$root"
 }

@@ -60,11 +60,11 @@ install_cached() {
 packages() {
 	local pkg=$dir/pkg
 	mkdir -p "$pkg"/etc/{lvm,mdadm}
-	install -D -t "$pkg/usr/libexec/gulm" deploy/systemd/cluster-md-start
-	install -D -m 644 -t "$pkg/usr/lib/systemd/system" deploy/systemd/cluster-md@.service
+	install -D -t "$pkg/usr/libexec/gulm" deploy/package/systemd/cluster-md-start
+	install -D -m 644 -t "$pkg/usr/lib/systemd/system" deploy/package/systemd/cluster-md@.service
 	echo 'ARRAY /dev/md0 metadata=1.2 UUID=6b1d7c52:0e94a3f8:5d27c610:9fa3e4b7' >"$pkg/etc/mdadm/mdadm.conf"
-	cc -shared -fPIC "-Wl,-soname,libcmap.so.4,--version-script=deploy/cmap/libcmap.map" \
-		-o "$pkg/usr/lib/x86_64-linux-gnu/libcmap.so.4" deploy/cmap/libcmap.c
+	cc -shared -fPIC "-Wl,-soname,libcmap.so.4,--version-script=deploy/package/cmap/libcmap.map" \
+		-o "$pkg/usr/lib/x86_64-linux-gnu/libcmap.so.4" deploy/package/cmap/libcmap.c
 	cat >"$pkg/etc/lvm/lvm.conf" <<-'LVM'
 		global { use_lvmlockd = 1 }
 		activation { udev_sync = 0 udev_rules = 0 monitoring = 0 }

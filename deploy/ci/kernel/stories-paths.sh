@@ -224,9 +224,9 @@ udev() { # story: udev has the rules of dlm_controld, and is late for a lockspac
 	download "${debs[*]}"
 	for p in "${debs[@]}"; do dpkg -x "$DEBS/$p"_*.deb "$dir/udev"; done
 	mkdir -p "$dir/udev/rules"
-	cp deploy/udev/70-gulm-dlm.rules "$(find "$dir/udev" -name 51-dlm.rules -not -path '*/rules/*')" "$dir/udev/rules/"
+	cp deploy/package/udev/70-gulm-dlm.rules "$(find "$dir/udev" -name 51-dlm.rules -not -path '*/rules/*')" "$dir/udev/rules/"
 	lockspace_tool
-	on 1 "mv /dev/misc /dev/misc.before; $(sed -n 's|^ExecStartPre=-\(.* /dev/misc\)$|\1|p' deploy/systemd/gulm_noded.service)"
+	on 1 "mv /dev/misc /dev/misc.before; $(sed -n 's|^ExecStartPre=-\(.* /dev/misc\)$|\1|p' deploy/package/systemd/gulm_noded.service)"
 	on 1 'export PATH=$PATH:/share/udev/bin LD_LIBRARY_PATH=/share/udev/usr/lib/x86_64-linux-gnu
 		mkdir -p /run/udev/rules.d && cp /share/udev/rules/* /run/udev/rules.d/
 		(exec -a systemd-udevd udevadm --daemon) >/share/udev.log 2>&1

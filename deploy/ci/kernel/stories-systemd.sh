@@ -5,9 +5,9 @@ evicting_setup() {
 	[[ -x /lib/systemd/systemd ]] || die "missing prerequisite: package systemd"
 	nodes=(1 2) users=(ocfs2) default_memory=512
 	mkdir "$dir/old"
-	deploy/tools/migrate/unpack-release.sh "$PWD" "$(<deploy/released/commit)" "$dir/release"
+	deploy/tools/migrate/unpack-release.sh "$PWD" "$(<deploy/ci/released/commit)" "$dir/release"
 	build "$dir/release" "$dir/old"
-	cp deploy/systemd/{gulm_noded,lock_gulmd}.service deploy/package/scripts/node-installed.sh "$dir/"
+	cp deploy/package/systemd/{gulm_noded,lock_gulmd}.service deploy/package/scripts/node-installed.sh "$dir/"
 	touch "$dir/systemd1" # see init in machine.sh
 }
 

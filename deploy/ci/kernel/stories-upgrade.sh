@@ -3,7 +3,7 @@
 
 upgrade_setup() {
 	mkdir "$dir"/{old,new}
-	deploy/tools/migrate/unpack-release.sh "$PWD" "$(<deploy/released/commit)" "$dir/release"
+	deploy/tools/migrate/unpack-release.sh "$PWD" "$(<deploy/ci/released/commit)" "$dir/release"
 	build "$dir/release" "$dir/old"
 	binaries "$dir/new"
 	GULM_BIN=$dir/old disk_size=2G node_settings=options=noatime
@@ -13,7 +13,7 @@ upgrade() { # story: a rolling upgrade from the last release with GFS2 in use; o
 	local users=(gfs2) version=1 index newest s
 	build_tree
 	index=$(commit_index)
-	check "level of the release" "$(<deploy/released/level)" "$(level)"
+	check "level of the release" "$(<deploy/ci/released/level)" "$(level)"
 	mingle 1 2 3
 	exchange "the release"
 

@@ -18,7 +18,7 @@ new_disk() {
 	ln -sf /power/bin/{lock_gulmd,gulm_noded,gulm_tool} "$root/usr/sbin/"
 	cp "$source/deploy/ci/procedures/systemctl" "$root/usr/local/sbin/"
 	cp "$source/deploy/ci/procedures/fence_rack" "$root/usr/sbin/"
-	cp "$source"/deploy/systemd/{lock_gulmd,gulm_noded}.service "$root/etc/"
+	cp "$source"/deploy/package/systemd/{lock_gulmd,gulm_noded}.service "$root/etc/"
 	chroot "$root" sh <"$source/deploy/package/scripts/account.sh"
 }
 

@@ -22,9 +22,9 @@ var installed = []struct{ source, place string }{
 	{"deploy/docs/README.md", "index.md"},
 	{"deploy/docs/", ""},
 	{"deploy/examples/", "examples/"},
-	{"deploy/monitoring/dashboard.json", "examples/monitoring/dashboard.json"},
-	{"deploy/monitoring/gulm.rules.yml", "examples/monitoring/gulm.rules.yml"},
-	{"deploy/cmap/", "examples/cmap/"},
+	{"deploy/package/monitoring/dashboard.json", "examples/monitoring/dashboard.json"},
+	{"deploy/package/monitoring/gulm.rules.yml", "examples/monitoring/gulm.rules.yml"},
+	{"deploy/package/cmap/", "examples/cmap/"},
 	{"proto/gulm/v1", "proto/gulm/v1"},
 }
 

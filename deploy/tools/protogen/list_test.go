@@ -11,7 +11,7 @@ import (
 
 // TestList_released: programs of the release and of today understand each other.
 func TestList_released(t *testing.T) {
-	data, err := os.ReadFile("../../released/protocol.txt")
+	data, err := os.ReadFile("../../ci/released/protocol.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -41,7 +41,7 @@ var scaled = []struct{ alert, rule, test string }{
 // scaled, which then has the label scaled.
 func testRules(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, "deploy/monitoring/gulm.rules.yml"))
+	text, err := os.ReadFile(filepath.Join(root, "deploy/package/monitoring/gulm.rules.yml"))
 	if err != nil {
 		t.Fatal(err)
 	}

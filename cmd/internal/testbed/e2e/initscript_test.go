@@ -20,7 +20,7 @@ import (
 func TestInitScript_RestartsADaemonAfterAPanic(t *testing.T) {
 	proctest.Long(t)
 	c := newCluster(t, localcluster.Config{Servers: []string{"lk1"}, Nodes: []string{"n1"}})
-	script, err := os.ReadFile(filepath.Join(root, "deploy/init.d/lock_gulmd"))
+	script, err := os.ReadFile(filepath.Join(root, "deploy/package/init.d/lock_gulmd"))
 	c.Must(err)
 	keep := func(name string, daemon *exec.Cmd) int {
 		dir, line := t.TempDir(), "#!/bin/sh\nunset GOTRACEBACK\nexec "+text.ShellWord(daemon.Path)

@@ -81,7 +81,7 @@ func (c *joinedCluster) install(name string) {
 	c.write(c.path(name, "etc/gulm/lock_gulmd.toml"), fmt.Sprintf("http_listen = \"off\"\ndata_dir = %q\nrun_dir = %q\nmembership_dir = %q\n",
 		c.path(name, "data"), c.path(name, "server"), c.path(name, "member")))
 	for _, unit := range []string{"lock_gulmd.service", "gulm_noded.service"} {
-		c.write(c.path(name, "etc/systemd/system", unit), string(c.read(filepath.Join(root, "deploy/systemd", unit))))
+		c.write(c.path(name, "etc/systemd/system", unit), string(c.read(filepath.Join(root, "deploy/package/systemd", unit))))
 	}
 }
 

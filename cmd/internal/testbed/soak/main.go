@@ -80,7 +80,7 @@ func parseOptions(args []string, help io.Writer) (o options, err error) {
 	flags.StringVar(&o.logStore, "log-store", "wal", "log store of the lock servers: wal or bolt")
 	flags.StringVar(&o.server, "server", "", "a lock_gulmd `binary` to test instead of this source tree's")
 	flags.StringVar(&o.layoutName, "layout", defaultLayout, "combined: three machines that are both lock server and node; dedicated: separate machines; witness: two nodes and a witness")
-	flags.StringVar(&o.units, "units", "deploy/systemd", "`directory` of the systemd units whose restart delays apply")
+	flags.StringVar(&o.units, "units", "deploy/package/systemd", "`directory` of the systemd units whose restart delays apply")
 	flags.BoolVar(&o.keepGoing, "keep-going", false, "continue after a needless fence or a cancelled application, and fail at the end")
 	flags.BoolVar(&o.keep, "keep", false, "keep the logs of a run that passes too")
 	flags.BoolVar(&o.check, "check", false, "only check the flags, privileges and tools")

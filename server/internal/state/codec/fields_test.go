@@ -228,11 +228,11 @@ var update = flag.Bool("update", false, "write testdata/golden.txt")
 // never change again.
 func readReleased(t *testing.T) (level uint32, lines []string) {
 	t.Helper()
-	text := readLines(t, "../../../../deploy/released/level")[0]
+	text := readLines(t, "../../../../deploy/ci/released/level")[0]
 	if _, err := fmt.Sscan(text, &level); err != nil {
 		t.Fatal(err)
 	}
-	return level, readLines(t, "../../../../deploy/released/log.txt")
+	return level, readLines(t, "../../../../deploy/ci/released/log.txt")
 }
 
 // formOf returns a line for each command and each record of a snapshot that has something of a

@@ -1,7 +1,7 @@
 // Slowtests runs the tests that the default tier leaves to the gate: those of go test -tags e2e -short ./... that plain
 // go test ./... does not run. It finds them in the source, so there is no list from which a test could be missing.
 //
-//	go run ./deploy/internal/slowtests [FLAG...]
+//	go run ./deploy/ci/slowtests [FLAG...]
 //
 // Run it in the top directory of the module. It passes its flags to go test.
 package main

@@ -48,7 +48,7 @@ func TestNames(t *testing.T) {
 		t.Errorf("%d metrics are exported", len(known))
 	}
 	used := map[string]bool{}
-	for _, file := range []string{"gulm.rules.yml", "gulm.test.yml", "dashboard.json", "../docs/monitoring.md", "../docs/metrics.md"} {
+	for _, file := range []string{"gulm.rules.yml", "gulm.test.yml", "dashboard.json", "../../docs/monitoring.md", "../../docs/metrics.md"} {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)

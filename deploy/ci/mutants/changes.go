@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-const releases = "deploy/released/releases"
+const releases = "deploy/ci/released/releases"
 
 // changes describes how the work tree differs from a commit.
 type changes struct {

@@ -2,7 +2,7 @@
 // It generates them for the lines that have changed since the last release. It builds with an overlay, so the tree does not
 // change and the product has no switch.
 //
-//	go run ./deploy/internal/mutants [FLAG...] [DIRECTORY | FILE | FILE:LINE]...
+//	go run ./deploy/ci/mutants [FLAG...] [DIRECTORY | FILE | FILE:LINE]...
 //
 // Running mutants needs root, in order to confine them. The lists are in deploy/ci/mutants; the type lists describes them.
 //

@@ -19,7 +19,7 @@ var update = flag.Bool("update", false, "rewrite the generated table of metrics.
 
 // TestManual_ListsEveryKind: metrics.md has the kinds of events, which operators alert on. server/diagnosis checks the problems.
 func TestManual_ListsEveryKind(t *testing.T) {
-	const page = "../docs/metrics.md"
+	const page = "../../docs/metrics.md"
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func TestManual_ListsEveryKind(t *testing.T) {
 		return
 	}
 	if !*update {
-		t.Fatal("the table of metrics.md is outdated; run: go test -tags e2e ./deploy/monitoring -run Manual -update")
+		t.Fatal("the table of metrics.md is outdated; run: go test -tags e2e ./deploy/package/monitoring -run Manual -update")
 	}
 	if err := os.WriteFile(page, []byte(want), 0o600); err != nil {
 		t.Fatal(err)

@@ -31,7 +31,7 @@ func TestControld_CodesWithTheRealDaemon(t *testing.T) {
 	if err := os.Remove(m.dir + "/bin/gulm_noded"); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", m.dir+"/bin/", "../../cmd/gulm_noded").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-buildvcs=false", "-o", m.dir+"/bin/", "../../../cmd/gulm_noded").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	args := "OCF_RESKEY_args=--config " + m.dir + " --cluster farm --name n1 --servers 127.0.0.1"

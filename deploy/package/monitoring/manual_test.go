@@ -51,14 +51,14 @@ func TestManual_ListsEveryMetric(t *testing.T) {
 	for name, labels := range exported(t) {
 		want[name] = strings.Join(labels, ",")
 	}
-	compare(t, "metrics.md", matches(t, "../docs/metrics.md", "(?m)^\\| `(gulm_\\w+)(?:\\{(.*)\\})?` \\|"), want)
+	compare(t, "metrics.md", matches(t, "../../docs/metrics.md", "(?m)^\\| `(gulm_\\w+)(?:\\{(.*)\\})?` \\|"), want)
 }
 
 // TestManual_ListsEveryAlert: each alert has a section in troubleshooting.md, with its severity.
 func TestManual_ListsEveryAlert(t *testing.T) {
 	severities := matches(t, "gulm.rules.yml", `(?s)- alert: (\w+).*?severity: (\w+)`)
-	compare(t, "troubleshooting.md", matches(t, "../docs/troubleshooting.md", `(?m)^### (Gulm\w+)\n\nSeverity: (\w+)\.`), severities)
+	compare(t, "troubleshooting.md", matches(t, "../../docs/troubleshooting.md", `(?m)^### (Gulm\w+)\n\nSeverity: (\w+)\.`), severities)
 
 	names := matches(t, "gulm.rules.yml", `- alert: (\w+)()`)
-	compare(t, "troubleshooting.md", matches(t, "../docs/troubleshooting.md", `(?m)^### (Gulm\w+)()$`), names)
+	compare(t, "troubleshooting.md", matches(t, "../../docs/troubleshooting.md", `(?m)^### (Gulm\w+)()$`), names)
 }

@@ -26,7 +26,7 @@ import (
 
 const (
 	usage      = "usage: deploy/ci/search.sh [-exact] [-run REGEXP] DURATION [PACKAGE...]"
-	seededTool = "./deploy/internal/seeded"
+	seededTool = "./deploy/ci/seeded"
 )
 
 func main() {

@@ -1,5 +1,5 @@
 // The packages are built by a module of its own, so that the lock manager's has nothing of it.
-module lock_gulmd/deploy/package
+module lock_gulmd/deploy/package/nfpm
 
 go 1.26
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/x509"
 	"slices"
+	"time"
 )
 
 // revokesCA reports whether a list names a certificate as an issuer of others. A root is trusted for being in the file, and
@@ -55,8 +56,13 @@ func (a *Authorities) RevokedIn(chain []*x509.Certificate) *x509.Certificate {
 			options.Intermediates.AddCert(between)
 		}
 	}
-	// A connection outlasts the expiry of its certificate, so any time will do.
-	if _, avoided := validAt(chain[0], options, slices.Concat(chain, a.CAs)); avoided {
+	// The other path must not have expired, since a list omits the certificate that a CA had before its renewal. But a
+	// connection outlasts the peer's own certificate, and the clock may be behind.
+	from := time.Now()
+	if from.After(chain[0].NotAfter) {
+		from = chain[0].NotAfter
+	}
+	if _, avoided := validAt(chain[0], options, slices.Concat(chain, a.CAs), from); avoided {
 		return nil
 	}
 	return suspect

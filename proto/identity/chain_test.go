@@ -21,6 +21,8 @@ type issuer struct {
 	*x509.Certificate
 	t   *testing.T
 	key crypto.Signer
+	// age is how much earlier than usual the certificates that it issues begin, and early how much earlier they end.
+	age, early time.Duration
 }
 
 // issue returns a CA, or for a name ROLE/NAME that certificate. key may be nil. An issuer without a certificate signs its own.
@@ -31,7 +33,8 @@ func (by issuer) issue(name string, serial int64, key crypto.Signer) issuer {
 		must(by.t, err)
 	}
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: name}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: name},
+		NotBefore: time.Now().Add(-time.Hour - by.age), NotAfter: time.Now().Add(time.Hour - by.early),
 	}
 	if strings.Contains(name, "/") {
 		template.URIs = []*url.URL{{Scheme: "gulm", Host: "farm7", Path: "/" + name}}
@@ -45,7 +48,7 @@ func (by issuer) issue(name string, serial int64, key crypto.Signer) issuer {
 	must(by.t, err)
 	cert, err := x509.ParseCertificate(der)
 	must(by.t, err)
-	return issuer{cert, by.t, key}
+	return issuer{Certificate: cert, t: by.t, key: key}
 }
 
 func (by issuer) revoke(gone issuer, extensions ...pkix.Extension) string {
@@ -101,6 +104,30 @@ func TestRevocation_CoversTheWholeChain(t *testing.T) {
 			if (err != nil) != c.revoked || err != nil && !strings.Contains(err.Error(), "is revoked") {
 				t.Errorf("%s: %v", name, err)
 			}
+		}
+	}
+}
+
+// A list omits expired certificates, so the one that a CA had before its renewal is no way around its revocation.
+func TestRevocation_OtherPathMustNotHaveExpired(t *testing.T) {
+	const day = 24 * time.Hour
+	root := issuer{t: t, age: 9 * day}.issue("root", 1, nil)
+	root.age = 8 * day
+	ca := root.issue("issuing", 2, nil)
+	valid := root.issue("issuing", 3, ca.key)
+	root.early = 4 * day
+	expired := root.issue("issuing", 4, ca.key)
+	a, err := identity.ParseAuthorities([]byte(fileOf(root) + root.revoke(ca)))
+	must(t, err)
+
+	ca.age = 7 * day
+	for _, ca.early = range []time.Duration{0, day} { // a connection outlasts its certificate
+		leaf := ca.issue("admin/a", 5, nil)
+		if a.RevokedIn([]*x509.Certificate{leaf.Certificate, ca.Certificate, expired.Certificate}) == nil {
+			t.Errorf("until %v: an expired certificate of the CA undoes its revocation", leaf.NotAfter)
+		}
+		if a.RevokedIn([]*x509.Certificate{leaf.Certificate, ca.Certificate, valid.Certificate}) != nil {
+			t.Errorf("until %v: a valid certificate of the CA does not count", leaf.NotAfter)
 		}
 	}
 }

@@ -279,7 +279,7 @@ func (c *Credentials) Check(uses ...x509.ExtKeyUsage) error {
 		if err == nil {
 			continue
 		}
-		if at, valid := validAt(c.Pair.Leaf, options, chain); valid {
+		if at, valid := validAt(c.Pair.Leaf, options, chain, time.Time{}); valid {
 			return &NotNowError{at}
 		}
 		return fmt.Errorf("%w: it must be valid now, signed by a CA of the cluster, and be for servers and clients", err)
@@ -287,13 +287,16 @@ func (c *Credentials) Check(uses ...x509.ExtKeyUsage) error {
 	return nil
 }
 
-// validAt returns a time at which a certificate would be good, false if there is none. A chain that is ever
+// validAt returns a time, not before from, at which a certificate would be good, false if there is none. A chain that is ever
 // valid is so at the latest beginning of its parts.
-func validAt(leaf *x509.Certificate, options x509.VerifyOptions, chain []*x509.Certificate) (time.Time, bool) {
+func validAt(leaf *x509.Certificate, options x509.VerifyOptions, chain []*x509.Certificate, from time.Time) (time.Time, bool) {
 	for _, part := range chain {
 		options.CurrentTime = part.NotBefore
+		if from.After(part.NotBefore) {
+			options.CurrentTime = from
+		}
 		if _, err := leaf.Verify(options); err == nil {
-			return part.NotBefore, true
+			return options.CurrentTime, true
 		}
 	}
 	return time.Time{}, false

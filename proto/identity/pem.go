@@ -138,7 +138,7 @@ var (
 	// pemBlock matches the two labels and the body. The header of an encrypted key has single hyphens.
 	pemBlock = regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]+)-----((?:-?[^-])*)-----END ([A-Z0-9 ]+)-----`)
 	// strayMarker matches what remains of the first or last line of a block, also after an editor has replaced its hyphens.
-	strayMarker = regexp.MustCompile(`-----(BEGIN|END)|(BEGIN|END) [A-Z0-9 ]*(CERTIFICATE|CRL|KEY)`)
+	strayMarker = regexp.MustCompile(`-----(BEGIN|END)|\b(BEGIN|END) [A-Z0-9 ]*(CERTIFICATE|CRL|KEY)`)
 	// bareBase64 matches more than any word has, in lines of any width. Within a line it must begin as DER does, since a long
 	// URL or a fingerprint is explanatory text.
 	bareBase64 = regexp.MustCompile(`(?m)(?:^[ \t]*|MI)(?:[A-Za-z0-9+/](?:[ \t]*\r?\n[ \t]*)?){62,}=*`)

@@ -59,6 +59,7 @@ func TestFiles_AsEditorsSaveThem(t *testing.T) {
 		"copied on Windows": func(text string) string { return text + "\x1a" },
 		"no final line end": strings.TrimSpace,
 		"UTF-16":            func(text string) string { return utf16(strings.ReplaceAll(text, "\n", "\r\n")) },
+		"subjects":          replace("-----BEGIN", "subject=CN = STORAGE BACKEND CERTIFICATE AUTHORITY\n-----BEGIN"),
 		"comments": replace("-----BEGIN", "# Z\xfcrich, see https://pki.example.com/production/issuing/second/generation/of/the/authority/for/storage\n"+
 			"SHA256(ca.pem)= "+strings.Repeat("0f", 32)+"\n-----BEGIN"),
 	} {
@@ -122,6 +123,24 @@ func TestSource_RejectedCAFile(t *testing.T) {
 		}
 		if now := s.Current(); now.Revoked(gone) != c.applies || checkServer(now) != nil {
 			t.Errorf("%s: revoked: %v; own certificate: %v", name, now.Revoked(gone), checkServer(now))
+		}
+	}
+}
+
+func TestSource_RevokesDespiteAnyFault(t *testing.T) {
+	for name, spoil := range map[string]func(p *pki, list []byte){
+		"the list has replaced the CA": func(p *pki, list []byte) { p.write(p.files.CA, []byte(block("X509 CRL", list))) },
+		"the key is exposed":           func(p *pki, _ []byte) { must(t, os.Chmod(p.files.Key, 0o644)) },
+		"the certificate is missing":   func(p *pki, _ []byte) { must(t, os.Remove(p.files.Cert)) },
+	} {
+		p := newPKI(t)
+		gone, list := p.revokeOperator()
+		s, err := identity.Open(p.files, checkServer)
+		must(t, err)
+		p.write(p.files.CA, p.CAFile())
+		spoil(p, list)
+		if err, now := s.Reload(), s.Current(); err == nil || !now.Revoked(gone) || checkServer(now) != nil {
+			t.Errorf("%s: %v; revoked: %v; own certificate: %v", name, err, now.Revoked(gone), checkServer(now))
 		}
 	}
 }

@@ -108,13 +108,23 @@ func (s *Source) load() error {
 	if notNow := (*NotNowError)(nil); errors.As(err, &notNow) {
 		s.retry = time.Now().Add(retryPause)
 	}
-	if inUse := s.inUse.Load(); inUse != nil && IsFormError(err) {
-		rejected, _ := ReadPEM(s.files.CA) // err has its fault
-		s.inUse.Store(inUse.WithRevocationsOf(rejected))
-	}
 	if err != nil {
+		s.addRevocations(err)
 		return err
 	}
 	s.inUse.Store(read)
 	return nil
+}
+
+// addRevocations applies the lists of the CA file although the files have a fault, so that none keeps a revoked key valid.
+// A well-formed file that revokes the own certificate waits for its replacement, which may be about to arrive.
+func (s *Source) addRevocations(fault error) {
+	inUse := s.inUse.Load()
+	if inUse == nil {
+		return
+	}
+	read, _ := ReadPEM(s.files.CA) // fault includes its error
+	if next := inUse.WithRevocationsOf(read); IsFormError(fault) || next.RevokedIn(next.Chain()) == nil {
+		s.inUse.Store(next)
+	}
 }

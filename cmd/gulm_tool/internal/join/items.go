@@ -29,7 +29,9 @@ type item struct {
 	path, key string
 	// local is on the machine, and wanted in the bundle; empty where there is none.
 	local, wanted []byte
-	action        action
+	// stored is local before it was decoded.
+	stored []byte
+	action action
 }
 
 // name is its key in record.Written.
@@ -75,7 +77,9 @@ func (p *plan) itemsOf(r *role) (items []*item, err error) {
 		}
 		if it.key != "" {
 			it.local = findLine(it.local, it.key)
-		} else if it.local != nil && it.wanted != nil {
+		}
+		it.stored = it.local
+		if it.key == "" && it.local != nil && it.wanted != nil {
 			it.local, it.wanted = host.DecodeText(it.local), host.DecodeText(it.wanted)
 		}
 	}

@@ -274,7 +274,7 @@ func (p *plan) checkNoOtherConfiguration() error {
 		if err != nil {
 			return err
 		}
-		if old != nil && !bytes.Equal(host.DecodeText(old), host.DecodeText(p.bundle.Files[name])) && !slices.Contains(p.record.Written[name], checksum(old)) {
+		if old != nil && !bytes.Equal(host.DecodeText(old), host.DecodeText(p.bundle.Files[name])) && !isRecorded(old, p.record.Written[name]...) {
 			return reject("move the .ccs files away", "%s exists, and differs from the bundle's", p.file(name))
 		}
 	}

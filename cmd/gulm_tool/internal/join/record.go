@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/gulm_tool/internal/bundle"
@@ -31,9 +32,16 @@ type record struct {
 	Updating []string `json:"updating,omitempty"`
 }
 
-func checksum(value []byte) string {
-	value, _ = ccs.CutVersion(host.DecodeText(value))
+func checksum(value []byte) string { return checksumOfBytes(host.DecodeText(value)) }
+
+func checksumOfBytes(value []byte) string {
+	value, _ = ccs.CutVersion(value)
 	return fmt.Sprintf("%x", sha256.Sum256(value))
+}
+
+// isRecorded reports whether a value has one of the checksums. Those of release 0.5.0 include a byte order mark.
+func isRecorded(value []byte, checksums ...string) bool {
+	return slices.Contains(checksums, checksum(value)) || slices.Contains(checksums, checksumOfBytes(value))
 }
 
 // readRecord returns the machine's record, or what its .ccs files tell if it has none.
@@ -97,7 +105,7 @@ func NotePull(dir string, version uint64) error {
 // supersedesPull reports whether an item is as "config pull" has left it, and the bundle has at least that version.
 func (p *plan) supersedesPull(it *item) bool {
 	_, version := ccs.CutVersion(it.local)
-	return p.record.Pulled[it.name()] == checksum(it.local) && p.bundle.Order().Version >= version
+	return isRecorded(it.stored, p.record.Pulled[it.name()]) && p.bundle.Order().Version >= version
 }
 
 func private(data []byte) *file { return &file{data: data, mode: 0o600, uid: -1, gid: -1} }

@@ -100,7 +100,7 @@ func (p *plan) decide(it *item) action {
 		return leave
 	case it.role.joined && isLink(it.path) && len(it.wanted) > 0:
 		return keep
-	case slices.Contains(written, checksum(it.local)), checksum(it.local) == checksum(it.wanted), p.supersedesPull(it):
+	case isRecorded(it.stored, written...), checksum(it.local) == checksum(it.wanted), p.supersedesPull(it):
 		return replace
 	case len(it.local) == 0 && (it.key != keyWatchdog || !it.role.joined || !recorded && p.predatesCredentials(it.path, it.role)): // to remove that line is an edit
 		return replace

@@ -4,6 +4,7 @@ package join
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"fmt"
 	"net/netip"
 	"os"
@@ -80,6 +81,22 @@ func TestUpdate_KeepsLocalEdits(t *testing.T) {
 		s.warned(`the bundle has servers = ["192.0.2.12"]`)
 		s.contains(bundle.NodeSettings, "192.0.2.200", true)
 		s.contains("cluster.ccs", "farm", true)
+	})
+}
+
+// Release 0.5.0 has installed a file with its byte order mark, and has included that in the checksum.
+func TestUpdate_RecordOfAMarkedFile(t *testing.T) {
+	withSite(t, func(t *testing.T, s *site) {
+		s.join(s.bundle("lk1"))
+		path := s.host.file("nodes.ccs")
+		plain := must(content(path))
+		marked := "\ufeff" + string(plain)
+		s.write(path, marked)
+		s.replace(s.host.file(recordFile), checksum(plain), fmt.Sprintf("%x", sha256.Sum256([]byte(marked))))
+		if r := s.join(s.correct("nodes.ccs", "2.1", "2.9")); len(r.Kept) > 0 {
+			t.Errorf("%+v", r)
+		}
+		s.contains("nodes.ccs", "2.9", true)
 	})
 }
 

@@ -127,7 +127,7 @@ func schemaOf(t testing.TB, object any) *jsonschema.Schema {
 	return s
 }
 
-// addMessages adds the schemas of the objects of package wirejson that are part of a type.
+// addMessages adds the schemas of the objects of wirejson.go that are part of a type.
 func addMessages(t testing.TB, known map[reflect.Type]*jsonschema.Schema, typ reflect.Type) {
 	switch typ.Kind() {
 	case reflect.Pointer, reflect.Slice, reflect.Map:

@@ -91,7 +91,8 @@ step_releases() {
 step_race() {
 	use_race_detector
 	run go test -tags e2e "${race[@]}" -timeout 15m -skip '^Test(Simulation|Doubt|Watchdog)' ./cmd/internal/{noded,noded/programs,lockserver}
-	run go test -tags e2e "${race[@]}" ./fence ./client/{jobtree,kernel/internal/kerneldlm} ./cmd/internal/{service/secrets,tool,service/reclaim} ./server/{master,rpc/...,session,machine}
+	run go test -tags e2e "${race[@]}" ./fence ./client/{jobtree,kernel/internal/dlm} ./cmd/internal/{serverconf,tool,service} \
+		./server/internal/{master,rpc/...,outbox,machine}
 	GULM_SEED=1 must_run TestSimulation -tags e2e "${race[@]}" ./server/gulmtest -schedules 1
 }
 

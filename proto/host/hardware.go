@@ -42,7 +42,7 @@ var virtualAddresses = []string{
 // Hardware describes the hardware of this machine: parts of the form KIND=HASH, separated by
 // spaces. "uuid" is that of the firmware (DMI), and there is a "mac" for each permanent,
 // globally unique address of a network adapter. Placeholders, and what this process may not
-// read, are left out, so the description may be empty. It also has the machine's kind; see package machinekind.
+// read, are left out, so the description may be empty. It also has the machine's kind; see names.IsPhysical.
 func Hardware() string {
 	if a := remembered.Load(); a != nil {
 		return a.hardware

@@ -13,7 +13,7 @@ import (
 )
 
 // userCallRate and userCallBurst limit the calls that local users cause. They are below the servers' limit for one certificate
-// (package admission): the rest is for the daemon's own session, without which the node expires.
+// (rpc.Limiter): the rest is for the daemon's own session, without which the node expires.
 const userCallRate, userCallBurst = 350, 3500
 
 // pacer is the token bucket for the calls of local users.

@@ -1,7 +1,7 @@
 // Package settings reads the settings of a daemon from flags, environment variables and a TOML file, in this order of
 // precedence, and collects what is wrong with them.
 //
-// A value that cannot be decoded is [Fatal], and nothing is used in its place. Package lastgood has the rule for a restart.
+// A value that cannot be decoded is [Fatal], and nothing is used in its place. Package service has the rule for a restart.
 //
 // duration.go parses the durations that users write in flags and settings.
 //

@@ -3,7 +3,7 @@
 
 debs+=(nftables libnftables1 libnftnl11 libmnl0 libxtables12 libjansson4 libgmp10 libedit2)
 
-# test_devices TESTS [FLAG] runs tests of the package dlmmaster against the DLM of nodes 1 and 2.
+# test_devices TESTS [FLAG] runs tests of the package central against the DLM of nodes 1 and 2.
 test_devices() {
 	local n priority=''
 	# dlm_user_request uses a freed lock if the rejection of a try arrives before it returns. Newer kernels can preempt it even on one CPU.

@@ -2,5 +2,5 @@
 //
 // Step takes an event, and returns the next state and what the caller has to do. If the next state has another Note,
 // the caller stores that first; if it cannot, it uses the result of Fail instead. The caller owns the locks, the file
-// and the clock, so package dlmmaster and the exhaustive search of package delegationmodel run the same code.
+// and the clock, so package central and the exhaustive search in the tests run the same code.
 package rangestate

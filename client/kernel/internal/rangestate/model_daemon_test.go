@@ -56,7 +56,7 @@ func (r *run) dispatch(n uint8) {
 	}
 }
 
-// route follows startLocally of dlmmaster.
+// route follows startLocally of package central.
 func (r *run) route(n, i uint8) {
 	d := &r.nodes[n].daemon
 	r.sendReleasesFor(n, i)
@@ -232,7 +232,7 @@ func (r *run) learn(n uint8) {
 	r.finishLearning(n)
 }
 
-// recallLock follows recallLocal of dlmmaster.
+// recallLock follows recallLocal of package central.
 func (r *run) recallLock(n, i uint8) {
 	o := &r.nodes[n]
 	d, isNoted := &o.daemon, o.file.has[i]

@@ -9,7 +9,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 )
 
-// This file runs the product's state machine, as change.go of dlmmaster does.
+// This file runs the product's state machine, as change.go of package central does.
 
 // delegation returns the mode on which local locks may rely.
 func (d *daemon) delegation() mode {

@@ -36,7 +36,7 @@ func (c Caller) User() jobtree.User {
 	return jobtree.User{UID: c.UID, Lockspace: c.Lockspaces.ConfinedTo()}
 }
 
-// InQuota returns the caller as package quota knows it.
+// InQuota returns the caller as the quota knows it.
 func (c Caller) InQuota() proc.QuotaProcess {
 	return proc.QuotaProcess{PID: c.PID, UID: c.UID, Lockspace: c.Lockspaces.ConfinedTo()}
 }

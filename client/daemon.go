@@ -258,11 +258,6 @@ func Silence(runDir string) (session uint64, silence time.Duration, known bool) 
 	return live.Silence(runDir)
 }
 
-// BeginProgram has no effect.
-//
-// Deprecated: WitnessProgram is enough.
-func (n *Node) BeginProgram(uint64) {}
-
 // WitnessProgram is for the node daemon, which calls the result with each message of one stream of a program's session
 // before it passes the message on. After an error it ends the stream instead. So the log position of the machine covers
 // the program, also after a restart of the daemon.
@@ -271,16 +266,6 @@ func (n *Node) WitnessProgram(uint64) func(*gulmv1.SessionReply) error {
 		return func(*gulmv1.SessionReply) error { return errNoDaemon }
 	}
 	return n.record.Stream().Note
-}
-
-// ForgetProgram only returns ErrInvalid if Config.RunDir is not set.
-//
-// Deprecated: the log position of a machine outlasts its programs.
-func (n *Node) ForgetProgram(uint64, bool) error {
-	if n.cfg.RunDir == "" {
-		return errNoDaemon
-	}
-	return nil
 }
 
 // errNoDaemon rejects calls that only the node daemon makes.

@@ -320,7 +320,6 @@ func (ls *Lockspace) delegates(ctx context.Context, name string) ([]RangeConflic
 	for _, h := range reply.GetHolders() {
 		found = append(found, RangeConflict{
 			Range: Range{End: MaxOffset, Kind: RangeWrite}, Node: h.GetNode(), Session: h.GetSession(), Retained: h.GetRetained(),
-			Frozen: h.GetRetained(),
 		})
 	}
 	return found, nil

@@ -64,8 +64,6 @@ type Gulm struct {
 	locks map[gulmHolder]*Lock
 	// busy has the holders that wait in State or Hold, also for what comes before their request.
 	busy map[gulmHolder]*gulmCall
-	// parted has the keys about whose parts calls are in progress.
-	parted map[string]*partedKey
 }
 
 // gulmCall is a call of State or Hold in progress.
@@ -101,15 +99,11 @@ func (ls *Lockspace) Gulm() *Gulm {
 // An error that also matches ErrDemoted may have cost the holder its former state; it still has to unlock the key.
 // Other errors leave the state as it was: ErrTryFailed; ErrBusy while another call of
 // the holder waits; ErrInvalid; gulmerr.ErrNotRecovering for GulmNoExp; and those of Lock
-// and Convert. ErrInUse if the key is used in parts (see Part); a holder that was demoted is Unlocked then.
+// and Convert.
 func (g *Gulm) State(ctx context.Context, key string, sub uint64, state Mode, flags ...GulmFlag) (*Lock, error) {
 	if state != PR && state != CW && state != EX {
 		return nil, fmt.Errorf("lock %q in lockspace %q: %w", key, g.space.name,
 			gulmerr.New(ErrInvalid, "%v is not a state; use PR, CW or EX", state))
-	}
-
-	if err := g.checkNoParts(ctx, key, sub); err != nil {
-		return nil, err
 	}
 
 	ask := terms{flags: NoVictim, owner: sub}
@@ -144,29 +138,14 @@ func (g *Gulm) lock(ctx context.Context, holder gulmHolder, mode Mode, ask terms
 	if !held {
 		defer n.beginTaking()()
 		ask.holder = &holder
-		l, err := g.space.lock(ctx, holder.key, mode, ask)
-		if err != nil {
-			return nil, err
-		}
-		if err := g.excludeParts(ctx, holder, l); err != nil {
-			l.giveUp()
-			return nil, err
-		}
-		return l, nil
+		return g.space.lock(ctx, holder.key, mode, ask)
 	}
 	ask.flags &^= NoBlocking | Expedite // for new locks only
 	if ask.flags&noQueue == 0 {
 		ask.flags |= DemoteOnDeadlock
 	}
-	before := l.Mode()
 	if err := l.convert(ctx, mode, ask); err != nil {
 		return nil, err
-	}
-	if before == NL || l.Status()&Demoted != 0 {
-		if err := g.excludeParts(ctx, holder, l); err != nil {
-			_ = l.Unlock() // fails only if it is gone
-			return nil, err
-		}
 	}
 	return l, nil
 }
@@ -337,14 +316,6 @@ type GulmHolder struct {
 	State   Mode
 	// Retained: the session has failed or withdrawn, and its lock is retained.
 	Retained bool
-	// Start and End are the part that it holds, 0 and MaxOffset for the whole key.
-	//
-	// Deprecated: Use byte ranges, see [Lockspace.RangeTest].
-	Start, End uint64
-	// Frozen equals Retained.
-	//
-	// Deprecated: Use Retained.
-	Frozen bool
 }
 
 // Query returns the holders of a key, other than the given one, whose states conflict with
@@ -366,7 +337,6 @@ func (g *Gulm) Query(ctx context.Context, key string, sub uint64, state Mode) (f
 	for _, h := range reply.GetHolders() {
 		found = append(found, GulmHolder{
 			Node: h.GetNode(), Session: h.GetSession(), Sub: h.GetOwner(), State: Mode(h.GetMode()), Retained: h.GetRetained(),
-			End: MaxOffset, Frozen: h.GetRetained(),
 		})
 	}
 	return found, reply.GetMore(), nil
@@ -374,7 +344,7 @@ func (g *Gulm) Query(ctx context.Context, key string, sub uint64, state Mode) (f
 
 // DropExpired releases the retained locks of a node, or of all nodes with "", on keys that
 // match a mask, and returns how many there were. A mask is compared byte by byte; 0xff matches
-// any byte, and the key may be longer. For keys with parts, see Part.
+// any byte, and the key may be longer.
 //
 // Errors: gulmerr.ErrNotFenced until the node's fence has succeeded; ErrUnknownNode;
 // gulmerr.ErrNotRecovering in a lockspace with journals, whose recovery releases the locks;
@@ -395,7 +365,7 @@ func (g *Gulm) DropExpired(ctx context.Context, node string, mask []byte) (int, 
 //
 // The locks end for this process when Withdraw begins; calls that wait for one fail with
 // ErrUnlocked, those for byte ranges with gulmerr.ErrCanceled. Errors: gulmerr.ErrInUse in a
-// lockspace with journals, see Mount.Withdraw; ErrInvalid, see also Part; ctx's, after which the request
+// lockspace with journals, see Mount.Withdraw; ErrInvalid; ctx's, after which the request
 // goes on; what ended the session.
 func (g *Gulm) Withdraw(ctx context.Context, mask []byte) (int, error) {
 	if len(mask) == 0 {
@@ -429,9 +399,6 @@ func (g *Gulm) startWithdraw(mask []byte) (answered <-chan answer, ends []contex
 	}
 	if ls.mount != nil {
 		return nil, nil, gulmerr.New(gulmerr.ErrInUse, "it is mounted: use Mount.Withdraw")
-	}
-	if err := g.checkMask(mask); err != nil {
-		return nil, nil, err
 	}
 
 	ls.delegations.giveBack(true)

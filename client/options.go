@@ -69,10 +69,6 @@ type Config struct {
 	RunDir string
 	// Programs is set by the node daemon only: it returns the sessions of the programs that are logged in.
 	Programs func() []uint64
-	// ProgramNames is ignored.
-	//
-	// Deprecated: the servers judge a machine as a whole.
-	ProgramNames func() map[uint64]string
 	// Holds is set by the node daemon only, if its watchdog is to be fed while it is idle. It reports true from before the
 	// servers can grant anything to a program or the kernel until they have confirmed the end of that.
 	Holds func() bool

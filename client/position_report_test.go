@@ -75,7 +75,5 @@ func TestAttach_ForgetsWhatWasForAnotherMaster(t *testing.T) {
 func TestPrograms_NeedARunDirectory(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		wantErr(t, s.ls.node.WitnessProgram(7)(&gulmv1.SessionReply{}), ErrInvalid)
-		wantErr(t, s.ls.node.ForgetProgram(7, true), ErrInvalid)
 	})
-	withRecord(t, func(t *testing.T, s *script, _ string) { wantErr(t, s.ls.node.ForgetProgram(7, true), nil) })
 }

@@ -74,14 +74,6 @@ type RangeConflict struct {
 	Session uint64
 	// Retained: the owner's node has failed or withdrawn, and the range is retained.
 	Retained bool
-	// Frozen equals Retained.
-	//
-	// Deprecated: Use Retained.
-	Frozen bool
-	// Waiting is false.
-	//
-	// Deprecated: Only held ranges are reported as conflicts.
-	Waiting bool
 }
 
 // NewRangeOwner returns a new owner, for an open file. Owners that the caller chooses itself must
@@ -279,6 +271,6 @@ func conflictFromWire(c *gulmv1.RangeConflict) RangeConflict {
 	}
 	return RangeConflict{
 		Range: Range{RangeOwner(c.GetOwner()), c.GetStart(), c.GetEnd(), kind}, Node: c.GetNode(), Session: c.GetSession(),
-		Retained: c.GetRetained(), Frozen: c.GetRetained(),
+		Retained: c.GetRetained(),
 	}
 }

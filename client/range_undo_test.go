@@ -82,22 +82,6 @@ func TestPatientRange_WaitsForTheAnswer(t *testing.T) {
 	})
 }
 
-// Whether the guard may go depends on the answer.
-func TestPart_WaitsForTheAnswerAfterItsContext(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
-		g := joinSpace(t, dialNode(t, c, "n1")).Gulm()
-		_, err := g.StatePart(t.Context(), "k", 1, Part{Start: 0, End: 1}, EX)
-		wantErr(t, err, nil)
-		c.with(func(f *faults) { f.holdReplies = true })
-		taken := later(func() error {
-			_, err := g.StatePart(shortly(t, time.Millisecond), "k", 2, Part{Start: 5, End: 6}, EX)
-			return err
-		})
-		time.Sleep(2 * verdictLimit)
-		wantOnlyAfter(t, taken, func() { c.with(func(f *faults) { f.holdReplies = false }) })
-	})
-}
-
 func TestFlock_ReplyAfterTheEndOfItsCallIsIgnored(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		taken := later(func() error { _, err := s.ls.Flock(t.Context(), "f", 1, RangeWrite); return err })

@@ -259,10 +259,6 @@ func TestLogout_SparesWhatACallMayHaveInherited(t *testing.T) {
 			return err
 		},
 		"key": func(ctx context.Context, ls *Lockspace) error { _, err := ls.Gulm().State(ctx, "k", 1, CW); return err },
-		"part": func(ctx context.Context, ls *Lockspace) error {
-			_, err := ls.Gulm().StatePart(ctx, "k", 1, Part{End: 1}, EX)
-			return err
-		},
 	} {
 		for onEnd, want := range map[ProgramEnd]int{KeepLocks: 0, ReleaseLocks: 1} {
 			withHookedDaemon(t, func(t *testing.T, d *hookedDaemon) {

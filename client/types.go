@@ -196,12 +196,10 @@ const (
 	// EventShed: the servers hold too many locks: unlock those that are only cached. Repeated until there
 	// are few enough.
 	EventShed
-	// EventForgotten does not occur: a node that has seen log entries which the lock servers have lost gets EventExpired.
-	EventForgotten
 )
 
 // eventNames is indexed by EventKind.
-var eventNames = [...]string{"", "jeopardy", "lost", "safe", "expired", "connected", "disconnected", "shed", "forgotten"}
+var eventNames = [...]string{"", "jeopardy", "lost", "safe", "expired", "connected", "disconnected", "shed"}
 
 // String returns the kind as one lower-case word.
 func (k EventKind) String() string {

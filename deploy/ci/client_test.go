@@ -23,7 +23,7 @@ const (
 
 // generalNames are meant for applications, although only the node daemon uses them in this module.
 var generalNames = strings.Fields(`
-	AdoptOrphan AnyOrder AtHead Config.ShutsDown Config.Watchdog Deadlines.Lost DefaultWatchdogTimeout DemoteOnDeadlock Demoted ErrInvalid ErrLimit ErrNotConfirmed
+	AdoptOrphan AnyOrder AtHead Config.ShutsDown Config.Watchdog DefaultWatchdogTimeout DemoteOnDeadlock Demoted ErrInvalid ErrLimit ErrNotConfirmed
 	ErrNoLockspace ErrNotHeld ErrWaits Event EventConnected EventDisconnected Expedite GulmHolder.Sub KeepLocks Lock.Sub Lockspace.Flock
 	Lockspace.RangeTest NoVictim
 	Node.Expiry Node.Lost NodeExpired NodeFenced NodeInfo NodeLoggedIn NotifyHolders OrDeferred OrShared OtherMode PolicyFence Probe.Bound

@@ -252,31 +252,3 @@ func TestInherited_OutlivesLogoutDuringUnansweredRequest(t *testing.T) {
 		s.wantKept()
 	})
 }
-
-// Both calls get the lock on the key, and then no answer about its parts.
-func TestInherited_OutlivesFailedCheckOfParts(t *testing.T) {
-	for name, take := range map[string]func(context.Context, *client.Gulm) error{
-		"State": func(ctx context.Context, g *client.Gulm) error {
-			_, err := g.State(ctx, "backup", 1, client.CW)
-			return err
-		},
-		"StatePart": func(ctx context.Context, g *client.Gulm) error {
-			_, err := g.StatePart(ctx, "backup", 1, client.Part{End: 9}, client.EX)
-			return err
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			withSuccessor(t, func(s successor) {
-				space := s.joinWith(s.deafAfter("parts"))
-				if err := take(s.within(time.Second), space.Gulm()); !errors.Is(err, context.DeadlineExceeded) {
-					s.t.Fatal(err)
-				}
-				time.Sleep(30 * time.Second) // the connection heals
-				if err := space.Node().Logout(s.t.Context()); err != nil {
-					s.t.Fatal(err)
-				}
-				s.wantKept()
-			})
-		})
-	}
-}

@@ -15,6 +15,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/ranges"
 )
 
 // TestMigrate migrates what binaries of the release have written, and serves it. lk1 has the default log store, lk2 has
@@ -182,10 +183,9 @@ func checkRanges(ctx context.Context, c *cluster, app *client.Lockspace) {
 		if _, err := app.TryRangeLock(ctx, "file", client.Range{Start: offset, End: offset}); !errors.Is(err, want) {
 			c.t.Errorf("byte %d of the file: %v, want %v", offset, err, want)
 		}
-		part, lock, unlock := client.Part{Start: offset, End: offset}, app.Gulm().StatePart, app.Gulm().UnlockPart
-		if _, err := lock(ctx, "key", 1, part, client.PR, client.GulmTry); !errors.Is(err, want) {
+		if _, err := app.TryRangeLock(ctx, ranges.Parts("key"), client.Range{Start: offset, End: offset}); !errors.Is(err, want) {
 			c.t.Errorf("byte %d of the key: %v, want %v", offset, err, want)
 		}
-		c.must(unlock(ctx, "key", 1, part))
+		c.must(app.RangeUnlock(ctx, ranges.Parts("key"), client.Range{Start: offset, End: offset}))
 	}
 }

@@ -67,6 +67,4 @@
 //
 // Names of resources are strings of 1 to 255 arbitrary bytes, names of lockspaces of 1 to 64 bytes.
 // Names that contain "\x00gulm " are reserved for slots and announcements.
-//
-// The node daemon is built on this package. Applications can ignore the names that it alone uses, which DESIGN.md lists.
 package client

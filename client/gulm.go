@@ -2,12 +2,8 @@ package client
 
 import (
 	"context"
-	"fmt"
-	"slices"
 
-	"lock_gulmd/client/internal/stream"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/client/internal/session"
 )
 
 // GulmFlag changes how Gulm.State asks for a state. Flags may be combined with | or
@@ -32,22 +28,6 @@ const (
 	GulmNoCallBacks GulmFlag = 0x100
 )
 
-// gulmFlags translates GULM's flags into those of locks. A row with a mode applies to
-// requests for that mode only.
-var gulmFlags = [...]struct {
-	gulm GulmFlag
-	mode Mode
-	lock Flag
-}{
-	{gulm: GulmTry, lock: noQueue},
-	{gulm: GulmDoCB, lock: NotifyHolders},
-	{gulm: GulmAny, mode: PR, lock: OrDeferred},
-	{gulm: GulmAny, mode: CW, lock: OrShared},
-	{gulm: GulmNoExp, lock: DuringRecovery},
-	{gulm: GulmPriority, lock: AtHead | AnyOrder},
-	{gulm: GulmNoCallBacks, lock: NoBlocking},
-}
-
 // Gulm offers a lockspace to programs that were written for GULM. A holder is this
 // node with a sub-id of its choice. It brings keys, which are names of resources, into
 // states, which are modes: Shared (PR), Deferred (CW) and Exclusive (EX); a key without
@@ -57,37 +37,12 @@ var gulmFlags = [...]struct {
 // should be one process or thread; see WithOwner.
 //
 // Every grant delivers the key's value block. Only a node that holds the block writes it; see Hold.
-type Gulm struct {
-	space *Lockspace
-	// locks has the lock of each holder, from its first request until it is gone. The
-	// node's lock protects it and busy.
-	locks map[gulmHolder]*Lock
-	// busy has the holders that wait in State or Hold, also for what comes before their request.
-	busy map[gulmHolder]*gulmCall
-}
+type Gulm session.Gulm
 
-// gulmCall is a call of State or Hold in progress.
-type gulmCall struct {
-	unwanted <-chan struct{} // see call
-}
-
-// gulmHolder is a sub-id on a key, or, with block, the node that holds the value block.
-type gulmHolder struct {
-	key   string
-	sub   uint64
-	block bool
-}
+func (g *Gulm) engine() *session.Gulm { return (*session.Gulm)(g) }
 
 // Gulm returns the lockspace for programs that were written for GULM; always the same one.
-func (ls *Lockspace) Gulm() *Gulm {
-	n := ls.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if ls.gulm == nil {
-		ls.gulm = &Gulm{space: ls, locks: map[gulmHolder]*Lock{}, busy: map[gulmHolder]*gulmCall{}}
-	}
-	return ls.gulm
-}
+func (ls *Lockspace) Gulm() *Gulm { return (*Gulm)(ls.engine().Gulm()) }
 
 // State brings a holder into Shared, Deferred or Exclusive, and waits as long as ctx
 // allows. It returns the holder's lock, the same one until that is unlocked. Only its
@@ -101,76 +56,8 @@ func (ls *Lockspace) Gulm() *Gulm {
 // the holder waits; ErrInvalid; gulmerr.ErrNotRecovering for GulmNoExp; and those of Lock
 // and Convert.
 func (g *Gulm) State(ctx context.Context, key string, sub uint64, state Mode, flags ...GulmFlag) (*Lock, error) {
-	if state != PR && state != CW && state != EX {
-		return nil, fmt.Errorf("lock %q in lockspace %q: %w", key, g.space.name,
-			gulmerr.New(ErrInvalid, "%v is not a state; use PR, CW or EX", state))
-	}
-
-	ask := terms{flags: NoVictim, owner: sub}
-	for _, f := range flags {
-		for _, row := range gulmFlags {
-			if f&row.gulm != 0 && (row.mode == NL || row.mode == state) {
-				ask.flags |= row.lock
-			}
-		}
-	}
-	return g.lock(ctx, gulmHolder{key: key, sub: sub}, state, ask)
-}
-
-// lock converts the holder's lock to a mode, or takes one if the holder has none.
-func (g *Gulm) lock(ctx context.Context, holder gulmHolder, mode Mode, ask terms) (*Lock, error) {
-	n, own := g.space.node, &gulmCall{ctx.Done()}
-	n.mu.Lock()
-	if g.busy[holder] != nil {
-		n.mu.Unlock()
-		return nil, fmt.Errorf("lock %q in lockspace %q: %w", holder.key, g.space.name, ErrBusy)
-	}
-	g.busy[holder] = own
-	l := g.locks[holder]
-	held := l != nil && l.isHeld()
-	n.mu.Unlock()
-	defer func() {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		delete(g.busy, holder)
-	}()
-
-	if !held {
-		defer n.beginTaking()()
-		ask.holder = &holder
-		return g.space.lock(ctx, holder.key, mode, ask)
-	}
-	ask.flags &^= NoBlocking | Expedite // for new locks only
-	if ask.flags&noQueue == 0 {
-		ask.flags |= DemoteOnDeadlock
-	}
-	if err := l.convert(ctx, mode, ask); err != nil {
-		return nil, err
-	}
-	return l, nil
-}
-
-// lockOf returns the lock of a holder, nil if it has none, or if holder is nil.
-func (g *Gulm) lockOf(holder *gulmHolder) *Lock {
-	if holder == nil {
-		return nil
-	}
-	return g.locks[*holder]
-}
-
-// find returns the lock of a holder for an operation that needs one, ErrBusy while the holder
-// waits in State or Hold, or ErrNotHeld.
-func (g *Gulm) find(operation string, holder gulmHolder) (*Lock, error) {
-	n := g.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	err := ErrNotHeld
-	if c := g.busy[holder]; c != nil && !isClosed(c.unwanted) {
-		err = ErrBusy
-	} else if l := g.lockOf(&holder); l != nil {
-		return l, nil
-	}
-	return nil, fmt.Errorf("%s %q in lockspace %q: %w", operation, holder.key, g.space.name, err)
+	l, err := g.engine().State(ctx, key, sub, session.Mode(state), session.GulmFlag(union(flags)))
+	return (*Lock)(l), err
 }
 
 // Unlock unlocks a holder's key. If value is not nil, the holder is Exclusive and the node
@@ -178,25 +65,7 @@ func (g *Gulm) find(operation string, holder gulmHolder) (*Lock, error) {
 // Errors as for Lock.Unlock: ErrNotHeld if the holder has no state; ErrBusy while a call
 // of the holder waits, which the end of its ctx withdraws.
 func (g *Gulm) Unlock(key string, sub uint64, value []byte) error {
-	l, err := g.find("unlock", gulmHolder{key: key, sub: sub})
-	if err != nil {
-		return err
-	}
-	if value != nil {
-		l.SetValue(value)
-	}
-	return l.Unlock()
-}
-
-// Sub returns the sub-id of a lock that Gulm.State returned, 0 for other locks.
-func (l *Lock) Sub() uint64 {
-	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if l.holder == nil {
-		return 0
-	}
-	return l.holder.sub
+	return g.engine().Unlock(key, sub, value)
 }
 
 // Hold makes the node hold the value block of a key, and returns the block: zeros if it was
@@ -211,99 +80,17 @@ func (l *Lock) Sub() uint64 {
 // The block exists as long as any lock on the key, of any node: it may outlive the last
 // Unhold. Errors as for Lock; ErrBusy during another Hold of the key.
 func (g *Gulm) Hold(ctx context.Context, key string) ([]byte, error) {
-	l, err := g.lock(ctx, gulmHolder{key: key, block: true}, NL, terms{flags: Expedite | NoBlocking})
-	if err != nil {
-		return nil, err
-	}
-	return l.Value(), nil
+	return g.engine().Hold(ctx, key)
 }
 
 // Unhold ends Hold. Errors as for Lock.UnlockWait: ErrNotHeld if the node does not hold the
 // value block.
-func (g *Gulm) Unhold(ctx context.Context, key string) error {
-	l, err := g.find("unhold", gulmHolder{key: key, block: true})
-	if err != nil {
-		return err
-	}
-	return l.UnlockWait(ctx)
-}
+func (g *Gulm) Unhold(ctx context.Context, key string) error { return g.engine().Unhold(ctx, key) }
 
 // Sync writes the value block of a key while the holder stays Exclusive: ErrNotHeld if it is
 // not, or if the node does not hold the block. Other errors as for Convert.
 func (g *Gulm) Sync(ctx context.Context, key string, sub uint64, value []byte) error {
-	l, err := g.find("sync", gulmHolder{key: key, sub: sub})
-	if err != nil {
-		return err
-	}
-	n := g.space.node
-	n.mu.Lock()
-	writes := l.mode() == EX && g.holdsBlock(key)
-	n.mu.Unlock()
-	if !writes {
-		return fmt.Errorf("sync %q in lockspace %q: %w", key, g.space.name, ErrNotHeld)
-	}
-	l.SetValue(value)
-	return l.Convert(ctx, EX, Value)
-}
-
-// gulmValueFlag returns Value if a request that takes the lock to mode next, NL for an unlock, uses
-// the value block, and 0 for locks that no Gulm keeps. Every grant reads the block. A lock that
-// leaves EX writes what SetValue was given, if the node holds the block.
-func (l *claim) gulmValueFlag(next Mode) Flag {
-	switch {
-	case l.holder == nil:
-		return 0
-	case !l.isHeld() || l.mode() != EX:
-		return Value
-	case next == EX:
-		return 0 // Sync sets the flag itself
-	case !l.space.gulm.holdsBlock(l.name):
-		l.state.DropUnwritten()
-	}
-	if !l.state.Unwritten() {
-		return 0
-	}
-	return Value
-}
-
-// noteGulmHold records, at a request of a holder, with which lock the node holds the value block.
-func (l *claim) noteGulmHold() {
-	if l.holder == nil {
-		return
-	}
-	l.hold = nil
-	if hold := l.space.gulm.locks[gulmHolder{key: l.name, block: true}]; hold != nil {
-		l.hold = hold.claim
-	}
-}
-
-// gulmHasValue reports whether a holder has a value block. The servers do not tell a block of zeros from none.
-func (l *claim) gulmHasValue() bool {
-	switch {
-	case l.space.gulm.holdsBlock(l.name):
-		return true
-	case l.hold != nil:
-		return false // Unhold has ended it
-	}
-	return Status(l.state.Status())&ValueNotValid != 0 && !l.blank || !isBlank(l.state.Value())
-}
-
-// noteGulmRead follows a grant that has read the value block.
-func (l *claim) noteGulmRead() {
-	if l.holder != nil {
-		l.blank = isBlank(l.state.Value())
-		l.state.ZeroInvalid()
-	}
-}
-
-func isBlank(value []byte) bool {
-	return !slices.ContainsFunc(value, func(b byte) bool { return b != 0 })
-}
-
-// holdsBlock reports whether the node holds the value block of a key.
-func (g *Gulm) holdsBlock(key string) bool {
-	l := g.locks[gulmHolder{key: key, block: true}]
-	return l != nil && l.isHeld()
+	return g.engine().Sync(ctx, key, sub, value)
 }
 
 // GulmHolder is another holder of a key.
@@ -322,24 +109,8 @@ type GulmHolder struct {
 // state. There may be more than are returned. Errors: ErrInvalid; ErrNoLockspace; ctx's; what
 // ended the session.
 func (g *Gulm) Query(ctx context.Context, key string, sub uint64, state Mode) (found []GulmHolder, more bool, err error) {
-	msg := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(key), Mode: gulmv1.Mode(state)}
-	n := g.space.node
-	n.mu.Lock()
-	if own := g.locks[gulmHolder{key: key, sub: sub}]; own != nil {
-		msg.Lock = own.number
-	}
-	n.mu.Unlock()
-
-	reply, err := g.space.ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
-	if err != nil && reply.GetReason() != reasonTryFailed {
-		return nil, false, fmt.Errorf("query %q in lockspace %q: %w", key, g.space.name, err)
-	}
-	for _, h := range reply.GetHolders() {
-		found = append(found, GulmHolder{
-			Node: h.GetNode(), Session: h.GetSession(), Sub: h.GetOwner(), State: Mode(h.GetMode()), Retained: h.GetRetained(),
-		})
-	}
-	return found, reply.GetMore(), nil
+	all, more, err := g.engine().Query(ctx, key, sub, session.Mode(state))
+	return each(all, gulmHolderOf), more, err
 }
 
 // DropExpired releases the retained locks of a node, or of all nodes with "", on keys that
@@ -350,12 +121,7 @@ func (g *Gulm) Query(ctx context.Context, key string, sub uint64, state Mode) (f
 // gulmerr.ErrNotRecovering in a lockspace with journals, whose recovery releases the locks;
 // ctx's, after which the request goes on; what ended the session.
 func (g *Gulm) DropExpired(ctx context.Context, node string, mask []byte) (int, error) {
-	msg := &gulmv1.Request{Op: gulmv1.Op_OP_DROP, Node: []byte(node), Name: slices.Clone(mask)}
-	reply, err := g.space.ask(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, nil)
-	if err != nil {
-		return 0, fmt.Errorf("drop retained locks on %q in lockspace %q: %w", mask, g.space.name, err)
-	}
-	return int(reply.GetNumber()), nil
+	return g.engine().DropExpired(ctx, node, mask)
 }
 
 // Withdraw gives up what this process holds on keys that match a mask of at least one byte,
@@ -368,60 +134,5 @@ func (g *Gulm) DropExpired(ctx context.Context, node string, mask []byte) (int, 
 // lockspace with journals, see Mount.Withdraw; ErrInvalid; ctx's, after which the request
 // goes on; what ended the session.
 func (g *Gulm) Withdraw(ctx context.Context, mask []byte) (int, error) {
-	if len(mask) == 0 {
-		return 0, fmt.Errorf("withdraw from lockspace %q: %w", g.space.name, gulmerr.New(ErrInvalid, "the mask is empty"))
-	}
-
-	answered, ends, err := g.startWithdraw(mask)
-	for _, end := range ends {
-		end(ErrUnlocked)
-	}
-	var reply *gulmv1.Reply
-	if err == nil {
-		reply, err = awaitAnswer(ctx, answered)
-	}
-	if err != nil {
-		return 0, fmt.Errorf("withdraw from %q in lockspace %q: %w", mask, g.space.name, err)
-	}
-	return int(reply.GetNumber()), nil
-}
-
-// startWithdraw removes the locks that match a mask and queues the request to withdraw them, with
-// no other request in between: a lock that this process does not know must not stay held. It
-// returns the channel of the answer, and what ends the contexts of the locks, to be called without
-// the node's lock.
-func (g *Gulm) startWithdraw(mask []byte) (answered <-chan answer, ends []context.CancelCauseFunc, err error) {
-	ls, n := g.space, g.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if err := ls.checkJoined(); err != nil {
-		return nil, nil, err
-	}
-	if ls.mount != nil {
-		return nil, nil, gulmerr.New(gulmerr.ErrInUse, "it is mounted: use Mount.Withdraw")
-	}
-
-	ls.delegations.giveBack(true)
-	ends = ls.removeLocks(mask, ErrUnlocked)
-	r := &stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW, Lockspace: ls.number, Name: slices.Clone(mask)}}
-	answered = n.submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, func(err error) {
-		if err == nil {
-			ls.book.Forget(func(name string) bool { return matches(mask, name) })
-			ls.endCallsBefore(r, func(c *rangeCall) bool { return matches(mask, c.name) })
-		}
-	})
-	return answered, ends, nil
-}
-
-// matches reports whether a mask matches a name; see DropExpired.
-func matches(mask []byte, name string) bool {
-	if len(mask) > len(name) {
-		return false
-	}
-	for i, b := range mask {
-		if b != 0xff && b != name[i] {
-			return false
-		}
-	}
-	return true
+	return g.engine().Withdraw(ctx, mask)
 }

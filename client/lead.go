@@ -1,16 +1,10 @@
 package client
 
 import (
-	"bytes"
 	"context"
-	"errors"
-	"fmt"
-	"time"
+	"iter"
 
-	"lock_gulmd/client/internal/job"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/names"
-	"lock_gulmd/proto/timing"
+	"lock_gulmd/client/internal/session"
 )
 
 // Lead takes part in the election of this name, and calls lead when this process becomes the leader. Its
@@ -23,99 +17,37 @@ import (
 // Until ctx ends, Lead waits through outages, for a node daemon that has not started yet, and while a limit is reached (ErrLimit).
 // Config.Log gets what it waits for. WithWait limits each wait. Other errors are those of RunLocked.
 func Lead(ctx context.Context, name string, lead func(ctx context.Context, token uint64) error, options ...RunOption) error {
-	r := newRun(options)
-	r.config.stands, r.config.job = true, gulmv1.JobWait_JOB_WAIT_UNLIMITED
-	for {
-		a, err := r.stand(ctx, name)
-		if err != nil {
-			return err
-		}
-		deposed := false
-		err = a.run(ctx, r, func(leading context.Context) error {
-			err := lead(leading, a.lock.Token())
-			deposed = a.wasInDoubt()
-			return err
-		})
-		if !deposed || ctx.Err() != nil {
-			return err
-		}
-	}
-}
-
-// limitPause is the time between two attempts of a candidate that a limit has rejected.
-const limitPause = time.Second
-
-// stand is lock for a candidate.
-func (r *run) stand(ctx context.Context, name string) (*admission, error) {
-	for first := true; ; first = false {
-		a, err := r.lock(ctx, name)
-		if !errors.Is(err, ErrLimit) || r.wait >= 0 {
-			return a, err
-		}
-		if first && r.config.Log != nil {
-			r.config.Log.Warn("candidate is rejected, and keeps trying", "err", err)
-		}
-		if !timing.Sleep(ctx, limitPause) {
-			return nil, fmt.Errorf("%w; waited for: %w", context.Cause(ctx), err)
-		}
-	}
-}
-
-// wasInDoubt reports whether the lock has been in doubt since the admission, and before the job gave it up. It does not ask the
-// job's context, which ends a moment later.
-func (a *admission) wasInDoubt() bool {
-	_ = a.lock.Valid() // ends a.held if this process has stood still
-	cause := context.Cause(a.held)
-	return cause != nil && !errors.Is(cause, ErrUnlocked) && !errors.Is(cause, ErrClosed)
+	return session.Lead(ctx, name, lead, each(options, RunOption.engine)...)
 }
 
 // WithAnnounce tells a value of 1 to 512 bytes, such as an address, to the callers of WatchLeader. Lead and RunLocked announce it
 // just before they call their function, and it stays for as long as the lock.
 //
 // They return ErrInvalid for a name of more than 190 bytes, another mode than EX, several slots, WithMinHold or KeepLocks.
-func WithAnnounce(value string) RunOption { return func(r *run) { r.announced = &value } }
+func WithAnnounce(value string) RunOption { return RunOption(session.WithAnnounce(value)) }
 
-// announce writes the announcement into as many value blocks as it needs. The names are new, and no watcher asks for one before the
-// last is held, so no request here waits. The locks end with the session.
-func (r *run) announce(ctx context.Context, leader *Lock) error {
-	if r.announced == nil {
-		return nil
-	}
-	ctx, cancel := r.answerContext(ctx)
-	defer cancel()
-	space, session := leader.space, leader.space.node.Session()
-	rest := job.EncodeAnnouncement(leader.Token(), *r.announced)
-	for part := 1; len(rest) > 0; part++ {
-		l, err := space.Lock(ctx, names.JobPart(leader.name, session, part), EX, Value)
-		if err != nil {
-			return err
-		}
-		size := min(len(l.Value()), len(rest))
-		if err := writePart(ctx, l, rest[:size]); err != nil {
-			return err
-		}
-		rest = rest[size:]
-	}
-	_, err := space.Lock(ctx, names.Announced(leader.name, session), EX)
-	return err
+// Leader is what a watcher knows about an election. The zero value means that no leader has announced itself.
+type Leader struct {
+	// Token is the leader's fencing token, 0 if no leader is known.
+	Token uint64
+	// Node is where the leader runs, and Value is what it has passed to WithAnnounce.
+	Node  string
+	Value string
+	// Unsure means that there may be a leader or not: the lock servers do not answer, or the leader's node has failed and its lock
+	// has not moved yet. The other fields are zero then.
+	Unsure bool
 }
 
-// writePart writes the value block of a lock that is held in EX, until it reads the value back or ctx ends. A write that was under
-// way during possible log loss succeeds, but only invalidates the block.
-func writePart(ctx context.Context, l *Lock, value []byte) error {
-	for {
-		l.SetValue(value)
-		if err := l.Convert(ctx, EX, Value); err != nil {
-			return err
-		}
-		reader, err := l.space.Lock(ctx, l.name, NL, Value)
-		if err != nil {
-			return err
-		}
-		stored := reader.Value()
-		reader.giveUp()
-		if bytes.HasPrefix(stored, value) {
-			return nil
-		}
-	}
+// WatchLeader returns the leader of an election, and then each change. It knows the leaders that use WithAnnounce. Their tokens
+// never decrease; a leader that has come and gone may be skipped, and the zero Leader can appear between any two. A watcher
+// delays no election, even if it is stopped. But like any member, it keeps the candidates from changing the lease of the lockspace.
+//
+// It usually learns of a leader's end at once. If the lock servers have not confirmed the last result for two thirds of the expiry
+// time, it reports Leader.Unsure. Like any news, a result can be outdated when it arrives, so send the token with each request to
+// the leader.
+//
+// It has its own session, and continues through outages. Of the options, WithConfig and WithLockspace apply: use the candidates'
+// lockspace and policy. Unless the caller leaves the loop, the sequence ends with an error: that of ctx, Dial or Join.
+func WatchLeader(ctx context.Context, name string, options ...RunOption) iter.Seq2[Leader, error] {
+	return eachOfSeq(session.WatchLeader(ctx, name, each(options, RunOption.engine)...), func(l session.Leader) Leader { return Leader(l) })
 }

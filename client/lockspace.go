@@ -2,63 +2,104 @@ package client
 
 import (
 	"context"
-	"fmt"
 	"time"
 
-	"lock_gulmd/client/internal/lockstate"
-	"lock_gulmd/client/internal/stream"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/timing"
+	"lock_gulmd/client/internal/session"
 )
 
-// The limits of names, bytes.
+// Cache lets a lockspace keep locks after Unlock. Until another request wants such a lock, this node takes
+// it again without a message to the servers, and passes it on between its own callers likewise. The zero
+// value of a field means its default.
+//
+// It also serves the byte ranges of a file that no other node uses: they cost no message then, and their token is that
+// of the grant of the whole file.
+//
+// A program with KeepLocks cannot use it: locks that nothing uses would stay with the node after its end.
+//
+// Requests for NL, or with flags or an owner, go to the servers as ever, and their locks are not kept. Nor is a lock that is unlocked with
+// flags. The servers count a kept lock as held; DESIGN.md lists where that shows.
+type Cache struct {
+	// Size is how many unused locks are kept, DefaultCacheSize by default. The one that was not used for the
+	// longest time is given back first.
+	Size int
+	// Idle is after which time without use a lock is given back, at the latest after twice that;
+	// DefaultCacheIdle by default.
+	Idle time.Duration
+	// Hold is for how long after a grant by the servers a lock stays with the node although others want it, 0 by
+	// default, one second at most: then two nodes in turn do more than one thing for each message.
+	Hold time.Duration
+	// OnGiveBack, if not nil, is called before the node gives up a mode in which a caller has unlocked the lock: write or
+	// forget what was kept under it. held is that mode, left the one that the node keeps, NL for none. A later caller may be
+	// using the lock meanwhile, in a weaker mode or in Convert.
+	//
+	// The goroutine of JoinOptions.OnBlocking makes the calls. They delay Leave, Logout, other requests for the resource, and
+	// conversions of the lock that strengthen it or read the value block; so callbacks must not wait for those. The exception is
+	// Logout in OnBlocking or OnResult: if it begins while one of them runs, another goroutine makes the remaining calls. A caller
+	// that weakens its lock with Convert or Weaken, or unlocks it with flags, writes its own changes before that.
+	//
+	// A call starts only while Node.Valid returns nil. While the locks are in doubt it is delayed, and the node keeps the lock. There
+	// is no call after the end of the session or of its lease, or for LeaveForce and Withdraw: discard what is cached then. The locks can fall into
+	// doubt during a call, so a long one checks Node.Valid before each write. After ErrLost it waits until Valid returns something
+	// else, since the lock is given back when it returns.
+	OnGiveBack func(name string, held, left Mode)
+}
+
+// The defaults of Cache.
 const (
-	maxSpaceName = 64
-	maxName      = 255
+	DefaultCacheSize = 100000
+	DefaultCacheIdle = 10 * time.Second
 )
 
-// spacePhase is the state of a Lockspace.
-type spacePhase uint8
+// LeaveForce leaves the lockspace with all locks of this node there. Their contexts end
+// (ErrUnlocked), calls that wait for one fail with ErrNoLockspace, and value blocks that one of
+// them could have written are marked as not valid. The caller has stopped using what the locks
+// protect. Errors as for Leave; ErrInUse only if the lockspace is mounted.
+func (ls *Lockspace) LeaveForce(ctx context.Context) error { return ls.engine().LeaveForce(ctx) }
 
-const (
-	spaceJoining spacePhase = iota
-	spaceJoined
-	spaceLeaving
-	spaceLeft
-)
+// Purge releases the orphans that an earlier session has left to this node (see Persistent), in
+// all lockspaces, or those of all sessions with 0. It returns how many there were. Value blocks
+// that one of them could have written are marked as not valid. Errors: ctx's, after which the
+// request goes on; what ended the session.
+func (n *Node) Purge(ctx context.Context, session uint64) (int, error) {
+	return n.engine().Purge(ctx, session)
+}
+
+// SetEntry is one lock of a set.
+type SetEntry struct {
+	// Name of the resource, 1 to 255 bytes; the names of a set are all different.
+	Name string
+	Mode Mode
+	// Flags apply to this lock, together with the options of the set.
+	Flags Flag
+}
+
+// LockSet takes several locks, all or none, and returns them in the order of the entries.
+// They are ordinary locks. It asks for them in the order of their names, for each when the
+// one before is granted, so sets never deadlock with each other if their callers hold no other
+// locks. While it waits it holds the earlier ones; their blocking callbacks are kept until the set
+// is complete.
+//
+// Options and errors are those of Lock, for each of the locks; but WithTimeout bounds the
+// whole, by the clock of this process. A deadlock with locks that are not in a set is found
+// only if both sides use WithOwner. After an error nothing is held, and the text says which
+// lock failed. Locks that an earlier process has left (KeepLocks) stay with the node then, but
+// in the mode that the set has asked for if that was granted.
+func (ls *Lockspace) LockSet(ctx context.Context, entries []SetEntry, options ...Option) ([]*Lock, error) {
+	locks, err := ls.engine().LockSet(ctx, each(entries, SetEntry.engine), each(options, Option.engine)...)
+	return each(locks, lockOf), err
+}
+
+// TryLockSet is LockSet without waiting for other holders: ErrTryFailed if one of the locks is
+// not free. It asks for all of them at once. Two of them at the same time may both fail.
+func (ls *Lockspace) TryLockSet(ctx context.Context, entries []SetEntry, options ...Option) ([]*Lock, error) {
+	locks, err := ls.engine().TryLockSet(ctx, each(entries, SetEntry.engine), each(options, Option.engine)...)
+	return each(locks, lockOf), err
+}
 
 // Lockspace is a set of resources that the node has joined.
-type Lockspace struct {
-	node       *Node
-	name       string
-	onBlocking func(*Lock, Mode)
-	onResult   func(*Lock, error)
+type Lockspace session.Lockspace
 
-	// The node's lock protects the rest.
-	phase  spacePhase
-	number uint32
-	err    error // why joining or leaving failed, or what ended the session
-	lease  leaseState
-	// joinAbandoned: the caller of Join has returned, so the lockspace is left again.
-	joinAbandoned bool
-	// valueLen is the length of value blocks, 0 while it is not known.
-	valueLen int
-	// locks counts the locks of callers, abandoned those whose requests are being withdrawn.
-	locks, abandoned int
-	// answered is closed when JOIN, or LEAVE, is answered.
-	answered chan struct{}
-	// noneAbandoned, if not nil, is closed when abandoned becomes 0.
-	noneAbandoned chan struct{}
-	mount         *Mount // nil if the lockspace is not mounted
-	gulm          *Gulm  // nil until it is used
-	cache         *cache // nil without JoinOptions.Cache
-	delegations   delegations
-	book          lockstate.RangeBook // the byte ranges that the servers have
-	membership    *membership
-	queued        map[string][]*claim // by resource, in the order of the servers' queue: see places.go
-	warned        trap                // those of which the log has told
-}
+func (ls *Lockspace) engine() *session.Lockspace { return (*session.Lockspace)(ls) }
 
 // Join joins the lockspace of this name, 1 to 64 bytes, and creates it if it does not exist.
 //
@@ -68,387 +109,26 @@ type Lockspace struct {
 // is too short; ErrExists and ErrNoLockspace as the options say; ErrLimit; ctx's; what ended the
 // session. If ctx ends first, and joining succeeds after that, the lockspace is left again.
 func (n *Node) Join(ctx context.Context, name string, opts JoinOptions) (*Lockspace, error) {
-	if err := opts.check(name); err != nil {
-		return nil, err
-	}
-	for {
-		ls, answered, err := n.startJoin(ctx, name, opts)
-		if err != nil {
-			return nil, fmt.Errorf("join lockspace %q: %w", name, err)
-		}
-		if ls != nil {
-			if ls, err = ls.awaitJoin(ctx, answered); err == nil && opts.Policy == PolicyLease && opts.Lease == 0 {
-				ls.learnLease(ctx)
-			}
-			return ls, err
-		}
-		select {
-		case <-answered:
-		case <-ctx.Done():
-			return nil, fmt.Errorf("join lockspace %q: %w", name, context.Cause(ctx))
-		}
-	}
-}
-
-// check returns what is wrong with the name or the options.
-func (o *JoinOptions) check(name string) error {
-	switch {
-	case o.Cache != nil && (o.Cache.Size < 0 || o.Cache.Idle < 0 || o.Cache.Hold < 0 || o.Cache.Hold > maxHold):
-		return gulmerr.New(ErrInvalid, "cache of lockspace %q: size and times must not be negative, and Hold not above %v", name, maxHold)
-	case len(name) < 1 || len(name) > maxSpaceName:
-		return gulmerr.New(ErrInvalid, "name of lockspace %q has %d bytes, must be 1 to %d", name, len(name), maxSpaceName)
-	case o.ValueLen < 0 || o.ValueLen > maxValueLen:
-		return gulmerr.New(ErrInvalid, "value blocks of lockspace %q have %d bytes, must be 1 to %d, or 0 for the default",
-			name, o.ValueLen, maxValueLen)
-	case o.Lease < 0 || o.Lease > maxLease || o.Lease > 0 && o.Policy != PolicyLease:
-		return gulmerr.New(gulmerr.ErrLease, "a lease of %v for lockspace %q: only PolicyLease has one, of at most %v",
-			o.Lease, name, maxLease)
-	}
-	return nil
-}
-
-// startJoin queues the request to join. While the lockspace is being left it queues nothing, and ls is nil.
-// answered is closed with the reply to the join or to that leave.
-func (n *Node) startJoin(ctx context.Context, name string, opts JoinOptions) (ls *Lockspace, answered <-chan struct{}, err error) {
-	slot, err := n.takeSlot(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer slot.releaseUnused()
-	n.mu.Lock()
-	defer n.mu.Unlock()
-
-	old := n.spaces[name]
-	switch {
-	case n.err != nil:
-		return nil, nil, n.err
-	case opts.Cache != nil && n.cfg.OnEnd == KeepLocks:
-		return nil, nil, gulmerr.New(ErrInvalid, "an application with KeepLocks cannot have a Cache: locks that nothing uses would stay with the node after its end")
-	case old != nil && (old.phase == spaceLeaving || old.joinAbandoned):
-		return nil, old.answered, nil
-	case old != nil:
-		return nil, nil, gulmerr.New(ErrInUse,
-			"this session has joined it already: use that Lockspace, or log in again with Dial for a part of the application on its own")
-	}
-
-	ls = &Lockspace{node: n, name: name, onBlocking: opts.OnBlocking, onResult: opts.OnResult, valueLen: opts.ValueLen, answered: make(chan struct{}), queued: map[string][]*claim{}}
-	ls.lease.length = opts.Lease
-	n.spaces[name] = ls
-	if ls.cache = newCache(ls, opts.Cache); ls.cache != nil {
-		ls.delegations = delegations{space: ls, files: map[string]*file{}, off: opts.FairRanges}
-		if n.firstLock == 0 { // else ReleaseEarlier comes first
-			ls.delegations.most = ls.cacheSize()
-		}
-		n.running.Go(func() { ls.cache.run(n.ctx) })
-	}
-	n.pipe.Push(&stream.Request{HasSlot: slot.use(), Done: ls.handleJoinReply, Msg: &gulmv1.Request{
-		Op: gulmv1.Op_OP_JOIN, Name: []byte(name), Policy: gulmv1.Policy(opts.Policy),
-		Flags: opts.flags(), ValueLen: uint32(opts.ValueLen),
-		LeaseMs: uint32((opts.Lease + time.Millisecond - 1) / time.Millisecond),
-	}})
-	return ls, ls.answered, nil
-}
-
-// flags returns the bits of JoinFlag.
-func (o *JoinOptions) flags() uint32 {
-	var bits gulmv1.JoinFlag
-	if o.Exclusive {
-		bits |= gulmv1.JoinFlag_JOIN_FLAG_EXCLUSIVE
-	}
-	if o.Existing {
-		bits |= gulmv1.JoinFlag_JOIN_FLAG_EXISTING
-	}
-	if o.KeepValues {
-		bits |= gulmv1.JoinFlag_JOIN_FLAG_KEEP_VALUES
-	}
-	if o.FairRanges {
-		bits |= gulmv1.JoinFlag_JOIN_FLAG_FAIR_RANGES
-	}
-	return uint32(bits)
-}
-
-// awaitJoin waits for the answer to JOIN, until ctx ends.
-func (ls *Lockspace) awaitJoin(ctx context.Context, answered <-chan struct{}) (*Lockspace, error) {
-	n := ls.node
-	select {
-	case <-answered:
-	case <-ctx.Done():
-		n.mu.Lock()
-		ls.joinAbandoned = ls.phase == spaceJoining
-		abandoned := ls.joinAbandoned
-		n.mu.Unlock()
-		if abandoned {
-			return nil, fmt.Errorf("join lockspace %q: %w", ls.name, context.Cause(ctx))
-		}
-	}
-
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if ls.err != nil && ls.number == 0 {
-		return nil, fmt.Errorf("join lockspace %q: %w", ls.name, ls.err)
-	}
-	return ls, nil
-}
-
-// handleJoinReply takes the reply to JOIN.
-func (ls *Lockspace) handleJoinReply(reply *gulmv1.Reply, err error) {
-	if err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_JOINED); err != nil {
-		ls.remove(err)
-		return
-	}
-	ls.number = reply.GetNumber()
-	if ls.joinAbandoned {
-		ls.sendLeave(0) // its reply closes answered
-		return
-	}
-	ls.phase = spaceJoined
-	close(ls.answered)
-}
-
-// pushLeave queues the request to leave, and returns what is closed with the answer.
-func (ls *Lockspace) pushLeave(flags gulmv1.LeaveFlag) <-chan struct{} {
-	ls.answered, ls.err = make(chan struct{}), nil
-	ls.sendLeave(flags)
-	return ls.answered
-}
-
-func (ls *Lockspace) sendLeave(flags gulmv1.LeaveFlag) {
-	ls.phase = spaceLeaving
-	ls.node.pipe.Push(&stream.Request{Done: ls.handleLeaveReply, Msg: &gulmv1.Request{
-		Op: gulmv1.Op_OP_LEAVE, Lockspace: ls.number, Flags: uint32(flags),
-	}})
-}
-
-// handleLeaveReply takes the reply to LEAVE. If it refuses, the node stays in the lockspace.
-func (ls *Lockspace) handleLeaveReply(reply *gulmv1.Reply, err error) {
-	if err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_LEFT); err == nil || ls.joinAbandoned {
-		ls.remove(nil)
-		return
-	}
-	ls.err = err
-	ls.phase = spaceJoined
-	close(ls.answered)
-}
-
-// remove takes the lockspace out of the tables of the node; err says why, nil after LEAVE.
-func (ls *Lockspace) remove(err error) {
-	if ls.phase == spaceLeft {
-		return
-	}
-	ls.phase, ls.err = spaceLeft, err
-	if ls.cache != nil {
-		timing.WakeUp(ls.cache.wake)
-	}
-	ls.endRangeCalls()
-	if ls.node.spaces[ls.name] == ls {
-		delete(ls.node.spaces, ls.name)
-	}
-	select {
-	case <-ls.answered:
-	default:
-		close(ls.answered)
-	}
-}
-
-// endWithSession ends the lockspace, its mount, and calls that wait for them.
-func (ls *Lockspace) endWithSession(err error) {
-	if ls.mount != nil {
-		ls.mount.remove(err)
-	}
-	ls.remove(err)
-	if ls.noneAbandoned != nil {
-		close(ls.noneAbandoned)
-		ls.noneAbandoned = nil
-	}
+	space, err := n.engine().Join(ctx, name, opts.engine())
+	return (*Lockspace)(space), err
 }
 
 // Leave leaves the lockspace. All locks must be unlocked before (ErrInUse). Other errors:
 // ErrNoLockspace if it was left already; ctx's, after which the request goes on; what ended the
 // session.
-func (ls *Lockspace) Leave(ctx context.Context) error {
-	for {
-		answered, noneAbandoned, err := ls.startLeave()
-		if err != nil {
-			return fmt.Errorf("leave lockspace %q: %w", ls.name, err)
-		}
-		if answered != nil {
-			return ls.awaitLeave(ctx, answered)
-		}
-		select {
-		case <-noneAbandoned:
-		case <-ctx.Done():
-			return fmt.Errorf("leave lockspace %q: %w", ls.name, context.Cause(ctx))
-		}
-	}
-}
-
-// awaitLeave waits for the answer to LEAVE, until ctx ends.
-func (ls *Lockspace) awaitLeave(ctx context.Context, answered <-chan struct{}) error {
-	select {
-	case <-answered:
-	case <-ctx.Done():
-		return fmt.Errorf("leave lockspace %q: %w", ls.name, context.Cause(ctx))
-	}
-	ls.node.mu.Lock()
-	defer ls.node.mu.Unlock()
-	if ls.err != nil {
-		return fmt.Errorf("leave lockspace %q: %w", ls.name, ls.err)
-	}
-	return nil
-}
-
-// startLeave queues the request to leave, and returns what is closed with the answer. While
-// requests are being withdrawn it returns what to wait for before the next attempt.
-func (ls *Lockspace) startLeave() (answered, noneAbandoned <-chan struct{}, err error) {
-	n := ls.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if err := ls.checkJoined(); err != nil {
-		return nil, nil, err
-	}
-
-	switch {
-	case ls.mount != nil:
-		return nil, nil, gulmerr.New(ErrInUse, "it is mounted: unmount it first")
-	case ls.locks > 0:
-		return nil, nil, gulmerr.New(ErrInUse, "%d locks are held or requested: unlock them first", ls.locks)
-	}
-	ls.cache.giveAllBack()
-	ls.delegations.giveBack(true)
-	if ls.abandoned > 0 {
-		return nil, ls.awaitNone(), nil
-	}
-	for _, c := range n.ranges {
-		if c.space == ls && c.isAbandoned() {
-			return nil, c.ended, nil
-		}
-	}
-	return ls.pushLeave(0), nil, nil
-}
-
-// removeAbandoned counts a lock whose request has been withdrawn.
-func (ls *Lockspace) removeAbandoned() {
-	ls.abandoned--
-	ls.node.noteProgress()
-	if ls.abandoned == 0 && ls.noneAbandoned != nil {
-		close(ls.noneAbandoned)
-		ls.noneAbandoned = nil
-	}
-}
-
-// awaitNoneAbandoned returns when no request for a lock is being withdrawn any more, or when ctx has ended.
-func (n *Node) awaitNoneAbandoned(ctx context.Context) {
-	for {
-		none := n.firstAbandoned()
-		if none == nil {
-			return
-		}
-		select {
-		case <-none:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// firstAbandoned returns what is closed when one of the lockspaces has no request that is being withdrawn, nil if
-// all are that far.
-func (n *Node) firstAbandoned() <-chan struct{} {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, ls := range n.spaces {
-		if ls.abandoned > 0 {
-			return ls.awaitNone()
-		}
-	}
-	return nil
-}
-
-// awaitNone returns what is closed when no request is being withdrawn.
-func (ls *Lockspace) awaitNone() <-chan struct{} {
-	if ls.noneAbandoned == nil {
-		ls.noneAbandoned = make(chan struct{})
-	}
-	return ls.noneAbandoned
-}
-
-// checkJoined returns nil if the servers take requests about the lockspace, else why not.
-func (ls *Lockspace) checkJoined() error {
-	switch {
-	case ls.node.err != nil:
-		return ls.node.err
-	case ls.phase != spaceJoined:
-		return ErrNoLockspace
-	}
-	return nil
-}
-
-// lockForRequest waits for a slot for a request about the lockspace, and locks the node. The
-// caller unlocks it with slot.unlock.
-func (ls *Lockspace) lockForRequest(ctx context.Context) (*slot, error) {
-	slot, err := ls.node.takeSlot(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return ls.lockWith(slot)
-}
-
-// lockForRelease is lockForRequest for a request that goes on after ctx has ended: it takes no slot then.
-func (ls *Lockspace) lockForRelease(ctx context.Context) (*slot, error) {
-	taken, err := ls.node.takeSlot(ctx)
-	if err != nil {
-		taken = &slot{node: ls.node, none: true}
-	}
-	return ls.lockWith(taken)
-}
-
-func (ls *Lockspace) lockWith(slot *slot) (*slot, error) {
-	ls.node.mu.Lock()
-	if err := ls.checkJoined(); err != nil {
-		slot.unlock()
-		return nil, err
-	}
-	return slot, nil
-}
-
-// ask sends a request about the lockspace and waits for its answer, until ctx ends. The error is
-// nil if the reply has the wanted outcome. onSuccess, unless nil, is called with the request then,
-// the node's lock held.
-func (ls *Lockspace) ask(
-	ctx context.Context, msg *gulmv1.Request, want gulmv1.Outcome, onSuccess func(*stream.Request),
-) (*gulmv1.Reply, error) {
-	slot, err := ls.lockForRequest(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return awaitAnswer(ctx, ls.submit(slot, msg, want, onSuccess))
-}
-
-// submit queues a request about the lockspace, and unlocks the node.
-func (ls *Lockspace) submit(slot *slot, msg *gulmv1.Request, want gulmv1.Outcome, onSuccess func(*stream.Request)) <-chan answer {
-	defer slot.unlock()
-	msg.Lockspace = ls.number
-	r := &stream.Request{HasSlot: slot.use(), Msg: msg}
-	return ls.node.submit(r, want, func(err error) {
-		if err == nil && onSuccess != nil {
-			onSuccess(r)
-		}
-	})
-}
+func (ls *Lockspace) Leave(ctx context.Context) error { return ls.engine().Leave(ctx) }
 
 // Lockspace returns the lockspace of this name, false unless this Node has joined it.
 func (n *Node) Lockspace(name string) (*Lockspace, bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	ls := n.spaces[name]
-	return ls, ls != nil && ls.phase == spaceJoined
+	space, ok := n.engine().Lockspace(name)
+	return (*Lockspace)(space), ok
 }
 
 // Name returns the lockspace's name.
-func (ls *Lockspace) Name() string { return ls.name }
+func (ls *Lockspace) Name() string { return ls.engine().Name() }
 
 // Node returns the node that joined.
-func (ls *Lockspace) Node() *Node { return ls.node }
+func (ls *Lockspace) Node() *Node { return (*Node)(ls.engine().Node()) }
 
 // Lock takes a lock on the resource of this name, 1 to 255 bytes, and waits as long as ctx allows.
 // Several locks on one name conflict with each other like those of different nodes, so that goroutines can
@@ -460,11 +140,81 @@ func (ls *Lockspace) Node() *Node { return ls.node }
 // left; what ended the session; ctx's. If ctx ends first, Lock returns at once and the request is
 // withdrawn in the background; a lock that is granted before that is unlocked.
 func (ls *Lockspace) Lock(ctx context.Context, name string, mode Mode, options ...Option) (*Lock, error) {
-	return ls.lockOrTake(ctx, name, mode, 0, options)
+	l, err := ls.engine().Lock(ctx, name, session.Mode(mode), each(options, Option.engine)...)
+	return (*Lock)(l), err
 }
 
 // TryLock is Lock without waiting for other holders: ErrTryFailed if the lock is not free. It
 // still waits for the servers' answer.
 func (ls *Lockspace) TryLock(ctx context.Context, name string, mode Mode, options ...Option) (*Lock, error) {
-	return ls.lockOrTake(ctx, name, mode, noQueue, options)
+	l, err := ls.engine().TryLock(ctx, name, session.Mode(mode), each(options, Option.engine)...)
+	return (*Lock)(l), err
 }
+
+// JoinOptions has the settings for Node.Join. The zero value joins or creates a lockspace with the
+// defaults.
+type JoinOptions struct {
+	// Policy is what must happen before the locks of a failed node are released. All nodes must give the
+	// same policy.
+	Policy Policy
+	// Lease is the time-to-live for PolicyLease, which requires one for a new lockspace: from
+	// Node.Expiry to one day, rounded up to milliseconds. 0 means that of the existing lockspace.
+	Lease time.Duration
+	// Exclusive fails with ErrExists if the lockspace exists, Existing with ErrNoLockspace if it does
+	// not. Do not set both.
+	Exclusive, Existing bool
+	// KeepValues keeps value blocks of resources without a lock. It counts when the lockspace is created.
+	// Once the lock servers may have lost log entries, blocks that were never written have ValueNotValid.
+	KeepValues bool
+	// FairRanges grants byte ranges first come, first served: a free range is not granted either while an
+	// earlier request that conflicts waits. Without it only held ranges conflict, as on Linux, and readers
+	// may keep a writer waiting. It counts when the lockspace is created, and only between owners that hold
+	// nothing. With a Cache, set it in every session: no file is delegated then.
+	FairRanges bool
+	// ValueLen is the length of value blocks in bytes, 1 to 255. 0 means that of the lockspace, 32 for a
+	// new one.
+	ValueLen int
+	// Cache, if not nil, keeps locks on this node after Unlock, and files whose byte ranges only this node uses, until
+	// others want them.
+	Cache *Cache
+	// OnBlocking, if not nil, replaces Lock.Blocking in this lockspace: it is called when requests wait
+	// for a lock to give way to a mode. If several wait, there is one call with a mode that covers them
+	// all.
+	//
+	// One goroutine makes the calls for all lockspaces of the node, after the lock is granted, but maybe
+	// before Lock has returned it. OnBlocking may call anything; what waits delays the calls for
+	// other locks. A call is delayed while the node's locks are in doubt, and dropped if its lock has ended.
+	OnBlocking func(l *Lock, wanted Mode)
+	// OnResult gets the results of StartLock, StartConvert and StartUnlock: nil, or the error that Lock,
+	// Convert or UnlockWait would have returned. The goroutine of OnBlocking calls it, so that there is one
+	// order of results and blocking callbacks: that of the servers for each lock. While the node's locks are in
+	// doubt, a grant is delayed together with the results after it. It becomes an error if the session ends
+	// first, or LeaveForce or Withdraw ends the lock.
+	OnResult func(l *Lock, err error)
+}
+
+// Policy is what must happen before the locks of a failed node are released.
+type Policy int32
+
+const (
+	// PolicyFence: the node's fence must have succeeded.
+	PolicyFence Policy = Policy(session.PolicyFence)
+	// PolicyManual: an operator must acknowledge that the node is down (gulm_tool ack), or that it has
+	// booted again, even if fence agents have succeeded. Until then its locks block all nodes, also its own
+	// next incarnation, and its journal is not replayed. A node that is in such lockspaces only is not
+	// fenced by agents, unless the lock servers may have lost log entries and the node does not report to them.
+	PolicyManual Policy = Policy(session.PolicyManual)
+	// PolicyLease: JoinOptions.Lease must have passed since the last sign of life.
+	//
+	// THE NODE IS NOT FENCED: if it is cut off or stopped, it may go on writing when other nodes have got
+	// its locks. The node learns before that time that its locks are lost, but a stopped process learns
+	// nothing, and a write that is already on its way still arrives. So the storage must check Lock.Token
+	// with every write, and refuse one with a smaller token than it has seen. Tokens only grow.
+	//
+	// The exception is possible log loss: a node that does not report to the lock servers then is fenced if it
+	// has a fence method.
+	//
+	// A node that is in such lockspaces only may log in again, without a reboot, when its leases have
+	// ended. Such lockspaces cannot be mounted (gulmerr.ErrNoProof).
+	PolicyLease Policy = Policy(session.PolicyLease)
+)

@@ -2,11 +2,8 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
-	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/proto/ranges"
 )
 
@@ -18,37 +15,18 @@ const MaxOffset = ranges.Max
 // different Nodes are always different.
 type RangeOwner uint64
 
-// ofNode marks the owners of NewRangeOwner.
-const ofNode RangeOwner = 1 << 63
-
 // RangeKind says whether a range is held to read or to write.
 type RangeKind uint8
 
 // The kinds. A range to write conflicts with all overlapping ranges of other owners, a range to
 // read only with those to write.
 const (
-	RangeRead RangeKind = iota
-	RangeWrite
+	RangeRead  RangeKind = RangeKind(session.RangeRead)
+	RangeWrite RangeKind = RangeKind(session.RangeWrite)
 )
 
 // String returns "read" or "write".
-func (k RangeKind) String() string {
-	switch k {
-	case RangeRead:
-		return "read"
-	case RangeWrite:
-		return "write"
-	}
-	return fmt.Sprintf("RangeKind(%d)", uint8(k))
-}
-
-// mode returns the mode that means the kind in requests.
-func (k RangeKind) mode() gulmv1.Mode {
-	if k == RangeRead {
-		return gulmv1.Mode_MODE_PR
-	}
-	return gulmv1.Mode_MODE_EX
-}
+func (k RangeKind) String() string { return session.RangeKind(k).String() }
 
 // Range is a range of bytes of one owner.
 type Range struct {
@@ -59,12 +37,7 @@ type Range struct {
 }
 
 // String returns the range as in "10-19 write".
-func (r Range) String() string {
-	if r.End == MaxOffset {
-		return fmt.Sprintf("%d- %v", r.Start, r.Kind)
-	}
-	return fmt.Sprintf("%d-%d %v", r.Start, r.End, r.Kind)
-}
+func (r Range) String() string { return r.engine().String() }
 
 // RangeConflict is a held range that blocks a request for another one.
 type RangeConflict struct {
@@ -78,12 +51,7 @@ type RangeConflict struct {
 
 // NewRangeOwner returns a new owner, for an open file. Owners that the caller chooses itself must
 // be below 1<<63.
-func (n *Node) NewRangeOwner() RangeOwner {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.lastOwner++
-	return ofNode | RangeOwner(n.lastOwner)
-}
+func (n *Node) NewRangeOwner() RangeOwner { return RangeOwner(n.engine().NewRangeOwner()) }
 
 // RangeLock takes a byte range of the file of this name, 1 to 255 bytes, and waits for it as
 // fcntl(F_SETLKW) does. The new range replaces what the owner held there: ranges are split and
@@ -105,20 +73,20 @@ func (n *Node) NewRangeOwner() RangeOwner {
 // Only a downgrade, a request to read bytes that the owner holds for writing, cannot be undone. It waits for the answer until the node's locks are
 // lost. Then the error matches ErrLost and ErrDemoted: the owner still holds those bytes, but may only read them.
 func (ls *Lockspace) RangeLock(ctx context.Context, name string, r Range, options ...Option) (token uint64, err error) {
-	return ls.rangeLock(ctx, name, r, 0, options...)
+	return ls.engine().RangeLock(ctx, name, r.engine(), each(options, Option.engine)...)
 }
 
 // TryRangeLock is RangeLock without waiting for other owners: ErrTryFailed if the range is not
 // free.
 func (ls *Lockspace) TryRangeLock(ctx context.Context, name string, r Range) (token uint64, err error) {
-	return ls.rangeLock(ctx, name, r, noQueue)
+	return ls.engine().TryRangeLock(ctx, name, r.engine())
 }
 
 // RangeUnlock unlocks the bytes of the range that the owner holds, if any; r.Kind is ignored.
 // Errors: ErrLimit if a range would be split and no more are allowed; ErrInvalid; ErrNoLockspace;
 // ctx's, after which the request goes on; what ended the session.
 func (ls *Lockspace) RangeUnlock(ctx context.Context, name string, r Range) error {
-	return ls.rangeUnlock(ctx, name, r, 0)
+	return ls.engine().RangeUnlock(ctx, name, r.engine())
 }
 
 // RangeTest returns the ranges of other owners that conflict with a range, by start and owner.
@@ -126,23 +94,21 @@ func (ls *Lockspace) RangeUnlock(ctx context.Context, name string, r Range) erro
 // FairRanges. Some hundred conflicts are fetched at a time; they may change in between.
 // Errors: ErrInvalid; ErrNoLockspace; ctx's; what ended the session.
 func (ls *Lockspace) RangeTest(ctx context.Context, name string, r Range) ([]RangeConflict, error) {
-	return ls.rangeTest(ctx, name, r, 0)
+	conflicts, err := ls.engine().RangeTest(ctx, name, r.engine())
+	return each(conflicts, rangeConflictOf), err
 }
 
 // RangeClose unlocks all ranges of an owner in a file, as the kernel does when a process closes it.
 // Calls that wait for a range there fail with gulmerr.ErrCanceled. Errors as for RangeUnlock,
 // without ErrLimit.
 func (ls *Lockspace) RangeClose(ctx context.Context, name string, owner RangeOwner) error {
-	if name == "" {
-		return gulmerr.New(ErrInvalid, "close ranges in lockspace %q: a name has 1 to %d bytes", ls.name, maxName)
-	}
-	return ls.rangeClose(ctx, name, owner)
+	return ls.engine().RangeClose(ctx, name, session.RangeOwner(owner))
 }
 
 // RangeCloseAll unlocks all ranges and flock locks of an owner in the lockspace, when the process
 // has ended or the open file is closed. See RangeClose.
 func (ls *Lockspace) RangeCloseAll(ctx context.Context, owner RangeOwner) error {
-	return ls.rangeClose(ctx, "", owner)
+	return ls.engine().RangeCloseAll(ctx, session.RangeOwner(owner))
 }
 
 // Flock locks a whole file as flock(2) does, and waits for it: shared with RangeRead, else
@@ -153,124 +119,22 @@ func (ls *Lockspace) RangeCloseAll(ctx context.Context, owner RangeOwner) error 
 func (ls *Lockspace) Flock(
 	ctx context.Context, name string, owner RangeOwner, kind RangeKind, options ...Option,
 ) (token uint64, err error) {
-	return ls.rangeLock(ctx, name, Range{Owner: owner, End: MaxOffset, Kind: kind}, rangeFlock, options...)
+	return ls.engine().Flock(ctx, name, session.RangeOwner(owner), session.RangeKind(kind), each(options, Option.engine)...)
 }
 
 // TryFlock is Flock without waiting for other owners (LOCK_NB): ErrTryFailed if the file is not
 // free. If the owner had a lock of the other kind, it has none then.
 func (ls *Lockspace) TryFlock(ctx context.Context, name string, owner RangeOwner, kind RangeKind) (token uint64, err error) {
-	return ls.rangeLock(ctx, name, Range{Owner: owner, End: MaxOffset, Kind: kind}, rangeFlock|noQueue)
+	return ls.engine().TryFlock(ctx, name, session.RangeOwner(owner), session.RangeKind(kind))
 }
 
 // Funlock unlocks what Flock has locked (LOCK_UN). Errors as for RangeUnlock.
 func (ls *Lockspace) Funlock(ctx context.Context, name string, owner RangeOwner) error {
-	return ls.rangeUnlock(ctx, name, Range{Owner: owner, End: MaxOffset}, rangeFlock)
+	return ls.engine().Funlock(ctx, name, session.RangeOwner(owner))
 }
 
 // FlockTest is RangeTest for Flock.
 func (ls *Lockspace) FlockTest(ctx context.Context, name string, owner RangeOwner, kind RangeKind) ([]RangeConflict, error) {
-	return ls.rangeTest(ctx, name, Range{Owner: owner, End: MaxOffset, Kind: kind}, rangeFlock)
-}
-
-// rangeFlock marks the requests of flock.
-const rangeFlock = Flag(gulmv1.RangeFlag_RANGE_FLAG_FLOCK)
-
-// wrapRange adds the operation and the range to an error.
-func (ls *Lockspace) wrapRange(operation, name string, r Range, err error) error {
-	return fmt.Errorf("%s range %v of %q in lockspace %q: %w", operation, r, name, ls.name, err)
-}
-
-// rangeMessage returns a request about a range, or what is wrong with the range.
-func rangeMessage(op gulmv1.Op, name string, r Range, flags Flag) (*gulmv1.Request, error) {
-	switch {
-	case len(name) > maxName || name == "" && op != gulmv1.Op_OP_RANGE_CLOSE:
-		return nil, gulmerr.New(ErrInvalid, "name has %d bytes, must be 1 to %d", len(name), maxName)
-	case r.Start > r.End || r.End > MaxOffset:
-		return nil, gulmerr.New(ErrInvalid, "start and end must be 0 to %d, and start not greater than end", uint64(MaxOffset))
-	case r.Kind > RangeWrite:
-		return nil, gulmerr.New(ErrInvalid, "%v is neither RangeRead nor RangeWrite", r.Kind)
-	}
-
-	m := &gulmv1.Request{
-		Op: op, Name: []byte(name), Flags: uint32(flags), RangeOwner: uint64(r.Owner), RangeStart: r.Start, RangeEnd: r.End,
-	}
-	if op == gulmv1.Op_OP_RANGE_LOCK || op == gulmv1.Op_OP_RANGE_TEST {
-		m.Mode = r.Kind.mode()
-	}
-	return m, nil
-}
-
-func (ls *Lockspace) rangeUnlock(ctx context.Context, name string, r Range, flags Flag) error {
-	msg, err := rangeMessage(gulmv1.Op_OP_RANGE_UNLOCK, name, Range{Owner: r.Owner, Start: r.Start, End: r.End}, flags)
-	if err == nil {
-		_, err = ls.askForRanges(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, func(f *file) { f.unlock(r) }, nil)
-	}
-	if err != nil {
-		return ls.wrapRange("unlock", name, r, err)
-	}
-	return nil
-}
-
-// rangeTest fetches all conflicts of a range.
-func (ls *Lockspace) rangeTest(ctx context.Context, name string, r Range, flags Flag) ([]RangeConflict, error) {
-	found, err := ls.fetchConflicts(ctx, name, r, flags)
-	for isDelegated(err) {
-		var keeper *Lock
-		keeper, err = ls.recall(ctx, name, noQueue)
-		switch {
-		case err == nil:
-			found, err = ls.fetchConflicts(ctx, name, r, flags)
-			_ = keeper.Unlock() // fails only when the session is over
-		case errors.Is(err, ErrTryFailed):
-			found, err = ls.delegates(ctx, name)
-		}
-	}
-	if err == nil {
-		err = ls.node.live.Wait(ctx) // the answer may be that of this node
-	}
-	if err != nil {
-		return nil, ls.wrapRange("test", name, r, err)
-	}
-	return found, nil
-}
-
-// fetchConflicts fetches the conflicts page by page.
-func (ls *Lockspace) fetchConflicts(ctx context.Context, name string, r Range, flags Flag) (found []RangeConflict, err error) {
-	var next *gulmv1.RangePosition
-	for {
-		msg, err := rangeMessage(gulmv1.Op_OP_RANGE_TEST, name, r, flags)
-		if err != nil {
-			return nil, err
-		}
-		msg.RangeSkip, msg.RangeAfter = uint64(len(found)), next
-
-		reply, err := ls.askForRanges(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, func(f *file) { found = f.conflicts(r) }, nil)
-		switch {
-		case err == nil:
-			return found, nil
-		case reply.GetReason() != reasonTryFailed:
-			return nil, err
-		}
-		for _, c := range reply.GetConflicts() {
-			found = append(found, conflictFromWire(c))
-		}
-		if !reply.GetMore() {
-			return found, nil
-		}
-		next = reply.GetRangeNext()
-	}
-}
-
-// reasonTryFailed answers RANGE_TEST and QUERY if there are conflicts.
-const reasonTryFailed = "TRY_FAILED"
-
-func conflictFromWire(c *gulmv1.RangeConflict) RangeConflict {
-	kind := RangeWrite
-	if c.GetMode() == gulmv1.Mode_MODE_PR {
-		kind = RangeRead
-	}
-	return RangeConflict{
-		Range: Range{RangeOwner(c.GetOwner()), c.GetStart(), c.GetEnd(), kind}, Node: c.GetNode(), Session: c.GetSession(),
-		Retained: c.GetRetained(),
-	}
+	conflicts, err := ls.engine().FlockTest(ctx, name, session.RangeOwner(owner), session.RangeKind(kind))
+	return each(conflicts, rangeConflictOf), err
 }

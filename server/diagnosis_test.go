@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
@@ -96,7 +97,7 @@ func TestDiagnosis_ContentionIsHealthy(t *testing.T) {
 // TestDiagnosis_MemberDoesNotRecover: a view that waits for a live node rises to stopped.
 func TestDiagnosis_MemberDoesNotRecover(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		if err := w.boot("n1").EnterViews(t.Context(), func(client.View) {}); err != nil {
+		if err := w.boot("n1").asDaemon().EnterViews(t.Context(), func(daemon.View) {}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(expiry)
@@ -223,7 +224,7 @@ func TestDiagnosis_FencedNodeCannotLogIn(t *testing.T) {
 		w.checkHeadline(diagnosis.KindSilent, diagnosis.Handled)
 		w.awaitState("n1", member.Fenced, time.Minute)
 		w.awaitOnlyAbsent()
-		w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) { _, _ = boot.Dial(ctx, bootID("the same")) })
+		w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) { _, _ = dialWith(ctx, boot, bootID("the same")) })
 		time.Sleep(expiry)
 		w.checkShown(diagnosis.KindFenceIneffective, diagnosis.Stopped)
 		w.Node("n1").Kill()
@@ -235,7 +236,7 @@ func TestDiagnosis_FencedNodeCannotLogIn(t *testing.T) {
 // TestNodeWaits: a node's wait is shown without a log entry, rises, survives a failover with no healthy gap, and ends.
 func TestNodeWaits(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		n1 := w.boot("n1", func(c *client.Config) { c.Unimportant = true }) // as a node daemon
+		n1 := w.boot("n1", func(c *daemon.Config) { c.Unimportant = true }) // as a node daemon
 		time.Sleep(2 * expiry)
 		before := w.status(w.Master()).GetCommitIndex()
 		n1.node.ShowWaits([]client.NodeWait{{Kind: client.WaitRecovery, Lockspace: "dlm:data", Text: "journal 2", Since: time.Now()}})
@@ -285,10 +286,10 @@ func TestNodeWaits_boundedText(t *testing.T) {
 }
 
 func TestNodeWaits_kindsAreKnown(t *testing.T) {
-	for _, kind := range []client.WaitKind{
-		client.WaitKernelLockspace, client.WaitRecovery, client.WaitDLM, client.WaitRestart, client.WaitWithdrawn, client.WaitFcntl, client.WaitWatchdog,
-		client.WaitLimit, client.WaitStorage, client.WaitStorageUnknown, client.WaitRunDirectory, client.WaitDescriptors, client.WaitUserLimit,
-		client.WaitDLMFilter,
+	for _, kind := range []daemon.WaitKind{
+		daemon.WaitKernelLockspace, daemon.WaitRecovery, daemon.WaitDLM, daemon.WaitRestart, daemon.WaitWithdrawn, daemon.WaitFcntl, daemon.WaitWatchdog,
+		daemon.WaitLimit, daemon.WaitStorage, daemon.WaitStorageUnknown, daemon.WaitRunDirectory, daemon.WaitDescriptors, daemon.WaitUserLimit,
+		daemon.WaitDLMFilter,
 	} {
 		if got := diagnosis.FromNode(string(kind)); string(got) != string(kind) {
 			t.Errorf("%s is shown as %s", kind, got)

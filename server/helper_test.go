@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
@@ -246,13 +247,21 @@ type user struct {
 	events []client.Event
 }
 
+func (u *user) asDaemon() *daemon.Lockspace { return (*daemon.Lockspace)(u.Lockspace) }
+
+// dialWith is Boot.Dial that can also set what only a node daemon sets.
+func dialWith(ctx context.Context, boot *gulmtest.Boot, change ...func(*daemon.Config)) (*client.Node, error) {
+	n, err := boot.DialDaemon(ctx, change...)
+	return (*client.Node)(n), err
+}
+
 // boot switches a node on and joins; it waits until that is done.
-func (w *world) boot(name string, change ...func(*client.Config)) *user {
+func (w *world) boot(name string, change ...func(*daemon.Config)) *user {
 	w.t.Helper()
 	u := &user{w: w, name: name}
 	ready := make(chan error, 1)
 	w.Node(name).Boot(func(ctx context.Context, boot *gulmtest.Boot) {
-		n, err := boot.Dial(ctx, change...)
+		n, err := dialWith(ctx, boot, change...)
 		if err == nil {
 			u.node = n
 			u.Lockspace, err = n.Join(ctx, "fs", client.JoinOptions{})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
@@ -32,31 +33,31 @@ func (w *world) bootKernel(name string, answer ...*gulmv1.KernelLocks) *kernelUs
 	w.t.Helper()
 	u := &kernelUser{answer: answer}
 	booted := make(chan struct{})
-	u.user = w.boot(name, func(c *client.Config) {
+	u.user = w.boot(name, func(c *daemon.Config) {
 		c.OnKernelLocks = func(q *gulmv1.KernelLocksQuery) {
 			<-booted
 			u.mu.Lock()
 			defer u.mu.Unlock()
 			u.asked = q
 			for i, part := range u.answer {
-				u.node.SendKernelLocks(&gulmv1.KernelLocks{
+				(*daemon.Node)(u.node).SendKernelLocks(&gulmv1.KernelLocks{
 					Id: q.GetId(), Resources: part.GetResources(), RangeFiles: part.GetRangeFiles(), Missing: part.GetMissing(), Truncated: part.GetTruncated(), Last: i == len(u.answer)-1,
 				})
 			}
 		}
 	})
 	close(booted)
-	u.node.ShowKernelUses(map[string]string{"dlm:data": "GFS2 /srv"}, false)
+	(*daemon.Node)(u.node).ShowKernelUses(map[string]string{"dlm:data": "GFS2 /srv"}, false)
 	ls, err := u.node.Join(w.t.Context(), "dlm:data", client.JoinOptions{})
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	ready := make(chan client.View, 100)
-	err = ls.EnterViews(w.t.Context(), func(v client.View) {
-		if v.Phase == client.ViewReady {
+	ready := make(chan daemon.View, 100)
+	err = (*daemon.Lockspace)(ls).EnterViews(w.t.Context(), func(v daemon.View) {
+		if v.Phase == daemon.ViewReady {
 			ready <- v
 		}
-		_ = ls.ConfirmView(context.Background(), v, client.NoJournal) // fails when the node has failed
+		_ = (*daemon.Lockspace)(ls).ConfirmView(context.Background(), v, daemon.NoJournal) // fails when the node has failed
 	})
 	if err != nil {
 		w.t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server"
@@ -200,7 +201,7 @@ func TestRenewedCertificateIsShown(t *testing.T) {
 		current.Store(c.ca.credentials("gulm://safe/node/n1")())
 		time.Sleep(2 * time.Minute)
 
-		conn, err := n.Connect(n.Master())
+		conn, err := (*daemon.Node)(n).Connect(n.Master())
 		if err != nil {
 			t.Fatal(err)
 		}

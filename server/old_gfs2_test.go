@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
 )
@@ -27,12 +28,12 @@ func TestStatus_NamesAGFS2WhoseRenameCanCrash(t *testing.T) {
 		}
 		uses := map[string]string{"dlm:data": "GFS2 /srv"}
 		older, newer := w.bootKernel("n1").node, w.bootKernel("n2").node
-		older.ShowKernelUses(uses, true)
-		newer.ShowKernelUses(uses, false)
+		(*daemon.Node)(older).ShowKernelUses(uses, true)
+		(*daemon.Node)(newer).ShowKernelUses(uses, false)
 		if nodes := named(); !slices.Equal(nodes, []string{"n1"}) {
 			t.Errorf("the notice names %q", nodes)
 		}
-		older.ShowKernelUses(nil, false)
+		(*daemon.Node)(older).ShowKernelUses(nil, false)
 		if nodes := named(); len(nodes) > 0 {
 			t.Errorf("after the unmount, the notice names %q", nodes)
 		}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
@@ -33,7 +33,7 @@ func TestStatus_AbsentNode(t *testing.T) {
 				w.boot("n1")
 			} else { // it joins no lockspace, so it needs no fence
 				w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
-					_, _ = boot.Dial(ctx, func(c *client.Config) { c.Unimportant = true })
+					_, _ = dialWith(ctx, boot, func(c *daemon.Config) { c.Unimportant = true })
 					<-ctx.Done()
 				})
 			}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/internal/state/member"
 )
@@ -30,23 +30,23 @@ type kernels struct {
 
 	mu    sync.Mutex
 	since map[[2]string]time.Time // from which moment a node does not answer another one
-	ready map[string]client.View  // the newest view that became ready, by node
+	ready map[string]daemon.View  // the newest view that became ready, by node
 }
 
 // mountAll boots nodes that are members of one lockspace. Each says twice in a second which others are silent.
 func (w *world) mountAll(count int) *kernels {
-	k := &kernels{w: w, since: map[[2]string]time.Time{}, ready: map[string]client.View{}}
+	k := &kernels{w: w, since: map[[2]string]time.Time{}, ready: map[string]daemon.View{}}
 	for _, u := range w.bootAll(count) {
 		k.space = u.Name()
-		err := u.EnterViews(w.t.Context(), func(v client.View) {
+		err := u.asDaemon().EnterViews(w.t.Context(), func(v daemon.View) {
 			k.mu.Lock()
-			if v.Phase == client.ViewReady {
+			if v.Phase == daemon.ViewReady {
 				k.ready[u.name] = v
 			}
-			confirms := v.Phase != client.ViewReady && (v.Phase != client.ViewListing || !k.listing)
+			confirms := v.Phase != daemon.ViewReady && (v.Phase != daemon.ViewListing || !k.listing)
 			k.mu.Unlock()
 			if confirms {
-				_ = u.ConfirmView(w.t.Context(), v, client.NoJournal) // it may be expired
+				_ = u.asDaemon().ConfirmView(w.t.Context(), v, daemon.NoJournal) // it may be expired
 			}
 		})
 		if err != nil {
@@ -54,7 +54,7 @@ func (w *world) mountAll(count int) *kernels {
 		}
 		go func() {
 			for {
-				u.node.ShowSilentPeers(k.silent(u.name))
+				(*daemon.Node)(u.node).ShowSilentPeers(k.silent(u.name))
 				select {
 				case <-time.After(500 * time.Millisecond):
 				case <-w.t.Context().Done():
@@ -67,7 +67,7 @@ func (w *world) mountAll(count int) *kernels {
 	return k
 }
 
-func (k *kernels) silent(from string) (peers []client.SilentPeer) {
+func (k *kernels) silent(from string) (peers []daemon.SilentPeer) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, m := range k.ready[from].Members {
@@ -76,12 +76,12 @@ func (k *kernels) silent(from string) (peers []client.SilentPeer) {
 			if k.partly {
 				duration = 0
 			}
-			peers = append(peers, client.SilentPeer{
+			peers = append(peers, daemon.SilentPeer{
 				Number: m.Number, Incarnation: m.Incarnation, Silent: duration, Addresses: []string{"addr-" + m.Node}, Awaited: !k.idle,
 				SlotUnknown: from == k.assigning,
 			})
 		} else if from == k.assigning && m.Node != from {
-			peers = append(peers, client.SilentPeer{Number: m.Number, Incarnation: m.Incarnation, SlotUnknown: true})
+			peers = append(peers, daemon.SilentPeer{Number: m.Number, Incarnation: m.Incarnation, SlotUnknown: true})
 		}
 	}
 	return peers

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/dlm"
 	"lock_gulmd/client/kernel/internal/fcntl"
 	"lock_gulmd/proto/names"
@@ -16,7 +16,7 @@ import (
 // quorum there may be none for a while, and programs would wait without limit.
 type fcntlLocks struct {
 	dlm     *dlm.Controller
-	node    atomic.Pointer[client.Node]
+	node    atomic.Pointer[session.Node]
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }
@@ -43,7 +43,7 @@ func (l *fcntlLocks) open() (fcntl.Device, error) {
 }
 
 // ByID implements fcntl.Spaces.
-func (l *fcntlLocks) ByID(id uint32) (*client.Lockspace, bool) {
+func (l *fcntlLocks) ByID(id uint32) (*session.Lockspace, bool) {
 	node := l.node.Load()
 	if node == nil {
 		return nil, false

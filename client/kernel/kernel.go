@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/central"
 	"lock_gulmd/client/kernel/internal/dlm"
 	"lock_gulmd/client/kernel/internal/fcntl"
@@ -41,7 +41,7 @@ type DLM struct {
 	ports   *ports
 	left    sync.Once
 	// showWaits is nil unless ShowWaitsWith was called. It is a pointer because a DLM must stay comparable.
-	showWaits *func([]client.NodeWait)
+	showWaits *func([]session.NodeWait)
 }
 
 // Open reads what the previous process has recorded of the kernel's lockspaces, and starts to answer fcntl locks.
@@ -61,10 +61,10 @@ func Open(cfg Config) (*DLM, error) {
 
 // ShowWaitsWith passes the DLM's waits to show instead of Node.ShowWaits, for a caller that has waits of its own. Call it before
 // Start. show must not block.
-func (d *DLM) ShowWaitsWith(show func([]client.NodeWait)) { d.showWaits = &show }
+func (d *DLM) ShowWaitsWith(show func([]session.NodeWait)) { d.showWaits = &show }
 
 // Start takes the DLM over. It returns when file systems can be mounted, or after Leave. Call it once.
-func (d *DLM) Start(node *client.Node) {
+func (d *DLM) Start(node *session.Node) {
 	d.fcntl.node.Store(node)
 	show := node.ShowWaits
 	if d.showWaits != nil {
@@ -84,7 +84,7 @@ func (d *DLM) Holds() bool { return d.control.Holds() }
 // LeftHolding is Holds for a process that does not call Open: an earlier process may have left lockspaces in the kernel.
 func LeftHolding(runDir string) bool { return dlm.LeftHolding(runDir) }
 
-// ListLocks answers a query of the lock servers in the background; see client.Config.OnKernelLocks.
+// ListLocks answers a query of the lock servers in the background; see session.Config.OnKernelLocks.
 func (d *DLM) ListLocks(q *gulmv1.KernelLocksQuery) { d.control.ListLocks(q) }
 
 // Err returns why the machine has to be fenced, or nil. After an error the node must stop its heartbeats.

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/dlm"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/server/gulmtest"
@@ -54,12 +54,12 @@ func TestFcntl_UsesTheLockspaceOfItsFileSystem(t *testing.T) {
 			boots <- boot
 			<-ctx.Done()
 		})
-		node, err := (<-boots).Dial(t.Context())
+		node, err := (<-boots).DialDaemon(t.Context())
 		must(t, err)
 		d := inheriting(t, `{"lockspaces": {"a": {}, "b": {}}}`)
 		d.fcntl.node.Store(node)
 		for _, name := range []string{"a", "b"} {
-			want, err := node.Join(t.Context(), names.KernelLockspace(name), client.JoinOptions{})
+			want, err := node.Join(t.Context(), names.KernelLockspace(name), session.JoinOptions{})
 			must(t, err)
 			if got, _ := d.fcntl.ByID(dlm.ID(name)); got != want {
 				t.Errorf("file system %s does not get its lockspace", name)

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/central"
 	"lock_gulmd/client/kernel/internal/dlm"
 	"lock_gulmd/client/kernel/internal/nodewait"
@@ -48,15 +48,15 @@ func newPorts(cfg Config) *ports {
 		} else if raised {
 			cfg.Log.Info("vm.min_free_kbytes raised for the kernel's dlm")
 		}
-		p.guard(client.DLMOfServers)
+		p.guard(session.DLMOfServers)
 		p.filter.Wait(p.ctx, briefWait)
 	})
 	return p
 }
 
 // guard starts the packet filter for a mode. It does not block.
-func (p *ports) guard(mode client.KernelDLM) {
-	if mode == client.DLMOfServers {
+func (p *ports) guard(mode session.KernelDLM) {
+	if mode == session.DLMOfServers {
 		p.filter.CoverMaster()
 	}
 	if !p.guarded.Swap(true) {
@@ -76,7 +76,7 @@ func (p *ports) watch(control *dlm.Controller) {
 			if err != nil && len(control.Lockspaces()) == 0 {
 				err = nil
 			}
-			control.Waits.Track(nodewait.Key{Kind: client.WaitDLMFilter}, "the packet filter is not in force", err)
+			control.Waits.Track(nodewait.Key{Kind: session.WaitDLMFilter}, "the packet filter is not in force", err)
 		}
 	})
 	if p.guarded.Load() {

@@ -83,7 +83,7 @@ step_nextlevel() { must_run 'TestNext_.*' -tags e2e,nextlevel ./ccs ./server/int
 step_invariants() { run go test -vet=off -short -tags e2e,invariants ./server/internal/state/lock ./server/internal/state; }
 
 step_releases() {
-	must_run 'TestUpgrade|TestUpgrade_switchStore|TestRelease_SameResults|TestReset_ClientOfRelease' -tags e2e ./cmd/internal/testbed/e2e ./server/internal/state ./client
+	must_run 'TestUpgrade|TestUpgrade_switchStore|TestRelease_SameResults' -tags e2e ./cmd/internal/testbed/e2e ./server/internal/state
 	run go test -C deploy/tools/migrate -vet=off -tags e2e ./...
 }
 

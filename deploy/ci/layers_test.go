@@ -16,7 +16,7 @@ const simulator = "server/gulmtest"
 const masterParts = "server/internal/master/internal"
 
 // parents are packages whose parts do not import them.
-var parents = []string{"server/internal/replica", "cmd/internal/noded"}
+var parents = []string{"client", "server/internal/replica", "cmd/internal/noded"}
 
 // testEquipment is in no shipped binary, like every package whose name ends with "test".
 var testEquipment = []string{
@@ -45,7 +45,10 @@ func TestLayers_planted(t *testing.T) {
 		{"fence", modulePath + "/server/internal/master", false},
 		{"client", modulePath + "/proto/timing", true},
 		{"client", modulePath + "/ccs", false},
-		{"client/kernel", modulePath + "/client", true},
+		{"client/kernel", modulePath + "/client/internal/session", true},
+		{"client/kernel", modulePath + "/client", false},
+		{"client/daemon", modulePath + "/client", false},
+		{"client/internal/route", modulePath + "/client/internal/session", false},
 		{"client/internal/route", modulePath + "/client", false},
 		{simulator, modulePath + "/client", true},
 		{"server/internal/rpc", modulePath + "/client", false},
@@ -137,8 +140,8 @@ func refuseImport(pkg, imported string) string {
 		return "a part names what it needs from its parent"
 	case within(pkg, "cmd/internal/service") && within(inner, "cmd/internal/lockserver", "cmd/internal/noded"):
 		return "both daemons use the service code"
-	case within(pkg, "client/internal") && inner == "client":
-		return "the parts of client name what they need from it"
+	case within(pkg, "client/internal") && inner == "client/internal/session":
+		return "the parts of the session name what they need from it"
 	case within(pkg, "client") && !within(inner, "client", "proto"), within(pkg, "server") && within(inner, "client"):
 		return "client and server share only proto"
 	}

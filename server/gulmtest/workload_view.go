@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/proto/timing"
 )
 
@@ -39,7 +40,7 @@ func (w *Workload) TakePart(ctx, ask context.Context, process Process, n *client
 			continue
 		}
 		p := &participant{w: w, host: process.Host, ls: ls, h: boot.holder(n)}
-		if err := ls.EnterViews(ctx, func(v client.View) { p.follow(ctx, v) }); err != nil {
+		if err := (*daemon.Lockspace)(ls).EnterViews(ctx, func(v daemon.View) { p.follow(ctx, v) }); err != nil {
 			return
 		}
 		select {
@@ -56,11 +57,11 @@ func (w *Workload) TakePart(ctx, ask context.Context, process Process, n *client
 }
 
 // follow does what a phase asks for.
-func (p *participant) follow(ctx context.Context, v client.View) {
+func (p *participant) follow(ctx context.Context, v daemon.View) {
 	if p.host.Await(ctx) != nil || !p.act(v) {
 		return
 	}
-	for ctx.Err() == nil && p.ls.ConfirmView(ctx, v, client.NoJournal) != nil {
+	for ctx.Err() == nil && (*daemon.Lockspace)(p.ls).ConfirmView(ctx, v, daemon.NoJournal) != nil {
 		if sessionEnded(p.ls.Node().Err()) {
 			return
 		}
@@ -69,15 +70,15 @@ func (p *participant) follow(ctx context.Context, v client.View) {
 }
 
 // act stops or starts. It reports false if there is nothing to confirm.
-func (p *participant) act(v client.View) bool {
+func (p *participant) act(v daemon.View) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.leaving:
 		return false
-	case v.Phase == client.ViewStopping || v.Phase == client.ViewListing: // the first one may be skipped
+	case v.Phase == daemon.ViewStopping || v.Phase == daemon.ViewListing: // the first one may be skipped
 		p.stop()
-	case v.Phase == client.ViewStarting:
+	case v.Phase == daemon.ViewStarting:
 		p.start(v)
 	default:
 		return false
@@ -93,7 +94,7 @@ func (p *participant) stop() {
 }
 
 // start goes on in a view.
-func (p *participant) start(v client.View) {
+func (p *participant) start(v daemon.View) {
 	disk := p.w.Cluster.Disk
 	p.stop()
 	for number := max(v.Number, nearViews) - nearViews; number <= v.Number+nearViews; number++ {
@@ -120,7 +121,7 @@ func (p *participant) leave(ctx context.Context) {
 	p.stop()
 	p.mu.Unlock()
 	for ctx.Err() == nil && !sessionEnded(p.ls.Node().Err()) {
-		if p.ls.LeaveViews(ctx, false) == nil && p.ls.Leave(ctx) == nil {
+		if (*daemon.Lockspace)(p.ls).LeaveViews(ctx, false) == nil && p.ls.Leave(ctx) == nil {
 			p.w.hit("member left")
 			return
 		}

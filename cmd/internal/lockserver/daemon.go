@@ -21,6 +21,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
+	nodelogin "lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/serverconf"
 	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/cmd/internal/settings"
@@ -310,7 +311,7 @@ func (d *daemon) options() server.Options {
 	if !s.Development {
 		opt.MembershipDir = s.MembershipDir
 		opt.Marked = func() bool { return isMarked(d.dir) || s.wasMemberElsewhere(opt.Cluster.Name, opt.Name) }
-		opt.Node = func() bool { return !d.simulated && client.HasLogin(filepath.Dir(client.DefaultSocket)) }
+		opt.Node = func() bool { return !d.simulated && nodelogin.HasLogin(filepath.Dir(client.DefaultSocket)) }
 		opt.Seen = d.logPosition(opt.Cluster.Name)
 	}
 	if d.certs != nil {
@@ -328,7 +329,7 @@ func (d *daemon) logPosition(cluster string) func() (term, index uint64) {
 		return nil
 	}
 	return func() (term, index uint64) {
-		return client.LogPosition(filepath.Dir(client.DefaultSocket), cluster, d.self.Name, bootID)
+		return nodelogin.LogPosition(filepath.Dir(client.DefaultSocket), cluster, d.self.Name, bootID)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/noded/programs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -162,7 +163,7 @@ func TestSession_OfAnEarlierDaemonIsNotForwarded(t *testing.T) {
 func TestLogPosition_HasTheLoginAndLogoutOfAProgram(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		index := func() uint64 {
-			_, index := client.LogPosition(d.n1.runDir, "sim", "n1", "boot-n1-1")
+			_, index := daemon.LogPosition(d.n1.runDir, "sim", "n1", "boot-n1-1")
 			return index
 		}
 		before := index()

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/testbed"
@@ -92,7 +92,7 @@ func TestLease_EndsOnABusyHost(t *testing.T) {
 			server.Signal(syscall.SIGSTOP)
 			var alive []int
 			f.eventually("the end of the lease", func() bool {
-				_, silence, _ := client.Silence(f.runDir("n1"))
+				_, silence, _ := daemon.Silence(f.runDir("n1"))
 				if silence < timing.LeaseRelease(lease, expiry) {
 					return false
 				}

@@ -3,7 +3,7 @@ package noded
 import (
 	"log/slog"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	kerneldlm "lock_gulmd/client/kernel"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -11,7 +11,7 @@ import (
 
 // dlmControl is what the daemon needs of a kerneldlm.DLM.
 type dlmControl interface {
-	Start(node *client.Node)
+	Start(node *daemon.Node)
 	Lockspaces() []string
 	Holds() bool
 	ListLocks(q *gulmv1.KernelLocksQuery)
@@ -22,7 +22,7 @@ type dlmControl interface {
 }
 
 // openDLM returns nil if the daemon is to leave the DLM alone.
-func openDLM(s *Settings, showWaits func([]client.NodeWait), log *slog.Logger) (dlmControl, error) {
+func openDLM(s *Settings, showWaits func([]daemon.NodeWait), log *slog.Logger) (dlmControl, error) {
 	if !s.KernelDLM || s.Development {
 		return nil, nil
 	}
@@ -58,7 +58,7 @@ func (d *nodeDaemon) watchStorage() {
 
 // answersKernel reports whether the kernel's requests are being answered.
 func (d *nodeDaemon) answersKernel() bool {
-	return d.dlmStarted.Load() && d.forwarder.node.State() == client.StateSafe
+	return d.dlmStarted.Load() && d.forwarder.node.State() == daemon.StateSafe
 }
 
 // leaveDLM leaves the kernel's lockspaces to the next process.

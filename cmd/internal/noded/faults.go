@@ -5,19 +5,19 @@ import (
 	"slices"
 	"sync"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 )
 
 // faultList has what status shows of the daemon. Node.ShowWaits takes it as one list.
 type faultList struct {
 	mu     sync.Mutex
-	kernel []client.NodeWait
+	kernel []daemon.NodeWait
 	// storage has the results of the storage probe.
-	storage []client.NodeWait
+	storage []daemon.NodeWait
 	// room is empty unless the run directory is full, or the daemon is out of file descriptors.
-	room []client.NodeWait
+	room []daemon.NodeWait
 	// refusals name the users who have reached a limit.
-	refusals []client.NodeWait
+	refusals []daemon.NodeWait
 	// byPart has what a daemon that has taken over runs without, by the part that has failed.
 	byPart map[string][]string
 }
@@ -34,14 +34,14 @@ func (d *nodeDaemon) showFaults(part string, texts ...string) {
 	f.publish(d.forwarder.node)
 }
 
-func (d *nodeDaemon) showKernelWaits(waits []client.NodeWait) { d.replace(&d.faults.kernel, waits) }
+func (d *nodeDaemon) showKernelWaits(waits []daemon.NodeWait) { d.replace(&d.faults.kernel, waits) }
 
-func (d *nodeDaemon) showStorage(waits []client.NodeWait) { d.replace(&d.faults.storage, waits) }
+func (d *nodeDaemon) showStorage(waits []daemon.NodeWait) { d.replace(&d.faults.storage, waits) }
 
-func (d *nodeDaemon) showRoom(waits []client.NodeWait) { d.replace(&d.faults.room, waits) }
+func (d *nodeDaemon) showRoom(waits []daemon.NodeWait) { d.replace(&d.faults.room, waits) }
 
 // replace sets one of the lists of d.faults.
-func (d *nodeDaemon) replace(list *[]client.NodeWait, waits []client.NodeWait) {
+func (d *nodeDaemon) replace(list *[]daemon.NodeWait, waits []daemon.NodeWait) {
 	f := &d.faults
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -50,14 +50,14 @@ func (d *nodeDaemon) replace(list *[]client.NodeWait, waits []client.NodeWait) {
 }
 
 // publish puts causes before the kernel's waits, and those before the rest, since a long list is cut. The caller holds mu.
-func (f *faultList) publish(node *client.Node) {
+func (f *faultList) publish(node *daemon.Node) {
 	if node == nil {
 		return
 	}
 	all := slices.Concat(f.storage, f.room, f.kernel, f.refusals)
 	for _, part := range slices.Sorted(maps.Keys(f.byPart)) {
 		for _, text := range f.byPart[part] {
-			all = append(all, client.NodeWait{Kind: client.WaitSettings, Text: text})
+			all = append(all, daemon.NodeWait{Kind: daemon.WaitSettings, Text: text})
 		}
 	}
 	node.ShowWaits(all)

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -33,7 +33,7 @@ const (
 // forwarder is the service on the socket: it answers what concerns this machine and forwards the rest to
 // the master, to which the daemon's own session has a stream.
 type forwarder struct {
-	node     *client.Node
+	node     *daemon.Node
 	programs *programs.Programs
 	// share is how many programs one user may have.
 	share int
@@ -80,9 +80,9 @@ func (f *forwarder) master(ctx context.Context) (string, error) {
 func (f *forwarder) followMaster() {
 	for e := range f.node.Events() {
 		switch e.Kind {
-		case client.EventDisconnected, client.EventExpired:
+		case daemon.EventDisconnected, daemon.EventExpired:
 			f.calls.Cut(errNoMaster, "")
-		case client.EventConnected:
+		case daemon.EventConnected:
 			f.connectAhead(e.Server)
 		}
 	}

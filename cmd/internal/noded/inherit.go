@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service"
@@ -56,8 +56,8 @@ func findPredecessor(runDir string) *predecessor {
 	if jobtree.IsTransient(err) {
 		p.unread = err
 	}
-	_, _, proven := client.Silence(runDir)
-	loggedIn := client.HasLogin(runDir) && (proven || p.record != nil) // the login file alone is only an attempt
+	_, _, proven := daemon.Silence(runDir)
+	loggedIn := daemon.HasLogin(runDir) && (proven || p.record != nil) // the login file alone is only an attempt
 	if !loggedIn && len(families) == 0 && p.unread == nil {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service"
@@ -456,7 +456,7 @@ func TestStart_DeletesAStaleRecord(t *testing.T) {
 	h.Kill("lk1")
 	h.Must(os.RemoveAll(h.runDir("n1")))
 	h.startDaemon()
-	h.eventually("the attempt to log in", func() bool { return client.HasLogin(h.runDir("n1")) })
+	h.eventually("the attempt to log in", func() bool { return daemon.HasLogin(h.runDir("n1")) })
 	if _, err := os.Stat(h.record()); err == nil {
 		t.Error("the next process would take the record of an earlier boot for that of this attempt")
 	}
@@ -519,7 +519,7 @@ func TestStandIn_TakesOverWithFaultyFiles(t *testing.T) {
 	h.awaitFault("(line 5)")
 	h.job.End(syscall.SIGKILL)
 	h.daemon.Exits(ExitOK)
-	if client.HasLogin(h.runDir("n1")) {
+	if daemon.HasLogin(h.runDir("n1")) {
 		t.Errorf("the node has not logged out:\n%s", h.daemon.Log)
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	kerneldlm "lock_gulmd/client/kernel"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/service"
@@ -17,8 +17,8 @@ import (
 // kernel is what the daemon asks the operating system. A simulated machine has another one.
 type kernel interface {
 	proc.Kernel
-	// connect is client.Dial over the machine's network.
-	connect(ctx context.Context, cfg client.Config) (*client.Node, error)
+	// connect is daemon.Dial over the machine's network.
+	connect(ctx context.Context, cfg daemon.Config) (*daemon.Node, error)
 	// listen creates a socket of a daemon. The credentials tell which process is at the other end of a connection.
 	listen(d *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error)
 	// restarts reports whether another process follows if the daemon fails.
@@ -37,8 +37,8 @@ type linux struct{ proc.Linux }
 
 func newLinux() linux { return linux{proc.Linux{Proof: &kerneldlm.SilenceReader{}}} }
 
-func (linux) connect(ctx context.Context, cfg client.Config) (*client.Node, error) {
-	return client.Dial(ctx, cfg)
+func (linux) connect(ctx context.Context, cfg daemon.Config) (*daemon.Node, error) {
+	return daemon.Dial(ctx, cfg)
 }
 
 func (linux) listen(d *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error) {

@@ -18,7 +18,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
 	kerneldlm "lock_gulmd/client/kernel"
 	"lock_gulmd/cmd/internal/noded/programs"
@@ -268,15 +268,15 @@ func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 // config returns how the node logs in, without its certificate. Its probes test only what locks need: any user can
 // use up processes or temporary space. The last one stops the heartbeats when a program has ended whose end means
 // the failure of the node.
-func (d *nodeDaemon) config() client.Config {
+func (d *nodeDaemon) config() daemon.Config {
 	s := d.settings
-	cfg := client.Config{
+	cfg := daemon.Config{
 		Cluster: s.Cluster, Node: s.Name, Servers: s.Servers, Process: "gulm_noded", Unimportant: true, RunDir: s.RunDir, Log: d.log,
 		Programs: d.programs.Sessions, OnKernelLocks: d.listKernelLocks, OnShed: d.shedKernelLocks,
 		OnExpired: d.programs.KillAllJobs,
-		Probes: []client.Probe{client.RoundTripProbe(), {
+		Probes: []daemon.Probe{daemon.RoundTripProbe(), {
 			Name: "work that needs a fence", Every: time.Second, Bound: time.Millisecond,
-			Run: func(context.Context, *client.Node) error { return d.failure() },
+			Run: func(context.Context, *daemon.Node) error { return d.failure() },
 		}},
 		Watchdog: s.watchdog(), ShutsDown: func() bool { return d.stop == stopForShutdown },
 	}

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/timing"
 )
@@ -37,19 +37,19 @@ func (d *nodeDaemon) watchRoom() {
 			since = time.Now()
 			d.log.Warn("no job or application can start", "err", text)
 		}
-		d.showRoom([]client.NodeWait{{Kind: kind, Text: text, Since: since}})
+		d.showRoom([]daemon.NodeWait{{Kind: kind, Text: text, Since: since}})
 	}
 }
 
 // findLack returns no error if a job could start.
-func findLack(runDir string) (client.WaitKind, error) {
+func findLack(runDir string) (daemon.WaitKind, error) {
 	switch fd, err := unix.Open("/", unix.O_PATH|unix.O_CLOEXEC, 0); {
 	case err == nil:
 		_ = unix.Close(fd)
 	case errors.Is(err, unix.EMFILE):
-		return client.WaitDescriptors, fmt.Errorf("it has reached its limit of %d open files", proc.OpenFiles())
+		return daemon.WaitDescriptors, fmt.Errorf("it has reached its limit of %d open files", proc.OpenFiles())
 	case errors.Is(err, unix.ENFILE):
-		return client.WaitDescriptors, errors.New("the machine has reached its limit of open files, fs.file-max")
+		return daemon.WaitDescriptors, errors.New("the machine has reached its limit of open files, fs.file-max")
 	}
 	var fs unix.Statfs_t
 	err := unix.Statfs(runDir, &fs)
@@ -57,7 +57,7 @@ func findLack(runDir string) (client.WaitKind, error) {
 		err = checkRoom(&fs)
 	}
 	if err != nil {
-		return client.WaitRunDirectory, fmt.Errorf("run directory %s: %w", runDir, err)
+		return daemon.WaitRunDirectory, fmt.Errorf("run directory %s: %w", runDir, err)
 	}
 	return "", nil
 }

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/host"
@@ -47,8 +47,8 @@ type processKernel struct {
 }
 
 // connect returns at once if its process is killed, since the next one must not wait for the end of an abandoned login.
-func (k processKernel) connect(ctx context.Context, own client.Config) (*client.Node, error) {
-	var node *client.Node
+func (k processKernel) connect(ctx context.Context, own daemon.Config) (*daemon.Node, error) {
+	var node *daemon.Node
 	var err error
 	done := make(chan struct{})
 	k.killed.Go(func() {
@@ -68,8 +68,8 @@ func (k processKernel) connect(ctx context.Context, own client.Config) (*client.
 	return nil, k.alive.Err()
 }
 
-func (k processKernel) logIn(ctx context.Context, own client.Config) (*client.Node, error) {
-	node, err := k.boot.Dial(ctx, func(cfg *client.Config) {
+func (k processKernel) logIn(ctx context.Context, own daemon.Config) (*daemon.Node, error) {
+	node, err := k.boot.DialDaemon(ctx, func(cfg *daemon.Config) {
 		own.BootID, own.Machine, own.Container = cfg.BootID, cfg.Machine, cfg.Container
 		*cfg = own
 		k.bootID.Store(&own.BootID)

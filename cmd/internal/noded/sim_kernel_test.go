@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/proc"
@@ -147,7 +147,7 @@ func (k daemonKernel) Uptime() time.Duration { return k.sinceBoot(0)() }
 
 // Silence reads the time in the file itself, since client.Silence subtracts it from the real clock.
 func (k daemonKernel) Silence(runDir string) (uint64, time.Duration, bool) {
-	session, _, known := client.Silence(runDir)
+	session, _, known := daemon.Silence(runDir)
 	proof, err := os.ReadFile(filepath.Join(runDir, "proof"))
 	if !known || err != nil {
 		return 0, 0, false

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/proto/timing"
 )
 
@@ -139,7 +140,7 @@ func (w *room) appliedIndex() uint64 {
 // index at the time of its request.
 func (w *room) checkPosition(u *app, before uint64) {
 	m := u.machine
-	_, index := client.LogPosition(m.runDir, "sim", m.name, *m.bootID.Load())
+	_, index := daemon.LogPosition(m.runDir, "sim", m.name, *m.bootID.Load())
 	if index <= before && w.power.isHonest() && m.ctx.Err() == nil {
 		w.stuck("%s has a grant after index %d, and its machine has recorded %d", u.name, before, index)
 	}

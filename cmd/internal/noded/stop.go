@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/proto/gulmerr"
@@ -211,7 +212,7 @@ func (d *nodeDaemon) end() error {
 		d.replaceStop()
 		return nil
 	}
-	if err != nil && !errors.Is(err, client.ErrNotConfirmed) { // that is logged, and no reason for a restart
+	if err != nil && !errors.Is(err, daemon.ErrNotConfirmed) { // that is logged, and no reason for a restart
 		return err
 	}
 	d.loggedOut = true

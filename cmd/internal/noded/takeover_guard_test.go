@@ -22,6 +22,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
 	"lock_gulmd/cmd/internal/service"
@@ -234,7 +235,7 @@ func TestStart_GuardsLeasesAtOnceBesideAFIFO(t *testing.T) {
 // startedDLM takes over no lockspace.
 type startedDLM struct{ stubDLM }
 
-func (startedDLM) Start(*client.Node) {}
+func (startedDLM) Start(*daemon.Node) {}
 
 // The start of a process can wait for memory, and its reclaim for the daemon.
 func TestStorageProbe_StartsOnlyWhileTheKernelGetsAnswers(t *testing.T) {

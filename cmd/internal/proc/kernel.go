@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/host"
 )
@@ -15,7 +15,7 @@ import (
 type Kernel interface {
 	// Uptime returns the time since the boot, which means the same to the daemon's next process.
 	Uptime() time.Duration
-	// Silence is client.Silence by that clock.
+	// Silence is daemon.Silence by that clock.
 	Silence(runDir string) (session uint64, silence time.Duration, known bool)
 	// IsAlive reports whether a process has not ended. A stopped one is alive, and so is one that cannot be examined.
 	IsAlive(p jobtree.Process) bool
@@ -41,7 +41,7 @@ func (Linux) Uptime() time.Duration { return host.SinceBoot() }
 // Silence implements Kernel.
 func (l Linux) Silence(runDir string) (uint64, time.Duration, bool) {
 	if l.Proof == nil {
-		return client.Silence(runDir)
+		return daemon.Silence(runDir)
 	}
 	return l.Proof.Silence(runDir)
 }

@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/timing"
 )
@@ -18,7 +18,7 @@ var (
 		"start the container with an init process, as with docker run --init")
 )
 
-// callerGuard is the client.Supervisor of a coprocess.
+// callerGuard is the daemon.Supervisor of a coprocess.
 type callerGuard struct {
 	*job
 	// granted is not later than the start of the maximum run time.
@@ -27,11 +27,11 @@ type callerGuard struct {
 	guard *Guard
 }
 
-// LoggedIn implements client.Supervisor.
-func (*callerGuard) LoggedIn(*client.Node) error { return nil }
+// LoggedIn implements daemon.Supervisor.
+func (*callerGuard) LoggedIn(*daemon.Node) error { return nil }
 
-// Registered implements client.Supervisor.
-func (c *callerGuard) Registered(job client.RegisteredJob) error {
+// Registered implements daemon.Supervisor.
+func (c *callerGuard) Registered(job daemon.RegisteredJob) error {
 	if job.Lease == 0 && c.maxTime == 0 {
 		return nil
 	}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/proc"
 )
@@ -24,7 +25,7 @@ const parentVariable = "GULM_RUN_PARENT"
 // errNeedsParent: the login has shown that the job has a lease.
 var errNeedsParent = errors.New("the job has a lease, and no parent")
 
-// launcher is the client.Supervisor of a process that becomes the command.
+// launcher is the daemon.Supervisor of a process that becomes the command.
 type launcher struct {
 	*job
 	// parent is the socket to the parent, nil for none.
@@ -56,16 +57,16 @@ func (l *launcher) needsParent() bool {
 	return l.lease != 0 || l.maxTime != 0 || proc.IsLeasesOnly(filepath.Dir(cmp.Or(os.Getenv("GULM_SOCKET"), client.DefaultSocket)))
 }
 
-// LoggedIn implements client.Supervisor.
-func (l *launcher) LoggedIn(n *client.Node) error {
+// LoggedIn implements daemon.Supervisor.
+func (l *launcher) LoggedIn(n *daemon.Node) error {
 	if l.parent == nil && n.ClusterLease() != 0 {
 		return errNeedsParent
 	}
 	return nil
 }
 
-// Registered implements client.Supervisor. It returns when the parent has started the guard.
-func (l *launcher) Registered(job client.RegisteredJob) error {
+// Registered implements daemon.Supervisor. It returns when the parent has started the guard.
+func (l *launcher) Registered(job daemon.RegisteredJob) error {
 	if l.parent == nil {
 		return nil
 	}
@@ -92,7 +93,7 @@ func (l *launcher) Registered(job client.RegisteredJob) error {
 }
 
 // guardTerms describes a job of this process as the node daemon sees it. setRoot makes a process its command.
-func (j *job) guardTerms(job client.RegisteredJob, granted time.Time, setRoot func(*jobtree.Job) error) (Terms, error) {
+func (j *job) guardTerms(job daemon.RegisteredJob, granted time.Time, setRoot func(*jobtree.Job) error) (Terms, error) {
 	terms := Terms{RegisteredJob: job}
 	if j.maxTime != 0 {
 		terms.MaxTime = max(j.maxTime-time.Since(granted), 1)

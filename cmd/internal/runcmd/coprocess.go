@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
@@ -147,7 +148,7 @@ func (c *coprocess) begin(ctx context.Context) error {
 	if c.caller.hasExited() {
 		return errCallerExited
 	}
-	if err := client.HoldForParent(ctx); err != nil {
+	if err := daemon.HoldForParent(ctx); err != nil {
 		return err
 	}
 	if c.caller.hasExited() { // the node daemon may have seen another parent

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
@@ -296,9 +297,9 @@ func joinOptions(lease time.Duration) client.JoinOptions {
 }
 
 // options returns how to take the lock.
-func (j *job) options(mode client.Mode, process string, supervisor client.Supervisor) []client.RunOption {
+func (j *job) options(mode client.Mode, process string, supervisor daemon.Supervisor) []client.RunOption {
 	options := []client.RunOption{
-		client.WithConfig(client.Config{Process: process, Log: j.log}), client.WithMode(mode), client.WithSupervisor(supervisor),
+		client.WithConfig(client.Config{Process: process, Log: j.log}), client.WithMode(mode), client.RunOption(daemon.WithSupervisor(supervisor)),
 		client.WithLockspace(j.lockspace, joinOptions(j.lease)), client.WithMinHold(j.minHold), client.WithMaxTime(j.maxTime), client.WithOnWait(j.onWait),
 	}
 	if j.commandOnly {

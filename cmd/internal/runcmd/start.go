@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/timing"
@@ -38,7 +38,7 @@ const (
 
 // Terms say what a guard is to end, and when.
 type Terms struct {
-	client.RegisteredJob
+	daemon.RegisteredJob
 	// Job is needed only with a lease.
 	Job *jobtree.Job
 	// Reaper is zero, or a subreaper all of whose descendants belong to the job.
@@ -98,7 +98,7 @@ func (g *Guard) guardLease() (err error) {
 		return err
 	}
 	var known bool
-	if g.terms.Session, _, known = client.Silence(pathOf(g.runDir.Fd())); !known {
+	if g.terms.Session, _, known = daemon.Silence(pathOf(g.runDir.Fd())); !known {
 		return fmt.Errorf("the liveness file in %s cannot be read", g.terms.RunDir)
 	}
 	if _, err = os.Stat(pathOf(g.runDir.Fd()) + g.terms.Descriptor); jobtree.IsTransient(err) {
@@ -164,7 +164,7 @@ func (g *Guard) Killed() bool {
 		return false
 	}
 	term, _ := timing.JobDeadlines(g.terms.Lease, g.terms.Expiry)
-	_, silence, known := client.Silence(pathOf(g.runDir.Fd()))
+	_, silence, known := daemon.Silence(pathOf(g.runDir.Fd()))
 	return known && silence >= term
 }
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/proto/ranges"
 )
@@ -47,9 +47,9 @@ func (s *Space) admits(d *delegation, reports int) bool {
 		d.admitted, d.refusedSince = 0, time.Time{}
 		return true
 	}
-	var flags client.Flag
+	var flags session.Flag
 	if replays {
-		flags |= client.DuringRecovery
+		flags |= session.DuringRecovery
 	}
 	if len(d.parked) == 0 && !d.state.IsUnsettled() {
 		flags |= flagNoQueue
@@ -71,12 +71,12 @@ func (s *Space) admits(d *delegation, reports int) bool {
 func (s *Space) endAdmission(d *delegation, reports, room int, err error) {
 	goOn := func() { s.drive(d, rangestate.DelayOver) }
 	switch now := time.Now(); {
-	case errors.Is(err, client.ErrLimit):
+	case errors.Is(err, session.ErrLimit):
 		d.refusedSince, s.recallRefusedAt = cmp.Or(d.refusedSince, now), now
 		s.noteLimit()
 		s.showRefusal(Refused{Resource: ranges.InodeDelegation(d.number), Since: d.refusedSince, Err: err, Reports: reports})
 		s.after(time.Until(now.Truncate(repeatPause).Add(repeatPause)), goOn) // all repetitions share a log entry
-	case errors.Is(err, client.ErrTryFailed): // no request waits any more
+	case errors.Is(err, session.ErrTryFailed): // no request waits any more
 		d.refusedSince = time.Time{}
 		s.drive(d, rangestate.RecallEnded)
 	default: // the reports run into any other error, too

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/proto/ranges"
 )
@@ -14,8 +14,8 @@ import (
 
 // Flags for the conversion of a delegation.
 const (
-	settles   = client.Flag(ranges.FlagsSettle)
-	takesBack = client.Flag(ranges.FlagsTakeBack)
+	settles   = session.Flag(ranges.FlagsSettle)
+	takesBack = session.Flag(ranges.FlagsTakeBack)
 )
 
 // step takes one event, and returns the actions that it has carried out.
@@ -105,14 +105,14 @@ func (s *Space) perform(d *delegation, action rangestate.Actions) {
 	case rangestate.RetryLater:
 		s.after(repeatPause, func() { s.drive(d, rangestate.DelayOver) })
 	case rangestate.SendUpgrade:
-		s.convertDelegation(d, client.EX, 0)
+		s.convertDelegation(d, session.EX, 0)
 	case rangestate.SendOffer:
-		s.convertDelegation(d, client.EX, takesBack)
+		s.convertDelegation(d, session.EX, takesBack)
 		d.takeBack.asked()
 	case rangestate.SettleShared:
-		s.convertDelegation(d, client.PR, settles)
+		s.convertDelegation(d, session.PR, settles)
 	case rangestate.SettleExclusive:
-		s.convertDelegation(d, client.EX, settles)
+		s.convertDelegation(d, session.EX, settles)
 	case rangestate.SendUnlock:
 		s.backlog.sendRange(d.number)
 		if err := d.lock.StartUnlock(); err != nil {
@@ -127,9 +127,9 @@ func (s *Space) perform(d *delegation, action rangestate.Actions) {
 	}
 }
 
-func (s *Space) convertDelegation(d *delegation, mode client.Mode, flags client.Flag) {
+func (s *Space) convertDelegation(d *delegation, mode session.Mode, flags session.Flag) {
 	s.backlog.sendRange(d.number)
-	if err := d.lock.StartConvert(s.master.ctx, mode, client.DelegateInodes|flags); err != nil {
+	if err := d.lock.StartConvert(s.master.ctx, mode, session.DelegateInodes|flags); err != nil {
 		s.endDelegating(d, err)
 	}
 }
@@ -165,16 +165,16 @@ func (s *Space) endDelegating(d *delegation, err error) {
 // learnLevel concludes from a result whether the servers know delegations.
 func (g *delegating) learnLevel(d *delegation, err error) {
 	switch {
-	case err == nil, errors.Is(err, client.ErrTryFailed), errors.Is(err, client.ErrLimit):
+	case err == nil, errors.Is(err, session.ErrTryFailed), errors.Is(err, session.ErrLimit):
 		g.isKnown = true
-	case errors.Is(err, client.ErrInvalid) && d.state.Mode() == rangestate.None:
+	case errors.Is(err, session.ErrInvalid) && d.state.Mode() == rangestate.None:
 		g.unknownUntil = time.Now().Add(levelPause)
 	}
 }
 
 // eventFor returns the event for the result of the request under way.
 func (d *delegation) eventFor(err error) rangestate.Event {
-	for _, refusal := range []error{client.ErrTryFailed, client.ErrLimit, client.ErrInvalid, client.ErrNotHeld} {
+	for _, refusal := range []error{session.ErrTryFailed, session.ErrLimit, session.ErrInvalid, session.ErrNotHeld} {
 		if errors.Is(err, refusal) {
 			return rangestate.Refused
 		}
@@ -182,7 +182,7 @@ func (d *delegation) eventFor(err error) rangestate.Event {
 	switch {
 	case err != nil:
 		return rangestate.ResultUnknown
-	case d.lock.Mode() != client.EX:
+	case d.lock.Mode() != session.EX:
 		return rangestate.GrantedShared
 	case d.state.Phase() == rangestate.Offering && len(d.lock.InodeTerms().Offer()) > 0:
 		return rangestate.GrantedWithOffer
@@ -191,9 +191,9 @@ func (d *delegation) eventFor(err error) rangestate.Event {
 }
 
 // recalled takes a blocking callback for a delegation.
-func (s *Space) recalled(d *delegation, wanted client.Mode) {
+func (s *Space) recalled(d *delegation, wanted session.Mode) {
 	s.prefetcher.recalled(s, d)
-	if wanted == client.PR {
+	if wanted == session.PR {
 		s.drive(d, rangestate.RecalledByReaders)
 	} else {
 		s.drive(d, rangestate.Recalled)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/proto/ranges"
 )
@@ -29,7 +29,7 @@ const (
 // delegation is that of one range, from its request until its unlock is answered.
 type delegation struct {
 	number uint32 // of the range
-	lock   *client.Lock
+	lock   *session.Lock
 	// state is changed only by Space.enter.
 	state rangestate.State
 	// noted is what the file has. It differs from the note of state only after a failed write.
@@ -59,7 +59,7 @@ type delegation struct {
 // delegating is what a Space knows of delegations. The Space's mu guards it.
 type delegating struct {
 	delegations  map[uint32]*delegation // by range
-	byDelegation map[*client.Lock]*delegation
+	byDelegation map[*session.Lock]*delegation
 	pauses       pauses
 	prefetcher   prefetcher
 	trimmer      trimmer
@@ -82,14 +82,14 @@ type delegating struct {
 
 func newDelegating() delegating {
 	return delegating{
-		delegations: map[uint32]*delegation{}, byDelegation: map[*client.Lock]*delegation{}, pauses: pauses{},
+		delegations: map[uint32]*delegation{}, byDelegation: map[*session.Lock]*delegation{}, pauses: pauses{},
 		unlocking: map[uint32]*kernelLock{},
 	}
 }
 
 // neededFor returns the mode of a delegation that allows a lock mode.
-func neededFor(mode client.Mode) rangestate.Mode {
-	if conflict(mode, client.PR) {
+func neededFor(mode session.Mode) rangestate.Mode {
+	if conflict(mode, session.PR) {
 		return rangestate.Exclusive
 	}
 	return rangestate.Shared
@@ -97,12 +97,12 @@ func neededFor(mode client.Mode) rangestate.Mode {
 
 // These say how the mode of a delegation is requested and noted.
 var (
-	lockModes = [...]client.Mode{rangestate.None: client.NL, rangestate.Shared: client.PR, rangestate.Exclusive: client.EX}
+	lockModes = [...]session.Mode{rangestate.None: session.NL, rangestate.Shared: session.PR, rangestate.Exclusive: session.EX}
 	presences = [...]presence{rangestate.None: gone, rangestate.Shared: there, rangestate.Exclusive: writes}
 )
 
 // mode returns the strongest mode that a local lock may have.
-func (d *delegation) mode() client.Mode { return lockModes[d.state.Mode()] }
+func (d *delegation) mode() session.Mode { return lockModes[d.state.Mode()] }
 
 // newDelegation returns one that is Absent.
 func newDelegation(number uint32) *delegation {
@@ -116,7 +116,7 @@ func (g *delegating) delegationAt(number uint32) *delegation { return g.delegati
 func (s *Space) hasDeferred(number uint32) bool { return s.backlog.hasRange(number) }
 
 // askForDelegation requests the delegation for a new lock. It returns nil if the lock is to go to the servers.
-func (s *Space) askForDelegation(number uint32, mode client.Mode) *delegation {
+func (s *Space) askForDelegation(number uint32, mode session.Mode) *delegation {
 	if s.pauses.skip(number) {
 		return nil
 	}
@@ -139,7 +139,7 @@ func (s *Space) requestDelegation(d *delegation, mode rangestate.Mode) {
 	}
 	s.backlog.sendRange(d.number)
 	l, err := s.locks.StartLock(s.master.ctx, ranges.InodeDelegation(d.number), lockModes[mode],
-		client.DelegateInodes, client.WithNumber(s.ofServers(firstDelegation+d.number)))
+		session.DelegateInodes, session.WithNumber(s.ofServers(firstDelegation+d.number)))
 	if err != nil {
 		s.served-- // it has counted since it became Requested
 		return
@@ -153,9 +153,9 @@ func (s *Space) requestDelegation(d *delegation, mode rangestate.Mode) {
 }
 
 // tryFlags returns the flag that keeps a try from failing for a delegation alone. Servers that do not know delegations would reject it.
-func (g *delegating) tryFlags(x *task) client.Flag {
+func (g *delegating) tryFlags(x *task) session.Flag {
 	if g.isKnown && x.flags&flagNoQueue != 0 {
-		return client.AwaitReports
+		return session.AwaitReports
 	}
 	return 0
 }
@@ -213,7 +213,7 @@ func (d *delegation) store(file present, note rangestate.Note) error {
 func (s *Space) recallDelegations() {
 	for _, d := range s.sortedDelegations() {
 		d.lock = s.locks.Recall(s.ofServers(firstDelegation+d.number), ranges.InodeDelegation(d.number),
-			d.mode(), d.mode(), client.DelegateInodes)
+			d.mode(), d.mode(), session.DelegateInodes)
 		s.byDelegation[d.lock] = d
 	}
 }

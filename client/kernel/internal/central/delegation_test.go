@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/ranges"
@@ -24,9 +24,9 @@ func nameOfInode(kind int, inode uint64) string {
 
 // makeInode locks an inode as GFS2 does when it makes one.
 func makeInode(k *kernel, inode uint64) [2]*lkb {
-	open := k.holdIn(nameOfInode(0, inode), client.PR)
-	own := k.lock(nameOfInode(1, inode), client.EX, flagValue)
-	own.want(granted, client.EX)
+	open := k.holdIn(nameOfInode(0, inode), session.PR)
+	own := k.lock(nameOfInode(1, inode), session.EX, flagValue)
+	own.want(granted, session.EX)
 	return [2]*lkb{open, own}
 }
 
@@ -51,7 +51,7 @@ func (k *kernel) wantLocal(want int) {
 }
 
 // write writes the value block of a lock in EX.
-func (l *lkb) write(text string, then client.Mode) {
+func (l *lkb) write(text string, then session.Mode) {
 	l.fill(text)
 	l.convert(then, flagValue)
 	l.want(granted, then)
@@ -61,7 +61,7 @@ func (l *lkb) write(text string, then client.Mode) {
 func (l *lkb) wantValue(want string) {
 	l.t.Helper()
 	got := string(bytes.TrimRight(l.value, "\x00 "))
-	if l.status&uint32(client.ValueNotValid) != 0 {
+	if l.status&uint32(session.ValueNotValid) != 0 {
 		got = "?"
 	}
 	if got != want {
@@ -88,11 +88,11 @@ func TestDelegation_NoCommits(t *testing.T) {
 			t.Errorf("200 inodes took %v, a commit takes %v", took, commit)
 		}
 
-		b.lock(all[0][1].name, client.EX, flagNoQueue).want(granted, client.EX)
-		b.lock(nameOfInode(1, inode+1), client.EX, flagNoQueue).want(granted, client.EX)
-		b.lock(all[199][0].name, client.PR, flagNoQueue).want(granted, client.PR)
+		b.lock(all[0][1].name, session.EX, flagNoQueue).want(granted, session.EX)
+		b.lock(nameOfInode(1, inode+1), session.EX, flagNoQueue).want(granted, session.EX)
+		b.lock(all[199][0].name, session.PR, flagNoQueue).want(granted, session.PR)
 		for _, l := range []*lkb{all[100][0], all[199][1]} {
-			if b.lock(l.name, client.EX, flagNoQueue).want(notGranted, none); len(l.wanted) > 0 {
+			if b.lock(l.name, session.EX, flagNoQueue).want(notGranted, none); len(l.wanted) > 0 {
 				t.Errorf("%q: a try has caused a callback", l.name)
 			}
 		}
@@ -105,13 +105,13 @@ func TestDelegation_NoCommits(t *testing.T) {
 func TestDelegation_Recall(t *testing.T) {
 	runOn(t, gulmtest.ClusterOptions{Level: 2}, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		x, idle := makeInode(a, 1)[1], makeInode(a, 2)[1]
-		idle.write("idle", client.NL)
-		y := b.lock(x.name, client.PR, flagValue)
-		if y.wantNoResult(); <-x.wanted != client.PR {
+		idle.write("idle", session.NL)
+		y := b.lock(x.name, session.PR, flagValue)
+		if y.wantNoResult(); <-x.wanted != session.PR {
 			t.Error("PR is not wanted")
 		}
-		x.write("new", client.PR)
-		y.want(granted, client.PR)
+		x.write("new", session.PR)
+		y.want(granted, session.PR)
 		y.wantValue("new")
 
 		for inode := range uint64(pauseLength / 2) {
@@ -119,8 +119,8 @@ func TestDelegation_Recall(t *testing.T) {
 		}
 		a.wantLocal(0)
 		makeInode(a, 20)
-		z := a.lock(idle.name, client.PR, flagValue)
-		z.want(granted, client.PR)
+		z := a.lock(idle.name, session.PR, flagValue)
+		z.want(granted, session.PR)
 		z.wantValue("idle")
 		a.wantLocal(2)
 	})
@@ -128,15 +128,15 @@ func TestDelegation_Recall(t *testing.T) {
 
 // TestDelegation_Shared: readers need no commits side by side. No other mode is granted beside them, also not as the alternative.
 func TestDelegation_Shared(t *testing.T) {
-	for _, mode := range []client.Mode{client.CW, client.PW, client.EX} {
+	for _, mode := range []session.Mode{session.CW, session.PW, session.EX} {
 		run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			name := nameOfInode(1, 1)
-			x, y := a.holdIn(name, client.PR), b.holdIn(name, client.PR)
+			x, y := a.holdIn(name, session.PR), b.holdIn(name, session.PR)
 			a.wantLocal(1)
 			b.wantLocal(1)
 			x.convert(mode, flagNoQueue)
-			x.want(notGranted, client.PR)
-			a.lock(name, mode, flagNoQueue|uint32(client.OrDeferred)).want(notGranted, none)
+			x.want(notGranted, session.PR)
+			a.lock(name, mode, flagNoQueue|uint32(session.OrDeferred)).want(notGranted, none)
 			y.release()
 			x.convert(mode, flagNoQueue)
 			x.want(granted, mode)
@@ -148,21 +148,21 @@ func TestDelegation_Shared(t *testing.T) {
 func TestDelegation_TryWaits(t *testing.T) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		held := makeInode(a, 1)[1]
-		held.write("kept", client.PR)
+		held.write("kept", session.PR)
 		var free, taken *lkb
 		a.withoutDaemon(func() {
-			free, taken = b.lock(nameOfInode(1, 2), client.EX, flagNoQueue), b.lock(held.name, client.EX, flagNoQueue)
-			given := b.lock(nameOfInode(1, 3), client.EX, flagNoQueue)
+			free, taken = b.lock(nameOfInode(1, 2), session.EX, flagNoQueue), b.lock(held.name, session.EX, flagNoQueue)
+			given := b.lock(nameOfInode(1, 3), session.EX, flagNoQueue)
 			free.wantNoResult()
 			if n := statusOf(t, c).GetWaiters(); n != 3 {
 				t.Errorf("status shows %d waiting requests", n)
 			}
 			given.cancel()
 		})
-		free.want(granted, client.EX)
+		free.want(granted, session.EX)
 		taken.want(notGranted, none)
-		reader := b.lock(held.name, client.PR, flagValue)
-		reader.want(granted, client.PR)
+		reader := b.lock(held.name, session.PR, flagValue)
+		reader.want(granted, session.PR)
 		reader.wantValue("kept")
 	})
 }
@@ -171,19 +171,19 @@ func TestDelegation_TryWaits(t *testing.T) {
 func TestDelegation_Restart(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		x := makeInode(a, 1)[1]
-		reader := a.holdIn(nameOfInode(1, ranges.RangeInodes), client.PR)
+		reader := a.holdIn(nameOfInode(1, ranges.RangeInodes), session.PR)
 		for range 2 {
 			a.withoutDaemon(func() {})
 			a.restart(3)
 		}
 		makeInode(a, 2)
 		a.wantLocal(5)
-		x.write("valid", client.NL)
-		x.convert(client.PR, flagValue)
-		x.want(granted, client.PR)
+		x.write("valid", session.NL)
+		x.convert(session.PR, flagValue)
+		x.want(granted, session.PR)
 		x.wantValue("valid")
 		for _, l := range []*lkb{x, reader} {
-			b.lock(l.name, client.EX, flagNoQueue).want(notGranted, none)
+			b.lock(l.name, session.EX, flagNoQueue).want(notGranted, none)
 		}
 	})
 }
@@ -191,16 +191,16 @@ func TestDelegation_Restart(t *testing.T) {
 // TestDelegation_NumberUsedAgain: a local lock gets the number of one whose unlock never reaches the servers.
 func TestDelegation_NumberUsedAgain(t *testing.T) {
 	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
-		old := a.holdIn("old", client.NL)
+		old := a.holdIn("old", session.NL)
 		makeInode(a, 1)
 		c.Net.SetDelay("n1", c.Master(), time.Second, 0)
 		old.release()
-		x := a.lock(nameOfInode(1, 2), client.EX, 0)
+		x := a.lock(nameOfInode(1, 2), session.EX, 0)
 		time.Sleep(commit)
 		a.withoutDaemon(func() { c.Net.SetDelay("n1", c.Master(), 0, 0) })
-		x.want(granted, client.EX)
-		b.lock(x.name, client.EX, flagNoQueue).want(notGranted, none)
-		b.lock("old", client.EX, flagNoQueue).want(granted, client.EX)
+		x.want(granted, session.EX)
+		b.lock(x.name, session.EX, flagNoQueue).want(notGranted, none)
+		b.lock("old", session.EX, flagNoQueue).want(granted, session.EX)
 	})
 }
 
@@ -208,11 +208,11 @@ func TestDelegation_NumberUsedAgain(t *testing.T) {
 func TestDelegation_Failure(t *testing.T) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		x := makeInode(a, 1)[1]
-		x.write("lost", client.EX)
+		x.write("lost", session.EX)
 		a.kill()
 		a.kill = func() {}
-		b.holdIn(nameOfInode(1, ranges.RangeInodes), client.EX)
-		y := b.lock(x.name, client.NL, flagValue)
+		b.holdIn(nameOfInode(1, ranges.RangeInodes), session.EX)
+		y := b.lock(x.name, session.NL, flagValue)
 		select {
 		case <-y.results:
 		case <-time.After(10 * time.Minute):
@@ -234,7 +234,7 @@ func TestDelegation_Limit(t *testing.T) {
 		if most < 10 || most > limit/32 || held < limit/2 || held > limit {
 			t.Errorf("%d locks were granted, up to %d of them local", held, most)
 		}
-		b.lock(nameOfInode(1, (held-1)*40), client.EX, flagNoQueue).want(notGranted, none)
+		b.lock(nameOfInode(1, (held-1)*40), session.EX, flagNoQueue).want(notGranted, none)
 	})
 }
 
@@ -260,7 +260,7 @@ func TestDelegation_LostEntries(t *testing.T) {
 func TestDelegation_LostTerms(t *testing.T) {
 	runThree(t, func(_ *testing.T, c *gulmtest.Cluster, a, b, third *kernel) {
 		name := nameOfInode(1, 1)
-		others := []*lkb{b.holdIn(name, client.NL), b.holdIn(name, client.NL)}
+		others := []*lkb{b.holdIn(name, session.NL), b.holdIn(name, session.NL)}
 		time.Sleep(time.Second)
 		a.hold(nameOfInode(1, 2)).release()
 		a.hold(nameOfInode(1, 3)).release()
@@ -269,8 +269,8 @@ func TestDelegation_LostTerms(t *testing.T) {
 				l.release()
 			}
 			time.Sleep(time.Second)
-			a.lock(nameOfInode(1, 4), client.EX, 0).result()
-			second := a.holdIn(nameOfInode(1, 4), client.NL)
+			a.lock(nameOfInode(1, 4), session.EX, 0).result()
+			second := a.holdIn(nameOfInode(1, 4), session.NL)
 			for _, l := range a.sorted() {
 				l.release()
 			}
@@ -305,12 +305,12 @@ func TestDelegation_LostReport(t *testing.T) {
 		a.hold(nameOfInode(1, 2))
 		c.LoseEntries(func() {
 			c.Net.SetDelay("n1", c.Master(), time.Hour, 0)
-			a.lock(nameOfInode(1, 2), client.NL, 0)
+			a.lock(nameOfInode(1, 2), session.NL, 0)
 			time.Sleep(time.Millisecond)
 			c.Net.SetDelay("n1", c.Master(), 0, 0)
 		})
 		b.wantAfterFence(c, "free")
-		b.lock(nameOfInode(1, 2), client.EX, flagNoQueue).want(notGranted, none)
+		b.lock(nameOfInode(1, 2), session.EX, flagNoQueue).want(notGranted, none)
 	})
 }
 
@@ -325,7 +325,7 @@ func TestDelegation_NotNoted(t *testing.T) {
 			return before
 		}
 		file := swap(nil)
-		y := b.lock(x.name, client.EX, flagNoQueue)
+		y := b.lock(x.name, session.EX, flagNoQueue)
 		y.wantNoResult()
 		a.wantLocal(2)
 		swap(file)
@@ -338,7 +338,7 @@ func TestDelegation_Level(t *testing.T) {
 	runOn(t, gulmtest.ClusterOptions{Level: 1, Servers: proctest.Size(1, 3)}, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		x := makeInode(a, 1)[1]
 		a.wantLocal(0)
-		b.lock(x.name, client.PR, flagNoQueue).want(notGranted, none)
+		b.lock(x.name, session.PR, flagNoQueue).want(notGranted, none)
 		for _, name := range c.Config.Lock.Servers {
 			c.KillServer(name)
 			c.InstallLevel(name, 2)
@@ -371,7 +371,7 @@ func BenchmarkLocalLocks(b *testing.B) {
 				s.delegations[d.number] = d
 			}
 			s.byNumber[k.number] = k
-			s.addLocal(d, k, client.EX)
+			s.addLocal(d, k, session.EX)
 		}
 		b.ReportMetric(float64(heap()-before)/locks, "B/lock")
 		runtime.KeepAlive(s)
@@ -383,13 +383,13 @@ func TestDelegation_NoGrantAfterRecall(t *testing.T) {
 	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		makeInode(a, 1)
 		c.Net.SetDelay("n1", c.Master(), 200*time.Millisecond, 0)
-		y := b.lock(nameOfInode(1, 2), client.EX, 0)
+		y := b.lock(nameOfInode(1, 2), session.EX, 0)
 		time.Sleep(100 * time.Millisecond)
-		x := a.lock(y.name, client.EX, 0)
-		y.want(granted, client.EX)
+		x := a.lock(y.name, session.EX, 0)
+		y.want(granted, session.EX)
 		x.wantNoResult()
 		y.release()
-		x.want(granted, client.EX)
+		x.want(granted, session.EX)
 	})
 }
 
@@ -397,8 +397,8 @@ func TestDelegation_NoGrantAfterRecall(t *testing.T) {
 func TestDelegation_ReturnWithoutGrantClearsNotes(t *testing.T) {
 	for _, first := range []uint32{firstDelegation, firstReturning} {
 		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-			a.holdIn(nameOfInode(1, 1), client.PR)
-			b.holdIn(nameOfInode(1, 1), client.PR)
+			a.holdIn(nameOfInode(1, 1), session.PR)
+			b.holdIn(nameOfInode(1, 1), session.PR)
 			a.inSpace(func(s *Space) {
 				for number := range uint32(2) { // the servers have the first one in PR, and do not have the second
 					if err := s.present.set(first+number, writes); err != nil {

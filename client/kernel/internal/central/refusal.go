@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 )
 
 // The kernel takes no refusal, so a request that the lock servers reject is repeated. That must not happen to a journal replay: all
@@ -18,7 +18,7 @@ import (
 //   - GFS2's lock for a journal, and for replayTime after its grant those of inodes, since the journal is one. GFS2 also replays without
 //     a recovery, when a node withdraws. A scan cannot use this: it needs another lock for each inode first.
 //
-// They are repeated with client.DuringRecovery, which passes the limits. It passes no retained lock: in a lockspace with views these
+// They are repeated with session.DuringRecovery, which passes the limits. It passes no retained lock: in a lockspace with views these
 // wait for the fence and the view, never for a journal.
 
 const (
@@ -145,20 +145,20 @@ func (s *Space) exempt(k *kernelLock) {
 }
 
 // limitFlags returns the flags that the request for a new lock gets because of the limits.
-func (s *Space) limitFlags(k *kernelLock) client.Flag {
+func (s *Space) limitFlags(k *kernelLock) session.Flag {
 	s.exempt(k)
 	if k.exempt && k.refusedSince != 0 {
-		return client.DuringRecovery
+		return session.DuringRecovery
 	}
 	return s.replayFlags(k)
 }
 
 // replayFlags returns the flag with which the recall for a request needs no room. It cannot wait for a refusal, which only the holder gets.
 // A replay locks the content or metadata of inodes, whereas a scan begins with their open locks.
-func (s *Space) replayFlags(k *kernelLock) client.Flag {
+func (s *Space) replayFlags(k *kernelLock) session.Flag {
 	mayReplay := k.exempt || s.exemptions > 0 && !s.allUntil.IsZero() // conversions would use the exemptions up
 	if k.unblocks || strings.HasPrefix(k.name, typeOfMetadata) && mayReplay || strings.HasPrefix(k.name, typeOfContent) && time.Now().Before(s.inodesUntil) {
-		return client.DuringRecovery
+		return session.DuringRecovery
 	}
 	return 0
 }
@@ -169,7 +169,7 @@ func (s *Space) noteRefusal(k *kernelLock, err error) time.Duration {
 	if isFirst {
 		k.refusedSince = now.UnixNano()
 	}
-	isLimit := errors.Is(err, client.ErrLimit)
+	isLimit := errors.Is(err, session.ErrLimit)
 	if isLimit {
 		s.noteLimit()
 	}

@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/nodewait"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -31,7 +31,7 @@ type machine struct {
 	refills bool
 	err     error
 	started []string
-	waits   []client.NodeWait
+	waits   []session.NodeWait
 }
 
 func (m *machine) with(f func()) {
@@ -74,7 +74,7 @@ func shrinkRun(t *testing.T, leaves map[string]int, f func(t *testing.T, m *mach
 			return all
 		}})
 		var waits nodewait.List
-		waits.ShowWith(func(all []client.NodeWait) { m.with(func() { m.waits = all }) })
+		waits.ShowWith(func(all []session.NodeWait) { m.with(func() { m.waits = all }) })
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { m.Run(ctx) })
@@ -185,7 +185,7 @@ func TestShrinker_BacksOff(t *testing.T) {
 // TestReport: each reason for which the kernel waits is shown while it lasts.
 func TestReport(t *testing.T) {
 	shrinkRun(t, nil, func(t *testing.T, m *machine) {
-		check := func(u Usage, after time.Duration, kind client.WaitKind, text string) {
+		check := func(u Usage, after time.Duration, kind session.WaitKind, text string) {
 			t.Helper()
 			u.Name, u.Locks, u.Refused.Since = "fs", 7, time.Now()
 			m.with(func() { m.usage = u })
@@ -199,12 +199,12 @@ func TestReport(t *testing.T) {
 		}
 		full := Usage{Refused: Refused{Err: gulmerr.ErrMaxLocks}}
 		check(full, reportAfter/2, "", "")
-		check(full, time.Minute, client.WaitLimit, "max_locks")
+		check(full, time.Minute, session.WaitLimit, "max_locks")
 		m.with(func() { m.err = errors.New("read-only file system") })
 		m.Blocked()
-		check(full, time.Minute, client.WaitLimit, "read-only file system")
-		check(Usage{Refused: Refused{Resource: "r", Err: client.ErrInvalid}}, time.Minute, client.WaitKernelLockspace, `"r"`)
-		check(Usage{Recovering: true}, time.Minute, client.WaitRecovery, "7 so far")
+		check(full, time.Minute, session.WaitLimit, "read-only file system")
+		check(Usage{Refused: Refused{Resource: "r", Err: session.ErrInvalid}}, time.Minute, session.WaitKernelLockspace, `"r"`)
+		check(Usage{Recovering: true}, time.Minute, session.WaitRecovery, "7 so far")
 		check(Usage{}, time.Minute, "", "")
 	})
 }

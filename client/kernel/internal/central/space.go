@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"sync"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 )
 
 // Space has the locks of one lockspace of the kernel. Its methods OnResult and OnBlocking are for the options with which the
@@ -26,7 +26,7 @@ type Space struct {
 	// byNumber has the locks that own a number of the kernel. byLock has those of the servers, also if they are being
 	// unlocked and have given their number up.
 	byNumber map[uint32]*kernelLock
-	byLock   map[*client.Lock]*kernelLock
+	byLock   map[*session.Lock]*kernelLock
 	present  present
 	backlog  backlog
 	delegating
@@ -42,7 +42,7 @@ type kernelLock struct {
 	number uint32
 	newest asked
 	name   string
-	lock   *client.Lock // nil until it is requested from the servers, or reported
+	lock   *session.Lock // nil until it is requested from the servers, or reported
 	// tasks are requests to the lock servers, of which the first is under way.
 	tasks  []task
 	writer writeGrant
@@ -50,9 +50,9 @@ type kernelLock struct {
 	writing bool
 	// mode is the one that the kernel was told or has taken. The servers have a mode that covers it, and keep doing so until the kernel
 	// has confirmed another one: a recovery may end a conversion without asking. The one exception is marked as lowered.
-	mode client.Mode
+	mode session.Mode
 	// wanted is what others have asked for since the newest grant, EX for different modes, NL for none.
-	wanted client.Mode
+	wanted session.Mode
 	// deferred: the only task is a release that waits in the backlog.
 	deferred bool
 	// freesInode: its newest up-conversion was that of an iopen lock to EX, which GFS2 does only for a deleted inode.
@@ -65,7 +65,7 @@ type kernelLock struct {
 	noted, marks presence
 	// weakening is how often the kernel has taken a weaker mode that the servers do not have yet.
 	weakening uint16
-	// unused: a process of release 22a83ccc may have requested the lock ahead, with client.Unused.
+	// unused: a process of release 22a83ccc may have requested the lock ahead, with session.Unused.
 	unused bool
 	// unread: the kernel wants the value block of a grant for which an earlier process has waited.
 	unread bool
@@ -86,7 +86,7 @@ type asked struct {
 
 // Open returns the space for a lockspace of the kernel.
 func (m *Master) Open(name string, id uint32) (*Space, error) {
-	s := &Space{master: m, id: id, log: m.cfg.Log.With("lockspace", name), byNumber: map[uint32]*kernelLock{}, byLock: map[*client.Lock]*kernelLock{}}
+	s := &Space{master: m, id: id, log: m.cfg.Log.With("lockspace", name), byNumber: map[uint32]*kernelLock{}, byLock: map[*session.Lock]*kernelLock{}}
 	s.name, s.delegating, s.lost = name, newDelegating(), make(chan struct{}, 1)
 	s.backlog = newBacklog(s)
 	var err error
@@ -94,7 +94,7 @@ func (m *Master) Open(name string, id uint32) (*Space, error) {
 		return nil, fmt.Errorf("list of the kernel's locks: %w", err)
 	}
 	s.beginTakeover()
-	s.own = map[*client.Lock]*ownLock{}
+	s.own = map[*session.Lock]*ownLock{}
 	s.ctx, s.endCtx = context.WithCancel(m.ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -113,14 +113,14 @@ func (s *Space) HasFormer() bool {
 	return s.former != nil
 }
 
-// Locks is the lockspace of the lock servers; see client.Lockspace.
+// Locks is the lockspace of the lock servers; see session.Lockspace.
 type Locks interface {
-	StartLock(ctx context.Context, name string, mode client.Mode, options ...client.Option) (*client.Lock, error)
-	Recall(number uint64, name string, held, wanted client.Mode, flags client.Flag) *client.Lock
+	StartLock(ctx context.Context, name string, mode session.Mode, options ...session.Option) (*session.Lock, error)
+	Recall(number uint64, name string, held, wanted session.Mode, flags session.Flag) *session.Lock
 	Recalled()
-	WriteBack(number uint64, mode client.Mode, flags client.Flag, value []byte, term uint64)
+	WriteBack(number uint64, mode session.Mode, flags session.Flag, value []byte, term uint64)
 	Term() uint64
-	Report(x client.InodeLock, done func(error)) *client.Lock
+	Report(x session.InodeLock, done func(error)) *session.Lock
 	Release(number uint64) <-chan struct{}
 }
 
@@ -151,5 +151,5 @@ func (s *Space) Close() {
 
 // ofServers returns the number by which the lock servers know a lock of the kernel. gulm_tool shows its lower half.
 func (s *Space) ofServers(lock uint32) uint64 {
-	return client.FirstOwnNumber | uint64(s.id)<<32 | uint64(lock)
+	return session.FirstOwnNumber | uint64(s.id)<<32 | uint64(lock)
 }

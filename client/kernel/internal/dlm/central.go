@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/central"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
@@ -18,8 +18,8 @@ import (
 // cluster returns the lock servers as the kernel's DLM is to see them.
 func (c *Controller) cluster() Servers { return c.clusterFor(c.dlm()) }
 
-func (c *Controller) clusterFor(dlm client.KernelDLM) Servers {
-	if dlm == client.DLMOfServers {
+func (c *Controller) clusterFor(dlm session.KernelDLM) Servers {
+	if dlm == session.DLMOfServers {
 		return centralServers{c.servers, c}
 	}
 	return c.servers
@@ -33,9 +33,9 @@ type centralServers struct {
 }
 
 // Nodes implements Servers.
-func (c centralServers) Nodes(ctx context.Context) ([]client.NodeInfo, error) {
+func (c centralServers) Nodes(ctx context.Context) ([]session.NodeInfo, error) {
 	nodes, err := c.Servers.Nodes(ctx)
-	all := []client.NodeInfo{{Number: central.Number, Addresses: []string{central.Address(central.Number).String()}}}
+	all := []session.NodeInfo{{Number: central.Number, Addresses: []string{central.Address(central.Number).String()}}}
 	for _, n := range nodes {
 		n.Number += central.Number
 		n.Addresses = []string{central.Address(n.Number).String()}
@@ -45,7 +45,7 @@ func (c centralServers) Nodes(ctx context.Context) ([]client.NodeInfo, error) {
 }
 
 // JoinViews implements Servers.
-func (c centralServers) JoinViews(ctx context.Context, name string, how client.JoinOptions) (Views, error) {
+func (c centralServers) JoinViews(ctx context.Context, name string, how session.JoinOptions) (Views, error) {
 	const longestValue = 64 // OCFS2 and Cluster MD have them
 	space, err := c.controller.Master.Open(name, ID(name))
 	if err != nil {
@@ -66,7 +66,7 @@ func (c centralServers) JoinViews(ctx context.Context, name string, how client.J
 // listen takes the kernel's connections to the members that an earlier process has played. Without them the kernel tries again
 // without a pause, and the machine is slow.
 func (c *Controller) listen() {
-	if c.notes.Own.DLM != client.DLMOfServers {
+	if c.notes.Own.DLM != session.DLMOfServers {
 		return
 	}
 	for _, note := range c.notes.Lockspaces {
@@ -92,14 +92,14 @@ type centralViews struct {
 	space      *central.Space
 	controller *Controller
 	own        int
-	onView     func(client.View)
+	onView     func(session.View)
 
 	// told has an element since the first view has come.
 	told chan struct{}
 
 	// mu guards the rest, and the order in which phases begin.
 	mu     sync.Mutex
-	newest client.View
+	newest session.View
 	// since is the Joined of the master. With each new value the kernel takes it for a new member, and tells its locks.
 	since uint64
 	slots map[int]int // of the newest view
@@ -115,16 +115,16 @@ const masterSlot = 191
 const startsPerView = 1 << 10
 
 // EnterViews implements Views.
-func (c *centralViews) EnterViews(ctx context.Context, onView func(client.View)) error {
+func (c *centralViews) EnterViews(ctx context.Context, onView func(session.View)) error {
 	c.onView = onView
-	err := c.Views.EnterViews(ctx, func(v client.View) {
-		for _, members := range [][]client.ViewMember{v.Members, v.Gone} {
+	err := c.Views.EnterViews(ctx, func(v session.View) {
+		for _, members := range [][]session.ViewMember{v.Members, v.Gone} {
 			for i := range members {
 				members[i].Number += central.Number
 			}
 		}
 		slots := assignSlots(&v)
-		v.Members = slices.Insert(v.Members, 0, client.ViewMember{Number: central.Number, Incarnation: 1, Journal: client.NoJournal})
+		v.Members = slices.Insert(v.Members, 0, session.ViewMember{Number: central.Number, Incarnation: 1, Journal: session.NoJournal})
 		for number := range slots {
 			if number != c.own {
 				c.controller.play(number)
@@ -132,7 +132,7 @@ func (c *centralViews) EnterViews(ctx context.Context, onView func(client.View))
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.alone && v.Number == c.newest.Number && v.Phase == client.ViewReady { // the servers repeat it after a reconnect
+		if c.alone && v.Number == c.newest.Number && v.Phase == session.ViewReady { // the servers repeat it after a reconnect
 			c.newest = v
 			return
 		}
@@ -148,20 +148,20 @@ func (c *centralViews) EnterViews(ctx context.Context, onView func(client.View))
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if err := c.RenewViews(ctx); !errors.Is(err, client.ErrNoLockspace) {
+	if err := c.RenewViews(ctx); !errors.Is(err, session.ErrNoLockspace) {
 		return err
 	}
 	return nil // the leave that the former process began has ended
 }
 
 // enterPhase lets the controller do what a phase asks for. generation is the number of the start. The caller holds mu.
-func (c *centralViews) enterPhase(v client.View, generation uint32) {
+func (c *centralViews) enterPhase(v session.View, generation uint32) {
 	switch v.Phase {
-	case client.ViewStopping:
+	case session.ViewStopping:
 		if c.space.Stop(); c.space.HasFormer() {
 			c.since++
 		}
-	case client.ViewStarting:
+	case session.ViewStarting:
 		c.controller.noteGeneration(c.name, generation)
 		c.space.Prepare(generation, c.slots)
 	}
@@ -184,32 +184,32 @@ func (c *centralViews) restartAlone() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	v := c.newest
-	isMounting := slices.ContainsFunc(v.Members, func(m client.ViewMember) bool { return m.Number != central.Number && !m.Confirmed })
-	if v.Phase != client.ViewReady || isMounting || (c.controller.generation(c.name)+1)%startsPerView == 0 {
+	isMounting := slices.ContainsFunc(v.Members, func(m session.ViewMember) bool { return m.Number != central.Number && !m.Confirmed })
+	if v.Phase != session.ViewReady || isMounting || (c.controller.generation(c.name)+1)%startsPerView == 0 {
 		return false
 	}
 	c.alone = true
-	v.Phase = client.ViewStopping
+	v.Phase = session.ViewStopping
 	c.enterPhase(v, 0)
 	return true
 }
 
 // ConfirmView implements Views. The others learn the journal before any kernel starts with it.
-func (c *centralViews) ConfirmView(ctx context.Context, v client.View, told int) error {
+func (c *centralViews) ConfirmView(ctx context.Context, v session.View, told int) error {
 	if _, marked := names.UnmarkJournal(told); marked {
 		return c.Views.ConfirmView(ctx, v, told)
 	}
 	c.mu.Lock()
 	journal := c.slots[c.own] - 1
-	if !c.alone || v.Phase == client.ViewReady {
+	if !c.alone || v.Phase == session.ViewReady {
 		c.mu.Unlock()
 		return c.Views.ConfirmView(ctx, v, journal)
 	}
 	defer c.mu.Unlock()
 	switch v.Phase {
-	case client.ViewStopping:
+	case session.ViewStopping:
 		v = c.newest
-		v.Phase = client.ViewStarting
+		v.Phase = session.ViewStarting
 		c.enterPhase(v, c.controller.generation(c.name)+1)
 	default:
 		c.alone = false
@@ -236,7 +236,7 @@ func (s *space) hideOwnEntry() error {
 	defer s.mu.Unlock()
 	own := s.notes.Own.Number
 	i := slices.IndexFunc(s.note.Members, func(m member) bool { return m.Number == own })
-	if s.notes.Own.DLM != client.DLMOfServers || !strings.HasPrefix(s.name, "lvm_") || len(s.note.Members) > 2 || i < 0 {
+	if s.notes.Own.DLM != session.DLMOfServers || !strings.HasPrefix(s.name, "lvm_") || len(s.note.Members) > 2 || i < 0 {
 		return nil
 	}
 	s.note.Members = slices.Delete(s.note.Members, i, i+1)
@@ -271,17 +271,17 @@ func (c *Controller) noteGeneration(name string, generation uint32) {
 //
 // Release 0.2.0 skips those. So that a node of each release can join at once, a member gets either the slot that it would get there,
 // or one that no member gets there.
-func assignSlots(v *client.View) map[int]int {
+func assignSlots(v *session.View) map[int]int {
 	used := map[int]bool{masterSlot: true}
 	for _, m := range slices.Concat(v.Members, v.Gone) {
-		if journal := journalOf(m); journal != client.NoJournal {
+		if journal := journalOf(m); journal != session.NoJournal {
 			used[journal+1] = true
 		}
 	}
 	slots := map[int]int{central.Number: masterSlot}
 	for _, m := range v.Members {
 		at := journalOf(m) + 1
-		if journalOf(m) == client.NoJournal {
+		if journalOf(m) == session.NoJournal {
 			for at = 1; used[at]; at++ {
 			}
 			used[at] = true
@@ -294,17 +294,17 @@ func assignSlots(v *client.View) map[int]int {
 
 // reuseSlots pairs the last new members with the lowest slots of failed ones. A view that is repeated after some members have
 // told their journals gives the same pairs.
-func reuseSlots(v *client.View, slots map[int]int) {
+func reuseSlots(v *session.View, slots map[int]int) {
 	listed := v.Number
-	if v.Phase == client.ViewStopping {
+	if v.Phase == session.ViewStopping {
 		listed--
 	}
-	isNew := func(m client.ViewMember) bool { return m.Joined == listed || journalOf(m) == client.NoJournal }
+	isNew := func(m session.ViewMember) bool { return m.Joined == listed || journalOf(m) == session.NoJournal }
 	var free []int
 	for _, gone := range v.Gone {
 		journal := journalOf(gone)
-		isKept := slices.ContainsFunc(v.Members, func(m client.ViewMember) bool { return !isNew(m) && journalOf(m) == journal })
-		if journal != client.NoJournal && !isKept && !slices.Contains(free, journal+1) {
+		isKept := slices.ContainsFunc(v.Members, func(m session.ViewMember) bool { return !isNew(m) && journalOf(m) == journal })
+		if journal != session.NoJournal && !isKept && !slices.Contains(free, journal+1) {
 			free = append(free, journal+1)
 		}
 	}
@@ -313,7 +313,7 @@ func reuseSlots(v *client.View, slots map[int]int) {
 		if !isNew(m) || len(free) == 0 {
 			continue
 		}
-		if journalOf(m) == client.NoJournal && !slices.Contains(slices.Collect(maps.Values(slots)), free[0]) {
+		if journalOf(m) == session.NoJournal && !slices.Contains(slices.Collect(maps.Values(slots)), free[0]) {
 			slots[m.Number] = min(slots[m.Number], free[0])
 		}
 		free = free[1:]

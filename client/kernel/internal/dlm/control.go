@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/central"
 	"lock_gulmd/client/kernel/internal/nodewait"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -38,13 +38,13 @@ type Servers interface {
 	// Expiry is the time after which the servers expire a silent node.
 	Expiry() time.Duration
 	// Nodes returns all nodes of the cluster.
-	Nodes(ctx context.Context) ([]client.NodeInfo, error)
+	Nodes(ctx context.Context) ([]session.NodeInfo, error)
 	// JoinViews joins the lockspace for one of the kernel, also if the process before has joined it.
-	JoinViews(ctx context.Context, name string, how client.JoinOptions) (Views, error)
+	JoinViews(ctx context.Context, name string, how session.JoinOptions) (Views, error)
 	// KernelDLM returns how the kernels share their locks, 0 while that is not known.
-	KernelDLM() client.KernelDLM
+	KernelDLM() session.KernelDLM
 	// ShowSilentPeers tells which members do not answer.
-	ShowSilentPeers(peers []client.SilentPeer)
+	ShowSilentPeers(peers []session.SilentPeer)
 	// ShowKernelUses says for what the machine uses lockspaces, by lockspace, and whether one is a GFS2 whose rename can crash.
 	ShowKernelUses(uses map[string]string, oldGFS2 bool)
 	// ServedRanges returns the byte ranges in a lockspace that this node serves by itself, in the files whose names are wanted.
@@ -53,10 +53,10 @@ type Servers interface {
 	SendKernelLocks(part *gulmv1.KernelLocks)
 }
 
-// Views is a lockspace of the lock servers; see client.Lockspace.
+// Views is a lockspace of the lock servers; see session.Lockspace.
 type Views interface {
-	EnterViews(ctx context.Context, onView func(client.View)) error
-	ConfirmView(ctx context.Context, v client.View, journal int) error
+	EnterViews(ctx context.Context, onView func(session.View)) error
+	ConfirmView(ctx context.Context, v session.View, journal int) error
 	LeaveViews(ctx context.Context, withdrawn bool) error
 	Leave(ctx context.Context) error
 	RenewViews(ctx context.Context) error
@@ -75,7 +75,7 @@ type Config struct {
 	// Waits gets what operators should see in the status; it may be nil.
 	Waits *nodewait.List
 	// OnProtocol is called before the kernel's first mount with a protocol. It may be nil, and must not block.
-	OnProtocol func(client.KernelDLM)
+	OnProtocol func(session.KernelDLM)
 	// PanicOnOops: kernel.panic_on_oops is set before a lockspace is joined or taken over.
 	PanicOnOops bool
 	Log         *slog.Logger
@@ -134,7 +134,7 @@ func (c *Controller) Start(servers Servers) {
 	c.takeOver()
 	c.tasks.Go(c.watchPeers)
 	c.tasks.Go(c.watchUses)
-	states := make(chan []client.NodeInfo)
+	states := make(chan []session.NodeInfo)
 	c.tasks.Go(func() { c.watchShutdown(states) })
 	c.tasks.Go(func() {
 		for {
@@ -473,7 +473,7 @@ func (c *Controller) leave(name string, withdrawn bool) {
 // follow starts what follows a lockspace until it is left. The caller holds mu.
 func (c *Controller) follow(name string) {
 	c.setPanicOnOops()
-	s := &space{Controller: c, name: name, note: c.notes.Lockspaces[name], news: make(chan struct{}, 1), ended: make(chan struct{}), toldJournal: client.NoJournal}
+	s := &space{Controller: c, name: name, note: c.notes.Lockspaces[name], news: make(chan struct{}, 1), ended: make(chan struct{}), toldJournal: session.NoJournal}
 	c.spaces[name] = s
 	c.tasks.Go(s.run)
 }

@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/proto/timing"
 )
 
@@ -52,12 +52,12 @@ func (k cannedKernel) controller() *Controller {
 // silenceRecorder keeps the newest report.
 type silenceRecorder struct {
 	Servers
-	report []client.SilentPeer
+	report []session.SilentPeer
 }
 
-func (*silenceRecorder) KernelDLM() client.KernelDLM { return 0 }
+func (*silenceRecorder) KernelDLM() session.KernelDLM { return 0 }
 
-func (s *silenceRecorder) ShowSilentPeers(report []client.SilentPeer) { s.report = report }
+func (s *silenceRecorder) ShowSilentPeers(report []session.SilentPeer) { s.report = report }
 
 func TestEvidence_OfASilentPeer(t *testing.T) {
 	for name, k := range map[string]cannedKernel{
@@ -72,7 +72,7 @@ func TestEvidence_OfASilentPeer(t *testing.T) {
 			defer c.cancel()
 			c.servers = recorder
 			c.watchPeers()
-			if slices.ContainsFunc(recorder.report, func(p client.SilentPeer) bool { return p.Silent > 0 }) != (name == "silent") {
+			if slices.ContainsFunc(recorder.report, func(p session.SilentPeer) bool { return p.Silent > 0 }) != (name == "silent") {
 				t.Errorf("%s: reports %+v", name, recorder.report)
 			}
 		})

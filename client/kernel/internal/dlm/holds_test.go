@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 )
 
 // absentServers answer no join until back is closed.
@@ -19,7 +19,7 @@ type absentServers struct {
 	back chan struct{}
 }
 
-func (s absentServers) JoinViews(ctx context.Context, name string, how client.JoinOptions) (Views, error) {
+func (s absentServers) JoinViews(ctx context.Context, name string, how session.JoinOptions) (Views, error) {
 	<-s.back
 	return s.machine.JoinViews(ctx, name, how)
 }

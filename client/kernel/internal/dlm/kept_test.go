@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 )
 
 // failWhileJoining crashes node 2 in its first recovery of lockspace a, and node 3 in its first one of b. The other kernels have
@@ -93,7 +93,7 @@ func TestKept_LongCycle(t *testing.T) {
 			c.notes.Peers[i] = &peer{Incarnation: 1, Failed: true}
 			c.spaces[name] = &space{
 				Controller: c, name: name, note: &spaceNote{Run: stopped, Kept: []member{{Number: i}}},
-				gone: []client.ViewMember{{Number: (i + 1) % 3, Incarnation: 1}},
+				gone: []session.ViewMember{{Number: (i + 1) % 3, Incarnation: 1}},
 			}
 		}
 		change(c.spaces["c"])
@@ -127,7 +127,7 @@ func TestKept_ListedButNeverStarted(t *testing.T) {
 // TestKept_UnobservedRecovery: the kernel may have removed the member while no daemon was running.
 func TestKept_UnobservedRecovery(t *testing.T) {
 	for _, status := range []uint64{0, membersDone} {
-		withSpace(t, func(t *testing.T, m *machine, s *space, _ client.View) {
+		withSpace(t, func(t *testing.T, m *machine, s *space, _ session.View) {
 			t.Helper()
 			s.note.Kept, m.spaces["a"].status = []member{{Number: 3}}, status
 			noError(t, s.stopKernel())
@@ -169,7 +169,7 @@ func TestKept_WaitIsShown(t *testing.T) {
 func TestKept_AwaitsMembersOfTheLastStart(t *testing.T) {
 	c := &Controller{notes: &notes{Peers: map[int]*peer{2: {Failed: true}}}}
 	for joined, want := range map[uint64][]int{4: {2}, 5: {2}, 6: nil} {
-		s := &space{Controller: c, note: &spaceNote{Started: 5}, gone: []client.ViewMember{{Number: 2, Joined: joined}}}
+		s := &space{Controller: c, note: &spaceNote{Started: 5}, gone: []session.ViewMember{{Number: 2, Joined: joined}}}
 		if got := s.awaitedPeers(); !slices.Equal(got, want) {
 			t.Errorf("joined in view %d: awaits %v, want %v", joined, got, want)
 		}

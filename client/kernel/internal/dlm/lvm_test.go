@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 )
 
 // TestCentral_LVMCountsHosts: lvmlockd takes all entries in nodes but one for other hosts. The kernel is still started with all members.
@@ -19,7 +19,7 @@ func TestCentral_LVMCountsHosts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.servers, c.notes.Own = m, own{Number: 2, DLM: client.DLMOfServers}
+		c.servers, c.notes.Own = m, own{Number: 2, DLM: session.DLMOfServers}
 		if err := c.prepare(); err != nil {
 			t.Fatal(err)
 		}
@@ -31,9 +31,9 @@ func TestCentral_LVMCountsHosts(t *testing.T) {
 				members []int
 				entries int
 			}{{[]int{1, 2}, alone}, {[]int{1, 2}, alone}, {[]int{1, 2, 3}, 3}, {[]int{1, 2}, alone}} {
-				v := client.View{Number: uint64(i + 1), Phase: client.ViewStarting}
+				v := session.View{Number: uint64(i + 1), Phase: session.ViewStarting}
 				for _, n := range step.members {
-					v.Members = append(v.Members, client.ViewMember{Number: n, Incarnation: 1})
+					v.Members = append(v.Members, session.ViewMember{Number: n, Incarnation: 1})
 				}
 				if _, err := s.restart(t.Context(), v); err != nil {
 					t.Fatal(err)

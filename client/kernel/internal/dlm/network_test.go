@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/proto/timing"
 )
 
@@ -41,7 +41,7 @@ func (w *world) blocksJoin(node int, waited time.Duration) bool {
 	return false
 }
 
-func (m *machine) CheckPort(ctx context.Context, _ client.KernelDLM, address netip.Addr, within time.Duration) error {
+func (m *machine) CheckPort(ctx context.Context, _ session.KernelDLM, address netip.Addr, within time.Duration) error {
 	network, n := int(address.As4()[1])+1, int(address.As4()[3])
 	m.w.mu.Lock()
 	answers := m.oldDaemon || !m.w.machines[n].dead && !m.w.isBroken(m.number, n) && !m.w.filtered[[2]int{m.number, n}] && network != m.pings.cut
@@ -70,13 +70,13 @@ func (m *machine) connections() (table string) {
 }
 
 // report returns what the daemon said last of another node. The caller holds mu.
-func (m *machine) report(other *machine) client.SilentPeer {
+func (m *machine) report(other *machine) session.SilentPeer {
 	for _, p := range m.pings.silent {
 		if p.Number == other.number && p.Incarnation == other.incarnation {
 			return p
 		}
 	}
-	return client.SilentPeer{}
+	return session.SilentPeer{}
 }
 
 // mustFence reports whether the master fences a node for a broken path, by the rules that the tests TestUnreachable of the package
@@ -92,7 +92,7 @@ func (w *world) mustFence(m *machine) bool {
 			if there.SlotUnknown && !other.oldDaemon {
 				return false
 			}
-			holdsView := g.view.Phase != client.ViewReady && (there.Awaited && there.Silent >= expiry || back.Awaited && back.Silent >= expiry)
+			holdsView := g.view.Phase != session.ViewReady && (there.Awaited && there.Silent >= expiry || back.Awaited && back.Silent >= expiry)
 			cutOff = cutOff || other.number < m.number && (holdsView || min(there.Silent, back.Silent) >= expiry && (there.Awaited || back.Awaited))
 		}
 	}

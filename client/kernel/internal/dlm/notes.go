@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/proto/host"
 )
 
@@ -34,7 +34,7 @@ type own struct {
 	Number    int      `json:"number"`
 	Addresses []string `json:"addresses"`
 	// DLM says how the kernel shares its locks.
-	DLM client.KernelDLM `json:"dlm"`
+	DLM session.KernelDLM `json:"dlm"`
 }
 
 // peer is an entry in comms.
@@ -114,7 +114,7 @@ type member struct {
 }
 
 // is reports whether a member of a view is this one.
-func (m *member) is(v client.ViewMember) bool {
+func (m *member) is(v session.ViewMember) bool {
 	return m.Number == v.Number && m.Incarnation == v.Incarnation && m.Joined == v.Joined
 }
 

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/proto/names"
 )
 
@@ -96,7 +96,7 @@ func TestPaths_Repaired(t *testing.T) {
 		w := mounted(t, 1, 2, 3)
 		w.setPath(1, 3, true)
 		w.machines[2].umount("a")
-		w.machines[1].checkWaits(string(client.WaitKernelLockspace) + " dlm:a")
+		w.machines[1].checkWaits(string(session.WaitKernelLockspace) + " dlm:a")
 		w.setPath(1, 3, false)
 		w.checkMembers("a", 1, 3)
 		w.machines[1].checkWaits()
@@ -168,7 +168,7 @@ func TestPaths_SlowMember(t *testing.T) {
 		time.Sleep(time.Second)
 		slow.daemon.Close()
 		slow.change(func() {
-			if g := w.groups[names.KernelLockspace("a")]; g.view.Phase != client.ViewListing || !g.confirmed[1] || !g.confirmed[3] {
+			if g := w.groups[names.KernelLockspace("a")]; g.view.Phase != session.ViewListing || !g.confirmed[1] || !g.confirmed[3] {
 				t.Errorf("view %+v, confirmed by %v", g.view, g.confirmed)
 			}
 			slow.pings.cut = 0
@@ -365,7 +365,7 @@ func (w *world) users(name string) (nodes []int) {
 
 // TestPeers_NoPingOnLoopback: the members that the daemon plays itself are not watched.
 func TestPeers_NoPingOnLoopback(t *testing.T) {
-	for dlm, want := range map[client.KernelDLM]int{client.DLMOverTCP: 1, client.DLMOfServers: 0} {
+	for dlm, want := range map[session.KernelDLM]int{session.DLMOverTCP: 1, session.DLMOfServers: 0} {
 		c := &Controller{notes: &notes{
 			Own: own{Number: 2, DLM: dlm}, Peers: map[int]*peer{1: {Addresses: []string{"127.71.0.1"}}},
 			Lockspaces: map[string]*spaceNote{"data": {Members: []member{{Number: 1}}}},

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/proto/names"
 )
 
@@ -111,7 +111,7 @@ func TestJoin_BlockedPortCostsOnlyItsMounts(t *testing.T) {
 
 // The members may check no list between two attempts of a node.
 func TestJoin_NextAttemptIsANewOutage(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, v client.View) {
+	withSpace(t, func(t *testing.T, m *machine, s *space, v session.View) {
 		s.ctx, s.news = t.Context(), nil
 		m.w.setPath(1, 2, true)
 		first := func() time.Time {
@@ -137,7 +137,7 @@ func TestStart_IsNotInterruptedByMountsAndUnmounts(t *testing.T) {
 		changes.Go(func() { w.machines[5].mount("a") })
 		w.machines[2].checkWaits("node_recovery dlm:a")
 		w.machines[1].change(func() {
-			if v := w.groups[names.KernelLockspace("a")].view; v.Phase != client.ViewStarting {
+			if v := w.groups[names.KernelLockspace("a")].view; v.Phase != session.ViewStarting {
 				t.Errorf("view %+v, want it still starting", v)
 			}
 		})

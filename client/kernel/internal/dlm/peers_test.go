@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/timing"
 )
@@ -29,7 +29,7 @@ type pings struct {
 	// held: the machine stands still during the next round for this time.
 	held time.Duration
 	// silent is what the daemon said last.
-	silent []client.SilentPeer
+	silent []session.SilentPeer
 }
 
 func (m *machine) Ping(ctx context.Context, addresses []netip.Addr, within time.Duration) (answered []netip.Addr, err error) {
@@ -55,7 +55,7 @@ func (m *machine) Ping(ctx context.Context, addresses []netip.Addr, within time.
 	return answered, nil
 }
 
-func (m *machine) ShowSilentPeers(peers []client.SilentPeer) {
+func (m *machine) ShowSilentPeers(peers []session.SilentPeer) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	m.pings.silent = peers
@@ -75,7 +75,7 @@ func (m *machine) block(nodes ...int) {
 }
 
 // checkSilent reports a daemon that says something else than that these nodes are silent. It returns what that says.
-func (m *machine) checkSilent(want ...int) []client.SilentPeer {
+func (m *machine) checkSilent(want ...int) []session.SilentPeer {
 	m.w.t.Helper()
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
@@ -306,7 +306,7 @@ func TestJoin_WithoutPath(t *testing.T) {
 func TestLinux_CheckPort(t *testing.T) {
 	for _, address := range []string{"127.0.0.1", "::1"} {
 		ip := netip.MustParseAddr(address)
-		err := Linux{}.CheckPort(t.Context(), client.DLMOverTCP, ip, 5*time.Second)
+		err := Linux{}.CheckPort(t.Context(), session.DLMOverTCP, ip, 5*time.Second)
 		if errors.Is(err, os.ErrPermission) {
 			proctest.Missing(t, "raw sockets (CAP_NET_RAW) for IPv4 and IPv6: %v", err)
 		}
@@ -317,7 +317,7 @@ func TestLinux_CheckPort(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := (Linux{}).CheckPort(t.Context(), client.DLMOverTCP, ip, 5*time.Second); err != nil {
+		if err := (Linux{}).CheckPort(t.Context(), session.DLMOverTCP, ip, 5*time.Second); err != nil {
 			t.Error(err)
 		}
 		_ = l.(*net.TCPListener).SetDeadline(time.Now().Add(100 * time.Millisecond))

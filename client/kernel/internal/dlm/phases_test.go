@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 )
 
 // confirmations calls a function in place of the lock servers.
@@ -22,11 +22,11 @@ type confirmations struct {
 	got func()
 }
 
-func (c confirmations) ConfirmView(context.Context, client.View, int) error { c.got(); return nil }
+func (c confirmations) ConfirmView(context.Context, session.View, int) error { c.got(); return nil }
 
 // withSpace runs a test that takes the steps of lockspace a on node 1 itself. Nodes 1 and 2 have mounted a and b. The view is the
 // next one, with the same members.
-func withSpace(t *testing.T, test func(t *testing.T, m *machine, s *space, v client.View)) {
+func withSpace(t *testing.T, test func(t *testing.T, m *machine, s *space, v session.View)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		m := mounted(t, 1, 2).machines[1]
@@ -48,8 +48,8 @@ func noError(t *testing.T, err error) {
 }
 
 func TestPhase_KernelStopsBeforeTheConfirmation(t *testing.T) {
-	for _, phase := range []client.ViewPhase{client.ViewStopping, client.ViewListing} {
-		withSpace(t, func(t *testing.T, m *machine, s *space, v client.View) {
+	for _, phase := range []session.ViewPhase{session.ViewStopping, session.ViewListing} {
+		withSpace(t, func(t *testing.T, m *machine, s *space, v session.View) {
 			wasStopped := false
 			s.views, v.Phase = confirmations{s.views, func() { wasStopped = !m.spaces["a"].running }}, phase
 			if _, err := s.doPhase(t.Context(), v, false); err != nil || !wasStopped {
@@ -61,11 +61,11 @@ func TestPhase_KernelStopsBeforeTheConfirmation(t *testing.T) {
 
 // While another lockspace needs the entry of a failed node, the kernel would take the failure for a clean unmount.
 func TestPhase_NoStartWhileAFailedPeerIsNeeded(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, v client.View) {
+	withSpace(t, func(t *testing.T, m *machine, s *space, v session.View) {
 		noError(t, s.stop())
 		other := s.notes.Lockspaces["b"]
 		other.Kept = []member{{Number: 2}}
-		v.Phase, v.Gone = client.ViewStarting, slices.Clone(v.Members[1:])
+		v.Phase, v.Gone = session.ViewStarting, slices.Clone(v.Members[1:])
 		v.Members[1].Incarnation++
 		if _, err := s.doPhase(t.Context(), v, false); err != nil || s.hasStarted(v) || s.notes.Peers[2].Incarnation != 1 {
 			t.Fatalf("started: %v, peer %+v, %v", s.hasStarted(v), s.notes.Peers[2], err)
@@ -78,7 +78,7 @@ func TestPhase_NoStartWhileAFailedPeerIsNeeded(t *testing.T) {
 }
 
 func TestList_MemberThatJoinedAgainIsNew(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, v client.View) {
+	withSpace(t, func(t *testing.T, m *machine, s *space, v session.View) {
 		noError(t, s.stop())
 		clear(m.fresh)
 		v.Members[1].Joined = v.Number
@@ -90,8 +90,8 @@ func TestList_MemberThatJoinedAgainIsNew(t *testing.T) {
 
 // A kernel with weight would grant some locks by itself.
 func TestList_OnlyTheMasterHasWeight(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, v client.View) {
-		s.notes.Own.DLM = client.DLMOfServers
+	withSpace(t, func(t *testing.T, m *machine, s *space, v session.View) {
+		s.notes.Own.DLM = session.DLMOfServers
 		for i, want := range []string{"", "0"} {
 			_, err := s.addMember(v.Members[i], nil)
 			if got := m.files[s.entry(i+1)+"/weight"]; err != nil || got != want {
@@ -102,7 +102,7 @@ func TestList_OnlyTheMasterHasWeight(t *testing.T) {
 }
 
 func TestHide_WaitsForOtherLockspaces(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, _ client.View) {
+	withSpace(t, func(t *testing.T, m *machine, s *space, _ session.View) {
 		s.note.Unreported, m.spaces["b"].status = []int{2}, 0
 		if err := s.hide(); !errors.Is(err, errNotYet) {
 			t.Errorf("while another one starts: %v", err)
@@ -116,9 +116,9 @@ func TestHide_WaitsForOtherLockspaces(t *testing.T) {
 }
 
 func TestShutdown_OnlyTheLastLockspaceRemovesPeers(t *testing.T) {
-	withSpace(t, func(t *testing.T, _ *machine, s *space, _ client.View) {
+	withSpace(t, func(t *testing.T, _ *machine, s *space, _ session.View) {
 		for _, want := range []bool{true, false} {
-			noError(t, s.prepareShutdown([]client.NodeInfo{{Number: 2, Incarnation: 1, State: client.NodeFenced}}))
+			noError(t, s.prepareShutdown([]session.NodeInfo{{Number: 2, Incarnation: 1, State: session.NodeFenced}}))
 			if s.exists(peerDir(2)) != want {
 				t.Errorf("with %d lockspaces the peer stays: %v", len(s.notes.Lockspaces), !want)
 			}
@@ -128,7 +128,7 @@ func TestShutdown_OnlyTheLastLockspaceRemovesPeers(t *testing.T) {
 }
 
 func TestLeave_UeventTellsAWithdrawal(t *testing.T) {
-	withSpace(t, func(t *testing.T, _ *machine, s *space, _ client.View) {
+	withSpace(t, func(t *testing.T, _ *machine, s *space, _ session.View) {
 		s.handle(Event{Action: "offline", Path: "/kernel/dlm/a", Env: []string{"RELEASE_RECOVER=1"}})
 		s.handle(Event{Action: "offline", Path: "/kernel/dlm/b", Env: []string{"RELEASE_RECOVER=0"}})
 		if other := s.notes.Lockspaces["b"]; !s.note.Withdrawn || other.Withdrawn {
@@ -149,7 +149,7 @@ func TestController_LockspaceOfAFailedIncarnation(t *testing.T) {
 			}
 			m.start()
 			defer m.daemon.Close()
-			if err := m.daemon.Err(); errors.Is(err, client.ErrNodeExpired) != isLeft || m.daemon.Holds() != isLeft {
+			if err := m.daemon.Err(); errors.Is(err, session.ErrNodeExpired) != isLeft || m.daemon.Holds() != isLeft {
 				t.Errorf("a lockspace is left: %v, holds: %v, %v", isLeft, m.daemon.Holds(), err)
 			}
 		})
@@ -217,11 +217,11 @@ func TestLeftHolding(t *testing.T) {
 
 // Once the kernel has its answer, a retry would join the views without a lockspace.
 func TestRefuse_EndsTheLockspaceEvenIfThatIsNotNoted(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, _ client.View) {
+	withSpace(t, func(t *testing.T, m *machine, s *space, _ session.View) {
 		s.ctx, s.note.Joining = t.Context(), true
 		m.spaces["a"].asked = "joining"
 		m.blockNotes(t)
-		if next, err := s.refuse(client.ErrInUse); next != done || err != nil {
+		if next, err := s.refuse(session.ErrInUse); next != done || err != nil {
 			t.Errorf("continues after %v with %v", next, err)
 		}
 	})

@@ -6,19 +6,19 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 )
 
 // protocolOf returns the value of the kernel's file protocol.
-func protocolOf(dlm client.KernelDLM) string {
-	if dlm == client.DLMOverSCTP {
+func protocolOf(dlm session.KernelDLM) string {
+	if dlm == session.DLMOverSCTP {
 		return "1"
 	}
 	return "0"
 }
 
 // dlm returns how the kernel shares its locks.
-func (c *Controller) dlm() client.KernelDLM {
+func (c *Controller) dlm() session.KernelDLM {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.notes.Own.DLM
@@ -71,7 +71,7 @@ func (c *Controller) prepareProtocol() {
 		c.OnProtocol(c.notes.Own.DLM)
 	}
 	c.Waits.Clear(waitSCTP)
-	if c.notes.Own.DLM != client.DLMOverSCTP {
+	if c.notes.Own.DLM != session.DLMOverSCTP {
 		return
 	}
 	if err := c.Kernel.LoadSCTP(); err != nil {

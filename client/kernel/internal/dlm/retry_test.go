@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/central"
 )
 
@@ -82,18 +82,18 @@ func TestCentral_RestartIsInterrupted(t *testing.T) {
 		must(err)
 		space, err := master.Open("data", 7)
 		must(err)
-		ready := func() client.View {
-			return client.View{Number: 3, Phase: client.ViewReady, Members: []client.ViewMember{{Number: 1, Confirmed: true}}}
+		ready := func() session.View {
+			return session.View{Number: 3, Phase: session.ViewReady, Members: []session.ViewMember{{Number: 1, Confirmed: true}}}
 		}
 		controller := &Controller{Config: Config{Master: master, Log: log}, notes: &notes{Lockspaces: map[string]*spaceNote{"data": {}}}}
 		servers := &settledViews{view: ready()}
 		views := &centralViews{Views: servers, name: "data", space: space, controller: controller, own: 2, told: make(chan struct{}, 1)}
 
-		var newest client.View
-		var phases []client.ViewPhase
+		var newest session.View
+		var phases []session.ViewPhase
 		var masters []uint64
-		must(views.EnterViews(t.Context(), func(v client.View) {
-			if newest, phases = v, append(phases, v.Phase); v.Phase == client.ViewStarting {
+		must(views.EnterViews(t.Context(), func(v session.View) {
+			if newest, phases = v, append(phases, v.Phase); v.Phase == session.ViewStarting {
 				masters = append(masters, v.Members[0].Joined)
 			}
 		}))
@@ -103,7 +103,7 @@ func TestCentral_RestartIsInterrupted(t *testing.T) {
 		for range 2 {
 			must(views.ConfirmView(t.Context(), newest, 0))
 		}
-		want := []client.ViewPhase{client.ViewReady, client.ViewStopping, client.ViewStarting, client.ViewStopping, client.ViewStarting, client.ViewReady}
+		want := []session.ViewPhase{session.ViewReady, session.ViewStopping, session.ViewStarting, session.ViewStopping, session.ViewStarting, session.ViewReady}
 		if !slices.Equal(phases, want) || masters[0] == masters[1] || servers.renewed != 0 {
 			t.Errorf("phases %v, want %v; masters %v; renewed %d times", phases, want, masters, servers.renewed)
 		}

@@ -3,17 +3,17 @@ package dlm
 import (
 	"context"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
 )
 
 // Session is the session of the node daemon.
-type Session struct{ *client.Node }
+type Session struct{ *session.Node }
 
 // JoinViews implements Servers.
-func (s Session) JoinViews(ctx context.Context, name string, how client.JoinOptions) (Views, error) {
-	how.Cache = &client.Cache{} // for files that only this machine uses
+func (s Session) JoinViews(ctx context.Context, name string, how session.JoinOptions) (Views, error) {
+	how.Cache = &session.Cache{} // for files that only this machine uses
 	ls, err := s.Join(ctx, names.KernelLockspace(name), how)
 	if err != nil {
 		return nil, err
@@ -30,7 +30,7 @@ func (s Session) ServedRanges(lockspace string, wanted func(name string) bool) [
 }
 
 // lockspace is left when the kernel has stopped using it, so that byte ranges in it belong to no process any more.
-type lockspace struct{ *client.Lockspace }
+type lockspace struct{ *session.Lockspace }
 
 // Leave implements Views.
 func (l lockspace) Leave(ctx context.Context) error { return l.LeaveForce(ctx) }

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 )
 
 const (
@@ -98,7 +98,7 @@ func TestSlotless_BrokenPath(t *testing.T) {
 }
 
 func TestSlotless_NotNotedBeforeTheJoin(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, _ client.View) {
+	withSpace(t, func(t *testing.T, m *machine, s *space, _ session.View) {
 		t.Helper()
 		evidence{name: "a", device: true}.showOn(m)
 		for _, joining := range []bool{true, false} {
@@ -124,7 +124,7 @@ func TestController_randomSlotless(t *testing.T) {
 }
 
 func TestSlotless_OneScanPerView(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, v client.View) {
+	withSpace(t, func(t *testing.T, m *machine, s *space, v session.View) {
 		t.Helper()
 		s.name = someVolume
 		noError(t, s.noteSlotless())

@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 )
 
 // failingKernel fails from one call on, until it is repaired.
@@ -185,7 +185,7 @@ func TestTakeover_FailedMachineWithoutLog(t *testing.T) {
 		m.incarnation++
 		m.startOn(withoutLog{m})
 		defer m.daemon.Close()
-		if err := m.daemon.Err(); !errors.Is(err, client.ErrNodeExpired) {
+		if err := m.daemon.Err(); !errors.Is(err, session.ErrNodeExpired) {
 			t.Errorf("got %v", err)
 		}
 	})

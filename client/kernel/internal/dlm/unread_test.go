@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 )
 
 // TestController_randomLateThreads: the kernels' threads often read a start only when the next view has begun.
@@ -63,7 +63,7 @@ func TestUnreadStart_KeepsRemovedMember(t *testing.T) {
 						if restarts {
 							first.restartDaemon()
 						}
-						first.checkWaits(string(client.WaitKernelLockspace) + " dlm:data")
+						first.checkWaits(string(session.WaitKernelLockspace) + " dlm:data")
 						time.Sleep(20 * time.Second)
 						w.checkMembers("data", 1)
 						first.checkReplayed("data", c.replayed...)
@@ -129,7 +129,7 @@ func TestLeave_WithoutASlotKeepsTheEntryUntilTheStart(t *testing.T) {
 			s := &space{Controller: m.daemon, name: "data", note: &spaceNote{Run: stopped, Slots: c.slots, Members: []member{left}}}
 			s.mu.Lock()
 			s.notes.Lockspaces["data"] = s.note
-			err := errors.Join(s.addPeer(2, 1, m.w.addresses(2)), s.removeMember(left, nil, client.NodeInfo{}))
+			err := errors.Join(s.addPeer(2, 1, m.w.addresses(2)), s.removeMember(left, nil, session.NodeInfo{}))
 			s.notes.Peers[2].Failed = true // as a later view would say
 			err = errors.Join(err, s.removePeers())
 			s.mu.Unlock()

@@ -9,16 +9,16 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/central"
 	"lock_gulmd/proto/names"
 )
 
-// group is the views of a lockspace as the lock servers keep them; see client.ViewPhase.
+// group is the views of a lockspace as the lock servers keep them; see session.ViewPhase.
 type group struct {
 	name      string
 	w         *world
-	view      client.View
+	view      session.View
 	confirmed map[int]bool
 	unfenced  map[int]bool
 	joining   map[int]uint64 // incarnation by node
@@ -32,7 +32,7 @@ type group struct {
 // listener calls onView for the newest view, one call at a time.
 type listener struct {
 	group *group
-	views chan client.View
+	views chan session.View
 }
 
 // membership is a lockspace as the daemon of a machine has joined it.
@@ -42,14 +42,14 @@ type membership struct {
 	g             *group
 }
 
-func (m *machine) JoinViews(_ context.Context, name string, _ client.JoinOptions) (Views, error) {
+func (m *machine) JoinViews(_ context.Context, name string, _ session.JoinOptions) (Views, error) {
 	name = names.KernelLockspace(name)
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	g := m.w.groups[name]
 	if g == nil {
 		g = &group{
-			name: name, w: m.w, view: client.View{Phase: client.ViewReady}, confirmed: map[int]bool{}, unfenced: map[int]bool{},
+			name: name, w: m.w, view: session.View{Phase: session.ViewReady}, confirmed: map[int]bool{}, unfenced: map[int]bool{},
 			joining: map[int]uint64{}, leaving: map[int]chan struct{}{}, withdrawn: map[int]bool{}, listeners: map[int]*listener{},
 		}
 		m.w.groups[name] = g
@@ -61,7 +61,7 @@ func (s *membership) RenewViews(context.Context) error {
 	s.m.w.mu.Lock()
 	defer s.m.w.mu.Unlock()
 	if !s.isMember() {
-		return client.ErrNoLockspace
+		return session.ErrNoLockspace
 	}
 	s.g.change()
 	return nil
@@ -72,18 +72,18 @@ func (s *membership) isMember() bool {
 	return s.g.has(s.m) || s.g.joining[s.m.number] == s.m.incarnation
 }
 
-func (s *membership) EnterViews(ctx context.Context, onView func(client.View)) error {
+func (s *membership) EnterViews(ctx context.Context, onView func(session.View)) error {
 	g, n := s.g, s.m.number
 	s.m.w.mu.Lock()
 	defer s.m.w.mu.Unlock()
 	if s.m.dead { // a test has restarted its daemon at the moment of the crash
-		return client.ErrClosed
+		return session.ErrClosed
 	}
-	former := func(v client.ViewMember) bool { return v.Number == n && v.Incarnation < s.m.incarnation }
+	former := func(v session.ViewMember) bool { return v.Number == n && v.Incarnation < s.m.incarnation }
 	if slices.ContainsFunc(g.view.Members, former) || slices.ContainsFunc(g.view.Gone, former) {
-		return client.ErrInUse
+		return session.ErrInUse
 	}
-	l := &listener{g, make(chan client.View, 1)}
+	l := &listener{g, make(chan session.View, 1)}
 	g.listeners[n] = l
 	go func() {
 		for {
@@ -96,7 +96,7 @@ func (s *membership) EnterViews(ctx context.Context, onView func(client.View)) e
 		}
 	}()
 	if g.has(s.m) {
-		if g.leaving[n] == nil || g.view.Phase == client.ViewStarting {
+		if g.leaving[n] == nil || g.view.Phase == session.ViewStarting {
 			l.show(g.view)
 		}
 		return nil
@@ -108,7 +108,7 @@ func (s *membership) EnterViews(ctx context.Context, onView func(client.View)) e
 	return nil
 }
 
-func (l *listener) show(v client.View) {
+func (l *listener) show(v session.View) {
 	select {
 	case <-l.views:
 	default:
@@ -121,7 +121,7 @@ func (l *listener) show(v client.View) {
 }
 
 func (g *group) has(m *machine) bool {
-	return slices.ContainsFunc(g.view.Members, func(v client.ViewMember) bool {
+	return slices.ContainsFunc(g.view.Members, func(v session.ViewMember) bool {
 		return v.Number == m.number && v.Incarnation == m.incarnation
 	})
 }
@@ -129,17 +129,17 @@ func (g *group) has(m *machine) bool {
 // change begins a view.
 func (g *group) change() {
 	g.view.Number++
-	g.enter(client.ViewStopping)
+	g.enter(session.ViewStopping)
 }
 
 // changeAfterStart is change for a join or a leave.
 func (g *group) changeAfterStart(canWait bool) {
-	if !canWait || g.w.level2 || g.view.Phase != client.ViewStarting {
+	if !canWait || g.w.level2 || g.view.Phase != session.ViewStarting {
 		g.change()
 	}
 }
 
-func (g *group) enter(p client.ViewPhase) {
+func (g *group) enter(p session.ViewPhase) {
 	g.view.Phase = p
 	g.w.t.Logf("%s %s: view %d phase %d: %v, gone %v", time.Now().Format("05.000"), g.name, g.view.Number, p, g.view.Members, g.view.Gone)
 	clear(g.confirmed)
@@ -154,7 +154,7 @@ func (g *group) enter(p client.ViewPhase) {
 // advance goes on when all present members have confirmed.
 func (g *group) advance() {
 	for _, m := range g.view.Members {
-		if dead := g.w.machines[m.Number].incarnation != m.Incarnation || g.w.machines[m.Number].dead; dead && g.view.Phase == client.ViewStopping {
+		if dead := g.w.machines[m.Number].incarnation != m.Incarnation || g.w.machines[m.Number].dead; dead && g.view.Phase == session.ViewStopping {
 			if g.unfenced[m.Number] {
 				return
 			}
@@ -165,18 +165,18 @@ func (g *group) advance() {
 		}
 	}
 	switch g.view.Phase {
-	case client.ViewStopping:
+	case session.ViewStopping:
 		g.list()
 		g.listedBroken = g.hasBrokenPath()
-		g.enter(client.ViewListing)
-	case client.ViewListing:
+		g.enter(session.ViewListing)
+	case session.ViewListing:
 		if g.listedBroken && g.hasBrokenPath() && !g.w.pingsPass {
 			g.w.t.Errorf("%s: view %d starts although a path was broken before the members checked it", g.name, g.view.Number)
 		}
-		g.enter(client.ViewStarting)
-	case client.ViewStarting:
+		g.enter(session.ViewStarting)
+	case session.ViewStarting:
 		g.view.Gone = nil
-		g.enter(client.ViewReady)
+		g.enter(session.ViewReady)
 		if len(g.joining)+len(g.leaving) > 0 {
 			g.change()
 		}
@@ -185,20 +185,20 @@ func (g *group) advance() {
 
 // hasBrokenPath reports whether two members have no path.
 func (g *group) hasBrokenPath() bool {
-	return slices.ContainsFunc(g.view.Members, func(a client.ViewMember) bool {
-		return slices.ContainsFunc(g.view.Members, func(b client.ViewMember) bool { return g.w.isBroken(a.Number, b.Number) })
+	return slices.ContainsFunc(g.view.Members, func(a session.ViewMember) bool {
+		return slices.ContainsFunc(g.view.Members, func(b session.ViewMember) bool { return g.w.isBroken(a.Number, b.Number) })
 	})
 }
 
 // list makes the new list.
 func (g *group) list() {
-	var members []client.ViewMember
+	var members []session.ViewMember
 	for _, m := range g.view.Members {
 		now := g.w.machines[m.Number]
 		if left := g.leaving[m.Number]; left != nil {
 			close(left)
 			delete(g.leaving, m.Number)
-			g.listeners[m.Number].show(client.View{Number: g.view.Number, Phase: client.ViewLeft})
+			g.listeners[m.Number].show(session.View{Number: g.view.Number, Phase: session.ViewLeft})
 			if m.Withdrawn = g.withdrawn[m.Number]; m.Withdrawn {
 				g.view.Gone = append(g.view.Gone, m)
 			}
@@ -211,10 +211,10 @@ func (g *group) list() {
 		members = append(members, m)
 	}
 	for _, n := range slices.Sorted(maps.Keys(g.joining)) {
-		members = append(members, client.ViewMember{Node: fmt.Sprint("n", n), Number: n, Incarnation: g.joining[n], Joined: g.view.Number, Journal: client.NoJournal})
+		members = append(members, session.ViewMember{Node: fmt.Sprint("n", n), Number: n, Incarnation: g.joining[n], Joined: g.view.Number, Journal: session.NoJournal})
 	}
 	clear(g.joining)
-	slices.SortFunc(members, func(a, b client.ViewMember) int { return a.Number - b.Number })
+	slices.SortFunc(members, func(a, b session.ViewMember) int { return a.Number - b.Number })
 	g.view.Members = members
 }
 
@@ -231,13 +231,13 @@ func (g *group) fail(m *machine) {
 		g.w.mu.Lock()
 		defer g.w.mu.Unlock()
 		delete(g.unfenced, m.number)
-		if g.view.Phase == client.ViewStopping {
+		if g.view.Phase == session.ViewStopping {
 			g.advance()
 		}
 	})
 }
 
-func (s *membership) ConfirmView(_ context.Context, v client.View, journal int) error {
+func (s *membership) ConfirmView(_ context.Context, v session.View, journal int) error {
 	s.m.w.mu.Lock()
 	defer s.m.w.mu.Unlock()
 	g := s.g
@@ -246,7 +246,7 @@ func (s *membership) ConfirmView(_ context.Context, v client.View, journal int) 
 			g.view.Members[i].Journal = journal
 		}
 	}
-	if g.view.Number == v.Number && g.view.Phase == v.Phase && v.Phase != client.ViewReady {
+	if g.view.Number == v.Number && g.view.Phase == v.Phase && v.Phase != session.ViewReady {
 		g.confirmed[s.m.number] = true
 		g.advance()
 	}
@@ -276,7 +276,7 @@ func (s *membership) Leave(context.Context) error {
 	s.m.w.mu.Lock()
 	defer s.m.w.mu.Unlock()
 	if s.isMember() {
-		return client.ErrInUse
+		return session.ErrInUse
 	}
 	return nil
 }

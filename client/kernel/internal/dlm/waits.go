@@ -6,18 +6,18 @@ import (
 	"path"
 	"strings"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/nodewait"
 	"lock_gulmd/proto/names"
 )
 
 // Waits of the whole machine.
 var (
-	waitControl   = nodewait.Key{Kind: client.WaitDLM, Cause: "control"}
-	waitSCTP      = nodewait.Key{Kind: client.WaitDLM, Cause: "sctp"}
-	waitFailed    = nodewait.Key{Kind: client.WaitRestart, Cause: "failed"}
-	waitAddresses = nodewait.Key{Kind: client.WaitRestart, Cause: "addresses"}
-	waitUevents   = nodewait.Key{Kind: client.WaitKernelLockspace, Cause: "uevents"}
+	waitControl   = nodewait.Key{Kind: session.WaitDLM, Cause: "control"}
+	waitSCTP      = nodewait.Key{Kind: session.WaitDLM, Cause: "sctp"}
+	waitFailed    = nodewait.Key{Kind: session.WaitRestart, Cause: "failed"}
+	waitAddresses = nodewait.Key{Kind: session.WaitRestart, Cause: "addresses"}
+	waitUevents   = nodewait.Key{Kind: session.WaitKernelLockspace, Cause: "uevents"}
 )
 
 // Causes of the waits of one lockspace.
@@ -30,7 +30,7 @@ const (
 	causeFileSystem   = "file system"
 )
 
-func spaceWait(kind client.WaitKind, name, cause string) nodewait.Key {
+func spaceWait(kind session.WaitKind, name, cause string) nodewait.Key {
 	return nodewait.Key{Kind: kind, Lockspace: names.KernelLockspace(name), Cause: cause}
 }
 
@@ -46,14 +46,14 @@ func (c *Controller) pollWaits(before map[nodewait.Key]string) map[nodewait.Key]
 		}
 		switch {
 		case isSet("withdraw"):
-			now[spaceWait(client.WaitWithdrawn, name, causeFileSystem)] = "GFS2 has withdrawn after an error"
+			now[spaceWait(session.WaitWithdrawn, name, causeFileSystem)] = "GFS2 has withdrawn after an error"
 		case isSet("lock_module/block"):
 			// The view is ready by then: the DLM has recovered, and only the file system knows of its journals.
-			now[spaceWait(client.WaitRecovery, name, causeFileSystem)] = "GFS2 blocks new locks until the journals of failed nodes are replayed"
+			now[spaceWait(session.WaitRecovery, name, causeFileSystem)] = "GFS2 blocks new locks until the journals of failed nodes are replayed"
 		}
 	}
 	for _, name := range c.uncontrolled() {
-		now[spaceWait(client.WaitDLM, name, causeUncontrolled)] = "the lockspace is older than the node daemon, which does not control it"
+		now[spaceWait(session.WaitDLM, name, causeUncontrolled)] = "the lockspace is older than the node daemon, which does not control it"
 	}
 	if _, err := c.Kernel.ReadDir(dlmConfig); errors.Is(err, fs.ErrNotExist) { // the module was unloaded
 		c.Waits.Clear(waitControl)

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 )
 
 // checkWaits fails the test unless the daemon shows these waits after a poll, each as "KIND LOCKSPACE".
@@ -17,7 +17,7 @@ func (m *machine) checkWaits(want ...string) {
 	m.w.t.Helper()
 	var mu sync.Mutex
 	var got []string
-	m.daemon.Waits.ShowWith(func(all []client.NodeWait) {
+	m.daemon.Waits.ShowWith(func(all []session.NodeWait) {
 		mu.Lock()
 		defer mu.Unlock()
 		got = nil

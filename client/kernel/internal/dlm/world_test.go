@@ -21,7 +21,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/nodewait"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -314,18 +314,18 @@ func (m *machine) Incarnation() uint64 { return m.incarnation }
 
 func (m *machine) Expiry() time.Duration { return expiry }
 
-func (m *machine) Nodes(context.Context) (all []client.NodeInfo, err error) {
+func (m *machine) Nodes(context.Context) (all []session.NodeInfo, err error) {
 	var wait time.Duration
 	m.change(func() { wait = time.Until(m.w.masterAt) })
 	time.Sleep(wait)
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	for n, other := range m.w.machines {
-		state := client.NodeLoggedIn
+		state := session.NodeLoggedIn
 		if other.dead {
-			state = client.NodeFenced
+			state = session.NodeFenced
 		}
-		all = append(all, client.NodeInfo{Name: fmt.Sprint("n", n), Number: n, Addresses: m.w.addresses(n), Incarnation: other.incarnation, State: state})
+		all = append(all, session.NodeInfo{Name: fmt.Sprint("n", n), Number: n, Addresses: m.w.addresses(n), Incarnation: other.incarnation, State: state})
 	}
 	return all, nil
 }
@@ -338,13 +338,13 @@ func (w *world) addresses(node int) (all []string) {
 	return all
 }
 
-func (m *machine) KernelDLM() client.KernelDLM {
+func (m *machine) KernelDLM() session.KernelDLM {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	if m.w.networks > 1 {
-		return client.DLMOverSCTP
+		return session.DLMOverSCTP
 	}
-	return client.DLMOverTCP
+	return session.DLMOverTCP
 }
 
 func (m *machine) LoadSCTP() error { return nil }

@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/nodewait"
 )
 
@@ -22,7 +22,7 @@ func TestRun_deviceFailureIsShown(t *testing.T) {
 		var missing atomic.Bool
 		var shown atomic.Int64
 		waits := &nodewait.List{}
-		waits.ShowWith(func(all []client.NodeWait) { shown.Store(int64(len(all))) })
+		waits.ShowWith(func(all []session.NodeWait) { shown.Store(int64(len(all))) })
 		server := New(Config{Dir: t.TempDir(), Waits: waits, Log: slog.New(slog.DiscardHandler), Open: func() (Device, error) {
 			if missing.Load() {
 				return nil, fs.ErrNotExist

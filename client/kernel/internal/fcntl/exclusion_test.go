@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
@@ -78,7 +78,7 @@ func TestExclusion_NoLockThatCannotBeRecorded(t *testing.T) {
 }
 
 func TestResultOf(t *testing.T) {
-	for err, want := range map[error]int32{nil: granted, client.ErrLost: noLock, client.ErrLimit: noLock, client.ErrNodeExpired: noLock} {
+	for err, want := range map[error]int32{nil: granted, session.ErrLost: noLock, session.ErrLimit: noLock, session.ErrNodeExpired: noLock} {
 		if got := resultOf(err); got != want {
 			t.Errorf("%v: result %d, want %d", err, got, want)
 		}

@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
@@ -61,9 +61,9 @@ func checkSpans(t *testing.T, held ranges.List) {
 // noSpaces is a node that has joined no lockspace.
 type noSpaces struct{}
 
-func (noSpaces) ByID(uint32) (*client.Lockspace, bool) { return nil, false }
-func (noSpaces) Mount(uint32) (uint64, bool)           { return unknownMount, true }
-func (noSpaces) Node() int32                           { return 1 }
+func (noSpaces) ByID(uint32) (*session.Lockspace, bool) { return nil, false }
+func (noSpaces) Mount(uint32) (uint64, bool)            { return unknownMount, true }
+func (noSpaces) Node() int32                            { return 1 }
 
 // answersIgnored is a device without requests.
 type answersIgnored struct{ *life }

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/proto/ranges"
 )
 
@@ -129,7 +129,7 @@ func (s *Server) isDecided(r *request) bool {
 }
 
 // attempt sends a request to the lock servers.
-func (s *Server) attempt(space *client.Lockspace, h *holding, r *request, done func()) {
+func (s *Server) attempt(space *session.Lockspace, h *holding, r *request, done func()) {
 	if r.answered {
 		done()
 		return
@@ -138,7 +138,7 @@ func (s *Server) attempt(space *client.Lockspace, h *holding, r *request, done f
 	r.sent = true
 	parts := h.spans.Missing(r.span())
 	repeats := r.op == opLock && len(parts) == 0 && !h.spans.Weakens(r.span())
-	if repeats && !r.applied && space.Node().State() != client.StateSafe { // the node may have lost what it holds
+	if repeats && !r.applied && space.Node().State() != session.StateSafe { // the node may have lost what it holds
 		parts = ranges.List{r.span()}
 	}
 	if len(parts) == 1 && space.RangeLockLocal(h.name(), h.rangeOf(parts[0])) {
@@ -151,12 +151,12 @@ func (s *Server) attempt(space *client.Lockspace, h *holding, r *request, done f
 		return
 	}
 	s.take(space, h, parts, func(left int, err error) {
-		s.taken(space, h, r, left < len(parts) || errors.Is(err, client.ErrLost), err, done)
+		s.taken(space, h, r, left < len(parts) || errors.Is(err, session.ErrLost), err, done)
 	})
 }
 
 // take requests parts of a range, one after the other. left is how many of them were not granted.
-func (s *Server) take(space *client.Lockspace, h *holding, parts ranges.List, then func(left int, err error)) {
+func (s *Server) take(space *session.Lockspace, h *holding, parts ranges.List, then func(left int, err error)) {
 	if len(parts) == 0 {
 		then(0, nil)
 		return
@@ -175,7 +175,7 @@ func (s *Server) take(space *client.Lockspace, h *holding, parts ranges.List, th
 
 // taken ends a request when all that had to be taken was granted, or something was refused. partly: something was
 // granted, or may have been.
-func (s *Server) taken(space *client.Lockspace, h *holding, r *request, partly bool, err error, done func()) {
+func (s *Server) taken(space *session.Lockspace, h *holding, r *request, partly bool, err error, done func()) {
 	switch {
 	case err != nil || r.answered:
 		if partly {
@@ -215,7 +215,7 @@ func (s *Server) test(f *fileSystem, r *request) {
 	if known := s.holdings[c]; known != nil {
 		h.number = known.number
 	}
-	var found []client.RangeConflict
+	var found []session.RangeConflict
 	space := f.space
 	s.call(func(ctx context.Context) (err error) {
 		found, err = s.refusals.test(ctx, space, c, h.rangeOf(r.span()))

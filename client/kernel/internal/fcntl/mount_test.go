@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
@@ -116,7 +116,7 @@ func TestMount_SilentDelegateTakesNoRange(t *testing.T) {
 		share(t, m, 7)
 		a.want(t, 7, firstByte, granted)
 		space, _ := m[1].client.Lockspace("fs")
-		delegation, err := space.Lock(t.Context(), ranges.Delegation("7"), client.EX)
+		delegation, err := space.Lock(t.Context(), ranges.Delegation("7"), session.EX)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -207,7 +207,7 @@ func TestOutage_RepeatedLock(t *testing.T) {
 		a, b := m[0].process(100), m[1].process(100)
 		a.want(t, 7, firstByte, granted)
 		start := stopServers(c)
-		for m[0].client.State() != client.StateLost {
+		for m[0].client.State() != session.StateLost {
 			time.Sleep(time.Second)
 		}
 		a.want(t, 7, firstByte, noLock)

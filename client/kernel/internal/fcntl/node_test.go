@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
@@ -32,7 +32,7 @@ type machine struct {
 
 	life   *life
 	server *Server
-	client *client.Node
+	client *session.Node
 	ended  chan struct{}
 	stop   context.CancelFunc
 	kills  int
@@ -105,7 +105,7 @@ func (m *machine) start() {
 
 	login, endLogin := context.WithTimeout(m.t.Context(), 10*time.Minute) // a machine that is switched off never logs in
 	defer endLogin()
-	node, err := m.boot.Dial(login, func(cfg *client.Config) {
+	node, err := m.boot.DialDaemon(login, func(cfg *session.Config) {
 		cfg.RunDir, cfg.SinceBoot = m.dir, func() time.Duration { return time.Since(m.booted) + time.Minute }
 	})
 	if err != nil {
@@ -214,7 +214,7 @@ func (m *machine) remount() {
 }
 
 func (m *machine) join() {
-	if _, err := m.client.Join(m.t.Context(), "fs", client.JoinOptions{Cache: &client.Cache{}}); err != nil {
+	if _, err := m.client.Join(m.t.Context(), "fs", session.JoinOptions{Cache: &session.Cache{}}); err != nil {
 		m.t.Error(err)
 	}
 }

@@ -8,12 +8,12 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 )
 
 // Key identifies a wait. Each has one part of the daemon that sets it and clears it.
 type Key struct {
-	Kind client.WaitKind
+	Kind session.WaitKind
 	// Lockspace is the name at the lock servers; it may be empty.
 	Lockspace string
 	// Cause tells waits of one kind and lockspace apart. It is not shown.
@@ -24,12 +24,12 @@ type Key struct {
 // for long, so they may be called with any mutex held.
 type List struct {
 	mu    sync.Mutex
-	waits map[Key]client.NodeWait
-	show  func([]client.NodeWait)
+	waits map[Key]session.NodeWait
+	show  func([]session.NodeWait)
 }
 
 // ShowWith makes the list call show with all waits, the oldest first: now, and after each change.
-func (l *List) ShowWith(show func([]client.NodeWait)) {
+func (l *List) ShowWith(show func([]session.NodeWait)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.show = show
@@ -48,10 +48,10 @@ func (l *List) Set(key Key, text string) {
 		return
 	}
 	if !known {
-		w = client.NodeWait{Kind: key.Kind, Lockspace: key.Lockspace, Since: time.Now()}
+		w = session.NodeWait{Kind: key.Kind, Lockspace: key.Lockspace, Since: time.Now()}
 	}
 	if l.waits == nil {
-		l.waits = map[Key]client.NodeWait{}
+		l.waits = map[Key]session.NodeWait{}
 	}
 	w.Text = text
 	l.waits[key] = w
@@ -83,7 +83,7 @@ func (l *List) Track(key Key, what string, err error) {
 // publish passes the list on. The caller holds mu, so that an older list cannot overtake a newer one.
 func (l *List) publish() {
 	if l.show != nil {
-		l.show(slices.SortedFunc(maps.Values(l.waits), func(a, b client.NodeWait) int {
+		l.show(slices.SortedFunc(maps.Values(l.waits), func(a, b session.NodeWait) int {
 			return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Lockspace, b.Lockspace), cmp.Compare(a.Text, b.Text))
 		}))
 	}

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/nodewait"
 )
 
@@ -16,11 +16,11 @@ import (
 func TestList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var list nodewait.List
-		var shown []client.NodeWait
-		first, second := nodewait.Key{Kind: client.WaitFcntl}, nodewait.Key{Kind: client.WaitRecovery, Lockspace: "a"}
+		var shown []session.NodeWait
+		first, second := nodewait.Key{Kind: session.WaitFcntl}, nodewait.Key{Kind: session.WaitRecovery, Lockspace: "a"}
 		began := time.Now()
 		list.Track(first, "read", errors.New("one"))
-		list.ShowWith(func(all []client.NodeWait) { shown = all })
+		list.ShowWith(func(all []session.NodeWait) { shown = all })
 		if len(shown) != 1 {
 			t.Fatalf("at first: %+v", shown)
 		}

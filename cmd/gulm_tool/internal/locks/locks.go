@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
@@ -240,7 +240,7 @@ func lockID(l lockNames) string {
 
 // kernelNumber returns the kernel's number of a lock, if it is one of the kernel's DLM; see gulm.v1.Lock.
 func kernelNumber(session, lock uint64) (number uint32, isKernel bool) {
-	if session != 0 && lock < client.FirstOwnNumber {
+	if session != 0 && lock < daemon.FirstOwnNumber {
 		return 0, false
 	}
 	return uint32(lock), true

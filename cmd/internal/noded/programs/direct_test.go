@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
@@ -72,7 +73,7 @@ func writeProof(t *testing.T, dir string) {
 	proof = binary.LittleEndian.AppendUint64(proof, uint64(host.SinceBoot()))
 	proof = binary.LittleEndian.AppendUint32(proof, crc32.ChecksumIEEE(proof))
 	err := os.WriteFile(filepath.Join(dir, "proof"), proof, 0o600)
-	if session, silence, known := client.Silence(dir); !known || session != nodeSession.Number || silence.Abs() > time.Hour {
+	if session, silence, known := daemon.Silence(dir); !known || session != nodeSession.Number || silence.Abs() > time.Hour {
 		t.Fatalf("the proof shows session %d, silent for %v: %v", session, silence, err)
 	}
 }

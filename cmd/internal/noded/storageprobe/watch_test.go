@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/kernel"
 	"lock_gulmd/cmd/proctest"
 )
@@ -42,7 +42,7 @@ type machine struct {
 
 	mu      sync.Mutex
 	devices []kernel.Device
-	shown   []client.NodeWait
+	shown   []daemon.NodeWait
 }
 
 func newMachine(t *testing.T) *machine {
@@ -119,7 +119,7 @@ func (m *machine) watch(limit time.Duration) (stop func()) {
 			defer m.mu.Unlock()
 			return m.devices
 		},
-		Show: func(waits []client.NodeWait) {
+		Show: func(waits []daemon.NodeWait) {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			m.shown = waits
@@ -128,7 +128,7 @@ func (m *machine) watch(limit time.Duration) (stop func()) {
 			}
 		},
 	}}
-	w.Show([]client.NodeWait{{Text: "no result yet"}})
+	w.Show([]daemon.NodeWait{{Text: "no result yet"}})
 	ctx, cancel := context.WithCancel(m.Context())
 	var running sync.WaitGroup
 	running.Go(func() { w.run(ctx) })

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/kernel"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
 )
@@ -42,7 +43,7 @@ func storageFault(f *faults, farm *farm) {
 	watching.Go(func() {
 		storageprobe.Watch(ctx, storageprobe.Config{
 			Calm:   func() bool { return true },
-			RunDir: farm.Dir, Devices: func() []kernel.Device { return devices }, Show: node.ShowWaits, Log: slog.New(slog.DiscardHandler),
+			RunDir: farm.Dir, Devices: func() []kernel.Device { return devices }, Show: (*daemon.Node)(node).ShowWaits, Log: slog.New(slog.DiscardHandler),
 		})
 	})
 

@@ -1,0 +1,284 @@
+package session
+
+import (
+	"context"
+	"time"
+
+	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/stream"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
+)
+
+// The servers may hold a cached lock in a stronger mode than its caller uses, and an unused lock has no caller at all. This file gives the
+// surplus back before it can change a result: when another request needs it, before a conversion, and when the node leaves.
+
+// covers reports whether mode a allows all that b does.
+func covers(a, b Mode) bool { return join(a, b) == a }
+
+func (l *claim) hasSurplus() bool { return l.callerMode() != l.mode() }
+
+// askFor notes that others want the lock in a mode, and reports whether its caller has to know that.
+func (c *cache) askFor(l *claim, mode Mode) bool {
+	if l.call == nil && !l.mode().conflicts(mode) {
+		return false // it was weakened meanwhile
+	}
+	l.wanted = join(l.wanted, mode)
+	inTheWay := l.callerMode().conflicts(mode) || l.call != nil && l.call.mode.conflicts(mode)
+	switch {
+	case l.returning: // the servers ask again after the conversion
+	case inTheWay || l.call != nil || l.isUnused() && l.until != 0:
+		c.answerLater(l, max(answerDelay, l.until-time.Since(c.began)))
+	default:
+		c.answer(l)
+	}
+	return inTheWay
+}
+
+func (c *cache) answerLater(l *claim, delay time.Duration) {
+	c.asked = append(c.asked, askedLock{l, time.Now().Add(delay)})
+	timing.WakeUp(c.wake)
+}
+
+// answer gives back what no caller uses of a lock, or tells the servers that all of it is in use.
+func (c *cache) answer(l *claim) {
+	switch {
+	case l.in == nil || l.returning || l.wanted == NL && !l.final:
+	case l.isUnused():
+		c.giveBack(l, l.leaves())
+	case l.hasSurplus() && l.call != nil:
+		c.answerLater(l, answerDelay) // the conversion's grant would overwrite the weaker mode
+	case l.hasSurplus():
+		c.giveBack(l, l.callerMode())
+	case l.wanted != NL && !l.toldInUse:
+		l.toldInUse, l.final = true, true
+		c.space.node.pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number}})
+	}
+}
+
+// revokeInUse lets tries wait for the lock again, as they must while only OnGiveBack delays its return. It reports whether a request was
+// needed. Servers below level 2 ignore it.
+func (c *cache) revokeInUse(l *claim, done func(*gulmv1.Reply, error)) bool {
+	if !l.toldInUse {
+		return false
+	}
+	l.toldInUse = false
+	c.space.node.pipe.Push(&stream.Request{Done: done, Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number, Flags: uint32(cached)}})
+	return true
+}
+
+// leaves returns the strongest mode that the node can keep beside what others want.
+func (l *claim) leaves() Mode {
+	for m := l.mode(); m > NL; m-- {
+		if covers(l.mode(), m) && !m.conflicts(l.wanted) {
+			return m
+		}
+	}
+	return NL
+}
+
+// giveBack keeps a lock in the mode left only, or in that of its caller. The lock is not returning.
+func (c *cache) giveBack(l *claim, left Mode) {
+	if l.isUnused() {
+		c.unlist(l)
+		c.unlink(l)
+	}
+	c.space.abandoned++
+	if covers(left, l.owed) {
+		c.finishGiveBack(l, left)
+		return
+	}
+	held := l.owed
+	l.owed, l.returning = meet(held, left), true
+	c.space.node.callbacks.giveBacksDue++
+	c.space.node.callbacks.push(callback{lock: l.user(), held: held, left: l.owed})
+}
+
+// afterGiveBack gives a lock back when its OnGiveBack has returned. If that was dropped, the lock is gone and nothing is sent.
+func (c *cache) afterGiveBack(l *claim, left Mode) {
+	n := c.space.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.callbacks.giveBacksDue--
+	n.noteProgress()
+	if l.awaitsWrite = l.writing; !l.awaitsWrite {
+		c.endReturning(l, left)
+	}
+}
+
+// writeAhead writes the value block for an unlock or a weakening that OnGiveBack delays. The lock stays with the node until the answer: if the servers
+// refuse the value, pushWrite needs it to invalidate the block.
+func (c *cache) writeAhead(l *claim, left Mode, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
+	l.writing = len(value) > 0
+	l.weakenCached(left, flags, value, func(reply *gulmv1.Reply, err error) {
+		if l.writing = false; l.awaitsWrite {
+			l.awaitsWrite = false
+			c.endReturning(l, NL)
+		}
+		if done != nil {
+			done(reply, err)
+		}
+	})
+}
+
+// endReturning goes on after OnGiveBack.
+func (c *cache) endReturning(l *claim, left Mode) {
+	l.returning = false
+	if l.returned != nil {
+		close(l.returned)
+		l.returned = nil
+	}
+	if c.space.node.err == nil {
+		c.finishGiveBack(l, left)
+	}
+}
+
+// finishGiveBack tells the servers. During OnGiveBack the lock's caller may have converted or unlocked it.
+func (c *cache) finishGiveBack(l *claim, left Mode) {
+	answered := func(*gulmv1.Reply, error) { c.space.removeAbandoned() }
+	left = join(join(left, l.owed), l.callerMode())
+	switch {
+	case l.in == nil: // it was forgotten meanwhile
+	case !l.isUnused() && (l.call != nil || left == l.mode()):
+		c.answerLater(l, answerDelay)
+	case !l.isUnused():
+		l.weakenCached(left, 0, nil, answered)
+		return
+	case l.owed == NL && (left == NL || l.final):
+		l.release(0, nil, answered)
+		return
+	case l.final:
+		c.list(l)
+		c.giveBack(l, NL)
+	default:
+		l.weakenCached(left, 0, nil, answered)
+		c.list(l)
+		return
+	}
+	c.space.removeAbandoned()
+}
+
+// weakenCached converts a lock to a mode that it covers, without a new token for its caller. The servers ask again for requests that
+// still wait.
+func (l *claim) weakenCached(left Mode, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
+	l.state.Lower(lockstate.Mode(left))
+	l.wanted = NL
+	l.pushWrite(&gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Mode: gulmv1.Mode(left)}, flags, value, done)
+}
+
+// prepareConversion makes a conversion mean to the servers what it means to its caller. While OnGiveBack
+// has to return first, it returns what is closed then.
+func (c *cache) prepareConversion(l *claim, conversion *call, ask *lockstate.Ask) (busy <-chan struct{}) {
+	used := l.callerMode()
+	least := Mode(ask.Least(l.state.Used()))
+	onlyServersWrite := used < PW && l.mode() >= PW
+	reads := conversion.mode == used && Flag(ask.Flags)&Value != 0
+	if covers(used, conversion.mode) && (l.returning || !covers(least, l.owed)) && (!reads || !onlyServersWrite) {
+		// OnBlocking may weaken a lock, and must not wait for OnGiveBack, which its own goroutine calls. So the servers keep their mode.
+		if onlyServersWrite {
+			if ask.AwaitsStatus = Flag(ask.Flags)&Value != 0; ask.AwaitsStatus {
+				c.askValueStatus(l, conversion)
+			}
+			ask.Flags &^= uint32(Value | SpoilValue)
+		}
+		ask.Surplus = true
+		c.revokeInUse(l, nil)
+		return nil
+	}
+
+	if !l.returning && (l.hasSurplus() || !covers(least, l.owed)) {
+		c.giveBack(l, least)
+	}
+	if l.returning && l.returned == nil {
+		l.returned = make(chan struct{})
+	}
+	return l.returned
+}
+
+// prepareWeakening is for a lock that its caller has weakened with these flags, and returns the mode to request. As for a conversion, the servers
+// keep theirs until OnGiveBack.
+func (c *cache) prepareWeakening(l *claim, flags Flag) Mode {
+	l.final = l.final || flags != 0
+	if l.returning || !covers(l.callerMode(), l.owed) {
+		c.revokeInUse(l, nil)
+		c.answerLater(l, 0)
+		return l.mode()
+	}
+	if !l.callerMode().conflicts(l.wanted) {
+		l.wanted = NL
+	}
+	return l.callerMode()
+}
+
+// askValueStatus is for a conversion that cannot ask whether the value block is valid, since the servers would take that for a write. An NL
+// lock asks just before it. Without an answer the block counts as not valid.
+func (c *cache) askValueStatus(l *claim, conversion *call) {
+	n := c.space.node
+	n.lastLock++
+	ask := &gulmv1.Request{Op: gulmv1.Op_OP_LOCK, Lock: n.lastLock, Lockspace: c.space.number, Name: []byte(l.name), Flags: uint32(Value | Expedite)}
+	n.pipe.Push(&stream.Request{Msg: ask, Done: func(reply *gulmv1.Reply, _ error) {
+		if reply.GetOutcome() == gulmv1.Outcome_OUTCOME_GRANTED && l.call == conversion {
+			l.state.ValueStatus(lockstate.Status(reply.GetStatus()))
+		}
+	}})
+	n.pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: n.lastLock, Flags: uint32(forceUnlock)}})
+}
+
+// forget drops a lock that is not used, and that the servers end by themselves.
+func (c *cache) forget(l *claim) {
+	if !l.returning {
+		c.unlist(l)
+	}
+	l.remove()
+}
+
+// giveAllBack gives back all locks that are not used.
+func (c *cache) giveAllBack() {
+	for c != nil && c.unused > 0 {
+		c.giveBack(c.oldestUnused(), NL)
+	}
+}
+
+// giveCacheBack is for the end of the session. It gives back what needs OnGiveBack, and surplus modes whose end would invalidate a value
+// block.
+func (n *Node) giveCacheBack() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.err != nil {
+		return
+	}
+	for _, l := range n.locks {
+		if l.in == nil {
+			continue
+		}
+		l.final = true // its caller may unlock it while Logout waits
+		if !l.returning && (l.owed != NL || l.mode() >= PW && l.callerMode() < PW) {
+			l.space.cache.giveBack(l, NL)
+		}
+	}
+}
+
+// shedCaches gives back all locks and files that are not used, since the servers hold too many, and reports whether the node has a cache.
+func (n *Node) shedCaches() (some bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, ls := range n.spaces {
+		ls.cache.giveAllBack()
+		ls.delegations.giveBack(false)
+		some = some || ls.cache != nil
+	}
+	return some
+}
+
+// makeRoom is for a request that a limit has refused. It sheds the node's caches, and reports whether the request should be repeated.
+// Caches that are empty may have been shed just after the refusal.
+func (n *Node) makeRoom(ctx context.Context) bool {
+	if !n.shedCaches() {
+		return false
+	}
+	// The caller may be a callback, behind which OnGiveBack waits.
+	ctx, cancel := context.WithTimeout(ctx, roomLimit)
+	defer cancel()
+	n.awaitNoneAbandoned(ctx)
+	return true
+}

@@ -1,0 +1,450 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/stream"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+// call connects a LOCK or CONVERT request with its caller, from when it is queued until it is granted, refused or
+// withdrawn. Its state is in the lock's lockstate.Lock.
+type call struct {
+	op   gulmv1.Op
+	mode Mode
+	// from and wasDemoted are the caller's mode and the lock's demotion before the call.
+	wasDemoted bool
+	from       lockstate.Mode
+	// passesOn: OnResult gets the result, and with tellsWait also ErrWaits.
+	passesOn, tellsWait bool
+	flags               Flag
+	// sharesPlace: see places.go.
+	sharesPlace bool
+	// abandoned: its caller gets no result. Unlike the lock's state it outlasts the call.
+	abandoned bool
+	req       *stream.Request
+	// unwanted is closed when the context of a caller that blocks has ended.
+	unwanted <-chan struct{}
+	// ended is closed at the end; err is set before.
+	ended chan struct{}
+	err   error
+}
+
+func newCall(op gulmv1.Op, mode Mode) *call {
+	return &call{op: op, mode: mode, ended: make(chan struct{})}
+}
+
+// isLock reports whether the call is for a new lock, and not for a conversion.
+func (c *call) isLock() bool { return c.op == gulmv1.Op_OP_LOCK }
+
+// isClosed reports whether a channel on which nothing is sent is closed.
+func isClosed(ch <-chan struct{}) bool {
+	select {
+	case <-ch:
+		return true
+	default:
+		return false
+	}
+}
+
+// request sends a LOCK or CONVERT request, and waits until it is granted or refused, or ctx
+// ends.
+func (l *Lock) request(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) error {
+	ctx, cancel := ask.limit(ctx)
+	defer cancel()
+	c, err := l.begin(ctx, op, mode, ask)
+	if err != nil {
+		return err
+	}
+	return l.awaitCall(ctx, c)
+}
+
+// begin queues a LOCK or CONVERT request. It waits only if too many requests are without an answer, and
+// for the withdrawal of an earlier request for the lock.
+func (l *Lock) begin(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) (*call, error) {
+	if !mode.valid() {
+		return nil, gulmerr.New(ErrInvalid, "%v is not a mode", mode)
+	}
+	for {
+		c, busy, err := l.startCall(ctx, op, mode, ask)
+		if c != nil || err != nil {
+			return c, err
+		}
+		select {
+		case <-busy:
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// startCall queues a LOCK or CONVERT request. While an abandoned one is being withdrawn, or OnGiveBack comes first, it
+// returns nil and what is closed when that has ended.
+func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) (c *call, busy <-chan struct{}, err error) {
+	n := l.space.node
+	slot, err := n.takeSlot(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer slot.releaseUnused()
+	c = newCall(op, mode)
+	if c.passesOn, c.tellsWait = ask.passesOn, ask.tellsWait; !c.passesOn {
+		c.unwanted = ctx.Done()
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+
+	if busy, err := l.checkReady(c.isLock()); busy != nil || err != nil {
+		return nil, busy, err
+	}
+	l.noteGulmHold()
+	ask.flags |= l.gulmValueFlag(mode)
+	input := lockstate.Ask{Mode: lockstate.Mode(mode), Write: lockstate.Write{Flags: uint32(ask.flags)}}
+	if l.in != nil {
+		if busy = l.space.cache.prepareConversion(l.claim, c, &input); busy != nil {
+			return nil, busy, nil
+		}
+		l.final = l.final || ask.flags&^noQueue != 0 || ask.owner != 0
+		ask.flags = Flag(input.Flags)
+	}
+	c.flags, c.from, c.wasDemoted = ask.flags, l.state.Used(), l.state.Demoted()
+	msg := &gulmv1.Request{Op: op}
+	if err := ask.write(msg); err != nil {
+		return nil, nil, err
+	}
+	if c.isLock() {
+		l.add()
+		msg.Lockspace, msg.Name = l.space.number, []byte(l.name)
+		if ask.flags&cached != 0 && l.file == nil && !c.passesOn {
+			l.space.cache.begin(l.claim)
+		}
+		c.sharesPlace = l.sharesPlace(ask)
+	} else if input.Write, err = l.toWrite(ask.flags, mode); err != nil {
+		return nil, nil, err
+	}
+	msg.Lock, msg.Mode, msg.Value = l.number, gulmv1.Mode(l.state.Begin(input)), input.Value
+
+	if ask.flags&Persistent != 0 {
+		n.usesPersistent = true
+	}
+	c.req = &stream.Request{Msg: msg, Of: l.claim, Droppable: !c.passesOn, HasSlot: slot.use(), Done: l.handleReply}
+	l.call = c
+	n.pipe.Push(c.req)
+	return c, nil, nil
+}
+
+// checkReady returns nothing if a call can start now, what to wait for if an abandoned one is
+// being withdrawn, or why the call cannot start.
+func (l *Lock) checkReady(isLock bool) (busy <-chan struct{}, err error) {
+	switch {
+	case l.space.node.err != nil:
+		return nil, l.space.node.err
+	case isLock && l.space.phase != spaceJoined:
+		return nil, ErrNoLockspace
+	case !isLock && (!l.isHeld() || l.isKept()):
+		return nil, ErrNotHeld
+	case l.space.leaseError() != nil:
+		return nil, ErrLeaseExpired
+	}
+
+	other := l // whose call must have ended
+	if isLock {
+		other = l.space.gulm.lockOf(l.holder)
+	}
+	if other == nil {
+		return nil, nil
+	}
+	if l.call != nil {
+		l.abandonUnwanted()
+	}
+	switch {
+	case other.call != nil && other.call.abandoned:
+		return other.call.ended, nil
+	case other.call != nil || isLock:
+		return nil, ErrBusy
+	}
+	return nil, nil
+}
+
+// add gives a new lock its number and puts it into the tables of the node.
+func (l *Lock) add() {
+	n := l.space.node
+	if l.number == 0 {
+		n.lastLock++
+		l.number = n.lastLock
+	}
+	n.locks[l.number] = l.claim
+	l.space.locks++
+	if l.holder != nil {
+		l.space.gulm.locks[*l.holder] = l
+	}
+}
+
+// awaitCall waits for the end of a call, and withdraws it if ctx ends first.
+func (l *Lock) awaitCall(ctx context.Context, c *call) error {
+	var err error
+	select {
+	case <-c.ended:
+		if err = c.err; c.abandoned { // see abandonUnwanted
+			err = l.leaveCall(c, context.Cause(ctx))
+		}
+	case <-l.space.node.leaving:
+		err = l.leaveCall(c, ErrClosed)
+	case <-ctx.Done():
+		err = l.leaveCall(c, context.Cause(ctx))
+	}
+	if err != nil {
+		return err
+	}
+
+	// If this process was stopped, the grant may be older than the failure of the node. It
+	// counts once a master has confirmed that the incarnation is alive.
+	err = l.space.awaitValid(ctx)
+	switch {
+	case err == nil:
+	case c.isLock():
+		l.giveUp()
+	default:
+		return l.withhold(c, err)
+	}
+	return err
+}
+
+// withhold is for a conversion that was granted, but fails for its caller with err.
+func (l *Lock) withhold(c *call, err error) error {
+	n := l.space.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if l.isKept() {
+		return err
+	}
+	l.state.Withhold(c.from, c.wasDemoted)
+	l.publish()
+	return l.withDemotion(err)
+}
+
+// giveUp releases a lock that was granted for a call that fails. Every failure path uses it instead of Unlock, which would also release
+// an inherited lock. The channel is closed when the servers have answered.
+func (l *Lock) giveUp() <-chan struct{} {
+	n := l.space.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.err != nil || !l.isHeld() || l.call != nil || l.isKept() {
+		gone := make(chan struct{})
+		close(gone)
+		return gone
+	}
+	l.space.locks--
+	l.space.abandoned++
+	return l.releaseUnused()
+}
+
+// releaseUnused releases a lock that no caller has ever had. One that an earlier process has left to this node
+// stays with the node. The channel is closed when the servers have answered.
+func (l *claim) releaseUnused() <-chan struct{} {
+	answered := make(chan struct{})
+	l.release(AdoptOrphan, nil, func(*gulmv1.Reply, error) {
+		l.space.removeAbandoned()
+		close(answered)
+	})
+	return answered
+}
+
+// verdictLimit is how long a conversion whose context has ended waits to learn whether it has cost the lock its mode.
+const verdictLimit = 100 * time.Millisecond
+
+// awaitVerdict withdraws a queued conversion that may have cost the lock its mode, and waits briefly for the answer. Few have, but without the answer
+// the lock counts as demoted, which ends the work under its context.
+func (l *claim) awaitVerdict(c *call) {
+	n := l.space.node
+	n.mu.Lock()
+	inDoubt := l.call == c && l.state.Queued() && l.state.Relied() != l.state.Used()
+	if inDoubt {
+		l.withdraw()
+	}
+	n.mu.Unlock()
+	if inDoubt {
+		select {
+		case <-c.ended:
+		case <-time.After(verdictLimit):
+		}
+	}
+}
+
+// leaveCall is for a caller that stops waiting. It returns the call's result, which is why unless the call has ended by itself.
+func (l *claim) leaveCall(c *call, why error) error {
+	l.awaitVerdict(c)
+	n := l.space.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if l.call == c {
+		l.abandon()
+		l.publish()
+	}
+	if c.abandoned || errors.Is(c.err, ErrCanceled) {
+		return l.withDemotion(why)
+	}
+	return c.err
+}
+
+// abandonUnwanted abandons the call if its context has ended, so that what follows a cancel does not depend on when that caller wakes up.
+func (l *claim) abandonUnwanted() {
+	if isClosed(l.call.unwanted) {
+		l.abandon()
+	}
+}
+
+// abandon starts to withdraw the call, whose caller gets no result.
+func (l *claim) abandon() {
+	c := l.call
+	if c.abandoned {
+		return
+	}
+	l.passPlace(c)
+	c.abandoned = true
+	if c.isLock() {
+		l.space.locks--
+		l.space.abandoned++
+	}
+	l.follow(l.state.Abandon(l.retract()), nil)
+}
+
+// withdraw cancels the call: it fails with ErrCanceled unless it is granted before.
+func (l *claim) withdraw() { l.follow(l.state.Cancel(l.retract()), nil) }
+
+// retract takes the call's request back if the servers cannot know it.
+func (l *claim) retract() bool {
+	return l.state.MayRetract() && l.space.node.pipe.RemoveUnsent(l.call.req)
+}
+
+func (l *claim) cancelRequest() *stream.Request {
+	return &stream.Request{
+		Msg:  &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: l.number},
+		Of:   l,
+		Done: func(reply *gulmv1.Reply, _ error) { l.follow(l.state.CancelReply(reply), nil) },
+	}
+}
+
+// handleReply takes the reply to the call's request.
+func (l *claim) handleReply(reply *gulmv1.Reply, err error) {
+	if reply.GetOutcome() == gulmv1.Outcome_OUTCOME_GRANTED && l.declines(reply) {
+		return
+	}
+	out := l.state.Reply(reply)
+	switch {
+	case out.Result == lockstate.Failed:
+		err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED)
+	case out.Result == lockstate.Granted && l.call.flags&DelegateInodes != 0:
+		l.readInodeTerms(reply)
+	}
+	l.follow(out, err)
+}
+
+// handleEvent takes an event of the lock.
+func (l *claim) handleEvent(e *gulmv1.Event) {
+	if e.GetKind() == gulmv1.EventKind_EVENT_KIND_GRANTED && l.state.Queued() && l.declines(e) {
+		return
+	}
+	if l.asksAgain(e) {
+		return
+	}
+	switch out := l.state.Event(e); out.Result {
+	case lockstate.Blocks:
+		l.addBlocked(Mode(e.GetMode()))
+	case lockstate.Failed:
+		l.follow(out, denialError(e))
+	default:
+		l.follow(out, nil)
+	}
+}
+
+// follow does what the lock's state machine asks for. failure is the error for lockstate.Failed.
+func (l *claim) follow(out lockstate.Output, failure error) {
+	n, c := l.space.node, l.call
+	switch out.Send {
+	case lockstate.SendCancel:
+		n.pipe.Push(l.cancelRequest())
+	case lockstate.SendAcknowledge:
+		n.acknowledgeEnd(l.number)
+	case lockstate.SendRelease:
+		l.space.abandoned++ // the call counts until failCall, and this until its reply
+		l.releaseUnused()
+	}
+
+	switch out.Result {
+	case lockstate.Waits:
+		l.enterQueue()
+		if c.tellsWait {
+			n.callbacks.push(callback{lock: l.user(), result: &call{err: ErrWaits}})
+		}
+		l.warnOfForgotten()
+	case lockstate.OldToken:
+		n.log.Error("grant is ignored: its fencing token is not new", "lockspace", l.space.name, "resource", l.name)
+	case lockstate.Granted:
+		l.grantCall(c, out)
+	case lockstate.Failed:
+		l.failCall(c, failure)
+	case lockstate.Canceled:
+		l.failCall(c, ErrCanceled)
+	case lockstate.OtherMode:
+		l.failCall(c, gulmerr.New(ErrBusy, "an earlier process has requested %v", l.mode()))
+	}
+}
+
+// acknowledgeEnd lets the servers forget how a queued request ended.
+func (n *Node) acknowledgeEnd(number uint64) {
+	n.pipe.Push(&stream.Request{Droppable: true, Msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: number}})
+}
+
+// grantCall ends a call with success.
+func (l *claim) grantCall(c *call, out lockstate.Output) {
+	if out.Read > 0 {
+		l.space.valueLen = out.Read
+		l.noteGulmRead()
+	}
+	if l.in != nil {
+		l.space.cache.granted(l, out.Surplus)
+	}
+	l.publish() // before endCall: the caller continues without the node's lock
+	l.endCall(c, nil)
+	l.passBlocked()
+}
+
+// failCall ends a call without success. A new lock is gone, a converted one stays.
+func (l *claim) failCall(c *call, err error) {
+	l.publish()
+	l.endCall(c, l.withDemotion(err))
+	if !c.isLock() {
+		return
+	}
+	l.discard()
+	if c.abandoned {
+		l.space.removeAbandoned()
+	} else {
+		l.space.locks--
+	}
+}
+
+// withDemotion adds ErrDemoted to the error of a conversion, if Valid reports it.
+func (l *claim) withDemotion(err error) error {
+	if l.state.Demoted() {
+		return fmt.Errorf("%w; %w", err, ErrDemoted)
+	}
+	return err
+}
+
+// endCall lets the caller return err.
+func (l *claim) endCall(c *call, err error) {
+	l.leaveQueue(c)
+	l.call = nil
+	c.err = err
+	close(c.ended)
+	if c.passesOn {
+		l.space.node.callbacks.push(callback{lock: l.user(), result: c})
+	}
+}

@@ -1,0 +1,218 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"reflect"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"lock_gulmd/client/internal/route"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
+)
+
+// NodeState is the state of a node of the cluster, as the lock servers know it.
+type NodeState int32
+
+const (
+	NodeLoggedOut = NodeState(gulmv1.NodeState_NODE_STATE_LOGGED_OUT)
+	NodeLoggedIn  = NodeState(gulmv1.NodeState_NODE_STATE_LOGGED_IN)
+	NodeExpired   = NodeState(gulmv1.NodeState_NODE_STATE_EXPIRED)
+	NodeFenced    = NodeState(gulmv1.NodeState_NODE_STATE_FENCED)
+)
+
+// nodeStateNames is indexed by NodeState.
+var nodeStateNames = [...]string{"logged out", "logged in", "expired", "fenced"}
+
+// String returns the state for display.
+func (s NodeState) String() string {
+	if s >= 0 && int(s) < len(nodeStateNames) {
+		return nodeStateNames[s]
+	}
+	return fmt.Sprintf("NodeState(%d)", int32(s))
+}
+
+// NodeInfo is a node of the cluster.
+type NodeInfo struct {
+	Name        string
+	Number      int
+	Addresses   []string
+	State       NodeState
+	Since       time.Time
+	Incarnation uint64
+	Fence       *FenceInfo
+}
+
+// FenceInfo is a fence of a node.
+type FenceInfo struct {
+	Incarnation uint64
+	Reason      string
+	Since       time.Time
+	By          string
+}
+
+// nodeInfo translates a node.
+func nodeInfo(n *gulmv1.Node) NodeInfo {
+	info := NodeInfo{
+		Name: n.GetName(), Number: int(n.GetNumber()), State: NodeState(n.GetState()),
+		Incarnation: n.GetIncarnation(), Since: time.UnixMilli(n.GetSinceMs()),
+	}
+	if n.GetAddress() != "" {
+		info.Addresses = host.SplitEndpoint(n.GetAddress())
+	}
+	if f := n.GetFence(); f != nil {
+		info.Fence = &FenceInfo{Incarnation: f.GetIncarnation(), Reason: f.GetReason(), Since: time.UnixMilli(f.GetWantedMs()), By: f.GetBy()}
+	}
+	return info
+}
+
+// Nodes returns all nodes of the cluster by name, whether they are logged in or not.
+func (n *Node) Nodes(ctx context.Context) ([]NodeInfo, error) {
+	return n.listNodes(ctx, &gulmv1.NodesRequest{})
+}
+
+// Members returns the nodes of which a process has joined the lockspace.
+func (ls *Lockspace) Members(ctx context.Context) ([]NodeInfo, error) {
+	return ls.node.listNodes(ctx, &gulmv1.NodesRequest{Lockspace: []byte(ls.name)})
+}
+
+func (n *Node) listNodes(ctx context.Context, req *gulmv1.NodesRequest) (list []NodeInfo, err error) {
+	err = n.askMaster(ctx, "list nodes", func(ctx context.Context, conn *grpc.ClientConn) error {
+		reply, err := gulmv1.NewCoreServiceClient(conn).Nodes(ctx, req)
+		list = nil
+		for _, node := range reply.GetNodes() {
+			list = append(list, nodeInfo(node))
+		}
+		return err
+	})
+	return list, err
+}
+
+// askMembers returns all that the servers say about some members, nil if no master answers.
+func (ls *Lockspace) askMembers(ctx context.Context, what string, sessions ...uint64) (reply *gulmv1.NodesReply) {
+	_ = ls.node.askMaster(ctx, what, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+		reply, err = gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{Lockspace: []byte(ls.name), Sessions: sessions})
+		return err
+	})
+	return reply
+}
+
+// askMaster makes a call that only reads, on the session's connection if that works.
+func (n *Node) askMaster(ctx context.Context, what string, ask func(context.Context, *grpc.ClientConn) error) error {
+	if conn := n.stream.Conn(); conn != nil { // a new connection takes long while the machine is busy
+		limited, cancel := context.WithTimeout(ctx, n.servers.Allow(n.cfg.CallLimit, 1))
+		defer cancel()
+		if ask(limited, conn) == nil {
+			return nil
+		}
+	}
+	_, err := n.servers.WithMaster(ctx, what, ask)
+	return err
+}
+
+// WatchNodes returns all nodes of the cluster, and then each that changes, until ctx or the session ends: the last error says why.
+func (n *Node) WatchNodes(ctx context.Context) iter.Seq2[NodeInfo, error] {
+	return func(yield func(NodeInfo, error) bool) {
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		defer context.AfterFunc(n.ctx, func() { cancel(n.Err()) })()
+
+		r, pause := route.Route{Next: route.Way{Addr: n.Master(), Forwards: true}}, route.Pauses{Min: n.cfg.PauseMin, Max: n.cfg.PauseMax}
+		search := n.servers.NewSearch()
+		defer search.Reset()
+		for {
+			link, err := search.Choose(ctx, &r)
+			if err == nil {
+				// A watch has no heartbeats, so it needs a connection with a short keepalive.
+				w := link.Way
+				link.Release()
+				search.Reset()
+				err = n.watchOn(ctx, w, func(info NodeInfo) bool {
+					pause.Reset()
+					return yield(info, nil)
+				})
+				if errors.Is(err, errStopped) {
+					return
+				}
+				n.servers.AfterFailure(&r, w, err)
+			}
+			if ctx.Err() == nil && (route.IsTemporary(err) || errors.Is(err, ErrLimit)) && pause.Wait(ctx) {
+				continue
+			}
+			if cause := context.Cause(ctx); cause != nil {
+				err = cause
+			}
+			yield(NodeInfo{}, fmt.Errorf("watch nodes: %w", err))
+			return
+		}
+	}
+}
+
+// errStopped: the loop over WatchNodes has ended.
+var errStopped = errors.New("the caller needs no more nodes")
+
+// watchOn passes on the nodes that a server sends until its stream ends, or handle returns false.
+func (n *Node) watchOn(ctx context.Context, w route.Way, handle func(NodeInfo) bool) error {
+	conn, err := n.servers.Connect(w)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	stream, err := gulmv1.NewCoreServiceClient(conn).Watch(ctx, &gulmv1.WatchRequest{})
+	if err != nil {
+		return gulmerr.FromStatus(err)
+	}
+	last := map[string]*gulmv1.Node{}
+	for {
+		reply, err := stream.Recv()
+		if err != nil {
+			return gulmerr.FromStatus(err)
+		}
+		node := reply.GetNode()
+		before, known := last[node.GetName()]
+		last[node.GetName()] = node
+		// The server sends the newest state for each change, also for one that NodeInfo does not show.
+		if known && reflect.DeepEqual(nodeInfo(before), nodeInfo(node)) {
+			continue
+		}
+		if !handle(nodeInfo(node)) {
+			return errStopped
+		}
+	}
+}
+
+// Connect returns a connection to a lock server, with the settings of the node's own one, for calls that
+// this package does not make. The server may forward them to the master. The caller closes the connection.
+func (n *Node) Connect(addr string) (*grpc.ClientConn, error) {
+	conn, err := n.servers.Connect(route.Way{Addr: addr, Forwards: true}, n.stream.WatchRelayed())
+	if err == nil {
+		go n.stream.ReportBlocked(conn, addr)
+	}
+	return conn, err
+}
+
+// ConnectDirect is Connect for calls that the server itself is to answer, even if it is not the master.
+func (n *Node) ConnectDirect(addr string) (*grpc.ClientConn, error) {
+	return n.servers.Connect(route.Way{Addr: addr, Forwards: false})
+}
+
+// Servers returns the addresses of the lock servers that the node knows: those of Config.Servers, and those that servers have named.
+func (n *Node) Servers() []string { return n.servers.Known() }
+
+// Cluster returns the name of the cluster.
+func (n *Node) Cluster() string { return n.cfg.Cluster }
+
+// FenceStops reports whether every fence method of this node stops the machine.
+func (n *Node) FenceStops(ctx context.Context) (stops bool, err error) {
+	err = n.askMaster(ctx, "ask for the fence methods", func(ctx context.Context, conn *grpc.ClientConn) error {
+		reply, err := gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{FenceOf: n.Name()})
+		stops = reply.GetFenceStops()
+		return err
+	})
+	return stops, err
+}

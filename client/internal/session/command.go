@@ -1,0 +1,241 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"lock_gulmd/client/internal/job"
+	"lock_gulmd/client/internal/route"
+)
+
+// Command is exec.CommandContext for a job of RunLocked.
+func Command(ctx context.Context, name string, args ...string) *exec.Cmd {
+	j := job.From(ctx)
+	if j == nil {
+		return exec.CommandContext(ctx, name, args...)
+	}
+	cmd := j.Command(ctx, name, args...)
+	cmd.Env = jobEnviron(ctx, cmd.Environ())
+	return cmd
+}
+
+// Exec replaces this program by a command, within a job of RunLocked.
+func Exec(ctx context.Context, name string, args ...string) error {
+	path, err := exec.LookPath(name)
+	if err != nil {
+		return err
+	}
+	env := os.Environ()
+	if j := job.From(ctx); j != nil {
+		l := LockFrom(ctx)
+		l.space.node.drainForExec(ctx)
+		var undo func()
+		if env, undo, err = j.Become(ctx, jobEnviron(ctx, env)); err != nil {
+			return err
+		}
+		defer undo()
+		l.space.node.cfg.flushLog()
+		if err := l.Valid(); err != nil { // the node daemon may have taken long
+			return err
+		}
+	}
+	return &fs.PathError{Op: "execute", Path: path, Err: job.ExecFile(path, append([]string{name}, args...), env)}
+}
+
+// HoldForParent lets the parent process work under the lock of a job of RunLocked, as "gulm_tool run --coprocess" does. Until the
+// job returns, the node daemon treats the parent and its descendants like a command of Exec: it kills them at the end of a lease,
+// of WithMaxTime or of the session, and they keep the lock if this process is killed.
+//
+// Errors: ErrInvalid outside a job, without a node daemon, or if the parent belongs to another user, cgroup or PID namespace;
+// gulmerr.ErrVersion if the node daemon is too old; those of Lock.Valid.
+func HoldForParent(ctx context.Context) error {
+	j := job.From(ctx)
+	if j == nil {
+		return fmt.Errorf("client: HoldForParent needs the context of a job: %w", ErrInvalid)
+	}
+	if err := j.AddParent(ctx); err != nil {
+		return LockFrom(ctx).wrap("hold lock", err)
+	}
+	return nil
+}
+
+// Inherit prepares a command that is not started yet: if this program ends without Logout, its locks stay held until the process of the
+// command has ended, and all processes that it leaves behind.
+func (n *Node) Inherit(cmd *exec.Cmd) {
+	n.family.Inherit(cmd)
+}
+
+// KeepOverExec prepares for syscall.Exec: the program that replaces this one keeps the locks, and so do its children, until all have
+// ended.
+func (n *Node) KeepOverExec() error {
+	return n.family.KeepOverExec()
+}
+
+// drainForExec lets earlier calls take effect: the session outlives this program, but its stream does not.
+func (n *Node) drainForExec(ctx context.Context) {
+	n.shedCaches()
+	n.drain(ctx, logoutMinimum, func() {})
+	n.mu.Lock()
+	names := n.unconfirmed().names
+	n.mu.Unlock()
+	if names != "" {
+		n.log.Warn("executing the command although earlier calls are not confirmed", "reason", names)
+	}
+}
+
+// jobLock is a lock as a job.Lock.
+type jobLock struct{ *Lock }
+
+func (l jobLock) Held() bool { return l.held.Load() }
+
+func (l jobLock) IsUnlock(cause error) bool { return errors.Is(cause, ErrUnlocked) && !l.Held() }
+
+func (l jobLock) Wrap(operation string, err error) error { return l.wrap(operation, err) }
+
+// run calls job, and ends the session.
+func (a *admission) run(ctx context.Context, r *run, work func(context.Context) error) (err error) {
+	l, held, returned := a.lock, a.held, false
+	within, commands := job.Begin(ctx, l.space.node.jobs, jobLock{l}, job.Terms{
+		Lockspace: l.space.name, Lock: l.name, Only: r.commandOnly, Lease: a.lease, MaxTime: r.maxTime, LoginHasLease: r.config.Lease != 0,
+		OnRegistered: r.tellRegistered(l.space.node),
+	})
+	running, cancel := context.WithCancelCause(withLock(r.withSlot(within, l), l))
+	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
+	defer func() { // also after a panic
+		stop()
+		if held.Err() != nil { // job may have noticed that before its context did
+			cancel(context.Cause(held))
+		}
+		commands.End(ctx, func() { cancel(nil) })
+		if !returned && l.space.node.leaveToOnEnd(ctx) {
+			return
+		}
+		if logoutErr := l.space.node.logoutOfRun(ctx); err == nil {
+			err = logoutErr
+		}
+	}()
+
+	err = r.held(ctx, l, work)(running)
+	returned = true
+	switch doubt := l.Valid(); {
+	case doubt == nil || errors.Is(doubt, ErrNotHeld): // job may have unlocked it
+		return err
+	case err == nil:
+		return l.wrap("run under lock", doubt)
+	default:
+		return l.wrap("run under lock", fmt.Errorf("%w; the job ended with: %w", doubt, err))
+	}
+}
+
+// logoutOfRun logs out. With a node daemon the session ends also if no answer comes now. Unconfirmed calls are an error only if a write
+// may be lost, since the caller may repeat a job that has failed.
+func (n *Node) logoutOfRun(ctx context.Context) error {
+	minimum, send := logoutMinimum, n.sendLogout
+	if n.cfg.local {
+		minimum, send = job.LogoutGrace, n.dropBriefly
+	}
+	if !n.returnInherited(ctx, minimum, 0) {
+		return n.logOutLater(ctx)
+	}
+	lost, err := n.logout(ctx, minimum, send)
+	if err != nil && n.cfg.local {
+		n.log.Warn("node daemon has not confirmed the logout yet", "err", err)
+		n.cfg.flushLog()
+		err = nil
+	}
+	if !lost.writes {
+		return err
+	}
+	return lost.addTo(err)
+}
+
+// logOutLater logs out when the servers have confirmed that all requests which were given up are withdrawn. The caller of RunLocked
+// cannot do that, and may go on for long. The goroutine ends with the session; if the process exits first, KeepLocks applies.
+func (n *Node) logOutLater(ctx context.Context) error {
+	ctx = context.WithoutCancel(ctx)
+	n.mu.Lock()
+	missing := n.unconfirmed()
+	n.mu.Unlock()
+	go func() { _ = n.logoutOfRun(ctx) }() // Config.Log gets its failures
+	if !missing.writes {
+		return nil
+	}
+	return missing.addTo(nil)
+}
+
+// dropBriefly waits only as long as a working cluster needs.
+func (n *Node) dropBriefly(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, n.servers.Allow(logoutMinimum, 2))
+	defer cancel()
+	ctx, stop := route.WithMinimum(ctx, n.grace())
+	defer stop()
+	return n.localLogout().Send(ctx)
+}
+
+// briefIfLocal limits a logout that would be completed anyway.
+func (n *Node) briefIfLocal(ctx context.Context) (context.Context, context.CancelFunc) {
+	if n.cfg.local {
+		return context.WithTimeout(ctx, logoutMinimum)
+	}
+	return context.WithCancel(ctx)
+}
+
+// WithCommandOnly lets only the process that Command or Exec starts keep the lock, like flock -o.
+func WithCommandOnly() RunOption { return func(r *run) { r.commandOnly = true } }
+
+// jobEnviron returns env with the token and the slot of the job of ctx.
+func jobEnviron(ctx context.Context, env []string) []string {
+	if slot := SlotFrom(ctx); slot != 0 {
+		env = withVariable(env, SlotVariable, strconv.Itoa(slot))
+	}
+	return withVariable(env, TokenVariable, strconv.FormatUint(LockFrom(ctx).Token(), 10))
+}
+
+// withVariable returns env with this value and no other: of two values, some programs read the first and some the last.
+func withVariable(env []string, name, value string) []string {
+	env = slices.DeleteFunc(env, func(v string) bool { return strings.HasPrefix(v, name+"=") })
+	return append(env, name+"="+value)
+}
+
+// WithMaxTime limits how long the commands of a job may run, counted from the start of the first; see Command and Exec.
+func WithMaxTime(d time.Duration) RunOption { return func(r *run) { r.maxTime = max(d, 0) } }
+
+// Supervisor follows the start of a job, in order to end it if the node daemon does not. It is for "gulm_tool run", and no promised
+// part of this package. An error of a method ends the step that has called it.
+type Supervisor interface {
+	// LoggedIn is called after each login of RunLocked, before it asks for the lock.
+	LoggedIn(*Node) error
+	// Registered is called by Exec and HoldForParent when the node daemon has recorded the job, in their goroutine.
+	Registered(RegisteredJob) error
+}
+
+// RegisteredJob is a job as the node daemon has recorded it.
+type RegisteredJob = job.Registered
+
+// WithSupervisor sets the Supervisor of a job.
+func WithSupervisor(s Supervisor) RunOption { return func(r *run) { r.supervisor = s } }
+
+func (r *run) tellLogin(n *Node) error {
+	if r.supervisor == nil {
+		return nil
+	}
+	return r.supervisor.LoggedIn(n)
+}
+
+func (r *run) tellRegistered(n *Node) func(RegisteredJob) error {
+	return func(job RegisteredJob) error {
+		if r.supervisor == nil {
+			return nil
+		}
+		job.Expiry = n.Expiry()
+		return r.supervisor.Registered(job)
+	}
+}

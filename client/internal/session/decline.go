@@ -1,0 +1,90 @@
+package session
+
+import (
+	"errors"
+
+	"google.golang.org/protobuf/proto"
+
+	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/stream"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+// grantMessage is a reply or an event that grants a call.
+type grantMessage interface {
+	GetMode() gulmv1.Mode
+	GetToken() uint64
+	GetStatus() uint32
+	GetValue() []byte
+}
+
+// declines undoes a grant from before a loss of entries, and reports whether it did. The entry with the grant may have been replaced by the lost
+// ones before it was committed. Then others have had the lock since, with greater tokens, and may have failed with it.
+func (l *claim) declines(grant grantMessage) bool {
+	pipe, c := &l.space.node.pipe, l.call
+	if c == nil || pipe.LostTokens == 0 || grant.GetToken() > pipe.LostTokens {
+		return false
+	}
+	// The node has held these throughout, at least shared.
+	if c.flags&(AdoptOrphan|reported) != 0 || c.flags&DelegateInodes != 0 && !c.isLock() {
+		return false
+	}
+	if len(grant.GetValue()) > 0 && c.flags&Value != 0 { // also for the next grant: the block may end with this lock, and return as zeros
+		l.state.ValueStatus(lockstate.Status(ValueNotValid))
+	}
+	out, declined := l.state.Decline(lockstate.Mode(grant.GetMode()), lockstate.Status(grant.GetStatus()))
+	if !declined {
+		return false
+	}
+	pipe.Push(l.undoRequest())
+	if !out.Result.Ends() {
+		pipe.Push(l.requestAgain())
+	}
+	l.follow(out, nil)
+	return true
+}
+
+// undoRequest returns the request that undoes the grant of the call. A lock that an earlier process has left to this node stays with the node.
+func (l *claim) undoRequest() *stream.Request {
+	if !l.call.isLock() {
+		kept := l.call.flags & (cached | Persistent | NoBlocking)
+		return &stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: l.number, Mode: gulmv1.Mode(l.mode()), Flags: uint32(kept)}}
+	}
+	l.space.abandoned++
+	return &stream.Request{
+		Msg:  &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: l.number, Flags: uint32(AdoptOrphan)},
+		Done: func(*gulmv1.Reply, error) { l.space.removeAbandoned() },
+	}
+}
+
+// requestAgain replaces the answered request of the call with a new one.
+func (l *claim) requestAgain() *stream.Request {
+	old := l.call.req
+	l.call.req = &stream.Request{Msg: proto.CloneOf(old.Msg), Done: old.Done, Of: l, Droppable: old.Droppable, Recalls: old.Recalls}
+	return l.call.req
+}
+
+// The servers withdraw the queued requests of a node that they expire. One with nothing but leases can return. Its callers then
+// go on waiting, at the end of the queue.
+
+// errWithdrawn ends a call for a range that has to be repeated.
+var errWithdrawn = gulmerr.New(ErrUnavailable, "the request was withdrawn while this node was cut off from the lock servers")
+
+// isWithdrawal reports whether an event denies a request only because the node was expired.
+func isWithdrawal(e *gulmv1.Event) bool {
+	return e.GetKind() == gulmv1.EventKind_EVENT_KIND_DENIED && errors.Is(gulmerr.FromReason(e.GetReason()), ErrUnavailable)
+}
+
+// asksAgain repeats the request of the call if the event withdraws it, and reports whether it did.
+func (l *claim) asksAgain(e *gulmv1.Event) bool {
+	if !isWithdrawal(e) || !l.state.Repeat(lockstate.Mode(e.GetMode())) {
+		return false
+	}
+	n := l.space.node
+	if l.call.isLock() {
+		n.acknowledgeEnd(l.number)
+	}
+	n.pipe.Push(l.requestAgain())
+	return true
+}

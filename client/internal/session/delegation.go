@@ -1,0 +1,403 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"lock_gulmd/client/internal/stream"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/ranges"
+)
+
+// A file whose byte ranges only this node uses is delegated to it: the node holds a lock for the file in EX, and serves
+// the ranges without a message (file.go). When others want the file, the node tells the servers all ranges, and then
+// unlocks it.
+
+// sharedTime is for how long a node leaves a file to the servers that others have wanted.
+const sharedTime = time.Second
+
+// restartTime is how long a node that does not answer for a file is awaited, beside a second by the servers: its node
+// daemon may be starting again.
+const restartTime = 3 * time.Second
+
+// delegations has the files of a lockspace that this node has used lately, if it may keep locks. The node's lock protects it.
+type delegations struct {
+	space *Lockspace
+	// files has at most so many.
+	files map[string]*file
+	most  int
+	// off: files do not serve ranges first come, first served.
+	off bool
+	// extra counts the served ranges but the first of each file, for which the servers count its delegation. room is how many the servers
+	// have allowed with the last delegation, less those that were given back since.
+	extra, room int
+	// round is that of the cache.
+	round uint32
+}
+
+// delegationLock returns the lock for a file, which is not requested yet. It is of no interest to the caller's callbacks.
+func (ls *Lockspace) delegationLock(name string, f *file) *Lock {
+	l := ls.newClaim(ranges.Delegation(name))
+	l.lockExtras, l.cachedLock = &lockExtras{file: f}, &cachedLock{}
+	return l
+}
+
+// find returns the file of this name if it is delegated to this node, or a channel that is closed when that is known. With
+// ask the caller has to ask for the delegation. One that releases neither asks nor waits: its ctx might end meanwhile, and the
+// servers have all ranges of a file that is not delegated.
+func (d *delegations) find(name string, releases bool) (f *file, asked <-chan struct{}, ask bool) {
+	f = d.files[name]
+	switch {
+	case f == nil && (releases || d.off || len(d.files) >= d.most || len(ranges.Delegation(name)) > maxName):
+		return nil, nil, false
+	case f == nil:
+		f = &file{space: d.space, name: name, held: map[RangeOwner]ranges.List{}}
+		d.files[name] = f
+	case f.lock != nil:
+		f.round = d.round
+		return f, nil, false
+	case releases:
+		return nil, nil, false
+	case f.asked != nil:
+		return nil, f.asked, false
+	case time.Now().Before(f.next):
+		return nil, nil, false
+	}
+	f.asked = make(chan struct{})
+	return f, f.asked, true
+}
+
+// ReleaseEarlier is for the node daemon, which takes over the session of the process before, and uses a Cache. That one has
+// served files by itself. The new process tells the ranges there with TryRangeLock. Until it has called ReleaseEarlier
+// after that, the files stay with the node, and no other one is delegated to it.
+//
+// Errors: ErrNoLockspace; ctx's, after which the request goes on; what ended the session.
+func (ls *Lockspace) ReleaseEarlier(ctx context.Context) error {
+	msg := &gulmv1.Request{Op: gulmv1.Op_OP_PURGE, Flags: uint32(cached), Lock: ls.node.firstLock}
+	_, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, func(*stream.Request) { ls.delegations.most = ls.cacheSize() })
+	if err != nil {
+		return fmt.Errorf("release what an earlier process had in lockspace %q: %w", ls.name, err)
+	}
+	return nil
+}
+
+// cacheSize returns how many files may be delegated to this node.
+func (ls *Lockspace) cacheSize() int {
+	if ls.cache == nil {
+		return 0
+	}
+	return ls.cache.Size
+}
+
+// lockForRanges is lockForRequest for a request about the byte ranges of a file. If the file is delegated to this node it
+// returns that, and the request must not be sent.
+func (ls *Lockspace) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*slot, *file, error) {
+	name, flags := string(msg.GetName()), Flag(msg.GetFlags())
+	releases := releasesRanges(msg)
+	lock := ls.lockForRequest
+	if releases {
+		lock = ls.lockForRelease
+	}
+	for {
+		slot, err := lock(ctx)
+		if err != nil || name == "" || flags&rangeFlock != 0 {
+			return slot, nil, err
+		}
+		f, asked, ask := ls.delegations.find(name, releases)
+		if asked == nil && f != nil && !f.hasRoomFor(msg) {
+			f.overflow()
+			f, asked, ask = ls.delegations.find(name, releases)
+		}
+		if asked == nil {
+			return slot, f, nil
+		}
+		slot.unlock()
+		if ask {
+			f.request(ctx)
+			continue
+		}
+		select {
+		case <-asked:
+		case <-ctx.Done():
+			return nil, nil, context.Cause(ctx)
+		}
+	}
+}
+
+// RangeLockLocal takes a free range in a file that is delegated to this node (see Cache), and never blocks. If it returns false it has
+// changed nothing, and RangeLock or TryRangeLock decides. It is for a caller that would otherwise need a goroutine for each call.
+func (ls *Lockspace) RangeLockLocal(name string, r Range) bool {
+	return ls.node.live.Check() == nil && ls.checkLease() == nil && ls.serveLocally(gulmv1.Op_OP_RANGE_LOCK, name, r, func(f *file) bool {
+		if !f.isFree(r) {
+			return false
+		}
+		f.set(r.Owner, spanOf(r))
+		f.changed()
+		return true
+	})
+}
+
+// RangeUnlockLocal is to RangeUnlock what RangeLockLocal is to RangeLock.
+func (ls *Lockspace) RangeUnlockLocal(name string, r Range) bool {
+	return ls.serveLocally(gulmv1.Op_OP_RANGE_UNLOCK, name, r, func(f *file) bool {
+		f.unlock(r)
+		return true
+	})
+}
+
+// serveLocally returns the result of serve, or false if the request is not one that this node may serve at once.
+func (ls *Lockspace) serveLocally(op gulmv1.Op, name string, r Range, serve func(*file) bool) bool {
+	msg, err := rangeMessage(op, name, r, 0)
+	ls.node.mu.Lock()
+	defer ls.node.mu.Unlock()
+	if err != nil || ls.checkJoined() != nil {
+		return false
+	}
+	f, _, _ := ls.delegations.find(name, true)
+	return f != nil && f.hasRoomFor(msg) && serve(f)
+}
+
+// request asks for the delegation of a file. No request about its ranges is sent meanwhile.
+func (f *file) request(ctx context.Context) {
+	ls := f.space
+	l := ls.delegationLock(f.name, f)
+	err := l.request(ctx, gulmv1.Op_OP_LOCK, EX, terms{flags: noQueue | cached})
+	held, room := err == nil, 0
+	if held { // the servers may still have ranges there, also of this node
+		room, err = ls.askAboutRange(ctx, f.name)
+	}
+
+	n := ls.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	close(f.asked)
+	f.asked = nil
+	switch {
+	case n.err != nil || held && !l.isHeld():
+	case err == nil && !l.blocks:
+		f.lock, f.round = l.claim, ls.delegations.round
+		ls.delegations.room = room
+		ls.locks-- // it is not the caller's
+		return
+	case held:
+		ls.locks--
+		ls.abandoned++
+		l.releaseUnused()
+	}
+	if ctx.Err() == nil {
+		f.next = time.Now().Add(sharedTime)
+	}
+}
+
+// askAboutRange fails if an owner has a range of the file. It returns the new delegations.room.
+func (ls *Lockspace) askAboutRange(ctx context.Context, name string) (room int, err error) {
+	msg, err := rangeMessage(gulmv1.Op_OP_RANGE_TEST, name, Range{Owner: ofNode, End: MaxOffset, Kind: RangeWrite}, 0)
+	if err != nil {
+		return 0, err
+	}
+	reply, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
+	return roomOf(reply.GetNumber()), err
+}
+
+// roomOf returns how many ranges this node may serve, by the number in the reply to a test of a delegated file.
+func roomOf(number uint32) int {
+	if number == 0 { // below level 2
+		return maxSpans
+	}
+	return int(number - 1)
+}
+
+// giveBack leaves a file to the servers. They are told its ranges first, those that are held before those that wait.
+func (f *file) giveBack() { f.giveBackThen(func() {}) }
+
+// overflow gives a file back so that the servers check its next range against their limit. They check none while the file is delegated,
+// so requests for ranges wait until the unlock is queued.
+func (f *file) overflow() {
+	returned := make(chan struct{})
+	f.asked = returned
+	f.giveBackThen(func() {
+		f.asked = nil
+		close(returned)
+	})
+}
+
+// giveBackThen is giveBack, and calls done when all ranges are answered.
+func (f *file) giveBackThen(done func()) {
+	ls, l := f.space, f.lock
+	n := ls.node
+	f.lock, f.next = nil, time.Now().Add(sharedTime)
+	l.returning = true
+	ls.abandoned++
+
+	left, refused := 1, false
+	told := func(reply *gulmv1.Reply, err error) {
+		if err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED); err != nil {
+			if refused = true; n.err == nil {
+				n.log.Error("servers have not taken a byte range: the file stays with this node", "resource", f.name, "err", err)
+			}
+		}
+		if left--; left > 0 {
+			return
+		}
+		if !refused && l.isHeld() {
+			l.releaseUnused()
+		}
+		done()
+	}
+	for owner, held := range f.held {
+		for _, s := range held {
+			msg, _ := rangeMessage(gulmv1.Op_OP_RANGE_LOCK, f.name, rangeOf(owner, s), noQueue)
+			msg.Lockspace = ls.number
+			left++
+			entry := ls.beginRange(msg)
+			n.pipe.Push(&stream.Request{Msg: msg, Done: func(reply *gulmv1.Reply, err error) {
+				ls.book.Applied(entry) // after a rejection the delegation protects the range
+				ls.book.Accept(entry)
+				ls.endRange(entry)
+				told(reply, err)
+			}})
+		}
+	}
+	for _, c := range f.waiting {
+		c.leaveFile()
+		c.send()
+	}
+	clear(f.held)
+	ls.delegations.extra -= extraSpans(f.spans)
+	ls.delegations.room -= extraSpans(f.spans) // the servers have that much less
+	f.waiting, f.spans = nil, 0
+	told(&gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_GRANTED}, nil)
+}
+
+// recall gets a file that is delegated to another session, and returns a lock that keeps it with the servers. The error is
+// ErrTryFailed if noQueue is given and that session has failed, or does not answer within restartTime.
+func (ls *Lockspace) recall(ctx context.Context, name string, flags Flag) (*Lock, error) {
+	ls.shareFile(name)
+	l := ls.delegationLock(name, nil)
+	err := l.request(ctx, gulmv1.Op_OP_LOCK, CW, terms{flags: flags&noQueue | NoBlocking})
+	if !errors.Is(err, ErrTryFailed) {
+		return l, err
+	}
+
+	holders, err := ls.delegates(ctx, name)
+	if err != nil || slices.ContainsFunc(holders, func(c RangeConflict) bool { return c.Retained }) {
+		return nil, cmp.Or(err, error(ErrTryFailed))
+	}
+	l = ls.delegationLock(name, nil)
+	err = l.request(ctx, gulmv1.Op_OP_LOCK, CW, terms{flags: NoBlocking, timeout: restartTime, hasTimeout: true})
+	if errors.Is(err, ErrTimedOut) {
+		err = ErrTryFailed
+	}
+	return l, err
+}
+
+// shareFile notes that others use a file.
+func (ls *Lockspace) shareFile(name string) {
+	n := ls.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if f := ls.delegations.files[name]; f != nil {
+		f.next = time.Now().Add(sharedTime)
+	}
+}
+
+// isDelegated reports whether the servers have refused a request since the file is delegated to another session.
+func isDelegated(err error) bool { return errors.Is(err, gulmerr.ErrInUse) }
+
+// delegates returns the session to which a file is delegated as a conflict with all of its ranges.
+func (ls *Lockspace) delegates(ctx context.Context, name string) ([]RangeConflict, error) {
+	msg := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(ranges.Delegation(name)), Mode: gulmv1.Mode(CW)}
+	reply, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
+	if err != nil && reply.GetReason() != reasonTryFailed {
+		return nil, err
+	}
+	var found []RangeConflict
+	for _, h := range reply.GetHolders() {
+		found = append(found, RangeConflict{
+			Range: Range{End: MaxOffset, Kind: RangeWrite}, Node: h.GetNode(), Session: h.GetSession(), Retained: h.GetRetained(),
+		})
+	}
+	return found, nil
+}
+
+// ServedRanges returns the byte ranges in those files that this node serves by itself, so that the servers do not know
+// them, if a name is wanted.
+func (ls *Lockspace) ServedRanges(wanted func(name string) bool) (found []*gulmv1.RangeFile) {
+	n := ls.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for name, f := range ls.delegations.files {
+		if f.lock == nil || f.spans == 0 || !wanted(name) {
+			continue
+		}
+		file := &gulmv1.RangeFile{Lockspace: ls.name, Name: []byte(name), Policy: gulmv1.Policy_POLICY_FENCE}
+		for owner, held := range f.held {
+			for _, s := range held {
+				file.Ranges = append(file.Ranges, &gulmv1.RangeLock{
+					Node: n.cfg.Node, Session: n.session, Owner: uint64(owner), Start: s.Start, End: s.End,
+					Mode: rangeOf(owner, s).Kind.mode(), Token: f.lock.state.Token(), AgeMs: -1,
+				})
+			}
+		}
+		slices.SortFunc(file.Ranges, func(a, b *gulmv1.RangeLock) int {
+			return cmp.Or(cmp.Compare(a.GetStart(), b.GetStart()), cmp.Compare(a.GetOwner(), b.GetOwner()))
+		})
+		found = append(found, file)
+	}
+	return found
+}
+
+// settle begins a round of the cache. It gives back the files that were not used for long, and forgets those that the
+// servers serve.
+func (d *delegations) settle(round uint32) {
+	d.round = round
+	for name, f := range d.files {
+		switch {
+		case f.lock != nil && f.isUnused() && d.round-f.round > idleParts:
+			f.giveBack()
+		case f.lock == nil && f.asked == nil && !time.Now().Before(f.next):
+			delete(d.files, name)
+		}
+	}
+}
+
+// giveBack gives back all files, or those without ranges.
+func (d *delegations) giveBack(all bool) {
+	for _, f := range d.files {
+		if f.lock != nil && (all || f.isUnused()) {
+			f.giveBack()
+		}
+	}
+}
+
+// askForRanges is ask for a request about the byte ranges of a file, or of all. What is delegated to this node gets the
+// request by a call of local.
+func (ls *Lockspace) askForRanges(
+	ctx context.Context, msg *gulmv1.Request, want gulmv1.Outcome, local func(*file), onSuccess func(*stream.Request),
+) (*gulmv1.Reply, error) {
+	name := string(msg.GetName())
+	slot, f, err := ls.lockForRanges(ctx, msg)
+	switch {
+	case err != nil:
+		return nil, err
+	case f != nil:
+		local(f)
+		slot.unlock()
+		return nil, nil
+	case name == "":
+		for _, f := range ls.delegations.files {
+			if f.lock != nil {
+				local(f)
+			}
+		}
+	}
+	if releasesRanges(msg) {
+		return awaitAnswer(ctx, ls.submitRelease(slot, msg, onSuccess))
+	}
+	return awaitAnswer(ctx, ls.submit(slot, msg, want, onSuccess))
+}

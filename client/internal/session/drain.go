@@ -1,0 +1,159 @@
+package session
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"lock_gulmd/client/internal/route"
+	"lock_gulmd/client/internal/stream"
+)
+
+// Some calls return before their reply. This file waits for those replies before the process gives up its stream.
+
+const (
+	// drainLimit bounds the wait. It covers a failover, or a restart of the node daemon.
+	drainLimit = 10 * time.Second
+	// namedRequests is how many unconfirmed requests an error names.
+	namedRequests = 5
+)
+
+// unconfirmed describes calls that have returned and may have had no effect.
+type unconfirmed struct {
+	// names is "" if there is none.
+	names string
+	// writes: one of them writes a value block, or data in OnGiveBack.
+	writes bool
+}
+
+// addTo returns the result of a logout whose own result is err.
+func (u unconfirmed) addTo(err error) error {
+	switch {
+	case u.names == "":
+		return err
+	case err != nil:
+		return fmt.Errorf("%w; also not confirmed: %s", err, u.names)
+	}
+	return fmt.Errorf("session has ended, but the %w: %s", ErrNotConfirmed, u.names)
+}
+
+// unconfirmed returns what the end of the stream would lose. The node's lock is held.
+func (n *Node) unconfirmed() unconfirmed {
+	var names []string
+	count, writes := 0, n.callbacks.giveBacksDue > 0
+	if writes {
+		names = append(names, "unlocks that wait for OnGiveBack")
+	}
+	for r := range n.pipe.NeedingReply {
+		writes = writes || stream.AboutLock(r.Msg.GetOp()) && Flag(r.Msg.GetFlags())&Value != 0
+		if count++; count > namedRequests {
+			continue
+		}
+		name := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(r.Msg.GetOp().String(), "OP_"), "_", " "))
+		if l, ok := r.Of.(*claim); ok {
+			name = fmt.Sprintf("%s %q in lockspace %q", name, l.name, l.space.name)
+		}
+		names = append(names, name)
+	}
+	if count > namedRequests {
+		names = append(names, fmt.Sprintf("and %d more", count-namedRequests))
+	}
+	return unconfirmed{strings.Join(names, ", "), writes}
+}
+
+// drain waits until no request needs a reply, for as long as Logout documents. It calls beforeReplies before each wait for replies.
+// The end of ctx does not end it before minimum has passed.
+func (n *Node) drain(ctx context.Context, minimum time.Duration, beforeReplies func()) {
+	if n.outlastsLogout() {
+		minimum = logoutMinimum
+	}
+	patience, cancel := route.WithMinimum(ctx, minimum)
+	defer cancel()
+	var limit time.Time
+	for patience.Err() == nil {
+		progress, bounded := n.drainState()
+		if progress == nil {
+			return
+		}
+		var timeout <-chan time.Time
+		if bounded {
+			if limit.IsZero() {
+				limit = time.Now().Add(drainTime(ctx))
+			}
+			left := time.Until(limit)
+			if !n.cfg.local { // the rest of the expiry time is for the logout, which may work although the stream does not
+				left = min(left, n.live.UntilJeopardy())
+			}
+			if left <= 0 {
+				return
+			}
+			beforeReplies()
+			timeout = time.After(left)
+		}
+		select {
+		case <-progress:
+		case <-timeout:
+		case <-patience.Done():
+		case <-n.ended:
+		}
+	}
+}
+
+// outlastsLogout reports whether the loss of an unconfirmed call could still matter after the logout.
+func (n *Node) outlastsLogout() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.usesPersistent || n.unconfirmed().writes
+}
+
+// drainTime leaves half of the caller's time for the logout.
+func drainTime(ctx context.Context) time.Duration {
+	if deadline, ok := ctx.Deadline(); ok {
+		return min(drainLimit, max(logoutMinimum, time.Until(deadline)/2))
+	}
+	return drainLimit
+}
+
+// drainState returns what is closed when it is worth asking again, nil if there is nothing to wait for. The wait is not bounded while a logout
+// would release a lock that still protects something: data that OnGiveBack writes, or the work of an earlier process with KeepLocks.
+func (n *Node) drainState() (progress <-chan struct{}, bounded bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	protects, abandoned := n.callbacks.giveBacksDue > 0, n.hasAbandoned()
+	if protects {
+		n.bypassCallback()
+	}
+	protects = protects || abandoned && n.cfg.OnEnd == KeepLocks && !n.isLeaving()
+	waits := protects || abandoned || n.pipe.HasUnconfirmed() || n.undoesRanges()
+	if n.err != nil || !waits {
+		return nil, false
+	}
+	return n.nextProgress(), !protects
+}
+
+// nextProgress returns what noteProgress closes. The node's lock is held.
+func (n *Node) nextProgress() <-chan struct{} {
+	if n.progress == nil {
+		n.progress = make(chan struct{})
+	}
+	return n.progress
+}
+
+// hasAbandoned reports whether a lock or request that no caller has is still being given back. The node's lock is held.
+func (n *Node) hasAbandoned() bool {
+	for _, ls := range n.spaces {
+		if ls.abandoned > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// noteProgress wakes the callers of drain and returnInherited. The node's lock is held.
+func (n *Node) noteProgress() {
+	if n.progress != nil {
+		close(n.progress)
+		n.progress = nil
+	}
+}

@@ -1,0 +1,56 @@
+package session
+
+import (
+	"context"
+	"time"
+)
+
+// WithMinHold keeps the lock until at least d after the job has started, however the job ends.
+func WithMinHold(d time.Duration) RunOption { return func(r *run) { r.minHold = max(d, 0) } }
+
+// held returns job with the minimum hold time around it. ctx is that of RunLocked.
+func (r *run) held(ctx context.Context, l *Lock, job func(context.Context) error) func(context.Context) error {
+	if r.minHold == 0 {
+		return job
+	}
+	return func(running context.Context) error {
+		if l.space.node.cfg.local {
+			defer l.dropUnusedHold()
+		} else {
+			defer l.awaitHold(ctx, time.NewTimer(r.minHold))
+		}
+		return job(running)
+	}
+}
+
+// setHold tells the node daemon that the minimum hold time begins, if there are both.
+func (r *run) setHold(ctx context.Context, l *Lock) error {
+	if !r.daemonHolds(l) {
+		return nil
+	}
+	asking, cancel := r.answerContext(ctx)
+	defer cancel()
+	return l.space.node.jobs.SetHold(asking, r.minHold)
+}
+
+func (r *run) daemonHolds(l *Lock) bool { return r.minHold != 0 && l.space.node.cfg.local }
+
+// awaitHold is the hold of a process without a node daemon.
+func (l *Lock) awaitHold(ctx context.Context, over *time.Timer) {
+	defer over.Stop()
+	if !l.held.Load() {
+		return
+	}
+	select {
+	case <-over.C:
+	case <-ctx.Done():
+	case <-l.space.node.ended:
+	}
+}
+
+// dropUnusedHold lets the logout end the session at once if the lock was unlocked: that request may not have been sent yet.
+func (l *Lock) dropUnusedHold() {
+	if !l.held.Load() {
+		l.space.node.jobs.CancelHold()
+	}
+}

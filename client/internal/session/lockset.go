@@ -1,0 +1,112 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"lock_gulmd/proto/gulmerr"
+)
+
+// SetEntry is one lock of a set.
+type SetEntry struct {
+	Name  string
+	Mode  Mode
+	Flags Flag
+}
+
+// LockSet takes several locks, all or none, and returns them in the order of the entries.
+func (ls *Lockspace) LockSet(ctx context.Context, entries []SetEntry, options ...Option) ([]*Lock, error) {
+	ask := gather(options)
+	if ask.hasTimeout && ask.timeout >= time.Millisecond { // a shorter one is refused like that of Lock
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, ask.timeout, ErrTimedOut)
+		defer cancel()
+		ask.hasTimeout = false
+	}
+	return ls.lockSet(ctx, entries, ask)
+}
+
+// TryLockSet is LockSet without waiting for other holders: ErrTryFailed if one of the locks is not free.
+func (ls *Lockspace) TryLockSet(ctx context.Context, entries []SetEntry, options ...Option) ([]*Lock, error) {
+	return ls.lockSet(ctx, entries, gather(options).with(noQueue))
+}
+
+func (ls *Lockspace) lockSet(ctx context.Context, entries []SetEntry, ask terms) ([]*Lock, error) {
+	order, err := orderByName(entries)
+	if err != nil {
+		return nil, fmt.Errorf("lock set of %d in lockspace %q: %w", len(entries), ls.name, err)
+	}
+
+	defer ls.node.beginTaking()()
+	ask.set = true
+	locks, errs := make([]*Lock, len(entries)), make([]error, len(entries))
+	take := func(i int) {
+		locks[i], errs[i] = ls.lock(ctx, entries[i].Name, entries[i].Mode, ask.with(entries[i].Flags))
+	}
+	if ask.flags&noQueue != 0 {
+		var all sync.WaitGroup
+		for i := range entries {
+			all.Go(func() { take(i) })
+		}
+		all.Wait()
+	} else {
+		for _, i := range order {
+			if take(i); errs[i] != nil {
+				break
+			}
+		}
+	}
+
+	err = cmp.Or(errs...)
+	if err == nil {
+		err = ls.completeSet(locks)
+	}
+	if err != nil {
+		for _, l := range locks {
+			if l != nil {
+				l.giveUp()
+			}
+		}
+		return nil, fmt.Errorf("lock set of %d: %w", len(entries), err)
+	}
+	return locks, nil
+}
+
+// orderByName returns the indexes of the entries in the order of their names, which must all
+// be different: two locks of a set on one resource could wait for each other.
+func orderByName(entries []SetEntry) ([]int, error) {
+	order := make([]int, len(entries))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(a, b int) int { return strings.Compare(entries[a].Name, entries[b].Name) })
+	for i := 1; i < len(order); i++ {
+		if name := entries[order[i]].Name; name == entries[order[i-1]].Name {
+			return nil, gulmerr.New(ErrInvalid, "%q is in the set twice", name)
+		}
+	}
+	return order, nil
+}
+
+// completeSet passes the blocking callbacks that the locks of a set have kept until all were
+// granted. It returns an error if one has ended meanwhile, as by Gulm.Withdraw.
+func (ls *Lockspace) completeSet(locks []*Lock) error {
+	n := ls.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, l := range locks {
+		if !l.isHeld() {
+			return l.wrap("lock", cmp.Or(n.err, ErrUnlocked))
+		}
+	}
+	for _, l := range locks {
+		l.partial = false
+		l.passBlocked()
+	}
+	return nil
+}

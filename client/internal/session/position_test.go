@@ -1,0 +1,244 @@
+package session
+
+import (
+	"io"
+	"math"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/proto"
+
+	"lock_gulmd/client/internal/job"
+	"lock_gulmd/client/internal/live"
+	"lock_gulmd/client/internal/logpos"
+	"lock_gulmd/client/internal/stream"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// unknownPosition is what LogPosition returns for that.
+var unknownPosition = [2]uint64{math.MaxUint64, math.MaxUint64}
+
+func positionIn(dir string) [2]uint64 {
+	term, index := LogPosition(dir, fakeClusterName, "n1", "boot-n1")
+	return [2]uint64{term, index}
+}
+
+// withRecord is withScript for a node daemon with one program.
+func withRecord(t *testing.T, test func(t *testing.T, s *script, dir string)) {
+	t.Helper()
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		c.with(func(f *faults) { f.rewrite = beginScript })
+		cfg := c.config("n1")
+		cfg.RunDir, cfg.Programs = t.TempDir(), func() []uint64 { return []uint64{7} }
+		n, err := Dial(t.Context(), cfg)
+		wantErr(t, err, nil)
+		defer n.Close()
+		s := &script{t: t, results: make(chan error, 8)}
+		s.ls, err = n.Join(t.Context(), "gfs01", JoinOptions{OnResult: func(_ *Lock, err error) { s.results <- err }})
+		wantErr(t, err, nil)
+		c.with(func(f *faults) { f.deaf, f.mute = true, true })
+		test(t, s, cfg.RunDir)
+	})
+}
+
+func wantMessage(t *testing.T, got proto.Message, text string) {
+	t.Helper()
+	want := got.ProtoReflect().New().Interface()
+	wantErr(t, prototext.Unmarshal([]byte(text), want), nil)
+	if !proto.Equal(got, want) {
+		t.Errorf("sent %v, want %v", got, want)
+	}
+}
+
+func TestStream_NoResultWithoutItsPosition(t *testing.T) {
+	withRecord(t, func(t *testing.T, s *script, dir string) {
+		wantErr(t, s.hold(PR).StartConvert(t.Context(), EX), nil)
+		wantEqual(t, "recorded", positionIn(dir), [2]uint64{1, 2})
+		s.ls.node.record.Close()
+		wantErr(t, s.receive("replies {seq: 3 outcome: OUTCOME_GRANTED mode: MODE_EX token: 2} index: 3"), ErrClosed)
+		pending(t, s.results)
+	})
+}
+
+// A program gets a result of the former master while the attach is on its way.
+func TestAttach_IsRepeatedAfterALateResult(t *testing.T) {
+	withRecord(t, func(t *testing.T, s *script, dir string) {
+		synctest.Wait()
+		session := streamSession{s.ls.node}
+		session.Attach()
+		wantErr(t, s.ls.node.WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 1}, Index: 9}), nil)
+		wantErr(t, session.Resume(&gulmv1.Attached{Term: 2, Applied: 1}), ErrUnavailable)
+		wantEqual(t, "recorded", positionIn(dir), [2]uint64{1, 9})
+		s.attach("term: 2 applied: 1", nil)
+		wantEqual(t, "recorded", positionIn(dir), [2]uint64{2, 9})
+	})
+}
+
+// Servers up to release 0.3.0 read only the field vouch.
+func TestPosition_IsSentWithAttachAndDuringADoubt(t *testing.T) {
+	withRecord(t, func(t *testing.T, s *script, _ string) {
+		session := streamSession{s.ls.node}
+		beat := func() *gulmv1.SessionRequest {
+			m := &gulmv1.SessionRequest{Beat: 1}
+			session.Fill(m, time.Now())
+			return m
+		}
+		s.hold(EX)
+		wantEqual(t, "without a doubt", beat().GetMachine(), nil)
+		attach := session.Attach()
+		wantEqual(t, "boot", attach.GetMachine().GetBootId(), "boot-n1")
+		wantMessage(t, attach.GetMachine().GetPositions()[0], "term: 1 index: 2")
+		wantMessage(t, attach.GetVouch(), "left {term: 1 index: 2}")
+
+		s.attach("term: 2 applied: 2 seen_index: 2 doubt: true", nil)
+		wantEqual(t, "positions in a heartbeat", len(beat().GetMachine().GetPositions()), 1)
+		wantMessage(t, beat().GetVouch(), "left {term: 1 index: 2} programs {session: 7 seen {term: 1 index: 2}}")
+
+		wantErr(t, s.ls.node.WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 2}, Replies: []*gulmv1.Reply{{}}}), nil)
+		wantEqual(t, "unknown", beat().GetMachine().GetUnknown(), true)
+		wantMessage(t, beat().GetVouch(), "")
+	})
+}
+
+// askingServer is one of release 0.3.0 that has lost entries which the session has seen.
+type askingServer struct {
+	grpc.ClientStream
+	got []*gulmv1.SessionRequest
+}
+
+func (a *askingServer) Send(m *gulmv1.SessionRequest) error { a.got = append(a.got, m); return nil }
+
+func (a *askingServer) Recv() (*gulmv1.SessionReply, error) {
+	if len(a.got) > 1 {
+		return nil, io.EOF
+	}
+	return &gulmv1.SessionReply{Report: true}, nil
+}
+
+func TestAttach_ClaimsAllLostEntriesToAnOlderServer(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		s.hold(EX)
+		server := &askingServer{}
+		_, err := stream.Handshake(server, streamSession{s.ls.node}, "script")
+		wantErr(t, err, ErrUnavailable)
+		wantMessage(t, server.got[1], "holdings {others_term: 1 others_index: 18446744073709551615 last: true}")
+	})
+}
+
+func TestTakeover_PositionOfAnOlderDaemonIsUnknown(t *testing.T) {
+	for release, leave := range map[string]func(t *testing.T, dir string){
+		"none": func(*testing.T, string) {},
+		"this": proveLife,
+		"0.3.0": func(t *testing.T, dir string) {
+			proveLife(t, dir)
+			wantErr(t, os.MkdirAll(filepath.Join(dir, olderPositions, "own"), 0o700), nil)
+		},
+		"0.1.0": func(t *testing.T, dir string) {
+			proveLife(t, dir)
+			wantErr(t, os.Truncate(filepath.Join(dir, live.ProofFile), live.PairBytes), nil)
+		},
+	} {
+		t.Run(release, func(t *testing.T) {
+			bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+				cfg := c.config("n1")
+				cfg.RunDir = t.TempDir()
+				leave(t, cfg.RunDir)
+				isOlder := release[0] == '0'
+
+				c.with(func(f *faults) { f.login = ErrInvalid })
+				_, err := Dial(t.Context(), cfg)
+				wantErr(t, err, ErrInvalid)
+				wantEqual(t, "unknown after a failed start", positionIn(cfg.RunDir) == unknownPosition, isOlder)
+				_, err = os.Stat(filepath.Join(cfg.RunDir, olderPositions))
+				wantErr(t, err, os.ErrNotExist)
+
+				told := make(chan bool, 8)
+				c.with(func(f *faults) {
+					f.login, f.onLogin = nil, func(req *gulmv1.LoginRequest, _ *gulmv1.LoginReply) { told <- req.GetMachine().GetUnknown() }
+				})
+				n, err := Dial(t.Context(), cfg)
+				wantErr(t, err, nil)
+				defer n.Close()
+				wantEqual(t, "unknown in the login", <-told, isOlder)
+				joinSpace(t, n)
+				wantEqual(t, "term after an index", positionIn(cfg.RunDir)[0], fakeTerm)
+			})
+		})
+	}
+}
+
+func TestDial_DaemonNeedsItsPositionFile(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		cfg, dir := c.config("n1"), t.TempDir()
+		wantErr(t, os.WriteFile(filepath.Join(dir, "positions"), nil, 0o600), nil)
+		cfg.RunDir = dir
+		_, err := Dial(t.Context(), cfg)
+		wantErr(t, err, syscall.ENOTDIR)
+
+		cfg.RunDir, cfg.Socket = "", filepath.Join(dir, "node.sock")
+		n, err := Dial(t.Context(), cfg)
+		wantErr(t, err, nil)
+		wantErr(t, n.Close(), nil)
+	})
+}
+
+func TestLogPosition_IsThatOfOneNodeAndBoot(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		cfg, dir := c.config("n1"), t.TempDir()
+		cfg.Socket = filepath.Join(dir, "node.sock")
+		n, err := Dial(t.Context(), cfg)
+		wantErr(t, err, nil)
+		mustLock(t, joinSpace(t, n), "r", EX)
+		wantErr(t, n.Close(), nil)
+		wantEqual(t, "position", positionIn(dir), [2]uint64{fakeTerm, n.seen.Index})
+		for _, other := range [][3]string{{"beta", "n1", "boot-n1"}, {fakeClusterName, "n2", "boot-n1"}, {fakeClusterName, "n1", "next"}} {
+			term, index := LogPosition(dir, other[0], other[1], other[2])
+			wantEqual(t, "position of another", [2]uint64{term, index}, [2]uint64{})
+		}
+	})
+}
+
+func TestDial_PrivateDirectoryIfTheRunDirectoryIsNotWritable(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "file")
+	wantErr(t, os.WriteFile(file, nil, 0o600), nil)
+	t.Setenv(socketVariable, filepath.Join(file, "node.sock"))
+	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		cfg := c.config("n1")
+		cfg.BootID = ""
+		n, err := Dial(t.Context(), cfg)
+		wantErr(t, err, nil)
+		joinSpace(t, n)
+		wantErr(t, n.Logout(t.Context()), nil)
+		own := job.LoginDir(fakeClusterName, "n1", n.cfg.BootID)
+		wantEqual(t, "term", logpos.Newest(logpos.Dir(own, fakeClusterName, "n1", n.cfg.BootID)).Term, fakeTerm)
+	})
+}
+
+// The second login tells the servers of the watchdog.
+func TestWatchdog_RepeatedLoginIsRecorded(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		cfg, _ := guarded(c)
+		dir, positions := t.TempDir(), make(chan int, 8)
+		cfg.Socket = filepath.Join(dir, "node.sock")
+		c.with(func(f *faults) {
+			f.onLogin = func(req *gulmv1.LoginRequest, reply *gulmv1.LoginReply) {
+				if req.GetWatchdogMs() != 0 {
+					positions <- len(req.GetMachine().GetPositions())
+					reply.Position = &gulmv1.LogPosition{Term: fakeTerm, Index: 99}
+				}
+			}
+		})
+		n, err := Dial(t.Context(), cfg)
+		wantErr(t, err, nil)
+		defer n.Close()
+		wantEqual(t, "positions sent", <-positions, 1)
+		wantEqual(t, "recorded", positionIn(dir), [2]uint64{fakeTerm, 99})
+	})
+}

@@ -1,0 +1,93 @@
+package session
+
+import (
+	"fmt"
+	"time"
+
+	"lock_gulmd/client/internal/live"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/logqueue"
+	"lock_gulmd/proto/timing"
+)
+
+// WaitKind says what a NodeWait is about.
+type WaitKind string
+
+const (
+	// WaitKernelLockspace: a mount, unmount or recovery in a lockspace of the kernel's DLM does not continue.
+	WaitKernelLockspace WaitKind = "node_lockspace"
+	WaitRecovery        WaitKind = "node_recovery"
+	// WaitDLM: the kernel's DLM cannot be used, so no cluster file system can be mounted.
+	WaitDLM WaitKind = "node_dlm"
+	// WaitDLMFilter: no packet filter keeps local users from the port of the kernel's DLM.
+	WaitDLMFilter WaitKind = "node_dlm_filter"
+	WaitRestart   WaitKind = "node_restart"
+	WaitWithdrawn WaitKind = "node_withdrawn"
+	// WaitFcntl: fcntl requests on cluster file systems are not answered.
+	WaitFcntl WaitKind = "node_fcntl"
+	// WaitLimit: the kernel waits for locks that the servers reject because of max_locks or max_resources.
+	WaitLimit    WaitKind = "node_limit"
+	WaitWatchdog WaitKind = "node_watchdog"
+	WaitLog      WaitKind = "node_log_dropped"
+	// WaitSettings: the node daemon runs although its settings or certificates are faulty.
+	WaitSettings       WaitKind = "node_settings"
+	WaitStorage        WaitKind = "node_storage"
+	WaitStorageUnknown WaitKind = "node_storage_unknown"
+	// WaitRunDirectory: the node daemon cannot write to its run directory, so applications cannot log in.
+	WaitRunDirectory WaitKind = "node_run_directory"
+	// WaitDescriptors: the node daemon cannot open files.
+	WaitDescriptors WaitKind = "node_descriptors"
+	// WaitUserLimit: the node daemon refuses sessions, connections or calls of a local user who has too many.
+	WaitUserLimit WaitKind = "node_user_limit"
+	// waitSlow: heartbeats are acknowledged late. Only the library reports it.
+	waitSlow WaitKind = "node_slow"
+	// waitBlocked: the node daemon cannot open the connection for its applications. Only the library reports it.
+	waitBlocked WaitKind = "node_connections"
+)
+
+// NodeWait is something that a node waits for, and that the lock servers cannot see themselves.
+type NodeWait struct {
+	Kind      WaitKind
+	Lockspace string
+	Text      string
+	Since     time.Time
+}
+
+// ShowWaits replaces the list of what this node waits for; only the first 16 count.
+func (n *Node) ShowWaits(waits []NodeWait) {
+	var shown []live.Wait
+	for _, w := range waits {
+		shown = append(shown, live.Wait{Kind: string(w.Kind), Lockspace: w.Lockspace, Text: w.Text, Since: w.Since})
+	}
+	n.reports.ShowWaits(shown)
+}
+
+// addReports adds all that is shown to a heartbeat, and the waits that the library reports by itself.
+func (n *Node) addReports(beat *gulmv1.SessionRequest, now time.Time) {
+	var first live.Wait
+	if alarm := n.guard.Alarm(); alarm.Err != nil {
+		first = live.Wait{Kind: string(WaitWatchdog), Text: alarm.Err.Error(), Since: alarm.Since}
+	}
+	n.reports.AddTo(beat, now, first, live.Wait{Kind: string(WaitLog), Text: logqueue.Of(n.cfg.Log).Warning()}, n.slowAnswers(), n.blockedConnection())
+}
+
+// blockedConnection returns a wait without a text unless a connection of Connect cannot be opened.
+func (n *Node) blockedConnection() live.Wait {
+	b := n.stream.Blocked()
+	if b == nil {
+		return live.Wait{}
+	}
+	return live.Wait{Kind: string(waitBlocked), Text: "it cannot open a second connection to " + b.Addr, Since: b.Since}
+}
+
+// slowAnswers returns a wait without a text unless the master answers too slowly for a harmless failover.
+func (n *Node) slowAnswers() live.Wait {
+	latency, limit := n.servers.Latency(), timing.AckLimit(n.servers.Expiry())
+	if latency <= limit {
+		return live.Wait{}
+	}
+	return live.Wait{
+		Kind: string(waitSlow),
+		Text: fmt.Sprintf("its heartbeats are acknowledged after %dms; the expiry time allows %dms", latency.Milliseconds(), limit.Milliseconds()),
+	}
+}

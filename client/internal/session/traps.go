@@ -1,0 +1,78 @@
+package session
+
+import (
+	"slices"
+	"time"
+)
+
+// Some documented behaviour is seldom what a caller wants, and the calls that lead to it are often deferred, so that nobody reads their
+// result. This file warns of it in Config.Log.
+
+// trap is a set of mistakes in the use of a lock.
+type trap uint8
+
+const (
+	trapBusy trap = 1 << iota
+	trapUnwritten
+	trapZeros
+)
+
+// warn logs the first mistake of each kind in a lockspace: it may be in a loop. The kernel's locks and those of a Gulm have their own rules.
+func (l *claim) warn(t trap) {
+	if l.space.warned&t != 0 || l.number >= FirstOwnNumber || l.holder != nil && t != trapBusy {
+		return
+	}
+	l.space.warned |= t
+	switch log := l.space.node.log.With("lockspace", l.space.name, "resource", l.name); t {
+	case trapBusy:
+		log.Warn("lock stays held: unlock came during another call for it", "remedy", "cancel that call before Unlock")
+	case trapUnwritten:
+		log.Warn("value is dropped: it was set but not written", "remedy", "after SetValue, call Unlock(client.Value) in PW or EX")
+	case trapZeros:
+		log.Warn("value block is overwritten with zeros: it was neither read nor set", "remedy", "Lock with client.Value, or call SetValue")
+	}
+}
+
+// warnOfForgotten is for a queued call. It may wait for a lock of this process whose holder has taken the end of its context for an unlock, or
+// is still rolling back.
+func (l *claim) warnOfForgotten() {
+	n := l.space.node
+	if losses := n.live.Losses(); losses != n.forgottenAt {
+		n.forgotten, n.forgottenAt = nil, losses
+		for _, o := range n.locks {
+			n.forgotten = append(n.forgotten, o)
+		}
+	}
+	n.forgotten = slices.DeleteFunc(n.forgotten, func(o *claim) bool {
+		return !o.isHeld() || o.ctx == nil || o.ctx.Err() == nil
+	})
+	i := slices.IndexFunc(n.forgotten, func(o *claim) bool {
+		return o != l && o.space == l.space && o.name == l.name && o.mode().conflicts(l.call.mode)
+	})
+	if i >= 0 {
+		n.forgotten = slices.Delete(n.forgotten, i, i+1)
+		n.log.Warn("request waits for a lock of this process whose context has ended",
+			"lockspace", l.space.name, "resource", l.name, "remedy", "Unlock that one, or continue with a new Lock.Context")
+	}
+}
+
+// overdueLimit is how long a call for a range outlasts its context without a warning.
+const overdueLimit = time.Second
+
+func (c *rangeCall) warnOverdue() {
+	c.space.node.log.Warn("range lock outlasts its context: it waits until a lock server confirms the cancel, or the node's locks are lost",
+		"lockspace", c.space.name, "resource", c.name)
+}
+
+// warnOfClose is for a Close without Logout. The node daemon does that on purpose, for its next process.
+func (n *Node) warnOfClose() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	switch {
+	case n.err != nil || len(n.spaces) == 0 || n.cfg.RunDir != "":
+	case n.cfg.local:
+		n.log.Warn("close releases nothing: locks stay held until this process exits, even after an unlock without a reply", "remedy", "call Logout instead of Close")
+	default:
+		n.log.Warn("close releases nothing: the lock servers treat it as a crash, and may expire this node", "remedy", "call Logout instead of Close")
+	}
+}

@@ -1,0 +1,246 @@
+//go:build e2e
+
+package session_test
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"lock_gulmd/client/internal/session"
+	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/gulmtest"
+)
+
+// warnings collects the log of a node.
+type warnings struct{ proctest.Log }
+
+func (w *warnings) want(t *testing.T, count int, part string) {
+	t.Helper()
+	synctest.Wait()
+	if strings.Count(w.String(), part) != count {
+		t.Errorf("want %q %d times in the log:\n%s", part, count, w)
+	}
+}
+
+func withWarnings(t *testing.T, test func(*testing.T, pair, *warnings)) {
+	inClusterWith(t, oneServer, func(t *testing.T, c *gulmtest.Cluster) {
+		log := &warnings{}
+		u := boot(t, c, "n1", func(cfg *session.Config) {
+			cfg.Log = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		})
+		test(t, pair{user: u, c: c, own: u.ls, other: boot(t, c, "n2").ls}, log)
+	})
+}
+
+// matches checks that err matches all targets.
+func (p pair) matches(err error, targets ...error) {
+	p.t.Helper()
+	for _, target := range targets {
+		if !errors.Is(err, target) {
+			p.t.Errorf("error is %v, want %v", err, target)
+		}
+	}
+}
+
+// inBackground starts a call, and returns when the servers have its request.
+func inBackground(call func() error) <-chan error {
+	result := make(chan error, 1)
+	go func() { result <- call() }()
+	time.Sleep(100 * time.Millisecond)
+	return result
+}
+
+func TestTrap_Close(t *testing.T) {
+	for count, end := range []func(pair){func(p pair) { p.must(p.node.Logout(p.t.Context())) }, func(pair) {}} {
+		withWarnings(t, func(t *testing.T, p pair, log *warnings) {
+			p.must(p.lock(p.own, session.EX).Unlock())
+			end(p)
+			p.must(errors.Join(p.node.Close(), p.node.Close()))
+			log.want(t, count, "close releases nothing")
+		})
+	}
+}
+
+func TestTrap_CancelThenUnlock(t *testing.T) {
+	withAndWithout(t, oneServer, func(t *testing.T, p pair) {
+		for range 20 { // the converting goroutine may wake up for either reason
+			theirs, l := p.lock(p.other, session.PR), p.lock(p.own, session.PR)
+			ctx, cancel := context.WithCancel(t.Context())
+			converted := inBackground(func() error { return l.Convert(ctx, session.EX) })
+			cancel()
+			p.must(l.Unlock())
+			p.matches(<-converted, context.Canceled)
+			p.matches(l.Valid(), session.ErrNotHeld)
+			time.Sleep(100 * time.Millisecond)
+			p.must(theirs.Convert(p.within(time.Minute), session.EX))
+			p.must(theirs.Unlock())
+		}
+	})
+}
+
+func TestTrap_CancelThenOtherCalls(t *testing.T) {
+	for name, next := range map[string]func(pair, *session.Lock) error{
+		"Gulm.Unlock": func(p pair, _ *session.Lock) error { return p.own.Gulm().Unlock("r", 0, nil) },
+		"UnlockWait":  func(p pair, l *session.Lock) error { return l.UnlockWait(p.t.Context()) },
+		"Convert":     func(p pair, l *session.Lock) error { return l.Convert(p.t.Context(), session.NL) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPair(t, oneServer, session.JoinOptions{}, func(t *testing.T, p pair) {
+				theirs := p.lock(p.other, session.PR)
+				l, err := p.own.Gulm().State(t.Context(), "r", 0, session.PR)
+				p.must(err)
+				ctx, cancel := context.WithCancel(t.Context())
+				converted := inBackground(func() error { _, err := p.own.Gulm().State(ctx, "r", 0, session.EX); return err })
+				p.matches(next(p, l), session.ErrBusy)
+				cancel()
+				p.must(next(p, l))
+				p.matches(<-converted, context.Canceled)
+				time.Sleep(100 * time.Millisecond)
+				p.must(theirs.Convert(p.within(time.Minute), session.EX))
+			})
+		})
+	}
+}
+
+func TestTrap_UnlockBeforeCancel(t *testing.T) {
+	withWarnings(t, func(t *testing.T, p pair, log *warnings) {
+		theirs, l := p.lock(p.other, session.PR), p.lock(p.own, session.PR)
+		converted := inBackground(func() error { return l.Convert(t.Context(), session.EX) })
+		p.matches(l.Unlock(), session.ErrBusy)
+		log.want(t, 1, "lock stays held")
+		p.must(theirs.Unlock())
+		p.must(<-converted)
+	})
+}
+
+func TestTrap_LockDuringARollback(t *testing.T) {
+	withWarnings(t, func(t *testing.T, p pair, log *warnings) {
+		l := p.lock(p.own, session.EX)
+		p.c.KillServer(p.c.Master())
+		<-l.Context().Done()
+		p.c.StartAll()
+		second := inBackground(func() error { _, err := p.own.Lock(t.Context(), "r", session.EX); return err })
+		time.Sleep(30 * time.Second)
+		log.want(t, 1, "whose context has ended")
+		p.must(l.Unlock())
+		p.must(<-second)
+	})
+}
+
+func TestTrap_RangeLockDuringAnOutage(t *testing.T) {
+	withWarnings(t, func(t *testing.T, p pair, log *warnings) {
+		r := session.Range{Owner: 1, End: 9, Kind: session.RangeWrite}
+		_, err := p.other.RangeLock(t.Context(), "f", r)
+		p.must(err)
+		_, err = p.own.RangeLock(t.Context(), "f", session.Range{Owner: 1, Start: 10, End: 19, Kind: session.RangeWrite})
+		p.must(err)
+		r = session.Range{Owner: 1, End: 19, Kind: session.RangeRead} // a downgrade
+		lock := func() error { _, err := p.own.RangeLock(p.within(time.Second), "f", r); return err }
+		p.matches(lock(), context.DeadlineExceeded)
+		time.Sleep(5 * time.Second)
+		log.want(t, 0, "outlasts its context")
+
+		result := inBackground(lock)
+		p.c.KillServer(p.c.Master())
+		p.matches(<-result, context.DeadlineExceeded, session.ErrLost)
+		log.want(t, 1, "outlasts its context")
+	})
+}
+
+func TestTrap_Values(t *testing.T) {
+	withWarnings(t, func(t *testing.T, p pair, log *warnings) {
+		set := func() *session.Lock {
+			l := p.lock(p.own, session.EX)
+			l.SetValue([]byte{7})
+			return l
+		}
+		p.must(set().Unlock(session.Value))
+		p.must(set().Unlock(session.SpoilValue))
+		l := set()
+		p.must(errors.Join(l.Convert(t.Context(), session.PR, session.Value), l.Unlock()))
+		p.must(p.lock(p.own, session.EX, session.Value).Unlock(session.Value))
+		p.must(p.lock(p.own, session.PR).Unlock(session.Value))
+		log.want(t, 0, "value")
+
+		for range 2 {
+			p.must(set().Unlock())
+			log.want(t, 1, "value is dropped")
+			p.must(p.lock(p.own, session.EX).Unlock(session.Value))
+			log.want(t, 1, "overwritten with zeros")
+		}
+	})
+}
+
+// A cache changes no result of Weaken, also while it owes OnGiveBack for an earlier caller.
+func TestTrap_WeakenWithACache(t *testing.T) {
+	var dirty atomic.Bool
+	flushes := &session.Cache{OnGiveBack: func(string, session.Mode, session.Mode) { time.Sleep(time.Second); dirty.Store(false) }}
+	for _, cache := range []*session.Cache{nil, {}, flushes} {
+		for value, want := range map[string]session.Status{"": 0, "new": 0, strings.Repeat("x", 33): session.ValueNotValid} {
+			withPair(t, oneServer, session.JoinOptions{Cache: cache}, func(t *testing.T, p pair) {
+				p.must(p.lock(p.own, session.EX).Unlock())
+				dirty.Store(cache == flushes)
+				l := p.lock(p.own, session.PR)
+				p.matches(l.Weaken(session.EX, nil), session.ErrInvalid)
+				p.must(l.Unlock())
+
+				l = p.lock(p.own, session.EX)
+				done, flag := make(chan struct{}), session.Flag(0)
+				if value != "" {
+					l.SetValue([]byte(value))
+					flag = session.Value
+				}
+				p.must(l.Weaken(session.PR, func() { close(done) }, flag))
+				<-done
+				reader := p.lock(p.other, session.PR, session.Value)
+				if l.Mode() != session.PR || dirty.Load() || reader.Status() != want || want == 0 && !bytes.HasPrefix(reader.Value(), []byte(value)) {
+					t.Errorf("cache %v: in %v, dirty %v; the reader has %q, %v", cache, l.Mode(), dirty.Load(), reader.Value(), reader.Status())
+				}
+				p.matches(reader.TryConvert(t.Context(), session.EX), session.ErrTryFailed)
+				p.must(l.Unlock())
+				p.must(reader.Convert(p.within(time.Minute), session.EX))
+			})
+		}
+	}
+}
+
+func TestTrap_Timeouts(t *testing.T) {
+	var results chan error
+	withPair(t, oneServer, session.JoinOptions{OnResult: func(_ *session.Lock, err error) { results <- err }}, func(t *testing.T, p pair) {
+		results = make(chan error, 1) // of the bubble, or its time would stand still
+		ctx, second, r := t.Context(), session.WithTimeout(time.Second), session.Range{Owner: 1, Kind: session.RangeWrite}
+		errOf := func(_ any, err error) error { return err }
+		p.lock(p.other, session.PR)
+		p.must(errOf(p.other.RangeLock(ctx, "f", r)))
+		p.must(errOf(p.own.StartLock(ctx, "r", session.EX, second)))
+		for _, err := range []error{
+			<-results,
+			errOf(p.own.Lock(ctx, "r", session.EX, second)),
+			errOf(p.own.LockSet(ctx, []session.SetEntry{{Name: "r", Mode: session.EX}}, second)),
+			errOf(p.own.RangeLock(ctx, "f", r, second)),
+			p.lock(p.own, session.PR).Convert(ctx, session.EX, second),
+		} {
+			p.matches(err, session.ErrTimedOut, context.DeadlineExceeded)
+			if errors.Is(err, session.ErrUnavailable) || errors.Is(gulmerr.FromStatus(gulmerr.ToStatus(err)), session.ErrUnavailable) {
+				t.Errorf("contention counts as an outage: %v", err)
+			}
+		}
+		spent := errOf(p.own.Lock(ctx, "r", session.EX, session.WithTimeout(0)))
+		p.matches(spent, session.ErrInvalid, context.DeadlineExceeded)
+		if _, err := p.own.Lock(p.within(time.Second), "r", session.EX); errors.Is(errors.Join(err, spent), session.ErrTimedOut) {
+			t.Error("a loop that retries after ErrTimedOut would spin when its context has ended")
+		}
+
+		l, err := p.own.StartLock(ctx, "r", session.EX)
+		p.must(errors.Join(err, l.Cancel()))
+		p.matches(<-results, session.ErrCanceled)
+	})
+}

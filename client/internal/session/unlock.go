@@ -1,0 +1,141 @@
+package session
+
+import (
+	"context"
+
+	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/stream"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+)
+
+// unlockFlags are the flags of Unlock.
+const unlockFlags = Value | SpoilValue
+
+// forceUnlock changes no result. The master delays the unlock of an NL lock to share a log entry, unless it has a flag.
+const forceUnlock = Flag(gulmv1.Flag_FLAG_FORCEUNLOCK)
+
+// Unlock unlocks the lock.
+func (l *Lock) Unlock(flags ...Flag) error {
+	if err := l.unlock(union(flags), false, nil); err != nil {
+		return l.wrap("unlock", err)
+	}
+	return nil
+}
+
+// UnlockWait is Unlock, but returns when the servers have unlocked the lock.
+func (l *Lock) UnlockWait(ctx context.Context, flags ...Flag) error {
+	answered := make(chan error, 1)
+	err := l.unlock(union(flags), true, func(reply *gulmv1.Reply, err error) {
+		answered <- checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_UNLOCKED)
+	})
+	if err == nil {
+		select {
+		case err = <-answered:
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
+	}
+	if err != nil {
+		return l.wrap("unlock", err)
+	}
+	return nil
+}
+
+// unlock queues the request to unlock, for whose reply done is called unless it is nil, and ends
+// the lock's context. awaited says that a caller blocks until the reply.
+func (l *Lock) unlock(flags Flag, awaited bool, done func(*gulmv1.Reply, error)) error {
+	endContext, err := l.startUnlock(flags, awaited, done)
+	if endContext != nil {
+		endContext(ErrUnlocked)
+	}
+	return err
+}
+
+// startUnlock queues the request to unlock. It returns what ends the lock's context, to be
+// called without the node's lock, or nil if there is no context.
+func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, error)) (context.CancelCauseFunc, error) {
+	n := l.space.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if l.call != nil {
+		l.abandonUnwanted()
+	}
+	switch {
+	case n.err != nil:
+		return nil, n.err
+	case l.isKept():
+		return nil, ErrNotHeld
+	case l.call != nil && !l.call.abandoned:
+		l.warn(trapBusy)
+		return nil, ErrBusy
+	case !l.isHeld():
+		return nil, ErrNotHeld
+	case flags&^unlockFlags != 0:
+		return nil, gulmerr.New(ErrInvalid, "flags %#x are not for unlock; use Value or SpoilValue", uint32(flags&^unlockFlags))
+	}
+
+	if l.holder != nil && l.mode() == EX {
+		flags |= l.gulmValueFlag(NL)
+	}
+	var asked lockstate.Write
+	if flags != 0 {
+		var err error
+		if asked, err = l.toWrite(flags, NL); err != nil {
+			return nil, err
+		}
+	}
+
+	write, eventMayFollow := l.state.Unlock(asked)
+	if l.state.Unwritten() && flags&SpoilValue == 0 && !write.Stores() {
+		l.warn(trapUnwritten)
+	}
+	barrier := eventMayFollow && l.number >= FirstOwnNumber
+	if l.call != nil { // the servers get its CANCEL before the UNLOCK
+		l.endCall(l.call, ErrCanceled)
+		if l.in != nil {
+			l.final = true
+		}
+	}
+	endContext := l.cancel
+	l.space.locks--
+	if l.in != nil && l.space.cache.unlock(l.claim, flags, write, done) {
+		return endContext, nil
+	}
+	if flags = Flag(write.Flags); (awaited || barrier) && l.mode() == NL {
+		flags |= forceUnlock
+	}
+	l.release(flags, write.Value, done)
+	if barrier {
+		n.pipe.Newest().Barrier = true
+	}
+	return endContext, nil
+}
+
+// release removes the lock and queues its UNLOCK.
+func (l *claim) release(flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
+	l.remove()
+	l.pushWrite(&gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK}, flags, value, done)
+}
+
+// pushWrite queues an UNLOCK or a weakening CONVERT, which may write the value block. The servers refuse a value that is too long
+// for the lockspace, whose length may not be known here. The lock must not stay held for that: the request is repeated without the
+// value, which is marked as not valid.
+func (l *claim) pushWrite(msg *gulmv1.Request, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
+	msg.Lock, msg.Flags, msg.Value = l.number, uint32(flags), value
+	r := &stream.Request{Msg: msg, Of: l, Done: done}
+	if len(value) > 0 {
+		r.Done = func(reply *gulmv1.Reply, err error) {
+			if err == nil && reply.GetOutcome() == gulmv1.Outcome_OUTCOME_REFUSED && reply.GetReason() == reasonInvalid {
+				l.pushWrite(&gulmv1.Request{Op: msg.GetOp(), Mode: msg.GetMode()}, SpoilValue, nil, nil)
+			}
+			if done != nil {
+				done(reply, err)
+			}
+		}
+	}
+	l.space.node.pipe.Push(r)
+}
+
+// reasonInvalid is the reason that refuses an UNLOCK for its value.
+const reasonInvalid = "INVALID"

@@ -223,13 +223,14 @@ func TestRemedies_inMessages(t *testing.T) {
 		}
 	}
 	// These are not installed, or start binaries from a directory of their own.
-	skipped := append([]string{"deploy", "testdata", "gulmtest", "tooltest", "localcluster", "demo", "soak", "e2e", "process", "gulm_bench"}, in.missing...)
+	skipped := append([]string{"deploy", "testdata", "gulmtest", "tooltest", "localcluster", "demo", "soak", "e2e", "gulm_bench"}, in.missing...)
 	err := filepath.WalkDir(moduleRoot, func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
 		case d.IsDir() && path != moduleRoot && (slices.Contains(skipped, d.Name()) || d.Name()[0] == '.'):
 			return fs.SkipDir
+		case strings.HasSuffix(path, "fence/agents/process.go"):
 		case strings.HasSuffix(path, ".go") && !strings.HasSuffix(path, "_test.go"):
 			return visitStrings(path, visit)
 		}

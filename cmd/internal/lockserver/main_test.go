@@ -30,7 +30,12 @@ func TestMain(m *testing.M) {
 }
 
 func TestScripts(t *testing.T) {
-	examples, err := filepath.Abs("../../../deploy/examples")
+	examples := t.TempDir() // with the permissions that --check demands of a file with passwords
+	err := os.CopyFS(examples, os.DirFS("../../../deploy/examples"))
+	files, _ := filepath.Glob(examples + "/*/*.ccs")
+	for _, file := range files {
+		err = errors.Join(err, os.Chmod(file, 0o600))
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

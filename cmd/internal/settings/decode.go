@@ -23,7 +23,8 @@ func parse(to, value any) (err error) {
 	case *string:
 		*to = text
 	case *bool:
-		if *to, err = strconv.ParseBool(text); err != nil {
+		_, inFile := value.(*literal) // a variable may be 1, but in TOML that is a number
+		if *to, err = strconv.ParseBool(text); err != nil || (inFile && text != strconv.FormatBool(*to)) {
 			err = errors.New("must be true or false")
 		}
 	case *int:

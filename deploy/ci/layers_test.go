@@ -12,15 +12,15 @@ var topLevel = []string{"proto", "fence", "ccs", "client", "server", "cmd", "dep
 // simulator runs clients and servers together, and is in no binary.
 const simulator = "server/gulmtest"
 
-// masterParts has the packages of which server/internal/master consists.
-const masterParts = "server/internal/master/internal"
+// master has the parts that decide about expiry and fencing.
+const master = "server/internal/master"
 
-// parents are packages whose parts do not import them.
-var parents = []string{"client", "server/internal/replica", "cmd/internal/noded"}
+// users import the package above them, although they are no parts of it.
+var users = []string{"fence/agents", "fence/fencetest", "server/internal/state/codec"}
 
 // testEquipment is in no shipped binary, like every package whose name ends with "test".
 var testEquipment = []string{
-	"cmd/internal/testbed", "fence/fencetest", "server/internal/statetest", "server/internal/statetest",
+	"cmd/internal/testbed", "fence/fencetest", "server/internal/statetest",
 }
 
 func TestLayers(t *testing.T) {
@@ -55,11 +55,11 @@ func TestLayers_planted(t *testing.T) {
 		{"cmd/gulm_tool", modulePath + "/" + simulator, false},
 		{"server/internal/replica/guard", "github.com/hashicorp/raft", true},
 		{"server/internal/master", "github.com/hashicorp/raft", false},
-		{masterParts + "/fencing", modulePath + "/" + masterParts + "/tenure", true},
-		{masterParts + "/fencing", modulePath + "/" + masterParts + "/expiry", false},
-		{masterParts + "/fencing", modulePath + "/" + masterParts + "/logloss", false},
-		{masterParts + "/expiry", modulePath + "/" + masterParts + "/fencing", false},
-		{masterParts + "/batch", modulePath + "/server/internal/master", false},
+		{master + "/fencing", modulePath + "/" + master + "/tenure", true},
+		{master + "/fencing", modulePath + "/" + master + "/expiry", false},
+		{master + "/fencing", modulePath + "/" + master + "/logloss", false},
+		{master + "/expiry", modulePath + "/" + master + "/fencing", false},
+		{master + "/batch", modulePath + "/server/internal/master", false},
 		{"server/internal/replica", modulePath + "/server/internal/replica/link", true},
 		{"server/internal/replica/link", modulePath + "/server/internal/replica", false},
 		{"cmd/internal/noded/programs", modulePath + "/cmd/internal/noded", false},
@@ -127,16 +127,14 @@ func refuseImport(pkg, imported string) string {
 		return "applications would inherit it"
 	case !own:
 		return ""
-	case strings.HasSuffix(inner, "test") && !strings.HasSuffix(pkg, "test"):
+	case strings.HasSuffix(inner, "test") && !strings.HasSuffix(pkg, "test") && pkg != "cmd/internal/testbed":
 		return "it is for tests only"
 	case layerOf(inner) > layerOf(pkg):
 		return "that directory comes later in " + strings.Join(topLevel, ", ")
-	case within(pkg, masterParts+"/fencing") && within(inner, masterParts+"/expiry", masterParts+"/logloss"),
-		within(pkg, masterParts+"/expiry") && within(inner, masterParts+"/fencing"):
+	case within(pkg, master+"/fencing") && within(inner, master+"/expiry", master+"/logloss"),
+		within(pkg, master+"/expiry") && within(inner, master+"/fencing"):
 		return "expiry and fencing meet only in the state"
-	case within(pkg, masterParts) && inner == "server/internal/master":
-		return "the parts of the master name what they need from it"
-	case slices.Contains(parents, inner) && within(pkg, inner):
+	case strings.HasPrefix(pkg, inner+"/") && !slices.Contains(users, pkg):
 		return "a part names what it needs from its parent"
 	case within(pkg, "cmd/internal/service") && within(inner, "cmd/internal/lockserver", "cmd/internal/noded"):
 		return "both daemons use the service code"

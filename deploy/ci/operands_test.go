@@ -31,11 +31,11 @@ func TestOperands(t *testing.T) {
 
 func TestOperands_planted(t *testing.T) {
 	for expression, faults := range map[string]int{
-		`why + "; or gulm_tool ack " + n`:                            1,
-		`why + "; or gulm_tool ack " + escape.Operands(n)`:           0,
-		`f(e, "%d%% of %s: gulm_tool server add %s", 1, n, n)`:       1,
-		`f("%s: gulm_tool ack %[1]s", n)`:                            1,
-		`f("%d%% of %s: chmod 600 %s", 1, path, escape.Operands(n))`: 0,
+		`why + "; or gulm_tool ack " + n`:                          1,
+		`why + "; or gulm_tool ack " + text.Operands(n)`:           0,
+		`f(e, "%d%% of %s: gulm_tool server add %s", 1, n, n)`:     1,
+		`f("%s: gulm_tool ack %[1]s", n)`:                          1,
+		`f("%d%% of %s: chmod 600 %s", 1, path, text.Operands(n))`: 0,
 	} {
 		fset := token.NewFileSet()
 		file, err := parser.ParseFile(fset, "x.go", "package x; var _ = "+expression, 0)
@@ -50,8 +50,8 @@ func TestOperands_planted(t *testing.T) {
 
 func checkOperands(fset *token.FileSet, file *ast.File) (faults []string) {
 	check := func(before string, operand ast.Expr) {
-		if code := types.ExprString(operand); beforeOperand.MatchString(before) && !strings.HasPrefix(code, "escape.Operands(") {
-			faults = append(faults, fmt.Sprintf("%s: write escape.Operands(%s)", fset.Position(operand.Pos()), code))
+		if code := types.ExprString(operand); beforeOperand.MatchString(before) && !strings.HasPrefix(code, "text.Operands(") {
+			faults = append(faults, fmt.Sprintf("%s: write text.Operands(%s)", fset.Position(operand.Pos()), code))
 		}
 	}
 	ast.Inspect(file, func(n ast.Node) bool {

@@ -28,7 +28,7 @@ const wireTypes = "proto/gulm/v1"
 
 // pureImports is all of the standard library that they may use.
 var pureImports = []string{
-	"cmp", "encoding/binary", "errors", "fmt", "hash/crc32", "hash/fnv", "iter", "maps", "math", "math/bits",
+	"bytes", "cmp", "crypto/sha256", "encoding/binary", "errors", "fmt", "hash/crc32", "hash/fnv", "iter", "maps", "math", "math/bits",
 	"slices", "sort", "strconv", "strings", "unicode/utf8",
 }
 

@@ -24,7 +24,7 @@ cd deploy/ci/released
 cp "$work/server/internal/state/codec/testdata/golden.txt" "$new/log.txt"
 cp "$work/ccs/testdata/levels.txt" "$new/settings.txt"
 sed -nE 's/^level ([0-9]+) .*/\1/p;1i 1' "$new/log.txt" | sort -n | tail -n 1 >"$new/level"
-go run ../tools/protogen -list "$work/proto" >"$new/protocol.txt"
+go run ../../tools/protogen -list "$work/proto" >"$new/protocol.txt"
 echo "$commit" >"$new/commit"
 
 reject() {

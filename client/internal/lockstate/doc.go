@@ -6,12 +6,5 @@
 //
 // order.go passes on the results of a session's stream in log order.
 //
-// An event does not name its request, so it means something only in that order: it ends the call that is queued at that moment. The
-// package has no goroutine, mutex or clock, so that the search in package lockstate can drive it.
-//
-// The part in book.go, files.go and patient.go
-// records which byte ranges the lock servers hold for a session, so that a grant whose caller has got an error can be undone.
-//
-// A grant is surplus until its caller accepts it. Surplus that no open request of the owner overlaps is returned. So an undo never
-// follows a request that it could contradict, and later requests follow the undo.
+// An event does not name its request, so it means something only in that order: it ends the call that is queued at that moment.
 package lockstate

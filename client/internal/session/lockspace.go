@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/rangebook"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -54,7 +54,7 @@ type Lockspace struct {
 	gulm          *Gulm  // nil until it is used
 	cache         *cache // nil without JoinOptions.Cache
 	delegations   delegations
-	book          lockstate.RangeBook // the byte ranges that the servers have
+	book          rangebook.Book // the byte ranges that the servers have
 	membership    *membership
 	queued        map[string][]*claim // by resource, in the order of the servers' queue: see places.go
 	warned        trap                // those of which the log has told

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/rangebook"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -24,7 +24,7 @@ type rangeCall struct {
 	flags  Flag
 	req    *stream.Request
 	// entry is the request in the lockspace's book, nil unless it has gone to the servers.
-	entry *lockstate.RangeRequest
+	entry *rangebook.Request
 	// file is that in which the request waits on this node since some time, nil if it does not. Then timer tells
 	// the servers.
 	file  *file
@@ -146,7 +146,7 @@ func (c *rangeCall) await(ctx context.Context) error {
 // node's locks are lost, an answer may never come.
 func (c *rangeCall) awaitVerdict(ctx context.Context) error {
 	var limit <-chan time.Time
-	if !lockstate.IsPatient(ctx) && c.canUndo() {
+	if !rangebook.IsPatient(ctx) && c.canUndo() {
 		limit = time.After(verdictLimit)
 	}
 	defer time.AfterFunc(overdueLimit, c.warnOverdue).Stop()
@@ -207,16 +207,16 @@ func (c *rangeCall) settle() {
 }
 
 // beginRange enters a request that locks, unlocks or closes in the book. endRange follows.
-func (ls *Lockspace) beginRange(msg *gulmv1.Request) *lockstate.RangeRequest {
-	r := &lockstate.RangeRequest{
-		Owner: msg.GetRangeOwner(), File: lockstate.RangeFile{Name: string(msg.GetName()), Flock: Flag(msg.GetFlags())&rangeFlock != 0}, Span: spanAfter(msg),
+func (ls *Lockspace) beginRange(msg *gulmv1.Request) *rangebook.Request {
+	r := &rangebook.Request{
+		Owner: msg.GetRangeOwner(), File: rangebook.File{Name: string(msg.GetName()), Flock: Flag(msg.GetFlags())&rangeFlock != 0}, Span: spanAfter(msg),
 	}
 	ls.book.Begin(r)
 	return r
 }
 
 // endRange closes a request in the book, and undoes the grants that no caller wants any more.
-func (ls *Lockspace) endRange(r *lockstate.RangeRequest) {
+func (ls *Lockspace) endRange(r *rangebook.Request) {
 	undo := ls.book.End(r)
 	ls.node.noteProgress()
 	if ls.node.err != nil || ls.phase == spaceLeft {
@@ -241,7 +241,7 @@ func (n *Node) undoesRanges() bool {
 // another session was asking for the file's delegation.
 const undoPause = time.Second
 
-func (ls *Lockspace) sendUndo(r *lockstate.RangeRequest) {
+func (ls *Lockspace) sendUndo(r *rangebook.Request) {
 	op, flags, want := gulmv1.Op_OP_RANGE_UNLOCK, Flag(0), gulmv1.Outcome_OUTCOME_UNLOCKED
 	if r.Span.Mode != ranges.Nothing {
 		op, flags, want = gulmv1.Op_OP_RANGE_LOCK, noQueue, gulmv1.Outcome_OUTCOME_GRANTED

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/rangebook"
 )
 
 // grantTooLate answers a request for the first byte of f after its caller has given up.
@@ -75,7 +75,7 @@ func TestRejectedDowngrade_IsNoDemotion(t *testing.T) {
 
 func TestPatientRange_WaitsForTheAnswer(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
-		ctx := lockstate.Patient(shortly(t, time.Millisecond))
+		ctx := rangebook.Patient(shortly(t, time.Millisecond))
 		taken := later(func() error { _, err := s.ls.TryRangeLock(ctx, "f", Range{Owner: 1}); return err })
 		time.Sleep(2 * verdictLimit)
 		wantOnlyAfter(t, taken, func() { s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED token: 1}") })

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
 	"math"
@@ -56,8 +57,8 @@ func TestVar_isUsedByEveryCommand(t *testing.T) {
 			return err
 		}
 		source, err := os.ReadFile(path)
-		if plain.Match(source) {
-			t.Errorf("%s defines a duration flag without duration.Var", path)
+		if plain.Match(bytes.ReplaceAll(source, []byte("settings.DurationVar("), nil)) {
+			t.Errorf("%s defines a duration flag without settings.DurationVar", path)
 		}
 		return err
 	})

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client/internal/lockstate"
+	"lock_gulmd/client/internal/rangebook"
 	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/nodewait"
 	"lock_gulmd/proto/timing"
@@ -212,7 +212,7 @@ func (s *Server) openAll() (err error) {
 // to the lock servers have ended, that is, not before the session of this process is closed.
 func (s *Server) Run(ctx context.Context) error {
 	var stop context.CancelFunc
-	s.ctx, stop = context.WithCancel(lockstate.Patient(ctx)) // the kernel is told whether a cancel came too late
+	s.ctx, stop = context.WithCancel(rangebook.Patient(ctx)) // the kernel is told whether a cancel came too late
 	defer stop()
 	if !s.open() {
 		return nil

@@ -1,4 +1,4 @@
-package lockstate
+package rangebook
 
 import (
 	"math/rand/v2"
@@ -8,23 +8,23 @@ import (
 	"lock_gulmd/proto/ranges"
 )
 
-// rangebookWorld is one owner in one file, with servers that apply its requests in order, and callers that wake up in any order.
-type rangebookWorld struct {
-	RangeBook
+// world is one owner in one file, with servers that apply its requests in order, and callers that wake up in any order.
+type world struct {
+	Book
 	// held is what the servers have. due is what they would have if abandoned requests had only downgraded.
 	held, due     ranges.List
-	sent, granted []*RangeRequest
-	isUndo        map[*RangeRequest]bool
+	sent, granted []*Request
+	isUndo        map[*Request]bool
 }
 
-func (w *rangebookWorld) end(r *RangeRequest) {
+func (w *world) end(r *Request) {
 	for _, undo := range w.End(r) {
 		w.isUndo[undo] = true
 		w.sent = append(w.sent, undo)
 	}
 }
 
-func (w *rangebookWorld) answer(rejects bool) {
+func (w *world) answer(rejects bool) {
 	r := w.sent[0]
 	w.sent = w.sent[1:]
 	if rejects {
@@ -45,7 +45,7 @@ func (w *rangebookWorld) answer(rejects bool) {
 	}
 }
 
-func (w *rangebookWorld) wake(i int) {
+func (w *world) wake(i int) {
 	r := w.granted[i]
 	w.granted = slices.Delete(w.granted, i, i+1)
 	if !r.Abandoned && !w.isUndo[r] && r.Span.Mode != ranges.Nothing {
@@ -57,7 +57,7 @@ func (w *rangebookWorld) wake(i int) {
 // TestBook_Random: the servers always hold what is due, and at rest nothing else. A caller that wakes up late may also get a later grant of the same bytes.
 func TestBook_Random(t *testing.T) {
 	for seed := range uint64(2000) {
-		rnd, w, late := rand.New(rand.NewPCG(seed, 0)), &rangebookWorld{isUndo: map[*RangeRequest]bool{}}, seed%2 == 0
+		rnd, w, late := rand.New(rand.NewPCG(seed, 0)), &world{isUndo: map[*Request]bool{}}, seed%2 == 0
 		for left := 12; left+len(w.sent)+len(w.granted) > 0; {
 			switch step := rnd.IntN(3); {
 			case len(w.granted) > 0 && (step == 0 || !late):
@@ -67,7 +67,7 @@ func TestBook_Random(t *testing.T) {
 			case left > 0:
 				left--
 				start := rnd.Uint64N(10)
-				r := &RangeRequest{File: RangeFile{Name: "f"}, Span: ranges.NewSpan(start, start+rnd.Uint64N(6), ranges.Mode(rnd.IntN(3))), Abandoned: rnd.IntN(2) == 0}
+				r := &Request{File: File{Name: "f"}, Span: ranges.NewSpan(start, start+rnd.Uint64N(6), ranges.Mode(rnd.IntN(3))), Abandoned: rnd.IntN(2) == 0}
 				w.Begin(r)
 				w.sent = append(w.sent, r)
 			}
@@ -78,7 +78,7 @@ func TestBook_Random(t *testing.T) {
 		if !late && !slices.Equal(w.held, w.due) {
 			t.Fatalf("seed %d: the servers hold %v, want %v", seed, w.held, w.due)
 		}
-		all := &RangeRequest{File: RangeFile{Name: "f"}, Span: ranges.Everything}
+		all := &Request{File: File{Name: "f"}, Span: ranges.Everything}
 		w.Begin(all)
 		w.Applied(all)
 		if undo := w.End(all); len(undo)+len(w.owners) > 0 {
@@ -88,9 +88,9 @@ func TestBook_Random(t *testing.T) {
 }
 
 func TestBook_ForgetsWithdrawnFiles(t *testing.T) {
-	var b RangeBook
-	grant := func(name string, accepts bool) []*RangeRequest {
-		r := &RangeRequest{File: RangeFile{Name: name}, Span: ranges.NewSpan(0, ranges.Max, ranges.Write)}
+	var b Book
+	grant := func(name string, accepts bool) []*Request {
+		r := &Request{File: File{Name: name}, Span: ranges.NewSpan(0, ranges.Max, ranges.Write)}
 		b.Begin(r)
 		b.Applied(r)
 		if accepts {

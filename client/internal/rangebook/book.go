@@ -1,4 +1,8 @@
-package lockstate
+// Package rangebook records which byte ranges the lock servers hold for a session, so that a grant whose caller has got an error can be undone.
+//
+// A grant is surplus until its caller accepts it. Surplus that no open request of the owner overlaps is returned. So an undo never
+// follows a request that it could contradict, and later requests follow the undo.
+package rangebook
 
 import (
 	"maps"
@@ -7,17 +11,17 @@ import (
 	"lock_gulmd/proto/ranges"
 )
 
-// RangeFile names a file. Its flock locks are independent of its ranges.
-type RangeFile struct {
+// File names a file. Its flock locks are independent of its ranges.
+type File struct {
 	Name  string
 	Flock bool
 }
 
-// RangeRequest is a request that changes what an owner holds. It is open from Begin to End.
-type RangeRequest struct {
+// Request is a request that changes what an owner holds. It is open from Begin to End.
+type Request struct {
 	Owner uint64
 	// File is zero for a release in all files.
-	File RangeFile
+	File File
 	// Span has the mode Nothing for a release.
 	Span ranges.Span
 	// Abandoned: its caller has got an error.
@@ -26,8 +30,8 @@ type RangeRequest struct {
 	downgraded bool
 }
 
-// RangeBook has the ranges of one lockspace. The zero value is empty. It is not safe for concurrent use.
-type RangeBook struct {
+// Book has the ranges of one lockspace. The zero value is empty. It is not safe for concurrent use.
+type Book struct {
 	// owners has those with a range or an open request.
 	owners map[uint64]*owner
 }
@@ -35,11 +39,11 @@ type RangeBook struct {
 type owner struct {
 	// owned is what the callers know of. surplus has the bytes that the servers hold in a stronger mode than that, in their mode.
 	owned, surplus files
-	open           []*RangeRequest
+	open           []*Request
 }
 
 // Begin opens a request before it is sent.
-func (b *RangeBook) Begin(r *RangeRequest) {
+func (b *Book) Begin(r *Request) {
 	if b.owners == nil {
 		b.owners = map[uint64]*owner{}
 	}
@@ -52,9 +56,9 @@ func (b *RangeBook) Begin(r *RangeRequest) {
 }
 
 // Applied records that the servers have carried out an open request. The calls are in log order.
-func (b *RangeBook) Applied(r *RangeRequest) {
+func (b *Book) Applied(r *Request) {
 	o := b.owners[r.Owner]
-	if r.File == (RangeFile{}) {
+	if r.File == (File{}) {
 		o.owned, o.surplus = nil, nil
 		return
 	}
@@ -70,7 +74,7 @@ func (b *RangeBook) Applied(r *RangeRequest) {
 }
 
 // DropOtherKind records that the servers have got an open request for a flock lock, which first releases one of the other kind.
-func (b *RangeBook) DropOtherKind(r *RangeRequest) {
+func (b *Book) DropOtherKind(r *Request) {
 	o := b.owners[r.Owner]
 	for _, f := range []files{o.owned, o.surplus} {
 		if held := f[r.File]; len(held) > 0 && held[0].Mode != r.Span.Mode {
@@ -80,7 +84,7 @@ func (b *RangeBook) DropOtherKind(r *RangeRequest) {
 }
 
 // Accept gives the caller of an open request what is left of its grant.
-func (b *RangeBook) Accept(r *RangeRequest) {
+func (b *Book) Accept(r *Request) {
 	o := b.owners[r.Owner]
 	for _, p := range o.surplus.parts(r.File, r.Span) {
 		if p.Mode == ranges.Nothing {
@@ -94,25 +98,25 @@ func (b *RangeBook) Accept(r *RangeRequest) {
 }
 
 // Downgrades reports whether the grant of an open request ends, or has ended, a right to write on which a caller may rely.
-func (b *RangeBook) Downgrades(r *RangeRequest) bool {
+func (b *Book) Downgrades(r *Request) bool {
 	if r.File.Flock || r.Span.Mode != ranges.Read {
 		return false
 	}
 	o := b.owners[r.Owner]
-	writes := func(other *RangeRequest) bool {
+	writes := func(other *Request) bool {
 		return !other.Abandoned && other.File == r.File && other.Span.Conflicts(r.Span)
 	}
 	return r.downgraded || o.owned[r.File].Weakens(r.Span) || slices.ContainsFunc(o.open, writes)
 }
 
 // End closes a request. It returns the requests that undo surplus, which are open, and must be sent before any other.
-func (b *RangeBook) End(r *RangeRequest) (undo []*RangeRequest) {
+func (b *Book) End(r *Request) (undo []*Request) {
 	o := b.owners[r.Owner]
-	o.open = slices.DeleteFunc(o.open, func(other *RangeRequest) bool { return other == r })
+	o.open = slices.DeleteFunc(o.open, func(other *Request) bool { return other == r })
 	for file := range o.surplus {
 		for _, s := range o.unwanted(file, r) {
 			for _, p := range o.owned.parts(file, s) {
-				undo = append(undo, &RangeRequest{Owner: r.Owner, File: file, Span: p})
+				undo = append(undo, &Request{Owner: r.Owner, File: file, Span: p})
 			}
 		}
 	}
@@ -124,7 +128,7 @@ func (b *RangeBook) End(r *RangeRequest) (undo []*RangeRequest) {
 }
 
 // HasRanges reports whether the servers have granted a range that is not released.
-func (b *RangeBook) HasRanges() bool {
+func (b *Book) HasRanges() bool {
 	for _, o := range b.owners {
 		if len(o.owned)+len(o.surplus) > 0 {
 			return true
@@ -134,9 +138,9 @@ func (b *RangeBook) HasRanges() bool {
 }
 
 // IsUndoing reports whether the servers hold, or may still grant, something that no caller has.
-func (b *RangeBook) IsUndoing() bool {
+func (b *Book) IsUndoing() bool {
 	for _, o := range b.owners {
-		if len(o.surplus) > 0 || slices.ContainsFunc(o.open, func(r *RangeRequest) bool { return r.Abandoned }) {
+		if len(o.surplus) > 0 || slices.ContainsFunc(o.open, func(r *Request) bool { return r.Abandoned }) {
 			return true
 		}
 	}
@@ -144,8 +148,8 @@ func (b *RangeBook) IsUndoing() bool {
 }
 
 // Forget drops the ranges in the matching files, which the session has withdrawn.
-func (b *RangeBook) Forget(matches func(name string) bool) {
-	gone := func(f RangeFile, _ ranges.List) bool { return matches(f.Name) }
+func (b *Book) Forget(matches func(name string) bool) {
+	gone := func(f File, _ ranges.List) bool { return matches(f.Name) }
 	maps.DeleteFunc(b.owners, func(_ uint64, o *owner) bool {
 		maps.DeleteFunc(o.owned, gone)
 		maps.DeleteFunc(o.surplus, gone)
@@ -155,19 +159,19 @@ func (b *RangeBook) Forget(matches func(name string) bool) {
 
 // unwanted returns the surplus in a file that no open request overlaps. There was none before a request ended, so only the
 // bytes of that one are examined.
-func (o *owner) unwanted(file RangeFile, ended *RangeRequest) ranges.List {
+func (o *owner) unwanted(file File, ended *Request) ranges.List {
 	left := o.surplus[file]
 	if ended.File == file {
 		from, to := around(left, ended.Span)
 		left = left[from:to]
-	} else if ended.File != (RangeFile{}) {
+	} else if ended.File != (File{}) {
 		return nil
 	}
 	for _, r := range o.open {
 		if from, to := around(left, r.Span); from == to {
 			continue
 		}
-		if r.File == file || r.File == (RangeFile{}) {
+		if r.File == file || r.File == (File{}) {
 			left = left.Set(ranges.NewSpan(r.Span.Start, r.Span.End, ranges.Nothing))
 		}
 	}

@@ -1,4 +1,4 @@
-package lockstate
+package rangebook
 
 import "context"
 

@@ -1,4 +1,4 @@
-package lockstate
+package rangebook
 
 import (
 	"testing"
@@ -9,10 +9,10 @@ import (
 // TestEnd_CostIgnoresOtherGrants: the node's mutex is held meanwhile, and heartbeats need it.
 func TestEnd_CostIgnoresOtherGrants(t *testing.T) {
 	for _, abandoned := range []bool{false, true} {
-		var b RangeBook
-		var open []*RangeRequest
+		var b Book
+		var open []*Request
 		for i := range uint64(1000) {
-			r := &RangeRequest{File: RangeFile{Name: "file"}, Span: ranges.NewSpan(2*i, 2*i, ranges.Write), Abandoned: abandoned}
+			r := &Request{File: File{Name: "file"}, Span: ranges.NewSpan(2*i, 2*i, ranges.Write), Abandoned: abandoned}
 			b.Begin(r)
 			b.Applied(r)
 			open = append(open, r)

@@ -17,9 +17,9 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/server/gulmtest"
+	"lock_gulmd/server/internal/console"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
-	"lock_gulmd/server/internal/web/console"
 )
 
 // patientCluster lets sessions without heartbeats outlast a failover.

@@ -12,9 +12,9 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/internal/console"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/web"
-	"lock_gulmd/server/internal/web/console"
 )
 
 // statusTimeout bounds the wait for the status of another server.

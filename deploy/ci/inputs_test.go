@@ -48,7 +48,7 @@ func TestInputs_Rules(t *testing.T) {
 	const machines, tests = "kernel/6.1/nodes/core kernel/6.1/servers/agree boot/nodes/guide procedures/hung soak/witness", "readme manual e2e/nodes"
 	users := map[string]string{
 		"server/internal/state/lock/table.go":             machines + " " + tests,
-		"server/internal/web/console/page/help.md":        machines + " " + tests,
+		"server/internal/console/page/help.md":            machines + " " + tests,
 		"deploy/package/systemd/gulm_noded.service":       machines + " " + tests,
 		"deploy/ci/steps.sh":                              machines + " " + tests,
 		"something/new":                                   machines + " " + tests,

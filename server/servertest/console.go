@@ -1,6 +1,6 @@
 package servertest
 
-import "lock_gulmd/server/internal/web/console"
+import "lock_gulmd/server/internal/console"
 
 // Types of package console.
 type (

@@ -1,7 +1,7 @@
 //go:build e2e
 
 // Package console tests the console as its readers see it: situations of real clusters in simulated time, and
-// the page in a browser. The page is in server/internal/web/console.
+// the page in a browser. The page is in server/internal/console.
 package console
 
 import (

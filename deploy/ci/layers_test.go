@@ -36,6 +36,24 @@ func TestLayers(t *testing.T) {
 	}
 }
 
+// TestLayers_fewPackages keeps the tree small enough to survey, and the packages that applications could import few.
+func TestLayers_fewPackages(t *testing.T) {
+	const maxLibraries, maxImportable = 110, 25
+	libraries, importable := map[string]bool{}, map[string]bool{}
+	for _, file := range theModule(t).sources {
+		if file.test || file.syntax.Name.Name == "main" {
+			continue
+		}
+		libraries[file.pkg] = true
+		if !strings.Contains(file.pkg+"/", "/internal/") {
+			importable[file.pkg] = true
+		}
+	}
+	if len(libraries) > maxLibraries || len(importable) > maxImportable || !importable["client"] {
+		t.Errorf("%d library packages, of which %d can be imported; want at most %d and %d", len(libraries), len(importable), maxLibraries, maxImportable)
+	}
+}
+
 func TestLayers_planted(t *testing.T) {
 	for _, test := range []struct {
 		pkg, imported string

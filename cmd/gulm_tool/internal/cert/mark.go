@@ -32,8 +32,8 @@ var clusterIDLine = regexp.MustCompile(`(?m)^[0-9a-f]{32}$`)
 
 // Clusters returns the IDs that the cluster is known to have had, that of the last contact first.
 func Clusters(dir string) []string {
-	text, _ := host.ReadFile(filepath.Join(dir, ccs.MarkFile), host.MaxText) // none is known then
-	return clusterIDLine.FindAllString(string(text), -1)
+	text, _ := host.ReadText(filepath.Join(dir, ccs.MarkFile), host.MaxText) // none is known then
+	return clusterIDLine.FindAllString(strings.Join(strings.Fields(string(text)), "\n"), -1)
 }
 
 // createKey gives a new directory the key with which its cluster will seal fence passwords.

@@ -59,7 +59,7 @@ func TestNext_mixedCluster(t *testing.T) {
 		kept := w.boot("n1").take("kept", client.EX)
 		n2 := w.boot("n2")
 		stop := w.load(n2)
-		levels := map[string]uint32{"lk1": 1, "lk2": 1, "lk3": 1}
+		levels := map[string]uint32{"lk1": oldLevel, "lk2": oldLevel, "lk3": oldLevel}
 		install := func(server string, level uint32) {
 			levels[server] = level
 			w.install(server, level)
@@ -73,7 +73,7 @@ func TestNext_mixedCluster(t *testing.T) {
 			w.Node("n3").Kill()
 			w.awaitState("n3", member.Fenced, time.Minute)
 			time.Sleep(40 * time.Second) // for snapshots, and for what a master does later
-			if n := w.counted(); n != 0 || w.level() != 1 {
+			if n := w.counted(); n != 0 || w.level() != oldLevel {
 				t.Errorf("master %d: %d new commands at level %d", i, n, w.level())
 			}
 		}
@@ -85,7 +85,7 @@ func TestNext_mixedCluster(t *testing.T) {
 			install(server, codec.Newest)
 		}
 		for _, server := range w.servers() { // undone
-			install(server, 1)
+			install(server, oldLevel)
 		}
 		for _, server := range w.servers() {
 			install(server, codec.Newest)
@@ -105,7 +105,7 @@ func TestNext_mixedCluster(t *testing.T) {
 			t.Errorf("the setting after the upgrade: %v", err)
 		}
 		w.Await(time.Minute, "new commands", func() bool { return w.counted() > 3 })
-		w.refusesProgram(w.others(w.Master())[0], 1, codec.Newest)
+		w.refusesProgram(w.others(w.Master())[0], oldLevel, codec.Newest)
 		if gap := stop(); gap > maxGap {
 			t.Errorf("a lock took up to %v", gap)
 		}
@@ -126,5 +126,30 @@ func TestNext_plantedFault(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.Await(time.Minute, "servers that do not know the command", func() bool { return len(w.unknownCommands()) == 2 })
+	})
+}
+
+// TestNext_settingInTheFiles: older servers cannot read the setting, so the first configuration enters the log only after their upgrade.
+func TestNext_settingInTheFiles(t *testing.T) {
+	opt := oldProgram
+	opt.Settings = "next_interval = 5"
+	bubble(t, opt, func(t *testing.T, w *world) {
+		written := func() (has bool) {
+			w.view(w.Master(), func(s *state.State) { has = s.Configuration().Version > 0 })
+			return has
+		}
+		w.awaitServers()
+		time.Sleep(10 * time.Second)
+		if written() {
+			t.Error("the first configuration was written before the upgrade")
+		}
+		for _, server := range w.servers() {
+			w.install(server, codec.Newest)
+		}
+		w.Await(time.Minute, "the end of the upgrade", func() bool {
+			_, err := w.admin(w.Master()).FinishUpgrade(t.Context(), &gulmv1.FinishUpgradeRequest{Operator: "alice", Level: codec.Newest})
+			return err == nil
+		})
+		w.Await(time.Minute, "the first configuration", written)
 	})
 }

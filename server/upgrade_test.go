@@ -14,10 +14,14 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/codec"
 )
 
-// oldProgram is a cluster whose servers run a program of the first level.
-var oldProgram = gulmtest.ClusterOptions{Level: 1, FenceServers: true}
+// The levels before and after a rolling upgrade.
+const oldLevel, newLevel = codec.Oldest, codec.Oldest + 1
+
+// oldProgram is a cluster whose servers run a program of the oldest level.
+var oldProgram = gulmtest.ClusterOptions{Level: oldLevel, FenceServers: true}
 
 // install stops a server cleanly, and starts it with a program of another level.
 func (w *world) install(server string, level uint32) {
@@ -53,13 +57,13 @@ func (w *world) level() (level uint32) {
 
 // refusesProgram starts a server with an older program than the cluster has, and checks that it says
 // what to install.
-func (w *world) refusesProgram(server string, older, newer uint32) {
+func (w *world) refusesProgram(server string, before, after uint32) {
 	w.t.Helper()
 	if err := w.ShutdownServer(w.t.Context(), server, false); err != nil {
 		w.t.Fatal(err)
 	}
-	w.InstallLevel(server, older)
-	remedy := fmt.Sprintf("install v1.%d.0 or newer", newer)
+	w.InstallLevel(server, before)
+	remedy := fmt.Sprintf("install v1.%d.0 or newer", after)
 	err := w.TryStartServer(server)
 	switch {
 	case err != nil:
@@ -79,7 +83,7 @@ func (w *world) refusesProgram(server string, older, newer uint32) {
 		})
 		w.KillServer(server)
 	}
-	w.InstallLevel(server, newer)
+	w.InstallLevel(server, after)
 	w.StartServer(server)
 	w.awaitServers()
 }
@@ -97,7 +101,7 @@ func TestUpgrade_rolling(t *testing.T) {
 		steps := []struct {
 			server string
 			level  uint32
-		}{{"lk1", 2}, {"lk2", 2}, {"lk2", 1}, {"lk3", 2}, {"lk2", 2}}
+		}{{"lk1", newLevel}, {"lk2", newLevel}, {"lk2", oldLevel}, {"lk3", newLevel}, {"lk2", newLevel}}
 		for _, step := range steps {
 			stop := w.load(n2)
 			time.Sleep(100 * time.Millisecond)
@@ -112,11 +116,11 @@ func TestUpgrade_rolling(t *testing.T) {
 		}
 
 		time.Sleep(9 * time.Minute)
-		if w.level() != 1 {
+		if w.level() != oldLevel {
 			t.Errorf("level %d after nine minutes", w.level())
 		}
 		time.Sleep(2 * time.Minute)
-		if w.level() != 2 {
+		if w.level() != newLevel {
 			t.Errorf("level %d after eleven minutes", w.level())
 		}
 		stop := w.load(n2)
@@ -125,7 +129,7 @@ func TestUpgrade_rolling(t *testing.T) {
 			if !master {
 				server = w.others(server)[0]
 			}
-			w.refusesProgram(server, 1, 2)
+			w.refusesProgram(server, oldLevel, newLevel)
 		}
 		if gap := stop(); gap > maxGap {
 			t.Errorf("afterwards a lock took %v", gap)
@@ -151,34 +155,34 @@ func TestUpgrade_operator(t *testing.T) {
 			_, err := w.admin(w.Master()).FinishUpgrade(t.Context(), &gulmv1.FinishUpgradeRequest{Operator: "alice", Level: level})
 			return err
 		}
-		if err := finish(2); !is(err, gulmerr.ErrWrongState) || !strings.Contains(err.Error(), "no upgrade to finish") {
+		if err := finish(newLevel); !is(err, gulmerr.ErrWrongState) || !strings.Contains(err.Error(), "no upgrade to finish") {
 			t.Errorf("without an upgrade: %v", err)
 		}
 		if _, err := w.admin(w.Master()).HoldUpgrade(t.Context(), &gulmv1.HoldUpgradeRequest{Operator: "alice"}); err != nil {
 			t.Fatal(err)
 		}
 
-		w.install("lk1", 2)
-		w.install("lk2", 2)
-		if err := finish(2); !is(err, gulmerr.ErrWrongState) || !strings.Contains(err.Error(), "upgrade lk3 (v1.1.0) first") {
+		w.install("lk1", newLevel)
+		w.install("lk2", newLevel)
+		if err := finish(newLevel); !is(err, gulmerr.ErrWrongState) || !strings.Contains(err.Error(), "upgrade lk3 (v1.5.0) first") {
 			t.Errorf("while lk3 is older: %v", err)
 		}
-		if r := ask(); r.GetObstacle() == "" || r.GetNextVersion() != "v1.2.0" || r.GetLevel() != 1 || len(r.GetServers()) != 3 {
+		if r := ask(); r.GetObstacle() == "" || r.GetNextVersion() != "v1.6.0" || r.GetLevel() != oldLevel || len(r.GetServers()) != 3 {
 			t.Errorf("while lk3 is older: %v", r)
 		}
 
-		w.install("lk3", 2)
+		w.install("lk3", newLevel)
 		time.Sleep(shorter(15 * time.Minute))
-		if r := ask(); r.GetLevel() != 1 || r.GetHeldBy() != "alice" || r.GetRaiseInMs() != -1 || r.GetObstacle() != "" {
+		if r := ask(); r.GetLevel() != oldLevel || r.GetHeldBy() != "alice" || r.GetRaiseInMs() != -1 || r.GetObstacle() != "" {
 			t.Errorf("while it is held: %v", r)
 		}
-		if err := finish(3); !is(err, gulmerr.ErrWrongState) {
+		if err := finish(newLevel + 1); !is(err, gulmerr.ErrWrongState) {
 			t.Errorf("to a level that no server has: %v", err)
 		}
-		if err := finish(2); err != nil {
+		if err := finish(newLevel); err != nil {
 			t.Error(err)
 		}
-		if r := ask(); r.GetLevel() != 2 || r.GetVersion() != "v1.2.0" || r.GetHeldBy() != "" || r.GetNextLevel() != 0 {
+		if r := ask(); r.GetLevel() != newLevel || r.GetVersion() != "v1.6.0" || r.GetHeldBy() != "" || r.GetNextLevel() != 0 {
 			t.Errorf("at the end: %v", r)
 		}
 	})
@@ -188,7 +192,7 @@ func TestUpgrade_operator(t *testing.T) {
 // or the new one, and finishing it again brings it about.
 func TestUpgrade_MasterDies(t *testing.T) {
 	finish := func(w *world) error {
-		_, err := w.admin(w.Master()).FinishUpgrade(w.t.Context(), &gulmv1.FinishUpgradeRequest{Operator: "alice", Level: 2})
+		_, err := w.admin(w.Master()).FinishUpgrade(w.t.Context(), &gulmv1.FinishUpgradeRequest{Operator: "alice", Level: newLevel})
 		return err
 	}
 	for _, stored := range []string{"false", "true"} {
@@ -196,10 +200,10 @@ func TestUpgrade_MasterDies(t *testing.T) {
 			t.Run(stored+" "+after.String(), func(t *testing.T) {
 				whileMasterDies(t, oldProgram, storing(stored, state.RaiseLevel{}), after, func(w *world, master string) {
 					for _, server := range w.servers() {
-						w.install(server, 2)
+						w.install(server, newLevel)
 					}
 					for w.Master() != master {
-						w.install(w.Master(), 2)
+						w.install(w.Master(), newLevel)
 					}
 					_ = finish(w) // whose outcome may be unknown
 				}, func(w *world) {
@@ -207,7 +211,7 @@ func TestUpgrade_MasterDies(t *testing.T) {
 					if err := finish(w); err != nil && !strings.Contains(err.Error(), "no upgrade to finish") {
 						t.Errorf("finished again: %v", err)
 					}
-					if w.level() != 2 {
+					if w.level() != newLevel {
 						t.Errorf("the cluster has level %d", w.level())
 					}
 				})
@@ -218,7 +222,7 @@ func TestUpgrade_MasterDies(t *testing.T) {
 
 // TestUpgrade_newCluster: a new cluster has no old program to go back to.
 func TestUpgrade_newCluster(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{Level: 3}, func(t *testing.T, w *world) {
-		w.Await(10*time.Second, "the level of the programs", func() bool { return w.level() == 3 })
+	bubble(t, gulmtest.ClusterOptions{Level: newLevel}, func(t *testing.T, w *world) {
+		w.Await(10*time.Second, "the level of the programs", func() bool { return w.level() == newLevel })
 	})
 }

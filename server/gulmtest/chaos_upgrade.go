@@ -7,7 +7,7 @@ import "lock_gulmd/server/internal/state/codec"
 var upgradeFaults = []fault{{8, "program replaced", (*Chaos).replaceProgram}}
 
 // levels that the programs of servers have during an upgrade.
-const oldLevel, newLevel = 1, max(2, codec.Newest)
+const oldLevel, newLevel = codec.Oldest, codec.Newest
 
 // replaceProgram kills or stops a server, and starts it with the older or the newer program.
 func (x *Chaos) replaceProgram() bool {

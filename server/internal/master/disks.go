@@ -26,11 +26,6 @@ func (t *term) foundCluster() error {
 	// Before the founding, so that no later master finds a new cluster at an old level.
 	level, release := t.foundersLevel()
 	t.founded = level == 0
-	if cluster := t.m.cfg.Cluster(); level == 0 && cluster.LeasesOnly() {
-		// It serves no node at a lower level, and a missing server that is older could not read its files.
-		level, _ = cluster.Level()
-		_, release, _ = t.m.NextLevel()
-	}
 	if level > t.m.cfg.Machine.ClusterLevel() {
 		if _, err := t.Do(t.Ctx, state.RaiseLevel{Term: t.Number, Level: level, Release: release}); err != nil {
 			return err

@@ -162,6 +162,9 @@ func (t *term) takeover() error {
 	if err := t.foundCluster(); err != nil {
 		return err
 	}
+	if err := t.leaveOldLevel(begin); err != nil {
+		return fmt.Errorf("raise the level to %d: %w", codec.Oldest, err)
+	}
 	if err := t.awaitAgreement(t.Before); err != nil {
 		return err
 	}

@@ -59,6 +59,36 @@ func (t *term) foundersLevel() (level uint32, release string) {
 	}
 }
 
+// leaveOldLevel raises a lower level to codec.Oldest during the takeover, so no other part of the master meets one. It waits only for
+// its entries to commit, which takes a majority and ends with the term. Neither an absent server nor a hold delays it.
+func (t *term) leaveOldLevel(begun state.BeginTerm) error {
+	var before state.Upgrade
+	t.m.cfg.Machine.View(func(s *state.State) { before = s.Upgrade() })
+	playsOldRelease := t.m.cfg.Machine.Level < codec.Oldest // only in tests
+	if before.Level >= codec.Oldest || playsOldRelease {
+		return nil
+	}
+
+	commands := []state.Command{state.RaiseLevel{Term: t.Number, Level: codec.Oldest, Release: codec.OldestRelease}}
+	if before.Held != "" {
+		// A raise ends the hold, but the operator still wants to be able to return to the oldest release.
+		commands = append(commands, state.HoldLevel{Term: t.Number, Operator: before.Held})
+	}
+	// The lower level had no room for the expiry time of the term.
+	commands = append(commands, state.BeginTerm{Term: t.Number, Server: begun.Server, Limits: begun.Limits, Expiry: t.Settings.Expiry.Milliseconds()})
+	for _, c := range commands {
+		result, err := t.Do(t.Ctx, c)
+		if err == nil {
+			err = tenure.Refused(result.Reason, "%T", c)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	t.Log.Info("level raised", "cluster_level", codec.Oldest, "version", codec.OldestRelease)
+	return nil
+}
+
 // raiseLevel raises the cluster's level when all lock servers have known a higher one for some
 // time. In a new cluster there is no old program to go back to.
 func (t *term) raiseLevel(ctx context.Context) error {

@@ -11,6 +11,13 @@ import (
 // newest is the level of the newest command, field or setting.
 const newest = 6
 
+// Oldest is the lowest level at which a master serves, and OldestRelease the first release that has it.
+// Entries and snapshots of lower levels are still read.
+const (
+	Oldest        = 5
+	OldestRelease = "v0.5.0"
+)
+
 // ErrLevel: something that some servers may not know yet.
 var ErrLevel = errors.New("unavailable until all lock servers are upgraded")
 

@@ -36,17 +36,20 @@ func upgradeStatusCommand(env *tool.Env) *cobra.Command {
 		Use:     "status",
 		Example: "  gulm_tool upgrade status",
 		Short:   "Show lock server versions and upgrade progress",
-		Long:    `Shows the version of each lock server, and what the upgrade is waiting for.`,
+		Long: `Shows the version of each lock server, and what the upgrade is waiting for. The exit status is 1 if
+the cluster is too old for a rolling upgrade to the version of this gulm_tool.`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			reply, err := askUpgrade(cmd.Context(), env)
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case env.JSON:
-				return env.PrintJSON(wireJSON(reply))
 			}
-			return printUpgrade(env.Stdout, reply)
+			if env.JSON {
+				err = env.PrintJSON(wireJSON(reply))
+			} else {
+				err = printUpgrade(env.Stdout, reply)
+			}
+			return cmp.Or(err, checkRollingUpgrade(reply))
 		},
 	}
 }

@@ -14,7 +14,7 @@ func (s *Server) Upgrade(_ context.Context, req *gulmv1.UpgradeRequest) (*gulmv1
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.script.Upgrade == nil {
-		return &gulmv1.UpgradeReply{Level: 1, RaiseInMs: -1}, nil
+		return &gulmv1.UpgradeReply{Level: 5, RaiseInMs: -1}, nil
 	}
 	return s.script.Upgrade, nil
 }

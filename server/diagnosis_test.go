@@ -68,15 +68,6 @@ func TestDiagnosis_NodesPartitioned(t *testing.T) {
 		k.cut("n2", "n3")
 		time.Sleep(time.Minute)
 		w.checkShown(diagnosis.KindPartitioned, diagnosis.Stopped)
-
-		// The same from the sentences alone, as a server of the last release sends them.
-		answers := w.Diagnose().Answers
-		for _, a := range answers {
-			a.Status.Waits = nil
-		}
-		if p := diagnosis.New(answers).Problems(time.Now())[0]; p.Kind != diagnosis.KindPartitioned {
-			t.Errorf("without records the headline is %q", p.Title)
-		}
 		k.heal()
 		w.awaitWell()
 	})

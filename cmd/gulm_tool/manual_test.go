@@ -15,6 +15,7 @@ import (
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -34,6 +35,7 @@ func awaiting(c *tooltest.Cluster) {
 		n.State, n.Incarnation, n.AwaitsOperator, n.Awaiting = gulmv1.NodeState_NODE_STATE_LOGGED_IN, 4, true, 2
 		n.Fence.State, n.Fence.By, n.Fence.SettledMs = gulmv1.FenceState_FENCE_STATE_SUCCEEDED, "power/rackpdu", 1_790_000_200_000
 		s.Status.WaitingFor = []string{operatorAck}
+		s.Status.Waits = []*gulmv1.Wait{{Kind: string(diagnosis.KindOperator), Node: "fs01", Text: operatorAck}}
 		s.Locks = []*gulmv1.LocksReply{{
 			Resources: []*gulmv1.Resource{{Lockspace: "alpha:gfs01", Name: []byte("a"), Locks: []*gulmv1.Lock{retained, held}}},
 			RangeFiles: []*gulmv1.RangeFile{{Lockspace: "alpha:gfs01", Name: []byte("f"), Ranges: []*gulmv1.RangeLock{

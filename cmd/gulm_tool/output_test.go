@@ -61,7 +61,9 @@ func TestStatus_causeOnce(t *testing.T) {
 	for _, server := range c.Servers {
 		server.Set(func(s *tooltest.Script) {
 			s.Status.Servers[2].NoVote = true
-			s.Status.Refusals = []string{"lock servers lk1 and lk3 refuse each other: " + cause, "lock servers lk2 and lk3 refuse each other: " + cause}
+			if server.Name != "lk3" {
+				s.Status.RefusalReasons = map[string]string{"lk3": cause}
+			}
 			s.Status.Waits = []*gulmv1.Wait{{Kind: string(diagnosis.KindEmptyDirectory), Server: server.Name, Text: cause}}
 		})
 	}

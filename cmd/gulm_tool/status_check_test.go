@@ -24,9 +24,9 @@ func TestStatus_check(t *testing.T) {
 		plain, check int
 	}{
 		"healthy":             {func(*tooltest.Cluster) {}, 0, 0},
-		"contention":          {waiting("locks: 2 requests wait, see gulm_tool locks --contended"), 0, 0},
+		"contention":          {waiting("busy", diagnosis.KindContention.Wait("busy", 0)), 0, 0},
 		"limit":               {waiting("full", diagnosis.KindMaxLocks.Wait("full", 0)), 0, gulmerr.ExitFailed},
-		"older server's wait": {waiting(`mount of lockspace "fs" on node fs01: a journal`), 0, gulmerr.ExitFailed},
+		"wait without record": {waiting(`mount of lockspace "fs" on node fs01: a journal`), 0, gulmerr.ExitFailed},
 		"pending fence":       {func(c *tooltest.Cluster) { c.Expire("fs01") }, 0, gulmerr.ExitFailed},
 		"server down":         {func(c *tooltest.Cluster) { c.Servers[2].Stop() }, gulmerr.ExitNotRedundant, gulmerr.ExitNotRedundant},
 		"server gives no status": {func(c *tooltest.Cluster) {

@@ -62,9 +62,10 @@ func TestStatus_golden(t *testing.T) {
 		{"one_dead", func(c *tooltest.Cluster) { c.Servers[2].Stop() }, gulmerr.ExitNotRedundant},
 		{"refused", func(c *tooltest.Cluster) {
 			noMaster(c)
-			for i, why := range []string{"lk1 and lk2", "lk1 and lk2", "lk2 and lk3"} {
+			for i, peer := range []string{"lk2", "lk1", "lk2"} {
 				c.Servers[i].Set(func(s *tooltest.Script) {
-					s.Status.Refusals = []string{"lock servers " + why + " refuse each other: their files differ"}
+					s.Status.RefusalReasons = map[string]string{peer: "their files differ"}
+					s.Status.Refusals = []string{diagnosis.RefusalText(c.Servers[i].Name, peer, "their files differ")}
 				})
 			}
 		}, gulmerr.ExitNoQuorum},
@@ -88,6 +89,7 @@ func TestStatus_golden(t *testing.T) {
 			c.Servers[0].Set(func(s *tooltest.Script) {
 				s.Status.InDoubt = true
 				s.Status.WaitingFor = []string{"committed entries may be lost, so nothing is granted yet; waits until node fs01 has attached"}
+				s.Status.Waits = []*gulmv1.Wait{diagnosis.KindDoubt.Wait(s.Status.GetWaitingFor()[0], 0)}
 			})
 		}, gulmerr.ExitNoQuorum},
 		{"certificates", func(c *tooltest.Cluster) {

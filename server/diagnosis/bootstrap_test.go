@@ -12,14 +12,16 @@ import (
 )
 
 func TestBootstrap_MissingServerIsNoDiskFault(t *testing.T) {
-	for wait, want := range map[string]string{"server lk3 to answer": "correct their addresses", "the data directory is empty": "mount the right disk"} {
+	for step, want := range map[string]string{"answer": "correct their addresses", "": "mount the right disk"} {
 		answers := healthy()
 		for i, a := range answers {
-			answers[i].Status = &gulmv1.StatusReply{Server: a.Name, Quorum: 2, Waits: []*gulmv1.Wait{diagnosis.KindEmptyDirectory.Wait(wait, 0)}}
+			wait := diagnosis.KindEmptyDirectory.Wait("the data directory is empty", 0)
+			wait.Step = step
+			answers[i].Status = &gulmv1.StatusReply{Server: a.Name, Quorum: 2, Waits: []*gulmv1.Wait{wait}}
 		}
 		stop(&answers[2], errors.New("no route to host"))
 		if got := fmt.Sprintf("%+v", diagnosis.New(answers).Problems(time.Now())); !strings.Contains(got, want) {
-			t.Errorf("%s: %s", wait, got)
+			t.Errorf("step %q: %s", step, got)
 		}
 	}
 }

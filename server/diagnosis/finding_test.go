@@ -18,11 +18,3 @@ func TestDistinct(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
-
-func TestAwaitsAnswer(t *testing.T) {
-	for text, want := range map[string]bool{"server lk2 to answer: it may still have the data": true, "server lk2 is new to the cluster": false} {
-		if got := awaitsAnswer(text); got != want {
-			t.Errorf("%q: got %v", text, got)
-		}
-	}
-}

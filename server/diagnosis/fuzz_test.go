@@ -22,7 +22,6 @@ func FuzzReportedTexts(f *testing.F) {
 	f.Add("warning")
 	f.Fuzz(func(t *testing.T, text string) {
 		proctest.Bound(t, len(text))
-		checkSentence(t, text)
 		checkHardwareText(t, text)
 		if line := Said(&gulmv1.FenceAttempt{Output: text}); !strings.Contains(text, line) || strings.Contains(line, "\n") || line == agentUsage {
 			t.Errorf("the agent's reason is %q", line)
@@ -36,19 +35,6 @@ func FuzzReportedTexts(f *testing.F) {
 			t.Errorf("it is about version %d", version)
 		}
 	})
-}
-
-// checkSentence requires that no name is invented, and that the name of a lockspace changes no other field.
-func checkSentence(t *testing.T, text string) {
-	if w := recognize(nil, text); !strings.Contains(text, w.GetNode()) || !strings.Contains(text, w.GetServer()) {
-		t.Errorf("it is recognized as %v", w)
-	}
-	if w := recognize(nil, "mount of lockspace "+strconv.Quote(text)+" on node fs1"); w.GetLockspace() != text || w.GetNode() != "fs1" {
-		t.Errorf("as a lockspace it gives %v", w)
-	}
-	if pair, why, ok := cutRefusal(RefusalText("b", "a", text)); !ok || pair != "a and b" || why != text {
-		t.Errorf("as a reason it gives %q, %q, %v", pair, why, ok)
-	}
 }
 
 func checkHardwareText(t *testing.T, text string) {

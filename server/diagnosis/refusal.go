@@ -7,45 +7,22 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// The fixed parts of a sentence in StatusReply.refusals. Tools of other releases look for them too.
-const (
-	refusalPrefix    = "lock servers "
-	refusalSeparator = " refuse each other: "
-)
-
 // RefusalText returns the sentence of StatusReply.refusals for two servers. It is the same in either order.
 func RefusalText(a, b, why string) string {
-	return refusalPrefix + min(a, b) + " and " + max(a, b) + refusalSeparator + why
-}
-
-// cutRefusal splits a RefusalText into "A and B" and the reason. It returns false for another text.
-func cutRefusal(text string) (pair, why string, ok bool) {
-	return strings.Cut(strings.TrimPrefix(text, refusalPrefix), refusalSeparator)
+	return "lock servers " + min(a, b) + " and " + max(a, b) + " refuse each other: " + why
 }
 
 // refusal says why two servers do not talk.
 type refusal struct {
 	text string
-	// one and other are in order. Like why, they are empty if the text of an older server has an unknown form.
+	// one and other are in order.
 	one, other, why string
 }
 
-// refusalsOf reads the sentences only of a server that sends no fields.
 func refusalsOf(s *gulmv1.StatusReply) (all []refusal) {
 	for peer, why := range s.GetRefusalReasons() {
 		own := s.GetServer()
 		all = append(all, refusal{RefusalText(own, peer, why), min(own, peer), max(own, peer), why})
-	}
-	if len(all) > 0 {
-		return all
-	}
-	for _, text := range s.GetRefusals() {
-		r := refusal{text: text}
-		if pair, why, ok := cutRefusal(text); ok {
-			r.one, r.other, _ = strings.Cut(pair, " and ")
-			r.why = why
-		}
-		all = append(all, r)
 	}
 	return all
 }

@@ -9,10 +9,4 @@ func TestRefusalText(t *testing.T) {
 			t.Errorf("got %q, want %q", got, text)
 		}
 	}
-	if pair, why, ok := cutRefusal(text); pair != "lk1 and lk2" || why != "cluster: alpha, not beta" || !ok {
-		t.Errorf("got %q, %q, %v", pair, why, ok)
-	}
-	if _, _, ok := cutRefusal("lock servers lk1 and lk2 are down"); ok {
-		t.Error("another sentence is taken for a refusal")
-	}
 }

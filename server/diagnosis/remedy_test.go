@@ -48,16 +48,15 @@ func TestRemedies_agree(t *testing.T) {
 	}
 	refuses := func(name string) change {
 		return func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
-			s.Refusals = []string{diagnosis.RefusalText("lk1", name, "stop the wrong one")}
+			s.RefusalReasons = map[string]string{name: "stop the wrong one"}
 		}
-	}
-	adding := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
-		s.Waits = append(s.Waits, diagnosis.KindServerChange.Wait("server lk3 to be added", 0))
 	}
 	empty := func(all []diagnosis.Answer, _ *gulmv1.StatusReply) {
 		all[2].Status.Waits = []*gulmv1.Wait{{Kind: string(diagnosis.KindEmptyDirectory), Server: "lk3"}}
 	}
-	doubt := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) { s.InDoubt = true }
+	doubt := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
+		s.InDoubt, s.Waits = true, append(s.Waits, diagnosis.KindDoubt.Wait("committed entries may be lost", 0))
+	}
 	alone := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
 		s.Quorum, s.Servers[1].NoVote, s.Servers[2].NoVote = 1, true, true
 	}
@@ -65,7 +64,7 @@ func TestRemedies_agree(t *testing.T) {
 	server, daemon := &gulmv1.Session{Server: true}, &gulmv1.Session{}
 	silent := node(&gulmv1.Node{Name: "lk3", State: gulmv1.NodeState_NODE_STATE_LOGGED_IN, Sessions: []*gulmv1.Session{daemon}})
 	needed := node(&gulmv1.Node{Name: "lk3", Server: true, State: gulmv1.NodeState_NODE_STATE_EXPIRED, NeededForQuorum: true})
-	addingByField := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
+	adding := func(_ []diagnosis.Answer, s *gulmv1.StatusReply) {
 		s.Waits = append(s.Waits, &gulmv1.Wait{Kind: string(diagnosis.KindServerChange), Text: "other words", Step: "add", StepServer: "lk3"})
 	}
 	ended := func(how gulmv1.FenceState) change {
@@ -148,7 +147,7 @@ func TestRemedies_agree(t *testing.T) {
 		"quorum was just lost":    {[]change{down(1), down(2)}, "Quorum needs 2", "One more failure|empty"},
 		"refusal is over":         {[]change{down(2), refuses("lk2")}, "start it", "refuse"},
 		"restored, with majority": {[]change{leases, doubt, absent("fs4")}, "lost: wait", "start"},
-		"step in a field":         {[]change{noVote(2), down(2), addingByField}, "gulm_tool join - <lk3.bundle", "wait"},
+		"step in a field":         {[]change{noVote(2), down(2), adding}, "gulm_tool join - <lk3.bundle", "wait"},
 		"fenced in turn":          {[]change{doubt, restored("not started")}, "wait for the fences.*is being fenced", "gulm_tool ack|start|no locks"},
 		"its turn has come":       {[]change{notStarted("no quorum"), thenRuns}, "is being fenced", "cannot be fenced|gulm_tool ack"},
 		"retry of a bad device":   {[]change{notStarted("no quorum"), thenMethods("pdu", "failed"), thenRuns}, "cannot be fenced", "is being fenced"},

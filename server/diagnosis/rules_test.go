@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -83,44 +82,11 @@ func TestWaits_ofStandby(t *testing.T) {
 	}
 }
 
-// TestWaits_releasedSentences has one sentence of each source in the servers that send no records.
-func TestWaits_releasedSentences(t *testing.T) {
-	const network = `network of lockspace "dlm:a b": `
-	for sentence, want := range map[string]diagnosis.Kind{
-		"locks: 3 requests wait, see gulm_tool locks --contended": "",
-		"something else": diagnosis.KindUnknown,
-		"automatic fencing is PAUSED by anna: work; 0 of 3 nodes are missing":                                                                          diagnosis.KindPaused,
-		"fence of node n1 (incarnation 3, 3 locks retained): round 1; or fence_ack_manual n1":                                                          diagnosis.KindFence,
-		`lease of node n1 to end in lockspace "a"; 2 locks retained; no fence`:                                                                         diagnosis.KindLease,
-		"acknowledgement of node n1 by an operator (fence_ack_manual n1)":                                                                              diagnosis.KindOperator,
-		"boot of the machine of node n1, which shut down with programs that relied on their locks":                                                     diagnosis.KindBoot,
-		"node n1 has not come back since the whole cluster started: it is fenced in 5m0s":                                                              diagnosis.KindNotReturned,
-		"settle time of node n1: it is fenced, but an abandoned fence attempt may still cut it":                                                        diagnosis.KindLoginDelayed,
-		"login of node n1 from 10.0.0.1 (boot id x): another boot of the node has not logged out":                                                      diagnosis.KindNameConflict,
-		`journal 1 of node n1 in lockspace "fs": a node to mount`:                                                                                      diagnosis.KindJournal,
-		`mount of lockspace "fs" on node n2: a journal`:                                                                                                diagnosis.KindMount,
-		`change of the members of lockspace "dlm:a" (GFS2 /a): node n1, which has not stopped yet`:                                                     diagnosis.KindMembers,
-		network + "nodes n1 and n2 do not reach each other on a and b for 9s; no node is fenced, since more than half of the members would have to be": diagnosis.KindPartitioned,
-		network + "node n1 does not answer node n2 on a for 9s":                                                                                        diagnosis.KindUnreachable,
-		network + "node n1 does not answer node n2 on a for 4s; node n1 is silent to the lock servers, too":                                            diagnosis.KindMemberSilent,
-		network + "node n1 does not answer node n2 on a, but on another address":                                                                       diagnosis.KindPathDown,
-		"network: the lock server at a does not answer n1, but on another address":                                                                     diagnosis.KindPathDown,
-		"network: lock server lk2 does not answer lk1 on a, but on another address":                                                                    diagnosis.KindPathDown,
-		"a majority of the lock servers with the same state: lk2 differs":                                                                              diagnosis.KindStatesDiffer,
-		"an answer of lock server lk3, for another 4s":                                                                                                 diagnosis.KindElectionDelayed,
-		"lock server lk9 to catch up: its disk may have forgotten entries of the log":                                                                  diagnosis.KindCatchingUp,
-		"server lk1 has an empty data folder, which does not belong to the cluster":                                                                    diagnosis.KindEmptyDirectory,
-		"server lk4 to be added": diagnosis.KindServerChange,
-	} {
-		answers := healthy()
-		answers[0].Status.WaitingFor = []string{sentence}
-		p := headline(answers)
-		if p.Kind != want || (p.Level == diagnosis.Well) != (want == "") {
-			t.Errorf("%q is %s, want %s", sentence, p.Kind, want)
-		}
-		if strings.Contains(sentence, " of node n1") && p.Node != "n1" || strings.HasPrefix(sentence, network) && want != diagnosis.KindPathDown && !strings.Contains(p.Title, "dlm:a b") {
-			t.Errorf("%q becomes %+v", sentence, p)
-		}
+func TestWaits_SentenceWithoutARecordIsUnknown(t *testing.T) {
+	answers := healthy()
+	answers[0].Status.WaitingFor = []string{"fence of node n1"}
+	if p := headline(answers); p.Kind != diagnosis.KindUnknown || p.Level == diagnosis.Well {
+		t.Errorf("got %+v", p)
 	}
 }
 

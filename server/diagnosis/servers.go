@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -72,7 +71,7 @@ func (c *Cluster) noMaster() finding {
 		f := finding{kind: KindNoCluster, values: []string{"{servers}", list(empty, "and")}}
 		records := ofKind(c.Waits(), KindEmptyDirectory)
 		f.details = distinct(records)
-		hasOtherCause := func(w *gulmv1.Wait) bool { return w.GetStep() != stepAnswer && !awaitsAnswer(w.GetText()) }
+		hasOtherCause := func(w *gulmv1.Wait) bool { return w.GetStep() != stepAnswer }
 		if !lost && len(empty) == answering && !slices.ContainsFunc(records, hasOtherCause) {
 			remedy = "start the other lock servers, or correct their addresses, so that the cluster bootstraps"
 			f.details = append(f.details, "To correct an address, edit nodes.ccs in the operator's directory, run gulm_tool cert bundle, and join each machine again")
@@ -232,9 +231,6 @@ func (c *Cluster) unknownServers() (all []finding) {
 	return all
 }
 
-// awaitsAnswer recognizes stepAnswer in the text of a server up to release 0.4.0.
-func awaitsAnswer(text string) bool { return strings.Contains(text, " to answer") }
-
 // Values of gulmv1.Wait.Step.
 const (
 	stepAdd         = "add"
@@ -246,9 +242,6 @@ const (
 // hasStep reports whether the master's change of the lock servers has this step.
 func (c *Cluster) hasStep(step, server string) bool {
 	return slices.ContainsFunc(ofKind(waitsOf(c.Serving), KindServerChange), func(w *gulmv1.Wait) bool {
-		if w.GetStep() == "" {
-			return isReleasedStep(w.GetText(), step, server)
-		}
 		return w.GetStep() == step && w.GetStepServer() == server
 	})
 }

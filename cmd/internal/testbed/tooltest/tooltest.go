@@ -21,6 +21,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/diagnosis"
 )
 
 // Script holds the answers of a Server. Tests change it with [Server.Set].
@@ -378,6 +379,7 @@ func (c *Cluster) Expire(node string) {
 			}
 			st.PendingFences = []*gulmv1.Fence{fence}
 			st.WaitingFor = []string{"fence of node " + node + " (incarnation 3, 3 locks retained): round 2"}
+			st.Waits = append(st.Waits, &gulmv1.Wait{Kind: string(diagnosis.KindFence), Node: node, Text: st.GetWaitingFor()[0]})
 		})
 	}
 }

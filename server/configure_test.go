@@ -214,7 +214,7 @@ func TestConfigure_TimesOfAProgram(t *testing.T) {
 
 func checkTimesOfAProgram(t *testing.T, level uint32, rate string, want int64) {
 	bubble(t, gulmtest.ClusterOptions{Level: level}, func(t *testing.T, w *world) {
-		request := &gulmv1.LoginRequest{Cluster: "sim", Node: "n1", BootId: "b1", LoginId: []byte("0123456789abcdef"), Process: "gulm_noded"}
+		request := &gulmv1.LoginRequest{Cluster: "sim", Node: "n1", BootId: "b1", LoginId: []byte("0123456789abcdef"), Process: "daemon"}
 		daemon, err := w.core(w.Master()).Login(t.Context(), request)
 		if err != nil {
 			t.Fatal(err)

@@ -13,9 +13,6 @@ import (
 	"lock_gulmd/server/internal/state/member"
 )
 
-// Conflict says whether two machines use the name of one node.
-type Conflict = arrival.Conflict
-
 // The conflicts.
 const (
 	// NoConflict: the machine has booted again, and waits only until its earlier incarnation

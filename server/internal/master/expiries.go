@@ -14,10 +14,6 @@ import (
 	"lock_gulmd/server/internal/state/reason"
 )
 
-// Breaker says when automatic expiry and fencing are paused; see ccs.LockGulm.
-// The zero value never pauses.
-type Breaker = expiry.Breaker
-
 // ForceExpire expires a logged-in node at an operator's request, also while automatic
 // fencing is paused; the node is then fenced if it holds anything that requires it. Its
 // heartbeats are not acknowledged any more, unless the state refuses. Errors as for Do,
@@ -104,14 +100,6 @@ func (m *Master) NetworkWaits() []*gulmv1.Wait {
 		return t.expiry.LastNetworkWaits()
 	}
 	return nil
-}
-
-// Unreachable returns the texts of NetworkWaits.
-func (m *Master) Unreachable() (texts []string) {
-	for _, w := range m.NetworkWaits() {
-		texts = append(texts, w.GetText())
-	}
-	return texts
 }
 
 // LongestExpiry returns for how long any node may trust its locks after its last sign of life.

@@ -132,10 +132,6 @@ type Config struct {
 	Seen func() (term, index uint64)
 	// Boot returns the present boot of this machine. Each server tells the leader; see PeerStatus. Nil means that it is unknown.
 	Boot func() Boot
-	// DoubtOpen is never called.
-	//
-	// Deprecated: servers become trusted whether or not a doubt is open.
-	DoubtOpen func() bool
 
 	// Fatal is called once when the process must stop: the disk failed or
 	// stalled, a stored command is damaged, the machine found itself diverged.

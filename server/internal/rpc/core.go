@@ -108,6 +108,9 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 // admitLogin returns why a login must not be committed. The master also judges a machine that the configuration lacks: the
 // entry that added it may be lost.
 func (e *Edge) admitLogin(ctx context.Context, req *gulmv1.LoginRequest) error {
+	if err := checkDaemonLogin(req); err != nil {
+		return err
+	}
 	rejected := e.checkLogin(ctx, req)
 	hasRun := len(req.GetMachine().GetPositions()) > 0 || req.GetMachine().GetUnknown() || req.GetTakesOver()
 	ours := req.GetCluster() == e.cfg.Cluster().Name && speaksFor(ctx, req.GetNode())

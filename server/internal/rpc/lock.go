@@ -33,6 +33,9 @@ func (e *Edge) Session(stream sessionStream) error {
 	if attach == nil {
 		return gulmerr.New(gulmerr.ErrInvalid, "the first message of a session stream must attach")
 	}
+	if err := checkDaemonAttach(first); err != nil {
+		return err
+	}
 	e.cfg.Master.AwaitTakeover(stream.Context(), time.Time{})
 	if err := e.mayServe(); err != nil {
 		return err

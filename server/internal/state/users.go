@@ -8,8 +8,8 @@ import (
 	"lock_gulmd/server/internal/state/reason"
 )
 
-// daemonProcess is the name under which a node daemon logs in.
-const daemonProcess = "gulm_noded"
+// DaemonProcess is the name under which a node daemon logs in.
+const DaemonProcess = "gulm_noded"
 
 // userOf returns for whom a session counts. The daemon names the user of its applications, so none of them can choose it. Whoever has the
 // node's key can use the daemon's name, which exempts one session of that node at most.
@@ -17,7 +17,7 @@ func userOf(process string, flags member.SessionFlags, p *member.Program) lock.U
 	switch {
 	case flags.Has(member.Server):
 		return lock.User{Kind: lock.UserServer}
-	case p.Daemon == 0 && process == daemonProcess:
+	case p.Daemon == 0 && process == DaemonProcess:
 		return lock.User{Kind: lock.UserDaemon}
 	case p.Daemon == 0:
 		return lock.User{Kind: lock.UserDirect}

@@ -67,7 +67,7 @@ func (t *Doubt) CheckStream(ctx context.Context, session member.Session, a *gulm
 		return t.checkProgram(session.Number, a)
 	}
 	var r report
-	t.View(func(s *state.State) { r = t.streamReport(s, &session, a, m) })
+	t.View(func(s *state.State) { r = streamReport(s, &session, a, m) })
 	if err := t.check(ctx, r, gulmerr.ErrNodeExpired); err != nil {
 		return err
 	}
@@ -85,16 +85,10 @@ func (t *Doubt) CheckStream(ctx context.Context, session member.Session, a *gulm
 
 // checkProgram is CheckStream for a program. Any local user can be one, so its word does not condemn the machine.
 func (t *Doubt) checkProgram(session uint64, a *gulmv1.Attach) error {
-	contained, mayLack := false, false
-	t.View(func(s *state.State) {
-		contained = t.Contains(s, Position{a.GetSeenTerm(), a.GetSeenIndex()})
-		mayLack = mayLackMore(s, a)
-	})
+	contained := false
+	t.View(func(s *state.State) { contained = t.Contains(s, Position{a.GetSeenTerm(), a.GetSeenIndex()}) })
 	if !contained {
 		return gulmerr.New(gulmerr.ErrUnavailable, "session %d is not served, since %s", session, sawLoss)
-	}
-	if !mayLack {
-		t.Clear(session, false)
 	}
 	return nil
 }
@@ -128,7 +122,7 @@ func (t *Doubt) check(ctx context.Context, r report, kind error) error {
 	return t.Rejection(ctx, node, kind)
 }
 
-// Rejection returns the error for a call of a machine that is ahead. An older client forgets its position with its session.
+// Rejection returns the error for a call of a machine that is ahead. A client without `machine` forgets its position with its session.
 // So the error is of the given kind only if the next master would do without that position, and ErrUnavailable before.
 func (t *Doubt) Rejection(ctx context.Context, node string, kind error) error {
 	final := false

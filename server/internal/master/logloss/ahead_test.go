@@ -75,28 +75,7 @@ func TestStream_ClearsOnlyWithAHeartbeatAndAKnownPosition(t *testing.T) {
 	})
 }
 
-// A node daemon of release 0.3.0 sends a position for the kernel, and one for each program.
-func TestStream_OlderDaemonIsJudgedByItsNewestPosition(t *testing.T) {
-	for _, left := range []string{"known", "lost", "missing"} {
-		for _, seen := range []string{"known", "lost", "missing", "unlisted"} {
-			onRig(t, 1, func(r *rig) {
-				daemon := r.Holder("n1")
-				program := r.Login("n1", rigtest.ProgramOf(daemon))
-				term := r.loseAndElect()
-				positions := map[string]*gulmv1.Position{"known": {Term: term, Index: 1}, "lost": {Term: term, Index: lostIndex}}
-				m := &gulmv1.SessionRequest{Beat: 1, Programs: &gulmv1.Programs{}, Vouch: &gulmv1.Vouch{Left: positions[left]}}
-				if seen != "unlisted" {
-					m.Programs.Sessions, m.Vouch.Programs = []uint64{program}, []*gulmv1.ProgramSeen{{Session: program, Seen: positions[seen]}}
-				}
-				what := "kernel " + left + ", program " + seen
-				r.Want(what+": rejected", r.checkStream(daemon, Position{term, 1}, m) != nil, left == "lost" || seen == "lost")
-				r.Want(what+": cleared", !r.WaitsFor(r.State(), "n1"), left == "known" && seen == "known")
-			})
-		}
-	}
-}
-
-// The daemon of release 0.1.0 sends no positions, so its programs attach by themselves. Their word cannot get the machine fenced.
+// The word of a program can neither get the machine fenced nor clear it.
 func TestStream_ProgramSpeaksOnlyForItself(t *testing.T) {
 	for _, index := range []uint64{1, lostIndex} {
 		onRig(t, 1, func(r *rig) {
@@ -105,8 +84,10 @@ func TestStream_ProgramSpeaksOnlyForItself(t *testing.T) {
 			term := r.loseAndElect()
 			err := r.checkStream(program, Position{term, index}, &gulmv1.SessionRequest{Machine: r.seen("boot", term, lostIndex)})
 			r.Want("served", err == nil, index == 1)
-			r.Must(r.checkStream(daemon, Position{term, 1}, &gulmv1.SessionRequest{Beat: 1, Programs: &gulmv1.Programs{Sessions: []uint64{program}}}))
-			r.Want("cleared", !r.WaitsFor(r.State(), "n1"), index == 1)
+			r.Must(r.checkStream(daemon, Position{term, 1}, &gulmv1.SessionRequest{Beat: 1}))
+			r.Want("waits for the machine's position", r.WaitsFor(r.State(), "n1"), true)
+			r.Must(r.checkStream(daemon, Position{term, 1}, &gulmv1.SessionRequest{Beat: 1, Machine: r.seen("boot", term, 1)}))
+			r.Want("waits afterwards", r.WaitsFor(r.State(), "n1"), false)
 			r.Want("ahead", r.isAhead(), false)
 		})
 	}
@@ -251,21 +232,14 @@ func TestStream_OnlyADaemonSpeaksForASilentServer(t *testing.T) {
 	}
 }
 
-// Releases up to 0.3.0 only say that they have such results.
+// A client without `machine` only says that it has such results.
 func TestStream_ResultsWithoutAnIndexMayBeLost(t *testing.T) {
 	for _, more := range []bool{false, true} {
 		onRig(t, 1, func(r *rig) {
-			daemon := r.Holder("n1")
-			program := r.Login("n1", rigtest.ProgramOf(daemon))
-			term := r.loseAndElect()
-			check := func(session uint64, more bool) error {
-				x, _ := r.State().Members().Session(session)
-				return r.CheckStream(r.Ctx, x, &gulmv1.Attach{Node: "n1", SeenTerm: term, SeenIndex: 1, SeenMore: more}, &gulmv1.SessionRequest{Beat: 1})
-			}
-			r.Must(check(program, more))
-			r.Must(check(daemon, false))
-			r.Want("waits for the program", r.WaitsFor(r.State(), "n1"), more)
-			r.Want("the daemon is rejected", check(daemon, more) != nil, more)
+			x, _ := r.State().Members().Session(r.Holder("n1"))
+			a := &gulmv1.Attach{Node: "n1", SeenTerm: r.loseAndElect(), SeenIndex: 1, SeenMore: more}
+			r.Want("rejected", r.CheckStream(r.Ctx, x, a, &gulmv1.SessionRequest{Beat: 1}) != nil, more)
+			r.Want("waits", r.WaitsFor(r.State(), "n1"), more)
 		})
 	}
 }

@@ -43,7 +43,7 @@ func loginReport(req *gulmv1.LoginRequest) report {
 	if req.GetMachine() != nil {
 		return r
 	}
-	// Releases up to 0.3.0 send no position before they attach.
+	// An application that logs in without `machine` shows its position only when it attaches.
 	r.machine.BootID, r.unknown = req.GetBootId(), req.GetTakesOver()
 	if !req.GetContainer() {
 		r.machine.Hardware = req.GetHardware()
@@ -52,7 +52,7 @@ func loginReport(req *gulmv1.LoginRequest) report {
 }
 
 // streamReport returns the report in a message on the stream that a began. session is zero if the state lacks it.
-func (t *Doubt) streamReport(s *state.State, session *member.Session, a *gulmv1.Attach, m *gulmv1.SessionRequest) report {
+func streamReport(s *state.State, session *member.Session, a *gulmv1.Attach, m *gulmv1.SessionRequest) report {
 	r := reportOf(a.GetNode(), m.GetMachine())
 	own := Position{a.GetSeenTerm(), a.GetSeenIndex()}
 	if m.GetMachine() == nil {
@@ -62,7 +62,7 @@ func (t *Doubt) streamReport(s *state.State, session *member.Session, a *gulmv1.
 		if mayLackMore(s, a) {
 			own.Index = math.MaxUint64
 		}
-		t.addOlderRelease(s, &r, session, own, m)
+		r.addSession(s, session, own)
 	}
 	if session.Number != 0 {
 		r.own = own
@@ -83,35 +83,14 @@ func mayLackMore(s *state.State, a *gulmv1.Attach) bool {
 	return a.GetSeenMore() && s.Doubt().Opened != 0 && s.Lacks(a.GetSeenTerm(), math.MaxUint64)
 }
 
-// addOlderRelease completes the report of a release up to 0.3.0, which sends a position for each part of its machine.
-func (t *Doubt) addOlderRelease(s *state.State, r *report, session *member.Session, own Position, m *gulmv1.SessionRequest) {
+// addSession completes a report without `machine` from the position of its session.
+func (r *report) addSession(s *state.State, session *member.Session, own Position) {
 	r.seen = []*gulmv1.LogPosition{{Term: own.Term, Index: own.Index}}
 	if n, _ := s.Members().Node(session.Node); s.Members().RebootProves(session.Node) {
 		r.machine.BootID, r.machine.Hardware = n.BootID, n.Hardware // the log has the session, and so its boot
 	}
-	if s.Doubt().Opened == 0 {
-		return // these releases were corrected after a loss, and may still name positions in it
-	}
-
-	add := func(p *gulmv1.Position) (known bool) {
-		r.seen = append(r.seen, &gulmv1.LogPosition{Term: p.GetTerm(), Index: p.GetIndex()})
-		return p != nil
-	}
-	if v := m.GetVouch(); v != nil && s.ClusterLease() == 0 { // with leases only, nothing is held without a process
-		r.unknown = !add(v.GetLeft())
-	}
-	vouched := map[uint64]bool{}
-	for _, p := range m.GetVouch().GetPrograms() {
-		vouched[p.GetSession()] = add(p.GetSeen())
-	}
-	if session.Number == 0 {
-		return
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, number := range slices.Concat(s.Members().Programs(session.Number), m.GetPrograms().GetSessions()) {
-		r.unknown = r.unknown || !vouched[number] && !t.cleared[number]
-	}
+	// That position says nothing about the programs of a node daemon.
+	r.unknown = s.Doubt().Opened != 0 && session.Number != 0 && len(s.Members().Programs(session.Number)) > 0
 }
 
 // Contains reports whether this log has all that the master of a position's term had up to its index.

@@ -25,14 +25,11 @@ func TestReport_PositionInAnotherLogCountsOnlyInADoubt(t *testing.T) {
 	}
 }
 
-// Releases up to 0.3.0 keep these statements after a doubt has judged them.
-func TestReport_OlderReleaseIsJudgedStrictlyOnlyInADoubt(t *testing.T) {
-	for name, change := range map[string]func(lostTerm uint64, a *gulmv1.Attach, m *gulmv1.SessionRequest){
-		"no term":                  func(_ uint64, a *gulmv1.Attach, _ *gulmv1.SessionRequest) { a.SeenTerm, a.SeenIndex = 0, lostIndex },
-		"results without an index": func(_ uint64, a *gulmv1.Attach, _ *gulmv1.SessionRequest) { a.SeenMore = true },
-		"the kernel's position": func(lostTerm uint64, _ *gulmv1.Attach, m *gulmv1.SessionRequest) {
-			m.Vouch = &gulmv1.Vouch{Left: &gulmv1.Position{Term: lostTerm, Index: lostIndex}}
-		},
+// A client without `machine` keeps these statements after a doubt has judged them.
+func TestReport_SessionAloneIsJudgedStrictlyOnlyInADoubt(t *testing.T) {
+	for name, change := range map[string]func(*gulmv1.Attach){
+		"no term":                  func(a *gulmv1.Attach) { a.SeenTerm, a.SeenIndex = 0, lostIndex },
+		"results without an index": func(a *gulmv1.Attach) { a.SeenMore = true },
 	} {
 		for _, open := range []bool{false, true} {
 			onRig(t, 1, func(r *rig) {
@@ -42,27 +39,25 @@ func TestReport_OlderReleaseIsJudgedStrictlyOnlyInADoubt(t *testing.T) {
 					r.Apply(state.CloseDoubt{Term: r.Number})
 				}
 				a, m := &gulmv1.Attach{Node: "n1", SeenTerm: term, SeenIndex: 1}, &gulmv1.SessionRequest{}
-				change(term, a, m)
+				change(a)
 				r.Want(name+": rejected", r.CheckStream(r.Ctx, x, a, m) != nil, open)
 			})
 		}
 	}
 }
 
-func TestReport_OlderReleaseIsJudgedByItsTerm(t *testing.T) {
+func TestReport_SessionAloneIsJudgedByItsTerm(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		daemon := r.Holder("n1")
-		program, _ := r.State().Members().Session(r.Login("n1", rigtest.ProgramOf(daemon)))
+		x, _ := r.State().Members().Session(r.Holder("n1"))
 		term := r.loseAndElect()
 		complete := &gulmv1.Attach{Node: "n1", SeenTerm: term - 1, SeenIndex: 1, SeenMore: true}
-		r.Must(r.CheckStream(r.Ctx, program, complete, &gulmv1.SessionRequest{}))
-		r.Must(r.checkStream(daemon, Position{term, 1}, &gulmv1.SessionRequest{Beat: 1}))
+		r.Must(r.CheckStream(r.Ctx, x, complete, &gulmv1.SessionRequest{Beat: 1}))
 		r.Want("waits for results of a term that has lost nothing", r.waitsForN1(), false)
-		r.Want("served after a term that the log lacks", r.checkStream(daemon, Position{term + 1, 1}, &gulmv1.SessionRequest{}) == nil, false)
+		r.Want("served after a term that the log lacks", r.checkStream(x.Number, Position{term + 1, 1}, &gulmv1.SessionRequest{}) == nil, false)
 	})
 }
 
-func TestReport_OlderSessionNamesTheBootThatIsAhead(t *testing.T) {
+func TestReport_SessionAloneNamesTheBootThatIsAhead(t *testing.T) {
 	for _, container := range []bool{false, true} {
 		onRig(t, 1, func(r *rig) {
 			session := r.Holder("n1", func(req *member.LoginRequest) {
@@ -77,24 +72,19 @@ func TestReport_OlderSessionNamesTheBootThatIsAhead(t *testing.T) {
 	}
 }
 
-// A cluster that fences needs the position of the kernel, and one with leases only needs the end of each job.
-func TestReport_WhatLeavesAPositionUnknown(t *testing.T) {
+// Only a cluster with leases only needs the end of each job.
+func TestReport_JobOfAnEndedSessionLeavesAPositionUnknown(t *testing.T) {
 	for _, leasesOnly := range []bool{false, true} {
-		for _, missing := range []string{"kernel", "job"} {
-			onRig(t, 1, func(r *rig) {
-				if leasesOnly {
-					r.useLeasesOnly()
-				}
-				daemon := r.Login("n1")
-				term := r.loseAndElect()
-				m := &gulmv1.SessionRequest{Beat: 1, Vouch: &gulmv1.Vouch{}}
-				if missing == "job" {
-					m = &gulmv1.SessionRequest{Beat: 1, Machine: r.seen("boot", term, 1), Programs: &gulmv1.Programs{Sessions: []uint64{lostIndex}}}
-				}
-				r.Must(r.checkStream(daemon, Position{term, 1}, m))
-				r.Want("waits for the "+missing, r.waitsForN1(), leasesOnly == (missing == "job"))
-			})
-		}
+		onRig(t, 1, func(r *rig) {
+			if leasesOnly {
+				r.useLeasesOnly()
+			}
+			daemon := r.Login("n1")
+			term := r.loseAndElect()
+			m := &gulmv1.SessionRequest{Beat: 1, Machine: r.seen("boot", term, 1), Programs: &gulmv1.Programs{Sessions: []uint64{lostIndex}}}
+			r.Must(r.checkStream(daemon, Position{term, 1}, m))
+			r.Want("waits for the job", r.waitsForN1(), leasesOnly)
+		})
 	}
 }
 

@@ -33,12 +33,16 @@ story_upgrade() { # a cluster and a directory of the last release are upgraded, 
 	local name
 	bin=$GULM_RELEASE_BIN PATH=$GULM_RELEASE_BIN:$PATH live_history
 	start_holder
+	cp "$bin/gulm_tool" .
+	ssh fs4 'cat >/root/gulm_noded && chmod +x /root/gulm_noded' <"$bin/gulm_noded"
+	follow maintenance.md 'Upgrade the lock servers' 1
+	rm gulm_tool
 	cp --remove-destination "$bin"/* "$dir/power/bin/"
 	for name in lk1 lk2 lk3; do
-		follow maintenance.md 'Upgrade the lock servers' 1 $name
+		follow maintenance.md 'Upgrade the lock servers' 2 $name
 		eventually gulm_tool status --check
 	done
-	follow maintenance.md 'Upgrade the lock servers' 2 <<<yes
+	follow maintenance.md 'Upgrade the lock servers' 3 <<<yes
 	healthy lk1 lk2 lk3 fs4
 	holder_undisturbed
 	check "fenced machines" "" "$(fenced)"

@@ -244,6 +244,7 @@ func TestReplicaConfig_PassesSafetyChecks(t *testing.T) {
 		}
 		for what, passed := range map[string]bool{
 			"the level":          cfg.CheckLevel(1) != nil,
+			"the oldest level":   cfg.MinLevel == codec.Oldest && cfg.MinRelease != "",
 			"the longest expiry": cfg.Expiry != nil && cfg.Expiry() == time.Hour,
 			"the node daemon":    cfg.Node != nil && cfg.Node(),
 			"the disks":          cfg.Roster != nil,

@@ -96,6 +96,9 @@ type Config struct {
 	// CheckLevel, when set, returns an error if a server of that level cannot take part. It must
 	// be safe for concurrent use. Without it, all servers must run the same release.
 	CheckLevel func(level uint32) error
+	// MinLevel is the lowest Level of a server that this one talks to, whatever level the cluster has. MinRelease is the first version with it.
+	MinLevel   uint32
+	MinRelease string
 	// VerifyPeer, when set, compares the name that the other end of conn claims
 	// with what its certificate proves. conn is the one that Stream has made. An
 	// error refuses the connection.
@@ -253,7 +256,7 @@ func (c Config) forRoster() roster.Config {
 // forLink returns the settings of the connections.
 func (c Config) forLink() link.Config {
 	return link.Config{
-		Config: c.forRoster(), Stream: c.Stream, Log: c.Log,
+		Config: c.forRoster(), Stream: c.Stream, Log: c.Log, MinLevel: c.MinLevel, MinRelease: c.MinRelease,
 		HeartbeatTimeout: c.HeartbeatTimeout, HelloTimeout: c.HelloTimeout, MaxHandshakes: c.MaxHandshakes,
 		CheckMember: c.forDisk().CheckMember, OnMismatch: c.OnMismatch, Roster: c.Roster, VerifyPeer: c.VerifyPeer, NoRedial: c.hooks.noRedial,
 	}

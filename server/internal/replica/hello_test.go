@@ -176,6 +176,7 @@ func TestMismatchIsRefusedAndReportedOnBothSides(t *testing.T) {
 		{"cluster", func(cfg *Config) { cfg.Cluster = "beta" }},
 		{"config", func(cfg *Config) { cfg.ConfigDigest = "nodes=2" }},
 		{"level", func(cfg *Config) { cfg.Level = 1 }},
+		{"level", func(cfg *Config) { cfg.Level, cfg.MinLevel = 3, 3 }}, // although the cluster's level admits the other one
 		{"server", func(cfg *Config) {
 			cfg.VerifyPeer = func(net.Conn, string) error { return fmt.Errorf("no certificate") }
 		}},

@@ -20,6 +20,8 @@ type Config struct {
 	Log                            *slog.Logger
 	HeartbeatTimeout, HelloTimeout time.Duration
 	MaxHandshakes                  int
+	MinLevel                       uint32
+	MinRelease                     string
 	// CheckMember returns an error if a roster has no disk of this server.
 	CheckMember func(handshake.Roster) error
 

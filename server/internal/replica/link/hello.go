@@ -105,6 +105,10 @@ func (s *Layer) examinePeer(conn net.Conn, h handshake.Hello, want string) hands
 			return refuse(handshake.VerdictLevel, "the binary of server %s is too old: %v", h.Server, err)
 		}
 	}
+	if h.Level < s.cfg.MinLevel {
+		return refuse(handshake.VerdictLevel, "the binary of server %s is too old for a rolling upgrade to %s: install %s on all lock servers first, "+
+			"or stop the whole cluster for its upgrade", h.Server, s.cfg.Release, s.cfg.MinRelease)
+	}
 
 	changed, err := s.registry.Learn(h.Roster)
 	if err != nil {

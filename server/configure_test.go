@@ -205,15 +205,14 @@ func TestConfigure_RepeatedLogin(t *testing.T) {
 
 // TestConfigure_TimesOfAProgram: the servers judge a program by the silence of its node daemon, so it is told
 // the expiry time of that one, also if the configuration has another one by now.
-// Below level 5 the daemon keeps a shorter one, and at any level a longer one.
+// The daemon keeps a longer one.
 func TestConfigure_TimesOfAProgram(t *testing.T) {
-	checkTimesOfAProgram(t, 4, "7.0", 6000)
-	checkTimesOfAProgram(t, 5, "1.5", 6000)
-	checkTimesOfAProgram(t, 5, "7.0", 21000)
+	checkTimesOfAProgram(t, "1.5", 6000)
+	checkTimesOfAProgram(t, "7.0", 21000)
 }
 
-func checkTimesOfAProgram(t *testing.T, level uint32, rate string, want int64) {
-	bubble(t, gulmtest.ClusterOptions{Level: level}, func(t *testing.T, w *world) {
+func checkTimesOfAProgram(t *testing.T, rate string, want int64) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		request := &gulmv1.LoginRequest{Cluster: "sim", Node: "n1", BootId: "b1", LoginId: []byte("0123456789abcdef"), Process: "daemon"}
 		daemon, err := w.core(w.Master()).Login(t.Context(), request)
 		if err != nil {

@@ -15,7 +15,6 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 // position returns the term and the end of the master's log.
@@ -54,22 +53,20 @@ func TestDoubt_OlderClientIsJudgedByItsPosition(t *testing.T) {
 
 // The log has an earlier boot of the machine. The login of the present one is no proof that the lost lock is over.
 func TestDoubt_LostLoginAfterAReboot(t *testing.T) {
-	for _, level := range []uint32{3, codec.Newest} {
-		bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2, Level: level}, func(t *testing.T, w *world) {
-			a := w.boot("n1")
-			w.boot("n2")
-			w.LoseEntries(func() {
-				w.Node("n2").Kill()
-				w.Await(time.Minute, "boot", func() bool { return w.Node("n2").Boot(holdAndLogInAgain) })
-				time.Sleep(2 * expiry)
-			})
-			before := len(w.Power.CallsFor("n2"))
-			a.startLock("x", client.EX).granted(time.Hour)
-			if len(w.Power.CallsFor("n2")) == before {
-				t.Errorf("level %d: two holders", level)
-			}
+	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, func(t *testing.T, w *world) {
+		a := w.boot("n1")
+		w.boot("n2")
+		w.LoseEntries(func() {
+			w.Node("n2").Kill()
+			w.Await(time.Minute, "boot", func() bool { return w.Node("n2").Boot(holdAndLogInAgain) })
+			time.Sleep(2 * expiry)
 		})
-	}
+		before := len(w.Power.CallsFor("n2"))
+		a.startLock("x", client.EX).granted(time.Hour)
+		if len(w.Power.CallsFor("n2")) == before {
+			t.Error("two holders")
+		}
+	})
 }
 
 // holdAndLogInAgain takes the lock x, and relies on the fence. After the end of its session it logs in again, as a node daemon does.

@@ -122,7 +122,6 @@ func TestDoubt_LateMachineWithALongLeaseReports(t *testing.T) {
 	for name, opt := range map[string]gulmtest.ClusterOptions{
 		"fenced":      withShortDelay(2),
 		"unfenced":    withShortDelay(2),
-		"level 4":     {Servers: 1, Nodes: 2, Level: 4},
 		"leases only": {Servers: 1, Nodes: 2, ClusterLease: longLease},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -211,11 +210,8 @@ func TestDoubt_NoReturnWhileTheNextHolderMayRun(t *testing.T) {
 
 // The same, but n1 is reachable, so the doubt ends before n2's lease does. n1 may have written under that lock.
 func TestDoubt_NoReturnAfterTheEndOfALeaseMayBeLost(t *testing.T) {
-	level4 := withShortDelay(2)
-	level4.Level = 4
 	for name, opt := range map[string]gulmtest.ClusterOptions{
 		"fenced":      withShortDelay(2),
-		"level 4":     level4,
 		"leases only": {Servers: 1, Nodes: 2, ClusterLease: lease},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -264,17 +260,6 @@ func TestDoubt_StatusNamesAMachineThatCannotBeFenced(t *testing.T) {
 		}
 		x.granted(3 * shortDelay)
 		w.wantFenced("n3")
-	})
-}
-
-func TestDoubt_StatusOffersNoReportThatLevel4Ignores(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2, Level: 4}, func(t *testing.T, w *world) {
-		machineStates["may return"](w)
-		w.Blackout(time.Second, 0)
-		text := strings.Join(w.status(w.AwaitMaster(time.Minute)).GetWaitingFor(), "; ")
-		if want := "node n2 cannot be fenced now, so the wait lasts until it has rebooted, or its lease has ended"; !strings.Contains(text, want) {
-			t.Errorf("%q lacks %q", text, want)
-		}
 	})
 }
 

@@ -14,7 +14,6 @@ import (
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/member"
 )
 
@@ -73,25 +72,23 @@ func TestDoubt_forgottenLockIsFenced(t *testing.T) {
 // TestDoubt_forgottenUnlockIsNotRepaired: a node that has seen a lost entry is fenced, also if it holds nothing that the
 // servers lack. One whose request was lost before its reply arrived sends it again.
 func TestDoubt_forgottenUnlockIsNotRepaired(t *testing.T) {
-	for _, level := range []uint32{3, codec.Newest} {
-		bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2, Level: level}, func(t *testing.T, w *world) {
-			a, b := w.boot("n1"), w.boot("n2")
-			unlocked := a.take("x", client.EX)
-			disk := w.CopyDisk("lk1")
-			if err := unlocked.UnlockWait(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			w.Net.CutOneWay("lk1", "n2")
-			x := b.startLock("x", client.EX)
-			time.Sleep(100 * time.Millisecond)
-			w.Net.Break("lk1", "n2")
-			w.ForgetSince("lk1", disk)
-			w.Net.HealAll()
+	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, func(t *testing.T, w *world) {
+		a, b := w.boot("n1"), w.boot("n2")
+		unlocked := a.take("x", client.EX)
+		disk := w.CopyDisk("lk1")
+		if err := unlocked.UnlockWait(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		w.Net.CutOneWay("lk1", "n2")
+		x := b.startLock("x", client.EX)
+		time.Sleep(100 * time.Millisecond)
+		w.Net.Break("lk1", "n2")
+		w.ForgetSince("lk1", disk)
+		w.Net.HealAll()
 
-			w.grantedAfterFence(x, "n1")
-			w.wantFenced("n1")
-		})
-	}
+		w.grantedAfterFence(x, "n1")
+		w.wantFenced("n1")
+	})
 }
 
 // TestDoubt_forgottenLogin: the login of a node is lost together with its lock. The node is fenced.
@@ -137,22 +134,20 @@ func TestDoubt_forgottenTwice(t *testing.T) {
 // TestDoubt_twoHarmlessOnes: the power of the only server fails again before the first doubt has ended. The positions that the
 // nodes have got in between are not lost.
 func TestDoubt_twoHarmlessOnes(t *testing.T) {
-	for _, level := range []uint32{3, codec.Newest} {
-		bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2, Level: level}, func(t *testing.T, w *world) {
-			a, b := w.boot("n1"), w.boot("n2")
-			held := a.take("held", client.EX)
-			for range 3 {
-				w.Blackout(time.Second, 0)
-				w.AwaitMaster(time.Minute)
-				time.Sleep(expiry / 2)
-			}
-			b.startLock("x", client.EX).granted(time.Minute)
-			if err := held.Valid(); err != nil {
-				t.Error(err)
-			}
-			w.checkNoneExpired()
-		})
-	}
+	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, func(t *testing.T, w *world) {
+		a, b := w.boot("n1"), w.boot("n2")
+		held := a.take("held", client.EX)
+		for range 3 {
+			w.Blackout(time.Second, 0)
+			w.AwaitMaster(time.Minute)
+			time.Sleep(expiry / 2)
+		}
+		b.startLock("x", client.EX).granted(time.Minute)
+		if err := held.Valid(); err != nil {
+			t.Error(err)
+		}
+		w.checkNoneExpired()
+	})
 }
 
 // TestDoubt_otherLog: a node has gone on after a loss, and waits for a lock. Then the server has the log from

@@ -196,19 +196,6 @@ func TestForgottenByAll_ValuesAreInvalid(t *testing.T) {
 	})
 }
 
-// TestDoubt_ValuesAtLevel1: older servers could not follow, so the blocks stay as the log has them, and the master warns.
-func TestDoubt_ValuesAtLevel1(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 1, Level: 1}, func(t *testing.T, w *world) {
-		kept := w.boot("n1").space("kept", client.JoinOptions{KeepValues: true})
-		w.writeValue(kept, "r", "v1")
-		w.loseEntries(func() { w.writeValue(kept, "r", "v2") })
-		w.wantValue(w.bootAfterFence("n1").space("kept", client.JoinOptions{KeepValues: true}), "r", "v1")
-		if n := len(w.logs.find("value blocks may be stale, and cannot be invalidated before the upgrade is finished")); n != 1 {
-			t.Errorf("%d warnings", n)
-		}
-	})
-}
-
 func TestValue_SpoiledBeforeFirstWrite(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 1}, func(t *testing.T, w *world) {
 		a := w.boot("n1")

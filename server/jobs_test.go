@@ -94,21 +94,6 @@ func TestReportKill_CountsOnceAcrossFailoverAndSessions(t *testing.T) {
 	})
 }
 
-func TestJobs_LeaveNothingInTheLogBelowLevel4(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{Level: 3}, func(t *testing.T, w *world) {
-		daemon := w.login("n1", w.Master())
-		w.requestJob(daemon, 1, gulmv1.JobWait_JOB_WAIT_LIMITED, "jobs", "backup")
-		if err := w.reportKill(daemon, 1, "backup"); !errors.Is(err, gulmerr.ErrVersion) {
-			t.Errorf("report: %v", err)
-		}
-		if got := w.jobMetrics(w.Master()); got[`gulm_jobs_running{lockspace="jobs",wait="unknown"}`] != 1 {
-			t.Error(got)
-		}
-		w.awaitState("n1", member.Fenced, time.Minute)
-		w.wantJobEvents()
-	})
-}
-
 func TestJobs_OnlyRunningOnesCountAndKeepTheirAge(t *testing.T) {
 	const limited, unlimited = gulmv1.JobWait_JOB_WAIT_LIMITED, gulmv1.JobWait_JOB_WAIT_UNLIMITED
 	bubble(t, patientCluster, func(t *testing.T, w *world) {

@@ -75,10 +75,6 @@ func TestDropValues_TheyAreNotValidAfterwards(t *testing.T) {
 			t.Errorf("token %d follows %d", after, before)
 		}
 	})
-	bubble(t, gulmtest.ClusterOptions{Level: 4}, func(_ *testing.T, w *world) {
-		w.boot("n1").leaveValue("orders")
-		w.wantDrop("orders", gulmerr.ErrLevel)
-	})
 }
 
 // visit logs a host in and out.

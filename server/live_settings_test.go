@@ -202,22 +202,21 @@ func TestSettings_AreLive(t *testing.T) {
 
 // S5: a node that has taken a longer expiry time keeps it with every later master and configuration.
 func TestExpiry_RaisedOneOutlastsARollback(t *testing.T) {
-	for level, want := range map[uint32]time.Duration{4: 6 * time.Second, 5: 30 * time.Second} {
-		bubble(t, gulmtest.ClusterOptions{Level: level}, func(t *testing.T, w *world) {
-			u := w.boot("n1")
-			u.take("r", client.EX)
-			w.set("allowed_misses", "14")
-			w.set("allowed_misses", "2")
-			if got := u.node.Expiry(); got != want {
-				t.Errorf("level %d: the node's expiry time is %v, want %v", level, got, want)
-			}
-			w.disconnect("n1")
-			w.KillServer(w.Master())
-			w.Await(time.Minute, "the loss of the locks", func() bool { return u.countEvents(client.EventLost) > 0 })
-			if n := w.member("n1"); n.State != member.LoggedIn {
-				t.Errorf("level %d: n1 is %v before it was told", level, n.State)
-			}
-			w.awaitState("n1", member.Fenced, time.Minute)
-		})
-	}
+	const want = 30 * time.Second
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		u := w.boot("n1")
+		u.take("r", client.EX)
+		w.set("allowed_misses", "14")
+		w.set("allowed_misses", "2")
+		if got := u.node.Expiry(); got != want {
+			t.Errorf("the node's expiry time is %v, want %v", got, want)
+		}
+		w.disconnect("n1")
+		w.KillServer(w.Master())
+		w.Await(time.Minute, "the loss of the locks", func() bool { return u.countEvents(client.EventLost) > 0 })
+		if n := w.member("n1"); n.State != member.LoggedIn {
+			t.Errorf("n1 is %v before it was told", n.State)
+		}
+		w.awaitState("n1", member.Fenced, time.Minute)
+	})
 }

@@ -10,21 +10,19 @@ import (
 )
 
 func TestValue_FirstWriterFails(t *testing.T) {
-	for level, want := range map[uint32]string{2: "", 3: notValid} {
-		bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2, Level: level}, func(_ *testing.T, w *world) {
-			a, b := w.boot("n1"), w.boot("n2")
-			keep := client.JoinOptions{KeepValues: true}
-			b.take("r", client.NL)
-			w.lockValue(a.Lockspace, "r", client.EX)
-			w.lockValue(a.space("kept", keep), "idle", client.EX)
-			w.Node("n1").Kill()
+	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, func(_ *testing.T, w *world) {
+		a, b := w.boot("n1"), w.boot("n2")
+		keep := client.JoinOptions{KeepValues: true}
+		b.take("r", client.NL)
+		w.lockValue(a.Lockspace, "r", client.EX)
+		w.lockValue(a.space("kept", keep), "idle", client.EX)
+		w.Node("n1").Kill()
 
-			w.wantValue(b.Lockspace, "r", want)
-			kept := b.space("kept", keep)
-			w.wantValue(kept, "idle", want)
-			w.wantValue(kept, "other", "")
-			w.writeValue(kept, "idle", "v1")
-			w.wantValue(kept, "idle", "v1")
-		})
-	}
+		w.wantValue(b.Lockspace, "r", notValid)
+		kept := b.space("kept", keep)
+		w.wantValue(kept, "idle", notValid)
+		w.wantValue(kept, "other", "")
+		w.writeValue(kept, "idle", "v1")
+		w.wantValue(kept, "idle", "v1")
+	})
 }

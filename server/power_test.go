@@ -24,17 +24,11 @@ import (
 // lostAgent is how long the agent of a lost master may take effect: its start, its timeout and the settle time.
 const lostAgent = 5*time.Second + time.Minute + settle
 
-// withPowerOn runs a test in a cluster whose switch has an on, once the cluster has reached its level.
+// withPowerOn runs a test in a cluster whose switch has an on.
 func withPowerOn(t *testing.T, opt gulmtest.ClusterOptions, test func(t *testing.T, w *world)) {
 	t.Helper()
 	opt.PowerOn = true
-	bubble(t, opt, func(t *testing.T, w *world) {
-		w.Await(time.Minute, "level 2", func() (reached bool) {
-			w.view(w.Master(), func(s *state.State) { reached = s.Level() >= 2 || opt.Level == 1 })
-			return reached
-		})
-		test(t, w)
-	})
+	bubble(t, opt, test)
 }
 
 // failHolder kills n1 while it holds a lock, and returns the request of n2 for that lock.
@@ -66,24 +60,20 @@ func (w *world) acknowledgeAs(name string) error {
 }
 
 func TestPowerOn_LocksDoNotWaitForIt(t *testing.T) {
-	for _, level := range []uint32{1, 2} {
-		withPowerOn(t, gulmtest.ClusterOptions{Level: level}, func(t *testing.T, w *world) {
-			x := w.failHolder(fencetest.Behaviour{OnDelay: 15 * time.Second})
-			w.awaitOff("n1")
-			off := time.Now()
-			if took := x.granted(time.Minute).Sub(off); (took > 14*time.Second) != (level == 1) || level == 2 && took > time.Second {
-				t.Errorf("level %d: the lock was granted %v after the off", level, took)
-			}
-			if level == 2 {
-				w.checkShown(diagnosis.KindPowerOn, diagnosis.Handled)
-			}
-			w.awaitOn("n1", 16*time.Second)
-			w.awaitOnlyAbsent()
-			if a := w.member("n1").Fence.Attempts; len(a) != 2 || a[1].Agent != "fence_sim on" {
-				t.Errorf("level %d: the ledger has %+v", level, a)
-			}
-		})
-	}
+	withPowerOn(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		x := w.failHolder(fencetest.Behaviour{OnDelay: 15 * time.Second})
+		w.awaitOff("n1")
+		off := time.Now()
+		if took := x.granted(time.Minute).Sub(off); took > time.Second {
+			t.Errorf("the lock was granted %v after the off", took)
+		}
+		w.checkShown(diagnosis.KindPowerOn, diagnosis.Handled)
+		w.awaitOn("n1", 16*time.Second)
+		w.awaitOnlyAbsent()
+		if a := w.member("n1").Fence.Attempts; len(a) != 2 || a[1].Agent != "fence_sim on" {
+			t.Errorf("the ledger has %+v", a)
+		}
+	})
 }
 
 // TestPowerOn_MasterKilledAtEachStep: the master is killed when it has stored a step, which the others may not have.
@@ -287,23 +277,6 @@ func TestPowerOn_DeviceWithoutAnswer(t *testing.T) {
 		}
 		w.Power.Cut("n1") // the abandoned off, later than expected
 		w.awaitOn("n1", 3*settle)
-	})
-}
-
-// TestPowerOn_Level1NamesTheMachineThatIsOff: nothing is owed at level 1, but the outlet is asked before the login.
-func TestPowerOn_Level1NamesTheMachineThatIsOff(t *testing.T) {
-	withPowerOn(t, gulmtest.ClusterOptions{Level: 1}, func(_ *testing.T, w *world) {
-		w.boot("n1")
-		time.Sleep(firstRehearse + 5*time.Second)
-		w.Power.Set("n1", fencetest.Behaviour{Delay: 20 * time.Second, Lands: true, Late: true, Power: fence.PowerOff})
-		w.kill("n1")
-		w.Await(time.Minute, "the agent", func() bool { return len(w.Power.CallsFor("n1")) > 0 })
-		w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) { _, _ = boot.Dial(ctx) })
-		time.Sleep(2 * settle)
-		w.checkShown(diagnosis.KindMachineOff, diagnosis.Warning)
-		w.Power.Set("n1", fencetest.Behaviour{})
-		w.boot("n1")
-		w.awaitWell()
 	})
 }
 

@@ -73,48 +73,44 @@ func TestSBD_AnswerBelongsToOneIncarnation(t *testing.T) {
 }
 
 func TestSBD_SilenceOfALiveNodeWithdrawsTheAnswer(t *testing.T) {
-	for _, level := range []uint32{1, 2} {
-		bubble(t, gulmtest.ClusterOptions{Servers: fewServers, Settings: noRehearsals, Level: level}, func(t *testing.T, w *world) {
-			w.configure(`"fence_sim"`, `"fence_sbd"`)
-			w.boot("n1")
-			w.Await(time.Second, "the answer", func() bool { return w.trusted("n1") })
-			time.Sleep(time.Minute)
-			if asked := w.Power.Asked("n1"); asked != 1 {
-				t.Errorf("level %d: asked %d times", level, asked)
-			}
-			w.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone})
-			if w.rehearse("n1"); w.trusted("n1") {
-				t.Errorf("level %d: an sbd that has left still counts", level)
-			}
-		})
-	}
+	bubble(t, gulmtest.ClusterOptions{Servers: fewServers, Settings: noRehearsals}, func(t *testing.T, w *world) {
+		w.configure(`"fence_sim"`, `"fence_sbd"`)
+		w.boot("n1")
+		w.Await(time.Second, "the answer", func() bool { return w.trusted("n1") })
+		time.Sleep(time.Minute)
+		if asked := w.Power.Asked("n1"); asked != 1 {
+			t.Errorf("asked %d times", asked)
+		}
+		w.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone})
+		if w.rehearse("n1"); w.trusted("n1") {
+			t.Error("an sbd that has left still counts")
+		}
+	})
 }
 
 // TestSBD_LockServersAnswerDoesNotCountForItsNode: sbd may have stopped while only the lock server was logged in.
 func TestSBD_LockServersAnswerDoesNotCountForItsNode(t *testing.T) {
-	for _, level := range []uint32{1, 2} {
-		bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals, FenceServers: true, Level: level}, func(t *testing.T, w *world) {
-			w.configure(`"fence_sim"`, `"fence_sbd"`)
-			w.Await(time.Minute, "the answer", func() bool { return w.trusted("lk1") })
+	bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals, FenceServers: true}, func(t *testing.T, w *world) {
+		w.configure(`"fence_sim"`, `"fence_sbd"`)
+		w.Await(time.Minute, "the answer", func() bool { return w.trusted("lk1") })
 
-			// This rehearsal has its answer before the login, and ends after it.
-			done := make(chan error, 1)
-			admin, asked := w.admin(w.Master()), w.Power.Asked("lk1")
-			go func() {
-				_, err := admin.RehearseFence(t.Context(), &gulmv1.RehearseFenceRequest{Node: "lk1"})
-				done <- err
-			}()
-			w.Await(time.Second, "the ping", func() bool { return w.Power.Asked("lk1") > asked })
-			w.Power.Set("lk1", fencetest.Behaviour{Power: fence.PowerUntested}) // neither answers nor withdraws
-			n := w.member("lk1")
-			w.login("lk1", w.Master(), func(r *gulmv1.LoginRequest) { r.BootId = n.BootID })
-			if err := <-done; err != nil || w.member("lk1").Incarnation != n.Incarnation || w.trusted("lk1") {
-				t.Errorf("level %d: lk1 is %+v, error %v", level, w.member("lk1"), err)
-			}
-			w.Power.Set("lk1", fencetest.Behaviour{})
-			w.Await(10*time.Second, "the new answer", func() bool { return w.trusted("lk1") })
-		})
-	}
+		// This rehearsal has its answer before the login, and ends after it.
+		done := make(chan error, 1)
+		admin, asked := w.admin(w.Master()), w.Power.Asked("lk1")
+		go func() {
+			_, err := admin.RehearseFence(t.Context(), &gulmv1.RehearseFenceRequest{Node: "lk1"})
+			done <- err
+		}()
+		w.Await(time.Second, "the ping", func() bool { return w.Power.Asked("lk1") > asked })
+		w.Power.Set("lk1", fencetest.Behaviour{Power: fence.PowerUntested}) // neither answers nor withdraws
+		n := w.member("lk1")
+		w.login("lk1", w.Master(), func(r *gulmv1.LoginRequest) { r.BootId = n.BootID })
+		if err := <-done; err != nil || w.member("lk1").Incarnation != n.Incarnation || w.trusted("lk1") {
+			t.Errorf("lk1 is %+v, error %v", w.member("lk1"), err)
+		}
+		w.Power.Set("lk1", fencetest.Behaviour{})
+		w.Await(10*time.Second, "the new answer", func() bool { return w.trusted("lk1") })
+	})
 }
 
 func TestSBD_AnswerEndsWithTheLogout(t *testing.T) {
@@ -131,20 +127,18 @@ func TestSBD_AnswerEndsWithTheLogout(t *testing.T) {
 
 // TestSBD_AnswerOutlivesItsMastersMachine: no other master could get one.
 func TestSBD_AnswerOutlivesItsMastersMachine(t *testing.T) {
-	for _, level := range []uint32{1, 2} {
-		bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals, FenceServers: true, Level: level}, func(t *testing.T, w *world) {
-			w.configure(`"fence_sim"`, `"fence_sbd"`)
-			dead := w.Master()
-			w.Await(time.Minute, "the answer", func() bool { return w.trusted(dead) })
-			w.Power.Set(dead, fencetest.Behaviour{Power: fence.PowerNone, Fail: -1})
-			w.KillServer(dead)
-			w.AwaitMaster(time.Minute)
-			w.awaitState(dead, member.Expired, 5*time.Minute)
-			if !w.trusted(dead) {
-				t.Errorf("level %d: %s is %+v", level, dead, w.member(dead))
-			}
-		})
-	}
+	bubble(t, gulmtest.ClusterOptions{Settings: noRehearsals, FenceServers: true}, func(t *testing.T, w *world) {
+		w.configure(`"fence_sim"`, `"fence_sbd"`)
+		dead := w.Master()
+		w.Await(time.Minute, "the answer", func() bool { return w.trusted(dead) })
+		w.Power.Set(dead, fencetest.Behaviour{Power: fence.PowerNone, Fail: -1})
+		w.KillServer(dead)
+		w.AwaitMaster(time.Minute)
+		w.awaitState(dead, member.Expired, 5*time.Minute)
+		if !w.trusted(dead) {
+			t.Errorf("%s is %+v", dead, w.member(dead))
+		}
+	})
 }
 
 // TestSBD_IsPingedUnderFenceCommand: a fence_node that the command calls reads the answer from the ledger.

@@ -2,12 +2,8 @@ package server
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -30,8 +26,6 @@ func (p *peers) rehearse(ctx context.Context, server string, l member.NodeID, o 
 	switch {
 	case ctx.Err() != nil:
 		return x, context.Cause(ctx)
-	case status.Code(err) == codes.Unimplemented:
-		return x, errors.New("its version tests fence devices only as master")
 	case err != nil:
 		return x, gulmerr.FromStatus(err)
 	}

@@ -45,24 +45,20 @@ func (w *world) leaveOrphan(node string) {
 }
 
 func TestSilent_DeadMachineWithOrphansIsFenced(t *testing.T) {
-	for _, level := range []uint32{3, 0} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			bubble(t, gulmtest.ClusterOptions{Servers: fewServers, Level: level}, func(t *testing.T, w *world) {
-				w.bootIdle("n1", withPrograms())
-				w.leaveOrphan("n1")
-				next := w.boot("n2").enqueue("r", client.EX)
-				time.Sleep(2 * expiry)
-				if next.answered() {
-					t.Fatal("the orphan blocks nothing")
-				}
-				w.disconnect("n1")
-				next.granted(time.Minute)
-				if got := w.historyOf("n1"); !strings.HasPrefix(got, "node_logged_in node_expired node_fenced") {
-					t.Errorf("events: %s", got)
-				}
-			})
-		})
-	}
+	bubble(t, gulmtest.ClusterOptions{Servers: fewServers}, func(t *testing.T, w *world) {
+		w.bootIdle("n1", withPrograms())
+		w.leaveOrphan("n1")
+		next := w.boot("n2").enqueue("r", client.EX)
+		time.Sleep(2 * expiry)
+		if next.answered() {
+			t.Fatal("the orphan blocks nothing")
+		}
+		w.disconnect("n1")
+		next.granted(time.Minute)
+		if got := w.historyOf("n1"); !strings.HasPrefix(got, "node_logged_in node_expired node_fenced") {
+			t.Errorf("events: %s", got)
+		}
+	})
 }
 
 func TestSilent_AckReleasesTheOrphansOfALoggedOutNode(t *testing.T) {
@@ -131,18 +127,5 @@ func TestSilent_ReturnToAnotherMasterRenewsTheLease(t *testing.T) {
 		w.reconnect("n1")
 		w.Await(lease, "the end of the session", func() bool { return u.node.State() == client.StateExpired })
 		w.agree()
-	})
-}
-
-func TestSilent_JobOutlastsAnOutageDuringAnUpgrade(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 1, ClusterLease: lease, Level: 3}, func(t *testing.T, w *world) {
-		held := w.bootIdle("n1", withPrograms()).leased().take("r", client.EX)
-		w.disconnect("n1")
-		time.Sleep(lease / 2)
-		w.reconnect("n1")
-		w.Await(lease, "a valid lock", func() bool { return held.Valid() == nil })
-		w.checkNoneExpired()
-		w.disconnect("n1")
-		w.awaitState("n1", member.LoggedOut, 2*lease)
 	})
 }

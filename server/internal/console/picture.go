@@ -228,7 +228,7 @@ func nodes(c *diagnosis.Cluster, s *scene) []Node {
 
 // hasTimedOut reports whether a node has failed, and its machine was not touched.
 func hasTimedOut(n *gulmv1.Node) bool {
-	if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_OUT { // below level 4
+	if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_OUT { // as a state from below level 4 has recorded it
 		return n.GetDeparture() == gulmv1.Departure_DEPARTURE_FAILED
 	}
 	return n.GetState() == gulmv1.NodeState_NODE_STATE_FENCED && n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_LEASE_ENDED

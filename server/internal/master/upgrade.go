@@ -64,8 +64,7 @@ func (t *term) foundersLevel() (level uint32, release string) {
 func (t *term) leaveOldLevel(begun state.BeginTerm) error {
 	var before state.Upgrade
 	t.m.cfg.Machine.View(func(s *state.State) { before = s.Upgrade() })
-	playsOldRelease := t.m.cfg.Machine.Level < codec.Oldest // only in tests
-	if before.Level >= codec.Oldest || playsOldRelease {
+	if before.Level >= codec.Oldest {
 		return nil
 	}
 

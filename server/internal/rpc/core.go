@@ -52,9 +52,9 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	login := state.Login{Configuration: version, TakesOver: req.GetTakesOver(), LoginRequest: member.LoginRequest{Node: req.GetNode(), BootID: req.GetBootId(), Process: req.GetProcess()}}
 	cluster := e.cfg.Cluster() // which may change meanwhile
 	login.Expiry = cluster.Expiry().Milliseconds()
-	login.Watchdog, login.WatchdogUse = req.GetWatchdogMs(), e.watchdogUse(req)
+	login.Watchdog, login.WatchdogUse = req.GetWatchdogMs(), small[member.WatchdogUse](req.GetWatchdogUse())
 	login.EndsWithdrawal = req.GetEndsWithdrawal()
-	login.Job = e.jobWait(req)
+	login.Job = jobWait(req)
 	login.BarsLogin = req.GetProgram().GetLoginUnanswered() && e.cfg.Machine.ClusterLevel() >= barRefusedLevel
 	login.Flags = flagsOf(req) | e.releaseFlag(req)
 	if cluster.IsUnfenced(req.GetNode()) {
@@ -70,7 +70,6 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 		return nil, err
 	}
 	login.Replaces = e.cfg.Master.Replaces(login.LoginRequest, callerAddress(ctx))
-	e.cfg.Machine.View(func(s *state.State) { login.Expiry = s.ExpiryOfLogin(&login.LoginRequest) }) // Apply does so only from level 5
 
 	earlier := e.nodeState(req.GetNode())
 	result, err := e.commitLogin(ctx, req, login)
@@ -208,8 +207,8 @@ func clip(s string) string {
 	return s
 }
 
-// The levels of state.Logout.BarsLogin and of state.Login.BarsLogin.
-const barLevel, barRefusedLevel = 5, 6
+// barRefusedLevel is the level of state.Login.BarsLogin.
+const barRefusedLevel = 6
 
 // Logout ends a session. It is no error if the session has ended already.
 func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {
@@ -238,7 +237,7 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 	}
 
 	logout := state.Logout{Session: found.Number, Shutdown: req.GetShutdown(), Ended: req.GetEnded()}
-	logout.BarsLogin = req.GetLoginUnanswered() && e.cfg.Machine.ClusterLevel() >= barLevel
+	logout.BarsLogin = req.GetLoginUnanswered()
 	logout.StaysArmed = req.GetStaysArmed() && e.pinnedWatchdog(found.Node) > 0 // there is no pin below the level of the field
 	if req.GetHoldMs() > 0 {
 		if err := e.cfg.Master.AddHold(&logout, req.GetHoldMs()); err != nil {

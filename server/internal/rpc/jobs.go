@@ -5,7 +5,6 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/metrics"
@@ -15,13 +14,10 @@ import (
 	"lock_gulmd/server/internal/state/member"
 )
 
-// jobLevel is the level from which the log has member.LoginRequest.Job and state.ReportKill.
-const jobLevel = 4
-
-// jobWait returns what a login says about its job, as far as the cluster can record it. It is never a reason to reject a login.
-func (e *Edge) jobWait(req *gulmv1.LoginRequest) member.JobWait {
+// jobWait returns what a login says about its job. It is never a reason to reject a login.
+func jobWait(req *gulmv1.LoginRequest) member.JobWait {
 	wait := small[member.JobWait](req.GetJob())
-	if wait > member.JobWaitUnlimited || e.cfg.Machine.ClusterLevel() < jobLevel {
+	if wait > member.JobWaitUnlimited {
 		return member.JobWaitUnknown
 	}
 	return wait
@@ -38,9 +34,6 @@ func (e *Edge) ReportKill(ctx context.Context, req *gulmv1.ReportKillRequest) (*
 	e.cfg.Machine.View(func(s *state.State) { daemon, err = e.session(ctx, s, req.GetSession(), req.GetLoginId()) })
 	if err != nil {
 		return nil, e.confirmed(ctx, err)
-	}
-	if e.cfg.Machine.ClusterLevel() < jobLevel {
-		return nil, gulmerr.New(gulmerr.ErrVersion, "events of jobs need level %d: finish the upgrade of the lock servers", jobLevel)
 	}
 
 	result, err := e.cfg.Master.Do(ctx, state.ReportKill{

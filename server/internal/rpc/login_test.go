@@ -137,9 +137,9 @@ func TestLogin_RecordsPromisedExpiry(t *testing.T) {
 }
 
 // If the entry with the longer time is lost, the next master ends the lease on time.
-func TestLogin_RaisesNoExpiryBeyondALeaseDuringAnUpgrade(t *testing.T) {
+func TestLogin_RaisesNoExpiryBeyondALease(t *testing.T) {
 	for lease, want := range map[uint32]int64{4000: 4000, 9000: 6000} {
-		withRigAt(t, 4, func(t *testing.T, r *rig) {
+		withRig(t, func(t *testing.T, r *rig) {
 			req := loginOf("n1", 1)
 			login := state.Login{LoginRequest: member.LoginRequest{Node: "n1", BootID: "boot", LoginID: member.LoginID(req.GetLoginId()), Expiry: 3000}}
 			a := &gulmv1.Attach{Node: "n1", Session: r.commit(login).Login.Number, LoginId: req.GetLoginId()}
@@ -148,8 +148,11 @@ func TestLogin_RaisesNoExpiryBeyondALeaseDuringAnUpgrade(t *testing.T) {
 				t.Errorf("lease %d: a repeated login is told %d ms, want %d: %v", lease, reply.GetExpiryMs(), want, err)
 			}
 
-			login.Expiry = 6000 // as a master of release 0.4.0 commits it
-			r.commit(login)
+			s := r.snapshot()
+			s.Members().RaiseExpiry("n1", 6000) // as an entry from below level 5 has done
+			var image bytes.Buffer
+			r.must(codec.WriteSnapshot(&image, s))
+			r.must(r.cfg.Machine.Restore(&image))
 			sent, err := r.talk("n1", a)
 			if len(sent) == 0 || sent[0].GetAttached().GetExpiryMs() != want {
 				t.Errorf("lease %d: a new stream is told %v, want %d ms: %v", lease, sent, want, err)

@@ -31,7 +31,6 @@ import (
 	"lock_gulmd/server/internal/outbox"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
 )
@@ -52,10 +51,7 @@ type noPeers struct{ net.Listener }
 func (noPeers) Dial(string, time.Duration) (net.Conn, error) { return nil, net.ErrClosed }
 
 // withRig runs a test in a synctest bubble, once the server is master.
-func withRig(t *testing.T, test func(*testing.T, *rig)) { withRigAt(t, codec.Newest, test) }
-
-// withRigAt is withRig for a cluster of a level.
-func withRigAt(t *testing.T, level uint32, test func(*testing.T, *rig)) {
+func withRig(t *testing.T, test func(*testing.T, *rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t}
 		nodes := `unfenced = ["web"]`
@@ -73,7 +69,6 @@ func withRigAt(t *testing.T, level uint32, test func(*testing.T, *rig)) {
 
 		hub, cluster := outbox.NewHub(0), func() *ccs.Config { return config }
 		m := machine.New(hub.Deliver)
-		m.Level = level
 		log, err := replica.Open(replica.Config{
 			Cluster: "safe", Server: "lk1", Servers: []replica.Peer{{Name: "lk1", RaftAddr: "127.0.1.1:40041"}}, Level: m.Level,
 			Memory: replica.NewMemory(), Stream: noPeers{bufconn.Listen(1)}, Digest: m.Digest, Fatal: func(err error) { t.Error(err) },

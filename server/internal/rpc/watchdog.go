@@ -6,24 +6,12 @@ import (
 	"strings"
 	"time"
 
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/rpc/status"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/retained"
 )
-
-// watchdogLevel is the level from which the log can hold a member.WatchdogUse.
-const watchdogLevel = 2
-
-// watchdogUse returns what a login says about its watchdog, as far as the cluster's level can record it.
-func (e *Edge) watchdogUse(req *gulmv1.LoginRequest) member.WatchdogUse {
-	if e.cfg.Machine.ClusterLevel() < watchdogLevel {
-		return member.WatchdogRaise
-	}
-	return small[member.WatchdogUse](req.GetWatchdogUse())
-}
 
 // hasNoOrphans reports whether no ended process has left locks to the node. It is false for "".
 func (e *Edge) hasNoOrphans(node string) (none bool) {

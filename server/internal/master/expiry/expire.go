@@ -122,10 +122,8 @@ type look struct {
 	serverBoots map[string]string
 	// awaited are nodes that have time to come back after a start of the whole cluster.
 	awaited map[string]bool
-	// left says what the nodes hold without a process.
-	left map[string]leftLocks
-	// revokes: the cluster's level has revocable expiries.
-	revokes bool
+	// left are the nodes that hold more than leases without a process.
+	left map[string]bool
 	// spaces are the lockspaces with several members.
 	spaces   []viewSpace
 	suspects []suspect // late nodes, each once, by name

@@ -10,7 +10,6 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"
 )
@@ -84,10 +83,7 @@ func (e *Expiry) nextLeaseEnd(l member.NodeID) (end state.LeaseEnded, left time.
 		next := slices.MinFunc(leases, func(a, b state.Lease) int { return cmp.Compare(a.Time, b.Time) })
 		silent := time.Duration(e.Clock()-n.Fence.Heard) * time.Millisecond
 		left = LeaseLimit(next, tenure.LongestExpiry(e.Cluster(), s)) - silent
-		end = state.LeaseEnded{Term: e.Number, NodeID: l, Silent: int64(next.Time)}
-		if s.Level() >= codec.Level(state.LeaseEnded{Heard: 1}) {
-			end.Heard = n.Fence.Heard
-		}
+		end = state.LeaseEnded{Term: e.Number, NodeID: l, Silent: int64(next.Time), Heard: n.Fence.Heard}
 	})
 	return end, left
 }

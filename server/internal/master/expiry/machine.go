@@ -4,27 +4,21 @@ import (
 	"context"
 	"time"
 
-	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/master/heartbeat"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"
 )
 
 // A process is not a machine: the silence of a session that ends alone does not fail its node. The silence of all its sessions does.
 
-// leftLocks is the result of state.State.LeftBy.
-type leftLocks struct{ leases, others bool }
-
-// readLeft takes from the state what the nodes hold without a process.
+// readLeft takes from the state which nodes hold more than leases without a process.
 func (l *look) readLeft(s *state.State) {
-	l.revokes = s.Level() >= codec.Level(state.NodeReturn{})
-	l.left = map[string]leftLocks{}
+	l.left = map[string]bool{}
 	for i := range s.Members().Nodes() {
 		node := s.Members().Nodes()[i].Name
-		if leases, others := s.LeftBy(node); leases || others {
-			l.left[node] = leftLocks{leases, others}
+		if _, others := s.LeftBy(node); others {
+			l.left[node] = true
 		}
 	}
 }
@@ -33,7 +27,7 @@ func (l *look) readLeft(s *state.State) {
 // them is then ended, since that would log the node out.
 func (l *look) addSilentMachine(n *member.Node, sessions []heartbeat.Watched, limit time.Duration) bool {
 	left := l.left[n.Name]
-	s := suspect{node: *n, seen: n.Seen, limit: limit, whole: true, revocable: l.revokes && !left.others}
+	s := suspect{node: *n, seen: n.Seen, limit: limit, whole: true, revocable: !left}
 	for i := range sessions {
 		x := &sessions[i]
 		if !x.Alone {
@@ -42,15 +36,12 @@ func (l *look) addSilentMachine(n *member.Node, sessions []heartbeat.Watched, li
 		if i == 0 || x.Silent < s.silent {
 			s.session, s.silent = *x.Session, x.Silent
 		}
-		if !l.revokes && !left.others { // the expiry would end jobs that can still outlast the outage
-			s.limit = max(s.limit, timing.LeaseRelease(x.Lease, limit))
-		}
 		s.all = append(s.all, x.Number)
 	}
-	if left.others {
+	if left {
 		l.count(n.Name, s.silent, limit)
 	}
-	if s.silent <= s.limit || !l.revokes && left == (leftLocks{}) {
+	if s.silent <= s.limit {
 		return false
 	}
 	if s.revocable || !l.awaited[n.Name] {

@@ -74,7 +74,7 @@ func TestAbsent_FenceRemembersThatItFoundTheMachineOn(t *testing.T) {
 	})
 }
 
-// immediate is a fencer that powers on within the fence, as all do at level 1.
+// immediate is a fencer that powers on within the fence.
 type immediate struct{ fence.Fencer }
 
 func TestAbsent_StaysOffWithoutDeferredPowerOn(t *testing.T) {

@@ -90,10 +90,10 @@ func (f *Fencing) fenceOnce(ctx context.Context, log *slog.Logger, l member.Node
 	if err := f.Verify(ctx); err != nil {
 		return proof, err
 	}
-	defers := false
+	defers := f.devices.defersPowerOn()
 	f.View(func(s *state.State) {
 		n, _ := s.Members().Node(l.Node)
-		defers, plan = f.devices.defersPowerOn(s), f.withWatchdog(f.devices.Judge(plan, &n), s, l)
+		plan = f.withWatchdog(f.devices.Judge(plan, &n), s, l)
 	})
 
 	plan.MayBeSuspended, plan.Offs = f.leftSuspended(plan, l), f.sentOffs(l)

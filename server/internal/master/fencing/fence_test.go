@@ -282,7 +282,7 @@ func TestFence_OnlyAnOperatorsFenceSkipsTheBootDelay(t *testing.T) {
 	}
 }
 
-// unrecordedLosses are those below level 4, where only the master's memory says that a machine is ahead.
+// unrecordedLosses are those where only the master's memory says that a machine is ahead.
 type unrecordedLosses struct{ stateLosses }
 
 func (unrecordedLosses) IsAhead(*state.State, string) bool { return true }

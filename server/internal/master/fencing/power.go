@@ -17,9 +17,9 @@ import (
 const powerOnGrace = 5 * time.Second
 
 // defersPowerOn reports whether fences end at their proof, and leave the power-on to PowerOnNodes.
-func (d *Devices) defersPowerOn(s *state.State) bool {
+func (d *Devices) defersPowerOn() bool {
 	_, can := d.fencer.(fence.PowerSwitcher)
-	return can && s.Level() >= 2
+	return can
 }
 
 // feedsOf converts feeds to the ledger's form.
@@ -187,9 +187,7 @@ func (p *powerOn) settle(ctx context.Context, feed member.Feed, failure error) b
 // ManualCommand returns the command that records a fence by hand, with the power-on that it has left undone.
 func (f *Fencing) ManualCommand(node string, manual member.ManualFence) state.FenceManual {
 	c := state.FenceManual{Node: node, ManualFence: manual}
-	defers := false
-	f.View(func(s *state.State) { defers = f.devices.defersPowerOn(s) })
-	if !defers {
+	if !f.devices.defersPowerOn() {
 		return c
 	}
 

@@ -22,7 +22,7 @@ func (f *Fencing) withWatchdog(plan fence.Plan, s *state.State, l member.NodeID)
 	pin := s.Members().Pin(l.Node)
 	byPin := pin.Counts && (s.Doubt().Open() || s.LoginPresumed(l.Node))
 	switch {
-	case f.losses.IsAhead(s, l.Node): // below level 4 that opens no doubt
+	case f.losses.IsAhead(s, l.Node): // a loss that only this term knows opens no doubt
 	case byPin:
 		plan.Watchdog, plan.Expiry = time.Duration(pin.Timeout)*time.Millisecond, time.Duration(pin.Expiry)*time.Millisecond
 		if !pin.Physical { // whatever the last known boot was

@@ -4,7 +4,6 @@ package logloss
 
 import (
 	"errors"
-	"fmt"
 	"testing"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"lock_gulmd/proto/host"
 	"lock_gulmd/server/internal/master/rigtest"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/retained"
 )
 
@@ -83,18 +81,6 @@ func TestAccount_ReportIsVoidOnceTheMachineIsAhead(t *testing.T) {
 	})
 }
 
-func TestAccount_Level3RebootAndExpirySettleNothing(t *testing.T) {
-	atLevel3(t, func(r *rig) {
-		r.Holder("n1")
-		r.openDoubt()
-		r.Apply(state.Login{LoginRequest: r.Reboot("n1")})
-		r.Expire("n1")
-		r.Want("waits while it is expired", r.waitsForN1(), true)
-		r.Acknowledge("n1")
-		r.Want("waits after its acknowledgement", r.waitsForN1(), false)
-	})
-}
-
 func TestExpired_WhichReportCounts(t *testing.T) {
 	report := func(r *rig, login *gulmv1.LoginRequest) { r.reports(r.CheckLogin(r.Ctx, login)) }
 	for name, call := range map[string]func(*rig, *gulmv1.LoginRequest){
@@ -146,24 +132,6 @@ func TestExpired_SessionsWithoutAProcessNeedNoReport(t *testing.T) {
 			r.Want(name+": waits at first", r.waitsForN1(), true)
 			r.reports(r.CheckLogin(r.Ctx, login))
 			r.Want(name+": waits after the report", r.waitsForN1(), false)
-		})
-	}
-}
-
-// The node could otherwise return to locks that the lost entries have granted to others.
-func TestExpired_Level4TakesAReportOnlyAfterAFinalExpiry(t *testing.T) {
-	for _, final := range []bool{false, true} {
-		atLevel(t, 4, func(r *rig) {
-			session := r.Login("n1", func(req *member.LoginRequest) { req.Flags = member.Unimportant })
-			r.Join(session, retained.PolicyLease, time.Hour)
-			r.Apply(state.Expire{Term: r.Number, NodeID: rigtest.N1, Seen: ^uint64(0), Reason: "silent", Revocable: true})
-			r.openDoubt()
-			if final {
-				r.Apply(state.Expire{Term: r.Number, NodeID: rigtest.N1, Seen: ^uint64(0), Operator: "alice"})
-			}
-			time.Sleep(rigtest.Expiry + time.Second)
-			r.reports(r.CheckLogin(r.Ctx, r.loginOf(session, r.seen("boot", 0, 0))))
-			r.Want(fmt.Sprint("waits with a final expiry: ", final), r.waitsForN1(), !final)
 		})
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"
 )
@@ -22,9 +21,7 @@ import (
 const sawLoss = "it has seen log entries that the lock servers have lost"
 
 // recordsAhead reports whether the state keeps the machines that are ahead. Otherwise only this term knows them.
-func recordsAhead(s *state.State) bool {
-	return s.ClusterLease() == 0 && s.Level() >= codec.Level(state.FoundAhead{})
-}
+func recordsAhead(s *state.State) bool { return s.ClusterLease() == 0 }
 
 // CheckLogin judges the machine of a login. It returns ErrNotFenced while that is ahead, and ErrUnavailable as CheckStream does.
 func (t *Doubt) CheckLogin(ctx context.Context, req *gulmv1.LoginRequest) error {

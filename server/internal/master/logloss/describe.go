@@ -87,7 +87,7 @@ func (t *Doubt) endWithFence(s *state.State, node string) string {
 func (t *Doubt) endWithoutFence(s *state.State, node string) string {
 	n, _ := s.Members().Node(node)
 	expired := n.State == member.Expired
-	ignored := expired && !t.takesReport(s, node)
+	ignored := expired && !takesReport(s, node)
 	noProof := t.arrivals.WhyNoProofFor(s, node)
 	end := "has reported its log position"
 	if ignored && noProof == "" {

@@ -33,12 +33,8 @@ type Doubt struct {
 	arrivals attendance
 	logs     Logs
 
-	// staleValues logs that value blocks cannot be invalidated.
-	staleValues sync.Once
 	// waitsSince is the end of the takeover, from which the waits of a doubt count. It is never before Began.
 	waitsSince time.Time
-	// wasRevocable says whose expiry was revocable at that time. It does not change afterwards.
-	wasRevocable map[string]bool
 	// attached is when refuseRenewals first found each node. Only it uses this.
 	attached map[string]time.Time
 	// pause is used only by expireForgotten.
@@ -78,19 +74,12 @@ func New(t *tenure.Tenure, a attendance, l Logs) *Doubt {
 	return &Doubt{
 		Tenure: t, arrivals: a, logs: l, waitsSince: time.Now(), attached: map[string]time.Time{}, over: make(chan struct{}),
 		cleared: map[uint64]bool{}, nodeDaemons: map[uint64]bool{}, reported: map[string]bool{}, accounted: map[string]bool{},
-		unrecorded: map[string]state.Machine{}, refused: map[string]refusal{}, wasRevocable: map[string]bool{}, judging: semaphore.NewWeighted(1),
+		unrecorded: map[string]state.Machine{}, refused: map[string]refusal{}, judging: semaphore.NewWeighted(1),
 	}
 }
 
 // Begin lets the waits of a doubt count from now, the end of the takeover.
-func (t *Doubt) Begin() {
-	t.waitsSince = time.Now()
-	t.View(func(s *state.State) {
-		for _, n := range s.Members().Nodes() {
-			t.wasRevocable[n.Name] = n.Fence.Revocable
-		}
-	})
-}
+func (t *Doubt) Begin() { t.waitsSince = time.Now() }
 
 // Ended returns a channel that is closed when the open doubt has ended, or at once if there is none.
 func (t *Doubt) Ended() <-chan struct{} {
@@ -204,23 +193,16 @@ func (t *Doubt) closeDoubt(ctx context.Context, d *state.Doubt, why string) (sta
 		if err := t.invalidateValues(ctx); err != nil {
 			return state.Result{}, err
 		}
-		t.View(func(s *state.State) { end.MountsLost = recordsAhead(s) || endsReturns(s) })
+		end.MountsLost = true
 	}
 	return t.Do(ctx, end)
 }
 
-// invalidateValues commits that no value block is valid. At level 1 it can only warn: no command of that level
-// invalidates the block of a lock that is held.
+// invalidateValues commits that no value block is valid.
 func (t *Doubt) invalidateValues(ctx context.Context) error {
 	result, err := t.Do(ctx, state.InvalidateValues{Term: t.Number})
 	if err != nil {
 		return err
-	}
-	if result.Reason == reason.Level {
-		t.staleValues.Do(func() {
-			t.Log.Warn("value blocks may be stale, and cannot be invalidated before the upgrade is finished")
-		})
-		return nil
 	}
 	return tenure.Refused(result.Reason, "invalidation of the value blocks")
 }

@@ -51,21 +51,18 @@ func TestEnd_ByTheMissingLogsSparesOnlyRunningNodes(t *testing.T) {
 	})
 }
 
-// From level 4 on that makes free journals dirty, and from level 5 on it also makes revocable expiries final.
+// That makes free journals dirty, and revocable expiries final.
 func TestEnd_SaysThatEntriesMayBeLost(t *testing.T) {
-	for _, x := range []struct {
-		level            uint32
-		leasesOnly, want bool
-	}{{3, false, false}, {4, false, true}, {4, true, false}, {5, false, true}, {5, true, true}} {
-		atLevel(t, x.level, func(r *rig) {
-			if x.leasesOnly {
+	for _, leasesOnly := range []bool{false, true} {
+		onRig(t, 1, func(r *rig) {
+			if leasesOnly {
 				r.useLeasesOnly()
 			}
 			r.openDoubt()
 			var end state.CloseDoubt
 			beforeNext(r, func(c state.CloseDoubt) error { end = c; return nil })
 			r.Want("committed", rigtest.Succeeds(r.closeDoubt(r.Ctx, r.current(), "test")), true)
-			r.Want(fmt.Sprintf("%+v", x), end.MountsLost, x.want)
+			r.Want(fmt.Sprint("with leases only: ", leasesOnly), end.MountsLost, true)
 		})
 	}
 }

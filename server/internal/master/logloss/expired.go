@@ -10,7 +10,6 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"
 )
@@ -24,15 +23,10 @@ func awaitsNoFence(s *state.State, node string) bool {
 	return n.State == member.Expired && !s.NeedsAgents(node)
 }
 
-// endsReturns reports whether the end of a doubt makes those expiries final whose leases may have ended in the lost entries.
-func endsReturns(s *state.State) bool { return s.Level() >= codec.Level(state.RequireFence{}) }
-
 // takesReport reports whether an open doubt accepts the report of an expired node. The old cluster of a recovery may have served
-// it for any length of time. Unless endsReturns, an expiry that may be older than the doubt has to become final first.
-func (t *Doubt) takesReport(s *state.State, node string) bool {
-	n, _ := s.Members().Node(node)
-	wouldReturn := n.Fence.Revocable && t.wasRevocable[node] && !endsReturns(s)
-	return s.Doubt().Open() && !s.Doubt().Former && awaitsNoFence(s, node) && !wouldReturn
+// it for any length of time.
+func takesReport(s *state.State, node string) bool {
+	return s.Doubt().Open() && !s.Doubt().Former && awaitsNoFence(s, node)
 }
 
 // accountExpired takes the report of a process on the expired boot of such a node, whose position this log contains. It clears the
@@ -45,7 +39,7 @@ func (t *Doubt) accountExpired(node string, loginID []byte, isDaemon bool) (agai
 		// acknowledgement, and its next attach is judged first.
 		outdated := time.Since(t.waitsSince) > tenure.LongestExpiry(t.Cluster(), s)
 		isOwn := func(x *member.Session) bool { return subtle.ConstantTimeCompare(x.LoginID[:], loginID) == 1 }
-		takes := t.takesReport(s, node)
+		takes := takesReport(s, node)
 		if again = takes && !s.Doubt().Late && s.Members().FirstSession(node, isOwn) != nil; !takes || !outdated {
 			return
 		}
@@ -78,9 +72,6 @@ func reportAgain(node string) error {
 
 // canFence reports whether the master can get a node fenced while a doubt is open. Only a pinned watchdog counts then.
 func (t *Doubt) canFence(s *state.State, node string) bool {
-	if awaitsNoFence(s, node) && s.Level() < codec.Level(state.RequireFence{}) {
-		return false
-	}
 	plan, _ := t.Cluster().FencePlan(node)
 	pin := s.Members().Pin(node)
 	byPin := pin.Counts && t.FencesByPin(node, pin) && !t.IsAhead(s, node)

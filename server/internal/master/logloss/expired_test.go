@@ -233,19 +233,3 @@ func TestDescribe_ReliesOnNoRebootThatCannotBeProved(t *testing.T) {
 		})
 	}
 }
-
-func TestExpired_Level4TakesNoReportIfItsReturnMayBeLost(t *testing.T) {
-	for _, level := range []uint32{4, 5} {
-		for _, inherited := range []bool{false, true} {
-			atLevel(t, level, func(r *rig) {
-				r.Join(r.Login("n1", func(req *member.LoginRequest) { req.Flags = member.Unimportant }), retained.PolicyLease, time.Hour)
-				r.Apply(state.Expire{Term: r.Number, NodeID: rigtest.N1, Seen: ^uint64(0), Revocable: true})
-				if inherited {
-					r.Begin()
-				}
-				r.Apply(state.OpenDoubt{Term: r.Number + 1})
-				r.Want("takes the report", r.takesReport(r.State(), "n1"), level == 5 || !inherited)
-			})
-		}
-	}
-}

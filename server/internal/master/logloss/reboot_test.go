@@ -74,18 +74,6 @@ func TestReboot_LockServerProvesNoneFromTheSameBootOrAContainer(t *testing.T) {
 	}
 }
 
-func TestReboot_EndsWhatOnlyTheTermKnows(t *testing.T) {
-	atLevel3(t, func(r *rig) {
-		r.Holder("n1")
-		r.Must(r.MarkAhead(bootOfN1("boot"), 0))
-		r.Must(r.MarkAhead(state.Machine{Node: "n1"}, 0)) // another process names no boot
-		r.Want("the first boot is admitted", r.checkLogin(r.seen("boot", 0, 0)) == nil, false)
-		time.Sleep(rigtest.Expiry + time.Second)
-		r.Must(r.checkLogin(r.seen("next boot", 0, 0)))
-		r.Want("ahead", r.isAhead(), false)
-	})
-}
-
 func TestAhead_IsRecordedDespiteAnOversizedDescription(t *testing.T) {
 	for _, m := range []state.Machine{
 		{Node: "n1", BootID: strings.Repeat("x", member.MaxBootID+1)},

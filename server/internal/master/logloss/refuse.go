@@ -10,7 +10,6 @@ import (
 	"lock_gulmd/server/internal/master/expiry"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"
 )
@@ -318,23 +317,19 @@ func (t *Doubt) expireUnheard(ctx context.Context, v verdict) (reason.Reason, er
 	return result.Reason, err
 }
 
-// numberOf returns state.Expire.Number, which is zero below the level that has it.
+// numberOf returns state.Expire.Number, which only a node without a login needs.
 func (t *Doubt) numberOf(l member.NodeID) (number member.Numbering) {
-	configured := tenure.NumberOf(t.Cluster(), l.Node)
-	t.View(func(s *state.State) {
-		if l.Incarnation == 0 && s.Level() >= codec.Level(state.Expire{Number: configured}) {
-			number = configured
-		}
-	})
+	if l.Incarnation == 0 {
+		number = tenure.NumberOf(t.Cluster(), l.Node)
+	}
 	return number
 }
 
 // feedsIdle reports whether a node's watchdog resets it only while its node daemon holds something, or may do so.
-// It is false below the level at which an expiry can record that.
 func (t *Doubt) feedsIdle(l member.NodeID) (feeds bool) {
 	t.View(func(s *state.State) {
 		g := s.Members().Guard(l)
-		feeds = g.FeedsIdle || g.AsksIdle && s.Level() >= codec.Level(state.Expire{Unknown: true})
+		feeds = g.FeedsIdle || g.AsksIdle
 	})
 	return feeds
 }

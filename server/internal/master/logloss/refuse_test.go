@@ -12,7 +12,6 @@ import (
 
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/master/rigtest"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
@@ -141,16 +140,14 @@ func TestForgotten_NodesGetTimeToReconnectAfterAPause(t *testing.T) {
 
 func TestForgotten_NodeCanLogInWithItsConfiguredNumber(t *testing.T) {
 	for name, x := range map[string]struct {
-		level      uint32
 		prepare    func(*rig)
 		wantNumber uint32
 	}{
-		"new":             {5, func(*rig) {}, 7},
-		"new, at level 4": {4, func(*rig) {}, 1},
-		"has another":     {5, func(r *rig) { r.Apply(state.Logout{Session: r.Login("n1")}) }, 1},
-		"taken":           {5, func(r *rig) { r.Login("n2", func(req *member.LoginRequest) { req.Number.Own = 7 }) }, 8},
+		"new":         {func(*rig) {}, 7},
+		"has another": {func(r *rig) { r.Apply(state.Logout{Session: r.Login("n1")}) }, 1},
+		"taken":       {func(r *rig) { r.Login("n2", func(req *member.LoginRequest) { req.Number.Own = 7 }) }, 8},
 	} {
-		atLevel(t, x.level, func(r *rig) {
+		onRig(t, 1, func(r *rig) {
 			x.prepare(r)
 			n1, _ := r.Config.Node("n1")
 			n1.ID = 7
@@ -234,15 +231,6 @@ func TestRefusal_LastsForTheLongestToldExpiryUpToALimit(t *testing.T) {
 			r.Want("refused for", rigtest.First(r.refusalOf("n1")).expiry, want)
 		})
 	}
-}
-
-func TestExpiry_Level1AcceptsItForANodeThatAsksToFeedWhileIdle(t *testing.T) {
-	atLevel(t, 1, func(r *rig) {
-		r.Login("n1", func(req *member.LoginRequest) { req.Expiry, req.Watchdog = 6000, names.EncodeWatchdog(1000, true) })
-		r.openDoubt()
-		r.Want("committed", rigtest.Succeeds(r.expireUnheard(r.Ctx, verdictOn(r.State(), "n1", "test"))), true)
-		r.Want("state", r.StateOf("n1"), member.Expired)
-	})
 }
 
 // It may have logged in again, in an entry that is lost.

@@ -63,7 +63,7 @@ func waitForPause(s *state.State, n *member.Node, missing string) *gulmv1.Wait {
 		text := fmt.Sprintf("the watchdog of node %s is still armed, since unpinning it needs every lock server: start or remove %s", n.Name, missing)
 		return nodeWait(diagnosis.KindWatchdogArmed, n.Name, text, 0)
 	case shouldWithdraw && watchdog != gulmv1.WatchdogState_WATCHDOG_STATE_WITHDRAWN:
-		text := fmt.Sprintf("the watchdog of node %s is still armed: the node does not reach the master, or the upgrade from 0.3.0 is not finished", n.Name)
+		text := fmt.Sprintf("the watchdog of node %s is still armed: the node does not reach the master", n.Name)
 		return nodeWait(diagnosis.KindWatchdogArmed, n.Name, text, 0)
 	case !shouldWithdraw && watchdog != gulmv1.WatchdogState_WATCHDOG_STATE_ARMED:
 		text := fmt.Sprintf("node %s may still feed its watchdog, so waiting for that proves nothing", n.Name)

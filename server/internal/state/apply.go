@@ -55,12 +55,25 @@ func (s *State) finish(index uint64, stamp int64, result *Result) {
 	s.digest = s.digest*0x9e3779b97f4a7c15 + result.sum(index) ^ s.totals()
 }
 
+// apply hands each command to its rule.
 func (s *State) apply(index uint64, stamp int64, c Command) Result {
 	switch c := c.(type) {
+	// Locks.
 	case *Batch:
 		return s.applyBatch(index, c)
-	case BeginTerm:
-		return s.beginTerm(c)
+	case Deny:
+		return s.deny(c)
+	case ContinueRelease:
+		s.releaseRetained()
+		return Result{}
+	case EndHolds:
+		return s.endHolds(c)
+	case InvalidateValues:
+		return s.invalidateValues(c)
+	case DropValues:
+		return s.dropValues(c)
+
+	// Sessions and nodes.
 	case Login:
 		return s.login(c, index, stamp)
 	case Logout:
@@ -68,45 +81,62 @@ func (s *State) apply(index uint64, stamp int64, c Command) Result {
 			return Result{Reason: reason.WatchdogPinned}
 		}
 		return s.logout(c, stamp)
-	case MarkPins:
-		return s.markPins(c, index)
-	case SettlePins:
-		return s.settlePins(c)
+	case EndSession:
+		return s.endSession(c, stamp)
+	case ReportKill:
+		return s.reportKill(c)
 	case Expire:
 		return s.expire(c, index, stamp)
 	case NodeReturn:
 		return s.nodeReturn(c, index, stamp)
-	case RequireFence:
-		return s.requireFence(c)
-	case FenceBegin:
-		return s.beginFence(c)
-	case FenceAttempted:
-		return s.ledger(c.Term, c.Node, func() reason.Reason { return s.endAttempt(c) })
-	case FenceStarted, FenceReported, FenceSeen, FenceReleased, FenceManual:
-		return s.applyLedger(c)
-	case FenceSucceeded:
-		return s.proveFence(c, stamp)
-	case FenceAcknowledged:
-		return s.acknowledge(c, stamp)
 	case LeaseEnded:
 		return s.endLeases(c, stamp)
-	case ServerLeft:
-		s.leave(c.Server)
-		return s.dropServer(c.Server, stamp)
-	case Deny:
-		return s.deny(c)
-	case ServerEntered:
-		return s.serverEntered(c, index, stamp)
-	case EndSession:
-		return s.endSession(c, stamp)
-	case PauseFencing:
-		return s.pauseFencing(c, stamp)
-	case ResumeFencing:
-		return s.resumeFencing(c, stamp)
+	case LoginBlocked:
+		return s.blockLogin(c)
 	case RefuteBoot:
 		return s.refuteBoot(c)
 	case ForgetVanished:
 		return s.forgetVanished(c)
+	case ForgetHosts:
+		return s.forgetHosts(c)
+	case MarkPins:
+		return s.markPins(c, index)
+	case SettlePins:
+		return s.settlePins(c)
+
+	// Fencing.
+	case RequireFence:
+		return s.requireFence(c)
+	case FenceBegin:
+		return s.beginFence(c)
+	case FenceStarted:
+		return s.startAttempt(c)
+	case FenceAttempted:
+		return s.ledger(c.Term, c.Node, func() reason.Reason { return s.endAttempt(c) })
+	case FenceReported:
+		return s.ledger(c.Term, c.Node, func() reason.Reason { return s.members.CorrectAttempt(c.NodeID, c.Attempt) })
+	case FenceSeen:
+		return s.ledger(c.Term, c.Node, func() reason.Reason { return s.members.SeeOutlets(c.Node, c.Alive, c.Outlets) })
+	case FenceReleased:
+		return s.ledger(c.Term, c.Node, func() reason.Reason { return s.members.Release(c.NodeID) })
+	case FenceManual:
+		return s.noteManualFence(c)
+	case FenceSucceeded:
+		return s.proveFence(c, stamp)
+	case FenceAcknowledged:
+		return s.acknowledge(c, stamp)
+	case PauseFencing:
+		return s.pauseFencing(c, stamp)
+	case ResumeFencing:
+		return s.resumeFencing(c, stamp)
+	case PowerOnStarted:
+		return s.startPowerOn(c)
+	case PowerOnEnded:
+		return s.endPowerOn(c)
+	case PowerOnSettled:
+		return s.settlePowerOn(c)
+
+	// Possible log loss.
 	case OpenDoubt:
 		return s.openDoubt(c, index, stamp)
 	case CloseDoubt:
@@ -115,20 +145,46 @@ func (s *State) apply(index uint64, stamp int64, c Command) Result {
 		return s.foundAhead(c, stamp)
 	case AheadRebooted:
 		return s.aheadRebooted(c, stamp)
-	case ContinueRelease:
-		s.releaseRetained()
-		return Result{}
-	case ClockAdvanced, LoginBlocked:
-		return s.applyClock(c)
+
+	// Lock servers and their disks.
+	case BeginTerm:
+		return s.beginTerm(c)
+	case ServerEntered:
+		return s.serverEntered(c, index, stamp)
+	case ServerLeft:
+		s.leave(c.Server)
+		return s.dropServer(c.Server, stamp)
+	case FoundCluster:
+		return s.foundCluster(c)
+	case ReplaceDisk:
+		return s.replaceDisk(c)
+	case AdmitDisk:
+		return s.admitDisk(c)
+	case RemoveDisk:
+		return s.removeDisk(c)
+
+	// The cluster.
 	case Configure:
 		return s.configure(c, stamp)
-	case ReportKill:
-		return s.reportKill(c)
+	case ClockAdvanced:
+		return s.noteClock(c)
+	case RaiseLevel:
+		return s.raiseLevel(c)
+	case HoldLevel:
+		return s.holdLevel(c)
 	case Check:
 		return Result{}
+	case nextCommand:
+		return c.applyTo(s)
 	default:
-		return s.applyDisks(c)
+		return Result{Reason: reason.Invalid}
 	}
+}
+
+// nextCommand is a command of the build tag nextlevel, whose type no other build can name.
+type nextCommand interface {
+	Command
+	applyTo(*State) Result
 }
 
 func (s *State) beginTerm(c BeginTerm) Result {

@@ -84,21 +84,18 @@ func (s *State) advanceClock(clock int64) {
 	}
 }
 
-// applyClock carries out the commands that measure time.
-func (s *State) applyClock(c Command) Result {
-	switch c := c.(type) {
-	case ClockAdvanced:
-		return s.ledger(c.Term, "", func() reason.Reason {
-			s.advanceClock(c.Clock)
-			return reason.None
-		})
-	case LoginBlocked:
-		return s.ledger(c.Term, c.Node, func() reason.Reason {
-			s.advanceClock(c.Clock)
-			return s.members.BlockLogin(c.NodeID, s.clock+max(c.Time, 0))
-		})
-	}
-	return Result{Reason: reason.Invalid}
+func (s *State) noteClock(c ClockAdvanced) Result {
+	return s.ledger(c.Term, "", func() reason.Reason {
+		s.advanceClock(c.Clock)
+		return reason.None
+	})
+}
+
+func (s *State) blockLogin(c LoginBlocked) Result {
+	return s.ledger(c.Term, c.Node, func() reason.Reason {
+		s.advanceClock(c.Clock)
+		return s.members.BlockLogin(c.NodeID, s.clock+max(c.Time, 0))
+	})
 }
 
 // ReturnBy returns at which Clock the time ends that nodes have to come back after a start of

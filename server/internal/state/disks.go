@@ -183,21 +183,6 @@ func removeServer[T any](list *[]T, server string, compare func(T, string) int) 
 	return true
 }
 
-// applyDisks carries out the commands about disks, and hands on all others.
-func (s *State) applyDisks(c Command) Result {
-	switch c := c.(type) {
-	case FoundCluster:
-		return s.foundCluster(c)
-	case ReplaceDisk:
-		return s.replaceDisk(c)
-	case AdmitDisk:
-		return s.admitDisk(c)
-	case RemoveDisk:
-		return s.removeDisk(c)
-	}
-	return s.applyLevel(c)
-}
-
 func (s *State) foundCluster(c FoundCluster) Result {
 	switch {
 	case c.Term != s.term:

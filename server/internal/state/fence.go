@@ -5,37 +5,27 @@ import (
 	"lock_gulmd/server/internal/state/reason"
 )
 
-// applyLedger carries out the commands that change nothing but the record of
-// fences, and who may log in again.
-func (s *State) applyLedger(c Command) Result {
-	switch c := c.(type) {
-	case FenceStarted:
-		if s.fencePaused(c.Node) {
-			return Result{Reason: reason.Paused}
-		}
-		return s.ledger(c.Term, c.Node, func() reason.Reason {
-			why := s.members.StartAttempt(c.NodeID, member.Attempt{Method: c.Method, Device: c.Device, Agent: c.Agent, Start: c.Start})
-			if why == reason.None {
-				s.owePowerOn(c.Node, c.PowerOn.items(), 0)
-			}
-			return why
-		})
-	case FenceReported:
-		return s.ledger(c.Term, c.Node, func() reason.Reason { return s.members.CorrectAttempt(c.NodeID, c.Attempt) })
-	case FenceSeen:
-		return s.ledger(c.Term, c.Node, func() reason.Reason { return s.members.SeeOutlets(c.Node, c.Alive, c.Outlets) })
-	case FenceReleased:
-		return s.ledger(c.Term, c.Node, func() reason.Reason { return s.members.Release(c.NodeID) })
-	case FenceManual:
-		if n, _ := s.members.Node(c.Node); c.Fenced && n.State == member.LoggedOut {
-			s.retained.FenceSucceeded(c.Node) // its machine had shut down
-			s.releaseRetained()
-		}
-		s.members.StayOff(c.Node, c.StayOff)
-		s.owePowerOn(c.Node, c.PowerOn, c.NotBefore)
-		return s.ledger(s.term, c.Node, func() reason.Reason { return s.members.NoteManual(c.Node, c.ManualFence) })
+func (s *State) startAttempt(c FenceStarted) Result {
+	if s.fencePaused(c.Node) {
+		return Result{Reason: reason.Paused}
 	}
-	return Result{Reason: reason.Invalid}
+	return s.ledger(c.Term, c.Node, func() reason.Reason {
+		why := s.members.StartAttempt(c.NodeID, member.Attempt{Method: c.Method, Device: c.Device, Agent: c.Agent, Start: c.Start})
+		if why == reason.None {
+			s.owePowerOn(c.Node, c.PowerOn.items(), 0)
+		}
+		return why
+	})
+}
+
+func (s *State) noteManualFence(c FenceManual) Result {
+	if n, _ := s.members.Node(c.Node); c.Fenced && n.State == member.LoggedOut {
+		s.retained.FenceSucceeded(c.Node) // its machine had shut down
+		s.releaseRetained()
+	}
+	s.members.StayOff(c.Node, c.StayOff)
+	s.owePowerOn(c.Node, c.PowerOn, c.NotBefore)
+	return s.ledger(s.term, c.Node, func() reason.Reason { return s.members.NoteManual(c.Node, c.ManualFence) })
 }
 
 // fencePaused reports whether the fence of a node must not go on: automatic

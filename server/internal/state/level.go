@@ -63,48 +63,36 @@ func (s *State) Level() uint32 { return max(1, s.upgrade.Level) }
 // Upgrade returns what is known of the cluster's level.
 func (s *State) Upgrade() Upgrade { return s.upgrade }
 
-// applyLevel carries out the commands about the level and those of later levels, and refuses all others.
-func (s *State) applyLevel(c Command) Result {
-	switch c := c.(type) {
-	case RaiseLevel:
-		switch {
-		case c.Term != s.term:
-			return Result{Reason: reason.StaleTerm}
-		case c.Level <= s.Level():
-			return Result{Reason: reason.WrongState}
-		}
-		if s.Level() < aheadLevel && c.Level >= aheadLevel {
-			s.doubt.beginAheadLevel()
-		}
-		before := s.Level()
-		s.upgrade = Upgrade{Level: c.Level, Release: c.Release}
-		s.locks.RaiseLevel(c.Level)
-		if before < denyLevel && c.Level >= denyLevel {
-			s.locks.DenyWaiting(s.members.Pending()...)
-		}
-		if before < finalLevel && c.Level >= finalLevel {
-			s.noteRevocable() // it is not known which of them are older than the doubt
-		}
-		return Result{}
-	case HoldLevel:
-		switch {
-		case c.Term != s.term:
-			return Result{Reason: reason.StaleTerm}
-		case c.Operator == "" && s.Level() < endHoldLevel:
-			return Result{Reason: reason.Invalid}
-		}
-		s.upgrade.Held = c.Operator
-		return Result{}
-	case EndHolds:
-		return s.endHolds(c)
-	case InvalidateValues:
-		return s.invalidateValues(c)
-	case DropValues:
-		return s.dropValues(c)
-	case ForgetHosts:
-		return s.forgetHosts(c)
-	case PowerOnStarted, PowerOnEnded, PowerOnSettled:
-		return s.applyPowerOn(c)
+func (s *State) raiseLevel(c RaiseLevel) Result {
+	before := s.Level()
+	switch {
+	case c.Term != s.term:
+		return Result{Reason: reason.StaleTerm}
+	case c.Level <= before:
+		return Result{Reason: reason.WrongState}
 	}
-	return s.applyNext(c)
+	reaches := func(level uint32) bool { return before < level && level <= c.Level }
+	if reaches(aheadLevel) {
+		s.doubt.beginAheadLevel()
+	}
+	s.upgrade = Upgrade{Level: c.Level, Release: c.Release}
+	s.locks.RaiseLevel(c.Level)
+	if reaches(denyLevel) {
+		s.locks.DenyWaiting(s.members.Pending()...)
+	}
+	if reaches(finalLevel) {
+		s.noteRevocable() // it is not known which of them are older than the possible log loss
+	}
+	return Result{}
+}
+
+func (s *State) holdLevel(c HoldLevel) Result {
+	switch {
+	case c.Term != s.term:
+		return Result{Reason: reason.StaleTerm}
+	case c.Operator == "" && s.Level() < endHoldLevel:
+		return Result{Reason: reason.Invalid}
+	}
+	s.upgrade.Held = c.Operator
+	return Result{}
 }

@@ -2,10 +2,7 @@
 
 package state
 
-import (
-	"lock_gulmd/server/internal/state/reason"
-	"lock_gulmd/server/internal/state/record"
-)
+import "lock_gulmd/server/internal/state/record"
 
 // Next is a part of the state that comes with the next level. It is empty but with the build
 // tag nextlevel, which makes a later version for tests of upgrades.
@@ -13,5 +10,3 @@ type Next struct{}
 
 // Fields lists nothing.
 func (*Next) Fields(*record.Coder) {}
-
-func (s *State) applyNext(Command) Result { return Result{Reason: reason.Invalid} }

@@ -30,12 +30,8 @@ func (Count) command() {}
 // Next returns that part of the state.
 func (s *State) Next() Next { return s.next }
 
-func (s *State) applyNext(c Command) Result {
-	count, ok := c.(Count)
-	switch {
-	case !ok:
-		return Result{Reason: reason.Invalid}
-	case count.Term != s.term:
+func (n Count) applyTo(s *State) Result {
+	if n.Term != s.term {
 		return Result{Reason: reason.StaleTerm}
 	}
 	s.next.Count++

@@ -68,26 +68,30 @@ func (PowerOnStarted) command() {}
 func (PowerOnEnded) command()   {}
 func (PowerOnSettled) command() {}
 
-// applyPowerOn carries out the commands of this file.
-func (s *State) applyPowerOn(c Command) Result {
+func (s *State) startPowerOn(c PowerOnStarted) Result {
+	return s.changePowerOn(c.Term, c.Node, func() reason.Reason {
+		s.advanceClock(c.Clock)
+		return s.members.StartPowerOn(c.NodeID, c.Feed, c.Until)
+	})
+}
+
+func (s *State) endPowerOn(c PowerOnEnded) Result {
+	return s.changePowerOn(c.Term, c.Node, func() reason.Reason {
+		s.advanceClock(c.Clock)
+		return s.members.EndPowerOn(c.NodeID, c.Until, c.Late, c.Attempt)
+	})
+}
+
+func (s *State) settlePowerOn(c PowerOnSettled) Result {
+	return s.changePowerOn(c.Term, c.Node, func() reason.Reason { return s.members.SettlePowerOn(c.NodeID, c.Feed, c.Failure) })
+}
+
+// changePowerOn is ledger for the commands of this file, which need level 2.
+func (s *State) changePowerOn(term uint64, node string, change func() reason.Reason) Result {
 	if s.Level() < 2 {
 		return Result{Reason: reason.Level}
 	}
-	switch c := c.(type) {
-	case PowerOnStarted:
-		return s.ledger(c.Term, c.Node, func() reason.Reason {
-			s.advanceClock(c.Clock)
-			return s.members.StartPowerOn(c.NodeID, c.Feed, c.Until)
-		})
-	case PowerOnEnded:
-		return s.ledger(c.Term, c.Node, func() reason.Reason {
-			s.advanceClock(c.Clock)
-			return s.members.EndPowerOn(c.NodeID, c.Until, c.Late, c.Attempt)
-		})
-	case PowerOnSettled:
-		return s.ledger(c.Term, c.Node, func() reason.Reason { return s.members.SettlePowerOn(c.NodeID, c.Feed, c.Failure) })
-	}
-	return Result{Reason: reason.Invalid}
+	return s.ledger(term, node, change)
 }
 
 // owePowerOn records feeds that have to be switched on. Below level 2 nothing is ever owed, so that the

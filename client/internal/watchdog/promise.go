@@ -33,13 +33,13 @@ const (
 // promise is what a node tells the servers about its watchdog.
 type promise struct {
 	use gulmv1.WatchdogUse
-	// ms is how long the machine can outlive its locks, 0 without a watchdog. It also has the mode; see package watchdogms.
+	// ms is an encoded names.Watchdog, 0 without a watchdog.
 	ms int64
 }
 
 // promiseOf returns the promise for a watchdog with this timeout.
 func promiseOf(timeout time.Duration, idle bool) promise {
-	ms := names.EncodeWatchdog(timeout.Milliseconds(), idle)
+	ms := names.WatchdogOf(timeout.Milliseconds(), idle).Encode()
 	if idle {
 		return promise{gulmv1.WatchdogUse_WATCHDOG_USE_FEED_IDLE, ms}
 	}
@@ -61,8 +61,7 @@ func (n promiser) mayAskIdle(known *gulmv1.KnownWatchdog) bool {
 	if n.idle == nil {
 		return false
 	}
-	ms := known.GetWatchdogMs()
-	promisedReset := ms > 0 && ms != names.WatchdogVoid && !names.WatchdogAsksIdle(ms)
+	promisedReset := names.DecodeWatchdog(known.GetWatchdogMs()).AlwaysResets()
 	mayHavePromised := known == nil && n.TookOver
 	if promisedReset || mayHavePromised {
 		n.Log.Warn("watchdog also resets this machine while it is idle, until the node daemon is stopped and started")
@@ -383,7 +382,7 @@ func (n promiser) announce(ctx context.Context, p promise) (recorded bool, err e
 	}
 
 	known := reply.GetWatchdog()
-	if n.feeder != nil && known.GetWatchdogMs() == names.WatchdogVoid {
+	if n.feeder != nil && names.DecodeWatchdog(known.GetWatchdogMs()).Void {
 		n.setWatchdogAlarm(errVoidWatchdog)
 	} else if n.feeder != nil {
 		n.setWatchdogAlarm(nil)

@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/master/rigtest"
 	"lock_gulmd/server/internal/outbox"
 	"lock_gulmd/server/internal/state"
@@ -103,7 +104,7 @@ func TestAcknowledge_FindsTheIncarnationThatLeftTheLocks(t *testing.T) {
 func TestPause_IsAnnouncedToNodesWithAWatchdog(t *testing.T) {
 	for name, change := range map[string]func(*member.Session){
 		"none":      func(*member.Session) {},
-		"armed":     func(x *member.Session) { x.Watchdog = 1000 },
+		"armed":     func(x *member.Session) { x.Watchdog = names.Watchdog{ResetMs: 1000} },
 		"withdrawn": func(x *member.Session) { x.Withdrawal = 1 },
 	} {
 		onRig(t, 1, func(r *rig) {

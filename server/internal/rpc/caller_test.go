@@ -61,7 +61,7 @@ func TestLogin_RecordsTheJobAndTheEndOfAWithdrawal(t *testing.T) {
 		r.must(err)
 		req.WatchdogUse, req.WatchdogMs, req.EndsWithdrawal = gulmv1.WatchdogUse(member.WatchdogAlways), 5000, reply.GetWatchdog().GetWithdrawal()
 		r.login(req)
-		if s, _ := r.snapshot().Members().Session(number); s.Job != member.JobWaitLimited || s.Withdrawal != 0 || s.Watchdog != 5000 {
+		if s, _ := r.snapshot().Members().Session(number); s.Job != member.JobWaitLimited || s.Withdrawal != 0 || s.Watchdog.ResetMs != 5000 {
 			t.Errorf("%+v", s)
 		}
 	})

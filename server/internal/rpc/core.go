@@ -10,6 +10,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/outbox"
@@ -52,7 +53,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	login := state.Login{Configuration: version, TakesOver: req.GetTakesOver(), LoginRequest: member.LoginRequest{Node: req.GetNode(), BootID: req.GetBootId(), Process: req.GetProcess()}}
 	cluster := e.cfg.Cluster() // which may change meanwhile
 	login.Expiry = cluster.Expiry().Milliseconds()
-	login.Watchdog, login.WatchdogUse = req.GetWatchdogMs(), small[member.WatchdogUse](req.GetWatchdogUse())
+	login.Watchdog, login.WatchdogUse = names.DecodeWatchdog(req.GetWatchdogMs()), small[member.WatchdogUse](req.GetWatchdogUse())
 	login.EndsWithdrawal = req.GetEndsWithdrawal()
 	login.Job = jobWait(req)
 	login.BarsLogin = req.GetProgram().GetLoginUnanswered() && e.cfg.Machine.ClusterLevel() >= barRefusedLevel
@@ -97,7 +98,8 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 		MaxInFlight: uint32(cluster.Lock.MaxRequestsInFlight), Servers: e.serversForNodes(),
 		Cluster: cluster.Name, Node: req.GetNode(), ClusterLeaseMs: cluster.Lock.ClusterLease.Milliseconds(),
 		Watchdog: &gulmv1.KnownWatchdog{
-			WatchdogMs: result.Login.Watchdog, Use: gulmv1.WatchdogUse(login.WatchdogUse), Withdrawal: result.Login.Withdrawal, PinnedMs: e.pinnedWatchdog(req.GetNode()),
+			WatchdogMs: result.Login.Watchdog.Encode(), Use: gulmv1.WatchdogUse(login.WatchdogUse),
+			Withdrawal: result.Login.Withdrawal, PinnedMs: e.pinnedWatchdog(req.GetNode()),
 		},
 		NoOrphans: login.WatchdogUse == member.WatchdogFeedIdle && e.hasNoOrphans(req.GetNode()),
 		Position:  position,

@@ -31,13 +31,14 @@ func (e *Edge) doUnpinned(ctx context.Context, node string, c state.Command) (st
 // goes on: a machine that only reports its log position needs no watchdog.
 func (e *Edge) commitLogin(ctx context.Context, req *gulmv1.LoginRequest, login state.Login) (state.Result, error) {
 	inTheWay := false
-	e.cfg.Machine.View(func(s *state.State) { inTheWay = isPinInTheWay(s, &login.LoginRequest, req.GetPlannedWatchdogMs()) })
+	planned := names.DecodeWatchdog(req.GetPlannedWatchdogMs())
+	e.cfg.Machine.View(func(s *state.State) { inTheWay = isPinInTheWay(s, &login.LoginRequest, planned) })
 	if inTheWay {
 		_ = e.cfg.Master.Unpin(ctx, login.Node)
 	}
 	result, err := e.doUnpinned(ctx, login.Node, login)
 	if err == nil && result.Reason == reason.None && login.Program.Daemon == 0 {
-		e.cfg.Master.NoteHeedsPin(result.Login.Number, req.GetPlannedWatchdogMs() != 0)
+		e.cfg.Master.NoteHeedsPin(result.Login.Number, planned.IsSet())
 	}
 	if login.WatchdogUse.IsForPause() && errors.Is(err, gulmerr.ErrWatchdogPinned) { // on this error a node keeps its promise, and asks again later
 		err = gulmerr.New(gulmerr.ErrNotPending, "%v", err)
@@ -47,15 +48,15 @@ func (e *Edge) commitLogin(ctx context.Context, req *gulmv1.LoginRequest, login 
 
 // isPinInTheWay reports whether a node would be without a watchdog that fits its pin, once a process has logged in and armed the planned one.
 // A process that plans none is no node daemon that can handle a pin.
-func isPinInTheWay(s *state.State, req *member.LoginRequest, planned int64) bool {
+func isPinInTheWay(s *state.State, req *member.LoginRequest, planned names.Watchdog) bool {
 	pin := s.Members().Pin(req.Node)
 	switch {
 	case !pin.IsSet(), req.Program.Daemon != 0:
 		return false
-	case planned == 0, pin.Forbids(req), pin.Physical && !names.IsPhysical(req.Hardware):
+	case !planned.IsSet(), pin.Forbids(req), pin.Physical && !names.IsPhysical(req.Hardware):
 		return true
 	}
-	return req.Watchdog == 0 && !pin.Fits(planned) // a promise says more: the device may have a fixed timeout
+	return !req.Watchdog.IsSet() && !pin.Fits(planned) // a promise says more: the device may have a fixed timeout
 }
 
 // pinnedWatchdog returns gulmv1.KnownWatchdog.PinnedMs.

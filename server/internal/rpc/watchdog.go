@@ -9,7 +9,6 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/rpc/status"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/retained"
 )
 
@@ -29,10 +28,10 @@ func (e *Edge) watchdogResets() string {
 	var resets []string
 	e.cfg.Machine.View(func(s *state.State) {
 		for _, x := range s.Members().Sessions() {
-			if x.Watchdog == 0 || x.Watchdog == member.VoidWatchdog || x.Expired {
+			if !x.Watchdog.IsArmed() || x.Expired {
 				continue
 			}
-			latest := timing.LostSilence(status.Millis(x.Expiry)) + status.Millis(x.Watchdog)
+			latest := timing.LostSilence(status.Millis(x.Expiry)) + status.Millis(x.Watchdog.ResetMs)
 			text := fmt.Sprintf("%s after at most %v", x.Node, latest.Round(time.Second))
 			if x.FeedsIdle {
 				text += " unless it is idle"

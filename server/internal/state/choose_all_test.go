@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/codec"
@@ -160,7 +161,7 @@ func (c *chooser) varyLogin(s *state.State, l *state.Login) {
 		l.Flags |= member.Unfenced | member.Unimportant
 	}
 	if pick(4) == 0 {
-		l.Watchdog, l.WatchdogUse = int64(pick(3))*1000, member.WatchdogUse(pick(int(member.WatchdogPaused)+1))
+		l.Watchdog, l.WatchdogUse = names.DecodeWatchdog(int64(pick(3))*1000), member.WatchdogUse(pick(int(member.WatchdogPaused)+1))
 	}
 	if first := s.Members().FirstSession(l.Node, func(*member.Session) bool { return true }); first != nil {
 		l.EndsWithdrawal = first.Withdrawal * uint64(pick(2))

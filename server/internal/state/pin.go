@@ -114,7 +114,7 @@ func (s *State) PinFor(node string, expiry int64) member.Pin {
 		if x.Program.Daemon != 0 {
 			return x.Program.OnEnd != member.ReleaseLocks
 		}
-		return x.Watchdog == 0 && !x.Flags.Has(member.Server)
+		return !x.Watchdog.IsSet() && !x.Flags.Has(member.Server)
 	}
 	if n.State != member.LoggedIn || !p.Covers(&n, sessions) || slices.ContainsFunc(sessions, mayOutlast) || s.hasOrphans(node) {
 		return member.Pin{}
@@ -170,13 +170,13 @@ func (s *State) pinForbidsLogout(c *Logout) bool {
 	if !s.members.Pin(x.Node).IsSet() || x.Expired || x.Program.Daemon != 0 || x.Flags.Has(member.Server) {
 		return false
 	}
-	if c.StaysArmed && x.Watchdog > 0 && !s.IsUncovered(x.Node) {
+	if c.StaysArmed && x.Watchdog.IsSet() && !s.IsUncovered(x.Node) {
 		return false
 	}
 	var stay []*member.Session
 	inUse, isArmed := false, false
 	for other := range s.members.SessionsOf(x.Node) {
-		isArmed = isArmed || other.Watchdog > 0
+		isArmed = isArmed || other.Watchdog.IsSet()
 		switch {
 		case other.Number == x.Number:
 		case other.Program.Daemon != x.Number:

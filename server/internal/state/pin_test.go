@@ -3,6 +3,7 @@ package state_test
 import (
 	"testing"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
@@ -18,7 +19,7 @@ const (
 // guardLogin is a login of the node daemon of "a".
 func guardLogin(boot string, use member.WatchdogUse, watchdog int64) state.Login {
 	l := login("a", boot, 1)
-	l.Hardware, l.Expiry, l.WatchdogUse, l.Watchdog = physical, pinExpiry, use, watchdog
+	l.Hardware, l.Expiry, l.WatchdogUse, l.Watchdog = physical, pinExpiry, use, names.DecodeWatchdog(watchdog)
 	return l
 }
 
@@ -85,7 +86,7 @@ func TestPin_RejectsWhatLeavesLocksUnguardedUntilItIsDropped(t *testing.T) {
 		"asks for idle mode": repeat(member.WatchdogAlways, pinTimeout-1),
 		"no watchdog":        repeat(member.WatchdogAlways, 0),
 		"withdrawn":          repeat(member.WatchdogWithdrawn, 0),
-		"void":               repeat(member.WatchdogRaise, member.VoidWatchdog),
+		"void":               repeat(member.WatchdogRaise, names.WatchdogVoid),
 		"pause without locks": func(c *cluster, daemon uint64) state.Command {
 			c.ask(daemon, state.Request{Op: state.OpLeave, Lockspace: 1})
 			c.must(state.PauseFencing{Term: 1, Operator: "root"})

@@ -3,6 +3,7 @@ package state_test
 import (
 	"testing"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
@@ -30,7 +31,7 @@ func TestIdleWatchdog_ProvesOnlyKnownHoldings(t *testing.T) {
 		c, daemon := newCluster(t, state.Limits{}), login("a", "boot1", 1)
 		c.must(state.RaiseLevel{Term: 1, Level: 2})
 		c.must(daemon)
-		daemon.Watchdog, daemon.WatchdogUse = 5000, member.WatchdogFeedIdle
+		daemon.Watchdog, daemon.WatchdogUse = names.Watchdog{ResetMs: 5000}, member.WatchdogFeedIdle
 		c.must(daemon)
 		if holds == "orphan" {
 			c.leaveOrphan("a", false)

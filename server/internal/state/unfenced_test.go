@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
@@ -100,7 +101,7 @@ func TestRequireFence_NeedsAnExpiryAndVoidsAnIdleWatchdog(t *testing.T) {
 	c := raisedTo(t, 5)
 	c.holdLeases()
 	idle := daemonLogin("boot1")
-	idle.Watchdog, idle.WatchdogUse = 5000, member.WatchdogFeedIdle
+	idle.Watchdog, idle.WatchdogUse = names.Watchdog{ResetMs: 5000}, member.WatchdogFeedIdle
 	c.must(idle)
 	c.must(state.OpenDoubt{Term: 1})
 	require := state.RequireFence{Term: 1, NodeID: c.id("n1")}

@@ -3,6 +3,7 @@ package state_test
 import (
 	"testing"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"
@@ -16,7 +17,7 @@ func withdrawal() state.Login {
 
 func promise(ends uint64) state.Login {
 	l := login("a", "boot1", 1)
-	l.Watchdog, l.WatchdogUse, l.EndsWithdrawal = 5000, member.WatchdogAlways, ends
+	l.Watchdog, l.WatchdogUse, l.EndsWithdrawal = names.Watchdog{ResetMs: 5000}, member.WatchdogAlways, ends
 	return l
 }
 

@@ -206,7 +206,7 @@ func (e *Expiry) changeBreaker(ctx context.Context, c state.Command, message, wh
 func (e *Expiry) AnnouncePause() {
 	e.View(func(s *state.State) {
 		for _, x := range s.Members().Sessions() {
-			if x.Watchdog > 0 || x.Withdrawal != 0 {
+			if x.Watchdog.IsSet() || x.Withdrawal != 0 {
 				e.streams.AskForBeat(x.Number)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/fencetest"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/master/rigtest"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
@@ -207,7 +208,7 @@ func TestWatchdog_ProvesNothingInDoubt(t *testing.T) {
 		onRig(t, 1, func(r *rig) {
 			req := r.Request("n1", "boot")
 			r.Apply(state.Login{LoginRequest: req})
-			req.Expiry, req.Watchdog, req.WatchdogUse = time.Minute.Milliseconds(), 1000, use
+			req.Expiry, req.Watchdog, req.WatchdogUse = time.Minute.Milliseconds(), names.Watchdog{ResetMs: 1000}, use
 			r.Apply(state.Login{LoginRequest: req})
 			proves := func() bool { return r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Watchdog == time.Second }
 			r.Want("expiry", r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Expiry, time.Minute)
@@ -224,7 +225,7 @@ func TestWatchdog_ProvesNothingInDoubt(t *testing.T) {
 
 func TestWatchdog_ProvesNothingForAMachineThatIsAhead(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		r.Login("n1", func(req *member.LoginRequest) { req.Watchdog = 1000 })
+		r.Login("n1", func(req *member.LoginRequest) { req.Watchdog = names.Watchdog{ResetMs: 1000} })
 		r.Want("before", r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Watchdog, time.Second)
 		r.Apply(state.FoundAhead{Term: r.Number, Machine: state.Machine{Node: "n1"}})
 		r.Want("ahead", r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Watchdog, time.Duration(0))
@@ -234,7 +235,7 @@ func TestWatchdog_ProvesNothingForAMachineThatIsAhead(t *testing.T) {
 func TestWatchdog_IsJudgedAgainAfterTheWait(t *testing.T) {
 	for _, foundAhead := range []bool{false, true} {
 		onRig(t, 1, func(r *rig) {
-			r.Login("n1", func(req *member.LoginRequest) { req.Watchdog = 1000 })
+			r.Login("n1", func(req *member.LoginRequest) { req.Watchdog = names.Watchdog{ResetMs: 1000} })
 			r.Apply(state.Expire{Term: r.Number, NodeID: rigtest.N1, Seen: ^uint64(0)})
 			r.Apply(state.FenceBegin{Term: r.Number, NodeID: rigtest.N1})
 			plan := fence.Plan{Node: "n1", Methods: []fence.Method{{Name: "reset", Steps: []fence.Step{{Device: "dog", Agent: fence.WatchdogAgent}}}}}
@@ -289,7 +290,7 @@ func (unrecordedLosses) IsAhead(*state.State, string) bool { return true }
 
 func TestWatchdog_ProvesNothingForAnUnrecordedLoss(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		r.Login("n1", func(req *member.LoginRequest) { req.Watchdog = 1000 })
+		r.Login("n1", func(req *member.LoginRequest) { req.Watchdog = names.Watchdog{ResetMs: 1000} })
 		r.Want("before", r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Watchdog, time.Second)
 		r.losses = unrecordedLosses{}
 		r.Want("ahead", r.withWatchdog(r.Plan(), r.State(), rigtest.N1).Watchdog, time.Duration(0))

@@ -40,10 +40,10 @@ func TestWatchdog_FedWhileIdleProvesNoReset(t *testing.T) {
 	for name, change := range map[string]func(*member.Session){
 		"always":   func(*member.Session) {},
 		"fed idle": func(x *member.Session) { x.FeedsIdle = true },
-		"asks":     func(x *member.Session) { x.Watchdog = names.EncodeWatchdog(1000, true) },
+		"asks":     func(x *member.Session) { x.Watchdog = names.WatchdogOf(1000, true) },
 	} {
 		onRig(t, 1, func(r *rig) {
-			r.Login("n1", func(req *member.LoginRequest) { req.Watchdog = 1000 })
+			r.Login("n1", func(req *member.LoginRequest) { req.Watchdog = names.Watchdog{ResetMs: 1000} })
 			change(&r.State().Members().Sessions()[0])
 			plan := fence.Plan{Methods: []fence.Method{
 				{Power: true, Steps: []fence.Step{{Agent: fence.WatchdogAgent}}},

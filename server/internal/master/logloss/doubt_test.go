@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/master/rigtest"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/replica"
@@ -189,7 +190,7 @@ func TestDoubt_ExpiryVoidsAWatchdogThatIsFedWhileIdle(t *testing.T) {
 		onRig(t, 1, func(r *rig) {
 			req := r.Request("n1", "boot")
 			r.Apply(state.Login{LoginRequest: req})
-			req.Expiry, req.Watchdog, req.WatchdogUse = time.Minute.Milliseconds(), 1000, use
+			req.Expiry, req.Watchdog, req.WatchdogUse = time.Minute.Milliseconds(), names.Watchdog{ResetMs: 1000}, use
 			r.Apply(state.Login{LoginRequest: req})
 			r.openDoubt()
 			r.Want("expired", rigtest.Succeeds(r.expireUnheard(r.Ctx, verdictOn(r.State(), "n1", "test"))), true)

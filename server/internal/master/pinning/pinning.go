@@ -118,7 +118,7 @@ func (p *Pins) wanted(s *state.State, n *member.Node, voters int) (want member.P
 	expiry := p.Settings.Expiry.Milliseconds()
 	objects := func(x *member.Session) bool {
 		heeds, told := p.heeds.of(x.Number)
-		return x.Watchdog > 0 && !heeds && (told || !n.Pin.IsSet()) // a pin waits for what the process tells a new master
+		return x.Watchdog.IsSet() && !heeds && (told || !n.Pin.IsSet()) // a pin waits for what the process tells a new master
 	}
 	switch {
 	case n.Pin.Expiry >= expiry && s.Members().FirstSession(n.Name, (*member.Session).IsLiveClient) == nil:

@@ -98,7 +98,7 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 		out.Locks += uint64(locks)
 		w := &gulmv1.Session{
 			Session: x.Number, Process: x.Process, Locks: uint64(locks), Attached: m.cfg.Hub.Attached(x.Number),
-			WatchdogMs: x.Watchdog, ExpiryMs: x.Expiry, LastBeatMs: -1,
+			WatchdogMs: x.Watchdog.Encode(), ExpiryMs: x.Expiry, LastBeatMs: -1,
 			Unimportant: x.Flags.Has(member.Unimportant), Locked: x.Flags.Has(member.Locked), Container: x.Flags.Has(member.Container),
 			Server: x.Flags.Has(member.Server), SinceMs: x.Since, Program: programToWire(&x.Program),
 			Stopped: slices.Contains(m.cfg.Master.LastReport(x.Program.Daemon).Stopped, x.Number),

@@ -113,7 +113,7 @@ func (m *Model) addWatchdog(s *state.State, out *gulmv1.Node) {
 func watchdogState(s *state.State, node string) gulmv1.WatchdogState {
 	has := func(which func(*member.Session) bool) bool { return s.Members().FirstSession(node, which) != nil }
 	switch {
-	case has(func(x *member.Session) bool { return x.Watchdog > 0 && x.Watchdog != member.VoidWatchdog }):
+	case has(func(x *member.Session) bool { return x.Watchdog.IsArmed() }):
 		return gulmv1.WatchdogState_WATCHDOG_STATE_ARMED
 	case has(func(x *member.Session) bool { return x.Withdrawal != 0 && !x.KeepsFeeding }):
 		return gulmv1.WatchdogState_WATCHDOG_STATE_WITHDRAWING

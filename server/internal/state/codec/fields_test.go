@@ -18,6 +18,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/byterange"
 	"lock_gulmd/server/internal/state/journal"
@@ -57,6 +58,11 @@ func (f *filler) fill(v reflect.Value) {
 func (f *filler) set(v reflect.Value) {
 	f.last++
 	last := &f.last
+	signed := int64(*last) * (1 - 2*int64(*last%2))
+	if v.Type() == reflect.TypeFor[names.Watchdog]() { // it is stored as one number
+		v.Set(reflect.ValueOf(names.DecodeWatchdog(signed)))
+		return
+	}
 	switch v.Kind() {
 	case reflect.Bool:
 		v.SetBool(true)
@@ -65,7 +71,7 @@ func (f *filler) set(v reflect.Value) {
 	case reflect.Uint32, reflect.Uint64:
 		v.SetUint(*last << (*last % 20))
 	case reflect.Int, reflect.Int64:
-		v.SetInt(int64(*last) * (1 - 2*int64(*last%2)))
+		v.SetInt(signed)
 	case reflect.String:
 		v.SetString(fmt.Sprint("näme", *last))
 	case reflect.Pointer:

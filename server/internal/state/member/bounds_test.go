@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"testing"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state/reason"
 )
 
@@ -23,8 +24,8 @@ func TestLogin_RejectsWhatNoSnapshotMayHold(t *testing.T) {
 		req  LoginRequest
 		want reason.Reason
 	}{
-		"valid":                  {LoginRequest{Watchdog: 1, Job: JobWaitUnlimited, Flags: Container}, reason.None},
-		"negative watchdog":      {LoginRequest{Watchdog: -1}, reason.Invalid},
+		"valid":                  {LoginRequest{Watchdog: names.DecodeWatchdog(1), Job: JobWaitUnlimited, Flags: Container}, reason.None},
+		"negative watchdog":      {LoginRequest{Watchdog: names.DecodeWatchdog(-1)}, reason.Invalid},
 		"unknown job":            {LoginRequest{Job: JobWaitUnlimited + 1}, reason.Invalid},
 		"program without daemon": {LoginRequest{Program: Program{PID: 1}}, reason.Invalid},
 		"unknown flags":          {LoginRequest{Flags: ^allFlags}, reason.Invalid},
@@ -44,7 +45,7 @@ func TestRestore_ChecksWithdrawalsJobsAndKindsOfExpiry(t *testing.T) {
 		possible bool
 	}{
 		"withdrawal":                 {func(p *parts) { p.sessions[0].Withdrawal, p.sessions[0].KeepsFeeding = 9, true }, true},
-		"withdrawal with a watchdog": {func(p *parts) { p.sessions[0].Withdrawal, p.sessions[0].Watchdog = 9, 1000 }, false},
+		"withdrawal with a watchdog": {func(p *parts) { p.sessions[0].Withdrawal, p.sessions[0].Watchdog = 9, names.Watchdog{ResetMs: 1000} }, false},
 		"feeding without withdrawal": {func(p *parts) { p.sessions[0].KeepsFeeding = true }, false},
 		"unknown job":                {func(p *parts) { p.sessions[0].Job = JobWaitUnlimited + 1 }, false},
 		"revocable":                  {func(p *parts) { f := &p.nodes[expired].Fence; f.Revocable, f.LeasesOnly = true, true }, true},

@@ -1,6 +1,9 @@
 package member
 
-import "lock_gulmd/server/internal/state/record"
+import (
+	"lock_gulmd/proto/names"
+	"lock_gulmd/server/internal/state/record"
+)
 
 // Fields lists what names an incarnation.
 func (l *NodeID) Fields(c *record.Coder) {
@@ -15,7 +18,7 @@ func (req *LoginRequest) Fields(c *record.Coder) {
 	record.Array(c, 3, req.LoginID[:])
 	record.String(c, 4, &req.Process)
 	record.Int(c, 5, &req.Expiry)
-	record.Int(c, 6, &req.Watchdog)
+	watchdogField(c, 6, &req.Watchdog)
 	record.Uint(c, 7, &req.Flags)
 	record.Uint(c, 8, &req.Replaces)
 	record.String(c, 9, &req.Hardware)
@@ -43,7 +46,7 @@ func (s *Session) Fields(c *record.Coder) {
 	record.Array(c, 4, s.LoginID[:])
 	record.String(c, 5, &s.Process)
 	record.Int(c, 6, &s.Expiry)
-	record.Int(c, 7, &s.Watchdog)
+	watchdogField(c, 7, &s.Watchdog)
 	record.Bool(c, 8, &s.Expired)
 	record.Uint(c, 9, &s.Flags)
 	record.Int(c, 10, &s.Since)
@@ -56,6 +59,16 @@ func (s *Session) Fields(c *record.Coder) {
 	record.Uint(c, 15, &s.Job)
 	c.Since(5)
 	record.List(c, 16, &s.Barred)
+}
+
+// watchdogField visits a watchdog in its stored form.
+func watchdogField(c *record.Coder, field uint32, w *names.Watchdog) {
+	before := w.Encode()
+	number := before
+	record.Int(c, field, &number)
+	if number != before { // writing must not store to the record, which others may be reading
+		*w = names.DecodeWatchdog(number)
+	}
 }
 
 // Fields lists a login ID.

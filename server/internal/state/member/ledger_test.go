@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state/reason"
 )
 
@@ -56,7 +57,7 @@ func TestWatchdog(t *testing.T) {
 	var r Registry
 	for i, x := range []struct{ watchdog, expiry int64 }{{0, 9000}, {10_000, 6000}, {4000, 6000}} {
 		req := request("n", "boot", byte(i+1))
-		req.Watchdog, req.Expiry = x.watchdog, x.expiry
+		req.Watchdog, req.Expiry = names.DecodeWatchdog(x.watchdog), x.expiry
 		if _, why := r.Login(req, 1, 0, 0); why != reason.None {
 			t.Fatal(why)
 		}

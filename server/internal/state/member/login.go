@@ -3,6 +3,7 @@ package member
 import (
 	"slices"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state/reason"
 )
 
@@ -15,7 +16,7 @@ type LoginRequest struct {
 	// Expiry is what the session is told of the expiry time, milliseconds.
 	Expiry int64
 	// Watchdog is as in Session.
-	Watchdog int64
+	Watchdog names.Watchdog
 	// WatchdogUse says what Watchdog means for a session that exists.
 	WatchdogUse WatchdogUse
 	// EndsWithdrawal is the Session.Withdrawal that the login ends, 0 for none.
@@ -188,7 +189,7 @@ func (req *LoginRequest) valid() bool {
 	within := func(text string, shortest, longest int) bool { return len(text) >= shortest && len(text) <= longest }
 	texts := within(req.Node, 1, MaxNodeName) && within(req.BootID, 1, MaxBootID) && within(req.Process, 0, MaxProcess) &&
 		within(req.Hardware, 0, MaxHardware)
-	watchdog := req.Watchdog >= 0 && req.Watchdog <= MaxWatchdog && req.WatchdogUse <= WatchdogPaused
+	watchdog := isValidWatchdog(req.Watchdog) && req.WatchdogUse <= WatchdogPaused
 	login := req.LoginID != LoginID{} && req.Flags.Has(Server) == (req.LoginID == ServerLogin())
 	return texts && watchdog && login && req.Flags&^allFlags == 0 && req.Program.valid() && req.Job <= JobWaitUnlimited
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state/record"
 	"lock_gulmd/server/internal/state/slab"
 )
@@ -39,7 +40,7 @@ const (
 	MaxHardware = 1024
 )
 
-// MaxWatchdog bounds Session.Watchdog, milliseconds.
+// MaxWatchdog bounds Session.Watchdog.ResetMs, milliseconds.
 const MaxWatchdog = 24 * 3600 * 1000
 
 // Node is one machine that has logged in at least once.
@@ -85,11 +86,9 @@ type Session struct {
 	// Expiry is the silence, in milliseconds, after which the session was told
 	// that its node may be expired; it must never become shorter.
 	Expiry int64
-	// Watchdog is the timeout of the machine's watchdog, milliseconds, 0 if the process has
-	// armed none: the machine is reset at the latest Expiry + Watchdog after the last sign
-	// of life. See WatchdogUse. VoidWatchdog withdraws it, and any other odd number says that the process
-	// asks for the idle mode (names.WatchdogAsksIdle).
-	Watchdog int64
+	// Watchdog is what the process has promised: the machine is reset at the latest Expiry + Watchdog.ResetMs after the last sign
+	// of life. See WatchdogUse.
+	Watchdog names.Watchdog
 	// FeedsIdle: the machine is not reset while this node daemon holds nothing. Never set without Watchdog.
 	FeedsIdle bool
 	// Withdrawal is the log index at which the process last withdrew its watchdog for a pause of fencing, 0 if it has

@@ -10,7 +10,7 @@ import (
 // Pin keeps a node's watchdog a proof after a loss of log entries. While a node has one, its machine uses locks only under an armed
 // watchdog that fits it, in this and every later incarnation. The zero value is none, as always below level 6.
 type Pin struct {
-	// Timeout and Expiry are the longest Session.Watchdog and Session.Expiry that fit, milliseconds.
+	// Timeout and Expiry are the longest Session.Watchdog.ResetMs and Session.Expiry that fit, milliseconds.
 	Timeout, Expiry int64
 	// Physical: only a physical machine fits.
 	Physical bool
@@ -37,10 +37,8 @@ func (p Pin) HasLimitsOf(other Pin) bool {
 	return p.Timeout == other.Timeout && p.Expiry == other.Expiry && p.Physical == other.Physical
 }
 
-// Fits reports whether a value of Session.Watchdog promises a reset in time, also of an idle machine.
-func (p Pin) Fits(watchdog int64) bool {
-	return watchdog > 0 && watchdog <= p.Timeout && watchdog != VoidWatchdog && !names.WatchdogAsksIdle(watchdog)
-}
+// Fits reports whether a watchdog promises a reset in time, also of an idle machine.
+func (p Pin) Fits(w names.Watchdog) bool { return w.AlwaysResets() && w.ResetMs <= p.Timeout }
 
 // Forbids reports whether a login reports a watchdog that does not fit, or withdraws one.
 func (p Pin) Forbids(req *LoginRequest) bool {
@@ -48,7 +46,7 @@ func (p Pin) Forbids(req *LoginRequest) bool {
 	case WatchdogKeep:
 		return false
 	case WatchdogRaise:
-		return p.IsSet() && req.Watchdog != 0 && !p.Fits(req.Watchdog)
+		return p.IsSet() && req.Watchdog.IsSet() && !p.Fits(req.Watchdog)
 	case WatchdogAlways:
 		return p.IsSet() && !p.Fits(req.Watchdog)
 	default:
@@ -59,7 +57,7 @@ func (p Pin) Forbids(req *LoginRequest) bool {
 // Covers reports whether the machine of a node is reset in time for a pin if these sessions of it are lost.
 func (p Pin) Covers(n *Node, sessions []*Session) bool {
 	g := GuardOf(sessions)
-	inTime := p.Fits(g.Timeout) && g.Expiry <= p.Expiry
+	inTime := p.Fits(names.Watchdog{ResetMs: g.Timeout}) && g.Expiry <= p.Expiry
 	return inTime && !slices.ContainsFunc(sessions, (*Session).mayFeedIdle) && (!p.Physical || n.IsPhysical())
 }
 

@@ -3,6 +3,7 @@ package member
 import (
 	"testing"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state/reason"
 )
 
@@ -133,7 +134,7 @@ func TestWatchdog_CoversOnlyItsOwnSessions(t *testing.T) {
 	if !r.IsUnseen(&Session{Node: "a"}) {
 		t.Error("a session without a node daemon counts as seen")
 	}
-	idle.Watchdog, idle.WatchdogUse = 5000, WatchdogFeedIdle
+	idle.Watchdog, idle.WatchdogUse = names.Watchdog{ResetMs: 5000}, WatchdogFeedIdle
 	r.enter(idle, reason.None)
 	for daemon, want := range map[uint64]bool{1: false, 2: true} {
 		if got := r.IsUnseen(&Session{Node: "a", Program: Program{Daemon: daemon}}); got != want {

@@ -64,9 +64,9 @@ func (r *Registry) checkSession(i int, n *Node) error {
 		return fmt.Errorf("has no number from 1 to %d", r.lastSession)
 	case i > 0 && r.sessions[i-1].Number == s.Number:
 		return errors.New("exists twice")
-	case s.Watchdog < 0 || s.Watchdog > MaxWatchdog || s.FeedsIdle && s.Watchdog == 0:
-		return fmt.Errorf("has a watchdog timeout of %d ms", s.Watchdog)
-	case s.Withdrawal != 0 && s.Watchdog != 0, s.Withdrawal == 0 && s.KeepsFeeding:
+	case !isValidWatchdog(s.Watchdog), s.FeedsIdle && !s.Watchdog.IsSet():
+		return fmt.Errorf("has a watchdog timeout of %d ms", s.Watchdog.ResetMs)
+	case s.Withdrawal != 0 && s.Watchdog.IsSet(), s.Withdrawal == 0 && s.KeepsFeeding:
 		return fmt.Errorf("has a watchdog that contradicts its withdrawal at log index %d", s.Withdrawal)
 	case s.Incarnation != n.Incarnation:
 		return fmt.Errorf("is of incarnation %d, the node of %d", s.Incarnation, n.Incarnation)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state/reason"
 	"lock_gulmd/server/internal/statetest"
 )
@@ -108,7 +109,7 @@ func (p *player) run(verb string, words []string, numbers map[string]uint64) (st
 		if len(words) > 3 {
 			req.Process = words[3]
 		}
-		req.Watchdog, req.WatchdogUse = int64(numbers["watchdog"]), WatchdogUse(numbers["use"])
+		req.Watchdog, req.WatchdogUse = names.DecodeWatchdog(int64(numbers["watchdog"])), WatchdogUse(numbers["use"])
 		req.Flags, req.Replaces = SessionFlags(numbers["flags"]), numbers["replaces"]
 		if l, ok := r.Rebooted(req); ok {
 			return fmt.Sprintf("proves that %s/%d is gone\n", l.Node, l.Incarnation), nil
@@ -209,8 +210,8 @@ func show(r *Registry) string {
 	}
 	for _, x := range r.Sessions() {
 		fmt.Fprintf(&b, "session %d: %.10s/%d %q", x.Number, x.Node, x.Incarnation, x.Process)
-		if x.Watchdog != 0 {
-			fmt.Fprintf(&b, ", watchdog %d%s", x.Watchdog, textIf(x.FeedsIdle, " unless idle"))
+		if x.Watchdog.IsSet() {
+			fmt.Fprintf(&b, ", watchdog %d%s", x.Watchdog.Encode(), textIf(x.FeedsIdle, " unless idle"))
 		}
 		if x.Flags != 0 {
 			fmt.Fprintf(&b, ", flags %d", x.Flags)

@@ -32,14 +32,11 @@ const (
 // IsForPause reports whether a use withdraws the watchdog for a pause of fencing.
 func (u WatchdogUse) IsForPause() bool { return u == WatchdogPausing || u == WatchdogPaused }
 
-// VoidWatchdog is the timeout by which a process withdraws a watchdog at level 1, where timeouts only grow.
-const VoidWatchdog = names.WatchdogVoid
+func isValidWatchdog(w names.Watchdog) bool { return w.ResetMs >= 0 && w.ResetMs <= MaxWatchdog }
 
-// mayFeedIdle reports whether the session's node daemon has the idle mode or has asked for it, which its timeout says at
-// any level. The entry that started that mode may be lost.
-func (s *Session) mayFeedIdle() bool {
-	return s.FeedsIdle || names.WatchdogAsksIdle(s.Watchdog)
-}
+// mayFeedIdle reports whether the session's node daemon has the idle mode or has asked for it. The entry that started that
+// mode may be lost.
+func (s *Session) mayFeedIdle() bool { return s.FeedsIdle || s.Watchdog.AsksIdle }
 
 // updateWatchdog is noteWatchdog for a session that exists. index is that of the login.
 //
@@ -55,7 +52,7 @@ func (r *Registry) updateWatchdog(s *Session, req *LoginRequest, index uint64) {
 		s.Withdrawal, s.KeepsFeeding = 0, false
 	case req.WatchdogUse == WatchdogWithdrawn: // voiding is safe in any order
 		r.noteWatchdog(s, req)
-	case req.Watchdog > 0: // an older release may have taken the session over
+	case req.Watchdog.IsSet(): // an older release may have taken the session over
 		s.KeepsFeeding = false
 	}
 }
@@ -67,9 +64,9 @@ func (r *Registry) noteWatchdog(s *Session, req *LoginRequest) {
 	case use == WatchdogWithdrawn, use.IsForPause():
 		r.voidWatchdogs(s.Node, func(*Session) bool { return true })
 	case use == WatchdogRaise && !s.FeedsIdle:
-		s.Watchdog = max(s.Watchdog, req.Watchdog)
+		s.Watchdog = s.Watchdog.Longer(req.Watchdog)
 	default:
-		s.Watchdog, s.FeedsIdle = req.Watchdog, use == WatchdogFeedIdle && req.Watchdog > 0
+		s.Watchdog, s.FeedsIdle = req.Watchdog, use == WatchdogFeedIdle && req.Watchdog.IsSet()
 	}
 }
 
@@ -88,7 +85,7 @@ func (r *Registry) VoidIdleWatchdog(node string) {
 func (r *Registry) voidWatchdogs(node string, which func(*Session) bool) {
 	for s := range r.SessionsOf(node) {
 		if which(s) {
-			s.Watchdog, s.FeedsIdle = 0, false
+			s.Watchdog, s.FeedsIdle = names.Watchdog{}, false
 		}
 	}
 }
@@ -118,23 +115,26 @@ func (r *Registry) IsUnseen(x *Session) bool {
 
 // GuardOf returns what the watchdogs of the sessions of one incarnation prove.
 func GuardOf(sessions []*Session) (g Guard) {
+	var longest names.Watchdog
 	always, idle := false, map[uint64]bool{}
 	for _, s := range sessions {
-		g.Timeout, g.Expiry = max(g.Timeout, s.Watchdog), max(g.Expiry, s.Expiry)
+		longest, g.Expiry = longest.Longer(s.Watchdog), max(g.Expiry, s.Expiry)
 		if s.FeedsIdle {
 			idle[s.Number] = true
+		} else if s.Watchdog.IsSet() {
+			always = true
 		}
-		always = always || s.Watchdog > 0 && !s.FeedsIdle
 		g.Withdrawn = g.Withdrawn || s.Withdrawal != 0
 	}
 	if g.Withdrawn { // the promise of another session may be for the same device
 		return Guard{Expiry: g.Expiry, Withdrawn: true}
 	}
-	if g.Timeout == VoidWatchdog {
+	if longest.Void {
 		return Guard{Expiry: g.Expiry}
 	}
+	g.Timeout = longest.ResetMs
 	g.FeedsIdle = len(idle) > 0 && !always
-	g.AsksIdle = always && !slices.ContainsFunc(sessions, func(s *Session) bool { return s.Watchdog > 0 && !s.mayFeedIdle() })
+	g.AsksIdle = always && !slices.ContainsFunc(sessions, func(s *Session) bool { return s.Watchdog.IsSet() && !s.mayFeedIdle() })
 	for _, s := range sessions {
 		if g.FeedsIdle && !s.FeedsIdle && !idle[s.Program.Daemon] {
 			g.Timeout, g.Unguarded = 0, s

@@ -5,6 +5,7 @@ package member
 import (
 	"testing"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state/reason"
 )
 
@@ -31,7 +32,7 @@ func TestWithdrawal_WhatEachLoginChanges(t *testing.T) {
 		{daemon, WatchdogWithdrawn, 0, known{0, 0, 4, true}},
 		{daemon, WatchdogRaise, 2000, known{0, 0, 4, false}},
 	} {
-		req := LoginRequest{Node: "a", BootID: "x", LoginID: LoginID{step.id}, WatchdogUse: step.use, Watchdog: step.watchdog}
+		req := LoginRequest{Node: "a", BootID: "x", LoginID: LoginID{step.id}, WatchdogUse: step.use, Watchdog: names.DecodeWatchdog(step.watchdog)}
 		if i == 1 {
 			req.EndsWithdrawal = 9 // one that is lost, or has ended
 		}
@@ -40,7 +41,7 @@ func TestWithdrawal_WhatEachLoginChanges(t *testing.T) {
 		}
 		d, _ := r.Session(daemon)
 		o, _ := r.Session(other)
-		if got := (known{d.Watchdog, o.Watchdog, d.Withdrawal, d.KeepsFeeding}); got != step.want {
+		if got := (known{d.Watchdog.ResetMs, o.Watchdog.ResetMs, d.Withdrawal, d.KeepsFeeding}); got != step.want {
 			t.Fatalf("step %d: %+v, want %+v", i, got, step.want)
 		}
 	}
@@ -57,7 +58,7 @@ func TestWithdrawal_EndOfThePauseEndsOnlyTheFeeding(t *testing.T) {
 }
 
 func TestWithdrawal_VoidsThePromiseOfALaterSession(t *testing.T) {
-	if g := GuardOf([]*Session{{Withdrawal: 9}, {Watchdog: 10_000}}); g != (Guard{Withdrawn: true}) {
+	if g := GuardOf([]*Session{{Withdrawal: 9}, {Watchdog: names.DecodeWatchdog(10_000)}}); g != (Guard{Withdrawn: true}) {
 		t.Errorf("%+v", g)
 	}
 }

@@ -109,11 +109,11 @@ func takePlugs(agent string, params map[string]string) (plugs string) {
 
 // accessKeys are the parameters of the library of fence-agents that say how to talk to a device, not which outlet is meant. With
 // a site's agent all others count: an unknown one may select a host, a rack or a project.
-const accessKeys = `username password password_script community identity_file secure notls lanplus cipher privlvl auth hexadecimal_kg
+var accessKeys = strings.Fields(`username password password_script community identity_file secure notls lanplus cipher privlvl auth hexadecimal_kg
 	missing_as_off port_as_ip stonith_status_sleep inet4_only inet6_only sudo use_sudo separator plug_separator cmd_prompt command_prompt
 	passwd_script snmp_version snmp_auth_prot snmp_sec_level snmp_priv_prot snmp_priv_passwd snmp_priv_passwd_script
 	ssh ssh_options ssl ssl_secure ssl_insecure verbose verbose_level debug debug_file timeout disable_timeout
-	ssh_path ipmitool_path telnet_path sudo_path gnutlscli_path snmpget_path snmpset_path snmpwalk_path`
+	ssh_path ipmitool_path telnet_path sudo_path gnutlscli_path snmpget_path snmpset_path snmpwalk_path`)
 
 // stockAccessKey matches further ones, which have that meaning in the agents of the catalog.
 var stockAccessKey = sync.OnceValue(func() *regexp.Regexp {
@@ -124,7 +124,10 @@ var stockAccessKey = sync.OnceValue(func() *regexp.Regexp {
 
 // isAccessKey reports whether a parameter of an agent is known not to decide which outlet is meant.
 func isAccessKey(agent, key string) bool {
-	return slices.Contains(strings.Fields(accessKeys), key) || fence.Classified(agent) && (isSecretKey(key) || stockAccessKey().MatchString(key))
+	if slices.Contains(accessKeys, key) {
+		return true
+	}
+	return fence.Classified(agent) && (isSecretKey(key) || stockAccessKey().MatchString(key))
 }
 
 // isDefault reports whether a parameter means the same as its absence. The ports are those of SSH, Telnet, HTTP, SNMP, HTTPS

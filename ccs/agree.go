@@ -72,9 +72,14 @@ func (c *Config) Settings() []Setting {
 	return slices.Clone(c.agreed.settings)
 }
 
-// Diff compares the settings of two servers and returns one line for each key
-// that differs, sorted, beginning with the key.
-func Diff(a, b []Setting) []string {
+// Difference is a key that two servers have with different values.
+type Difference struct{ Key, A, B string }
+
+// String returns the key and both values.
+func (d Difference) String() string { return fmt.Sprintf("%s: %s against %s", d.Key, d.A, d.B) }
+
+// Diff compares the settings of two servers, and returns the differences sorted by their keys.
+func Diff(a, b []Setting) []Difference {
 	const missing = "not set"
 	values := map[string][2]string{}
 	for _, s := range a {
@@ -89,14 +94,14 @@ func Diff(a, b []Setting) []string {
 		values[s.Key] = pair
 	}
 
-	var lines []string
+	var all []Difference
 	for key, pair := range values {
 		if pair[0] != pair[1] {
-			lines = append(lines, fmt.Sprintf("%s: %s against %s", key, pair[0], pair[1]))
+			all = append(all, Difference{key, pair[0], pair[1]})
 		}
 	}
-	slices.Sort(lines)
-	return lines
+	slices.SortFunc(all, func(x, y Difference) int { return strings.Compare(x.Key, y.Key) })
+	return all
 }
 
 // agreement has what servers compare. It is computed when it is asked for, since hashing

@@ -1,6 +1,7 @@
 package ccs
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -38,7 +39,7 @@ func TestDigest(t *testing.T) {
 		}
 		diff := Diff(plain.Settings(), other.Settings())
 		for _, key := range c.keys {
-			if !slices.ContainsFunc(diff, func(line string) bool { return strings.HasPrefix(line, key+": ") }) {
+			if !slices.ContainsFunc(diff, func(d Difference) bool { return d.Key == key }) {
 				t.Errorf("%q to %q: Diff gives %q, want a line for %s", c.old, c.text, diff, key)
 			}
 		}
@@ -83,7 +84,7 @@ func TestDigestAllLockSettings(t *testing.T) {
 			t.Errorf("the digest does not depend on %s", s.key)
 		}
 		diff := Diff(plain.Settings(), other.Settings())
-		if len(diff) == 0 || !slices.ContainsFunc(diff, func(line string) bool { return strings.Contains(line, "/"+s.key+": ") }) {
+		if len(diff) == 0 || !slices.ContainsFunc(diff, func(d Difference) bool { return strings.HasSuffix(d.Key, "/"+s.key) }) {
 			t.Errorf("Diff does not name %s: %q", s.key, diff)
 		}
 	}
@@ -92,8 +93,8 @@ func TestDigestAllLockSettings(t *testing.T) {
 func TestDiff(t *testing.T) {
 	a := []Setting{{"b", "1"}, {"a", "1"}, {"same", "x"}}
 	b := []Setting{{"same", "x"}, {"b", "2"}, {"c", "3"}}
-	want := []string{"a: 1 against not set", "b: 1 against 2", "c: not set against 3"}
-	if got := Diff(a, b); !slices.Equal(got, want) {
+	const want = "[a: 1 against not set b: 1 against 2 c: not set against 3]"
+	if got := fmt.Sprint(Diff(a, b)); got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if got := Diff(a, a); len(got) != 0 {

@@ -258,16 +258,17 @@ func (s *Server) logMismatches(ctx context.Context) {
 		attrs := []any{"server", s.opt.Name, "peer", m.Peer, "reason", m.Field, "err", m.Err}
 		var keys []string
 		if m.Field == "config" {
-			keys = s.peers.differingKeys(ctx, m.Peer)
-			attrs = append(attrs, "keys", keys)
+			var lines []string
+			keys, lines = s.peers.differences(ctx, m.Peer)
+			attrs = append(attrs, "keys", lines)
 		}
 		s.peers.noteRefusal(m, keys)
 		s.log.Error("servers refuse each other", attrs...)
 	}
 }
 
-// noteRefusal keeps a refusal for status, with the keys of the lines of ccs.Diff. Without such lines
-// those of the refusal before stay.
+// noteRefusal keeps a refusal for status, with the configuration keys that differ. If those are not known, the keys of the
+// refusal before stay.
 func (p *peers) noteRefusal(m replica.Mismatch, keys []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -277,12 +278,7 @@ func (p *peers) noteRefusal(m replica.Mismatch, keys []string) {
 		return
 	}
 
-	now := refusal{text: strings.TrimPrefix(m.Err.Error(), replica.ErrRefused.Error()+": "), at: time.Now()}
-	for _, line := range keys {
-		if key, _, _ := strings.Cut(line, ": "); strings.Contains(key, "/") { // else it says why they are unknown
-			now.keys = append(now.keys, key)
-		}
-	}
+	now := refusal{text: m.Reason, keys: keys, at: time.Now()}
 	if keys == nil && m.Field == "config" {
 		now.keys = before.keys
 	}
@@ -316,20 +312,23 @@ func (p *peers) refusalReasons() map[string]string {
 	return out
 }
 
-// differingKeys returns the configuration keys whose values differ between this server
-// and a peer, or why they are not known.
-func (p *peers) differingKeys(ctx context.Context, peer string) []string {
+// differences returns the configuration keys whose values differ between this server and a peer, and lines for the log that
+// have the values, or say why they are not known.
+func (p *peers) differences(ctx context.Context, peer string) (keys, lines []string) {
 	c, err := p.client(peer)
 	if err != nil {
-		return []string{err.Error()}
+		return nil, []string{err.Error()}
 	}
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	reply, err := c.Settings(ctx, &gulmv1.SettingsRequest{})
 	if err != nil {
-		return []string{"unknown: " + gulmerr.FromStatus(err).Error()}
+		return nil, []string{"unknown: " + gulmerr.FromStatus(err).Error()}
 	}
-	return ccs.Diff(p.cluster().Settings(), rpc.SettingsFromWire(reply))
+	for _, d := range ccs.Diff(p.cluster().Settings(), rpc.SettingsFromWire(reply)) {
+		keys, lines = append(keys, d.Key), append(lines, d.String())
+	}
+	return keys, lines
 }
 
 func checkServerName(id identity.ID, name string) error {

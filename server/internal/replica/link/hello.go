@@ -163,14 +163,15 @@ type Mismatch struct {
 	Ours   string // this server's value, for cluster and config
 	Theirs string // the peer's value, for cluster and config
 	Remote bool   // the peer refused this server, not the other way round
-	Err    error
+	Reason string // why, for operators
+	Err    error  // ErrRefused with the reason
 }
 
 func (s *Layer) reportMismatch(h handshake.Hello, v handshake.Verdict, remote bool) {
 	if s.cfg.OnMismatch == nil || v.Code.IsOrdinary() {
 		return
 	}
-	m := Mismatch{Peer: h.Server, Field: v.Code.Field(), Remote: remote, Err: fmt.Errorf("%w: %s", ErrRefused, v.Text)}
+	m := Mismatch{Peer: h.Server, Field: v.Code.Field(), Remote: remote, Reason: v.Text, Err: fmt.Errorf("%w: %s", ErrRefused, v.Text)}
 	switch v.Code {
 	case handshake.VerdictCluster:
 		m.Ours, m.Theirs = s.cfg.Cluster, h.Cluster

@@ -35,7 +35,7 @@ func TestMarked_NoAutomaticBootstrap(t *testing.T) {
 			if marked == "" {
 				return
 			}
-			if before, _, _ := strings.Cut(strings.Join(status.Waits, "\n"), "gulm_tool bootstrap"); !strings.Contains(before, "gulm_tool recover") {
+			if before, _, _ := strings.Cut(fmt.Sprint(status.Waits), "gulm_tool bootstrap"); !strings.Contains(before, "gulm_tool recover") {
 				t.Errorf("recover is not offered first: %q", status.Waits)
 			}
 			w.must(servers[0].replica.Found(replica.Founding{Former: "wired"}))

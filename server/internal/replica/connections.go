@@ -47,9 +47,3 @@ func (r *Replica) FoundServer(found Peer) { r.cfg.servers.Found(found) }
 
 // Moving returns the servers that were last known at another address than their configured one.
 func (r *Replica) Moving() []Peer { return r.cfg.servers.Moving() }
-
-// IsBrokenPath reports whether a sentence of Status.Waits is about a broken path to another server.
-func IsBrokenPath(wait string) bool { return link.IsBrokenPath(wait) }
-
-// AwaitedServer returns the server for whose answer a sentence of Status.Waits waits, and false for another sentence.
-func AwaitedServer(wait string) (server string, ok bool) { return roster.AwaitedServer(wait) }

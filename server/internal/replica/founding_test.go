@@ -19,6 +19,7 @@ import (
 	"lock_gulmd/server/internal/replica/disk"
 	"lock_gulmd/server/internal/replica/link"
 	"lock_gulmd/server/internal/replica/memstore"
+	"lock_gulmd/server/internal/replica/roster"
 	"lock_gulmd/server/internal/replica/storage"
 )
 
@@ -43,7 +44,7 @@ func (c *cluster) wipe(name string) {
 
 // waits returns what a server says about those that take no part.
 func (m *member) waits() string {
-	text := strings.Join(m.r.Status().Waits, "\n")
+	text := strings.Join(roster.Texts(m.r.Status().Waits), "\n")
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return text + strings.Join(slices.Collect(maps.Values(m.refused)), "\n")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/server/internal/replica/roster"
 	"lock_gulmd/server/internal/replica/succession"
 )
 
@@ -48,9 +49,10 @@ type Status struct {
 	Cluster string
 	// DataLost: the disk is empty, although the cluster is known to have run.
 	DataLost bool
-	// Waits says in sentences, for operators, which paths to other servers are broken, and what a server without a cluster waits for,
-	// and what to do. The former begin with "network: "; see IsBrokenPath.
-	Waits []string
+	// Waits says what a server without a cluster waits for.
+	Waits []roster.Wait
+	// BrokenPaths has a sentence for each address of another server that does not answer, although its other one does.
+	BrokenPaths []string
 
 	// Doubtful: this server's disk may have forgotten what it acknowledged. It has
 	// no free vote and its acknowledgements do not count until it has caught up.
@@ -150,7 +152,8 @@ func (r *Replica) Status() Status {
 		InFlight:     r.inflight.commandCount(),
 		Cluster:      r.registry.Roster().Cluster,
 		DataLost:     r.registry.DataLost(),
-		Waits:        append(r.registry.Waits(), r.layer.BrokenPaths()...),
+		Waits:        r.registry.Waits(),
+		BrokenPaths:  r.layer.BrokenPaths(),
 	}
 
 	if p := r.failure.Load(); p != nil {

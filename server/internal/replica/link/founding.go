@@ -170,7 +170,8 @@ func (s *Layer) followRoster() {
 			continue
 		}
 		logged = time.Now()
-		s.log.Warn("server belongs to no cluster yet", slog.String("server", s.cfg.Server), slog.String("reason", strings.Join(s.registry.Waits(), "; ")))
+		why := strings.Join(roster.Texts(s.registry.Waits()), "; ")
+		s.log.Warn("server belongs to no cluster yet", slog.String("server", s.cfg.Server), slog.String("reason", why))
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"lock_gulmd/proto/host"
@@ -140,16 +139,10 @@ func (s *Layer) BrokenPaths() (out []string) {
 	return out
 }
 
-// brokenPathPrefix tells a broken path from the other sentences of Status.Waits.
-const brokenPathPrefix = "network: "
-
 // brokenPathText says that a server does not reach a peer at an address.
 func brokenPathText(server, peer, address string) string {
-	return brokenPathPrefix + fmt.Sprintf("lock server %s does not answer %s on %s, but on another address", peer, server, address)
+	return fmt.Sprintf("network: lock server %s does not answer %s on %s, but on another address", peer, server, address)
 }
-
-// IsBrokenPath reports whether a sentence of Status.Waits is about a broken path to another server.
-func IsBrokenPath(wait string) bool { return strings.HasPrefix(wait, brokenPathPrefix) }
 
 // pause waits, and returns false once the layer is closed.
 func (s *Layer) pause(d time.Duration) bool {

@@ -192,9 +192,4 @@ func TestBrokenPathText(t *testing.T) {
 	if got := brokenPathText("lk1", "lk2", "lk2-b:40040"); got != text {
 		t.Errorf("got %q, want %q", got, text)
 	}
-	for wait, want := range map[string]bool{text: true, "server lk2 to answer: it may still have the data": false} {
-		if got := IsBrokenPath(wait); got != want {
-			t.Errorf("IsBrokenPath(%q) = %v", wait, got)
-		}
-	}
 }

@@ -57,33 +57,51 @@ func (r *Registry) AllEmpty() bool {
 	return !r.hasRun()
 }
 
-// Waits says, in sentences for operators, what this server waits for while it belongs to
-// no cluster.
-func (r *Registry) Waits() []string {
+// Wait is one reason why a server belongs to no cluster yet.
+type Wait struct {
+	// Text says it to operators, with the remedy.
+	Text string
+	// Awaited is the server whose answer is missing, "" for another reason.
+	Awaited string
+}
+
+// Texts returns the sentences of waits.
+func Texts(waits []Wait) (texts []string) {
+	for _, w := range waits {
+		texts = append(texts, w.Text)
+	}
+	return texts
+}
+
+// Waits returns what this server waits for while it belongs to no cluster.
+func (r *Registry) Waits() []Wait {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.IsMember() {
 		return nil
 	}
 
-	var out, former []string
+	var out []Wait
+	var former []string
 	if r.hasRun() {
 		former = append(former, r.cfg.Server)
 	}
 
+	const bootstraps = "the cluster bootstraps when all servers have an empty data directory"
 	for _, p := range r.cfg.Others() {
 		s, known := r.sights[p.Name]
 		switch {
 		case known && s.Hello.Roster.Cluster != "":
-			return []string{newDiskText(s.Hello.Roster, r.cfg.Server)}
+			return []Wait{{Text: newDiskText(s.Hello.Roster, r.cfg.Server)}}
 		case (!known || s.Err != nil) && len(former) > 0:
-			out = append(out, answerWait(p.Name)+": it may still have the data")
+			out = append(out, answerWait(p.Name, ": it may still have the data"))
 		case !known:
-			out = append(out, answerWait(p.Name)+": the cluster bootstraps when all servers have an empty data directory")
+			out = append(out, answerWait(p.Name, ": "+bootstraps))
 		case s.Err != nil:
-			out = append(out, fmt.Sprintf("%s (%v): the cluster bootstraps when all servers have an empty data directory; without it: gulm_tool bootstrap --without %s", answerWait(p.Name), s.Err, text.ShellWord(p.Name)))
+			remedy := "without it: gulm_tool bootstrap --without " + text.ShellWord(p.Name)
+			out = append(out, answerWait(p.Name, fmt.Sprintf(" (%v): %s; %s", s.Err, bootstraps, remedy)))
 		case s.Refusal.Code != handshake.VerdictUnfounded:
-			out = append(out, s.Refusal.Text)
+			out = append(out, Wait{Text: s.Refusal.Text})
 		case s.Hello.Former != "":
 			former = append(former, p.Name)
 		}
@@ -91,17 +109,12 @@ func (r *Registry) Waits() []string {
 
 	if len(former) > 0 {
 		slices.Sort(former) // so that all servers say the same
-		out = slices.Insert(out, 0, (&FormerClusterError{Cluster: r.cfg.Cluster, Servers: former}).Error())
+		out = slices.Insert(out, 0, Wait{Text: (&FormerClusterError{Cluster: r.cfg.Cluster, Servers: former}).Error()})
 	}
 	return out
 }
 
-// answerWait begins the sentences of Status.Waits about a server that does not answer. Tools up to release 0.4.0
-// choose their remedy by these words.
-func answerWait(server string) string { return "server " + server + " to answer" }
-
-// AwaitedServer returns the server of an answerWait, and false for another sentence.
-func AwaitedServer(wait string) (server string, ok bool) {
-	server, _, _ = strings.Cut(strings.TrimPrefix(wait, "server "), " ")
-	return server, strings.HasPrefix(wait, answerWait(server))
+// answerWait is the wait for a server that does not answer. rest ends its sentence.
+func answerWait(server, rest string) Wait {
+	return Wait{Text: "server " + server + " to answer" + rest, Awaited: server}
 }

@@ -62,15 +62,7 @@ func TestServerList_ForgetsARemovedServer(t *testing.T) {
 }
 
 func TestAnswerWait(t *testing.T) {
-	if got := answerWait("lk2"); got != "server lk2 to answer" {
-		t.Errorf("got %q", got)
-	}
-}
-
-func TestAwaitedServer(t *testing.T) {
-	for wait, want := range map[string]bool{answerWait("lk2") + ": why": true, "server lk2 is new, and has to answer": false} {
-		if server, ok := AwaitedServer(wait); ok != want || server != "lk2" {
-			t.Errorf("%q: %q, %v", wait, server, ok)
-		}
+	if got := answerWait("lk2", ": why"); got != (Wait{Text: "server lk2 to answer: why", Awaited: "lk2"}) {
+		t.Errorf("got %+v", got)
 	}
 }

@@ -62,19 +62,15 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 			out = append(out, w)
 		}
 	}
-	for _, text := range s.Waits {
-		kind := diagnosis.KindUnknown
-		switch {
-		case replica.IsBrokenPath(text):
-			kind = diagnosis.KindPathDown
-		case s.Cluster == "":
-			kind = diagnosis.KindEmptyDirectory
-		}
-		w := serverWait(kind, s.Server, text)
-		if server, awaited := replica.AwaitedServer(text); awaited {
-			w.Step, w.StepServer = "answer", server
+	for _, wait := range s.Waits {
+		w := serverWait(diagnosis.KindEmptyDirectory, s.Server, wait.Text)
+		if wait.Awaited != "" {
+			w.Step, w.StepServer = "answer", wait.Awaited
 		}
 		out = append(out, w)
+	}
+	for _, text := range s.BrokenPaths {
+		out = append(out, serverWait(diagnosis.KindPathDown, s.Server, text))
 	}
 	for _, w := range m.cfg.Master.ServerChanges() {
 		w.Kind = string(diagnosis.KindServerChange)

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -134,7 +135,7 @@ func outletAlarm(o *gulmv1.FenceOutlet) string {
 	switch {
 	case o.GetWrong():
 		return "reported off while the node was alive, so it is not used: correct fence.ccs or the cabling, then gulm_tool fence rehearse"
-	case o.GetPower() == "no answer":
+	case fence.Power(o.GetPower()) == fence.PowerNone:
 		return "did not answer at " + tool.Stamp(o.GetStampMs()) + ": " + tool.Line(o.GetReason())
 	}
 	return ""

@@ -127,7 +127,7 @@ func TestExpired_SessionsWithoutAProcessNeedNoReport(t *testing.T) {
 				r.Apply(state.Logout{Session: session})
 			}
 			r.openDoubt()
-			r.Want("committed", rigtest.Succeeds(r.expireUnheard(r.Ctx, verdictOn(r.State(), "n1", "test"))), true)
+			r.Want("committed", rigtest.Succeeds(r.expireUnheard(r.Ctx, verdictOn(r.State(), "n1", positionUnknown))), true)
 			time.Sleep(rigtest.Expiry + time.Second)
 			r.Want(name+": waits at first", r.waitsForN1(), true)
 			r.reports(r.CheckLogin(r.Ctx, login))

@@ -17,9 +17,6 @@ import (
 // A machine is ahead if it has seen entries that this log lacks. All calls of its node are rejected, so that it never
 // learns a newer position, which would hide the lost one.
 
-// sawLoss is the reason for the expiry of such a node.
-const sawLoss = "it has seen log entries that the lock servers have lost"
-
 // recordsAhead reports whether the state keeps the machines that are ahead. Otherwise only this term knows them.
 func recordsAhead(s *state.State) bool { return s.ClusterLease() == 0 }
 

@@ -134,7 +134,7 @@ func TestDoubt_WhichNodesAreAccounted(t *testing.T) {
 		for _, number := range judged {
 			r.Clear(number, false)
 		}
-		r.refuse(r.State(), "n3", "test", 0)
+		r.refuse(r.State(), "n3", notReturned, 0)
 		r.Want("unaccounted", r.unaccounted(r.State()), []string{"lk1", "n2", "n3", "n4", "unconfigured"})
 	})
 }
@@ -193,7 +193,7 @@ func TestDoubt_ExpiryVoidsAWatchdogThatIsFedWhileIdle(t *testing.T) {
 			req.Expiry, req.Watchdog, req.WatchdogUse = time.Minute.Milliseconds(), names.Watchdog{ResetMs: 1000}, use
 			r.Apply(state.Login{LoginRequest: req})
 			r.openDoubt()
-			r.Want("expired", rigtest.Succeeds(r.expireUnheard(r.Ctx, verdictOn(r.State(), "n1", "test"))), true)
+			r.Want("expired", rigtest.Succeeds(r.expireUnheard(r.Ctx, verdictOn(r.State(), "n1", positionUnknown))), true)
 			r.Apply(state.CloseDoubt{Term: r.Number})
 			r.Want("the watchdog counts", r.State().Guard(rigtest.N1).Timeout > 0, use == member.WatchdogAlways)
 		})

@@ -82,7 +82,7 @@ func (t *Doubt) canFence(s *state.State, node string) bool {
 func (t *Doubt) requireFence(ctx context.Context, v verdict) error {
 	result, err := t.Do(ctx, state.RequireFence{Term: t.Number, NodeID: v.NodeID})
 	if err == nil && result.Reason == reason.None {
-		t.Log.Warn("expired node is fenced despite its policies", "node", v.Node, "reason", v.why)
+		t.Log.Warn("expired node is fenced despite its policies", "node", v.Node, "reason", v.why.String())
 	}
 	return err
 }

@@ -20,8 +20,26 @@ import (
 // maxToldExpiry bounds what a node can say about its expiry time.
 const maxToldExpiry = time.Hour
 
-// positionUnknown is the reason for the expiry of a running node that is neither cleared nor ahead.
-const positionUnknown = "it has not shown its log position since entries may have been lost"
+// cause says why a node is refused, expired or fenced after a possible log loss.
+type cause uint8
+
+const (
+	// positionUnknown: a running node is neither cleared nor ahead.
+	positionUnknown cause = iota + 1
+	// sawLoss: the node is ahead of the log.
+	sawLoss
+	// notReturned: the node has not come since the cluster started.
+	notReturned
+)
+
+// String returns the reason for operators.
+func (c cause) String() string {
+	return [...]string{
+		positionUnknown: "it has not shown its log position since entries may have been lost",
+		sawLoss:         "it has seen log entries that the lock servers have lost",
+		notReturned:     "it has not come since entries were lost, and its login may be among them",
+	}[c]
+}
 
 // refusal says since when a node is not acknowledged any more, and why.
 type refusal struct {
@@ -29,7 +47,7 @@ type refusal struct {
 	at, heard time.Time
 	// claimed is when another boot of a machine that is ahead first came, zero if none has.
 	claimed time.Time
-	why     string
+	why     cause
 	// expiry is for how long the node trusts its locks without an acknowledgement, if that is known.
 	expiry time.Duration
 	// incarnation is the node's newest one at that time.
@@ -52,12 +70,13 @@ func (t *Doubt) refusalOf(node string) (refusal, bool) {
 
 // refuse stops acknowledging the heartbeats of a node. s is the state that has led to this: a later one
 // may have the node's next incarnation.
-func (t *Doubt) refuse(s *state.State, node, why string, expiry time.Duration) {
+func (t *Doubt) refuse(s *state.State, node string, why cause, expiry time.Duration) {
 	n, _ := s.Members().Node(node)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, recorded := s.Doubt().AheadOf(node)
-	if _, marked := t.unrecorded[node]; why == sawLoss && !recorded && !marked {
+	_, marked := t.unrecorded[node]
+	if isAhead := recorded || marked; why == sawLoss && !isAhead {
 		return // its reboot or fence has overtaken this call
 	}
 	r, known := t.refused[node]
@@ -127,7 +146,7 @@ func (t *Doubt) spareUnknown() {
 func (t *Doubt) refuseUnknown(s *state.State, node string) {
 	if _, refused := t.refusalOf(node); !refused {
 		t.refuse(s, node, positionUnknown, 0)
-		t.Log.Error("locks of a node are still unknown, it is expired soon", "node", node, "reason", positionUnknown)
+		t.Log.Error("locks of a node are still unknown, it is expired soon", "node", node, "reason", positionUnknown.String())
 	}
 }
 
@@ -215,7 +234,7 @@ func (t *Doubt) expireForgotten(ctx context.Context) error {
 				if !t.canFence(s, node) {
 					continue // an expiry would only reject the login that ends the wait
 				}
-				absent = verdictOn(s, node, "it has not come since entries were lost, and its login may be among them")
+				absent = verdictOn(s, node, notReturned)
 				absent.seen = s.Index() // it has had no warning, so any login since spares it
 				return
 			case t.hasListened(s):
@@ -291,13 +310,13 @@ func (t *Doubt) returnBy(s *state.State) int64 {
 type verdict struct {
 	// NodeID has the incarnation 0 for a node without sessions, whose login may be lost.
 	member.NodeID
-	why string
+	why cause
 	// seen is as in state.Expire.
 	seen uint64
 }
 
 // verdictOn takes the incarnation from the same state as the decision.
-func verdictOn(s *state.State, node, why string) verdict {
+func verdictOn(s *state.State, node string, why cause) verdict {
 	v := verdict{NodeID: member.NodeID{Node: node}, why: why, seen: math.MaxUint64}
 	if n, _ := s.Members().Node(node); n.State == member.LoggedIn || n.State == member.Expired {
 		v.Incarnation = n.Incarnation
@@ -308,11 +327,11 @@ func verdictOn(s *state.State, node, why string) verdict {
 // expireUnheard expires a node. It is no error if the state refuses, as it does while fencing is paused or if the node is expired already.
 func (t *Doubt) expireUnheard(ctx context.Context, v verdict) (reason.Reason, error) {
 	result, err := t.Do(ctx, state.Expire{
-		Term: t.Number, NodeID: v.NodeID, Seen: v.seen, Reason: v.why, Unknown: t.feedsIdle(v.NodeID), Heard: t.Clock(), Number: t.numberOf(v.NodeID),
+		Term: t.Number, NodeID: v.NodeID, Seen: v.seen, Reason: v.why.String(), Unknown: t.feedsIdle(v.NodeID), Heard: t.Clock(), Number: t.numberOf(v.NodeID),
 	})
 	if err == nil && result.Reason == reason.None {
 		t.Counters.Expired.Add(1)
-		t.Log.Warn("node expired", "node", v.Node, "reason", v.why)
+		t.Log.Warn("node expired", "node", v.Node, "reason", v.why.String())
 	}
 	return result.Reason, err
 }

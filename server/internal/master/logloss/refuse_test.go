@@ -152,7 +152,7 @@ func TestForgotten_NodeCanLogInWithItsConfiguredNumber(t *testing.T) {
 			n1, _ := r.Config.Node("n1")
 			n1.ID = 7
 			r.openDoubt()
-			r.Want(name+": committed", rigtest.Succeeds(r.expireUnheard(r.Ctx, verdictOn(r.State(), "n1", "test"))), true)
+			r.Want(name+": committed", rigtest.Succeeds(r.expireUnheard(r.Ctx, verdictOn(r.State(), "n1", positionUnknown))), true)
 			r.Want(name+": state", r.StateOf("n1"), member.Expired)
 			r.Want(name+": number", r.Record("n1").Number, x.wantNumber)
 		})

@@ -107,10 +107,6 @@ type Node struct {
 	// Addrs are the addresses for lock traffic, one in each network: that of UseDev, or all of the same family as the
 	// first one.
 	Addrs []netip.Addr
-	// Addr is the first of Addrs.
-	//
-	// Deprecated: Use Addrs.
-	Addr netip.Addr
 	// ID is the node's number, 0 if the lock servers choose it.
 	ID int
 	// CorePort and RaftPort replace the ports of lock_gulm for a server; 0
@@ -213,10 +209,6 @@ type Server struct {
 	Rank int
 	// CoreAddr is "host:port" of gRPC, RaftAddr that of the replicated log.
 	CoreAddr, RaftAddr string
-	// Addr is its first address, without a port.
-	//
-	// Deprecated: Use the Addrs of its Node.
-	Addr string
 }
 
 // Node returns the node of this name. The name is case-sensitive.
@@ -323,7 +315,6 @@ func (c *Config) Servers() []Server {
 		servers = append(servers, Server{
 			Name:     name,
 			Rank:     i + 1,
-			Addr:     n.Addr.String(),
 			CoreAddr: n.addresses(func(a netip.Addr) string { return net.JoinHostPort(a.String(), strconv.Itoa(core)) }),
 			RaftAddr: n.addresses(func(a netip.Addr) string { return net.JoinHostPort(a.String(), strconv.Itoa(raft)) }),
 		})

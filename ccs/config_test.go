@@ -112,9 +112,9 @@ func TestExpiry(t *testing.T) {
 func TestServers(t *testing.T) {
 	cfg := mustBase(t, `"lk1", "lk2"`, `"lk2", "lk1"`)
 	want := []Server{
-		{Name: "lk2", Rank: 1, Addr: "2001:db8::12", CoreAddr: "[2001:db8::12]:50040", RaftAddr: "[2001:db8::12]:40041"},
-		{Name: "lk1", Rank: 2, Addr: "10.9.0.11", CoreAddr: "10.9.0.11:40040", RaftAddr: "10.9.0.11:40041"},
-		{Name: "lk3", Rank: 3, Addr: "10.9.0.13", CoreAddr: "10.9.0.13:40040", RaftAddr: "10.9.0.13:40041"},
+		{Name: "lk2", Rank: 1, CoreAddr: "[2001:db8::12]:50040", RaftAddr: "[2001:db8::12]:40041"},
+		{Name: "lk1", Rank: 2, CoreAddr: "10.9.0.11:40040", RaftAddr: "10.9.0.11:40041"},
+		{Name: "lk3", Rank: 3, CoreAddr: "10.9.0.13:40040", RaftAddr: "10.9.0.13:40041"},
 	}
 	if got := cfg.Servers(); !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)

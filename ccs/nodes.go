@@ -88,7 +88,6 @@ func (l *loader) readNode(s *section) Node {
 	}
 	l.chooseAddrs(&n, useDevLine)
 	if len(n.Addrs) > 0 {
-		n.Addr = n.Addrs[0]
 	}
 	return n
 }

@@ -10,7 +10,7 @@ import (
 	"lock_gulmd/proto/ranges"
 )
 
-// From level 3 on, any number of locks stay local. The servers cannot refuse a report, so this file asks them for room first. Until there is
+// Any number of locks stay local. The servers cannot refuse a report, so this file asks them for room first. Until there is
 // room the delegation stays in use: the kernel may need locks in order to release others.
 
 // maxAllowance bounds the reports between two answers of the servers, whose limits may have been lowered since.
@@ -33,7 +33,7 @@ func (g *delegating) takeRoom(room int) {
 
 // admits reports whether so many locks may be reported now. If not, it asks the servers for room.
 func (s *Space) admits(d *delegation, reports int) bool {
-	if !s.shares || d.excluded == nil {
+	if d.excluded == nil {
 		return true
 	}
 	replays := time.Now().Before(s.allUntil) || d.unblocks

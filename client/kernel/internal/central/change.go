@@ -2,7 +2,6 @@ package central
 
 import (
 	"errors"
-	"time"
 
 	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/rangestate"
@@ -52,12 +51,6 @@ func (s *Space) drive(d *delegation, e rangestate.Event) {
 
 // enter makes a transition whose note is stored.
 func (s *Space) enter(d *delegation, next rangestate.State, actions rangestate.Actions) {
-	if !d.state.IsGivenUp() {
-		s.served--
-	}
-	if !next.IsGivenUp() {
-		s.served++
-	}
 	d.state = next
 	for action, rest := actions.First(); action != 0; action, rest = rest.First() {
 		s.perform(d, action)
@@ -67,20 +60,18 @@ func (s *Space) enter(d *delegation, next rangestate.State, actions rangestate.A
 func (s *Space) perform(d *delegation, action rangestate.Actions) {
 	switch action {
 	case rangestate.Pause:
-		s.pauses.begin(d, s.shares)
+		s.pauses.begin(d)
 	case rangestate.PreferExclusive:
-		if s.shares {
-			s.pauses.preferExclusive(d.number)
-		}
+		s.pauses.preferExclusive(d.number)
 	case rangestate.Forget:
 		delete(s.delegations, d.number)
 		delete(s.byDelegation, d.lock)
 	case rangestate.UseTerms:
 		terms := d.lock.InodeTerms()
-		d.excluded, s.shares = &terms.Excluded, terms.Sharing
+		d.excluded, s.knowsRoom = &terms.Excluded, true
 		s.takeRoom(terms.Room)
 	case rangestate.Prefetch:
-		if s.shares && s.room >= maxPrefetched {
+		if s.room >= maxPrefetched {
 			s.prefetcher.granted(s, d)
 		}
 	case rangestate.TakeOffer:
@@ -136,7 +127,6 @@ func (s *Space) convertDelegation(d *delegation, mode session.Mode, flags sessio
 
 // endDelegating takes the result of the request for a delegation.
 func (s *Space) endDelegating(d *delegation, err error) {
-	s.learnLevel(d, err)
 	e := d.eventFor(err)
 	if e == rangestate.ResultUnknown {
 		s.drive(d, e)
@@ -160,16 +150,6 @@ func (s *Space) endDelegating(d *delegation, err error) {
 		s.next(k)
 	}
 	s.advance(d)
-}
-
-// learnLevel concludes from a result whether the servers know delegations.
-func (g *delegating) learnLevel(d *delegation, err error) {
-	switch {
-	case err == nil, errors.Is(err, session.ErrTryFailed), errors.Is(err, session.ErrLimit):
-		g.isKnown = true
-	case errors.Is(err, session.ErrInvalid) && d.state.Mode() == rangestate.None:
-		g.unknownUntil = time.Now().Add(levelPause)
-	}
 }
 
 // eventFor returns the event for the result of the request under way.

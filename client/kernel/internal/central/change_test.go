@@ -29,8 +29,8 @@ func (k *kernel) wantCounts(locks, delegations int) {
 	time.Sleep(time.Second)
 	k.wantLocal(locks)
 	k.inSpace(func(s *Space) {
-		if s.served != locks+delegations || len(s.byDelegation) != delegations || s.reporting != 0 {
-			k.t.Errorf("%d served, %d delegations, %d reports; want %d locks and %d delegations", s.served, len(s.byDelegation), s.reporting, locks, delegations)
+		if len(s.byDelegation) != delegations || s.reporting != 0 {
+			k.t.Errorf("%d delegations, %d reports; want %d delegations", len(s.byDelegation), s.reporting, delegations)
 		}
 	})
 }
@@ -132,30 +132,6 @@ func TestDelegation_LateAnswerToAReportIsIgnored(t *testing.T) {
 				})
 			})
 		})
-	}
-}
-
-// Servers of level 1 reject a try that asks to wait for reports. From level 2 on, one that does not ask fails for a delegation alone.
-func TestLevel_FollowsFromTheAnswers(t *testing.T) {
-	held := rangestate.FromNote(rangestate.Note{Held: rangestate.Shared})
-	for name, c := range map[string]struct {
-		state           rangestate.State
-		err             error
-		isKnown, pauses bool
-	}{
-		"granted":            {isKnown: true},
-		"refused":            {err: session.ErrTryFailed, isKnown: true},
-		"limit":              {err: session.ErrLimit, isKnown: true},
-		"level 1":            {err: session.ErrInvalid, pauses: true},
-		"invalid conversion": {state: held, err: session.ErrInvalid},
-		"session has ended":  {err: session.ErrClosed},
-	} {
-		var g delegating
-		g.learnLevel(&delegation{state: c.state}, c.err)
-		awaits := g.tryFlags(&task{flags: flagNoQueue}) == session.AwaitReports
-		if pauses := !g.unknownUntil.IsZero(); awaits != c.isKnown || pauses != c.pauses || g.tryFlags(&task{}) != 0 {
-			t.Errorf("%s: a try awaits reports: %v, pause: %v, flags of a blocking request: %#x", name, awaits, pauses, g.tryFlags(&task{}))
-		}
 	}
 }
 

@@ -195,9 +195,8 @@ func TestUnlock_PassesItsValueOnInABurst(t *testing.T) {
 func TestRelease_WhichAreDeferredOrAnsweredLate(t *testing.T) {
 	open := func(k *kernelLock) { k.name = ocfs2Lock(1) }
 	for name, c := range map[string]struct {
-		change func(*kernelLock)
-		// isLate is for a short backlog at level 2, isLateIfLong for a long one at level 3.
-		defers, isLate, isLateIfLong bool
+		change               func(*kernelLock)
+		defers, isLateIfLong bool
 	}{
 		"plain":            {change: func(*kernelLock) {}, defers: true},
 		"converting":       {change: func(k *kernelLock) { k.tasks = []task{{kind: convert}} }},
@@ -206,14 +205,14 @@ func TestRelease_WhichAreDeferredOrAnsweredLate(t *testing.T) {
 		"after a try":      {change: func(k *kernelLock) { k.newest.flags = flagNoQueue }, isLateIfLong: true},
 		"of application":   {change: func(k *kernelLock) { k.newest.internal = isUserLock }, isLateIfLong: true},
 		"in NL after try":  {change: func(k *kernelLock) { k.newest.flags, k.mode = flagNoQueue, session.NL }, defers: true},
-		"OCFS2's open":     {change: open, defers: true, isLate: true, isLateIfLong: true},
+		"OCFS2's open":     {change: open, defers: true, isLateIfLong: true},
 		"the same, but NL": {change: func(k *kernelLock) { open(k); k.mode = session.NL }, defers: true},
 	} {
 		k := &kernelLock{name: ocfs2Lock(2), mode: session.PR}
 		c.change(k)
 		short := &Space{backlog: backlog{recent: promptReleases, recentAt: time.Now().Add(time.Hour)}}
-		long := &Space{backlog: backlog{count: 2 * portion}, delegating: delegating{shares: true}}
-		if got := [...]bool{short.mayDefer(k), short.slowsKernel(k), long.slowsKernel(k)}; got != [...]bool{c.defers, c.isLate, c.isLateIfLong} {
+		long := &Space{backlog: backlog{count: 2 * portion}}
+		if got := [...]bool{short.mayDefer(k), short.slowsKernel(k), long.slowsKernel(k)}; got != [...]bool{c.defers, false, c.isLateIfLong} {
 			t.Errorf("%s: deferred, late, and late behind a long backlog: %v", name, got)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"time"
 
 	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/rangestate"
@@ -20,10 +19,8 @@ const (
 	// firstReturning is where delegations are noted while they are being returned. A daemon without delegations releases all that is
 	// noted and not told, which must not happen while locks are noted whose reports may be lost.
 	firstReturning = ranges.InodeRanges
-	// maxDelegations bounds the delegations of a lockspace (from level 3 on the idle ones), and the ranges that are paused.
+	// maxDelegations bounds the idle delegations of a lockspace, and the ranges that are paused.
 	maxDelegations = 4096
-	// levelPause is how long no delegation is requested from servers that do not know them.
-	levelPause = time.Minute
 )
 
 // delegation is that of one range, from its request until its unlock is answered.
@@ -65,17 +62,12 @@ type delegating struct {
 	trimmer      trimmer
 	// unlocking has the locks that have given their numbers up before the servers have unlocked them.
 	unlocking map[uint32]*kernelLock
-	// served counts the local locks, and the delegations that are not being returned. room is how many the servers allow at level 2.
-	served, room int
-	grants       int
+	// room is how many local locks the servers allow. It means nothing until a grant has set knowsRoom.
+	room      int
+	knowsRoom bool
+	grants    int
 	// allowance is how many locks may be reported without asking for room. reporting counts the reports without an answer.
 	allowance, reporting int
-	// unknownUntil ends levelPause.
-	unknownUntil time.Time
-	// isKnown: the servers have granted or refused a delegation, so they are at level 2.
-	isKnown bool
-	// shares: a grant has shown that they are at level 3.
-	shares bool
 	// offered has asked for an offer last. Only one is under way, since its reply is large.
 	offered *delegation
 }
@@ -123,9 +115,6 @@ func (s *Space) askForDelegation(number uint32, mode session.Mode) *delegation {
 	if s.flags&noDirectory != 0 { // the kernel tells its locks in every recovery
 		return nil
 	}
-	if time.Now().Before(s.unknownUntil) {
-		return nil
-	}
 	d := newDelegation(number)
 	s.step(d, rangestate.Request)
 	s.requestDelegation(d, max(neededFor(mode), s.pauses[number].leastMode))
@@ -141,20 +130,16 @@ func (s *Space) requestDelegation(d *delegation, mode rangestate.Mode) {
 	l, err := s.locks.StartLock(s.master.ctx, ranges.InodeDelegation(d.number), lockModes[mode],
 		session.DelegateInodes, session.WithNumber(s.ofServers(firstDelegation+d.number)))
 	if err != nil {
-		s.served-- // it has counted since it became Requested
 		return
 	}
 	s.trimIdle(s.room)
-	if !s.shares && len(s.delegations) >= maxDelegations {
-		s.returnOldest()
-	}
 	d.lock, d.requested, d.used = l, mode, s.grants
 	s.delegations[d.number], s.byDelegation[l] = d, d
 }
 
-// tryFlags returns the flag that keeps a try from failing for a delegation alone. Servers that do not know delegations would reject it.
-func (g *delegating) tryFlags(x *task) session.Flag {
-	if g.isKnown && x.flags&flagNoQueue != 0 {
+// tryFlags returns the flag that keeps a try from failing for a delegation alone.
+func (x *task) tryFlags() session.Flag {
+	if x.flags&flagNoQueue != 0 {
 		return session.AwaitReports
 	}
 	return 0
@@ -226,22 +211,6 @@ func (g *delegating) sortedDelegations() []*delegation {
 // compareUse puts the delegation first that was not used for the longer time.
 func compareUse(a, b *delegation) int {
 	return cmp.Or(cmp.Compare(a.used, b.used), cmp.Compare(a.number, b.number))
-}
-
-// returnOldest returns the delegation that was not used for the longest time.
-func (s *Space) returnOldest() {
-	var oldest *delegation
-	for _, d := range s.delegations {
-		if d.state.IsLeaving() {
-			continue
-		}
-		if oldest == nil || compareUse(d, oldest) < 0 {
-			oldest = d
-		}
-	}
-	if oldest != nil {
-		s.drive(oldest, rangestate.Evict)
-	}
 }
 
 func compareNumbers(a, b *kernelLock) int { return cmp.Compare(a.number, b.number) }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/session"
-	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
@@ -100,10 +99,9 @@ func TestDelegation_NoCommits(t *testing.T) {
 	})
 }
 
-// TestDelegation_Recall: a holder is asked to give way, and passes its value block on. Afterwards the range is delegated again without that inode.
-// From level 3 a reader causes no return.
+// TestDelegation_Recall: a holder is asked to give way, and passes its value block on.
 func TestDelegation_Recall(t *testing.T) {
-	runOn(t, gulmtest.ClusterOptions{Level: 2}, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
+	runOn(t, gulmtest.ClusterOptions{}, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		x, idle := makeInode(a, 1)[1], makeInode(a, 2)[1]
 		idle.write("idle", session.NL)
 		y := b.lock(x.name, session.PR, flagValue)
@@ -114,15 +112,9 @@ func TestDelegation_Recall(t *testing.T) {
 		y.want(granted, session.PR)
 		y.wantValue("new")
 
-		for inode := range uint64(pauseLength / 2) {
-			makeInode(a, 10+inode)
-		}
-		a.wantLocal(0)
-		makeInode(a, 20)
 		z := a.lock(idle.name, session.PR, flagValue)
 		z.want(granted, session.PR)
 		z.wantValue("idle")
-		a.wantLocal(2)
 	})
 }
 
@@ -223,21 +215,6 @@ func TestDelegation_Failure(t *testing.T) {
 	})
 }
 
-// TestDelegation_Limit: at level 2, local locks count for max_locks beyond the allowance, and a report is not refused.
-func TestDelegation_Limit(t *testing.T) {
-	const limit = 1280
-	runOn(t, gulmtest.ClusterOptions{Level: 2, Settings: fmt.Sprint("max_locks = ", limit)}, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		held, most := uint64(0), 0
-		for ; held < 2*limit && a.isGrantedWithin(nameOfInode(1, held*40), 5*time.Second); held++ {
-			most = max(most, a.local())
-		}
-		if most < 10 || most > limit/32 || held < limit/2 || held > limit {
-			t.Errorf("%d locks were granted, up to %d of them local", held, most)
-		}
-		b.lock(nameOfInode(1, (held-1)*40), session.EX, flagNoQueue).want(notGranted, none)
-	})
-}
-
 // TestDelegation_LostEntries: a node with local locks is fenced only if the servers have lost its delegation.
 func TestDelegation_LostEntries(t *testing.T) {
 	for _, isLost := range []bool{false, true} {
@@ -330,24 +307,6 @@ func TestDelegation_NotNoted(t *testing.T) {
 		a.wantLocal(2)
 		swap(file)
 		y.want(notGranted, none)
-	})
-}
-
-// TestDelegation_Level: the servers grant all locks at level 1, and delegate soon after the upgrade.
-func TestDelegation_Level(t *testing.T) {
-	runOn(t, gulmtest.ClusterOptions{Level: 1, Servers: proctest.Size(1, 3)}, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
-		x := makeInode(a, 1)[1]
-		a.wantLocal(0)
-		b.lock(x.name, session.PR, flagNoQueue).want(notGranted, none)
-		for _, name := range c.Config.Lock.Servers {
-			c.KillServer(name)
-			c.InstallLevel(name, 2)
-			c.StartServer(name)
-			time.Sleep(10 * time.Second)
-		}
-		time.Sleep(11 * time.Minute) // until the master raises the level
-		makeInode(a, ranges.RangeInodes)
-		a.wantLocal(2)
 	})
 }
 

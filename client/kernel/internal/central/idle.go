@@ -8,7 +8,7 @@ import (
 	"lock_gulmd/client/kernel/internal/rangestate"
 )
 
-// From level 3 on, a delegation with locks is returned only for a conflict. This file bounds those without locks.
+// A delegation with locks is returned only for a conflict. This file bounds those without locks.
 
 // trimHost is what a trimmer needs of its Space.
 type trimHost interface {
@@ -39,7 +39,7 @@ func (d *delegation) isIdle(host trimHost) bool {
 // trimIdle returns the idle delegations after a pause, except so many that were used last.
 func (s *Space) trimIdle(keep int) {
 	keep = min(keep, maxDelegations)
-	if s.shares && len(s.delegations) > keep {
+	if s.knowsRoom && len(s.delegations) > keep {
 		s.trimmer.schedule(s, keep)
 	}
 }

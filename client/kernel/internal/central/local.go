@@ -79,7 +79,6 @@ func (s *Space) startLocally(k *kernelLock) bool {
 	case x.kind == unlock:
 		delete(k.in.locks, k.name)
 		delete(k.in.values, k)
-		s.served--
 		if len(k.in.locks) == 0 {
 			s.trimIdle(s.room)
 		}
@@ -115,9 +114,9 @@ func (s *Space) requestLocally(k *kernelLock, x *task) bool {
 		d.park(k)
 	case d.excluded.Has(inode):
 		return s.awaitOffer(d, k, x.mode)
-	case s.shares && d.mode() == session.PR && k.needsCopy():
+	case d.mode() == session.PR && k.needsCopy():
 		return false
-	case d.locks[k.name] != nil || !s.makeRoom(d):
+	case d.locks[k.name] != nil:
 		s.giveBack(d)
 	case s.unlocking[k.number] != nil: // the next process would take the servers' lock for this one
 		k.parked = true
@@ -137,7 +136,7 @@ func (s *Space) requestLocally(k *kernelLock, x *task) bool {
 // convertAtServers is startLocally for the conversion of a lock of the servers.
 func (s *Space) convertAtServers(k *kernelLock, x *task) bool {
 	inode, ok := ranges.Delegable(k.name)
-	if !ok || !s.shares {
+	if !ok {
 		return false
 	}
 	if s.former != nil || x.answer != convertReply { // it is not a new request of the kernel
@@ -155,7 +154,7 @@ func (s *Space) convertAtServers(k *kernelLock, x *task) bool {
 // awaitOffer is for a request that only the servers can grant. It reports whether the request is parked.
 func (s *Space) awaitOffer(d *delegation, k *kernelLock, mode session.Mode) bool {
 	isUnderWay := s.offered != nil && s.offered.state.Phase() == rangestate.Offering
-	mayAsk := s.shares && d.state.IsSteady() && !isUnderWay
+	mayAsk := d.state.IsSteady() && !isUnderWay
 	if mayAsk && d.takeBack.wantsOffer(d, k, mode) {
 		s.offered = d
 		s.step(d, rangestate.WantOffer)
@@ -181,21 +180,6 @@ func (s *Space) dropAtServers(k *kernelLock) {
 	_ = k.lock.StartUnlock() // if the session has ended, the conversion of the delegation fails too
 }
 
-// makeRoom returns other delegations until there is room for a lock under this one, and reports whether there is.
-func (s *Space) makeRoom(d *delegation) bool {
-	if s.shares { // see admission.go
-		return true
-	}
-	if 1+len(d.locks) >= s.room {
-		return false
-	}
-	d.used = s.grants + 1
-	for s.served >= s.room && !d.state.IsLeaving() {
-		s.returnOldest() // d at the latest
-	}
-	return !d.state.IsLeaving()
-}
-
 // mayGrant reports whether a lock gets a mode at once. If not it is parked, or the delegation is being returned.
 func (s *Space) mayGrant(d *delegation, k *kernelLock, mode session.Mode) bool {
 	switch {
@@ -214,7 +198,6 @@ func (s *Space) mayGrant(d *delegation, k *kernelLock, mode session.Mode) bool {
 
 func (g *delegating) addLocal(d *delegation, k *kernelLock, mode session.Mode) {
 	k.in, k.held, d.locks[k.name] = d, mode, k
-	g.served++
 }
 
 // convertLocally changes the mode, and uses the value block as the lock servers do.

@@ -192,15 +192,3 @@ func TestTakeBack_WriteDuringTheChangeBlocksNoConversion(t *testing.T) {
 		held.wantValue("new")
 	})
 }
-
-func TestTakeBack_NotAskedAtLevel2(t *testing.T) {
-	runOn(t, gulmtest.ClusterOptions{Servers: 1, Level: 2}, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		excludedInodes(a, b)
-		a.hold(nameOfInode(1, 2))
-		a.inSpace(func(s *Space) {
-			if len(s.delegations) != 1 || s.offered != nil {
-				t.Errorf("%d delegations, offer requested: %v", len(s.delegations), s.offered != nil)
-			}
-		})
-	})
-}

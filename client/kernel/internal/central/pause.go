@@ -26,14 +26,14 @@ func (all pauses) skip(number uint32) bool {
 	return true
 }
 
-// begin follows a conflict. shares says whether the servers let readers share a delegation.
-func (all pauses) begin(d *delegation, shares bool) {
+// begin follows a conflict.
+func (all pauses) begin(d *delegation) {
 	if len(all) >= maxDelegations {
 		clear(all)
 	}
 	left := pauseLength
 	isRefusedReader := d.state.Phase() == rangestate.Absent && d.requested == rangestate.Shared
-	if shares && isRefusedReader { // one request makes the holder share
+	if isRefusedReader { // one request makes the holder share
 		left = 1
 	}
 	all[d.number] = pause{left: max(left, len(d.parked))} // those that have waited must not ask again

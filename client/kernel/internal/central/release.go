@@ -46,13 +46,10 @@ func (k *kernelLock) expectsTry() bool {
 }
 
 // slowsKernel reports whether an unlock is answered late, because another node's try could overtake it behind a long backlog. OCFS2 waits
-// for each unlock, so that also keeps its backlog short. Below level 3 its tries never find an open lock that is unlocked.
+// for each unlock, so that also keeps its backlog short.
 func (s *Space) slowsKernel(k *kernelLock) bool {
 	isOpen := k.name[0] == 'O' && k.mode != session.NL
-	if s.backlog.isLong() {
-		return isOpen || k.expectsTry()
-	}
-	return isOpen && !s.shares
+	return s.backlog.isLong() && (isOpen || k.expectsTry())
 }
 
 // weakenToNull does what a file system could have done itself before an unlock, so that the kernel need not wait for the servers. They

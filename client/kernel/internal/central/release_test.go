@@ -66,7 +66,6 @@ func TestUnlock_ReadersShareOneCommit(t *testing.T) {
 		const inodes = promptReleases + 8
 		var entries, opens [3][inodes]*lkb
 		for node, k := range all {
-			k.hold(nameOfInode(1, uint64(node+1)<<20)) // its delegation tells the servers' level
 			for i := range inodes {
 				entries[node][i], opens[node][i] = k.holdIn(ocfs2Lock(4*i), session.PR), k.holdIn(ocfs2Lock(4*i+1), session.PR)
 			}

@@ -21,7 +21,6 @@ func (s *Space) beginReports(d *delegation, e rangestate.Event, locks []*kernelL
 
 // reportLocks reports local locks, after firstReturning is noted.
 func (s *Space) reportLocks(d *delegation, locks []*kernelLock) {
-	s.served -= len(locks)
 	for _, k := range locks { // with a system call between them, the requests would spread over many log entries
 		s.noteReport(k)
 	}

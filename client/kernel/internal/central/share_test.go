@@ -108,18 +108,6 @@ func TestSharing_ContendedRangePrefetchesNothing(t *testing.T) {
 	})
 }
 
-func TestSharing_NotAtLevel2(t *testing.T) {
-	runMounted(t, gulmtest.ClusterOptions{Level: 2}, func(_ *testing.T, _ *gulmtest.Cluster, m []*mount) {
-		x := tree{files: 40, step: ranges.RangeInodes / 10}
-		m[0].useAll(x, session.EX)
-		m[0].k.wantDelegations(4)
-		m[1].useAll(x, session.PR)
-		m[1].leave(x)
-		m[0].useAll(x, session.EX)
-		m[0].k.wantLocal(0)
-	})
-}
-
 // An inode that stays in EX, or has a value block, goes to the servers with all its locks. The others stay local, and exclude writers.
 func TestSharing_ReportsOnlyWrittenInodes(t *testing.T) {
 	runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {

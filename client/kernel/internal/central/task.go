@@ -72,7 +72,7 @@ func (s *Space) start(k *kernelLock) {
 		}
 	case request:
 		if err = s.note(k, there|numbered); err == nil {
-			k.lock, err = s.locks.StartLock(s.master.ctx, k.name, x.mode, x.flags|s.limitFlags(k)|s.tryFlags(x),
+			k.lock, err = s.locks.StartLock(s.master.ctx, k.name, x.mode, x.flags|s.limitFlags(k)|x.tryFlags(),
 				session.WithNumber(s.ofServers(k.number)), session.TellWait())
 		}
 		if err == nil {
@@ -85,7 +85,7 @@ func (s *Space) start(k *kernelLock) {
 			k.parked = true
 			return
 		}
-		flags := x.flags | s.tryFlags(x)
+		flags := x.flags | x.tryFlags()
 		if k.waitsBeforeTry() {
 			flags = x.flags &^ notifyingTry
 		}

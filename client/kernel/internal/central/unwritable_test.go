@@ -163,20 +163,6 @@ func TestUnwritable_TakenLocksAreReportedAgain(t *testing.T) {
 	})
 }
 
-// At level 2 a lock makes room by returning delegations, which frees nothing while no return can be noted.
-func TestUnwritable_SearchForRoomEnds(t *testing.T) {
-	runOn(t, gulmtest.ClusterOptions{Servers: 1, Level: 2}, func(_ *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
-		a.hold(nameOfInode(1, 1))
-		a.hold(nameOfInode(1, ranges.RangeInodes))
-		a.inSpace(func(s *Space) { s.room = s.served })
-		restore := a.useFile(nil)
-		x := a.lock(nameOfInode(1, 2), session.EX, 0)
-		x.wantNoResult()
-		restore()
-		x.want(granted, session.EX)
-	})
-}
-
 // If each of them started the others again, the time would double with each request.
 func TestUnwritable_ManyRequestsWaitWhileLost(t *testing.T) {
 	runLight(t, func(_ *testing.T, c *gulmtest.Cluster, a, _ *kernel) {

@@ -269,8 +269,8 @@ func (c *Controller) noteGeneration(name string, generation uint32) {
 // that have a journal keep it; the new ones get the lowest that are free. As in Linux, those of failed members are free: GFS2
 // lets the mount wait for their replay.
 //
-// Release 0.2.0 skips those. So that a node of each release can join at once, a member gets either the slot that it would get there,
-// or one that no member gets there.
+// The nodes must agree with those of release 0.5.0: a member gets either the slot that it would get if those were skipped, or one
+// that no member would get then.
 func assignSlots(v *session.View) map[int]int {
 	used := map[int]bool{masterSlot: true}
 	for _, m := range slices.Concat(v.Members, v.Gone) {

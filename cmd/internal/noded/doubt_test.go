@@ -272,15 +272,19 @@ func TestDoubt_LostLoginOfTheDaemon(t *testing.T) {
 	}
 }
 
-// forgetPositions leaves the run directory as a daemon of an older version does, and restarts the daemon.
+// forgetPositions empties the files with the log position, as a full run directory does, and restarts the daemon.
 func (o *outage) forgetPositions(m *machine) {
 	m.killDaemon()
-	if err := errors.Join(os.RemoveAll(filepath.Join(m.runDir, "positions")), os.Mkdir(filepath.Join(m.runDir, "seen"), 0o700)); err != nil {
-		o.t.Error(err)
+	files, err := filepath.Glob(filepath.Join(m.runDir, positionsDir, "*", "*"))
+	for _, path := range files {
+		err = errors.Join(err, os.Truncate(path, 0))
+	}
+	if err != nil || len(files) == 0 {
+		o.t.Errorf("%d files: %v", len(files), err)
 	}
 }
 
-func TestDoubt_JobOlderThanTheUpgrade(t *testing.T) {
+func TestDoubt_UnknownPositionEndsWithTheNextAttach(t *testing.T) {
 	inOutage(t, 1, func(o *outage) {
 		j := o.hold(client.ReleaseLocks)
 		j.exec()

@@ -51,6 +51,11 @@ func findPredecessor(runDir string) *predecessor {
 	if service.IsLocked(filepath.Join(runDir, pidFile)) && !relieves {
 		return nil
 	}
+	return leftIn(runDir)
+}
+
+// leftIn returns nil if a run directory has no sessions.
+func leftIn(runDir string) *predecessor {
 	p := loadPredecessor(runDir)
 	families, err := os.ReadDir(filepath.Join(runDir, programs.FamilyDir))
 	if jobtree.IsTransient(err) {

@@ -102,6 +102,8 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	_ = flags.MarkHidden(loginsFlag)
 	mounts := flags.Bool(mountFlag, false, "")
 	_ = flags.MarkHidden(mountFlag)
+	takeover := flags.Bool(takeoverFlag, false, "")
+	_ = flags.MarkHidden(takeoverFlag)
 	o := origin{kernel: newLinux(), flags: flags, badFlags: settings.ParseFlags(flags, args), simulatedBoot: simulatedBoot}
 	if o.badFlags == nil && flags.NArg() > 0 {
 		o.badFlags = fmt.Errorf("unexpected argument %q", flags.Arg(0))
@@ -114,7 +116,7 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	case errors.Is(o.badFlags, pflag.ErrHelp):
 		fmt.Fprintf(stdout, usage, filepath.Join(defaultConfig, SettingsFile), flags.FlagUsages())
 		return ExitOK
-	case o.badFlags != nil && (*check || *showVersion || *logins || *mounts):
+	case o.badFlags != nil && (*check || *showVersion || *logins || *mounts || *takeover):
 		return rejectFlags()
 	case *showVersion:
 		fmt.Fprintln(stdout, "gulm_noded", version.String())
@@ -124,8 +126,13 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 	case *mounts:
 		mountRunDirs(o.place(), stderr)
 		return ExitOK
+	case *takeover:
+		return o.checkTakeover(stderr)
 	case *check:
 		s, l := readSettings(flags)
+		if err := o.checkRunDirs(s); err != nil {
+			l.Add(settings.Fatal, "%v", err)
+		}
 		return s.check(l, settings.Failing(true, *lenient), stdout, stderr)
 	case os.Getenv(service.ResultEnv) != "":
 		o.guardAfterStop(slog.New(settings.LogHandler(queue, "error", "text")))
@@ -165,6 +172,9 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 
 // run runs the daemon until a signal stops it, or its session is over.
 func (o origin) run(c choice, log *slog.Logger) error {
+	if err := checkRelease(c.RunDir); err != nil { // first: a bridge of that release must keep running
+		return err
+	}
 	if os.Getenv(service.ResultEnv) != "" {
 		return superviseStandIns(c.Settings, log)
 	}
@@ -189,6 +199,7 @@ func (c *choice) claimRunDir() (unlock func(), err error) {
 	unlock, err = lockFolder(c.RunDir)
 	if err == nil && c.inherited == nil { // a record is then of an earlier boot or login, and would pass for that of this one
 		_ = service.RemoveRecord(recordDirOf(c.RunDir))
+		_ = os.RemoveAll(filepath.Join(c.RunDir, obsoleteDir))
 	}
 	return unlock, err
 }

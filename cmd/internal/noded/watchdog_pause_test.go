@@ -161,16 +161,6 @@ func TestPause_LostWithdrawalIsNoProof(t *testing.T) {
 	}
 }
 
-func TestPause_NeedsLevel4(t *testing.T) {
-	withHolder(t, gulmtest.ClusterOptions{Level: 3}, func(g *guard) {
-		g.operate(g.cluster.PauseFencing)
-		g.wantWaits(diagnosis.KindWatchdogArmed, "n1 n2")
-		g.cutOff("n1")
-		time.Sleep(pastReset)
-		g.wantReset("n1", true)
-	})
-}
-
 func TestPause_KeepsTheIdleMode(t *testing.T) {
 	withWatchdogs(t, gulmtest.ClusterOptions{}, func(g *guard) {
 		_, before := g.known()

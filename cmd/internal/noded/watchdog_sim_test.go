@@ -140,22 +140,6 @@ func TestWatchdog_IdleIsResetWithoutTheSetting(t *testing.T) {
 	})
 }
 
-func TestWatchdog_IdleNeedsLevel2(t *testing.T) {
-	for _, upgraded := range []bool{false, true} {
-		withWatchdogs(t, gulmtest.ClusterOptions{Level: 1}, func(g *guard) {
-			if upgraded {
-				g.cluster.InstallLevel("lk1", 2)
-				g.cluster.KillServer("lk1")
-				g.cluster.StartServer("lk1")
-				g.cluster.Await(time.Hour, "the idle mode", func() bool { _, w := g.known(); return w.FeedsIdle })
-				time.Sleep(time.Second)
-			}
-			g.stopServer(nil)
-			g.wantReset("n1", !upgraded)
-		})
-	}
-}
-
 // TestWatchdog_CutOffHoldsLoginsBack: also while the daemon has not noticed the cut, and when the servers have ended its session.
 func TestWatchdog_CutOffHoldsLoginsBack(t *testing.T) {
 	withWatchdogs(t, gulmtest.ClusterOptions{}, func(g *guard) {
@@ -242,11 +226,8 @@ func TestWatchdog_IdleProvesNothingAfterLogLoss(t *testing.T) {
 
 // TestWatchdog_NoDeviceWithdrawsThePromise: the process before had a watchdog, which the test disarms.
 func TestWatchdog_NoDeviceWithdrawsThePromise(t *testing.T) {
-	for _, c := range []struct {
-		level       uint32
-		path, alarm string
-	}{{2, os.DevNull, "not a usable watchdog"}, {1, os.DevNull, "not a usable watchdog"}, {2, "", ""}, {1, "", ""}} {
-		withWatchdogs(t, gulmtest.ClusterOptions{Level: c.level}, func(g *guard) {
+	for _, c := range []struct{ path, alarm string }{{os.DevNull, "not a usable watchdog"}, {"", ""}} {
+		withWatchdogs(t, gulmtest.ClusterOptions{}, func(g *guard) {
 			defer g.hold(client.ReleaseLocks).exit()
 			g.write(g.machine("n1"), 1)
 			g.restart(func(s *Settings) { s.Watchdog = c.path })
@@ -266,17 +247,15 @@ func TestWatchdog_NoDeviceWithdrawsThePromise(t *testing.T) {
 }
 
 func TestWatchdog_ArmedAgainAfterAWithdrawal(t *testing.T) {
-	for level, alarm := range map[uint32]string{1: "until the node logs out", 2: ""} {
-		withWatchdogs(t, gulmtest.ClusterOptions{Level: level}, func(g *guard) {
-			g.restart(func(s *Settings) { s.Watchdog = os.DevNull })
-			g.restart(nil)
-			time.Sleep(3 * time.Second)
-			g.wantAlarm(alarm)
-			if _, w := g.known(); (w.Timeout > 0) != (alarm == "") {
-				g.t.Errorf("level %d: the servers know %+v", level, w)
-			}
-		})
-	}
+	withWatchdogs(t, gulmtest.ClusterOptions{}, func(g *guard) {
+		g.restart(func(s *Settings) { s.Watchdog = os.DevNull })
+		g.restart(nil)
+		time.Sleep(3 * time.Second)
+		g.wantAlarm("")
+		if _, w := g.known(); w.Timeout == 0 {
+			g.t.Errorf("the servers know %+v", w)
+		}
+	})
 }
 
 func TestSimulation_findsAFedHolder(t *testing.T) {

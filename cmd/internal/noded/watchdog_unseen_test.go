@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -85,28 +84,6 @@ func TestWatchdog_NoIdleAfterAlways(t *testing.T) {
 		}
 		g.stopServer(nil)
 		g.wantReset("n1", true)
-	})
-}
-
-// TestWatchdog_UnconfirmedIdleProvesNothingAfterLogLoss: a log that ends before the confirmation has the login of level 1.
-func TestWatchdog_UnconfirmedIdleProvesNothingAfterLogLoss(t *testing.T) {
-	withWatchdogs(t, gulmtest.ClusterOptions{Servers: 3, Level: 1}, func(g *guard) {
-		if _, w := g.known(); !w.AsksIdle {
-			g.t.Errorf("the servers know %+v", w)
-		}
-		g.cluster.LoseEntries(func() { g.loner() })
-		g.cutOff("n1")
-		granted := g.isGranted("backup", 2*time.Minute)
-		if proofs, _ := g.fences(); granted || proofs > 0 {
-			g.t.Errorf("%d fences by watchdog; the forgotten lock is granted: %v", proofs, granted)
-		}
-		g.admin(func(admin gulmv1.AdminServiceClient) error {
-			_, err := admin.AcknowledgeFence(g.t.Context(), &gulmv1.AcknowledgeFenceRequest{Node: "n1", Operator: "alice"})
-			return err
-		})
-		if !g.isGranted("backup", 2*time.Minute) {
-			g.t.Error("the lock is not granted after the acknowledgement")
-		}
 	})
 }
 

@@ -21,13 +21,12 @@ packages() {
 		[[ ! -e /etc/gulm/server.key ]] || systemctl enable --now lock_gulmd' >>"$dir/packages.log"
 
 	# Only that release has a file of Pacemaker's, so its sites have none.
-	step "packages: upgrade those of the release under a running lock server, then install pacemaker"
+	step "packages: upgrade those of the release, then install pacemaker"
 	on fs2 'set -ex; . /share/intact
 		printf "#!/bin/sh\nexit 101\n" | install /dev/stdin /usr/sbin/policy-rc.d
 		dpkg --remove --force-depends pacemaker
 		dpkg -i /share/release/*.deb
 		dpkg -i /share/new/*.deb
-		[[ ! -e /etc/gulm/server.key || $(readlink /usr/sbin/fence_watchdog) == /usr/libexec/gulm/fence_watchdog ]]
 		dpkg -i /var/cache/apt/archives/pacemaker_*.deb
 		rm /usr/sbin/policy-rc.d
 		intact lock-gulmd gulm-noded gulm-tools' >>"$dir/packages.log"

@@ -8,8 +8,12 @@ if [ -d /run/systemd/system ]; then
 	# As in Debian's deb-systemd-invoke, the path is fixed, and status 101 forbids the action.
 	helper=/usr/sbin/policy-rc.d policy=0
 	[ ! -x "$helper" ] || "$helper" gulm_noded.service restart || policy=$?
+	takeover=0
+	gulm_noded --check-takeover || takeover=$?
 	if [ "$policy" = 101 ]; then
 		echo "policy-rc.d forbids the restart of gulm_noded: if it runs, restart it later to use the new version" >&2
+	elif [ "$takeover" = 1 ]; then
+		echo "gulm_noded is not restarted, since the new version would exit and the node would be fenced" >&2
 	else
 		systemctl try-restart --no-block gulm_noded
 	fi

@@ -18,7 +18,6 @@ import (
 
 	"lock_gulmd/client/jobtree"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
@@ -30,8 +29,6 @@ const (
 	// maxKillReports bounds these reports, and maxKillText each of their texts. An outage kills all leased jobs together.
 	maxKillReports = maxLeased
 	maxKillText    = 255
-	// upgradePeriod is the pause after servers have turned out to be too old for a report.
-	upgradePeriod = 10 * time.Second
 )
 
 // killedJob is a job that was killed. Texts that are not known are empty.
@@ -136,16 +133,13 @@ func (r killReport) isSame(other killReport) bool { return r.ID == other.ID }
 // deliver sends the reports until ctx ends.
 func (k *killReports) deliver(ctx context.Context, send KillSender) {
 	for ctx.Err() == nil {
-		switch err := k.flush(ctx, send); {
-		case errors.Is(err, gulmerr.ErrVersion):
-			timing.Sleep(ctx, upgradePeriod)
-		case err != nil:
+		if k.flush(ctx, send) != nil {
 			timing.Sleep(ctx, retryPeriod)
-		default:
-			select {
-			case <-k.added:
-			case <-ctx.Done():
-			}
+			continue
+		}
+		select {
+		case <-k.added:
+		case <-ctx.Done():
 		}
 	}
 }

@@ -9,10 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -62,25 +59,4 @@ func TestKillReports_AreBoundedAndNeedNoDirectory(t *testing.T) {
 	if got := len(flushedLocks(k)); got != maxKillReports {
 		t.Errorf("sent %d", got)
 	}
-}
-
-func TestKillReports_WaitForTheUpgrade(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		k, began := reportsIn(t.TempDir()), time.Now()
-		var rejected, accepted atomic.Int32
-		go k.deliver(t.Context(), func(context.Context, *gulmv1.ReportKillRequest) error {
-			if time.Since(began) < 3*upgradePeriod {
-				rejected.Add(1)
-				return gulmerr.ErrVersion
-			}
-			accepted.Add(1)
-			return nil
-		})
-		synctest.Wait()
-		k.report(killedJob{})
-		time.Sleep(time.Hour)
-		if rejected.Load() != 3 || accepted.Load() != 1 {
-			t.Errorf("%d calls were rejected and %d accepted", rejected.Load(), accepted.Load())
-		}
-	})
 }

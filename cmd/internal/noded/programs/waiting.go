@@ -11,8 +11,7 @@ import (
 )
 
 // waitingFile exists from the login of a program with a lease until just before it learns of its first grant. Meanwhile the lease
-// does not apply. The file is among the jobs because a daemon of release 0.3.0, which would pass on a grant without removing it,
-// deletes all unknown files there when it starts.
+// does not apply.
 func (p *Programs) waitingFile(r *Record) string {
 	return filepath.Join(p.dir, JobDir, ".waiting-"+r.LoginID)
 }

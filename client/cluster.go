@@ -82,7 +82,7 @@ func (n *Node) Cluster() string { return n.engine().Cluster() }
 
 // FenceStops reports whether every fence method of this node stops the machine. If so, no process here runs
 // on when a lock under PolicyFence has gone to another node, even while the lock is in doubt. The answer
-// changes with the configuration, and is false with lock servers that are too old to know. It waits for a
+// changes with the configuration. It waits for a
 // master until ctx ends.
 func (n *Node) FenceStops(ctx context.Context) (stops bool, err error) {
 	return n.engine().FenceStops(ctx)

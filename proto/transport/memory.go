@@ -8,7 +8,7 @@ import (
 
 // Memory keeps the lock servers' addresses across reboots. Its methods must not block.
 type Memory interface {
-	// Recall returns the addresses, if any, and the ID of their cluster, which is empty for servers before 0.3.0.
+	// Recall returns the addresses, if any, and the ID of their cluster.
 	Recall() (clusterID string, addresses []string)
 	// Remember replaces them.
 	Remember(clusterID string, addresses []string)

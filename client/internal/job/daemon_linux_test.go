@@ -42,9 +42,8 @@ type fakeDaemon struct {
 	old bool
 	// tracksParent: it follows a request for the parent process.
 	tracksParent bool
-	// rejects is a call that fails with ErrPermission, and withoutFamily makes a login leave no lock descriptor.
-	rejects       string
-	withoutFamily bool
+	// rejects is a call that fails with ErrPermission.
+	rejects string
 
 	dir string
 	// prefix makes its job IDs unique, since a kill reaches every process that has the ID.
@@ -53,14 +52,13 @@ type fakeDaemon struct {
 	mu    sync.Mutex
 	calls []string
 	jobs  []*gulmv1.AddJobRequest
-	login *gulmv1.LoginRequest
 }
 
 func (d *fakeDaemon) familyPath(loginID []byte) string {
 	return filepath.Join(d.dir, FamilyDir, hex.EncodeToString(loginID))
 }
 
-func (d *fakeDaemon) answer(_ context.Context, method string, in, out any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) (err error) {
+func (d *fakeDaemon) answer(_ context.Context, method string, in, out any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	call := path.Base(method)
@@ -73,15 +71,11 @@ func (d *fakeDaemon) answer(_ context.Context, method string, in, out any, _ *gr
 		call += fmt.Sprint(len(d.jobs))
 	case *gulmv1.DropJobRequest:
 		call += strings.TrimPrefix(req.GetJob(), d.prefix)
-	case *gulmv1.LoginRequest:
-		if d.login = req; !d.withoutFamily {
-			err = os.WriteFile(d.familyPath(req.GetLoginId()), nil, 0o600)
-		}
 	}
 	if d.calls = append(d.calls, call); call == d.rejects {
 		return gulmerr.ErrPermission
 	}
-	return err
+	return nil
 }
 
 func (d *fakeDaemon) called() string {

@@ -140,14 +140,14 @@ func (j *Jobs) describe(req *gulmv1.AddJobRequest) {
 	}
 }
 
-// add tells the node daemon about a job, which also belongs to the sessions of more. The reply is nil if there is no daemon, or
-// one that is too old for that.
-func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest, more ...[]byte) (reply *gulmv1.AddJobReply, err error) {
+var errOldDaemon = gulmerr.New(gulmerr.ErrVersion, "the running node daemon is older than 0.5.0: upgrade gulm_noded")
+
+// add tells the node daemon about a job. The reply is nil if there is no daemon.
+func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest) (reply *gulmv1.AddJobReply, err error) {
 	n := j.session
 	why := "the application has no node daemon"
 	if n.Local {
 		j.describe(req)
-		req.OuterLoginIds = append(req.OuterLoginIds, more...)
 		asking, cancel := context.WithTimeout(ctx, AnswerTimeout)
 		defer cancel()
 		err = j.ask(asking, func(daemon gulmv1.LocalServiceClient) (err error) {
@@ -156,17 +156,19 @@ func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest, more ...[]byt
 		})
 		switch why = reply.GetNoCgroup(); {
 		case errors.Is(err, gulmerr.ErrVersion):
-			why = "the node daemon is too old"
+			return nil, errOldDaemon
 		case ctx.Err() != nil && err != nil:
 			return nil, context.Cause(ctx)
 		case asking.Err() != nil && err != nil:
 			return nil, gulmerr.New(gulmerr.ErrUnavailable, "no answer from the node daemon within %v", AnswerTimeout)
 		case err != nil:
 			return nil, err
+		case !reply.GetEnforcesTerms(), req.GetParent() && !reply.GetTracksParent(): // it has ignored a part of the request
+			j.drop(ctx, reply.GetJob())
+			return nil, errOldDaemon
 		}
-	}
-	if err := j.checkMaxTime(ctx, reply); err != nil {
-		return nil, err
+	} else if j.timeLeftMs() != 0 {
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "a maximum run time needs a node daemon")
 	}
 	if why != "" {
 		n.Log.Warn("job has no cgroup, some of its processes may go unnoticed", "reason", why)
@@ -199,10 +201,11 @@ func (j *Jobs) Become(ctx context.Context, env []string) (_ []string, undo func(
 	if err := errors.Join(err, j.lock.Valid()); err != nil {
 		return nil, nil, err
 	}
-	reply, undo, err := j.addSelf(ctx)
+	reply, err := j.add(ctx, &gulmv1.AddJobRequest{Exec: true})
 	if err != nil {
 		return nil, nil, j.lock.Wrap("start a command under lock", err)
 	}
+	undo = func() { j.drop(ctx, reply.GetJob()) }
 	if err := j.tellRegistered(reply); err != nil {
 		undo()
 		return nil, nil, j.lock.Wrap("start a command under lock", err)
@@ -221,10 +224,6 @@ func (j *Jobs) AddParent(ctx context.Context) error {
 	reply, err := j.add(ctx, &gulmv1.AddJobRequest{Parent: true})
 	if err != nil {
 		return err
-	}
-	if !reply.GetTracksParent() {
-		j.drop(ctx, reply.GetJob())
-		return gulmerr.New(gulmerr.ErrVersion, "the running node daemon is too old to hold a lock for the calling process")
 	}
 	j.registered.Store(true)
 	if err := j.tellRegistered(reply); err != nil {

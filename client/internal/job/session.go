@@ -71,7 +71,7 @@ func (s *Session) SetHold(ctx context.Context, d time.Duration) error {
 		return err
 	})
 	if errors.Is(err, gulmerr.ErrVersion) {
-		return gulmerr.New(gulmerr.ErrVersion, "the running node daemon is too old for a minimum hold time")
+		return errOldDaemon
 	}
 	return err
 }

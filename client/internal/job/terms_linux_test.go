@@ -3,17 +3,10 @@
 package job
 
 import (
-	"bytes"
 	"fmt"
-	"os"
-	"path/filepath"
-	"slices"
-	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/internal/checktest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -48,17 +41,6 @@ func TestJobs_KeepEnclosingLocks(t *testing.T) {
 	}
 }
 
-// outlastsExec reports whether this process has a file open that an exec would not close.
-func outlastsExec(path string) bool {
-	links, _ := filepath.Glob("/proc/self/fd/*")
-	return slices.ContainsFunc(links, func(link string) bool {
-		target, _ := os.Readlink(link)
-		fd, _ := strconv.Atoi(filepath.Base(link))
-		flags, _ := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0)
-		return target == path && flags&unix.FD_CLOEXEC == 0
-	})
-}
-
 func TestBecome_NeedsTheDaemon(t *testing.T) {
 	for _, only := range []bool{false, true} {
 		s := (&fakeDaemon{}).session(t)
@@ -68,57 +50,16 @@ func TestBecome_NeedsTheDaemon(t *testing.T) {
 	}
 }
 
-func TestBecome_HasOneSessionIfThatEnforcesTheLease(t *testing.T) {
-	for _, x := range []struct {
-		old   bool
-		terms Terms
-	}{{false, Terms{Lease: time.Minute}}, {true, Terms{}}, {true, Terms{Lease: time.Minute, LoginHasLease: true}}} {
-		d := &fakeDaemon{old: x.old}
-		_, j := Begin(t.Context(), d.session(t), &fakeLock{}, x.terms)
+func TestBecome_RejectsADaemonThatEnforcesNoTerms(t *testing.T) {
+	for old, want := range map[bool]error{true: gulmerr.ErrVersion, false: nil} {
+		d := &fakeDaemon{old: old}
+		_, j := Begin(t.Context(), d.session(t), &fakeLock{}, Terms{})
 		_, undo, err := j.Become(t.Context(), nil)
-		checktest.Err(t, err, nil)
-		undo()
-		checktest.Equal(t, fmt.Sprintf("calls for %+v", x), d.called(), "AddJob1 DropJob1")
-	}
-}
-
-func TestBecome_GivesAnOldDaemonALoginWithTheLease(t *testing.T) {
-	var earlier []byte
-	for _, only := range []bool{false, true} {
-		d := &fakeDaemon{old: true}
-		s := d.session(t)
-		_, j := Begin(t.Context(), s, &fakeLock{}, Terms{Lease: time.Minute, Only: only})
-		_, undo, err := j.Become(t.Context(), nil)
-		checktest.Err(t, err, nil)
-		checktest.Equal(t, "calls", d.called(), "AddJob1 DropJob1 Login AddJob2")
-		checktest.Equal(t, "lease", d.login.GetProgram().GetLeaseMs(), 60_000)
-		id := d.login.GetLoginId()
-		if logins := d.jobs[1].GetOuterLoginIds(); len(id) != len(s.LoginID) || bytes.Equal(id, earlier) || len(logins) != 1 || !bytes.Equal(logins[0], id) {
-			t.Errorf("login %x after %x, and the job belongs to %x", id, earlier, logins)
+		checktest.Err(t, err, want)
+		if err == nil {
+			undo()
 		}
-		earlier = id
-		checktest.Equal(t, "the command gets its descriptor", outlastsExec(d.familyPath(id)), !only)
-
-		undo()
-		checktest.Equal(t, "calls", d.called(), "AddJob1 DropJob1 Login AddJob2 DropJob2 Logout")
-		checktest.Equal(t, "its descriptor is left", outlastsExec(d.familyPath(id)), false)
-	}
-}
-
-func TestBecome_FailsWithoutTheLoginWithTheLease(t *testing.T) {
-	for _, x := range []struct {
-		daemon *fakeDaemon
-		err    error
-		calls  string
-	}{
-		{&fakeDaemon{old: true, rejects: "Login"}, gulmerr.ErrPermission, "AddJob1 DropJob1 Login Logout"},
-		{&fakeDaemon{old: true, withoutFamily: true}, os.ErrNotExist, "AddJob1 DropJob1 Login Logout"},
-		{&fakeDaemon{old: true, rejects: "AddJob2"}, gulmerr.ErrPermission, "AddJob1 DropJob1 Login AddJob2 Logout"},
-	} {
-		_, j := Begin(t.Context(), x.daemon.session(t), &fakeLock{}, Terms{Lease: time.Minute})
-		_, _, err := j.Become(t.Context(), nil)
-		checktest.Err(t, err, x.err)
-		checktest.Equal(t, "calls", x.daemon.called(), x.calls)
+		checktest.Equal(t, "calls", d.called(), "AddJob1 DropJob1")
 	}
 }
 

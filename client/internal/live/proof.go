@@ -2,13 +2,9 @@ package live
 
 import (
 	"bytes"
-	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
-
-	"lock_gulmd/proto/host"
 )
 
 // ProofFile is the name of the file, beside the sockets of the node daemon, in which local programs
@@ -48,8 +44,8 @@ func NewProofWriter(dir string, session uint64, sinceBoot func() time.Duration) 
 	return &ProofWriter{f, session, sinceBoot, silences}, nil
 }
 
-// Write records a heartbeat that was sent at a time before now. lost is the silence after which the node has lost its locks. See
-// FormerDaemon for the second copy.
+// Write records a heartbeat that was sent at a time before now. lost is the silence after which the node has lost its locks. Without
+// the second copy, a daemon of 0.5.0 would take its predecessor for one of 0.1.0 after a rollback.
 func (w *ProofWriter) Write(age, lost time.Duration) error {
 	now := w.sinceBoot()
 	if w.silences != nil {
@@ -65,16 +61,6 @@ func (w *ProofWriter) Close() error {
 		_ = w.silences.file.Close() // as in Write
 	}
 	return w.file.Close()
-}
-
-// FormerDaemon reports whether a node daemon has been logged in since the boot, and whether the last one was of a release
-// after 0.1.0. That one writes only the first copy of the proof.
-func FormerDaemon(dir string) (ran, isRecent bool) {
-	b, err := host.ReadFile(filepath.Join(dir, ProofFile), host.MaxLine)
-	if err != nil {
-		return !errors.Is(err, fs.ErrNotExist), false
-	}
-	return true, len(b) == 0 || len(b) == 2*PairBytes && bytes.Equal(b[:PairBytes], b[PairBytes:])
 }
 
 // ProofReader reads the file for a local program.

@@ -70,18 +70,16 @@ func (l *Lock) End() {
 	l.phase, l.mode, l.used, l.demoted, l.call = Gone, NL, NL, false, call{}
 }
 
-// Unlock ends the call of a held lock, which must be abandoned if there is one. End or Keep follows. It returns what is left of a write, and
-// whether an event for that call may still come: an older server would let the reply for the next lock with this number overtake it.
-func (l *Lock) Unlock(w Write) (allowed Write, eventMayFollow bool) {
-	eventMayFollow = l.Calling()
-	allowed = l.allowed(w)
-	if eventMayFollow {
+// Unlock ends the call of a held lock, which must be abandoned if there is one. End or Keep follows. It returns what is left of a write.
+func (l *Lock) Unlock(w Write) Write {
+	allowed := l.allowed(w)
+	if l.Calling() {
 		if l.used = l.Relied(); allowed.Flags != 0 && l.used < PW { // another writer may have come between
 			allowed = Write{Flags: uint32(gulmv1.Flag_FLAG_IVVALBLK)}
 		}
 	}
 	l.call, l.demoted = call{}, false
-	return allowed, eventMayFollow
+	return allowed
 }
 
 // Weaken lowers the caller's mode without a call, and returns what is left of a write. The node keeps its mode until Lower. ok is false, and

@@ -1,7 +1,6 @@
 package lockstate
 
 import (
-	"maps"
 	"slices"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -11,8 +10,6 @@ import (
 type Receiver interface {
 	// Confirmed returns the request up to which all have their replies.
 	Confirmed() uint64
-	// Unanswered returns a request that waits for its reply, or nil. recalls is as for Waits.
-	Unanswered(seq uint64) (request *gulmv1.Request, recalls bool)
 	// Unplaced says that results follow which the newest index does not cover.
 	Unplaced()
 	// Reply must ignore a reply that it has had before.
@@ -32,33 +29,25 @@ type Stream struct {
 	// backlog has the messages that wait for the replies up to repeated. It stays small: until then no call ends with a newer result, and
 	// each lock has only so many events without another request.
 	backlog []*gulmv1.SessionReply
-
-	// overtakes: the server is of release 0.2.0 or older. Up to each index it sends all replies before all events.
-	overtakes bool
-	// began: the first index has come, and before it all repeated events.
-	began bool
-	// unsureLocks and unsureMounts: since the last index, a reply may have overtaken the result of an earlier request for these.
-	unsureLocks  map[uint64]bool
-	unsureMounts bool
 }
 
 // NewStream begins a stream. numbered is the greatest number that the session has given to a request.
 func NewStream(a *gulmv1.Attached, numbered uint64) Stream {
-	return Stream{repeated: min(a.GetApplied(), numbered), overtakes: !a.GetOrdered()}
+	return Stream{repeated: min(a.GetApplied(), numbered)}
 }
 
 // Clone returns a copy that continues independently.
 func (s *Stream) Clone() Stream {
 	c := *s
-	c.backlog, c.unsureLocks = slices.Clip(s.backlog), maps.Clone(s.unsureLocks)
+	c.backlog = slices.Clip(s.backlog)
 	return c
 }
 
-// Handle passes on the results of a message, now or after the repeated replies. It returns false if an older server has left their order in doubt.
-// The stream must end then: the next one tells the present state, after all replies that led to it.
-func (s *Stream) Handle(message *gulmv1.SessionReply, to Receiver) bool {
+// Handle passes on the results of a message, now or after the repeated replies.
+func (s *Stream) Handle(message *gulmv1.SessionReply, to Receiver) {
 	if to.Confirmed() >= s.repeated {
-		return s.pass(message, to)
+		s.pass(message, to)
+		return
 	}
 
 	for _, r := range message.GetReplies() {
@@ -71,63 +60,34 @@ func (s *Stream) Handle(message *gulmv1.SessionReply, to Receiver) bool {
 		s.backlog = append(s.backlog, message)
 	}
 	if to.Confirmed() < s.repeated {
-		return true
+		return
 	}
 	backlog := s.backlog
 	s.backlog = nil
 	for _, m := range backlog {
-		if !s.pass(m, to) {
-			return false
-		}
+		s.pass(m, to)
 	}
-	return true
 }
 
 // pass passes on the replies of a message, and then its events.
-func (s *Stream) pass(message *gulmv1.SessionReply, to Receiver) bool {
+func (s *Stream) pass(message *gulmv1.SessionReply, to Receiver) {
 	if HasResults(message) {
 		to.Unplaced()
 	}
 	for _, r := range message.GetReplies() {
-		if s.overtakes {
-			s.noteReply(r, to)
-		}
 		to.Reply(r)
 	}
 	for _, e := range message.GetEvents() {
-		if s.unsureLocks[e.GetLock()] && e.GetKind() != gulmv1.EventKind_EVENT_KIND_BLOCKING {
-			return false
-		}
 		to.Event(e)
 	}
 	for _, e := range message.GetJournals() {
-		if s.unsureMounts {
-			return false
-		}
 		to.Journal(e)
 	}
 	for _, e := range message.GetViews() {
 		to.View(e)
 	}
 	if index := message.GetIndex(); index != 0 {
-		s.began, s.unsureLocks, s.unsureMounts = true, nil, false
 		to.Index(index)
-	}
-	return true
-}
-
-// noteReply records what a reply may have overtaken: a repeated event, or the result of a request that this process has not waited for. The
-// remaining such requests are followed by a barrier.
-func (s *Stream) noteReply(reply *gulmv1.Reply, to Receiver) {
-	request, recalls := to.Unanswered(reply.GetSeq())
-	switch op := request.GetOp(); {
-	case op == gulmv1.Op_OP_UNMOUNT, !s.began && (op == gulmv1.Op_OP_MOUNT || op == gulmv1.Op_OP_RECOVERED):
-		s.unsureMounts = true
-	case (op == gulmv1.Op_OP_LOCK || op == gulmv1.Op_OP_CONVERT) && (recalls || !s.began) && ReplyWaits(reply, recalls):
-		if s.unsureLocks == nil {
-			s.unsureLocks = map[uint64]bool{}
-		}
-		s.unsureLocks[request.GetLock()] = true
 	}
 }
 

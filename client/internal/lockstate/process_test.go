@@ -56,8 +56,7 @@ const (
 
 type pending struct {
 	request
-	route            route
-	recalls, barrier bool
+	route route
 }
 
 func (p *process) clone() *process {
@@ -85,14 +84,7 @@ func (p *process) push(op servertest.StateOp, mode Mode, w Write, to route) *pen
 	return &p.window[len(p.window)-1]
 }
 
-// send sends the requests up to the first barrier.
-func (p *process) send() {
-	n := slices.IndexFunc(p.window, func(r pending) bool { return r.barrier }) + 1
-	if n == 0 {
-		n = len(p.window)
-	}
-	p.sent = p.confirmed + uint64(n)
-}
+func (p *process) send() { p.sent = p.confirmed + uint64(len(p.window)) }
 
 // mayLock reports whether the number is free.
 func (p *process) mayLock() bool {
@@ -152,11 +144,11 @@ func (p *process) weaken(r request) {
 
 func (p *process) unlock(flags servertest.LockFlags) {
 	writes := flags&servertest.LockValBlk != 0 && p.lock.Relied() >= PW
-	w, eventMayFollow := p.lock.Unlock(p.toWrite(flags))
+	w := p.lock.Unlock(p.toWrite(flags))
 	if writes != (w.Stores() && len(w.Value) > 0) {
 		p.wrong = "an unlock drops a writer's value, or stores that of a lock which may have lost its mode"
 	}
-	p.push(servertest.StateOpUnlock, NL, w, toNothing).barrier = eventMayFollow
+	p.push(servertest.StateOpUnlock, NL, w, toNothing)
 	p.forget()
 }
 
@@ -192,7 +184,7 @@ func (p *process) restart(r *replica, keepsWaiting bool) {
 	if cancelFirst {
 		p.push(servertest.StateOpCancel, NL, Write{}, toNothing)
 	}
-	p.push(servertest.StateOpConvert, wanted, Write{}, toReply).recalls = true
+	p.push(servertest.StateOpConvert, wanted, Write{}, toReply)
 }
 
 func (p *process) follow(out Output) {
@@ -250,14 +242,6 @@ func (p *process) Unplaced()                    {}
 func (p *process) Journal(*gulmv1.JournalEvent) {}
 func (p *process) View(*gulmv1.ViewEvent)       {}
 func (p *process) Index(index uint64)           { p.seen = index }
-
-func (p *process) Unanswered(seq uint64) (*gulmv1.Request, bool) {
-	if seq <= p.confirmed {
-		return nil, false
-	}
-	r := p.window[seq-p.confirmed-1]
-	return &gulmv1.Request{Op: gulmv1.Op(r.op), Lock: number}, r.recalls
-}
 
 func (p *process) Reply(r *gulmv1.Reply) {
 	if r.GetSeq() > p.confirmed+1 {

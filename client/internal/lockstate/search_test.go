@@ -28,7 +28,6 @@ type scenario struct {
 	rival []request
 	kinds []moveKind // of faults
 	bounds
-	older bool // see servers
 }
 
 func rivalLocks(mode Mode) request    { return request{op: servertest.StateOpLock, mode: mode} }
@@ -72,14 +71,14 @@ var (
 	}
 )
 
-func TestSearch_ReusedNumbers(t *testing.T)        { searchBoth(t, reusedNumbers) }
-func TestSearch_Conversions(t *testing.T)          { searchBoth(t, conversions) }
-func TestSearch_AbandonedConversions(t *testing.T) { searchBoth(t, abandonedConversions) }
-func TestSearch_Demotions(t *testing.T)            { searchBoth(t, demotions) }
-func TestSearch_OtherModes(t *testing.T)           { searchBoth(t, otherModes) }
-func TestSearch_Values(t *testing.T)               { searchBoth(t, values) }
-func TestSearch_DemotedWriters(t *testing.T)       { searchBoth(t, demotedWriters) }
-func TestSearch_DaemonRestarts(t *testing.T)       { searchBoth(t, daemonRestarts) }
+func TestSearch_ReusedNumbers(t *testing.T)        { search(t, &reusedNumbers) }
+func TestSearch_Conversions(t *testing.T)          { search(t, &conversions) }
+func TestSearch_AbandonedConversions(t *testing.T) { search(t, &abandonedConversions) }
+func TestSearch_Demotions(t *testing.T)            { search(t, &demotions) }
+func TestSearch_OtherModes(t *testing.T)           { search(t, &otherModes) }
+func TestSearch_Values(t *testing.T)               { search(t, &values) }
+func TestSearch_DemotedWriters(t *testing.T)       { search(t, &demotedWriters) }
+func TestSearch_DaemonRestarts(t *testing.T)       { search(t, &daemonRestarts) }
 
 // TestSearch_Larger raises the bounds of one scenario, with all kinds of fault, for as long as the next search is likely to fit into a gigabyte.
 // The seed chooses the scenario and the order of the bounds.
@@ -89,16 +88,10 @@ func TestSearch_Larger(t *testing.T) {
 	seed := proctest.FirstSeed(t, 1)
 	all := []scenario{reusedNumbers, conversions, abandonedConversions, demotions, otherModes, values, daemonRestarts, demotedWriters}
 	s, rnd := all[seed%uint64(len(all))], rand.New(rand.NewPCG(seed, 0))
-	s.kinds, s.older = allFaults, rnd.IntN(3) == 0
+	s.kinds = allFaults
 	for states := 0; states < enough; states = search(t, &s) {
 		*[]*int8{&s.calls, &s.calls, &s.rivals, &s.faults}[rnd.IntN(4)]++
 	}
-}
-
-func searchBoth(t *testing.T, s scenario) {
-	search(t, &s)
-	s.older = true
-	search(t, &s)
 }
 
 // searcher visits every state that a scenario can reach.
@@ -116,7 +109,7 @@ type searcher struct {
 // search checks all runs of a scenario, and returns the number of states.
 func search(t *testing.T, s *scenario) int {
 	defer debug.SetGCPercent(debug.SetGCPercent(proctest.Size(400, 100))) // replays leave much garbage
-	v, r := newServers(s.older)
+	v, r := newServers()
 	w := world{process: &process{scalars: scalars{confirmed: r.applied, sent: r.applied}}, replica: r}
 	w.do(v, move{calls, request{op: servertest.StateOpLock, mode: s.holds, flags: s.flags & servertest.LockValBlk}})
 	if s.rivalHolds != NL {
@@ -131,7 +124,7 @@ func search(t *testing.T, s *scenario) int {
 
 	x := &searcher{t: t, scenario: s, servers: v, visited: map[uint64]bool{}, start: w, made: map[moveKind]bool{}}
 	x.visit(w)
-	t.Logf("%+v, older server %v: %d states, %d of the servers", s.bounds, s.older, len(x.visited), len(v.replicas))
+	t.Logf("%+v: %d states, %d of the servers", s.bounds, len(x.visited), len(v.replicas))
 	for _, kind := range []moveKind{cancels, abandons, rivals, timesOut, commitAll} {
 		if !x.made[kind] {
 			t.Errorf("no run has the move %q", kind)
@@ -188,7 +181,7 @@ func (x *searcher) fail(what string) {
 		w.do(x.servers, m)
 		lines = append(lines, fmt.Sprintf("client %v, servers %v after: %s", servertest.LockMode(w.process.lock.Relied()), servertest.LockMode(w.replica.own.mode), text))
 	}
-	x.t.Fatalf("%s (older server: %v)\n%s", what, x.scenario.older, strings.Join(lines, "\n"))
+	x.t.Fatalf("%s\n%s", what, strings.Join(lines, "\n"))
 }
 
 func TestWithhold_KeepsAnEarlierDemotion(t *testing.T) {

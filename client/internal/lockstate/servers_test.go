@@ -141,8 +141,6 @@ type wire struct {
 
 // servers has the values and transitions so far. Equal values have one address.
 type servers struct {
-	// older: as release 0.2.0 does, the stream sends all replies of the outbox before its events.
-	older    bool
 	replicas map[uint64]*replica
 	commits  map[commitKey]commit
 	results  map[uint64]*servertest.MachineApplied
@@ -156,9 +154,9 @@ type commitKey struct {
 	sum  uint64
 }
 
-func newServers(older bool) (*servers, *replica) {
+func newServers() (*servers, *replica) {
 	v := &servers{
-		older: older, replicas: map[uint64]*replica{}, commits: map[commitKey]commit{}, results: map[uint64]*servertest.MachineApplied{},
+		replicas: map[uint64]*replica{}, commits: map[commitKey]commit{}, results: map[uint64]*servertest.MachineApplied{},
 		outboxes: map[uint64]*outbox{}, messages: map[uint64]*gulmv1.SessionReply{}, wires: map[wire]*wire{},
 	}
 	join := servertest.StateRequest{Seq: 1, Op: servertest.StateOpJoin, Name: []byte("s"), ValueLen: 1, Flags: servertest.StateJoinKeepValues}
@@ -282,9 +280,6 @@ func (v *servers) take(o *outbox) *wire {
 	m, err := o.replay(servertest.OutboxNewHub(0)).Take()
 	if err != nil {
 		panic(err)
-	}
-	if v.older {
-		m.Cuts = nil
 	}
 	for _, part := range slices.Backward(slices.Collect(m.Parts)) {
 		w := wire{once(v.messages, sum(part), func() *gulmv1.SessionReply { return slices.Collect(servertest.RpcMessageToWire(&part, nil))[0] }), o.taken}

@@ -147,9 +147,8 @@ func (w *world) doInProcess(v *servers, m move) {
 			w.wire, w.outbox, w.filled = v.take(w.outbox), v.open(w.outbox.index(), nil), false
 		}
 		message := w.wire.message
-		if w.wire = w.wire.rest; !p.stream.Handle(message, p) {
-			w.cut()
-		}
+		w.wire = w.wire.rest
+		p.stream.Handle(message, p)
 	case attaches:
 		var missed []servertest.LockEvent
 		if p.seen < w.replica.changedAt {
@@ -220,7 +219,7 @@ func (w *world) replace(v *servers, kind entryKind) {
 
 func (w *world) attach(v *servers, missed []servertest.LockEvent) {
 	w.outbox, w.filled = v.open(w.replica.index, missed), true
-	w.process.stream = NewStream(&gulmv1.Attached{Applied: w.replica.applied, Ordered: !v.older}, w.process.sent)
+	w.process.stream = NewStream(&gulmv1.Attached{Applied: w.replica.applied}, w.process.sent)
 }
 
 // violation returns what must never be, or "".

@@ -61,16 +61,13 @@ func checkPosition(t *testing.T, dir string, data []byte) {
 	}
 }
 
-// checkProof requires that only an intact file proves a heartbeat, and that any file proves an earlier daemon.
+// checkProof requires that only an intact file proves a heartbeat.
 func checkProof(t *testing.T, dir string, data []byte) {
 	overwrite(t, dir, live.ProofFile, data)
 	session, _, known := live.Silence(dir)
 	intact := len(data) >= live.PairBytes && bytes.HasPrefix(data, live.EncodePair(session, binary.LittleEndian.Uint64(data[8:])))
 	if known != intact {
 		t.Errorf("the silence of session %d is known: %v", session, known)
-	}
-	if ran, _ := live.FormerDaemon(dir); !ran {
-		t.Error("no daemon has run")
 	}
 }
 

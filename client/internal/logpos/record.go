@@ -42,8 +42,6 @@ type Config struct {
 	Dirs []string
 	// BootID and Hardware are as in gulmv1.MachineSeen.
 	BootID, Hardware string
-	// Unknown: a process of an older release has run, which has left no file.
-	Unknown bool
 	// Reuse: if no file can be created, the process takes that of one that has ended. It is for the node daemon, which cannot run without.
 	Reuse bool
 }
@@ -60,9 +58,9 @@ type Record struct {
 	at     Position
 	// term is the only one whose results are taken. It is that of at, or a later one whose master has a doubt open.
 	term uint64
-	// inherited is Config.Unknown until Cover.
+	// inherited: the position of an earlier process is overwritten. Cover ends that.
 	inherited bool
-	// unplaced are the streams on which a server of an older release has sent results, and not yet their index. Each has the
+	// unplaced are the streams that have had results, and not yet their index. Each has the
 	// value of streams at its newest such result.
 	unplaced map[*Stream]uint64
 	// streams counts the calls of Stream.
@@ -74,7 +72,7 @@ type Record struct {
 
 // Open returns the record of this process. After an error it is valid, but other processes do not see it.
 func Open(cfg Config) (*Record, error) {
-	r := &Record{cfg: cfg, inherited: cfg.Unknown, unplaced: map[*Stream]uint64{}}
+	r := &Record{cfg: cfg, unplaced: map[*Stream]uint64{}}
 	paths, _ := list(cfg.Dirs) // a file that is missing here only stays longer
 	r.ended = slices.DeleteFunc(paths, func(path string) bool { return !hasEnded(path) })
 	var failures error
@@ -166,8 +164,7 @@ func (r *Record) Enter(checked, told Position) error {
 	return r.store()
 }
 
-// Follow is Enter for an attach during a doubt, which tells nothing of the log. The position stays: a server up to
-// release 0.3.0 judges it only with the next heartbeat.
+// Follow is Enter for an attach during a doubt, which tells nothing of the log. The position stays.
 func (r *Record) Follow(checked, told Position) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -193,16 +193,6 @@ func TestCover_LeavesLaterResultsUnknown(t *testing.T) {
 	p.wantSeen("1/1/6")
 }
 
-func TestCover_EndsWhatAnOlderReleaseLeftUnknown(t *testing.T) {
-	dir := t.TempDir()
-	startWith(t, Config{Dirs: []string{dir}, Unknown: true}).Close()
-	wantFiles(t, dir, "unknown")
-	p := startWith(t, Config{Dirs: []string{dir}, Unknown: true}).attach(1).sees("index: 5")
-	p.wantSeen("1/1/5 unknown")
-	p.cover()
-	wantFiles(t, dir, "1/1/5")
-}
-
 // call makes a call whose reply is already filled in, and returns the request that was sent.
 func (p *process) call(req, reply any, meanwhile func() error) (sent any, err error) {
 	err = p.Intercept(p.t.Context(), "", req, reply, nil, func(_ context.Context, _ string, req, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {

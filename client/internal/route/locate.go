@@ -35,6 +35,8 @@ type Locator struct {
 	expiry atomic.Int64
 	// memory is nil except in the node daemon.
 	memory transport.Memory
+	// hasLevel: a server has named a level of at least transport.OldestLevel.
+	hasLevel atomic.Bool
 	// attached is nil while the session has no stream.
 	attached atomic.Pointer[Link]
 
@@ -167,6 +169,9 @@ func (l *Locator) askOn(ctx context.Context, conn *grpc.ClientConn, addr string,
 	if c := reply.GetCluster(); c != l.cfg.Cluster {
 		return located{addr: addr, err: gulmerr.New(gulmerr.ErrWrongCluster,
 			"server %s belongs to cluster %q, not %q: correct Config.Cluster or Config.Servers", addr, c, l.cfg.Cluster)}
+	}
+	if reply.GetLevel() >= transport.OldestLevel {
+		l.hasLevel.Store(true)
 	}
 	return located{addr: addr, reply: reply}
 }

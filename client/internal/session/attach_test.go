@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/client/internal/route"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // attachingServer answers the first message of a stream.
@@ -33,6 +34,7 @@ func (s *script) attach(text string, want error) *gulmv1.Attach {
 	synctest.Wait()
 	server := &attachingServer{}
 	wantErr(s.t, prototext.Unmarshal([]byte(text), &server.attached), nil)
+	server.attached.ExpiryMs = s.ls.node.Expiry().Milliseconds()
 	session := streamSession{s.ls.node}
 	first, err := stream.Handshake(server, session, "script")
 	if err == nil {
@@ -43,6 +45,16 @@ func (s *script) attach(text string, want error) *gulmv1.Attach {
 	}
 	wantErr(s.t, err, want)
 	return server.got
+}
+
+func TestAttach_RejectsAServerBefore050(t *testing.T) {
+	withScript(t, func(t *testing.T, s *script) {
+		for expiryMs, want := range map[int64]error{0: gulmerr.ErrVersion, 1000: nil} {
+			server := &attachingServer{attached: gulmv1.Attached{Term: 1, Applied: 1, ExpiryMs: expiryMs}}
+			_, err := stream.Handshake(server, streamSession{s.ls.node}, "script")
+			wantErr(t, err, want)
+		}
+	})
 }
 
 func TestAttach_RejectsAReplacedMaster(t *testing.T) {

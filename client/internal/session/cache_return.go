@@ -57,7 +57,7 @@ func (c *cache) answer(l *claim) {
 }
 
 // revokeInUse lets tries wait for the lock again, as they must while only OnGiveBack delays its return. It reports whether a request was
-// needed. Servers below level 2 ignore it.
+// needed.
 func (c *cache) revokeInUse(l *claim, done func(*gulmv1.Reply, error)) bool {
 	if !l.toldInUse {
 		return false

@@ -62,7 +62,7 @@ func (d *jobDaemon) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gul
 }
 
 func (d *jobDaemon) AddJob(_ context.Context, req *gulmv1.AddJobRequest) (*gulmv1.AddJobReply, error) {
-	return &gulmv1.AddJobReply{Job: hex.EncodeToString(req.GetLoginId()), NoCgroup: "test"}, gulmerr.ToStatus(d.onAdd(req))
+	return &gulmv1.AddJobReply{Job: hex.EncodeToString(req.GetLoginId()), NoCgroup: "test", EnforcesTerms: true}, gulmerr.ToStatus(d.onAdd(req))
 }
 
 func (d *jobDaemon) JobStarted(_ context.Context, req *gulmv1.JobStartedRequest) (*gulmv1.JobStartedReply, error) {

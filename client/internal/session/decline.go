@@ -61,7 +61,7 @@ func (l *claim) undoRequest() *stream.Request {
 // requestAgain replaces the answered request of the call with a new one.
 func (l *claim) requestAgain() *stream.Request {
 	old := l.call.req
-	l.call.req = &stream.Request{Msg: proto.CloneOf(old.Msg), Done: old.Done, Of: l, Droppable: old.Droppable, Recalls: old.Recalls}
+	l.call.req = &stream.Request{Msg: proto.CloneOf(old.Msg), Done: old.Done, Of: l, Droppable: old.Droppable}
 	return l.call.req
 }
 

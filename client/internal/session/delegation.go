@@ -206,10 +206,7 @@ func (ls *Lockspace) askAboutRange(ctx context.Context, name string) (room int, 
 
 // roomOf returns how many ranges this node may serve, by the number in the reply to a test of a delegated file.
 func roomOf(number uint32) int {
-	if number == 0 { // below level 2
-		return maxSpans
-	}
-	return int(number - 1)
+	return max(int(number)-1, 0)
 }
 
 // giveBack leaves a file to the servers. They are told its ranges first, those that are held before those that wait.

@@ -7,6 +7,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/servertest"
 )
 
@@ -44,7 +45,7 @@ func (s *fakeServer) Locate(ctx context.Context, _ *gulmv1.LocateRequest) (*gulm
 			return reply, nil
 		}
 	}
-	reply := &gulmv1.LocateReply{Cluster: fakeClusterName, Server: "lk" + s.addr, Role: gulmv1.ServerRole_SERVER_ROLE_PENDING}
+	reply := &gulmv1.LocateReply{Cluster: fakeClusterName, Server: "lk" + s.addr, Role: gulmv1.ServerRole_SERVER_ROLE_PENDING, Level: transport.OldestLevel}
 	if c.master != "" {
 		reply.Role = gulmv1.ServerRole_SERVER_ROLE_STANDBY
 		reply.Master = &gulmv1.ServerAddress{Name: "lk" + c.master, Address: c.master}
@@ -66,6 +67,11 @@ func (s *fakeServer) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulm
 		c.mu.Unlock()
 		return nil, gulmerr.ToStatus(err)
 	}
+	repeats := func(x *servertest.MemberSession) bool { return x.LoginID == servertest.MemberLoginID(req.GetLoginId()) }
+	if req.GetWatchdogUse() >= gulmv1.WatchdogUse_WATCHDOG_USE_ALWAYS && c.state.Members().FirstSession(req.GetNode(), repeats) == nil {
+		c.mu.Unlock()
+		return nil, gulmerr.ToStatus(ErrNoSession)
+	}
 	// A program of the node daemon names neither its node nor the boot.
 	result := c.commit(servertest.StateLogin{TakesOver: req.GetTakesOver(), LoginRequest: servertest.MemberLoginRequest{
 		Node: cmp.Or(req.GetNode(), "local"), BootID: cmp.Or(req.GetBootId(), "boot"), LoginID: servertest.MemberLoginID(req.GetLoginId()),
@@ -77,10 +83,13 @@ func (s *fakeServer) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulm
 	}
 	session := cmp.Or(c.sessions[result.Login.Number], &fakeSession{number: result.Login.Number, node: result.Login.Node})
 	c.sessions[session.number] = session
-	session.watchdog = max(session.watchdog, req.GetWatchdogMs())
+	if req.GetWatchdogUse() >= gulmv1.WatchdogUse_WATCHDOG_USE_ALWAYS {
+		session.watchdog = req.GetWatchdogMs()
+	}
 	reply := &gulmv1.LoginReply{
 		Session: session.number, Incarnation: result.Login.Incarnation, HeartbeatRateMs: c.rate.Milliseconds(),
 		ExpiryMs: c.expiry.Milliseconds(), MaxInFlight: uint32(c.state.Limits().InFlight),
+		Watchdog: &gulmv1.KnownWatchdog{Use: req.GetWatchdogUse(), WatchdogMs: session.watchdog},
 	}
 	for addr := range c.servers {
 		reply.Servers = append(reply.Servers, &gulmv1.ServerAddress{Name: "lk" + addr, Address: addr})

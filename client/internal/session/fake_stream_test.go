@@ -68,7 +68,7 @@ func (c *fakeCluster) attach(a *gulmv1.Attach) (*fakeSession, *fakeStream, error
 	s := c.sessions[a.GetSession()]
 	s.end(gulmerr.ErrSessionTaken)
 	s.confirmed = max(s.confirmed, a.GetConfirmed())
-	attached := &gulmv1.Attached{Applied: c.state.Applied(s.number), Term: fakeTerm, SeenIndex: a.GetSeenIndex(), Ordered: true}
+	attached := &gulmv1.Attached{Applied: c.state.Applied(s.number), Term: fakeTerm, SeenIndex: a.GetSeenIndex(), ExpiryMs: c.expiry.Milliseconds()}
 	if c.faults.repeat {
 		attached.SeenIndex = 0
 	}

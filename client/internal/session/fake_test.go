@@ -76,7 +76,7 @@ type fakeSession struct {
 	beat      time.Time   // receipt of the newest
 	// troubles are what it said of the probes.
 	troubles []*gulmv1.ProbeTrouble
-	// watchdog is the longest time that it has promised, as a server of level 1 knows it.
+	// watchdog is the time that it has promised.
 	watchdog int64
 }
 

@@ -10,12 +10,12 @@ import (
 )
 
 // DelegateInodes, with StartLock, StartConvert and Recall, is for the node daemon. It requests the resource ranges.InodeDelegation in PR or
-// EX, whose holder grants the locks of those inodes by itself. The request never waits: it fails with ErrTryFailed, and below level 2
-// with ErrInvalid. After a blocking callback the holder calls Report for its locks there, and then unlocks the delegation.
+// EX, whose holder grants the locks of those inodes by itself. The request never waits: it fails with ErrTryFailed.
+// After a blocking callback the holder calls Report for its locks there, and then unlocks the delegation.
 const DelegateInodes = Flag(gulmv1.Flag_FLAG_DELEGATION)
 
 // AwaitReports is for the node daemon, too. With it a request that does not wait is decided only when the delegations of its inode have
-// ended, and may have ErrWaits before. Without it that request fails. Below level 2 the result is ErrInvalid.
+// ended, and may have ErrWaits before. Without it that request fails.
 const AwaitReports = Flag(gulmv1.Flag_FLAG_AWAIT_REPORTS)
 
 // reported is the flag of Report.
@@ -25,12 +25,10 @@ const reported = Flag(gulmv1.Flag_FLAG_REPORT)
 type InodeTerms struct {
 	// Excluded are the inodes whose locks only the servers grant.
 	Excluded ranges.InodeSet
-	// Room is how many locks the session may grant by itself in the whole lockspace. From level 3 on it may grant more, and
+	// Room is how many locks the session may grant by itself in the whole lockspace. It may grant more, and
 	// reports those after Admit.
 	Room int
 	of   *claim
-	// Sharing: the servers are at level 3, where inodes can leave a delegation and return to it.
-	Sharing bool
 	// offer is as the servers have sent it. A string keeps the type comparable.
 	offer string
 }
@@ -39,7 +37,7 @@ type InodeTerms struct {
 func (t *InodeTerms) Offer() []ranges.Offered { return ranges.ParseOffer([]byte(t.offer)) }
 
 // Admit asks the servers to reserve room for reports under the delegation, in place of an earlier reservation. flags are those of OP_ADMIT. It
-// does not wait: the goroutine of OnResult calls done with the new Room, or with ErrLimit, ErrTryFailed, or below level 3 ErrInvalid.
+// does not wait: the goroutine of OnResult calls done with the new Room, or with ErrLimit or ErrTryFailed.
 func (t *InodeTerms) Admit(reports int, flags Flag, done func(room int, err error)) {
 	l := t.of
 	n := l.space.node
@@ -69,7 +67,7 @@ func (l *claim) readInodeTerms(reply *gulmv1.Reply) {
 	if value, set := reply.GetValue(), len(ranges.InodeSet{}); len(value) >= set {
 		l.ownExtras().inodes = &InodeTerms{
 			Excluded: ranges.InodeSet(value), Room: int(reply.GetNumber()), of: l,
-			Sharing: reply.GetStatus()&ranges.StatusSharing != 0, offer: string(value[set:]),
+			offer: string(value[set:]),
 		}
 	}
 }

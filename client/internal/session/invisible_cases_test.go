@@ -170,22 +170,19 @@ func TestCache_RangeUnlockGoesOn(t *testing.T) {
 
 func TestCache_RangesKeepTheLimit(t *testing.T) {
 	const limit = 200
-	for _, level := range []uint32{1, 2} {
-		withPair(t, gulmtest.ClusterOptions{Servers: 1, Level: level, Settings: fmt.Sprint("max_locks = ", limit)}, session.JoinOptions{Cache: &session.Cache{}}, func(t *testing.T, p pair) {
-			held := 0
-			for i := range uint64(4 * limit) {
-				if _, err := p.own.TryRangeLock(t.Context(), fmt.Sprint(i%20), session.Range{Owner: 1, Start: 2 * i, End: 2 * i}); err == nil {
-					held++
-				}
+	withPair(t, gulmtest.ClusterOptions{Servers: 1, Settings: fmt.Sprint("max_locks = ", limit)}, session.JoinOptions{Cache: &session.Cache{}}, func(t *testing.T, p pair) {
+		held := 0
+		for i := range uint64(4 * limit) {
+			if _, err := p.own.TryRangeLock(t.Context(), fmt.Sprint(i%20), session.Range{Owner: 1, Start: 2 * i, End: 2 * i}); err == nil {
+				held++
 			}
-			most := map[uint32]int{1: limit + 256, 2: limit}[level]
-			p.c.Server(p.c.Master()).View(func(s *servertest.State) {
-				if known := s.Locks().Ranges().Counts(); held > most || held < limit-limit/32 {
-					t.Errorf("level %d: %d ranges, want at most %d; the servers have %+v", level, held, most, known)
-				}
-			})
+		}
+		p.c.Server(p.c.Master()).View(func(s *servertest.State) {
+			if known := s.Locks().Ranges().Counts(); held > limit || held < limit-limit/32 {
+				t.Errorf("%d ranges, want at most %d; the servers have %+v", held, limit, known)
+			}
 		})
-	}
+	})
 }
 
 func TestCache_FairRanges(t *testing.T) {

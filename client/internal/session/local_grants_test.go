@@ -35,7 +35,7 @@ func withDelegatedFile(t *testing.T, test func(t *testing.T, s *script)) {
 	withCacheScript(t, func(t *testing.T, s *script) {
 		granted := s.tryRange(Range{Owner: 1, Kind: RangeWrite})
 		s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED mode: MODE_EX token: 1}")
-		s.accept("replies {seq: 3 outcome: OUTCOME_GRANTED}")
+		s.accept("replies {seq: 3 outcome: OUTCOME_GRANTED number: 257}")
 		wantErr(t, <-granted, nil)
 		test(t, s)
 	})

@@ -210,7 +210,10 @@ func (c *Config) loginCall() string {
 func (n *Node) login(ctx context.Context) (master route.Link, reply *gulmv1.LoginReply, err error) {
 	unsure := false // whether an attempt may have left a session, or a record in the node daemon
 	master, err = n.servers.WithMasterInTime(ctx, n.cfg.loginCall(), n.servers.Expiry(), func(ctx context.Context, conn *grpc.ClientConn) error {
-		var err error
+		err := n.servers.CheckLevel(ctx, conn)
+		if err != nil {
+			return err
+		}
 		var reached peer.Peer
 		began := time.Now()
 		if reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, n.loginRequest(), grpc.Peer(&reached)); err == nil {

@@ -343,3 +343,19 @@ func TestModes_MeetAndJoin(t *testing.T) {
 		}
 	}
 }
+
+func TestDial_RejectsAClusterBelowLevel5(t *testing.T) {
+	for level, want := range map[uint32]error{0: gulmerr.ErrVersion, 4: gulmerr.ErrVersion, 5: nil, 6: nil} {
+		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+			c.faults.locate = func(string) *gulmv1.LocateReply {
+				return &gulmv1.LocateReply{Cluster: fakeClusterName, Role: gulmv1.ServerRole_SERVER_ROLE_MASTER, Level: level}
+			}
+			n, err := Dial(t.Context(), c.config("n1"))
+			wantErr(t, err, want)
+			c.with(func(*faults) { wantEqual(t, "has a session", len(c.sessions) > 0, want == nil) })
+			if err == nil {
+				wantErr(t, n.Close(), nil)
+			}
+		})
+	}
+}

@@ -7,13 +7,9 @@ import (
 	"path/filepath"
 
 	"lock_gulmd/client/internal/job"
-	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/logpos"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
-
-// olderPositions is the directory in the run directory in which the node daemons of releases 0.2.0 and 0.3.0 keep their positions.
-const olderPositions = "seen"
 
 // LogPosition returns the newest position in the lock servers' log that a process of a node has seen in one boot of this machine.
 // runDir is the directory of the node daemon's socket. If the position is unknown, both numbers are the greatest there are.
@@ -43,16 +39,9 @@ func (n *Node) openRecord() error {
 		return nil
 	}
 
-	older := filepath.Join(c.RunDir, olderPositions)
-	_, missing := os.Stat(older)
-	ran, isRecent := live.FormerDaemon(c.RunDir)
-	cfg.Unknown = missing == nil || ran && !isRecent
 	cfg.Reuse = true // without an inode the process would exit, and the node would be fenced
 	var err error
-	if n.record, err = logpos.Open(cfg); err == nil {
-		err = os.RemoveAll(older) // after a rollback they would be outdated
-	}
-	if err != nil {
+	if n.record, err = logpos.Open(cfg); err != nil {
 		return fmt.Errorf("client: cannot record the log position: %w", err)
 	}
 	return nil
@@ -85,30 +74,7 @@ func (n *Node) addPosition(message *gulmv1.SessionRequest) (own logpos.Position)
 	if n.cfg.Programs != nil {
 		message.Programs = &gulmv1.Programs{Sessions: n.cfg.Programs()}
 	}
-	if n.cfg.RunDir != "" {
-		message.Vouch = vouchFor(message)
-	}
 	return own
-}
-
-// vouchFor says for servers up to release 0.3.0 that each part of the machine has seen as much as the whole.
-func vouchFor(message *gulmv1.SessionRequest) *gulmv1.Vouch {
-	if message.GetMachine().GetUnknown() {
-		return &gulmv1.Vouch{}
-	}
-	newest := &gulmv1.Position{}
-	for _, p := range message.GetMachine().GetPositions() {
-		if cmp.Or(cmp.Compare(p.GetTerm(), newest.GetTerm()), cmp.Compare(p.GetIndex(), newest.GetIndex())) > 0 {
-			newest.Term, newest.Index = p.GetTerm(), p.GetIndex()
-		}
-	}
-	v := &gulmv1.Vouch{Left: newest}
-	if message.GetBeat() != 0 {
-		for _, session := range message.GetPrograms().GetSessions() {
-			v.Programs = append(v.Programs, &gulmv1.ProgramSeen{Session: session, Seen: newest})
-		}
-	}
-	return v
 }
 
 // notePosition records a message of the node's own stream. After an error it must be dropped. The caller holds mu.

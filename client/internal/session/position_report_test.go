@@ -21,7 +21,6 @@ func TestMachineSeen_HasNoHardwareOfAContainer(t *testing.T) {
 			defer n.Close()
 			attach := streamSession{n}.Attach()
 			wantEqual(t, "without hardware", attach.GetMachine().GetHardware() == "", container)
-			wantEqual(t, "what it vouches for without being a node daemon", attach.GetVouch(), nil)
 		})
 	}
 }
@@ -32,11 +31,6 @@ func TestPositionDirs_SimulatedMachineUsesNoneOfTheHost(t *testing.T) {
 		cfg := Config{simulated: true, Socket: socket}
 		wantEqual(t, "directories", strings.Join(cfg.positionDirs(), " "), want)
 	}
-}
-
-func TestVouch_IsForTheNewestPosition(t *testing.T) {
-	positions := []*gulmv1.LogPosition{{Term: 1, Index: 9}, {Term: 2, Index: 5}, {Term: 1, Index: 7}}
-	wantMessage(t, vouchFor(&gulmv1.SessionRequest{Machine: &gulmv1.MachineSeen{Positions: positions}}), "left {term: 2 index: 5}")
 }
 
 func TestPosition_StaysUnknownUntilAnIndex(t *testing.T) {

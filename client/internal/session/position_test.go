@@ -1,7 +1,6 @@
 package session
 
 import (
-	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -10,14 +9,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/prototext"
 	"google.golang.org/protobuf/proto"
 
 	"lock_gulmd/client/internal/job"
-	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/logpos"
-	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -80,7 +76,6 @@ func TestAttach_IsRepeatedAfterALateResult(t *testing.T) {
 	})
 }
 
-// Servers up to release 0.3.0 read only the field vouch.
 func TestPosition_IsSentWithAttachAndDuringADoubt(t *testing.T) {
 	withRecord(t, func(t *testing.T, s *script, _ string) {
 		session := streamSession{s.ls.node}
@@ -94,83 +89,13 @@ func TestPosition_IsSentWithAttachAndDuringADoubt(t *testing.T) {
 		attach := session.Attach()
 		wantEqual(t, "boot", attach.GetMachine().GetBootId(), "boot-n1")
 		wantMessage(t, attach.GetMachine().GetPositions()[0], "term: 1 index: 2")
-		wantMessage(t, attach.GetVouch(), "left {term: 1 index: 2}")
 
 		s.attach("term: 2 applied: 2 seen_index: 2 doubt: true", nil)
 		wantEqual(t, "positions in a heartbeat", len(beat().GetMachine().GetPositions()), 1)
-		wantMessage(t, beat().GetVouch(), "left {term: 1 index: 2} programs {session: 7 seen {term: 1 index: 2}}")
 
 		wantErr(t, s.ls.node.WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 2}, Replies: []*gulmv1.Reply{{}}}), nil)
 		wantEqual(t, "unknown", beat().GetMachine().GetUnknown(), true)
-		wantMessage(t, beat().GetVouch(), "")
 	})
-}
-
-// askingServer is one of release 0.3.0 that has lost entries which the session has seen.
-type askingServer struct {
-	grpc.ClientStream
-	got []*gulmv1.SessionRequest
-}
-
-func (a *askingServer) Send(m *gulmv1.SessionRequest) error { a.got = append(a.got, m); return nil }
-
-func (a *askingServer) Recv() (*gulmv1.SessionReply, error) {
-	if len(a.got) > 1 {
-		return nil, io.EOF
-	}
-	return &gulmv1.SessionReply{Report: true}, nil
-}
-
-func TestAttach_ClaimsAllLostEntriesToAnOlderServer(t *testing.T) {
-	withScript(t, func(t *testing.T, s *script) {
-		s.hold(EX)
-		server := &askingServer{}
-		_, err := stream.Handshake(server, streamSession{s.ls.node}, "script")
-		wantErr(t, err, ErrUnavailable)
-		wantMessage(t, server.got[1], "holdings {others_term: 1 others_index: 18446744073709551615 last: true}")
-	})
-}
-
-func TestTakeover_PositionOfAnOlderDaemonIsUnknown(t *testing.T) {
-	for release, leave := range map[string]func(t *testing.T, dir string){
-		"none": func(*testing.T, string) {},
-		"this": proveLife,
-		"0.3.0": func(t *testing.T, dir string) {
-			proveLife(t, dir)
-			wantErr(t, os.MkdirAll(filepath.Join(dir, olderPositions, "own"), 0o700), nil)
-		},
-		"0.1.0": func(t *testing.T, dir string) {
-			proveLife(t, dir)
-			wantErr(t, os.Truncate(filepath.Join(dir, live.ProofFile), live.PairBytes), nil)
-		},
-	} {
-		t.Run(release, func(t *testing.T) {
-			bubble(t, 1, func(t *testing.T, c *fakeCluster) {
-				cfg := c.config("n1")
-				cfg.RunDir = t.TempDir()
-				leave(t, cfg.RunDir)
-				isOlder := release[0] == '0'
-
-				c.with(func(f *faults) { f.login = ErrInvalid })
-				_, err := Dial(t.Context(), cfg)
-				wantErr(t, err, ErrInvalid)
-				wantEqual(t, "unknown after a failed start", positionIn(cfg.RunDir) == unknownPosition, isOlder)
-				_, err = os.Stat(filepath.Join(cfg.RunDir, olderPositions))
-				wantErr(t, err, os.ErrNotExist)
-
-				told := make(chan bool, 8)
-				c.with(func(f *faults) {
-					f.login, f.onLogin = nil, func(req *gulmv1.LoginRequest, _ *gulmv1.LoginReply) { told <- req.GetMachine().GetUnknown() }
-				})
-				n, err := Dial(t.Context(), cfg)
-				wantErr(t, err, nil)
-				defer n.Close()
-				wantEqual(t, "unknown in the login", <-told, isOlder)
-				joinSpace(t, n)
-				wantEqual(t, "term after an index", positionIn(cfg.RunDir)[0], fakeTerm)
-			})
-		})
-	}
 }
 
 func TestDial_DaemonNeedsItsPositionFile(t *testing.T) {
@@ -240,5 +165,24 @@ func TestWatchdog_RepeatedLoginIsRecorded(t *testing.T) {
 		defer n.Close()
 		wantEqual(t, "positions sent", <-positions, 1)
 		wantEqual(t, "recorded", positionIn(dir), [2]uint64{fakeTerm, 99})
+	})
+}
+
+func TestPosition_StaysDuringADoubt(t *testing.T) {
+	withRecord(t, func(t *testing.T, s *script, _ string) {
+		session := streamSession{s.ls.node}
+		s.hold(EX)
+		synctest.Wait()
+		wantErr(t, s.ls.node.WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 1}, Index: 9}), nil)
+		told := func() [3]uint64 {
+			m := session.Attach()
+			p := m.GetMachine().GetPositions()[0]
+			return [3]uint64{m.GetAttach().GetSeenTerm(), p.GetTerm(), p.GetIndex()}
+		}
+		s.attach("term: 2 applied: 2 seen_index: 2 doubt: true", nil)
+		wantEqual(t, "in doubt", told(), [3]uint64{1, 1, 9})
+		wantErr(t, s.ls.node.WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 1}, Index: 10}), ErrUnavailable)
+		s.attach("term: 2 applied: 2 seen_index: 2", nil)
+		wantEqual(t, "after it", told(), [3]uint64{2, 2, 9})
 	})
 }

@@ -30,25 +30,16 @@ func serveVariant(t *testing.T, s interface {
 	return func(ctx context.Context, _ string) (net.Conn, error) { return l.dial(ctx) }
 }
 
-// promiseServer has a level and a term, and counts the promises that it gets.
+// promiseServer has a term, and counts the promises that it gets.
 type promiseServer struct {
 	*fakeServer
-	level, term, promises atomic.Uint32
-}
-
-func (s *promiseServer) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.LocateReply, error) {
-	reply, err := s.fakeServer.Locate(ctx, req)
-	reply.Level = s.level.Load()
-	return reply, err
+	term, promises atomic.Uint32
 }
 
 func (s *promiseServer) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.LoginReply, error) {
 	reply, err := s.fakeServer.Login(ctx, req)
 	if err == nil && req.GetWatchdogMs() > 0 {
 		s.promises.Add(1)
-		if s.level.Load() >= watchdog.PromiseLevel {
-			reply.Watchdog = &gulmv1.KnownWatchdog{Use: req.GetWatchdogUse(), WatchdogMs: req.GetWatchdogMs()}
-		}
 	}
 	return reply, err
 }
@@ -83,9 +74,7 @@ func TestWatchdog_PromiseIsRepeatedUntilEachMasterHasIt(t *testing.T) {
 			time.Sleep(3 * watchdog.PromisePeriod)
 			wantEqual(t, "promises "+when, s.promises.Swap(0), want)
 		}
-		wantPromises("below the level", 1)
-		s.level.Store(watchdog.PromiseLevel)
-		wantPromises("after the upgrade", 1)
+		wantPromises("to the first master", 1)
 		s.term.Add(1)
 		c.cut(ErrUnavailable)
 		wantPromises("to a new master", 1)

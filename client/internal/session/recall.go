@@ -37,7 +37,7 @@ func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags
 	}
 
 	msg := &gulmv1.Request{Op: c.op, Lock: number, Mode: gulmv1.Mode(wanted), Flags: uint32(flags)}
-	c.req = &stream.Request{Msg: msg, Recalls: true, Done: l.handleRecallReply}
+	c.req = &stream.Request{Msg: msg, Done: l.handleRecallReply}
 	if cancelFirst {
 		n.pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: number}})
 	}

@@ -51,6 +51,7 @@ func TestReboot_RememberedServersOfTheSameCluster(t *testing.T) {
 						}
 						return &gulmv1.LocateReply{
 							Cluster: fakeClusterName, ClusterId: x.remembered, Role: gulmv1.ServerRole_SERVER_ROLE_MASTER, Master: &gulmv1.ServerAddress{Address: master},
+							Level: transport.OldestLevel,
 						}
 					}
 				})

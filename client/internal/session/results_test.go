@@ -84,19 +84,6 @@ func TestReader_NeverWrites(t *testing.T) {
 	})
 }
 
-func TestUnlock_NumberWaitsForAnAbandonedConversion(t *testing.T) {
-	withScript(t, func(t *testing.T, s *script) {
-		l := s.hold(PR)
-		wantErr(t, l.Convert(shortly(t, time.Millisecond), EX), context.DeadlineExceeded)
-		wantErr(t, l.Unlock(), nil)
-		_, err := s.ls.StartLock(t.Context(), "b", EX, WithNumber(ownNumber))
-		wantErr(t, err, nil)
-		s.wantSent("CONVERT EX, CANCEL, UNLOCK")
-		s.accept("replies {seq: 3} replies {seq: 4} replies {seq: 5}")
-		s.wantSent("LOCK EX")
-	})
-}
-
 func TestDenied_ConversionOfAnEarlierProcessKeepsItsLock(t *testing.T) {
 	withScript(t, func(_ *testing.T, s *script) {
 		s.accept(deniesPR)

@@ -49,7 +49,7 @@ func TestRunLocked_FailureBeforeTheJobLeavesAnInheritedLock(t *testing.T) {
 		n := s.ls.node
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		wantEqual(t, "flags of the unlock", Flag(n.pipe.Newest().Msg.GetFlags()), AdoptOrphan)
+		wantEqual(t, "flags of the unlock", Flag(n.pipe.Pending()[len(n.pipe.Pending())-1].Msg.GetFlags()), AdoptOrphan)
 	})
 }
 

@@ -166,34 +166,17 @@ func (n *Node) handleReplies(message *gulmv1.SessionReply, addr string) error {
 		}
 	}
 	n.pipe.Settled.Note(message)
-	return n.handleInOrder(message)
+	n.order.Handle(message, receiver{n})
+	return nil
 }
 
 // reasonOutOfOrder is the only reason that does not answer a request.
 const reasonOutOfOrder = "OUT_OF_ORDER"
 
-// errOvertaken ends a stream before its index advances. The next one tells the present state, after all replies that led to it.
-var errOvertaken = gulmerr.New(ErrUnavailable, "lock server of an older version may have sent results out of order: upgrade it")
-
-// handleInOrder takes the results of a message, now or after the repeated replies.
-func (n *Node) handleInOrder(message *gulmv1.SessionReply) error {
-	if !n.order.Handle(message, receiver{n}) {
-		return errOvertaken
-	}
-	return nil
-}
-
 // receiver is the node as an lockstate.Receiver. The node's lock is held.
 type receiver struct{ *Node }
 
 func (n receiver) Confirmed() uint64 { return n.pipe.Confirmed() }
-
-func (n receiver) Unanswered(seq uint64) (*gulmv1.Request, bool) {
-	if r := n.pipe.Unanswered(seq); r != nil {
-		return r.Msg, r.Recalls
-	}
-	return nil, false
-}
 
 func (n receiver) Unplaced() { n.seenMore = true }
 

@@ -258,7 +258,6 @@ func TestLogout_SparesWhatACallMayHaveInherited(t *testing.T) {
 			_, err := ls.Lock(ctx, "k", EX)
 			return err
 		},
-		"key": func(ctx context.Context, ls *Lockspace) error { _, err := ls.Gulm().State(ctx, "k", 1, CW); return err },
 	} {
 		for onEnd, want := range map[ProgramEnd]int{KeepLocks: 0, ReleaseLocks: 1} {
 			withHookedDaemon(t, func(t *testing.T, d *hookedDaemon) {

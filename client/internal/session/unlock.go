@@ -86,11 +86,10 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 		}
 	}
 
-	write, eventMayFollow := l.state.Unlock(asked)
+	write := l.state.Unlock(asked)
 	if l.state.Unwritten() && flags&SpoilValue == 0 && !write.Stores() {
 		l.warn(trapUnwritten)
 	}
-	barrier := eventMayFollow && l.number >= FirstOwnNumber
 	if l.call != nil { // the servers get its CANCEL before the UNLOCK
 		l.endCall(l.call, ErrCanceled)
 		if l.in != nil {
@@ -102,13 +101,10 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 	if l.in != nil && l.space.cache.unlock(l.claim, flags, write, done) {
 		return endContext, nil
 	}
-	if flags = Flag(write.Flags); (awaited || barrier) && l.mode() == NL {
+	if flags = Flag(write.Flags); awaited && l.mode() == NL {
 		flags |= forceUnlock
 	}
 	l.release(flags, write.Value, done)
-	if barrier {
-		n.pipe.Newest().Barrier = true
-	}
 	return endContext, nil
 }
 

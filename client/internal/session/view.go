@@ -14,8 +14,8 @@ import (
 // ViewPhase says how far the members of a lockspace have come with a new view.
 type ViewPhase int
 
-// The phases of a view, in this order. A further change of the members begins a new view from any of them. From level 3
-// a join waits for the end of ViewStarting, and so does the clean leave of a member that has confirmed that phase.
+// The phases of a view, in this order. A further change of the members begins a new view from any of them.
+// A join waits for the end of ViewStarting, and so does the clean leave of a member that has confirmed that phase.
 const (
 	// ViewStopping: the members change. Each present member stops using what the lockspace protects, then
 	// confirms. The phase lasts until all have, and failed members are fenced.

@@ -68,14 +68,10 @@ func (c *Config) openGuard() (*watchdog.Guard, error) {
 func (n *Node) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog) error {
 	return n.guard.Start(ctx, known, &watchdog.Session{
 		Node: n.cfg.Node, Number: n.session, TookOver: n.firstLock != 0, Log: n.log, Live: n.live, Failure: n.health.Failure, Err: n.Err,
-		Context: n.ctx, Running: &n.running, CallLimit: n.cfg.CallLimit, Term: n.masterTerm, Conn: n.stream.Conn, LoginRequest: n.loginRequest,
+		Context: n.ctx, Running: &n.running, Term: n.masterTerm, Conn: n.stream.Conn, LoginRequest: n.loginRequest,
 		Call: func(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
 			_, err := n.servers.WithMaster(ctx, n.cfg.loginCall(), call)
 			return err
-		},
-		Replaced: func(ctx context.Context) {
-			n.abandonLogin(ctx)
-			n.expire(ErrNoSession)
 		},
 	})
 }

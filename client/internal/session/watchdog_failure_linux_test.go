@@ -1,34 +1,20 @@
 package session
 
 import (
-	"context"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/internal/watchdog"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/names"
 )
-
-// Nodes lists the watchdogs of the sessions, as a server of level 1 does.
-func (s *fakeServer) Nodes(context.Context, *gulmv1.NodesRequest) (*gulmv1.NodesReply, error) {
-	s.cluster.mu.Lock()
-	defer s.cluster.mu.Unlock()
-	reply := &gulmv1.NodesReply{}
-	for _, x := range s.cluster.sessions {
-		reply.Nodes = append(reply.Nodes, &gulmv1.Node{Name: x.node, Sessions: []*gulmv1.Session{{Session: x.number, WatchdogMs: x.watchdog}}})
-	}
-	return reply, nil
-}
 
 func TestWatchdog_NextProcessWithoutOneWithdrawsIt(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		cfg, _ := guarded(c)
 		cfg.RunDir = t.TempDir()
-		for _, want := range []time.Duration{2 * DefaultWatchdogTimeout, names.WatchdogVoid * time.Millisecond} {
+		for _, want := range []time.Duration{2 * DefaultWatchdogTimeout, 0} {
 			n, err := Dial(t.Context(), cfg)
 			wantErr(t, err, nil)
 			wantErr(t, n.Close(), nil)
@@ -63,7 +49,7 @@ func TestWatchdog_FailedArmingWithdrawsFirst(t *testing.T) {
 						}
 					})
 					return watchedDog{d, func() {
-						if known := c.watchdogTime(1); known != names.WatchdogVoid*time.Millisecond {
+						if known := c.watchdogTime(1); known != 0 {
 							t.Errorf("%v: disarmed while the servers rely on %v", why, known)
 						}
 					}}, 0, why

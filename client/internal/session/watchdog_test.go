@@ -280,11 +280,11 @@ func TestWatchdog_DialFails(t *testing.T) {
 	})
 }
 
-// TestWatchdog_OtherSession: the session ends while the watchdog is being armed. The login that
-// announces the watchdog starts another session, which must be ended.
-func TestWatchdog_OtherSession(t *testing.T) {
+// TestWatchdog_SessionEndsFirst: the session ends while the watchdog is being armed. The login that
+// announces the watchdog finds no session.
+func TestWatchdog_SessionEndsFirst(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
-		cfg, d := guarded(c)
+		cfg, _ := guarded(c)
 		arm := cfg.armWatchdog
 		cfg.armWatchdog = func(path string, want time.Duration) (watchdog.Device, time.Duration, error) {
 			c.endUnnoticed(1)
@@ -292,11 +292,7 @@ func TestWatchdog_OtherSession(t *testing.T) {
 		}
 		_, err := Dial(t.Context(), cfg)
 		wantErr(t, err, ErrNoSession)
-		time.Sleep(time.Minute)
-		synctest.Wait()
-		if !d.disarmed.IsZero() || d.fires().IsZero() {
-			t.Fatal("the watchdog of a life that is over was disarmed")
-		}
+		c.with(func(*faults) { wantEqual(t, "sessions that were started", len(c.sessions), 1) })
 	})
 }
 

@@ -23,10 +23,6 @@ type Request struct {
 	answered bool
 	// FirstTerm is the term of the stream on which it was first sent; 0 until another stream is attached.
 	FirstTerm uint64
-	// Recalls: it is a conversion that the servers may have from an earlier process, even before it is sent.
-	Recalls bool
-	// Barrier: later requests are not sent until it is answered. Their replies could overtake an event on a server of release 0.2.0 or older.
-	Barrier bool
 	// Done, unless nil, is called once with the reply, or with the error that ended the
 	// session. The node's lock is held.
 	Done func(*gulmv1.Reply, error)
@@ -88,9 +84,6 @@ func (p *Pipeline) Numbered() uint64 { return p.confirmed + uint64(len(p.window)
 // Pending returns a new list of the requests that are not confirmed, oldest first.
 func (p *Pipeline) Pending() []*Request { return slices.Concat(p.window, p.queue) }
 
-// Newest returns the request that was just pushed.
-func (p *Pipeline) Newest() *Request { return p.queue[len(p.queue)-1] }
-
 // SetPaused says whether the servers take only heartbeats from now on.
 func (p *Pipeline) SetPaused(paused bool) {
 	if p.paused {
@@ -145,7 +138,7 @@ func (p *Pipeline) NextBatch() []*gulmv1.Request {
 	if p.paused {
 		return nil
 	}
-	for len(p.queue) > 0 && len(p.window) < p.windowSize && (len(p.window) == 0 || !p.window[len(p.window)-1].Barrier) {
+	for len(p.queue) > 0 && len(p.window) < p.windowSize {
 		r := p.queue[0]
 		r.sent = true
 		r.Msg.Seq = p.confirmed + uint64(len(p.window)) + 1

@@ -38,17 +38,3 @@ func TestSettledLocks_ChangeDropsOnlyItsLock(t *testing.T) {
 		checktest.Equal(t, fmt.Sprint("lock ", i, " is listed"), listed, i == 0)
 	}
 }
-
-func TestBarrier_HoldsLaterRequestsBack(t *testing.T) {
-	p := NewPipeline(16, 16)
-	p.Push(&Request{Msg: &gulmv1.Request{}, Barrier: true})
-	p.Push(&Request{Msg: &gulmv1.Request{}})
-	p.Restart()
-	if sent := p.NextBatch(); len(sent) != 1 {
-		t.Fatalf("%d requests are sent before the reply", len(sent))
-	}
-	p.HandleReply(&gulmv1.Reply{Seq: 1})
-	if sent := p.NextBatch(); len(sent) != 1 {
-		t.Errorf("%d requests are sent after the reply", len(sent))
-	}
-}

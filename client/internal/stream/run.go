@@ -2,6 +2,7 @@ package stream
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"lock_gulmd/client/internal/route"
@@ -35,7 +36,7 @@ func (k *Keeper) Run(ctx context.Context, login route.Link) {
 	r.begin(ctx, login)
 	for {
 		pauses, err := r.step(ctx)
-		if EndsSession(err) {
+		if EndsSession(err) || (k.Local && errors.Is(err, errOldServer)) {
 			k.Session.Expire(err)
 			return
 		}

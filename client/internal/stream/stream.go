@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -30,6 +29,7 @@ const connectRoundTrips = 3
 var (
 	errReplaced    = gulmerr.New(gulmerr.ErrUnavailable, "another connection leads to the master")
 	errNotAttached = gulmerr.New(gulmerr.ErrUnavailable, "server has not attached the stream in time")
+	errOldServer   = gulmerr.New(gulmerr.ErrVersion, "the lock server is older than 0.5.0: upgrade the lock servers")
 	errOutdated    = gulmerr.New(gulmerr.ErrUnavailable, "the session was offered to another stream meanwhile")
 )
 
@@ -187,12 +187,6 @@ func Handshake(server gulmv1.LockService_SessionClient, session Session, addr st
 	attach := session.Attach()
 	_ = server.Send(attach) // if that fails, Recv returns the reason
 	first, err := server.Recv()
-	if first.GetReport() {
-		// A server up to release 0.3.0 asks what the session holds, since it has seen lost entries. This answer gets the node fenced.
-		all := &gulmv1.Holdings{OthersTerm: attach.GetAttach().GetSeenTerm(), OthersIndex: math.MaxUint64, Last: true}
-		_ = server.Send(&gulmv1.SessionRequest{Holdings: all})
-		first, err = server.Recv()
-	}
 	switch {
 	case errors.Is(err, io.EOF):
 		return nil, gulmerr.New(gulmerr.ErrUnavailable, "server %s ended the stream before it began", addr)
@@ -204,6 +198,8 @@ func Handshake(server gulmv1.LockService_SessionClient, session Session, addr st
 		return nil, route.ErrBehind
 	case first.GetAttached().GetApplied() < attach.GetConfirmed(), first.GetAttached().GetLost():
 		return nil, route.ErrBehind
+	case first.GetAttached().GetExpiryMs() == 0: // an application of an older node daemon has not seen the level at its login
+		return nil, errOldServer
 	}
 
 	return first, nil

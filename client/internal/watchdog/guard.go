@@ -56,12 +56,10 @@ type Session struct {
 	// Term returns that of the newest master, and Conn the connection of the stream to it, nil without one.
 	Term func() uint64
 	Conn func() *grpc.ClientConn
-	// Call repeats a call until a master has answered it. CallLimit is the time for one attempt.
-	Call      func(context.Context, func(context.Context, *grpc.ClientConn) error) error
-	CallLimit time.Duration
-	// LoginRequest returns a new login with the session's ID. Replaced is called if that has started another session, and ends both.
+	// Call repeats a call until a master has answered it.
+	Call func(context.Context, func(context.Context, *grpc.ClientConn) error) error
+	// LoginRequest returns a new login with the session's ID.
 	LoginRequest func() *gulmv1.LoginRequest
-	Replaced     func(context.Context)
 }
 
 // Alarm says since when and why the node's watchdog does not count. The zero value is no alarm.

@@ -44,8 +44,7 @@ func openIdleness(cfg *Config) (*idleness, error) {
 	if cfg.Holds == nil || cfg.Path == "" {
 		return nil, i.store()
 	}
-	_, knowsFile := live.FormerDaemon(cfg.RunDir) // release 0.1.0 would have left an outdated one
-	if _, err := os.Stat(i.path); err == nil && knowsFile {
+	if _, err := os.Stat(i.path); err == nil {
 		i.confirmed, i.orphans = true, false
 	}
 	return i, i.store()

@@ -3,22 +3,16 @@ package watchdog
 import (
 	"errors"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"lock_gulmd/client/internal/checktest"
-	"lock_gulmd/client/internal/live"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 func TestIdle_OnlyWhileNothingCanBeHeld(t *testing.T) {
 	holds := false
 	cfg := &Config{RunDir: t.TempDir(), Holds: func() bool { return holds }, Path: "fake"}
-	proof, err := live.NewProofWriter(cfg.RunDir, 1, live.SinceBoot)
-	checktest.Err(t, err, nil)
-	checktest.Err(t, errors.Join(proof.Write(0, 5*time.Second), proof.Close()), nil)
 	open := func() *idleness {
 		i, err := openIdleness(cfg)
 		checktest.Err(t, err, nil)
@@ -40,8 +34,6 @@ func TestIdle_OnlyWhileNothingCanBeHeld(t *testing.T) {
 	wantIdle("with orphans", i.expect()(false, false), false)
 	wantIdle("after an overtaken reply", overtaken(false, true), false)
 	wantIdle("without orphans", i.expect()(false, true), true)
-	checktest.Err(t, os.Truncate(filepath.Join(cfg.RunDir, live.ProofFile), live.PairBytes), nil)
-	checktest.Equal(t, "idle after release 0.1.0", open().holdsNothing(), false)
 }
 
 func TestIdle_NotAfterAStrongerPromise(t *testing.T) {

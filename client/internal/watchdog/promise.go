@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -18,8 +17,6 @@ import (
 )
 
 const (
-	// PromiseLevel is the level from which the servers record a gulmv1.WatchdogUse.
-	PromiseLevel = 2
 	// withdrawMinimum is how long a withdrawal is tried even if the context of the login has ended.
 	withdrawMinimum = 2 * time.Second
 	// firstLook is the shortest time after which a node looks whether its promise has to be repeated.
@@ -96,10 +93,7 @@ func (n promiser) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog
 	}
 	n.Running.Go(f.runSession)
 
-	recorded, err := n.keepPromise(ctx, p)
-	if err == nil && !recorded && idle {
-		f.log.Warn("watchdog also resets this machine while it is idle, until all lock servers are upgraded")
-	}
+	_, err = n.keepPromise(ctx, p)
 	return err
 }
 
@@ -221,25 +215,8 @@ func (n promiser) withdrawInherited(ctx context.Context, known *gulmv1.KnownWatc
 // session, or with WATCHDOG_USE_WITHDRAWN in any of the incarnation.
 func (n promiser) withdrawWatchdog(ctx context.Context, use gulmv1.WatchdogUse) error {
 	recorded, err := n.keepPromise(ctx, promise{use: use})
-	if err != nil || recorded {
-		return err
-	}
-
-	var reply *gulmv1.NodesReply
-	err = n.Call(ctx, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		reply, err = gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{Node: n.Node})
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("ask the servers for an earlier watchdog: %w", err)
-	}
-	promised := func(s *gulmv1.Session) bool {
-		return s.GetWatchdogMs() > 0 && (s.GetSession() == n.Number || use == gulmv1.WatchdogUse_WATCHDOG_USE_WITHDRAWN)
-	}
-	for _, node := range reply.GetNodes() {
-		if node.GetName() == n.Node && slices.ContainsFunc(node.GetSessions(), promised) {
-			_, err = n.announce(ctx, promise{ms: names.WatchdogVoid})
-		}
+	if err == nil && !recorded {
+		return errors.New("the lock servers have not recorded the withdrawal of the watchdog")
 	}
 	return err
 }
@@ -279,8 +256,7 @@ func (n promiser) due(p promise) announcement {
 	return announcement{p, n.Term(), 0}
 }
 
-// maintain announces what is due when a pause begins or ends, when the cluster has reached PromiseLevel, and for each new
-// master, whose log may have lost it.
+// maintain announces what is due when a pause begins or ends, and for each new master, whose log may have lost it.
 func (n promiser) maintain(p promise, told announcement) {
 	for wait := firstLook; ; wait = min(2*wait, PromisePeriod) {
 		select {
@@ -303,28 +279,16 @@ func (n promiser) maintain(p promise, told announcement) {
 	}
 }
 
-// repeatPromise reports whether the servers have recorded the promise. Below PromiseLevel it does not try: there a login that
-// arrives after the logout would start another session.
+// repeatPromise reports whether the servers have recorded the promise.
 func (n promiser) repeatPromise(p promise) bool {
-	master := n.Conn()
-	if master == nil || n.Err() != nil {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(n.Context, n.CallLimit)
-	defer cancel()
-	reply, err := gulmv1.NewCoreServiceClient(master).Locate(ctx, &gulmv1.LocateRequest{})
-	if err != nil || reply.GetLevel() < PromiseLevel {
+	if n.Conn() == nil || n.Err() != nil {
 		return false
 	}
 	recorded, _ := n.announce(n.Context, p) // Call limits each attempt, and the caller tries again
 	return recorded
 }
 
-// errVoidWatchdog is the alarm of an armed watchdog that the servers cannot record.
-var errVoidWatchdog = errors.New("an earlier process has suspended its watchdog, which lasts until the node logs out or all lock servers are upgraded")
-
-// logIn logs in again with a promise, which ends the given withdrawal. The same login ID finds the session. Below
-// PromiseLevel it starts a new one if the session has ended meanwhile.
+// logIn logs in again with a promise, which ends the given withdrawal. The same login ID finds the session.
 func (n promiser) logIn(ctx context.Context, p promise, ends uint64) (reply *gulmv1.LoginReply, err error) {
 	req := n.LoginRequest()
 	req.WatchdogUse, req.WatchdogMs, req.EndsWithdrawal = p.use, p.ms, ends
@@ -332,10 +296,6 @@ func (n promiser) logIn(ctx context.Context, p promise, ends uint64) (reply *gul
 		reply, err = gulmv1.NewCoreServiceClient(conn).Login(ctx, req)
 		return err
 	})
-	if err == nil && reply.GetSession() != n.Number {
-		n.Replaced(ctx)
-		err = gulmerr.ErrNoSession
-	}
 	if err != nil {
 		return nil, fmt.Errorf("tell the servers of the watchdog: %w", err)
 	}
@@ -382,9 +342,7 @@ func (n promiser) announce(ctx context.Context, p promise) (recorded bool, err e
 	}
 
 	known := reply.GetWatchdog()
-	if n.feeder != nil && names.DecodeWatchdog(known.GetWatchdogMs()).Void {
-		n.setWatchdogAlarm(errVoidWatchdog)
-	} else if n.feeder != nil {
+	if n.feeder != nil {
 		n.setWatchdogAlarm(nil)
 	}
 	if known.GetUse() == gulmv1.WatchdogUse_WATCHDOG_USE_FEED_IDLE {

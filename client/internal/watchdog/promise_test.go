@@ -50,7 +50,7 @@ func newNode(t *testing.T, cfg Config) *node {
 	none := func() error { return nil }
 	n.promiser = promiser{g, &Session{
 		Log: log, Live: live.New(deadlines, func(live.Change) {}), Failure: none, Err: none, Running: &sync.WaitGroup{},
-		Term: n.term.Load, Conn: func() *grpc.ClientConn { return conn }, CallLimit: time.Minute,
+		Term: n.term.Load, Conn: func() *grpc.ClientConn { return conn },
 		LoginRequest: func() *gulmv1.LoginRequest { return &gulmv1.LoginRequest{} },
 		Call: func(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
 			return call(ctx, conn)
@@ -67,10 +67,7 @@ func newNode(t *testing.T, cfg Config) *node {
 }
 
 func (n *node) intercept(_ context.Context, _ string, in, out any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) error {
-	switch reply := out.(type) {
-	case *gulmv1.LocateReply:
-		reply.Level = PromiseLevel
-	case *gulmv1.LoginReply:
+	if reply, ok := out.(*gulmv1.LoginReply); ok {
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		req := in.(*gulmv1.LoginRequest)

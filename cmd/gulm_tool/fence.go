@@ -34,15 +34,21 @@ still work.`,
 // callMaster makes a call to the master's admin service. again says whether it may be repeated after an error
 // that leaves its outcome open.
 func callMaster(ctx context.Context, env *tool.Env, again bool, do func(context.Context, gulmv1.AdminServiceClient) error) error {
+	return callMasterAs(ctx, env, tool.Call{Again: again}, do)
+}
+
+// callMasterAs is callMaster with the other options of a call.
+func callMasterAs(ctx context.Context, env *tool.Env, call tool.Call, do func(context.Context, gulmv1.AdminServiceClient) error) error {
 	c, err := env.Cluster()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := env.Limit(ctx)
 	defer cancel()
-	return c.Master(ctx, tool.Call{Again: again, Do: func(ctx context.Context, conn *grpc.ClientConn) error {
+	call.Do = func(ctx context.Context, conn *grpc.ClientConn) error {
 		return do(ctx, gulmv1.NewAdminServiceClient(conn))
-	}})
+	}
+	return c.Master(ctx, call)
 }
 
 // checkAdmin is called before a question, so that no one confirms an operation that the master will refuse.

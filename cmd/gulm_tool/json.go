@@ -131,7 +131,7 @@ type serverJSON struct {
 	Refusals []string `json:"refusals"`
 	// RefusalReasons has the same reasons by the name of the other server.
 	RefusalReasons map[string]string `json:"refusal_reasons"`
-	// Revocations is null in development mode, and for a server of 0.3.0 or earlier.
+	// Revocations is null in development mode.
 	Revocations *revocationsJSON `json:"revocations"`
 	// DiskLatencyUs is the time of a sync, NetworkLatencyUs that of a round trip from the master, in microseconds; 0 if unknown.
 	DiskLatencyUs    int64 `json:"disk_latency_us"`

@@ -76,7 +76,7 @@ func TestLease_NoWordOfAFence(t *testing.T) {
 
 func TestLease_NoPendingFenceInTheLedger(t *testing.T) {
 	for waitsFor, pending := range map[string]bool{"the first attempt": true, "lease of node fs01 to end": false} {
-		n := &gulmv1.FenceLedger{Node: "fs01", Fence: &gulmv1.Fence{State: gulmv1.FenceState_FENCE_STATE_WANTED}, WaitsFor: waitsFor}
+		n := &gulmv1.FenceLedger{Node: "fs01", Fence: &gulmv1.Fence{State: gulmv1.FenceState_FENCE_STATE_WANTED}, WaitsFor: waitsFor, AwaitsLease: !pending}
 		var out bytes.Buffer
 		err := errors.Join(printLedger(&out, n), printLedgers(&out, []*gulmv1.FenceLedger{n}))
 		if err != nil || strings.Contains(out.String(), "pending") != pending || strings.Contains(out.String(), "wanted") != pending {

@@ -98,7 +98,7 @@ func printLedgers(w io.Writer, nodes []*gulmv1.FenceLedger) error {
 			attempt = tool.Attempt(f.GetAttempts()[k-1])
 		}
 		state := tool.FenceState(f.GetState())
-		if awaitsLease(n) {
+		if n.GetAwaitsLease() {
 			state = "none"
 		}
 		rows = append(rows, []string{
@@ -125,11 +125,6 @@ func printLedgers(w io.Writer, nodes []*gulmv1.FenceLedger) error {
 	return nil
 }
 
-// awaitsLease reports whether a lease takes the place of a pending fence. Servers up to release 0.4.0 say that only in words.
-func awaitsLease(n *gulmv1.FenceLedger) bool {
-	return n.GetAwaitsLease() || strings.HasPrefix(n.GetWaitsFor(), "lease of node ")
-}
-
 // outletAlarm returns what is wrong with an outlet, empty if nothing is.
 func outletAlarm(o *gulmv1.FenceOutlet) string {
 	switch {
@@ -150,7 +145,7 @@ func outletName(o *gulmv1.FenceOutlet) string {
 
 func printLedger(w io.Writer, n *gulmv1.FenceLedger) error {
 	fence := fenceWords(n.GetFence())
-	if awaitsLease(n) {
+	if n.GetAwaitsLease() {
 		fence = "none: " + tool.Line(n.GetFence().GetReason())
 	}
 	rows := [][]string{{"node:", tool.Line(n.GetNode())}, {"state:", tool.StateOf(n.GetState(), n.GetFence())}, {"fence:", fence}}

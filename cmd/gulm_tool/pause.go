@@ -26,9 +26,8 @@ maintenance. If a node fails during the pause, its locks stay held. You can stil
 manually, but fence_watchdog cannot fence a node that has suspended its watchdog.
 
 Nodes suspend their watchdogs and keep feeding them, so that an outage does not reset them. The
-command waits for that until --timeout, and then names the nodes that will still reset: those that
-are cut off or run release 0.3.0 or older, and all of them until the lock servers are upgraded.
-Fencing is paused in that case too, but the exit status is 5.
+command waits for that until --timeout, and then names the nodes that will still reset, such as those
+that are cut off. Fencing is paused in that case too, but the exit status is 5.
 
 Applications on a node that is cut off still lose their locks, leases still end, and sbd still
 resets a machine that loses its disks. A node still resets if a probe fails there, or if an

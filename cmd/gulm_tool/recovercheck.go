@@ -7,15 +7,13 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/cmd/gulm_tool/internal/restore"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/transport"
 )
 
 const (
-	// restoreLevel is that of the first release whose servers take a configuration with a recovery.
-	restoreLevel = 3
 	// restartLimit is the least time that a server gets to come back with the new cluster, and restartPoll how often it is asked.
 	restartLimit = 30 * time.Second
 	restartPoll  = 200 * time.Millisecond
@@ -26,7 +24,7 @@ func (r *recovery) check(ctx context.Context, env *tool.Env, c *tool.Cluster, ow
 	if r.plan != nil {
 		err := r.checkDroppedServers()
 		if err == nil && !r.prepare {
-			err = r.checkRelease(ctx, env, c, own)
+			err = checkRelease(ctx, env, c, own)
 		}
 		if err != nil {
 			return err
@@ -46,37 +44,17 @@ func (r *recovery) checkDroppedServers() error {
 	return errors.Join(errs...)
 }
 
-// checkRelease stops before a server of an earlier release ignores the plan.
-func (r *recovery) checkRelease(ctx context.Context, env *tool.Env, c *tool.Cluster, s tool.Server) error {
+// checkRelease waits for a server, and rejects one of an older release, which may ignore the plan.
+func checkRelease(ctx context.Context, env *tool.Env, c *tool.Cluster, s tool.Server) error {
 	status, err := awaitStatus(ctx, env, c, s)
-	if err != nil || status.GetLevel() >= restoreLevel || r.use == restore.UseDirectory {
-		return err
+	if err == nil && status.GetLevel() < transport.OldestLevel {
+		return errOldServer(s)
 	}
-	return &tool.Advised{
-		Err:    fmt.Errorf("lock server %s is of an earlier release, and would fence by its files in /etc/gulm instead", s),
-		Advice: "upgrade the lock servers; or give each the files of this directory with plain passwords, restart it, and repeat with --use directory",
-	}
+	return err
 }
 
-// checkOldSurvivor stops before a survivor of an earlier release keeps a configuration that is outdated or not wanted.
-// version is that of the directory.
-func (r *recovery) checkOldSurvivor(ctx context.Context, env *tool.Env, c *tool.Cluster, version uint64) error {
-	s, err := r.server(env, c)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := env.Limit(ctx)
-	defer cancel()
-	status, err := c.Status(ctx, s)
-	if err != nil {
-		return err
-	}
-	text := fmt.Sprintf("%v, version %d; the directory names version %d", errOldSurvivor, status.GetConfiguration(), version)
-	if r.prepare || r.use == restore.UseDirectory || r.use == "" && version > status.GetConfiguration() {
-		return &tool.Advised{Err: errors.New(text), Advice: "upgrade that server; or accept its nodes and outlets with --use backup, without --prepare"}
-	}
-	warn(env, text)
-	return nil
+func errOldServer(s tool.Server) error {
+	return &tool.Advised{Err: gulmerr.New(gulmerr.ErrVersion, "lock server %s is older than 0.5.0", s), Advice: "upgrade lock_gulmd there, or use the tools of its version"}
 }
 
 // awaitStatus asks a server until the time limit, since join returns before the server listens.

@@ -65,25 +65,11 @@ func TestRecover_DroppedServers(t *testing.T) {
 	wantRejection(t, r.check(t.Context(), env, c, c.Servers[0]), "drops the lock server lk3")
 }
 
-func TestRecover_EarlierRelease(t *testing.T) {
+func TestRecover_RejectsAServerBefore050(t *testing.T) {
 	scripted, env, c := startRecovery(t)
-	scripted.Servers[0].Set(func(s *tooltest.Script) { s.Status.Level, s.Status.Configuration = restoreLevel-1, 4 })
-	const old = "of an earlier release"
-	for use, want := range map[string]string{"": old, restore.UseBackup: old, restore.UseDirectory: ""} {
-		wantRejection(t, (&recovery{use: use}).checkRelease(t.Context(), env, c, c.Servers[0]), want)
-	}
-	for _, x := range []struct {
-		r       recovery
-		version uint64
-		want    string
-	}{
-		{recovery{}, 4, ""},
-		{recovery{}, 5, old},
-		{recovery{use: restore.UseBackup}, 5, ""},
-		{recovery{use: restore.UseDirectory}, 4, old},
-		{recovery{prepare: true}, 4, old},
-	} {
-		wantRejection(t, x.r.checkOldSurvivor(t.Context(), env, c, x.version), x.want)
+	for level, want := range map[uint32]string{4: "older than 0.5.0", 5: ""} {
+		scripted.Servers[0].Set(func(s *tooltest.Script) { s.Status.Level = level })
+		wantRejection(t, checkRelease(t.Context(), env, c, c.Servers[0]), want)
 	}
 }
 
@@ -91,11 +77,11 @@ func TestRecover_WaitsForAStartingServer(t *testing.T) {
 	scripted, env, c := startRecovery(t)
 	next := map[string]error{"Status": gulmerr.New(gulmerr.ErrUnavailable, "starting")}
 	scripted.Servers[0].Set(func(s *tooltest.Script) {
-		s.Status.Level = restoreLevel
+		s.Status.Level = 5
 		s.Before = func(_ string, s *tooltest.Script) { s.Refuse, next = next, nil }
 	})
-	wantRejection(t, new(recovery).checkRelease(t.Context(), env, c, c.Servers[0]), "")
+	wantRejection(t, checkRelease(t.Context(), env, c, c.Servers[0]), "")
 	scripted.Servers[0].Stop()
 	env.Timeout = restartPoll
-	wantRejection(t, new(recovery).checkRelease(t.Context(), env, c, c.Servers[0]), "lk1")
+	wantRejection(t, checkRelease(t.Context(), env, c, c.Servers[0]), "lk1")
 }

@@ -27,7 +27,7 @@ func (r *recovery) choose(ctx context.Context, env *tool.Env, c *tool.Cluster) e
 	r.backup = b
 	switch {
 	case errors.Is(err, errOldSurvivor):
-		return r.checkOldSurvivor(ctx, env, c, dir.Version)
+		return err
 	case err != nil && optional: // the server says what is wrong, or is of a later release and can read it
 		return nil
 	case err != nil:
@@ -114,7 +114,7 @@ func (r *recovery) readSurvivor(ctx context.Context, env *tool.Env, c *tool.Clus
 }
 
 // errOldSurvivor: the server neither shows its configuration with its state, nor takes another one.
-var errOldSurvivor = errors.New("the server is of an earlier release, and keeps its own configuration")
+var errOldSurvivor = errors.New("the surviving lock server is older than 0.5.0: upgrade lock_gulmd there, and restart it")
 
 // openBackup opens a file that can be read several times. Opening a FIFO would block.
 func openBackup(path string) (*os.File, os.FileInfo, error) {
@@ -180,9 +180,6 @@ func (r *recovery) prepareDirectory(env *tool.Env, c *tool.Cluster, s tool.Serve
 // updateDirectory lets the operator's directory follow the new cluster. That has begun, so a failure does not end the command.
 func (r *recovery) updateDirectory(env *tool.Env, c *tool.Cluster, reply *gulmv1.RecoverClusterReply) {
 	warn(env, reply.GetWarnings()...)
-	if r.plan != nil && reply.GetConfiguration() == nil {
-		warn(env, "the lock server is of an earlier release, and fences by its files in /etc/gulm instead: stop it now unless they have the nodes and outlets above")
-	}
 	if r.plan == nil || c.OperatorDir() == "" {
 		return
 	}

@@ -148,7 +148,7 @@ func askUpgrade(ctx context.Context, env *tool.Env) (reply *gulmv1.UpgradeReply,
 
 // askMaster is for calls about the upgrade: their refusals say what to do.
 func askMaster(ctx context.Context, env *tool.Env, again bool, call func(context.Context, gulmv1.AdminServiceClient) error) error {
-	err := callMaster(ctx, env, again, call)
+	err := callMasterAs(ctx, env, tool.Call{Again: again, AnyLevel: true}, call)
 	if errors.Is(err, gulmerr.ErrWrongState) {
 		return tool.WithoutAdvice(err)
 	}

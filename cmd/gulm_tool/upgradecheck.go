@@ -6,11 +6,12 @@ import (
 
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/transport"
 )
 
 // The lowest level that the lock servers of this version accept from a running cluster, and the release that has introduced it.
 const (
-	oldestLevel   = 5
+	oldestLevel   = transport.OldestLevel
 	oldestRelease = "0.5.0"
 )
 

@@ -11,6 +11,7 @@ import (
 
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/diagnosis"
 )
 
@@ -58,6 +59,13 @@ func askServers(ctx context.Context, env *tool.Env, hosts []string) (*view, erro
 	defer cancel()
 
 	answers := askAll(ctx, c)
+	for _, a := range answers {
+		// The problems of an older master would not be recognized.
+		isOld := a.Status.GetLevel() > 0 && a.Status.GetLevel() < transport.OldestLevel
+		if isOld && a.Status.GetRole() == gulmv1.ServerRole_SERVER_ROLE_MASTER {
+			return nil, errOldServer(a.server)
+		}
+	}
 	if v := newView(answers, nil); v.Serving.GetCluster() == c.Name && v.Serving != nil && c.Follow(v.present()) {
 		fmt.Fprintln(env.Stderr, "warning: the files on this machine list different lock servers from the cluster's configuration; gulm_tool config pull DIR updates them, and on a lock server gulm_tool join BUNDLE")
 		answers = askAll(ctx, c)

@@ -33,10 +33,8 @@ type pausedJSON struct {
 
 // willReset reports whether a node's watchdog may reset it in an outage.
 func willReset(n *gulmv1.Node) bool {
-	if n.GetWatchdog() == gulmv1.WatchdogState_WATCHDOG_STATE_NONE { // servers up to release 0.3.0 list only the sessions
-		return slices.ContainsFunc(n.GetSessions(), func(x *gulmv1.Session) bool { return x.GetWatchdogMs() > 0 })
-	}
-	return n.GetWatchdog() != gulmv1.WatchdogState_WATCHDOG_STATE_WITHDRAWN
+	state := n.GetWatchdog()
+	return state != gulmv1.WatchdogState_WATCHDOG_STATE_NONE && state != gulmv1.WatchdogState_WATCHDOG_STATE_WITHDRAWN
 }
 
 // hasWithdrawn reports whether a node has withdrawn its watchdog for a pause, and has not renewed it.

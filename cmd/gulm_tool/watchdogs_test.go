@@ -41,7 +41,6 @@ func TestFencePauseAndResume_NameTheOtherNodes(t *testing.T) {
 		s.Status.Nodes = []*gulmv1.Node{ // none is logged in, so nothing is awaited
 			{Name: "armed", Watchdog: dogArmed},
 			{Name: "halfway", Watchdog: dogWithdrawing},
-			{Name: "of-old-server", Sessions: []*gulmv1.Session{{WatchdogMs: 20_000}}},
 			{Name: "plain"},
 			{Name: "sbd", UsesSbd: true},
 			{Name: "withdrawn", Watchdog: dogWithdrawn},

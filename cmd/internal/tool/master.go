@@ -13,6 +13,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/proto/transport"
 )
 
 const (
@@ -35,6 +36,8 @@ type Call struct {
 	// Standby allows another server to answer while no master serves. Then a warning names it, and the exit status
 	// of the command is 3.
 	Standby bool
+	// AnyLevel allows a master below transport.OldestLevel. It is for the calls that lead to that level.
+	AnyLevel bool
 }
 
 // Master makes a call on the master: it asks all servers which one that is, follows
@@ -45,7 +48,7 @@ func (c *Cluster) Master(ctx context.Context, call Call) error {
 	var previous error // of the last attempt
 	begin := time.Now()
 	for {
-		master, err := c.findMaster(ctx)
+		master, err := c.findMaster(ctx, call.AnyLevel)
 		if previous != nil && errors.Is(err, errSilent) {
 			err = previous // servers that answered a moment ago restart, or the time is up
 		}
@@ -156,7 +159,7 @@ type located struct {
 }
 
 // findMaster asks all servers for the master and returns the most likely one.
-func (c *Cluster) findMaster(ctx context.Context) (Server, error) {
+func (c *Cluster) findMaster(ctx context.Context, anyLevel bool) (Server, error) {
 	servers := slices.Clone(c.Servers)
 	answers := make([]located, len(servers))
 	c.Each(ctx, servers, func(ctx context.Context, i int, s Server) {
@@ -179,6 +182,9 @@ func (c *Cluster) findMaster(ctx context.Context) (Server, error) {
 		c.Learn(servers[i], a.reply.GetServer(), a.reply.GetServers())
 
 		if a.reply.GetRole() == gulmv1.ServerRole_SERVER_ROLE_MASTER {
+			if err := transport.CheckLevel(a.reply.GetServer(), a.reply.GetLevel()); err != nil && !anyLevel {
+				return Server{}, &Advised{err, "gulm_tool upgrade status shows the versions of the lock servers"}
+			}
 			self := Server{a.reply.GetServer(), servers[i].Address}
 			claiming = append(claiming, self)
 			named = append(named, self)

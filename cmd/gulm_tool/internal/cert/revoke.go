@@ -46,9 +46,6 @@ func (f *caFolder) revoke(args []string, from string, force bool) (*certResult, 
 	}
 	r.byHand = "copy " + f.path(caFile) + " to every lock server. One that is down gets the revocations from the others, and gulm_tool status warns until all have them. " +
 		"If another copy of this directory has revoked names, add those with --from first"
-	if len(ids) > 0 {
-		r.notes = append(r.notes, "Lock servers older than 0.3.0 still accept certificates that another copy of this directory issues or renews.")
-	}
 	return r, f.save()
 }
 

@@ -183,9 +183,9 @@ func (c *configurer) learned(ctx context.Context, server tool.Server, version ui
 	}
 }
 
-// runsAt reports whether the server that gave a status answers at an address. Releases before level 3 list the configured one.
+// runsAt reports whether the server that gave a status answers at an address.
 func runsAt(status *gulmv1.StatusReply, address netip.Addr) bool {
-	return status.GetLevel() >= 3 && slices.ContainsFunc(status.GetServers(), func(s *gulmv1.ServerStatus) bool {
+	return slices.ContainsFunc(status.GetServers(), func(s *gulmv1.ServerStatus) bool {
 		return s.GetName() == status.GetServer() && slices.Contains(host.EndpointHosts(s.GetAddress()), address.String())
 	})
 }

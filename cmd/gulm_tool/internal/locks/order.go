@@ -14,7 +14,7 @@ type named interface {
 	GetName() []byte
 }
 
-// arrange sorts by lockspace and name. It also applies whole_name, which node daemons and older servers ignore.
+// arrange sorts by lockspace and name. It also applies whole_name, which node daemons ignore.
 func arrange[T named](list []T, req *gulmv1.LocksRequest) []T {
 	list = slices.DeleteFunc(list, func(x T) bool {
 		return req.GetWholeName() && !names.IsSlot(string(x.GetName()), string(req.GetPrefix()))

@@ -21,6 +21,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/diagnosis"
 )
 
@@ -226,7 +227,7 @@ func (s *Server) Locate(_ context.Context, _ *gulmv1.LocateRequest) (*gulmv1.Loc
 		return nil, err
 	}
 	st := now.Status
-	reply := &gulmv1.LocateReply{Cluster: st.GetCluster(), Server: st.GetServer(), Role: st.GetRole()}
+	reply := &gulmv1.LocateReply{Cluster: st.GetCluster(), Server: st.GetServer(), Role: st.GetRole(), Level: cmp.Or(st.GetLevel(), transport.OldestLevel)}
 	for _, x := range st.GetServers() {
 		a := &gulmv1.ServerAddress{Name: x.GetName(), Address: x.GetAddress()}
 		reply.Servers = append(reply.Servers, a)

@@ -124,6 +124,6 @@ func (l *Lock) Value() []byte { return l.engine().Value() }
 // zeros. If the value is longer than the lockspace's blocks, Convert and Unlock return
 // ErrInvalid. value is copied.
 //
-// Config.Log gets a warning if Unlock without Value drops the value, or if Value writes zeros because
-// the block was neither read nor set.
+// A lock that has neither read nor set the block does not write it. Config.Log gets a warning if Unlock without Value
+// drops the value.
 func (l *Lock) SetValue(value []byte) { l.engine().SetValue(value) }

@@ -124,8 +124,12 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 			l.space.cache.begin(l.claim)
 		}
 		c.sharesPlace = l.sharesPlace(ask)
-	} else if input.Write, err = l.toWrite(ask.flags, mode); err != nil {
-		return nil, nil, err
+	} else {
+		if input.Write, err = l.toWrite(ask.flags, mode); err != nil {
+			return nil, nil, err
+		}
+		c.flags = Flag(input.Flags)
+		msg.Flags = msg.GetFlags()&^uint32(unlockFlags) | input.Flags
 	}
 	msg.Lock, msg.Mode, msg.Value = l.number, gulmv1.Mode(l.state.Begin(input)), input.Value
 

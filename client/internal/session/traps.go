@@ -14,7 +14,6 @@ type trap uint8
 const (
 	trapBusy trap = 1 << iota
 	trapUnwritten
-	trapZeros
 )
 
 // warn logs the first mistake of each kind in a lockspace: it may be in a loop. The kernel's locks and those of a Gulm have their own rules.
@@ -28,8 +27,6 @@ func (l *claim) warn(t trap) {
 		log.Warn("lock stays held: unlock came during another call for it", "remedy", "cancel that call before Unlock")
 	case trapUnwritten:
 		log.Warn("value is dropped: it was set but not written", "remedy", "after SetValue, call Unlock(client.Value) in PW or EX")
-	case trapZeros:
-		log.Warn("value block is overwritten with zeros: it was neither read nor set", "remedy", "Lock with client.Value, or call SetValue")
 	}
 }
 

@@ -173,10 +173,61 @@ func TestTrap_Values(t *testing.T) {
 		for range 2 {
 			p.must(set().Unlock())
 			log.want(t, 1, "value is dropped")
-			p.must(p.lock(p.own, session.EX).Unlock(session.Value))
-			log.want(t, 1, "overwritten with zeros")
 		}
 	})
+}
+
+func TestValue_NeitherReadNorSetIsNotWritten(t *testing.T) {
+	const value = session.Value
+	convert := func(mode session.Mode, flags session.Flag) func(pair, *session.Lock) error {
+		return func(p pair, l *session.Lock) error {
+			return errors.Join(l.Convert(p.t.Context(), mode, flags), l.Unlock(value))
+		}
+	}
+	unlock := func(_ pair, l *session.Lock) error { return l.Unlock(value) }
+	cases := map[string]struct {
+		from    session.Mode
+		options []session.Option
+		end     func(pair, *session.Lock) error
+		want    string
+		status  session.Status
+	}{
+		"Unlock":       {from: session.EX, end: unlock, want: "old"},
+		"Unlock in PW": {from: session.PW, end: unlock, want: "old"},
+		"UnlockWait":   {from: session.EX, end: func(p pair, l *session.Lock) error { return l.UnlockWait(p.t.Context(), value) }, want: "old"},
+		"Weaken": {from: session.EX, want: "old", end: func(_ pair, l *session.Lock) error {
+			return errors.Join(l.Weaken(session.PW, nil, value), l.Weaken(session.PR, nil, value), l.Unlock())
+		}},
+		"Convert down":     {from: session.EX, end: convert(session.PR, value), want: "old"},
+		"Convert in place": {from: session.EX, end: convert(session.EX, value), want: "old"},
+		"Convert up":       {from: session.PW, end: convert(session.EX, value|session.OrShared), want: "old"},
+		"another mode": {from: session.PW, want: "old", status: session.ValueNotValid, end: func(p pair, l *session.Lock) error {
+			reader := p.lock(p.other, session.CR)
+			return errors.Join(convert(session.EX, value|session.OrShared)(p, l), reader.Unlock())
+		}},
+		"SpoilValue": {from: session.EX, want: "old", status: session.ValueNotValid, end: func(_ pair, l *session.Lock) error {
+			return l.Unlock(value, session.SpoilValue)
+		}},
+		"zeros that are set": {from: session.EX, end: func(_ pair, l *session.Lock) error { l.SetValue(nil); return l.Unlock(value) }},
+		"the kernel":         {from: session.EX, options: []session.Option{session.WithNumber(session.FirstOwnNumber)}, end: unlock},
+	}
+	for name, c := range cases {
+		for _, cache := range []*session.Cache{nil, {OnGiveBack: func(string, session.Mode, session.Mode) {}}} {
+			withPair(t, oneServer, session.JoinOptions{Cache: cache}, func(t *testing.T, p pair) {
+				writer := p.lock(p.other, session.EX, value)
+				writer.SetValue([]byte("old"))
+				p.must(writer.Convert(t.Context(), session.NL, value))
+				p.must(p.lock(p.own, session.EX).Unlock()) // a cache now owes OnGiveBack
+				l, err := p.own.Lock(t.Context(), "r", c.from, c.options...)
+				p.must(err)
+				p.must(c.end(p, l))
+				reader := p.lock(p.other, session.PR, value)
+				if got := strings.TrimRight(string(reader.Value()), "\x00"); got != c.want || reader.Status() != c.status {
+					t.Errorf("%s, cache %v: the block is %q, %v; want %q, %v", name, cache != nil, got, reader.Status(), c.want, c.status)
+				}
+			})
+		}
+	}
 }
 
 // A cache changes no result of Weaken, also while it owes OnGiveBack for an earlier caller.

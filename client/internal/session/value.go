@@ -79,8 +79,21 @@ func (l *claim) toWrite(flags Flag, next Mode) (lockstate.Write, error) {
 	if limit := cmp.Or(l.space.valueLen, maxValueLen); len(w.Value) > limit {
 		return w, gulmerr.New(ErrInvalid, "value has %d bytes, at most %d", len(w.Value), limit)
 	}
-	if w.Value == nil && w.Stores() && lockstate.Writes(l.state.Used(), lockstate.Mode(next)) {
-		l.warn(trapZeros)
+	// The DLM writes whatever the caller's buffer has, so the kernel's locks keep that rule.
+	if isKernels := l.number >= FirstOwnNumber; w.Value == nil && w.Stores() && !isKernels {
+		w.Flags = uint32(withoutZeros(flags, l.callerMode(), next))
 	}
 	return w, nil
+}
+
+// withoutZeros returns the flags for a lock that has neither read nor set its value block. The servers would pad the missing value
+// with zeros.
+func withoutZeros(flags Flag, from, to Mode) Flag {
+	switch {
+	case lockstate.Writes(lockstate.Mode(from), lockstate.Mode(to)):
+		return flags &^ Value
+	case from == PW && flags&(OrShared|OrDeferred) != 0:
+		return flags | SpoilValue // a grant of EX still reads the block, and only the other mode would write it
+	}
+	return flags
 }

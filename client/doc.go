@@ -1,4 +1,5 @@
-// Package client is the library for programs that use the locks of lock_gulmd.
+// Package client is the library for applications that use the locks of lock_gulmd. All its names are for them, and these comments
+// are their reference.
 //
 // Most programs need only these names:
 //
@@ -19,6 +20,10 @@
 // nothing. Nodes, lockspaces and locks survive lost connections
 // and changes of the master. All methods may be called from several goroutines at once. The examples show
 // the common uses.
+//
+// Further calls take byte ranges ([Lockspace.RangeLock]), keep a value with a lock ([Lock.SetValue]), request locks without
+// waiting in a goroutine ([Lockspace.StartLock]), assign and recover journals ([Lockspace.Mount]), follow the nodes of the
+// cluster ([Node.WatchNodes]), and serve programs that were written for GULM ([Lockspace.Gulm]).
 //
 // # The end of a program
 //

@@ -88,7 +88,7 @@ func TestDiagnosis_ContentionIsHealthy(t *testing.T) {
 // TestDiagnosis_MemberDoesNotRecover: a view that waits for a live node rises to stopped.
 func TestDiagnosis_MemberDoesNotRecover(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		if err := w.boot("n1").asDaemon().EnterViews(t.Context(), func(daemon.View) {}); err != nil {
+		if err := w.boot("n1").asDaemon().Kernel().EnterViews(t.Context(), func(daemon.View) {}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(expiry)

@@ -40,24 +40,24 @@ func (w *world) bootKernel(name string, answer ...*gulmv1.KernelLocks) *kernelUs
 			defer u.mu.Unlock()
 			u.asked = q
 			for i, part := range u.answer {
-				(*daemon.Node)(u.node).SendKernelLocks(&gulmv1.KernelLocks{
+				(*daemon.Node)(u.node).Driver().SendKernelLocks(&gulmv1.KernelLocks{
 					Id: q.GetId(), Resources: part.GetResources(), RangeFiles: part.GetRangeFiles(), Missing: part.GetMissing(), Truncated: part.GetTruncated(), Last: i == len(u.answer)-1,
 				})
 			}
 		}
 	})
 	close(booted)
-	(*daemon.Node)(u.node).ShowKernelUses(map[string]string{"dlm:data": "GFS2 /srv"}, false)
+	(*daemon.Node)(u.node).Driver().ShowKernelUses(map[string]string{"dlm:data": "GFS2 /srv"}, false)
 	ls, err := u.node.Join(w.t.Context(), "dlm:data", client.JoinOptions{})
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	ready := make(chan daemon.View, 100)
-	err = (*daemon.Lockspace)(ls).EnterViews(w.t.Context(), func(v daemon.View) {
+	err = (*daemon.Lockspace)(ls).Kernel().EnterViews(w.t.Context(), func(v daemon.View) {
 		if v.Phase == daemon.ViewReady {
 			ready <- v
 		}
-		_ = (*daemon.Lockspace)(ls).ConfirmView(context.Background(), v, daemon.NoJournal) // fails when the node has failed
+		_ = (*daemon.Lockspace)(ls).Kernel().ConfirmView(context.Background(), v, daemon.NoJournal) // fails when the node has failed
 	})
 	if err != nil {
 		w.t.Fatal(err)

@@ -201,7 +201,7 @@ func TestRenewedCertificateIsShown(t *testing.T) {
 		current.Store(c.ca.credentials("gulm://safe/node/n1")())
 		time.Sleep(2 * time.Minute)
 
-		conn, err := (*daemon.Node)(n).Connect(n.Master())
+		conn, err := (*daemon.Node)(n).Machine().Connect(n.Master())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -28,12 +28,12 @@ func TestStatus_NamesAGFS2WhoseRenameCanCrash(t *testing.T) {
 		}
 		uses := map[string]string{"dlm:data": "GFS2 /srv"}
 		older, newer := w.bootKernel("n1").node, w.bootKernel("n2").node
-		(*daemon.Node)(older).ShowKernelUses(uses, true)
-		(*daemon.Node)(newer).ShowKernelUses(uses, false)
+		(*daemon.Node)(older).Driver().ShowKernelUses(uses, true)
+		(*daemon.Node)(newer).Driver().ShowKernelUses(uses, false)
 		if nodes := named(); !slices.Equal(nodes, []string{"n1"}) {
 			t.Errorf("the notice names %q", nodes)
 		}
-		(*daemon.Node)(older).ShowKernelUses(nil, false)
+		(*daemon.Node)(older).Driver().ShowKernelUses(nil, false)
 		if nodes := named(); len(nodes) > 0 {
 			t.Errorf("after the unmount, the notice names %q", nodes)
 		}

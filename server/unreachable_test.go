@@ -38,7 +38,7 @@ func (w *world) mountAll(count int) *kernels {
 	k := &kernels{w: w, since: map[[2]string]time.Time{}, ready: map[string]daemon.View{}}
 	for _, u := range w.bootAll(count) {
 		k.space = u.Name()
-		err := u.asDaemon().EnterViews(w.t.Context(), func(v daemon.View) {
+		err := u.asDaemon().Kernel().EnterViews(w.t.Context(), func(v daemon.View) {
 			k.mu.Lock()
 			if v.Phase == daemon.ViewReady {
 				k.ready[u.name] = v
@@ -46,7 +46,7 @@ func (w *world) mountAll(count int) *kernels {
 			confirms := v.Phase != daemon.ViewReady && (v.Phase != daemon.ViewListing || !k.listing)
 			k.mu.Unlock()
 			if confirms {
-				_ = u.asDaemon().ConfirmView(w.t.Context(), v, daemon.NoJournal) // it may be expired
+				_ = u.asDaemon().Kernel().ConfirmView(w.t.Context(), v, daemon.NoJournal) // it may be expired
 			}
 		})
 		if err != nil {
@@ -54,7 +54,7 @@ func (w *world) mountAll(count int) *kernels {
 		}
 		go func() {
 			for {
-				(*daemon.Node)(u.node).ShowSilentPeers(k.silent(u.name))
+				(*daemon.Node)(u.node).Driver().ShowSilentPeers(k.silent(u.name))
 				select {
 				case <-time.After(500 * time.Millisecond):
 				case <-w.t.Context().Done():

@@ -71,7 +71,7 @@ func (d *DLM) Start(node *session.Node) {
 		show = *d.showWaits
 	}
 	d.control.Waits.ShowWith(show)
-	d.control.Start(dlm.Session{Node: node})
+	d.control.Start(dlm.Session{Driver: node.Driver()})
 	d.ports.watch(d.control)
 }
 

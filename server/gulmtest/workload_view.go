@@ -40,7 +40,7 @@ func (w *Workload) TakePart(ctx, ask context.Context, process Process, n *client
 			continue
 		}
 		p := &participant{w: w, host: process.Host, ls: ls, h: boot.holder(n)}
-		if err := (*daemon.Lockspace)(ls).EnterViews(ctx, func(v daemon.View) { p.follow(ctx, v) }); err != nil {
+		if err := (*daemon.Lockspace)(ls).Kernel().EnterViews(ctx, func(v daemon.View) { p.follow(ctx, v) }); err != nil {
 			return
 		}
 		select {
@@ -61,7 +61,7 @@ func (p *participant) follow(ctx context.Context, v daemon.View) {
 	if p.host.Await(ctx) != nil || !p.act(v) {
 		return
 	}
-	for ctx.Err() == nil && (*daemon.Lockspace)(p.ls).ConfirmView(ctx, v, daemon.NoJournal) != nil {
+	for ctx.Err() == nil && (*daemon.Lockspace)(p.ls).Kernel().ConfirmView(ctx, v, daemon.NoJournal) != nil {
 		if sessionEnded(p.ls.Node().Err()) {
 			return
 		}
@@ -121,7 +121,7 @@ func (p *participant) leave(ctx context.Context) {
 	p.stop()
 	p.mu.Unlock()
 	for ctx.Err() == nil && !sessionEnded(p.ls.Node().Err()) {
-		if (*daemon.Lockspace)(p.ls).LeaveViews(ctx, false) == nil && p.ls.Leave(ctx) == nil {
+		if (*daemon.Lockspace)(p.ls).Kernel().LeaveViews(ctx, false) == nil && p.ls.Leave(ctx) == nil {
 			p.w.hit("member left")
 			return
 		}

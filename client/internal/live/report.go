@@ -23,7 +23,7 @@ type Wait struct {
 	Since                 time.Time
 }
 
-// Board has the newest of each report; the Show methods of client.Node describe them. A caller does not change what it has passed.
+// Board has the newest of each report; the Show methods of package session describe them. A caller does not change what it has passed.
 type Board struct {
 	mu          sync.Mutex
 	stopped     []uint64

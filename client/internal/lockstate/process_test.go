@@ -166,7 +166,7 @@ func (p *process) passOn(mode Mode) {
 func (p *process) restart(r *replica, keepsWaiting bool) {
 	phase, held, wanted := p.lock.Phase(), p.lock.Relied(), p.asked.mode
 	*p = process{scalars: scalars{confirmed: r.applied, sent: r.applied}}
-	if phase != Held { // Lockspace.Release
+	if phase != Held { // KernelSpace.Release
 		p.forget()
 		p.push(servertest.StateOpCancel, NL, Write{}, toNothing)
 		p.push(servertest.StateOpUnlock, NL, Write{Flags: uint32(servertest.LockValBlk | servertest.LockIvValBlk)}, toRelease)

@@ -107,8 +107,8 @@ func TestAttach_SpoilsAWriteThatMayBeReplaced(t *testing.T) {
 func TestWriteBack_SpoilsWhatMayBeReplaced(t *testing.T) {
 	withScript(t, func(_ *testing.T, s *script) {
 		s.attach("term: 2 applied: 1 values_lost: 2", nil)
-		s.ls.WriteBack(ownNumber, PR, Value, []byte("old"), 1)
-		s.ls.WriteBack(ownNumber+1, PR, Value, []byte("new"), 2)
+		s.ls.Kernel().WriteBack(ownNumber, PR, Value, []byte("old"), 1)
+		s.ls.Kernel().WriteBack(ownNumber+1, PR, Value, []byte("new"), 2)
 		s.wantSent("CONVERT PR spoils, CONVERT PR writes")
 	})
 }

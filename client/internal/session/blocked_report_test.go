@@ -24,15 +24,15 @@ func TestConnect_ShowsABlockedConnectionUntilItOpens(t *testing.T) {
 		defer n.Close()
 
 		blocked.Store(true)
-		conn, err := n.Connect(c.addr(0))
+		conn, err := n.Machine().Connect(c.addr(0))
 		wantErr(t, err, nil)
 		defer conn.Close()
 		conn.Connect()
 		time.Sleep(3 * time.Second)
-		wantEqual(t, "the wait", n.blockedConnection().Text, "it cannot open a second connection to "+c.addr(0))
+		wantEqual(t, "the wait", n.machine.blockedConnection().Text, "it cannot open a second connection to "+c.addr(0))
 
 		blocked.Store(false)
 		time.Sleep(time.Minute)
-		wantEqual(t, "the wait after the repair", n.blockedConnection().Text, "")
+		wantEqual(t, "the wait after the repair", n.machine.blockedConnection().Text, "")
 	})
 }

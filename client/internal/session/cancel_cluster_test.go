@@ -94,7 +94,7 @@ func TestCancel_RecalledConversion(t *testing.T) {
 				if !test.answered {
 					d.c.Net.CutOneWay(master, "n1")
 				}
-				l := d.ls.Recall(firstOwn, "r", test.held, session.PW, test.flags)
+				l := d.ls.Kernel().Recall(firstOwn, "r", test.held, session.PW, test.flags)
 				wait(t, 100*time.Millisecond)
 
 				d.c.Net.CutOneWay(master, "n1")
@@ -121,7 +121,7 @@ func TestCancel_RecalledConversion(t *testing.T) {
 func TestCancel_BeforeRecallIsSent(t *testing.T) {
 	withRestartable(t, func(t *testing.T, d *restartable) {
 		rival := d.convertAndRestart(session.EX)
-		d.must(d.ls.Recall(firstOwn, "r", session.PR, session.EX, 0).Cancel())
+		d.must(d.ls.Kernel().Recall(firstOwn, "r", session.PR, session.EX, 0).Cancel())
 		wantIs(t, receive(t, d.results), gulmerr.ErrCanceled)
 
 		d.must(rival.Convert(t.Context(), session.NL))

@@ -186,21 +186,6 @@ func (n *Node) watchOn(ctx context.Context, w route.Way, handle func(NodeInfo) b
 	}
 }
 
-// Connect returns a connection to a lock server, with the settings of the node's own one, for calls that
-// this package does not make. The server may forward them to the master. The caller closes the connection.
-func (n *Node) Connect(addr string) (*grpc.ClientConn, error) {
-	conn, err := n.servers.Connect(route.Way{Addr: addr, Forwards: true}, n.stream.WatchRelayed())
-	if err == nil {
-		go n.stream.ReportBlocked(conn, addr)
-	}
-	return conn, err
-}
-
-// ConnectDirect is Connect for calls that the server itself is to answer, even if it is not the master.
-func (n *Node) ConnectDirect(addr string) (*grpc.ClientConn, error) {
-	return n.servers.Connect(route.Way{Addr: addr, Forwards: false})
-}
-
 // Servers returns the addresses of the lock servers that the node knows: those of Config.Servers, and those that servers have named.
 func (n *Node) Servers() []string { return n.servers.Known() }
 

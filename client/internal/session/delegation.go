@@ -77,7 +77,7 @@ func (d *delegations) find(name string, releases bool) (f *file, asked <-chan st
 // after that, the files stay with the node, and no other one is delegated to it.
 //
 // Errors: ErrNoLockspace; ctx's, after which the request goes on; what ended the session.
-func (ls *Lockspace) ReleaseEarlier(ctx context.Context) error {
+func (ls *KernelSpace) ReleaseEarlier(ctx context.Context) error {
 	msg := &gulmv1.Request{Op: gulmv1.Op_OP_PURGE, Flags: uint32(cached), Lock: ls.node.firstLock}
 	_, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, func(*stream.Request) { ls.delegations.most = ls.cacheSize() })
 	if err != nil {
@@ -131,7 +131,7 @@ func (ls *Lockspace) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*s
 
 // RangeLockLocal takes a free range in a file that is delegated to this node (see Cache), and never blocks. If it returns false it has
 // changed nothing, and RangeLock or TryRangeLock decides. It is for a caller that would otherwise need a goroutine for each call.
-func (ls *Lockspace) RangeLockLocal(name string, r Range) bool {
+func (ls *KernelSpace) RangeLockLocal(name string, r Range) bool {
 	return ls.node.live.Check() == nil && ls.checkLease() == nil && ls.serveLocally(gulmv1.Op_OP_RANGE_LOCK, name, r, func(f *file) bool {
 		if !f.isFree(r) {
 			return false
@@ -143,7 +143,7 @@ func (ls *Lockspace) RangeLockLocal(name string, r Range) bool {
 }
 
 // RangeUnlockLocal is to RangeUnlock what RangeLockLocal is to RangeLock.
-func (ls *Lockspace) RangeUnlockLocal(name string, r Range) bool {
+func (ls *KernelSpace) RangeUnlockLocal(name string, r Range) bool {
 	return ls.serveLocally(gulmv1.Op_OP_RANGE_UNLOCK, name, r, func(f *file) bool {
 		f.unlock(r)
 		return true
@@ -151,7 +151,7 @@ func (ls *Lockspace) RangeUnlockLocal(name string, r Range) bool {
 }
 
 // serveLocally returns the result of serve, or false if the request is not one that this node may serve at once.
-func (ls *Lockspace) serveLocally(op gulmv1.Op, name string, r Range, serve func(*file) bool) bool {
+func (ls *KernelSpace) serveLocally(op gulmv1.Op, name string, r Range, serve func(*file) bool) bool {
 	msg, err := rangeMessage(op, name, r, 0)
 	ls.node.mu.Lock()
 	defer ls.node.mu.Unlock()
@@ -324,7 +324,7 @@ func (ls *Lockspace) delegates(ctx context.Context, name string) ([]RangeConflic
 
 // ServedRanges returns the byte ranges in those files that this node serves by itself, so that the servers do not know
 // them, if a name is wanted.
-func (ls *Lockspace) ServedRanges(wanted func(name string) bool) (found []*gulmv1.RangeFile) {
+func (ls *KernelSpace) ServedRanges(wanted func(name string) bool) (found []*gulmv1.RangeFile) {
 	n := ls.node
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -99,26 +99,26 @@ func TestDelegation_Local(t *testing.T) {
 				t.Errorf("%s: %v", what, got)
 			}
 		}
-		want("lock before the delegation", n1.ls.RangeLockLocal("f", first), false)
+		want("lock before the delegation", n1.ls.Kernel().RangeLockLocal("f", first), false)
 		n1.lockRange("f", first)
 		n1.lockRange("g", first)
-		want("free range", n1.ls.RangeLockLocal("f", second), true)
-		want("range of another owner", n1.ls.RangeLockLocal("f", session.Range{Owner: 2, Start: 25, End: 35}), false)
-		want("invalid range", n1.ls.RangeLockLocal("f", at(50, 40, session.RangeWrite)), false)
-		want("unlock", n1.ls.RangeUnlockLocal("f", first), true)
+		want("free range", n1.ls.Kernel().RangeLockLocal("f", second), true)
+		want("range of another owner", n1.ls.Kernel().RangeLockLocal("f", session.Range{Owner: 2, Start: 25, End: 35}), false)
+		want("invalid range", n1.ls.Kernel().RangeLockLocal("f", at(50, 40, session.RangeWrite)), false)
+		want("unlock", n1.ls.Kernel().RangeUnlockLocal("f", first), true)
 
 		n2.lockRange("f", first)
-		want("lock after the recall", n1.ls.RangeLockLocal("f", at(40, 49, session.RangeWrite)), false)
-		want("unlock after the recall", n1.ls.RangeUnlockLocal("f", second), false)
+		want("lock after the recall", n1.ls.Kernel().RangeLockLocal("f", at(40, 49, session.RangeWrite)), false)
+		want("unlock after the recall", n1.ls.Kernel().RangeUnlockLocal("f", second), false)
 		found, err := n2.ls.RangeTest(t.Context(), "f", at(0, 99, session.RangeWrite))
 		if n2.must(err); len(found) != 1 || found[0].Range != second {
 			t.Errorf("conflicts %v", found)
 		}
 
-		want("lock in another file", n1.ls.RangeLockLocal("g", second), true)
+		want("lock in another file", n1.ls.Kernel().RangeLockLocal("g", second), true)
 		c.Net.Partition([]string{"n1"}, c.Config.Lock.Servers)
 		time.Sleep(n1.node.Expiry())
-		want("lock after the expiry", n1.ls.RangeLockLocal("g", at(40, 49, session.RangeWrite)), false)
+		want("lock after the expiry", n1.ls.Kernel().RangeLockLocal("g", at(40, 49, session.RangeWrite)), false)
 	})
 }
 
@@ -136,7 +136,7 @@ func TestDelegation_Others(t *testing.T) {
 					waits <- err
 				}()
 				time.Sleep(time.Millisecond)
-				served := n1.ls.ServedRanges(func(name string) bool { return name == "f" })
+				served := n1.ls.Kernel().ServedRanges(func(name string) bool { return name == "f" })
 				if len(served) != 1 || len(served[0].GetRanges()) != 2 || served[0].GetRanges()[1].GetOwner() != 2 {
 					t.Errorf("node n1 serves %v", served)
 				}
@@ -148,7 +148,7 @@ func TestDelegation_Others(t *testing.T) {
 				if n2.must(err); len(found) != 2 || found[0].Range != at(0, 9, session.RangeWrite) || found[1].Owner != 2 || found[1].Node != "n1" {
 					t.Errorf("conflicts %v", found)
 				}
-				if served = n1.ls.ServedRanges(func(string) bool { return true }); len(served) > 0 {
+				if served = n1.ls.Kernel().ServedRanges(func(string) bool { return true }); len(served) > 0 {
 					t.Errorf("node n1 serves %v, which the servers know", served)
 				}
 				n2.lockRange("f", at(10, 99, session.RangeRead))

@@ -16,7 +16,7 @@ func TestReport_CarriesValueAndResult(t *testing.T) {
 		withScript(t, func(t *testing.T, s *script) {
 			result := make(chan error, 1)
 			x.lock.Number, x.lock.Name, x.lock.Mode = FirstOwnNumber|1, "x", EX
-			s.ls.Report(x.lock, func(err error) { result <- err })
+			s.ls.Kernel().Report(x.lock, func(err error) { result <- err })
 			s.wantSent(x.sent)
 			s.accept("replies {seq: 2 outcome: OUTCOME_" + x.outcome + "}")
 			wantEqual(t, "failed", <-result != nil, x.outcome == "REFUSED")

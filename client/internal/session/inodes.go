@@ -88,7 +88,7 @@ type InodeLock struct {
 // Report tells the servers of a lock that was granted under a delegation, and returns it as an ordinary held lock. It does not wait; all
 // later requests reach the servers after it. It changes nothing there if the session has that lock already. The goroutine of OnResult
 // calls done with the result. After an error the delegation is the lock's only protection.
-func (ls *Lockspace) Report(x InodeLock, done func(error)) *Lock {
+func (ls *KernelSpace) Report(x InodeLock, done func(error)) *Lock {
 	n := ls.node
 	n.mu.Lock()
 	defer n.mu.Unlock()

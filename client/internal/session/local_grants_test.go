@@ -54,11 +54,11 @@ func TestDelegation_RangesWaitForItsResult(t *testing.T) {
 
 func TestDelegation_LocalRangesExclude(t *testing.T) {
 	withDelegatedFile(t, func(t *testing.T, s *script) {
-		wantEqual(t, "granted beside a writer", s.ls.RangeLockLocal("f", Range{Owner: 2}), false)
+		wantEqual(t, "granted beside a writer", s.ls.Kernel().RangeLockLocal("f", Range{Owner: 2}), false)
 		waiter := later(func() error { _, err := s.ls.RangeLock(t.Context(), "f", Range{Owner: 2}); return err })
 		pending(t, waiter)
-		wantEqual(t, "free byte granted", s.ls.RangeLockLocal("f", Range{Owner: 3, Start: 1, End: 1}), true)
-		wantOnlyAfter(t, waiter, func() { s.ls.RangeUnlockLocal("f", Range{Owner: 1}) })
+		wantEqual(t, "free byte granted", s.ls.Kernel().RangeLockLocal("f", Range{Owner: 3, Start: 1, End: 1}), true)
+		wantOnlyAfter(t, waiter, func() { s.ls.Kernel().RangeUnlockLocal("f", Range{Owner: 1}) })
 	})
 }
 
@@ -69,7 +69,7 @@ func TestDelegation_EndsOnlyWhenTheServersHaveItsRanges(t *testing.T) {
 			s.ls.delegations.giveBack(true)
 			s.ls.node.mu.Unlock()
 			s.wantSent("RANGE_LOCK EX")
-			wantEqual(t, "still served", s.ls.RangeLockLocal("f", Range{Owner: 2}), false)
+			wantEqual(t, "still served", s.ls.Kernel().RangeLockLocal("f", Range{Owner: 2}), false)
 			s.accept("replies {seq: 4 " + reply + "}")
 			s.wantSent(next)
 		})

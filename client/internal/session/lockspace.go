@@ -55,7 +55,7 @@ type Lockspace struct {
 	cache         *cache // nil without JoinOptions.Cache
 	delegations   delegations
 	book          rangebook.Book // the byte ranges that the servers have
-	membership    *membership
+	kernel        KernelSpace
 	queued        map[string][]*claim // by resource, in the order of the servers' queue: see places.go
 	warned        trap                // those of which the log has told
 }
@@ -126,6 +126,7 @@ func (n *Node) startJoin(ctx context.Context, name string, opts JoinOptions) (ls
 	}
 
 	ls = &Lockspace{node: n, name: name, onBlocking: opts.OnBlocking, onResult: opts.OnResult, valueLen: opts.ValueLen, answered: make(chan struct{}), queued: map[string][]*claim{}}
+	ls.kernel.Lockspace = ls
 	ls.lease.length = opts.Lease
 	n.spaces[name] = ls
 	if ls.cache = newCache(ls, opts.Cache); ls.cache != nil {

@@ -65,10 +65,10 @@ func (n *Node) logout(ctx context.Context, minimum time.Duration, send func(cont
 	}
 	n.replays.Wait() // they write to the file system
 	err = send(ctx)
-	n.guard.End(err == nil)
+	n.machine.guard.End(err == nil)
 	n.stop()
 	if err == nil {
-		n.forgetLogin(true)
+		n.machine.forgetLogin(true)
 		n.log.Info("node logged out")
 	}
 	return n.dropped, err
@@ -206,8 +206,8 @@ func (n *Node) sendLogoutFor(ctx context.Context, shutdown bool) error {
 		return err
 	}
 	err := send()
-	if errors.Is(err, gulmerr.ErrWatchdogPinned) && n.cfg.ShutsDown != nil && n.cfg.ShutsDown() && n.guard.Armed() {
-		n.guard.End(false) // it would stay armed without a logout too, and the machine would be fenced
+	if errors.Is(err, gulmerr.ErrWatchdogPinned) && n.cfg.ShutsDown != nil && n.cfg.ShutsDown() && n.machine.guard.Armed() {
+		n.machine.guard.End(false) // it would stay armed without a logout too, and the machine would be fenced
 		req.StaysArmed = true
 		return send()
 	}

@@ -113,7 +113,7 @@ func startMachine() (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	conn, err := node.Connect(core.Addr().String())
+	conn, err := node.Machine().Connect(core.Addr().String())
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (d *smallDaemon) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gul
 		return nil, err
 	}
 	req.Program.User = "root"
-	reply, err := d.core.Login(ctx, d.node.ProgramLogin(req))
+	reply, err := d.core.Login(ctx, d.node.Machine().ProgramLogin(req))
 	if err != nil {
 		return nil, err
 	}

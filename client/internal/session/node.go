@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,29 +40,21 @@ type Node struct {
 	servers       *route.Locator
 	loginID       []byte
 	session       uint64
-	replaces      uint64 // during login: see blockingIncarnation
 	incarnation   uint64
 	heartbeatRate time.Duration // as at the login
 	lease         time.Duration // see ClusterLease
 
-	live    *live.Liveness
-	health  *live.Health
-	guard   *watchdog.Guard
-	stream  *stream.Keeper
-	jobs    *job.Session
-	reports live.Board
-	// closeProof closes the file with the proof of life, nil without one.
-	closeProof func() error
-	// record is nil for a program of the node daemon.
-	record *logpos.Record
+	live   *live.Liveness
+	health *live.Health
+	stream *stream.Keeper
+	jobs   *job.Session
 	family *job.Family
 	events *stream.EventQueue[Event]
-	// kernelDLM: see KernelDLM.
-	kernelDLM atomic.Int32
 	// settledSilences is live.Silences as it was when settleLeases last found no expired lease.
 	settledSilences atomic.Uint64
-	// takesOver: an earlier process has used the session, and no stream has begun since.
-	takesOver atomic.Bool
+
+	machine Machine
+	driver  Driver
 
 	// ctx ends all goroutines, and running waits for them.
 	ctx     context.Context
@@ -80,23 +71,16 @@ type Node struct {
 	// dropped is set once, before ended is closed.
 	dropped unconfirmed
 
-	mu          sync.Mutex
-	err         error                 // what ended the session
-	kernelLocks []*gulmv1.KernelLocks // not sent yet
-	pipe        stream.Pipeline
-	seen        logpos.Position // the greatest log index that a server has sent
-	seenTerm    uint64          // that of seen, but an attach during a doubt does not change it
-	seenMore    bool            // see gulmv1.Attach
+	mu       sync.Mutex
+	err      error // what ended the session
+	pipe     stream.Pipeline
+	seen     logpos.Position // the greatest log index that a server has sent
+	seenTerm uint64          // that of seen, but an attach during a doubt does not change it
+	seenMore bool            // see gulmv1.Attach
 	// toldExpiry is gulmv1.Attached.ExpiryMs of the newest stream, 0 during a doubt.
 	toldExpiry time.Duration
-	// checked is what record had when the newest stream was requested, and requested is that stream. recorded is the newest
-	// one that was attached, and covered says that it has had an index.
-	checked   logpos.Position
-	requested *logpos.Stream
-	recorded  *logpos.Stream
-	covered   bool
-	order     lockstate.Stream
-	lastLock  uint64
+	order      lockstate.Stream
+	lastLock   uint64
 	// firstLock is above the numbers of an earlier process of this session, 0 if there was none.
 	firstLock uint64
 	// usesPersistent: a request has had the flag Persistent.
@@ -172,21 +156,22 @@ func attemptLogin(ctx context.Context, cfg *Config, guard *watchdog.Guard) (_ *N
 // newNode returns a node that is not logged in. cfg has its defaults.
 func newNode(cfg *Config, guard *watchdog.Guard) (*Node, error) {
 	n := &Node{
-		cfg: *cfg, guard: guard, log: cfg.Log.With("node", cfg.Node),
+		cfg: *cfg, log: cfg.Log.With("node", cfg.Node),
 		loginID: make([]byte, loginIDBytes), events: stream.NewEventQueue(func(e *Event) *int { return &e.Missed }), ended: make(chan struct{}), leaving: make(chan struct{}),
 		locks: map[uint64]*claim{}, ranges: map[uint64]*rangeCall{}, spaces: map[string]*Lockspace{},
 		callbacks: newCallbackQueue(),
 	}
+	n.machine.node, n.machine.guard, n.driver.Node = n, guard, n
 	_, _ = rand.Read(n.loginID) // never fails
-	err := n.openRecord()
+	err := n.machine.openRecord()
 	routes := cfg.route()
-	if n.record != nil {
-		routes.Intercept = n.record.Intercept
+	if n.machine.record != nil {
+		routes.Intercept = n.machine.record.Intercept
 	}
 	n.servers = route.New(routes)
 	if cfg.RunDir != "" && err == nil {
-		err = n.keepLogin()
-		if expiry := n.servers.Recall(n.takesOver.Load()); n.takesOver.Load() {
+		err = n.machine.keepLogin()
+		if expiry := n.servers.Recall(n.machine.takesOver.Load()); n.machine.takesOver.Load() {
 			n.servers.SetExpiry(cmp.Or(expiry, timing.DefaultExpiry))
 		}
 	}
@@ -228,7 +213,7 @@ func (n *Node) login(ctx context.Context) (master route.Link, reply *gulmv1.Logi
 				unsure = true
 			}
 		}
-		n.noteRejection(err)
+		n.machine.noteRejection(err)
 		return err
 	})
 	if err != nil && unsure {
@@ -249,29 +234,9 @@ func (n *Node) loginRequest() *gulmv1.LoginRequest {
 	return &gulmv1.LoginRequest{
 		Cluster: n.cfg.Cluster, Node: n.cfg.Node, BootId: n.cfg.BootID, LoginId: n.loginID, Process: n.cfg.Process,
 		Unimportant: n.cfg.Unimportant, Locked: n.cfg.Locked, Container: n.cfg.Container != nil && *n.cfg.Container,
-		Replaces: n.replaces, Hardware: n.cfg.hardware, TakesOver: n.takesOver.Load(), WatchdogUse: n.guard.FirstUse(), Job: n.cfg.job,
-		PlannedWatchdogMs: n.guard.Planned(),
+		Replaces: n.machine.replaces, Hardware: n.cfg.hardware, TakesOver: n.machine.takesOver.Load(), WatchdogUse: n.machine.guard.FirstUse(), Job: n.cfg.job,
+		PlannedWatchdogMs: n.machine.guard.Planned(),
 	}
-}
-
-// noteRejection acts on the result of one attempt to log in.
-func (n *Node) noteRejection(err error) {
-	n.replaces = blockingIncarnation(err)
-	err = gulmerr.FromStatus(err)
-	if n.cfg.OnExpired != nil && (errors.Is(err, ErrNodeExpired) || errors.Is(err, ErrNotFenced) || errors.Is(err, gulmerr.ErrFenceLied)) {
-		n.cfg.OnExpired()
-	}
-}
-
-// blockingIncarnation returns the earlier incarnation of this node that a refused login names, 0 for
-// none. The next login says that it has ended, since this process runs on the same machine after a
-// reboot. The number comes from the refusal, so an old message of another boot cannot contain it.
-func blockingIncarnation(err error) uint64 {
-	number, parseErr := strconv.ParseUint(gulmerr.Meta(gulmerr.FromStatus(err), gulmerr.MetaIncarnation), 10, 64)
-	if parseErr != nil {
-		return 0
-	}
-	return number
 }
 
 // abandonLogin logs out of a session that may exist.
@@ -313,7 +278,7 @@ func (n *Node) start(ctx context.Context, master route.Link, reply *gulmv1.Login
 	}
 	n.pipe = stream.NewPipeline(inFlight, n.cfg.BatchLimit)
 	n.live = live.New(d, n.reportState)
-	if err := n.openProof(reply); err != nil {
+	if err := n.machine.openProof(reply); err != nil {
 		master.Release()
 		n.closeFiles()
 		n.abandonLogin(ctx)
@@ -343,7 +308,7 @@ func (n *Node) start(ctx context.Context, master route.Link, reply *gulmv1.Login
 	}
 	err = awaitProbes(ctx)
 	if err == nil {
-		err = n.startWatchdog(ctx, reply.GetWatchdog())
+		err = n.machine.startWatchdog(ctx, reply.GetWatchdog())
 	}
 	if err != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abandonTimeout)
@@ -407,10 +372,6 @@ func (n *Node) ClusterLease() time.Duration { return n.lease }
 func (n *Node) Master() string {
 	return n.stream.Master()
 }
-
-// KernelDLM returns how the kernels of the cluster share the locks of their file systems, 0 while that is not
-// known.
-func (n *Node) KernelDLM() KernelDLM { return KernelDLM(n.kernelDLM.Load()) }
 
 // State returns the node's state at this moment.
 func (n *Node) State() State {
@@ -476,26 +437,21 @@ func (n *Node) closeSession() {
 func (n *Node) stop() {
 	n.cancel()
 	n.running.Wait()
-	n.guard.Close()
+	n.machine.guard.Close()
 	n.closeFiles()
 	n.events.Close()
 }
 
 // closeFiles closes the files that the node shares with the node daemon.
 func (n *Node) closeFiles() {
-	if n.closeProof != nil {
-		_ = n.closeProof()
-	}
-	if n.record != nil {
-		n.record.Close()
-	}
+	n.machine.closeFiles()
 	n.family.Close()
 }
 
 // expire ends the node when the servers have ended its session.
 func (n *Node) expire(why error) {
 	_ = n.end(StateExpired, why)
-	n.forgetLogin(false)
+	n.machine.forgetLogin(false)
 	n.cancel()
 }
 

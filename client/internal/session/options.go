@@ -54,7 +54,7 @@ type Config struct {
 	// servers can grant anything to a program or the kernel until they have confirmed the end of that.
 	Holds func() bool
 	// OnKernelLocks is set by the node daemon only: the servers ask for locks of this machine's kernel. It does not
-	// wait; the answer goes to Node.SendKernelLocks.
+	// wait; the answer goes to Driver.SendKernelLocks.
 	OnKernelLocks func(*gulmv1.KernelLocksQuery)
 	// OnShed is set by the node daemon only. It is called with each EventShed, and does not wait. A kernel that has fewer locks than
 	// above may keep them.

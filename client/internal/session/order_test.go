@@ -99,7 +99,7 @@ func TestResume_EventsWaitForRepeatedReplies(t *testing.T) {
 func TestRecall_EarlierRequestWasForAnotherMode(t *testing.T) {
 	for mode, want := range map[Mode]error{EX: nil, PR: ErrBusy} {
 		withScript(t, func(t *testing.T, s *script) {
-			l := s.ls.Recall(ownNumber, "a", NL, EX, 0)
+			l := s.ls.Kernel().Recall(ownNumber, "a", NL, EX, 0)
 			s.accept(`replies {seq: 2 reason: "BUSY"} index: 2`)
 			s.accept(fmt.Sprintf("events {kind: EVENT_KIND_GRANTED mode: MODE_%v token: 5} index: 3", mode))
 			if len(s.results) == 0 {

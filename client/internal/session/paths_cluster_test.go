@@ -108,8 +108,8 @@ func TestPaths_LossOfOneNetwork(t *testing.T) {
 				nets := &networks{}
 				n1 := boot(t, c, "n1", nets.over)
 				node := n1.ls.Node()
-				if node.KernelDLM() != session.DLMOverSCTP {
-					t.Errorf("DLM over %v", node.KernelDLM())
+				if node.Driver().KernelDLM() != session.DLMOverSCTP {
+					t.Errorf("DLM over %v", node.Driver().KernelDLM())
 				}
 				time.Sleep(time.Minute)
 				nets.cut(dead)

@@ -19,8 +19,8 @@ func LogPosition(runDir, cluster, node, bootID string) (term, index uint64) {
 }
 
 // openRecord opens this process's part of the machine's log position. A program has none: its node daemon records for it.
-func (n *Node) openRecord() error {
-	c := &n.cfg
+func (m *Machine) openRecord() error {
+	c := &m.node.cfg
 	if c.local {
 		return nil
 	}
@@ -33,15 +33,15 @@ func (n *Node) openRecord() error {
 	}
 	if c.RunDir == "" {
 		var err error
-		if n.record, err = logpos.Open(cfg); err != nil {
-			n.log.Info("other processes of this machine cannot report its log position for this one", "err", err)
+		if m.record, err = logpos.Open(cfg); err != nil {
+			m.node.log.Info("other processes of this machine cannot report its log position for this one", "err", err)
 		}
 		return nil
 	}
 
 	cfg.Reuse = true // without an inode the process would exit, and the node would be fenced
 	var err error
-	if n.record, err = logpos.Open(cfg); err != nil {
+	if m.record, err = logpos.Open(cfg); err != nil {
 		return fmt.Errorf("client: cannot record the log position: %w", err)
 	}
 	return nil
@@ -66,25 +66,50 @@ func (c *Config) positionDirs() []string {
 }
 
 // addPosition adds to a message what this process knows about its machine. It returns the part of this process.
-func (n *Node) addPosition(message *gulmv1.SessionRequest) (own logpos.Position) {
-	if n.record == nil {
+func (m *Machine) addPosition(message *gulmv1.SessionRequest) (own logpos.Position) {
+	n := m.node
+	if m.record == nil {
 		return own
 	}
-	message.Machine, own = n.record.Seen()
+	message.Machine, own = m.record.Seen()
 	if n.cfg.Programs != nil {
 		message.Programs = &gulmv1.Programs{Sessions: n.cfg.Programs()}
 	}
 	return own
 }
 
-// notePosition records a message of the node's own stream. After an error it must be dropped. The caller holds mu.
-func (n *Node) notePosition(message *gulmv1.SessionReply) error {
-	if n.recorded == nil {
+// requestStream notes the position with which a stream is requested. The caller holds mu.
+func (m *Machine) requestStream(checked logpos.Position) {
+	if m.record != nil {
+		m.checked, m.requested = checked, m.record.Stream()
+	}
+}
+
+// enterStream records the position that the master of a new stream has told. The caller holds mu.
+func (m *Machine) enterStream(told logpos.Position, inDoubt bool) error {
+	if m.record == nil {
 		return nil
 	}
-	if err := n.recorded.Note(message); err != nil || n.covered || message.GetIndex() == 0 {
+	enter := m.record.Enter
+	if inDoubt {
+		enter = m.record.Follow
+	}
+	if err := enter(m.checked, told); err != nil {
 		return err
 	}
-	n.covered = true
-	return n.recorded.Cover()
+	m.recorded, m.covered = m.requested, false
+	return nil
+}
+
+// notePosition records a message of the node's own stream. After an error it must be dropped. The caller holds mu.
+func (m *Machine) notePosition(message *gulmv1.SessionReply) error {
+	if m.recorded == nil {
+		return nil
+	}
+	isFirstIndex := !m.covered && message.GetIndex() != 0
+	if err := m.recorded.Note(message); err != nil || !isFirstIndex {
+		return err
+	}
+	m.covered = true
+	return m.recorded.Cover()
 }

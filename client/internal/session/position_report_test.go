@@ -35,14 +35,14 @@ func TestPositionDirs_SimulatedMachineUsesNoneOfTheHost(t *testing.T) {
 
 func TestPosition_StaysUnknownUntilAnIndex(t *testing.T) {
 	withRecord(t, func(t *testing.T, s *script, dir string) {
-		wantErr(t, s.ls.node.WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 1}, Replies: []*gulmv1.Reply{{}}}), nil)
+		wantErr(t, s.ls.node.Machine().WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 1}, Replies: []*gulmv1.Reply{{}}}), nil)
 		s.attach("term: 2 applied: 1", nil)
 		wantEqual(t, "before an index", positionIn(dir), unknownPosition)
 		s.accept("index: 5")
 		wantEqual(t, "after it", positionIn(dir), [2]uint64{2, 5})
 
 		s.attach("term: 2 applied: 1", nil)
-		s.ls.node.record.Close()
+		s.ls.node.machine.record.Close()
 		wantErr(t, s.receive("index: 6"), ErrClosed)
 	})
 }
@@ -60,14 +60,14 @@ func TestAttach_ForgetsWhatWasForAnotherMaster(t *testing.T) {
 
 		n := s.ls.node
 		synctest.Wait()
-		n.kernelLocks = []*gulmv1.KernelLocks{{}}
+		n.driver.kernelLocks = []*gulmv1.KernelLocks{{}}
 		s.attach(second, nil)
-		wantEqual(t, "parts of an answer to the former stream", len(n.kernelLocks), 0)
+		wantEqual(t, "parts of an answer to the former stream", len(n.driver.kernelLocks), 0)
 	})
 }
 
 func TestPrograms_NeedARunDirectory(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
-		wantErr(t, s.ls.node.WitnessProgram(7)(&gulmv1.SessionReply{}), ErrInvalid)
+		wantErr(t, s.ls.node.Machine().WitnessProgram(7)(&gulmv1.SessionReply{}), ErrInvalid)
 	})
 }

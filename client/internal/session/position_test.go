@@ -56,7 +56,7 @@ func TestStream_NoResultWithoutItsPosition(t *testing.T) {
 	withRecord(t, func(t *testing.T, s *script, dir string) {
 		wantErr(t, s.hold(PR).StartConvert(t.Context(), EX), nil)
 		wantEqual(t, "recorded", positionIn(dir), [2]uint64{1, 2})
-		s.ls.node.record.Close()
+		s.ls.node.machine.record.Close()
 		wantErr(t, s.receive("replies {seq: 3 outcome: OUTCOME_GRANTED mode: MODE_EX token: 2} index: 3"), ErrClosed)
 		pending(t, s.results)
 	})
@@ -68,7 +68,7 @@ func TestAttach_IsRepeatedAfterALateResult(t *testing.T) {
 		synctest.Wait()
 		session := streamSession{s.ls.node}
 		session.Attach()
-		wantErr(t, s.ls.node.WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 1}, Index: 9}), nil)
+		wantErr(t, s.ls.node.Machine().WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 1}, Index: 9}), nil)
 		wantErr(t, session.Resume(&gulmv1.Attached{Term: 2, Applied: 1}), ErrUnavailable)
 		wantEqual(t, "recorded", positionIn(dir), [2]uint64{1, 9})
 		s.attach("term: 2 applied: 1", nil)
@@ -93,7 +93,7 @@ func TestPosition_IsSentWithAttachAndDuringADoubt(t *testing.T) {
 		s.attach("term: 2 applied: 2 seen_index: 2 doubt: true", nil)
 		wantEqual(t, "positions in a heartbeat", len(beat().GetMachine().GetPositions()), 1)
 
-		wantErr(t, s.ls.node.WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 2}, Replies: []*gulmv1.Reply{{}}}), nil)
+		wantErr(t, s.ls.node.Machine().WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 2}, Replies: []*gulmv1.Reply{{}}}), nil)
 		wantEqual(t, "unknown", beat().GetMachine().GetUnknown(), true)
 	})
 }

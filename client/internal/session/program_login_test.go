@@ -19,7 +19,7 @@ func TestProgramLogin_duringReconnect(t *testing.T) {
 		var logins sync.WaitGroup
 		logins.Go(func() {
 			for range 200 {
-				req := node.ProgramLogin(&gulmv1.LoginRequest{Program: &gulmv1.Program{}})
+				req := node.Machine().ProgramLogin(&gulmv1.LoginRequest{Program: &gulmv1.Program{}})
 				if req.GetNode() != "n1" || req.GetProgram().GetDaemon() == 0 {
 					t.Errorf("the login lacks the node or its session: %v", req)
 				}

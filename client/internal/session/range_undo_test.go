@@ -102,8 +102,8 @@ func TestDelegatedRange_WaitInDoubtEndsWithItsContext(t *testing.T) {
 func TestDelegatedRange_IsSplitOnlyWithinTheAllowance(t *testing.T) {
 	withDelegatedFile(t, func(t *testing.T, s *script) {
 		s.ls.delegations.room = 0
-		wantEqual(t, "extended", s.ls.RangeLockLocal("f", Range{Owner: 1, End: 9, Kind: RangeWrite}), true)
-		wantEqual(t, "shortened", s.ls.RangeUnlockLocal("f", Range{Owner: 1, Start: 9, End: 9}), true)
-		wantEqual(t, "split", s.ls.RangeUnlockLocal("f", Range{Owner: 1, Start: 5, End: 5}), false)
+		wantEqual(t, "extended", s.ls.Kernel().RangeLockLocal("f", Range{Owner: 1, End: 9, Kind: RangeWrite}), true)
+		wantEqual(t, "shortened", s.ls.Kernel().RangeUnlockLocal("f", Range{Owner: 1, Start: 9, End: 9}), true)
+		wantEqual(t, "split", s.ls.Kernel().RangeUnlockLocal("f", Range{Owner: 1, Start: 5, End: 5}), false)
 	})
 }

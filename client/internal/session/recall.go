@@ -16,7 +16,7 @@ import (
 //
 // Without flags, no request is sent for a lock that stays in its mode, if the servers have listed it so and with nothing
 // outstanding. It keeps its token then.
-func (ls *Lockspace) Recall(number uint64, name string, held, wanted Mode, flags Flag) *Lock {
+func (ls *KernelSpace) Recall(number uint64, name string, held, wanted Mode, flags Flag) *Lock {
 	n := ls.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -61,7 +61,7 @@ func (l *claim) handleRecallReply(reply *gulmv1.Reply, err error) {
 
 // forget ends the Lock that this process has with a number, if any, and leaves the servers' lock as it is. So Recall and Release also work
 // for a lock of this process.
-func (ls *Lockspace) forget(number uint64) {
+func (ls *KernelSpace) forget(number uint64) {
 	l := ls.node.locks[number]
 	if l == nil {
 		return
@@ -75,7 +75,7 @@ func (ls *Lockspace) forget(number uint64) {
 
 // Recalled says that Recall has been called for all locks of earlier processes in this lockspace that are still in use. It
 // frees the list of them that the servers have sent.
-func (ls *Lockspace) Recalled() {
+func (ls *KernelSpace) Recalled() {
 	ls.node.mu.Lock()
 	defer ls.node.mu.Unlock()
 	ls.node.pipe.Settled.DropSpace(ls.number)
@@ -83,7 +83,7 @@ func (ls *Lockspace) Recalled() {
 
 // Release ends a lock, or a request for one, that an earlier process has left; see Recall. Its value block becomes not valid if
 // that process could have written it. The number is free when the channel is closed.
-func (ls *Lockspace) Release(number uint64) <-chan struct{} {
+func (ls *KernelSpace) Release(number uint64) <-chan struct{} {
 	n := ls.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -103,7 +103,7 @@ func (ls *Lockspace) Release(number uint64) <-chan struct{} {
 // the servers may have lost log entries since, a write invalidates the block instead.
 //
 // It does not wait; all later requests reach the servers after it. It has no effect on a lock that waits or does not exist.
-func (ls *Lockspace) WriteBack(number uint64, mode Mode, flags Flag, value []byte, term uint64) {
+func (ls *KernelSpace) WriteBack(number uint64, mode Mode, flags Flag, value []byte, term uint64) {
 	n := ls.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -119,7 +119,7 @@ func (ls *Lockspace) WriteBack(number uint64, mode Mode, flags Flag, value []byt
 }
 
 // Term is for the node daemon, which keeps it for WriteBack. It returns the Raft term of the newest master that the node has reached.
-func (ls *Lockspace) Term() uint64 {
+func (ls *KernelSpace) Term() uint64 {
 	ls.node.mu.Lock()
 	defer ls.node.mu.Unlock()
 	return ls.node.seen.Term

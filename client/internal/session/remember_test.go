@@ -159,11 +159,12 @@ func TestRemember_TakeoverWithinGrace(t *testing.T) {
 // The lock server on the same machine must not take the node for idle between two sessions of the daemon.
 func TestHasLogin_UntilALogout(t *testing.T) {
 	n := &Node{cfg: Config{RunDir: t.TempDir()}, loginID: make([]byte, loginIDBytes), family: &job.Family{}}
+	n.machine.node = n
 	for _, loggedOut := range []bool{false, true} {
-		if err := n.keepLogin(); err != nil || n.takesOver.Load() {
-			t.Fatalf("takes over: %v, %v", n.takesOver.Load(), err)
+		if err := n.machine.keepLogin(); err != nil || n.machine.takesOver.Load() {
+			t.Fatalf("takes over: %v, %v", n.machine.takesOver.Load(), err)
 		}
-		if n.forgetLogin(loggedOut); HasLogin(n.cfg.RunDir) == loggedOut {
+		if n.machine.forgetLogin(loggedOut); HasLogin(n.cfg.RunDir) == loggedOut {
 			t.Errorf("logged out: %v, and HasLogin says the opposite", loggedOut)
 		}
 	}

@@ -220,9 +220,9 @@ func TestReplay_EndsBeforeTheLogout(t *testing.T) {
 
 func TestViews_LeaveWaitsForItsOwnLockspace(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
-		entered := later(func() error { return s.ls.EnterViews(t.Context(), func(View) {}) })
+		entered := later(func() error { return s.ls.Kernel().EnterViews(t.Context(), func(View) {}) })
 		wantOnlyAfter(t, entered, func() { s.accept("replies {seq: 2 outcome: OUTCOME_NOTED}") })
-		left := later(func() error { return s.ls.LeaveViews(t.Context(), false) })
+		left := later(func() error { return s.ls.Kernel().LeaveViews(t.Context(), false) })
 		s.accept("replies {seq: 3 outcome: OUTCOME_NOTED number: 1} views {lockspace: 2 phase: VIEW_PHASE_LEFT}")
 		wantOnlyAfter(t, left, func() { s.accept("views {lockspace: 1 phase: VIEW_PHASE_LEFT}") })
 	})
@@ -242,10 +242,10 @@ func TestViews_AskedAgainOnlyWhileUnknown(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			withScript(t, func(t *testing.T, s *script) {
-				later(func() error { return s.ls.EnterViews(t.Context(), func(View) {}) })
+				later(func() error { return s.ls.Kernel().EnterViews(t.Context(), func(View) {}) })
 				s.accept(x.answer)
 				if x.leaves {
-					later(func() error { return s.ls.LeaveViews(t.Context(), false) })
+					later(func() error { return s.ls.Kernel().LeaveViews(t.Context(), false) })
 				}
 				s.resume(2)
 				s.wantSent(x.want)
@@ -258,7 +258,7 @@ func TestViews_LeaveOfFormerProcessEnds(t *testing.T) {
 	const noted, left = "replies {seq: 2 outcome: OUTCOME_NOTED}", "views {lockspace: 1 phase: VIEW_PHASE_LEFT}"
 	enter := func(s *script) <-chan View {
 		views := make(chan View, 1)
-		later(func() error { return s.ls.EnterViews(s.t.Context(), func(v View) { views <- v }) })
+		later(func() error { return s.ls.Kernel().EnterViews(s.t.Context(), func(v View) { views <- v }) })
 		return views
 	}
 	withScript(t, func(t *testing.T, s *script) { // before this one enters, which is a new member then
@@ -266,7 +266,7 @@ func TestViews_LeaveOfFormerProcessEnds(t *testing.T) {
 		s.accept(left)
 		s.accept(noted)
 		pending(t, views)
-		later(func() error { return s.ls.RenewViews(t.Context()) })
+		later(func() error { return s.ls.Kernel().RenewViews(t.Context()) })
 		s.wantSent("ENTER_VIEW")
 	})
 	withScript(t, func(t *testing.T, s *script) { // afterwards
@@ -274,7 +274,7 @@ func TestViews_LeaveOfFormerProcessEnds(t *testing.T) {
 		s.accept(noted)
 		s.accept(left)
 		wantEqual(t, "phase", (<-views).Phase, ViewLeft)
-		wantErr(t, s.ls.RenewViews(t.Context()), ErrNoLockspace)
+		wantErr(t, s.ls.Kernel().RenewViews(t.Context()), ErrNoLockspace)
 		s.wantSent("")
 	})
 	withScript(t, func(t *testing.T, s *script) { // between two streams, and it was a withdrawal

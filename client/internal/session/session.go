@@ -16,13 +16,11 @@ type streamSession struct{ *Node }
 
 func (n streamSession) Attach() *gulmv1.SessionRequest {
 	attach := &gulmv1.SessionRequest{}
-	checked := n.addPosition(attach)
+	checked := n.machine.addPosition(attach)
 
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.record != nil {
-		n.checked, n.requested = checked, n.record.Stream()
-	}
+	n.machine.requestStream(checked)
 	listSettled := n.awaitsTakeover()
 	if listSettled {
 		n.pipe.Settled.DropAll()
@@ -48,15 +46,8 @@ func (n streamSession) Resume(a *gulmv1.Attached) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	told := logpos.Position{Log: a.GetLog(), Term: a.GetTerm(), Index: a.GetSeenIndex()}
-	if n.record != nil {
-		enter := n.record.Enter
-		if a.GetDoubt() {
-			enter = n.record.Follow
-		}
-		if err := enter(n.checked, told); err != nil {
-			return err
-		}
-		n.recorded, n.covered = n.requested, false
+	if err := n.machine.enterStream(told, a.GetDoubt()); err != nil {
+		return err
 	}
 	n.pipe.SpoilLostWrites(n.seen.Term, a.GetValuesLost())
 	n.pipe.LostTokens = a.GetLostTokens()
@@ -67,16 +58,11 @@ func (n streamSession) Resume(a *gulmv1.Attached) error {
 		n.seenTerm = told.Term
 		n.toldExpiry = time.Duration(a.GetExpiryMs()) * time.Millisecond
 	}
-	n.kernelLocks = nil // another stream has the question
-	n.takesOver.Store(false)
+	n.machine.takesOver.Store(false)
 	if n.awaitsTakeover() {
 		n.pipe.StartAfter(a.GetApplied()) // an earlier process has sent them
 	}
-	for _, ls := range n.spaces {
-		if ls.membership != nil {
-			ls.membership.resume()
-		}
-	}
+	n.driver.resume()
 	n.pipe.Restart()
 	n.order = lockstate.NewStream(a, n.pipe.Numbered())
 	n.pipe.SetPaused(a.GetDoubt())
@@ -97,16 +83,16 @@ func (n streamSession) Wake() <-chan struct{} { return n.pipe.Wake() }
 
 func (n streamSession) Fill(message *gulmv1.SessionRequest, now time.Time) {
 	if message.GetBeat() != 0 {
-		n.addReports(message, now)
+		n.machine.addReports(message, now)
 		if n.isPaused() {
-			n.addPosition(message)
+			n.machine.addPosition(message)
 		}
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	message.Requests = n.pipe.NextBatch()
 	message.Confirmed = n.pipe.Confirmed()
-	message.KernelLocks = n.nextKernelLocks()
+	message.KernelLocks = n.driver.nextKernelLocks()
 }
 
 func (n streamSession) UnusedLocks() uint64 {
@@ -131,14 +117,11 @@ func (n streamSession) Handle(message *gulmv1.SessionReply, addr string) error {
 		n.raiseExpiry(expiry)
 	}
 
-	n.guard.Note(message)
+	n.machine.guard.Note(message)
 	if servers := message.GetServers(); len(servers) > 0 {
 		n.servers.Replace(servers)
-		n.kernelDLM.Store(int32(message.GetKernelDlm()))
 	}
-	if q := message.GetKernelLocks(); q != nil && n.cfg.OnKernelLocks != nil {
-		n.cfg.OnKernelLocks(q)
-	}
+	n.driver.handle(message)
 	if message.GetShed() {
 		n.shedCaches()
 		if n.cfg.OnShed != nil {
@@ -157,7 +140,7 @@ func (n *Node) handleReplies(message *gulmv1.SessionReply, addr string) error {
 	if n.err != nil {
 		return nil
 	}
-	if err := n.notePosition(message); err != nil {
+	if err := n.machine.notePosition(message); err != nil {
 		return err
 	}
 	for _, r := range message.GetReplies() {
@@ -186,7 +169,7 @@ func (n receiver) Event(e *gulmv1.Event) { n.handleEvent(e) }
 
 func (n receiver) Journal(e *gulmv1.JournalEvent) { n.handleJournalEvent(e) }
 
-func (n receiver) View(e *gulmv1.ViewEvent) { n.handleViewEvent(e) }
+func (n receiver) View(e *gulmv1.ViewEvent) { n.driver.handleViewEvent(e) }
 
 func (n receiver) Index(index uint64) { n.seen.Index, n.seenMore = index, false }
 

@@ -97,7 +97,7 @@ func (d *restartable) holdAndRestart() uint64 {
 // recall recalls the lock of holdAndRestart, and checks the result and whether the servers were asked.
 func (d *restartable) recall(want error, asks bool) *session.Lock {
 	d.t.Helper()
-	l := d.ls.Recall(firstOwn, "r", session.PR, session.PR, 0)
+	l := d.ls.Kernel().Recall(firstOwn, "r", session.PR, session.PR, 0)
 	d.wantResult(want, asks)
 	return l
 }
@@ -159,7 +159,7 @@ func TestRecall_AsksUnlessAllMatches(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withRestartable(t, func(_ *testing.T, d *restartable) {
 				d.holdAndRestart()
-				d.ls.Recall(firstOwn, x.name, x.held, x.wanted, x.flags)
+				d.ls.Kernel().Recall(firstOwn, x.name, x.held, x.wanted, x.flags)
 				d.wantResult(nil, true)
 			})
 		})
@@ -171,9 +171,9 @@ func TestRecall_AsksAfterAChange(t *testing.T) {
 		change func(d *restartable)
 		result error
 	}{
-		"Release":           {func(d *restartable) { d.ls.Release(firstOwn) }, session.ErrNotHeld},
+		"Release":           {func(d *restartable) { d.ls.Kernel().Release(firstOwn) }, session.ErrNotHeld},
 		"LeaveForce":        {func(d *restartable) { d.must(d.ls.LeaveForce(d.t.Context())); d.join() }, session.ErrNotHeld},
-		"Recalled":          {func(d *restartable) { d.ls.Recalled() }, nil},
+		"Recalled":          {func(d *restartable) { d.ls.Kernel().Recalled() }, nil},
 		"an earlier Recall": {func(d *restartable) { d.recall(nil, false) }, nil},
 		"lost entries": {func(d *restartable) {
 			other := boot(d.t, d.c, "n2")
@@ -277,7 +277,7 @@ func TestRecall_ListOfManyMessages(t *testing.T) {
 		d.must(err)
 		d.join()
 		for i := range locks {
-			d.ls.Recall(firstOwn+i, name(i), session.PR, session.PR, 0)
+			d.ls.Kernel().Recall(firstOwn+i, name(i), session.PR, session.PR, 0)
 			d.must(<-d.results)
 		}
 		d.mu.Lock()
@@ -343,7 +343,7 @@ func TestRecall_KeepsBlockingCallbackIfItsConversionFails(t *testing.T) {
 				receive(t, d.blocked)
 
 				d.restart()
-				l := d.ls.Recall(firstOwn, "r", session.CW, session.EX, 0)
+				l := d.ls.Kernel().Recall(firstOwn, "r", session.CW, session.EX, 0)
 				if !x.rivalConverts {
 					wait(t, time.Second)
 					d.must(l.Cancel())
@@ -372,8 +372,8 @@ func TestRecall_KeepsBlockingCallbackWhileItsConversionWaits(t *testing.T) {
 		wait(t, time.Second)
 
 		d.restart()
-		d.ls.Recall(firstOwn, "r", session.PR, session.EX, session.NoVictim)
-		l := d.ls.Recall(firstOwn, "r", session.PR, session.EX, session.NoVictim) // the first one must leave the callback to it
+		d.ls.Kernel().Recall(firstOwn, "r", session.PR, session.EX, session.NoVictim)
+		l := d.ls.Kernel().Recall(firstOwn, "r", session.PR, session.EX, session.NoVictim) // the first one must leave the callback to it
 		wantIs(t, receive(t, d.results), session.ErrCanceled)
 		if wanted := receive(t, d.blocked); wanted != session.EX || len(d.results) > 0 {
 			t.Fatalf("blocking callback for %v, after %d results", wanted, len(d.results))
@@ -389,7 +389,7 @@ func TestRecall_GrantEndsAnEarlierBlockingCallback(t *testing.T) {
 	withRestartable(t, func(t *testing.T, d *restartable) {
 		d.holdAndRestart()
 		waiter := boot(t, d.c, "n2").asks("r", session.EX)
-		d.ls.Recall(firstOwn, "r", session.PR, session.NL, 0)
+		d.ls.Kernel().Recall(firstOwn, "r", session.PR, session.NL, 0)
 		d.wantResult(nil, true)
 		d.must(receive(t, waiter))
 		if len(d.blocked) > 0 {

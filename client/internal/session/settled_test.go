@@ -69,7 +69,7 @@ func TestRecall_IgnoresReplacedMaster(t *testing.T) {
 		c.mu.Unlock()
 		go func() { _ = s.grpc.Serve(s.lis) }()
 
-		start().Recall(FirstOwnNumber, "r", EX, EX, 0)
+		start().Kernel().Recall(FirstOwnNumber, "r", EX, EX, 0)
 		wantErr(t, <-results, ErrNotHeld)
 	})
 }

@@ -59,21 +59,21 @@ func (n *Node) ShowWaits(waits []NodeWait) {
 	for _, w := range waits {
 		shown = append(shown, live.Wait{Kind: string(w.Kind), Lockspace: w.Lockspace, Text: w.Text, Since: w.Since})
 	}
-	n.reports.ShowWaits(shown)
+	n.machine.reports.ShowWaits(shown)
 }
 
 // addReports adds all that is shown to a heartbeat, and the waits that the library reports by itself.
-func (n *Node) addReports(beat *gulmv1.SessionRequest, now time.Time) {
+func (m *Machine) addReports(beat *gulmv1.SessionRequest, now time.Time) {
 	var first live.Wait
-	if alarm := n.guard.Alarm(); alarm.Err != nil {
+	if alarm := m.guard.Alarm(); alarm.Err != nil {
 		first = live.Wait{Kind: string(WaitWatchdog), Text: alarm.Err.Error(), Since: alarm.Since}
 	}
-	n.reports.AddTo(beat, now, first, live.Wait{Kind: string(WaitLog), Text: logqueue.Of(n.cfg.Log).Warning()}, n.slowAnswers(), n.blockedConnection())
+	m.reports.AddTo(beat, now, first, live.Wait{Kind: string(WaitLog), Text: logqueue.Of(m.node.cfg.Log).Warning()}, m.slowAnswers(), m.blockedConnection())
 }
 
 // blockedConnection returns a wait without a text unless a connection of Connect cannot be opened.
-func (n *Node) blockedConnection() live.Wait {
-	b := n.stream.Blocked()
+func (m *Machine) blockedConnection() live.Wait {
+	b := m.node.stream.Blocked()
 	if b == nil {
 		return live.Wait{}
 	}
@@ -81,8 +81,8 @@ func (n *Node) blockedConnection() live.Wait {
 }
 
 // slowAnswers returns a wait without a text unless the master answers too slowly for a harmless failover.
-func (n *Node) slowAnswers() live.Wait {
-	latency, limit := n.servers.Latency(), timing.AckLimit(n.servers.Expiry())
+func (m *Machine) slowAnswers() live.Wait {
+	latency, limit := m.node.servers.Latency(), timing.AckLimit(m.node.servers.Expiry())
 	if latency <= limit {
 		return live.Wait{}
 	}

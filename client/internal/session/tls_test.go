@@ -71,7 +71,7 @@ func TestConnect_PlainTextOnlyToLoopback(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		n := dialNode(t, c, "n1") // its dialer reaches only the fake
 		for addr, want := range map[string]error{c.addr(0): nil, "192.0.2.1:40040": ErrInvalid} {
-			conn, err := n.Connect(addr)
+			conn, err := n.Machine().Connect(addr)
 			if err == nil {
 				err = conn.Close()
 			}

@@ -93,7 +93,7 @@ type membership struct {
 // Errors: ErrInUse if another process of the node is a member, or this one, or what an earlier incarnation left is
 // still being recovered (try again); gulmerr.ErrNoProof if the policy of
 // the lockspace is not PolicyFence; ErrClosed; ctx's, after which the session may be a member: repeat the call.
-func (ls *Lockspace) EnterViews(ctx context.Context, onView func(View)) error {
+func (ls *KernelSpace) EnterViews(ctx context.Context, onView func(View)) error {
 	slot, err := ls.lockForRequest(ctx)
 	if err != nil {
 		return fmt.Errorf("become a member of %q: %w", ls.name, err)
@@ -123,7 +123,7 @@ func (ls *Lockspace) EnterViews(ctx context.Context, onView func(View)) error {
 
 // enter queues a request that makes the session a member unless it is one. A leave that the former process began can end at any
 // time, so the reply decides whether the membership continues. The node's lock is held.
-func (m *membership) enter(ls *Lockspace, r *stream.Request, flags gulmv1.ViewFlag) <-chan answer {
+func (m *membership) enter(ls *KernelSpace, r *stream.Request, flags gulmv1.ViewFlag) <-chan answer {
 	m.entering++
 	r.Msg = &gulmv1.Request{Op: gulmv1.Op_OP_ENTER_VIEW, Lockspace: ls.number, Flags: uint32(flags)}
 	return ls.node.submit(r, gulmv1.Outcome_OUTCOME_NOTED, func(err error) {
@@ -135,7 +135,7 @@ func (m *membership) enter(ls *Lockspace, r *stream.Request, flags gulmv1.ViewFl
 }
 
 // run calls onView until the membership or the session ends.
-func (m *membership) run(ls *Lockspace) {
+func (m *membership) run(ls *KernelSpace) {
 	n := ls.node
 	for {
 		select {
@@ -167,7 +167,7 @@ func (m *membership) resume() {
 
 // askAgain requests the present phase if none has arrived. A new stream repeats only views that have changed, and the EnterViews of
 // a process that continues a session changes nothing.
-func (m *membership) askAgain(ls *Lockspace) {
+func (m *membership) askAgain(ls *KernelSpace) {
 	ls.node.mu.Lock()
 	defer ls.node.mu.Unlock()
 	if !m.told && !m.leaving && ls.checkJoined() == nil { // after a leave, the request would begin another membership
@@ -182,8 +182,9 @@ func (m *membership) tell(v View) {
 }
 
 // handleViewEvent takes an event of a view.
-func (n *Node) handleViewEvent(e *gulmv1.ViewEvent) {
-	for _, ls := range n.spaces {
+func (d *Driver) handleViewEvent(e *gulmv1.ViewEvent) {
+	for _, space := range d.spaces {
+		ls := space.Kernel()
 		if ls.membership == nil || ls.number != e.GetLockspace() {
 			continue
 		}
@@ -199,14 +200,14 @@ func (n *Node) handleViewEvent(e *gulmv1.ViewEvent) {
 }
 
 // handleLeft takes the news that the session is no member, unless a request is about to make it one again.
-func (ls *Lockspace) handleLeft(last View) {
+func (ls *KernelSpace) handleLeft(last View) {
 	if m := ls.membership; m != nil && m.entering == 0 {
 		ls.endMembership(last)
 	}
 }
 
 // endMembership notes that the process is no member any more.
-func (ls *Lockspace) endMembership(last View) {
+func (ls *KernelSpace) endMembership(last View) {
 	if m := ls.membership; m != nil {
 		ls.membership = nil
 		m.tell(last)
@@ -230,7 +231,7 @@ func viewMembers(in []*gulmv1.ViewMember) []ViewMember {
 // older view or phase has no effect. journal is the number of the member's journal, if it has one, else
 // NoJournal. It waits for a master until ctx ends. Errors: ErrNoLockspace if this process is no member;
 // ErrInvalid; ctx's; what ended the session.
-func (ls *Lockspace) ConfirmView(ctx context.Context, v View, journal int) error {
+func (ls *KernelSpace) ConfirmView(ctx context.Context, v View, journal int) error {
 	msg := &gulmv1.Request{Op: gulmv1.Op_OP_CONFIRM_VIEW, View: v.Number, Phase: gulmv1.ViewPhase(v.Phase)}
 	if journal != NoJournal {
 		msg.Jid, msg.Flags = uint32(journal), uint32(gulmv1.ViewFlag_VIEW_FLAG_JOURNAL)
@@ -243,14 +244,14 @@ func (ls *Lockspace) ConfirmView(ctx context.Context, v View, journal int) error
 
 // RenewViews lets all members stop and start as for a change of the members. Errors: ErrNoLockspace if this process is no
 // member, or leaves; ctx's; what ended the session.
-func (ls *Lockspace) RenewViews(ctx context.Context) error {
+func (ls *KernelSpace) RenewViews(ctx context.Context) error {
 	if err := ls.renewViews(ctx); err != nil {
 		return fmt.Errorf("renew the view of %q: %w", ls.name, err)
 	}
 	return nil
 }
 
-func (ls *Lockspace) renewViews(ctx context.Context) error {
+func (ls *KernelSpace) renewViews(ctx context.Context) error {
 	slot, err := ls.lockForRequest(ctx)
 	if err != nil {
 		return err
@@ -275,7 +276,7 @@ var errNoMember = gulmerr.New(ErrNoLockspace, "this process is no member")
 // withdrawn the others have to recover what this member leaves. Leave and Logout are refused
 // with ErrInUse before that. After an error the process may still be a member: repeat it. Errors: ctx's; what
 // ended the session.
-func (ls *Lockspace) LeaveViews(ctx context.Context, withdrawn bool) error {
+func (ls *KernelSpace) LeaveViews(ctx context.Context, withdrawn bool) error {
 	n := ls.node
 	n.mu.Lock()
 	m := ls.membership

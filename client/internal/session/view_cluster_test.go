@@ -35,7 +35,7 @@ func enter(t *testing.T, node *session.Node, jid int) *station {
 		t.Fatal(err)
 	}
 	s := &station{t: t, ls: ls, jid: jid, ready: make(chan session.View, 1)}
-	if err := ls.EnterViews(t.Context(), s.onView); err != nil {
+	if err := ls.Kernel().EnterViews(t.Context(), s.onView); err != nil {
 		t.Fatal(err)
 	}
 	return s
@@ -65,7 +65,7 @@ func (s *station) onView(v session.View) {
 		s.ready <- v
 	case v.Phase == session.ViewLeft, held && v.Phase == session.ViewStopping:
 	default:
-		if err := s.ls.ConfirmView(context.Background(), v, s.jid); err != nil {
+		if err := s.ls.Kernel().ConfirmView(context.Background(), v, s.jid); err != nil {
 			s.t.Log(err) // its node has failed
 		}
 	}
@@ -108,7 +108,7 @@ func TestViews_LeaveAndFailure(t *testing.T) {
 		if err := b.ls.Leave(t.Context()); err == nil {
 			t.Error("a member may leave the lockspace without leaving the views")
 		}
-		if err := b.ls.LeaveViews(t.Context(), false); err != nil {
+		if err := b.ls.Kernel().LeaveViews(t.Context(), false); err != nil {
 			t.Error(err)
 		}
 		if err := b.ls.Leave(t.Context()); err != nil {
@@ -118,7 +118,7 @@ func TestViews_LeaveAndFailure(t *testing.T) {
 		d.await(2)
 		c.Node("n3").Kill()
 		a.await(1)
-		if err := a.ls.RenewViews(t.Context()); err != nil {
+		if err := a.ls.Kernel().RenewViews(t.Context()); err != nil {
 			t.Error(err)
 		}
 		a.await(1)
@@ -172,10 +172,10 @@ func TestViews_JournalBeforeWithdrawal(t *testing.T) {
 		b := enter(t, boot(t, c, "n2").node, 1)
 		a.await(2)
 		b.await(2)
-		if err := b.ls.ConfirmView(t.Context(), session.View{Phase: session.ViewReady}, 1001); err != nil {
+		if err := b.ls.Kernel().ConfirmView(t.Context(), session.View{Phase: session.ViewReady}, 1001); err != nil {
 			t.Error(err)
 		}
-		if err := b.ls.LeaveViews(t.Context(), true); err != nil {
+		if err := b.ls.Kernel().LeaveViews(t.Context(), true); err != nil {
 			t.Error(err)
 		}
 		a.await(1)
@@ -200,7 +200,7 @@ func TestViews_RestartedMemberLosesItsStream(t *testing.T) {
 			d.c.Net.HealAll()
 		})
 		s := &station{t: t, ls: ls, ready: make(chan session.View, 1)}
-		d.must(ls.EnterViews(t.Context(), s.onView))
+		d.must(ls.Kernel().EnterViews(t.Context(), s.onView))
 		if got := s.await(1); got.Number != before.Number {
 			t.Errorf("the next process has view %d, want %d", got.Number, before.Number)
 		}

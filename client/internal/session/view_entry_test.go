@@ -11,7 +11,7 @@ import (
 )
 
 func (s *script) enterViews(ctx context.Context) <-chan error {
-	return later(func() error { return s.ls.EnterViews(ctx, func(View) {}) })
+	return later(func() error { return s.ls.Kernel().EnterViews(ctx, func(View) {}) })
 }
 
 func TestEnterViews_OnceButAgainAfterAFailure(t *testing.T) {
@@ -31,12 +31,12 @@ func TestEnterViews_LateFailureEndsNoLaterMembership(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		first := s.enterViews(shortly(t, time.Millisecond))
 		s.ls.node.mu.Lock()
-		s.ls.endMembership(View{Phase: ViewLeft}) // as a rejection does, before its caller wakes up
+		s.ls.Kernel().endMembership(View{Phase: ViewLeft}) // as a rejection does, before its caller wakes up
 		s.ls.node.mu.Unlock()
 		second := s.enterViews(t.Context())
 		wantErr(t, <-first, context.DeadlineExceeded)
 		wantOnlyAfter(t, second, func() { s.accept("replies {seq: 2 outcome: OUTCOME_NOTED} replies {seq: 3 outcome: OUTCOME_NOTED}") })
-		later(func() error { return s.ls.RenewViews(t.Context()) })
+		later(func() error { return s.ls.Kernel().RenewViews(t.Context()) })
 		s.wantSent("ENTER_VIEW")
 	})
 }
@@ -49,11 +49,11 @@ func TestViews_NoEntryAfterALeaveHasBegun(t *testing.T) {
 		})
 	}
 	member(func(t *testing.T, s *script) {
-		later(func() error { return s.ls.LeaveViews(t.Context(), false) })
-		wantErr(t, s.ls.RenewViews(shortly(t, time.Millisecond)), ErrNoLockspace)
+		later(func() error { return s.ls.Kernel().LeaveViews(t.Context(), false) })
+		wantErr(t, s.ls.Kernel().RenewViews(shortly(t, time.Millisecond)), ErrNoLockspace)
 	})
 	member(func(t *testing.T, s *script) { // that of the former process
-		renewed := later(func() error { return s.ls.RenewViews(t.Context()) })
+		renewed := later(func() error { return s.ls.Kernel().RenewViews(t.Context()) })
 		s.accept(`replies {seq: 3 outcome: OUTCOME_REFUSED reason: "IN_USE"}`)
 		wantErr(t, <-renewed, ErrNoLockspace)
 	})

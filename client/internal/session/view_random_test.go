@@ -50,12 +50,12 @@ type restartingMember struct {
 
 func (m *restartingMember) addPeer(ls *session.Lockspace) {
 	m.peer = ls
-	m.must(ls.EnterViews(m.t.Context(), func(v session.View) {
+	m.must(ls.Kernel().EnterViews(m.t.Context(), func(v session.View) {
 		select {
 		case <-m.delay:
 			m.stops <- v
 		default:
-			_ = ls.ConfirmView(m.t.Context(), v, session.NoJournal)
+			_ = ls.Kernel().ConfirmView(m.t.Context(), v, session.NoJournal)
 		}
 	}))
 }
@@ -80,11 +80,11 @@ func (m *restartingMember) round() {
 	}
 	m.enter(ctx)
 	if m.rnd.IntN(2) == 0 {
-		if err := m.ls.RenewViews(ctx); !leaves || !errors.Is(err, session.ErrNoLockspace) {
+		if err := m.ls.Kernel().RenewViews(ctx); !leaves || !errors.Is(err, session.ErrNoLockspace) {
 			m.must(err)
 		}
 	}
-	m.must(m.ls.LeaveViews(ctx, withdraws))
+	m.must(m.ls.Kernel().LeaveViews(ctx, withdraws))
 	m.must(m.ls.Leave(ctx))
 	m.join()
 }
@@ -93,10 +93,10 @@ func (m *restartingMember) round() {
 func (m *restartingMember) restartWhileLeaving(ctx context.Context, withdraws bool) {
 	ls := m.ls
 	m.delay <- struct{}{}
-	go func() { _ = ls.LeaveViews(ctx, withdraws) }()
+	go func() { _ = ls.Kernel().LeaveViews(ctx, withdraws) }()
 	v := <-m.stops
 	m.restart()
-	time.AfterFunc(m.moment(), func() { _ = m.peer.ConfirmView(ctx, v, session.NoJournal) })
+	time.AfterFunc(m.moment(), func() { _ = m.peer.Kernel().ConfirmView(ctx, v, session.NoJournal) })
 }
 
 // enter returns when this process has been told a phase.
@@ -106,11 +106,11 @@ func (m *restartingMember) enter(ctx context.Context) {
 	defer tell()
 	onView := func(v session.View) {
 		tell()
-		_ = ls.ConfirmView(ctx, v, session.NoJournal)
+		_ = ls.Kernel().ConfirmView(ctx, v, session.NoJournal)
 	}
-	err := ls.EnterViews(ctx, onView)
+	err := ls.Kernel().EnterViews(ctx, onView)
 	for errors.Is(err, session.ErrInUse) && timing.Sleep(ctx, viewLag) {
-		err = ls.EnterViews(ctx, onView)
+		err = ls.Kernel().EnterViews(ctx, onView)
 	}
 	m.must(err)
 	if <-told.Done(); ctx.Err() != nil {

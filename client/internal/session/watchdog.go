@@ -48,13 +48,7 @@ func (w *Watchdog) check() error {
 
 // WatchdogAlarm returns why the servers cannot fence this node by the watchdog of Config.Watchdog.
 func (n *Node) WatchdogAlarm() error {
-	return n.guard.Alarm().Err
-}
-
-// WitnessLogout is for the node daemon, before it asks the servers to end the session of a program. It calls the result
-// with LogoutReply.no_orphans before Config.Holds omits the program. After an error it repeats the logout.
-func (n *Node) WitnessLogout() func(noOrphans bool) error {
-	return n.guard.WitnessLogout()
+	return n.machine.guard.Alarm().Err
 }
 
 // openGuard begins to look after the watchdog, if there is one.
@@ -65,8 +59,9 @@ func (c *Config) openGuard() (*watchdog.Guard, error) {
 }
 
 // startWatchdog gives the session to the guard. known is from the reply to the login.
-func (n *Node) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog) error {
-	return n.guard.Start(ctx, known, &watchdog.Session{
+func (m *Machine) startWatchdog(ctx context.Context, known *gulmv1.KnownWatchdog) error {
+	n := m.node
+	return m.guard.Start(ctx, known, &watchdog.Session{
 		Node: n.cfg.Node, Number: n.session, TookOver: n.firstLock != 0, Log: n.log, Live: n.live, Failure: n.health.Failure, Err: n.Err,
 		Context: n.ctx, Running: &n.running, Term: n.masterTerm, Conn: n.stream.Conn, LoginRequest: n.loginRequest,
 		Call: func(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {

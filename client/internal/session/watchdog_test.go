@@ -307,9 +307,9 @@ func TestWatchdog_LongerTimeoutIsAnnouncedFirst(t *testing.T) {
 			return &fakeDog{}, timeout, nil
 		}
 		var err error
-		n.guard, err = n.cfg.openGuard()
+		n.machine.guard, err = n.cfg.openGuard()
 		wantErr(t, err, nil)
-		wantErr(t, n.startWatchdog(t.Context(), &gulmv1.KnownWatchdog{WatchdogMs: 2000}), nil)
+		wantErr(t, n.machine.startWatchdog(t.Context(), &gulmv1.KnownWatchdog{WatchdogMs: 2000}), nil)
 		wantEqual(t, "known when it is armed", known, 2*time.Minute)
 	})
 }

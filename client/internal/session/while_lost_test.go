@@ -51,9 +51,9 @@ func TestLost_DelegatedRangesWait(t *testing.T) {
 	withDelegatedFile(t, func(t *testing.T, s *script) {
 		r := Range{Owner: 2, Start: 5, End: 5}
 		regain := loseLocks(t, s.ls.node)
-		wantEqual(t, "granted while lost", s.ls.RangeLockLocal("f", r), false)
+		wantEqual(t, "granted while lost", s.ls.Kernel().RangeLockLocal("f", r), false)
 		wantOnlyAfter(t, s.tryRange(r), regain)
-		wantEqual(t, "granted while safe", s.ls.RangeLockLocal("f", r), true)
+		wantEqual(t, "granted while safe", s.ls.Kernel().RangeLockLocal("f", r), true)
 		regain = loseLocks(t, s.ls.node)
 		wantOnlyAfter(t, later(func() error { _, err := s.ls.RangeTest(t.Context(), "f", r); return err }), regain)
 	})
@@ -63,7 +63,7 @@ func TestLost_DelegatedWaiterWaits(t *testing.T) {
 	withDelegatedFile(t, func(t *testing.T, s *script) {
 		waiter := later(func() error { _, err := s.ls.RangeLock(t.Context(), "f", Range{Owner: 2}); return err })
 		regain := loseLocks(t, s.ls.node)
-		wantEqual(t, "unlocked", s.ls.RangeUnlockLocal("f", Range{Owner: 1}), true)
+		wantEqual(t, "unlocked", s.ls.Kernel().RangeUnlockLocal("f", Range{Owner: 1}), true)
 		time.Sleep(localLimit)
 		pending(t, waiter)
 		s.accept("replies {seq: 4 outcome: OUTCOME_GRANTED token: 2}")

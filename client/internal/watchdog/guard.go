@@ -16,7 +16,7 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
-// Config has the settings of client.Config that concern the watchdog, with their defaults.
+// Config has the settings of session.Config that concern the watchdog, with their defaults.
 type Config struct {
 	// Path is "" for no watchdog.
 	Path      string
@@ -151,7 +151,7 @@ func (g *Guard) Close() {
 	}
 }
 
-// WitnessLogout implements client.Node.WitnessLogout.
+// WitnessLogout implements session.Machine.WitnessLogout.
 func (g *Guard) WitnessLogout() func(noOrphans bool) error {
 	note := g.idle.expect()
 	return func(noOrphans bool) error { return note(false, noOrphans) }

@@ -52,8 +52,8 @@ type forwarder struct {
 func newForwarder(share int, log *slog.Logger) *forwarder {
 	f := &forwarder{share: share, quota: proc.NewQuota(share, proc.OpenFiles), log: log}
 	f.pacer.bucket = rate.NewLimiter(userCallRate, userCallBurst)
-	f.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.Connect(addr) })
-	f.relay.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.ConnectDirect(addr) })
+	f.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.Machine().Connect(addr) })
+	f.relay.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.Machine().ConnectDirect(addr) })
 	return f
 }
 
@@ -100,7 +100,7 @@ func (f *forwarder) connectAhead(addr string) {
 // inspectPrograms obeys the notes of programs, and tells the servers which ones are stopped, for display.
 func (f *forwarder) inspectPrograms(ctx context.Context) {
 	for pause := stoppedPeriod; timing.Sleep(ctx, pause); {
-		f.node.ShowStopped(f.programs.Inspect())
+		f.node.Machine().ShowStopped(f.programs.Inspect())
 		pause = max(stoppedPeriod, time.Duration(len(f.programs.List()))*pausePerProgram)
 	}
 }
@@ -188,7 +188,7 @@ func (f *forwarder) AskLogin(ctx context.Context, r *programs.Record) (reply *gu
 	if err != nil {
 		return nil, err
 	}
-	req := f.node.ProgramLogin(&gulmv1.LoginRequest{
+	req := f.node.Machine().ProgramLogin(&gulmv1.LoginRequest{
 		LoginId: id, Process: r.Name, Job: r.Job, Program: &gulmv1.Program{
 			Pid: uint32(r.PID), User: userName(r.UID), OnEnd: gulmv1.ProgramEnd(r.OnEnd), Lockspaces: r.Lockspaces,
 			LoginUnanswered: r.LoginUnanswered(),
@@ -207,7 +207,7 @@ func (f *forwarder) AskLogout(ctx context.Context, r *programs.Record, session u
 	if err != nil {
 		return err
 	}
-	noteOrphans := f.node.WitnessLogout()
+	noteOrphans := f.node.Machine().WitnessLogout()
 	return f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
 		reply, err := core.Logout(ctx, &gulmv1.LogoutRequest{
 			Session: session, LoginId: id, Ended: ended, Node: f.node.Name(), HoldMs: f.programs.HoldForServers(r), LoginUnanswered: r.LoginUnanswered(),
@@ -228,11 +228,11 @@ func (f *forwarder) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gul
 func (f *forwarder) Expiry() time.Duration { return f.node.Expiry() }
 
 // ShowKeepers implements programs.Servers.
-func (f *forwarder) ShowKeepers(all []*gulmv1.Keepers) { f.node.ShowKeepers(all) }
+func (f *forwarder) ShowKeepers(all []*gulmv1.Keepers) { f.node.Machine().ShowKeepers(all) }
 
 // sendKill is a programs.KillSender.
 func (f *forwarder) sendKill(ctx context.Context, req *gulmv1.ReportKillRequest) error {
-	own := f.node.ProgramLogin(&gulmv1.LoginRequest{Program: &gulmv1.Program{}}).GetProgram()
+	own := f.node.Machine().ProgramLogin(&gulmv1.LoginRequest{Program: &gulmv1.Program{}}).GetProgram()
 	req.Session, req.LoginId = own.GetDaemon(), own.GetDaemonLoginId()
 	return gulmerr.FromStatus(f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
 		_, err := core.ReportKill(ctx, req)
@@ -311,7 +311,7 @@ func (f *forwarder) admitSession(program grpc.ServerStream, first *transport.Fra
 	if message.GetMachine() != nil {
 		return nil, gulmerr.New(gulmerr.ErrPermission, "only the node daemon reports the log position of this machine")
 	}
-	return witnessed{program, f.programs.WitnessGrants(r, f.node.WitnessProgram(session))}, nil
+	return witnessed{program, f.programs.WitnessGrants(r, f.node.Machine().WitnessProgram(session))}, nil
 }
 
 // witnessed is the stream of a program's session, whose replies are recorded before the program can act on them.

@@ -117,6 +117,19 @@ func TestInherited_OutlivesPanic(t *testing.T) {
 	})
 }
 
+func TestInherited_OutlivesLogoutThatAPanicRuns(t *testing.T) {
+	withSuccessor(t, func(s successor) {
+		defer s.wantKept()
+		defer func() { _ = recover() }()
+		space := s.join()
+		defer space.Node().Logout(s.t.Context()) //nolint:errcheck // only a call that is itself deferred notices the panic
+		if _, err := space.Lock(s.within(time.Minute), "backup", client.EX); err != nil {
+			s.t.Fatal(err)
+		}
+		panic("half written")
+	})
+}
+
 // deafConn holds back what it receives after it has sent word, until heal ends.
 type deafConn struct {
 	net.Conn

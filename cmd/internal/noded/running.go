@@ -21,7 +21,7 @@ func (f *forwarder) callDuring(work func()) {
 	var calling sync.WaitGroup
 	defer calling.Wait()
 	defer cancel()
-	login := f.node.ProgramLogin(&gulmv1.LoginRequest{LoginId: make([]byte, 16), Program: &gulmv1.Program{}})
+	login := f.node.Machine().ProgramLogin(&gulmv1.LoginRequest{LoginId: make([]byte, 16), Program: &gulmv1.Program{}})
 	for _, address := range f.node.Servers() {
 		calling.Go(func() {
 			for timing.Sleep(ctx, runningPeriod) {

@@ -103,7 +103,7 @@ func startKernel(t *testing.T, c *gulmtest.Cluster, boot *gulmtest.Boot, ctx con
 		if err != nil {
 			t.Error(err)
 		}
-		s.Use(locks)
+		s.Use(locks.Kernel())
 		s.Prepare(1, map[int]int{1: 191, 2: 1, 3: 2})
 		k.dial = func() net.Conn {
 			conn, err := host.Dial(ctx, host.Name()+":"+fmt.Sprint(Number))

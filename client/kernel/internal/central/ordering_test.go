@@ -130,7 +130,7 @@ func TestDelegation_NoGrantWhileLost(t *testing.T) {
 		a.hold(nameOfInode(1, 1))
 		a.wantLocal(1)
 		var lost <-chan struct{}
-		a.inSpace(func(s *Space) { lost = s.locks.(*session.Lockspace).Node().Lost() })
+		a.inSpace(func(s *Space) { lost = s.locks.(*session.KernelSpace).Node().Lost() })
 		for _, server := range c.Config.Lock.Servers {
 			c.KillServer(server)
 		}

@@ -113,7 +113,7 @@ func (s *Space) HasFormer() bool {
 	return s.former != nil
 }
 
-// Locks is the lockspace of the lock servers; see session.Lockspace.
+// Locks is the lockspace of the lock servers; see session.KernelSpace.
 type Locks interface {
 	StartLock(ctx context.Context, name string, mode session.Mode, options ...session.Option) (*session.Lock, error)
 	Recall(number uint64, name string, held, wanted session.Mode, flags session.Flag) *session.Lock

@@ -168,7 +168,7 @@ func TestUnwritable_ManyRequestsWaitWhileLost(t *testing.T) {
 	runLight(t, func(_ *testing.T, c *gulmtest.Cluster, a, _ *kernel) {
 		a.hold(nameOfInode(1, 0))
 		var lost <-chan struct{}
-		a.inSpace(func(s *Space) { lost = s.locks.(*session.Lockspace).Node().Lost() })
+		a.inSpace(func(s *Space) { lost = s.locks.(*session.KernelSpace).Node().Lost() })
 		var idle []*lkb
 		for inode := range uint64(40) {
 			idle = append(idle, a.holdIn(nameOfInode(1, 1+inode), session.NL))

@@ -74,7 +74,7 @@ func TestUnlock_WithoutASessionIsNotAnswered(t *testing.T) {
 	runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
 		x := a.holdIn("x", session.PR)
 		var node *session.Node
-		a.inSpace(func(s *Space) { node = s.locks.(*session.Lockspace).Node() })
+		a.inSpace(func(s *Space) { node = s.locks.(*session.KernelSpace).Node() })
 		if err := node.Close(); err != nil {
 			t.Error(err)
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // Session is the session of the node daemon.
-type Session struct{ *session.Node }
+type Session struct{ *session.Driver }
 
 // JoinViews implements Servers.
 func (s Session) JoinViews(ctx context.Context, name string, how session.JoinOptions) (Views, error) {
@@ -18,19 +18,19 @@ func (s Session) JoinViews(ctx context.Context, name string, how session.JoinOpt
 	if err != nil {
 		return nil, err
 	}
-	return lockspace{ls}, nil
+	return lockspace{ls.Kernel()}, nil
 }
 
 // ServedRanges implements Servers.
 func (s Session) ServedRanges(lockspace string, wanted func(name string) bool) []*gulmv1.RangeFile {
 	if ls, ok := s.Lockspace(lockspace); ok {
-		return ls.ServedRanges(wanted)
+		return ls.Kernel().ServedRanges(wanted)
 	}
 	return nil
 }
 
 // lockspace is left when the kernel has stopped using it, so that byte ranges in it belong to no process any more.
-type lockspace struct{ *session.Lockspace }
+type lockspace struct{ *session.KernelSpace }
 
 // Leave implements Views.
 func (l lockspace) Leave(ctx context.Context) error { return l.LeaveForce(ctx) }

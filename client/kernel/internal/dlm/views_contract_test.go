@@ -49,7 +49,7 @@ func dialSession(t *testing.T, c *gulmtest.Cluster, name string) Session {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Session{node}
+	return Session{node.Driver()}
 }
 
 // viewRecorder is a member that confirms every phase at once.

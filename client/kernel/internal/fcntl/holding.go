@@ -173,7 +173,7 @@ func (s *Server) releaseEarlier(f *fileSystem) {
 	}
 	f.releasing = true
 	space := f.space
-	s.call(space.ReleaseEarlier, func(err error) {
+	s.call(space.Kernel().ReleaseEarlier, func(err error) {
 		f.releasing = false
 		if err != nil {
 			s.lose(f)

@@ -141,7 +141,7 @@ func (s *Server) attempt(space *session.Lockspace, h *holding, r *request, done 
 	if repeats && !r.applied && space.Node().State() != session.StateSafe { // the node may have lost what it holds
 		parts = ranges.List{r.span()}
 	}
-	if len(parts) == 1 && space.RangeLockLocal(h.name(), h.rangeOf(parts[0])) {
+	if len(parts) == 1 && space.Kernel().RangeLockLocal(h.name(), h.rangeOf(parts[0])) {
 		s.taken(space, h, r, true, nil, done)
 		return
 	}
@@ -188,7 +188,7 @@ func (s *Server) taken(space *session.Lockspace, h *holding, r *request, partly 
 		if r.waits() {
 			s.beginDowngrade(r)
 		}
-		if r.op == opUnlock && space.RangeUnlockLocal(h.name(), h.rangeOf(r.span())) {
+		if r.op == opUnlock && space.Kernel().RangeUnlockLocal(h.name(), h.rangeOf(r.span())) {
 			s.answer(r, granted)
 			break
 		}

@@ -216,6 +216,7 @@ func TestRunLocked_UnconfirmedUnlock(t *testing.T) {
 		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 			wantErr(t, runOn(t.Context(), c, "n1", func(ctx context.Context) error {
 				c.with(func(f *faults) { f.deaf = true })
+				LockFrom(ctx).SetValue([]byte("new"))
 				return LockFrom(ctx).Unlock(flags)
 			}), want)
 		})

@@ -173,7 +173,7 @@ func TestPosition_StaysDuringADoubt(t *testing.T) {
 		session := streamSession{s.ls.node}
 		s.hold(EX)
 		synctest.Wait()
-		wantErr(t, s.ls.node.WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 1}, Index: 9}), nil)
+		wantErr(t, s.ls.node.Machine().WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 1}, Index: 9}), nil)
 		told := func() [3]uint64 {
 			m := session.Attach()
 			p := m.GetMachine().GetPositions()[0]
@@ -181,7 +181,7 @@ func TestPosition_StaysDuringADoubt(t *testing.T) {
 		}
 		s.attach("term: 2 applied: 2 seen_index: 2 doubt: true", nil)
 		wantEqual(t, "in doubt", told(), [3]uint64{1, 1, 9})
-		wantErr(t, s.ls.node.WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 1}, Index: 10}), ErrUnavailable)
+		wantErr(t, s.ls.node.Machine().WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 1}, Index: 10}), ErrUnavailable)
 		s.attach("term: 2 applied: 2 seen_index: 2", nil)
 		wantEqual(t, "after it", told(), [3]uint64{2, 2, 9})
 	})

@@ -224,6 +224,7 @@ func TestRunLocked_WaitForAnUnlockAfterItsContext(t *testing.T) {
 				wantErr(t, err, nil)
 				d.cluster.with(func(f *faults) { f.deaf = true })
 				cancel()
+				l.SetValue([]byte("new"))
 				return l.Unlock(x.unlock)
 			})
 			wantEqual(t, name, time.Since(began), x.want)
@@ -239,6 +240,7 @@ func TestRunLocked_PostponedLogoutReportsOnlyALostWrite(t *testing.T) {
 				d.cluster.with(func(f *faults) { f.deaf = true })
 				_, err := LockFrom(ctx).space.Lock(ctx, "b", EX)
 				wantErr(t, err, context.DeadlineExceeded)
+				LockFrom(ctx).SetValue([]byte("new"))
 				return LockFrom(ctx).Unlock(flags)
 			}), want)
 			wantEqual(t, "logouts before the withdrawal", d.cluster.answeredLogouts(), 0)
@@ -250,21 +252,21 @@ func TestRunLocked_PostponedLogoutReportsOnlyALostWrite(t *testing.T) {
 	}
 }
 
-// Each call has got its first lock, or may have, when the servers stop answering.
+// The call may have got its lock when the servers stop answering.
 func TestLogout_SparesWhatACallMayHaveInherited(t *testing.T) {
 	for name, take := range map[string]func(context.Context, *Lockspace) error{
-		"lock": func(ctx context.Context, ls *Lockspace) error {
-			_, _ = ls.Lock(ctx, "first", EX)
-			_, err := ls.Lock(ctx, "k", EX)
-			return err
-		},
+		"lock": func(ctx context.Context, ls *Lockspace) error { _, err := ls.Lock(ctx, "k", EX); return err },
+		"key":  func(ctx context.Context, ls *Lockspace) error { _, err := ls.Gulm().State(ctx, "k", 1, CW); return err },
 	} {
 		for onEnd, want := range map[ProgramEnd]int{KeepLocks: 0, ReleaseLocks: 1} {
 			withHookedDaemon(t, func(t *testing.T, d *hookedDaemon) {
 				d.config.OnEnd = onEnd
 				ls := joinSpace(t, dialWithConfig(t, d.config))
 				d.cluster.with(func(f *faults) { f.cutAfter = func(*gulmv1.Request) bool { f.deaf = true; return false } })
-				taken := later(func() error { return take(t.Context(), ls) })
+				taken := later(func() error {
+					_, _ = ls.Lock(t.Context(), "first", EX)
+					return take(t.Context(), ls)
+				})
 				pending(t, taken)
 				_ = ls.node.Logout(t.Context())
 				wantEqual(t, name+": logouts", d.cluster.answeredLogouts(), want)

@@ -1,6 +1,6 @@
 //go:build e2e
 
-package session_test
+package client_test
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -23,10 +23,10 @@ func TestMinHold_OlderDaemon(t *testing.T) {
 	defer stop()
 	runs := 0
 	job := func(context.Context) error { runs++; return nil }
-	if err := session.RunLocked(t.Context(), "nightly", job, session.WithMinHold(time.Hour)); !errors.Is(err, gulmerr.ErrVersion) || runs != 0 {
+	if err := client.RunLocked(t.Context(), "nightly", job, client.WithMinHold(time.Hour)); !errors.Is(err, gulmerr.ErrVersion) || runs != 0 {
 		t.Errorf("with a hold: %d runs, %v", runs, err)
 	}
-	if err := session.RunLocked(t.Context(), "nightly", job); err != nil || runs != 1 {
+	if err := client.RunLocked(t.Context(), "nightly", job); err != nil || runs != 1 {
 		t.Errorf("without: %d runs, %v", runs, err)
 	}
 }

@@ -357,7 +357,7 @@ func (m *Mount) startWithdraw() (ends []context.CancelCauseFunc, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.err != nil || m.phase != mountHeld || m.endsBy == gulmv1.Op_OP_UNMOUNT {
-		return nil, cmp.Or(n.err, error(ErrNotMounted))
+		return nil, cmp.Or(n.err, ErrNotMounted)
 	}
 	if m.endsBy == gulmv1.Op_OP_WITHDRAW {
 		return nil, nil

@@ -106,6 +106,9 @@ func (m *Master) manualCommand(node string, f member.ManualFence) state.FenceMan
 // Refine returns a plan with the kinds that this server has learnt from the metadata of its agents.
 func (m *Master) Refine(plan fence.Plan) fence.Plan { return m.devices.Refine(plan) }
 
+// Assess returns the plan of a node as this server would run it now. It must not be called in a View.
+func (m *Master) Assess(plan fence.Plan, n *member.Node) fence.Plan { return m.devices.Assess(plan, n) }
+
 // Judge returns a plan with what the servers know about the machine of a node; see fence.Method.IsVoid.
 func (m *Master) Judge(plan fence.Plan, n *member.Node) fence.Plan { return m.devices.Judge(plan, n) }
 

@@ -57,7 +57,7 @@ func (m *Master) beginTerm(parent context.Context, number uint64) *term {
 		Source: parts{&m.cfg}, Leader: t, Lasting: m.lasting, Server: m.cfg.Server, Number: number, Log: m.cfg.Log, Metrics: m.cfg.Metrics,
 	})
 	t.arrivals = arrival.New(t.Tenure, timing.Later(m.cfg.Replica.OtherLed(), m.served))
-	t.doubt = logloss.New(t.Tenure, t.arrivals, parts{&m.cfg})
+	t.doubt = logloss.New(t.Tenure, t.arrivals, parts{&m.cfg}, m.devices)
 	t.expiry = expiry.New(t.Tenure, t.arrivals, m.cfg.Hub, m.cfg.Replica.SuspectsItself)
 	t.fencing = fencing.New(t.Tenure, t.arrivals, t.doubt, m.devices, &m.reports)
 	t.pins = pinning.New(t.Tenure, &m.heeds)

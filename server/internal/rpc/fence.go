@@ -103,7 +103,7 @@ func (e *Edge) RehearseOutlet(stream gulmv1.PeerService_RehearseOutletServer) er
 func (e *Edge) rehearsalAlarm(x *master.Rehearsal) string {
 	plan, _ := e.cfg.Cluster().RehearsalPlan(x.NodeID.Node)
 	n := e.nodeState(x.NodeID.Node)
-	return cmp.Or(e.cfg.Master.Judge(e.cfg.Master.Refine(plan), &n).VoidAt(x.Outlet), x.Alarm)
+	return cmp.Or(e.cfg.Master.Assess(plan, &n).VoidAt(x.Outlet), x.Alarm)
 }
 
 // RecordFence records a fence that an operator ran by hand.

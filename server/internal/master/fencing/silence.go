@@ -25,6 +25,12 @@ const (
 	silencePoll = 50 * time.Millisecond
 )
 
+// Assess returns the plan of a node as this server would run it now: no method that IsVoid is run. It looks at the agents' files,
+// so it must not be called in a View.
+func (d *Devices) Assess(plan fence.Plan, n *member.Node) fence.Plan {
+	return d.Judge(d.Refine(plan), n)
+}
+
 // Judge returns the plan of a node with what the servers know about its machine: whether it may be paused, and which methods
 // have left this incarnation running.
 // It reads no file, so it may be called in a View.

@@ -41,7 +41,7 @@ func (f *Fencing) askServer(ctx context.Context, server string, l member.NodeID,
 	s := standing{reach: reachNo}
 	plan, _ := f.Cluster().FencePlan(l.Node)
 	n, _ := f.Node(l.Node)
-	for _, m := range f.devices.Judge(f.devices.Refine(plan), &n).Methods {
+	for _, m := range f.devices.Assess(plan, &n).Methods {
 		if m.IsVoid() || m.UsesWatchdog() && !f.watchdogStillProves(l) {
 			continue
 		}

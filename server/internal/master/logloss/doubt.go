@@ -3,10 +3,12 @@ package logloss
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 
+	"lock_gulmd/fence"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/replica"
@@ -32,6 +34,7 @@ type Doubt struct {
 	*tenure.Tenure
 	arrivals attendance
 	logs     Logs
+	devices  devices
 
 	// waitsSince is the end of the takeover, from which the waits of a doubt count. It is never before Began.
 	waitsSince time.Time
@@ -39,6 +42,8 @@ type Doubt struct {
 	attached map[string]time.Time
 	// pause is used only by expireForgotten.
 	pause tenure.PauseWatch
+	// plans are those that assessPlans has last found, by node. canFence reads them with and without mu.
+	plans atomic.Pointer[map[string]fence.Plan]
 
 	// judging is held from a decision on a refused node until its command has a result, so that a reboot and an expiry are never both
 	// accepted. It is taken before the state's lock.
@@ -70,9 +75,9 @@ type Doubt struct {
 }
 
 // New returns the Doubt of a term. It has work only if the state has an open doubt, or a machine reveals a loss.
-func New(t *tenure.Tenure, a attendance, l Logs) *Doubt {
+func New(t *tenure.Tenure, a attendance, l Logs, d devices) *Doubt {
 	return &Doubt{
-		Tenure: t, arrivals: a, logs: l, waitsSince: time.Now(), attached: map[string]time.Time{}, over: make(chan struct{}),
+		Tenure: t, arrivals: a, logs: l, devices: d, waitsSince: time.Now(), attached: map[string]time.Time{}, over: make(chan struct{}),
 		cleared: map[uint64]bool{}, nodeDaemons: map[uint64]bool{}, reported: map[string]bool{}, accounted: map[string]bool{},
 		unrecorded: map[string]state.Machine{}, refused: map[string]refusal{}, judging: semaphore.NewWeighted(1),
 	}

@@ -72,10 +72,12 @@ func reportAgain(node string) error {
 
 // canFence reports whether the master can get a node fenced while a doubt is open. Only a pinned watchdog counts then.
 func (t *Doubt) canFence(s *state.State, node string) bool {
-	plan, _ := t.Cluster().FencePlan(node)
 	pin := s.Members().Pin(node)
 	byPin := pin.Counts && t.FencesByPin(node, pin) && !t.IsAhead(s, node)
-	return byPin || slices.ContainsFunc(plan.Methods, func(m fence.Method) bool { return !m.UsesWatchdog() })
+	return slices.ContainsFunc(t.planOf(node).Methods, func(m fence.Method) bool {
+		isProof := byPin || !m.UsesWatchdog()
+		return isProof && !m.IsVoid()
+	})
 }
 
 // requireFence makes agents fence a node for which awaitsNoFence holds. It is no error if the state refuses.

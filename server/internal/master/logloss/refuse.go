@@ -216,6 +216,7 @@ func (t *Doubt) mayExpire(s *state.State, node string) bool {
 // expireForgotten takes one node at a time that is neither cleared nor ahead, within the limits of the breaker. It expires one
 // that has not come since the cluster started, since its login may be lost, refuses one that runs, and has one fenced that is expired without a fence.
 func (t *Doubt) expireForgotten(ctx context.Context) error {
+	t.assessPlans()
 	var absent, unfenced verdict
 	t.View(func(s *state.State) {
 		if t.pause.Note(s.Breaker()); !t.mayFenceAnother(s) {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"lock_gulmd/server/internal/master/arrival"
+	"lock_gulmd/server/internal/master/fencing"
 	"lock_gulmd/server/internal/master/rigtest"
 )
 
@@ -14,7 +15,9 @@ type rig struct {
 
 func newRig(base *rigtest.Rig) *rig {
 	r := &rig{Rig: base}
-	base.Subject.NewTerm = func() { r.Doubt = New(r.Term, arrival.New(r.Term, r.MasterSeen()), r.Replica) }
+	base.Subject.NewTerm = func() {
+		r.Doubt = New(r.Term, arrival.New(r.Term, r.MasterSeen()), r.Replica, fencing.NewDevices(r.Term.Reader, r.Power, r.Power))
+	}
 	base.Subject.LoggedIn = func(node string, session uint64) {
 		r.Beats.Received(node, session, 0)
 		r.NoteLogin()

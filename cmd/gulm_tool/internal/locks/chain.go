@@ -7,6 +7,7 @@ import (
 
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/diagnosis"
 )
 
@@ -72,7 +73,7 @@ func describe(x *diagnosis.WaitingRequest, b *diagnosis.Blocker) (text, end stri
 // retainedEnd returns what the lock or range of a failed node waits for.
 func retainedEnd(heldFor, node string) string {
 	if heldFor == "" {
-		heldFor = "fence of node " + node
+		heldFor = names.HeldForFence(node)
 	}
 	return ", retained: waits for " + tool.Line(heldFor)
 }

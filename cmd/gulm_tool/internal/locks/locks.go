@@ -298,13 +298,10 @@ func roomNote(l *gulmv1.Lock) string {
 	return fmt.Sprintf("waits for room to report %d delegated locks (max_locks, max_resources)", l.GetNeedsRoom())
 }
 
-// awaitsFence reports whether a retained lock or range of a node waits only for its fence; see Lock.held_for.
-func awaitsFence(node, heldFor string) bool { return heldFor == "" || heldFor == "fence of node "+node }
-
 // retainedNote returns what a retained lock or range of a node waits for; heldFor is the text of
 // the servers, if any.
 func retainedNote(node, heldFor string) string {
-	if awaitsFence(node, heldFor) {
+	if names.IsHeldForFence(node, heldFor) {
 		return "retained until " + tool.Line(node) + " is fenced"
 	}
 	return "retained for " + tool.Line(heldFor)

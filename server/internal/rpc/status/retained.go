@@ -7,6 +7,7 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/state"
@@ -80,11 +81,8 @@ func blockedText(node string, until retained.Condition) string {
 	if until&retained.Operator != 0 {
 		return fmt.Sprintf("acknowledgement of node %s by an operator (gulm_tool ack %s)", node, text.Operands(node))
 	}
-	return heldForFence(node)
+	return names.HeldForFence(node)
 }
-
-// heldForFence returns Lock.held_for of a lock that waits only for a fence. gulm_tool recognizes these words.
-func heldForFence(node string) string { return "fence of node " + node }
 
 // journalWaits says what must happen before a journal is clean, "" if nothing.
 func journalWaits(p *journal.Space, jid int, dirty *journal.Dirty) string {

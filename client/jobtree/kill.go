@@ -13,6 +13,9 @@ import (
 	"lock_gulmd/proto/host"
 )
 
+// NoCgroup says why a job has no cgroup. A log handler recognizes the library's warning by an attribute of this type.
+type NoCgroup string
+
 // CgroupsOff is the reason that the node daemon of a development cluster gives for a job without a cgroup. It is no fault.
 const CgroupsOff = "a development cluster creates no cgroups"
 

@@ -171,7 +171,7 @@ func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest) (reply *gulmv
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "a maximum run time needs a node daemon")
 	}
 	if why != "" {
-		n.Log.Warn("job has no cgroup, some of its processes may go unnoticed", "reason", why)
+		n.Log.Warn("job has no cgroup, some of its processes may go unnoticed", "reason", jobtree.NoCgroup(why))
 	}
 	return reply, nil
 }

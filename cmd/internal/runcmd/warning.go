@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"strings"
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/tool"
@@ -31,16 +30,11 @@ func (h trackingHandler) WithAttrs([]slog.Attr) slog.Handler { return h }
 func (h trackingHandler) WithGroup(string) slog.Handler      { return h }
 
 func (h trackingHandler) Handle(_ context.Context, r slog.Record) error {
-	if !strings.HasPrefix(r.Message, "job has no cgroup") {
-		return nil
-	}
-	line := r.Message
 	for attr := range r.Attrs {
-		if attr.Value.String() == jobtree.CgroupsOff {
-			return nil
+		if why, ok := attr.Value.Any().(jobtree.NoCgroup); ok && why != jobtree.CgroupsOff {
+			_, err := fmt.Fprintln(h.stderr, "gulm_tool: warning:", text.EscapeLine(r.Message+": "+string(why)))
+			return err
 		}
-		line += ": " + attr.Value.String()
 	}
-	_, err := fmt.Fprintln(h.stderr, "gulm_tool: warning:", text.EscapeLine(line))
-	return err
+	return nil
 }

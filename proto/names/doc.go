@@ -4,9 +4,6 @@
 // value. The lock servers grant them like any other lock, and recognize them only for an operator's commands and for monitoring.
 // Clients of different releases must agree on these names, so they never change.
 //
-// The part in journal.go and names.go
-// has the names that lockspaces and resources of the kernel's DLM have for the lock servers and for people.
-//
 // machinekind.go tells from a description of hardware whether its machine is physical. The replicated state depends on this: a change
 // needs a new level.
 //
@@ -19,4 +16,8 @@
 //	86399999    the watchdogs of the incarnation are withdrawn
 //
 // The log depends on this: a change needs a new level.
+//
+// # Names of the kernel
+//
+// This part has the names that lockspaces and resources of the kernel's DLM have for the lock servers and for people.
 package names

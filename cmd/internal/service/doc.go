@@ -1,17 +1,20 @@
 // Package service has what both daemons need from their machine and its service manager.
 //
-// The part in certificates.go, choose.go, home.go, keeper.go, limit.go and record.go
-// lets a daemon restart although its files have become unusable: one that stayed down would leave leased
+// # Last good settings
+//
+// This part lets a daemon restart although its files have become unusable: one that stayed down would leave leased
 // jobs unsupervised, get its machine fenced, or cost the cluster its quorum.
 //
 // A running daemon keeps a record of its settings and certificates that lasts until the next boot. A process that continues
 // its work uses the record instead of files that fail --check, and reports their faults until they are corrected.
 //
-// The part in jobs.go, logins.go, notify.go and restart.go
-// tells systemd the state of a service, asks for that of the machine, and starts units that must not wait for their turn.
+// # Systemd
 //
-// The part in bridge.go, keep.go, process_linux.go and process_other.go
-// keeps a planned restart from deadlocking a machine with a cluster file system.
+// This part tells systemd the state of a service, asks for that of the machine, and starts units that must not wait for their turn.
+//
+// # The bridge
+//
+// This part keeps a planned restart from deadlocking a machine with a cluster file system.
 //
 // A task that evicts an inode may wait for the node daemon, and that for a lock server. systemd may wait for this task before it
 // can start either: it may evict inodes itself to get memory, and on Linux 6.1 it creates no cgroup and no mount meanwhile. No order
@@ -23,8 +26,9 @@
 // A blocked systemd may hold the kernel's cgroup mutex. Reading /proc/PID/cgroup then blocks, and so does the start of any Go
 // program. From the old daemon's last answer to the next one's first, nothing may depend on either.
 //
-// The part in reclaim_linux.go and reclaim_other.go
-// keeps a daemon working when its machine is short of memory.
+// # Memory pressure
+//
+// This part keeps a daemon working when its machine is short of memory.
 //
 // To free a cached inode, GFS2 and OCFS2 release its locks, and may wait for the node daemon, a lock server and a fence agent. If
 // one of those frees inodes to get memory, it waits for itself, and not even SIGKILL ends it. If its pages are evicted, it
@@ -34,6 +38,7 @@
 // Child processes inherit the first, which fence agents need for the same reason. They inherit neither the memory lock nor the
 // ambient capability that the lock server's unit grants for it.
 //
-// The part in slack_linux.go and slack_other.go
-// lets the kernel merge the timer wake-ups of this process.
+// # Timer slack
+//
+// This part lets the kernel merge the timer wake-ups of this process.
 package service

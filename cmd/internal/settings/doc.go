@@ -5,8 +5,9 @@
 //
 // duration.go parses the durations that users write in flags and settings.
 //
-// The part in record.go and store.go
-// keeps the lock servers' addresses in the node daemon's state directory, for the next boot.
+// # Known servers
+//
+// This part keeps the lock servers' addresses in the node daemon's state directory, for the next boot.
 //
 // Only child processes touch that directory. A thread that waits for a frozen file system cannot be killed, so it would keep
 // the daemon from being restarted, and the machine would be fenced.

@@ -4,8 +4,9 @@
 // On a loopback address it asks the kernel which user calls. On any other address callers need a certificate of
 // the cluster. Audience has the rule.
 //
-// The part in collect.go, jobs.go, monitor.go, problems.go, servers.go, state.go and storage.go
-// answers monitoring systems: metrics for Prometheus, and whether a lock server works.
+// # Health and metrics
+//
+// This part answers monitoring systems: metrics for Prometheus, and whether a lock server works.
 //
 // What follows from the replicated state comes from every server alike, so that a change of the master
 // leaves no gap. It is read from a copy of the state, in the background: a server in trouble answers with

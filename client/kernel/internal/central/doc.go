@@ -15,8 +15,9 @@
 // sides for each member, and with the requests that the lock servers have not answered. Nothing would show that such a file is wrong,
 // while a list of the kernel is always right.
 //
-// The part in shrink_report.go, reserve.go and shrink.go
-// makes the kernel release unused locks when the lock servers have too many, and reports the requests that wait for that.
+// # The shrinker
+//
+// This part makes the kernel release unused locks when the lock servers have too many, and reports the requests that wait for that.
 //
 // GFS2 and OCFS2 keep two to four locks for each cached inode until the inode is evicted. The only interface for that is
 // /proc/sys/vm/drop_caches. A write to it returns when the node daemon has answered the unlocks, and cannot be interrupted. A thread

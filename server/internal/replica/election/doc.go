@@ -4,7 +4,8 @@
 // It relies on the behaviour of hashicorp/raft in detail. Review it at each upgrade of that library, with the
 // table of faults in server/replica/DESIGN.md.
 //
-// The part in report.go, restraint.go and view.go
-// decides, from the lock servers' probes of each other's client ports, whether the master should hand over
+// # Reachability
+//
+// This part decides, from the lock servers' probes of each other's client ports, whether the master should hand over
 // and to whom. It has no goroutines, reads no clock and makes no calls.
 package election

@@ -3,6 +3,7 @@
 // Its rule: raft gets a connection only after both ends have accepted each other's hello, and loses it when the disk at the other
 // end leaves the roster, its certificate is revoked, or its path is dead. The hellos also carry the rosters, so the bootstrap is here.
 //
-// The part in hclog.go and limiter.go
-// passes raft's hclog output to slog, and limits the rate of repeated lines.
+// # The log of raft
+//
+// This part passes raft's hclog output to slog, and limits the rate of repeated lines.
 package link

@@ -7,25 +7,33 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/reason"
 )
 
 // maxHold keeps the end of a minimum hold, in milliseconds, far from an overflow.
 const maxHold = int64(100 * 365 * 24 * time.Hour / time.Millisecond)
 
 // AddHold makes a logout retain the locks of a finished job for so many milliseconds. Errors: ErrNotMaster, ErrInvalid
-// unless the cluster has leases only, ErrMaxSessions.
+// unless the cluster has leases only, ErrMaxSessions, ErrNodeShare, ErrMaxLocks. After those the session must last until the hold ends.
 func (m *Master) AddHold(c *state.Logout, ms int64) error {
 	t, err := m.master()
 	if err != nil {
 		return err
 	}
-	holds := 0
-	t.View(func(s *state.State) { holds, _ = s.Holds() })
+	holds, why := 0, reason.None
+	t.View(func(s *state.State) {
+		holds, _ = s.Holds()
+		why = s.RoomForHold(c.Session)
+	})
 	switch {
 	case !t.Cluster().LeasesOnly():
 		return gulmerr.New(gulmerr.ErrInvalid, "hold_ms needs a leases-only cluster")
 	case holds >= t.Cluster().Lock.MaxSessions:
 		return gulmerr.New(gulmerr.ErrMaxSessions, "the lock servers keep %d minimum holds, no more are allowed (max_sessions)", holds)
+	case why == reason.NodeShare:
+		return gulmerr.New(gulmerr.ErrNodeShare, "the lock servers keep %d minimum holds, and the rest is reserved for users who have fewer (max_sessions)", holds)
+	case why != reason.None:
+		return Refused(why, "minimum hold of session %d", c.Session)
 	}
 	c.Clock = t.Clock()
 	c.HoldUntil = c.Clock + min(ms, maxHold)

@@ -11,8 +11,30 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/internal/master/rigtest"
 	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/retained"
 )
+
+func TestHold_LeavesTheReserveToOthers(t *testing.T) {
+	const limit = 8
+	onRig(t, 1, func(r *rig) {
+		r.Config.Lock.ClusterLease = time.Minute
+		r.Apply(state.BeginTerm{Term: r.Term.Number, Server: r.Term.Server, Limits: state.Limits{Sessions: limit}})
+		finish := func(node string) error {
+			logout := state.Logout{Session: r.Login(node)}
+			space := r.commitRequests(logout.Session, state.Request{Seq: 1, Op: state.OpJoin, Name: []byte("app")})[0].Number
+			r.commitRequests(logout.Session, state.Request{Seq: 2, Op: state.OpLock, Lock: 1, Lockspace: space, Name: []byte("a"), Mode: lock.PR})
+			err := r.m.AddHold(&logout, time.Hour.Milliseconds())
+			r.Apply(logout)
+			return err
+		}
+		for range limit / 4 * 3 {
+			r.Must(finish("n1"))
+		}
+		r.Want("rejected in the reserve", errors.Is(finish("n1"), gulmerr.ErrNodeShare), true)
+		r.Must(finish("n2"))
+	})
+}
 
 func TestHold_CountsFromTheLogoutAndEndsWithOneEntry(t *testing.T) {
 	const hold = time.Minute

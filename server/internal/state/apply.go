@@ -80,6 +80,11 @@ func (s *State) apply(index uint64, stamp int64, c Command) Result {
 		if s.pinForbidsLogout(&c) {
 			return Result{Reason: reason.WatchdogPinned}
 		}
+		if c.HoldUntil > 0 && s.Level() >= lock.UserLevel { // the master has checked it, but other logouts may have come first
+			if why := s.RoomForHold(c.Session); why != reason.None {
+				return Result{Reason: why}
+			}
+		}
 		return s.logout(c, stamp)
 	case EndSession:
 		return s.endSession(c, stamp)
@@ -293,8 +298,9 @@ func (s *State) logout(c Logout, stamp int64) Result {
 	}
 	s.views.End(c.Session)
 	s.beginHold(c)
+	entriesBefore := s.locks.EntriesBefore(lock.Session(c.Session))
 	s.endSessionLocks(lock.Session(c.Session))
-	s.markUnseen(&session)
+	s.markUnseen(&session, entriesBefore)
 	s.noteDeparture(&session, member.CleanDeparture)
 	s.closeNumbers(c.Session)
 	if c.Shutdown {

@@ -30,9 +30,9 @@ func (s *State) checkWithdrawal(use member.WatchdogUse) reason.Reason {
 }
 
 // markUnseen is for a session that has logged out. A node daemon learns only of the orphans of its own programs.
-func (s *State) markUnseen(x *member.Session) {
+func (s *State) markUnseen(x *member.Session, entriesBefore uint32) {
 	if s.Level() >= unseenLevel && s.members.IsUnseen(x) {
-		s.retained.MarkUnseen(x.Number)
+		s.retained.MarkUnseen(x.Number, entriesBefore)
 	}
 }
 

@@ -39,6 +39,11 @@ func (s *State) Holds() (count int, firstEnd int64) {
 	return count, firstEnd
 }
 
+// RoomForHold is lock.Table.RoomForHold with the limit of sessions.
+func (s *State) RoomForHold(session uint64) reason.Reason {
+	return s.locks.RoomForHold(lock.Session(session), s.limits.Sessions, &s.members)
+}
+
 func (s *State) beginHold(c Logout) {
 	if c.HoldUntil > 0 {
 		s.advanceClock(c.Clock) // or the next master would add all the time since the clock was last written

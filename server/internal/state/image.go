@@ -97,6 +97,8 @@ type SessionImage struct {
 	Seen uint64
 	// Kept are the unconfirmed replies, in order; Seq counts from Confirmed+1.
 	Kept []Reply
+	// Overdraft is as in lock.Table.Overdraft. Never set below level 6.
+	Overdraft uint64
 }
 
 // Fields lists the session with its unconfirmed replies.
@@ -106,6 +108,8 @@ func (si *SessionImage) Fields(c *record.Coder) {
 	record.Uint(c, 3, &si.Confirmed)
 	record.Uint(c, 4, &si.Seen)
 	record.List(c, 5, &si.Kept)
+	c.Since(lock.UserLevel)
+	record.Uint(c, 6, &si.Overdraft)
 }
 
 // Image returns the state's image for reading only, until the next change.
@@ -124,6 +128,7 @@ func (s *State) Image() Image {
 	for _, session := range s.members.Sessions() {
 		n := s.findNumbers(session.Number)
 		si := SessionImage{Session: session, Applied: n.applied, Confirmed: n.confirmed, Seen: n.seen}
+		si.Overdraft = s.locks.Overdraft(lock.Session(session.Number))
 		for _, k := range n.kept {
 			si.Kept = append(si.Kept, Reply{session.Number, k.seq, k.Reply})
 		}
@@ -199,6 +204,11 @@ func (img *Image) restoreLocks(entries *retained.Table, resources iter.Seq[*lock
 	}
 	for i := range img.RangeFiles {
 		if err := restore.RangeFile(&img.RangeFiles[i]); err != nil {
+			return nil, err
+		}
+	}
+	for _, si := range img.Sessions {
+		if err := restore.Overdraft(lock.Session(si.Number), si.Overdraft); err != nil {
 			return nil, err
 		}
 	}

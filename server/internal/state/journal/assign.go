@@ -25,8 +25,8 @@ func (l *Ledger) Assign() {
 // dirty returns what the retained entries say of each journal of a lockspace.
 func (l *Ledger) dirty(p *Space) []Dirty {
 	all := make([]Dirty, len(p.Journals))
-	for i := range l.retained.All() {
-		e := &l.retained.All()[i]
+	for _, number := range l.retained.WithJournal() {
+		e := l.retained.Get(number)
 		if e.Lockspace != p.Lockspace || e.Until&retained.Journal == 0 {
 			continue
 		}
@@ -130,8 +130,8 @@ func (l *Ledger) journalForFirst(p *Space, m *Mount, dirty []Dirty) int {
 // matches, NoJID if there is none.
 func (l *Ledger) leftBy(lockspace uint32, match func(*retained.Entry) bool) int {
 	found := NoJID
-	for i := range l.retained.All() {
-		e := &l.retained.All()[i]
+	for _, number := range l.retained.WithJournal() {
+		e := l.retained.Get(number)
 		if e.Lockspace != lockspace || e.Until&retained.Journal == 0 || e.Replayer || !match(e) {
 			continue
 		}

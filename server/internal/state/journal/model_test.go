@@ -255,7 +255,7 @@ func (c *cluster) settle() error {
 		c.left = slices.Delete(c.left, i, i+1)
 		c.released++
 	}
-	c.entries.Remove(func(e *retained.Entry) bool { return e.Until == 0 })
+	c.entries.Remove(c.entries.Due())
 	c.ledger.Assign()
 
 	for _, e := range c.ledger.TakeEvents() {

@@ -88,7 +88,7 @@ func (p *player) release() []string {
 			out = append(out, fmt.Sprintf("released: locks of %s%s", p.owner(&e), p.in(e.Lockspace)))
 		}
 	}
-	p.entries.Remove(func(e *retained.Entry) bool { return e.Until == 0 })
+	p.entries.Remove(p.entries.Due())
 	p.ledger.Assign()
 	return out
 }

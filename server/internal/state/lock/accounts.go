@@ -43,6 +43,8 @@ type account struct {
 	processes map[string]int
 	// records is the sum of session.records.
 	records int
+	// overdraft is the sum of session.overdraft.
+	overdraft int
 	// spaces has how many of the sessions have joined each lockspace. No count is 0.
 	spaces map[uint32]int
 }
@@ -109,7 +111,13 @@ func (o *session) countMember(lockspace uint32, by int) {
 type rangeCounter Table
 
 // Count implements byterange.Counter.
-func (c *rangeCounter) Count(session uint64, by int) { (*Table)(c).session(Session(session)).count(by) }
+func (c *rangeCounter) Count(session uint64, by int) {
+	t := (*Table)(c)
+	o := t.session(Session(session))
+	t.noteDebtor(o)
+	o.ranges += by
+	o.count(by)
+}
 
 // checkAccounts counts everything again.
 func (t *Table) checkAccounts() error {
@@ -119,7 +127,8 @@ func (t *Table) checkAccounts() error {
 	again := Table{sessions: slices.Clone(t.sessions)}
 	for i := range again.sessions {
 		o := &again.sessions[i]
-		o.account, o.records, o.spaces = again.accounts.open(o.account.accountKey, o.process), 0, 0
+		o.account, o.records, o.spaces, o.ranges = again.accounts.open(o.account.accountKey, o.process), 0, 0, 0
+		o.account.overdraft += o.overdraft
 		o.count(o.locks.count + o.unacknowledged.Count())
 		again.accounts.locks += o.locks.count
 	}
@@ -132,10 +141,11 @@ func (t *Table) checkAccounts() error {
 
 	for i := range t.sessions {
 		got, want := &t.sessions[i], &again.sessions[i]
-		if got.records != want.records || got.spaces != want.spaces {
+		if got.records != want.records || got.ranges != want.ranges || got.spaces != want.spaces {
 			return fmt.Errorf("session %d counts %d records and %d lockspaces, and has %d and %d", got.number, got.records, got.spaces, want.records, want.spaces)
 		}
-		if a, b := got.account, want.account; a.sessions != b.sessions || !maps.Equal(a.processes, b.processes) || a.records != b.records || !maps.Equal(a.spaces, b.spaces) {
+		if a, b := got.account, want.account; a.sessions != b.sessions || !maps.Equal(a.processes, b.processes) || a.records != b.records ||
+			a.overdraft != b.overdraft || !maps.Equal(a.spaces, b.spaces) {
 			return fmt.Errorf("a user is counted as %+v, and is %+v", *a, *b)
 		}
 	}

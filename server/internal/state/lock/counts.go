@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -62,6 +63,9 @@ func (t *Table) countLock(o *session, lockspace uint32, by int) {
 	o.node.locks += by
 	t.accounts.locks += by
 	o.count(by)
+	if by < 0 && o.overdraft > 0 { // the first range of a file takes the place of its delegation
+		t.overdraw(o, by)
+	}
 
 	if at := o.findSpace(lockspace); at < 0 {
 		o.bySpace = append(o.bySpace, spaceLocks{lockspace, 1})
@@ -95,5 +99,5 @@ func (t *Table) checkCounts() error {
 	if t.nodes != nil && t.nodesWithLocks != again.nodesWithLocks {
 		return fmt.Errorf("%d nodes have locks, %d are counted", again.nodesWithLocks, t.nodesWithLocks)
 	}
-	return t.checkAccounts()
+	return errors.Join(t.checkAccounts(), t.checkOverdrafts(), t.checkLeftovers())
 }

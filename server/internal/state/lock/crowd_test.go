@@ -88,6 +88,16 @@ func TestCrowd_StepsDoNotGrow(t *testing.T) {
 			c.Close(3)
 			return func() { c.ask(2, 1, EX, NoQueue, Refused) }
 		},
+		"readers beside a recovery that has passed a retained lock": func(c *crowdTest, n int) func() {
+			c.ask(3, 1, EX, 0, Granted)
+			c.Withdraw(3, 1, nil, retained.NoJournal)
+			id := c.ask(1, n, PR, Recovery, Granted)
+			return func() {
+				c.ask(2, 1, CR, Recovery, Granted)
+				c.Convert(1, ConvertRequest{ID: id, Mode: CR})
+				c.Unlock(2, UnlockRequest{ID: c.last})
+			}
+		},
 		"recovery behind many waiters": func(c *crowdTest, n int) func() {
 			c.ask(1, n, NL, 0, Granted)
 			id := c.ask(1, 1, PR, 0, Granted)

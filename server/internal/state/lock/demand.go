@@ -88,7 +88,8 @@ func (r reserve) leftBy(d demand) int {
 
 // demandOf returns the demand of a session for Limits.Locks or Limits.Resources, of which so much is used.
 func (t *Table) demandOf(o *session, used int) demand {
-	return demand{kind: o.account.Kind, session: o.records, user: o.account.records, share: t.shareOf(used)}
+	d := demand{kind: o.account.Kind, session: o.records, user: o.account.records, share: t.shareOf(used)}
+	return d.withLeftovers(t.left[o.leaver])
 }
 
 // leftoverLocks is how many locks are retained.
@@ -97,7 +98,7 @@ func (t *Table) leftoverLocks() int { return max(0, t.locks.Used()-t.releasing-t
 // lockDemand is demandOf for a new lock with these flags.
 func (t *Table) lockDemand(o *session, flags Flags, used int) demand {
 	if flags&Persistent != 0 || o.successor != "" {
-		return t.demandOf(o, used).withLeftovers(t.leftoverLocks())
+		return t.demandOf(o, used).withLeftovers(max(0, t.leftoverLocks()-t.left[o.leaver]))
 	}
 	return t.demandOf(o, used)
 }
@@ -114,7 +115,7 @@ func (t *Table) resourceDemand(o *session, flags Flags, sp *space) demand {
 }
 
 // rejectsPersistence returns the limit that refuses an upgrade with Persistent, as it would a new lock with that flag. Otherwise an
-// application could leave any number of orphans, a few in each run. A conversion that gives way is never refused.
+// application could add to the orphans of others. No other conversion is refused: its orphan counts for its user (leftovers.go).
 func (t *Table) rejectsPersistence(l *lockRecord, req *ConvertRequest) reason.Reason {
 	if req.Flags&^l.flags&Persistent == 0 || t.level < UserLevel || !claimsMore(req.Mode, l.granted) || t.leftoverLocks() == 0 {
 		return reason.None

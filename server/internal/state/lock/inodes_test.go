@@ -192,7 +192,7 @@ func TestInodes_Failure(t *testing.T) {
 		})
 		x.ReleaseRetained()
 		x.wantEvents()
-		x.retained.All()[0].Until = 0
+		x.retained.FenceSucceeded("1")
 		x.ReleaseRetained()
 		x.wantEvents(want)
 	}

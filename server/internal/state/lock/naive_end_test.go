@@ -238,7 +238,7 @@ func (n *naive) Drop(lockspace uint32, node string, mask []byte) int {
 // one does not say.
 func (n *naive) forgetEntries() {
 	all := slices.Clone(n.entries.All())
-	n.entries.Remove(func(e *retained.Entry) bool {
+	isEmpty := func(e *retained.Entry) bool {
 		if len(n.locksOf(0, e.Number)) > 0 || n.ranges.HeldByEntry(e.Number) > 0 {
 			return false
 		}
@@ -246,7 +246,14 @@ func (n *naive) forgetEntries() {
 			same := o.Lockspace == e.Lockspace && o.JID == e.JID && o.Node == e.Node && o.Replayer == e.Replayer
 			return o.Number > e.Number && same && e.Until&^o.Until == 0
 		})
-	})
+	}
+	var empty []uint32
+	for i := range all {
+		if isEmpty(&all[i]) {
+			empty = append(empty, all[i].Number)
+		}
+	}
+	n.entries.Remove(empty)
 	n.sweep()
 }
 

@@ -75,10 +75,8 @@ func (t *Table) RangeLock(s Session, req RangeRequest) Reply {
 	}
 
 	var r byterange.Reply
-	t.changeRanges(func(at *byterange.Step) {
-		if delegated { // the range exists already: the session tells it before others can have the file
-			at.Room = -1
-		} else { // a downgrade may split a range as an unlock may
+	lock := func(at *byterange.Step) {
+		if !delegated { // a downgrade may split a range as an unlock may
 			t.keepRangeReserve(o, at, func() bool { return t.ranges.Covers(req.owner(s), req.file(), req.Span) })
 		}
 		r = t.ranges.Lock(at, byterange.Request{
@@ -88,7 +86,12 @@ func (t *Table) RangeLock(s Session, req RangeRequest) Reply {
 			// lock is not known without looking at all of them.
 			Fair: t.space(req.Lockspace).FairRanges && o.locks.count == 0,
 		})
-	})
+	}
+	if delegated { // the range exists already: the session tells it before others can have the file
+		t.handBack(o, lock)
+	} else {
+		t.changeRanges(lock)
+	}
 	switch r.Outcome {
 	case byterange.Granted:
 		return Reply{Outcome: Granted, Mode: rangeMode(req.Kind), Token: r.Token}
@@ -130,7 +133,7 @@ func (t *Table) RangeUnlock(s Session, req RangeRequest) Reply {
 // RangeTest says what keeps a range from being granted at once: Granted without a
 // token if nothing does, TryFailed with Conflicts otherwise, of which it returns
 // MaxConflicts at most; or Refused with Invalid, NoLockspace, or InUse as by RangeLock. From level 2 on, Granted for a file that is
-// delegated to the session has servedRoom plus one as its Number.
+// delegated to the session has rangeRoom plus one as its Number.
 func (t *Table) RangeTest(s Session, req RangeRequest) Reply {
 	if invariants {
 		defer t.mustHold()
@@ -150,7 +153,7 @@ func (t *Table) RangeTest(s Session, req RangeRequest) Reply {
 	if len(found) == 0 && skip == 0 && req.After == (byterange.Position{}) {
 		reply := Reply{Outcome: Granted, Mode: rangeMode(req.Kind)}
 		if delegated && t.level >= 2 {
-			reply.Number = roomNumber(t.servedRoom(req.Lockspace))
+			reply.Number = roomNumber(t.rangeRoom(t.session(s), req.Lockspace))
 		}
 		return reply
 	}
@@ -301,7 +304,9 @@ func (t *Table) closeRanges(s Session, match func(byterange.File) bool) {
 
 // retainRanges hands a session's ranges in the files that match to a retained entry.
 func (t *Table) retainRanges(s Session, entry uint32, match func(byterange.File) bool) (n int) {
-	t.changeRanges(func(at *byterange.Step) { n = t.ranges.Retain(at, uint64(s), entry, match) })
+	t.changeRetainedRanges([]uint32{entry}, func() {
+		t.changeRanges(func(at *byterange.Step) { n = t.ranges.Retain(at, uint64(s), entry, match) })
+	})
 	return n
 }
 
@@ -324,6 +329,7 @@ func (t *Table) changeRanges(change func(*byterange.Step)) {
 	}
 	t.ranges.Frozen, t.ranges.Counter = t.retained.Frozen, (*rangeCounter)(t)
 	change(at)
+	t.repay()
 
 	t.lastToken = at.Token
 	for _, g := range at.Grants {

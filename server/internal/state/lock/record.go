@@ -179,6 +179,11 @@ type session struct {
 	process string
 	// records counts its locks, ranges, and requests that wait or are unacknowledged; spaces the lockspaces that it has joined.
 	records, spaces int
+	// ranges is the part of records that is ranges and requests that wait for one. overdraft is at most that; see overdraft.go.
+	ranges, overdraft int
+	leaver            leaver
+	// entriesBefore is Table.lastSwept when it was opened.
+	entriesBefore uint32
 	// successor takes over the locks if it is not empty; see SetSuccessor.
 	successor string
 	// over: it makes no more requests, so the IDs of its locks are never used again.

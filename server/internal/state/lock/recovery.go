@@ -12,8 +12,8 @@ import "lock_gulmd/server/internal/state/reason"
 // not end before the retained locks are released.
 //
 // A resource then has holders of incompatible modes, one of each such pair being retained.
-// The counted modes cannot say how many hold PW or EX then, so they are counted again
-// whenever one comes or goes (recount).
+// The counted modes cannot say how many hold PW or EX then, so those are counted again
+// whenever a holder comes or goes (recount).
 
 // passable reports whether Recovery requests are granted in spite of a lock.
 func (t *Table) passable(l *lockRecord) bool {
@@ -101,12 +101,17 @@ func (t *Table) releaseMode(slot uint32) {
 	}
 }
 
-// recount counts the holders of a resource again, one of which holds `mode` now.
+// recount counts the holders of a resource again, one of which is about to hold `mode`. Those of shared modes may be many, and their counts
+// are exact, so it looks only at the others.
 func (t *Table) recount(resource, slot uint32, mode Mode) {
-	var counted resourceRecord
+	counted := resourceRecord{shared: t.resources.Get(resource).shared}
+	counted.countOut(t.locks.Get(slot).granted)
+	if held := counted.heldSet(NL); held.has(CW) && held.has(PR) {
+		counted.strong = incompatible
+	}
 	counted.countAny(mode)
-	t.eachHolderWith(resource, heldIn(allModes&^(1<<NL)), func(other uint32, l *lockRecord) bool {
-		if other != slot {
+	t.eachHolderWith(resource, heldIn(1<<PW|1<<EX), func(other uint32, l *lockRecord) bool {
+		if other != slot && l.granted >= PW {
 			counted.countAny(l.granted)
 		}
 		return true

@@ -258,6 +258,7 @@ func (r *Restore) Finish() (*Table, error) {
 		return nil, fmt.Errorf("byte ranges: %w", err)
 	}
 	t.ranges = ranges
+	t.left = t.countLeftovers()
 	t.countReleasing()
 	return t, t.checkAround()
 }

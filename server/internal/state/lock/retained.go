@@ -90,6 +90,8 @@ func (t *Table) dueEntry(due map[uint32]uint32, o *session, lockspace uint32) ui
 type retainer struct {
 	entry, lockspace uint32
 	what             fate // of these locks
+	// of is a copy of the entry.
+	of retained.Entry
 	// reusable: the session may go on and use the IDs again. Otherwise the locks keep their places in the index:
 	// that must not take long.
 	reusable bool
@@ -99,7 +101,7 @@ type retainer struct {
 
 func (t *Table) retainerFor(o *session, entry uint32) retainer {
 	e := t.retained.Get(entry)
-	return retainer{entry: entry, lockspace: e.Lockspace, reusable: e.Until != 0 && !o.over, adoptable: e.Until&retained.Adoption != 0}
+	return retainer{entry: entry, lockspace: e.Lockspace, of: *e, reusable: e.Until != 0 && !o.over, adoptable: e.Until&retained.Adoption != 0}
 }
 
 // retainLock hands a held lock from its session to a retained entry. The value block that
@@ -131,6 +133,7 @@ func (t *Table) retainLock(slot uint32, by *retainer) {
 		t.kept = slices.Insert(t.kept, i, keptLocks{entry: by.entry})
 	}
 	t.appendLock(&t.kept[i].locks, slot, l)
+	t.left.add(&by.of, 1)
 	if by.reusable {
 		slab.Insert(&t.lockIndex, &t.locks, slot)
 	}
@@ -247,7 +250,7 @@ func (t *Table) Withdraw(s Session, lockspace uint32, mask []byte, jid int) int 
 	if o == nil {
 		return 0
 	}
-	entry := retained.Entry{JID: jid, Until: retained.Journal}
+	entry := retained.Entry{JID: jid, Until: retained.Journal, User: t.userOfEntries(o)}
 	if jid == retained.NoJournal {
 		entry.Until = retained.Drop
 	}
@@ -314,11 +317,9 @@ func (t *Table) HasPersistent(s Session) bool {
 // countReleasing counts the locks and ranges that the next steps release.
 func (t *Table) countReleasing() {
 	t.releasing, t.releasingRanges = 0, 0
-	for i := range t.retained.All() {
-		if e := &t.retained.All()[i]; e.Until == 0 {
-			t.releasing += t.keptBy(e.Number).count
-			t.releasingRanges += t.ranges.HeldByEntry(e.Number)
-		}
+	for _, entry := range t.retained.Due() {
+		t.releasing += t.keptBy(entry).count
+		t.releasingRanges += t.ranges.HeldByEntry(entry)
 	}
 }
 
@@ -349,7 +350,7 @@ func (t *Table) Releasing() int { return t.releasing + t.releasingRanges }
 func (t *Table) addOrphans(o *session, lockspace uint32) uint32 {
 	return t.retained.Add(retained.Entry{
 		Lockspace: lockspace, Policy: t.space(lockspace).Policy, NodeID: o.id, Session: uint64(o.number),
-		JID: retained.NoJournal, Until: retained.Adoption, Successor: o.successor,
+		JID: retained.NoJournal, Until: retained.Adoption, Successor: o.successor, User: t.userOfEntries(o),
 	})
 }
 
@@ -370,7 +371,7 @@ func (t *Table) ReleaseRetained() {
 	if invariants {
 		defer t.mustHold()
 	}
-	t.releaseEntries(func(e *retained.Entry) bool { return e.Until == 0 }, nil, true)
+	t.releaseEntries(t.retained.Due(), nil, true)
 	t.countReleasing()
 	if passable := t.retained.TakePassable(); t.recovering > 0 {
 		t.grantTouched(t.passedResources(passable))
@@ -423,14 +424,10 @@ func (t *Table) Drop(lockspace uint32, node string, mask []byte) int {
 
 // releaseEntries releases what entries hold on names that match a mask, or one step of all that they hold, and then
 // grants what that allows. It returns how many locks and ranges there were.
-func (t *Table) releaseEntries(which func(*retained.Entry) bool, mask []byte, oneStep bool) int {
-	var entries, touched []uint32
-	for i := range t.retained.All() {
-		e := &t.retained.All()[i]
-		if !which(e) {
-			continue
-		}
-		entries = append(entries, e.Number)
+func (t *Table) releaseEntries(entries []uint32, mask []byte, oneStep bool) int {
+	var touched []uint32
+	for _, entry := range entries {
+		e := t.retained.Get(entry)
 		if e.Until&retained.Adoption != 0 {
 			t.invalidateValues(e.Number)
 		}
@@ -446,55 +443,17 @@ func (t *Table) releaseEntries(which func(*retained.Entry) bool, mask []byte, on
 	}
 
 	n := len(touched)
-	if oneStep && t.level >= stepsLevel {
-		t.changeRanges(func(at *byterange.Step) { n += t.ranges.ReleaseSome(at, entries, byterange.ReleaseStep) })
-	} else {
-		n += t.releaseRanges(entries, func(f byterange.File) bool { return Matches(mask, f.Name) })
-	}
+	t.changeRetainedRanges(entries, func() {
+		if oneStep && t.level >= stepsLevel {
+			t.changeRanges(func(at *byterange.Step) { n += t.ranges.ReleaseSome(at, entries, byterange.ReleaseStep) })
+		} else {
+			n += t.releaseRanges(entries, func(f byterange.File) bool { return Matches(mask, f.Name) })
+		}
+	})
+	t.drained = append(t.drained, entries...)
 	t.grantTouched(touched)
 	t.forgetEmptyEntries()
 	return n
-}
-
-// forgetEmptyEntries removes the entries that hold nothing and name no dirty journal, and
-// the lockspaces that are empty then. Of several that only say that the same node used the
-// same journal the newest is enough, or a node that fails again and again would fill the
-// table.
-func (t *Table) forgetEmptyEntries() {
-	t.kept = slices.DeleteFunc(t.kept, func(k keptLocks) bool { return k.locks.count == 0 })
-
-	all := t.retained.All()
-	withLocks := t.kept // in the order of the entries: no search for each
-	var empty, spaces []uint32
-	for i := range all {
-		e := &all[i]
-		if len(withLocks) > 0 && withLocks[0].entry == e.Number {
-			withLocks = withLocks[1:]
-			continue
-		}
-		if t.ranges.HeldByEntry(e.Number) > 0 {
-			continue
-		}
-
-		newer := e.Until&retained.Journal != 0 && slices.ContainsFunc(all[i+1:], func(o retained.Entry) bool {
-			return o.Lockspace == e.Lockspace && o.JID == e.JID && o.Node == e.Node && o.Replayer == e.Replayer && e.Until&^o.Until == 0 && e.Lost == o.Lost
-		})
-		if e.Until&retained.Journal == 0 || newer {
-			empty = append(empty, e.Number)
-			spaces = append(spaces, e.Lockspace)
-		}
-	}
-	if len(empty) == 0 {
-		return
-	}
-
-	t.retained.Remove(func(e *retained.Entry) bool {
-		_, found := slices.BinarySearch(empty, e.Number)
-		return found
-	})
-	for _, number := range spaces {
-		t.sweepSpace(number)
-	}
 }
 
 // HeldByEntry returns how many locks and ranges a retained entry has.

@@ -29,8 +29,10 @@ func (t *Table) releaseDueRanges(s Session, req *RangeRequest, conflicts int) {
 	isDue := func(entry uint32) bool { return t.retained.Get(entry).Until == 0 }
 	// Grants to waiting requests can merge or weaken the conflicts that were seen, and so bring further ones into the reply.
 	for found := true; found && t.releasingRanges > 0; {
-		t.changeRanges(func(at *byterange.Step) {
-			found = t.ranges.ReleaseInWay(at, req.owner(s), req.file(), req.Span, req.After, conflicts, isDue)
+		t.changeRetainedRanges(t.retained.Due(), func() {
+			t.changeRanges(func(at *byterange.Step) {
+				found = t.ranges.ReleaseInWay(at, req.owner(s), req.file(), req.Span, req.After, conflicts, isDue)
+			})
 		})
 		if found {
 			t.forgetEmptyEntries()
@@ -41,13 +43,16 @@ func (t *Table) releaseDueRanges(s Session, req *RangeRequest, conflicts int) {
 
 // giveUpEntries is releaseEntries for a purge or a drop. Without a mask, many locks and ranges are released in steps.
 func (t *Table) giveUpEntries(which func(*retained.Entry) bool, mask []byte) (n int) {
-	for i := range t.retained.All() {
-		if e := &t.retained.All()[i]; which(e) {
+	var entries []uint32
+	all := t.retained.All()
+	for i := range all {
+		if e := &all[i]; which(e) {
+			entries = append(entries, e.Number)
 			n += t.HeldByEntry(e.Number)
 		}
 	}
 	if t.level < stepsLevel || len(mask) > 0 || n <= releaseStep {
-		return t.releaseEntries(which, mask, false)
+		return t.releaseEntries(entries, mask, false)
 	}
 	t.retained.GiveUp(which)
 	t.ReleaseRetained()

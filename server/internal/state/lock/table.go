@@ -29,6 +29,7 @@ type Table struct {
 	nodes          map[string]*nodeRecord // those with sessions
 	nodesWithLocks int
 	accounts       accounts
+	left           leftovers
 	// inodes has all resources that can be delegated, in no order, and delegations the resources with RoleDelegation.
 	inodes      map[inodeRange][]inodeResource
 	delegations map[inodeRange]uint32
@@ -42,9 +43,16 @@ type Table struct {
 	admissions []admission // by slot
 	admitted   int         // sum of what they reserve
 
+	overdraft int      // of all sessions
+	debtors   []debtor // empty except within changeRanges
+
 	spaces   []space     // by number
 	sessions []session   // by number
 	kept     []keptLocks // by entry
+
+	// drained and lastSwept are for mayBeEmpty. They decide nothing: a restored table looks at all entries once.
+	drained   []uint32
+	lastSwept uint32
 
 	lastSpace uint32
 	lastToken uint64
@@ -83,7 +91,7 @@ type moment struct {
 func New(limits Limits, entries *retained.Table) *Table {
 	return &Table{
 		limits: limits, retained: entries, ranges: &byterange.Table{}, inodes: map[inodeRange][]inodeResource{}, delegations: map[inodeRange]uint32{},
-		crowds: map[uint32]*crowd{}, crowdSize: crowdSize,
+		crowds: map[uint32]*crowd{}, crowdSize: crowdSize, left: leftovers{},
 	}
 }
 
@@ -141,10 +149,10 @@ func (t *Table) Counts() Counts {
 }
 
 // records is how many locks, ranges and requests there are, for Limits.Locks. What is about to be released
-// does not count, and admitted reports do.
+// does not count, nor do overdrafts. Admitted reports do.
 func (t *Table) records() int {
 	ranges := t.ranges.Counts()
-	return t.locks.Used() - t.releasing + t.unacknowledged + ranges.Ranges - t.releasingRanges + ranges.Waiting + t.admitted
+	return t.locks.Used() - t.releasing + t.unacknowledged + ranges.Ranges - t.releasingRanges + ranges.Waiting + t.admitted - t.overdraft
 }
 
 // Clone returns a copy for reading only: walk, count, view. It costs time in
@@ -164,6 +172,7 @@ func (t *Table) Clone(entries *retained.Table) *Table {
 
 		admissions: slices.Clone(t.admissions),
 		admitted:   t.admitted,
+		overdraft:  t.overdraft,
 
 		spaces:   slices.Clone(t.spaces),
 		sessions: slices.Clone(t.sessions),
@@ -211,6 +220,7 @@ func (t *Table) OpenAs(s Session, id member.NodeID, u User, process string) {
 	if i, ok := t.findSession(s); !ok {
 		t.sessions = slices.Insert(t.sessions, i, session{
 			number: s, id: id, node: t.enterNode(id.Node, s), account: t.accounts.open(accountKey{id.Node, u}, process), process: process,
+			leaver: leaverOf(id.Node, u, process), entriesBefore: t.lastSwept,
 		})
 	}
 }
@@ -331,6 +341,10 @@ func (t *Table) unlistLock(slot uint32) {
 	var list *lockList
 	if l.entry != 0 {
 		list = t.keptBy(l.entry)
+		t.left.add(t.retained.Get(l.entry), -1)
+		if list.count == 1 {
+			t.drained = append(t.drained, l.entry)
+		}
 	} else {
 		o := t.session(l.session)
 		list = &o.locks

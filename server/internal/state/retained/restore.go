@@ -25,7 +25,7 @@ func (t *Table) Check() error {
 		}
 		before = e.Number
 	}
-	return nil
+	return t.checkIndex()
 }
 
 func (e *Entry) check() error {

@@ -37,6 +37,7 @@ package retained
 
 import (
 	"iter"
+	"maps"
 	"slices"
 
 	"lock_gulmd/server/internal/state/member"
@@ -134,6 +135,9 @@ type Entry struct {
 	Unseen bool
 	// HoldUntil is the clock of the state at which Hold ends. It is positive with Hold, and 0 without. Never set below level 3.
 	HoldUntil int64
+	// User is the user of the node for whom the entry counts at a limit, in a form that only package lock knows. It is empty for
+	// the locks of a failed node and for those that were being released from the start. Never set below level 6.
+	User string
 }
 
 // Fields lists the fields for snapshots.
@@ -153,6 +157,8 @@ func (e *Entry) Fields(c *record.Coder) {
 	record.Bool(c, 12, &e.Unseen)
 	c.Since(3)
 	record.Int(c, 13, &e.HoldUntil)
+	c.Since(6)
+	record.String(c, 14, &e.User)
 }
 
 // Passable reports whether requests for the sake of a recovery are granted in spite of
@@ -171,11 +177,20 @@ type Table struct {
 	last     uint32
 	passable []uint32 // see TakePassable
 	thawed   uint64   // see TakeThawed
+
+	// These are nil if they are empty, as in a table from a snapshot.
+	due, withJournal []uint32       // see Due and WithJournal
+	inSpace          map[uint32]int // how many entries a lockspace has; never 0
+
+	steps *int // see CountSteps
 }
 
 // Clone returns an independent copy.
 func (t *Table) Clone() Table {
-	return Table{Frozen: t.Frozen, entries: slices.Clone(t.entries), byNode: t.byNode.Clone(), lost: t.lost, last: t.last}
+	return Table{
+		Frozen: t.Frozen, entries: slices.Clone(t.entries), byNode: t.byNode.Clone(), lost: t.lost, last: t.last,
+		due: slices.Clone(t.due), withJournal: slices.Clone(t.withJournal), inSpace: maps.Clone(t.inSpace),
+	}
 }
 
 // Thaw ends the time in which nothing is granted. Tokens from the given one on, which is not 0,
@@ -189,7 +204,7 @@ func (t *Table) Thaw(token uint64) {
 
 // SetLost says whether the dirty journals of a lockspace may tell of locks that the servers have lost.
 func (t *Table) SetLost(lockspace uint32, lost bool) {
-	for i := range t.entries {
+	for i := range t.All() {
 		if e := &t.entries[i]; e.Lockspace == lockspace && e.Until&Journal != 0 && e.Lost != lost {
 			t.setLost(e, lost)
 			t.thawed = max(t.thawed, 1)
@@ -206,10 +221,11 @@ func (t *Table) setLost(e *Entry, lost bool) {
 	}
 }
 
-// MarkUnseen sets Unseen for the orphans that a session has left.
-func (t *Table) MarkUnseen(session uint64) {
-	for i := range t.entries {
-		if e := &t.entries[i]; e.Session == session && e.Until&Adoption != 0 {
+// MarkUnseen sets Unseen for the orphans that a session has left. Their numbers are above before.
+func (t *Table) MarkUnseen(session uint64, before uint32) {
+	newer := t.After(before)
+	for i := range newer {
+		if e := &newer[i]; e.Session == session && e.Until&Adoption != 0 {
 			e.Unseen = true
 		}
 	}
@@ -220,8 +236,8 @@ func (t *Table) HasLost(lockspace uint32) bool {
 	if t.lost == 0 { // every lock request asks
 		return false
 	}
-	for i := range t.entries {
-		if e := &t.entries[i]; e.Lost && e.Lockspace == lockspace {
+	for _, number := range t.withJournal {
+		if e := t.Get(number); e.Lost && e.Lockspace == lockspace {
 			return true
 		}
 	}
@@ -237,7 +253,10 @@ func (t *Table) TakeThawed() uint64 {
 }
 
 // All returns the entries by number, for reading only, until the next change.
-func (t *Table) All() []Entry { return t.entries }
+func (t *Table) All() []Entry {
+	t.step(len(t.entries))
+	return t.entries
+}
 
 // Of is All for the entries of one node.
 func (t *Table) Of(node string) iter.Seq[*Entry] {
@@ -274,15 +293,11 @@ func (t *Table) find(number uint32) (int, bool) {
 
 // Get returns an entry for reading, nil if there is none of that number.
 func (t *Table) Get(number uint32) *Entry {
+	t.step(1)
 	if i, ok := t.find(number); ok {
 		return &t.entries[i]
 	}
 	return nil
-}
-
-// In reports whether there is an entry in a lockspace.
-func (t *Table) In(lockspace uint32) bool {
-	return slices.ContainsFunc(t.entries, func(e Entry) bool { return e.Lockspace == lockspace })
 }
 
 // Add adds an entry and returns the number that it gets.
@@ -294,20 +309,12 @@ func (t *Table) Add(e Entry) uint32 {
 	return e.Number
 }
 
-// index adds an entry to what the table derives from them.
-func (t *Table) index(e *Entry) {
-	t.byNode.Add(e.Node, e.Number)
-	if e.Lost {
-		t.lost++
-	}
-}
-
 // Fail makes all entries of a failed node wait for its fence or an operator, too: a session
 // that withdrew had promised to write no more, which is in doubt now. Orphans cannot be adopted
 // any more; they wait for the replay of the journal that the node had in their lockspace, which
 // journalOf returns, NoJournal for none.
 func (t *Table) Fail(node string, journalOf func(lockspace uint32) int) {
-	for i := range t.entries {
+	for i := range t.All() {
 		e := &t.entries[i]
 		if e.Node != node || e.Until == 0 || e.Until == Hold {
 			continue
@@ -317,6 +324,7 @@ func (t *Table) Fail(node string, journalOf func(lockspace uint32) int) {
 			e.Until &^= Adoption
 			if jid := journalOf(e.Lockspace); jid != NoJournal {
 				e.JID = jid
+				t.withJournal = with(t.withJournal, e.Number)
 				e.Until |= Journal
 			}
 		}
@@ -331,7 +339,7 @@ func (t *Table) FenceSucceeded(node string) {
 
 // AwaitView is for a session that failed while it was a member of a lockspace with views.
 func (t *Table) AwaitView(lockspace uint32, session uint64) {
-	for i := range t.entries {
+	for i := range t.All() {
 		if e := &t.entries[i]; e.Lockspace == lockspace && e.Session == session && e.Until != 0 {
 			e.Until |= View
 		}
@@ -357,7 +365,7 @@ func (t *Table) MayHaveRebooted(node string) {
 
 // ShutDown is for a node whose machine shuts down: no process of it adopts anything any more.
 func (t *Table) ShutDown(node string) {
-	for i := range t.entries {
+	for i := range t.All() {
 		if e := &t.entries[i]; e.Node == node && e.Until&Adoption != 0 {
 			e.Until = e.Until&^Adoption | Boot
 		}
@@ -366,7 +374,7 @@ func (t *Table) ShutDown(node string) {
 
 // NotShutDown is for a node that has logged in again without a boot: its processes may adopt locks again.
 func (t *Table) NotShutDown(node string) {
-	for i := range t.entries {
+	for i := range t.All() {
 		if e := &t.entries[i]; e.Node == node && e.Until == Boot {
 			e.Until = Adoption
 		}
@@ -390,9 +398,10 @@ func (t *Table) LeaseEnded(node string, lockspace uint32) {
 
 // EndHolds ends the minimum holds that match.
 func (t *Table) EndHolds(match func(*Entry) bool) {
-	for i := range t.entries {
+	for i := range t.All() {
 		if e := &t.entries[i]; e.Until == Hold && match(e) {
 			e.Until, e.HoldUntil = 0, 0
+			t.due = with(t.due, e.Number)
 		}
 	}
 }
@@ -412,7 +421,7 @@ func (t *Table) GiveUp(match func(*Entry) bool) { t.clear(Adoption|Drop, match) 
 
 // clear clears conditions of the entries that match.
 func (t *Table) clear(conditions Condition, match func(*Entry) bool) {
-	for i := range t.entries {
+	for i := range t.All() {
 		e := &t.entries[i]
 		if !match(e) {
 			continue
@@ -420,6 +429,9 @@ func (t *Table) clear(conditions Condition, match func(*Entry) bool) {
 
 		blocked := !e.Passable()
 		e.Until &^= conditions
+		if e.Until == 0 {
+			t.due = with(t.due, e.Number)
+		}
 		if e.Lost && e.Until&Journal == 0 {
 			t.setLost(e, false)
 			t.thawed = max(t.thawed, 1)
@@ -436,26 +448,4 @@ func (t *Table) TakePassable() []uint32 {
 	passable := t.passable
 	t.passable = nil
 	return passable
-}
-
-// Remove removes the entries that match.
-func (t *Table) Remove(match func(*Entry) bool) {
-	left := t.entries[:0]
-	for i := range t.entries {
-		e := &t.entries[i] // not a copy, which would be allocated for each entry
-		if !match(e) {
-			left = append(left, *e)
-			continue
-		}
-		t.byNode.Remove(e.Node, e.Number)
-		if e.Lost {
-			t.lost--
-		}
-	}
-	clear(t.entries[len(left):])
-	t.entries = left
-
-	if len(t.entries) == 0 {
-		t.entries = nil // as in a table from a snapshot
-	}
 }

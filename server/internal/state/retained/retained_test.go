@@ -205,10 +205,10 @@ func (t *Table) apply(e event) {
 	case "all":
 		t.AllReplayed(e.lockspace())
 	case "drop":
-		t.Remove(func(o *Entry) bool { return inSpace(o) && o.Until == Drop })
+		t.GiveUp(func(o *Entry) bool { return inSpace(o) && o.Until == Drop })
 	}
 	t.TakePassable()
-	t.Remove(func(o *Entry) bool { return o.Until == 0 })
+	t.Remove(t.Due())
 }
 
 // leave adds an entry; one that names a journal waits for its replay.
@@ -258,7 +258,7 @@ func TestTable_access(t *testing.T) {
 		table.apply(event{verb: "withdraw", node: node, jid: NoJournal})
 	}
 	clone := table.Clone()
-	table.Remove(func(e *Entry) bool { return e.Node == "b" })
+	table.Remove([]uint32{2})
 	table.AllReplayed(table.Get(3).Lockspace)
 
 	if table.Get(2) != nil || table.Get(3).Node != "c" || table.Last() != 3 || !table.In(1) || table.In(2) {

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net"
 	"slices"
-	"sync/atomic"
+	"sync"
 	"syscall"
 	"time"
 
@@ -23,12 +23,45 @@ const (
 	// maxTunnels bounds the tunnels of admins, and separately those of all others, who must not keep an operator out.
 	// The target counts them as connections from this server's address.
 	maxTunnels = 16
+	// reservedTunnels are open to each certificate even when the others have taken all.
+	reservedTunnels = 1
 	// tunnelDialTimeout is for each address of the target.
 	tunnelDialTimeout = time.Second
 )
 
 // tunnels counts the open tunnels.
-type tunnels struct{ ofAdmins, ofOthers atomic.Int32 }
+type tunnels struct {
+	mu                 sync.Mutex
+	ofAdmins, ofOthers int
+	// ofCaller has no 0.
+	ofCaller map[string]int
+}
+
+// begin counts a tunnel until end is called once. It reports false beyond the limit.
+func (t *tunnels) begin(caller string, admin bool) (end func(), ok bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	open := &t.ofOthers
+	if admin {
+		open = &t.ofAdmins
+	}
+	if *open >= maxTunnels && t.ofCaller[caller] >= reservedTunnels {
+		return nil, false
+	}
+	if t.ofCaller == nil {
+		t.ofCaller = map[string]int{}
+	}
+	*open++
+	t.ofCaller[caller]++
+	return func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		*open--
+		if t.ofCaller[caller]--; t.ofCaller[caller] == 0 {
+			delete(t.ofCaller, caller)
+		}
+	}, true
+}
 
 // Tunnel connects its caller to the core port of a lock server. Admin calls are not forwarded as those of nodes are,
 // since a server's certificate would then speak for operators (S8).
@@ -38,14 +71,12 @@ func (e *Edge) Tunnel(stream grpc.BidiStreamingServer[gulmv1.TunnelFrame, gulmv1
 	if err != nil {
 		return err
 	}
-	open, admin := &e.tunnels.ofOthers, caller(ctx).Role == identity.Admin
-	if admin {
-		open = &e.tunnels.ofAdmins
-	}
-	defer open.Add(-1)
-	if open.Add(1) > maxTunnels {
+	admin := caller(ctx).Role == identity.Admin
+	end, ok := e.tunnels.begin(caller(ctx).String(), admin)
+	if !ok {
 		return gulmerr.New(gulmerr.ErrLimit, "lock server %s has %d tunnels already", e.cfg.Server, maxTunnels)
 	}
+	defer end()
 
 	conn, err := e.dialServer(ctx, first.GetServer())
 	if errors.Is(err, syscall.ECONNREFUSED) {

@@ -5,6 +5,7 @@ package server_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -59,6 +60,27 @@ func TestStatus_AbsentNode(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCalls_BeyondTheLimitOfAConnectionWait(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		service := gulmv1.NewTunnelServiceClient(w.conn("operator", "lk1"))
+		first, endFirst := context.WithCancel(t.Context())
+		defer endFirst()
+		for _, ctx := range append(slices.Repeat([]context.Context{t.Context()}, 63), first) {
+			if _, err := service.Tunnel(ctx); err != nil {
+				t.Fatal(err)
+			}
+		}
+		for _, wantWait := range []bool{true, false} {
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+			if _, err := service.Tunnel(ctx); (err != nil) != wantWait || (ctx.Err() != nil) != wantWait {
+				t.Errorf("one more call: %v, want a wait: %v", err, wantWait)
+			}
+			cancel()
+			endFirst()
+		}
+	})
 }
 
 func TestTunnel_OnlyToServersAndBounded(t *testing.T) {

@@ -3,6 +3,7 @@
 package web
 
 import (
+	"bufio"
 	"context"
 	"crypto/tls"
 	"io"
@@ -88,6 +89,30 @@ func TestPort_StalledCallersBlockNobody(t *testing.T) {
 					t.Errorf("status %d and %d bytes after %v", status, len(text), time.Since(began))
 				}
 			})
+		})
+	}
+}
+
+func TestPort_StopsReadingLongHeaders(t *testing.T) {
+	for size, want := range map[int]int{maxHeaders - 100: http.StatusOK, 2 * maxHeaders: http.StatusRequestHeaderFieldsTooLarge, 16 << 20: http.StatusRequestHeaderFieldsTooLarge} {
+		synctest.Test(t, func(t *testing.T) {
+			_, dial := memoryPort(t, Config{Address: "127.0.0.1:1"}, says("page"))
+			conn, began, sent := dial(), time.Now(), make(chan int)
+			go func() {
+				n, _ := io.WriteString(conn, "GET / HTTP/1.1\r\nHost: localhost\r\nX: "+strings.Repeat("x", size)+"\r\n\r\n")
+				sent <- n
+			}()
+			synctest.Wait()
+			reply, err := http.ReadResponse(bufio.NewReader(conn), nil)
+			check(t, err)
+			if reply.StatusCode != want || !time.Now().Equal(began) {
+				t.Errorf("%d bytes: status %d after %v", size, reply.StatusCode, time.Since(began))
+			}
+			_ = conn.Close()
+			_ = reply.Body.Close()
+			if n := <-sent; n > 3*maxHeaders {
+				t.Errorf("the port has read %d of %d bytes", n, size)
+			}
 		})
 	}
 }

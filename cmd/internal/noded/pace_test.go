@@ -147,7 +147,12 @@ func TestRelay_followersLeaveRoom(t *testing.T) {
 		return r.begin(slot{jobtree.User{UID: uid}, follows}, "lk1", []string{"lk1"})
 	}
 	for uid := range maxFollowers {
-		if err := begin(uid, true); err != nil {
+		if err := begin(1+uid, true); (err == nil) != (uid < maxFollowers-rootFollowers) {
+			t.Fatalf("follower %d: %v", 1+uid, err)
+		}
+	}
+	for range rootFollowers {
+		if err := begin(0, true); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -28,6 +28,8 @@ const (
 	rootQueries = 8
 	// maxFollowers leaves room for queries that end.
 	maxFollowers = 32
+	// rootFollowers of maxFollowers are only for root.
+	rootFollowers = 4
 	// relayTimeout ends a query whose user does not read. Until then it occupies a slot here, and memory of the server.
 	relayTimeout = 30 * time.Second
 )
@@ -90,12 +92,13 @@ func (r *relay) begin(s slot, target string, known []string) error {
 			followers++
 		}
 	}
-	if s.follows && followers >= maxFollowers {
-		return gulmerr.New(gulmerr.ErrLimit, "node daemon relays events to %d followers already", followers)
-	}
-	limit := maxQueries
+	limit, followerLimit := maxQueries, maxFollowers
 	if !s.user.IsRoot() {
 		limit -= rootQueries
+		followerLimit -= rootFollowers
+	}
+	if s.follows && followers >= followerLimit {
+		return gulmerr.New(gulmerr.ErrLimit, "node daemon relays events to %d followers already", followers)
 	}
 	if own >= maxUserQueries || len(r.running) >= limit {
 		return gulmerr.New(gulmerr.ErrLimit, "node daemon relays %d queries already, %d of them for this user", len(r.running), own)

@@ -2,16 +2,21 @@ package programs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
 
 // retryPeriod is the pause before another attempt to end a session.
 const retryPeriod = 200 * time.Millisecond
+
+// maxHoldPause is the longest pause before another attempt to hand a minimum hold to the servers.
+const maxHoldPause = time.Minute
 
 // Restore takes over the programs of the process that ran before.
 func (p *Programs) Restore() {
@@ -84,7 +89,7 @@ func (p *Programs) end(r *Record) {
 	if !p.awaitHold(r) {
 		return
 	}
-	for {
+	for pause := time.Duration(0); ; {
 		err := p.EndSession(p.ctx, r)
 		if err == nil {
 			if !p.hasLoggedOut(r) {
@@ -97,10 +102,20 @@ func (p *Programs) end(r *Record) {
 		case r.unconfirmed <- err:
 		default:
 		}
-		if !p.Pause(retryPeriod) {
+		pause = pauseAfterLogout(err, pause, p.holdLeft(r))
+		if !p.Pause(pause) {
 			return
 		}
 	}
+}
+
+// pauseAfterLogout returns the pause after a failed logout, given the one before. If the servers have no room for a minimum hold, the session
+// keeps the lock until the hold is over. A user may have thousands of these, whose attempts must not use up the calls of the node.
+func pauseAfterLogout(err error, last, holdLeft time.Duration) time.Duration {
+	if !errors.Is(gulmerr.FromStatus(err), gulmerr.ErrLimit) {
+		return retryPeriod
+	}
+	return max(retryPeriod, min(4*last, holdLeft, maxHoldPause))
 }
 
 // endAgent deals with a FenceNode program that has ended without a logout. It never ends the session, which would release its locks.

@@ -94,7 +94,7 @@ func TestCheck_spellings(t *testing.T) {
 		{`watchdog = "yes"`, rejected, "is not a device"},
 		{`state_dir = "state"`, rejected, "absolute path"},
 		{`kernel_dlm = "false"`, good, "kernel_dlm = false"},
-		{`kernel_dlm = 0`, good, "kernel_dlm = false"},
+		{`kernel_dlm = 0`, rejected, "true or false"},
 		{`kernel_dlm = ""`, rejected, "true or false"},
 		{`kernel_dlm = "no"`, rejected, "true or false"},
 		{`kernel_dlm = False`, rejected, "key = true"},

@@ -13,7 +13,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 )
 
-// TestMinHold_OlderDaemon: smallDaemon has only the services of release 0.1.0.
+// TestMinHold_OlderDaemon: smallDaemon does not know the call Hold.
 func TestMinHold_OlderDaemon(t *testing.T) {
 	t.Setenv("GULM_SOCKET", os.Getenv("GULM_SOCKET")) // startMachine changes it
 	stop, err := startMachine()

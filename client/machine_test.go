@@ -122,6 +122,7 @@ func startMachine() (stop func(), err error) {
 	forward := grpc.NewServer()
 	gulmv1.RegisterCoreServiceServer(forward, d)
 	gulmv1.RegisterLockServiceServer(forward, d)
+	gulmv1.RegisterLocalServiceServer(forward, d)
 	go func() { _ = forward.Serve(socket) }()
 	return func() {
 		forward.Stop()
@@ -136,6 +137,7 @@ func startMachine() (stop func(), err error) {
 type smallDaemon struct {
 	gulmv1.UnimplementedCoreServiceServer
 	gulmv1.UnimplementedLockServiceServer
+	gulmv1.UnimplementedLocalServiceServer
 	node  *session.Node
 	dir   string
 	core  gulmv1.CoreServiceClient
@@ -157,6 +159,18 @@ func (d *smallDaemon) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gul
 
 func (d *smallDaemon) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {
 	return d.core.Logout(ctx, req)
+}
+
+func (d *smallDaemon) AddJob(_ context.Context, req *gulmv1.AddJobRequest) (*gulmv1.AddJobReply, error) {
+	return &gulmv1.AddJobReply{Job: hex.EncodeToString(req.GetLoginId()), NoCgroup: "test", EnforcesTerms: true}, nil
+}
+
+func (d *smallDaemon) JobStarted(context.Context, *gulmv1.JobStartedRequest) (*gulmv1.JobStartedReply, error) {
+	return &gulmv1.JobStartedReply{}, nil
+}
+
+func (d *smallDaemon) KillJob(context.Context, *gulmv1.KillJobRequest) (*gulmv1.KillJobReply, error) {
+	return &gulmv1.KillJobReply{}, nil
 }
 
 func (d *smallDaemon) Nodes(ctx context.Context, req *gulmv1.NodesRequest) (*gulmv1.NodesReply, error) {

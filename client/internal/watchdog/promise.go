@@ -101,7 +101,7 @@ func isPinned(err error) bool { return errors.Is(gulmerr.FromStatus(err), gulmer
 
 // formerTimeout returns the longest timeout that the servers accept without dropping a pin, 0 if they know none.
 func formerTimeout(known *gulmv1.KnownWatchdog) time.Duration {
-	ms, pinned := known.GetWatchdogMs(), known.GetPinnedMs()
+	ms, pinned := names.DecodeWatchdog(known.GetWatchdogMs()).ResetMs, known.GetPinnedMs()
 	return time.Duration(names.WatchdogTimeout(min(cmp.Or(ms, pinned), cmp.Or(pinned, ms)))) * time.Millisecond
 }
 
@@ -154,7 +154,8 @@ func (n promiser) agreeOnTimeout(ctx context.Context, known *gulmv1.KnownWatchdo
 	p, pinned := promiseOf(n.cfg.Timeout, idle), known.GetPinnedMs()
 	isLimited := pinned > 0 && (idle || p.ms > pinned)
 	// The servers rely on the timeout of the process before. A longer one must not take effect until they know it.
-	if !isLimited && known.GetWatchdogMs() > 0 && known.GetWatchdogMs() < p.ms {
+	former := names.DecodeWatchdog(known.GetWatchdogMs())
+	if isLonger := former.IsArmed() && former.ResetMs < p.ms; isLonger && !isLimited {
 		_, err := n.announce(ctx, p)
 		if !isPinned(err) {
 			return n.cfg.Timeout, idle, err

@@ -33,10 +33,11 @@ func (w *world) counted() (n uint64) {
 	return n
 }
 
-// makeMaster makes a server the master by clean restarts of the others.
+// makeMaster makes a server the master by clean restarts of the others. Under load it is chance which standby has the longer log, and
+// only every second restart can choose this one.
 func (w *world) makeMaster(server string, levels map[string]uint32) {
 	w.t.Helper()
-	for range 10 {
+	for range 60 {
 		master := w.Master()
 		if master == server {
 			return

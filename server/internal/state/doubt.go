@@ -120,15 +120,6 @@ func (d *Doubt) SeenUpTo(term, index uint64) (seen uint64, known bool) {
 	return d.BeforeIndex, false
 }
 
-// Follows reports whether this log, as it was before the doubt, has an earlier doubt, or ends before it.
-// Otherwise it has entries that were lost then, and have come back: index is the last one before the
-// earlier doubt, and term the one that was won in it.
-//
-// Deprecated: State.Lacks judges all that a session has seen.
-func (d *Doubt) Follows(term, index uint64) bool {
-	return d.BeforeTerm >= term || d.BeforeIndex <= index
-}
-
 // numbersPerTerm is more than the tokens, or sessions, that a cluster can give in a millisecond.
 const numbersPerTerm = 1 << 12
 

@@ -91,15 +91,6 @@ func TestDoubt_seenUpTo(t *testing.T) {
 	}
 }
 
-func TestDoubt_Follows(t *testing.T) {
-	d := state.Doubt{BeforeTerm: 5, BeforeIndex: 20}
-	for earlier, want := range map[[2]uint64]bool{{5, 10}: true, {6, 20}: true, {6, 19}: false} {
-		if got := d.Follows(earlier[0], earlier[1]); got != want {
-			t.Errorf("doubt of term %d after index %d: %v", earlier[0], earlier[1], got)
-		}
-	}
-}
-
 // TestDoubt_forgottenNode: a node that is not logged in may hold something that was forgotten. It
 // can be expired and fenced, or acknowledged.
 func TestDoubt_forgottenNode(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/member"
 )
 
@@ -53,12 +52,8 @@ func (t *Doubt) unaccounted(s *state.State) []string {
 
 // isSettled reports whether a node was fenced or acknowledged since the newest doubt began.
 func isSettled(s *state.State, node string) bool {
-	if _, settled := slices.BinarySearch(s.Doubt().Settled, node); !settled {
-		return false
-	}
-	// At lower levels the state also lists a node whose login it has taken for a reboot.
-	n, _ := s.Members().Node(node)
-	return s.Level() >= codec.Level(state.FoundAhead{}) || n.State != member.LoggedIn && n.State != member.Expired
+	_, settled := slices.BinarySearch(s.Doubt().Settled, node)
+	return settled
 }
 
 // isAccounted reports whether a node holds nothing that the servers have lost: it is settled, has reported and all its

@@ -196,7 +196,7 @@ func Handshake(server gulmv1.LockService_SessionClient, session Session, addr st
 		return nil, gulmerr.New(gulmerr.ErrVersion, "first message of server %s has no field attached", addr)
 	case first.GetAttached().GetTerm() < attach.GetAttach().GetSeenTerm():
 		return nil, route.ErrBehind
-	case first.GetAttached().GetApplied() < attach.GetConfirmed(), first.GetAttached().GetLost():
+	case first.GetAttached().GetApplied() < attach.GetConfirmed():
 		return nil, route.ErrBehind
 	case first.GetAttached().GetExpiryMs() == 0: // an application of an older node daemon has not seen the level at its login
 		return nil, errOldServer

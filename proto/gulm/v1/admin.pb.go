@@ -196,7 +196,7 @@ type StatusReply struct {
 	UptimeMs   int64  `protobuf:"varint,19,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
 	Version    string `protobuf:"bytes,20,opt,name=version,proto3" json:"version,omitempty"`
 	Durability string `protobuf:"bytes,21,opt,name=durability,proto3" json:"durability,omitempty"`
-	// The texts of `waits`. Older servers send only these.
+	// The texts of `waits`.
 	WaitingFor []string `protobuf:"bytes,22,rep,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
 	// Everything that the cluster waits for, the limits that it has reached, and its degraded states.
 	Waits []*Wait `protobuf:"bytes,130,rep,name=waits,proto3" json:"waits,omitempty"`
@@ -210,10 +210,9 @@ type StatusReply struct {
 	Breaker *Breaker `protobuf:"bytes,60,opt,name=breaker,proto3" json:"breaker,omitempty"`
 	// Counters of this process, by name; they begin at 0 when it starts.
 	Counters map[string]uint64 `protobuf:"bytes,61,rep,name=counters,proto3" json:"counters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// Why this server and others refuse each other at the moment, one sentence for each pair. Tools up to release 0.4.0
-	// read it, so the form is fixed: "lock servers A and B refuse each other: REASON", with the names in order.
+	// Why this server and others refuse each other at the moment, one sentence for each pair.
 	Refusals []string `protobuf:"bytes,80,rep,name=refusals,proto3" json:"refusals,omitempty"`
-	// The same reasons by the name of the other server. Servers up to release 0.4.0 send none.
+	// The same reasons by the name of the other server.
 	RefusalReasons map[string]string `protobuf:"bytes,211,rep,name=refusal_reasons,json=refusalReasons,proto3" json:"refusal_reasons,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// True if this server is the master and grants nothing, since committed entries may be lost.
 	InDoubt bool `protobuf:"varint,81,opt,name=in_doubt,json=inDoubt,proto3" json:"in_doubt,omitempty"`
@@ -241,7 +240,7 @@ type StatusReply struct {
 	DataLost bool `protobuf:"varint,162,opt,name=data_lost,json=dataLost,proto3" json:"data_lost,omitempty"`
 	// See LoginReply.cluster_lease_ms.
 	ClusterLeaseMs int64 `protobuf:"varint,180,opt,name=cluster_lease_ms,json=clusterLeaseMs,proto3" json:"cluster_lease_ms,omitempty"`
-	// Absent in development mode, and from release 0.3.0.
+	// Absent in development mode.
 	Revocations *RevocationStatus `protobuf:"bytes,190,opt,name=revocations,proto3" json:"revocations,omitempty"`
 	// Nodes with an event job_killed or job_lost in the last hour. Empty for a caller that may not read events.
 	KilledJobNodes []string `protobuf:"bytes,210,rep,name=killed_job_nodes,json=killedJobNodes,proto3" json:"killed_job_nodes,omitempty"`
@@ -2687,7 +2686,7 @@ type FenceLedger struct {
 	WaitsFor string `protobuf:"bytes,9,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	// Milliseconds since the node expired, by the master's clock.
 	AgeMs int64 `protobuf:"varint,10,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
-	// A lease takes the place of the pending fence. Servers up to release 0.4.0 do not set it.
+	// A lease takes the place of the pending fence.
 	AwaitsLease   bool `protobuf:"varint,11,opt,name=awaits_lease,json=awaitsLease,proto3" json:"awaits_lease,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -92,7 +92,7 @@ const (
 	// No watchdog is armed. This voids those of all sessions of the incarnation.
 	WatchdogUse_WATCHDOG_USE_WITHDRAWN WatchdogUse = 4
 	// The same, for an operator's pause of fencing: NOT_PENDING without one. After a reply with KnownWatchdog.withdrawal the
-	// node may feed its watchdog without acknowledgements. It needs level 4.
+	// node may feed its watchdog without acknowledgements.
 	WatchdogUse_WATCHDOG_USE_PAUSING WatchdogUse = 5
 	// The same, from a node that already does so.
 	WatchdogUse_WATCHDOG_USE_PAUSED WatchdogUse = 6
@@ -494,7 +494,7 @@ type LocateReply struct {
 	Master *ServerAddress `protobuf:"bytes,4,opt,name=master,proto3" json:"master,omitempty"`
 	// All configured servers in rank order.
 	Servers []*ServerAddress `protobuf:"bytes,5,rep,name=servers,proto3" json:"servers,omitempty"`
-	// The level of the cluster as this server knows it; 0 from servers of release 0.1.0.
+	// The level of the cluster as this server knows it.
 	Level uint32 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`
 	// This standby cannot connect to the master's client port, so another one is the better way to the master.
 	CannotForward bool `protobuf:"varint,7,opt,name=cannot_forward,json=cannotForward,proto3" json:"cannot_forward,omitempty"`
@@ -617,7 +617,7 @@ type LoginRequest struct {
 	// increase it. 86399999 withdraws the watchdogs of the incarnation below level 2.
 	// Any other odd number says that the node asks for WATCHDOG_USE_FEED_IDLE, also below level 2.
 	WatchdogMs int64 `protobuf:"varint,50,opt,name=watchdog_ms,json=watchdogMs,proto3" json:"watchdog_ms,omitempty"`
-	// Counts from level 2 on; see LoginReply.watchdog.
+	// See LoginReply.watchdog.
 	WatchdogUse WatchdogUse `protobuf:"varint,51,opt,name=watchdog_use,json=watchdogUse,proto3,enum=gulm.v1.WatchdogUse" json:"watchdog_use,omitempty"`
 	// The KnownWatchdog.withdrawal that this login ends. The node has stopped feeding its watchdog without acknowledgements.
 	EndsWithdrawal uint64 `protobuf:"varint,180,opt,name=ends_withdrawal,json=endsWithdrawal,proto3" json:"ends_withdrawal,omitempty"`
@@ -647,7 +647,7 @@ type LoginRequest struct {
 	// numbers go on.
 	TakesOver bool         `protobuf:"varint,26,opt,name=takes_over,json=takesOver,proto3" json:"takes_over,omitempty"`
 	Machine   *MachineSeen `protobuf:"bytes,170,opt,name=machine,proto3" json:"machine,omitempty"`
-	// Set if the session runs one job under the first lock that it requests. For monitoring only; ignored below level 4.
+	// Set if the session runs one job under the first lock that it requests. For monitoring only.
 	Job           JobWait `protobuf:"varint,190,opt,name=job,proto3,enum=gulm.v1.JobWait" json:"job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -814,7 +814,7 @@ type KnownWatchdog struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// See LoginRequest.watchdog_ms.
 	WatchdogMs int64 `protobuf:"varint,1,opt,name=watchdog_ms,json=watchdogMs,proto3" json:"watchdog_ms,omitempty"`
-	// The use that the login had: WATCHDOG_USE_RAISE below level 2.
+	// The use that the login had.
 	Use WatchdogUse `protobuf:"varint,2,opt,name=use,proto3,enum=gulm.v1.WatchdogUse" json:"use,omitempty"`
 	// Names the session's newest withdrawal for a pause, 0 if none lasts. The servers ignore the watchdog_ms of a login that
 	// lacks this number in ends_withdrawal: it may have been sent before the withdrawal.
@@ -1011,8 +1011,7 @@ type LoginReply struct {
 	Node    string `protobuf:"bytes,8,opt,name=node,proto3" json:"node,omitempty"`
 	// The session of the node daemon that forwards this one, set by the daemon. The daemon keeps a
 	// file beside its socket with the time of the session's newest acknowledged heartbeat.
-	Daemon uint64 `protobuf:"varint,9,opt,name=daemon,proto3" json:"daemon,omitempty"`
-	// Not set by servers of release 0.1.0.
+	Daemon   uint64         `protobuf:"varint,9,opt,name=daemon,proto3" json:"daemon,omitempty"`
 	Watchdog *KnownWatchdog `protobuf:"bytes,10,opt,name=watchdog,proto3" json:"watchdog,omitempty"`
 	// As in LogoutReply. Set only for WATCHDOG_USE_FEED_IDLE.
 	NoOrphans bool `protobuf:"varint,11,opt,name=no_orphans,json=noOrphans,proto3" json:"no_orphans,omitempty"`
@@ -1162,7 +1161,7 @@ type LogoutRequest struct {
 	// For the node daemon: the session lasts until the caller's jobs, and all processes with its lock descriptor, have exited.
 	// The reply does not wait for that.
 	AfterJobs bool `protobuf:"varint,6,opt,name=after_jobs,json=afterJobs,proto3" json:"after_jobs,omitempty"`
-	// From the node daemon: a Login with this login_id is unanswered. From level 5 on it gets NO_SESSION if it arrives later.
+	// From the node daemon: a Login with this login_id is unanswered. It gets NO_SESSION if it arrives later.
 	LoginUnanswered bool `protobuf:"varint,7,opt,name=login_unanswered,json=loginUnanswered,proto3" json:"login_unanswered,omitempty"`
 	// From the node daemon, and only in a leases-only cluster: the rest of a finished job's minimum hold time, for which
 	// the servers retain its locks. MAX_SESSIONS while they keep that many holds.
@@ -1475,9 +1474,9 @@ type NodesRequest struct {
 	Lockspace []byte `protobuf:"bytes,1,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
 	// If set, the reply lists no nodes, and has fence_stops for the node of this name.
 	FenceOf string `protobuf:"bytes,2,opt,name=fence_of,json=fenceOf,proto3" json:"fence_of,omitempty"`
-	// With lockspace: only these members, up to 256, and their nodes as if those had no other sessions. Older servers ignore it.
+	// With lockspace: only these members, up to 256, and their nodes as if those had no other sessions.
 	Sessions []uint64 `protobuf:"varint,3,rep,packed,name=sessions,proto3" json:"sessions,omitempty"`
-	// Without lockspace: if a node has this name, only that one. Older servers ignore it.
+	// Without lockspace: if a node has this name, only that one.
 	Node          string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1546,7 +1545,7 @@ type NodesReply struct {
 	Nodes []*Node                `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// The node of NodesRequest.fence_of has fence methods, and each of them stops the machine.
 	FenceStops bool `protobuf:"varint,2,opt,name=fence_stops,json=fenceStops,proto3" json:"fence_stops,omitempty"`
-	// The sessions that have joined NodesRequest.lockspace. Empty from older servers.
+	// The sessions that have joined NodesRequest.lockspace.
 	Members       []uint64 `protobuf:"varint,3,rep,packed,name=members,proto3" json:"members,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1655,9 +1654,8 @@ type Node struct {
 	PowerOnOwed bool      `protobuf:"varint,90,opt,name=power_on_owed,json=powerOnOwed,proto3" json:"power_on_owed,omitempty"`
 	Departure   Departure `protobuf:"varint,150,opt,name=departure,proto3,enum=gulm.v1.Departure" json:"departure,omitempty"`
 	// It is expired or ahead_of_log, and the configuration has no fence method for it.
-	NoFenceMethod bool `protobuf:"varint,160,opt,name=no_fence_method,json=noFenceMethod,proto3" json:"no_fence_method,omitempty"`
-	// Servers up to release 0.3.0 set none of the next three.
-	Watchdog WatchdogState `protobuf:"varint,180,opt,name=watchdog,proto3,enum=gulm.v1.WatchdogState" json:"watchdog,omitempty"`
+	NoFenceMethod bool          `protobuf:"varint,160,opt,name=no_fence_method,json=noFenceMethod,proto3" json:"no_fence_method,omitempty"`
+	Watchdog      WatchdogState `protobuf:"varint,180,opt,name=watchdog,proto3,enum=gulm.v1.WatchdogState" json:"watchdog,omitempty"`
 	// Each of its fence methods waits for its watchdog.
 	OnlyWatchdog bool `protobuf:"varint,181,opt,name=only_watchdog,json=onlyWatchdog,proto3" json:"only_watchdog,omitempty"`
 	// One of its fence methods is SBD. A pause of fencing does not affect the watchdog of sbd.

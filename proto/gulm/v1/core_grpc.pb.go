@@ -52,7 +52,7 @@ type CoreServiceClient interface {
 	// The stream of a receiver that is too slow ends with LIMIT.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchReply], error)
 	// ReportKill records the event job_killed for the node of a session. A node daemon calls it, and does not offer it on its
-	// sockets. Errors: NOT_MASTER, NO_SESSION, NODE_EXPIRED, PERMISSION, VERSION (the cluster is below level 4).
+	// sockets. Errors: NOT_MASTER, NO_SESSION, NODE_EXPIRED, PERMISSION.
 	ReportKill(ctx context.Context, in *ReportKillRequest, opts ...grpc.CallOption) (*ReportKillReply, error)
 }
 
@@ -155,7 +155,7 @@ type CoreServiceServer interface {
 	// The stream of a receiver that is too slow ends with LIMIT.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchReply]) error
 	// ReportKill records the event job_killed for the node of a session. A node daemon calls it, and does not offer it on its
-	// sockets. Errors: NOT_MASTER, NO_SESSION, NODE_EXPIRED, PERMISSION, VERSION (the cluster is below level 4).
+	// sockets. Errors: NOT_MASTER, NO_SESSION, NODE_EXPIRED, PERMISSION.
 	ReportKill(context.Context, *ReportKillRequest) (*ReportKillReply, error)
 	mustEmbedUnimplementedCoreServiceServer()
 }

@@ -124,14 +124,14 @@ const (
 	Op_OP_RANGE_LOCK Op = 8
 	// Unlocks the bytes of the range that the owner holds.
 	Op_OP_RANGE_UNLOCK Op = 9
-	// GRANTED if the range is free, else TRY_FAILED with `conflicts`. From level 2 on, GRANTED for a file that is delegated
+	// GRANTED if the range is free, else TRY_FAILED with `conflicts`. GRANTED for a file that is delegated
 	// to the session has a `number`: the session may serve one range less than that in the lockspace, besides the first of each file.
 	Op_OP_RANGE_TEST Op = 10
 	// Unlocks all ranges of the owner in the file, and cancels its requests there; without a
 	// name, in all files of the lockspace.
 	Op_OP_RANGE_CLOSE Op = 11
 	// Answers a blocking callback for `lock`, which was taken with FLAG_CACHED: it is in use, and will be
-	// unlocked. NOTED. Requests with FLAG_NOQUEUE that wait for the answer are refused. From level 2 on, FLAG_CACHED
+	// unlocked. NOTED. Requests with FLAG_NOQUEUE that wait for the answer are refused. FLAG_CACHED
 	// revokes that answer.
 	Op_OP_IN_USE Op = 12
 	// Views of a lockspace under POLICY_FENCE, see ViewEvent. ENTER_VIEW makes the session a member: NOTED.
@@ -155,7 +155,7 @@ const (
 	// NOT_FENCED until the node's fence has succeeded, UNKNOWN_NODE, and NOT_RECOVERING
 	// in a lockspace with journals, whose recovery releases the locks.
 	Op_OP_DROP Op = 17
-	// From level 3 on: reserve room for so many reports as `owner` says under the delegation of inodes `lock`, in place of an earlier
+	// Reserve room for so many reports as `owner` says under the delegation of inodes `lock`, in place of an earlier
 	// reservation. NOTED, and `number` says how many more locks the session may report in the lockspace without asking. Without room it is
 	// refused with MAX_LOCKS or MAX_RESOURCES; with FLAG_NOQUEUE, if no request waits for the reports, the recall ends instead, with
 	// TRY_FAILED. FLAG_RECOVERY, here or on a waiting request, has the limits of a journal replay.
@@ -550,14 +550,10 @@ type SessionRequest struct {
 	// With a heartbeat of a node daemon: the sessions of its programs that are stopped, up to 1024, for
 	// display.
 	Stopped []uint64 `protobuf:"varint,67,rep,packed,name=stopped,proto3" json:"stopped,omitempty"`
-	// The answer to SessionReply.report.
-	Holdings *Holdings `protobuf:"bytes,66,opt,name=holdings,proto3" json:"holdings,omitempty"`
 	// Of a node daemon: its programs, with `attach`, and with each heartbeat while Attached.doubt.
 	Programs *Programs `protobuf:"bytes,68,opt,name=programs,proto3" json:"programs,omitempty"`
-	// Of a node daemon, whenever it sends `programs`. Servers after release 0.3.0 read it only if `machine` is missing.
-	Vouch *Vouch `protobuf:"bytes,80,opt,name=vouch,proto3" json:"vouch,omitempty"`
 	// With `attach`, and with each heartbeat while Attached.doubt; not from a program. Without it the servers judge the
-	// machine by the position in `attach`, and by `vouch`.
+	// machine by the position in `attach`, or answer VERSION if there is `programs`.
 	Machine *MachineSeen `protobuf:"bytes,150,opt,name=machine,proto3" json:"machine,omitempty"`
 	// With a heartbeat: the lock servers that do not answer on all their addresses, and of a node daemon the other members
 	// of its kernel lockspaces, up to 64. They are only in the master's memory.
@@ -653,23 +649,9 @@ func (x *SessionRequest) GetStopped() []uint64 {
 	return nil
 }
 
-func (x *SessionRequest) GetHoldings() *Holdings {
-	if x != nil {
-		return x.Holdings
-	}
-	return nil
-}
-
 func (x *SessionRequest) GetPrograms() *Programs {
 	if x != nil {
 		return x.Programs
-	}
-	return nil
-}
-
-func (x *SessionRequest) GetVouch() *Vouch {
-	if x != nil {
-		return x.Vouch
 	}
 	return nil
 }
@@ -1038,177 +1020,6 @@ func (x *Programs) GetSessions() []uint64 {
 	return nil
 }
 
-// Vouch says up to where in the log the holders on a machine have got replies and events, for those that cannot
-// attach. A missing position is unknown.
-type Vouch struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// Earlier processes of the node daemon, and programs that have left locks to their successors.
-	Left *Position `protobuf:"bytes,1,opt,name=left,proto3" json:"left,omitempty"`
-	// With heartbeats only. From then on the daemon passes on no reply or event of an earlier term.
-	Programs      []*ProgramSeen `protobuf:"bytes,2,rep,name=programs,proto3" json:"programs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Vouch) Reset() {
-	*x = Vouch{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[5]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Vouch) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Vouch) ProtoMessage() {}
-
-func (x *Vouch) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[5]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Vouch.ProtoReflect.Descriptor instead.
-func (*Vouch) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{5}
-}
-
-func (x *Vouch) GetLeft() *Position {
-	if x != nil {
-		return x.Left
-	}
-	return nil
-}
-
-func (x *Vouch) GetPrograms() []*ProgramSeen {
-	if x != nil {
-		return x.Programs
-	}
-	return nil
-}
-
-// ProgramSeen is what a node daemon has passed on to a program.
-type ProgramSeen struct {
-	state   protoimpl.MessageState `protogen:"open.v1"`
-	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
-	Seen    *Position              `protobuf:"bytes,2,opt,name=seen,proto3" json:"seen,omitempty"`
-	// For display, since the servers may have lost the login.
-	Name          string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ProgramSeen) Reset() {
-	*x = ProgramSeen{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ProgramSeen) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ProgramSeen) ProtoMessage() {}
-
-func (x *ProgramSeen) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ProgramSeen.ProtoReflect.Descriptor instead.
-func (*ProgramSeen) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *ProgramSeen) GetSession() uint64 {
-	if x != nil {
-		return x.Session
-	}
-	return 0
-}
-
-func (x *ProgramSeen) GetSeen() *Position {
-	if x != nil {
-		return x.Seen
-	}
-	return nil
-}
-
-func (x *ProgramSeen) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-// Position is a log index, and the term of the master that has sent it.
-type Position struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
-	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Position) Reset() {
-	*x = Position{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Position) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Position) ProtoMessage() {}
-
-func (x *Position) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Position.ProtoReflect.Descriptor instead.
-func (*Position) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *Position) GetTerm() uint64 {
-	if x != nil {
-		return x.Term
-	}
-	return 0
-}
-
-func (x *Position) GetIndex() uint64 {
-	if x != nil {
-		return x.Index
-	}
-	return 0
-}
-
 // Attach binds the stream to a session and requests the events since `seen_index`.
 type Attach struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -1227,7 +1038,7 @@ type Attach struct {
 	// Replies or events came after seen_index, in a message without an index.
 	SeenMore bool `protobuf:"varint,8,opt,name=seen_more,json=seenMore,proto3" json:"seen_more,omitempty"`
 	// The process has taken the session over and knows none of its locks yet. It gets SessionReply.settled in place of
-	// their repeated grants, except with Attached.doubt or Attached.lost and from older servers.
+	// their repeated grants, except with Attached.doubt.
 	ListSettled   bool `protobuf:"varint,9,opt,name=list_settled,json=listSettled,proto3" json:"list_settled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1235,7 +1046,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[8]
+	mi := &file_gulm_v1_lock_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1247,7 +1058,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[8]
+	mi := &file_gulm_v1_lock_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1260,7 +1071,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Attach) GetSession() uint64 {
@@ -1326,155 +1137,15 @@ func (x *Attach) GetListSettled() bool {
 	return false
 }
 
-// Holdings are what a session holds and waits for. Only servers up to release 0.3.0 ask for them.
-type Holdings struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Locks []*HeldLock            `protobuf:"bytes,1,rep,name=locks,proto3" json:"locks,omitempty"`
-	// Term and index of the newest event, or answer other than a refusal, that is about something
-	// else than a lock: a lockspace, a mount, a byte range.
-	OthersTerm  uint64 `protobuf:"varint,2,opt,name=others_term,json=othersTerm,proto3" json:"others_term,omitempty"`
-	OthersIndex uint64 `protobuf:"varint,3,opt,name=others_index,json=othersIndex,proto3" json:"others_index,omitempty"`
-	// The doubts of which the servers have told the session, without those that a newer one with a
-	// lower index stands for.
-	Doubts []*Doubt `protobuf:"bytes,4,rep,name=doubts,proto3" json:"doubts,omitempty"`
-	// No other message follows.
-	Last          bool `protobuf:"varint,5,opt,name=last,proto3" json:"last,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Holdings) Reset() {
-	*x = Holdings{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[9]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Holdings) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Holdings) ProtoMessage() {}
-
-func (x *Holdings) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[9]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Holdings.ProtoReflect.Descriptor instead.
-func (*Holdings) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{9}
-}
-
-func (x *Holdings) GetLocks() []*HeldLock {
-	if x != nil {
-		return x.Locks
-	}
-	return nil
-}
-
-func (x *Holdings) GetOthersTerm() uint64 {
-	if x != nil {
-		return x.OthersTerm
-	}
-	return 0
-}
-
-func (x *Holdings) GetOthersIndex() uint64 {
-	if x != nil {
-		return x.OthersIndex
-	}
-	return 0
-}
-
-func (x *Holdings) GetDoubts() []*Doubt {
-	if x != nil {
-		return x.Doubts
-	}
-	return nil
-}
-
-func (x *Holdings) GetLast() bool {
-	if x != nil {
-		return x.Last
-	}
-	return false
-}
-
-// Doubt is a term before which the servers may have lost entries, and the last log index before it.
-type Doubt struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
-	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Doubt) Reset() {
-	*x = Doubt{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[10]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Doubt) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Doubt) ProtoMessage() {}
-
-func (x *Doubt) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[10]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Doubt.ProtoReflect.Descriptor instead.
-func (*Doubt) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{10}
-}
-
-func (x *Doubt) GetTerm() uint64 {
-	if x != nil {
-		return x.Term
-	}
-	return 0
-}
-
-func (x *Doubt) GetIndex() uint64 {
-	if x != nil {
-		return x.Index
-	}
-	return 0
-}
-
-// HeldLock is a lock, or a request for one, of a session.
+// HeldLock is a granted lock of a session.
 type HeldLock struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Lock  uint64                 `protobuf:"varint,1,opt,name=lock,proto3" json:"lock,omitempty"`
-	// What is held, NL for nothing.
-	Mode Mode `protobuf:"varint,2,opt,name=mode,proto3,enum=gulm.v1.Mode" json:"mode,omitempty"`
-	// A request for the lock, or for another mode, waits. A client that leaves this out for a conversion gets the lock
-	// back as differing, and so can tell an earlier conversion from its own.
-	Waits bool `protobuf:"varint,3,opt,name=waits,proto3" json:"waits,omitempty"`
-	// The resource, since the number of a lock may be used again. Older clients send neither, and the servers send
-	// only the lockspace.
+	Mode  Mode                   `protobuf:"varint,2,opt,name=mode,proto3,enum=gulm.v1.Mode" json:"mode,omitempty"`
+	// The resource.
 	Lockspace uint32 `protobuf:"varint,4,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
 	Name      []byte `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`
-	// SessionReply.settled only, which also has the name: the token of the newest grant.
+	// The token of the newest grant.
 	Token         uint64 `protobuf:"varint,6,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1482,7 +1153,7 @@ type HeldLock struct {
 
 func (x *HeldLock) Reset() {
 	*x = HeldLock{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[11]
+	mi := &file_gulm_v1_lock_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1494,7 +1165,7 @@ func (x *HeldLock) String() string {
 func (*HeldLock) ProtoMessage() {}
 
 func (x *HeldLock) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[11]
+	mi := &file_gulm_v1_lock_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1507,7 +1178,7 @@ func (x *HeldLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldLock.ProtoReflect.Descriptor instead.
 func (*HeldLock) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HeldLock) GetLock() uint64 {
@@ -1522,13 +1193,6 @@ func (x *HeldLock) GetMode() Mode {
 		return x.Mode
 	}
 	return Mode_MODE_NL
-}
-
-func (x *HeldLock) GetWaits() bool {
-	if x != nil {
-		return x.Waits
-	}
-	return false
 }
 
 func (x *HeldLock) GetLockspace() uint32 {
@@ -1614,7 +1278,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[12]
+	mi := &file_gulm_v1_lock_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1626,7 +1290,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[12]
+	mi := &file_gulm_v1_lock_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1639,7 +1303,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Request) GetSeq() uint64 {
@@ -1830,7 +1494,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[13]
+	mi := &file_gulm_v1_lock_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1506,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[13]
+	mi := &file_gulm_v1_lock_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1519,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Reply) GetSeq() uint64 {
@@ -1953,7 +1617,7 @@ type RangePosition struct {
 
 func (x *RangePosition) Reset() {
 	*x = RangePosition{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	mi := &file_gulm_v1_lock_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1965,7 +1629,7 @@ func (x *RangePosition) String() string {
 func (*RangePosition) ProtoMessage() {}
 
 func (x *RangePosition) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	mi := &file_gulm_v1_lock_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1978,7 +1642,7 @@ func (x *RangePosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangePosition.ProtoReflect.Descriptor instead.
 func (*RangePosition) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RangePosition) GetStart() uint64 {
@@ -2016,7 +1680,7 @@ type Holder struct {
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[15]
+	mi := &file_gulm_v1_lock_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +1692,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[15]
+	mi := &file_gulm_v1_lock_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +1705,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Holder) GetNode() string {
@@ -2105,7 +1769,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[16]
+	mi := &file_gulm_v1_lock_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2117,7 +1781,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[16]
+	mi := &file_gulm_v1_lock_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2130,7 +1794,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Event) GetLock() uint64 {
@@ -2210,9 +1874,6 @@ type SessionReply struct {
 	Shed bool `protobuf:"varint,15,opt,name=shed,proto3" json:"shed,omitempty"`
 	// With `shed`: a cache that is expensive to drop, such as a kernel's, may stay if it has fewer locks than this.
 	ShedAbove uint64 `protobuf:"varint,50,opt,name=shed_above,json=shedAbove,proto3" json:"shed_above,omitempty"`
-	// Only from servers up to release 0.3.0, before `attached`: the session has seen entries that the servers have lost. It
-	// sends its holdings. If it holds something that the servers do not know, its node is expired.
-	Report bool `protobuf:"varint,41,opt,name=report,proto3" json:"report,omitempty"`
 	// All lock servers, once at the beginning of a stream and again when they change; else empty.
 	Servers []*ServerAddress `protobuf:"bytes,42,rep,name=servers,proto3" json:"servers,omitempty"`
 	// With `servers`: how the kernels' DLM shares its locks.
@@ -2236,7 +1897,7 @@ type SessionReply struct {
 
 func (x *SessionReply) Reset() {
 	*x = SessionReply{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[17]
+	mi := &file_gulm_v1_lock_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2248,7 +1909,7 @@ func (x *SessionReply) String() string {
 func (*SessionReply) ProtoMessage() {}
 
 func (x *SessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[17]
+	mi := &file_gulm_v1_lock_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2261,7 +1922,7 @@ func (x *SessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionReply.ProtoReflect.Descriptor instead.
 func (*SessionReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{17}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SessionReply) GetReplies() []*Reply {
@@ -2325,13 +1986,6 @@ func (x *SessionReply) GetShedAbove() uint64 {
 		return x.ShedAbove
 	}
 	return 0
-}
-
-func (x *SessionReply) GetReport() bool {
-	if x != nil {
-		return x.Report
-	}
-	return false
 }
 
 func (x *SessionReply) GetServers() []*ServerAddress {
@@ -2401,7 +2055,7 @@ type JournalEvent struct {
 
 func (x *JournalEvent) Reset() {
 	*x = JournalEvent{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[18]
+	mi := &file_gulm_v1_lock_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2413,7 +2067,7 @@ func (x *JournalEvent) String() string {
 func (*JournalEvent) ProtoMessage() {}
 
 func (x *JournalEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[18]
+	mi := &file_gulm_v1_lock_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2426,7 +2080,7 @@ func (x *JournalEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalEvent.ProtoReflect.Descriptor instead.
 func (*JournalEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{18}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JournalEvent) GetKind() JournalEventKind {
@@ -2488,7 +2142,7 @@ type ViewEvent struct {
 
 func (x *ViewEvent) Reset() {
 	*x = ViewEvent{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[19]
+	mi := &file_gulm_v1_lock_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2500,7 +2154,7 @@ func (x *ViewEvent) String() string {
 func (*ViewEvent) ProtoMessage() {}
 
 func (x *ViewEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[19]
+	mi := &file_gulm_v1_lock_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2513,7 +2167,7 @@ func (x *ViewEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewEvent.ProtoReflect.Descriptor instead.
 func (*ViewEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{19}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ViewEvent) GetLockspace() uint32 {
@@ -2565,20 +2219,13 @@ type Attached struct {
 	// Nothing is granted yet, because the servers may have lost entries: the session sends
 	// heartbeats, and no requests until another `attached` comes.
 	Doubt bool `protobuf:"varint,4,opt,name=doubt,proto3" json:"doubt,omitempty"`
-	// These three come only from servers up to release 0.3.0. After a report: the locks that the servers have otherwise than
-	// the session. If `applied` is less than Attach.confirmed, the session numbers its requests from there again.
-	Lost      bool        `protobuf:"varint,5,opt,name=lost,proto3" json:"lost,omitempty"`
-	Differing []*HeldLock `protobuf:"bytes,6,rep,name=differing,proto3" json:"differing,omitempty"`
-	// Zeros for none.
-	NewestDoubt *Doubt `protobuf:"bytes,7,opt,name=newest_doubt,json=newestDoubt,proto3" json:"newest_doubt,omitempty"`
 	// The lock server that forwards the stream to the master, empty if it comes directly. The session
 	// comes directly as soon as it can.
 	ForwardedBy string `protobuf:"bytes,8,opt,name=forwarded_by,json=forwardedBy,proto3" json:"forwarded_by,omitempty"`
 	// The newest term in which all value blocks were invalidated because entries may be lost, 0 for none. A write
 	// that was first sent in an earlier term is sent again with FLAG_IVVALBLK: later writes may be lost with it.
 	ValuesLost uint64 `protobuf:"varint,9,opt,name=values_lost,json=valuesLost,proto3" json:"values_lost,omitempty"`
-	// No reply overtakes an event on this stream. Servers up to release 0.2.0 send all replies up to an index before
-	// all its events.
+	// No reply overtakes an event on this stream. Always set.
 	Ordered bool `protobuf:"varint,10,opt,name=ordered,proto3" json:"ordered,omitempty"`
 	// Lost entries may have granted tokens up to this one, 0 for none. A grant with such a token that the session only learns of now may
 	// never have been committed before the loss, so that others have held the lock since. The session undoes it and asks again.
@@ -2586,7 +2233,7 @@ type Attached struct {
 	// LogPosition.log of all indexes on this stream.
 	Log uint64 `protobuf:"fixed64,12,opt,name=log,proto3" json:"log,omitempty"`
 	// The session's expiry time in the replicated state. If it is longer than LoginReply.expiry_ms, the session may use it in
-	// place of that, once its position has an index of this stream, and not with `doubt`. Servers up to release 0.4.0 send 0.
+	// place of that, once its position has an index of this stream, and not with `doubt`.
 	ExpiryMs      int64 `protobuf:"varint,13,opt,name=expiry_ms,json=expiryMs,proto3" json:"expiry_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2594,7 +2241,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[20]
+	mi := &file_gulm_v1_lock_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2606,7 +2253,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[20]
+	mi := &file_gulm_v1_lock_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2619,7 +2266,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{20}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Attached) GetApplied() uint64 {
@@ -2648,27 +2295,6 @@ func (x *Attached) GetDoubt() bool {
 		return x.Doubt
 	}
 	return false
-}
-
-func (x *Attached) GetLost() bool {
-	if x != nil {
-		return x.Lost
-	}
-	return false
-}
-
-func (x *Attached) GetDiffering() []*HeldLock {
-	if x != nil {
-		return x.Differing
-	}
-	return nil
-}
-
-func (x *Attached) GetNewestDoubt() *Doubt {
-	if x != nil {
-		return x.NewestDoubt
-	}
-	return nil
 }
 
 func (x *Attached) GetForwardedBy() string {
@@ -2717,7 +2343,7 @@ var File_gulm_v1_lock_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\n" +
-	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xbd\x06\n" +
+	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\x85\x06\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x06attach\x18\x01 \x01(\v2\x0f.gulm.v1.AttachR\x06attach\x12,\n" +
 	"\brequests\x18\x02 \x03(\v2\x10.gulm.v1.RequestR\brequests\x12\x1c\n" +
@@ -2725,9 +2351,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x04beat\x18\x04 \x01(\x04R\x04beat\x121\n" +
 	"\btroubles\x18A \x03(\v2\x15.gulm.v1.ProbeTroubleR\btroubles\x12\x18\n" +
 	"\astopped\x18C \x03(\x04R\astopped\x12-\n" +
-	"\bholdings\x18B \x01(\v2\x11.gulm.v1.HoldingsR\bholdings\x12-\n" +
-	"\bprograms\x18D \x01(\v2\x11.gulm.v1.ProgramsR\bprograms\x12$\n" +
-	"\x05vouch\x18P \x01(\v2\x0e.gulm.v1.VouchR\x05vouch\x12/\n" +
+	"\bprograms\x18D \x01(\v2\x11.gulm.v1.ProgramsR\bprograms\x12/\n" +
 	"\amachine\x18\x96\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\x126\n" +
 	"\fsilent_peers\x18E \x03(\v2\x13.gulm.v1.SilentPeerR\vsilentPeers\x127\n" +
 	"\fkernel_locks\x18F \x01(\v2\x14.gulm.v1.KernelLocksR\vkernelLocks\x12H\n" +
@@ -2740,7 +2364,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x0fKernelUsesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\r_unused_locks\"\xbe\x01\n" +
+	"\r_unused_locksJ\x04\bB\x10CJ\x04\bP\x10QR\bholdingsR\x05vouch\"\xbe\x01\n" +
 	"\n" +
 	"SilentPeer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12 \n" +
@@ -2768,17 +2392,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\vrange_files\x18\x06 \x03(\v2\x12.gulm.v1.RangeFileR\n" +
 	"rangeFiles\"&\n" +
 	"\bPrograms\x12\x1a\n" +
-	"\bsessions\x18\x01 \x03(\x04R\bsessions\"`\n" +
-	"\x05Vouch\x12%\n" +
-	"\x04left\x18\x01 \x01(\v2\x11.gulm.v1.PositionR\x04left\x120\n" +
-	"\bprograms\x18\x02 \x03(\v2\x14.gulm.v1.ProgramSeenR\bprograms\"b\n" +
-	"\vProgramSeen\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\x12%\n" +
-	"\x04seen\x18\x02 \x01(\v2\x11.gulm.v1.PositionR\x04seen\x12\x12\n" +
-	"\x04name\x18\x03 \x01(\tR\x04name\"4\n" +
-	"\bPosition\x12\x12\n" +
-	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\x88\x02\n" +
+	"\bsessions\x18\x01 \x03(\x04R\bsessions\"\x88\x02\n" +
 	"\x06Attach\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x1d\n" +
@@ -2789,24 +2403,13 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x04node\x18\x06 \x01(\tR\x04node\x12\x1b\n" +
 	"\texpiry_ms\x18\a \x01(\x03R\bexpiryMs\x12\x1b\n" +
 	"\tseen_more\x18\b \x01(\bR\bseenMore\x12!\n" +
-	"\flist_settled\x18\t \x01(\bR\vlistSettled\"\xb3\x01\n" +
-	"\bHoldings\x12'\n" +
-	"\x05locks\x18\x01 \x03(\v2\x11.gulm.v1.HeldLockR\x05locks\x12\x1f\n" +
-	"\vothers_term\x18\x02 \x01(\x04R\n" +
-	"othersTerm\x12!\n" +
-	"\fothers_index\x18\x03 \x01(\x04R\vothersIndex\x12&\n" +
-	"\x06doubts\x18\x04 \x03(\v2\x0e.gulm.v1.DoubtR\x06doubts\x12\x12\n" +
-	"\x04last\x18\x05 \x01(\bR\x04last\"1\n" +
-	"\x05Doubt\x12\x12\n" +
-	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05index\"\x9f\x01\n" +
+	"\flist_settled\x18\t \x01(\bR\vlistSettled\"\x96\x01\n" +
 	"\bHeldLock\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\x04R\x04lock\x12!\n" +
-	"\x04mode\x18\x02 \x01(\x0e2\r.gulm.v1.ModeR\x04mode\x12\x14\n" +
-	"\x05waits\x18\x03 \x01(\bR\x05waits\x12\x1c\n" +
+	"\x04mode\x18\x02 \x01(\x0e2\r.gulm.v1.ModeR\x04mode\x12\x1c\n" +
 	"\tlockspace\x18\x04 \x01(\rR\tlockspace\x12\x12\n" +
 	"\x04name\x18\x05 \x01(\fR\x04name\x12\x14\n" +
-	"\x05token\x18\x06 \x01(\x04R\x05token\"\x9a\x05\n" +
+	"\x05token\x18\x06 \x01(\x04R\x05tokenJ\x04\b\x03\x10\x04R\x05waits\"\x9a\x05\n" +
 	"\aRequest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1b\n" +
 	"\x02op\x18\x02 \x01(\x0e2\v.gulm.v1.OpR\x02op\x12\x12\n" +
@@ -2869,7 +2472,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06status\x18\x05 \x01(\rR\x06status\x12\x14\n" +
 	"\x05value\x18\x06 \x01(\fR\x05value\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x16\n" +
-	"\x06detail\x18\x13 \x01(\tR\x06detail\"\xa2\x05\n" +
+	"\x06detail\x18\x13 \x01(\tR\x06detail\"\x98\x05\n" +
 	"\fSessionReply\x12(\n" +
 	"\areplies\x18\x01 \x03(\v2\x0e.gulm.v1.ReplyR\areplies\x12&\n" +
 	"\x06events\x18\x02 \x03(\v2\x0e.gulm.v1.EventR\x06events\x12\x14\n" +
@@ -2880,8 +2483,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x05views\x18+ \x03(\v2\x12.gulm.v1.ViewEventR\x05views\x12\x12\n" +
 	"\x04shed\x18\x0f \x01(\bR\x04shed\x12\x1d\n" +
 	"\n" +
-	"shed_above\x182 \x01(\x04R\tshedAbove\x12\x16\n" +
-	"\x06report\x18) \x01(\bR\x06report\x120\n" +
+	"shed_above\x182 \x01(\x04R\tshedAbove\x120\n" +
 	"\aservers\x18* \x03(\v2\x16.gulm.v1.ServerAddressR\aservers\x121\n" +
 	"\n" +
 	"kernel_dlm\x18, \x01(\x0e2\x12.gulm.v1.KernelDLMR\tkernelDlm\x12<\n" +
@@ -2890,7 +2492,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\vbeat_wanted\x18< \x01(\bR\n" +
 	"beatWanted\x12\"\n" +
 	"\fnewest_index\x18\x96\x01 \x01(\x04R\vnewestIndex\x12*\n" +
-	"\x10watchdogs_paused\x18\xb4\x01 \x01(\bR\x0fwatchdogsPaused\"\xb9\x01\n" +
+	"\x10watchdogs_paused\x18\xb4\x01 \x01(\bR\x0fwatchdogsPausedJ\x04\b)\x10*R\x06report\"\xb9\x01\n" +
 	"\fJournalEvent\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.gulm.v1.JournalEventKindR\x04kind\x12\x1c\n" +
 	"\tlockspace\x18\x02 \x01(\rR\tlockspace\x12\x10\n" +
@@ -2903,16 +2505,13 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06number\x18\x02 \x01(\x04R\x06number\x12(\n" +
 	"\x05phase\x18\x03 \x01(\x0e2\x12.gulm.v1.ViewPhaseR\x05phase\x12-\n" +
 	"\amembers\x18\x04 \x03(\v2\x13.gulm.v1.ViewMemberR\amembers\x12'\n" +
-	"\x04gone\x18\x05 \x03(\v2\x13.gulm.v1.ViewMemberR\x04gone\"\x93\x03\n" +
+	"\x04gone\x18\x05 \x03(\v2\x13.gulm.v1.ViewMemberR\x04gone\"\xc0\x02\n" +
 	"\bAttached\x12\x18\n" +
 	"\aapplied\x18\x01 \x01(\x04R\aapplied\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
 	"seen_index\x18\x03 \x01(\x04R\tseenIndex\x12\x14\n" +
-	"\x05doubt\x18\x04 \x01(\bR\x05doubt\x12\x12\n" +
-	"\x04lost\x18\x05 \x01(\bR\x04lost\x12/\n" +
-	"\tdiffering\x18\x06 \x03(\v2\x11.gulm.v1.HeldLockR\tdiffering\x121\n" +
-	"\fnewest_doubt\x18\a \x01(\v2\x0e.gulm.v1.DoubtR\vnewestDoubt\x12!\n" +
+	"\x05doubt\x18\x04 \x01(\bR\x05doubt\x12!\n" +
 	"\fforwarded_by\x18\b \x01(\tR\vforwardedBy\x12\x1f\n" +
 	"\vvalues_lost\x18\t \x01(\x04R\n" +
 	"valuesLost\x12\x18\n" +
@@ -2921,7 +2520,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\vlost_tokens\x18\v \x01(\x04R\n" +
 	"lostTokens\x12\x10\n" +
 	"\x03log\x18\f \x01(\x06R\x03log\x12\x1b\n" +
-	"\texpiry_ms\x18\r \x01(\x03R\bexpiryMs*h\n" +
+	"\texpiry_ms\x18\r \x01(\x03R\bexpiryMsJ\x04\b\x05\x10\bR\x04lostR\tdifferingR\fnewest_doubt*h\n" +
 	"\tKernelDLM\x12\x1a\n" +
 	"\x16KERNEL_DLM_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eKERNEL_DLM_TCP\x10\x01\x12\x13\n" +
@@ -2999,7 +2598,7 @@ func file_gulm_v1_lock_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_gulm_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_gulm_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_gulm_v1_lock_proto_goTypes = []any{
 	(KernelDLM)(0),           // 0: gulm.v1.KernelDLM
 	(Op)(0),                  // 1: gulm.v1.Op
@@ -3013,96 +2612,82 @@ var file_gulm_v1_lock_proto_goTypes = []any{
 	(*KernelLocksQuery)(nil), // 9: gulm.v1.KernelLocksQuery
 	(*KernelLocks)(nil),      // 10: gulm.v1.KernelLocks
 	(*Programs)(nil),         // 11: gulm.v1.Programs
-	(*Vouch)(nil),            // 12: gulm.v1.Vouch
-	(*ProgramSeen)(nil),      // 13: gulm.v1.ProgramSeen
-	(*Position)(nil),         // 14: gulm.v1.Position
-	(*Attach)(nil),           // 15: gulm.v1.Attach
-	(*Holdings)(nil),         // 16: gulm.v1.Holdings
-	(*Doubt)(nil),            // 17: gulm.v1.Doubt
-	(*HeldLock)(nil),         // 18: gulm.v1.HeldLock
-	(*Request)(nil),          // 19: gulm.v1.Request
-	(*Reply)(nil),            // 20: gulm.v1.Reply
-	(*RangePosition)(nil),    // 21: gulm.v1.RangePosition
-	(*Holder)(nil),           // 22: gulm.v1.Holder
-	(*Event)(nil),            // 23: gulm.v1.Event
-	(*SessionReply)(nil),     // 24: gulm.v1.SessionReply
-	(*JournalEvent)(nil),     // 25: gulm.v1.JournalEvent
-	(*ViewEvent)(nil),        // 26: gulm.v1.ViewEvent
-	(*Attached)(nil),         // 27: gulm.v1.Attached
-	nil,                      // 28: gulm.v1.SessionRequest.KernelUsesEntry
-	nil,                      // 29: gulm.v1.KernelLocksQuery.NodesEntry
-	(*ProbeTrouble)(nil),     // 30: gulm.v1.ProbeTrouble
-	(*MachineSeen)(nil),      // 31: gulm.v1.MachineSeen
-	(*Wait)(nil),             // 32: gulm.v1.Wait
-	(*Keepers)(nil),          // 33: gulm.v1.Keepers
-	(*LocksRequest)(nil),     // 34: gulm.v1.LocksRequest
-	(*Resource)(nil),         // 35: gulm.v1.Resource
-	(*RangeFile)(nil),        // 36: gulm.v1.RangeFile
-	(Mode)(0),                // 37: gulm.v1.Mode
-	(Policy)(0),              // 38: gulm.v1.Policy
-	(ViewPhase)(0),           // 39: gulm.v1.ViewPhase
-	(*RangeConflict)(nil),    // 40: gulm.v1.RangeConflict
-	(*ServerAddress)(nil),    // 41: gulm.v1.ServerAddress
-	(*ViewMember)(nil),       // 42: gulm.v1.ViewMember
+	(*Attach)(nil),           // 12: gulm.v1.Attach
+	(*HeldLock)(nil),         // 13: gulm.v1.HeldLock
+	(*Request)(nil),          // 14: gulm.v1.Request
+	(*Reply)(nil),            // 15: gulm.v1.Reply
+	(*RangePosition)(nil),    // 16: gulm.v1.RangePosition
+	(*Holder)(nil),           // 17: gulm.v1.Holder
+	(*Event)(nil),            // 18: gulm.v1.Event
+	(*SessionReply)(nil),     // 19: gulm.v1.SessionReply
+	(*JournalEvent)(nil),     // 20: gulm.v1.JournalEvent
+	(*ViewEvent)(nil),        // 21: gulm.v1.ViewEvent
+	(*Attached)(nil),         // 22: gulm.v1.Attached
+	nil,                      // 23: gulm.v1.SessionRequest.KernelUsesEntry
+	nil,                      // 24: gulm.v1.KernelLocksQuery.NodesEntry
+	(*ProbeTrouble)(nil),     // 25: gulm.v1.ProbeTrouble
+	(*MachineSeen)(nil),      // 26: gulm.v1.MachineSeen
+	(*Wait)(nil),             // 27: gulm.v1.Wait
+	(*Keepers)(nil),          // 28: gulm.v1.Keepers
+	(*LocksRequest)(nil),     // 29: gulm.v1.LocksRequest
+	(*Resource)(nil),         // 30: gulm.v1.Resource
+	(*RangeFile)(nil),        // 31: gulm.v1.RangeFile
+	(Mode)(0),                // 32: gulm.v1.Mode
+	(Policy)(0),              // 33: gulm.v1.Policy
+	(ViewPhase)(0),           // 34: gulm.v1.ViewPhase
+	(*RangeConflict)(nil),    // 35: gulm.v1.RangeConflict
+	(*ServerAddress)(nil),    // 36: gulm.v1.ServerAddress
+	(*ViewMember)(nil),       // 37: gulm.v1.ViewMember
 }
 var file_gulm_v1_lock_proto_depIdxs = []int32{
-	15, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
-	19, // 1: gulm.v1.SessionRequest.requests:type_name -> gulm.v1.Request
-	30, // 2: gulm.v1.SessionRequest.troubles:type_name -> gulm.v1.ProbeTrouble
-	16, // 3: gulm.v1.SessionRequest.holdings:type_name -> gulm.v1.Holdings
-	11, // 4: gulm.v1.SessionRequest.programs:type_name -> gulm.v1.Programs
-	12, // 5: gulm.v1.SessionRequest.vouch:type_name -> gulm.v1.Vouch
-	31, // 6: gulm.v1.SessionRequest.machine:type_name -> gulm.v1.MachineSeen
-	8,  // 7: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
-	10, // 8: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
-	28, // 9: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
-	32, // 10: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
-	33, // 11: gulm.v1.SessionRequest.keepers:type_name -> gulm.v1.Keepers
-	34, // 12: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
-	29, // 13: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
-	35, // 14: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
-	36, // 15: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
-	14, // 16: gulm.v1.Vouch.left:type_name -> gulm.v1.Position
-	13, // 17: gulm.v1.Vouch.programs:type_name -> gulm.v1.ProgramSeen
-	14, // 18: gulm.v1.ProgramSeen.seen:type_name -> gulm.v1.Position
-	18, // 19: gulm.v1.Holdings.locks:type_name -> gulm.v1.HeldLock
-	17, // 20: gulm.v1.Holdings.doubts:type_name -> gulm.v1.Doubt
-	37, // 21: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
-	1,  // 22: gulm.v1.Request.op:type_name -> gulm.v1.Op
-	37, // 23: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
-	38, // 24: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
-	21, // 25: gulm.v1.Request.range_after:type_name -> gulm.v1.RangePosition
-	39, // 26: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
-	4,  // 27: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
-	37, // 28: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
-	40, // 29: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
-	22, // 30: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
-	21, // 31: gulm.v1.Reply.range_next:type_name -> gulm.v1.RangePosition
-	37, // 32: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
-	5,  // 33: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
-	37, // 34: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
-	20, // 35: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
-	23, // 36: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
-	27, // 37: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
-	25, // 38: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
-	26, // 39: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
-	41, // 40: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
-	0,  // 41: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
-	9,  // 42: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
-	18, // 43: gulm.v1.SessionReply.settled:type_name -> gulm.v1.HeldLock
-	6,  // 44: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
-	39, // 45: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
-	42, // 46: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
-	42, // 47: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
-	18, // 48: gulm.v1.Attached.differing:type_name -> gulm.v1.HeldLock
-	17, // 49: gulm.v1.Attached.newest_doubt:type_name -> gulm.v1.Doubt
-	7,  // 50: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
-	24, // 51: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
-	51, // [51:52] is the sub-list for method output_type
-	50, // [50:51] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	12, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
+	14, // 1: gulm.v1.SessionRequest.requests:type_name -> gulm.v1.Request
+	25, // 2: gulm.v1.SessionRequest.troubles:type_name -> gulm.v1.ProbeTrouble
+	11, // 3: gulm.v1.SessionRequest.programs:type_name -> gulm.v1.Programs
+	26, // 4: gulm.v1.SessionRequest.machine:type_name -> gulm.v1.MachineSeen
+	8,  // 5: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
+	10, // 6: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
+	23, // 7: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
+	27, // 8: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
+	28, // 9: gulm.v1.SessionRequest.keepers:type_name -> gulm.v1.Keepers
+	29, // 10: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
+	24, // 11: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
+	30, // 12: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
+	31, // 13: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
+	32, // 14: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
+	1,  // 15: gulm.v1.Request.op:type_name -> gulm.v1.Op
+	32, // 16: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
+	33, // 17: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
+	16, // 18: gulm.v1.Request.range_after:type_name -> gulm.v1.RangePosition
+	34, // 19: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
+	4,  // 20: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
+	32, // 21: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
+	35, // 22: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
+	17, // 23: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
+	16, // 24: gulm.v1.Reply.range_next:type_name -> gulm.v1.RangePosition
+	32, // 25: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
+	5,  // 26: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
+	32, // 27: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
+	15, // 28: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
+	18, // 29: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
+	22, // 30: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
+	20, // 31: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
+	21, // 32: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
+	36, // 33: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
+	0,  // 34: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
+	9,  // 35: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
+	13, // 36: gulm.v1.SessionReply.settled:type_name -> gulm.v1.HeldLock
+	6,  // 37: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
+	34, // 38: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
+	37, // 39: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
+	37, // 40: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
+	7,  // 41: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
+	19, // 42: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
+	42, // [42:43] is the sub-list for method output_type
+	41, // [41:42] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_lock_proto_init() }
@@ -3118,7 +2703,7 @@ func file_gulm_v1_lock_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_lock_proto_rawDesc), len(file_gulm_v1_lock_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   23,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

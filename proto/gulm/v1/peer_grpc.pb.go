@@ -50,12 +50,11 @@ type PeerServiceClient interface {
 	// for one. Keys are neither in the log nor in snapshots.
 	ShareKey(ctx context.Context, in *ShareKeyRequest, opts ...grpc.CallOption) (*ShareKeyReply, error)
 	// ShareRevocations compares the revocations of two servers, and passes lists both ways. Each
-	// server calls all others periodically. Release 0.3.0 answers UNIMPLEMENTED.
+	// server calls all others periodically.
 	ShareRevocations(ctx context.Context, in *Revocations, opts ...grpc.CallOption) (*Revocations, error)
 	// RehearseOutlet has a standby test one outlet of its own configuration, with read-only actions.
 	// The master sends one request and gets one reply. If it closes its side before that, the standby
-	// kills the agent, and ends the call when the device is free. Errors: UNAVAILABLE. Release 0.3.0
-	// answers UNIMPLEMENTED.
+	// kills the agent, and ends the call when the device is free. Errors: UNAVAILABLE.
 	RehearseOutlet(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RehearseOutletRequest, RehearseOutletReply], error)
 }
 
@@ -160,12 +159,11 @@ type PeerServiceServer interface {
 	// for one. Keys are neither in the log nor in snapshots.
 	ShareKey(context.Context, *ShareKeyRequest) (*ShareKeyReply, error)
 	// ShareRevocations compares the revocations of two servers, and passes lists both ways. Each
-	// server calls all others periodically. Release 0.3.0 answers UNIMPLEMENTED.
+	// server calls all others periodically.
 	ShareRevocations(context.Context, *Revocations) (*Revocations, error)
 	// RehearseOutlet has a standby test one outlet of its own configuration, with read-only actions.
 	// The master sends one request and gets one reply. If it closes its side before that, the standby
-	// kills the agent, and ends the call when the device is free. Errors: UNAVAILABLE. Release 0.3.0
-	// answers UNIMPLEMENTED.
+	// kills the agent, and ends the call when the device is free. Errors: UNAVAILABLE.
 	RehearseOutlet(grpc.BidiStreamingServer[RehearseOutletRequest, RehearseOutletReply]) error
 	mustEmbedUnimplementedPeerServiceServer()
 }

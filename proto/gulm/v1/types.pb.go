@@ -9,12 +9,11 @@
 package gulmv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -137,18 +136,18 @@ const (
 	// callback, or answers with IN_USE. Until then a request with NOQUEUE that only this lock keeps from being
 	// granted is QUEUED, for a second at most. OP_PURGE and OP_IN_USE give it other meanings.
 	Flag_FLAG_CACHED Flag = 67108864
-	// From level 2 on, alone, with LOCK and CONVERT to PR or EX: the resource is the delegation of a range of 512 inodes, see
+	// Alone, with LOCK and CONVERT to PR or EX: the resource is the delegation of a range of 512 inodes, see
 	// client/kernel/DESIGN.md. GRANTED at once, or TRY_FAILED. The reply's `value` has a bit for each excluded inode, and its `number`
 	// says how many locks the session may grant by itself in the lockspace. Requests on the other inodes are QUEUED until all
 	// delegations of the range have ended, also with RECOVERY; QUERY does not see unreported locks.
 	// INVALID for a program of a node daemon.
-	// From level 3 on, the session may grant more, see OP_ADMIT, and NL, CR and PR do not wait for shared delegations. CONVERT with REPORT excludes
+	// The session may grant more, see OP_ADMIT, and NL, CR and PR do not wait for shared delegations. CONVERT with REPORT excludes
 	// the inodes with granted locks; with ORPHAN it appends to `value` the locks that the session may take back (proto/ranges).
 	Flag_FLAG_DELEGATION Flag = 134217728
 	// With LOCK: the session has granted this lock under its delegation. GRANTED in spite of any limit, or NOTED if the session
 	// has it already. VALBLK and IVVALBLK write the value block if the delegation is exclusive. With CONVERT: see DELEGATION.
 	Flag_FLAG_REPORT Flag = 268435456
-	// From level 2 on, with NOQUEUE: the request is QUEUED until the delegations of its inode have ended, and then granted or
+	// With NOQUEUE: the request is QUEUED until the delegations of its inode have ended, and then granted or
 	// denied. Without this it fails at once, and the delegations are recalled all the same.
 	Flag_FLAG_AWAIT_REPORTS Flag = 536870912
 )
@@ -405,7 +404,7 @@ const (
 	Status_STATUS_ALTMODE Status = 4
 	// With MOUNTED: replay all journals, others wait.
 	Status_STATUS_FIRSTMOUNTER Status = 64
-	// From level 3 on, with each grant of a delegation.
+	// With each grant of a delegation.
 	Status_STATUS_SHARING Status = 128
 )
 
@@ -1115,7 +1114,7 @@ type LocksRequest struct {
 	Node string `protobuf:"bytes,35,opt,name=node,proto3" json:"node,omitempty"`
 	// Only what the kernel's DLM locks of the file with this inode number, and its byte ranges; 0 for all.
 	Inode uint64 `protobuf:"varint,45,opt,name=inode,proto3" json:"inode,omitempty"`
-	// The prefix is the whole name, or that of a job whose slots are listed too. Servers before 0.3.0 and the lists of node daemons ignore it.
+	// The prefix is the whole name, or that of a job whose slots are listed too. The lists of node daemons ignore it.
 	WholeName     bool `protobuf:"varint,46,opt,name=whole_name,json=wholeName,proto3" json:"whole_name,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1926,7 +1925,7 @@ type Wait struct {
 	// One of the kinds in package server/diagnosis, such as "max_locks". A reader treats a kind
 	// that it does not know as a warning.
 	Kind string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
-	// One sentence, for display. Tools up to release 0.4.0 read one form: "server NAME to answer", from a server with an empty data directory.
+	// One sentence, for display.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
 	// The node, lockspace and lock server concerned; each may be empty. A lock server's waits
 	// that name itself count even if another one is the master.
@@ -1937,7 +1936,7 @@ type Wait struct {
 	AgeMs int64 `protobuf:"varint,6,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	// For the kind server_change: what the master is doing, and with which lock server. The steps are "add", "replace_disk",
 	// "catch_up", "remove" and "move". A server with an empty data directory has the step "answer" for each server that it
-	// waits for. Servers up to release 0.4.0 set neither field.
+	// waits for.
 	Step          string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
 	StepServer    string `protobuf:"bytes,8,opt,name=step_server,json=stepServer,proto3" json:"step_server,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2525,42 +2524,39 @@ func file_gulm_v1_types_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_types_proto_rawDescData
 }
 
-var (
-	file_gulm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-	file_gulm_v1_types_proto_msgTypes  = make([]protoimpl.MessageInfo, 17)
-	file_gulm_v1_types_proto_goTypes   = []any{
-		Mode(0),               // 0: gulm.v1.Mode
-		Flag(0),               // 1: gulm.v1.Flag
-		JoinFlag(0),           // 2: gulm.v1.JoinFlag
-		LeaveFlag(0),          // 3: gulm.v1.LeaveFlag
-		RangeFlag(0),          // 4: gulm.v1.RangeFlag
-		Status(0),             // 5: gulm.v1.Status
-		NodeState(0),          // 6: gulm.v1.NodeState
-		ServerRole(0),         // 7: gulm.v1.ServerRole
-		Policy(0),             // 8: gulm.v1.Policy
-		ViewPhase(0),          // 9: gulm.v1.ViewPhase
-		ViewStanding(0),       // 10: gulm.v1.ViewStanding
-		Queue(0),              // 11: gulm.v1.Queue
-		(*ProbeTrouble)(nil),  // 12: gulm.v1.ProbeTrouble
-		(*Error)(nil),         // 13: gulm.v1.Error
-		(*ServerAddress)(nil), // 14: gulm.v1.ServerAddress
-		(*ViewMember)(nil),    // 15: gulm.v1.ViewMember
-		(*LocksRequest)(nil),  // 16: gulm.v1.LocksRequest
-		(*Resource)(nil),      // 17: gulm.v1.Resource
-		(*Lock)(nil),          // 18: gulm.v1.Lock
-		(*LockBlocker)(nil),   // 19: gulm.v1.LockBlocker
-		(*RangeFile)(nil),     // 20: gulm.v1.RangeFile
-		(*RangeLock)(nil),     // 21: gulm.v1.RangeLock
-		(*RangeConflict)(nil), // 22: gulm.v1.RangeConflict
-		(*Wait)(nil),          // 23: gulm.v1.Wait
-		(*Keepers)(nil),       // 24: gulm.v1.Keepers
-		(*Keeper)(nil),        // 25: gulm.v1.Keeper
-		(*LogPosition)(nil),   // 26: gulm.v1.LogPosition
-		(*MachineSeen)(nil),   // 27: gulm.v1.MachineSeen
-		nil,                   // 28: gulm.v1.Error.MetadataEntry
-	}
-)
-
+var file_gulm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
+var file_gulm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_gulm_v1_types_proto_goTypes = []any{
+	(Mode)(0),             // 0: gulm.v1.Mode
+	(Flag)(0),             // 1: gulm.v1.Flag
+	(JoinFlag)(0),         // 2: gulm.v1.JoinFlag
+	(LeaveFlag)(0),        // 3: gulm.v1.LeaveFlag
+	(RangeFlag)(0),        // 4: gulm.v1.RangeFlag
+	(Status)(0),           // 5: gulm.v1.Status
+	(NodeState)(0),        // 6: gulm.v1.NodeState
+	(ServerRole)(0),       // 7: gulm.v1.ServerRole
+	(Policy)(0),           // 8: gulm.v1.Policy
+	(ViewPhase)(0),        // 9: gulm.v1.ViewPhase
+	(ViewStanding)(0),     // 10: gulm.v1.ViewStanding
+	(Queue)(0),            // 11: gulm.v1.Queue
+	(*ProbeTrouble)(nil),  // 12: gulm.v1.ProbeTrouble
+	(*Error)(nil),         // 13: gulm.v1.Error
+	(*ServerAddress)(nil), // 14: gulm.v1.ServerAddress
+	(*ViewMember)(nil),    // 15: gulm.v1.ViewMember
+	(*LocksRequest)(nil),  // 16: gulm.v1.LocksRequest
+	(*Resource)(nil),      // 17: gulm.v1.Resource
+	(*Lock)(nil),          // 18: gulm.v1.Lock
+	(*LockBlocker)(nil),   // 19: gulm.v1.LockBlocker
+	(*RangeFile)(nil),     // 20: gulm.v1.RangeFile
+	(*RangeLock)(nil),     // 21: gulm.v1.RangeLock
+	(*RangeConflict)(nil), // 22: gulm.v1.RangeConflict
+	(*Wait)(nil),          // 23: gulm.v1.Wait
+	(*Keepers)(nil),       // 24: gulm.v1.Keepers
+	(*Keeper)(nil),        // 25: gulm.v1.Keeper
+	(*LogPosition)(nil),   // 26: gulm.v1.LogPosition
+	(*MachineSeen)(nil),   // 27: gulm.v1.MachineSeen
+	nil,                   // 28: gulm.v1.Error.MetadataEntry
+}
 var file_gulm_v1_types_proto_depIdxs = []int32{
 	28, // 0: gulm.v1.Error.metadata:type_name -> gulm.v1.Error.MetadataEntry
 	10, // 1: gulm.v1.ViewMember.standing:type_name -> gulm.v1.ViewStanding

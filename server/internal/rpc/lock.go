@@ -114,7 +114,6 @@ func (e *Edge) attach(ctx context.Context, term uint64, a *gulmv1.Attach) (*outb
 		attached.SeenIndex = a.GetSeenIndex()
 		attached.Log = master.LogPosition(s).GetLog()
 		attached.Doubt = s.Doubt().Open()
-		attached.NewestDoubt = &gulmv1.Doubt{Term: s.Doubt().Term, Index: s.Doubt().BeforeIndex}
 		attached.ValuesLost = s.Locks().Counters().ValuesLost
 		attached.LostTokens = s.LostTokens()
 		attached.ExpiryMs = found.Expiry

@@ -15,7 +15,7 @@ import (
 	"lock_gulmd/server/internal/state/retained"
 )
 
-// level is the first one that has state.Image.Migrated. It keeps out servers that would serve old clients.
+// level is the first one that has state.Image.Migrated. The first master raises it before it serves.
 const level = 2
 
 // firstGuardID is above the lock IDs of clients, which count from 1, and below those of the kernel.

@@ -52,8 +52,8 @@ func unpackRelease(ctx context.Context, source, tree string) error {
 		return err
 	}
 	return errors.Join(
-		addSource(readerFiles, "reader/replay.go.txt", filepath.Join(tree, "server/internal/replica")),
-		addSource(readerFiles, "reader/dump.go.txt", filepath.Join(tree, "server/internal/state")),
+		addSource(readerFiles, "reader/replay.go.txt", filepath.Join(tree, "server/replica")),
+		addSource(readerFiles, "reader/dump.go.txt", filepath.Join(tree, "server/state")),
 		addSource(readerFiles, "reader/main.go.txt", filepath.Join(tree, "cmd/reader")),
 	)
 }

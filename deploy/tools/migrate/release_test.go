@@ -61,7 +61,7 @@ var buildAll = sync.OnceValue(func() error {
 	if err := goBuild(ctx, tree, built+"/old", "./cmd/lock_gulmd", "./cmd/gulm_tool", "./cmd/client", "./cmd/histories"); err != nil {
 		return err
 	}
-	if err := snapshotOften(filepath.Join(tree, "server/internal/replica/replica.go")); err != nil {
+	if err := snapshotOften(filepath.Join(tree, "server/replica/replica.go")); err != nil {
 		return err
 	}
 	if err := goBuild(ctx, tree, built+"/snapshots", "./cmd/lock_gulmd"); err != nil {

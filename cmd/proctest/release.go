@@ -39,6 +39,13 @@ func Releases(t testing.TB, root string) []Release {
 	return all
 }
 
+// LatestRelease returns the release from which a rolling upgrade must work.
+func LatestRelease(t testing.TB, root string) Release {
+	t.Helper()
+	all := Releases(t, root)
+	return all[len(all)-1]
+}
+
 // Source unpacks the source tree of the release below dir, and returns its path. Go's build cache depends on that path, so
 // consecutive tests should pass the same dir. Without the git history the test ends as with Missing.
 func (r Release) Source(t testing.TB, dir string) string {

@@ -10,7 +10,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -25,21 +27,30 @@ type release struct {
 	level uint32
 	in    *json.Encoder
 	out   *json.Decoder
+	// steps has each command with what the release made of it.
+	steps []storedStep
 }
 
 // startRelease builds testdata/replay with the source of the release, and starts it.
 func startRelease(t *testing.T, of proctest.Release) *release {
 	t.Helper()
 	r, source := &release{level: of.Level}, of.Source(t, t.TempDir())
-	if err := os.CopyFS(filepath.Join(source, "replay"), os.DirFS("testdata/replay")); err != nil {
+	text, err := os.ReadFile("testdata/replay/main.go")
+	if err != nil {
 		t.Fatal(err)
 	}
-	build := exec.CommandContext(t.Context(), "go", "build", "-C", source, "-trimpath", "-buildvcs=false", "-o", "replay/replay", "./replay")
+	if _, err := os.Stat(filepath.Join(source, "server/codec")); err == nil { // up to 0.5.0
+		text = []byte(strings.NewReplacer("server/internal/state/codec", "server/codec", "server/internal/state", "server/state").Replace(string(text)))
+	}
+	if err := os.CopyFS(filepath.Join(source, "server/replay"), fstest.MapFS{"main.go": {Data: text}}); err != nil {
+		t.Fatal(err)
+	}
+	build := exec.CommandContext(t.Context(), "go", "build", "-C", source, "-trimpath", "-buildvcs=false", "-o", "replay", "./server/replay")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %v\n%s", build.Args, err, out)
 	}
 
-	cmd := exec.CommandContext(t.Context(), filepath.Join(source, "replay/replay"))
+	cmd := exec.CommandContext(t.Context(), filepath.Join(source, "replay"))
 	cmd.Stderr = t.Output()
 	in, err := cmd.StdinPipe()
 	if err != nil {
@@ -61,7 +72,8 @@ func startRelease(t *testing.T, of proctest.Release) *release {
 // reads a snapshot of the other one.
 func (r *release) apply(s *state.State, c state.Command, swap bool) (state.Result, error) {
 	index := s.Index() + 1
-	step := map[string]any{"Index": index, "Command": codec.Encode(int64(index), c)}
+	entry := codec.Encode(int64(index), c)
+	step := map[string]any{"Index": index, "Command": entry}
 	result := s.Apply(index, int64(index), c)
 	if swap {
 		var own bytes.Buffer
@@ -81,6 +93,7 @@ func (r *release) apply(s *state.State, c state.Command, swap bool) (state.Resul
 	if err := r.out.Decode(&theirs); err != nil {
 		return result, err
 	}
+	r.steps = append(r.steps, storedStep{Index: index, Entry: entry, Digest: theirs.Digest, Snapshot: theirs.Snapshot})
 
 	if _, enters := c.(state.ServerEntered); enters && theirs.Result.Node == "" {
 		theirs.Result.Node = result.Node // named after the digest is computed; see Apply
@@ -126,16 +139,24 @@ func (r *release) next(choose *chooser, s *state.State) state.Command {
 	}
 }
 
-// TestRelease_SameResults: at a released level, random logs of all commands give the results, digests and snapshots that each
-// release gives. Otherwise a rolling upgrade would stop servers as diverged.
+// TestRelease_SameResults: at a released level, random logs of all commands give the results, digests and snapshots that the latest
+// release gives. Otherwise a rolling upgrade would stop servers as diverged. For the earlier ones, stored logs give the stored results.
 func TestRelease_SameResults(t *testing.T) {
 	proctest.Long(t)
 	for _, of := range proctest.Releases(t, "../../..") {
-		t.Run(of.Version, func(t *testing.T) { sameResults(t, of) })
+		t.Run(of.Version, func(t *testing.T) {
+			switch {
+			case *recordRelease:
+				storeSteps(t, of, sameResults(t, of))
+			case of == proctest.LatestRelease(t, "../../.."):
+				sameResults(t, of)
+			}
+			replayStored(t, of)
+		})
 	}
 }
 
-func sameResults(t *testing.T, of proctest.Release) {
+func sameResults(t *testing.T, of proctest.Release) []storedStep {
 	r, reached := startRelease(t, of), map[string]int{}
 	first := proctest.FirstSeed(t, 0)
 	for seed := first; seed-first < 2*(*logs); seed++ {
@@ -158,4 +179,5 @@ func sameResults(t *testing.T, of proctest.Release) {
 	}
 	everyCommand(t, reached)
 	everyRequest(t, reached)
+	return r.steps
 }

@@ -27,7 +27,7 @@ tests        20m  go test ./... (root runs it as an ordinary user without networ
 slow         20m  the tests that the default tier leaves to the gate, as the same user
 nextlevel    10m  two versions in one cluster
 invariants   10m  invariants after every operation
-releases     20m  results, clients, data directories and rolling upgrades of the releases
+releases     20m  stored data and results of all releases, and a rolling upgrade from the latest
 race         20m  real daemons and one simulated schedule under the race detector
 bolt         10m  real lock servers on raft-boltdb
 agent        10m  fence_ipmilan against a model of a BMC
@@ -83,7 +83,7 @@ step_nextlevel() { must_run 'TestNext_.*' -tags e2e,nextlevel ./ccs ./server/int
 step_invariants() { run go test -vet=off -short -tags e2e,invariants ./server/internal/state/lock ./server/internal/state; }
 
 step_releases() {
-	must_run 'TestUpgrade|TestUpgrade_switchStore|TestRelease_SameResults' -tags e2e ./cmd/internal/testbed/e2e ./server/internal/state
+	must_run 'TestUpgrade|TestUpgrade_switchStore|TestStoredData|TestRelease_SameResults' -tags e2e ./cmd/internal/testbed/e2e ./server/internal/state
 	run go test -C deploy/tools/migrate -vet=off -tags e2e ./...
 }
 

@@ -201,7 +201,7 @@ step_e2e() {
 # The tests left out choose their stores themselves, do not depend on them, or read the manual.
 step_e2ebolt() {
 	run env GULM_LOG_STORE=bolt go test -tags e2e -timeout 25m ./cmd/internal/lockserver ./cmd/internal/testbed/e2e \
-		-skip 'TestThresholds|TestFullDisk|TestUpgrade|TestFaults|TestReadme|TestClientGuide|TestScrape|TestWeek'
+		-skip 'TestThresholds|TestFullDisk|TestUpgrade|TestStoredData|TestFaults|TestReadme|TestClientGuide|TestScrape|TestWeek'
 }
 
 step_racesim() {

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	_ "embed"
 	"fmt"
 	"os"
 	"os/exec"
@@ -92,29 +93,8 @@ func withPDU(cfg localcluster.Config) localcluster.Config {
 	return cfg
 }
 
-const pduAgent = `#!/bin/sh
-cd "${0%/*}/.." || exit 1
-call=$(tr '\n' ' ')
-case $call in
-*action=metadata*)
-	echo '<?xml version="1.0" ?><resource-agent name="fence_pdu" shortdesc="test"><parameters>'
-	for p in action port plug passwd password nodename; do
-		echo "<parameter name=\"$p\"><getopt mixed=\"--$p\"/><content type=\"string\"/><shortdesc lang=\"en\">$p</shortdesc></parameter>"
-	done
-	echo '</parameters><actions><action name="off"/><action name="on"/><action name="reboot"/><action name="status"/><action name="metadata"/></actions></resource-agent>'
-	exit ;;
-esac
-echo "$call" >>calls
-for word in $call; do
-	case $word in port=*) port=${word#port=} ;; esac
-done
-[ ! -e "broken.$port" ] || exit 1
-case $call in
-*action=off*) touch "off.$port" ;;
-*action=on*) rm -f "off.$port" ;;
-*action=status*) [ ! -e "off.$port" ] || exit 2 ;;
-esac
-`
+//go:embed testdata/fence_pdu
+var pduAgent string
 
 // runTool runs gulm_tool as the cluster's operator. Its lines are not folded, so that phrases can be found.
 func runTool(c *testbed.Cluster, args ...string) tooltest.Result {

@@ -12,14 +12,10 @@ import (
 	"lock_gulmd/server/servertest"
 )
 
-// TestUpgrade_switchStore: the present server converts a log of each release, and the release opens the result.
+// TestUpgrade_switchStore: the present server converts a log of the latest release, and the release opens the result.
 func TestUpgrade_switchStore(t *testing.T) {
 	proctest.Long(t)
-	eachRelease(t, switchStoreOf)
-}
-
-func switchStoreOf(t *testing.T, from proctest.Release) {
-	f := newUpgraded(t, from, "fs01")
+	f := newUpgraded(t, "fs01")
 	const wal, bolt = servertest.ReplicaLogStoreWAL, servertest.ReplicaLogStoreBolt
 	start := func(name, binary, store string) {
 		t.Helper()

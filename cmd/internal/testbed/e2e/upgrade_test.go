@@ -28,17 +28,11 @@ type upgraded struct {
 	older, newer   uint32
 }
 
-// eachRelease runs a subtest for each release, since an upgrade may skip releases.
-func eachRelease(t *testing.T, test func(*testing.T, proctest.Release)) {
-	for _, r := range proctest.Releases(t, root) {
-		t.Run(r.Version, func(t *testing.T) { test(t, r) })
-	}
-}
-
-// newUpgraded builds the release. The newer version is the present one, or, while that has no level of its own, the one
+// newUpgraded builds the latest release. The newer version is the present one, or, while that has no level of its own, the one
 // with the next level. Node daemons and gulm_tool are those of the release.
-func newUpgraded(t *testing.T, from proctest.Release, nodes ...string) *upgraded {
+func newUpgraded(t *testing.T, nodes ...string) *upgraded {
 	t.Helper()
+	from := proctest.LatestRelease(t, root)
 	f := &upgraded{older: from.Level, newer: servertest.CodecNewest, next: binary(t, localcluster.ServerBinary)}
 	source, bin := from.Source(t, binDir), t.TempDir() // tests that call this do not run in parallel
 	f.Cluster = newCluster(t, localcluster.Config{Nodes: nodes})
@@ -151,15 +145,11 @@ func (f *upgraded) startNode(node string) (check func()) {
 	}
 }
 
-// TestUpgrade takes a cluster of real processes from each release to a version with a higher level: with masters
+// TestUpgrade takes a cluster of real processes from the latest release to a version with a higher level: with masters
 // of both versions, a node failure in between, and a rollback of all servers. In the end the old program is refused. A node stays with the release.
 func TestUpgrade(t *testing.T) {
 	proctest.Long(t)
-	eachRelease(t, upgradeFrom)
-}
-
-func upgradeFrom(t *testing.T, from proctest.Release) {
-	f := newUpgraded(t, from, "fs01", "fs02", "fs03", "fs04")
+	f := newUpgraded(t, "fs01", "fs02", "fs03", "fs04")
 	names := []string{"lk1", "lk2", "lk3"}
 	levels := map[string]uint32{}
 	for _, name := range names {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/byterange"
@@ -119,7 +120,7 @@ func (c *conversion) convertMembers() error {
 		s := image.Session
 		sessions = append(sessions, member.Session{
 			Number: s.Number, Node: s.Node, Incarnation: s.Incarnation, LoginID: s.LoginID, Process: s.Process,
-			Expiry: s.Expiry, Watchdog: s.Watchdog, Expired: s.Frozen, Flags: s.Flags,
+			Expiry: s.Expiry, Watchdog: names.DecodeWatchdog(s.Watchdog), Expired: s.Frozen, Flags: s.Flags,
 		})
 	}
 	if err := c.members.Restore(slices.Clone(nodes), slices.Clone(sessions), c.image.LastSession); err != nil {

@@ -17,9 +17,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/lock"
+	"lock_gulmd/server/internal/state/member"
 )
 
 // release is the state of a release, in a process of its own.
@@ -29,6 +31,15 @@ type release struct {
 	out   *json.Decoder
 	// steps has each command with what the release made of it.
 	steps []storedStep
+}
+
+// releasedResult is a result as releases up to 0.5.0 print it, with the watchdog of a session as one number.
+type releasedResult struct {
+	state.Result
+	Login struct {
+		member.Session
+		Watchdog int64
+	}
 }
 
 // startRelease builds testdata/replay with the source of the release, and starts it.
@@ -83,7 +94,7 @@ func (r *release) apply(s *state.State, c state.Command, swap bool) (state.Resul
 		step["Snapshot"] = own.Bytes()
 	}
 	var theirs struct {
-		Result   state.Result
+		Result   releasedResult
 		Digest   uint64
 		Snapshot []byte
 	}
@@ -95,12 +106,14 @@ func (r *release) apply(s *state.State, c state.Command, swap bool) (state.Resul
 	}
 	r.steps = append(r.steps, storedStep{Index: index, Entry: entry, Digest: theirs.Digest, Snapshot: theirs.Snapshot})
 
+	theirs.Result.Result.Login = theirs.Result.Login.Session
+	theirs.Result.Result.Login.Watchdog = names.DecodeWatchdog(theirs.Result.Login.Watchdog)
 	if _, enters := c.(state.ServerEntered); enters && theirs.Result.Node == "" {
 		theirs.Result.Node = result.Node // named after the digest is computed; see Apply
 	}
 	theirs.Result.Marks = result.Marks // they only order the delivery
-	if !reflect.DeepEqual(theirs.Result, result) || theirs.Digest != s.Digest() {
-		return result, fmt.Errorf("digest %#x, the release has %#x; results (-release +now): %s", s.Digest(), theirs.Digest, cmp.Diff(theirs.Result, result))
+	if !reflect.DeepEqual(theirs.Result.Result, result) || theirs.Digest != s.Digest() {
+		return result, fmt.Errorf("digest %#x, the release has %#x; results (-release +now): %s", s.Digest(), theirs.Digest, cmp.Diff(theirs.Result.Result, result))
 	}
 	if !swap {
 		return result, nil

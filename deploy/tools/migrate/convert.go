@@ -35,6 +35,8 @@ type conversion struct {
 	image     state.Image
 	resources []lock.ResourceState
 	guards    int // how many of their locks addGuards has made
+	// unguarded is not nil if a retained part would not exclude all locks on its key. Such a state must not be written.
+	unguarded error
 
 	// These count what is not carried over as it was.
 	waits, sessionsEnded, valuesInvalidated int
@@ -257,7 +259,23 @@ func (c *conversion) convertFiles() error {
 	for k, locks := range guards {
 		c.resources = append(c.resources, lock.ResourceState{Lockspace: k.lockspace, Name: []byte(k.name), Locks: locks})
 	}
+	c.closeGuardedKeys()
 	return nil
+}
+
+// closeGuardedKeys makes each guard exclusive, since clients no longer look for parts before they take a key in CW.
+// That is impossible beside another lock.
+func (c *conversion) closeGuardedKeys() {
+	for _, r := range c.resources {
+		switch {
+		case !slices.ContainsFunc(r.Locks, func(l lock.LockState) bool { return l.ID >= firstGuardID }):
+		case len(r.Locks) == 1:
+			r.Locks[0].Granted, r.Locks[0].Requested = lock.EX, lock.EX
+		default:
+			c.unguarded = fmt.Errorf("key %q of lockspace %q is held in parts by several holders: start the old servers again, and unlock it",
+				r.Name, c.space(r.Lockspace).Name)
+		}
+	}
 }
 
 // addGuards adds the flocks that go with the parts of a key, and returns the locks on the key itself; see ranges.Parts.

@@ -96,6 +96,27 @@ func TestConvert_NamesWhatHasNoForm(t *testing.T) {
 	}
 }
 
+func TestWrite_RejectsPartsOfSeveralHolders(t *testing.T) {
+	for holders, want := range map[int]string{1: "", 2: "several holders"} {
+		old := withRanges(oldFile{Name: []byte("key"), Gulm: true}, holders)
+		if holders == 2 {
+			img := &old.Image
+			img.LastSession, img.Spaces[0].Members = 2, []lock.Session{1, 2}
+			img.Nodes = append(img.Nodes, oldNode{Name: "n2", BootID: "boot", State: member.LoggedIn, Number: 2, Incarnation: 1})
+			img.Sessions = append(img.Sessions, struct{ Session oldSession }{oldSession{Number: 2, Incarnation: 1, Node: "n2", LoginID: member.LoginID{2}}})
+			r := &old.Files[0].Ranges[1]
+			r.Owner.Session, r.Start, r.End = 2, 1, 1
+		}
+		c, err := convert(old)
+		if err == nil {
+			_, err = write(t.Context(), filepath.Join(t.TempDir(), "new"), "c", "lk1", c)
+		}
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%d holders: %v, want %q", holders, err, want)
+		}
+	}
+}
+
 func TestWrite_IsAtomic(t *testing.T) {
 	interrupted, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -144,12 +144,14 @@ func checkServed(c *cluster, lastToken uint64) {
 	c.must(err)
 	checkRanges(ctx, c, app)
 
-	if _, err := app.Gulm().State(ctx, "key", 1, client.CW); !errors.Is(err, client.ErrInUse) {
+	if _, err := app.Gulm().State(ctx, "key", 1, client.CW, client.GulmTry); !errors.Is(err, client.ErrTryFailed) {
 		c.t.Errorf("Deferred beside a retained part: %v", err)
 	}
 
+	_, err = app.Lock(ctx, "failed", client.NL) // keeps the status of a block whose first write may be lost
+	c.must(err)
 	c.write("works", "")
-	granted(app, "failed", 0)
+	granted(app, "failed", client.ValueNotValid)
 	retained(app, "holder", "mounter")
 
 	c.awaitTool("new", "", "ack", "holder", "--yes")

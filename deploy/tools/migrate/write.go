@@ -47,6 +47,9 @@ func sameFile(a, b string) bool {
 // write creates the data directory of a new cluster's first server and returns the cluster's ID. The directory gets its name
 // when it is complete.
 func write(ctx context.Context, target, cluster, server string, c *conversion) (id string, err error) {
+	if c.unguarded != nil {
+		return "", c.unguarded
+	}
 	parent := filepath.Dir(target)
 	partial, err := os.MkdirTemp(parent, "."+filepath.Base(target)+".partial-")
 	if err != nil {

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/machine"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 // TestS5_BusyStateDelaysNoHello: the level of another server is checked while a command takes long. The master may need

@@ -10,8 +10,8 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/replica"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 // space joins another lockspace.

@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/machine"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"
 )

@@ -3,8 +3,8 @@
 package server
 
 import (
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 // WriteUnchecked writes a command past the master's check of its level: the fault that tests of

@@ -7,11 +7,11 @@ import (
 
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/machine"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/rpc"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 // This file has all that lock_gulmd and gulm_tool need from the server's internals.

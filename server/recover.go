@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/machine"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/rpc"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"
 )

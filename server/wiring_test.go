@@ -21,11 +21,11 @@ import (
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/outbox"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/rpc"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/member"
 )
 

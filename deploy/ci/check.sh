@@ -78,7 +78,7 @@ step_tests() { as_user go test ./...; }
 # With the step tests, this covers go test -tags e2e -short ./...
 step_slow() { as_user go run ./deploy/ci/slowtests; }
 
-step_nextlevel() { must_run 'TestNext_.*' -tags e2e,nextlevel ./ccs ./server/internal/state/codec ./server; }
+step_nextlevel() { must_run 'TestNext_.*' -tags e2e,nextlevel ./ccs ./server/internal/codec ./server; }
 
 step_invariants() { run go test -vet=off -short -tags e2e,invariants ./server/internal/state/lock ./server/internal/state; }
 

@@ -9,7 +9,7 @@ import (
 
 const (
 	freezeScript = "deploy/package/freeze.sh"
-	goldenFile   = "server/internal/state/codec/testdata/golden.txt"
+	goldenFile   = "server/internal/codec/testdata/golden.txt"
 	levelsFile   = "ccs/testdata/levels.txt"
 	protocolFile = "proto/list"
 )

@@ -16,7 +16,7 @@ const simulator = "server/gulmtest"
 const master = "server/internal/master"
 
 // users import the package above them, although they are no parts of it.
-var users = []string{"fence/agents", "fence/fencetest", "server/internal/state/codec"}
+var users = []string{"fence/agents", "fence/fencetest"}
 
 // testEquipment is in no shipped binary, like every package whose name ends with "test".
 var testEquipment = []string{

@@ -16,12 +16,12 @@ fi
 commit=$(git rev-parse --verify "$1^{commit}")
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-git archive "$commit" proto server/internal/state/codec/testdata ccs/testdata/levels.txt | tar -x -C "$work"
+git archive "$commit" proto server/internal/codec/testdata ccs/testdata/levels.txt | tar -x -C "$work"
 
 new=$work/released
 mkdir "$new"
 cd deploy/ci/released
-cp "$work/server/internal/state/codec/testdata/golden.txt" "$new/log.txt"
+cp "$work/server/internal/codec/testdata/golden.txt" "$new/log.txt"
 cp "$work/ccs/testdata/levels.txt" "$new/settings.txt"
 sed -nE 's/^level ([0-9]+) .*/\1/p;1i 1' "$new/log.txt" | sort -n | tail -n 1 >"$new/level"
 go run ../../tools/protogen -list "$work/proto" >"$new/protocol.txt"

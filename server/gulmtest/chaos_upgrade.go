@@ -1,6 +1,6 @@
 package gulmtest
 
-import "lock_gulmd/server/internal/state/codec"
+import "lock_gulmd/server/internal/codec"
 
 // upgradeFaults are what an operator does to the programs of lock servers during a rolling upgrade,
 // in any order.

@@ -21,9 +21,9 @@ import (
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/server"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/member"
 )
 

@@ -3,9 +3,9 @@ package gulmtest
 import (
 	"encoding/json"
 
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 // CopyDisk returns a copy of a server's disk as it is now.

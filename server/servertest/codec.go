@@ -1,6 +1,6 @@
 package servertest
 
-import "lock_gulmd/server/internal/state/codec"
+import "lock_gulmd/server/internal/codec"
 
 // Constants of package codec.
 const (

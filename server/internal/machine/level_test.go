@@ -6,9 +6,9 @@ import (
 	"bytes"
 	"testing"
 
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 func TestLevel_OlderServerStops(t *testing.T) {

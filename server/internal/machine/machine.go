@@ -14,9 +14,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 // digestsKept is the number of newest indexes whose digest is kept, more than a

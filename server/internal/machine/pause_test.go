@@ -6,8 +6,8 @@ import (
 	"bytes"
 	"testing"
 
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 func TestWatchdogsPaused_FollowsEntriesAndSnapshots(t *testing.T) {

@@ -7,10 +7,10 @@ import (
 	"errors"
 	"testing"
 
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/machine"
 	"lock_gulmd/server/internal/outbox"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
 )

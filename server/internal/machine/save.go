@@ -3,9 +3,9 @@ package machine
 import (
 	"io"
 
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 // ImageOf returns an image of a state, which must not change any more.

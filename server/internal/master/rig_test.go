@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/master/rigtest"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/reason"
 )
 

@@ -11,6 +11,7 @@ import (
 
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/master/arrival"
 	"lock_gulmd/server/internal/master/batch"
 	"lock_gulmd/server/internal/master/expiry"
@@ -22,7 +23,6 @@ import (
 	"lock_gulmd/server/internal/master/waiters"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/reason"
 )
 

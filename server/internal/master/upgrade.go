@@ -8,10 +8,10 @@ import (
 
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 const (

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/master/rigtest"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/retained"

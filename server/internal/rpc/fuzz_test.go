@@ -9,9 +9,9 @@ import (
 
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/outbox"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"

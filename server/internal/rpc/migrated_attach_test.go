@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/internal/state/codec"
+	"lock_gulmd/server/internal/codec"
 )
 
 func TestAttach_MigratedClusterRejectsTheEarlierRelease(t *testing.T) {

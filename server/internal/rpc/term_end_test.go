@@ -12,9 +12,9 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/machine"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 // endTerm needs no time to pass, which it would not while a goroutine waits for a mutex.

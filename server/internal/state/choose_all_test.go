@@ -6,8 +6,8 @@ import (
 
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/ranges"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
 )

@@ -13,9 +13,9 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/byterange"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"

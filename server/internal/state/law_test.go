@@ -12,8 +12,8 @@ import (
 	"pgregory.net/rapid"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/statetest"

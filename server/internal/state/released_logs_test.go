@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 var recordRelease = flag.Bool("record", false, "TestRelease_SameResults builds the releases that -run selects, and stores their logs and results")

@@ -18,8 +18,8 @@ import (
 
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/names"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
 )
@@ -51,7 +51,7 @@ func startRelease(t *testing.T, of proctest.Release) *release {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(filepath.Join(source, "server/codec")); err == nil { // up to 0.5.0
-		text = []byte(strings.NewReplacer("server/internal/state/codec", "server/codec", "server/internal/state", "server/state").Replace(string(text)))
+		text = []byte(strings.NewReplacer("server/internal/codec", "server/codec", "server/internal/state", "server/state").Replace(string(text)))
 	}
 	if err := os.CopyFS(filepath.Join(source, "server/replay"), fstest.MapFS{"main.go": {Data: text}}); err != nil {
 		t.Fatal(err)

@@ -10,11 +10,11 @@ import (
 
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/machine"
 	"lock_gulmd/server/internal/metrics"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 	"lock_gulmd/server/internal/state/lock"
 )
 

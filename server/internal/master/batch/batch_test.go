@@ -6,10 +6,10 @@ import (
 	"errors"
 	"testing"
 
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/machine"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 func TestWrite_RejectsCommandsAboveTheClusterLevel(t *testing.T) {

@@ -10,12 +10,12 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/machine"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/outbox"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 // Machine is the state machine of a replica, with faults.

@@ -15,11 +15,11 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/metrics"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/codec"
 )
 
 // The configuration of a rig.

@@ -8,7 +8,7 @@ import (
 	"log"
 	"os"
 
-	"lock_gulmd/server/internal/state/codec"
+	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/state"
 )
 

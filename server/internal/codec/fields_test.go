@@ -195,7 +195,7 @@ func TestFields_whole(t *testing.T) {
 // TestCommands_numbered: every type that package state declares to be a command has a
 // number.
 func TestCommands_numbered(t *testing.T) {
-	files, err := filepath.Glob("../*.go")
+	files, err := filepath.Glob("../state/*.go")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no package state: %v", err)
 	}
@@ -234,11 +234,11 @@ var update = flag.Bool("update", false, "write testdata/golden.txt")
 // never change again.
 func readReleased(t *testing.T) (level uint32, lines []string) {
 	t.Helper()
-	text := readLines(t, "../../../../deploy/ci/released/level")[0]
+	text := readLines(t, "../../../deploy/ci/released/level")[0]
 	if _, err := fmt.Sscan(text, &level); err != nil {
 		t.Fatal(err)
 	}
-	return level, readLines(t, "../../../../deploy/ci/released/log.txt")
+	return level, readLines(t, "../../../deploy/ci/released/log.txt")
 }
 
 // formOf returns a line for each command and each record of a snapshot that has something of a
@@ -330,7 +330,7 @@ func TestGolden(t *testing.T) {
 	if diff := cmp.Diff(before, now); diff != "" {
 		t.Errorf("The bytes of the log or of snapshots have changed: servers cannot read what earlier versions wrote.\n"+
 			"Levels above %d are not released yet, so that is allowed: renew the file with\n"+
-			"    go test ./server/internal/state/codec -run TestGolden -update\n%s", released, diff)
+			"    go test ./server/internal/codec -run TestGolden -update\n%s", released, diff)
 	}
 }
 

@@ -38,7 +38,7 @@ func upgradeStatusCommand(env *tool.Env) *cobra.Command {
 		Short:   "Show lock server versions and upgrade progress",
 		Long: `Shows the version of each lock server, and what the upgrade is waiting for. The exit status is 1 if
 the cluster is too old for a rolling upgrade to the version of this gulm_tool.`,
-		Args:    cobra.NoArgs,
+		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			reply, err := askUpgrade(cmd.Context(), env)
 			if err != nil {

@@ -15,7 +15,7 @@ required=(
 	racesim/client           # 10  has found a data race that the gate missed
 	kernel/6.1/servers/agree #  3  has found a lock that stayed after a recovery
 	kernel/6.1/nodes/core    #  4  restarts and crashes with the default dlm_master
-	kernel/newest/nodes/core #     GFS2 on the kernel that the manual recommends
+	kernel/newest/nodes/core # 10  GFS2 on the kernel that the manual recommends
 )
 
 # The other suites take turns at the end of a long run. In seconds: what counts as long, for how long suites are started, and when

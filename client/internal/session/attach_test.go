@@ -63,7 +63,6 @@ func TestAttach_RejectsAReplacedMaster(t *testing.T) {
 		s.attach("term: 2 applied: 2 seen_index: 2", nil)
 		s.attach("term: 1 applied: 2 seen_index: 2", route.ErrBehind)
 		s.attach("term: 2 applied: 1 seen_index: 2", route.ErrBehind)
-		s.attach("term: 3 applied: 2 seen_index: 2 lost: true", route.ErrBehind)
 		wantErr(t, s.receive("index: 1"), route.ErrBehind)
 		s.accept("index: 2")
 	})

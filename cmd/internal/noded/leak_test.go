@@ -5,6 +5,7 @@ package noded
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -38,6 +39,13 @@ func withLimit(t *testing.T, setting string, test func(*direct)) {
 			d.findDaemon()
 			test(d)
 		})
+	}
+}
+
+func needOtherUsers(t *testing.T) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		proctest.Missing(t, "only root can give the files of a session to another user")
 	}
 }
 
@@ -96,6 +104,8 @@ func (d *direct) wantBlamed(kind diagnosis.Kind, node, process string, p *simula
 }
 
 func TestLeakedLocks_StopNoNeighbour(t *testing.T) {
+	proctest.Long(t)
+	needOtherUsers(t)
 	const limit = 1024
 	withLimit(t, fmt.Sprint("max_locks = ", limit), func(d *direct) {
 		space, leaker := d.joinAs("n1", leakerUID, "leaker")
@@ -112,6 +122,8 @@ func TestLeakedLocks_StopNoNeighbour(t *testing.T) {
 }
 
 func TestLeakedSessions_KeepNoNodeOut(t *testing.T) {
+	proctest.Long(t)
+	needOtherUsers(t)
 	withLimit(t, "max_sessions = 200", func(d *direct) {
 		n3 := d.machine("n3")
 		n3.keptDown.Add(1)

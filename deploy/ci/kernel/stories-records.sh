@@ -17,9 +17,9 @@ kill_and_restart() { # N
 	soon 60 started "$1" $((before + 1))
 }
 
-former_setup() { nodes=(1 2); }
+remount_setup() { nodes=(1 2); }
 
-former() { # story: after a withdrawal, a restart of the daemon and a new mount, the fcntl locks of the former mount are gone
+remount() { # story: after a withdrawal, a restart of the daemon and a new mount, the fcntl locks of the former mount are gone
 	local name=/sys/kernel/config/dlm/cluster/cluster_name start
 	start=$(commit_index)
 	on 2 gfs2_make >>"$dir/make.log"

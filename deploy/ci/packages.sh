@@ -35,14 +35,11 @@ inside() {
 	check "version" "lock_gulmd v$VERSION" "$(lock_gulmd --version)"
 	man -w lock_gulmd gulm_tool-status nodes.ccs gulm-fence_watchdog >/dev/null
 
-	step "an upgrade leaves a running lock server its agents, and Pacemaker its own"
+	step "an upgrade leaves Pacemaker its own agent"
 	echo theirs >/usr/sbin/fence_watchdog
 	rm -f /usr/sbin/fence_pacemaker
-	cp /bin/sleep /tmp/lock_gulmd
-	/tmp/lock_gulmd 600 &
 	dpkg -i /packages/lock-gulmd_*.deb >/dev/null
-	kill $!
-	check "fence_pacemaker" /usr/libexec/gulm/fence_pacemaker "$(readlink -e /usr/sbin/fence_pacemaker)"
+	check "agents in /usr/sbin" /usr/sbin/fence_watchdog "$(ls /usr/sbin/fence_{pacemaker,watchdog} 2>/dev/null || true)"
 
 	step "an upgrade under systemd obeys policy-rc.d"
 	check "restarts with the statuses 101, 0 and 104" "0 1 1" "$(restarts_with 101) $(restarts_with 0) $(restarts_with 104)"

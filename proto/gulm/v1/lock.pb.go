@@ -1874,6 +1874,8 @@ type SessionReply struct {
 	Shed bool `protobuf:"varint,15,opt,name=shed,proto3" json:"shed,omitempty"`
 	// With `shed`: a cache that is expensive to drop, such as a kernel's, may stay if it has fewer locks than this.
 	ShedAbove uint64 `protobuf:"varint,50,opt,name=shed_above,json=shedAbove,proto3" json:"shed_above,omitempty"`
+	// Never set. The example lock.py reads it, as do the clients that were made from it.
+	Report bool `protobuf:"varint,41,opt,name=report,proto3" json:"report,omitempty"`
 	// All lock servers, once at the beginning of a stream and again when they change; else empty.
 	Servers []*ServerAddress `protobuf:"bytes,42,rep,name=servers,proto3" json:"servers,omitempty"`
 	// With `servers`: how the kernels' DLM shares its locks.
@@ -1986,6 +1988,13 @@ func (x *SessionReply) GetShedAbove() uint64 {
 		return x.ShedAbove
 	}
 	return 0
+}
+
+func (x *SessionReply) GetReport() bool {
+	if x != nil {
+		return x.Report
+	}
+	return false
 }
 
 func (x *SessionReply) GetServers() []*ServerAddress {
@@ -2472,7 +2481,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06status\x18\x05 \x01(\rR\x06status\x12\x14\n" +
 	"\x05value\x18\x06 \x01(\fR\x05value\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x16\n" +
-	"\x06detail\x18\x13 \x01(\tR\x06detail\"\x98\x05\n" +
+	"\x06detail\x18\x13 \x01(\tR\x06detail\"\xa2\x05\n" +
 	"\fSessionReply\x12(\n" +
 	"\areplies\x18\x01 \x03(\v2\x0e.gulm.v1.ReplyR\areplies\x12&\n" +
 	"\x06events\x18\x02 \x03(\v2\x0e.gulm.v1.EventR\x06events\x12\x14\n" +
@@ -2483,7 +2492,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x05views\x18+ \x03(\v2\x12.gulm.v1.ViewEventR\x05views\x12\x12\n" +
 	"\x04shed\x18\x0f \x01(\bR\x04shed\x12\x1d\n" +
 	"\n" +
-	"shed_above\x182 \x01(\x04R\tshedAbove\x120\n" +
+	"shed_above\x182 \x01(\x04R\tshedAbove\x12\x16\n" +
+	"\x06report\x18) \x01(\bR\x06report\x120\n" +
 	"\aservers\x18* \x03(\v2\x16.gulm.v1.ServerAddressR\aservers\x121\n" +
 	"\n" +
 	"kernel_dlm\x18, \x01(\x0e2\x12.gulm.v1.KernelDLMR\tkernelDlm\x12<\n" +
@@ -2492,7 +2502,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\vbeat_wanted\x18< \x01(\bR\n" +
 	"beatWanted\x12\"\n" +
 	"\fnewest_index\x18\x96\x01 \x01(\x04R\vnewestIndex\x12*\n" +
-	"\x10watchdogs_paused\x18\xb4\x01 \x01(\bR\x0fwatchdogsPausedJ\x04\b)\x10*R\x06report\"\xb9\x01\n" +
+	"\x10watchdogs_paused\x18\xb4\x01 \x01(\bR\x0fwatchdogsPaused\"\xb9\x01\n" +
 	"\fJournalEvent\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.gulm.v1.JournalEventKindR\x04kind\x12\x1c\n" +
 	"\tlockspace\x18\x02 \x01(\rR\tlockspace\x12\x10\n" +

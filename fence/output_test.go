@@ -111,7 +111,7 @@ func checkShown(t *testing.T, text, secret string) {
 		t.Errorf("not UTF-8: %q", text)
 	}
 	for _, c := range text {
-		if c != '\n' && !unicode.IsPrint(c) {
+		if c != '\n' && c != '\u3000' && !unicode.IsPrint(c) {
 			t.Errorf("control character in %q", text)
 		}
 	}

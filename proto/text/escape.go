@@ -10,6 +10,9 @@ import (
 	"unicode/utf8"
 )
 
+// fullWidthSpace is the ordinary space of Chinese and Japanese text. Unlike the other spaces of Unicode, it cannot pass for a blank.
+const fullWidthSpace = '\u3000'
+
 // ReplaceUnprintable replaces each character of s that could drive a terminal, reorder the text around it or hide in it, and each
 // byte that is not UTF-8. It is the one place that says which these are.
 func ReplaceUnprintable(s string, by func(char string) string) string {
@@ -17,7 +20,8 @@ func ReplaceUnprintable(s string, by func(char string) string) string {
 	copied := 0
 	for i := 0; i < len(s); {
 		r, width := utf8.DecodeRuneInString(s[i:])
-		if !unicode.IsPrint(r) || r == utf8.RuneError && width == 1 {
+		visible := unicode.IsPrint(r) || r == fullWidthSpace
+		if !visible || r == utf8.RuneError && width == 1 {
 			out.WriteString(s[copied:i])
 			out.WriteString(by(s[i : i+width]))
 			copied = i + width

@@ -21,6 +21,8 @@ func TestLine(t *testing.T) {
 		"a\nb\tc\r":                  `a b c\r`,
 		"\x1b[2J\x00\xff":            `\x1b[2J\x00\xff`,
 		"\u202egnp.exe":              `\u202egnp.exe`,
+		"夜間\u3000処理":                 "夜間\u3000処理",
+		"a\u00a0b\u2003c":            `a\u00a0b\u2003c`,
 	} {
 		if got := text.EscapeLine(in); got != want || text.IsPrintable(in) != (in == want) {
 			t.Errorf("%q becomes %q, want %q; printable: %v", in, got, want, text.IsPrintable(in))

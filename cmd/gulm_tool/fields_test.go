@@ -36,6 +36,8 @@ var otherKeys = map[protoreflect.FullName]string{
 // withoutKey has the fields that --json leaves out, with the reason.
 var withoutKey = map[protoreflect.FullName]string{
 	"gulm.v1.ServerStatus.reachable":   "it follows from last_contact_ms; the key says whether gulm_tool has reached the server",
+	"gulm.v1.StatusReply.now_ms":       "it lets the console of a standby use the master's clock",
+	"gulm.v1.StatusReply.outage_ms":    "it is one server's measurement, which the console compares with the others",
 	"gulm.v1.Keepers.session":          "it is that of the enclosing session",
 	"gulm.v1.Program.daemon_login_id":  "it is a secret, and only set in a login",
 	"gulm.v1.Program.login_unanswered": "it is only set in a login",

@@ -244,8 +244,13 @@ type StatusReply struct {
 	Revocations *RevocationStatus `protobuf:"bytes,190,opt,name=revocations,proto3" json:"revocations,omitempty"`
 	// Nodes with an event job_killed or job_lost in the last hour. Empty for a caller that may not read events.
 	KilledJobNodes []string `protobuf:"bytes,210,rep,name=killed_job_nodes,json=killedJobNodes,proto3" json:"killed_job_nodes,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The clock of this server, unix milliseconds. Display only: that of the master gives the ages of the stamps in the state.
+	NowMs int64 `protobuf:"varint,240,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`
+	// By term: for how many milliseconds this server saw no master before the one of that term. It has only the newest terms
+	// that began after this process had seen a master.
+	OutageMs      map[uint64]int64 `protobuf:"bytes,241,rep,name=outage_ms,json=outageMs,proto3" json:"outage_ms,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StatusReply) Reset() {
@@ -596,6 +601,20 @@ func (x *StatusReply) GetRevocations() *RevocationStatus {
 func (x *StatusReply) GetKilledJobNodes() []string {
 	if x != nil {
 		return x.KilledJobNodes
+	}
+	return nil
+}
+
+func (x *StatusReply) GetNowMs() int64 {
+	if x != nil {
+		return x.NowMs
+	}
+	return 0
+}
+
+func (x *StatusReply) GetOutageMs() map[uint64]int64 {
+	if x != nil {
+		return x.OutageMs
 	}
 	return nil
 }
@@ -5344,7 +5363,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"\x13gulm/v1/admin.proto\x12\agulm.v1\x1a\x12gulm/v1/core.proto\x1a\x12gulm/v1/lock.proto\x1a\x13gulm/v1/types.proto\"%\n" +
 	"\rStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xb2\x0e\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xc9\x0f\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12'\n" +
@@ -5399,13 +5418,18 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\tdata_lost\x18\xa2\x01 \x01(\bR\bdataLost\x12)\n" +
 	"\x10cluster_lease_ms\x18\xb4\x01 \x01(\x03R\x0eclusterLeaseMs\x12<\n" +
 	"\vrevocations\x18\xbe\x01 \x01(\v2\x19.gulm.v1.RevocationStatusR\vrevocations\x12)\n" +
-	"\x10killed_job_nodes\x18\xd2\x01 \x03(\tR\x0ekilledJobNodes\x1a;\n" +
+	"\x10killed_job_nodes\x18\xd2\x01 \x03(\tR\x0ekilledJobNodes\x12\x16\n" +
+	"\x06now_ms\x18\xf0\x01 \x01(\x03R\x05nowMs\x12@\n" +
+	"\toutage_ms\x18\xf1\x01 \x03(\v2\".gulm.v1.StatusReply.OutageMsEntryR\boutageMs\x1a;\n" +
 	"\rCountersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\x1aA\n" +
 	"\x13RefusalReasonsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x7f\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
+	"\rOutageMsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x7f\n" +
 	"\x10RevocationStatus\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x18\n" +
 	"\aentries\x18\x02 \x01(\x04R\aentries\x12!\n" +
@@ -5809,7 +5833,7 @@ func file_gulm_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 75)
+var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
 var file_gulm_v1_admin_proto_goTypes = []any{
 	(JournalState)(0),               // 0: gulm.v1.JournalState
 	(MountState)(0),                 // 1: gulm.v1.MountState
@@ -5888,127 +5912,129 @@ var file_gulm_v1_admin_proto_goTypes = []any{
 	(*TunnelFrame)(nil),             // 74: gulm.v1.TunnelFrame
 	nil,                             // 75: gulm.v1.StatusReply.CountersEntry
 	nil,                             // 76: gulm.v1.StatusReply.RefusalReasonsEntry
-	(ServerRole)(0),                 // 77: gulm.v1.ServerRole
-	(*Node)(nil),                    // 78: gulm.v1.Node
-	(*Fence)(nil),                   // 79: gulm.v1.Fence
-	(*Wait)(nil),                    // 80: gulm.v1.Wait
-	(*Resource)(nil),                // 81: gulm.v1.Resource
-	(*RangeFile)(nil),               // 82: gulm.v1.RangeFile
-	(Policy)(0),                     // 83: gulm.v1.Policy
-	(NodeState)(0),                  // 84: gulm.v1.NodeState
-	(*FenceAttempt)(nil),            // 85: gulm.v1.FenceAttempt
-	(ViewPhase)(0),                  // 86: gulm.v1.ViewPhase
-	(*ViewMember)(nil),              // 87: gulm.v1.ViewMember
-	(*LocksRequest)(nil),            // 88: gulm.v1.LocksRequest
+	nil,                             // 77: gulm.v1.StatusReply.OutageMsEntry
+	(ServerRole)(0),                 // 78: gulm.v1.ServerRole
+	(*Node)(nil),                    // 79: gulm.v1.Node
+	(*Fence)(nil),                   // 80: gulm.v1.Fence
+	(*Wait)(nil),                    // 81: gulm.v1.Wait
+	(*Resource)(nil),                // 82: gulm.v1.Resource
+	(*RangeFile)(nil),               // 83: gulm.v1.RangeFile
+	(Policy)(0),                     // 84: gulm.v1.Policy
+	(NodeState)(0),                  // 85: gulm.v1.NodeState
+	(*FenceAttempt)(nil),            // 86: gulm.v1.FenceAttempt
+	(ViewPhase)(0),                  // 87: gulm.v1.ViewPhase
+	(*ViewMember)(nil),              // 88: gulm.v1.ViewMember
+	(*LocksRequest)(nil),            // 89: gulm.v1.LocksRequest
 }
 var file_gulm_v1_admin_proto_depIdxs = []int32{
-	77, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
+	78, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
 	5,  // 1: gulm.v1.StatusReply.servers:type_name -> gulm.v1.ServerStatus
-	78, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
-	79, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
-	80, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
+	79, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
+	80, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
+	81, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
 	24, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
 	75, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
 	76, // 7: gulm.v1.StatusReply.refusal_reasons:type_name -> gulm.v1.StatusReply.RefusalReasonsEntry
 	17, // 8: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
 	69, // 9: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
 	4,  // 10: gulm.v1.StatusReply.revocations:type_name -> gulm.v1.RevocationStatus
-	6,  // 11: gulm.v1.ServerStatus.fence_devices:type_name -> gulm.v1.DeviceAccess
-	81, // 12: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
-	82, // 13: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
-	14, // 14: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
-	17, // 15: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
-	18, // 16: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
-	19, // 17: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
-	83, // 18: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
-	0,  // 19: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
-	1,  // 20: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
-	31, // 21: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
-	32, // 22: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
-	33, // 23: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
-	36, // 24: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
-	84, // 25: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
-	79, // 26: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
-	79, // 27: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
-	37, // 28: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
-	38, // 29: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
-	85, // 30: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
-	41, // 31: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
-	37, // 32: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
-	42, // 33: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
-	38, // 34: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
-	53, // 35: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	56, // 36: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
-	54, // 37: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
-	53, // 38: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
-	54, // 39: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
-	53, // 40: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	59, // 41: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
-	62, // 42: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
-	69, // 43: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
-	83, // 44: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
-	70, // 45: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
-	86, // 46: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
-	87, // 47: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
-	87, // 48: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
-	73, // 49: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
-	2,  // 50: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
-	11, // 51: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
-	88, // 52: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
-	15, // 53: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
-	20, // 54: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
-	22, // 55: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
-	9,  // 56: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
-	7,  // 57: gulm.v1.AdminService.DropValues:input_type -> gulm.v1.DropValuesRequest
-	25, // 58: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
-	27, // 59: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
-	29, // 60: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
-	34, // 61: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
-	39, // 62: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
-	43, // 63: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
-	45, // 64: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
-	47, // 65: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
-	55, // 66: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
-	57, // 67: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
-	49, // 68: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
-	51, // 69: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
-	60, // 70: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
-	63, // 71: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
-	65, // 72: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
-	67, // 73: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
-	71, // 74: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
-	74, // 75: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
-	3,  // 76: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
-	12, // 77: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
-	13, // 78: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
-	16, // 79: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
-	21, // 80: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
-	23, // 81: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
-	10, // 82: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
-	8,  // 83: gulm.v1.AdminService.DropValues:output_type -> gulm.v1.DropValuesReply
-	26, // 84: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
-	28, // 85: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
-	30, // 86: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
-	35, // 87: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
-	40, // 88: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
-	44, // 89: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
-	46, // 90: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
-	48, // 91: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
-	56, // 92: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
-	58, // 93: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
-	50, // 94: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
-	52, // 95: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
-	61, // 96: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
-	64, // 97: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
-	66, // 98: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
-	68, // 99: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
-	72, // 100: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
-	74, // 101: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
-	76, // [76:102] is the sub-list for method output_type
-	50, // [50:76] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	77, // 11: gulm.v1.StatusReply.outage_ms:type_name -> gulm.v1.StatusReply.OutageMsEntry
+	6,  // 12: gulm.v1.ServerStatus.fence_devices:type_name -> gulm.v1.DeviceAccess
+	82, // 13: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
+	83, // 14: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
+	14, // 15: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
+	17, // 16: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
+	18, // 17: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
+	19, // 18: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
+	84, // 19: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
+	0,  // 20: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
+	1,  // 21: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
+	31, // 22: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
+	32, // 23: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
+	33, // 24: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
+	36, // 25: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
+	85, // 26: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
+	80, // 27: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
+	80, // 28: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
+	37, // 29: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
+	38, // 30: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
+	86, // 31: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
+	41, // 32: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
+	37, // 33: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
+	42, // 34: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
+	38, // 35: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
+	53, // 36: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	56, // 37: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
+	54, // 38: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
+	53, // 39: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
+	54, // 40: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
+	53, // 41: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	59, // 42: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
+	62, // 43: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
+	69, // 44: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
+	84, // 45: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
+	70, // 46: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
+	87, // 47: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
+	88, // 48: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
+	88, // 49: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
+	73, // 50: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
+	2,  // 51: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
+	11, // 52: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
+	89, // 53: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
+	15, // 54: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
+	20, // 55: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
+	22, // 56: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
+	9,  // 57: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
+	7,  // 58: gulm.v1.AdminService.DropValues:input_type -> gulm.v1.DropValuesRequest
+	25, // 59: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
+	27, // 60: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
+	29, // 61: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
+	34, // 62: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
+	39, // 63: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
+	43, // 64: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
+	45, // 65: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
+	47, // 66: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
+	55, // 67: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
+	57, // 68: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
+	49, // 69: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
+	51, // 70: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
+	60, // 71: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
+	63, // 72: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
+	65, // 73: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
+	67, // 74: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
+	71, // 75: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
+	74, // 76: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
+	3,  // 77: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
+	12, // 78: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
+	13, // 79: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
+	16, // 80: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
+	21, // 81: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
+	23, // 82: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
+	10, // 83: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
+	8,  // 84: gulm.v1.AdminService.DropValues:output_type -> gulm.v1.DropValuesReply
+	26, // 85: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
+	28, // 86: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
+	30, // 87: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
+	35, // 88: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
+	40, // 89: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
+	44, // 90: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
+	46, // 91: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
+	48, // 92: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
+	56, // 93: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
+	58, // 94: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
+	50, // 95: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
+	52, // 96: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
+	61, // 97: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
+	64, // 98: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
+	66, // 99: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
+	68, // 100: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
+	72, // 101: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
+	74, // 102: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
+	77, // [77:103] is the sub-list for method output_type
+	51, // [51:77] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_admin_proto_init() }
@@ -6026,7 +6052,7 @@ func file_gulm_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_admin_proto_rawDesc), len(file_gulm_v1_admin_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   75,
+			NumMessages:   76,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

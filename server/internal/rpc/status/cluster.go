@@ -35,7 +35,7 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 		Quorate: s.Quorate, Quorum: m.quorum(s), CommitIndex: s.CommitIndex, AppliedIndex: s.AppliedIndex,
 		UptimeMs: time.Since(m.started).Milliseconds(), Version: m.cfg.Version, Durability: m.cfg.Cluster().Lock.Durability,
 		Refusals: m.cfg.Refusals(), Level: m.cfg.Level(), ClusterId: s.Cluster, KeyId: m.cfg.KeyID(), DataLost: s.DataLost,
-		ClusterLeaseMs: m.cfg.Cluster().Lock.ClusterLease.Milliseconds(),
+		ClusterLeaseMs: m.cfg.Cluster().Lock.ClusterLease.Milliseconds(), NowMs: time.Now().UnixMilli(),
 	}
 	if m.cfg.RefusalReasons != nil {
 		reply.RefusalReasons = m.cfg.RefusalReasons()
@@ -76,6 +76,7 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 			reply.Waits = append(reply.Waits, w)
 		}
 	}
+	reply.OutageMs = m.outages.byTerm()
 	for _, w := range reply.GetWaits() {
 		if !slices.Contains(mereAlarms, diagnosis.Kind(w.GetKind())) {
 			reply.WaitingFor = append(reply.WaitingFor, w.GetText())

@@ -129,6 +129,7 @@ type Model struct {
 	cfg        Config
 	started    time.Time
 	history    waitHistory
+	outages    outages
 	slowness   slowness
 	rejections rejections
 }

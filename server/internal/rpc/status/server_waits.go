@@ -93,6 +93,8 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 	m.cfg.Machine.View(func(st *state.State) {
 		if st.Term() < s.Term { // a leader that has not taken over ends no outage
 			m.history.prolongOutage()
+		} else if s.Quorate {
+			m.outages.noteMaster(st.Term())
 		}
 	})
 	out = slices.DeleteFunc(out, func(w *gulmv1.Wait) bool { return hearsay[w] && w.GetAgeMs() < hearsayLimit.Milliseconds() })

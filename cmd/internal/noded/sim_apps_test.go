@@ -60,25 +60,24 @@ type apps struct {
 	all []*app
 	// last has the newest grant of each lock that was ever granted.
 	last map[lockName]grant
-	// grants counts them. It stands in for the tokens, which are not checked here.
-	grants uint64
 	// holds has the newest minimum hold of each lock.
 	holds map[lockName]minimumHold
-	// endedHolds has the locks for which gulm_tool end-hold has ever run.
-	endedHolds map[lockName]bool
-	// awaitsAck has the machine of each lock under the policy manual whose newest holder has lost power.
-	awaitsAck map[lockName]string
+	// endedHolds has when gulm_tool end-hold can last have taken effect on a lock.
+	endedHolds map[lockName]time.Time
+	// awaitsAck has the newest grant of each lock under the policy manual whose holder has lost power.
+	awaitsAck map[lockName]grant
 }
 
 type grant struct {
 	node string
-	at   time.Time
+	// Its log entry is from between askedAt and at.
+	askedAt, at time.Time
 }
 
 func newApps(seed uint64) apps {
 	return apps{
 		disk: gulmtest.NewDisk(seed), fs: gulmtest.NewDisk(seed), last: map[lockName]grant{}, holds: map[lockName]minimumHold{},
-		endedHolds: map[lockName]bool{}, awaitsAck: map[lockName]string{},
+		endedHolds: map[lockName]time.Time{}, awaitsAck: map[lockName]grant{},
 	}
 }
 
@@ -137,7 +136,7 @@ func (u *app) stop() {
 }
 
 func (m *machine) holder(owner string) gulmtest.Holder {
-	return gulmtest.Holder{Node: m.name, Incarnation: uint64(m.number) + 1, Owner: owner}
+	return gulmtest.Holder{Node: m.name, Incarnation: uint64(m.number) + 1, Owner: owner, Session: owner}
 }
 
 // starts returns a step that starts an application.
@@ -213,7 +212,7 @@ func (w *room) target(s step, match func(*app) bool) *app {
 }
 
 // granted tells a disk of a grant, and first of the earlier holders whose leases have ended.
-func (w *room) granted(disk *gulmtest.Disk, u *app, l lockName, leaseRuns func() bool) {
+func (w *room) granted(disk *gulmtest.Disk, u *app, l lockName, token uint64, leaseRuns func() bool) {
 	us := &w.apps
 	us.mu.Lock()
 	defer us.mu.Unlock()
@@ -226,19 +225,19 @@ func (w *room) granted(disk *gulmtest.Disk, u *app, l lockName, leaseRuns func()
 	}
 	w.log.Info("granted", "lock", l, "process", u.name)
 	u.leaseRuns = leaseRuns
-	us.grants++
-	us.last[l] = grant{u.machine.name, time.Now()}
-	disk.Granted(u.machine.holder(u.name), l.String(), gulmtest.EX, us.grants)
+	us.last[l] = grant{u.machine.name, u.began, time.Now()}
+	disk.Granted(u.machine.holder(u.name), l.String(), gulmtest.EX, token)
 }
 
 func (w *room) released(u *app) { w.apps.disk.Released(u.machine.holder(u.name), u.lock.String()) }
 
 // write relies on the lock of a program until that is to stop.
-func (w *room) write(u *app) {
+func (w *room) write(u *app, l *client.Lock) {
+	g := grant{u.machine.name, u.began, time.Now()}
 	w.checkHold(u)
 	w.checkAcknowledged(u)
 	w.noteHold(u, u.minHold)
-	w.granted(w.apps.disk, u, u.lock, nil)
+	w.granted(w.apps.disk, u, u.lock, l.Token(), nil)
 	if u.lock.space == leasedSpace {
 		u.awaitsKill.Store(true)
 		w.running.Go(func() { w.guardLease(u) })
@@ -248,18 +247,18 @@ func (w *room) write(u *app) {
 	if u.lock.space == manualSpace && u.machine.ctx.Err() != nil && !isClosed(u.machine.shutdown) {
 		w.apps.mu.Lock()
 		defer w.apps.mu.Unlock()
-		w.apps.awaitsAck[u.lock] = u.machine.name
+		w.apps.awaitsAck[u.lock] = g
 	}
 }
 
 // checkAcknowledged fails the test if a lock under the policy manual has left a failed machine without the operator.
 func (w *room) checkAcknowledged(u *app) {
-	from := locked(&w.apps.mu, func() string {
+	from := locked(&w.apps.mu, func() grant {
 		defer delete(w.apps.awaitsAck, u.lock)
 		return w.apps.awaitsAck[u.lock]
 	})
-	if from != "" && w.power.isHonest() && !w.upgrades && !locked(&w.operator.mu, func() bool { return w.operator.acknowledged[from] }) {
-		w.stuck("%s gets %v, although %s was not acknowledged", u.name, u.lock, from)
+	if from.node != "" && !w.isAcknowledged(from.node, from.at) && !w.tolerates(from.node, "manual grant lost", w.power.wasLost(from.askedAt, from.at)) {
+		w.stuck("%s gets %v, although %s was not acknowledged", u.name, u.lock, from.node)
 	}
 }
 
@@ -327,13 +326,12 @@ func (w *room) holdLockAs(u *app, how string) {
 	if how != "" {
 		muteHolders[how](&u.job)
 	}
-	w.write(u)
+	w.write(u, l)
 }
 
 // longLeaseStep starts a program with a lease that outlasts the schedule. No other machine wants its lock, so nothing may wait for it.
-// At level 4, possible log loss does.
 func (w *room) longLeaseStep(s step) bool {
-	return !w.leasesOnly && !w.upgrades && w.startApp(s.node, lockName{longSpace, s.node}, s.rnd, func(_ *room, u *app) {
+	return !w.leasesOnly && w.startApp(s.node, lockName{longSpace, s.node}, s.rnd, func(_ *room, u *app) {
 		if u.login(u.ask, client.ReleaseLocks) && u.acquire(u.ask) != nil {
 			<-u.ask.Done()
 		}
@@ -352,9 +350,9 @@ func (u *app) runOptions(more ...client.RunOption) []client.RunOption {
 func (w *room) runLocked(u *app) {
 	u.minHold = oneOf(u.rnd, 0, time.Second, 4*time.Second)
 	length := oneOf(u.rnd, 0, time.Second, time.Hour, time.Hour)
-	_ = client.RunLocked(u.ask, u.lock.name, func(context.Context) error { // it fails if its machine does
+	_ = client.RunLocked(u.ask, u.lock.name, func(ctx context.Context) error { // it fails if its machine does
 		defer time.AfterFunc(length, u.cancel).Stop()
-		w.write(u)
+		w.write(u, client.LockFrom(ctx))
 		return nil
 	}, u.runOptions(client.WithMinHold(u.minHold))...)
 }
@@ -375,12 +373,12 @@ func (w *room) leaveOrphan(u *app) {
 	if !u.login(u.ask, onEnd) {
 		return
 	}
-	if u.acquire(u.ask, take) == nil {
+	if l := u.acquire(u.ask, take); l == nil {
 		_ = u.node.Logout(m.ctx) // it fails with the machine
 		u.exit()
 	} else {
 		u.exit()
-		w.write(u)
+		w.write(u, l)
 	}
 	// The lock is no orphan before the session has ended, and the heir could take that of another program which is still at work.
 	isSibling := func(other *app) bool {
@@ -441,7 +439,7 @@ func (w *room) loginDirectly(u *app) {
 		if u.lock.space == leasedSpace { // nothing else stops it
 			leaseRuns = func() bool { return l.Valid() == nil }
 		}
-		w.granted(w.apps.disk, u, u.lock, leaseRuns)
+		w.granted(w.apps.disk, u, u.lock, l.Token(), leaseRuns)
 		<-u.ask.Done()
 		w.released(u)
 	}
@@ -473,9 +471,6 @@ func (w *room) manualLockStep(s step) bool {
 
 // membersStep lets all nodes enter and leave the views of a lockspace, as they do for the kernels' DLM.
 func (w *room) membersStep(step) bool {
-	if w.upgrades && !w.isUpgraded() { // level 4 takes a running member out of its view at a shutdown
-		return false
-	}
 	return w.startEverywhere(client.FenceNode, func(u *app) {
 		w.work.TakePart(u.machine.ctx, u.ask, gulmtest.Process{Boot: u.machine.boot, Host: u.work, Name: u.name}, u.node)
 	})
@@ -535,7 +530,7 @@ func (w *room) failDirectStep(s step) bool {
 	if u == nil {
 		return false
 	}
-	w.excuse(u.machine.name)
+	w.excuse(u.machine.name, "direct login failed")
 	if s.rnd.IntN(2) == 0 {
 		w.log.Info("stopped", "process", u.name)
 		u.pause()
@@ -594,7 +589,7 @@ func (w *room) contend(what string, done func() bool) {
 func (w *room) tryLock(u *app) {
 	if u.login(u.ask, client.ReleaseLocks) && u.acquire(u.ask) != nil {
 		u.cancel()
-		w.write(u)
+		w.write(u, u.held.Load())
 	}
 }
 

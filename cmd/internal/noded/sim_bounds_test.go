@@ -68,7 +68,7 @@ func (w *room) checkBounds() {
 	w.bounds.nextRound()
 	w.checkLeaders()
 	name := w.cluster.Master()
-	master, prompt := w.cluster.Server(name), w.isPrompt(name) && !w.upgrades
+	master, prompt := w.cluster.Server(name), w.isPrompt(name)
 	if master == nil {
 		return
 	}
@@ -188,7 +188,7 @@ func (w *room) waitedFor(st *servertest.State) []string {
 func (w *room) checkPause(st *servertest.State, prompt bool, soundServers []string) {
 	isMissing := func(n servertest.MemberNode) bool {
 		m := w.live(n.Name)
-		isBack := m != nil && m.incarnation.Load() == n.Incarnation && !locked(&w.power.mu, func() bool { return w.power.faulty[m] })
+		isBack := m != nil && m.incarnation.Load() == n.Incarnation && len(w.causesOf(n.Name, needlessFence)) == 0
 		isBack = isBack || !slices.Contains(w.nodeNames(), n.Name) && n.State == servertest.MemberLoggedIn && slices.Contains(soundServers, n.Name)
 		_, mustReboot := st.Doubt().AheadOf(n.Name) // so it runs, but sends no heartbeats
 		return (n.State == servertest.MemberLoggedIn || n.State == servertest.MemberExpired) && (!isBack || mustReboot)

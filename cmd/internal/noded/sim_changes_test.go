@@ -23,7 +23,7 @@ func (w *room) expireStep(s step) bool {
 	if !w.power.mayCut(name) {
 		return false
 	}
-	w.excuse(name)
+	w.excuse(name, "expired by the operator")
 	req := &gulmv1.ForceExpireRequest{Node: name, Operator: "operator", Reason: "step"}
 	_, err := callServer(w, w.cluster.Master(), anyOrder(s.rnd, 10*ms, callLimit), gulmv1.AdminServiceClient.ForceExpire, req) // the operator may interrupt it
 	return err == nil
@@ -69,13 +69,12 @@ func (w *room) spareStep(step) bool {
 	if !locked(&p.mu, func() bool { return p.retired }) {
 		return w.retireSpare() && w.configure(w.withoutSpare)
 	}
-	w.backup = nil // a restore would not fence this node
 	if !w.configure(func(files ccs.Source) (ccs.Source, error) { return ccs.AddNode(files, w.spare) }) {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.retired = false
+	p.retired, p.addedAt = false, time.Now()
 	if p.forgetful != "" {
 		p.unknown = w.spare.Name
 	}
@@ -133,12 +132,4 @@ func (w *room) install(s step, name string, level uint32) {
 	w.crashServer(name, 0)
 	release()
 	timing.Sleep(w.ctx, anyOrder(s.rnd, time.Second/2, 5*time.Second))
-}
-
-// isUpgraded reports whether there is a master at the newest level.
-func (w *room) isUpgraded() (is bool) {
-	if master := w.cluster.Server(w.cluster.Master()); master != nil {
-		master.View(func(st *servertest.State) { is = st.Level() == servertest.CodecNewest })
-	}
-	return is
 }

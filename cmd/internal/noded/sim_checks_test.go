@@ -18,28 +18,23 @@ import (
 	"lock_gulmd/server/servertest"
 )
 
-// excuse notes that safety.md allows the present boot of a node to be fenced.
-func (w *room) excuse(name string) {
-	if m := w.machine(name); m != nil {
-		w.power.mu.Lock()
-		defer w.power.mu.Unlock()
-		w.power.faulty[m] = true
-	}
-}
-
 // excuseIsolated excuses the nodes that defects keep from reaching any of a working majority of the lock servers.
 func (w *room) excuseIsolated() {
 	if !w.harm.possible.Load() {
 		return
 	}
-	working := slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool {
+	apart := locked(&w.power.mu, func() []string { return w.power.apart })
+	working := slices.DeleteFunc(without(w.servers, apart...), func(name string) bool {
 		s := w.cluster.Server(name)
 		return s == nil || w.defects.has(name) || s.Status().Doubtful
 	})
-	noMajority := len(working) <= len(w.servers)/2 && slices.ContainsFunc(w.servers, w.defects.isolate)
+	noMajority := len(working) <= len(w.servers)/2
 	for _, name := range w.all {
-		if noMajority || w.defects.isolate(name) && (len(working) <= len(w.servers)/2 || len(w.reachedBy(name, working)) == 0) {
-			w.excuse(name)
+		switch {
+		case slices.Contains(apart, name), w.defects.isolate(name) && (noMajority || len(w.reachedBy(name, working)) == 0):
+			w.excuse(name, "isolated")
+		case noMajority && (len(apart) > 0 || slices.ContainsFunc(w.servers, w.defects.isolate)):
+			w.excuse(name, "servers split")
 		}
 	}
 }
@@ -61,16 +56,29 @@ func (w *room) reachedBy(node string, servers []string) []string {
 // checkTold fails the test if an application still takes its lock for valid after the servers have expired its silent node (S5).
 func (w *room) checkTold() {
 	master := w.cluster.Server(w.cluster.Master())
-	if master == nil || locked(&w.power.mu, func() bool { return !w.power.lostAt.IsZero() }) {
+	if master == nil {
 		return
 	}
 	for _, u := range w.appsThat(func(u *app) bool { return u.held.Load() != nil }) {
 		var n servertest.MemberNode
 		master.View(func(st *servertest.State) { n, _ = st.Members().Node(u.machine.name) })
-		if n.State == servertest.MemberExpired && !n.Fence.Alive && n.Incarnation == u.node.Incarnation() && u.held.Load().Valid() == nil {
+		if n.State != servertest.MemberExpired || n.Fence.Alive || n.Incarnation != u.node.Incarnation() || u.held.Load().Valid() != nil {
+			continue
+		}
+		name, hasSeenLoss := u.machine.name, w.hasSeenLoss(u.machine)
+		if !w.tolerates(name, "longer expiry time lost", hasSeenLoss && w.longestExpiry() > w.expiry()) &&
+			!w.tolerates(name, "return of a node lost", hasSeenLoss && w.isInDoubt()) {
 			w.stuck("the lock of %s is valid, although its node is expired", u.name)
 		}
 	}
+}
+
+// isInDoubt reports whether a master waits for machines after possible log loss.
+func (w *room) isInDoubt() (is bool) {
+	if master := w.cluster.Server(w.cluster.Master()); master != nil {
+		master.View(func(st *servertest.State) { is = st.Doubt().Open() })
+	}
+	return is
 }
 
 // checkSnapshot fails the test unless a snapshot of the master's present state would load. It skips the log index that it has checked
@@ -98,11 +106,12 @@ func (w *room) checkSnapshot(checked uint64) uint64 {
 // show that only if the machine were also cut off at the right moment.
 func (w *room) checkLeases(m *machine, leases []*gulmv1.Lease) {
 	_, silence, known := daemonKernel{machine: m}.Silence(m.runDir)
-	if !known || locked(&w.power.mu, func() bool { return !m.booted.After(w.power.lostAt) }) {
+	if !known {
 		return
 	}
 	for _, l := range leases {
-		if used := time.Duration(l.GetTimeMs()-l.GetLeftMs()) * ms; l.GetLeftMs() >= 0 && used > silence+ms {
+		if used := time.Duration(l.GetTimeMs()-l.GetLeftMs()) * ms; l.GetLeftMs() >= 0 && used > silence+ms &&
+			!w.tolerates(m.name, "return of a node lost", w.hasSeenLoss(m) && w.isInDoubt()) {
 			w.stuck("the servers have counted %v of a lease of %s, and its daemon %v", used, m.name, silence)
 		}
 	}
@@ -110,7 +119,7 @@ func (w *room) checkLeases(m *machine, leases []*gulmv1.Lease) {
 
 // checkNoRequests fails the test if an expired node can still be granted a lock. The node must be off, so that it cannot have returned.
 func (w *room) checkNoRequests(n *gulmv1.Node, listing []*gulmv1.LocksReply) {
-	if n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED || w.upgrades { // level 4 keeps such requests
+	if n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED {
 		return
 	}
 	isRequest := func(l *gulmv1.Lock) bool {
@@ -125,36 +134,34 @@ func (w *room) checkNoRequests(n *gulmv1.Node, listing []*gulmv1.LocksReply) {
 	}
 }
 
-// checkBlame fails the test if a running machine is treated as failed although no disk has lost anything since its boot.
+// checkBlame fails the test if a running machine is treated as failed without an excuse.
 func (w *room) checkBlame(m *machine, what string) {
-	p, failoverAt := &w.power, locked(&w.operator.mu, func() time.Time { return w.operator.failoverAt })
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	// Until its login, the servers cannot tell a new boot from the one that has failed.
-	mayBeUnheard := m.incarnation.Load() == 0 &&
-		(w.distrustsReboots || w.virtual || w.defects.disturb() || w.longestExpiry() > w.expiry() || w.defects.has(m.name) || min(time.Since(m.booted), time.Since(p.noMasterAt)) < 2*w.expiry())
-	// limitations.md: after log loss, a failover can cost a machine that has rebooted a second reset.
-	mayBeUnheard = mayBeUnheard || m.incarnation.Load() == 0 && !p.lostAt.IsZero() && failoverAt.After(m.booted)
-	mayBeForgotten := time.Since(p.lostAt) < longestFenceDelay && w.defects.haveIncluded("fence acts late")
-	if what == "switched off by the servers" && mayBeForgotten { // see the lost entries in safety.md
+	if w.machine(m.name) != m || w.isExcused(m.name, needlessFence) {
 		return
 	}
-	hasJoinedRecovery := !p.recoveredAt.IsZero() && m.firstLoginAt.Load() > p.recoveredAt.UnixNano()
-	if p.forgetful == "" && (m.booted.After(p.lostAt) || hasJoinedRecovery) && !p.faulty[m] && !mayBeUnheard {
-		p.faulty[m] = true // once is enough
-		w.t.Errorf("%s is %s at %v, although it runs and no log entries were lost since its boot", m.name, what, time.Since(p.began))
+	p, name := &w.power, m.name
+	failoverAt := locked(&w.operator.mu, func() time.Time { return w.operator.failoverAt })
+	noMasterAt, lostAt := locked(&p.mu, func() time.Time { return p.noMasterAt }), locked(&p.mu, func() time.Time { return p.lostAt })
+	isNew := m.incarnation.Load() == 0
+	isDelayed := w.defects.disturb() || w.defects.has(name) || min(time.Since(m.booted), time.Since(noMasterAt)) < 2*w.longestExpiry()
+	mayActLate := time.Since(lostAt) < longestFenceDelay && w.defects.haveIncluded("fence acts late")
+	switch {
+	case w.tolerates(name, "reboot is no proof", isNew && (w.distrustsReboots || w.virtual)):
+	case w.tolerates(name, "new boot not heard yet", isNew && isDelayed):
+	case w.tolerates(name, "failover before a reboot", isNew && !p.isHonest() && failoverAt.After(m.booted)):
+	case w.tolerates(name, "start of a fence lost", what == "switched off by the servers" && mayActLate):
+	default:
+		w.stuck("%s is %s at %v, although it runs and has no excuse", name, what, time.Since(p.began))
 	}
 }
 
 // checkOrderly is called when the servers fence a machine. Only possible log loss is a reason to fence one that was shut down in order (S10).
 func (w *room) checkOrderly(name string) {
-	m, master := w.machine(name), w.cluster.Server(w.cluster.Master())
-	if m == nil || !m.isOffInOrder.Load() || master == nil || !w.power.isHonest() || locked(&w.power.mu, func() bool { return w.power.faulty[m] }) {
+	m := w.machine(name)
+	if m == nil || !m.isOffInOrder.Load() || w.cluster.Master() == "" || w.isExcused(name, needlessFence) {
 		return
 	}
-	inDoubt := false
-	master.View(func(st *servertest.State) { inDoubt = st.Doubt().Open() })
-	if !inDoubt && w.harm.doubtAt.Load() < m.booted.UnixNano() {
+	if !w.tolerates(name, "off during a doubt", w.isInDoubt() || w.harm.doubtAt.Load() > m.shutDownAt.Load()) {
 		w.stuck("%s is fenced after an orderly shutdown", name)
 	}
 }
@@ -178,8 +185,8 @@ func (w *room) resetByWatchdog(m *machine) {
 	if m.suspended.Load() && w.operator.pauses.Load() > 0 && !mayStarve {
 		w.stuck("%s is reset during a pause of fencing", m.name)
 	}
-	wasLeft := locked(&p.mu, func() bool { return p.noMasterAt.After(m.booted.Add(w.expiry())) }) || w.defects.disturb()
-	if !wasLeft || !w.harm.possible.Load() {
+	wasLeft := locked(&p.mu, func() bool { return p.noMasterAt.After(laterOf(m.booted.Add(w.expiry()), p.wellAt)) }) || w.defects.disturb()
+	if !w.tolerates(m.name, "watchdog without a master", wasLeft && w.harm.possible.Load()) {
 		w.checkBlame(m, "reset by its watchdog")
 	}
 	w.powerOff(m.name, time.Second)
@@ -284,14 +291,15 @@ func (w *room) unreportedKill() string {
 	events := fmt.Sprint(listing)
 	for _, name := range w.nodes {
 		m := w.live(name)
-		if m == nil || w.defects.has(name) || !w.power.isHonest() || locked(&m.mu, func() bool { return len(m.damaged) > 0 }) {
+		if m == nil || w.defects.has(name) || locked(&m.mu, func() bool { return len(m.damaged) > 0 }) {
 			continue
 		}
-		for pid := range locked(&m.mu, func() map[int]bool { return maps.Clone(m.kills) }) {
-			if !strings.Contains(events, fmt.Sprintf("[%d]", pid)) {
+		for pid, at := range locked(&m.mu, func() map[int]time.Time { return maps.Clone(m.kills) }) {
+			if strings.Contains(events, fmt.Sprintf("[%d]", pid)) {
+				w.hit("kill reported")
+			} else if !w.tolerates(name, "report lost", w.power.wasLost(at, time.Now())) {
 				return fmt.Sprintf("process %d of %s", pid-firstPID, name)
 			}
-			w.hit("kill reported")
 		}
 	}
 	return ""
@@ -343,9 +351,7 @@ func (w *room) unequalReplica() string {
 // falseStatus names a problem that the status of a repaired cluster still shows, or a missing server that it does not show.
 func (w *room) falseStatus() string {
 	problems := slices.DeleteFunc(w.cluster.Diagnose().All(time.Now()), func(p diagnosis.Problem) bool {
-		// At level 4, a dedicated lock server stays a failed node after its fence.
-		isOfLevel4 := w.upgrades && p.Kind == diagnosis.KindAbsent && !slices.Contains(w.nodeNames(), p.Node)
-		return isOfLevel4 || p.Node == w.spare.Name && w.staysOff(p.Node)
+		return p.Node == w.spare.Name && w.staysOff(p.Node)
 	})
 	asksForMount := func(p diagnosis.Problem) bool { return p.Kind == diagnosis.KindNoReplay }
 	isDown := func(name string) bool { return w.cluster.Server(name) == nil }

@@ -111,11 +111,6 @@ func breaks(cause func(*room, step) *defect) func(*room, step) bool {
 		if d == nil {
 			return false
 		}
-		if d.isolates && w.power.hasUnknown() {
-			d.undo()
-			w.applyDefects()
-			return false
-		}
 		if d.flaps = s.flaps && d.apply != nil; d.flaps {
 			w.flap(d, drawPeriod(s))
 		}
@@ -478,7 +473,7 @@ func (w *room) pauseDaemons(s step) *defect {
 // breakSettings lasts for one boot at most, and often restarts the daemon. Without the last good settings that may cost the machine.
 func (w *room) breakSettings(s step) *defect {
 	m := w.live(s.node)
-	if m == nil || !w.isLoggedIn(s.node) || !w.power.mayCut(s.node) || w.power.hasUnknown() {
+	if m == nil || !w.isLoggedIn(s.node) || !w.power.mayCut(s.node) {
 		return nil
 	}
 	write := func(typo string) {
@@ -498,7 +493,7 @@ func (w *room) breakSettings(s step) *defect {
 // denySocket restarts a node daemon, which then cannot create its socket. It lasts for one boot at most.
 func (w *room) denySocket(s step) *defect {
 	m := w.live(s.node)
-	if m == nil || !w.power.mayCut(s.node) || w.power.hasUnknown() {
+	if m == nil || !w.power.mayCut(s.node) {
 		return nil
 	}
 	m.noSocket.Store(true)

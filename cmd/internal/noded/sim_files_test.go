@@ -20,7 +20,7 @@ import (
 // but must not lead to a second writer.
 func (w *room) damageFileStep(s step) bool {
 	m := w.live(s.node)
-	if m == nil || !w.power.mayCut(s.node) || w.power.hasUnknown() {
+	if m == nil || !w.power.mayCut(s.node) {
 		return false
 	}
 	m.keptDown.Add(1)
@@ -40,7 +40,7 @@ func (w *room) damageFileStep(s step) bool {
 	}
 	pid := m.pidIn(path)
 	w.log.Info("file damaged", "path", path)
-	w.excuse(m.name)
+	w.excuse(m.name, "file damaged")
 	m.failsItself.Store(true)
 	m.mu.Lock()
 	m.damaged[filepath.Base(path)] = pid
@@ -54,6 +54,7 @@ func (w *room) damageFileStep(s step) bool {
 // expireForDamage follows nodes.md: the locks of an application without a record stay held until its node is expired.
 func (w *room) expireForDamage(m *machine, incarnation uint64) {
 	for timing.Sleep(m.ctx, 10*time.Second) && m.incarnation.Load() == incarnation {
+		w.excuse(m.name, "file damaged")
 		req := &gulmv1.ForceExpireRequest{Node: m.name, Operator: "operator", Reason: "damaged record"}
 		_, err := callMaster(w, gulmv1.AdminServiceClient.ForceExpire, req)
 		w.log.Info("operator expires", "machine", m.name, "err", err)

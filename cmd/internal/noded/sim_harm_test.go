@@ -118,9 +118,7 @@ func (w *room) restStep(step) bool {
 	w.harm.faultAt = time.Time{}
 	w.harm.steadyTerm.Store(locked(&w.operator.mu, func() uint64 { return w.operator.status.GetTerm() }))
 	w.harm.possible.Store(false)
-	w.power.mu.Lock()
-	defer w.power.mu.Unlock()
-	clear(w.power.faulty)
+	w.endExcuses(time.Now())
 	return true
 }
 

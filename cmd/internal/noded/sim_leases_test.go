@@ -34,7 +34,7 @@ func (w *room) watchLease(u *app) {
 		return
 	}
 	if l := u.acquire(u.ask); l != nil {
-		w.granted(w.apps.disk, u, u.lock, func() bool { return l.Valid() == nil })
+		w.granted(w.apps.disk, u, u.lock, l.Token(), func() bool { return l.Valid() == nil })
 		<-u.ask.Done()
 		w.released(u)
 	}

@@ -44,6 +44,8 @@ type machine struct {
 	bootID atomic.Pointer[string]
 	// firstLoginAt is when a daemon first logged in, in nanoseconds since 1970; 0 before.
 	firstLoginAt atomic.Int64
+	// shutDownAt is the same for the start of its shutdown.
+	shutDownAt atomic.Int64
 	// stops counts how often a node daemon was asked to stop. earlierStops is that number at the start of the newest one.
 	stops, earlierStops atomic.Int32
 	// loggedOut: its newest daemon has logged out. isOffInOrder: it was switched off after that, and after its lock server had left or failed.
@@ -62,8 +64,8 @@ type machine struct {
 	mu        sync.Mutex
 	processes map[string]*simulated // by host
 	daemon    *daemonRun            // nil while none runs
-	// kills has the pids of the programs for which a daemon has sent a signal, and owes a report.
-	kills map[int]bool
+	// kills has by pid when a daemon first signalled a program, for which it owes a report.
+	kills map[int]time.Time
 	// damaged has the names of the files that steps have damaged, with the pid of each record.
 	damaged map[string]int
 	silence silences
@@ -76,7 +78,7 @@ type machine struct {
 func (s *simulation) newMachine(ctx context.Context, boot *gulmtest.Boot) *machine {
 	m := &machine{
 		sim: s, boot: boot, ctx: ctx, name: boot.Node().Name, booted: time.Now(), processes: map[string]*simulated{}, shutdown: make(chan struct{}),
-		kills: map[int]bool{}, damaged: map[string]int{},
+		kills: map[int]time.Time{}, damaged: map[string]int{},
 	}
 	if last := s.machine(m.name); last != nil {
 		m.number = last.number + 1

@@ -103,7 +103,7 @@ func (w *room) endHoldOfRunningJob(s step) error {
 		return errNotTried
 	}
 	w.apps.mu.Lock()
-	w.apps.endedHolds[u.lock] = true
+	w.apps.endedHolds[u.lock] = time.Now().Add(2 * callLimit)
 	w.apps.mu.Unlock()
 	req := &gulmv1.EndHoldRequest{Lockspace: []byte(u.lock.space), Name: []byte(u.lock.name), Operator: "operator"}
 	_, err := callServer(w, w.cluster.Master(), 2*callLimit, admin.EndHold, req) // it looks again for a while

@@ -87,12 +87,12 @@ func (w *room) mount(u *app) {
 			}
 			asked[l] = true
 			requests.Go(func() {
-				_, err := space.Lock(u.ask, l.name, client.EX)
+				held, err := space.Lock(u.ask, l.name, client.EX)
 				for errors.Is(err, client.ErrLimit) && timing.Sleep(u.ask, time.Second) {
-					_, err = space.Lock(u.ask, l.name, client.EX)
+					held, err = space.Lock(u.ask, l.name, client.EX)
 				}
 				if err == nil {
-					w.granted(fs, u, l, nil)
+					w.granted(fs, u, l, held.Token(), nil)
 					_ = fs.Record(me, jid, l.String(), gulmtest.EX)
 				}
 			})
@@ -122,7 +122,7 @@ func (w *room) crashMountStep(s step) bool {
 	if u == nil || !w.power.mayCut(u.machine.name) {
 		return false
 	}
-	w.excuse(u.machine.name)
+	w.excuse(u.machine.name, "mount crashed")
 	u.machine.failsItself.Store(true)
 	u.exit()
 	u.cancel()

@@ -75,14 +75,14 @@ type operator struct {
 	calmAt time.Time
 	// failoverAt is when the status first showed the present term.
 	failoverAt time.Time
-	// acknowledged has the machines for which gulm_tool ack has ever run.
-	acknowledged map[string]bool
+	// acknowledged has when gulm_tool ack can last have taken effect for a machine.
+	acknowledged map[string]time.Time
 }
 
 func newOperator() operator {
 	return operator{
 		named: map[string]time.Time{}, unaccounted: map[string]time.Time{}, rebooted: map[string]uint64{}, conns: map[*server.Server]*grpc.ClientConn{},
-		acknowledged: map[string]bool{},
+		acknowledged: map[string]time.Time{},
 	}
 }
 
@@ -189,11 +189,11 @@ func (w *room) isCalmSince(t time.Time) bool {
 func (w *room) operate() {
 	o, wasCalm := &w.operator, false
 	var master *server.Server
-	renewals := map[string]int{}
+	renewals, wellSince := map[string]int{}, time.Now()
 	for timing.Sleep(w.ctx, statusPeriod) {
 		status, err := callMaster(w, gulmv1.AdminServiceClient.Status, &gulmv1.StatusRequest{})
 		if err != nil {
-			wasCalm = false
+			wasCalm, wellSince = false, time.Now()
 			continue
 		}
 		failover := status.GetTerm() != o.status.GetTerm()
@@ -233,6 +233,11 @@ func (w *room) operate() {
 		}
 		o.mu.Unlock()
 		wasCalm = calm
+		if !calm || failover || isRenewed || status.GetBreaker().GetPaused() || !w.isPrompt(status.GetServer()) {
+			wellSince = time.Now()
+		} else if since := time.Now().Add(-3 * w.longestExpiry()); since.After(wellSince) { // time for the expiry of a silent node
+			w.endExcuses(since)
+		}
 		w.stopBlockedMaster(status)
 		w.stopCrashingMaster(status)
 		w.repairBlockedNode(status)
@@ -500,11 +505,15 @@ func (w *room) acknowledge(name string) { w.acknowledgeFailure(name, 0) }
 // acknowledgeFailure takes 0 for whichever incarnation has failed.
 func (w *room) acknowledgeFailure(name string, incarnation uint64) {
 	w.operator.mu.Lock()
-	w.operator.acknowledged[name] = true
+	w.operator.acknowledged[name] = time.Now().Add(callLimit)
 	w.operator.mu.Unlock()
 	req := &gulmv1.AcknowledgeFenceRequest{Node: name, Incarnation: incarnation, Operator: "operator"}
 	_, err := callMaster(w, gulmv1.AdminServiceClient.AcknowledgeFence, req)
 	w.log.Info("operator acknowledges", "machine", name, "err", err)
+}
+
+func (w *room) isAcknowledged(name string, since time.Time) bool {
+	return locked(&w.operator.mu, func() bool { return w.operator.acknowledged[name].After(since) })
 }
 
 func (w *room) fence(name, by string) {
@@ -602,8 +611,7 @@ func (w *room) keptFor(status *gulmv1.StatusReply, n *gulmv1.Node) string {
 // checkFailureEvent fails the test unless the end of a boot that died while it was logged in is recorded as a failure. It returns
 // false if the events cannot be read.
 func (w *room) checkFailureEvent(m *machine) bool {
-	p := &w.power
-	if m.incarnation.Load() == 0 || locked(&p.mu, func() bool { return !m.booted.After(p.lostAt) }) { // its login may be lost
+	if m.incarnation.Load() == 0 {
 		return true
 	}
 	if slices.Contains(w.defects.wiped(), m.name) { // the removal of its lock server may have ended its last session
@@ -624,7 +632,7 @@ func (w *room) checkFailureEvent(m *machine) bool {
 			}
 		}
 	}
-	if last != "node_expired" {
+	if last != "node_expired" && !w.tolerates(m.name, "login lost", w.power.wasLost(m.booted, time.Now())) {
 		w.t.Errorf("%s has died while it was logged in, but its last event is %s", m.name, last)
 	}
 	return true

@@ -53,8 +53,7 @@ func (w *room) checkOutlet(name string, offSince time.Time) {
 	if problems := w.readStatus().problems; !strings.Contains(fmt.Sprint(problems), name) {
 		w.stuck("%s is off after its fence, and the status does not name it: %v", name, problems)
 	}
-	isAcknowledged := locked(&w.operator.mu, func() bool { return w.operator.acknowledged[name] })
-	if !w.mayBeSlow() && !w.upgrades && !isAcknowledged && name != w.spare.Name && w.isSwitchedOff(name) && !w.settles(name) {
+	if !w.mayBeSlow() && !w.isAcknowledged(name, offSince.Add(-noticeTime)) && name != w.spare.Name && w.isSwitchedOff(name) && !w.settles(name) {
 		w.stuck("%s is still off, %v after its fence", name, time.Since(offSince))
 	}
 }

@@ -5,7 +5,6 @@ package noded
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -34,13 +33,16 @@ type power struct {
 
 	// forgetful is the server whose disk is going to lose what it writes now, "" for none. No step cuts its power.
 	forgetful string
-	// unknown is the node whose addition is lost, "" for none. No step cuts its power either: the servers cannot wait for a machine
-	// that they have never heard of.
+	// apart are the lock servers that are cut off meanwhile.
+	apart []string
+	// unknown is the node whose addition is lost, "" for none. addedAt is the time of the newest addition.
 	unknown string
-	// lostAt is when entries were lost, zero if none were.
+	addedAt time.Time
+	// losses are the times whose log entries are lost. lostAt is when the newest ended, zero if there is none.
+	losses [][2]time.Time
 	lostAt time.Time
-	// recoveredAt is when a recovery began a new cluster, zero unless that is the newest loss.
-	recoveredAt time.Time
+	// wellAt is the last time after which the cluster has stayed well for a while.
+	wellAt time.Time
 	// serverOffAt is when a lock server was last shut down or lost power.
 	serverOffAt time.Time
 	// renewed: a lock server has got an empty disk.
@@ -49,14 +51,12 @@ type power struct {
 	frail []string
 	// fencedDuringLogin has the nodes that were switched off while their node daemon was logging in.
 	fencedDuringLogin []string
-	// faulty has the boots that may be fenced; see excuse.
-	faulty map[*machine]bool
 }
 
 func newPower() power {
 	return power{
 		began: time.Now(), masterAt: time.Now(),
-		offUntil: map[string]time.Time{}, held: map[string]int{}, dead: map[string]*death{}, faulty: map[*machine]bool{},
+		offUntil: map[string]time.Time{}, held: map[string]int{}, dead: map[string]*death{},
 	}
 }
 
@@ -69,6 +69,8 @@ func (w *room) keepPowered() {
 		w.checkBounds()
 		w.checkElection()
 		checked = w.checkSnapshot(checked)
+		w.excuseUnknown()
+		w.checkDisks()
 		if len(w.defects.list()) > 0 {
 			w.excuseIsolated()
 		}
@@ -175,42 +177,7 @@ func (w *room) killNode(name string) {
 
 // mayCut reports whether a step may switch a machine off.
 func (p *power) mayCut(name string) bool {
-	return locked(&p.mu, func() bool { return name != p.forgetful && name != p.unknown })
-}
-
-// isHonest reports whether no disk has lost entries, or is about to.
-func (p *power) isHonest() bool {
-	return locked(&p.mu, func() bool { return p.forgetful == "" && p.lostAt.IsZero() })
-}
-
-// hasSoundDisks is isHonest, but gives the cluster some time to get over an earlier loss. Only one disk may be bad at a time.
-func (w *room) hasSoundDisks() bool {
-	p := &w.power
-	if p.isHonest() {
-		return true
-	}
-	isOver := func() bool {
-		return w.isCalmSince(locked(&p.mu, func() time.Time { return p.lostAt })) && w.serversAgree()
-	}
-	mayEnd := locked(&p.mu, func() bool { return p.forgetful == "" && p.unknown == "" })
-	return mayEnd && w.within(2*w.startDelay(), isOver)
-}
-
-func (p *power) noteLoss() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.lostAt = time.Now()
-}
-
-func (p *power) noteRecovery(at time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.recoveredAt = at
-}
-
-// hasUnknown reports whether the addition of a node is lost. safety.md assumes that such a node reaches the servers.
-func (p *power) hasUnknown() bool {
-	return locked(&p.mu, func() bool { return p.unknown != "" })
+	return locked(&p.mu, func() bool { return name != p.forgetful })
 }
 
 // cut is powerOff for a step, and reports whether it was allowed.
@@ -234,6 +201,7 @@ func (w *room) shutDown(name string, lag time.Duration) bool {
 	}
 	defer w.power.hold(name)()
 	hadServer, wasLoggedIn := w.cluster.Server(name) != nil, w.isLoggedIn(name)
+	m.shutDownAt.Store(time.Now().UnixNano())
 	close(m.shutdown)
 	timing.Sleep(m.ctx, lag)
 	for _, u := range w.appsThat(func(u *app) bool { return u.machine == m }) {
@@ -391,76 +359,6 @@ func (w *room) outageStep(s step) (done bool) {
 		w.noteOutage()
 	}
 	return done
-}
-
-// loseEntries lets one bad disk lose the log entries that f causes, like Cluster.LoseEntries. Here a lock server may share its
-// machine with a node, and f may stop servers.
-func (w *room) loseEntries(rnd *rand.Rand, f func()) {
-	c, p := w.cluster, &w.power
-	if !w.hasSoundDisks() || len(w.defects.wiped()) > 0 || w.defects.disturb() && !w.within(w.expiry(), w.serversAgree) {
-		f()
-		return
-	}
-	w.await("all lock servers to have the log", w.serversAgree)
-	order := gulmtest.Deal(rnd, w.servers, len(w.servers))
-	if i := slices.Index(order, c.Master()); i >= 0 {
-		order[0], order[i] = order[i], order[0]
-	}
-	// Of three servers, the master and the forgetful one commit without the third.
-	quorum := order[:len(order)/2+1]
-	forgetful := quorum[len(quorum)-1]
-	disk, process := c.CopyDisk(forgetful), c.Server(forgetful)
-	others := order[len(quorum):]
-	heal := w.damage(&defect{
-		apply: func() { c.Net.Partition(others, quorum) },
-		undo:  w.separate(others, quorum, true, true).undo,
-	})
-	p.mu.Lock()
-	p.forgetful, p.recoveredAt = forgetful, time.Time{}
-	p.mu.Unlock()
-	w.log.Info("entries from here on are lost", "server", forgetful)
-
-	f()
-
-	release := p.hold(forgetful)
-	fenced := len(quorum) > 1 && c.Server(forgetful) != process // see failoverStep
-	for _, name := range quorum {
-		w.powerOff(name, 0)
-	}
-	if !fenced {
-		w.giveBack(forgetful, disk)
-		w.hit("entries lost")
-	}
-	w.log.Info("entries up to here are lost", "server", forgetful)
-	p.mu.Lock()
-	p.forgetful, p.lostAt = "", time.Now()
-	for _, d := range p.dead {
-		d.waited = 0 // its expiry may be lost
-	}
-	p.mu.Unlock()
-	heal()
-	if p.hasUnknown() {
-		w.repair(func(d *defect) bool { return d.isolates })
-	}
-	release()
-	if len(quorum) > 1 { // the rest of that quorum would bring the entries back
-		for _, name := range without(quorum, forgetful) {
-			defer p.hold(name)()
-		}
-		w.within(5*w.expiry(), func() bool { return c.Master() != "" })
-	}
-}
-
-// giveBack lets the disk of a server return to an older copy.
-func (w *room) giveBack(name string, older *servertest.ReplicaMemory) {
-	if !w.keepsVote {
-		w.cluster.SetDisk(name, older)
-		return
-	}
-	w.cluster.ChangeDisk(name, func(disk *servertest.ReplicaMemory) {
-		disk.Revert(servertest.ReplicaPartLog, older)
-		disk.Revert(servertest.ReplicaPartSnapshots, older)
-	})
 }
 
 // serversAgree reports whether all lock servers run, and have applied the same entries.

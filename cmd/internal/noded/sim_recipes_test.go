@@ -52,9 +52,9 @@ func (w *room) runRecipes(ctx context.Context) {
 }
 
 // writeAWhile is write for a job that ends by itself.
-func (w *room) writeAWhile(u *app) {
+func (w *room) writeAWhile(ctx context.Context, u *app) {
 	defer time.AfterFunc(oneOf(u.rnd, 300*time.Millisecond, time.Second, 3*time.Second, time.Minute), u.cancel).Stop()
-	w.write(u)
+	w.write(u, client.LockFrom(ctx))
 }
 
 // useSlot writes to the block of its slot, so more than deckSlots holders would be two writers of one block.
@@ -63,7 +63,7 @@ func (w *room) useSlot(u *app) {
 	_ = client.RunLocked(u.ask, u.lock.name, func(ctx context.Context) error { // it fails if its machine does
 		w.hit("slot taken")
 		u.lock.name = names.Slots(u.lock.name, deckSlots)[client.SlotFrom(ctx)-1]
-		w.writeAWhile(u)
+		w.writeAWhile(ctx, u)
 		return nil
 	}, u.runOptions(client.WithSlots(deckSlots), client.WithMinHold(u.minHold))...)
 }
@@ -85,7 +85,7 @@ func (r *recipes) serve(w *room, u *app) {
 		}
 		r.served[u] = client.LockFrom(ctx)
 		r.mu.Unlock()
-		w.granted(w.apps.disk, u, u.lock, func() bool { return client.LockFrom(ctx).Valid() == nil })
+		w.granted(w.apps.disk, u, u.lock, client.LockFrom(ctx).Token(), func() bool { return client.LockFrom(ctx).Valid() == nil })
 		<-u.ask.Done()
 		w.released(u)
 		return nil
@@ -94,7 +94,7 @@ func (r *recipes) serve(w *room, u *app) {
 
 func (r *recipes) lead(w *room, u *app) {
 	value := strings.Repeat(u.name, 1+u.rnd.IntN(8))
-	_ = client.Lead(u.ask, u.lock.name, func(_ context.Context, token uint64) error { // it fails if its machine does
+	_ = client.Lead(u.ask, u.lock.name, func(ctx context.Context, token uint64) error { // it fails if its machine does
 		r.note(w, client.Leader{Token: token, Node: u.machine.name, Value: value})
 		r.mu.Lock()
 		for earlier := range r.began {
@@ -104,7 +104,7 @@ func (r *recipes) lead(w *room, u *app) {
 		}
 		r.began[token] = time.Now()
 		r.mu.Unlock()
-		w.writeAWhile(u)
+		w.writeAWhile(ctx, u)
 		return nil
 	}, u.runOptions(client.WithAnnounce(value))...)
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -47,7 +48,7 @@ func (w *room) backupStep(step) bool {
 	if err != nil {
 		return false
 	}
-	w.backup = nil
+	w.backup, w.backupAt = nil, time.Now().Add(-callLimit)
 	for _, part := range parts {
 		w.backup = append(w.backup, part.GetData()...)
 	}
@@ -55,14 +56,24 @@ func (w *room) backupStep(step) bool {
 }
 
 func (w *room) mayLoseDisks() bool {
-	return !w.upgrades && w.hasSoundDisks() && !w.defects.disturb() && w.serversAgree()
+	return w.hasSoundDisks() && !w.defects.disturb() && w.serversAgree()
 }
 
 // loseDisks wipes the disks of lost, and rebuilds the cluster on a server: from a backup, or with nil from its own state.
 func (w *room) loseDisks(s step, survivor string, lost []string, backup []byte) {
 	w.log.Info("disks lost", "servers", lost)
-	w.power.noteLoss()
-	w.power.noteRecovery(time.Time{})
+	p, since := &w.power, time.Now()
+	if backup != nil {
+		since = w.backupAt
+	}
+	p.noteLoss(since)
+	p.mu.Lock()
+	if !p.retired && p.addedAt.After(since) {
+		p.unknown = w.spare.Name
+	}
+	p.mu.Unlock()
+	var recoveredAt atomic.Int64
+	w.running.Go(func() { w.excuseOldBoots(&recoveredAt) })
 	for _, name := range lost {
 		if s.rnd.IntN(2) == 0 {
 			w.powerOff(name, upTo(s.rnd, 5000))
@@ -71,15 +82,26 @@ func (w *room) loseDisks(s step, survivor string, lost []string, backup []byte) 
 	}
 	time.Sleep(anyOrder(s.rnd, time.Second, 20*time.Second))
 	w.expect("the recovery", func() string { return w.recoverFrom(survivor, lost, backup) })
-
-	recovered := time.Now()
-	w.power.noteRecovery(recovered)
-	w.running.Go(func() {
-		for !w.isCalmSince(recovered) && timing.Sleep(w.ctx, 100*ms) { // the recovery may fence any boot without a login until then
-			w.power.noteLoss()
-		}
-	})
+	recoveredAt.Store(time.Now().UnixNano())
 	w.await("the admission of the new disks", w.allVote)
+}
+
+// excuseOldBoots excuses the boots that have not logged in to a rebuilt cluster, until that has dealt with all machines. recoveredAt
+// is 0 before the recovery.
+func (w *room) excuseOldBoots(recoveredAt *atomic.Int64) {
+	for at := int64(0); w.ctx.Err() == nil && (at == 0 || !w.isCalmSince(time.Unix(0, at))); timing.Sleep(w.ctx, 100*ms) {
+		at = recoveredAt.Load()
+		for _, name := range w.all {
+			if m := w.machine(name); m != nil && (at == 0 || m.firstLoginAt.Load() <= at) {
+				w.excuse(name, "older than the recovery")
+			} else {
+				w.dropExcuse(name, "older than the recovery")
+			}
+		}
+		w.power.mu.Lock()
+		w.power.lostAt = time.Now()
+		w.power.mu.Unlock()
+	}
 }
 
 // recoverFrom runs gulm_tool recover, and returns why that has failed.

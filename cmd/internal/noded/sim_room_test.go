@@ -41,11 +41,13 @@ type room struct {
 	spare ccs.Node
 	// taken are the kinds of the steps that were possible.
 	taken []string
-	// backup is the newest saved state, nil if there is none or a node was added since.
-	backup []byte
+	// backup is the newest saved state, nil if there is none. It is from backupAt.
+	backup   []byte
+	backupAt time.Time
 
 	power    power
 	defects  defects
+	excused  excuseBook
 	harm     harm
 	election election
 	bounds   bounds
@@ -55,7 +57,8 @@ type room struct {
 }
 
 func newRoom(s *simulation, l layout) *room {
-	w := &room{simulation: s, layout: l, power: newPower(), apps: newApps(s.seed.N), operator: newOperator(), bounds: bounds{held: map[string]bool{}}}
+	w := &room{simulation: s, layout: l, power: newPower(), apps: newApps(s.seed.N), operator: newOperator(), excused: newExcuseBook()}
+	w.bounds.held = map[string]bool{}
 	opt := l.clusterOptions()
 	if l.watchdogs {
 		s.guard = &guard{outage: &outage{simulation: s}, found: s.t, reset: w.resetByWatchdog}
@@ -179,9 +182,7 @@ func (w *room) play(steps []step) {
 	w.expect("a true status", w.falseStatus)
 	w.expect("a status that names the defective machines", w.misnamedMachine)
 	w.expect("a master that stays", w.youngTerm)
-	w.apps.disk.Check(w.t)
-	w.apps.fs.Check(w.t)
-	w.cluster.Disk.Check(w.t)
+	w.checkDisks()
 }
 
 func (w *room) take(steps []step) {
@@ -236,7 +237,8 @@ func (w *room) await(what string, ok func() bool) {
 }
 
 func (w *room) isBroken() bool {
-	return w.operator.gaveUp.Load() || len(w.apps.disk.Violations())+len(w.apps.fs.Violations())+len(w.cluster.Disk.Violations()) > 0
+	w.checkDisks()
+	return w.operator.gaveUp.Load()
 }
 
 // live returns the present boot of a node, nil if it is off or shuts down.

@@ -193,8 +193,7 @@ func drawSchedule(seed *gulmtest.Seed) schedule {
 	}
 	l.upgrades = slices.ContainsFunc(steps, func(s step) bool { return s.what == "rolling upgrade" })
 	if slices.ContainsFunc(steps, func(s step) bool { return s.lost }) {
-		l.numbered = l.numbered && !l.upgrades // upgrading.md has that fault of the older level
-		l.shortLog = false                     // a server that has only snapshots of lost entries needs a new disk, which would be the second bad one
+		l.shortLog = false // a server that has only snapshots of lost entries needs a new disk, which would be the second bad one
 	}
 	return schedule{seed.N, l, steps}
 }

@@ -46,7 +46,9 @@ func (w *room) sampleSilence(m *machine) (time.Duration, bool) {
 func (w *room) noteSignal(m *machine, p *simulated, signal unix.Signal) {
 	w.sampleSilence(m)
 	m.mu.Lock()
-	m.kills[p.descriptorOf.PID] = true
+	if pid := p.descriptorOf.PID; m.kills[pid].IsZero() {
+		m.kills[pid] = time.Now()
+	}
 	owner, longAt, isDamaged := p.descriptorOf, m.silence.longAt, len(m.damaged) > 0
 	m.mu.Unlock()
 	if isClosed(m.shutdown) {
@@ -141,7 +143,7 @@ func (w *room) appliedIndex() uint64 {
 func (w *room) checkPosition(u *app, before uint64) {
 	m := u.machine
 	_, index := daemon.LogPosition(m.runDir, "sim", m.name, *m.bootID.Load())
-	if index <= before && w.power.isHonest() && m.ctx.Err() == nil {
+	if index <= before && !w.power.wasLost(u.began, time.Now()) && m.ctx.Err() == nil {
 		w.stuck("%s has a grant after index %d, and its machine has recorded %d", u.name, before, index)
 	}
 }

@@ -5,6 +5,7 @@ package noded
 import (
 	"fmt"
 	"maps"
+	"time"
 
 	"lock_gulmd/client"
 	"lock_gulmd/server/servertest"
@@ -20,7 +21,7 @@ func (w *room) watchNodes(u *app) {
 		if err != nil {
 			return
 		}
-		if n.Incarnation < known[n.Name].Incarnation && n.Name != w.spare.Name && w.power.isHonest() {
+		if n.Incarnation < known[n.Name].Incarnation && n.Name != w.spare.Name && !w.tolerates(n.Name, "login lost", w.power.wasLost(u.began, time.Now())) {
 			w.stuck("%s has seen incarnation %d of %s after %d", u.name, n.Incarnation, n.Name, known[n.Name].Incarnation)
 		}
 		known[n.Name] = n

@@ -16,6 +16,9 @@ const simulator = "TestSimulation_anySteps"
 // pairSign is between the two kinds in the name of a pair. The greater name comes first.
 const pairSign = " + "
 
+// excusePrefix begins the name of an excuse.
+const excusePrefix = "excused "
+
 var (
 	countsLine = regexp.MustCompile(`(?m) (?:sometimes|pairs): (.*)$`)
 	oneCount   = regexp.MustCompile(` ?([^=]+)=(\d+)`)
@@ -39,10 +42,12 @@ func (r reach) print(out io.Writer) {
 		return
 	}
 	fmt.Fprintln(out, "\nHow often the simulator has reached each step and outcome:")
-	var kinds []string
+	var kinds, excuses []string
 	for _, name := range slices.Sorted(maps.Keys(r)) {
 		if a, b, isPair := strings.Cut(name, pairSign); isPair {
 			kinds = append(kinds, a, b)
+		} else if excuse, isExcuse := strings.CutPrefix(name, excusePrefix); isExcuse {
+			excuses = append(excuses, fmt.Sprintf("%8d %s\n", r[name], excuse))
 		} else {
 			fmt.Fprintf(out, "%8d %s\n", r[name], name)
 		}
@@ -57,4 +62,5 @@ func (r reach) print(out io.Writer) {
 		}
 		fmt.Fprintln(out)
 	}
+	fmt.Fprint(out, "\nHow many machines have needed each excuse (cmd/internal/noded/sim_excuses_test.go):\n", strings.Join(excuses, ""))
 }

@@ -117,14 +117,14 @@ func TestSearch_GivesTheSimulatorAThirdAndAddsUpItsCounts(t *testing.T) {
 	for i := range 100 {
 		s.targets = append(s.targets, &target{name: fmt.Sprint("Test", i)})
 	}
-	const output = "x.go:1: pairs: death + cut off=1 job + death=2\nseed.go:2: simulated 0.1 cluster-hours; sometimes: cut off=3 holder told=4\n"
+	const output = "x.go:1: pairs: death + cut off=1 job + death=2\nseed.go:2: simulated 0.1 cluster-hours; sometimes: cut off=3 excused outage: slow master=2 holder told=4\n"
 	for range 30 {
 		s.record(s.next(time.Now().Add(time.Hour)), outcome{output: output}, time.Second)
 	}
 	if err := s.report(); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{" 30 cut off\n", " 40 holder told\n", " death  10\n", " job   0  20\n", "21 of 101 targets ran"} {
+	for _, want := range []string{" 30 cut off\n", " 40 holder told\n", " death  10\n", " job   0  20\n", "):\n      20 outage: slow master\n", "21 of 101 targets ran"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, &out)
 		}

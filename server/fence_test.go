@@ -171,7 +171,7 @@ func checkWaiting(t *testing.T, s *gulmv1.StatusReply) {
 			t.Errorf("status does not say %q but %q", want, said)
 		}
 	}
-	if s.GetWaiters() != 1 || s.GetLocks() != 2 || !s.GetQuorate() {
+	if s.GetWaiters() != 1 || s.GetLocks() != 1 || !s.GetQuorate() {
 		t.Errorf("status counts %d waiters, %d locks, quorate %v", s.GetWaiters(), s.GetLocks(), s.GetQuorate())
 	}
 }

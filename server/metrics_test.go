@@ -58,7 +58,7 @@ func TestMetrics_everyServer(t *testing.T) {
 			got := w.scrape(server)
 			var text strings.Builder
 			for _, name := range []string{
-				`gulm_locks`, `gulm_sessions`, `gulm_node_state{node="n1",state="expired"}`, `gulm_node_state{node="n1",state="logged_in"}`,
+				`gulm_locks`, `gulm_locks_limit_used`, `gulm_sessions`, `gulm_node_state{node="n1",state="expired"}`, `gulm_node_state{node="n1",state="logged_in"}`,
 				`gulm_node_locks{node="n1"}`, `gulm_node_locks{node="n2"}`,
 				`gulm_lock_waits{blocked_by="holder",lockspace="fs"}`, `gulm_lock_waits{blocked_by="fence",lockspace="fs"}`,
 				`gulm_fence_pending_since_timestamp_seconds{node="n1"}`, `gulm_nodes_expired_total{cause="silence"}`,
@@ -81,12 +81,13 @@ func TestMetrics_everyServer(t *testing.T) {
 				}
 			}
 		}
-		check(`locks 4
+		check(`locks 2
+locks_limit_used 4
 sessions 2
 node_state{node="n1",state="expired"} 0
 node_state{node="n1",state="logged_in"} 1
-node_locks{node="n1"} 2
-node_locks{node="n2"} 2
+node_locks{node="n1"} 1
+node_locks{node="n2"} 1
 lock_waits{blocked_by="holder",lockspace="fs"} 2
 nodes_expired_total{cause="silence"} 0
 fence_duration_seconds_count 0
@@ -96,12 +97,13 @@ fence_duration_seconds_count 0
 		w.Node("n1").Kill()
 		w.awaitState("n1", member.Expired, time.Minute)
 		w.agree()
-		pending := fmt.Sprintf(`locks 3
+		pending := fmt.Sprintf(`locks 2
+locks_limit_used 3
 sessions 2
 node_state{node="n1",state="expired"} 1
 node_state{node="n1",state="logged_in"} 0
 node_locks{node="n1"} 1
-node_locks{node="n2"} 2
+node_locks{node="n2"} 1
 lock_waits{blocked_by="fence",lockspace="fs"} 1
 fence_pending_since_timestamp_seconds{node="n1"} %v
 nodes_expired_total{cause="silence"} 1
@@ -117,6 +119,7 @@ fence_duration_seconds_count 0
 			t.Fatal(err)
 		}
 		check(`locks 2
+locks_limit_used 2
 sessions 1
 node_state{node="n1",state="expired"} 0
 node_state{node="n1",state="logged_in"} 0

@@ -172,7 +172,7 @@ func TestS7_Status(t *testing.T) {
 		m := w.status(master)
 		if m.GetRole() != gulmv1.ServerRole_SERVER_ROLE_MASTER || m.GetMaster() != master || m.GetServer() != master || m.GetCluster() != "sim" ||
 			!m.GetQuorate() || m.GetQuorum() != 2 || m.GetTerm() == 0 || m.GetVersion() != "sim" || m.GetDurability() != "disk" ||
-			m.GetSessions() != 2 || m.GetLocks() != 2 || m.GetWaiters() != 1 || m.GetResources() != 1 || m.GetLockspaces() != 1 ||
+			m.GetSessions() != 2 || m.GetLocks() != 1 || m.GetWaiters() != 1 || m.GetResources() != 1 || m.GetLockspaces() != 1 ||
 			m.GetUptimeMs() < 10_000 || m.GetAppliedIndex() == 0 || m.GetCommitIndex() < m.GetAppliedIndex() {
 			t.Errorf("the master says %v", m)
 		}
@@ -186,13 +186,13 @@ func TestS7_Status(t *testing.T) {
 			if in != (n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN) || in != (n.GetLastBeatMs() >= 0) || in != (len(n.GetSessions()) == 1) {
 				t.Errorf("node %v", n)
 			}
-			if in && (n.GetLastBeatMs() > 2000 || !n.GetSessions()[0].GetAttached() || n.GetLocks() != 1 || n.GetBootId() == "") {
+			if in && (n.GetLastBeatMs() > 2000 || !n.GetSessions()[0].GetAttached() || n.GetLocks() != map[string]uint64{"n1": 1}[n.GetName()] || n.GetBootId() == "") {
 				t.Errorf("node %v", n)
 			}
 		}
 		for _, standby := range w.others(master) {
 			s := w.status(standby)
-			if s.GetRole() != gulmv1.ServerRole_SERVER_ROLE_STANDBY || s.GetMaster() != master || s.GetLocks() != 2 || !s.GetQuorate() {
+			if s.GetRole() != gulmv1.ServerRole_SERVER_ROLE_STANDBY || s.GetMaster() != master || s.GetLocks() != 1 || !s.GetQuorate() {
 				t.Errorf("%s says %v", standby, s)
 			}
 			if s.GetAppliedIndex() == m.GetAppliedIndex() && s.GetDigest() != m.GetDigest() {

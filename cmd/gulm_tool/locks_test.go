@@ -70,7 +70,7 @@ func TestLocks_golden(t *testing.T) {
 	golden(t, c, "locks/none.txt", 0, on(c, "locks"))
 	golden(t, c, "locks/none.json", 0, on(c, "locks", "--json"))
 	c.Servers[0].Set(func(s *tooltest.Script) { s.Locks = busyResources() })
-	golden(t, c, "locks/busy.txt", 0, on(c, "locks"))
+	golden(t, c, "locks/busy.txt", 0, on(c, "locks", "--blocked"))
 	golden(t, c, "locks/busy.json", 0, on(c, "locks", "--json"))
 	c.Servers[0].Set(func(s *tooltest.Script) { s.Locks = chained() })
 	golden(t, c, "locks/chained.txt", 0, on(c, "locks", "--blocked"))
@@ -79,7 +79,7 @@ func TestLocks_golden(t *testing.T) {
 	golden(t, c, "locks/mixed.txt", 0, on(c, "locks", "--blocked"))
 	golden(t, c, "locks/mixed.json", 0, on(c, "locks", "--json"))
 	c.Servers[0].Set(func(s *tooltest.Script) { s.Locks = ofKernel() })
-	golden(t, c, "locks/kernel.txt", 0, on(c, "locks"))
+	golden(t, c, "locks/kernel.txt", 0, on(c, "locks", "--blocked"))
 	golden(t, c, "locks/kernel.json", 0, on(c, "locks", "--json"))
 }
 

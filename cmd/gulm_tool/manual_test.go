@@ -56,7 +56,7 @@ func TestManual_golden(t *testing.T) {
 	awaiting(c)
 	golden(t, c, "manual/nodeinfo.txt", 0, on(c, "nodeinfo", "fs01"))
 	golden(t, c, "manual/nodeinfo.json", 0, on(c, "nodeinfo", "fs01", "--json"))
-	golden(t, c, "manual/locks.txt", 0, on(c, "locks"))
+	golden(t, c, "manual/locks.txt", 0, on(c, "locks", "--blocked"))
 	golden(t, c, "manual/locks.json", 0, on(c, "locks", "--json"))
 	golden(t, c, "manual/journals.txt", 0, on(c, "journals"))
 	golden(t, c, "manual/journals.json", 0, on(c, "journals", "--json"))

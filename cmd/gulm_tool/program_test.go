@@ -27,7 +27,7 @@ func TestPrograms(t *testing.T) {
 			},
 		}
 		s.Locks = []*gulmv1.LocksReply{{Resources: []*gulmv1.Resource{{
-			Lockspace: "jobs", Name: []byte("backup"), Locks: []*gulmv1.Lock{
+			Lockspace: "jobs", Name: []byte("backup"), Job: true, Locks: []*gulmv1.Lock{
 				lockOf(2, granted, ex, ex), lockOf(3, waiting, nl, ex), lockOf(4, waiting, nl, ex),
 			},
 		}}}}

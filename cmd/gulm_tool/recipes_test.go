@@ -60,9 +60,9 @@ cat seen
 
 func TestLocks_ShowsTheSlotsOfAJob(t *testing.T) {
 	h := newDevHost(t, "tmp")
-	h.run(0, "jobs \"a\"\njobs \"a\" (slot 2)\nend\n", "--", "sh", "-ec", `
+	h.run(0, "jobs \"a\"\nslot 1\nslot 2\n2 jobs\nend\n", "--", "sh", "-ec", `
 for lock in a a 'a (slot 2)'; do gulm_tool run --lock "$lock" --slots 2 --wait 0 --min-hold 1h -- true; done
-gulm_tool locks a | grep ^jobs; echo end`)
+gulm_tool locks a | awk '/^(jobs|[0-9])/ {print $1, $2} /^  (running|finished)/ {print "slot", $2}'; echo end`)
 }
 
 func TestRecipes_BadArgumentsAndNoDaemon(t *testing.T) {

@@ -95,7 +95,7 @@ func TestPython(t *testing.T) {
 	a := start("n1", pythonExample)
 	a.reads(t, "working with token")
 	b := start("n2", pythonExample)
-	f.eventually("the second program to wait", func() bool { return f.session("n2", "lock.py").GetLocks() == 1 })
+	f.eventually("the second program to wait", func() bool { s, _ := f.Status(f.Master()); return s.GetWaiters() == 1 })
 	b.silent(t, 100*time.Millisecond)
 	a.say(t, "")
 	if status := a.ends(t); status != 0 {
@@ -113,7 +113,7 @@ func TestPython_Resumes(t *testing.T) {
 	holder := start("n1", pythonExample)
 	holder.reads(t, "working with token")
 	waiter := start("n2", pythonExample)
-	f.eventually("the second program to wait", func() bool { return f.session("n2", "lock.py").GetLocks() == 1 })
+	f.eventually("the second program to wait", func() bool { s, _ := f.Status(f.Master()); return s.GetWaiters() == 1 })
 
 	f.Kill(f.Master())
 	f.Master()

@@ -183,7 +183,7 @@ groups:
           summary: "{{ $value | humanize1024 }}B left for the data directory of {{ $labels.instance }}: the server will stop"
           action: "make room; never delete files of the data directory"
       - alert: GulmLocksNearLimit
-        expr: max by (cluster) (gulm_locks / gulm_locks_limit) > 0.8
+        expr: max by (cluster) (gulm_locks_limit_used / gulm_locks_limit) > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -207,7 +207,7 @@ tests:
     input_series:
       - {series: 'gulm_data_free_bytes{cluster="a",instance="lk1"}', values: '536870912x60'}
       - {series: 'gulm_data_free_bytes{cluster="a",instance="lk2"}', values: '53687091200x60'}
-      - {series: 'gulm_locks{cluster="a",instance="lk1"}', values: '90x60'}
+      - {series: 'gulm_locks_limit_used{cluster="a",instance="lk1"}', values: '90x60'}
       - {series: 'gulm_locks_limit{cluster="a",instance="lk1"}', values: '100x60'}
     alert_rule_test:
       - {eval_time: 4m, alertname: GulmDataFolderFull}

@@ -187,11 +187,13 @@ type StatusReply struct {
 	Servers       []*ServerStatus        `protobuf:"bytes,11,rep,name=servers,proto3" json:"servers,omitempty"`
 	Nodes         []*Node                `protobuf:"bytes,12,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	PendingFences []*Fence               `protobuf:"bytes,13,rep,name=pending_fences,json=pendingFences,proto3" json:"pending_fences,omitempty"`
-	Locks         uint64                 `protobuf:"varint,14,opt,name=locks,proto3" json:"locks,omitempty"`
-	Waiters       uint64                 `protobuf:"varint,15,opt,name=waiters,proto3" json:"waiters,omitempty"`
-	Resources     uint64                 `protobuf:"varint,16,opt,name=resources,proto3" json:"resources,omitempty"`
-	Lockspaces    uint64                 `protobuf:"varint,17,opt,name=lockspaces,proto3" json:"lockspaces,omitempty"`
-	Sessions      uint64                 `protobuf:"varint,18,opt,name=sessions,proto3" json:"sessions,omitempty"`
+	// Locks that are held or retained.
+	Locks uint64 `protobuf:"varint,14,opt,name=locks,proto3" json:"locks,omitempty"`
+	// Waiting requests and conversions. A job that waits for several slots counts once.
+	Waiters    uint64 `protobuf:"varint,15,opt,name=waiters,proto3" json:"waiters,omitempty"`
+	Resources  uint64 `protobuf:"varint,16,opt,name=resources,proto3" json:"resources,omitempty"`
+	Lockspaces uint64 `protobuf:"varint,17,opt,name=lockspaces,proto3" json:"lockspaces,omitempty"`
+	Sessions   uint64 `protobuf:"varint,18,opt,name=sessions,proto3" json:"sessions,omitempty"`
 	// Milliseconds since this process started.
 	UptimeMs   int64  `protobuf:"varint,19,opt,name=uptime_ms,json=uptimeMs,proto3" json:"uptime_ms,omitempty"`
 	Version    string `protobuf:"bytes,20,opt,name=version,proto3" json:"version,omitempty"`

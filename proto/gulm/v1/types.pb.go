@@ -1209,7 +1209,9 @@ type Resource struct {
 	Policy  Policy `protobuf:"varint,60,opt,name=policy,proto3,enum=gulm.v1.Policy" json:"policy,omitempty"`
 	LeaseMs uint32 `protobuf:"varint,61,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	// What a resource of the kernel's DLM stands for, such as "inode 4660"; empty if its name does not say that.
-	StandsFor     string `protobuf:"bytes,45,opt,name=stands_for,json=standsFor,proto3" json:"stands_for,omitempty"`
+	StandsFor string `protobuf:"bytes,45,opt,name=stands_for,json=standsFor,proto3" json:"stands_for,omitempty"`
+	// A job holds it or waits for it.
+	Job           bool `protobuf:"varint,210,opt,name=job,proto3" json:"job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1284,6 +1286,13 @@ func (x *Resource) GetStandsFor() string {
 		return x.StandsFor
 	}
 	return ""
+}
+
+func (x *Resource) GetJob() bool {
+	if x != nil {
+		return x.Job
+	}
+	return false
 }
 
 // Lock is a lock, or a request for one.
@@ -2329,7 +2338,7 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x04node\x18# \x01(\tR\x04node\x12\x14\n" +
 	"\x05inode\x18- \x01(\x04R\x05inode\x12\x1d\n" +
 	"\n" +
-	"whole_name\x18. \x01(\bR\twholeName\"\xc4\x01\n" +
+	"whole_name\x18. \x01(\bR\twholeName\"\xd7\x01\n" +
 	"\bResource\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\x12#\n" +
@@ -2337,7 +2346,8 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x06policy\x18< \x01(\x0e2\x0f.gulm.v1.PolicyR\x06policy\x12\x19\n" +
 	"\blease_ms\x18= \x01(\rR\aleaseMs\x12\x1d\n" +
 	"\n" +
-	"stands_for\x18- \x01(\tR\tstandsFor\"\x93\x04\n" +
+	"stands_for\x18- \x01(\tR\tstandsFor\x12\x11\n" +
+	"\x03job\x18\xd2\x01 \x01(\bR\x03job\"\x93\x04\n" +
 	"\x04Lock\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x12\n" +

@@ -122,7 +122,7 @@ func (e *Edge) newLister(req *gulmv1.LocksRequest, send func(*gulmv1.LocksReply)
 	if limit := int(req.GetLimit()); limit > 0 {
 		w.left = min(limit, maxResources)
 	}
-	w.named, w.waits = named, map[uint32]string{}
+	w.named, w.waits, w.jobs = named, map[uint32]string{}, map[jobKey]bool{}
 	for sp := range s.Locks().Spaces(0) {
 		w.names[sp.Number] = text.Valid(sp.Name) // names are bytes
 	}
@@ -161,6 +161,7 @@ type lockLister struct {
 	state  *state.State
 	named  lock.Named        // what has the prefix as its whole name
 	waits  map[uint32]string // see heldFor
+	jobs   map[jobKey]bool   // see roomForJob
 	listed int               // ranges in reply
 	bytes  int               // of the resources in reply
 	reply  gulmv1.LocksReply
@@ -193,11 +194,15 @@ func (w *lockLister) hasName(name []byte) bool {
 func (w *lockLister) add(r *lock.View) bool {
 	space, visible := w.names[r.Lockspace]
 	if !visible || w.req.GetLockspace() != "" && w.req.GetLockspace() != space ||
-		!w.hasName(r.Name) || !w.concernsInode(space, r.Name) || !w.concernsLocks(r.Locks) || !w.room() {
+		!w.hasName(r.Name) || !w.concernsInode(space, r.Name) || !w.concernsLocks(r.Locks) {
+		return true
+	}
+	isJob := w.isJobLock(r)
+	if (isJob && !w.roomForJob(r)) || (!isJob && !w.room()) {
 		return true
 	}
 
-	out := &gulmv1.Resource{Lockspace: space, Name: bytes.Clone(r.Name)}
+	out := &gulmv1.Resource{Lockspace: space, Name: bytes.Clone(r.Name), Job: isJob}
 	if _, isKernel := names.InKernel(space); isKernel {
 		out.StandsFor, _ = names.StandsFor(r.Name)
 	}

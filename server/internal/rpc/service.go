@@ -98,7 +98,7 @@ func (e *Edge) nodesInTheWay(server string) error {
 	var locked, others []string
 	e.cfg.Machine.View(func(s *state.State) {
 		for _, x := range s.Members().Sessions() {
-			locks, _, _ := s.Locks().Held(lock.Session(x.Number))
+			locks := s.Locks().Granted(lock.Session(x.Number))
 			text := fmt.Sprintf("%s: %s (session %d, %d locks)", x.Node, x.Process, x.Number, locks)
 			switch {
 			case x.Flags.Has(member.Server):

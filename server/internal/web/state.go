@@ -29,7 +29,8 @@ const (
 
 // What is read from the state.
 var (
-	locks           = gauge("locks", "Locks and byte ranges, waiting requests included.")
+	locks           = gauge("locks", "Locks and byte ranges that are held or retained.")
+	locksLimitUsed  = gauge("locks_limit_used", "What counts towards max_locks: locks, byte ranges and every waiting request.")
 	locksLimit      = gauge("locks_limit", "max_locks of cluster.ccs.")
 	resources       = gauge("resources", "Resources in all lockspaces, those with only a kept value included.")
 	resourcesLimit  = gauge("resources_limit", "max_resources of cluster.ccs.")
@@ -39,7 +40,7 @@ var (
 	sessions        = gauge("sessions", "Logged-in processes.")
 	sessionsLimit   = gauge("sessions_limit", "max_sessions of cluster.ccs.")
 	nodeState       = gauge("node_state", "1 for the state that a node is in, 0 for the others.", "node", "state")
-	nodeLocks       = gauge("node_locks", "Locks of a node, waiting requests and retained locks included.", "node")
+	nodeLocks       = gauge("node_locks", "Locks that a node holds, retained ones included.", "node")
 	nodeProbes      = gauge("node_probes_failing", "Probes that a node reports as failing. Master only.", "node")
 	fencePending    = gauge("fence_pending_since_timestamp_seconds", "When a node failed whose fence is pending. Absent for others.", "node")
 	methodReady     = gauge("fence_method_ready",
@@ -48,10 +49,10 @@ var (
 	journals      = gauge("journals", "Journals by state.", "lockspace", "state")
 	journalDirty  = gauge("journal_dirty_since_timestamp_seconds",
 		"Since when the oldest journal waits for its replay, that of an unfenced node not counted. Absent if none does.", "lockspace")
-	lockWaits   = gauge("lock_waits", "Requests that wait, by what blocks the head of the queue.", "lockspace", "blocked_by")
+	lockWaits   = gauge("lock_waits", "Requests and jobs that wait, by what blocks the head of the queue.", "lockspace", "blocked_by")
 	lockOldest  = gauge("lock_wait_oldest_timestamp_seconds", "When the oldest of these requests was made.", "lockspace", "blocked_by")
 	stateGauges = []*prometheus.Desc{
-		locks, locksLimit, sessions, sessionsLimit, nodeState, nodeLocks, nodeProbes, fencePending, methodReady, fencingPaused, journals,
+		locks, locksLimit, locksLimitUsed, sessions, sessionsLimit, nodeState, nodeLocks, nodeProbes, fencePending, methodReady, fencingPaused, journals,
 		journalDirty, lockWaits, lockOldest, jobsRunning, jobOldest, jobKilled, resources, resourcesLimit, lockspaces, lockspacesLimit, holds,
 	}
 )
@@ -82,7 +83,9 @@ func (r *reader) readAll() {
 
 func (r *reader) readTotals() {
 	n, limits := r.state.Locks().Counts(), r.state.Limits()
-	r.add(locks, float64(n.Locks+n.Ranges.Ranges+n.Ranges.Waiting))
+	granted, _ := r.state.Locks().Shown()
+	r.add(locks, float64(granted+n.Ranges.Ranges))
+	r.add(locksLimitUsed, float64(n.Locks+n.Ranges.Ranges+n.Ranges.Waiting))
 	r.add(locksLimit, float64(limits.Locks))
 	r.add(resources, float64(n.Resources))
 	r.add(resourcesLimit, float64(limits.Resources))

@@ -116,7 +116,7 @@ func TestWaits_lockspaces(t *testing.T) {
 	got := c.read()
 	for name, want := range map[string]float64{
 		`lock_waits holder "space59\xff"`: 60, `lock_waits holder "space10\xff"`: 11, `lock_waits holder "space9\xff"`: 0,
-		`lock_waits holder other`: 55, `locks`: 60 + 60*61/2, `node_locks n0`: 60,
+		`lock_waits holder other`: 55, `locks`: 60, `locks_limit_used`: 60 + 60*61/2, `node_locks n0`: 60,
 	} {
 		if got[name] != want {
 			t.Errorf("%s is %v, want %v", name, got[name], want)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
 )
 
 // queueOf returns a list with one resource of the kernel's DLM: a holder, and n requests that each wait for it and behind
@@ -20,7 +21,7 @@ func queueOf(n uint64) *List {
 			Blockers: []*gulmv1.LockBlocker{{Node: "n1", Lock: 1}, {Node: "n1", Lock: i - 1, Behind: true}},
 		})
 	}
-	return &List{Resources: []*gulmv1.Resource{r}}
+	return &List{Folded: diagnosis.FoldJobs([]*gulmv1.Resource{r}), blocked: true}
 }
 
 // TestLocks_longQueueIsNotQuadratic counts allocations instead of time: each comparison of two kernel locks makes one.

@@ -20,14 +20,21 @@ const notWaiting = ", not known to be waiting for another lock"
 // chains prints the waiting requests of the list of locks and ranges, and what each of them waits for.
 type chains struct {
 	*diagnosis.WaitGraph
+	list  *List
 	w     io.Writer
 	lines int
 	cut   bool
 	err   error
+	// ofJobs has diagnosis.IsJobLock of each resource.
+	ofJobs map[*gulmv1.Resource]bool
 }
 
-func newChains(w io.Writer, resources []*gulmv1.Resource, files []*gulmv1.RangeFile) *chains {
-	return &chains{WaitGraph: diagnosis.NewWaitGraph(resources, files), w: w}
+func newChains(w io.Writer, list *List) *chains {
+	c := &chains{WaitGraph: diagnosis.NewWaitGraph(list.Resources, list.files), list: list, w: w, ofJobs: map[*gulmv1.Resource]bool{}}
+	for _, r := range list.Resources {
+		c.ofJobs[r] = diagnosis.IsJobLock(r)
+	}
+	return c
 }
 
 // requestID names a request as in the tables.
@@ -89,7 +96,11 @@ func (c *chains) print() error {
 		if timeout := max(x.Lock.GetTimeoutMs(), x.Range.GetTimeoutMs()); timeout != 0 {
 			limit = ", at most " + tool.Ago(int64(timeout))
 		}
-		c.line(1, "%s waits for %s for %s%s", requestID(x), requested(x), tool.Ago(x.AgeMs()), limit)
+		who, what := requestID(x), requested(x)
+		if c.ofJobs[x.Resource] {
+			who, what = c.list.jobWords(x.Lock), ResourceName(x.Resource)
+		}
+		c.line(1, "%s waits for %s for %s%s", who, what, tool.Ago(x.AgeMs()), limit)
 		c.printBlockers(2, x, map[*diagnosis.WaitingRequest]bool{})
 	}
 
@@ -130,6 +141,12 @@ func (c *chains) printBlockers(depth int, x *diagnosis.WaitingRequest, above map
 	for i := range x.Blockers {
 		b := &x.Blockers[i]
 		text, end := describe(x, b)
+		if c.ofJobs[x.Resource] && b.Lock != nil {
+			if b.ByLock.GetBehind() && i > 0 { // it has named the holders, and the table has the queue
+				continue
+			}
+			text, end = c.list.describeJob(b)
+		}
 		if len(b.Next) == 0 {
 			c.line(depth, "%s%s", text, end)
 			continue

@@ -15,8 +15,8 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
 )
 
 // EndHoldCommand builds "gulm_tool end-hold".
@@ -78,11 +78,8 @@ func endHold(ctx context.Context, env *tool.Env, lockspace, name string) error {
 
 // printEndHold names the command that ends the minimum hold on a resource, if it has one.
 func (l *List) printEndHold(w io.Writer, r *gulmv1.Resource) {
-	finished := func(x *gulmv1.Lock) bool {
-		return x.GetHold() || !x.GetRetained() && l.sessions[x.GetSession()].GetKeepers().GetHoldUntilMs() != 0
-	}
+	finished := func(x *gulmv1.Lock) bool { return l.stateOfJob(x) == diagnosis.JobFinished }
 	if slices.ContainsFunc(r.GetLocks(), finished) {
-		job, _ := names.SplitJob(string(r.GetName()))
-		fmt.Fprintf(tool.Verbatim(w), "  to end the hold: gulm_tool end-hold --lockspace %s %s\n", text.ShellWord(r.GetLockspace()), text.Operands(job))
+		fmt.Fprintf(tool.Verbatim(w), "  to end the hold: gulm_tool end-hold --lockspace %s %s\n", text.ShellWord(r.GetLockspace()), text.Operands(string(r.GetName())))
 	}
 }

@@ -19,6 +19,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
 )
 
 // DefaultLimit is how many resources are listed unless --limit says otherwise.
@@ -33,13 +34,16 @@ func Command(env *tool.Env) *cobra.Command {
 		Example: "  gulm_tool locks --blocked --lockspace farm7:data",
 		Short:   "List locks, waiting requests and what blocks them",
 		Long: `Lists each resource with its locks and waiting requests, as seen by the master, sorted by lockspace
-and name. With NAME, lists only the resources with exactly that name, and the slots of such a job.
-Resource names are arbitrary bytes and are therefore quoted. A lock is identified as
-NODE/SESSION/LOCK. A waiting request with no conflicting holder is queued behind earlier requests.
+and name. With NAME, lists only the resources with exactly that name. Resource names are arbitrary
+bytes and are therefore quoted. A lock is identified as NODE/SESSION/LOCK. A waiting request with no
+conflicting holder is queued behind earlier requests.
 
-Byte-range locks follow, by file; their owners are identified as NODE/SESSION/NUMBER. Next come the
-wait chains, which follow each waiting request through locks and ranges to its root cause. Deadlocks
-and their cycles are listed last.
+Each job has one line, whatever its slots. It is running, waiting, finished (only its minimum hold
+keeps the lock) or retained (its node has failed). Waiting jobs are in the order of the queue.
+
+Byte-range locks follow, by file; their owners are identified as NODE/SESSION/NUMBER. With
+--blocked, wait chains then follow each waiting request through locks and ranges to its root cause.
+Deadlocks and their cycles are listed last.
 
 Cluster file systems, Cluster MD and Cluster LVM use kernel DLM locks. The node daemons report these
 as NODE/kernel/NUMBER. A node caches such a lock until another node requests it, even if no process
@@ -48,9 +52,9 @@ is using the file. Use --file to find out who holds a file.
 With --json, prints one object with the keys resources, range_files, truncated, left_out, missing,
 deadlocks (text, node, session, lock) and more_deadlocks. A resource has lockspace, name (quoted),
 plain_name (not quoted; null unless it is UTF-8), name_hex, stands_for, policy, lease_ms and locks.
-A lock has id, node, session, lock, queue,
-granted, requested, token, age_ms, retained, blocked_by, behind, more_blockers, held_for, owner,
-timeout_ms, cached (possibly unused), process, pid and program (pid, user, on_end, stopped).`,
+A lock has id, node, session, lock, queue, granted, requested, token, age_ms, retained, blocked_by,
+behind, more_blockers, held_for, owner, timeout_ms, cached (possibly unused), process, pid and
+program (pid, user, on_end, stopped). That of a job also has job (its state) and slots.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Prefix = []byte(prefix)
@@ -75,7 +79,7 @@ timeout_ms, cached (possibly unused), process, pid and program (pid, user, on_en
 	flags.StringVar(&file, "file", "", "only locks on `PATH`, a file in a locally mounted cluster file system")
 	cmd.MarkFlagsMutuallyExclusive("file", "lockspace")
 	cmd.MarkFlagsMutuallyExclusive("file", "prefix")
-	flags.BoolVar(&req.Contended, "contended", false, "only resources with waiting requests")
+	flags.BoolVar(&req.Contended, "contended", false, "only resources with waiting requests, and their wait chains")
 	flags.BoolVar(&req.Contended, "blocked", false, "the same as --contended")
 	flags.StringVar(&req.Node, "node", "", "only resources on which node `NODE` has a lock or a request")
 	flags.Uint32Var(&req.Limit, "limit", DefaultLimit, "at most `N` resources, 0 for the server's maximum")
@@ -84,7 +88,9 @@ timeout_ms, cached (possibly unused), process, pid and program (pid, user, on_en
 
 // List is the master's whole answer.
 type List struct {
-	Resources []*gulmv1.Resource
+	diagnosis.Folded
+	// blocked says that it has only what requests wait for, and is printed with their wait chains.
+	blocked   bool
 	files     []*gulmv1.RangeFile
 	truncated bool
 	// leftOut is how many resources and files a truncated list has no room for.
@@ -131,11 +137,11 @@ func Receive(ctx context.Context, conn *grpc.ClientConn, req *gulmv1.LocksReques
 		return nil, err
 	}
 
-	list := &List{}
+	list := &List{blocked: req.GetContended()}
 	for {
 		reply, err := stream.Recv()
 		if errors.Is(err, io.EOF) {
-			list.Resources, list.files = arrange(list.Resources, req), arrange(list.files, req)
+			list.Folded, list.files = diagnosis.FoldJobs(arrange(list.Resources, req)), arrange(list.files, req)
 			return list, nil
 		}
 		if err != nil {
@@ -154,15 +160,11 @@ func Receive(ctx context.Context, conn *grpc.ClientConn, req *gulmv1.LocksReques
 func printLocks(w io.Writer, list *List) error {
 	for _, r := range list.Resources {
 		fmt.Fprintf(w, "%s%s\n", ResourceName(r), policyWords(r))
-		rows := [][]string{{"LOCK", "QUEUE", "MODE", "AGE", "TOKEN", "PROCESS", "NOTE"}}
-		index := indexLocks(r)
-		for _, l := range r.GetLocks() {
-			rows = append(rows, []string{
-				lockID(l), tool.Queue(l.GetQueue()), modes(l), tool.Ago(l.GetAgeMs()), token(l),
-				list.program(l), strings.Join(lockNotes(index, l), "; "),
-			})
+		printTable := list.printQueues
+		if diagnosis.IsJobLock(r) {
+			printTable = list.printJobs
 		}
-		if err := tool.Table(w, "  ", rows, "TOKEN"); err != nil {
+		if err := printTable(w, r); err != nil {
 			return err
 		}
 		list.printEndHold(w, r)
@@ -172,8 +174,10 @@ func printLocks(w io.Writer, list *List) error {
 		return err
 	}
 
-	if err := newChains(w, list.Resources, list.files).print(); err != nil {
-		return err
+	if list.blocked {
+		if err := newChains(w, list).print(); err != nil {
+			return err
+		}
 	}
 	if _, err := fmt.Fprintln(w, list.summary()); err != nil {
 		return err
@@ -182,6 +186,19 @@ func printLocks(w io.Writer, list *List) error {
 		fmt.Fprintf(w, "!! NOT COMPLETE: %s\n", tool.Line(why))
 	}
 	return printDeadlocks(w, list.deadlocks, list.moreDeadlocks)
+}
+
+// printQueues prints a line for each lock and request of a resource.
+func (l *List) printQueues(w io.Writer, r *gulmv1.Resource) error {
+	rows := [][]string{{"LOCK", "QUEUE", "MODE", "AGE", "TOKEN", "PROCESS", "NOTE"}}
+	index := indexLocks(r)
+	for _, x := range r.GetLocks() {
+		rows = append(rows, []string{
+			lockID(x), tool.Queue(x.GetQueue()), modes(x), tool.Ago(x.GetAgeMs()), token(x),
+			l.program(x), strings.Join(lockNotes(index, x), "; "),
+		})
+	}
+	return tool.Table(w, "  ", rows, "TOKEN")
 }
 
 // ResourceName returns the lockspace and the name of a resource. Names of the kernel's DLM are for programs, so what they
@@ -207,7 +224,12 @@ func (l *List) program(x *gulmv1.Lock) string {
 
 // summary returns how much the list has, and how to see what it has no room for.
 func (l *List) summary() string {
-	text := tool.Count(uint64(len(l.Resources)), "resource")
+	text, others := l.jobSummary()
+	if text == "" {
+		text = tool.Count(uint64(others), "resource")
+	} else if others > 0 {
+		text += ", " + tool.Count(uint64(others), "other resource")
+	}
 	if len(l.files) > 0 {
 		text += ", " + tool.Count(uint64(len(l.files)), "file") + " with ranges"
 	}
@@ -267,12 +289,8 @@ func token(l *gulmv1.Lock) string {
 // lockNotes returns what a lock is retained for and what blocks it.
 func lockNotes(index lockIndex, l *gulmv1.Lock) []string {
 	var notes []string
-	if l.GetRetained() {
-		notes = append(notes, retainedNote(l.GetNode(), l.GetHeldFor()))
-	} else if l.GetCached() {
-		notes = append(notes, "cached")
-	} else if l.GetNeedsRoom() > 0 {
-		notes = append(notes, roomNote(l))
+	if note := holderNote(l); note != "" {
+		notes = append(notes, note)
 	}
 
 	by, behind := index.blockers(l)
@@ -291,6 +309,19 @@ func lockNotes(index lockIndex, l *gulmv1.Lock) []string {
 		notes = append(notes, "behind "+lockID(behind)+" in the queue")
 	}
 	return notes
+}
+
+// holderNote returns why a lock is still held, if that is not obvious.
+func holderNote(l *gulmv1.Lock) string {
+	switch {
+	case l.GetRetained():
+		return retainedNote(l.GetNode(), l.GetHeldFor())
+	case l.GetCached():
+		return "cached"
+	case l.GetNeedsRoom() > 0:
+		return roomNote(l)
+	}
+	return ""
 }
 
 // roomNote returns why a delegation of inodes is not returned.
@@ -380,6 +411,9 @@ type lockJSON struct {
 	PID uint32 `json:"pid"`
 	// NeedsRoom is how many locks the holder of a delegation of inodes cannot report because of a limit.
 	NeedsRoom uint32 `json:"needs_room,omitempty"`
+	// Job is the state of a job. Slots are those that it holds, unless only the first slot is in use.
+	Job   diagnosis.JobState `json:"job,omitempty"`
+	Slots []int              `json:"slots,omitempty"`
 }
 
 func locksToJSON(list *List) JSON {
@@ -390,9 +424,13 @@ func locksToJSON(list *List) JSON {
 	}
 	for _, r := range list.Resources {
 		x := resourceJSON{r.GetLockspace(), nameToJSON(r.GetName()), []lockJSON{}, r.GetStandsFor(), policyToJSON(r)}
-		index := indexLocks(r)
+		index, ofJobs := indexLocks(r), diagnosis.IsJobLock(r)
 		for _, l := range r.GetLocks() {
-			x.Locks = append(x.Locks, lockToJSON(index, l, list.sessions[l.GetSession()]))
+			entry := lockToJSON(index, l, list.sessions[l.GetSession()])
+			if ofJobs {
+				entry.Job, entry.Slots = list.stateOfJob(l), list.Slots(l)
+			}
+			x.Locks = append(x.Locks, entry)
 		}
 		out.Resources = append(out.Resources, x)
 	}

@@ -1,6 +1,7 @@
 package locks
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 
@@ -20,14 +21,7 @@ func arrange[T named](list []T, req *gulmv1.LocksRequest) []T {
 		return req.GetWholeName() && !names.IsSlot(string(x.GetName()), string(req.GetPrefix()))
 	})
 	slices.SortStableFunc(list, func(a, b T) int {
-		return cmp.Or(cmp.Compare(a.GetLockspace(), b.GetLockspace()), compareNames(a.GetName(), b.GetName()))
+		return cmp.Or(cmp.Compare(a.GetLockspace(), b.GetLockspace()), bytes.Compare(a.GetName(), b.GetName()))
 	})
 	return list
-}
-
-// compareNames puts slot 9 of a job before its slot 10.
-func compareNames(a, b []byte) int {
-	jobA, roleA := names.SplitJob(string(a))
-	jobB, roleB := names.SplitJob(string(b))
-	return cmp.Or(cmp.Compare(jobA, jobB), cmp.Compare(len(roleA), len(roleB)), cmp.Compare(roleA, roleB))
 }

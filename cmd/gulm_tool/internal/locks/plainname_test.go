@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
 )
 
 func TestJSON_plainName(t *testing.T) {
 	for name, want := range map[string]string{"report": `"report"`, `"größe"`: `"\"größe\""`, "a\n\x00": `"a\n\u0000"`, "a\xff": "null"} {
-		list := &List{Resources: []*gulmv1.Resource{{Name: []byte(name)}}, files: []*gulmv1.RangeFile{{Name: []byte(name)}}}
+		list := &List{Folded: diagnosis.FoldJobs([]*gulmv1.Resource{{Name: []byte(name)}}), files: []*gulmv1.RangeFile{{Name: []byte(name)}}}
 		text, err := json.Marshal(locksToJSON(list))
 		if err != nil || strings.Count(string(text), `"plain_name":`+want) != 2 {
 			t.Errorf("%q: %s, %v", name, text, err)

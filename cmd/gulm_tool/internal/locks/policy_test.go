@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
 )
 
 // TestLease_locks: "locks" shows the lease of a lockspace, and what its retained locks wait
@@ -19,7 +20,7 @@ func TestLease_locks(t *testing.T) {
 		Locks: []*gulmv1.Lock{{Node: "fs01", Session: 1, Lock: 2, Granted: gulmv1.Mode_MODE_EX, Retained: true, HeldFor: held}},
 	}
 	var out bytes.Buffer
-	if err := printLocks(&out, &List{Resources: []*gulmv1.Resource{r}}); err != nil {
+	if err := printLocks(&out, &List{Folded: diagnosis.FoldJobs([]*gulmv1.Resource{r})}); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{`app "r" (policy lease of 30s: no fence)`, "retained for " + held} {

@@ -14,14 +14,27 @@ import (
 // ProgramWords names the process of a session: for a program of the node daemon with pid and user, and
 // whether it is stopped or which processes keep its locks.
 func ProgramWords(s *gulmv1.Session) string {
-	words := tool.Line(s.GetProcess())
+	words := processWords(s)
 	if p := s.GetProgram(); p != nil {
-		words = fmt.Sprintf("%s[%d] of %s", words, p.GetPid(), tool.Line(p.GetUser()))
+		words += " of " + tool.Line(p.GetUser())
 	}
+	return words + conditionWords(s)
+}
+
+// processWords names the process of a session, with its pid if that is known.
+func processWords(s *gulmv1.Session) string {
+	if p := s.GetProgram(); p != nil {
+		return fmt.Sprintf("%s[%d]", tool.Line(s.GetProcess()), p.GetPid())
+	}
+	return tool.Line(s.GetProcess())
+}
+
+// conditionWords returns what follows the name of a process that is stopped or has finished.
+func conditionWords(s *gulmv1.Session) string {
 	if s.GetStopped() {
-		words += ", stopped"
+		return ", stopped" + keepersWords(s.GetKeepers())
 	}
-	return words + keepersWords(s.GetKeepers())
+	return keepersWords(s.GetKeepers())
 }
 
 // keepersWords names the first processes that keep the locks of a finished program; the JSON has more.

@@ -63,9 +63,10 @@ func Check(r io.Reader, keys [][]byte) (*Contents, error) {
 		return nil, err
 	}
 	counts := st.Locks().Counts()
+	locks, _ := st.Locks().Shown()
 	c := &Contents{
 		ClusterID: b.ClusterID, Index: st.Index(), Level: st.Level(), Nodes: append([]string{}, b.Nodes...),
-		Lockspaces: counts.Lockspaces, Locks: counts.Locks, Servers: []ServerJSON{}, Unreadable: []string{}, Warnings: []string{},
+		Lockspaces: counts.Lockspaces, Locks: locks, Servers: []ServerJSON{}, Unreadable: []string{}, Warnings: []string{},
 	}
 	if len(b.Versions) == 0 {
 		c.Warnings = append(c.Warnings, "the backup is of an earlier release and lacks the configuration, so a restore takes that of the directory")

@@ -39,12 +39,12 @@ func TestThresholds_ManyLocks(t *testing.T) {
 	concurrently(t, tests)
 }
 
-// waitCounts waits until the master has these numbers of locks, waiting requests included, and of waiting requests.
+// waitCounts waits until the master has these numbers of locks and of waiting requests.
 func (c *defaultCluster) waitCounts(locks, waiters int) {
 	c.t.Helper()
-	c.wait(fmt.Sprintf("%d locks, of which %d wait", locks, waiters), func(context.Context) error {
+	c.wait(fmt.Sprintf("%d locks and %d waiting requests", locks, waiters), func(context.Context) error {
 		if s := c.status(); s.GetLocks() != uint64(locks) || s.GetWaiters() != uint64(waiters) {
-			return fmt.Errorf("%d locks, of which %d wait", s.GetLocks(), s.GetWaiters())
+			return fmt.Errorf("%d locks and %d waiting requests", s.GetLocks(), s.GetWaiters())
 		}
 		return nil
 	})
@@ -88,7 +88,7 @@ func crossOutbox(c *defaultCluster) {
 		_, err := reader.StartLock(c.ctx, "hot", client.PR)
 		c.must(err)
 	}
-	c.waitCounts(waiters+1, waiters)
+	c.waitCounts(1, waiters)
 	if resources, locks := c.listedByTool(); resources != 1 || locks != waiters+1 {
 		c.t.Errorf("%d locks are listed on %d resources", locks, resources)
 	}

@@ -47,7 +47,8 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 	}
 	m.cfg.Machine.View(func(st *state.State) {
 		counts := st.Locks().Counts()
-		reply.Locks, reply.Waiters = uint64(counts.Locks), uint64(counts.Waiting+counts.Converting)
+		locks, waiters := st.Locks().Shown()
+		reply.Locks, reply.Waiters = uint64(locks), uint64(waiters)
 		reply.Resources, reply.Lockspaces = uint64(counts.Resources), uint64(counts.Lockspaces)
 		ranges := counts.Ranges
 		reply.Ranges, reply.RangeWaiters, reply.RangeFiles = uint64(ranges.Ranges), uint64(ranges.Waiting), uint64(ranges.Files)

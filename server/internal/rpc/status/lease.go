@@ -8,6 +8,7 @@ import (
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
 )
 
@@ -19,7 +20,11 @@ func (m *Model) addLeases(s *state.State, n *member.Node, out *gulmv1.Node) {
 		leases = s.LeasesOf(n.Name)
 	}
 	for _, l := range leases {
-		w := &gulmv1.Lease{Lockspace: text.Valid(s.Locks().Space(l.Lockspace).Name), TimeMs: int64(l.Time), LeftMs: -1, Locks: uint64(l.Held)}
+		held := l.Held
+		for x := range s.Members().SessionsOf(n.Name) {
+			held -= s.Locks().WaitingIn(lock.Session(x.Number), l.Lockspace)
+		}
+		w := &gulmv1.Lease{Lockspace: text.Valid(s.Locks().Space(l.Lockspace).Name), TimeMs: int64(l.Time), LeftMs: -1, Locks: uint64(held)}
 		if left, ok := m.cfg.Master.LeaseLeft(s, n, l); ok && expired {
 			w.LeftMs = left.Milliseconds()
 		}

@@ -93,9 +93,14 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 		out.NeededForQuorum = m.needed(name, master.ServersAway(s))
 	}
 	proves := master.WatchdogProves(s, s.Guard(member.NodeID{Node: name, Incarnation: n.Incarnation}))
+	retainedFor := map[uint64]int{}
+	for e := range s.Retained().Of(name) {
+		retainedFor[e.Session] += s.Locks().HeldByEntry(e.Number)
+	}
 	for _, x := range sessions {
-		locks, _, _ := s.Locks().Held(lock.Session(x.Number))
+		locks := s.Locks().Granted(lock.Session(x.Number))
 		out.Locks += uint64(locks)
+		locks += retainedFor[x.Number]
 		w := &gulmv1.Session{
 			Session: x.Number, Process: x.Process, Locks: uint64(locks), Attached: m.cfg.Hub.Attached(x.Number),
 			WatchdogMs: x.Watchdog.Encode(), ExpiryMs: x.Expiry, LastBeatMs: -1,

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"lock_gulmd/proto/names"
 )
 
 // The locks of sessions are counted by node and by lockspace, so that no request or query walks them. Snapshots do not have the counts.
@@ -19,6 +21,7 @@ type nodeRecord struct {
 type spaceLocks struct {
 	lockspace uint32
 	locks     int32
+	waiting   int32 // the part of locks that is in the waiting queue
 }
 
 func (t *Table) enterNode(name string, s Session) *nodeRecord {
@@ -68,7 +71,7 @@ func (t *Table) countLock(o *session, lockspace uint32, by int) {
 	}
 
 	if at := o.findSpace(lockspace); at < 0 {
-		o.bySpace = append(o.bySpace, spaceLocks{lockspace, 1})
+		o.bySpace = append(o.bySpace, spaceLocks{lockspace: lockspace, locks: 1})
 	} else if o.bySpace[at].locks += int32(by); o.bySpace[at].locks == 0 {
 		last := len(o.bySpace) - 1
 		o.bySpace[at] = o.bySpace[last]
@@ -83,12 +86,23 @@ func (t *Table) checkCounts() error {
 		o := &t.sessions[i]
 		counted := session{node: again.enterNode(o.id.Node, o.number), account: &account{}}
 		for slot := o.locks.head; slot != 0; slot = t.locks.Get(slot).after {
-			again.countLock(&counted, t.resources.Get(t.locks.Get(slot).resource).lockspace, 1)
+			r := t.resources.Get(t.locks.Get(slot).resource)
+			again.countLock(&counted, r.lockspace, 1)
+			if t.locks.Get(slot).queue != QueueWaiting {
+				continue
+			}
+			counted.bySpace[counted.findSpace(r.lockspace)].waiting++
+			if names.IsFurtherSlot(t.nameOf(r)) {
+				again.slotWaits++
+			}
 		}
 		isMissing := func(c spaceLocks) bool { return !slices.Contains(o.bySpace, c) }
 		if len(o.bySpace) != len(counted.bySpace) || slices.ContainsFunc(counted.bySpace, isMissing) {
 			return fmt.Errorf("session %d counts the locks %v by lockspace, and has %v", o.number, o.bySpace, counted.bySpace)
 		}
+	}
+	if t.slotWaits != again.slotWaits {
+		return fmt.Errorf("%d requests wait for further slots, %d are counted", again.slotWaits, t.slotWaits)
 	}
 	same := func(a, b *nodeRecord) bool { return a.locks == b.locks && slices.Equal(a.sessions, b.sessions) }
 	for _, name := range slices.Sorted(maps.Keys(t.nodes)) {

@@ -19,8 +19,8 @@ type QueuedRequests struct {
 	Standby bool
 }
 
-// WalkQueued calls yield for all requests that wait. It looks at resources with queued requests only, and
-// works on a clone.
+// WalkQueued calls yield for all requests that wait; of a job, only for its request for the first slot. It looks at resources with
+// queued requests only, and works on a clone.
 func (t *Table) WalkQueued(yield func(QueuedRequests)) {
 	for at := uint32(1); at < t.contentions.End(); at++ {
 		c := t.contentions.Get(at)
@@ -29,6 +29,9 @@ func (t *Table) WalkQueued(yield func(QueuedRequests)) {
 			continue
 		}
 		l := t.locks.Get(first)
+		if l.queue == QueueWaiting && names.IsFurtherSlot(t.nameOf(t.resources.Get(l.resource))) {
+			continue
+		}
 		q := QueuedRequests{Lockspace: t.resources.Get(l.resource).lockspace}
 		if len(t.kept) > 0 {
 			t.eachHolder(t.resources.Get(l.resource), func(by uint32, holder *lockRecord) bool {
@@ -77,11 +80,11 @@ func (t *Table) yieldQueued(c *contentionRecord, q QueuedRequests, yield func(Qu
 	}
 }
 
-// WalkHeld calls yield for the locks of each session, in all queues, and of each retained entry: one of both
+// WalkHeld calls yield for the locks that each session holds, and those of each retained entry: one of both
 // is 0. Byte ranges are left out. It works on a clone.
 func (t *Table) WalkHeld(yield func(s Session, entry uint32, locks int)) {
 	for i := range t.sessions {
-		yield(t.sessions[i].number, 0, t.sessions[i].locks.count)
+		yield(t.sessions[i].number, 0, t.sessions[i].granted())
 	}
 	for i := range t.kept {
 		yield(0, t.kept[i].entry, t.kept[i].locks.count)

@@ -202,7 +202,7 @@ func (t *Table) countQueued(l *lockRecord, by int) {
 	case QueueConverting:
 		t.converting += by
 	case QueueWaiting:
-		t.waiting += by
+		t.countWaiting(l, by)
 	}
 
 	c := t.ensureContention(l.resource)

@@ -66,6 +66,7 @@ type Table struct {
 	releasingRanges int // the same for byte ranges; 0 below stepsLevel
 	converting      int
 	waiting         int
+	slotWaits       int       // the part of waiting that is for further slots of jobs
 	recovering      int       // queued requests with Recovery
 	unacknowledged  int       // ended requests of all sessions
 	watched         slab.List // waitRecords of queued requests, oldest first
@@ -190,6 +191,7 @@ func (t *Table) Clone(entries *retained.Table) *Table {
 		releasingRanges: t.releasingRanges,
 		converting:      t.converting,
 		waiting:         t.waiting,
+		slotWaits:       t.slotWaits,
 		recovering:      t.recovering,
 		unacknowledged:  t.unacknowledged,
 		watched:         t.watched,

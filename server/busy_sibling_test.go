@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/internal/state/member"
@@ -13,7 +12,6 @@ import (
 // TestS7_BusySiblingDoesNotPreventExpiry: one session of a node is dead and another
 // one sends requests all the time; the node is expired.
 func TestS7_BusySiblingDoesNotPreventExpiry(t *testing.T) {
-	proctest.Gate(t)
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		m := w.Master()
 		a := w.login("n1", m)

@@ -238,7 +238,6 @@ func TestS7_ForceExpire(t *testing.T) {
 
 // TestS2_FencesOfTwoNodesRunInParallel: a fence that hangs does not delay the other.
 func TestS2_FencesOfTwoNodesRunInParallel(t *testing.T) {
-	proctest.Gate(t)
 	bubble(t, gulmtest.ClusterOptions{Servers: fewServers}, func(t *testing.T, w *world) {
 		n1, n2, n3 := w.boot("n1"), w.boot("n2"), w.boot("n3")
 		n1.take("a", client.EX)

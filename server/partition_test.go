@@ -45,7 +45,6 @@ func TestS3_MinorityMasterExpiresNoNode(t *testing.T) {
 // TestS3_NoQuorumNoExpiry: all servers are separated from each other and the nodes
 // silent for many expiry times; then all come back with the same locks.
 func TestS3_NoQuorumNoExpiry(t *testing.T) {
-	proctest.Gate(t)
 	for _, servers := range []int{3, 5} {
 		t.Run(fmt.Sprint(servers, " servers"), func(t *testing.T) {
 			bubble(t, gulmtest.ClusterOptions{Servers: servers}, func(t *testing.T, w *world) {
@@ -138,7 +137,6 @@ func TestS5_HolderKnowsBeforeExpiry(t *testing.T) {
 // safe and then expired, whenever the network heals, even between the master's
 // decision and its entry in the log.
 func TestS5_LostBeforeExpiredWheneverTheNetworkHeals(t *testing.T) {
-	proctest.Gate(t)
 	for healed := expiry - time.Second; healed < expiry+1500*time.Millisecond; healed += proctest.Size[time.Duration](250, 50) * time.Millisecond {
 		seeded(t, uint64(healed), gulmtest.ClusterOptions{Nodes: 1}, func(t *testing.T, w *world) {
 			n1 := w.boot("n1")
@@ -248,7 +246,6 @@ func TestS5_ShortCutKeepsLocksAndPlaces(t *testing.T) {
 // TestS6_SlowMajorityStillExpires: a master that needs long for a majority, because
 // of slow links or disks, expires failed nodes, and only them.
 func TestS6_SlowMajorityStillExpires(t *testing.T) {
-	proctest.Gate(t)
 	for _, delay := range []time.Duration{100 * time.Millisecond, 150 * time.Millisecond, 200 * time.Millisecond} {
 		t.Run(delay.String(), func(t *testing.T) {
 			bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/internal/state"
@@ -33,7 +32,6 @@ var steps = []struct {
 // TestS2S3_MasterDiesAtEachStepOfAnExpiry: the next master completes the steps that
 // are missing in the state and repeats none that was committed.
 func TestS2S3_MasterDiesAtEachStepOfAnExpiry(t *testing.T) {
-	proctest.Gate(t)
 	for i, step := range steps {
 		t.Run(step.name, func(t *testing.T) {
 			bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
@@ -126,7 +124,6 @@ func TestS6_NewMasterGivesFullGrace(t *testing.T) {
 // TestS6_RepeatedTakeoversExpireNoNode: each takeover restarts the grace period, so
 // nodes keep their locks over several in a row.
 func TestS6_RepeatedTakeoversExpireNoNode(t *testing.T) {
-	proctest.Gate(t)
 	bubble(t, gulmtest.ClusterOptions{Servers: 5}, func(t *testing.T, w *world) {
 		n1 := w.boot("n1")
 		l := n1.take("r", client.EX)
@@ -192,7 +189,6 @@ func TestS4_GrantSurvivesTheMaster(t *testing.T) {
 // the holder keeps its lock and the waiter its place, although no server ran for
 // longer than the expiry time.
 func TestS4_RestartOfAllServersKeepsAllLocks(t *testing.T) {
-	proctest.Gate(t)
 	for _, servers := range []int{1, 3, 5} {
 		t.Run(fmt.Sprint(servers, " servers"), func(t *testing.T) {
 			bubble(t, gulmtest.ClusterOptions{Servers: servers}, func(t *testing.T, w *world) {

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package ci
 
 import (
@@ -5,8 +7,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"lock_gulmd/cmd/proctest"
 )
 
 const (
@@ -19,8 +19,10 @@ const (
 func newCheck(t *testing.T, script string) (*repository, func(goScript string, args ...string) (string, error)) {
 	t.Helper()
 	r := newRepository(t)
-	r.borrow(checkScript, releaseScript, suitesScript, "deploy/ci/runner.sh", "deploy/ci/inputs.sh", "deploy/ci/boot.sh", "deploy/ci/procedures/disasters.sh",
-		"deploy/ci/kernel/stories.sh", "deploy/ci/kernel/stories-lost.sh")
+	r.borrow(checkScript, releaseScript, suitesScript, "deploy/ci/runner.sh", "deploy/ci/inputs.sh", "deploy/ci/procedures/disasters.sh")
+	for _, other := range []string{"lint", "packages", "procedures", "gfs2"} {
+		r.write("deploy/ci/"+other+".sh", "#!/bin/sh\nexec go "+other+"\n")
+	}
 	r.write(".gitignore", "/bin\n")
 	r.commit()
 	return r, func(goScript string, args ...string) (string, error) {
@@ -31,25 +33,24 @@ func newCheck(t *testing.T, script string) (*repository, func(goScript string, a
 }
 
 func TestCheck_Steps(t *testing.T) {
-	proctest.Gate(t)
-	const twin, bulk = "echo '--- PASS: TestTwin (1s)';", "echo '--- PASS: TestTwin_bulk (1s)';"
+	const passed = "echo '--- PASS: TestSimulation (1s)';"
 	for _, test := range []struct {
 		name, goScript, args string
 		pass                 bool
 		want                 string
 	}{
-		{"all named tests pass", twin + bulk, "twins", true, "all 1 steps passed"},
-		{"a named test is gone", bulk, "twins", false, "TestTwin did not pass"},
-		{"a named test is skipped", twin + bulk + "echo '--- SKIP: TestTwin (0s)'", "twins", false, "a test was skipped"},
-		{"a package has none", twin + bulk + "echo 'ok a [no tests to run]'", "twins", false, "none of these tests"},
-		{"go test fails afterwards", twin + bulk + "exit 1", "twins", false, "FAILED: twins"},
-		{"the first command of a step fails", `test "$2" = -C`, "vet", false, "FAILED: vet"},
-		{"a step after a failed test", `test -z "$GULM_LOG_STORE"`, "bolt invariants", false, "--- ok: invariants"},
-		{"a step leaves a file", "touch left", "build", false, "the step changed the tree"},
-		{"tools are required", "echo required=$GULM_REQUIRE_TOOLS", "build", true, "required=1"},
-		{"seeds are fixed", "echo seed=$GULM_SEED.", "bolt", true, "seed=."},
-		{"quick requires none", `test "$GULM_REQUIRE_TOOLS" = 0 && case "$*" in *Next*) echo '--- PASS: TestNext_a (1s)'; esac`, "quick", true, "+ go test ./..."},
-		{"unknown step", "", "build biuld", false, "unknown step biuld"},
+		{"a named test passes", passed, "race", true, "all 1 steps passed"},
+		{"a named test is gone", "", "race", false, "TestSimulation did not pass"},
+		{"a named test is skipped", passed + "echo '--- SKIP: TestSimulation (0s)'", "race", false, "a test was skipped"},
+		{"a package has none", passed + "echo 'ok a [no tests to run]'", "race", false, "none of these tests"},
+		{"go test fails afterwards", passed + `test "$2" != -v`, "race", false, "FAILED: race"},
+		{"the first command of a step fails", `test "$1" != packages`, "packages", false, "restore\nfailed: deploy/ci/packages.sh"},
+		{"the formatter fails", `test "$2" != gofumpt`, "static", false, "failed: check_format"},
+		{"a step after a failed test", `test "$1" != packages`, "packages gfs2", false, "--- ok: gfs2"},
+		{"a step leaves a file", "touch left", "gfs2", false, "the step changed the tree"},
+		{"tools are required", "echo required=$GULM_REQUIRE_TOOLS", "gfs2", true, "required=1"},
+		{"seeds are fixed", "echo seed=$GULM_SEED.", "gfs2", true, "seed=."},
+		{"unknown step", "", "race raec", false, "unknown step raec"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			_, check := newCheck(t, checkScript)
@@ -62,21 +63,19 @@ func TestCheck_Steps(t *testing.T) {
 }
 
 func TestCheck_StaticFailureStopsTheRun(t *testing.T) {
-	proctest.Gate(t)
 	_, check := newCheck(t, checkScript)
-	out, err := check(`test "$1" != build`)
-	if _, after, _ := strings.Cut(out, "--- FAILED: build"); err == nil || after == "" || strings.Contains(after, "===") || strings.Contains(out, "go test") {
+	out, err := check(`test "$1" != vet`)
+	if _, after, _ := strings.Cut(out, "--- FAILED: static"); err == nil || after == "" || strings.Contains(after, "===") || strings.Contains(out, "go test") {
 		t.Errorf("%v:\n%s", err, out)
 	}
 }
 
 func TestCheck_EndsStepAtItsLimit(t *testing.T) {
-	proctest.Gate(t)
 	r, check := newCheck(t, checkScript)
-	r.must("sed", "-i", "-E", "s/^bolt +[0-9]+m/bolt 0.2s/", checkScript)
+	r.must("sed", "-i", "-E", "s/^packages +[0-9]+m/packages 0.2s/", checkScript)
 	// The output is complete only when sleep has closed it too.
-	out, err := check(`if [ "$1" = test ]; then sleep 3600; fi`, "bolt", "vet")
-	if err == nil || !strings.Contains(out, "timeout after 0.2s") || !strings.Contains(out, "--- ok: vet") {
+	out, err := check(`if [ "$1" = packages ]; then sleep 3600; fi`, "packages", "gfs2")
+	if err == nil || !strings.Contains(out, "timeout after 0.2s") || !strings.Contains(out, "--- ok: gfs2") {
 		t.Errorf("%v:\n%s", err, out)
 	}
 }
@@ -85,8 +84,8 @@ func TestCheck_EndsStepAtItsLimit(t *testing.T) {
 func TestCheck_ListsEveryStep(t *testing.T) {
 	r, _ := newCheck(t, checkScript)
 	for script, source := range map[string]string{checkScript: checkScript, releaseScript: suitesScript} {
-		listed := slices.Compact(captures(`(?m)^(\w+)\S* +\d+m `, r.must(script, "list")))
-		defined := captures(`(?m)^step_(\w+)\(\)`, r.must("cat", source))
+		listed := slices.Compact(sorted(captures(`(?m)^(\w+)\S* +\d+m `, r.must(script, "list"))))
+		defined := sorted(captures(`(?m)^step_(\w+)\(\)`, r.must("cat", source)))
 		if len(listed) == 0 || !slices.Equal(listed, defined) {
 			t.Errorf("steps with a time limit: %q\nfunctions: %q", listed, defined)
 		}

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package ci
 
 import (
@@ -8,8 +10,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"lock_gulmd/cmd/proctest"
 )
 
 // forDaemon matches a comment which says that a name is not for applications.
@@ -28,7 +28,6 @@ var generalNames = strings.Fields(`
 `)
 
 func TestClient_daemonNames(t *testing.T) {
-	proctest.Gate(t)
 	m := theModule(t)
 	daemon, others := wordsOfImporters(m)
 	var names []exportedName

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package ci
 
 import (
@@ -11,7 +13,6 @@ import (
 
 // Programs other than mdadm and two tools of OCFS2 that load the library of deploy/package/cmap reach the next libcmap in their search path.
 func TestCmap_ShadowsNothing(t *testing.T) {
-	proctest.Gate(t)
 	cc, dir := proctest.Need(t, "cc"), t.TempDir()
 	run := func(program string, args ...string) string {
 		t.Helper()

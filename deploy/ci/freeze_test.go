@@ -1,10 +1,10 @@
+//go:build e2e
+
 package ci
 
 import (
 	"strings"
 	"testing"
-
-	"lock_gulmd/cmd/proctest"
 )
 
 const (
@@ -41,7 +41,6 @@ func main() { data, _ := os.ReadFile(os.Args[2] + "/list"); os.Stdout.Write(data
 }
 
 func TestFreeze_RecordsAdditions(t *testing.T) {
-	proctest.Gate(t)
 	r := newRelease(t)
 	r.must(freezeScript, "HEAD") // a release without a new level
 
@@ -60,7 +59,6 @@ func TestFreeze_RecordsAdditions(t *testing.T) {
 }
 
 func TestFreeze_RejectsChangesToRelease(t *testing.T) {
-	proctest.Gate(t)
 	r := newRelease(t)
 	start := r.must("git", "rev-parse", "HEAD")
 	for _, test := range []struct{ file, text, want string }{
@@ -83,7 +81,6 @@ func TestFreeze_RejectsChangesToRelease(t *testing.T) {
 }
 
 func TestFreeze_KeepsEarlierReleases(t *testing.T) {
-	proctest.Gate(t)
 	r := newRelease(t)
 	r.write(versionFile, "1.0.0\n")
 	first := r.commit()

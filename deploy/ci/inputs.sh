@@ -11,7 +11,7 @@ unused_by() {
 	# definition_of has the part of suites.sh that concerns a suite.
 	echo 'deploy/ci/(release-check|suites|inputs)\.sh$'
 	case $1 in
-	boot/* | kernel/* | procedures/* | san/* | soak/*) echo '.*_test\.go$' '.*/testdata/' ;;
+	boot/* | kernel/* | procedures/* | soak) echo '.*_test\.go$' '.*/testdata/' ;;
 	esac
 }
 
@@ -21,18 +21,16 @@ used_by() {
 	case $1 in
 	kernel/*) echo deploy/ci/kernel ;;
 	boot/*) echo deploy/ci/boot deploy/ci/kernel/uml- ;;
-	san/*) echo deploy/ci/san deploy/ci/boot/ deploy/ci/kernel/uml- deploy/docs/kvm.md ;;
 	procedures/*) echo deploy/ci/procedures ;;
 	readme | install) echo README.md ;;
 	manual) echo deploy/docs/ ;;
-	prometheus) echo deploy/docs/monitoring.md ;;
-	e2e/nodes | e2ebolt) echo deploy/docs/configuration.md ;;
-	e2e/rest | racesim/rest | fresh) echo . ;; # they include the tests that check the whole tree
+	e2e/nodes) echo deploy/docs/configuration.md ;;
+	e2e/rest | fresh) echo . ;; # they include the tests that check the whole tree
 	esac
 	for story in $(stories_of "$1"); do
 		for page in $(pages_of "${1%%/*}/$story"); do echo "deploy/docs/$page.md"; done
 		case ${1%%/*}/$story in
-		kernel/agree | kernel/granted | kernel/values) echo client/kernel/internal/central/ ;; # they run its tests
+		kernel/agree) echo client/kernel/internal/central/ ;; # it runs its tests
 		esac
 	done
 }
@@ -40,13 +38,7 @@ used_by() {
 # pages_of KIND/STORY prints the pages that a story executes. TestInputs_HaveWhatTheStoriesRead compares them with the scripts.
 pages_of() {
 	case $1 in
-	kernel/legs | kernel/newleg | kernel/layout | kernel/diverged | kernel/queueing | boot/late) echo volumes ;;
-	kernel/torn) echo upgrading ;;
-	kernel/libdlm) echo kernel ;;
-	kernel/softdog | boot/sbd) echo fencing ;;
 	boot/guide) echo filesystems certificates ;;
-	boot/procedures | boot/migration) echo moving-from-pacemaker ;;
-	boot/o2cb) echo moving-from-o2cb filesystems ;;
 	procedures/power | procedures/survivor | procedures/alone | procedures/oldbackup | procedures/drill | procedures/spare | procedures/reinitialize)
 		echo disaster-recovery
 		;;

@@ -45,7 +45,7 @@ func inputsAmong(t *testing.T, files map[string][]string) map[string][]string {
 }
 
 func TestInputs_Rules(t *testing.T) {
-	const machines, tests = "kernel/6.1/nodes/core kernel/6.1/servers/agree boot/nodes/guide procedures/hung soak/witness", "readme manual e2e/nodes"
+	const machines, tests = "kernel/6.1/nodes/core kernel/6.1/servers/agree boot/guide procedures/hung soak", "readme manual e2e/nodes"
 	users := map[string]string{
 		"server/internal/state/lock/table.go":             machines + " " + tests,
 		"server/internal/console/page/help.md":            machines + " " + tests,
@@ -56,10 +56,10 @@ func TestInputs_Rules(t *testing.T) {
 		"server/internal/state/lock/testdata/story/a.txt": tests,
 		"client/kernel/internal/central/a_test.go":        "kernel/6.1/servers/agree " + tests,
 		"deploy/ci/kernel/cluster.sh":                     "kernel/6.1/nodes/core kernel/6.1/servers/agree",
-		"deploy/ci/kernel/uml-timer.c":                    "kernel/6.1/nodes/core kernel/6.1/servers/agree boot/nodes/guide",
+		"deploy/ci/kernel/uml-timer.c":                    "kernel/6.1/nodes/core kernel/6.1/servers/agree boot/guide",
 		"deploy/ci/mutants/lock.toml":                     "",
 		"deploy/docs/jobs.md":                             "procedures/hung manual",
-		"deploy/docs/certificates.md":                     "boot/nodes/guide manual",
+		"deploy/docs/certificates.md":                     "boot/guide manual",
 		"deploy/docs/README.md":                           "manual",
 		"README.md":                                       "readme",
 		"CHANGELOG.md":                                    "",
@@ -191,7 +191,6 @@ func TestInputs_HaveWhatTheStoriesRead(t *testing.T) {
 		{"kernel", "", []string{"deploy/ci/kernel/*.sh"}},
 		{"boot", "", []string{"deploy/ci/boot/*.sh"}},
 		{"procedures", "story_", []string{"deploy/ci/procedures/*.sh", "deploy/ci/namespaces.sh"}},
-		{"san", "story_", []string{"deploy/ci/san/*.sh", "deploy/ci/boot/machines.sh", "deploy/ci/boot/stories.sh", "deploy/ci/boot/guide.sh"}},
 	} {
 		t.Run(rig.kind, func(t *testing.T) { rig.checkInputs(t, suites, plainNames) })
 	}
@@ -210,9 +209,6 @@ func (r rig) checkInputs(t *testing.T, suites, plainNames []string) {
 			continue
 		}
 		checked[stories] = true
-		if r.kind == "san" { // each of its suites has all stories
-			stories = strings.Join(captures(`(?m)^story_(\w+)`, treeFile(t, "deploy/ci/san/stories.sh")), " ")
-		}
 		text := common
 		for story := range strings.FieldsSeq(stories) {
 			if code[r.storyPrefix+story] == "" {
@@ -226,8 +222,10 @@ func (r rig) checkInputs(t *testing.T, suites, plainNames []string) {
 	}
 	wantInputs(t, read)
 
-	// A function whose name is computed would escape the check above. The gate runs restore.
-	reached += code.reach(code["story_restore"], plainNames)
+	// A function whose name is computed would escape the check above. Some stories are in no suite.
+	for _, story := range append(plainNames, "story_restore") {
+		reached += code.reach(code[story]+code[story+"_setup"], plainNames)
+	}
 	for name, text := range readFunctions(t, glob(t, r.parts[0])) {
 		if name != "" && len(filesRead(t, text)) > 0 && !strings.Contains(reached, text) {
 			t.Errorf("%s reads %q, but no story calls it by its name", name, filesRead(t, text))
@@ -237,7 +235,7 @@ func (r rig) checkInputs(t *testing.T, suites, plainNames []string) {
 
 func TestInputs_HaveWhatOtherScriptsRead(t *testing.T) {
 	steps, read := readFunctions(t, []string{suitesScript}), map[string][]string{}
-	for _, suite := range inSuites(t, `names_in "$steps" | grep -vE '^(boot|kernel|procedures|san)/'`) {
+	for _, suite := range inSuites(t, `names_in "$steps" | grep -vE '^(boot|kernel|procedures)/'`) {
 		kind, _, _ := strings.Cut(suite, "/")
 		for _, script := range captures(`(deploy/ci/\w+\.sh)`, steps["step_"+kind]) {
 			read[suite] = slices.Concat(read[suite], filesRead(t, codeComment.ReplaceAllString(treeFile(t, script), "")), []string{script})

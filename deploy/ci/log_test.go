@@ -1,3 +1,5 @@
+//go:build e2e
+
 package ci
 
 import (
@@ -13,8 +15,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"lock_gulmd/cmd/proctest"
 )
 
 // logKeysDocument has the one list of keys that log lines may carry: the table
@@ -44,7 +44,6 @@ var messageAt = map[string]int{
 }
 
 func TestLogs(t *testing.T) {
-	proctest.Gate(t)
 	t.Parallel()
 	m := theModule(t)
 	keys, err := documentedKeys(m.root)
@@ -401,7 +400,6 @@ func (c *logCheck) fault(n ast.Node, format string, args ...any) {
 }
 
 func TestCheckLogs_planted(t *testing.T) {
-	proctest.Gate(t)
 	const head = `package a; import ("context"; "log/slog"); type t struct{ log *slog.Logger }; var _ context.Context; `
 	tests := []struct{ name, source, want string }{
 		{"as it should be", `func f(x t) { x.log.Info("node expired", "node", "n1", slog.Int("jid", 1)) }`, ""},

@@ -1,15 +1,14 @@
 #!/usr/bin/env bash
-# The release check: suites for which the gate has no time. It takes up to two hours, and needs root and the packages that
-# `.ci/run release` installs. It passes if the required suites have passed with their present inputs, and no suite's last run has failed.
+# The release check: one list of suites for which the gate has no time. It takes about two and a half hours, and needs root and the
+# packages that `.ci/run release` installs. It passes if the last run of each suite with its present inputs has passed.
 #
-#   deploy/ci/release-check.sh                     the suites that keep it from passing; after a long run, others in rotation
+#   deploy/ci/release-check.sh                     the suites that keep it from passing
 #   deploy/ci/release-check.sh SUITE...            these suites, also if they have passed
 #   deploy/ci/release-check.sh resume SUITE...     those of them that have not passed with their present inputs
-#   deploy/ci/release-check.sh rotate MINUTES      starts suites that are not required for so long, the oldest first
-#   deploy/ci/release-check.sh status [SUITE...]   the results; fails unless the check has passed, or these suites have
+#   deploy/ci/release-check.sh status [SUITE...]   the results; fails unless all of these suites have passed
 #   deploy/ci/release-check.sh list [SUITE...]     the suites and their time limits
 #
-# SUITE can be a group, such as required, boot or kernel/6.1/servers. Results are kept in .git/release-check. A run counts only if the
+# SUITE can be a group, such as boot or kernel/6.1. Results are kept in .git/release-check. A run counts only if the
 # tree has no uncommitted changes and no test may skip (GULM_REQUIRE_TOOLS=1, the default).
 set -euo pipefail
 # shellcheck source=runner.sh
@@ -23,7 +22,7 @@ unset GULM_BIN GULM_RELEASE_BIN KERNEL KERNEL2 MASTER LAYOUT SUITE NODES STORES
 serve_step "$@"
 
 usage() {
-	echo "$1; usage: deploy/ci/release-check.sh [resume | status | list] [SUITE...], or rotate MINUTES" >&2
+	echo "$1; usage: deploy/ci/release-check.sh [resume | status | list] [SUITE...]" >&2
 	exit 2
 }
 
@@ -32,9 +31,7 @@ rows_of() {
 	local word
 	(($#)) || grep . <<<"$steps"
 	for word in "$@"; do
-		if [[ $word == required ]]; then
-			rows_of "${required[@]}"
-		elif ! awk -v word="${word%/}/" 'NF && index($1 "/", word) == 1 { print; found = 1 } END { exit !found }' <<<"$steps"; then
+		if ! awk -v word="${word%/}/" 'NF && index($1 "/", word) == 1 { print; found = 1 } END { exit !found }' <<<"$steps"; then
 			usage "unknown suite $word"
 		fi
 	done
@@ -42,7 +39,7 @@ rows_of() {
 
 # --- records ---
 
-# A record is a line: suite, hash of its inputs, passed or FAILED, time, seconds, commit. Older ones have a commit for the hash.
+# A record is a line: suite, hash of its inputs, passed or FAILED, time, seconds, commit.
 
 # tested prints the commit that a run would test, or nothing if the tree differs from it.
 tested() { [[ -n $(changes) ]] || tree_git rev-parse HEAD; }
@@ -61,8 +58,8 @@ standing() {
 	local hash=''
 	if [[ -n $commit ]] && grep -qF "$1 " "$records"; then hash=$(hash_of "$1"); fi
 	awk -v suite="$1" -v hash="$hash" '
-		NF < 5 || $1 != suite { next }
-		{ result = $3; run = substr(NF > 5 ? $6 : $2, 1, 12) " at " $4 " (" $5 " s)" }
+		NF < 6 || $1 != suite { next }
+		{ result = $3; run = substr($6, 1, 12) " at " $4 " (" $5 " s)" }
 		$2 "" == hash { valid = $3 == "passed" ? run : ""; failures += $3 != "passed" }
 		END {
 			if (result == "FAILED") { valid = ""; text = "FAILED on " run }
@@ -71,24 +68,6 @@ standing() {
 			printf "%-32s %s\n", suite, text
 			exit valid == ""
 		}' "$records"
-}
-
-# by_age prints each suite and the result of its last run, the oldest first.
-by_age() {
-	names_in "$steps" | awk -v records="$records" '
-		BEGIN { while ((getline <records) > 0) if (NF >= 5) { line[$1] = ++n; result[$1] = $3 } }
-		{ print line[$1] + 0, $1, result[$1] }' | sort -s -n -k 1,1 | cut -d ' ' -f 2-
-}
-
-# all_but SUITE... prints the other suites, the oldest first.
-all_but() { by_age | cut -d ' ' -f 1 | grep -vxFf <(printf '%s\n' "$@"); }
-
-# needed prints the suites that have to pass: the required ones, and any whose last run has failed.
-needed() {
-	{
-		names_in "$(rows_of required)"
-		by_age | sed -n 's/ FAILED$//p'
-	} | awk '!seen[$0]++'
 }
 
 report() { # SUITE...
@@ -149,37 +128,14 @@ run_suites() { # SUITE...
 	drain 0
 }
 
-# usual_seconds SUITE prints at most how long it takes on a healthy machine: half of its time limit.
-usual_seconds() { awk -v name="$1" '$1 == name { print int($2) * 30 }' <<<"$steps"; }
-
-# rotate SECONDS [END] starts suites that are not required for so long. It leaves out those that could last beyond END, which thus
-# stay the oldest.
-rotate() {
-	local end=$((SECONDS + $1)) name
-	for name in $(all_but "$(names_in "$(rows_of required)")"); do
-		if standing "$name" >/dev/null; then continue; fi
-		if (($# > 1)) && ((SECONDS + $(usual_seconds "$name") > $2)); then
-			echo "no time for $name; deploy/ci/release-check.sh rotate MINUTES runs it"
-			continue
-		fi
-		attempt "$name"
-		((SECONDS < end)) || break
-	done
-}
-
 verb=run
 case ${1-} in
 "") verb=resume ;;
-resume | status | list | rotate) verb=$1 && shift ;;
+resume | status | list) verb=$1 && shift ;;
 -h | --help | help) exec sed -n '2,/^set/s/^# \?//p' "$self" ;;
 esac
-if [[ $verb == rotate ]]; then
-	[[ $* =~ ^(0|[1-9][0-9]*)$ ]] || usage "rotate needs a number of minutes"
-	minutes=$1 && shift
-fi
 rows=$(rows_of "$@")
 [[ $verb != list ]] || exec cat <<<"$rows"
-(($#)) || rows_of required >/dev/null # a name that is gone would otherwise make the check pass
 
 if [[ ! -e .git ]]; then
 	echo "the release check records commits: run it in a git clone" >&2
@@ -188,13 +144,8 @@ fi
 records=$(tree_git rev-parse --git-common-dir)/release-check
 [[ -e $records ]] || touch "$records"
 commit=$(tested)
-if (($#)); then mapfile -t chosen < <(names_in "$rows" | awk '!seen[$0]++'); else mapfile -t chosen < <(needed); fi
+mapfile -t chosen < <(names_in "$rows" | awk '!seen[$0]++')
 if [[ $verb == status ]]; then
-	if (($# == 0)); then
-		echo "In rotation, the oldest first:"
-		for name in $(all_but "${chosen[@]}"); do standing "$name" || true; done
-		printf '\nNeeded for a release:\n'
-	fi
 	report "${chosen[@]}"
 	exit
 fi
@@ -205,15 +156,9 @@ trap 'rm -rf --one-file-system "$SHARED_DIR"' EXIT
 chmod 755 "$SHARED_DIR"
 export SHARED_DIR DEBS=${DEBS:-$SHARED_DIR/debs} DEBIAN=${DEBIAN:-$SHARED_DIR/debian}
 
-if [[ $verb == rotate ]]; then
-	rotate $((minutes * 60))
-else
-	run_suites "${chosen[@]}"
-	if (($# == 0 && SECONDS >= long_run)) && [[ -n $commit && ! -e $SHARED_DIR/failed ]]; then rotate "$rotation_time" "$longest_run"; fi
-fi
+run_suites "${chosen[@]}"
 
 echo
-(($#)) || mapfile -t chosen < <(needed)
 complete=true
 report "${chosen[@]}" || complete=false
 if [[ -e $SHARED_DIR/failed ]]; then

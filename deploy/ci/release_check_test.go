@@ -1,3 +1,5 @@
+//go:build e2e
+
 package ci
 
 import (
@@ -6,18 +8,13 @@ import (
 	"testing"
 )
 
-// fakeSuites replace the real ones. Each calls go with its name. Only a and b are required.
+// fakeSuites replace the real ones. Each calls go with its name.
 const fakeSuites = `
-required=(a b)
 steps='a 1m A
 b/1 1m B
-b/2 1m B
-c/1 1m C
-c/2 10m C
-c/3 1m C'
+b/2 1m B'
 step_a() { run go a; }
 step_b() { run go b/$1; }
-step_c() { run go c/$1; }
 `
 
 // releaseCheck runs the release check with a script in the place of go. It must start the given suites, end as expected and print
@@ -61,7 +58,7 @@ func TestReleaseCheck_ResumesAfterAnInterruption(t *testing.T) {
 	check("", "status", "", false, "a passed on "+first[:12], "b/1 due; never passed")
 	check("", "", "b/1 b/2", true, "3 of 3 suites have passed with the inputs of "+first)
 	check("", "", "", true)
-	check("", "status", "", true, "c/1 due")
+	check("", "status", "", true, "3 of 3")
 	if left := r.must("git", "status", "--porcelain"); left != "" {
 		t.Errorf("git sees %s", left)
 	}
@@ -70,12 +67,12 @@ func TestReleaseCheck_ResumesAfterAnInterruption(t *testing.T) {
 	check("", "status", "", false, "a due; last passed on "+first[:12])
 	check("", "b/2", "b/2", true)
 	check("", "resume b", "b/1", true)
-	check("", "required", "a b/1 b/2", true)
+	check("", "a b", "a b/1 b/2", true)
 	check("", "a b/3", "", false, "unknown suite b/3")
 }
 
 func TestReleaseCheck_KeepsResultsUntilAnInputChanges(t *testing.T) {
-	r, check := newReleaseCheck(t, "required=(a readme)", "steps+=$'\\nreadme 1m R'", "step_readme() { run go readme; }")
+	r, check := newReleaseCheck(t, "steps=$'a 1m A\\nreadme 1m R'", "step_readme() { run go readme; }")
 	check("", "", "a readme", true)
 	r.change("deploy/docs/fencing.md")
 	check("", "", "", true)
@@ -102,46 +99,19 @@ func TestReleaseCheck_RemembersFailures(t *testing.T) {
 	check("", "status", "", false, "a FAILED on")
 }
 
-func TestReleaseCheck_FailureOfAnySuiteBlocksUntilItPasses(t *testing.T) {
+func TestReleaseCheck_FailureBlocksUntilTheSuitePassesAgain(t *testing.T) {
 	r, check := newReleaseCheck(t)
-	check("", "c/1", "c/1", true)
+	check("", "", "a b/1 b/2", true)
 	r.change("main.go")
-	check("false", "c/1", "c/1", false)
+	check("false", "a", "a", false)
 	r.must("git", "reset", "--hard", "HEAD^") // it has passed with these inputs, but before the failure
-	check("", "required", "a b/1 b/2", true)
-	check("", "status", "", false, "c/1 FAILED on", "3 of 4")
-	check("false", "", "c/1", false)
-	check("", "", "c/1", true)
+	check("", "status", "", false, "a FAILED on", "2 of 3")
+	check("", "", "a", true)
 	check("", "status", "", true)
 }
 
-func TestReleaseCheck_RotatesTheOldestFirst(t *testing.T) {
-	r, check := newReleaseCheck(t)
-	check("", "c/1", "c/1", true)
-	check("", "rotate 0", "c/2", true)
-	r.change("main.go")
-	check("", "rotate 60", "c/3 c/1 c/2", true)
-	check("", "rotate 60", "", true)
-	r.change("main.go")
-	check("test $1 != c/1", "rotate 60", "c/3 c/1 c/2", false, "To repeat: deploy/ci/release-check.sh c/1")
-	check("", "rotate soon", "", false, "a number of minutes")
-}
-
-func TestReleaseCheck_EndsALongRunWithTheRotation(t *testing.T) {
-	_, check := newReleaseCheck(t, "long_run=0 rotation_time=0")
-	check("test $1 != a", "", "a b/1 b/2", false)
-	check("", "", "a c/1", true)
-	check("false", "", "c/2", false, "c/2 FAILED")
-	check("", "resume c/2", "c/2", true)
-
-	r, check := newReleaseCheck(t, "long_run=0 longest_run=299")
-	check("", "", "a b/1 b/2 c/1 c/3", true, "no time for c/2")
-	r.change("main.go")
-	check("", "rotate 0", "c/2", true)
-}
-
 func TestReleaseCheck_RunsSuitesSideBySide(t *testing.T) {
-	r, check := newReleaseCheck(t, "side_by_side=^b required=(b a)",
+	r, check := newReleaseCheck(t, "side_by_side=^b steps=$'b/1 1m B\\nb/2 1m B\\na 1m A'",
 		"build() { mkdir $1; echo once >>bin/builds; }", "step_b() { shared BUILT build; run go b/$1; }")
 	// Each of b waits for the other one, and a fails if one of them is still running.
 	const meet = `test $1 != a || { test -e bin/done1 -a -e bin/done2; exit; }
@@ -165,11 +135,6 @@ func TestReleaseCheck_FailsASuiteWhoseBuildFails(t *testing.T) {
 	check("", "b", "b/1 b/2", true)
 }
 
-func TestReleaseCheck_RejectsARequiredSuiteThatIsGone(t *testing.T) {
-	_, check := newReleaseCheck(t, "required=(a gone)")
-	check("", "", "", false, "unknown suite gone")
-}
-
 func TestReleaseCheck_CountsOnlyWhatTestedTheCommit(t *testing.T) {
 	r, check := newReleaseCheck(t)
 	check("", "b", "b/1 b/2", true)
@@ -183,38 +148,20 @@ func TestReleaseCheck_CountsOnlyWhatTestedTheCommit(t *testing.T) {
 	check("git -c user.name=test -c user.email=test@example.com commit -q --allow-empty -m next", "a", "a", true, "not recorded")
 }
 
-func TestReleaseCheck_HasTheStories(t *testing.T) {
+func TestReleaseCheck_HasEachProcedure(t *testing.T) {
 	r, _ := newCheck(t, releaseScript)
-	r.borrow("deploy/ci/kernel/stories-coherence.sh", "deploy/ci/kernel/stories-orphans.sh",
-		"deploy/ci/kernel/stories-oops.sh", "deploy/ci/kernel/stories-rename.sh", "deploy/ci/kernel/stories-torn.sh")
-	r.write("deploy/ci/kernel/stories-new.sh", "novel() { # story: a new one\n}\n")
 	r.write("deploy/ci/procedures/new.sh", "story_novel() { # a new one\n}\n")
-	r.must("sed", "-i", "s/^stories=(/&novel /", "deploy/ci/boot.sh")
-	list := r.must(releaseScript, "list", "kernel", "boot", "procedures")
-	for suite, want := range map[string]bool{
-		"kernel/6.1/nodes/novel": true, "kernel/6.1/servers/novel": true, "boot/nodes/novel": true, "procedures/novel": true,
-		"kernel/6.1/nodes/core": true, "kernel/6.1/nodes/crash": false, "kernel/6.12/servers/crash": true,
-		"boot/nodes/guide": true, "boot/nodes/pacemaker": true, "boot/nodes/watchdogs": true, "boot/nodes/sbd": false,
-		"kernel/6.1/servers/control": true, "kernel/6.1/nodes/control": false,
-		"kernel/6.1/servers/coherence": true, "kernel/6.1/servers/stale": true, "kernel/6.1/servers/orphans": true,
-		"kernel/newest/nodes/core": true, "kernel/newest/servers/crash": true, "boot/trixie/guide": true,
-		"kernel/6.12/nodes/busy": false, "kernel/6.1/nodes/busy": false,
-		"kernel/6.12/servers/oops": true, "kernel/6.1/nodes/oops": false, "kernel/6.1/nodes/torn": true,
-	} {
-		if strings.Contains(list, suite+" ") != want {
-			t.Errorf("want listed = %v for %s:\n%s", want, suite, list)
-		}
+	if list := r.must(releaseScript, "list"); !strings.Contains(list, "procedures/novel ") {
+		t.Errorf("a new story is not listed:\n%s", list)
 	}
 }
 
 func TestReleaseCheck_RequiresTheRecommendedKernel(t *testing.T) {
-	r, _ := newCheck(t, releaseScript)
-	r.borrow("deploy/ci/kernel/stories-restart.sh")
-	_, stories, _ := strings.Cut(r.must(releaseScript, "list", "required"), "kernel/newest/nodes/")
-	stories, _, _ = strings.Cut(stories, "\n")
+	const suite = "kernel/newest/nodes/core"
+	stories := strings.Fields(inSuites(t, `names_in "$steps" | grep -qx "$1" && stories_of "$1"`, suite)[0])
 	for _, story := range []string{"crash", "restart", "cut", "renaming", "busy"} {
-		if !strings.Contains(stories+" ", " "+story+" ") {
-			t.Errorf("%s is not among the required stories: %q", story, stories)
+		if !slices.Contains(stories, story) {
+			t.Errorf("%s is not among the stories of %s: %q", story, suite, stories)
 		}
 	}
 }

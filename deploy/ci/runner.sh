@@ -11,10 +11,13 @@ export GULM_REQUIRE_TOOLS=${GULM_REQUIRE_TOOLS:-1}
 # These would change what a step tests: its seeds, sizes, log store or packages.
 unset GULM_{SEED,SEEDS,STATES,SERVERS,TERMS,ENTRIES,LOSSES,LOG_STORE} "${!RAPID_@}" PACKAGES ROUNDS TURNS FILES DURATION SEED FAULTS
 
-# run COMMAND... prints a command and runs it. If it fails, the step continues, and fails at its end.
+# fail WHAT lets the step fail at its end, where WHAT is printed again, because a step has much output.
+fail() { failures+=("$1"); }
+
+# run COMMAND... prints a command and runs it. The step continues if it fails.
 run() {
 	echo "+ $*"
-	"$@" || status=1
+	"$@" || fail "$*"
 }
 
 # as_user COMMAND... is run as an ordinary user, whose tests skip what needs a privilege.
@@ -32,17 +35,13 @@ must_run() {
 	local tests test out command=(go test -v -vet=off -timeout 14m -run "^($1)\$" "${@:2}")
 	IFS='|' read -ra tests <<<"$1"
 	echo "+ ${command[*]}"
-	out=$("${command[@]}" 2>&1) || status=1
+	out=$("${command[@]}" 2>&1) || fail "${command[*]}"
 	grep -vE '^=== |^ +--- PASS' <<<"$out" || true
 	for test in "${tests[@]}"; do
-		if ! grep -qE "^--- PASS: $test \(" <<<"$out"; then
-			echo "$test did not pass"
-			status=1
-		fi
+		grep -qE "^--- PASS: $test \(" <<<"$out" || fail "$test did not pass"
 	done
 	if grep -qE '^--- SKIP|no tests to run|no test files' <<<"$out"; then
-		echo "a test was skipped, or a package has none of these tests"
-		status=1
+		fail "a test was skipped, or a package has none of these tests: $1"
 	fi
 }
 
@@ -69,9 +68,11 @@ serve_step() {
 	local words
 	[[ ${1-} == --step ]] || return 0
 	IFS=/ read -ra words <<<"$2"
-	status=0
+	failures=()
 	"step_${words[0]}" "${words[@]:1}"
-	exit "$status"
+	((${#failures[@]})) || exit 0
+	printf 'failed: %s\n' "${failures[@]}"
+	exit 1
 }
 
 # run_step NAME runs a step in a process group of its own, so that the time limit ends all that it started.

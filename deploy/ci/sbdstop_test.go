@@ -1,3 +1,5 @@
+//go:build e2e
+
 package ci
 
 import (
@@ -9,13 +11,10 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-
-	"lock_gulmd/cmd/proctest"
 )
 
 // TestSBDStop_WaitsForTheLogout: a sleeping process stands in for sbd.
 func TestSBDStop_WaitsForTheLogout(t *testing.T) {
-	proctest.Gate(t)
 	t.Parallel()
 	for _, file := range []string{"login", "ended"} {
 		run := t.TempDir()

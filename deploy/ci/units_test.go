@@ -1,3 +1,5 @@
+//go:build e2e
+
 package ci
 
 import (
@@ -14,7 +16,6 @@ import (
 // TestBootOrder: the node daemon starts before all that needs the kernel's DLM, and file systems come last. systemd finds a
 // cycle if a unit is added that asks for the opposite.
 func TestBootOrder(t *testing.T) {
-	proctest.Gate(t)
 	const generator = "/usr/lib/systemd/system-generators/systemd-fstab-generator"
 	proctest.Need(t, "systemd-analyze")
 	proctest.Need(t, generator)

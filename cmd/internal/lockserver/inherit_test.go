@@ -353,7 +353,6 @@ func TestRestart_ExaminesOnlyANewAuditLog(t *testing.T) {
 }
 
 func TestReload_ShowsWhatTheNextBootWouldFind(t *testing.T) {
-	proctest.Gate(t)
 	h := newHeir(t)
 	for shown, damage := range map[string]func(){
 		"log_levl":    func() { h.put(h.in(SettingsFile), h.good+"log_levl = \"debug\"\n") },

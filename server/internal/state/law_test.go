@@ -204,7 +204,6 @@ func TestLaw_everything(t *testing.T) {
 
 // TestLaw_everyStateLoads: a server can start from a snapshot that is taken after any command, at any level.
 func TestLaw_everyStateLoads(t *testing.T) {
-	proctest.Gate(t)
 	t.Parallel()
 	reached := map[string]int{}
 	first := proctest.FirstSeed(t, 0)

@@ -131,7 +131,7 @@ type Config struct {
 // TLSFiles returns the settings for Config.TLS from PEM files: the node's certificate, its key, and the
 // CA of the cluster. Connections are made to lock servers of the certificate's cluster only. Renewed
 // files are used from the next connection on; while they are unusable, the old ones are. The error
-// names the file.
+// names the file. The certificate of an admin or an observer is enough for WatchLeader, but not for Dial.
 func TLSFiles(cert, key, ca string) (*tls.Config, error) { return session.TLSFiles(cert, key, ca) }
 
 // TLSIdentity returns the cluster and the node that the certificate in a PEM file was issued for.

@@ -9,8 +9,8 @@ import (
 	"lock_gulmd/client"
 )
 
-// The leader passes its token on with each order. A receiver refuses an order with a smaller token than it
-// has seen: it comes from a former leader.
+// The leader passes its token on with each order. A receiver rejects an order whose token is smaller than the
+// largest that it has seen: it comes from a former leader.
 func ExampleLead() {
 	newest := uint64(0)
 	obey := func(order string, token uint64) error {
@@ -51,7 +51,7 @@ func ExampleWatchLeader() {
 		}
 		if leader.Token != 0 {
 			fmt.Println("connect to", leader.Value)
-			break // a real follower stays in the loop, and disconnects at the next change
+			break // a real follower stays in the loop, and reconnects when the token changes
 		}
 	}
 	// Output: connect to db1.example.com:5432

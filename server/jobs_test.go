@@ -163,11 +163,11 @@ func TestJobs_ConsoleShowsNoOtherSlotUnderTheName(t *testing.T) {
 	})
 }
 
-// A watcher on a dead machine is granted the lock of an announcement when that leader ends.
+// A watcher of 0.5.0 on a dead machine is granted the lock of an announcement when that leader ends.
 func TestJobs_SlotsAreNamedAndWatchersAreNone(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(_ *testing.T, w *world) {
 		daemon := w.login("n1", w.Master())
-		w.requestJob(daemon, 1, 0, "jobs", names.Announced("boss", 7))
+		w.requestJob(daemon, 1, 0, "jobs", "boss\x00gulm announcement of session 7")
 		w.requestJob(daemon, 2, 0, "jobs", names.Slots("backup", 2)[1])
 		w.awaitState("n1", member.Fenced, time.Minute)
 		w.wantJobEvents(`job "backup" (slot 2) in lockspace jobs loses its lock when node n1 is fenced or its lease ends: the node failed, and the job may not have finished; process raw[2]`)

@@ -39,7 +39,7 @@ func TestExamples_PrintWhatTheManualShows(t *testing.T) {
 
 func TestLeader_PrintsAndWatches(t *testing.T) {
 	h := newDevHost(t, "tmp")
-	const want = `gulm_tool: no leader of "boss" in lockspace "jobs" has announced a value
+	const want = `gulm_tool: no leader of "boss" has announced a value
 status 4
 db1:5432 none
 none
@@ -55,6 +55,21 @@ none' -- sh -c 'gulm_tool leader boss; until grep -q leader seen; do sleep 0.05;
 until [ "$(wc -l <seen)" -ge 3 ]; do sleep 0.05; done
 cat seen
 ! gulm_tool leader --watch boss >/dev/full`)
+	h.expectClean()
+}
+
+func TestLeader_NeedsNeitherLockspaceNorDaemon(t *testing.T) {
+	h := newDevHost(t, "tmp")
+	h.run(0, "one\none\none\n4\n2\ntwo\nthree\n", "--", "sh", "-ec", `
+gulm_tool run --lockspace services --lock db --announce one -- sh -ec '
+  gulm_tool leader db
+  gulm_tool leader db --lockspace services --lease 30s
+  GULM_SOCKET=$TMPDIR/none/node.sock gulm_tool leader db
+  gulm_tool leader db --lockspace jobs || echo $?
+  gulm_tool run --lockspace web --lock db --announce two -- sh -ec "
+    gulm_tool leader db || echo \$?
+    gulm_tool leader db --lockspace web
+    gulm_tool run --lock db --announce three -- gulm_tool leader db"' 2>/dev/null`)
 	h.expectClean()
 }
 

@@ -12,6 +12,8 @@ const (
 	MaxJobName = 190
 	// MaxSlots is how many slots a job can have. A waiting job has a request for each.
 	MaxSlots = 100
+	// MaxAnnounced is the longest value that a leader can announce, in bytes. It has room for a URL with the longest host name.
+	MaxAnnounced = 512
 	// StandbyOwner is the owner of a request that waits for the end of a leader. Such a wait is normal, however long it lasts.
 	StandbyOwner = 0x7374616e6462
 )
@@ -23,16 +25,6 @@ func Slots(job string, n int) []string {
 		names = append(names, job+separator+"slot "+strconv.Itoa(slot))
 	}
 	return names
-}
-
-// Announced returns the lock that the leader with this session holds once its announcement is complete.
-func Announced(job string, session uint64) string {
-	return job + separator + "announcement of session " + strconv.FormatUint(session, 10)
-}
-
-// JobPart returns the lock whose value block has a part of that announcement, counted from 1.
-func JobPart(job string, session uint64, part int) string {
-	return Announced(job, session) + ", part " + strconv.Itoa(part)
 }
 
 // SplitJob returns the job from which a name is derived, and what the name stands for, such as "slot 2". For any other name it
@@ -53,7 +45,8 @@ func IsSlot(name, job string) bool {
 	return name == job || strings.HasPrefix(name, job+separator+"slot ")
 }
 
-// IsAnnouncement reports whether a name is one of Announced or Part.
+// IsAnnouncement reports whether a name is that of a lock in which a leader of 0.5.0 keeps its value. The logs of that release must
+// still give the same events.
 func IsAnnouncement(name string) bool { return strings.Contains(name, separator+"announcement ") }
 
 // QuoteJob returns the name of a lock for display: "backup" in quotation marks, followed by its role if it has one.

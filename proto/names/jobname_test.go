@@ -3,7 +3,6 @@
 package names
 
 import (
-	"math"
 	"strings"
 	"testing"
 
@@ -13,15 +12,15 @@ import (
 
 // Clients of two releases that disagreed on a name would not exclude each other.
 func TestNames_NeverChange(t *testing.T) {
-	got := strings.Join(append(Slots("a", 3), Announced("a", 7), JobPart("a", 7, 2)), "|")
-	const want = "a|a\x00gulm slot 2|a\x00gulm slot 3|a\x00gulm announcement of session 7|a\x00gulm announcement of session 7, part 2"
+	got := strings.Join(Slots("a", 3), "|")
+	const want = "a|a\x00gulm slot 2|a\x00gulm slot 3"
 	if got != want {
 		t.Errorf("got %q", got)
 	}
 }
 
 func TestNames_FitALock(t *testing.T) {
-	if name := JobPart(strings.Repeat("x", MaxJobName), math.MaxUint64, 999); len(name) > 255 {
+	if name := Slots(strings.Repeat("x", MaxJobName), MaxSlots)[MaxSlots-1]; len(name) > 255 {
 		t.Errorf("the longest name has %d bytes", len(name))
 	}
 }
@@ -36,7 +35,7 @@ func FuzzSplit(f *testing.F) {
 			t.Errorf("%q is shown as %q", name, QuoteJob(name))
 		}
 		slot := Slots(name, 2)[1]
-		if !IsReserved(slot) || !IsSlot(slot, name) || IsSlot(Announced(name, 1), name) {
+		if !IsReserved(slot) || !IsSlot(slot, name) || IsSlot(name+separator+"other", name) {
 			t.Errorf("the slot of %q is not recognized", name)
 		}
 		if job, role := SplitJob(slot); !IsReserved(name) && (job != name || role != "slot 2") {

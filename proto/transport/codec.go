@@ -13,6 +13,14 @@ type Frame struct{ data mem.BufferSlice }
 // Read decodes the message, which can still be forwarded afterwards.
 func (f *Frame) Read(m proto.Message) error { return proto.Unmarshal(f.data.Materialize(), m) }
 
+// Write replaces the message.
+func (f *Frame) Write(m proto.Message) error {
+	data, err := proto.Marshal(m)
+	f.data.Free()
+	f.data = mem.BufferSlice{mem.SliceBuffer(data)}
+	return err
+}
+
 // codec passes frames as they are; other messages are protobuf.
 type codec struct{ encoding.CodecV2 }
 

@@ -15,8 +15,7 @@
 //
 // This part shows through a locked file whether a process, or any that it has started, still runs.
 //
-// # Announcements
+// # Leaders
 //
-// This part has the format of a leader's announcement, and decides what a watcher may say about the leader. It makes no
-// requests itself.
+// This part decides what a follower may say about the leader. It makes no requests itself.
 package job

@@ -3,7 +3,6 @@
 package job
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -11,28 +10,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"lock_gulmd/cmd/proctest"
 )
-
-func FuzzDecode(f *testing.F) {
-	whole := EncodeAnnouncement(7, "db1:5432")
-	for _, data := range [][]byte{nil, whole[:9], whole[:12], whole, append(whole, 0, 0)} {
-		f.Add(data)
-	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		proctest.Bound(t, len(data))
-		if token, value, complete := DecodeAnnouncement(data); complete && !bytes.HasPrefix(data, EncodeAnnouncement(token, value)) {
-			t.Errorf("%q is read as %d and %q", data, token, value)
-		}
-	})
-}
-
-func TestEncode_NeverChanges(t *testing.T) {
-	if got := EncodeAnnouncement(258, "a\x00"); string(got) != "\x00\x00\x00\x00\x00\x00\x01\x02\x00\x02a\x00" {
-		t.Errorf("got %q", got)
-	}
-}
 
 // Each letter of a script takes a second: a digit is a token, ? is unsure, - is silence, and x is a sighting that comes too late.
 // A sighting lasts 2.5 s.
@@ -43,12 +21,12 @@ func TestFollow(t *testing.T) {
 		want         string
 	}{
 		{"changes only", "0011122", 0, "0@0s 1@2s 2@5s"},
-		{"no first answer", "----1", 0, "?@3.5s 1@4s"},
-		{"an outage", "11---1", 0, "1@0s ?@3.5s 1@5s"},
-		{"a late answer", "1x1", 0, "1@0s ?@1s 1@2s"},
-		{"a failed node returns", "1?1", 0, "1@0s ?@1s 1@2s"},
-		{"an earlier leader", "323", 0, "3@0s ?@1s 3@2s"},
-		{"an ended leader", "3034", 0, "3@0s 0@1s ?@2s 4@3s"},
+		{"no first answer", "----1", 0, "0?@3.5s 1@4s"},
+		{"an outage", "11---1", 0, "1@0s 1?@3.5s 1@5s"},
+		{"a late answer", "1x1", 0, "1@0s 1?@1s 1@2s"},
+		{"a failed node returns", "1?1", 0, "1@0s 1?@1s 1@2s"},
+		{"an earlier leader", "323", 0, "3@0s 3?@1s 3@2s"},
+		{"an ended leader", "3034", 0, "3@0s 0@1s 0?@2s 4@3s"},
 		{"a slow caller", "123444555666777888999", 3100 * time.Millisecond, "1@0s 4@3.1s 5@6.2s 6@9.3s 7@12.4s 8@15.5s 9@18.6s"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -73,7 +51,7 @@ func TestFollow(t *testing.T) {
 				}, 3500*time.Millisecond, func(l Leader) bool {
 					word := fmt.Sprint(l.Token)
 					if l.Unsure {
-						word = "?"
+						word += "?"
 					}
 					got = append(got, fmt.Sprint(word, "@", time.Since(began)))
 					time.Sleep(test.callerTakes)

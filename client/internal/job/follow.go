@@ -24,8 +24,8 @@ type Sighting struct {
 // Observer reports sightings until ctx ends or it fails, and returns why. report does not block.
 type Observer func(ctx context.Context, report func(Sighting)) error
 
-// FollowLeader calls yield with each change of the leader. It has one rule for all outages: without a recent sighting, the leader is
-// unsure. The first sighting has the time patience. Follow returns nil when yield returns false, and otherwise the observer's error.
+// FollowLeader calls yield with each change of the leader. It has one rule for all outages: without a recent sighting, it repeats the
+// last leader as unsure. The first sighting has the time patience. It returns nil when yield returns false, and otherwise the observer's error.
 func FollowLeader(ctx context.Context, observe Observer, patience time.Duration, yield func(Leader) bool) error {
 	var observer sync.WaitGroup
 	defer observer.Wait()
@@ -62,6 +62,10 @@ func FollowLeader(ctx context.Context, observe Observer, patience time.Duration,
 		}
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
+		}
+		if now.Unsure && told != nil {
+			now = *told
+			now.Unsure = true
 		}
 		changed := told == nil || *told != now
 		if changed && !yield(now) {

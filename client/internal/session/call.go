@@ -120,6 +120,7 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 	if c.isLock() {
 		l.add()
 		msg.Lockspace, msg.Name = l.space.number, []byte(l.name)
+		msg.Announce = n.cfg.announcement(l.space.name, l.name, mode)
 		if ask.flags&cached != 0 && l.file == nil && !c.passesOn {
 			l.space.cache.begin(l.claim)
 		}

@@ -1,15 +1,12 @@
 package session
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
-	"lock_gulmd/client/internal/job"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
 
@@ -64,47 +61,23 @@ func (a *admission) wasInDoubt() bool {
 // WithAnnounce tells a value of 1 to 512 bytes, such as an address, to the callers of WatchLeader.
 func WithAnnounce(value string) RunOption { return func(r *run) { r.announced = &value } }
 
-// announce writes the announcement into as many value blocks as it needs. The names are new, and no watcher asks for one before the
-// last is held, so no request here waits. The locks end with the session.
-func (r *run) announce(ctx context.Context, leader *Lock) error {
-	if r.announced == nil {
-		return nil
-	}
-	ctx, cancel := r.answerContext(ctx)
-	defer cancel()
-	space, session := leader.space, leader.space.node.Session()
-	rest := job.EncodeAnnouncement(leader.Token(), *r.announced)
-	for part := 1; len(rest) > 0; part++ {
-		l, err := space.Lock(ctx, names.JobPart(leader.name, session, part), EX, Value)
-		if err != nil {
-			return err
-		}
-		size := min(len(l.Value()), len(rest))
-		if err := writePart(ctx, l, rest[:size]); err != nil {
-			return err
-		}
-		rest = rest[size:]
-	}
-	_, err := space.Lock(ctx, names.Announced(leader.name, session), EX)
-	return err
+// election is the lock under which the session of a job announces a value.
+type election struct {
+	lockspace, name string
+	// value is nil if the job announces nothing.
+	value *string
 }
 
-// writePart writes the value block of a lock that is held in EX, until it reads the value back or ctx ends. A write that was under
-// way during possible log loss succeeds, but only invalidates the block.
-func writePart(ctx context.Context, l *Lock, value []byte) error {
-	for {
-		l.SetValue(value)
-		if err := l.Convert(ctx, EX, Value); err != nil {
-			return err
-		}
-		reader, err := l.space.Lock(ctx, l.name, NL, Value)
-		if err != nil {
-			return err
-		}
-		stored := reader.Value()
-		reader.giveUp()
-		if bytes.HasPrefix(stored, value) {
-			return nil
-		}
+// announcement returns Request.announce for a new lock of a session. A leader states nothing with its other locks: if the servers
+// could not store its value yet, they would take it for a job without one.
+func (c *Config) announcement(lockspace, name string, mode Mode) []byte {
+	e := &c.election
+	switch {
+	case c.job == gulmv1.JobWait_JOB_WAIT_UNSPECIFIED:
+	case e.value == nil:
+		return []byte{}
+	case lockspace == e.lockspace && name == e.name && mode == EX:
+		return []byte(*e.value)
 	}
+	return nil
 }

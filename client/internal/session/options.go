@@ -97,6 +97,8 @@ type Config struct {
 	local bool
 	// job is set for the session of RunLocked.
 	job gulmv1.JobWait
+	// election is set for the session of RunLocked.
+	election election
 	// simulated: the program has set BootID, so it does not stand for the machine on which it runs.
 	simulated bool
 	// replaceable: the next process on this machine may log this one out after it has ended.

@@ -109,15 +109,15 @@ func (r *run) check(name string) error {
 	case r.config.OnEnd == KeepLocks: // the next process would not ask for the same names
 		return gulmerr.New(ErrInvalid, "slots and announcements cannot be combined with KeepLocks")
 	case r.announced == nil:
-	case *r.announced == "" || len(*r.announced) > job.MaxValue:
-		return gulmerr.New(ErrInvalid, "the value to announce has %d bytes: want 1 to %d", len(*r.announced), job.MaxValue)
+	case *r.announced == "" || len(*r.announced) > names.MaxAnnounced:
+		return gulmerr.New(ErrInvalid, "the value to announce has %d bytes: want 1 to %d", len(*r.announced), names.MaxAnnounced)
 	case r.minHold != 0:
 		return gulmerr.New(ErrInvalid, "a leader that announces a value cannot have a minimum hold: watchers would see it after its end")
 	}
 	return checkDerivable(name)
 }
 
-// checkDerivable returns an error unless the names of slots and announcements can be derived from a name.
+// checkDerivable returns an error unless a name is valid for slots and elections.
 func checkDerivable(name string) error {
 	if name == "" || len(name) > names.MaxJobName {
 		return gulmerr.New(ErrInvalid, "the name has %d bytes: want 1 to %d", len(name), names.MaxJobName)
@@ -174,6 +174,7 @@ func (r *run) lock(ctx context.Context, name string) (*admission, error) {
 		return nil, wrap(gulmerr.New(ErrDeadlock, "the requesting job already holds it"))
 	}
 	r.deadline = time.Now().Add(r.wait)
+	r.config.election = election{r.lockspace, name, r.announced}
 	login, cancel := r.answerContext(ctx)
 	defer cancel()
 	for {
@@ -254,9 +255,6 @@ func (r *run) admit(ctx context.Context, l *Lock) (*admission, error) {
 // prepare makes the requests that follow the grant, and returns the lock's context.
 func (r *run) prepare(ctx context.Context, l *Lock) (context.Context, error) {
 	if err := r.awaitWithdrawal(ctx, l); err != nil {
-		return nil, err
-	}
-	if err := r.announce(ctx, l); err != nil {
 		return nil, err
 	}
 	return r.awaitValid(ctx, l)

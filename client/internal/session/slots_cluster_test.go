@@ -234,7 +234,7 @@ func TestRunLocked_ChecksSlotsAndAnnouncements(t *testing.T) {
 }
 
 func TestRunLocked_StartsNoJobBeforeItsOtherRequestsAreAnswered(t *testing.T) {
-	for op, option := range map[servertest.StateOp]session.RunOption{servertest.StateOpCancel: session.WithSlots(2), servertest.StateOpConvert: session.WithAnnounce("db1")} {
+	for op, option := range map[servertest.StateOp]session.RunOption{servertest.StateOpCancel: session.WithSlots(2)} {
 		var cluster atomic.Pointer[gulmtest.Cluster]
 		cutOff := func(_ string, _ bool, command servertest.StateCommand) {
 			batch, ok := command.(*servertest.StateBatch)

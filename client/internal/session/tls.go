@@ -13,7 +13,7 @@ import (
 // TLSFiles returns the settings for Config.TLS from PEM files: the node's certificate, its key, and the CA of the cluster.
 func TLSFiles(cert, key, ca string) (*tls.Config, error) {
 	source, err := identity.Open(identity.Files{Cert: cert, Key: key, CA: ca}, func(c *identity.Credentials) error {
-		if c.ID.Role != identity.Node {
+		if c.ID.Role == identity.Server {
 			return fmt.Errorf("certificate %s is that of %s: it needs the URI gulm://CLUSTER/node/NAME", cert, c.ID)
 		}
 		return nil

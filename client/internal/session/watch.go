@@ -1,22 +1,24 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"lock_gulmd/client/internal/job"
-	"lock_gulmd/client/internal/stream"
+	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/names"
+	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
 
-// Leader is what a watcher knows about an election.
+// Leader is what a follower knows about an election.
 type Leader struct {
 	Token  uint64
 	Node   string
@@ -27,184 +29,164 @@ type Leader struct {
 // WatchLeader returns the leader of an election, and then each change.
 func WatchLeader(ctx context.Context, name string, options ...RunOption) iter.Seq2[Leader, error] {
 	r := newRun(options)
-	r.config.job, r.config.OnEnd, r.config.Lease = gulmv1.JobWait_JOB_WAIT_UNSPECIFIED, ReleaseLocks, 0 // it protects no work
-	// A lockspace that a watcher had created with the wrong policy would shut the candidates out.
-	r.join = JoinOptions{Policy: r.join.Policy, Lease: r.join.Lease, Existing: true}
 	observe := func(ctx context.Context, report func(job.Sighting)) error {
-		return (&watcher{options: r, name: name, report: report}).run(ctx)
+		return (&follower{lockspace: r.lockspace, name: name, report: report}).run(ctx, r.config)
 	}
 	return func(yield func(Leader, error) bool) {
-		err := job.FollowLeader(ctx, observe, job.AnswerTimeout, func(l job.Leader) bool { return yield(Leader(l), nil) })
-		if err != nil {
-			yield(Leader{Unsure: true}, fmt.Errorf("watch leader of %q in lockspace %q: %w", name, r.lockspace, err))
+		var last Leader
+		err := job.FollowLeader(ctx, observe, job.AnswerTimeout, func(l job.Leader) bool {
+			last = Leader(l)
+			return yield(last, nil)
+		})
+		if err == nil {
+			return
 		}
+		election := fmt.Sprintf("%q", name)
+		if r.lockspace != "" {
+			election += fmt.Sprintf(" in lockspace %q", r.lockspace)
+		}
+		last.Unsure = true
+		yield(last, fmt.Errorf("watch leader of %s: %w", election, err))
 	}
 }
 
-const (
-	// A watcher asks so many times within the expiry time, and relies on an answer for two of these periods.
-	looksPerExpiry = 3
-	// Without a leader there is no lock to wait for. The pause between two looks then grows from vacancyMin to vacancyMax.
-	vacancyMin = 10 * time.Millisecond
-	vacancyMax = time.Second
+// follower asks the master for the leader, without a session.
+type follower struct {
+	// lockspace is empty for any, until a leader has been seen.
+	lockspace, name string
+	report          func(job.Sighting)
+	// answers counts the replies of all streams.
+	answers int
+}
+
+var (
+	errSilentMaster = gulmerr.New(ErrUnavailable, "the master does not answer")
+	// errFoundLockspace ends a stream for any lockspace: during a vacancy, that would show the leader of another service of the same name.
+	errFoundLockspace = errors.New("the lockspace is known now")
 )
 
-// watcher makes the requests of WatchLeader. DESIGN.md describes the locks.
-type watcher struct {
-	options *run
-	name    string
-	report  func(job.Sighting)
-
-	// node is the present session, and space what the present look has joined.
-	node  *Node
-	space *Lockspace
-}
-
-// run watches in one session after the other.
-func (w *watcher) run(ctx context.Context) error {
-	if err := checkDerivable(w.name); err != nil {
+// run follows on one stream after the other, until ctx ends or an error is final.
+func (f *follower) run(ctx context.Context, cfg Config) error {
+	if err := checkDerivable(f.name); err != nil {
 		return err
 	}
+	// These two identify a machine in a login, and a follower may run where there are none.
+	cfg.BootID = cmp.Or(cfg.BootID, "none")
+	if len(cfg.Servers) > 0 {
+		cfg.Node = cmp.Or(cfg.Node, "none")
+	}
+	cfg, err := cfg.withDefaults()
+	if err == nil && cfg.local {
+		err = checkDaemon(ctx, &cfg)
+	}
+	if err != nil {
+		return err
+	}
+	defer cfg.flushLog()
+
+	servers, waits := route.New(cfg.route()), route.NewWaitLog(cfg.route(), "watch leader")
+	r, pause := route.Route{}, route.Pauses{Min: cfg.PauseMin, Max: cfg.PauseMax}
 	for {
-		err := w.runSession(ctx)
-		if !stream.EndsSession(err) && !errors.Is(err, ErrLimit) {
+		before := f.answers
+		err := f.attempt(ctx, servers, &r, cfg.CallLimit)
+		if f.answers > before {
+			r.Timeouts, r.Redirects, waits = 0, 0, route.NewWaitLog(cfg.route(), "watch leader")
+			pause.Reset()
+		}
+		refused := errors.Is(err, ErrLimit) || errors.Is(err, gulmerr.ErrVersion)
+		if !refused && !route.IsTemporary(err) {
 			return err
 		}
-		w.report(job.Sighting{Leader: job.Leader{Unsure: true}})
-		if !timing.Sleep(ctx, limitPause) {
+		if errors.Is(err, gulmerr.ErrVersion) { // a server or daemon of 0.5.0 is not worth waiting for
+			f.report(job.Sighting{Leader: job.Leader{Unsure: true}})
+		}
+		if ctx.Err() == nil {
+			waits.Report(err)
+		}
+		if !r.Redirected && !pause.Wait(ctx) || ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 	}
 }
 
-func (w *watcher) runSession(ctx context.Context) error {
-	n, err := Dial(ctx, w.options.config)
+// attempt follows on one connection until that fails. limit is the usual time for the first answer.
+func (f *follower) attempt(ctx context.Context, servers *route.Locator, r *route.Route, limit time.Duration) error {
+	search := servers.NewSearch()
+	defer search.Reset()
+	link, err := search.Choose(ctx, r)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = n.logoutOfRun(ctx) }() // the reason for the end says more
-	w.node = n
-	for pause := vacancyMin; ; pause = min(2*pause, vacancyMax, w.period()) {
-		followed, err := w.look(ctx)
-		if err != nil {
-			return err
-		}
-		if followed {
-			pause = vacancyMin
-		} else if !timing.Sleep(ctx, pause) {
-			return context.Cause(ctx)
-		}
+	search.Suspend()
+	for err = errFoundLockspace; errors.Is(err, errFoundLockspace); {
+		err = f.follow(ctx, link.Conn, r.Stretch(limit)+link.Took)
 	}
+	if f.answers > 0 { // the search for the master at the start is no news
+		f.report(job.Sighting{Leader: job.Leader{Unsure: true}})
+	}
+	if errors.Is(err, errSilentMaster) {
+		r.Timeouts++
+	}
+	search.Drop(link)
+	servers.AfterFailure(r, link.Way, err)
+	return err
 }
 
-func (w *watcher) period() time.Duration { return w.node.Expiry() / looksPerExpiry }
-
-// saw reports the answer to a question that was asked at the given time.
-func (w *watcher) saw(l job.Leader, asked time.Time) {
-	w.report(job.Sighting{Leader: l, Until: asked.Add(2 * w.period())})
-}
-
-// look reports the present state. If there is a leader, it follows that one to its end, and returns true.
-func (w *watcher) look(ctx context.Context) (followed bool, err error) {
-	asked := time.Now()
-	w.space, err = w.options.joinOn(ctx, w.node)
-	if errors.Is(err, ErrNoLockspace) {
-		w.saw(job.Leader{}, asked)
-		return false, nil
-	}
+// follow reports the replies of one stream. Each counts from when its question was sent, so one that was delayed in a buffer, or
+// while this process was stopped, is not taken for news. It gives up on a master that has not answered when the last reply runs out.
+func (f *follower) follow(ctx context.Context, conn *grpc.ClientConn, limit time.Duration) error {
+	var asker sync.WaitGroup
+	defer asker.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(limit, func() { cancel(errSilentMaster) })
+	defer silence.Stop()
+	stream, err := gulmv1.NewLeaderServiceClient(conn).Watch(ctx)
 	if err != nil {
-		return false, err
+		return cmp.Or(context.Cause(ctx), gulmerr.FromStatus(err))
 	}
-	holder, err := w.announcer(ctx)
-	if holder != nil {
-		asked, err = w.follow(ctx, holder)
-	}
-	if err != nil {
-		return false, err
-	}
-	w.saw(job.Leader{}, asked)
-	// A member would keep the lockspace, so that the next candidates could not change its lease.
-	return holder != nil, w.space.Leave(ctx)
-}
 
-// announcer returns the holder of the election's lock, nil unless there is one whose announcement is complete.
-func (w *watcher) announcer(ctx context.Context) (*gulmv1.Holder, error) {
-	holder, err := w.holderOf(ctx, w.name)
-	if holder == nil {
-		return nil, err
-	}
-	return w.holderOf(ctx, names.Announced(w.name, holder.GetSession()))
-}
+	// One question is open at a time: due says when to ask the next one, and sent when that was done.
+	due, sent := make(chan time.Time, 1), make(chan time.Time, 1)
+	due <- time.Now()
+	question := &gulmv1.LeaderRequest{Lockspace: []byte(f.lockspace), Name: []byte(f.name)}
+	asker.Go(func() { askWhenDue(ctx, due, sent, func() { _ = stream.Send(question) }) }) // Recv returns the reason of a failure
 
-// holderOf returns who has a lock in EX, nil for no one.
-func (w *watcher) holderOf(ctx context.Context, name string) (*gulmv1.Holder, error) {
-	holders, err := queryHolders(ctx, w.space, name, CR)
-	if len(holders) == 0 {
-		return nil, err
-	}
-	return holders[0], nil
-}
-
-// follow reports a leader again and again, until it has ended. It returns the time of its last question.
-func (w *watcher) follow(ctx context.Context, holder *gulmv1.Holder) (asked time.Time, err error) {
-	var waiter sync.WaitGroup
-	defer waiter.Wait()
-	leading, ended := context.WithCancel(ctx)
-	defer ended()
-	waiter.Go(func() {
-		// This only makes the news faster, so an error does no harm. No leader requests this name again.
-		if l, err := w.space.Lock(leading, names.Announced(w.name, holder.GetSession()), CR, WithOwner(names.StandbyOwner)); err == nil {
-			l.giveUp()
-			ended()
-		}
-	})
-
-	leader, err := w.read(ctx, holder)
-	if err != nil {
-		return asked, err
-	}
+	var answered uint64
+	var until time.Time
 	for {
-		// The first round also shows that the parts were read before the leader released them.
-		asked = time.Now()
-		loggedIn := w.isLoggedIn(ctx, holder)
-		switch now, err := w.announcer(ctx); {
-		case now.GetSession() != holder.GetSession():
-			return asked, err
-		case loggedIn && !now.GetRetained():
-			w.saw(leader, asked)
-		default:
-			w.saw(job.Leader{Unsure: true}, asked)
-		}
-		if !timing.Sleep(leading, w.period()) {
-			return asked, nil
-		}
-	}
-}
-
-// isLoggedIn reports whether the node of a holder is known to be. In a leases-only cluster, the locks of a failed node look like any
-// others until their lease ends.
-func (w *watcher) isLoggedIn(ctx context.Context, holder *gulmv1.Holder) bool {
-	ctx, cancel := context.WithTimeout(ctx, w.node.Expiry())
-	defer cancel()
-	nodes := w.space.askMembers(ctx, "ask for the leader's node", holder.GetSession()).GetNodes()
-	return slices.ContainsFunc(nodes, func(n *gulmv1.Node) bool {
-		return n.GetName() == holder.GetNode() && n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN
-	})
-}
-
-// read returns an announcement. It ignores ValueNotValid: the log has the writes before the grant that completes the announcement.
-func (w *watcher) read(ctx context.Context, holder *gulmv1.Holder) (job.Leader, error) {
-	var data []byte
-	for part := 1; part <= job.MaxAnnouncementLen; part++ {
-		l, err := w.space.Lock(ctx, names.JobPart(w.name, holder.GetSession(), part), NL, Value)
+		reply, err := stream.Recv()
 		if err != nil {
-			return job.Leader{}, err
+			return cmp.Or(context.Cause(ctx), gulmerr.FromStatus(err))
 		}
-		data = append(data, l.Value()...)
-		l.giveUp()
-		if token, value, complete := job.DecodeAnnouncement(data); complete {
-			return job.Leader{Token: token, Node: holder.GetNode(), Value: value}, nil
+		if reply.GetAnswered() > answered && len(sent) > 0 {
+			asked, valid := <-sent, time.Duration(reply.GetValidMs())*time.Millisecond
+			answered, until = reply.GetAnswered(), asked.Add(valid)
+			due <- asked.Add(valid / 2)
+			silence.Reset(max(time.Until(until), valid/2))
+		}
+		f.answers++
+		leader := job.Leader{Token: reply.GetToken(), Node: reply.GetNode(), Value: string(reply.GetValue()), Unsure: reply.GetUnsure()}
+		f.report(job.Sighting{Leader: leader, Until: until})
+		if f.lockspace == "" && len(reply.GetLockspace()) > 0 {
+			f.lockspace = string(reply.GetLockspace())
+			return errFoundLockspace
 		}
 	}
-	return job.Leader{Unsure: true}, nil
+}
+
+// askWhenDue calls ask at each time that it gets from due, until ctx ends. Before that it sends the present time to sent.
+func askWhenDue(ctx context.Context, due <-chan time.Time, sent chan<- time.Time, ask func()) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case at := <-due:
+			if !timing.Sleep(ctx, time.Until(at)) {
+				return
+			}
+			sent <- time.Now()
+			ask()
+		}
+	}
 }

@@ -5,16 +5,15 @@ package session_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"lock_gulmd/client/internal/session"
 	"lock_gulmd/fence/fencetest"
-	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/servertest"
 )
@@ -66,59 +65,157 @@ var (
 	underALease = session.WithLockspace("web", session.JoinOptions{Policy: session.PolicyLease, Lease: 30 * time.Second})
 )
 
-func TestWatchLeader_FollowsEachChange(t *testing.T) {
-	for _, blockLen := range []int{0, 1, 255} {
-		inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
-			space, long := session.WithLockspace("web", session.JoinOptions{ValueLen: blockLen}), strings.Repeat("abc\x00", 128)
-			n3 := jobHost(t, c, "n3")
-			f := startFollower(t, n3, space)
-			defer f.stop()
-			f.knows(t, 30*time.Second, noLeader)
-			first := startJob(t, "boss", jobHost(t, c, "n1"), space, session.WithAnnounce(long))
-			second := startJob(t, "boss", jobHost(t, c, "n2"), space, session.WithAnnounce("n2:80"))
-			time.Sleep(15 * time.Second)
-			f.knows(t, 0, first.asLeader("n1", long))
-			first.stop()
-			f.knows(t, 500*time.Millisecond, second.asLeader("n2", "n2:80"))
-			second.stop()
-			f.knows(t, 0, noLeader)
-			noLocksLeft(t, c)
-			time.Sleep(5 * time.Second)
-			if err := session.RunLocked(t.Context(), "boss", noWork, n3, underALease); err != nil {
-				t.Errorf("the watcher keeps the lockspace: %v", err)
-			}
-			if f.stop(); slices.Index(f.seen, unsure) != len(f.seen)-1 {
-				t.Errorf("unsure in a healthy cluster: %+v", f.seen)
-			}
-		})
-	}
+func unsureOf(l session.Leader) session.Leader {
+	l.Unsure = true
+	return l
 }
 
-// The write of an announcement is on its way when the server loses power. Sent again, that request only invalidates the block.
-func TestWatchLeader_SeesAnAnnouncementWhoseWriteWasLost(t *testing.T) {
-	var cluster atomic.Pointer[gulmtest.Cluster]
-	var once sync.Once
-	cutOff := func(_ string, _ bool, command servertest.StateCommand) {
-		batch, ok := command.(*servertest.StateBatch)
-		if ok && slices.ContainsFunc(batch.Groups[0].Requests, func(r servertest.StateRequest) bool { return r.Flags&servertest.LockValBlk != 0 }) {
-			once.Do(func() { cluster.Load().Net.CutOneWay("n1", "lk1") }) // the grant of the first part still arrives
-		}
+// bystander returns the option for a follower on a machine that is no node of the cluster.
+func bystander(t *testing.T, c *gulmtest.Cluster, more ...func(*session.Config)) session.RunOption {
+	t.Helper()
+	cfg := session.Config{Cluster: c.Config.Name, Dialer: c.Dialer("desk")}
+	for _, s := range c.Config.Servers() {
+		cfg.Servers = append(cfg.Servers, s.CoreAddr)
 	}
-	options := gulmtest.ClusterOptions{Servers: 1, Nodes: 1, HeartbeatRate: time.Second, OnStore: cutOff}
-	inClusterWith(t, options, func(t *testing.T, c *gulmtest.Cluster) {
-		cluster.Store(c)
-		n1 := jobHost(t, c, "n1")
-		leader := startJob(t, "boss", n1, session.WithAnnounce("n1:80"))
-		defer leader.stop()
-		c.Blackout(0, 0)
-		c.Net.HealAll()
-		time.Sleep(20 * time.Second)
-		if leader.lock.Load() == nil {
-			t.Fatal("the job has not started")
-		}
-		f := startFollower(t, n1)
+	for _, change := range more {
+		change(&cfg)
+	}
+	return session.WithConfig(cfg)
+}
+
+func TestWatchLeader_FollowsEachChange(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		space, long := session.WithLockspace("web", session.JoinOptions{}), strings.Repeat("ab\xff\x00", 128)
+		f := startFollower(t, bystander(t, c), space)
 		defer f.stop()
-		f.knows(t, time.Second, leader.asLeader("n1", "n1:80"))
+		f.knows(t, 30*time.Second, noLeader)
+		first := startJob(t, "boss", jobHost(t, c, "n1"), space, session.WithAnnounce(long))
+		f.knows(t, 0, first.asLeader("n1", long))
+		second := startJob(t, "boss", jobHost(t, c, "n2"), space, session.WithAnnounce("n2:80"))
+		f.knows(t, 15*time.Second, first.asLeader("n1", long))
+		first.stop()
+		f.knows(t, 0, second.asLeader("n2", "n2:80"))
+		second.stop()
+		f.knows(t, 0, noLeader)
+		noLocksLeft(t, c)
+		if f.stop(); len(f.seen) != 5 { // the last one comes with the error
+			t.Errorf("the follower has seen %+v", f.seen)
+		}
+	})
+}
+
+func TestWatchLeader_AThousandFollowersCauseNoLogEntry(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		n1 := jobHost(t, c, "n1")
+		first := startJob(t, "boss", n1, session.WithAnnounce("one"))
+		second := startJob(t, "boss", n1, session.WithAnnounce("two"))
+		defer second.stop()
+		time.Sleep(30 * time.Second) // until the master has recorded its first look at the fence devices
+		master := c.Server(c.Master())
+		before := master.Status().AppliedIndex
+		followers := make([]*follower, 1000)
+		for i := range followers {
+			followers[i] = startFollower(t, bystander(t, c, func(cfg *session.Config) {
+				cfg.Dialer = c.Dialer(fmt.Sprint("desk", i))
+				cfg.Servers = []string{cfg.Servers[slices.Index(c.Config.Lock.Servers, c.Master())]}
+			}))
+			defer followers[i].stop()
+			time.Sleep(time.Millisecond)
+		}
+		time.Sleep(c.Config.Expiry())
+		if entries := master.Status().AppliedIndex - before; entries != 0 {
+			t.Errorf("following has caused %d log entries", entries)
+		}
+		first.stop()
+		want := []session.Leader{first.asLeader("n1", "one"), second.asLeader("n1", "two")}
+		for _, f := range followers {
+			if f.stop(); !slices.Equal(f.seen[:len(f.seen)-1], want) {
+				t.Fatalf("a follower has seen %+v", f.seen)
+			}
+		}
+	})
+}
+
+// The follower still reaches the former master, which has the first leader in its state.
+func TestWatchLeader_DoesNotBelieveADeposedMaster(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		n1, former := jobHost(t, c, "n1"), c.Master()
+		first := startJob(t, "boss", n1, session.WithAnnounce("one"))
+		second := startJob(t, "boss", n1, session.WithAnnounce("two"))
+		defer second.stop()
+		f := startFollower(t, bystander(t, c))
+		defer f.stop()
+		f.knows(t, time.Second, first.asLeader("n1", "one"))
+		others := slices.DeleteFunc(slices.Clone(c.Config.Lock.Servers), func(name string) bool { return name == former })
+		c.Net.Partition([]string{former, "desk"}, append(others, "n1"))
+		late := startFollower(t, bystander(t, c))
+		defer late.stop()
+		f.knows(t, c.Config.Expiry()*2/3, unsureOf(first.asLeader("n1", "one")))
+		first.stop()
+		late.knows(t, 10*time.Second, unsure)
+		c.Net.HealAll()
+		f.knows(t, 10*time.Second, second.asLeader("n1", "two"))
+		late.knows(t, 0, second.asLeader("n1", "two"))
+	})
+}
+
+func TestWatchLeader_KeepsTheValueThroughAnOutage(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		leader := startJob(t, "boss", jobHost(t, c, "n1"), session.WithAnnounce("one\xff"))
+		defer leader.stop()
+		f := startFollower(t, bystander(t, c))
+		defer f.stop()
+		time.Sleep(time.Second)
+		c.Blackout(20*time.Second, 0)
+		want := leader.asLeader("n1", "one\xff")
+		f.knows(t, 20*time.Second, want)
+		if f.stop(); !slices.Equal(f.seen, []session.Leader{want, unsureOf(want), want, unsureOf(want)}) {
+			t.Errorf("the follower has seen %+v", f.seen)
+		}
+	})
+}
+
+func TestWatchLeader_IsUnsureOfLeadersFromBeforeTheUpgrade(t *testing.T) {
+	inClusterWith(t, gulmtest.ClusterOptions{Level: 5}, func(t *testing.T, c *gulmtest.Cluster) {
+		n1 := jobHost(t, c, "n1")
+		first := startJob(t, "boss", n1, session.WithAnnounce("one"))
+		second := startJob(t, "boss", n1, session.WithAnnounce("two"))
+		f := startFollower(t, bystander(t, c))
+		defer f.stop()
+		f.knows(t, time.Second, unsure)
+		for _, name := range c.Config.Lock.Servers {
+			c.InstallLevel(name, 0)
+			c.KillServer(name)
+			c.StartServer(name)
+			time.Sleep(10 * time.Second)
+		}
+		c.Await(time.Hour, "the new level", func() (raised bool) {
+			c.Server(c.AwaitMaster(time.Minute)).View(func(s *servertest.State) { raised = s.Level() > 5 })
+			return raised
+		})
+		if _, err := first.lock.Load().Lockspace().Lock(t.Context(), "other", session.EX); err != nil {
+			t.Error(err)
+		}
+		third := startJob(t, "boss", n1, session.WithAnnounce("three"))
+		defer third.stop()
+		f.knows(t, 5*time.Second, unsure)
+		first.stop()
+		f.knows(t, time.Second, unsure)
+		second.stop()
+		f.knows(t, time.Second, third.asLeader("n1", "three"))
+	})
+}
+
+func TestWatchLeader_StaysInTheLockspaceThatItHasFound(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		n1 := jobHost(t, c, "n1")
+		f := startFollower(t, bystander(t, c), session.WithLockspace("", session.JoinOptions{}))
+		defer f.stop()
+		first := startJob(t, "boss", n1, underALease, session.WithAnnounce("one"))
+		f.knows(t, time.Second, first.asLeader("n1", "one"))
+		defer startJob(t, "boss", n1, session.WithAnnounce("another service")).stop()
+		first.stop()
+		f.knows(t, time.Second, noLeader)
 	})
 }
 
@@ -133,7 +230,7 @@ func TestWatchLeader_IsUnsureWhileTheLeadersNodeHasFailed(t *testing.T) {
 		f.knows(t, time.Second, first.asLeader("n1", "one"))
 		c.Net.Partition([]string{"n1"}, c.Config.Lock.Servers)
 		c.Power.Set("n1", fencetest.Behaviour{Hang: true})
-		f.knows(t, c.Config.Expiry()*3/2, unsure)
+		f.knows(t, c.Config.Expiry()*3/2, unsureOf(first.asLeader("n1", "one")))
 		c.Await(time.Minute, "the next leader", func() bool { return second.lock.Load() != nil })
 		f.knows(t, 2*time.Second, second.asLeader("n2", "two"))
 	})
@@ -151,7 +248,7 @@ func TestWatchLeader_CutOffWatcherIsUnsureAndDelaysNothing(t *testing.T) {
 		c.Net.Partition([]string{"n2"}, c.Config.Lock.Servers)
 		first.stop()
 		next := second.asLeader("n1", "two")
-		f.knows(t, c.Config.Expiry()*2/3-time.Second, unsure)
+		f.knows(t, c.Config.Expiry()*2/3-time.Second, unsureOf(first.asLeader("n1", "one")))
 		c.Net.HealAll()
 		f.knows(t, 3*time.Second, next)
 	})
@@ -169,30 +266,11 @@ func TestWatchLeader_KnowsOnlyAHolderThatHasAnnounced(t *testing.T) {
 		if err := first.lock.Load().Unlock(); err != nil {
 			t.Error(err)
 		}
-		f.knows(t, c.Config.Expiry()/3, noLeader)
+		f.knows(t, 100*time.Millisecond, noLeader)
 	})
 }
 
-func TestWatchLeader_WithTheWrongPolicyShutsNoCandidateOut(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
-		n1 := jobHost(t, c, "n1")
-		var leader *backgroundJob
-		var last error
-		for _, last = range session.WatchLeader(t.Context(), "boss", n1, session.WithLockspace("web", session.JoinOptions{})) {
-			if leader == nil {
-				leader = startJob(t, "boss", n1, underALease, session.WithAnnounce("one"))
-			}
-			if leader.lock.Load() == nil {
-				break
-			}
-		}
-		if leader.stop(); !errors.Is(last, gulmerr.ErrPolicy) {
-			t.Errorf("the watcher has ended with %v", last)
-		}
-	})
-}
-
-func TestStandbysAndWatchers_AreToldFromOtherWaiters(t *testing.T) {
+func TestStandbys_AreToldFromOtherWaiters(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
 		n1 := jobHost(t, c, "n1")
 		var candidate sync.WaitGroup
@@ -206,8 +284,8 @@ func TestStandbysAndWatchers_AreToldFromOtherWaiters(t *testing.T) {
 		c.Server(c.Master()).View(func(s *servertest.State) {
 			s.Locks().WalkQueued(func(q servertest.LockQueuedRequests) { counts[q.Standby] += q.Count })
 		})
-		if counts[true] != 3 || counts[false] != 1 {
-			t.Errorf("%d standbys and %d other waiters, want 3 and 1", counts[true], counts[false])
+		if counts[true] != 2 || counts[false] != 1 {
+			t.Errorf("%d standbys and %d other waiters, want 2 and 1", counts[true], counts[false])
 		}
 	})
 }

@@ -112,7 +112,7 @@ func TestReflection_DescribesEveryService(t *testing.T) {
 		}
 		want := []string{
 			"grpc.health.v1.Health", "grpc.reflection.v1.ServerReflection", "grpc.reflection.v1alpha.ServerReflection",
-			"gulm.v1.AdminService", "gulm.v1.CoreService", "gulm.v1.LocalService", "gulm.v1.LockService",
+			"gulm.v1.AdminService", "gulm.v1.CoreService", "gulm.v1.LeaderService", "gulm.v1.LocalService", "gulm.v1.LockService",
 		}
 		if !slices.Equal(names, want) {
 			t.Errorf("%s lists %v", socket, names)

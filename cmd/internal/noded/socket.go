@@ -91,6 +91,7 @@ func (s *socket) server(d *nodeDaemon, creds credentials.TransportCredentials) *
 		}},
 	}, f)
 	server.RegisterService(f.adminService(s), f)
+	server.RegisterService(f.leaderService(s), f)
 	gulmv1.RegisterLocalServiceServer(server, f.localService())
 	healthpb.RegisterHealthServer(server, &healthService{daemon: d})
 	reflection.Register(server) // it shows only the published .proto files, so confined sockets have it too

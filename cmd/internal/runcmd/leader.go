@@ -1,10 +1,14 @@
 package runcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"log/slog"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -18,8 +22,13 @@ import (
 )
 
 const leaderLong = `Prints the value that the holder of a lock has announced with the flag --announce of run, or with
-client.WithAnnounce in Go. Give the same --lockspace and --lease as the candidates. Needs gulm_noded
-on this machine, and neither settings nor a certificate: the global flags have no effect.
+client.WithAnnounce in Go. It only reads: it joins nothing, and never gets this machine fenced.
+
+It asks through gulm_noded. On a machine without one, or with --server, --config or --tls-cert,
+it asks the lock servers with any certificate of the cluster, which it finds as other commands do.
+
+Without --lockspace it looks in "jobs" first, and then in all other lockspaces. With --watch it
+stays in the one in which it has seen a leader.
 
 Line breaks in the value become spaces, and other control characters are escaped.
 
@@ -27,15 +36,16 @@ With --watch it prints one line at once and one for each change, and continues t
 The format of these lines is stable:
   leader TOKEN NODE VALUE   this leader holds the lock; a later one has a greater TOKEN
   none                      no leader has announced a value
-  unsure                    the lock servers do not answer, or the leader's node has failed
+  unsure                    the lock servers do not answer, or the leader's node has failed; keep
+                            using the last value
 
 Exit status:
   0  the value was printed
   1  the output is closed, or another error
-  2  usage error
-  3  unsure, or there is no node daemon
+  2  usage error, or several lockspaces have such a leader
+  3  unsure, or there is neither a node daemon nor a certificate
   4  no leader has announced a value
-  5  rejected, for example because the candidates have another --lease`
+  5  rejected, for example because the socket is that of another lockspace`
 
 // leaderQuery is a command line of "gulm_tool leader".
 type leaderQuery struct {
@@ -53,15 +63,16 @@ func LeaderCommand(env *tool.Env) *cobra.Command {
 		Short:   "Print or watch the value that a leader announces",
 		Long:    leaderLong,
 		Args:    cobra.ExactArgs(1),
-		RunE:    func(cmd *cobra.Command, args []string) error { return q.run(cmd.Context(), env, args[0]) },
+		RunE:    func(cmd *cobra.Command, args []string) error { return q.run(cmd, env, args[0]) },
 	}
-	cmd.Flags().StringVar(&q.lockspace, "lockspace", client.DefaultLockspace, "lockspace `L` of the lock")
-	settings.DurationVar(cmd.Flags(), &q.lease, "lease", 0, "the candidates' lease `D`, if they give one")
+	cmd.Flags().StringVar(&q.lockspace, "lockspace", "", "lockspace `L` of the lock (default: the one in which it has a leader)")
+	settings.DurationVar(cmd.Flags(), &q.lease, "lease", 0, "has no effect")
+	_ = cmd.Flags().MarkHidden("lease") // it exists
 	cmd.Flags().BoolVar(&q.watch, "watch", false, "print each change until interrupted")
 	return cmd
 }
 
-func (q *leaderQuery) run(ctx context.Context, env *tool.Env, name string) error {
+func (q *leaderQuery) run(cmd *cobra.Command, env *tool.Env, name string) error {
 	switch {
 	case q.lease < 0:
 		return tool.Usage("--lease %v is negative", q.lease)
@@ -69,10 +80,30 @@ func (q *leaderQuery) run(ctx context.Context, env *tool.Env, name string) error
 		return tool.Usage("leader has no --json: its output is meant for scripts as it is")
 	}
 	signal.Ignore(syscall.SIGPIPE)
-	options := []client.RunOption{client.WithConfig(client.Config{Process: "watcher"}), client.WithLockspace(q.lockspace, joinOptions(q.lease))}
-	for leader, err := range client.WatchLeader(ctx, name, options...) {
+	ctx, flags := cmd.Context(), cmd.Flags()
+	var noDaemon error
+	if !slices.ContainsFunc([]string{"server", "config", "tls-cert"}, flags.Changed) {
+		if noDaemon = q.follow(ctx, env, client.Config{}, name); !errors.Is(noDaemon, gulmerr.ErrUnavailable) {
+			return noDaemon
+		}
+	}
+	cluster, err := env.Cluster()
+	if err != nil {
+		return cmp.Or(noDaemon, err)
+	}
+	cfg, err := cluster.LibraryConfig(ctx)
+	if err != nil {
+		return err
+	}
+	return q.follow(ctx, env, cfg, name)
+}
+
+// follow prints the first result, or with --watch all.
+func (q *leaderQuery) follow(ctx context.Context, env *tool.Env, cfg client.Config, name string) error {
+	cfg.Log = slog.New(waitHandler{env.Stderr})
+	for leader, err := range client.WatchLeader(ctx, name, client.WithConfig(cfg), client.WithLockspace(q.lockspace, client.JoinOptions{})) {
 		if err != nil {
-			return explainWatch(err)
+			return explainWatch(err, len(cfg.Servers) == 0)
 		}
 		if !q.watch {
 			return q.printValue(env, name, leader)
@@ -85,10 +116,14 @@ func (q *leaderQuery) run(ctx context.Context, env *tool.Env, name string) error
 }
 
 func (q *leaderQuery) printValue(env *tool.Env, name string, leader client.Leader) error {
-	election := fmt.Sprintf("%q in lockspace %q", name, q.lockspace)
+	election := fmt.Sprintf("%q", name)
+	if q.lockspace != "" {
+		election += fmt.Sprintf(" in lockspace %q", q.lockspace)
+	}
 	switch {
 	case leader.Unsure:
-		err := fmt.Errorf("the leader of %s is not known: its node has failed, or the lock servers do not answer", election)
+		err := fmt.Errorf("the leader of %s is not known: its node has failed, the lock servers do not answer, "+
+			"or it was started before an upgrade from 0.5.0 was complete", election)
 		return &tool.StatusError{Status: gulmerr.ExitNoQuorum, Err: err}
 	case leader.Token == 0:
 		return &tool.StatusError{Status: gulmerr.ExitNotFound, Err: fmt.Errorf("no leader of %s has announced a value", election)}
@@ -107,16 +142,33 @@ func leaderLine(leader client.Leader) string {
 	return text.EscapeLine(fmt.Sprintf("leader %d %s %s", leader.Token, leader.Node, leader.Value))
 }
 
-func explainWatch(err error) error {
+func explainWatch(err error, throughDaemon bool) error {
 	switch {
 	case errors.Is(err, gulmerr.ErrInvalid):
 		return tool.Usage("%v", err)
+	case !throughDaemon:
 	case errors.Is(err, gulmerr.ErrUnavailable):
 		return &tool.Advised{Err: err, Advice: daemonAdvice}
-	case errors.Is(err, gulmerr.ErrPolicy):
-		return &tool.Advised{Err: err, Advice: "give the same --lease as the candidates, or none if they have none"}
 	case errors.Is(err, gulmerr.ErrPermission):
 		return &tool.Advised{Err: err, Advice: socketAdvice}
 	}
+	return err
+}
+
+// waitHandler is a slog.Handler that prints why a follower gets no answer.
+type waitHandler struct{ stderr io.Writer }
+
+func (waitHandler) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelWarn }
+func (h waitHandler) WithAttrs([]slog.Attr) slog.Handler             { return h }
+func (h waitHandler) WithGroup(string) slog.Handler                  { return h }
+
+func (h waitHandler) Handle(_ context.Context, r slog.Record) error {
+	line := r.Message
+	for a := range r.Attrs {
+		if a.Key == "err" {
+			line += ": " + a.Value.String()
+		}
+	}
+	_, err := fmt.Fprintln(h.stderr, "warning:", text.EscapeLine(line))
 	return err
 }

@@ -1270,8 +1270,11 @@ type Request struct {
 	// DROP only: the name of the node, empty for all nodes.
 	Node []byte `protobuf:"bytes,18,opt,name=node,proto3" json:"node,omitempty"`
 	// CONFIRM_VIEW only.
-	View          uint64    `protobuf:"varint,25,opt,name=view,proto3" json:"view,omitempty"`
-	Phase         ViewPhase `protobuf:"varint,26,opt,name=phase,proto3,enum=gulm.v1.ViewPhase" json:"phase,omitempty"`
+	View  uint64    `protobuf:"varint,25,opt,name=view,proto3" json:"view,omitempty"`
+	Phase ViewPhase `protobuf:"varint,26,opt,name=phase,proto3,enum=gulm.v1.ViewPhase" json:"phase,omitempty"`
+	// LOCK only, and ignored below level 6. With EX, up to 512 bytes that LeaderService shows while the lock is held. They
+	// replace those of an earlier lock of the session. A job that announces nothing sends the field empty.
+	Announce      []byte `protobuf:"bytes,62,opt,name=announce,proto3,oneof" json:"announce,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1465,6 +1468,13 @@ func (x *Request) GetPhase() ViewPhase {
 		return x.Phase
 	}
 	return ViewPhase_VIEW_PHASE_UNSPECIFIED
+}
+
+func (x *Request) GetAnnounce() []byte {
+	if x != nil {
+		return x.Announce
+	}
+	return nil
 }
 
 type Reply struct {
@@ -2418,7 +2428,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x04mode\x18\x02 \x01(\x0e2\r.gulm.v1.ModeR\x04mode\x12\x1c\n" +
 	"\tlockspace\x18\x04 \x01(\rR\tlockspace\x12\x12\n" +
 	"\x04name\x18\x05 \x01(\fR\x04name\x12\x14\n" +
-	"\x05token\x18\x06 \x01(\x04R\x05tokenJ\x04\b\x03\x10\x04R\x05waits\"\x9a\x05\n" +
+	"\x05token\x18\x06 \x01(\x04R\x05tokenJ\x04\b\x03\x10\x04R\x05waits\"\xc8\x05\n" +
 	"\aRequest\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x1b\n" +
 	"\x02op\x18\x02 \x01(\x0e2\v.gulm.v1.OpR\x02op\x12\x12\n" +
@@ -2448,7 +2458,9 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"rangeAfter\x12\x12\n" +
 	"\x04node\x18\x12 \x01(\fR\x04node\x12\x12\n" +
 	"\x04view\x18\x19 \x01(\x04R\x04view\x12(\n" +
-	"\x05phase\x18\x1a \x01(\x0e2\x12.gulm.v1.ViewPhaseR\x05phase\"\x88\x03\n" +
+	"\x05phase\x18\x1a \x01(\x0e2\x12.gulm.v1.ViewPhaseR\x05phase\x12\x1f\n" +
+	"\bannounce\x18> \x01(\fH\x00R\bannounce\x88\x01\x01B\v\n" +
+	"\t_announce\"\x88\x03\n" +
 	"\x05Reply\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12*\n" +
 	"\aoutcome\x18\x02 \x01(\x0e2\x10.gulm.v1.OutcomeR\aoutcome\x12!\n" +
@@ -2707,6 +2719,7 @@ func file_gulm_v1_lock_proto_init() {
 	}
 	file_gulm_v1_types_proto_init()
 	file_gulm_v1_lock_proto_msgTypes[0].OneofWrappers = []any{}
+	file_gulm_v1_lock_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1330,7 +1330,9 @@ type Lock struct {
 	// It is retained only for the minimum hold time of a finished job.
 	Hold bool `protobuf:"varint,160,opt,name=hold,proto3" json:"hold,omitempty"`
 	// Of a delegation of inodes: its holder waits until the servers have room for so many of its locks.
-	NeedsRoom     uint32 `protobuf:"varint,170,opt,name=needs_room,json=needsRoom,proto3" json:"needs_room,omitempty"`
+	NeedsRoom uint32 `protobuf:"varint,170,opt,name=needs_room,json=needsRoom,proto3" json:"needs_room,omitempty"`
+	// The value that a leader announces, or that a standby will announce, for display.
+	Announced     string `protobuf:"bytes,180,opt,name=announced,proto3" json:"announced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1489,6 +1491,13 @@ func (x *Lock) GetNeedsRoom() uint32 {
 		return x.NeedsRoom
 	}
 	return 0
+}
+
+func (x *Lock) GetAnnounced() string {
+	if x != nil {
+		return x.Announced
+	}
+	return ""
 }
 
 // LockBlocker is a lock or an earlier request that blocks a request for the same resource.
@@ -2347,7 +2356,7 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\blease_ms\x18= \x01(\rR\aleaseMs\x12\x1d\n" +
 	"\n" +
 	"stands_for\x18- \x01(\tR\tstandsFor\x12\x11\n" +
-	"\x03job\x18\xd2\x01 \x01(\bR\x03job\"\x93\x04\n" +
+	"\x03job\x18\xd2\x01 \x01(\bR\x03job\"\xb2\x04\n" +
 	"\x04Lock\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x12\n" +
@@ -2368,7 +2377,8 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x03pid\x18- \x01(\rR\x03pid\x12\x13\n" +
 	"\x04hold\x18\xa0\x01 \x01(\bR\x04hold\x12\x1e\n" +
 	"\n" +
-	"needs_room\x18\xaa\x01 \x01(\rR\tneedsRoom\"g\n" +
+	"needs_room\x18\xaa\x01 \x01(\rR\tneedsRoom\x12\x1d\n" +
+	"\tannounced\x18\xb4\x01 \x01(\tR\tannounced\"g\n" +
 	"\vLockBlocker\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x12\n" +

@@ -236,6 +236,14 @@ func (m *Master) Term() uint64 {
 	return 0
 }
 
+// TermContext returns a context that ends with the term that this master serves, and false if it does not.
+func (m *Master) TermContext() (context.Context, bool) {
+	if t := m.serving.Load(); t != nil {
+		return t.Ctx, true
+	}
+	return nil, false
+}
+
 // Disagreement says which servers' states differ and who must answer, if this server
 // therefore does not serve yet; otherwise "".
 func (m *Master) Disagreement() string {

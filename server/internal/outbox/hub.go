@@ -24,6 +24,7 @@ const DefaultMaxQueued = 1 << 16
 // Hub holds the outboxes and watchers. Use NewHub.
 type Hub struct {
 	maxQueued int
+	elections Elections
 
 	mu       sync.Mutex
 	boxes    map[uint64]*Outbox
@@ -37,7 +38,7 @@ func NewHub(maxQueued int) *Hub {
 	if maxQueued == 0 {
 		maxQueued = DefaultMaxQueued
 	}
-	return &Hub{maxQueued: maxQueued, boxes: map[uint64]*Outbox{}, watchers: map[*Watcher]struct{}{}}
+	return &Hub{maxQueued: maxQueued, boxes: map[uint64]*Outbox{}, watchers: map[*Watcher]struct{}{}, elections: Elections{applied: make(signal, 1)}}
 }
 
 // Attach gives a session an outbox that begins with what it has missed; what is
@@ -178,6 +179,7 @@ func (h *Hub) Deliver(a *machine.Applied) {
 	if len(h.boxes) > 0 {
 		h.deliverToSessions(a)
 	}
+	h.elections.noteApplied()
 	if a.Result.Node != "" {
 		for w := range h.watchers {
 			w.addNode(a.Result.Node)

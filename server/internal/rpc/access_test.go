@@ -38,6 +38,7 @@ var mayCall = map[string]string{
 	"CoreService/ReportKill":                "node/n1 node/web node/removed",
 	"CoreService/Nodes":                     everyone,
 	"CoreService/Watch":                     everyone,
+	"LeaderService/Watch":                   everyone,
 	"AdminService/Status":                   everyone,
 	"AdminService/Locks":                    everyone,
 	"AdminService/Journals":                 "node/n1 server/lk1 admin/alice observer/bob",
@@ -135,7 +136,7 @@ func TestAccess_EveryMethodAndRole(t *testing.T) {
 }
 
 // nodeCalls may be forwarded.
-var nodeCalls = []string{"LockService/Session", "CoreService/Login", "CoreService/Logout", "CoreService/ReportKill", "CoreService/Nodes", "CoreService/Watch"}
+var nodeCalls = []string{"LockService/Session", "CoreService/Login", "CoreService/Logout", "CoreService/ReportKill", "CoreService/Nodes", "CoreService/Watch", "LeaderService/Watch"}
 
 func TestAccess_OnlyServersSpeakForNodes(t *testing.T) {
 	withRig(t, func(_ *testing.T, r *rig) {

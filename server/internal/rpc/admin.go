@@ -214,6 +214,7 @@ func (w *lockLister) add(r *lock.View) bool {
 			Granted: gulmv1.Mode(l.Granted), Requested: gulmv1.Mode(l.Requested), Token: l.Token,
 			AgeMs: max(0, w.now-l.Stamp), Retained: w.isRetained(l.Entry), HeldFor: w.heldFor(l.Entry), Hold: isHold(w.state.Retained().Get(l.Entry)),
 			Owner: l.Owner, TimeoutMs: l.Timeout, Cached: l.Queue == lock.QueueGranted && l.Flags&lock.Cached != 0,
+			Announced: text.Valid(w.state.Announced(l)),
 		})
 		if l.NoRoom && l.Entry == 0 {
 			out.Locks[i].NeedsRoom = l.Reports

@@ -28,6 +28,7 @@ var permissions = map[string]identity.Role{
 	gulmv1.CoreService_ReportKill_FullMethodName:        identity.Node,
 	gulmv1.CoreService_Nodes_FullMethodName:             identity.Any,
 	gulmv1.CoreService_Watch_FullMethodName:             identity.Any,
+	gulmv1.LeaderService_Watch_FullMethodName:           identity.Any,
 	gulmv1.AdminService_Status_FullMethodName:           identity.Any,
 	gulmv1.AdminService_Locks_FullMethodName:            identity.Any,
 	gulmv1.AdminService_Journals_FullMethodName:         identity.Any,
@@ -185,7 +186,7 @@ func (e *Edge) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo
 	if err != nil {
 		return err
 	}
-	if path.Base(info.FullMethod) == "Watch" { // of the nodes, or of the health service
+	if path.Base(info.FullMethod) == "Watch" { // of the nodes, of a leader, or of the health service
 		end, err := e.limiter.Watch(watcherName(ctx))
 		if err != nil {
 			return gulmerr.ToStatus(err)

@@ -180,6 +180,7 @@ func New(cfg Config) *Edge {
 	e.server = grpc.NewServer(options...)
 	gulmv1.RegisterLockServiceServer(e.server, e)
 	gulmv1.RegisterCoreServiceServer(e.server, e)
+	gulmv1.RegisterLeaderServiceServer(e.server, leaderService{edge: e})
 	gulmv1.RegisterAdminServiceServer(e.server, e)
 	gulmv1.RegisterPeerServiceServer(e.server, e)
 	gulmv1.RegisterTunnelServiceServer(e.server, e)

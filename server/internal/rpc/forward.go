@@ -24,6 +24,7 @@ var forwardable = map[string]bool{
 	gulmv1.CoreService_ReportKill_FullMethodName: true,
 	gulmv1.CoreService_Nodes_FullMethodName:      true,
 	gulmv1.CoreService_Watch_FullMethodName:      true,
+	gulmv1.LeaderService_Watch_FullMethodName:    true,
 }
 
 type originKey struct{}

@@ -11,6 +11,7 @@ import (
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/outbox"
 	"lock_gulmd/server/internal/state"
@@ -224,6 +225,7 @@ func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.Ses
 		if len(message.GetRequests()) > 0 || message.GetConfirmed() > confirmed {
 			confirmed = max(confirmed, message.GetConfirmed())
 			group := state.Group{Session: number, Confirmed: confirmed, Requests: RequestsFromWire(message.GetRequests())}
+			e.dropAnnouncements(group.Requests)
 			if err := e.cfg.Master.Submit(ctx, a.GetNode(), group); err != nil {
 				return err
 			}
@@ -348,6 +350,7 @@ func RequestsFromWire(in []*gulmv1.Request) []state.Request {
 		if len(value) > lock.MaxValueLen {
 			value = value[:lock.MaxValueLen+1] // likewise
 		}
+		announced := r.GetAnnounce()
 		out[i] = state.Request{
 			Seq: r.GetSeq(), Op: op, Lock: lock.ID(r.GetLock()), Lockspace: r.GetLockspace(), Name: name,
 			Mode: small[lock.Mode](r.GetMode()), Flags: lock.Flags(r.GetFlags()), Policy: small[retained.Policy](r.GetPolicy()),
@@ -357,6 +360,7 @@ func RequestsFromWire(in []*gulmv1.Request) []state.Request {
 			Range:       rangeFromWire(r),
 			Node:        r.GetNode()[:min(len(r.GetNode()), maxNodeName)],
 			View:        r.GetView(), Phase: small[view.Phase](r.GetPhase()),
+			Announces: announced != nil, Announced: announced[:min(len(announced), names.MaxAnnounced+1)],
 		}
 	}
 	return out

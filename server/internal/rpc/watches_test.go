@@ -29,6 +29,7 @@ func TestStream_LeakedWatchesStopOnlyFurtherOnesOfThatNode(t *testing.T) {
 		r.must(open("node/n1", watch, func() {
 			r.wantErr("one more", open("node/n1", watch, func() {}), gulmerr.ErrLimit)
 			r.wantErr("one of the health", open("node/n1", healthpb.Health_Watch_FullMethodName, func() {}), gulmerr.ErrLimit)
+			r.wantErr("one of a leader", open("node/n1", gulmv1.LeaderService_Watch_FullMethodName, func() {}), gulmerr.ErrLimit)
 			r.wantErr("a session", open("node/n1", gulmv1.LockService_Session_FullMethodName, func() {}), nil)
 			r.wantErr("another node", open("node/n2", watch, func() {}), nil)
 		}))

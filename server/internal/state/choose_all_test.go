@@ -185,6 +185,10 @@ func (c *chooser) varyRequest(s *state.State, session uint64, r *state.Request) 
 	case state.OpJoin:
 		r.Flags |= oneOf(pick, state.JoinExclusive, state.JoinExisting, state.JoinKeepValues, state.JoinFairRanges)
 		r.ValueLen = oneOf[uint8](pick, 0, 8, 64)
+	case state.OpLock:
+		if s.Level() >= member.AnnounceLevel {
+			r.Announces, r.Announced = true, []byte(oneOf(pick, "", "n1:80", "\xff"))
+		}
 	case state.OpEnterView:
 		r.Flags |= state.ViewRenews
 	case state.OpPurge, state.OpInUse:

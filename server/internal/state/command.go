@@ -465,6 +465,10 @@ type Request struct {
 	// View and Phase are what OpConfirmView confirms; JID is the session's journal then.
 	View  uint64
 	Phase view.Phase
+	// Announces is for OpLock: the session states that it announces the value Announced, or none if that is empty. Both need
+	// level 6. Announced is not kept by Apply.
+	Announces bool
+	Announced []byte
 }
 
 // Fields lists the request. Those that most requests have come first: the numbers up to
@@ -489,6 +493,9 @@ func (r *Request) Fields(c *record.Coder) {
 	record.Uint(c, 17, &r.JID)
 	record.Uint(c, 18, &r.View)
 	record.Uint(c, 19, &r.Phase)
+	c.Since(member.AnnounceLevel)
+	record.Bool(c, 20, &r.Announces)
+	record.Bytes(c, 21, &r.Announced)
 }
 
 // Range is what requests for byte ranges have beside others; Lock names the

@@ -38,6 +38,8 @@ type Job struct {
 	Wait            member.JobWait
 	// Since is when the lock was granted, the masters' unix milliseconds.
 	Since int64
+	// Announced is the value that it announces as a leader, "" for none. It need not be UTF-8.
+	Announced string
 }
 
 // Jobs returns all jobs, the oldest first. It looks at one lock of each session.
@@ -71,7 +73,7 @@ func (s *State) jobOf(x *member.Session) (Job, bool) {
 	}
 	return Job{
 		Session: x.Number, Daemon: x.Program.Daemon, NodeID: member.NodeID{Node: x.Node, Incarnation: x.Incarnation},
-		Process: process, Lockspace: lockspace, Lock: string(name), Wait: x.Job, Since: since,
+		Process: process, Lockspace: lockspace, Lock: string(name), Wait: x.Job, Since: since, Announced: x.Announcement.Value,
 	}, true
 }
 

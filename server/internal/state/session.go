@@ -181,10 +181,7 @@ func (s *State) request(session lock.Session, req *Request) lock.Reply {
 		if req.Flags&lock.Delegation != 0 && s.Level() >= 2 && s.isProgram(session) { // any local user is one, and no limit binds reports
 			return lock.Reply{Reason: reason.Invalid}
 		}
-		return s.locks.Lock(session, lock.LockRequest{
-			ID: req.Lock, Lockspace: req.Lockspace, Name: req.Name, Mode: req.Mode, Flags: req.Flags,
-			WaitOptions: req.WaitOptions, Value: req.Value,
-		})
+		return s.lockAndAnnounce(session, req)
 	case OpConvert:
 		return s.locks.Convert(session, lock.ConvertRequest{
 			ID: req.Lock, Mode: req.Mode, Flags: req.Flags, Value: req.Value, WaitOptions: req.WaitOptions,

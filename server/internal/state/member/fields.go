@@ -59,6 +59,8 @@ func (s *Session) Fields(c *record.Coder) {
 	record.Uint(c, 15, &s.Job)
 	c.Since(5)
 	record.List(c, 16, &s.Barred)
+	c.Since(AnnounceLevel)
+	record.Nested(c, 17, &s.Announcement)
 }
 
 // watchdogField visits a watchdog in its stored form.

@@ -109,6 +109,8 @@ type Session struct {
 	Program Program
 	// Barred are the newest logins of BarLogin, if this is a node daemon. The list is replaced, never changed. Empty below level 5.
 	Barred []LoginID
+	// Announcement is never set below level 6.
+	Announcement Announcement
 }
 
 // Registry knows all nodes and sessions. The zero value is empty and ready.

@@ -78,6 +78,8 @@ func (r *Registry) checkSession(i int, n *Node) error {
 		return errors.New("has no login ID")
 	case s.Job > JobWaitUnlimited:
 		return fmt.Errorf("has an unknown kind of job: %d", s.Job)
+	case !s.Announcement.valid():
+		return fmt.Errorf("announces %d bytes under the lock of order %d", len(s.Announcement.Value), s.Announcement.Order)
 	case !s.Program.valid():
 		return fmt.Errorf("has the program %+v", s.Program)
 	case s.Program.Daemon != 0 && !r.isDaemon(s.Program.Daemon, s.Node):

@@ -1,0 +1,116 @@
+package rpc
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/outbox"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/lock"
+	"lock_gulmd/server/internal/state/member"
+)
+
+// gathersPerExpiry is how often in the expiry time the master confirms itself for all followers together.
+const gathersPerExpiry = 24
+
+type leaderStream = grpc.BidiStreamingServer[gulmv1.LeaderRequest, gulmv1.LeaderReply]
+
+// leaderService implements gulmv1.LeaderServiceServer.
+type leaderService struct {
+	gulmv1.UnimplementedLeaderServiceServer
+	edge *Edge
+}
+
+// Watch serves one follower: this goroutine sends the leader, another one reads the questions.
+func (l leaderService) Watch(stream leaderStream) error {
+	e := l.edge
+	first, err := stream.Recv()
+	if err != nil {
+		return err
+	}
+	if n := len(first.GetName()); n == 0 || n > lock.MaxName || len(first.GetLockspace()) > lock.MaxLockspaceName {
+		return gulmerr.New(gulmerr.ErrInvalid, "the name of a lock has 1 to %d bytes, and that of a lockspace up to %d", lock.MaxName, lock.MaxLockspaceName)
+	}
+	e.cfg.Master.AwaitTakeover(stream.Context(), time.Time{})
+	if err := e.mayServe(); err != nil {
+		return err
+	}
+	term, serves := e.cfg.Master.TermContext()
+	if !serves {
+		return e.notMaster()
+	}
+
+	ctx, cancel := context.WithCancelCause(stream.Context())
+	defer cancel(nil)
+	defer context.AfterFunc(term, func() { cancel(e.notMaster()) })()
+	defer context.AfterFunc(e.closing, func() { cancel(gulmerr.ErrShuttingDown) })()
+	election, leave := e.cfg.Hub.Elections().Follow(string(first.GetLockspace()), string(first.GetName()), e.cfg.Machine.View)
+	defer leave()
+	answered := make(chan struct{})
+	e.readers.Go(func() { cancel(e.answerFollower(ctx, stream, election, answered)) })
+	return e.sendLeaders(ctx, stream, election, answered)
+}
+
+// answerFollower sends a value to answered for each question, beginning with the one that has been read, once the election has a
+// leader that was current after it. A deposed master therefore answers none.
+func (e *Edge) answerFollower(ctx context.Context, stream leaderStream, election *outbox.Election, answered chan<- struct{}) error {
+	for {
+		if err := e.cfg.Master.Verify(ctx); err != nil {
+			return err
+		}
+		e.cfg.Machine.View(election.Refresh)
+		select {
+		case answered <- struct{}{}:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		if _, err := stream.Recv(); err != nil {
+			return err
+		}
+		// All followers wake at the same moments, and so share a confirmation.
+		gather := e.cfg.Cluster().Expiry() / gathersPerExpiry
+		timing.Sleep(ctx, gather-time.Duration(time.Now().UnixNano())%gather)
+	}
+}
+
+// sendLeaders sends the leader after each answer and each change, until ctx ends.
+func (e *Edge) sendLeaders(ctx context.Context, stream leaderStream, election *outbox.Election, answered <-chan struct{}) error {
+	var count uint64
+	var changed <-chan struct{}
+	for {
+		select {
+		case <-ctx.Done():
+			return streamEnd(ctx)
+		case <-answered:
+			count++
+		case <-changed:
+		}
+		var leader state.Leader
+		leader, changed = election.Leader()
+		if leader.Rival != "" {
+			return gulmerr.New(gulmerr.ErrInvalid, "the lockspaces %q and %q both have a lock of that name: name the lockspace", leader.Rival, leader.Lockspace)
+		}
+		reply := &gulmv1.LeaderReply{Answered: count, ValidMs: (2 * e.cfg.Cluster().Expiry() / 3).Milliseconds(), Unsure: leader.Unsure}
+		if leader.Token != 0 {
+			reply.Token, reply.Lockspace, reply.Node, reply.Value = leader.Token, []byte(leader.Lockspace), leader.Node, []byte(leader.Value)
+		}
+		if err := stream.Send(reply); err != nil {
+			return err
+		}
+	}
+}
+
+// dropAnnouncements lets jobs start while not all servers can store what they announce. Their followers are unsure.
+func (e *Edge) dropAnnouncements(requests []state.Request) {
+	if e.cfg.Machine.ClusterLevel() >= member.AnnounceLevel {
+		return
+	}
+	for i := range requests {
+		requests[i].Announces, requests[i].Announced = false, nil
+	}
+}

@@ -17,7 +17,6 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
 )
 
@@ -344,13 +343,4 @@ func orphan(t *testing.T, supervisor, script string) {
 	}
 	_ = cmd.Wait()
 	b.wantPidsGone()
-}
-
-// runOrphan is the program that TestAgentDiesWithItsParent kills.
-func runOrphan(dir string) {
-	b := &bench{dir: dir, log: &proctest.Log{}, onLine: func(line string) { fmt.Println(line) }}
-	b.runner = &Runner{Path: dir + ":/usr/bin:/bin", Log: benchLog(b), Supervisor: os.Getenv("FENCE_TEST_SUPERVISOR")}
-	b.described("fence_x")
-	_ = b.fence(context.Background(), method("power", step("x", "fence_x")))
-	os.Exit(0)
 }

@@ -1,10 +1,9 @@
-//go:build e2e
-
 package fence
 
 import (
 	"context"
 	"flag"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -213,4 +212,18 @@ func (h lineHook) Handle(ctx context.Context, r slog.Record) error {
 
 func (h lineHook) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return lineHook{h.Handler.WithAttrs(attrs), h.b}
+}
+
+// runOrphan is the program that TestAgentDiesWithItsParent kills.
+func runOrphan(dir string) {
+	b := &bench{dir: dir, log: &proctest.Log{}, onLine: func(line string) { fmt.Println(line) }}
+	b.runner = &Runner{Path: dir + ":/usr/bin:/bin", Log: benchLog(b), Supervisor: os.Getenv("FENCE_TEST_SUPERVISOR")}
+	b.described("fence_x")
+	_ = b.fence(context.Background(), method("power", step("x", "fence_x")))
+	os.Exit(0)
+}
+
+// described spares an agent that ignores its action the run for metadata.
+func (b *bench) described(agent string) {
+	b.runner.remember(agent, Metadata{Actions: []string{actionOff}})
 }

@@ -19,11 +19,6 @@ func withParams(params string, actions ...string) string {
 `
 }
 
-// described spares an agent that ignores its action the run for metadata.
-func (b *bench) described(agent string) {
-	b.runner.remember(agent, Metadata{Actions: []string{actionOff}})
-}
-
 func TestInput_FollowsMetadata(t *testing.T) {
 	t.Parallel()
 	const alike = `<parameter name="action"/><parameter name="port"/><parameter name="plug"/>`

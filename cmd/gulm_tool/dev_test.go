@@ -23,16 +23,6 @@ import (
 	"lock_gulmd/proto/host"
 )
 
-// onDevHost is in the environment of all processes on a devHost, except the fence agent.
-const onDevHost = "TEST_ON_DEV_HOST"
-
-// actForDevHost turns this test binary into gulm_tool if a devHost has started it.
-func actForDevHost() {
-	if os.Getenv(onDevHost) != "" || filepath.Base(os.Args[0]) == localcluster.AgentBinary {
-		main()
-	}
-}
-
 // devHost is where a test runs gulm_tool dev. At the end of the test nothing may be left there.
 type devHost struct {
 	t *testing.T

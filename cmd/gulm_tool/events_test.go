@@ -6,21 +6,8 @@ import (
 	"testing"
 
 	"lock_gulmd/cmd/internal/testbed/tooltest"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
-
-func someEvents() []*gulmv1.EventsReply {
-	return []*gulmv1.EventsReply{
-		{Events: []*gulmv1.ClusterEvent{
-			{Index: 1100, StampMs: 1_790_000_000_000, Kind: "node_expired", Description: "node fs01 expired: silent for 6 s", Node: "fs01", Incarnation: 3, Text: "silent for 6 s"},
-			{Index: 1100, StampMs: 1_790_000_000_000, Kind: "journal_dirty", Description: "journal 1 of node fs01 in gfs must be replayed", Node: "fs01", Incarnation: 3, Lockspace: "gfs", Jid: 1},
-		}},
-		{Events: []*gulmv1.ClusterEvent{
-			{Index: 1103, StampMs: 1_790_000_004_000, Kind: "node_fenced", Description: "node fs01 fenced by power/<apc>", Node: "fs01", Incarnation: 1<<53 + 1, By: "power/<apc>"},
-		}},
-	}
-}
 
 func TestEvents_golden(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)

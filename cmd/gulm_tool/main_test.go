@@ -1,11 +1,10 @@
-//go:build e2e
-
 package main
 
 import (
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"runtime/debug"
 	"slices"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/rogpeppe/go-internal/testscript"
 
+	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/internal/noded"
 	"lock_gulmd/cmd/internal/testbed"
@@ -24,6 +24,7 @@ import (
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -51,6 +52,9 @@ type everyTest struct{ *testing.M }
 func (all everyTest) Run() int {
 	debug.SetGCPercent(400) // each run of the tool builds all commands and connections again
 	code := all.M.Run()
+	if !proctest.EndToEnd { // some commands have only tests with the tag
+		return code
+	}
 	for _, name := range []string{"test.run", "test.skip", "test.list", "test.fuzz"} {
 		if flag.Lookup(name).Value.String() != "" {
 			return code
@@ -291,5 +295,27 @@ func TestPlainTextStaysOnThisMachine(t *testing.T) {
 	})
 	if r := run("status", c.Servers[0].Address); !strings.Contains(r.Stdout, "192.0.2.1:40040 is on another machine") {
 		t.Errorf("%+v", r)
+	}
+}
+
+// onDevHost is in the environment of all processes on a devHost, except the fence agent.
+const onDevHost = "TEST_ON_DEV_HOST"
+
+// actForDevHost turns this test binary into gulm_tool if a devHost has started it.
+func actForDevHost() {
+	if os.Getenv(onDevHost) != "" || filepath.Base(os.Args[0]) == localcluster.AgentBinary {
+		main()
+	}
+}
+
+func someEvents() []*gulmv1.EventsReply {
+	return []*gulmv1.EventsReply{
+		{Events: []*gulmv1.ClusterEvent{
+			{Index: 1100, StampMs: 1_790_000_000_000, Kind: "node_expired", Description: "node fs01 expired: silent for 6 s", Node: "fs01", Incarnation: 3, Text: "silent for 6 s"},
+			{Index: 1100, StampMs: 1_790_000_000_000, Kind: "journal_dirty", Description: "journal 1 of node fs01 in gfs must be replayed", Node: "fs01", Incarnation: 3, Lockspace: "gfs", Jid: 1},
+		}},
+		{Events: []*gulmv1.ClusterEvent{
+			{Index: 1103, StampMs: 1_790_000_004_000, Kind: "node_fenced", Description: "node fs01 fenced by power/<apc>", Node: "fs01", Incarnation: 1<<53 + 1, By: "power/<apc>"},
+		}},
 	}
 }

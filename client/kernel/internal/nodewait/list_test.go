@@ -1,5 +1,3 @@
-//go:build e2e
-
 package nodewait_test
 
 import (

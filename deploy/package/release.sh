@@ -16,7 +16,6 @@ if (($# != 2)) || [[ ! $1 =~ ^[0-9]+\.[0-9]+\.[0-9]+$ ]]; then
 	exit 2
 fi
 version=$1
-notes=deploy/docs/release-$version.md
 mkdir -p "$2"
 out=$(cd "$2" && pwd)
 if [[ -n $(ls -A "$out") ]]; then
@@ -33,8 +32,9 @@ if grep -q "^$version " deploy/ci/released/releases; then
 	echo "$version is already released: check out that release, or omit the version" >&2
 	exit 1
 fi
-if [[ ! -e $notes ]]; then
-	echo "the last commit has no $notes" >&2
+notes=$(awk -v heading="## $version" '/^## / { inside = $0 == heading } inside' CHANGELOG.md)
+if [[ -z $notes ]]; then
+	echo "CHANGELOG.md of the last commit has no heading \"## $version\": remove \"(unreleased)\"" >&2
 	exit 1
 fi
 # shellcheck source=compiler.sh
@@ -54,7 +54,7 @@ pack() {
 }
 
 git archive --format=tar --prefix="lock_gulmd-$version/" HEAD | gzip -9n >"$out/lock_gulmd-$version.tar.gz"
-cp "$notes" "$out/"
+echo "$notes" >"$out/release-$version.md"
 for arch in ${ARCHS:-amd64 arm64}; do
 	ARCH=$arch deploy/package/build.sh "$version" "$out"
 	name=lock_gulmd-$version-linux-$arch

@@ -105,6 +105,12 @@ func TestProblems(t *testing.T) {
 			}),
 			"fs03 failed: make sure that it is off, and acknowledge the fence.", diagnosis.Stopped,
 		},
+		"locks that an operator releases, of a node that is back": {
+			failed(func(n *gulmv1.Node) {
+				n.AwaitsOperator, n.Awaiting, n.State = true, 3, gulmv1.NodeState_NODE_STATE_LOGGED_IN
+			}),
+			"fs03 failed: acknowledge the end of its earlier boot.", diagnosis.Stopped,
+		},
 		"fencing is paused": {
 			func(all []diagnosis.Answer) {
 				failed(func(*gulmv1.Node) {})(all)
@@ -192,6 +198,19 @@ func TestProblems_leaseOfAnUnaccountedNode(t *testing.T) {
 }
 
 // TestProblems_withoutMaster: what else is wrong continues later, and asks for nothing now.
+func TestProblems_onlyALongLeaseOffersAnAcknowledgement(t *testing.T) {
+	for left, want := range map[time.Duration]bool{30 * time.Second: false, time.Hour: true} {
+		all := healthy()
+		n := all[0].Status.GetNodes()[0]
+		n.State, n.NoAgents = gulmv1.NodeState_NODE_STATE_EXPIRED, true
+		n.Leases = []*gulmv1.Lease{{Lockspace: "jobs", LeftMs: left.Milliseconds()}}
+		steps := diagnosis.New(all).Problems(time.Now())[0].Steps
+		if got := len(steps) > 0 && steps[0].Command == "gulm_tool ack fs03"; got != want {
+			t.Errorf("with %v left, the steps are %v", left, steps)
+		}
+	}
+}
+
 func TestProblems_withoutMaster(t *testing.T) {
 	answers := healthy()
 	for i := range answers {

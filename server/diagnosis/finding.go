@@ -23,8 +23,9 @@ type finding struct {
 	details []string
 	// values are pairs of further placeholders and their values.
 	values []string
-	// steps replace those of the rule, unless they are nil.
-	steps []Step
+	// remedy and steps replace those of the rule, unless they are empty.
+	remedy string
+	steps  []Step
 	// reports belong to the first step.
 	reports []Report
 	// harmless: no lock waits for it, so it is a warning at most.
@@ -51,6 +52,7 @@ func (f *finding) rule() rule {
 	if f.harmless {
 		r.level = min(r.level, Warning)
 	}
+	r.remedy = cmp.Or(f.remedy, r.remedy)
 	if f.steps != nil {
 		r.steps = f.steps
 	}

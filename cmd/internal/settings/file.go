@@ -54,7 +54,7 @@ func (d document) decode(to any) (unknown []toml.DecodeError, err error) {
 		line := strings.SplitN(string(d.text), "\n", row+1)[row-1]
 		what, _, _ := strings.Cut(strings.TrimPrefix(at.Error(), "toml: "), " into ") // a type of Go follows
 		return nil, fmt.Errorf(`%s:%d: %s: %s; write each key once, as in key = "text", key = "30s" or key = true`,
-			d.path, row, clip(strings.ToValidUTF8(strings.TrimSpace(line), "?")), clip(what))
+			d.path, row, clip(strings.ToValidUTF8(strings.Join(strings.Fields(line), " "), "?")), clip(what))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", d.path, err)

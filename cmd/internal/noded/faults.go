@@ -18,6 +18,8 @@ type faultList struct {
 	room []daemon.NodeWait
 	// refusals name the users who have reached a limit.
 	refusals []daemon.NodeWait
+	// lostRecord is empty unless the record of an application was damaged.
+	lostRecord []daemon.NodeWait
 	// byPart has what a daemon that has taken over runs without, by the part that has failed.
 	byPart map[string][]string
 }
@@ -40,6 +42,13 @@ func (d *nodeDaemon) showStorage(waits []daemon.NodeWait) { d.replace(&d.faults.
 
 func (d *nodeDaemon) showRoom(waits []daemon.NodeWait) { d.replace(&d.faults.room, waits) }
 
+func (d *nodeDaemon) showLostRecord() {
+	if d.programs.HasLostRecord() {
+		const text = "the record of an application was damaged, so its locks stay held"
+		d.replace(&d.faults.lostRecord, []daemon.NodeWait{{Kind: daemon.WaitRestart, Text: text}})
+	}
+}
+
 // replace sets one of the lists of d.faults.
 func (d *nodeDaemon) replace(list *[]daemon.NodeWait, waits []daemon.NodeWait) {
 	f := &d.faults
@@ -54,7 +63,7 @@ func (f *faultList) publish(node *daemon.Node) {
 	if node == nil {
 		return
 	}
-	all := slices.Concat(f.storage, f.room, f.kernel, f.refusals)
+	all := slices.Concat(f.storage, f.room, f.lostRecord, f.kernel, f.refusals)
 	for _, part := range slices.Sorted(maps.Keys(f.byPart)) {
 		for _, text := range f.byPart[part] {
 			all = append(all, daemon.NodeWait{Kind: daemon.WaitSettings, Text: text})

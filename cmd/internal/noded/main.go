@@ -359,6 +359,7 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	node := d.forwarder.node
 	d.programs.ServersHold = node.ClusterLease() > 0
 	d.programs.Restore()
+	d.showLostRecord()
 	var running sync.WaitGroup
 	running.Go(d.forwarder.followMaster)
 	running.Go(func() { d.forwarder.inspectPrograms(d.programs.Context()) })

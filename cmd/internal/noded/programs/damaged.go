@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"bytes"
 	"fmt"
 	"math"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/proto/host"
 )
 
 // remakeDir creates one of the daemon's directories, or repairs its type and permissions.
@@ -30,9 +32,12 @@ func (p *Programs) killUnrecorded(families []os.DirEntry) {
 	for _, f := range families {
 		if lost := (&Record{LoginID: f.Name(), Name: "unknown"}); p.byID[lost.LoginID] == nil {
 			p.Log.Error("record of an application is damaged", "file", filepath.Join(p.dir, RecordDir, lost.LoginID),
-				"remedy", "to release its locks, stop the other applications and run gulm_tool expire --reason TEXT NODE")
+				"remedy", "to release its locks, reboot this machine")
 			all = append(all, lost)
 		}
+	}
+	if len(all) > 0 {
+		_ = host.ReplaceFile(filepath.Join(p.dir, unrecordedFile), p.nodeSession()) // else only the log tells of it
 	}
 	decide := func(k *killing) {
 		if !k.recallProcess(k.r) {
@@ -51,6 +56,20 @@ func (p *Programs) killUnrecorded(families []os.DirEntry) {
 			_ = os.RemoveAll(filepath.Join(p.dir, folder, lost.LoginID)) // else the next process repeats this
 		}
 	}
+}
+
+// unrecordedFile names the node's session in which a record was lost. It outlasts that record's files, as the locks do.
+const unrecordedFile = "unrecorded"
+
+func (p *Programs) nodeSession() []byte {
+	session, _, _ := p.kernel.Silence(p.dir)
+	return fmt.Append(nil, session)
+}
+
+// HasLostRecord reports whether the servers may keep the session of a program that the daemon can no longer end.
+func (p *Programs) HasLostRecord() bool {
+	session, err := host.ReadFile(filepath.Join(p.dir, unrecordedFile), host.MaxText)
+	return err == nil && bytes.Equal(session, p.nodeSession())
 }
 
 // processLink is a symbolic link whose target names the process of a program with a lease, until its logout. If the record is

@@ -159,6 +159,24 @@ func TestDamagedRecord_LeasedApplicationIsKilledWithoutItsDescriptor(t *testing.
 	}
 }
 
+// The successor of the daemon that has found the damage no longer sees the record, but the locks are still held.
+func TestDamagedRecord_IsRememberedAcrossRestarts(t *testing.T) {
+	withManualPasses(t, func(d *direct) {
+		a := d.loggedIn(client.ReleaseLocks, time.Minute)
+		hasLostRecord := func() bool {
+			next, err := Open(d.programs.dir, nil, realKernel{}, d.log)
+			d.must(err)
+			defer next.Close()
+			return next.HasLostRecord()
+		}
+		before := hasLostRecord()
+		d.must(os.Truncate(d.fileOf(a, RecordDir), 10))
+		if first, second := hasLostRecord(), hasLostRecord(); before || !first || !second {
+			d.t.Errorf("a lost record is reported before the damage: %v, after it: %v, and after a restart: %v", before, first, second)
+		}
+	})
+}
+
 // The passes of the guard repeat the order during the grace period.
 func TestFailedSearch_IsRepeatedForSIGTERM(t *testing.T) {
 	withFailingKernel(t, func(d *direct, k *failingKernel) {

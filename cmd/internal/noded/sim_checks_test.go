@@ -198,12 +198,12 @@ func (w *room) expect(what string, complaint func() string) {
 	if w.lastingCallers { // no machine has failed
 		limit = 40 * time.Second
 	}
-	for began := time.Now(); !w.isBroken(); time.Sleep(min(time.Since(began)+100*time.Millisecond, 5*time.Second)) {
+	for began, call := time.Now(), w.callLater(); !w.isBroken(); time.Sleep(min(time.Since(began)+100*time.Millisecond, 5*time.Second)) {
 		wrong := complaint()
 		if wrong == "" {
 			return
 		}
-		if time.Since(began) > limit {
+		if call(); time.Since(began) > limit {
 			w.stuck("waited %v in vain for %s: %s", limit, what, wrong)
 		}
 	}

@@ -16,8 +16,8 @@ const slowVote, voidJumps = 30 * time.Second, 80 * time.Second
 type election struct {
 	// soundSince has since when each process of a lock server has been running without a defect.
 	soundSince map[*server.Server]time.Time
-	// masterAt is the last time with a master.
-	masterAt time.Time
+	// masterAt is the last time with a master, and helpedAt when the operator was last called for the lack of one.
+	masterAt, helpedAt time.Time
 }
 
 // checkElection fails the test if a sound majority elects no master in time, whatever the other lock servers do.
@@ -52,28 +52,14 @@ func (w *room) checkElection() {
 	able := slices.DeleteFunc(slices.Clone(w.servers), func(name string) bool { return !isAble(name) })
 	switch {
 	case len(able) <= len(w.servers)/2 || now.Sub(e.masterAt) <= limit:
-	case w.repairFutileWinner():
-		e.masterAt = now
+	case w.knownOutage() != nil && now.Sub(e.masterAt) <= limit+2*noticeTime: // the status needs time to name it
+		if now.Sub(e.helpedAt) > helpPause {
+			e.helpedAt = now
+			w.running.Go(w.callOperator)
+		}
 	default:
 		w.stuck("%v have been sound for %v, and have elected no master", able, limit)
 	}
-}
-
-// repairFutileWinner follows limitations.md: a server forgets at each reboot that its disk is full, and can win every election.
-// It ends the reboots of such a machine, and reports whether there was one.
-func (w *room) repairFutileWinner() bool {
-	all := w.defects.list()
-	isFutile := func(loop *defect) bool {
-		return loop.what == "machine keeps rebooting" && slices.ContainsFunc(all, func(d *defect) bool {
-			return d.what == "disk full" && slices.Equal(d.at, loop.at)
-		})
-	}
-	if !slices.ContainsFunc(all, isFutile) {
-		return false
-	}
-	w.hit("futile winner repaired")
-	w.running.Go(func() { w.repair(isFutile) })
-	return true
 }
 
 // hasSlowServerLink reports whether the link of a lock server is slower than the manual allows.

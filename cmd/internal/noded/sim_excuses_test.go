@@ -58,6 +58,15 @@ var excuses = map[string]struct {
 	"off during a doubt":        {needlessFence, "S6: a machine that is off cannot report its log position"},
 	"watchdog without a master": {needlessFence, "safety.md: a loss of quorum resets nodes with a watchdog"},
 
+	"master cannot connect":    {standstill, "limitations.md: it stays for the sake of its own node, or while its successor would lack a vote"},
+	"master keeps crashing":    {standstill, "limitations.md: it is elected again while a network fault keeps a rebooted server from catching up"},
+	"master's link is slow":    {standstill, "limitations.md: a master does not hand over for its own slow link"},
+	"master cannot fence":      {standstill, "limitations.md: only machines that are to be fenced reach the fence device"},
+	"full disk wins elections": {standstill, "limitations.md: a server forgets at each reboot that it cannot write its log"},
+	"node cannot connect":      {standstill, "limitations.md: its heartbeats get through, so its applications keep locks that they cannot release"},
+	"node has no socket":       {standstill, "nodes.md: its applications cannot reach the node daemon to release their locks"},
+	"reset proves nothing":     {standstill, "nodes.md: quorum needs the machine, and its reboot is no proof, so the operator acknowledges the reset"},
+
 	"report lost": {falseReport, "the report of a kill may be among the lost entries"},
 }
 

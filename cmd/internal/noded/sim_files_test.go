@@ -8,12 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"lock_gulmd/cmd/internal/noded/programs"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/host"
-	"lock_gulmd/proto/timing"
 )
 
 // damageFileStep cuts off a file that a node daemon has left to its successor, and then starts that. The damage may cost the machine,
@@ -45,20 +42,7 @@ func (w *room) damageFileStep(s step) bool {
 	m.mu.Lock()
 	m.damaged[filepath.Base(path)] = pid
 	m.mu.Unlock()
-	if pid != 0 {
-		w.running.Go(func() { w.expireForDamage(m, m.incarnation.Load()) })
-	}
 	return host.ReplaceFile(path, data[:len(data)/2]) == nil
-}
-
-// expireForDamage follows nodes.md: the locks of an application without a record stay held until its node is expired.
-func (w *room) expireForDamage(m *machine, incarnation uint64) {
-	for timing.Sleep(m.ctx, 10*time.Second) && m.incarnation.Load() == incarnation {
-		w.excuse(m.name, "file damaged")
-		req := &gulmv1.ForceExpireRequest{Node: m.name, Operator: "operator", Reason: "damaged record"}
-		_, err := callMaster(w, gulmv1.AdminServiceClient.ForceExpire, req)
-		w.log.Info("operator expires", "machine", m.name, "err", err)
-	}
 }
 
 // pidIn returns the pid in the record of a program, or what it was before its damage; 0 if the file is none.

@@ -123,13 +123,7 @@ var fixedSchedules = []struct {
 		{what: "blackout", node: "n2", choices: 809422, pause: 4000 * ms},
 		{what: "failover", node: "lk1", choices: 407494, patient: true, last: true},
 	}}},
-	{"a blocked master cannot give a rebooted server its vote", "blocked master stopped", schedule{2, layout{lockServers: 3, lease: 4000 * ms}, []step{
-		{what: "lock", node: "n1", patient: true, pause: 2000 * ms},
-		{what: "machine off", node: "n1", at: atStandby, length: 1000 * ms},
-		{what: "new connections blocked", node: "n1", at: atMaster, pause: 2000 * ms},
-		{what: "power cycle", node: "n2"},
-	}}},
-	{"a blocked master stays for its own node", "blocked master stopped", schedule{1, layout{lockServers: 3, combined: true, lease: 4000 * ms}, []step{
+	{"a blocked master stays for its own node", "new connections blocked", schedule{1, layout{lockServers: 3, combined: true, lease: 4000 * ms}, []step{
 		{what: "new connections blocked", node: "lk1", at: atMaster, patient: true},
 		{what: "locks on all nodes", node: "lk1", pause: 45000 * ms},
 	}}},
@@ -142,12 +136,6 @@ var fixedSchedules = []struct {
 		lockServers: 3, combined: true, witness: true, watchdogs: true, eager: true, anyMajority: true, lease: 4000 * ms, searchTime: 143 * ms,
 	}, []step{
 		{what: "most disks lost", node: "lk2", choices: 531411, patient: true, pause: 10 * ms},
-	}}},
-	{"a node opens no connections after that for its heartbeats", "blocked node repaired", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
-		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 1000 * ms},
-		{what: "disk full", at: "lk1", length: 8000 * ms, pause: 100 * ms},
-		{what: "server stopped", at: "lk1", length: 500 * ms, pause: 6000 * ms},
-		{what: "new connections blocked", at: "n1", pause: 50000 * ms},
 	}}},
 	{"machines shut down before their view members", "member started", schedule{25000261, layout{
 		lockServers: 3, combined: true, witness: true, shortLog: true, slowBoot: true, eager: true, lease: 12000 * ms, searchTime: 6 * ms,
@@ -211,13 +199,6 @@ var fixedSchedules = []struct {
 	{"a slow disk delays each vote after an outage", "outage", schedule{1, layout{lockServers: 3, lease: 4000 * ms}, []step{
 		{what: "disks slow", node: "n1", at: "lk1", patient: true, delay: 975 * ms},
 		{what: "outage", node: "n1", choices: 190195, patient: true, last: true},
-	}}},
-	{"only machines that are to be fenced reach the switch", "outage", schedule{161001015, layout{
-		lockServers: 3, combined: true, distrustsReboots: true, lease: 4000 * ms,
-	}, []step{
-		{what: "locks on all nodes", node: "lk2", choices: 502940, patient: true, pause: 2000 * ms},
-		{what: "no fence route", node: "lk3", at: "lk3", patient: true},
-		{what: "outage", node: "n1", choices: 318954, patient: true, last: true},
 	}}},
 	{"a daemon without its socket ends the sessions of its applications", "socket denied", schedule{1, layout{
 		lockServers: 3, combined: true, lease: 4000 * ms,

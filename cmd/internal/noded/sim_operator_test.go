@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -23,7 +22,6 @@ import (
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server"
 	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/servertest"
 )
 
 const (
@@ -33,7 +31,7 @@ const (
 	callLimit = 2 * time.Second
 )
 
-// operator does what the status says, and judges the cluster by what gulm_tool can show.
+// operator judges the cluster by what gulm_tool can show. sim_advice_test.go has its actions.
 type operator struct {
 	// gaveUp: the cluster is stuck, and the test has failed.
 	gaveUp atomic.Bool
@@ -45,26 +43,16 @@ type operator struct {
 	hasPaused atomic.Bool
 	// pauses counts the steps for which fencing stays paused.
 	pauses atomic.Int32
+	// limits counts the steps for which a limit stays lowered.
+	limits atomic.Int32
 	// raise is the most by which steps have made the expiry time longer, in nanoseconds.
 	raise atomic.Int64
-	// named has since when the present master asks for help with a node. Only operate uses it.
-	named map[string]time.Time
 	// unaccounted has since when it waits for a node after possible log loss, without asking for help. Only operate uses it.
 	unaccounted map[string]time.Time
-	// rebooted has the incarnation of each node for which the operator has last reset its machine. Only operate uses it.
-	rebooted map[string]uint64
-	// blockedSince is since when the master has needed stopBlockedMaster, zero if it does not. Only operate uses it.
-	blockedSince time.Time
+	// advice is only for followAdvice.
+	advice advice
 	// announced is the shortest countdown of the present possible log loss. Only operate uses it.
 	announced announcement
-	// settingsWarnings has the nodes that the status names for their settings. Only operate uses it.
-	settingsWarnings vigil
-	// slowMaster has the master while the status names its slow network. Only operate uses it.
-	slowMaster vigil
-	// crashingMaster has a master that is elected again after each crash, during possible log loss. Only operate uses it.
-	crashingMaster vigil
-	// costQuorum: the operator has reset a machine that quorum needs, and has seen no new master since. Only operate uses it.
-	costQuorum bool
 
 	mu sync.Mutex
 	// conns are the connections to the processes of lock servers.
@@ -81,8 +69,8 @@ type operator struct {
 
 func newOperator() operator {
 	return operator{
-		named: map[string]time.Time{}, unaccounted: map[string]time.Time{}, rebooted: map[string]uint64{}, conns: map[*server.Server]*grpc.ClientConn{},
-		acknowledged: map[string]time.Time{},
+		unaccounted: map[string]time.Time{}, conns: map[*server.Server]*grpc.ClientConn{},
+		acknowledged: map[string]time.Time{}, advice: advice{resetAt: map[string]time.Time{}},
 	}
 }
 
@@ -188,7 +176,6 @@ func (w *room) isCalmSince(t time.Time) bool {
 
 func (w *room) operate() {
 	o, wasCalm := &w.operator, false
-	var master *server.Server
 	renewals, wellSince := map[string]int{}, time.Now()
 	for timing.Sleep(w.ctx, statusPeriod) {
 		status, err := callMaster(w, gulmv1.AdminServiceClient.Status, &gulmv1.StatusRequest{})
@@ -203,14 +190,6 @@ func (w *room) operate() {
 		if failover {
 			clear(o.unaccounted)
 		}
-		// With a restart loop, or handovers that keep failing, no term may last until the operator acts.
-		process := w.cluster.Server(status.GetServer())
-		isReelected := process == master && status.GetTerm() == o.status.GetTerm()+1
-		if failover && (o.costQuorum || !isReelected && !w.defects.include("server keeps crashing")) {
-			o.costQuorum = false
-			clear(o.named)
-		}
-		master = process
 		if status.GetInDoubt() {
 			w.harm.doubtAt.Store(time.Now().UnixNano())
 		}
@@ -238,15 +217,7 @@ func (w *room) operate() {
 		} else if since := time.Now().Add(-3 * w.longestExpiry()); since.After(wellSince) { // time for the expiry of a silent node
 			w.endExcuses(since)
 		}
-		w.stopBlockedMaster(status)
-		w.stopCrashingMaster(status)
-		w.repairBlockedNode(status)
-		w.repairSlowMaster(status)
-		w.repairSocket(status)
-		w.repairFenceRoute(status)
-		w.raiseLimit(status)
-		w.stopRetries(status)
-		w.obey(status)
+		w.checkExpired(status)
 	}
 }
 
@@ -290,226 +261,14 @@ func (w *room) watchDoubt(status *gulmv1.StatusReply) {
 	}
 }
 
-// obey resumes fencing, and resets or acknowledges a machine that the status has been naming for a while. It waits for leases, except
-// for one that would outlast the schedule, and for that too during possible log loss.
-func (w *room) obey(status *gulmv1.StatusReply) {
-	isYoung := w.waitsForPause && time.Since(time.UnixMilli(status.GetBreaker().GetSinceMs())) < noticeTime
-	if status.GetBreaker().GetPaused() && w.operator.pauses.Load() == 0 && !isYoung {
-		_, err := callMaster(w, gulmv1.AdminServiceClient.ResumeFencing, &gulmv1.ResumeFencingRequest{Operator: "operator"})
-		w.log.Info("operator resumes fencing", "err", err)
-	}
-	named, advised := w.operator.named, w.advisedAcks(status)
+// checkExpired judges the running machines that the servers have expired.
+func (w *room) checkExpired(status *gulmv1.StatusReply) {
 	for _, n := range status.GetNodes() {
-		name, patience := n.GetName(), w.leaseRelease()+2*w.expiry() // until only a long lease is left
-		if m := w.live(name); m != nil && n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && n.GetIncarnation() == m.incarnation.Load() {
+		if m := w.live(n.GetName()); m != nil && n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && n.GetIncarnation() == m.incarnation.Load() {
 			w.checkBlame(m, "expired")
 			w.checkLeases(m, n.GetLeases())
 		}
-		asked := asksForOperator(n) || advised[name]
-		hasLongLease := slices.ContainsFunc(n.GetLeases(), func(l *gulmv1.Lease) bool { return l.GetLockspace() == longSpace })
-		if asked {
-			patience = 2 * w.longestExpiry() // a reboot may count only after most of an expiry time
-		}
-		switch {
-		case !asked && (!n.GetNoAgents() || !hasLongLease || status.GetInDoubt()):
-			delete(named, name)
-		case named[name].IsZero():
-			named[name] = time.Now()
-		case time.Since(named[name]) >= patience:
-			delete(named, name)
-			w.reset(n)
-			return // the status is out of date
-		}
 	}
-}
-
-// stopBlockedMaster follows limitations.md: a master that can make no connections stays for the sake of its own node, or while a
-// server has rebooted or has not followed it since its election. The status must name it, and its stop must end the problem.
-func (w *room) stopBlockedMaster(status *gulmv1.StatusReply) {
-	name, since := status.GetServer(), &w.operator.blockedSince
-	isNamed := slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool {
-		return x.GetKind() == string(diagnosis.KindClientPort) && x.GetServer() == name
-	})
-	isBlocked := slices.ContainsFunc(w.defects.list(), func(d *defect) bool {
-		return (d.what == "new connections blocked" || d.what == "large packets dropped") && d.lasts && slices.Contains(d.at, name)
-	})
-	lacksVote := slices.ContainsFunc(w.servers, func(other string) bool {
-		s := w.cluster.Server(other)
-		return s != nil && s.Status().Doubtful
-	})
-	master := w.cluster.Server(name)
-	hasNeverFollowed := master != nil && slices.ContainsFunc(master.Status().Peers, func(p servertest.ReplicaPeerStatus) bool {
-		return !p.Self && !p.Counts && w.cluster.Server(p.Name) != nil
-	})
-	mayStay := lacksVote || hasNeverFollowed || w.isLoggedIn(name)
-	switch {
-	case !isNamed || !isBlocked || !mayStay:
-		*since = time.Time{}
-	case since.IsZero():
-		*since = time.Now()
-	case time.Since(*since) > noticeTime:
-		w.hit("blocked master stopped")
-		w.harm.possible.Store(true)
-		breaks((*room).stopServer)(w, step{what: "server stopped", at: name, rnd: w.seed.Rand("blocked master")})
-	}
-}
-
-// stopCrashingMaster follows limitations.md: a master that keeps crashing can be elected again and again while a network fault keeps
-// a rebooted server from catching up. Each election restarts the wait after possible log loss. Its stop must end the problem.
-func (w *room) stopCrashingMaster(status *gulmv1.StatusReply) {
-	name, seen := status.GetServer(), &w.operator.crashingMaster
-	seen.nextRound()
-	crashes := slices.ContainsFunc(w.defects.list(), func(d *defect) bool { return d.what == "server keeps crashing" && slices.Contains(d.at, name) })
-	if status.GetInDoubt() && crashes && w.mayLackTrustedMajority() && seen.outlasts(time.Minute, name) {
-		w.hit("crashing master stopped")
-		w.harm.possible.Store(true)
-		breaks((*room).stopServer)(w, step{what: "server stopped", at: name, rnd: w.seed.Rand("crashing master")})
-	}
-}
-
-// repairBlockedNode repairs the network of a node of which the status has been saying that its applications cannot reach the master.
-func (w *room) repairBlockedNode(status *gulmv1.StatusReply) {
-	for _, x := range status.GetWaits() {
-		if x.GetKind() != string(diagnosis.KindNodeConnections) || time.Duration(x.GetAgeMs())*ms < noticeTime || w.defects.has(status.GetServer()) {
-			continue
-		}
-		w.hit("blocked node repaired")
-		w.repair(func(d *defect) bool { return d.isolates && slices.Contains(d.at, x.GetNode()) })
-	}
-}
-
-// repairSlowMaster follows limitations.md: a master does not hand over for its own slow link. The operator repairs only a link that
-// the status has been naming for a minute, and that is slower than networking.md allows.
-func (w *room) repairSlowMaster(status *gulmv1.StatusReply) {
-	name, named := status.GetServer(), &w.operator.slowMaster
-	named.nextRound()
-	isNamed := slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool { return x.GetKind() == string(diagnosis.KindNetworkSlow) })
-	isTooSlow := func(d *defect) bool { return d.roundTrip > w.expiry()/6 && slices.Equal(d.at, []string{name}) }
-	if isNamed && named.outlasts(time.Minute, name) && slices.ContainsFunc(w.defects.list(), isTooSlow) {
-		w.hit("slow master repaired")
-		w.repair(isTooSlow)
-	}
-}
-
-// repairSocket lets the applications of a node reach their daemon again, when the status has been saying that a view waits for them.
-// They cannot unlock either, so a warning that has named the node for a minute is reason enough if requests wait.
-func (w *room) repairSocket(status *gulmv1.StatusReply) {
-	requestsWait := slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool { return x.GetKind() == string(diagnosis.KindContention) })
-	warnings := &w.operator.settingsWarnings
-	warnings.nextRound()
-	for _, x := range status.GetWaits() {
-		if x.GetKind() == string(diagnosis.KindNodeSettings) && warnings.outlasts(time.Minute, x.GetNode()) && requestsWait && w.defects.include("socket denied") {
-			w.repair(func(d *defect) bool { return d.what == "socket denied" && d.at[0] == x.GetNode() })
-		}
-		if x.GetKind() == string(diagnosis.KindMembers) && time.Duration(x.GetAgeMs())*ms > noticeTime && w.defects.include("socket denied") {
-			w.repair(func(d *defect) bool {
-				return d.what == "socket denied" && strings.Contains(x.GetText(), "node "+d.at[0])
-			})
-		}
-	}
-}
-
-// repairFenceRoute follows limitations.md: a master whose fences fail hands over to no machine that is to be fenced.
-func (w *room) repairFenceRoute(status *gulmv1.StatusReply) {
-	heirs, hasFailed := slices.DeleteFunc(slices.Clone(w.servers), w.defects.has), false
-	for _, n := range status.GetNodes() {
-		if n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED {
-			heirs, hasFailed = without(heirs, n.GetName()), hasFailed || n.GetFence().GetRounds() > 3
-		}
-	}
-	if len(heirs) == 0 && hasFailed && w.defects.include("no fence route") {
-		w.hit("fence route repaired")
-		w.repair(func(d *defect) bool { return d.what == "no fence route" && d.at[0] == status.GetServer() })
-	}
-}
-
-// stopRetries acknowledges the earlier fence of a running node whose power-on keeps failing. The status does not ask to switch it off.
-func (w *room) stopRetries(status *gulmv1.StatusReply) {
-	for _, x := range status.GetWaits() {
-		if !w.eager || x.GetKind() != string(diagnosis.KindFeedOff) {
-			continue
-		}
-		for _, n := range status.GetNodes() {
-			if n.GetName() == x.GetNode() {
-				w.hit("power-on given up")
-				w.acknowledgeFailure(n.GetName(), n.GetFence().GetIncarnation())
-			}
-		}
-	}
-}
-
-var (
-	ackCommand  = regexp.MustCompile(`gulm_tool ack (\w+)`)
-	unfenceable = regexp.MustCompile(`node (\w+) cannot be fenced now`)
-	untrusted   = regexp.MustCompile(`if (\w+) has rebooted, it cannot report`)
-)
-
-// advisedAcks returns the machines that the diagnosis tells an eager operator to switch off and acknowledge.
-func (w *room) advisedAcks(status *gulmv1.StatusReply) map[string]bool {
-	if !w.eager {
-		return nil
-	}
-	names := map[string]bool{}
-	for _, p := range diagnosis.New([]diagnosis.Answer{{Name: status.GetServer(), Status: status}}).All(time.Now()) {
-		if p.Kind == diagnosis.KindFeedOff { // see stopRetries
-			continue
-		}
-		for _, match := range ackCommand.FindAllStringSubmatch(fmt.Sprint(p.Title, " ", p.Steps), -1) {
-			names[match[1]] = true
-		}
-	}
-	// The advice is to start such a node, or else to acknowledge it.
-	for _, match := range unfenceable.FindAllStringSubmatch(fmt.Sprint(status.GetWaitingFor()), -1) {
-		names[match[1]] = names[match[1]] || w.defects.has(match[1]) || w.staysOff(match[1])
-	}
-	for _, match := range untrusted.FindAllStringSubmatch(fmt.Sprint(status.GetWaitingFor()), -1) {
-		if m := w.live(match[1]); m != nil && m.incarnation.Load() == 0 { // this boot has never logged in
-			names[match[1]] = true
-		}
-	}
-	return names
-}
-
-// reset switches a machine off and acknowledges that. If quorum needs the machine, its reboot must suffice, unless the
-// servers know no earlier boot with which they could compare it, or no node daemon logs in there.
-func (w *room) reset(n *gulmv1.Node) {
-	name, p := n.GetName(), &w.power
-	if locked(&p.mu, func() bool { return name == p.forgetful }) {
-		return
-	}
-	if n.GetAwaitsOperator() && n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED {
-		w.hit("manual locks released")
-		w.acknowledgeFailure(name, n.GetFence().GetIncarnation())
-		return
-	}
-	provesReboot := n.GetBootId() != "" && !w.distrustsReboots && !w.virtual && slices.Contains(w.nodes, name)
-	if master := w.cluster.Server(w.cluster.Master()); master != nil {
-		master.View(func(st *servertest.State) { provesReboot = provesReboot && !st.LoginPresumed(name) })
-	}
-	if n.GetNeededForQuorum() && !provesReboot && w.operator.rebooted[name] == n.GetIncarnation() {
-		w.acknowledge(name)
-		return
-	}
-	w.operator.rebooted[name] = n.GetIncarnation()
-	defer p.hold(name)()
-	w.fence(name, "the operator")
-	if n.GetNeededForQuorum() {
-		w.operator.costQuorum = true
-	} else {
-		w.acknowledge(name)
-	}
-}
-
-func (w *room) acknowledge(name string) { w.acknowledgeFailure(name, 0) }
-
-// acknowledgeFailure takes 0 for whichever incarnation has failed.
-func (w *room) acknowledgeFailure(name string, incarnation uint64) {
-	w.operator.mu.Lock()
-	w.operator.acknowledged[name] = time.Now().Add(callLimit)
-	w.operator.mu.Unlock()
-	req := &gulmv1.AcknowledgeFenceRequest{Node: name, Incarnation: incarnation, Operator: "operator"}
-	_, err := callMaster(w, gulmv1.AdminServiceClient.AcknowledgeFence, req)
-	w.log.Info("operator acknowledges", "machine", name, "err", err)
 }
 
 func (w *room) isAcknowledged(name string, since time.Time) bool {
@@ -530,6 +289,14 @@ func (w *room) fence(name, by string) {
 	w.powerOff(name, time.Second)
 }
 
+// nodeIn returns nil if the status has no such node.
+func nodeIn(status *gulmv1.StatusReply, name string) *gulmv1.Node {
+	if i := slices.IndexFunc(status.GetNodes(), func(n *gulmv1.Node) bool { return n.GetName() == name }); i >= 0 {
+		return status.GetNodes()[i]
+	}
+	return nil
+}
+
 // watchDead checks that the locks of dead machines move in time, lets those boot whose locks have, and reports whether none is left.
 func (w *room) watchDead(status *gulmv1.StatusReply, failover bool) bool {
 	p, left := &w.power, 0
@@ -538,10 +305,7 @@ func (w *room) watchDead(status *gulmv1.StatusReply, failover bool) bool {
 		if d == nil {
 			continue
 		}
-		var n *gulmv1.Node
-		if i := slices.IndexFunc(status.GetNodes(), func(n *gulmv1.Node) bool { return n.GetName() == name }); i >= 0 {
-			n = status.GetNodes()[i]
-		}
+		n := nodeIn(status, name)
 		kept := w.keptFor(status, n)
 		if kept == "" && !status.GetInDoubt() && w.checkFailureEvent(d.machine) {
 			w.hit("locks of a dead machine moved")

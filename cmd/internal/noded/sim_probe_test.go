@@ -53,6 +53,9 @@ func (w *room) probe(m *machine) {
 			if time.Since(explainedAt) > falseWellLimit+w.longestExpiry()-w.expiry() {
 				w.stuck("the status has named no problem for %v, while %s could not run a job", falseWellLimit, m.name)
 			}
+			if time.Since(began) > harmlessJobLimit/2 && !w.harm.possible.Load() {
+				w.callOperator()
+			}
 			if time.Since(began) > harmlessJobLimit && !w.harm.possible.Load() {
 				w.stuck("%s has run no job for %v, after a fault that must be harmless", m.name, harmlessJobLimit)
 			}

@@ -121,6 +121,7 @@ func (w *room) play(steps []step) {
 	}
 	w.running.Go(w.keepPowered)
 	w.running.Go(w.operate)
+	w.running.Go(w.followAdvice)
 	w.running.Go(w.checkAdvice)
 	w.running.Go(w.probeNodes)
 	w.running.Go(w.watchOutlets)
@@ -231,7 +232,8 @@ func (w *room) within(limit time.Duration, ok func() bool) bool {
 
 // await fails the test unless ok becomes true. It does not wait for a cluster that is known to be broken.
 func (w *room) await(what string, ok func() bool) {
-	if !w.within(deckLimit, func() bool { return w.isBroken() || ok() }) {
+	call := w.callLater()
+	if !w.within(deckLimit, func() bool { call(); return w.isBroken() || ok() }) {
 		w.stuck("waited %v in vain for %s", deckLimit, what)
 	}
 }

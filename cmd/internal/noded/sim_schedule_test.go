@@ -46,7 +46,7 @@ type layout struct {
 	numbered bool
 	// withSpare: the spare node is configured from the start.
 	withSpare bool
-	// eager: the operator follows any advice to acknowledge a machine, and not only if the servers need help.
+	// eager: the operator also follows the advice to acknowledge a machine where that is only one of several ways.
 	eager bool
 	// waitsForPause: the operator gives an automatic pause of fencing time to end by itself.
 	waitsForPause bool

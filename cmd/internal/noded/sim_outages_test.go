@@ -1,0 +1,138 @@
+//go:build e2e
+
+package noded
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/servertest"
+)
+
+// This file is the list of the known outages: those in which a sound majority of the lock servers waits for an operator. Whoever
+// repairs one deletes its excuse, and moves its schedules to fixedSchedules.
+
+// outageSchedules each need the excuse that they name.
+var outageSchedules = []struct {
+	name, excuse string
+	schedule     schedule
+}{
+	{"a blocked master cannot give a rebooted server its vote", "master cannot connect", schedule{2, layout{lockServers: 3, lease: 4000 * ms}, []step{
+		{what: "lock", node: "n1", patient: true, pause: 2000 * ms},
+		{what: "machine off", node: "n1", at: atStandby, length: 1000 * ms},
+		{what: "new connections blocked", node: "n1", at: atMaster, pause: 2000 * ms},
+		{what: "power cycle", node: "n2"},
+	}}},
+	{"a node opens no connections after that for its heartbeats", "node cannot connect", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
+		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 1000 * ms},
+		{what: "disk full", at: "lk1", length: 8000 * ms, pause: 100 * ms},
+		{what: "server stopped", at: "lk1", length: 500 * ms, pause: 6000 * ms},
+		{what: "new connections blocked", at: "n1", pause: 50000 * ms},
+	}}},
+	{"only machines that are to be fenced reach the switch", "master cannot fence", schedule{161001015, layout{
+		lockServers: 3, combined: true, distrustsReboots: true, lease: 4000 * ms,
+	}, []step{
+		{what: "locks on all nodes", node: "lk2", choices: 502940, patient: true, pause: 2000 * ms},
+		{what: "no fence route", node: "lk3", at: "lk3", patient: true},
+		{what: "outage", node: "n1", choices: 318954, patient: true, last: true},
+	}}},
+}
+
+func TestSimulation_knownOutages(t *testing.T) {
+	for _, o := range outageSchedules {
+		t.Run(o.name, func(t *testing.T) { o.schedule.require(t, excuseEvent(standstill, o.excuse)) })
+	}
+}
+
+// outageSigns recognize them. Each is asked about each defect, whose first machine gets the excuse.
+var outageSigns = []struct {
+	excuse  string
+	defects []string
+	applies func(w *room, d *defect) bool
+}{
+	{"master cannot connect", []string{"new connections blocked", "large packets dropped"}, func(w *room, d *defect) bool {
+		return d.at[0] == w.cluster.Master() && (w.isLoggedIn(d.at[0]) || w.successorLacksVote())
+	}},
+	{"master keeps crashing", []string{"server keeps crashing"}, func(w *room, _ *defect) bool { return w.mayLackTrustedMajority() }},
+	{"master's link is slow", []string{"links delayed"}, func(w *room, d *defect) bool {
+		return d.roundTrip > w.expiry()/6 && slices.Equal(d.at, []string{w.cluster.Master()})
+	}},
+	{"master cannot fence", []string{"no fence route"}, func(w *room, d *defect) bool {
+		status := locked(&w.operator.mu, func() *gulmv1.StatusReply { return w.operator.status })
+		return d.at[0] == status.GetServer() && !slices.ContainsFunc(w.servers, func(name string) bool {
+			return !w.defects.has(name) && nodeIn(status, name).GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED
+		})
+	}},
+	{"full disk wins elections", []string{"machine keeps rebooting"}, func(w *room, loop *defect) bool {
+		return slices.ContainsFunc(w.defects.list(), func(d *defect) bool { return d.what == "disk full" && slices.Equal(d.at, loop.at) })
+	}},
+	{"node cannot connect", networkDefects, func(w *room, d *defect) bool {
+		status := locked(&w.operator.mu, func() *gulmv1.StatusReply { return w.operator.status })
+		return d.isolates && slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool {
+			return x.GetKind() == string(diagnosis.KindNodeConnections) && slices.Contains(d.at, x.GetNode())
+		})
+	}},
+	{"node has no socket", []string{"socket denied"}, func(w *room, d *defect) bool {
+		m := w.live(d.at[0])
+		return m != nil && m.noSocket.Load()
+	}},
+}
+
+// knownOutage returns the excuse for a cluster that makes no progress, nil if it has none.
+func (w *room) knownOutage() *openExcuse {
+	for _, sign := range outageSigns {
+		for _, d := range w.defects.list() {
+			if slices.Contains(sign.defects, d.what) && len(d.at) > 0 && sign.applies(w, d) {
+				return &openExcuse{d.at[0], sign.excuse}
+			}
+		}
+	}
+	return nil
+}
+
+// successorLacksVote reports whether a running lock server has rebooted, or has not followed the master since its election.
+func (w *room) successorLacksVote() bool {
+	master := w.cluster.Server(w.cluster.Master())
+	return master != nil && slices.ContainsFunc(master.Status().Peers, func(p servertest.ReplicaPeerStatus) bool {
+		s := w.cluster.Server(p.Name)
+		return s != nil && (s.Status().Doubtful || !p.Self && !p.Counts)
+	})
+}
+
+// A wait calls the operator when it has lasted for helpTime, and again after each helpPause.
+const helpTime, helpPause = 70 * time.Second, 20 * time.Second
+
+// callLater returns a function that a wait calls in each round.
+func (w *room) callLater() func() {
+	next := time.Now().Add(helpTime)
+	return func() {
+		if time.Now().After(next) {
+			next = time.Now().Add(helpPause)
+			w.callOperator()
+		}
+	}
+}
+
+// callOperator is for a cluster that makes no progress. Only in a known outage may the operator repair a defect, and only one for
+// which the diagnosis has advice. Otherwise the wait goes on, and fails the test at its limit.
+func (w *room) callOperator() {
+	if e := w.knownOutage(); e != nil && w.repairAsAdvised() {
+		w.harm.possible.Store(true)
+		w.tolerates(e.machine, e.cause, true)
+	}
+}
+
+// checkResetIsNoProof is called when the operator has to acknowledge a machine that has been reset.
+func (w *room) checkResetIsNoProof(name string) {
+	status := locked(&w.operator.mu, func() *gulmv1.StatusReply { return w.operator.status })
+	provesReboot := nodeIn(status, name).GetBootId() != "" && !w.distrustsReboots && !w.virtual && slices.Contains(w.nodes, name)
+	if master := w.cluster.Server(w.cluster.Master()); master != nil {
+		master.View(func(st *servertest.State) { provesReboot = provesReboot && !st.LoginPresumed(name) })
+	}
+	if !w.tolerates(name, "reset proves nothing", !provesReboot || w.live(name) == nil || w.defects.has(name) || w.defects.disturb()) {
+		w.stuck("the operator has to acknowledge the reset of %s, although its reboot is a proof", name)
+	}
+}

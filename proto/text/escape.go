@@ -19,6 +19,10 @@ func ReplaceUnprintable(s string, by func(char string) string) string {
 	var out strings.Builder
 	copied := 0
 	for i := 0; i < len(s); {
+		if ' ' <= s[i] && s[i] <= '~' { // most text, which needs no tables
+			i++
+			continue
+		}
 		r, width := utf8.DecodeRuneInString(s[i:])
 		visible := unicode.IsPrint(r) || r == fullWidthSpace
 		if !visible || r == utf8.RuneError && width == 1 {

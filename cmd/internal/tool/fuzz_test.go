@@ -30,9 +30,10 @@ func FuzzHostAndOutput(f *testing.F) {
 		}
 
 		var again string
-		encoded, err := exactJSON(text)
-		if err != nil || json.Unmarshal(encoded, &again) != nil || utf8.ValidString(text) && again != text {
-			t.Errorf("it is encoded as %s, %v", encoded, err)
+		var encoded strings.Builder
+		err := writeJSON(&encoded, text, true)
+		if err != nil || json.Unmarshal([]byte(encoded.String()), &again) != nil || utf8.ValidString(text) && again != text {
+			t.Errorf("it is encoded as %s, %v", &encoded, err)
 		}
 	})
 }

@@ -1,16 +1,12 @@
 package tool
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -20,7 +16,6 @@ import (
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/text"
 )
 
 // Environment variables that are used if a flag is not given.
@@ -213,50 +208,4 @@ func (e *Env) reportError(program string, cmd *cobra.Command, err error) int {
 		fmt.Fprintf(e.Stderr, "what to do: %s\n", text)
 	}
 	return gulmerr.ExitCode(err)
-}
-
-// longNumber finds numbers of 16 digits or more in indented JSON.
-var longNumber = regexp.MustCompile(`(?m)( |^)(-?\d{16,})(,?)$`)
-
-// PrintJSON writes v to Stdout as one indented JSON object. Whole numbers above 2^53 become strings, since many
-// programs would round them.
-func (e *Env) PrintJSON(v any) error {
-	text, err := exactJSON(v)
-	if err == nil {
-		_, err = Verbatim(e.Stdout).Write(text)
-	}
-	return err
-}
-
-// PrintJSONLine is PrintJSON without indentation: one object on a line of its own.
-func (e *Env) PrintJSONLine(v any) error {
-	text, err := exactJSON(v)
-	if err != nil {
-		return err
-	}
-	var line bytes.Buffer
-	if err := json.Compact(&line, text); err != nil {
-		return err
-	}
-	line.WriteByte('\n')
-	_, err = Verbatim(e.Stdout).Write(line.Bytes())
-	return err
-}
-
-// exactJSON returns v as indented JSON without numbers that programs would round.
-func exactJSON(v any) ([]byte, error) {
-	var content bytes.Buffer
-	enc := json.NewEncoder(&content)
-	enc.SetIndent("", "  ")
-	enc.SetEscapeHTML(false)
-	if err := enc.Encode(v); err != nil {
-		return nil, err
-	}
-	return longNumber.ReplaceAllFunc(text.EscapeJSON(content.Bytes()), func(match []byte) []byte {
-		m := longNumber.FindSubmatch(match)
-		if n, err := strconv.ParseInt(string(m[2]), 10, 64); err == nil && n >= -1<<53 && n <= 1<<53 {
-			return match
-		}
-		return fmt.Appendf(nil, `%s"%s"%s`, m[1], m[2], m[3])
-	}), nil
 }

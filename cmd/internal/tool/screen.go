@@ -1,6 +1,7 @@
 package tool
 
 import (
+	"bufio"
 	"io"
 	"os"
 	"regexp"
@@ -70,9 +71,15 @@ func NewScreen(out io.Writer) *Screen {
 // Write writes text. It keeps none back, so that a question without a line feed is seen.
 func (s *Screen) Write(text []byte) (int, error) {
 	var folded strings.Builder
+	folded.Grow(len(text))
 	for line := range strings.Lines(s.printable(string(text))) {
 		body, ended := strings.CutSuffix(line, "\n")
-		s.column = fold(&folded, body, s.column, s.width, hanging(body, s.width))
+		if end := s.column + columns(body); end <= s.width {
+			folded.WriteString(body)
+			s.column = end
+		} else {
+			s.column = fold(&folded, body, s.column, s.width, hanging(body, s.width))
+		}
 		if ended {
 			folded.WriteByte('\n')
 			s.column = 0
@@ -110,6 +117,18 @@ func Verbatim(w io.Writer) io.Writer {
 	return w
 }
 
+// Buffered returns a writer like w for a long text. flush writes the rest, and returns the error of any write.
+func Buffered(w io.Writer) (buffered io.Writer, flush func() error) {
+	out := bufio.NewWriterSize(Verbatim(w), outputChunk)
+	s, ok := w.(*Screen)
+	if !ok {
+		return out, out.Flush
+	}
+	onBuffer := *s
+	onBuffer.out = out
+	return &onBuffer, out.Flush
+}
+
 // Paint returns text in a colour if w shows colours.
 func Paint(w io.Writer, c Colour, text string) string {
 	if s, ok := w.(*Screen); !ok || !s.coloured || c == "" || text == "" {
@@ -121,10 +140,6 @@ func Paint(w io.Writer, c Colour, text string) string {
 // fold appends a line, or the rest of one, that begins in a column, and returns the column after it. Further lines
 // begin in the column hang.
 func fold(out *strings.Builder, line string, column, width, hang int) int {
-	if column+columns(line) <= width {
-		out.WriteString(line)
-		return column + columns(line)
-	}
 	gap := 0 // spaces that are written before the next word
 	for i, word := range splitWords(line) {
 		if i > 0 {
@@ -205,6 +220,9 @@ func isProse(line string) bool { return line != "" && line[0] != ' ' }
 // columns returns how wide a text is, without its colours.
 func columns(text string) int {
 	n := utf8.RuneCountInString(text)
+	if strings.IndexByte(text, '\x1b') < 0 {
+		return n
+	}
 	for {
 		_, colour, found := strings.Cut(text, "\x1b[")
 		if !found {

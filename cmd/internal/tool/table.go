@@ -1,6 +1,7 @@
 package tool
 
 import (
+	"bytes"
 	"io"
 	"math"
 	"slices"
@@ -45,20 +46,24 @@ func Table(w io.Writer, indent string, rows [][]string, spare ...string) error {
 
 // Fields writes aligned labels and values. Unlike the rows of a table, a screen folds them.
 func Fields(w io.Writer, indent string, rows [][]string) error {
-	var text strings.Builder
+	text := make([]byte, 0, len(rows)*usualWidth)
 	widths := cellWidths(rows)
 	for n, row := range rows {
-		line := indent
+		text = append(text, indent...)
+		heading := n == 0 && isHeading(row)
 		for i, cell := range row {
-			colour := stateColours[cell]
-			if n == 0 && isHeading(row) {
-				colour = Bold
+			colour := Bold
+			if !heading {
+				colour = stateColours[cell]
 			}
-			line += Paint(w, colour, cell) + strings.Repeat(" ", widths[i]-columns(cell)+tableGap)
+			text = append(text, Paint(w, colour, cell)...)
+			for range widths[i] - columns(cell) + tableGap {
+				text = append(text, ' ')
+			}
 		}
-		text.WriteString(strings.TrimRight(line, " ") + "\n")
+		text = append(bytes.TrimRight(text, " "), '\n')
 	}
-	_, err := io.WriteString(w, text.String())
+	_, err := w.Write(text)
 	return err
 }
 
@@ -69,6 +74,7 @@ func isHeading(row []string) bool {
 // cellWidths returns the width of each column.
 func cellWidths(rows [][]string) (widths []int) {
 	for _, row := range rows {
+		widths = slices.Grow(widths, max(0, len(row)-len(widths)))
 		for i, cell := range row {
 			if i == len(widths) {
 				widths = append(widths, 0)

@@ -1,6 +1,8 @@
 package locks
 
 import (
+	"slices"
+
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 )
@@ -12,7 +14,11 @@ type lockIndex struct {
 }
 
 func indexLocks(r *gulmv1.Resource) lockIndex {
-	x := lockIndex{r, map[diagnosis.WaitKey]*gulmv1.Lock{}}
+	x := lockIndex{resource: r}
+	if !slices.ContainsFunc(r.GetLocks(), func(l *gulmv1.Lock) bool { return len(l.GetBlockers()) > 0 }) {
+		return x // as most are: nothing will be looked up
+	}
+	x.locks = map[diagnosis.WaitKey]*gulmv1.Lock{}
 	for _, l := range r.GetLocks() {
 		x.locks[diagnosis.WaitKeyOf(r, l)] = l
 	}

@@ -2,6 +2,7 @@
 package locks
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -123,11 +124,15 @@ func showLocks(ctx context.Context, env *tool.Env, req *gulmv1.LocksRequest) err
 	if err != nil {
 		return fmt.Errorf("list locks: %w", err)
 	}
+	return list.show(env)
+}
 
+func (l *List) show(env *tool.Env) error {
 	if env.JSON {
-		return env.PrintJSON(locksToJSON(list))
+		return env.PrintJSON(locksToJSON(l))
 	}
-	return printLocks(env.Stdout, list)
+	w, flush := tool.Buffered(env.Stdout)
+	return cmp.Or(printLocks(w, l), flush())
 }
 
 // Receive receives the list, which comes in several messages.
@@ -418,7 +423,7 @@ type lockJSON struct {
 
 func locksToJSON(list *List) JSON {
 	out := JSON{
-		Resources: []resourceJSON{}, RangeFiles: rangesToJSON(list.files), Truncated: list.truncated, LeftOut: list.leftOut,
+		Resources: make([]resourceJSON, 0, len(list.Resources)), RangeFiles: rangesToJSON(list.files), Truncated: list.truncated, LeftOut: list.leftOut,
 		Deadlocks: deadlocksToJSON(list.deadlocks), MoreDeadlocks: list.moreDeadlocks,
 		Missing: append([]string{}, list.missing...),
 	}

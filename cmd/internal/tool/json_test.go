@@ -1,0 +1,69 @@
+package tool
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+
+	"lock_gulmd/proto/text"
+)
+
+// TestWriteJSON_MatchesTheLibrary: apart from long numbers, the one pass gives what json.Encoder and text.EscapeJSON do.
+func TestWriteJSON_MatchesTheLibrary(t *testing.T) {
+	words := []string{"", `\`, `"`, `\"`, `a\\`, "{[,:]}", "<&>", "größe", "\x7f", "\x1b\u202e\u0085\U000e0041", "\xff", " 99999999999999999"}
+	long := make([]any, outputChunk/10)
+	for i := range long {
+		long[i] = map[string]any{words[i%len(words)]: []any{i, nil, true}}
+	}
+	for _, v := range []any{
+		nil, 7, -1.5e-300, 0.12345678901234567, "a",
+		[]int{},
+		struct{}{},
+		words, long, json.RawMessage(" [ 1, { } ] "),
+		map[string]any{"a": []any{[]int{}, map[string]int{}, []int{1, 2}}, "b": map[string]bool{"c": false}},
+	} {
+		for _, indent := range []string{"", "  "} {
+			var got, want bytes.Buffer
+			enc := json.NewEncoder(&want)
+			enc.SetEscapeHTML(false)
+			enc.SetIndent("", indent)
+			if err := errors.Join(enc.Encode(v), writeJSON(&got, v, indent != "")); err != nil || !bytes.Equal(got.Bytes(), text.EscapeJSON(want.Bytes())) {
+				t.Errorf("%v: got %.300s\nwant %.300s", err, &got, &want)
+			}
+		}
+	}
+}
+
+// limitedWriter counts the writes, and fails from the given one on.
+type limitedWriter struct{ writes, failsAt int }
+
+var errFull = errors.New("full")
+
+func (w *limitedWriter) Write(p []byte) (int, error) {
+	if w.writes++; w.writes >= w.failsAt {
+		return 0, errFull
+	}
+	return len(p), nil
+}
+
+func TestLongOutput_ReportsAFailedWrite(t *testing.T) {
+	lines := strings.Fields(strings.Repeat("line ", outputChunk))
+	for name, write := range map[string]func(*Env) error{
+		"json": func(e *Env) error { return e.PrintJSON(lines) },
+		"text": func(e *Env) error {
+			w, flush := Buffered(e.Stdout)
+			for _, line := range lines {
+				_, _ = w.Write([]byte(line + "\n"))
+			}
+			return flush()
+		},
+	} {
+		for failsAt, want := range map[int]error{1: errFull, 2: errFull, 100: nil} {
+			if err := write(&Env{Stdout: NewScreen(&limitedWriter{failsAt: failsAt})}); !errors.Is(err, want) {
+				t.Errorf("%s, if write %d fails: %v", name, failsAt, err)
+			}
+		}
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -32,9 +33,14 @@ type shared struct{ bench.Rival }
 
 func (shared) Close() error { return nil }
 
+// sharedEtcd is shared with all that compare looks for in etcd.
+type sharedEtcd struct{ *etcd }
+
+func (sharedEtcd) Close() error { return nil }
+
 func TestRivals(t *testing.T) {
 	proctest.Long(t)
-	for _, program := range []string{"etcd", "java", "redis-server"} {
+	for _, program := range []string{"etcd", "etcdctl", "python3", "java", "redis-server"} {
 		proctest.Need(t, program)
 	}
 	if _, err := os.Stat(zooKeeperJar); err != nil {
@@ -50,6 +56,7 @@ func TestRivals(t *testing.T) {
 		rivals[name] = rival
 		running.Rivals[name] = func(context.Context, string) (bench.Rival, error) { return shared{rival}, nil }
 	}
+	running.Rivals["etcd"] = func(context.Context, string) (bench.Rival, error) { return sharedEtcd{rivals["etcd"].(*etcd)}, nil }
 	for name, rival := range rivals {
 		t.Run(name+" excludes", func(t *testing.T) { testExcludes(t, rival) })
 	}
@@ -108,6 +115,14 @@ func testRedisSyncs(t *testing.T, r redlock) {
 
 // testCompare: only confirmed unlocks are set against a rival, and Redlock has no figure for a queue.
 func testCompare(t *testing.T, running bench.Extras) {
+	root, err := filepath.Abs("../../..")
+	must(t, err)
+	bin := t.TempDir()
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", root, "-o", bin, "./cmd/gulm_tool", "./cmd/gulm_noded").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+	t.Setenv("PYTHONPATH", filepath.Join(root, "deploy/examples"))
 	var out, errs bytes.Buffer
 	args := []string{"compare", "--json", "--rounds", "1", "--time", "1ms", "--failovers", "0", "--dir", t.TempDir()}
 	if code := bench.Main(args, nil, &out, &errs, running); code != 0 {
@@ -115,11 +130,17 @@ func testCompare(t *testing.T, running bench.Extras) {
 	}
 	var rows []bench.Row
 	must(t, json.Unmarshal(out.Bytes(), &rows))
-	var compared []string
+	var compared, timed []string
 	if idle := rows[len(rows)-1]; !strings.HasSuffix(idle.Measured, "% of a core") || len(idle.Rivals) != len(running.Rivals) {
 		t.Errorf("the last row is not the idle cost of all services: %+v", idle)
 	}
 	for _, row := range rows[:len(rows)-1] {
+		if row.Ratio != nil {
+			if timed = append(timed, strings.Fields(row.Work)[0]); row.Ratio.Median <= 0 || (row.Rivals["etcd"] == "") != strings.HasPrefix(row.Work, "locks") {
+				t.Errorf("%+v", row)
+			}
+			continue
+		}
 		if !strings.HasSuffix(row.Work, "UnlockWait") {
 			if row.Rival != "-" || len(row.Rivals) > 0 || strings.Contains(row.Measured+row.Target, " x") {
 				t.Errorf("a feature is compared with a rival: %+v", row)
@@ -134,6 +155,9 @@ func testCompare(t *testing.T, running bench.Extras) {
 			}
 		}
 		compared = append(compared, strings.Join(names[1:], " "))
+	}
+	if got, want := strings.Join(timed, " "), "leader change change lock hand-off locks"; got != want {
+		t.Errorf("the rows of times begin with %s, want %s", got, want)
 	}
 	const all = "etcd ZooKeeper Redlock, "
 	if got, want := strings.Join(compared, ", "), all+all+all+"etcd ZooKeeper"; got != want {

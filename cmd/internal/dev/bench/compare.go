@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -124,20 +125,37 @@ Every caller waits for its unlock, and has its own session up to 16. Rates are m
 A ratio divides lock_gulmd's rate by the fastest other service's, round by round: the median, with
 the minimum and maximum in brackets. Asynchronous unlock and local hand-off have rows of their own,
 without a ratio. The ratio of the idle servers' CPU time is to etcd's, and lower is better. Failover
-is compared with etcd only, whose client then retries after 100 ms.`
+is compared with etcd only, whose client then retries after 100 ms.
+
+With etcd, further rows compare times, so lower is better. They use mutual TLS, and the gulm_noded and
+gulm_tool in $PATH. --only selects among them, and --scale multiplies their inputs:
+
+  leader   until the last watcher sees a new leader, to etcd's Observe
+  python   a lock and unlock, to etcd over HTTP; needs deploy/examples in $PYTHONPATH
+  handoff  from one job to the next, to "etcdctl lock"; needs etcdctl in $PATH
+  listing  "gulm_tool locks --json", to its table`
 
 func compareCommand(env *tool.Env, extras Extras) *cobra.Command {
 	s := suite{extent: usualExtent, place: place{env: env, local: true}}
-	failovers := 0
+	failovers, timed := 0, duels{suite: &s, scale: 1}
 	cmd := &cobra.Command{
 		Use: "compare [SERVICE...]", Short: "Compare the lock servers with etcd, ZooKeeper and Redlock", Long: compareLong,
 		Example: "  gulm_bench compare etcd redlock --rounds 10", Args: cobra.OnlyValidArgs, ValidArgs: rivalNames,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			if s.rounds < 1 || s.slice <= 0 || failovers < 0 {
-				return tool.Usage("--rounds and --time must be positive, and --failovers not negative")
+			if s.rounds < 1 || s.slice <= 0 || timed.scale < 1 || failovers < 0 {
+				return tool.Usage("--rounds, --time and --scale must be positive, and --failovers not negative")
 			}
-			if len(names) == 0 {
-				names = rivalNames
+			parts := []func(context.Context) error{s.runContests, s.runFeatures, timed.run, s.runIdle, s.runOutages}
+			switch {
+			case cmd.Flags().Changed("only"):
+				if err := checkOnly(timed.chosen, names); err != nil {
+					return err
+				}
+				names, parts = []string{duelRival}, []func(context.Context) error{timed.run}
+			case len(names) == 0:
+				names, timed.chosen = rivalNames, duelNames
+			case slices.Contains(names, duelRival):
+				timed.chosen = duelNames
 			}
 			var rivals []StartRival
 			for i, name := range names {
@@ -149,8 +167,11 @@ func compareCommand(env *tool.Env, extras Extras) *cobra.Command {
 			if extras.Rivals == nil {
 				return errNoExtras
 			}
+			if err := timed.check(cmd.Context()); err != nil {
+				return err
+			}
 			s.kills, s.others = failovers, failovers
-			if err := s.run(cmd.Context(), rivals, s.runContests, s.runFeatures, s.runIdle, s.runOutages); err != nil {
+			if err := s.run(cmd.Context(), rivals, parts...); err != nil {
 				return err
 			}
 			return show(env, s.rows, s.print)
@@ -159,6 +180,9 @@ func compareCommand(env *tool.Env, extras Extras) *cobra.Command {
 	cmd.Flags().IntVar(&s.rounds, "rounds", s.rounds, "`NUMBER` of rounds per service and workload")
 	settings.DurationVar(cmd.Flags(), &s.slice, "time", s.slice, "duration `D` of a round")
 	cmd.Flags().IntVar(&failovers, "failovers", failovers, "also measure `NUMBER` failovers per service and kind of fault")
+	cmd.Flags().StringSliceVar(&timed.chosen, "only", nil, "measure only these `ROWS`, separated by commas: "+strings.Join(duelNames, ", "))
+	cmd.Flags().IntVar(&timed.scale, "scale", timed.scale, "`FACTOR` for the watchers, names, jobs and locks of those rows")
+	cmd.MarkFlagsMutuallyExclusive("only", "failovers")
 	cmd.Flags().StringVar(&s.dir, "dir", "", "directory `DIR` for the servers' data (default: the temporary directory)")
 	return cmd
 }

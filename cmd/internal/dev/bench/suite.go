@@ -39,6 +39,8 @@ type Row struct {
 	Rivals map[string]string `json:"rivals,omitempty"`
 	// Services are the figures of a compared workload, lock_gulmd's first.
 	Services []Figure `json:"services,omitempty"`
+	// Ratio is that of a row of times, where lower is better.
+	Ratio *Ratio `json:"ratio,omitempty"`
 }
 
 // suite measures one row after the other.

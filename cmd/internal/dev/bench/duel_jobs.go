@@ -1,0 +1,217 @@
+package bench
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/tool"
+)
+
+// toolBinary runs jobs and lists locks.
+const toolBinary = "gulm_tool"
+
+// The inputs at scale 1.
+const (
+	pythonPairs = 40
+	waitingJobs = 8
+	listedLocks = 20_000
+)
+
+const (
+	// jobTime is long enough for each job to be set up. One that ends at once would hide that cost.
+	jobTime = 70 * time.Millisecond
+	// listedResources is how many resources a lock server lists at most. Further locks share them.
+	listedResources = 100_000
+)
+
+// pythonLoop prints the median milliseconds of some pairs.
+const pythonLoop = `
+import statistics, time
+times = []
+for i in range(%d):
+    began = time.perf_counter()
+    pair("row" + str(i))
+    times.append(time.perf_counter() - began)
+print(1000 * statistics.median(times))
+`
+
+func countOf(n int, noun string) string { return tool.Count(uint64(n), noun) }
+
+// python measures a lock and unlock from a Python program.
+func (d *duels) python(ctx context.Context) error {
+	pairs := pythonPairs * d.scale
+	return d.against(ctx, "lock and unlock from Python, "+countOf(pairs, "name"), "1.25", func(service JobService) side {
+		return func(ctx context.Context) (float64, error) {
+			printed, err := output(service.Python(ctx, fmt.Sprintf(pythonLoop, pairs)))
+			if err != nil {
+				return 0, err
+			}
+			return strconv.ParseFloat(strings.TrimSpace(printed), 64)
+		}
+	})
+}
+
+// handOffs measures the time that a lock spends between two jobs.
+func (d *duels) handOffs(ctx context.Context) error {
+	jobs := waitingJobs * d.scale
+	return d.against(ctx, fmt.Sprintf("hand-off between %d jobs of %s", jobs, inUnits(milliseconds(jobTime))), "2", func(service JobService) side {
+		return func(ctx context.Context) (float64, error) { return d.drainQueue(ctx, service, jobs) }
+	})
+}
+
+// drainQueue queues jobs behind a leader. It returns the time from its resignation to the last exit, per job and without the work.
+func (d *duels) drainQueue(ctx context.Context, service JobService, jobs int) (float64, error) {
+	const name = "queue"
+	var began time.Time
+	all, ctx := errgroup.WithContext(ctx)
+	all.Go(func() error {
+		var queued error
+		err := service.Lead(ctx, name, "first", func() {
+			for number := range jobs {
+				all.Go(func() error {
+					_, err := output(service.Job(ctx, name, number, "sleep", fmt.Sprint(jobTime.Seconds())))
+					return err
+				})
+			}
+			queued = d.awaitWaiting(ctx, service, name, jobs)
+			began = time.Now()
+		})
+		return errors.Join(queued, err)
+	})
+	err := all.Wait()
+	return milliseconds(time.Since(began)/time.Duration(jobs) - jobTime), err
+}
+
+// listing measures "gulm_tool locks --json" against the same list as a table.
+func (d *duels) listing(ctx context.Context) (err error) {
+	count := listedLocks * d.scale
+	space, err := (&gulm{config: d.own.daemonLogin}).login(ctx, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, (&gulmSession{space: space}).Close(ctx)) }()
+	err = parallel(count, 256, func(i int) error {
+		_, err := space.Lock(ctx, "lock"+strconv.Itoa(i%listedResources), client.PR)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("take the locks to list: %w", err)
+	}
+
+	path := d.own.Path("listing")
+	asJSON := d.own.list(path, "--json")
+	if _, err := asJSON(ctx); err != nil {
+		return err
+	}
+	if err := checkListed(path, count); err != nil {
+		return err
+	}
+	row, table, err := duelRow(ctx, "locks --json, to the table, "+thousands(float64(count))+" locks", "2", d.rounds, asJSON, d.own.list(path))
+	if err != nil {
+		return err
+	}
+	row.Measured += "; the table " + table
+	d.add(row)
+	return nil
+}
+
+// checkListed returns an error unless a file of "gulm_tool locks --json" has so many locks.
+func checkListed(path string, want int) error {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	var list struct {
+		Resources []struct {
+			Locks []struct{} `json:"locks"`
+		} `json:"resources"`
+	}
+	if err := json.Unmarshal(content, &list); err != nil {
+		return err
+	}
+	listed := 0
+	for _, r := range list.Resources {
+		listed += len(r.Locks)
+	}
+	if listed != want {
+		return fmt.Errorf("%s lists %d of %d locks", toolBinary, listed, want)
+	}
+	return nil
+}
+
+// installedJobs is lock_gulmd as a JobService, through its node daemons.
+type installedJobs struct{ *localServers }
+
+// Lead implements JobService.
+func (j installedJobs) Lead(ctx context.Context, name, value string, lead func()) error {
+	return client.Lead(ctx, name, func(context.Context, uint64) error {
+		lead()
+		return nil
+	}, client.WithConfig(j.daemonLogin(0)), client.WithAnnounce(value))
+}
+
+// Watch implements JobService.
+func (j installedJobs) Watch(ctx context.Context, name string, number int, saw func(value string)) error {
+	for leader, err := range client.WatchLeader(ctx, name, client.WithConfig(j.daemonLogin(1+number))) {
+		if err != nil {
+			return err
+		}
+		saw(leader.Value)
+	}
+	return nil
+}
+
+// command returns a command on the node with index i.
+func (j installedJobs) command(ctx context.Context, i int, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env = append(os.Environ(), "GULM_SOCKET="+j.daemonLogin(i).Socket)
+	return cmd
+}
+
+// Job implements JobService.
+func (j installedJobs) Job(ctx context.Context, name string, number int, argv ...string) *exec.Cmd {
+	return j.command(ctx, number, toolBinary, append([]string{"run", "--lock", name, "--"}, argv...)...)
+}
+
+// Waiting implements JobService. Only one lock is contended at a time.
+func (j installedJobs) Waiting(ctx context.Context, _ string) (int, error) {
+	status, err := j.MasterStatus(ctx)
+	return int(status.GetWaiters()), err
+}
+
+// Python implements JobService with the helper of deploy/examples.
+func (j installedJobs) Python(ctx context.Context, script string) *exec.Cmd {
+	const pair = `
+from gulm_lock import gulm_lock
+def pair(name):
+    with gulm_lock(name) as lock:
+        lock.check()
+`
+	return j.command(ctx, 0, "python3", "-B", "-c", pair+script)
+}
+
+// list returns the side that writes all locks to a file.
+func (j installedJobs) list(path string, flags ...string) side {
+	return func(ctx context.Context) (float64, error) {
+		file, err := os.Create(path)
+		if err != nil {
+			return 0, err
+		}
+		args := append(j.ToolArgs(), "--timeout", roundLimit.String(), "locks", "--limit", "0")
+		cmd := exec.CommandContext(ctx, toolBinary, append(args, flags...)...)
+		cmd.Stdout = file
+		began := time.Now()
+		_, err = output(cmd)
+		return milliseconds(time.Since(began)), errors.Join(err, file.Close())
+	}
+}

@@ -1,0 +1,169 @@
+package bench
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	// An address is a small value. No leader can announce more than maxValueBytes.
+	smallValueBytes, largeValueBytes, maxValueBytes = 16, 400, 512
+	// vacanciesPerRound share the time of a round. A round's result is the median of these, or of changesPerRound.
+	vacanciesPerRound, changesPerRound = 3, 7
+)
+
+// leaders measures how long the last watcher takes to see a new leader.
+func (d *duels) leaders(ctx context.Context) error {
+	for i, c := range []struct {
+		work            string
+		watchers, bytes int
+		round           func(*duels, context.Context, *election) (float64, error)
+	}{
+		{"leader after a vacancy", d.scale, smallValueBytes, (*duels).vacancies},
+		{"change of leader", d.scale, min(largeValueBytes*d.scale, maxValueBytes), (*duels).changes},
+		{"change of leader", 100 * d.scale, smallValueBytes, (*duels).changes},
+	} {
+		watching, stop := context.WithCancel(ctx)
+		all, watching := errgroup.WithContext(watching)
+		work := fmt.Sprintf("%s, %d bytes, seen by %s", c.work, c.bytes, countOf(c.watchers, "watcher"))
+		err := d.against(watching, work, "2", func(service JobService) side {
+			e := &election{JobService: service, name: "election" + strconv.Itoa(i), watchers: c.watchers, bytes: c.bytes, all: all, ctx: watching}
+			e.watch()
+			return func(ctx context.Context) (float64, error) { return c.round(d, ctx, e) }
+		})
+		cause := context.Cause(watching) // of a watcher or a candidate that has failed
+		stop()
+		_ = all.Wait() // the others only report that they were stopped
+		if cause != nil {
+			return fmt.Errorf("%s: %w", work, cause)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// vacancies times the way from the start of the only candidate.
+func (d *duels) vacancies(ctx context.Context, e *election) (float64, error) {
+	times := make([]float64, 0, vacanciesPerRound)
+	leader := e.stand()
+	if err := leader.awaitSeen(ctx); err != nil {
+		return 0, err
+	}
+	for range vacanciesPerRound {
+		leader.resignAndWait()
+		if err := sleep(ctx, d.slice/vacanciesPerRound); err != nil {
+			return 0, err
+		}
+		began := time.Now()
+		leader = e.stand()
+		if err := leader.awaitSeen(ctx); err != nil {
+			return 0, err
+		}
+		times = append(times, milliseconds(time.Since(began)))
+	}
+	leader.resignAndWait()
+	return median(times), nil
+}
+
+// changes times the way from the resignation of a leader whose successor is waiting.
+func (d *duels) changes(ctx context.Context, e *election) (float64, error) {
+	times := make([]float64, 0, changesPerRound)
+	leader := e.stand()
+	if err := leader.awaitSeen(ctx); err != nil {
+		return 0, err
+	}
+	for range changesPerRound {
+		next := e.stand()
+		if err := d.awaitWaiting(ctx, e, e.name, 1); err != nil {
+			return 0, err
+		}
+		began := time.Now()
+		close(leader.resign)
+		if err := next.awaitSeen(ctx); err != nil {
+			return 0, err
+		}
+		times = append(times, milliseconds(time.Since(began)))
+		leader = next
+	}
+	leader.resignAndWait()
+	return median(times), nil
+}
+
+// election has the watchers and candidates of one service.
+type election struct {
+	JobService
+	name            string
+	watchers, bytes int
+	// all runs the watchers and candidates. They end with ctx.
+	all *errgroup.Group
+	ctx context.Context
+
+	stood      int
+	candidates sync.Map // by value
+}
+
+// candidate stands in an election once.
+type candidate struct {
+	// unseenBy counts the watchers that have not seen it lead. seen is closed at 0.
+	unseenBy            atomic.Int64
+	seen, resign, ended chan struct{}
+}
+
+// watch starts the watchers.
+func (e *election) watch() {
+	for number := range e.watchers {
+		e.all.Go(func() error {
+			var last *candidate // a service may repeat a value
+			return e.Watch(e.ctx, e.name, number, func(value string) {
+				found, _ := e.candidates.Load(value)
+				if c, ok := found.(*candidate); ok && c != last {
+					last = c
+					if c.unseenBy.Add(-1) == 0 {
+						close(c.seen)
+					}
+				}
+			})
+		})
+	}
+}
+
+// stand starts a candidate with a value of its own.
+func (e *election) stand() *candidate {
+	e.stood++
+	value := strconv.Itoa(e.stood)
+	value += strings.Repeat("v", e.bytes-len(value))
+	c := &candidate{seen: make(chan struct{}), resign: make(chan struct{}), ended: make(chan struct{})}
+	c.unseenBy.Store(int64(e.watchers))
+	e.candidates.Store(value, c)
+	e.all.Go(func() error {
+		defer close(c.ended)
+		return e.Lead(e.ctx, e.name, value, func() { _ = await(e.ctx, c.resign) })
+	})
+	return c
+}
+
+func (c *candidate) awaitSeen(ctx context.Context) error { return await(ctx, c.seen) }
+
+func (c *candidate) resignAndWait() {
+	close(c.resign)
+	<-c.ended
+}
+
+// await waits until a channel is closed.
+func await(ctx context.Context, closed <-chan struct{}) error {
+	select {
+	case <-closed:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

@@ -28,7 +28,9 @@ func jobResources() (all []*gulmv1.Resource) {
 	for i, name := range names.Slots("uplink", 3) {
 		add("jobs", name, lockOf(uint64(i+1), granted, ex, ex), 4, 5).Locks[0].Retained = i == 2
 	}
-	add("services", "db", lockOf(6, granted, ex, ex), 7, 8)
+	for _, l := range add("services", "db", lockOf(6, granted, ex, ex), 7, 8).GetLocks() {
+		l.Announced = l.GetNode() + ":5432\x1b[2J"
+	}
 	add("jobs", "index", lockOf(9, granted, pr, pr))
 	add("app", "row", lockOf(10, granted, ex, ex)).Job = false
 	return all

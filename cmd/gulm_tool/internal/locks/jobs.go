@@ -29,6 +29,7 @@ func (l *List) printJobs(w io.Writer, r *gulmv1.Resource) error {
 		{"AGE", "", func(x *gulmv1.Lock) string { return tool.Ago(x.GetAgeMs()) }},
 		{"TOKEN", "", token},
 		{"PROCESS", "", l.program},
+		{"VALUE", "-", func(x *gulmv1.Lock) string { return tool.Line(leaderValue(x)) }},
 		{"NOTE", "", holderNote},
 	}
 	rows := make([][]string, 1+len(r.GetLocks()))
@@ -46,6 +47,14 @@ func (l *List) printJobs(w io.Writer, r *gulmv1.Resource) error {
 
 func (l *List) stateOfJob(x *gulmv1.Lock) diagnosis.JobState {
 	return diagnosis.StateOfJob(x, l.sessions[x.GetSession()])
+}
+
+// leaderValue returns what a leader announces. That of a standby is left out, since no follower sees it yet.
+func leaderValue(x *gulmv1.Lock) string {
+	if x.GetQueue() == gulmv1.Queue_QUEUE_WAITING {
+		return ""
+	}
+	return x.GetAnnounced()
 }
 
 // slotWords lists the slots of a job. It has several only if it was stopped while it waited.

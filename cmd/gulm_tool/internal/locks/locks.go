@@ -40,7 +40,8 @@ bytes and are therefore quoted. A lock is identified as NODE/SESSION/LOCK. A wai
 conflicting holder is queued behind earlier requests.
 
 Each job has one line, whatever its slots. It is running, waiting, finished (only its minimum hold
-keeps the lock) or retained (its node has failed). Waiting jobs are in the order of the queue.
+keeps the lock) or retained (its node has failed). Waiting jobs are in the order of the queue. A
+leader has the value that it announces.
 
 Byte-range locks follow, by file; their owners are identified as NODE/SESSION/NUMBER. With
 --blocked, wait chains then follow each waiting request through locks and ranges to its root cause.
@@ -55,7 +56,8 @@ deadlocks (text, node, session, lock) and more_deadlocks. A resource has lockspa
 plain_name (not quoted; null unless it is UTF-8), name_hex, stands_for, policy, lease_ms and locks.
 A lock has id, node, session, lock, queue, granted, requested, token, age_ms, retained, blocked_by,
 behind, more_blockers, held_for, owner, timeout_ms, cached (possibly unused), process, pid and
-program (pid, user, on_end, stopped). That of a job also has job (its state) and slots.`,
+program (pid, user, on_end, stopped). That of a job also has job (its state) and slots, and that
+of a leader has value.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req.Prefix = []byte(prefix)
@@ -419,6 +421,8 @@ type lockJSON struct {
 	// Job is the state of a job. Slots are those that it holds, unless only the first slot is in use.
 	Job   diagnosis.JobState `json:"job,omitempty"`
 	Slots []int              `json:"slots,omitempty"`
+	// Value is what a leader announces.
+	Value string `json:"value,omitempty"`
 }
 
 func locksToJSON(list *List) JSON {
@@ -433,7 +437,7 @@ func locksToJSON(list *List) JSON {
 		for _, l := range r.GetLocks() {
 			entry := lockToJSON(index, l, list.sessions[l.GetSession()])
 			if ofJobs {
-				entry.Job, entry.Slots = list.stateOfJob(l), list.Slots(l)
+				entry.Job, entry.Slots, entry.Value = list.stateOfJob(l), list.Slots(l), leaderValue(l)
 			}
 			x.Locks = append(x.Locks, entry)
 		}

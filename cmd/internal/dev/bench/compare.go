@@ -127,8 +127,9 @@ the minimum and maximum in brackets. Asynchronous unlock and local hand-off have
 without a ratio. The ratio of the idle servers' CPU time is to etcd's, and lower is better. Failover
 is compared with etcd only, whose client then retries after 100 ms.
 
-With etcd, further rows compare times, so lower is better. They use mutual TLS, and the gulm_noded and
-gulm_tool in $PATH. --only selects among them, and --scale multiplies their inputs:
+With etcd, further rows compare times, so lower is better. They use mutual TLS, and take the
+binaries gulm_tool, gulm_noded and etcd from $PATH. --only selects among them, and --scale multiplies
+their inputs:
 
   leader   until the last watcher sees a new leader, to etcd's Observe
   python   a lock and unlock, to etcd over HTTP; needs deploy/examples in $PYTHONPATH

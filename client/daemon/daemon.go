@@ -20,6 +20,7 @@ type (
 	Option        = session.Option
 	Probe         = session.Probe
 	RegisteredJob = session.RegisteredJob
+	SessionPool   = session.SessionPool
 	SilentPeer    = session.SilentPeer
 	Status        = session.Status
 	Supervisor    = session.Supervisor
@@ -80,14 +81,15 @@ var (
 
 // Functions of package session.
 var (
-	Dial           = session.Dial
-	HasLogin       = session.HasLogin
-	HoldForParent  = session.HoldForParent
-	LogPosition    = session.LogPosition
-	RoundTripProbe = session.RoundTripProbe
-	Silence        = session.Silence
-	TLSIdentity    = session.TLSIdentity
-	WithNumber     = session.WithNumber
-	WithSupervisor = session.WithSupervisor
-	WithTimeout    = session.WithTimeout
+	Dial            = session.Dial
+	HasLogin        = session.HasLogin
+	HoldForParent   = session.HoldForParent
+	LogPosition     = session.LogPosition
+	RoundTripProbe  = session.RoundTripProbe
+	Silence         = session.Silence
+	TLSIdentity     = session.TLSIdentity
+	WithNumber      = session.WithNumber
+	WithSessionPool = session.WithSessionPool
+	WithSupervisor  = session.WithSupervisor
+	WithTimeout     = session.WithTimeout
 )

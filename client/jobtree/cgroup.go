@@ -268,6 +268,8 @@ func (j *Job) place(save func() error) error {
 	switch err := c.makeFor(j.UID); {
 	case err != nil:
 		return err
+	case c == home: // even a move to the same cgroup waits for the kernel
+		return nil
 	case j.OfParent:
 		return c.takeTree(j.Root)
 	case j.Root == j.Owner:

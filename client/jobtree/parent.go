@@ -159,10 +159,9 @@ func (r *Registry) ReleaseParent(login string) {
 		e.mu.Lock()
 		if e.OfParent && !e.Condemned && !e.over {
 			e.over, e.Released = true, true
-			if e.Cgroup != "" { // that stays while another job is below it, and so does the file
+			if !r.remove(e) { // the cgroup stays while another job is below it, and so does the file
 				_ = r.save(e) // as in with
 			}
-			r.remove(e)
 		}
 		e.mu.Unlock()
 	}

@@ -44,8 +44,33 @@ func procPath(pid int, file string) string { return "/proc/" + strconv.Itoa(pid)
 
 // readProc reads a file of a process.
 func readProc(pid int, file string) (string, error) {
-	text, err := os.ReadFile(procPath(pid, file))
+	text, err := readPlainly(procPath(pid, file))
 	return string(text), orGone(err)
+}
+
+// readPlainly is os.ReadFile with less than half of its system calls, which are most of the time that a job takes to start.
+func readPlainly(path string) ([]byte, error) {
+	const chunk = 2048
+	fd, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
+	for errors.Is(err, syscall.EINTR) {
+		fd, err = syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
+	}
+	if err != nil {
+		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
+	}
+	defer func() { _ = syscall.Close(fd) }() // nothing was written
+	for text := []byte(nil); ; {
+		text = slices.Grow(text, chunk)
+		switch n, err := syscall.Read(fd, text[len(text):cap(text)]); {
+		case errors.Is(err, syscall.EINTR):
+		case err != nil:
+			return text, &fs.PathError{Op: "read", Path: path, Err: err}
+		case n == 0:
+			return text, nil
+		default:
+			text = text[:len(text)+n]
+		}
+	}
 }
 
 // readStat returns errGone if there is no such process, not even a zombie.

@@ -47,7 +47,7 @@ type record struct {
 	Killed bool `json:"killed,omitempty"`
 	// Condemned: Condemn has returned it.
 	Condemned bool `json:"condemned,omitempty"`
-	// Released: ReleaseParent has ended it, and only its cgroup remains to be removed.
+	// Released: ReleaseParent has ended it, or it is that of Reserve. Only its cgroup remains to be removed.
 	Released bool `json:"released,omitempty"`
 }
 
@@ -98,6 +98,8 @@ type Registry struct {
 	jobs map[string]*entry
 	// byLogin has the same jobs, and no empty list.
 	byLogin map[string][]*entry
+	// reserved has what Reserve has made, by session. These are in neither of the other maps.
+	reserved map[string]*entry
 	// tends: a goroutine tends the jobs. It runs while there are any.
 	tends bool
 }
@@ -106,6 +108,7 @@ type Registry struct {
 // Files whose names begin with a dot are left to the caller.
 func Open(dir string, log *slog.Logger) (*Registry, error) {
 	r := &Registry{dir: dir, log: log, closed: make(chan struct{}), jobs: map[string]*entry{}, byLogin: map[string][]*entry{}, sharers: map[string]cgroup{}}
+	r.reserved = map[string]*entry{}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -228,11 +231,11 @@ func (e *entry) search(q *marked) *marked {
 }
 
 // Add records a job of some sessions before its command starts. deadline is for KillOverdue. Unless noCgroup says why not, it makes
-// a cgroup for the job. It returns why the job has none, "" if it has one or needs none.
+// a cgroup for the job, or gives it that of Reserve, which can change j.ID. It returns why the job has none, "" if it has one or needs none.
 func (r *Registry) Add(j *Job, logins []string, deadline time.Duration, noCgroup string) (string, error) {
 	e := &entry{record: record{Job: *j, Logins: logins, Deadline: deadline}, added: time.Now()}
 	var err error
-	if noCgroup == "" && !j.isAlone() {
+	if noCgroup == "" && !j.isAlone() && !r.useReserved(e) {
 		if err = r.place(e); err != nil && !IsTransient(err) {
 			noCgroup, err = err.Error(), nil
 		}
@@ -240,7 +243,7 @@ func (r *Registry) Add(j *Job, logins []string, deadline time.Duration, noCgroup
 	if err == nil {
 		err = r.save(e)
 	}
-	e.over = err != nil
+	j.ID, e.over = e.ID, err != nil
 	r.insert(e)
 	if last, now := r.warned.Load(), time.Now(); err == nil && noCgroup != "" && (last == nil || now.Sub(*last) > time.Hour) {
 		r.warned.Store(&now)
@@ -484,8 +487,9 @@ func (e *entry) rest(lookBegan time.Time) {
 	e.restUntil = time.Now().Add(min(restFactor*time.Since(lookBegan), maxRest))
 }
 
-// Clean removes what is left of the finished jobs of a session.
+// Clean removes what is left of the finished jobs of a session, and of Reserve.
 func (r *Registry) Clean(login string) {
+	r.unreserve(login)
 	for _, e := range r.of(login) {
 		e.mu.Lock()
 		r.remove(e)
@@ -493,10 +497,10 @@ func (r *Registry) Clean(login string) {
 	}
 }
 
-// remove removes a job if it is over, unless its cgroup must stay for now. The caller holds e.mu.
-func (r *Registry) remove(e *entry) {
+// remove removes a job if it is over, unless its cgroup must stay for now. It reports whether it has. The caller holds e.mu.
+func (r *Registry) remove(e *entry) bool {
 	if !e.over || e.Cgroup != "" && !r.removeCgroup(e) {
-		return
+		return false
 	}
 	_ = os.Remove(filepath.Join(r.dir, e.ID)) // else the next process finds the job over
 	r.mu.Lock()
@@ -507,6 +511,7 @@ func (r *Registry) remove(e *entry) {
 			delete(r.byLogin, login)
 		}
 	}
+	return true
 }
 
 func (r *Registry) removeCgroup(e *entry) bool {

@@ -108,6 +108,9 @@ func (j *Jobs) newTree(self jobtree.Process, cmd *exec.Cmd) (*jobtree.Job, error
 // ask makes a call to the node daemon, and repeats it while the daemon is away. It needs neither a master nor the session.
 func (j *Jobs) ask(ctx context.Context, call func(gulmv1.LocalServiceClient) error) error {
 	n := j.session
+	if err := n.askAttached(call); !errors.Is(err, gulmerr.ErrUnavailable) { // a new connection costs more than the call
+		return err
+	}
 	for pause := (route.Pauses{Min: jobPeriod, Max: killAnswer}); ; {
 		conn, err := n.Servers.Connect(route.Way{Addr: n.Socket})
 		if err != nil {
@@ -147,6 +150,7 @@ func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest) (reply *gulmv
 	n := j.session
 	why := "the application has no node daemon"
 	if n.Local {
+		n.awaitPrepared()
 		j.describe(req)
 		asking, cancel := context.WithTimeout(ctx, AnswerTimeout)
 		defer cancel()
@@ -216,7 +220,7 @@ func (j *Jobs) Become(ctx context.Context, env []string) (_ []string, undo func(
 	return env, undo, nil
 }
 
-// AddParent implements client.HoldForParent. The logout undoes it.
+// AddParent implements client.HoldForParent. The logout or ReleaseParent undoes it.
 func (j *Jobs) AddParent(ctx context.Context) error {
 	if !j.session.Local {
 		return gulmerr.New(gulmerr.ErrInvalid, "only a node daemon can track the parent process")

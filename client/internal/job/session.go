@@ -38,6 +38,8 @@ type Session struct {
 	cancelsHold atomic.Bool
 	// loggedOut tells Logout from Close, which releases nothing.
 	loggedOut atomic.Bool
+	// prepared is nil before Prepare, and is closed when its call has ended.
+	prepared atomic.Pointer[chan struct{}]
 }
 
 // Awaited reports whether the node daemon is to keep the session after its logout, until the jobs have ended.

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/transport"
 )
 
@@ -76,6 +77,16 @@ func (c *connection) stream(ctx context.Context, desc *grpc.StreamDesc, conn *gr
 
 // SetAttached records the link of the session's stream, nil for none.
 func (l *Locator) SetAttached(link *Link) { l.attached.Store(link) }
+
+// CallAttached makes a call on the connection of the session's stream. Without one the error is gulmerr.ErrUnavailable.
+func (l *Locator) CallAttached(call func(*grpc.ClientConn) error) error {
+	link := l.Attached()
+	if link == nil || !link.share() {
+		return gulmerr.ErrUnavailable
+	}
+	defer link.Release()
+	return gulmerr.FromStatus(call(link.Conn))
+}
 
 // Attached returns what SetAttached has recorded.
 func (l *Locator) Attached() *Link { return l.attached.Load() }

@@ -67,6 +67,9 @@ func HoldForParent(ctx context.Context) error {
 	return nil
 }
 
+// PrepareJob begins what Exec, or with parent HoldForParent, can do before the grant. It is for Supervisor.LoggedIn.
+func (n *Node) PrepareJob(parent bool) { n.jobs.Prepare(parent) }
+
 // Inherit prepares a command that is not started yet: if this program ends without Logout, its locks stay held until the process of the
 // command has ended, and all processes that it leaves behind.
 func (n *Node) Inherit(cmd *exec.Cmd) {
@@ -114,7 +117,14 @@ func (a *admission) run(ctx context.Context, r *run, work func(context.Context) 
 		if held.Err() != nil { // job may have noticed that before its context did
 			cancel(context.Cause(held))
 		}
+		reusable := false
+		if returned && err == nil {
+			reusable, err = r.releaseParent(ctx, commands)
+		}
 		commands.End(ctx, func() { cancel(nil) })
+		if reusable && r.returnToPool(ctx, l) {
+			return
+		}
 		if !returned && l.space.node.leaveToOnEnd(ctx) {
 			return
 		}

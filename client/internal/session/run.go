@@ -48,6 +48,8 @@ type run struct {
 	announced *string
 	// supervisor is nil for none.
 	supervisor Supervisor
+	// pool is nil for none.
+	pool *SessionPool
 }
 
 // RunOption changes how RunLocked and Lead take their lock.
@@ -178,7 +180,7 @@ func (r *run) lock(ctx context.Context, name string) (*admission, error) {
 	login, cancel := r.answerContext(ctx)
 	defer cancel()
 	for {
-		n, err := Dial(login, r.config)
+		n, err := r.logIn(login)
 		if err != nil {
 			return nil, wrap(err)
 		}
@@ -327,6 +329,9 @@ func (r *run) joinOptions(n *Node) JoinOptions {
 
 // joinOn joins the lockspace in a session.
 func (r *run) joinOn(ctx context.Context, n *Node) (*Lockspace, error) {
+	if space, joined := n.Lockspace(r.lockspace); joined { // the session is from the pool
+		return space, nil
+	}
 	space, err := n.Join(ctx, r.lockspace, r.joinOptions(n))
 	if errors.Is(err, gulmerr.ErrLease) && r.join.Policy == PolicyLease && r.join.Lease < n.Expiry() {
 		return nil, fmt.Errorf("%w: the lease must be at least %v, the expiry time of the cluster", err, n.Expiry())

@@ -9,11 +9,12 @@
 package gulmv1
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -298,6 +299,193 @@ func (x *EnclosingReply) GetSessions() []uint64 {
 	return nil
 }
 
+type PrepareJobRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	LoginId []byte                 `protobuf:"bytes,1,opt,name=login_id,json=loginId,proto3" json:"login_id,omitempty"`
+	// As in AddJobRequest. Without it the caller is to become the command.
+	Parent        bool `protobuf:"varint,2,opt,name=parent,proto3" json:"parent,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PrepareJobRequest) Reset() {
+	*x = PrepareJobRequest{}
+	mi := &file_gulm_v1_local_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PrepareJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PrepareJobRequest) ProtoMessage() {}
+
+func (x *PrepareJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PrepareJobRequest.ProtoReflect.Descriptor instead.
+func (*PrepareJobRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *PrepareJobRequest) GetLoginId() []byte {
+	if x != nil {
+		return x.LoginId
+	}
+	return nil
+}
+
+func (x *PrepareJobRequest) GetParent() bool {
+	if x != nil {
+		return x.Parent
+	}
+	return false
+}
+
+type PrepareJobReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PrepareJobReply) Reset() {
+	*x = PrepareJobReply{}
+	mi := &file_gulm_v1_local_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PrepareJobReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PrepareJobReply) ProtoMessage() {}
+
+func (x *PrepareJobReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PrepareJobReply.ProtoReflect.Descriptor instead.
+func (*PrepareJobReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{7}
+}
+
+type ReleaseJobRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	LoginId       []byte                 `protobuf:"bytes,1,opt,name=login_id,json=loginId,proto3" json:"login_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseJobRequest) Reset() {
+	*x = ReleaseJobRequest{}
+	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseJobRequest) ProtoMessage() {}
+
+func (x *ReleaseJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseJobRequest.ProtoReflect.Descriptor instead.
+func (*ReleaseJobRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ReleaseJobRequest) GetLoginId() []byte {
+	if x != nil {
+		return x.LoginId
+	}
+	return nil
+}
+
+type ReleaseJobReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The session has no job, no maximum run time and no minimum hold any more.
+	Reusable bool `protobuf:"varint,1,opt,name=reusable,proto3" json:"reusable,omitempty"`
+	// The kill of the job has begun, so it keeps its lock until its processes have exited.
+	Ending        bool `protobuf:"varint,2,opt,name=ending,proto3" json:"ending,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseJobReply) Reset() {
+	*x = ReleaseJobReply{}
+	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseJobReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseJobReply) ProtoMessage() {}
+
+func (x *ReleaseJobReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseJobReply.ProtoReflect.Descriptor instead.
+func (*ReleaseJobReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ReleaseJobReply) GetReusable() bool {
+	if x != nil {
+		return x.Reusable
+	}
+	return false
+}
+
+func (x *ReleaseJobReply) GetEnding() bool {
+	if x != nil {
+		return x.Ending
+	}
+	return false
+}
+
 type AddJobRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LoginId []byte                 `protobuf:"bytes,1,opt,name=login_id,json=loginId,proto3" json:"login_id,omitempty"`
@@ -321,8 +509,8 @@ type AddJobRequest struct {
 	// Milliseconds from now after which all jobs of the session get SIGTERM, and SIGKILL 10 s later; 0 for no limit. A later
 	// call can only shorten it.
 	MaxTimeMs int64 `protobuf:"varint,10,opt,name=max_time_ms,json=maxTimeMs,proto3" json:"max_time_ms,omitempty"`
-	// The command is the caller's parent process, which runs already. Its later children and the caller belong to the job. The job gets
-	// no cgroup, and is forgotten at the caller's logout unless its kill has begun. exec and command_only are ignored. INVALID if the
+	// The command is the caller's parent process, which runs already. Its descendants belong to the job, the caller included. The job
+	// is forgotten at the caller's logout unless its kill has begun. exec and command_only are ignored. INVALID if the
 	// caller could not signal its parent, or if that is init or in another cgroup or PID namespace.
 	Parent        bool `protobuf:"varint,11,opt,name=parent,proto3" json:"parent,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -331,7 +519,7 @@ type AddJobRequest struct {
 
 func (x *AddJobRequest) Reset() {
 	*x = AddJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[6]
+	mi := &file_gulm_v1_local_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -343,7 +531,7 @@ func (x *AddJobRequest) String() string {
 func (*AddJobRequest) ProtoMessage() {}
 
 func (x *AddJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[6]
+	mi := &file_gulm_v1_local_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -356,7 +544,7 @@ func (x *AddJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddJobRequest.ProtoReflect.Descriptor instead.
 func (*AddJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{6}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *AddJobRequest) GetLoginId() []byte {
@@ -451,7 +639,7 @@ type AddJobReply struct {
 
 func (x *AddJobReply) Reset() {
 	*x = AddJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[7]
+	mi := &file_gulm_v1_local_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -463,7 +651,7 @@ func (x *AddJobReply) String() string {
 func (*AddJobReply) ProtoMessage() {}
 
 func (x *AddJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[7]
+	mi := &file_gulm_v1_local_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -476,7 +664,7 @@ func (x *AddJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddJobReply.ProtoReflect.Descriptor instead.
 func (*AddJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{7}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AddJobReply) GetJob() string {
@@ -518,7 +706,7 @@ type JobStartedRequest struct {
 
 func (x *JobStartedRequest) Reset() {
 	*x = JobStartedRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	mi := &file_gulm_v1_local_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -530,7 +718,7 @@ func (x *JobStartedRequest) String() string {
 func (*JobStartedRequest) ProtoMessage() {}
 
 func (x *JobStartedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	mi := &file_gulm_v1_local_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -543,7 +731,7 @@ func (x *JobStartedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStartedRequest.ProtoReflect.Descriptor instead.
 func (*JobStartedRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *JobStartedRequest) GetJob() string {
@@ -568,7 +756,7 @@ type JobStartedReply struct {
 
 func (x *JobStartedReply) Reset() {
 	*x = JobStartedReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	mi := &file_gulm_v1_local_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -580,7 +768,7 @@ func (x *JobStartedReply) String() string {
 func (*JobStartedReply) ProtoMessage() {}
 
 func (x *JobStartedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	mi := &file_gulm_v1_local_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -593,7 +781,7 @@ func (x *JobStartedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStartedReply.ProtoReflect.Descriptor instead.
 func (*JobStartedReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{13}
 }
 
 type DoomJobRequest struct {
@@ -607,7 +795,7 @@ type DoomJobRequest struct {
 
 func (x *DoomJobRequest) Reset() {
 	*x = DoomJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	mi := &file_gulm_v1_local_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -619,7 +807,7 @@ func (x *DoomJobRequest) String() string {
 func (*DoomJobRequest) ProtoMessage() {}
 
 func (x *DoomJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	mi := &file_gulm_v1_local_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -632,7 +820,7 @@ func (x *DoomJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomJobRequest.ProtoReflect.Descriptor instead.
 func (*DoomJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DoomJobRequest) GetJob() string {
@@ -657,7 +845,7 @@ type DoomJobReply struct {
 
 func (x *DoomJobReply) Reset() {
 	*x = DoomJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	mi := &file_gulm_v1_local_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -669,7 +857,7 @@ func (x *DoomJobReply) String() string {
 func (*DoomJobReply) ProtoMessage() {}
 
 func (x *DoomJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	mi := &file_gulm_v1_local_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -682,7 +870,7 @@ func (x *DoomJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomJobReply.ProtoReflect.Descriptor instead.
 func (*DoomJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{15}
 }
 
 type KillJobRequest struct {
@@ -699,7 +887,7 @@ type KillJobRequest struct {
 
 func (x *KillJobRequest) Reset() {
 	*x = KillJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[12]
+	mi := &file_gulm_v1_local_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -711,7 +899,7 @@ func (x *KillJobRequest) String() string {
 func (*KillJobRequest) ProtoMessage() {}
 
 func (x *KillJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[12]
+	mi := &file_gulm_v1_local_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -724,7 +912,7 @@ func (x *KillJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillJobRequest.ProtoReflect.Descriptor instead.
 func (*KillJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *KillJobRequest) GetJob() string {
@@ -756,7 +944,7 @@ type KillJobReply struct {
 
 func (x *KillJobReply) Reset() {
 	*x = KillJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[13]
+	mi := &file_gulm_v1_local_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -768,7 +956,7 @@ func (x *KillJobReply) String() string {
 func (*KillJobReply) ProtoMessage() {}
 
 func (x *KillJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[13]
+	mi := &file_gulm_v1_local_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -781,7 +969,7 @@ func (x *KillJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillJobReply.ProtoReflect.Descriptor instead.
 func (*KillJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{17}
 }
 
 type DropJobRequest struct {
@@ -793,7 +981,7 @@ type DropJobRequest struct {
 
 func (x *DropJobRequest) Reset() {
 	*x = DropJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[14]
+	mi := &file_gulm_v1_local_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -805,7 +993,7 @@ func (x *DropJobRequest) String() string {
 func (*DropJobRequest) ProtoMessage() {}
 
 func (x *DropJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[14]
+	mi := &file_gulm_v1_local_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -818,7 +1006,7 @@ func (x *DropJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropJobRequest.ProtoReflect.Descriptor instead.
 func (*DropJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DropJobRequest) GetJob() string {
@@ -836,7 +1024,7 @@ type DropJobReply struct {
 
 func (x *DropJobReply) Reset() {
 	*x = DropJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[15]
+	mi := &file_gulm_v1_local_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -848,7 +1036,7 @@ func (x *DropJobReply) String() string {
 func (*DropJobReply) ProtoMessage() {}
 
 func (x *DropJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[15]
+	mi := &file_gulm_v1_local_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -861,7 +1049,7 @@ func (x *DropJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropJobReply.ProtoReflect.Descriptor instead.
 func (*DropJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{19}
 }
 
 var File_gulm_v1_local_proto protoreflect.FileDescriptor
@@ -881,7 +1069,16 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\x10EnclosingRequest\x12\x19\n" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\",\n" +
 	"\x0eEnclosingReply\x12\x1a\n" +
-	"\bsessions\x18\x01 \x03(\x04R\bsessions\"\xc5\x02\n" +
+	"\bsessions\x18\x01 \x03(\x04R\bsessions\"F\n" +
+	"\x11PrepareJobRequest\x12\x19\n" +
+	"\blogin_id\x18\x01 \x01(\fR\aloginId\x12\x16\n" +
+	"\x06parent\x18\x02 \x01(\bR\x06parent\"\x11\n" +
+	"\x0fPrepareJobReply\".\n" +
+	"\x11ReleaseJobRequest\x12\x19\n" +
+	"\blogin_id\x18\x01 \x01(\fR\aloginId\"E\n" +
+	"\x0fReleaseJobReply\x12\x1a\n" +
+	"\breusable\x18\x01 \x01(\bR\breusable\x12\x16\n" +
+	"\x06ending\x18\x02 \x01(\bR\x06ending\"\xc5\x02\n" +
 	"\rAddJobRequest\x12\x19\n" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\x12\x12\n" +
 	"\x04exec\x18\x02 \x01(\bR\x04exec\x12!\n" +
@@ -917,10 +1114,14 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\fKillJobReply\"\"\n" +
 	"\x0eDropJobRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\"\x0e\n" +
-	"\fDropJobReply2\xe9\x03\n" +
+	"\fDropJobReply2\xf1\x04\n" +
 	"\fLocalService\x120\n" +
 	"\x04Hold\x12\x14.gulm.v1.HoldRequest\x1a\x12.gulm.v1.HoldReply\x12?\n" +
-	"\tEnclosing\x12\x19.gulm.v1.EnclosingRequest\x1a\x17.gulm.v1.EnclosingReply\x126\n" +
+	"\tEnclosing\x12\x19.gulm.v1.EnclosingRequest\x1a\x17.gulm.v1.EnclosingReply\x12B\n" +
+	"\n" +
+	"PrepareJob\x12\x1a.gulm.v1.PrepareJobRequest\x1a\x18.gulm.v1.PrepareJobReply\x12B\n" +
+	"\n" +
+	"ReleaseJob\x12\x1a.gulm.v1.ReleaseJobRequest\x1a\x18.gulm.v1.ReleaseJobReply\x126\n" +
 	"\x06AddJob\x12\x16.gulm.v1.AddJobRequest\x1a\x14.gulm.v1.AddJobReply\x12B\n" +
 	"\n" +
 	"JobStarted\x12\x1a.gulm.v1.JobStartedRequest\x1a\x18.gulm.v1.JobStartedReply\x129\n" +
@@ -941,45 +1142,56 @@ func file_gulm_v1_local_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_local_proto_rawDescData
 }
 
-var file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
-var file_gulm_v1_local_proto_goTypes = []any{
-	(*ServersRequest)(nil),    // 0: gulm.v1.ServersRequest
-	(*ServersReply)(nil),      // 1: gulm.v1.ServersReply
-	(*HoldRequest)(nil),       // 2: gulm.v1.HoldRequest
-	(*HoldReply)(nil),         // 3: gulm.v1.HoldReply
-	(*EnclosingRequest)(nil),  // 4: gulm.v1.EnclosingRequest
-	(*EnclosingReply)(nil),    // 5: gulm.v1.EnclosingReply
-	(*AddJobRequest)(nil),     // 6: gulm.v1.AddJobRequest
-	(*AddJobReply)(nil),       // 7: gulm.v1.AddJobReply
-	(*JobStartedRequest)(nil), // 8: gulm.v1.JobStartedRequest
-	(*JobStartedReply)(nil),   // 9: gulm.v1.JobStartedReply
-	(*DoomJobRequest)(nil),    // 10: gulm.v1.DoomJobRequest
-	(*DoomJobReply)(nil),      // 11: gulm.v1.DoomJobReply
-	(*KillJobRequest)(nil),    // 12: gulm.v1.KillJobRequest
-	(*KillJobReply)(nil),      // 13: gulm.v1.KillJobReply
-	(*DropJobRequest)(nil),    // 14: gulm.v1.DropJobRequest
-	(*DropJobReply)(nil),      // 15: gulm.v1.DropJobReply
-}
+var (
+	file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+	file_gulm_v1_local_proto_goTypes  = []any{
+		(*ServersRequest)(nil),    // 0: gulm.v1.ServersRequest
+		(*ServersReply)(nil),      // 1: gulm.v1.ServersReply
+		(*HoldRequest)(nil),       // 2: gulm.v1.HoldRequest
+		(*HoldReply)(nil),         // 3: gulm.v1.HoldReply
+		(*EnclosingRequest)(nil),  // 4: gulm.v1.EnclosingRequest
+		(*EnclosingReply)(nil),    // 5: gulm.v1.EnclosingReply
+		(*PrepareJobRequest)(nil), // 6: gulm.v1.PrepareJobRequest
+		(*PrepareJobReply)(nil),   // 7: gulm.v1.PrepareJobReply
+		(*ReleaseJobRequest)(nil), // 8: gulm.v1.ReleaseJobRequest
+		(*ReleaseJobReply)(nil),   // 9: gulm.v1.ReleaseJobReply
+		(*AddJobRequest)(nil),     // 10: gulm.v1.AddJobRequest
+		(*AddJobReply)(nil),       // 11: gulm.v1.AddJobReply
+		(*JobStartedRequest)(nil), // 12: gulm.v1.JobStartedRequest
+		(*JobStartedReply)(nil),   // 13: gulm.v1.JobStartedReply
+		(*DoomJobRequest)(nil),    // 14: gulm.v1.DoomJobRequest
+		(*DoomJobReply)(nil),      // 15: gulm.v1.DoomJobReply
+		(*KillJobRequest)(nil),    // 16: gulm.v1.KillJobRequest
+		(*KillJobReply)(nil),      // 17: gulm.v1.KillJobReply
+		(*DropJobRequest)(nil),    // 18: gulm.v1.DropJobRequest
+		(*DropJobReply)(nil),      // 19: gulm.v1.DropJobReply
+	}
+)
+
 var file_gulm_v1_local_proto_depIdxs = []int32{
-	6,  // 0: gulm.v1.KillJobRequest.unreported:type_name -> gulm.v1.AddJobRequest
+	10, // 0: gulm.v1.KillJobRequest.unreported:type_name -> gulm.v1.AddJobRequest
 	2,  // 1: gulm.v1.LocalService.Hold:input_type -> gulm.v1.HoldRequest
 	4,  // 2: gulm.v1.LocalService.Enclosing:input_type -> gulm.v1.EnclosingRequest
-	6,  // 3: gulm.v1.LocalService.AddJob:input_type -> gulm.v1.AddJobRequest
-	8,  // 4: gulm.v1.LocalService.JobStarted:input_type -> gulm.v1.JobStartedRequest
-	10, // 5: gulm.v1.LocalService.DoomJob:input_type -> gulm.v1.DoomJobRequest
-	12, // 6: gulm.v1.LocalService.KillJob:input_type -> gulm.v1.KillJobRequest
-	14, // 7: gulm.v1.LocalService.DropJob:input_type -> gulm.v1.DropJobRequest
-	0,  // 8: gulm.v1.LocalService.Servers:input_type -> gulm.v1.ServersRequest
-	3,  // 9: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
-	5,  // 10: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
-	7,  // 11: gulm.v1.LocalService.AddJob:output_type -> gulm.v1.AddJobReply
-	9,  // 12: gulm.v1.LocalService.JobStarted:output_type -> gulm.v1.JobStartedReply
-	11, // 13: gulm.v1.LocalService.DoomJob:output_type -> gulm.v1.DoomJobReply
-	13, // 14: gulm.v1.LocalService.KillJob:output_type -> gulm.v1.KillJobReply
-	15, // 15: gulm.v1.LocalService.DropJob:output_type -> gulm.v1.DropJobReply
-	1,  // 16: gulm.v1.LocalService.Servers:output_type -> gulm.v1.ServersReply
-	9,  // [9:17] is the sub-list for method output_type
-	1,  // [1:9] is the sub-list for method input_type
+	6,  // 3: gulm.v1.LocalService.PrepareJob:input_type -> gulm.v1.PrepareJobRequest
+	8,  // 4: gulm.v1.LocalService.ReleaseJob:input_type -> gulm.v1.ReleaseJobRequest
+	10, // 5: gulm.v1.LocalService.AddJob:input_type -> gulm.v1.AddJobRequest
+	12, // 6: gulm.v1.LocalService.JobStarted:input_type -> gulm.v1.JobStartedRequest
+	14, // 7: gulm.v1.LocalService.DoomJob:input_type -> gulm.v1.DoomJobRequest
+	16, // 8: gulm.v1.LocalService.KillJob:input_type -> gulm.v1.KillJobRequest
+	18, // 9: gulm.v1.LocalService.DropJob:input_type -> gulm.v1.DropJobRequest
+	0,  // 10: gulm.v1.LocalService.Servers:input_type -> gulm.v1.ServersRequest
+	3,  // 11: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
+	5,  // 12: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
+	7,  // 13: gulm.v1.LocalService.PrepareJob:output_type -> gulm.v1.PrepareJobReply
+	9,  // 14: gulm.v1.LocalService.ReleaseJob:output_type -> gulm.v1.ReleaseJobReply
+	11, // 15: gulm.v1.LocalService.AddJob:output_type -> gulm.v1.AddJobReply
+	13, // 16: gulm.v1.LocalService.JobStarted:output_type -> gulm.v1.JobStartedReply
+	15, // 17: gulm.v1.LocalService.DoomJob:output_type -> gulm.v1.DoomJobReply
+	17, // 18: gulm.v1.LocalService.KillJob:output_type -> gulm.v1.KillJobReply
+	19, // 19: gulm.v1.LocalService.DropJob:output_type -> gulm.v1.DropJobReply
+	1,  // 20: gulm.v1.LocalService.Servers:output_type -> gulm.v1.ServersReply
+	11, // [11:21] is the sub-list for method output_type
+	1,  // [1:11] is the sub-list for method input_type
 	1,  // [1:1] is the sub-list for extension type_name
 	1,  // [1:1] is the sub-list for extension extendee
 	0,  // [0:1] is the sub-list for field type_name
@@ -996,7 +1208,7 @@ func file_gulm_v1_local_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_local_proto_rawDesc), len(file_gulm_v1_local_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

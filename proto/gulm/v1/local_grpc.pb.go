@@ -10,6 +10,7 @@ package gulmv1
 
 import (
 	context "context"
+
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -23,6 +24,8 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	LocalService_Hold_FullMethodName       = "/gulm.v1.LocalService/Hold"
 	LocalService_Enclosing_FullMethodName  = "/gulm.v1.LocalService/Enclosing"
+	LocalService_PrepareJob_FullMethodName = "/gulm.v1.LocalService/PrepareJob"
+	LocalService_ReleaseJob_FullMethodName = "/gulm.v1.LocalService/ReleaseJob"
 	LocalService_AddJob_FullMethodName     = "/gulm.v1.LocalService/AddJob"
 	LocalService_JobStarted_FullMethodName = "/gulm.v1.LocalService/JobStarted"
 	LocalService_DoomJob_FullMethodName    = "/gulm.v1.LocalService/DoomJob"
@@ -44,6 +47,12 @@ type LocalServiceClient interface {
 	// Enclosing lists the sessions of other applications that cannot end before the caller has exited, because the caller
 	// is a process of their job.
 	Enclosing(ctx context.Context, in *EnclosingRequest, opts ...grpc.CallOption) (*EnclosingReply, error)
+	// PrepareJob moves the caller, or its parent, into the cgroup that AddJob would make, so that AddJob need not wait for the kernel. It
+	// adds no job, and only speed depends on it. The cgroup is removed with the session at the latest.
+	PrepareJob(ctx context.Context, in *PrepareJobRequest, opts ...grpc.CallOption) (*PrepareJobReply, error)
+	// ReleaseJob does to a job with `parent` what a logout does, but keeps the session for another lock. The caller unlocks afterwards.
+	// After an error, or without `reusable`, it logs out instead.
+	ReleaseJob(ctx context.Context, in *ReleaseJobRequest, opts ...grpc.CallOption) (*ReleaseJobReply, error)
 	// AddJob announces a command that the caller is about to start or to become. If the caller exits, or logs out with
 	// after_jobs, its session lasts until the command and its descendants have exited. Errors: LIMIT, INVALID.
 	AddJob(ctx context.Context, in *AddJobRequest, opts ...grpc.CallOption) (*AddJobReply, error)
@@ -83,6 +92,26 @@ func (c *localServiceClient) Enclosing(ctx context.Context, in *EnclosingRequest
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EnclosingReply)
 	err := c.cc.Invoke(ctx, LocalService_Enclosing_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *localServiceClient) PrepareJob(ctx context.Context, in *PrepareJobRequest, opts ...grpc.CallOption) (*PrepareJobReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PrepareJobReply)
+	err := c.cc.Invoke(ctx, LocalService_PrepareJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *localServiceClient) ReleaseJob(ctx context.Context, in *ReleaseJobRequest, opts ...grpc.CallOption) (*ReleaseJobReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReleaseJobReply)
+	err := c.cc.Invoke(ctx, LocalService_ReleaseJob_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -162,6 +191,12 @@ type LocalServiceServer interface {
 	// Enclosing lists the sessions of other applications that cannot end before the caller has exited, because the caller
 	// is a process of their job.
 	Enclosing(context.Context, *EnclosingRequest) (*EnclosingReply, error)
+	// PrepareJob moves the caller, or its parent, into the cgroup that AddJob would make, so that AddJob need not wait for the kernel. It
+	// adds no job, and only speed depends on it. The cgroup is removed with the session at the latest.
+	PrepareJob(context.Context, *PrepareJobRequest) (*PrepareJobReply, error)
+	// ReleaseJob does to a job with `parent` what a logout does, but keeps the session for another lock. The caller unlocks afterwards.
+	// After an error, or without `reusable`, it logs out instead.
+	ReleaseJob(context.Context, *ReleaseJobRequest) (*ReleaseJobReply, error)
 	// AddJob announces a command that the caller is about to start or to become. If the caller exits, or logs out with
 	// after_jobs, its session lasts until the command and its descendants have exited. Errors: LIMIT, INVALID.
 	AddJob(context.Context, *AddJobRequest) (*AddJobReply, error)
@@ -190,24 +225,39 @@ type UnimplementedLocalServiceServer struct{}
 func (UnimplementedLocalServiceServer) Hold(context.Context, *HoldRequest) (*HoldReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Hold not implemented")
 }
+
 func (UnimplementedLocalServiceServer) Enclosing(context.Context, *EnclosingRequest) (*EnclosingReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Enclosing not implemented")
 }
+
+func (UnimplementedLocalServiceServer) PrepareJob(context.Context, *PrepareJobRequest) (*PrepareJobReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method PrepareJob not implemented")
+}
+
+func (UnimplementedLocalServiceServer) ReleaseJob(context.Context, *ReleaseJobRequest) (*ReleaseJobReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReleaseJob not implemented")
+}
+
 func (UnimplementedLocalServiceServer) AddJob(context.Context, *AddJobRequest) (*AddJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method AddJob not implemented")
 }
+
 func (UnimplementedLocalServiceServer) JobStarted(context.Context, *JobStartedRequest) (*JobStartedReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method JobStarted not implemented")
 }
+
 func (UnimplementedLocalServiceServer) DoomJob(context.Context, *DoomJobRequest) (*DoomJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method DoomJob not implemented")
 }
+
 func (UnimplementedLocalServiceServer) KillJob(context.Context, *KillJobRequest) (*KillJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method KillJob not implemented")
 }
+
 func (UnimplementedLocalServiceServer) DropJob(context.Context, *DropJobRequest) (*DropJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method DropJob not implemented")
 }
+
 func (UnimplementedLocalServiceServer) Servers(context.Context, *ServersRequest) (*ServersReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Servers not implemented")
 }
@@ -264,6 +314,42 @@ func _LocalService_Enclosing_Handler(srv interface{}, ctx context.Context, dec f
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(LocalServiceServer).Enclosing(ctx, req.(*EnclosingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LocalService_PrepareJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PrepareJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).PrepareJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_PrepareJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).PrepareJob(ctx, req.(*PrepareJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LocalService_ReleaseJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReleaseJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).ReleaseJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_ReleaseJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).ReleaseJob(ctx, req.(*ReleaseJobRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -390,6 +476,14 @@ var LocalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Enclosing",
 			Handler:    _LocalService_Enclosing_Handler,
+		},
+		{
+			MethodName: "PrepareJob",
+			Handler:    _LocalService_PrepareJob_Handler,
+		},
+		{
+			MethodName: "ReleaseJob",
+			Handler:    _LocalService_ReleaseJob_Handler,
 		},
 		{
 			MethodName: "AddJob",

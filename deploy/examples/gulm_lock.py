@@ -1,20 +1,38 @@
 #!/usr/bin/env python3
-"""Holds a cluster lock around part of a Python program. The argument is the number of steps to work."""
+"""Holds cluster locks around parts of a Python program. The argument is the number of steps to work."""
 
+from __future__ import annotations
+
+import asyncio
 import contextlib
+import functools
 import os
 import secrets
 import select
+import socket
+import struct
 import subprocess
 import sys
+import threading
 import time
-from typing import Callable, Iterator, NamedTuple
+import urllib.parse
+from types import TracebackType
+from typing import Any, AsyncIterator, Callable, Iterator, NamedTuple
+
+CHECK_TIMEOUT, RELEASE_TIMEOUT = 5, 15  # seconds; only a gulm_tool that is stopped takes that long
 
 
 class Lock(NamedTuple):
     token: int
     slot: int
-    check: Callable[[], None]  # raises OSError unless the lock is valid; for one thread of one process
+    check: Callable[[], None]  # raises OSError unless the lock is valid; for any thread or worker process
+
+
+class LockError(subprocess.CalledProcessError):
+    """The lock was not granted, or was not valid at the end. returncode is that of gulm_tool run: 124 if another job has the lock."""
+
+    def __str__(self) -> str:
+        return str(self.stderr)
 
 
 def mark_children() -> None:
@@ -24,44 +42,259 @@ def mark_children() -> None:
         os.environ["GULM_JOB"] = f"{marks}:{own}{secrets.token_hex(16)}".lstrip(":")
 
 
-@contextlib.contextmanager
-def gulm_lock(name: str, *flags: str) -> Iterator[Lock]:
-    """Flags are those of gulm_tool run. Raises CalledProcessError if the lock is not granted, or is not valid at the end."""
-    command = ["gulm_tool", "run", "--coprocess", "--lock", name, *flags]
-    owner, unanswered = os.getpid(), False
-    mark_children()
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as tool:
-        assert tool.stdin and tool.stdout
-        requests, answers = tool.stdin, tool.stdout
-        os.set_inheritable(requests.fileno(), True)  # a child that has it open is no daemon
-        answered = select.poll()
-        answered.register(answers, select.POLLIN)
+class _Address(NamedTuple):
+    name: bytes
+    uid: int
 
-        def check() -> None:
-            nonlocal unanswered
-            if unanswered or os.getpid() != owner:  # it could read the answer to another check
-                raise OSError(f"lock {name}: cannot check after an interrupted check, or in a forked child")
-            unanswered = True
-            requests.write(b"check\n")
-            if not answered.poll(5000):
-                raise TimeoutError(f"lock {name}: gulm_tool does not answer")
-            answer = answers.readline().decode().strip()
-            unanswered = False
-            if answer != "valid":
-                raise OSError(f"lock {name}: {answer or 'gulm_tool has exited'}")
-
+    def connect(self) -> socket.socket:
+        connection = socket.socket(socket.AF_UNIX)
         try:
-            granted = answers.readline().split()
-            if not granted:
-                raise subprocess.CalledProcessError(tool.wait(), command)
-            yield Lock(int(granted[1]), int(granted[2]), check)
+            connection.connect(self.name)
+            _, uid, _ = struct.unpack("iII", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
+            if uid != self.uid:  # anyone can take the address of a process that has exited
+                raise ConnectionRefusedError
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+
+def _send(connection: socket.socket, *words: str) -> None:
+    connection.sendall(" ".join(urllib.parse.quote(os.fsencode(word)) for word in words).encode() + b"\n", socket.MSG_NOSIGNAL)
+
+
+def _check(name: str, address: _Address, lock_id: str) -> None:
+    try:
+        with address.connect() as connection, connection.makefile("rb") as answers:
+            connection.settimeout(CHECK_TIMEOUT)
+            _send(connection, "check", lock_id)
+            answer = answers.readline().decode().strip()
+    except socket.timeout:
+        raise TimeoutError(f"lock {name}: gulm_tool does not answer") from None
+    except ConnectionError:
+        answer = ""
+    if not answer and os.geteuid() not in (0, address.uid):
+        raise PermissionError(f"lock {name}: only root and the user who has taken it can check it")
+    if answer != "valid":
+        raise OSError(f"lock {name}: {answer or 'gulm_tool has exited'}")
+
+
+class _Coprocess:
+    """The gulm_tool that serves all locks of this process, and exits with it."""
+
+    running: dict[tuple[int, int, str], _Coprocess] = {}
+    starting = threading.RLock()
+
+    def __init__(self) -> None:
+        command = ["gulm_tool", "run", "--coprocess", "--listen"]
+        mark_children()
+        theirs, ours = os.pipe()
+        try:
+            self.tool = subprocess.Popen(command, stdin=theirs, stdout=subprocess.PIPE)
+            assert self.tool.stdout
+            with self.tool.stdout as output:
+                address = output.readline().partition(b"@")[2].strip()
+            if not address:
+                raise LockError(self.tool.wait(), command, None, "gulm_tool has exited at its start: its standard error has the reason")
+        except BaseException:
+            os.close(ours)
+            raise
         finally:
-            if os.getpid() == owner:  # a forked child shares the pipe
-                with contextlib.suppress(BrokenPipeError):  # the exit status tells why
-                    requests.write(b"release\n")
-                tool.wait()
-    if tool.returncode != 0:
-        raise subprocess.CalledProcessError(tool.returncode, command)
+            os.close(theirs)
+        os.set_inheritable(ours, True)  # it stays open: a child that has it is no daemon
+        self.address = _Address(b"\0" + address, os.geteuid())
+
+    @staticmethod
+    def key() -> tuple[int, int, str]:
+        return os.getpid(), os.geteuid(), os.environ.get("GULM_SOCKET", "")
+
+    @classmethod
+    def get(cls, dead: _Coprocess | None = None) -> _Coprocess:
+        with cls.starting:
+            key = cls.key()
+            if cls.running.get(key) in (None, dead):
+                cls.running[key] = cls()
+            return cls.running[key]
+
+
+# A child must not inherit the mutex from a thread that it does not have.
+os.register_at_fork(before=_Coprocess.starting.acquire, after_in_parent=_Coprocess.starting.release, after_in_child=_Coprocess.starting.release)
+
+
+class _Request:
+    """One lock, with a connection of its own. Its user waits until that is readable, and then calls receive."""
+
+    def __init__(self, name: str, flags: tuple[str, ...]) -> None:
+        self.name, self.flags, self.owner = name, ["--lock", name, *flags], os.getpid()
+        self.connection: socket.socket | None = None
+        self.dead: _Coprocess | None = None
+        self.unread = b""
+        self.lock: Lock | None = None
+        self.result = ""  # the last answer
+
+    def send(self) -> None:
+        self.coprocess = _Coprocess.get(self.dead)
+        try:
+            self.connection = self.coprocess.address.connect()
+            _send(self.connection, "lock", *self.flags)
+        except ConnectionError:
+            self.send_again()
+
+    def send_again(self) -> None:
+        """Replaces a coprocess that has exited before it has read the request."""
+        self.close()
+        if self.dead:
+            self.result = f"failed 125 lock {self.name}: gulm_tool exits at once"
+        else:
+            self.dead = self.coprocess
+            self.send()
+
+    def fileno(self) -> int:
+        assert self.connection
+        return self.connection.fileno()
+
+    def receive(self, ending: bool) -> None:
+        assert self.connection
+        try:
+            data = self.connection.recv(65536, socket.MSG_DONTWAIT)
+        except ConnectionResetError:
+            if not ending:
+                return self.send_again()
+            data = b""
+        *lines, self.unread = (self.unread + data).split(b"\n")
+        for line in map(bytes.decode, lines):
+            if line.startswith("locked "):
+                _, token, slot, lock_id = line.split()
+                self.lock = Lock(int(token), int(slot), functools.partial(_check, self.name, self.coprocess.address, lock_id))
+            else:
+                self.result = line
+        if not data and not self.result:
+            stays = ", so the lock stays until this program and its children have exited" if self.lock else " before the grant"
+            self.result = f"failed 125 lock {self.name}: gulm_tool has exited{stays}"
+
+    def end(self, word: str) -> None:
+        if self.result:
+            return
+        if not self.connection or os.getpid() != self.owner:  # a forked child shares the connection
+            self.result = "released"
+            return
+        with contextlib.suppress(ConnectionError):  # receive tells why
+            _send(self.connection, word)
+
+    def time_out(self) -> None:
+        self.result = f"failed 125 lock {self.name}: gulm_tool does not confirm the release"
+
+    def close(self) -> None:
+        if self.connection:
+            self.connection.close()
+        self.connection = None
+
+    def raise_failure(self) -> None:
+        if self.result.startswith("failed "):
+            _, status, reason = self.result.split(" ", 2)
+            raise LockError(int(status), ["gulm_tool", "run", "--coprocess", *self.flags], None, reason)
+
+
+def _wait(request: _Request, ending: bool) -> None:
+    readable = select.poll()
+    readable.register(request, select.POLLIN)
+    if readable.poll(RELEASE_TIMEOUT * 1000 if ending else None):
+        request.receive(ending)
+    else:
+        request.time_out()
+
+
+async def _wait_async(request: _Request, ending: bool) -> None:
+    loop, woken, descriptor = asyncio.get_running_loop(), asyncio.Event(), request.fileno()
+    loop.add_reader(descriptor, woken.set)
+    timer = loop.call_later(RELEASE_TIMEOUT, woken.set)  # asyncio.wait_for can swallow a cancellation
+    try:
+        await woken.wait()
+    finally:
+        timer.cancel()
+        loop.remove_reader(descriptor)
+    try:
+        request.receive(ending)
+    except BlockingIOError:
+        if ending:
+            request.time_out()
+
+
+@contextlib.contextmanager
+def _hold(request: _Request) -> Iterator[Lock]:
+    last_word = "cancel"  # that also gives up a grant which is on its way
+    with contextlib.closing(request):
+        try:
+            request.send()
+            while not request.lock and not request.result:
+                _wait(request, ending=False)
+            if request.lock:
+                last_word = "release"
+                yield request.lock
+        finally:
+            request.end(last_word)
+            while not request.result:
+                _wait(request, ending=True)
+    request.raise_failure()
+
+
+@contextlib.asynccontextmanager
+async def _hold_async(request: _Request) -> AsyncIterator[Lock]:
+    if _Coprocess.key() not in _Coprocess.running:
+        await asyncio.to_thread(_Coprocess.get)
+    last_word = "cancel"
+    with contextlib.closing(request):
+        try:
+            request.send()
+            while not request.lock and not request.result:
+                await _wait_async(request, ending=False)
+            if request.lock:
+                last_word = "release"
+                yield request.lock
+        finally:
+            request.end(last_word)
+            while not request.result:
+                await _wait_async(request, ending=True)
+    request.raise_failure()
+
+
+class gulm_lock(contextlib.ContextDecorator):
+    """A lock for `with` and `async with`. Flags are those of gulm_tool run. Threads and tasks exclude each other, and can share one object."""
+
+    def __init__(self, name: str, *flags: str) -> None:
+        self._name, self._flags = name, flags
+        self._holds: dict[object, list[Any]] = {}  # by thread or task
+
+    def _enter(self, user: object, hold: Any) -> None:
+        self._holds.setdefault(user, []).append(hold)
+
+    def _leave(self, user: object) -> Any:
+        if user not in self._holds:  # another thread or task has entered for it
+            if len(self._holds) != 1:
+                raise RuntimeError(f"lock {self._name}: this thread or task does not hold it")
+            (user,) = self._holds
+        hold = self._holds[user].pop()
+        if not self._holds[user]:
+            del self._holds[user]
+        return hold
+
+    def __enter__(self) -> Lock:
+        hold = _hold(_Request(self._name, self._flags))
+        lock = hold.__enter__()
+        self._enter(threading.get_ident(), hold)
+        return lock
+
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        self._leave(threading.get_ident()).__exit__(kind, error, trace)
+
+    async def __aenter__(self) -> Lock:
+        hold = _hold_async(_Request(self._name, self._flags))
+        lock = await hold.__aenter__()
+        self._enter(asyncio.current_task(), hold)
+        return lock
+
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        await self._leave(asyncio.current_task()).__aexit__(kind, error, trace)
 
 
 if __name__ == "__main__":

@@ -12,8 +12,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
 )
 
@@ -36,6 +39,30 @@ func (c caller) isWrapper() bool {
 	return input != "" && input == jobtree.StreamID(int(c), 0) && noTerminal != nil
 }
 
+// checkDirect rejects a wrapper, which the node daemon would track and kill in place of the program that does the work.
+func (c caller) checkDirect() error {
+	if !c.isWrapper() {
+		return nil
+	}
+	return usage("--coprocess shares its standard input with its parent %s[%d], which looks like a wrapper: "+
+		"let the program that does the work start the coprocess directly, with a pipe (in a shell, use exec)", text.EscapeLine(c.name()), c)
+}
+
+// becomeJob makes the process the job of a granted lock.
+func (c caller) becomeJob(ctx context.Context) error {
+	if c.hasExited() {
+		return errCallerExited
+	}
+	// A call that is given up could reach the node daemon after the logout, and leave the caller a job.
+	if err := daemon.HoldForParent(context.WithoutCancel(ctx)); err != nil {
+		return err
+	}
+	if c.hasExited() { // the node daemon may have seen another parent
+		return errCallerExited
+	}
+	return nil
+}
+
 func (c caller) hasExited() bool { return os.Getppid() != int(c) }
 
 // awaitExit reports whether the process exits before ctx ends.
@@ -46,6 +73,14 @@ func (c caller) awaitExit(ctx context.Context) bool {
 		}
 	}
 	return true
+}
+
+// sleepUntilExit is awaitExit without its cost while the process lives.
+func (c caller) sleepUntilExit(ctx context.Context) bool {
+	if p, err := proc.Find(int(c), 0); err == nil && !c.hasExited() {
+		_ = p.AwaitEnd(ctx) // awaitExit makes up for a failure
+	}
+	return c.awaitExit(ctx)
 }
 
 // isLiving reports whether the process is known to continue. The kernel closes the pipes of a dying process before its children get
@@ -66,9 +101,9 @@ func (c caller) hasLivingThread() (bool, error) {
 	dir := fmt.Sprintf("/proc/%d/task", c)
 	threads, failed := os.ReadDir(dir)
 	for _, thread := range threads {
-		text, err := os.ReadFile(filepath.Join(dir, thread.Name(), "stat"))
+		stat, err := os.ReadFile(filepath.Join(dir, thread.Name(), "stat"))
 		failed = errors.Join(failed, err)
-		if fields := host.StatFields(string(text)); len(fields) > flagsField {
+		if fields := host.StatFields(string(stat)); len(fields) > flagsField {
 			if flags, err := strconv.ParseUint(fields[flagsField], 10, 64); err == nil && flags&exitingFlag == 0 {
 				return true, nil
 			}

@@ -25,10 +25,24 @@ type callerGuard struct {
 	granted time.Time
 	// guard is nil unless the caller has a lease or a maximum run time.
 	guard *Guard
+	// spares is nil in a coprocess for one lock. spare is nil, or the guard for a grant that has not come yet.
+	spares *spareGuards
+	spare  *Guard
 }
 
 // LoggedIn implements daemon.Supervisor.
-func (*callerGuard) LoggedIn(*daemon.Node) error { return nil }
+func (c *callerGuard) LoggedIn(n *daemon.Node) error {
+	if c.mayWait() {
+		n.PrepareJob(true)
+	}
+	if c.spare != nil || c.lease == 0 && n.ClusterLease() == 0 {
+		return nil
+	}
+	if c.spare = c.spares.take(); c.spare == nil && c.mayWait() {
+		c.spare = newSpare()
+	}
+	return nil
+}
 
 // Registered implements daemon.Supervisor.
 func (c *callerGuard) Registered(job daemon.RegisteredJob) error {
@@ -40,7 +54,8 @@ func (c *callerGuard) Registered(job daemon.RegisteredJob) error {
 	}
 	terms, err := c.guardTerms(job, c.granted, (*jobtree.Job).AdoptParent)
 	if err == nil {
-		c.guard, err = Start(terms)
+		c.guard, err = Start(terms, c.spare)
+		c.spare = nil
 	}
 	return err
 }
@@ -68,8 +83,17 @@ func (c *callerGuard) release() error {
 	if c.guard == nil {
 		return nil
 	}
-	c.guard.Stop()
-	if c.guard.Killed() {
+	rests := c.spares != nil && c.guard.rest()
+	if !rests {
+		c.guard.Stop()
+	}
+	killed := c.guard.Killed()
+	if rests && !killed {
+		c.spares.put(c.guard)
+	} else {
+		c.guard.Discard()
+	}
+	if killed {
 		return errOverdue
 	}
 	return nil

@@ -54,13 +54,22 @@ func (l *launcher) needsParent() bool {
 	if l.parent != nil {
 		return false
 	}
-	return l.lease != 0 || l.maxTime != 0 || proc.IsLeasesOnly(filepath.Dir(cmp.Or(os.Getenv("GULM_SOCKET"), client.DefaultSocket)))
+	return l.maxTime != 0 || l.expectsLease()
 }
+
+// expectsLease reports whether the job is known to have a lease before its login.
+func (j *job) expectsLease() bool { return j.lease != 0 || proc.IsLeasesOnly(runDir()) }
+
+// runDir returns the directory of the node daemon's socket.
+func runDir() string { return filepath.Dir(cmp.Or(os.Getenv("GULM_SOCKET"), client.DefaultSocket)) }
 
 // LoggedIn implements daemon.Supervisor.
 func (l *launcher) LoggedIn(n *daemon.Node) error {
 	if l.parent == nil && n.ClusterLease() != 0 {
 		return errNeedsParent
+	}
+	if l.mayWait() && !l.commandOnly {
+		n.PrepareJob(false)
 	}
 	return nil
 }

@@ -13,8 +13,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
-	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
 )
@@ -47,8 +45,8 @@ type coprocess struct {
 	unanswered atomic.Pointer[error]
 }
 
-// runCoprocess is the rest of run for --coprocess.
-func (j *job) runCoprocess(ctx context.Context, env *tool.Env, mode client.Mode, args []string) error {
+// checkCoprocess is the rest of check for --coprocess.
+func (j *job) checkCoprocess(args []string) error {
 	switch {
 	case len(args) > 0:
 		return usage("--coprocess takes no command, but got %q", args[0])
@@ -59,16 +57,15 @@ func (j *job) runCoprocess(ctx context.Context, env *tool.Env, mode client.Mode,
 	case j.commandOnly:
 		return usage("--coprocess cannot be combined with --command-only")
 	}
-	return j.explain(j.serve(ctx, mode, tool.Verbatim(env.Stdout)))
+	return nil
 }
 
 // serve takes the lock, and holds it until the caller is done. Its goroutines can block in a pipe, so they end only with the process.
-func (j *job) serve(ctx context.Context, mode client.Mode, out io.Writer) error {
+func (j *job) serve(ctx context.Context, out io.Writer) error {
 	signal.Ignore(syscall.SIGPIPE)
 	c := &coprocess{caller: caller(os.Getppid()), out: out, granted: make(chan struct{})}
-	if c.caller.isWrapper() { // the node daemon would track and kill it in place of the program that does the work
-		return usage("--coprocess shares its standard input with its parent %s[%d], which looks like a wrapper: "+
-			"let the program that does the work start the coprocess directly, with a pipe (in a shell, use exec)", text.EscapeLine(c.caller.name()), c.caller)
+	if err := c.caller.checkDirect(); err != nil {
+		return err
 	}
 	wanted, end := context.WithCancelCause(ctx)
 	defer end(nil)
@@ -80,32 +77,22 @@ func (j *job) serve(ctx context.Context, mode client.Mode, out io.Writer) error 
 		}
 	}()
 
-	guard := &callerGuard{job: j}
-	return client.RunLocked(wanted, j.lock, func(ctx context.Context) error {
-		c.lock, guard.granted = client.LockFrom(ctx), time.Now()
-		if err := c.begin(ctx); err != nil {
-			_ = guard.release() // err says more
-			_ = c.lock.Unlock() // the caller has not begun, so --min-hold must not keep other hosts from the work
-			return err
-		}
-		close(c.granted)
-		guard.keep(wanted) // not ctx: a doubt releases nothing
-		if !c.isRelease(ctx, context.Cause(wanted)) || guard.isTooLate() {
-			guard.leave()
-			// A return would log out. Without that, the node daemon keeps the lock until the caller's children have exited.
-			os.Exit(ExitFailed)
-		}
-		if err := guard.release(); err != nil {
-			return err
-		}
-		if err := c.unanswered.Load(); err != nil {
-			return *err
-		}
-		return nil
-	}, j.options(mode, c.caller.name()+" coprocess", guard)...)
+	if err := j.lend(wanted, c.caller.name(), c, nil); err != nil {
+		return err
+	}
+	if err := c.unanswered.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
-// isRelease reports whether a living caller has given the lock up. why has ended the requests.
+// abandon implements borrower.
+func (c *coprocess) abandon(guard *callerGuard) {
+	guard.leave()
+	os.Exit(ExitFailed)
+}
+
+// isRelease implements borrower.
 func (c *coprocess) isRelease(ctx context.Context, why error) bool {
 	if errors.Is(why, errReleased) {
 		return true
@@ -141,20 +128,18 @@ func (c *coprocess) answerRequests(in io.Reader) error {
 	}
 }
 
-// begin hands the lock to the caller.
+// begin implements borrower.
 func (c *coprocess) begin(ctx context.Context) error {
-	// A terminal or a service manager sends these to the caller too, which may clean up under the lock.
-	signal.Ignore(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT)
-	if c.caller.hasExited() {
-		return errCallerExited
-	}
-	if err := daemon.HoldForParent(ctx); err != nil {
+	ignoreSignals()
+	if err := c.caller.becomeJob(ctx); err != nil {
 		return err
 	}
-	if c.caller.hasExited() { // the node daemon may have seen another parent
-		return errCallerExited
+	c.lock = client.LockFrom(ctx)
+	if err := c.say(grantLine(ctx)); err != nil {
+		return err
 	}
-	return c.say(fmt.Sprintf("locked %d %d", c.lock.Token(), max(client.SlotFrom(ctx), 1)))
+	close(c.granted)
+	return nil
 }
 
 func (c *coprocess) say(line string) error {

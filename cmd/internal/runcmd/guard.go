@@ -59,41 +59,69 @@ type watch struct {
 	alone bool
 }
 
-// Run is the guard process. It returns when the job is over.
+// Run is the guard process. It returns when its last job is over.
 func Run() error {
 	// A service manager sends these to all processes of the job, which may clean up under the lock.
 	wake := make(chan os.Signal, 1)
 	signal.Notify(wake, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGABRT)
 	_ = SetName(processName) // else only other guards take it for a process of their job
-	w, starter := &watch{searchAfter: searchPatience, proven: time.Now()}, json.NewDecoder(os.Stdin)
+	closeInherited()
+	w, starter := &watch{searchAfter: searchPatience}, json.NewDecoder(os.Stdin)
+	w.mark.File, w.ownMark.File = os.NewFile(markFD, "mark"), os.NewFile(ownMarkFD, "own mark")
+	w.stderr = os.NewFile(stderrFD, "stderr")
+	for {
+		if err := w.readTerms(starter); err != nil {
+			return err
+		}
+		if rests := w.guard(starter, wake); !rests {
+			return nil
+		}
+		acknowledge()
+	}
+}
+
+// readTerms waits for the next job.
+func (w *watch) readTerms(starter *json.Decoder) (err error) {
+	w.Terms = Terms{}
 	if err := starter.Decode(&w.Terms); err != nil || w.Job == nil {
 		return fmt.Errorf("--%s is only for internal use", Flag)
 	}
-	closeInherited()
-	w.mark.File, w.ownMark.File = os.NewFile(markFD, "mark"), os.NewFile(ownMarkFD, "own mark")
-	w.stderr = os.NewFile(stderrFD, "stderr")
 	w.term, w.kill = timing.JobDeadlines(w.Lease, w.Expiry)
+	w.proven = time.Now()
 	w.Job.Spare(processName)
+	if w.OpensMark {
+		_ = w.mark.Close()
+		w.mark, err = proc.OpenMark(pathOf(runDirFD), w.Login)
+	}
+	return err
+}
 
-	leaving := make(chan bool)
-	go func() { // it ends with the process
-		leaving <- starter.Decode(new(string)) == nil
+// guard returns when the job is over, or with true when it has been released before any signal.
+func (w *watch) guard(starter *json.Decoder, wake <-chan os.Signal) (rests bool) {
+	words := make(chan string)
+	go func() { // it ends with the word, or with the process
+		word := ""
+		_ = starter.Decode(&word) // without one, the starter has exited
+		words <- word
 	}()
 	acknowledge()
 	for {
 		if w.alone && w.isReleased() {
-			return nil
+			return false
 		}
 		w.follow()
 		pause := w.enforce()
 		if w.alone && w.isOver() {
-			return nil
+			return false
 		}
 		select {
-		case waits := <-leaving:
+		case word := <-words:
+			if word == wordRest {
+				return w.warned.IsZero()
+			}
 			w.alone = true
 			_ = w.stderr.Close()
-			if waits {
+			if word == wordLeave {
 				w.follow()
 				acknowledge()
 			}

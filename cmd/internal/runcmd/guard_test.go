@@ -5,12 +5,14 @@ package runcmd
 import (
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"testing"
 	"time"
 
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/proc"
 )
 
 // TestMain makes the test binary a guard, or one that crashes at its start if its run directory has the file "crash".
@@ -78,5 +80,28 @@ func TestEnforce_WaitsOnlyForADaemonThatMarksItsKills(t *testing.T) {
 		}
 		_ = cmd.Process.Signal(syscall.SIGKILL)
 		_ = cmd.Wait()
+	}
+}
+
+func TestSpare_GuardsOneJobAfterTheOther(t *testing.T) {
+	g, _ := newGuard(t)
+	must(t, os.Mkdir(filepath.Join(g.terms.RunDir, proc.MarkDir), 0o700))
+	must(t, proc.CreateMark(g.terms.RunDir, g.terms.Login, os.Getuid()))
+	g.terms.Unmarked = false
+	must(t, g.fork(g.ownMark))
+	for pid, round := g.PID(), 0; round < 3; round++ {
+		if !g.employ() || g.ask(wordRest, startPatience) != nil || g.PID() != pid {
+			t.Fatalf("round %d: the guard is %d, was %d", round, g.PID(), pid)
+		}
+	}
+	if !g.isSpareFor(g.terms) {
+		t.Error("it does not fit its own run directory")
+	}
+	other := g.terms
+	if other.RunDir = t.TempDir(); g.isSpareFor(other) {
+		t.Error("it fits another run directory")
+	}
+	if g.terms.Login = "02"; g.employ() {
+		t.Error("it is ready without the kill mark of its job")
 	}
 }

@@ -40,14 +40,17 @@ type parent struct {
 	reaper jobtree.Process
 	// guard is nil until the child has the lock.
 	guard *Guard
+	// spare is nil from then on, and for a job without a lease.
+	spare *Guard
 	// exits gets SIGCHLD, and passed the signals for the child.
 	exits, passed chan os.Signal
 	// revivals ticks once the job has a guard process.
 	revivals <-chan time.Time
 }
 
-// runAsParent runs this command line in a child, and ends as that does. waited is the part of --wait that is over.
-func runAsParent(waited time.Duration) error {
+// runAsParent runs this command line in a child, and ends as that does. waited is the part of --wait that is over. withSpare
+// starts the guard while the child waits.
+func runAsParent(waited time.Duration, withSpare bool) error {
 	runtime.LockOSThread() // the child is killed when this thread exits
 	p := &parent{exits: make(chan os.Signal, 1), passed: make(chan os.Signal, lastRealtime)}
 	signal.Notify(p.exits, syscall.SIGCHLD)
@@ -55,7 +58,11 @@ func runAsParent(waited time.Duration) error {
 	if err := p.start(waited); err != nil {
 		return failed(fmt.Errorf("cannot start a second process, which a job with a lease or --max-time needs: %w", err))
 	}
+	if withSpare {
+		p.spare = newSpare()
+	}
 	status := p.await()
+	p.spare.Discard()
 	killed := p.guard != nil && p.guard.Killed()
 	if p.revivals != nil {
 		p.dismissGuard(killed && status.Signal() == syscall.SIGKILL)
@@ -129,7 +136,9 @@ func (p *parent) await() syscall.WaitStatus {
 func (p *parent) startGuard(terms Terms) {
 	terms.Reaper = p.reaper
 	answer := ""
-	if started, err := Start(terms); err == nil {
+	spare := p.spare
+	p.spare = nil
+	if started, err := Start(terms, spare); err == nil {
 		p.guard = started
 	} else {
 		answer = err.Error()
@@ -151,6 +160,8 @@ func (p *parent) reap() (command syscall.WaitStatus, exited bool) {
 			command, exited = status, true
 		case p.guard != nil:
 			p.guard.Reaped(pid)
+		case p.spare != nil:
+			p.spare.Reaped(pid)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/daemon"
@@ -75,7 +76,8 @@ With --coprocess there is no command: the lock belongs to the calling process, w
 treats as the job. Once it has the lock, this tool prints "locked TOKEN SLOT". It answers each input
 line "check" with "valid" or "invalid REASON". It releases the lock at the line "release", or at
 the end of its input, and exits with 0 if the lock was still valid, and otherwise with 125. If the
-caller exits first, the lock stays until its children have exited, as for any job. Examples are in
+caller exits first, the lock stays until its children have exited, as for any job. With --listen one
+coprocess serves any number of locks on a socket, each with its own flags. Examples are in
 /usr/share/doc/gulm-tools/examples.
 
 Equivalents of the options of flock(1):
@@ -115,6 +117,7 @@ type job struct {
 	conflictStatus int
 	// hasLock tells an empty --lock from none.
 	quiet       bool
+	verbose     bool
 	hasLock     bool
 	commandOnly bool
 	coprocess   bool
@@ -131,7 +134,7 @@ type job struct {
 // Command returns the subcommand.
 func Command(env *tool.Env) *cobra.Command {
 	var j job
-	verbose, isGuard := false, false
+	listens, isGuard := false, false
 	cmd := &cobra.Command{
 		Use:     "run [--lock NAME] -- COMMAND",
 		Example: "  gulm_tool run --lock backup -- rsync -a /data/ /backup",
@@ -148,23 +151,29 @@ func Command(env *tool.Env) *cobra.Command {
 				}
 				return nil
 			}
-			j.hasWait, j.hasLock = cmd.Flags().Changed("wait"), cmd.Flags().Changed("lock")
-			j.hasSlots, j.hasAnnounce = cmd.Flags().Changed("slots"), cmd.Flags().Changed("announce")
-			if os.Getenv(parentVariable) == "" { // else the parent has
-				j.warn(cmd, env)
+			if listens {
+				return listen(cmd, env, args)
 			}
-			if !j.quiet {
-				j.log = trackingLog(env.Stderr)
+			if cmd.Flags().Changed("timeout") && os.Getenv(parentVariable) == "" { // else the parent has
+				fmt.Fprintln(env.Stderr, "gulm_tool: warning: --timeout has no effect on run: --wait limits the wait for the lock, --max-time the command")
 			}
-			// Not by default without a terminal: cron would mail the line after each run that has waited.
-			if verbose || !j.quiet && tool.IsTerminal(env.Stderr) {
-				j.onWait = func(why string) { fmt.Fprintln(env.Stderr, "gulm_tool: waiting:", text.EscapeLine(why)) }
-			}
+			j.readFlags(cmd.Flags(), env)
 			return j.run(cmd.Context(), env, args)
 		},
 	}
 	flags := cmd.Flags()
 	flags.SetInterspersed(false)
+	j.addFlags(flags)
+	flags.BoolVar(&j.coprocess, "coprocess", false, "hold the lock for the calling process instead of running a command")
+	flags.BoolVar(&listens, "listen", false, "with --coprocess: serve any number of locks on a socket")
+	flags.BoolVar(&isGuard, Flag, false, "be the guard of a job with a lease")
+	_ = flags.MarkHidden(Flag) // it exists
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(flagError(cmd, err)) })
+	return cmd
+}
+
+// addFlags adds the flags that describe a lock.
+func (j *job) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&j.lock, "lock", "", "`NAME` of the lock (default: the command's name)")
 	flags.StringVar(&j.mode, "mode", client.EX.String(), "`MODE` of the lock: EX (exclusive) or PR (shared)")
 	settings.DurationVar(flags, &j.wait, "wait", 0, "wait at most `D` for the lock, 0 to fail immediately (default: no limit)")
@@ -174,26 +183,29 @@ func Command(env *tool.Env) *cobra.Command {
 	settings.DurationVar(flags, &j.maxTime, "max-time", 0, "terminate the job `D` after the command has started (default: no limit)")
 	flags.IntVarP(&j.conflictStatus, "conflict-exit-code", "E", ExitNotObtained, "exit status `N` if another job has the lock")
 	flags.BoolVar(&j.quiet, "quiet", false, "print nothing if another job has the lock")
-	flags.BoolVar(&verbose, "verbose", false, "name the holder before waiting, also without a terminal")
+	flags.BoolVar(&j.verbose, "verbose", false, "name the holder before waiting, also without a terminal")
 	flags.BoolVar(&j.commandOnly, "command-only", false, "only the command keeps the lock, not its descendants (like flock -o)")
 	flags.IntVar(&j.slots, "slots", 1, "let up to `N` jobs have the lock at a time, at most 100")
 	flags.StringVar(&j.announce, "announce", "", "tell `VALUE`, such as an address, to the watchers of the lock")
-	flags.BoolVar(&j.coprocess, "coprocess", false, "hold the lock for the calling process instead of running a command")
-	flags.BoolVar(&isGuard, Flag, false, "be the guard of a job with a lease")
-	_ = flags.MarkHidden(Flag) // it exists
-	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(flagError(cmd, err)) })
-	return cmd
 }
 
-// warn names the flags that do not do what they may seem to.
-func (j *job) warn(cmd *cobra.Command, env *tool.Env) {
-	if cmd.Flags().Changed("timeout") {
-		fmt.Fprintln(env.Stderr, "gulm_tool: warning: --timeout has no effect on run: --wait limits the wait for the lock, --max-time the command")
-	}
-	if mode, err := client.ParseMode(j.mode); err == nil && mode == client.NL {
+// readFlags completes the job when the flags of addFlags have been parsed.
+func (j *job) readFlags(flags *pflag.FlagSet, env *tool.Env) {
+	j.hasWait, j.hasLock = flags.Changed("wait"), flags.Changed("lock")
+	j.hasSlots, j.hasAnnounce = flags.Changed("slots"), flags.Changed("announce")
+	if mode, err := client.ParseMode(j.mode); err == nil && mode == client.NL && os.Getenv(parentVariable) == "" { // else the parent has
 		fmt.Fprintln(env.Stderr, "gulm_tool: warning: --mode NL excludes no one: the command runs even while another job holds the lock; use EX, or PR for a shared lock")
 	}
+	if !j.quiet {
+		j.log = trackingLog(env.Stderr)
+	}
+	// Not by default without a terminal: cron would mail the line after each run that has waited.
+	if j.verbose || !j.quiet && tool.IsTerminal(env.Stderr) {
+		j.onWait = func(why string) { fmt.Fprintln(env.Stderr, "gulm_tool: waiting:", text.EscapeLine(why)) }
+	}
 }
+
+func (j *job) mayWait() bool { return !j.hasWait || j.wait > 0 }
 
 // checkGlobalFlags makes the root command's check, if it has one. Its usual exit status 2 could be that of the command.
 func checkGlobalFlags(cmd *cobra.Command, args []string) error {
@@ -211,9 +223,9 @@ func failed(err error) error { return &tool.StatusError{Status: ExitFailed, Err:
 
 func usage(format string, args ...any) error { return failed(tool.Usage(format, args...)) }
 
-// run takes the lock, and becomes the command or serves as a coprocess.
-func (j *job) run(ctx context.Context, env *tool.Env, args []string) error {
-	mode, err := client.ParseMode(j.mode)
+// check returns what is wrong with the flags or the command.
+func (j *job) check(args []string) error {
+	_, err := client.ParseMode(j.mode)
 	switch {
 	case len(args) == 0 && !j.coprocess:
 		return usage("missing command, as in gulm_tool run --lock backup -- COMMAND")
@@ -235,7 +247,18 @@ func (j *job) run(ctx context.Context, env *tool.Env, args []string) error {
 		return usage("--lease needs a --lockspace of its own: the nodes of %s are fenced, or have the lease of a leases-only cluster", client.DefaultLockspace)
 	}
 	if j.coprocess {
-		return j.runCoprocess(ctx, env, mode, args)
+		return j.checkCoprocess(args)
+	}
+	return nil
+}
+
+// run takes the lock, and becomes the command or serves as a coprocess.
+func (j *job) run(ctx context.Context, env *tool.Env, args []string) error {
+	if err := j.check(args); err != nil {
+		return err
+	}
+	if j.coprocess {
+		return j.explain(j.serve(ctx, tool.Verbatim(env.Stdout)))
 	}
 	if _, err := exec.LookPath(args[0]); err != nil { // before it waits for the lock
 		return cannotRun(err)
@@ -246,21 +269,21 @@ func (j *job) run(ctx context.Context, env *tool.Env, args []string) error {
 
 	l, began := j.newLauncher(), time.Now()
 	if !l.needsParent() {
-		if err := l.exec(ctx, mode, args); !errors.Is(err, errNeedsParent) {
+		if err := l.exec(ctx, args); !errors.Is(err, errNeedsParent) {
 			return j.explain(err)
 		}
 	}
-	return runAsParent(time.Since(began).Truncate(time.Second))
+	return runAsParent(time.Since(began).Truncate(time.Second), j.mayWait() && j.expectsLease())
 }
 
 // exec is run with checked arguments.
-func (l *launcher) exec(ctx context.Context, mode client.Mode, args []string) error {
+func (l *launcher) exec(ctx context.Context, args []string) error {
 	return client.RunLocked(ctx, l.lock, func(ctx context.Context) error {
 		l.granted = time.Now()
 		err := client.Exec(ctx, args[0], args[1:]...)
 		_ = client.LockFrom(ctx).Unlock() // the command has not started, so --min-hold must not keep other hosts from it
 		return cannotRun(err)
-	}, l.options(mode, filepath.Base(args[0]), l)...)
+	}, l.options(filepath.Base(args[0]), l)...)
 }
 
 // explain gives an error of RunLocked its exit status and its remedy.
@@ -297,7 +320,8 @@ func joinOptions(lease time.Duration) client.JoinOptions {
 }
 
 // options returns how to take the lock.
-func (j *job) options(mode client.Mode, process string, supervisor daemon.Supervisor) []client.RunOption {
+func (j *job) options(process string, supervisor daemon.Supervisor) []client.RunOption {
+	mode, _ := client.ParseMode(j.mode) // check has tried that
 	options := []client.RunOption{
 		client.WithConfig(client.Config{Process: process, Log: j.log}), client.WithMode(mode), client.RunOption(daemon.WithSupervisor(supervisor)),
 		client.WithLockspace(j.lockspace, joinOptions(j.lease)), client.WithMinHold(j.minHold), client.WithMaxTime(j.maxTime), client.WithOnWait(j.onWait),

@@ -36,6 +36,14 @@ const (
 	RevivePeriod = time.Second
 )
 
+// What a guard is told after its terms.
+const (
+	// wordLeave: its starter exits, and the job continues.
+	wordLeave = "leaving"
+	// wordRest: the job has released its lock, and other terms may follow.
+	wordRest = "rest"
+)
+
 // Terms say what a guard is to end, and when.
 type Terms struct {
 	daemon.RegisteredJob
@@ -53,6 +61,8 @@ type Terms struct {
 	Unmarked bool
 	// Recorded: the file of the lock descriptor was seen, so its removal means something. Start sets it.
 	Recorded bool
+	// OpensMark: the guard process is older than the job, so it has not inherited the kill mark.
+	OpensMark bool
 }
 
 // Guard is a job with a lease or a maximum run time, as the process sees it that has called Start.
@@ -69,24 +79,48 @@ type Guard struct {
 }
 
 // Start must precede the job's work, and the lock must be checked in between. It starts a process only for a job with a lease, and
-// returns when that is ready.
-func Start(terms Terms) (g *Guard, err error) {
-	g = &Guard{terms: terms, until: time.Now().Add(terms.MaxTime)}
+// returns when that is ready. It takes over spare, which may be nil.
+func Start(terms Terms, spare *Guard) (g *Guard, err error) {
+	g = &Guard{}
+	if spare != nil && spare.isSpareFor(terms) {
+		g = spare
+	} else {
+		spare.Discard()
+	}
+	g.terms, g.until = terms, time.Now().Add(terms.MaxTime)
 	if err = g.openMarks(); err == nil && terms.Lease != 0 {
 		err = g.guardLease()
 	}
 	if err != nil {
+		g.Discard()
 		return nil, fmt.Errorf("cannot start the guard of the job: %w", err)
 	}
 	return g, nil
 }
 
-func (g *Guard) openMarks() error {
-	fd, err := unix.MemfdCreate("mark", unix.MFD_CLOEXEC)
-	if err != nil {
-		return os.NewSyscallError("memfd_create", err)
+func (g *Guard) openOwnMark() error {
+	if g.ownMark.File != nil {
+		return nil
 	}
-	g.ownMark.File = os.NewFile(uintptr(fd), "mark")
+	fd, err := unix.MemfdCreate("mark", unix.MFD_CLOEXEC)
+	if err == nil {
+		g.ownMark.File = os.NewFile(uintptr(fd), "mark")
+	}
+	return os.NewSyscallError("memfd_create", err)
+}
+
+func (g *Guard) openRunDir(path string) (err error) {
+	if g.runDir == nil {
+		g.runDir, err = os.OpenFile(path, unix.O_PATH, 0)
+	}
+	return err
+}
+
+func (g *Guard) openMarks() error {
+	err := g.openOwnMark()
+	if err != nil {
+		return err
+	}
 	if g.mark, err = proc.OpenMark(g.terms.RunDir, g.terms.Login); errors.Is(err, fs.ErrNotExist) {
 		g.mark, g.terms.Unmarked, err = g.ownMark, true, nil
 	}
@@ -94,7 +128,7 @@ func (g *Guard) openMarks() error {
 }
 
 func (g *Guard) guardLease() (err error) {
-	if g.runDir, err = os.OpenFile(g.terms.RunDir, unix.O_PATH, 0); err != nil {
+	if err := g.openRunDir(g.terms.RunDir); err != nil {
 		return err
 	}
 	var known bool
@@ -105,10 +139,25 @@ func (g *Guard) guardLease() (err error) {
 		return err
 	}
 	g.terms.Recorded = err == nil
+	if g.pid != 0 && g.employ() {
+		return nil
+	}
 	return g.startProcess()
 }
 
 func (g *Guard) startProcess() error {
+	if err := g.fork(g.mark); err != nil {
+		return err
+	}
+	if err := g.ask(g.terms, startPatience); err != nil {
+		g.Stop()
+		return fmt.Errorf("it has not become ready, perhaps for a limit on tasks or memory: %s", err.Error())
+	}
+	return nil
+}
+
+// fork starts a guard process, which waits for its terms.
+func (g *Guard) fork(mark proc.Mark) error {
 	null, err := os.OpenFile(os.DevNull, os.O_WRONLY, 0)
 	if err != nil {
 		return err
@@ -122,17 +171,10 @@ func (g *Guard) startProcess() error {
 	g.line = line
 	g.pid, err = syscall.ForkExec(Binary, []string{os.Args[0], "run", "--" + Flag}, &syscall.ProcAttr{
 		Dir: "/", Env: []string{"GOMAXPROCS=1"}, Sys: &syscall.SysProcAttr{Setsid: true},
-		Files: []uintptr{its.Fd(), null.Fd(), null.Fd(), runDirFD: g.runDir.Fd(), markFD: g.mark.Fd(), ownMarkFD: g.ownMark.Fd(), stderrFD: 2},
+		Files: []uintptr{its.Fd(), null.Fd(), null.Fd(), runDirFD: g.runDir.Fd(), markFD: mark.Fd(), ownMarkFD: g.ownMark.Fd(), stderrFD: 2},
 	})
 	_ = its.Close() // so that the exit of the guard ends the wait for its answer
-	if err != nil {
-		return err
-	}
-	if err := g.ask(g.terms, startPatience); err != nil {
-		g.Stop()
-		return fmt.Errorf("it has not become ready, perhaps for a limit on tasks or memory: %s", err.Error())
-	}
-	return nil
+	return err
 }
 
 // ask sends a message to the guard process, and waits for its acknowledgement.
@@ -196,12 +238,23 @@ func (g *Guard) Stop() {
 	g.pid = 0
 }
 
+// Discard is Stop for a process that continues, and has no more questions. It does nothing for nil.
+func (g *Guard) Discard() {
+	if g == nil {
+		return
+	}
+	g.Stop()
+	for _, f := range []*os.File{g.mark.File, g.ownMark.File, g.runDir, g.line} {
+		_ = f.Close() // it may be nil, or listed twice
+	}
+}
+
 // Leave precedes the exit of the caller while the job continues. The guard takes note of the Reaper's children. After false the job has
 // no guard, so the caller must stay and try again.
 func (g *Guard) Leave() bool {
 	if guarded := g.Revive(); !guarded || g.pid == 0 {
 		return guarded
 	}
-	err := g.ask("leaving", leavePatience)
+	err := g.ask(wordLeave, leavePatience)
 	return err == nil || errors.Is(err, os.ErrDeadlineExceeded) // a slow guard searches for them
 }

@@ -12,8 +12,14 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
 	"lock_gulmd/client/internal/session"
 	"lock_gulmd/fence/fencetest"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/servertest"
 )
@@ -156,6 +162,67 @@ func TestWatchLeader_DoesNotBelieveADeposedMaster(t *testing.T) {
 		c.Net.HealAll()
 		f.knows(t, 10*time.Second, second.asLeader("n1", "two"))
 		late.knows(t, 0, second.asLeader("n1", "two"))
+	})
+}
+
+func TestWatchLeader_MasterCutsOffAFollowerThatStopsAsking(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		master := c.Config.Servers()[slices.Index(c.Config.Lock.Servers, c.Master())].CoreAddr
+		conn, err := transport.NewClient(master, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(c.Dialer("desk")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		stream, err := gulmv1.NewLeaderServiceClient(conn).Watch(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for question := uint64(1); question <= 3; question++ {
+			_ = stream.Send(&gulmv1.LeaderRequest{Name: []byte("boss")}) // Recv returns the reason of a failure
+			if reply, err := stream.Recv(); reply.GetAnswered() != question {
+				t.Fatalf("question %d: %v, %v", question, reply, err)
+			}
+			time.Sleep(c.Config.Expiry() / 2)
+		}
+		if _, err := stream.Recv(); !errors.Is(gulmerr.FromStatus(err), gulmerr.ErrUnavailable) {
+			t.Errorf("the stream has ended with %v", err)
+		}
+	})
+}
+
+// The servers forget that the first leader has ended, and that the second has begun.
+func TestWatchLeader_ShowsNoEndedLeaderAfterLogLoss(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		first := startJob(t, "boss", jobHost(t, c, "n1"), session.WithAnnounce("one"))
+		second := startJob(t, "boss", jobHost(t, c, "n2"), session.WithAnnounce("two"))
+		defer second.stop()
+		f := startFollower(t, bystander(t, c))
+		defer f.stop()
+		c.LoseEntries(first.stop)
+		late := startFollower(t, bystander(t, c))
+		defer late.stop()
+		f.knows(t, 5*time.Second, unsureOf(second.asLeader("n2", "two")))
+		time.Sleep(time.Minute)
+		f.stop()
+		late.stop()
+		if slices.Contains(slices.Concat(f.seen[1:], late.seen), first.asLeader("n1", "one")) {
+			t.Errorf("the followers have seen %+v and %+v", f.seen, late.seen)
+		}
+	})
+}
+
+func TestWatchLeader_IsUnsureWhileAFencedLeadersLockIsRetained(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		manual := session.WithLockspace("web", session.JoinOptions{Policy: session.PolicyManual})
+		first := startJob(t, "boss", jobHost(t, c, "n1"), manual, session.WithAnnounce("one"))
+		defer first.stop()
+		f := startFollower(t, bystander(t, c), manual)
+		defer f.stop()
+		f.knows(t, time.Second, first.asLeader("n1", "one"))
+		c.Net.Partition([]string{"n1"}, c.Config.Lock.Servers)
+		f.knows(t, time.Minute, unsureOf(first.asLeader("n1", "one")))
 	})
 }
 

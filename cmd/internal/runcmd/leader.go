@@ -36,8 +36,7 @@ With --watch it prints one line at once and one for each change, and continues t
 The format of these lines is stable:
   leader TOKEN NODE VALUE   this leader holds the lock; a later one has a greater TOKEN
   none                      no leader has announced a value
-  unsure                    the lock servers do not answer, or the leader's node has failed; keep
-                            using the last value
+  unsure                    the last value may be outdated: the lock servers do not answer, or the leader's node has failed
 
 Exit status:
   0  the value was printed

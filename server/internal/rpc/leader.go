@@ -18,6 +18,8 @@ import (
 // gathersPerExpiry is how often in the expiry time the master confirms itself for all followers together.
 const gathersPerExpiry = 24
 
+var errSilentFollower = gulmerr.New(gulmerr.ErrUnavailable, "the follower has asked no question for the expiry time")
+
 type leaderStream = grpc.BidiStreamingServer[gulmv1.LeaderRequest, gulmv1.LeaderReply]
 
 // leaderService implements gulmv1.LeaderServiceServer.
@@ -52,13 +54,14 @@ func (l leaderService) Watch(stream leaderStream) error {
 	election, leave := e.cfg.Hub.Elections().Follow(string(first.GetLockspace()), string(first.GetName()), e.cfg.Machine.View)
 	defer leave()
 	answered := make(chan struct{})
-	e.readers.Go(func() { cancel(e.answerFollower(ctx, stream, election, answered)) })
+	e.readers.Go(func() { cancel(e.answerFollower(ctx, stream, election, answered, cancel)) })
 	return e.sendLeaders(ctx, stream, election, answered)
 }
 
 // answerFollower sends a value to answered for each question, beginning with the one that has been read, once the election has a
-// leader that was current after it. A deposed master therefore answers none.
-func (e *Edge) answerFollower(ctx context.Context, stream leaderStream, election *outbox.Election, answered chan<- struct{}) error {
+// leader that was current after it. A deposed master therefore answers none. A follower that stops asking could rely on no further
+// reply, so it is cut off before those fill the buffers on its way.
+func (e *Edge) answerFollower(ctx context.Context, stream leaderStream, election *outbox.Election, answered chan<- struct{}, cutOff func(error)) error {
 	for {
 		if err := e.cfg.Master.Verify(ctx); err != nil {
 			return err
@@ -69,11 +72,15 @@ func (e *Edge) answerFollower(ctx context.Context, stream leaderStream, election
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		if _, err := stream.Recv(); err != nil {
+		expiry := e.cfg.Cluster().Expiry()
+		silence := time.AfterFunc(expiry, func() { cutOff(errSilentFollower) })
+		_, err := stream.Recv()
+		silence.Stop()
+		if err != nil {
 			return err
 		}
 		// All followers wake at the same moments, and so share a confirmation.
-		gather := e.cfg.Cluster().Expiry() / gathersPerExpiry
+		gather := expiry / gathersPerExpiry
 		timing.Sleep(ctx, gather-time.Duration(time.Now().UnixNano())%gather)
 	}
 }

@@ -64,7 +64,7 @@ step_race() {
 	run go test -tags e2e "${race[@]}" -timeout 15m -skip '^Test(Simulation|Doubt|Watchdog)' ./cmd/internal/{noded,noded/programs,lockserver}
 	run go test -tags e2e "${race[@]}" ./fence ./client/{jobtree,kernel/internal/dlm} ./cmd/internal/{serverconf,tool,service} \
 		./server/internal/{master,rpc/...,outbox,machine}
-	GULM_SEED=1 must_run TestSimulation -tags e2e "${race[@]}" ./server/gulmtest -schedules 1
+	GULM_SEED=1 must_run TestSimulation_resumes -tags e2e "${race[@]}" ./server/gulmtest -schedules 1
 }
 
 step_packages() {

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # The search: runs all seeded tests with new seeds, and all fuzz targets, and prints a command for each failure. It needs only Go.
 #
-#   deploy/ci/search.sh 30m                                           everything; compiling comes on top
-#   deploy/ci/search.sh -exact -run Simulation 10m ./server/gulmtest  these tests, with a runtime that repeats their schedules
+#   deploy/ci/search.sh 30m                                            everything; compiling comes on top
+#   deploy/ci/search.sh -exact -run anySteps 10m ./cmd/internal/noded  the simulator, with a runtime that repeats their schedules
 #
+# It ends with how often the simulator has reached each step, and has needed each excuse.
 # GULM_SEED=NUMBER fixes the order of the targets and the seeds that each test gets. Fuzzing stays random.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."

@@ -59,6 +59,6 @@ func TestSetFenceRoute_blocksFencesUntilRestored(t *testing.T) {
 			t.Fatal("a server without a route has switched n1 off")
 		}
 		c.SetFenceRoute("lk1", true)
-		c.Await(mendLimit, "the fence of n1", func() bool { return c.Power.Off("n1") })
+		c.Await(5*time.Minute, "the fence of n1", func() bool { return c.Power.Off("n1") })
 	})
 }

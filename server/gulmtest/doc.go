@@ -7,7 +7,7 @@
 // made inside it. No part starts a goroutine of its own: a wait is always the
 // caller's, and Network.Close ends them all.
 //
-// A seed fixes the list of faults, the operations of each actor and the jitter of
+// A seed fixes the operations of each actor and the jitter of
 // every link, but not the order in which goroutines run, so a seed makes a
 // failure likely to come back, not certain.
 package gulmtest

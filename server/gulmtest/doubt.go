@@ -1,8 +1,6 @@
 package gulmtest
 
 import (
-	"encoding/json"
-
 	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
@@ -39,22 +37,6 @@ func (c *Cluster) SwapDisk(name string, disk *replica.Memory) (before *replica.M
 	h := c.servers[name]
 	before, h.memory = h.memory, disk
 	return before
-}
-
-// DiskGeneration returns which disk a server has, "" for one that was never used.
-func (c *Cluster) DiskGeneration(name string) string {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return generationOf(c.servers[name].memory)
-}
-
-func generationOf(disk *replica.Memory) string {
-	data, err := replica.NewFiles("", disk).Load("identity.json")
-	var identity struct{ Generation string }
-	if err != nil || json.Unmarshal(data, &identity) != nil {
-		return ""
-	}
-	return identity.Generation
 }
 
 // ChangeDisk lets f change the disk of a server that is down.

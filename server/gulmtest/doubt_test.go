@@ -73,28 +73,6 @@ func forget(t *testing.T, seed *Seed) {
 	c.Disk.Check(t)
 }
 
-// awaitWork boots the nodes and servers that are off, until every node has worked and no disk is in doubt.
-func awaitWork(c *Cluster, w *Workload) {
-	before := map[string]int{}
-	for _, name := range c.NodeNames() {
-		before[name] = w.Rounds(name)
-	}
-	c.Await(20*time.Minute, "work on all nodes", func() bool {
-		all := true
-		for _, name := range c.NodeNames() {
-			w.Boot(name) // unless it runs
-			all = all && w.Rounds(name) > before[name]+2
-		}
-		for _, name := range c.Config.Lock.Servers {
-			if c.Server(name) == nil {
-				c.StartServer(name)
-			}
-			all = all && !c.Server(name).Status().Doubtful
-		}
-		return all
-	})
-}
-
 // forgetAgain lets a lone server lose its power again in half of all cases, while nodes attach or soon after.
 // It then has the log of any of the copies of its disk.
 func forgetAgain(c *Cluster, rnd *rand.Rand, copies []*replica.Memory) {

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
-	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/transport"
 )
@@ -22,45 +21,29 @@ import (
 // TestSimulation_findsAcknowledgement: standbys that acknowledge heartbeats which they forward are found. The node would
 // trust its locks when the master has expired it.
 func TestSimulation_findsAcknowledgement(t *testing.T) {
-	proctest.Long(t)
-	tries := 0
-	for seed := range Seeds(t, 80) {
-		tries++
+	for _, planted := range []bool{false, true} {
 		found := &Recorder{TB: t}
 		synctest.Test(t, func(*testing.T) {
-			defer func() {
-				if r := recover(); r != nil && r != found {
-					panic(r)
-				}
-			}()
-			c := NewCluster(found, seed.N, ClusterOptions{})
-			var standbys acknowledgers
-			defer standbys.Wait()
-			c.wrapListener = standbys.listen
+			c := NewCluster(found, 1, ClusterOptions{Nodes: 1})
+			var wrappers acknowledgers
+			defer wrappers.Wait()
+			if planted {
+				c.wrapListener = wrappers.listen
+			}
 			defer c.Close()
-			w := &Workload{Cluster: c, Seed: seed}
 			c.StartAll()
-			c.AwaitMaster(time.Minute)
-			for _, name := range c.NodeNames() {
-				w.Boot(name)
-			}
-			// Only this kind can show the fault; among all kinds it takes dozens of schedules.
-			x, rnd := &Chaos{Cluster: c, Workload: w, Seed: seed}, seed.Rand("chaos")
-			plan := make([]step, 10)
-			for i := range plan {
-				plan[i] = drawStep(rnd, x.kind("node behind a standby"))
-				plan[i].heals = true
-			}
-			x.run(plan)
+			master, standby := c.AwaitMaster(time.Minute), standbys(c)
+			awaitWork(c, &Workload{Cluster: c, Seed: &Seed{N: 1, Campaign: &Campaign{}}})
+			others := []string{master, standby[1]}
+			c.Net.Partition([]string{"n1"}, others)
+			c.Await(time.Minute, "a forwarded stream", func() bool { return c.forwards(standby[0]) })
+			c.Net.SetDelay(standby[0], master, time.Minute, 0) // a cut would end the stream
+			c.Await(time.Minute, "the fence of n1", func() bool { return !c.Node("n1").Up() })
 		})
-		for _, text := range found.Errors {
-			if strings.HasPrefix(text, "S5") {
-				t.Logf("found in schedule %d: %s", tries, text)
-				return
-			}
+		if isFound := strings.Contains(strings.Join(found.Errors, "\n"), "S5"); isFound != planted || !planted && found.Failed() {
+			t.Errorf("planted: %v, found: %q", planted, found.Errors)
 		}
 	}
-	t.Errorf("not found in %d schedules", tries)
 }
 
 // acknowledgers stand before lock servers, and answer the heartbeats that these forward.

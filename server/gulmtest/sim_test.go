@@ -2,15 +2,16 @@ package gulmtest
 
 import (
 	"flag"
+	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/server/internal/state"
 )
 
 var (
-	schedules = flag.Int("schedules", proctest.Size(2, 15), "seeded schedules of TestSimulation")
+	schedules = flag.Int("schedules", proctest.Size(2, 15), "seeded schedules of each simulation")
 	simLog    = flag.Bool("simlog", false, "show what the simulated servers and nodes log")
 )
 
@@ -28,54 +29,53 @@ func planned(oneOf int) int {
 	return (*schedules + oneOf - 1) / oneOf
 }
 
-// TestSimulation runs seeded schedules of crashes, pauses, partitions and fence
-// faults and demands that no promise is broken.
-func TestSimulation(t *testing.T) {
-	t.Parallel()
-	for seed := range Seeds(t, planned(1)) {
-		synctest.Test(t, func(t *testing.T) {
-			simulate(t, seed, seed.Rand("journals").IntN(2) == 0, seed.Rand("changes").IntN(2) == 0)
-		})
-	}
-}
-
-// TestSimulation_journals is TestSimulation with journals in all schedules.
-func TestSimulation_journals(t *testing.T) {
-	proctest.Gate(t)
-	for seed := range Seeds(t, planned(3)) {
-		synctest.Test(t, func(t *testing.T) { simulate(t, seed, true, false) })
-	}
-}
-
-func simulate(t *testing.T, seed *Seed, journals, changes bool) {
-	rnd := seed.Rand("shape")
-	opt := ClusterOptions{Servers: []int{3, 3, 3, 1, 5}[rnd.IntN(5)], Nodes: 2 + rnd.IntN(3), PowerOn: true}
-	opt.FenceServers = rnd.IntN(2) == 0
-	if changes {
-		opt.Servers, opt.Spares = max(opt.Servers, fewestServers), 2
-		opt.Settings = "fence_start_delay = 20" // a machine without its server is waited for so long
-	}
-	if seed.Rand("snapshots").IntN(2) == 0 {
-		opt.Tune = shortLog
-	}
-	opt.Log = simulationLog(seed)
-	c := NewCluster(t, seed.N, opt)
-	defer c.Close()
-	lies := rnd.IntN(4) == 0
-	w := &Workload{Cluster: c, Seed: seed, Careful: lies || rnd.IntN(2) == 0, Ranges: seed.Rand("ranges").IntN(2) == 0}
-	if journals {
-		w.Journals = []int{opt.Nodes, 2 * opt.Nodes}[rnd.IntN(2)]
-	}
-	w.Views = !lies && seed.Rand("views").IntN(2) == 0
-	if seed.N%2 == 0 {
-		w.KernelPace = 300 * time.Millisecond
-	}
-	c.StartAll()
-	c.AwaitMaster(time.Minute)
+// awaitWork boots the nodes and servers that are off, until every node has worked and no disk is in doubt.
+func awaitWork(c *Cluster, w *Workload) {
+	before := map[string]int{}
 	for _, name := range c.NodeNames() {
-		w.Boot(name)
+		before[name] = w.Rounds(name)
 	}
-	x := &Chaos{Cluster: c, Workload: w, Seed: seed, Lies: lies, Reconfigure: changes}
-	x.Run(time.Duration(40+rnd.IntN(60)) * time.Second)
-	c.Disk.Check(t)
+	c.Await(20*time.Minute, "work on all nodes", func() bool {
+		all := true
+		for _, name := range c.NodeNames() {
+			w.Boot(name) // unless it runs
+			all = all && w.Rounds(name) > before[name]+2
+		}
+		for _, name := range c.Config.Lock.Servers {
+			if c.Server(name) == nil {
+				c.StartServer(name)
+			}
+			all = all && !c.Server(name).Status().Doubtful
+		}
+		return all
+	})
+}
+
+// awaitEqualStates switches the nodes off, and fails the test unless all servers then reach the same state.
+func awaitEqualStates(c *Cluster) {
+	for _, name := range c.NodeNames() {
+		c.Node(name).die()
+		c.Node(name).wait()
+	}
+	c.Await(5*time.Minute, "equal states", func() bool {
+		seen := map[[3]uint64]bool{}
+		for _, name := range c.Config.Lock.Servers {
+			if c.Server(name) == nil {
+				c.StartServer(name)
+			}
+			c.Server(name).View(func(st *state.State) {
+				if err := st.Check(); err != nil {
+					c.t.Errorf("server %s: %v", name, err)
+				}
+				seen[[3]uint64{st.Index(), st.Digest(), st.Locks().Digest()}] = true
+			})
+		}
+		return len(seen) == 1
+	})
+}
+
+// standbys returns the lock servers that are not the master.
+func standbys(c *Cluster) []string {
+	master := c.AwaitMaster(time.Minute)
+	return slices.DeleteFunc(slices.Clone(c.Config.Lock.Servers), func(name string) bool { return name == master })
 }

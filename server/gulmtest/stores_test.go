@@ -47,8 +47,8 @@ func (h countingLog) WithAttrs(attrs []slog.Attr) slog.Handler {
 	return countingLog{h.Handler.WithAttrs(attrs), h.sometimes}
 }
 
-// TestSimulation_realStores is TestSimulation with power cuts on the WAL and on raft-boltdb. Each schedule begins with
-// a standby that needs a snapshot.
+// TestSimulation_realStores kills servers and cuts their power, on the WAL and on raft-boltdb. Each schedule begins with a standby that
+// needs a snapshot.
 func TestSimulation_realStores(t *testing.T) {
 	proctest.Gate(t)
 	for _, store := range []string{replica.LogStoreWAL, replica.LogStoreBolt} {
@@ -89,7 +89,19 @@ func simulateRealStores(t *testing.T, seed *Seed, store string) {
 	c.StartServer(standby)
 	c.Await(time.Minute, "a snapshot at "+standby, func() bool { return seed.Campaign.Sometimes.Count(snapshotInstalled) > installed })
 
-	x := &Chaos{Cluster: c, Workload: w, Seed: seed, BadDisks: true}
-	x.Run(time.Duration(40+rnd.IntN(60)) * time.Second)
+	for range 8 {
+		names := Deal(rnd, c.Config.Lock.Servers, 1+rnd.IntN(len(c.Config.Lock.Servers)))
+		end := []func(string){c.KillServer, c.PowerOffServer, c.PowerOffServer}[rnd.IntN(3)]
+		for _, name := range names {
+			end(name)
+		}
+		for _, name := range names {
+			time.Sleep(drawTime(rnd, 4000))
+			c.StartServer(name)
+		}
+		time.Sleep(drawTime(rnd, 6000))
+	}
+	awaitWork(c, w)
+	awaitEqualStates(c)
 	c.Disk.Check(t)
 }

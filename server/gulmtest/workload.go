@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
-// Workload is what the nodes of a campaign do: they take locks in all modes and byte ranges,
+// Workload is what the nodes of a campaign do: they take locks in all modes,
 // convert, try, give up, and write to the Disk what only the holder may write.
 type Workload struct {
 	// Cluster is where it runs.
@@ -36,8 +36,6 @@ type Workload struct {
 	// Journals, if not 0, is how many journals the file system has: nodes mount it,
 	// write records, unmount, withdraw, and replay what others left.
 	Journals int
-	// Ranges lets workers also lock byte ranges.
-	Ranges bool
 	// Views lets nodes also be members of a lockspace, which stop and start together.
 	Views bool
 	// Values lets nodes also write value blocks, and check that none is stale and valid.
@@ -54,23 +52,10 @@ type Workload struct {
 	// slowMounts keeps nodes from using a new mount.
 	slowMounts atomic.Bool
 
-	mu         sync.Mutex
-	done       map[string]int         // completed rounds by node
-	keptMounts chan struct{}          // closed by Calm
-	orders     map[string]chan bool   // by node; see leaveOrders
-	written    [valueResources]uint64 // the highest token whose write to a value block was acknowledged
-}
-
-// KeepMounts stops nodes from unmounting and withdrawing.
-func (w *Workload) KeepMounts() { close(w.mountsKept()) }
-
-func (w *Workload) mountsKept() chan struct{} {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.keptMounts == nil {
-		w.keptMounts = make(chan struct{})
-	}
-	return w.keptMounts
+	mu      sync.Mutex
+	done    map[string]int         // completed rounds by node
+	orders  map[string]chan bool   // by node; see leaveOrders
+	written [valueResources]uint64 // the highest token whose write to a value block was acknowledged
 }
 
 // Rounds returns how many rounds the workers of a node have completed.
@@ -97,9 +82,6 @@ func (w *Workload) Boot(node string) bool {
 // servers have expired it, when an operator would look.
 func (w *Workload) run(ctx context.Context, boot *Boot) {
 	n, err := boot.Dial(ctx)
-	if errors.Is(err, client.ErrUnknownNode) {
-		w.hit("removed node refused")
-	}
 	if err != nil {
 		return
 	}
@@ -215,8 +197,6 @@ type worker struct {
 	Process
 	ls     *client.Lockspace
 	holder Holder
-	owner  client.RangeOwner
-	actor  string
 	rnd    *rand.Rand // only for planRound and planCall
 	mount  *mountUse  // nil without a mount
 }
@@ -228,7 +208,7 @@ func (w *Workload) worker(p Process, ls *client.Lockspace, number int, b *mountU
 	}
 	holder := p.Boot.holder(ls.Node())
 	holder.Owner, holder.Session = fmt.Sprintf("%sw%d", p.Name, number), p.Name
-	return &worker{w: w, Process: p, ls: ls, actor: actor, rnd: w.Seed.Rand(actor), mount: b, holder: holder, owner: ls.Node().NewRangeOwner()}
+	return &worker{w: w, Process: p, ls: ls, rnd: w.Seed.Rand(actor), mount: b, holder: holder}
 }
 
 // work does rounds until the boot or the incarnation ends, or ask does, after which
@@ -237,7 +217,6 @@ func (x *worker) work(ctx, ask context.Context) {
 	name := x.Boot.Node().Name
 	for ask.Err() == nil {
 		p := x.planRound()
-		x.w.announce(x.actor, p)
 		err := x.round(ctx, ask, p)
 		if sessionEnded(err) {
 			return
@@ -256,9 +235,6 @@ func (x *worker) work(ctx, ask context.Context) {
 
 // round takes one lock, uses it, and gives it back.
 func (x *worker) round(ctx, ask context.Context, p roundPlan) error {
-	if p.ranged {
-		return x.rangeRound(ctx, ask, p)
-	}
 	lockCtx, cancel := ask, context.CancelFunc(func() {})
 	if p.timeout >= 0 {
 		lockCtx, cancel = context.WithTimeout(ask, p.timeout)

@@ -239,14 +239,12 @@ func (b *mountUse) workUntilLeaving(ctx context.Context) error {
 }
 
 // waitToLeave waits until the mount shall end, which is sooner while a journal is being
-// replayed. leaves is false if the workers end first or mounts are kept.
+// replayed. leaves is false if the workers end first.
 func (b *mountUse) waitToLeave(over <-chan struct{}) (leaves, withdraws bool) {
-	calm, orders := b.w.mountsKept(), b.w.leaveOrders(b.holder.Node)
+	orders := b.w.leaveOrders(b.holder.Node)
 	for _, hasty := range b.plan.seconds {
 		select {
 		case <-over:
-			return false, false
-		case <-calm:
 			return false, false
 		case withdraws := <-orders:
 			return true, withdraws
@@ -259,7 +257,7 @@ func (b *mountUse) waitToLeave(over <-chan struct{}) (leaves, withdraws bool) {
 	return true, b.plan.withdraws
 }
 
-// leaveOrders returns the channel by which a directed schedule ends a node's mount: true for a withdrawal.
+// leaveOrders returns the channel by which a test ends a node's mount: true for a withdrawal.
 func (w *Workload) leaveOrders(node string) chan bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -94,7 +94,6 @@ func (x *kernelWorker) fail(format string, args ...any) {
 // step makes one call. Nothing waits for an unlock, so the next lock takes its number while it is under way.
 func (x *kernelWorker) step() {
 	x.plan = x.planCall()
-	x.w.announce(x.actor, x.plan)
 	mode := x.plan.mode
 	switch l := x.lock; {
 	case l == nil:

@@ -23,9 +23,6 @@ type roundPlan struct {
 	// writesAfter is empty unless the lock is converted to wanted.
 	wanted      client.Mode
 	writesAfter []time.Duration
-	// ranged rounds lock span in the file resource, and have one entry of writes for each byte.
-	ranged bool
-	span   client.Range
 	// rest follows the round.
 	rest time.Duration
 }
@@ -44,15 +41,6 @@ func drawTimes(rnd *rand.Rand, n, milliseconds int) (times []time.Duration) {
 func (x *worker) planRound() (p roundPlan) {
 	rnd := x.rnd
 	p.rest = drawTime(rnd, 300) + x.w.Rest
-	p.ranged = x.w.Ranges && x.mount == nil && x.Name == "" && rnd.IntN(3) == 0 // not for programs of a node daemon
-	if p.ranged {
-		p.resource, p.tries, p.timeout = fmt.Sprint("f", rnd.IntN(2)), rnd.IntN(3) == 0, drawTime(rnd, 4000)
-		p.span = client.Range{Start: rnd.Uint64N(fileBytes), Kind: client.RangeKind(rnd.IntN(2))}
-		p.span.End = p.span.Start + rnd.Uint64N(fileBytes-p.span.Start)
-		p.writes = drawTimes(rnd, fileBytes, 100)
-		return p
-	}
-
 	p.resource, p.tries, p.timeout = fmt.Sprint("r", rnd.IntN(x.w.Resources)), rnd.IntN(6) == 0, -1
 	p.mode = []client.Mode{client.EX, client.EX, client.PW, client.PR, client.CW, client.CR}[rnd.IntN(6)]
 	p.writes = drawTimes(rnd, 1+rnd.IntN(4), 150)
@@ -126,9 +114,4 @@ type replayPlan struct {
 func (p mountPlan) replay(name string) replayPlan {
 	rnd := (&Seed{N: p.replays}).Rand(name)
 	return replayPlan{steps: 1 + rnd.IntN(12), fails: rnd.IntN(5) == 0, later: rnd.IntN(2) == 0}
-}
-
-// announce logs the next operation of an actor.
-func (w *Workload) announce(actor string, plan any) {
-	w.Cluster.opt.Log.Debug("operation", "actor", actor, "plan", plan)
 }

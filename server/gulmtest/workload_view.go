@@ -45,9 +45,6 @@ func (w *Workload) TakePart(ctx, ask context.Context, process Process, n *client
 		}
 		select {
 		case <-ask.Done():
-		case <-w.mountsKept():
-			<-ctx.Done()
-			return
 		case <-time.After(stay):
 		}
 		if ctx.Err() == nil {

@@ -22,6 +22,7 @@ const (
 	ReplicaLogStoreBolt             = replica.LogStoreBolt
 	ReplicaLogStoreWAL              = replica.LogStoreWAL
 	ReplicaPartLog                  = replica.PartLog
+	ReplicaPartVote                 = replica.PartVote
 	ReplicaPartSnapshots            = replica.PartSnapshots
 )
 

@@ -448,7 +448,7 @@ func (w *room) loginDirectly(u *app) {
 	}
 }
 
-// workerStep starts a program that takes, converts and caches locks and byte ranges in all modes. The cluster's disk judges it.
+// workerStep starts a program that takes, converts and caches locks in all modes. The cluster's disk judges it.
 func (w *room) workerStep(s step) bool {
 	return !w.leasesOnly && w.startApp(s.node, lockName{}, s.rnd, func(_ *room, u *app) {
 		if !u.login(u.ask, client.ReleaseLocks) {

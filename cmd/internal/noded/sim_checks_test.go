@@ -45,10 +45,14 @@ func (w *room) reachedBy(node string, servers []string) []string {
 		if !d.isolates || !slices.Contains(d.at, node) {
 			continue
 		}
-		if d.only == "" {
+		switch {
+		case d.only != "":
+			servers = without(servers, d.only)
+		case slices.Contains(servers, d.through):
+			servers = []string{d.through}
+		default:
 			return nil
 		}
-		servers = without(servers, d.only)
 	}
 	return servers
 }

@@ -64,6 +64,7 @@ var eventCards = []card{
 	{"daemon asked to stop", 1, (*room).stopDaemonStep},
 	{"file damaged", 2, (*room).damageFileStep},
 	{"connections reset", 1, (*room).resetStep},
+	{"resume broken", 2, (*room).breakResumeStep},
 	{"node stalled", 1, (*room).stallStep},
 	{"clean reboot", 1, func(w *room, s step) bool { return w.shutDown(s.node, oneOf(s.rnd, 0, upTo(s.rnd, 10_000))) }},
 	{"reboot with a straggler", 1, (*room).stragglerStep},
@@ -80,6 +81,9 @@ var eventCards = []card{
 	{"backup", 1, (*room).backupStep},
 	{"all disks lost", 2, (*room).restoreStep},
 	{"disk replaced", 1, (*room).replaceDiskStep},
+	{"disk forgets", 3, (*room).forgetStep},
+	{"disk lies", 2, (*room).lieStep},
+	{"disk lost in a blackout", 1, (*room).loseDiskInBlackoutStep},
 	{"old disk returned", 2, (*room).rollBackDiskStep},
 	{"server removed and added", 3, (*room).readdServerStep},
 	{"rolling upgrade", 1, (*room).upgradeStep},
@@ -94,6 +98,7 @@ var eventCards = []card{
 var defectCards = []card{
 	{"cut off", 4, breaks((*room).cutOff)},
 	{"one link cut", 2, breaks((*room).cutLink)},
+	{"node behind a standby", 2, breaks((*room).cutBehindStandby)},
 	{"partition", 2, breaks((*room).partition)},
 	{"Raft port closed", 2, breaks((*room).closeRaftPort)},
 	{"client port closed", 2, breaks((*room).closeClientPort)},
@@ -159,6 +164,27 @@ func (w *room) resetStep(s step) bool {
 			}
 		}
 		time.Sleep(upTo(s.rnd, 100))
+	}
+	return true
+}
+
+// breakResumeStep loses the master's replies to a node and resets their connections, and repeats that while the sessions resume.
+func (w *room) breakResumeStep(s step) bool {
+	master := w.cluster.Master()
+	if master == "" || w.live(s.node) == nil {
+		return false
+	}
+	for _, limit := range []time.Duration{200 * ms, 50 * ms, 50 * ms} {
+		for _, host := range without(w.hostsOf(s.node), master) {
+			w.cluster.Net.CutOneWay(master, host)
+		}
+		time.Sleep(anyOrder(s.rnd, ms, limit))
+		for _, host := range without(w.hostsOf(s.node), master) {
+			w.cluster.Net.Break(master, host)
+			w.cluster.Net.HealOneWay(master, host)
+		}
+		w.applyDefects()
+		time.Sleep(oneOf(s.rnd, 0, upTo(s.rnd, 10), w.retryPause))
 	}
 	return true
 }

@@ -26,6 +26,8 @@ type defect struct {
 	isolates bool
 	// only, if set, is the one lock server from which it keeps their nodes.
 	only string
+	// through, if set, is the one lock server that their nodes still reach.
+	through string
 	// apply is called again after each repair, since undo may repair other defects of its kind as well. It may be nil.
 	apply, undo func()
 	// aftermath is how long it can delay the servers after its repair.
@@ -271,6 +273,17 @@ func (w *room) cutLink(s step) *defect {
 	server, way := w.anyServer(s), s.rnd.IntN(3)
 	d := w.separate([]string{oneOf(s.rnd, without(w.all, server)...)}, []string{server}, way != 0, way != 1, silentOrReset(s)...)
 	d.only = server
+	return d
+}
+
+// cutBehindStandby leaves a node one standby, which forwards its streams.
+func (w *room) cutBehindStandby(s step) *defect {
+	if len(w.servers) < 3 || slices.Contains(w.servers, s.node) {
+		return nil
+	}
+	standby := oneOf(s.rnd, without(w.servers, w.cluster.Master())...)
+	d := w.separate([]string{s.node}, without(w.servers, standby), true, true, silentOrReset(s)...)
+	d.through = standby
 	return d
 }
 

@@ -222,6 +222,27 @@ var fixedSchedules = []struct {
 		{what: "server stopped", node: "n1", at: "lk5", patient: true, pause: 2000 * ms},
 		{what: "disk replaced", node: "n1", at: "lk1", patient: true},
 	}}},
+	{"a standby's disk lies", "server noticed that its disk lies", schedule{1, layout{lockServers: 3, lease: 4000 * ms}, []step{
+		{what: "value writers", node: "n1", patient: true, pause: 2000 * ms},
+		{what: "disk lies", node: "n1", at: atStandby, choices: 1, patient: true, pause: 5000 * ms},
+	}}},
+	{"a disk is lost while entries are in doubt", "value block not valid", schedule{1, layout{lockServers: 3, lease: 4000 * ms}, []step{
+		{what: "value writers", node: "n1", patient: true, pause: 2000 * ms},
+		{what: "disk lost in a blackout", node: "n1", choices: 1, patient: true, pause: 30000 * ms},
+	}}},
+	{"disks forget each of their parts", "disk has older snapshots", schedule{1, layout{lockServers: 3, shortLog: true, lease: 4000 * ms}, []step{
+		{what: "value writers", node: "n1", patient: true, pause: 2000 * ms},
+		{what: "disk forgets", node: "n1", at: atStandby, choices: 0, patient: true, pause: 5000 * ms},
+		{what: "disk forgets", node: "n1", at: atStandby, choices: 1, patient: true, pause: 5000 * ms},
+		{what: "disk forgets", node: "n1", at: atStandby, choices: 2, patient: true, pause: 5000 * ms},
+		{what: "disk forgets", node: "n1", at: atStandby, choices: 3, patient: true, pause: 5000 * ms},
+	}}},
+	{"a node resumes through a standby", "resume broken", schedule{1, layout{lockServers: 3, lease: 4000 * ms}, []step{
+		{what: "value writers", node: "n1", patient: true, pause: 2000 * ms},
+		{what: "resume broken", node: "n1", patient: true, pause: 1000 * ms},
+		{what: "node behind a standby", node: "n1", length: 15000 * ms, pause: 8000 * ms},
+		{what: "connections reset", node: "n1", at: "n1"},
+	}}},
 }
 
 func TestSimulation_fixedSchedules(t *testing.T) {

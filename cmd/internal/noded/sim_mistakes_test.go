@@ -52,6 +52,7 @@ var mistakes = []func(*room, step) error{
 }
 
 func (w *room) mistakeStep(s step) bool {
+	w.operator.hasErred.Store(true)
 	for range oneOf(s.rnd, 1, 3) {
 		i := s.rnd.IntN(len(mistakes))
 		err := mistakes[i](w, s)

@@ -39,6 +39,8 @@ type operator struct {
 	upgrading atomic.Bool
 	// hasLimited: a step has lowered a limit, so requests may be rejected.
 	hasLimited atomic.Bool
+	// hasErred: a step has run needless commands, which may admit a disk.
+	hasErred atomic.Bool
 	// hasPaused: a step has asked for a pause of fencing.
 	hasPaused atomic.Bool
 	// pauses counts the steps for which fencing stays paused.

@@ -21,7 +21,11 @@ import (
 // replaceDiskStep empties the data directory of a lock server.
 func (w *room) replaceDiskStep(s step) bool {
 	name := w.anyServer(s)
-	return w.renewServer(s, name, func() { w.cluster.WipeServer(name) })
+	return w.renewServer(s, name, func() {
+		if w.cluster.WipeServer(name); !strings.Contains(w.settings, "replace_servers") {
+			w.checkRefused(name, 0, 2*time.Second)
+		}
+	})
 }
 
 // rollBackDiskStep starts a lock server with a copy of its data directory from before its last start. The operator empties it later.
@@ -35,10 +39,20 @@ func (w *room) rollBackDiskStep(s step) bool {
 			w.cluster.SwapDisk(name, old.PutInto(w.cluster.CopyDisk(name)))
 			release()
 			w.hit("old disk started")
-			timing.Sleep(w.ctx, length)
+			w.checkRefused(name, w.appliedIndex(), length)
 		}
 		w.cluster.WipeServer(name)
 	})
+}
+
+// checkRefused waits, and fails the test if a lock server has learned an entry after an index, although its disk is not admitted.
+func (w *room) checkRefused(name string, index uint64, length time.Duration) {
+	if timing.Sleep(w.ctx, length) {
+		if s := w.cluster.Server(name); s != nil && s.Status().AppliedIndex > index && !w.operator.hasErred.Load() {
+			w.stuck("%s has applied entry %d with a disk that is not admitted", name, s.Status().AppliedIndex)
+		}
+		w.hit("disk refused")
+	}
 }
 
 // readdServerStep removes lock servers from the configuration, and later adds them with empty data directories. It does not wait for

@@ -104,7 +104,7 @@ func (s *simulation) build(opt gulmtest.ClusterOptions) {
 	for _, server := range s.cluster.Config.Servers() {
 		s.addresses = append(s.addresses, server.CoreAddr)
 	}
-	s.work = &gulmtest.Workload{Cluster: s.cluster, Seed: s.seed, Rest: 300 * time.Millisecond, Ranges: true, Program: func(ctx context.Context, boot *gulmtest.Boot) {
+	s.work = &gulmtest.Workload{Cluster: s.cluster, Seed: s.seed, Rest: 300 * time.Millisecond, Program: func(ctx context.Context, boot *gulmtest.Boot) {
 		m := s.newMachine(ctx, boot)
 		s.mu.Lock()
 		s.machines[m.name] = m

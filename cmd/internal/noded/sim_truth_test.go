@@ -41,7 +41,7 @@ var (
 var (
 	// networkDefects include "", which is the partition of loseEntries.
 	networkDefects = []string{
-		"", "cut off", "one link cut", "partition", "Raft port closed", "client port closed", "links delayed", "large packets dropped",
+		"", "cut off", "one link cut", "node behind a standby", "partition", "Raft port closed", "client port closed", "links delayed", "large packets dropped",
 		"new connections blocked", "daemons paused", "connections stall",
 	}
 	fenceDefects = []string{"no fence route", "fence device faulty", "fence acts late"}
@@ -60,7 +60,7 @@ var causes = map[diagnosis.Kind][]string{
 	diagnosis.KindFenceNotRedundant: fenceDefects,
 	diagnosis.KindPowerOnFailed:     fenceDefects,
 	diagnosis.KindNodeSettings:      {"settings file faulty", "socket denied"},
-	diagnosis.KindStatesDiffer:      nil,
+	diagnosis.KindStatesDiffer:      {"disk lies"},
 	diagnosis.KindUnknown:           nil,
 	diagnosis.KindFenceIneffective:  {"links delayed", "connections stall"},
 	diagnosis.KindFencePretends:     nil,

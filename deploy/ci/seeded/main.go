@@ -1,7 +1,7 @@
 // Command seeded prints the path of a build overlay with which GULM_SEED also fixes the schedule inside a testing/synctest
 // bubble: the order of goroutines, select cases, simultaneous timers and maps, and the global random sources.
 //
-//	GULM_SEED=7 go test -overlay "$(go run ./deploy/ci/seeded)" -vet=off -cpu 1 -parallel 1 -run '^TestSimulation$' ./server/gulmtest
+//	GULM_SEED=7 go test -overlay "$(go run ./deploy/ci/seeded)" -vet=off -cpu 1 -parallel 1 -run anySteps -tags e2e ./cmd/internal/noded
 //
 // It is optional, and only for tests: crypto/rand becomes predictable. It edits a copy of Go 1.26's runtime, and fails if the
 // installed one differs at those places. The toolchain must be outside the module cache. Goroutines switch only where they block.

@@ -19,7 +19,6 @@ func TestSeeded_OneSeedGivesOneRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Run("servers", func(t *testing.T) { requireOneRun(t, overlay, "server/gulmtest", "TestSimulation") })
 	t.Run("node daemons", func(t *testing.T) { requireOneRun(t, overlay, "cmd/internal/noded", "TestSimulation_anySteps") })
 	t.Run("maps", func(t *testing.T) { requireSmallMap(t, overlay) })
 }

@@ -39,6 +39,19 @@ var outageSchedules = []struct {
 		{what: "no fence route", node: "lk3", at: "lk3", patient: true},
 		{what: "outage", node: "n1", choices: 318954, patient: true, last: true},
 	}}},
+	{"a master with a short expiry time has a slow link", "master's link is slow", schedule{1, layout{lockServers: 3, lease: 4000 * ms}, []step{
+		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
+		{what: "links delayed", node: "n1", at: atMaster, patient: true, delay: 850 * ms},
+	}}},
+	{"a view waits for a node without a socket", "node has no socket", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
+		{what: "view members", node: "n1", patient: true, pause: 1000 * ms},
+		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
+		{what: "socket denied", node: "n1"},
+	}}},
+	{"the only lock server reboots, and reboots are not trusted", "reset proves nothing", schedule{1, layout{lockServers: 1, combined: true, distrustsReboots: true, lease: 4000 * ms}, []step{
+		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
+		{what: "power cycle", node: "lk1", patient: true},
+	}}},
 }
 
 func TestSimulation_knownOutages(t *testing.T) {

@@ -442,7 +442,10 @@ type LocateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The caller's master does not answer. Before the server names a master, it hears from it, or waits a
 	// moment until another one is elected.
-	Lost          bool `protobuf:"varint,1,opt,name=lost,proto3" json:"lost,omitempty"`
+	Lost bool `protobuf:"varint,1,opt,name=lost,proto3" json:"lost,omitempty"`
+	// From a node daemon: all global unicast addresses of its machine, 4 or 16 bytes each; none if there are more than 64. They show
+	// whether the machine has lost its configured address.
+	OwnAddresses  [][]byte `protobuf:"bytes,2,rep,name=own_addresses,json=ownAddresses,proto3" json:"own_addresses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -482,6 +485,13 @@ func (x *LocateRequest) GetLost() bool {
 		return x.Lost
 	}
 	return false
+}
+
+func (x *LocateRequest) GetOwnAddresses() [][]byte {
+	if x != nil {
+		return x.OwnAddresses
+	}
+	return nil
 }
 
 type LocateReply struct {
@@ -634,7 +644,8 @@ type LoginRequest struct {
 	// The earlier incarnation that blocked this login (metadata "incarnation" of
 	// STALE_INCARNATION and NOT_FENCED). The machine has booted since, so that
 	// incarnation has ended. The servers believe it if `hardware` shows that it is the same
-	// machine.
+	// machine. A refusal that follows the fence of this very boot sets bit 62 in that number,
+	// so the next login shows that it was sent after the fence.
 	Replaces uint64 `protobuf:"varint,23,opt,name=replaces,proto3" json:"replaces,omitempty"`
 	// Describes the hardware, up to 1024 bytes: parts of the form KIND=HASH, separated by
 	// spaces. Kinds are "uuid" (of the firmware), "mac" (one for each network adapter) and
@@ -1663,9 +1674,19 @@ type Node struct {
 	// Its machine is known to be physical, so that it can neither be paused nor run twice.
 	Physical bool `protobuf:"varint,190,opt,name=physical,proto3" json:"physical,omitempty"`
 	// It has mounted a GFS2 on a kernel in which a rename can crash.
-	OldGfs2       bool `protobuf:"varint,200,opt,name=old_gfs2,json=oldGfs2,proto3" json:"old_gfs2,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OldGfs2 bool `protobuf:"varint,200,opt,name=old_gfs2,json=oldGfs2,proto3" json:"old_gfs2,omitempty"`
+	// The running lock servers to which it cannot open a new connection. Only the master knows them.
+	FailedConnections []*FailedConnection `protobuf:"bytes,270,rep,name=failed_connections,json=failedConnections,proto3" json:"failed_connections,omitempty"`
+	// One of its processes sends heartbeats, but does not test new connections.
+	ConnectionsUntested bool `protobuf:"varint,271,opt,name=connections_untested,json=connectionsUntested,proto3" json:"connections_untested,omitempty"`
+	// The address from which its node daemon calls, if the machine has that one and lacks those in `address`.
+	MovedTo string `protobuf:"bytes,272,opt,name=moved_to,json=movedTo,proto3" json:"moved_to,omitempty"`
+	// How its node daemon last left it. Recorded from level 6.
+	DaemonDeparture Departure `protobuf:"varint,273,opt,name=daemon_departure,json=daemonDeparture,proto3,enum=gulm.v1.Departure" json:"daemon_departure,omitempty"`
+	// It needs no fence, and has not logged in since log entries may have been lost. So it may be running although it is not logged in.
+	LoginMayBeLost bool `protobuf:"varint,274,opt,name=login_may_be_lost,json=loginMayBeLost,proto3" json:"login_may_be_lost,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
@@ -1904,6 +1925,41 @@ func (x *Node) GetPhysical() bool {
 func (x *Node) GetOldGfs2() bool {
 	if x != nil {
 		return x.OldGfs2
+	}
+	return false
+}
+
+func (x *Node) GetFailedConnections() []*FailedConnection {
+	if x != nil {
+		return x.FailedConnections
+	}
+	return nil
+}
+
+func (x *Node) GetConnectionsUntested() bool {
+	if x != nil {
+		return x.ConnectionsUntested
+	}
+	return false
+}
+
+func (x *Node) GetMovedTo() string {
+	if x != nil {
+		return x.MovedTo
+	}
+	return ""
+}
+
+func (x *Node) GetDaemonDeparture() Departure {
+	if x != nil {
+		return x.DaemonDeparture
+	}
+	return Departure_DEPARTURE_NONE
+}
+
+func (x *Node) GetLoginMayBeLost() bool {
+	if x != nil {
+		return x.LoginMayBeLost
 	}
 	return false
 }
@@ -2520,9 +2576,10 @@ var File_gulm_v1_core_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
-	"\x12gulm/v1/core.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"#\n" +
+	"\x12gulm/v1/core.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"H\n" +
 	"\rLocateRequest\x12\x12\n" +
-	"\x04lost\x18\x01 \x01(\bR\x04lost\"\xbd\x02\n" +
+	"\x04lost\x18\x01 \x01(\bR\x04lost\x12#\n" +
+	"\rown_addresses\x18\x02 \x03(\fR\fownAddresses\"\xbd\x02\n" +
 	"\vLocateReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12'\n" +
@@ -2628,7 +2685,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\x12\x1f\n" +
 	"\vfence_stops\x18\x02 \x01(\bR\n" +
 	"fenceStops\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\x04R\amembers\"\x80\b\n" +
+	"\amembers\x18\x03 \x03(\x04R\amembers\"\x87\n" +
+	"\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12(\n" +
@@ -2663,7 +2721,12 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\ronly_watchdog\x18\xb5\x01 \x01(\bR\fonlyWatchdog\x12\x1a\n" +
 	"\buses_sbd\x18\xb6\x01 \x01(\bR\ausesSbd\x12\x1b\n" +
 	"\bphysical\x18\xbe\x01 \x01(\bR\bphysical\x12\x1a\n" +
-	"\bold_gfs2\x18\xc8\x01 \x01(\bR\aoldGfs2\"m\n" +
+	"\bold_gfs2\x18\xc8\x01 \x01(\bR\aoldGfs2\x12I\n" +
+	"\x12failed_connections\x18\x8e\x02 \x03(\v2\x19.gulm.v1.FailedConnectionR\x11failedConnections\x122\n" +
+	"\x14connections_untested\x18\x8f\x02 \x01(\bR\x13connectionsUntested\x12\x1a\n" +
+	"\bmoved_to\x18\x90\x02 \x01(\tR\amovedTo\x12>\n" +
+	"\x10daemon_departure\x18\x91\x02 \x01(\x0e2\x12.gulm.v1.DepartureR\x0fdaemonDeparture\x12*\n" +
+	"\x11login_may_be_lost\x18\x92\x02 \x01(\bR\x0eloginMayBeLost\"m\n" +
 	"\x05Lease\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x17\n" +
@@ -2818,8 +2881,9 @@ var file_gulm_v1_core_proto_goTypes = []any{
 	(*MachineSeen)(nil),       // 28: gulm.v1.MachineSeen
 	(*LogPosition)(nil),       // 29: gulm.v1.LogPosition
 	(NodeState)(0),            // 30: gulm.v1.NodeState
-	(*ProbeTrouble)(nil),      // 31: gulm.v1.ProbeTrouble
-	(*Keepers)(nil),           // 32: gulm.v1.Keepers
+	(*FailedConnection)(nil),  // 31: gulm.v1.FailedConnection
+	(*ProbeTrouble)(nil),      // 32: gulm.v1.ProbeTrouble
+	(*Keepers)(nil),           // 33: gulm.v1.Keepers
 }
 var file_gulm_v1_core_proto_depIdxs = []int32{
 	26, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
@@ -2844,29 +2908,31 @@ var file_gulm_v1_core_proto_depIdxs = []int32{
 	20, // 19: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
 	5,  // 20: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
 	4,  // 21: gulm.v1.Node.watchdog:type_name -> gulm.v1.WatchdogState
-	31, // 22: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
-	11, // 23: gulm.v1.Session.program:type_name -> gulm.v1.Program
-	32, // 24: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
-	6,  // 25: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
-	23, // 26: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
-	19, // 27: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
-	7,  // 28: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
-	9,  // 29: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
-	13, // 30: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
-	17, // 31: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
-	24, // 32: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
-	15, // 33: gulm.v1.CoreService.ReportKill:input_type -> gulm.v1.ReportKillRequest
-	8,  // 34: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
-	12, // 35: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
-	14, // 36: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
-	18, // 37: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
-	25, // 38: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
-	16, // 39: gulm.v1.CoreService.ReportKill:output_type -> gulm.v1.ReportKillReply
-	34, // [34:40] is the sub-list for method output_type
-	28, // [28:34] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	31, // 22: gulm.v1.Node.failed_connections:type_name -> gulm.v1.FailedConnection
+	5,  // 23: gulm.v1.Node.daemon_departure:type_name -> gulm.v1.Departure
+	32, // 24: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
+	11, // 25: gulm.v1.Session.program:type_name -> gulm.v1.Program
+	33, // 26: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
+	6,  // 27: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
+	23, // 28: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
+	19, // 29: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
+	7,  // 30: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
+	9,  // 31: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
+	13, // 32: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
+	17, // 33: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
+	24, // 34: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
+	15, // 35: gulm.v1.CoreService.ReportKill:input_type -> gulm.v1.ReportKillRequest
+	8,  // 36: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
+	12, // 37: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
+	14, // 38: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
+	18, // 39: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
+	25, // 40: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
+	16, // 41: gulm.v1.CoreService.ReportKill:output_type -> gulm.v1.ReportKillReply
+	36, // [36:42] is the sub-list for method output_type
+	30, // [30:36] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_core_proto_init() }

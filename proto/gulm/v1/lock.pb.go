@@ -572,9 +572,11 @@ type SessionRequest struct {
 	// With a heartbeat of a node daemon: for up to 1024 of its programs, for display.
 	Keepers []*Keepers `protobuf:"bytes,140,rep,name=keepers,proto3" json:"keepers,omitempty"`
 	// With a heartbeat of a node daemon: the machine has mounted a GFS2 that lacks the features of Linux 6.19, for display.
-	OldGfs2       bool `protobuf:"varint,200,opt,name=old_gfs2,json=oldGfs2,proto3" json:"old_gfs2,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	OldGfs2 bool `protobuf:"varint,200,opt,name=old_gfs2,json=oldGfs2,proto3" json:"old_gfs2,omitempty"`
+	// With each heartbeat of a process that tests new connections to the lock servers.
+	ConnectionTest *ConnectionTest `protobuf:"bytes,270,opt,name=connection_test,json=connectionTest,proto3" json:"connection_test,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SessionRequest) Reset() {
@@ -712,6 +714,59 @@ func (x *SessionRequest) GetOldGfs2() bool {
 	return false
 }
 
+func (x *SessionRequest) GetConnectionTest() *ConnectionTest {
+	if x != nil {
+		return x.ConnectionTest
+	}
+	return nil
+}
+
+// ConnectionTest says whether a process could open the connections that a failover needs.
+type ConnectionTest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Up to 16. They are only in the master's memory.
+	Failed        []*FailedConnection `protobuf:"bytes,1,rep,name=failed,proto3" json:"failed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConnectionTest) Reset() {
+	*x = ConnectionTest{}
+	mi := &file_gulm_v1_lock_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConnectionTest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConnectionTest) ProtoMessage() {}
+
+func (x *ConnectionTest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_lock_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConnectionTest.ProtoReflect.Descriptor instead.
+func (*ConnectionTest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ConnectionTest) GetFailed() []*FailedConnection {
+	if x != nil {
+		return x.Failed
+	}
+	return nil
+}
+
 // SilentPeer is a member of a kernel lockspace that has answered a node daemon while both were members, and does
 // not any more.
 type SilentPeer struct {
@@ -734,7 +789,7 @@ type SilentPeer struct {
 
 func (x *SilentPeer) Reset() {
 	*x = SilentPeer{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[1]
+	mi := &file_gulm_v1_lock_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +801,7 @@ func (x *SilentPeer) String() string {
 func (*SilentPeer) ProtoMessage() {}
 
 func (x *SilentPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[1]
+	mi := &file_gulm_v1_lock_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +814,7 @@ func (x *SilentPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilentPeer.ProtoReflect.Descriptor instead.
 func (*SilentPeer) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{1}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SilentPeer) GetNumber() uint32 {
@@ -822,7 +877,7 @@ type KernelLocksQuery struct {
 
 func (x *KernelLocksQuery) Reset() {
 	*x = KernelLocksQuery{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[2]
+	mi := &file_gulm_v1_lock_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -834,7 +889,7 @@ func (x *KernelLocksQuery) String() string {
 func (*KernelLocksQuery) ProtoMessage() {}
 
 func (x *KernelLocksQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[2]
+	mi := &file_gulm_v1_lock_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -847,7 +902,7 @@ func (x *KernelLocksQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelLocksQuery.ProtoReflect.Descriptor instead.
 func (*KernelLocksQuery) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{2}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *KernelLocksQuery) GetId() uint64 {
@@ -905,7 +960,7 @@ type KernelLocks struct {
 
 func (x *KernelLocks) Reset() {
 	*x = KernelLocks{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[3]
+	mi := &file_gulm_v1_lock_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -917,7 +972,7 @@ func (x *KernelLocks) String() string {
 func (*KernelLocks) ProtoMessage() {}
 
 func (x *KernelLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[3]
+	mi := &file_gulm_v1_lock_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -930,7 +985,7 @@ func (x *KernelLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelLocks.ProtoReflect.Descriptor instead.
 func (*KernelLocks) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{3}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *KernelLocks) GetId() uint64 {
@@ -985,7 +1040,7 @@ type Programs struct {
 
 func (x *Programs) Reset() {
 	*x = Programs{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[4]
+	mi := &file_gulm_v1_lock_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +1052,7 @@ func (x *Programs) String() string {
 func (*Programs) ProtoMessage() {}
 
 func (x *Programs) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[4]
+	mi := &file_gulm_v1_lock_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +1065,7 @@ func (x *Programs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Programs.ProtoReflect.Descriptor instead.
 func (*Programs) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{4}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Programs) GetSessions() []uint64 {
@@ -1046,7 +1101,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[5]
+	mi := &file_gulm_v1_lock_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1058,7 +1113,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[5]
+	mi := &file_gulm_v1_lock_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1071,7 +1126,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{5}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Attach) GetSession() uint64 {
@@ -1153,7 +1208,7 @@ type HeldLock struct {
 
 func (x *HeldLock) Reset() {
 	*x = HeldLock{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[6]
+	mi := &file_gulm_v1_lock_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1165,7 +1220,7 @@ func (x *HeldLock) String() string {
 func (*HeldLock) ProtoMessage() {}
 
 func (x *HeldLock) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[6]
+	mi := &file_gulm_v1_lock_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1178,7 +1233,7 @@ func (x *HeldLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldLock.ProtoReflect.Descriptor instead.
 func (*HeldLock) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{6}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HeldLock) GetLock() uint64 {
@@ -1281,7 +1336,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[7]
+	mi := &file_gulm_v1_lock_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1348,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[7]
+	mi := &file_gulm_v1_lock_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1361,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{7}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Request) GetSeq() uint64 {
@@ -1504,7 +1559,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[8]
+	mi := &file_gulm_v1_lock_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1516,7 +1571,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[8]
+	mi := &file_gulm_v1_lock_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1529,7 +1584,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Reply) GetSeq() uint64 {
@@ -1627,7 +1682,7 @@ type RangePosition struct {
 
 func (x *RangePosition) Reset() {
 	*x = RangePosition{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[9]
+	mi := &file_gulm_v1_lock_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1639,7 +1694,7 @@ func (x *RangePosition) String() string {
 func (*RangePosition) ProtoMessage() {}
 
 func (x *RangePosition) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[9]
+	mi := &file_gulm_v1_lock_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1652,7 +1707,7 @@ func (x *RangePosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangePosition.ProtoReflect.Descriptor instead.
 func (*RangePosition) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RangePosition) GetStart() uint64 {
@@ -1690,7 +1745,7 @@ type Holder struct {
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[10]
+	mi := &file_gulm_v1_lock_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1702,7 +1757,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[10]
+	mi := &file_gulm_v1_lock_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1715,7 +1770,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Holder) GetNode() string {
@@ -1779,7 +1834,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[11]
+	mi := &file_gulm_v1_lock_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1791,7 +1846,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[11]
+	mi := &file_gulm_v1_lock_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1804,7 +1859,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Event) GetLock() uint64 {
@@ -1909,7 +1964,7 @@ type SessionReply struct {
 
 func (x *SessionReply) Reset() {
 	*x = SessionReply{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[12]
+	mi := &file_gulm_v1_lock_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1921,7 +1976,7 @@ func (x *SessionReply) String() string {
 func (*SessionReply) ProtoMessage() {}
 
 func (x *SessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[12]
+	mi := &file_gulm_v1_lock_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1934,7 +1989,7 @@ func (x *SessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionReply.ProtoReflect.Descriptor instead.
 func (*SessionReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SessionReply) GetReplies() []*Reply {
@@ -2074,7 +2129,7 @@ type JournalEvent struct {
 
 func (x *JournalEvent) Reset() {
 	*x = JournalEvent{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[13]
+	mi := &file_gulm_v1_lock_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2086,7 +2141,7 @@ func (x *JournalEvent) String() string {
 func (*JournalEvent) ProtoMessage() {}
 
 func (x *JournalEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[13]
+	mi := &file_gulm_v1_lock_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2099,7 +2154,7 @@ func (x *JournalEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalEvent.ProtoReflect.Descriptor instead.
 func (*JournalEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JournalEvent) GetKind() JournalEventKind {
@@ -2161,7 +2216,7 @@ type ViewEvent struct {
 
 func (x *ViewEvent) Reset() {
 	*x = ViewEvent{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	mi := &file_gulm_v1_lock_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2228,7 @@ func (x *ViewEvent) String() string {
 func (*ViewEvent) ProtoMessage() {}
 
 func (x *ViewEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	mi := &file_gulm_v1_lock_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2241,7 @@ func (x *ViewEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewEvent.ProtoReflect.Descriptor instead.
 func (*ViewEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ViewEvent) GetLockspace() uint32 {
@@ -2260,7 +2315,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[15]
+	mi := &file_gulm_v1_lock_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2272,7 +2327,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[15]
+	mi := &file_gulm_v1_lock_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2285,7 +2340,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Attached) GetApplied() uint64 {
@@ -2362,7 +2417,7 @@ var File_gulm_v1_lock_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\n" +
-	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\x85\x06\n" +
+	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xc8\x06\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x06attach\x18\x01 \x01(\v2\x0f.gulm.v1.AttachR\x06attach\x12,\n" +
 	"\brequests\x18\x02 \x03(\v2\x10.gulm.v1.RequestR\brequests\x12\x1c\n" +
@@ -2379,11 +2434,14 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\funused_locks\x18H \x01(\x04H\x00R\vunusedLocks\x88\x01\x01\x12$\n" +
 	"\x05waits\x18\x82\x01 \x03(\v2\r.gulm.v1.WaitR\x05waits\x12+\n" +
 	"\akeepers\x18\x8c\x01 \x03(\v2\x10.gulm.v1.KeepersR\akeepers\x12\x1a\n" +
-	"\bold_gfs2\x18\xc8\x01 \x01(\bR\aoldGfs2\x1a=\n" +
+	"\bold_gfs2\x18\xc8\x01 \x01(\bR\aoldGfs2\x12A\n" +
+	"\x0fconnection_test\x18\x8e\x02 \x01(\v2\x17.gulm.v1.ConnectionTestR\x0econnectionTest\x1a=\n" +
 	"\x0fKernelUsesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\r_unused_locksJ\x04\bB\x10CJ\x04\bP\x10QR\bholdingsR\x05vouch\"\xbe\x01\n" +
+	"\r_unused_locksJ\x04\bB\x10CJ\x04\bP\x10QR\bholdingsR\x05vouch\"C\n" +
+	"\x0eConnectionTest\x121\n" +
+	"\x06failed\x18\x01 \x03(\v2\x19.gulm.v1.FailedConnectionR\x06failed\"\xbe\x01\n" +
 	"\n" +
 	"SilentPeer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12 \n" +
@@ -2620,7 +2678,7 @@ func file_gulm_v1_lock_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_gulm_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_gulm_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_gulm_v1_lock_proto_goTypes = []any{
 	(KernelDLM)(0),           // 0: gulm.v1.KernelDLM
 	(Op)(0),                  // 1: gulm.v1.Op
@@ -2630,86 +2688,90 @@ var file_gulm_v1_lock_proto_goTypes = []any{
 	(EventKind)(0),           // 5: gulm.v1.EventKind
 	(JournalEventKind)(0),    // 6: gulm.v1.JournalEventKind
 	(*SessionRequest)(nil),   // 7: gulm.v1.SessionRequest
-	(*SilentPeer)(nil),       // 8: gulm.v1.SilentPeer
-	(*KernelLocksQuery)(nil), // 9: gulm.v1.KernelLocksQuery
-	(*KernelLocks)(nil),      // 10: gulm.v1.KernelLocks
-	(*Programs)(nil),         // 11: gulm.v1.Programs
-	(*Attach)(nil),           // 12: gulm.v1.Attach
-	(*HeldLock)(nil),         // 13: gulm.v1.HeldLock
-	(*Request)(nil),          // 14: gulm.v1.Request
-	(*Reply)(nil),            // 15: gulm.v1.Reply
-	(*RangePosition)(nil),    // 16: gulm.v1.RangePosition
-	(*Holder)(nil),           // 17: gulm.v1.Holder
-	(*Event)(nil),            // 18: gulm.v1.Event
-	(*SessionReply)(nil),     // 19: gulm.v1.SessionReply
-	(*JournalEvent)(nil),     // 20: gulm.v1.JournalEvent
-	(*ViewEvent)(nil),        // 21: gulm.v1.ViewEvent
-	(*Attached)(nil),         // 22: gulm.v1.Attached
-	nil,                      // 23: gulm.v1.SessionRequest.KernelUsesEntry
-	nil,                      // 24: gulm.v1.KernelLocksQuery.NodesEntry
-	(*ProbeTrouble)(nil),     // 25: gulm.v1.ProbeTrouble
-	(*MachineSeen)(nil),      // 26: gulm.v1.MachineSeen
-	(*Wait)(nil),             // 27: gulm.v1.Wait
-	(*Keepers)(nil),          // 28: gulm.v1.Keepers
-	(*LocksRequest)(nil),     // 29: gulm.v1.LocksRequest
-	(*Resource)(nil),         // 30: gulm.v1.Resource
-	(*RangeFile)(nil),        // 31: gulm.v1.RangeFile
-	(Mode)(0),                // 32: gulm.v1.Mode
-	(Policy)(0),              // 33: gulm.v1.Policy
-	(ViewPhase)(0),           // 34: gulm.v1.ViewPhase
-	(*RangeConflict)(nil),    // 35: gulm.v1.RangeConflict
-	(*ServerAddress)(nil),    // 36: gulm.v1.ServerAddress
-	(*ViewMember)(nil),       // 37: gulm.v1.ViewMember
+	(*ConnectionTest)(nil),   // 8: gulm.v1.ConnectionTest
+	(*SilentPeer)(nil),       // 9: gulm.v1.SilentPeer
+	(*KernelLocksQuery)(nil), // 10: gulm.v1.KernelLocksQuery
+	(*KernelLocks)(nil),      // 11: gulm.v1.KernelLocks
+	(*Programs)(nil),         // 12: gulm.v1.Programs
+	(*Attach)(nil),           // 13: gulm.v1.Attach
+	(*HeldLock)(nil),         // 14: gulm.v1.HeldLock
+	(*Request)(nil),          // 15: gulm.v1.Request
+	(*Reply)(nil),            // 16: gulm.v1.Reply
+	(*RangePosition)(nil),    // 17: gulm.v1.RangePosition
+	(*Holder)(nil),           // 18: gulm.v1.Holder
+	(*Event)(nil),            // 19: gulm.v1.Event
+	(*SessionReply)(nil),     // 20: gulm.v1.SessionReply
+	(*JournalEvent)(nil),     // 21: gulm.v1.JournalEvent
+	(*ViewEvent)(nil),        // 22: gulm.v1.ViewEvent
+	(*Attached)(nil),         // 23: gulm.v1.Attached
+	nil,                      // 24: gulm.v1.SessionRequest.KernelUsesEntry
+	nil,                      // 25: gulm.v1.KernelLocksQuery.NodesEntry
+	(*ProbeTrouble)(nil),     // 26: gulm.v1.ProbeTrouble
+	(*MachineSeen)(nil),      // 27: gulm.v1.MachineSeen
+	(*Wait)(nil),             // 28: gulm.v1.Wait
+	(*Keepers)(nil),          // 29: gulm.v1.Keepers
+	(*FailedConnection)(nil), // 30: gulm.v1.FailedConnection
+	(*LocksRequest)(nil),     // 31: gulm.v1.LocksRequest
+	(*Resource)(nil),         // 32: gulm.v1.Resource
+	(*RangeFile)(nil),        // 33: gulm.v1.RangeFile
+	(Mode)(0),                // 34: gulm.v1.Mode
+	(Policy)(0),              // 35: gulm.v1.Policy
+	(ViewPhase)(0),           // 36: gulm.v1.ViewPhase
+	(*RangeConflict)(nil),    // 37: gulm.v1.RangeConflict
+	(*ServerAddress)(nil),    // 38: gulm.v1.ServerAddress
+	(*ViewMember)(nil),       // 39: gulm.v1.ViewMember
 }
 var file_gulm_v1_lock_proto_depIdxs = []int32{
-	12, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
-	14, // 1: gulm.v1.SessionRequest.requests:type_name -> gulm.v1.Request
-	25, // 2: gulm.v1.SessionRequest.troubles:type_name -> gulm.v1.ProbeTrouble
-	11, // 3: gulm.v1.SessionRequest.programs:type_name -> gulm.v1.Programs
-	26, // 4: gulm.v1.SessionRequest.machine:type_name -> gulm.v1.MachineSeen
-	8,  // 5: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
-	10, // 6: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
-	23, // 7: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
-	27, // 8: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
-	28, // 9: gulm.v1.SessionRequest.keepers:type_name -> gulm.v1.Keepers
-	29, // 10: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
-	24, // 11: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
-	30, // 12: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
-	31, // 13: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
-	32, // 14: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
-	1,  // 15: gulm.v1.Request.op:type_name -> gulm.v1.Op
-	32, // 16: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
-	33, // 17: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
-	16, // 18: gulm.v1.Request.range_after:type_name -> gulm.v1.RangePosition
-	34, // 19: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
-	4,  // 20: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
-	32, // 21: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
-	35, // 22: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
-	17, // 23: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
-	16, // 24: gulm.v1.Reply.range_next:type_name -> gulm.v1.RangePosition
-	32, // 25: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
-	5,  // 26: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
-	32, // 27: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
-	15, // 28: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
-	18, // 29: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
-	22, // 30: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
-	20, // 31: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
-	21, // 32: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
-	36, // 33: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
-	0,  // 34: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
-	9,  // 35: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
-	13, // 36: gulm.v1.SessionReply.settled:type_name -> gulm.v1.HeldLock
-	6,  // 37: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
-	34, // 38: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
-	37, // 39: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
-	37, // 40: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
-	7,  // 41: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
-	19, // 42: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
-	42, // [42:43] is the sub-list for method output_type
-	41, // [41:42] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	13, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
+	15, // 1: gulm.v1.SessionRequest.requests:type_name -> gulm.v1.Request
+	26, // 2: gulm.v1.SessionRequest.troubles:type_name -> gulm.v1.ProbeTrouble
+	12, // 3: gulm.v1.SessionRequest.programs:type_name -> gulm.v1.Programs
+	27, // 4: gulm.v1.SessionRequest.machine:type_name -> gulm.v1.MachineSeen
+	9,  // 5: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
+	11, // 6: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
+	24, // 7: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
+	28, // 8: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
+	29, // 9: gulm.v1.SessionRequest.keepers:type_name -> gulm.v1.Keepers
+	8,  // 10: gulm.v1.SessionRequest.connection_test:type_name -> gulm.v1.ConnectionTest
+	30, // 11: gulm.v1.ConnectionTest.failed:type_name -> gulm.v1.FailedConnection
+	31, // 12: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
+	25, // 13: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
+	32, // 14: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
+	33, // 15: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
+	34, // 16: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
+	1,  // 17: gulm.v1.Request.op:type_name -> gulm.v1.Op
+	34, // 18: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
+	35, // 19: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
+	17, // 20: gulm.v1.Request.range_after:type_name -> gulm.v1.RangePosition
+	36, // 21: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
+	4,  // 22: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
+	34, // 23: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
+	37, // 24: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
+	18, // 25: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
+	17, // 26: gulm.v1.Reply.range_next:type_name -> gulm.v1.RangePosition
+	34, // 27: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
+	5,  // 28: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
+	34, // 29: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
+	16, // 30: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
+	19, // 31: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
+	23, // 32: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
+	21, // 33: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
+	22, // 34: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
+	38, // 35: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
+	0,  // 36: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
+	10, // 37: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
+	14, // 38: gulm.v1.SessionReply.settled:type_name -> gulm.v1.HeldLock
+	6,  // 39: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
+	36, // 40: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
+	39, // 41: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
+	39, // 42: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
+	7,  // 43: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
+	20, // 44: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
+	44, // [44:45] is the sub-list for method output_type
+	43, // [43:44] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_lock_proto_init() }
@@ -2719,14 +2781,14 @@ func file_gulm_v1_lock_proto_init() {
 	}
 	file_gulm_v1_types_proto_init()
 	file_gulm_v1_lock_proto_msgTypes[0].OneofWrappers = []any{}
-	file_gulm_v1_lock_proto_msgTypes[7].OneofWrappers = []any{}
+	file_gulm_v1_lock_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_lock_proto_rawDesc), len(file_gulm_v1_lock_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

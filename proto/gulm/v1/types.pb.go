@@ -2308,6 +2308,77 @@ func (x *MachineSeen) GetHardware() string {
 	return ""
 }
 
+// FailedConnection is a lock server to which the last two attempts of a node to open a connection have failed.
+type FailedConnection struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Server string                 `protobuf:"bytes,1,opt,name=server,proto3" json:"server,omitempty"`
+	// Why the last attempt has failed.
+	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
+	// How long ago the first of the failures in a row began, and the last but one.
+	FailingMs     int64 `protobuf:"varint,3,opt,name=failing_ms,json=failingMs,proto3" json:"failing_ms,omitempty"`
+	PreviousMs    int64 `protobuf:"varint,4,opt,name=previous_ms,json=previousMs,proto3" json:"previous_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailedConnection) Reset() {
+	*x = FailedConnection{}
+	mi := &file_gulm_v1_types_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailedConnection) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailedConnection) ProtoMessage() {}
+
+func (x *FailedConnection) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_types_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailedConnection.ProtoReflect.Descriptor instead.
+func (*FailedConnection) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_types_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *FailedConnection) GetServer() string {
+	if x != nil {
+		return x.Server
+	}
+	return ""
+}
+
+func (x *FailedConnection) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *FailedConnection) GetFailingMs() int64 {
+	if x != nil {
+		return x.FailingMs
+	}
+	return 0
+}
+
+func (x *FailedConnection) GetPreviousMs() int64 {
+	if x != nil {
+		return x.PreviousMs
+	}
+	return 0
+}
+
 var File_gulm_v1_types_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_types_proto_rawDesc = "" +
@@ -2445,7 +2516,14 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\tpositions\x18\x01 \x03(\v2\x14.gulm.v1.LogPositionR\tpositions\x12\x18\n" +
 	"\aunknown\x18\x02 \x01(\bR\aunknown\x12\x17\n" +
 	"\aboot_id\x18\x03 \x01(\tR\x06bootId\x12\x1a\n" +
-	"\bhardware\x18\x04 \x01(\tR\bhardware*T\n" +
+	"\bhardware\x18\x04 \x01(\tR\bhardware\"\x80\x01\n" +
+	"\x10FailedConnection\x12\x16\n" +
+	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
+	"\x05error\x18\x02 \x01(\tR\x05error\x12\x1d\n" +
+	"\n" +
+	"failing_ms\x18\x03 \x01(\x03R\tfailingMs\x12\x1f\n" +
+	"\vprevious_ms\x18\x04 \x01(\x03R\n" +
+	"previousMs*T\n" +
 	"\x04Mode\x12\v\n" +
 	"\aMODE_NL\x10\x00\x12\v\n" +
 	"\aMODE_CR\x10\x01\x12\v\n" +
@@ -2545,40 +2623,41 @@ func file_gulm_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_gulm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_gulm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_gulm_v1_types_proto_goTypes = []any{
-	(Mode)(0),             // 0: gulm.v1.Mode
-	(Flag)(0),             // 1: gulm.v1.Flag
-	(JoinFlag)(0),         // 2: gulm.v1.JoinFlag
-	(LeaveFlag)(0),        // 3: gulm.v1.LeaveFlag
-	(RangeFlag)(0),        // 4: gulm.v1.RangeFlag
-	(Status)(0),           // 5: gulm.v1.Status
-	(NodeState)(0),        // 6: gulm.v1.NodeState
-	(ServerRole)(0),       // 7: gulm.v1.ServerRole
-	(Policy)(0),           // 8: gulm.v1.Policy
-	(ViewPhase)(0),        // 9: gulm.v1.ViewPhase
-	(ViewStanding)(0),     // 10: gulm.v1.ViewStanding
-	(Queue)(0),            // 11: gulm.v1.Queue
-	(*ProbeTrouble)(nil),  // 12: gulm.v1.ProbeTrouble
-	(*Error)(nil),         // 13: gulm.v1.Error
-	(*ServerAddress)(nil), // 14: gulm.v1.ServerAddress
-	(*ViewMember)(nil),    // 15: gulm.v1.ViewMember
-	(*LocksRequest)(nil),  // 16: gulm.v1.LocksRequest
-	(*Resource)(nil),      // 17: gulm.v1.Resource
-	(*Lock)(nil),          // 18: gulm.v1.Lock
-	(*LockBlocker)(nil),   // 19: gulm.v1.LockBlocker
-	(*RangeFile)(nil),     // 20: gulm.v1.RangeFile
-	(*RangeLock)(nil),     // 21: gulm.v1.RangeLock
-	(*RangeConflict)(nil), // 22: gulm.v1.RangeConflict
-	(*Wait)(nil),          // 23: gulm.v1.Wait
-	(*Keepers)(nil),       // 24: gulm.v1.Keepers
-	(*Keeper)(nil),        // 25: gulm.v1.Keeper
-	(*LogPosition)(nil),   // 26: gulm.v1.LogPosition
-	(*MachineSeen)(nil),   // 27: gulm.v1.MachineSeen
-	nil,                   // 28: gulm.v1.Error.MetadataEntry
+	(Mode)(0),                // 0: gulm.v1.Mode
+	(Flag)(0),                // 1: gulm.v1.Flag
+	(JoinFlag)(0),            // 2: gulm.v1.JoinFlag
+	(LeaveFlag)(0),           // 3: gulm.v1.LeaveFlag
+	(RangeFlag)(0),           // 4: gulm.v1.RangeFlag
+	(Status)(0),              // 5: gulm.v1.Status
+	(NodeState)(0),           // 6: gulm.v1.NodeState
+	(ServerRole)(0),          // 7: gulm.v1.ServerRole
+	(Policy)(0),              // 8: gulm.v1.Policy
+	(ViewPhase)(0),           // 9: gulm.v1.ViewPhase
+	(ViewStanding)(0),        // 10: gulm.v1.ViewStanding
+	(Queue)(0),               // 11: gulm.v1.Queue
+	(*ProbeTrouble)(nil),     // 12: gulm.v1.ProbeTrouble
+	(*Error)(nil),            // 13: gulm.v1.Error
+	(*ServerAddress)(nil),    // 14: gulm.v1.ServerAddress
+	(*ViewMember)(nil),       // 15: gulm.v1.ViewMember
+	(*LocksRequest)(nil),     // 16: gulm.v1.LocksRequest
+	(*Resource)(nil),         // 17: gulm.v1.Resource
+	(*Lock)(nil),             // 18: gulm.v1.Lock
+	(*LockBlocker)(nil),      // 19: gulm.v1.LockBlocker
+	(*RangeFile)(nil),        // 20: gulm.v1.RangeFile
+	(*RangeLock)(nil),        // 21: gulm.v1.RangeLock
+	(*RangeConflict)(nil),    // 22: gulm.v1.RangeConflict
+	(*Wait)(nil),             // 23: gulm.v1.Wait
+	(*Keepers)(nil),          // 24: gulm.v1.Keepers
+	(*Keeper)(nil),           // 25: gulm.v1.Keeper
+	(*LogPosition)(nil),      // 26: gulm.v1.LogPosition
+	(*MachineSeen)(nil),      // 27: gulm.v1.MachineSeen
+	(*FailedConnection)(nil), // 28: gulm.v1.FailedConnection
+	nil,                      // 29: gulm.v1.Error.MetadataEntry
 }
 var file_gulm_v1_types_proto_depIdxs = []int32{
-	28, // 0: gulm.v1.Error.metadata:type_name -> gulm.v1.Error.MetadataEntry
+	29, // 0: gulm.v1.Error.metadata:type_name -> gulm.v1.Error.MetadataEntry
 	10, // 1: gulm.v1.ViewMember.standing:type_name -> gulm.v1.ViewStanding
 	18, // 2: gulm.v1.Resource.locks:type_name -> gulm.v1.Lock
 	8,  // 3: gulm.v1.Resource.policy:type_name -> gulm.v1.Policy
@@ -2611,7 +2690,7 @@ func file_gulm_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_types_proto_rawDesc), len(file_gulm_v1_types_proto_rawDesc)),
 			NumEnums:      12,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

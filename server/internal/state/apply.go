@@ -254,7 +254,7 @@ func (s *State) login(c Login, index uint64, stamp int64) Result {
 	if c.BarsLogin && (why == reason.MaxSessions || why == reason.NodeShare) {
 		s.members.BarLogin(&member.Session{LoginID: c.LoginID, Program: c.Program})
 	}
-	if why == reason.FenceLied && s.members.NoteLie(c.Node) {
+	if why == reason.FenceLied && !c.MayPredateFence && s.members.NoteLie(c.Node) {
 		s.note(Event{Kind: FenceLied, NodeID: member.NodeID{Node: c.Node, Incarnation: before.Incarnation}, By: before.Fence.By})
 	}
 	if why != reason.None {

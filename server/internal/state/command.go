@@ -74,6 +74,8 @@ type Login struct {
 	TakesOver bool
 	// BarsLogin: an earlier attempt of this program may still be on its way, and must start no session if this one finds no room.
 	BarsLogin bool
+	// MayPredateFence: the request may have been sent before the node's fence, so it does not show that the machine has survived that.
+	MayPredateFence bool
 }
 
 // Fields lists the command.
@@ -83,6 +85,7 @@ func (l *Login) Fields(c *record.Coder) {
 	record.Bool(c, 31, &l.TakesOver)
 	c.Since(6)
 	record.Bool(c, 32, &l.BarsLogin)
+	record.Bool(c, 47, &l.MayPredateFence)
 }
 
 // Logout ends a session; its locks are released.
@@ -350,6 +353,8 @@ type ServerEntered struct {
 	// Follows: the server has answered to the log of the present term, so that what it did
 	// as an earlier master is over.
 	Follows bool
+	// MayPredateFence as in Login.
+	MayPredateFence bool
 }
 
 // Login returns the login of the server's session.
@@ -369,6 +374,8 @@ func (e *ServerEntered) Fields(c *record.Coder) {
 	record.Bool(c, 5, &e.Follows)
 	record.String(c, 6, &e.Hardware)
 	record.Nested(c, 7, &e.Number)
+	c.Since(6)
+	record.Bool(c, 8, &e.MayPredateFence)
 }
 
 func (BeginTerm) command()         {}

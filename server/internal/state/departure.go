@@ -8,6 +8,9 @@ const departureLevel = 3
 // presumedLevel is the level from which a presumed login gives no machine its first departure: it may be only a lock server.
 const presumedLevel = 5
 
+// daemonDepartureLevel is the level from which the state has member.Node.DaemonDeparture.
+const daemonDepartureLevel = 6
+
 func (s *State) noteDeparture(x *member.Session, how member.Departure) {
 	if x.LoginID == forgottenLogin() && s.Level() >= presumedLevel {
 		if n, _ := s.members.Node(x.Node); n.Departure == member.NoDeparture {
@@ -16,6 +19,9 @@ func (s *State) noteDeparture(x *member.Session, how member.Departure) {
 	}
 	if s.Level() >= departureLevel {
 		s.members.NoteDeparture(x, how)
+	}
+	if x.Process == DaemonProcess && x.Program.Daemon == 0 && s.Level() >= daemonDepartureLevel {
+		s.members.NoteDaemonDeparture(x.Node, how)
 	}
 }
 

@@ -234,7 +234,7 @@ func (s *State) serverEntered(c ServerEntered, index uint64, stamp int64) Result
 	if c.Follows {
 		s.serverReturned(c, index, stamp)
 	}
-	result := s.login(Login{LoginRequest: c.Login(), Configuration: s.Configuration().Version}, index, stamp)
+	result := s.login(Login{LoginRequest: c.Login(), Configuration: s.Configuration().Version, MayPredateFence: c.MayPredateFence}, index, stamp)
 	if result.Reason == reason.None || s.Level() >= entryLevel { // it votes even if its machine may not log in
 		s.enter(c.Server)
 	}

@@ -17,3 +17,10 @@ func (r *Registry) NoteDeparture(s *Session, how Departure) {
 		n.Departure = how
 	}
 }
+
+// NoteDaemonDeparture records how the session of a node's daemon has ended.
+func (r *Registry) NoteDaemonDeparture(node string, how Departure) {
+	if n := r.node(node); n != nil {
+		n.DaemonDeparture = how
+	}
+}

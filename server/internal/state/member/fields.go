@@ -102,6 +102,7 @@ func (n *Node) Fields(c *record.Coder) {
 	record.Uint(c, 12, &n.Departure)
 	c.Since(6)
 	record.Nested(c, 20, &n.Pin)
+	record.Uint(c, 27, &n.DaemonDeparture)
 }
 
 // Fields lists a fence.

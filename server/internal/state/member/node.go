@@ -68,6 +68,8 @@ type Node struct {
 	Awaited bool
 	// Departure outlasts later logins. It is NoDeparture below level 3.
 	Departure Departure
+	// DaemonDeparture is the same for the node daemon alone. It is NoDeparture below level 6.
+	DaemonDeparture Departure
 	// Pin outlasts incarnations, too.
 	Pin Pin
 }

@@ -44,8 +44,8 @@ func (r *Registry) Check() error {
 		if err := n.check(); err != nil {
 			return fmt.Errorf("node %q %w", n.Name, err)
 		}
-		if n.Departure > FailedDeparture {
-			return fmt.Errorf("node %q has the unknown departure %d", n.Name, n.Departure)
+		if how := max(n.Departure, n.DaemonDeparture); how > FailedDeparture {
+			return fmt.Errorf("node %q has the unknown departure %d", n.Name, how)
 		}
 		// A node is logged in by its sessions, and they stay until its fence.
 		if (having[i] > 0) != (n.State == LoggedIn || n.State == Expired) {

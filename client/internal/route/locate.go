@@ -41,9 +41,13 @@ type Locator struct {
 	attached atomic.Pointer[Link]
 
 	mu      sync.Mutex
-	servers []string             // the configured ones, then those that servers have named
-	silent  []*gulmv1.SilentPeer // see WatchPaths
-	ids     clusterIDs
+	servers []string // the configured ones, then those that servers have named
+	// named is the master's newest list.
+	named []*gulmv1.ServerAddress
+	// silent are addresses, and failed are servers by name; see WatchPaths.
+	silent []string
+	failed map[string]pathTest
+	ids    clusterIDs
 	// latencies are the newest values of NoteLatency.
 	latencies []time.Duration
 }
@@ -66,7 +70,7 @@ func (l *Locator) Retry() timing.Retry { return l.cfg.retry(l.Expiry()) }
 // are those of all servers.
 func (l *Locator) Replace(servers []*gulmv1.ServerAddress) {
 	l.mu.Lock()
-	l.servers = slices.Clone(l.cfg.Servers)
+	l.servers, l.named = slices.Clone(l.cfg.Servers), servers
 	l.add(servers)
 	l.mu.Unlock()
 	l.Remember()
@@ -151,18 +155,18 @@ func anyBut(addrs []string, avoid string) string {
 }
 
 // ask asks one server for the master, on a new connection.
-func (l *Locator) ask(ctx context.Context, addr string) located {
+func (l *Locator) ask(ctx context.Context, addr string, request *gulmv1.LocateRequest) located {
 	conn, err := l.Connect(Way{Addr: addr})
 	if err != nil {
 		return located{addr: addr, err: err}
 	}
 	defer conn.Close()
-	return l.askOn(ctx, conn, addr, false)
+	return l.askOn(ctx, conn, addr, request)
 }
 
-// askOn asks on a given connection. For lost see Round.
-func (l *Locator) askOn(ctx context.Context, conn *grpc.ClientConn, addr string, lost bool) located {
-	reply, err := gulmv1.NewCoreServiceClient(conn).Locate(ctx, &gulmv1.LocateRequest{Lost: lost})
+// askOn asks on a given connection.
+func (l *Locator) askOn(ctx context.Context, conn *grpc.ClientConn, addr string, request *gulmv1.LocateRequest) located {
+	reply, err := gulmv1.NewCoreServiceClient(conn).Locate(ctx, request)
 	if err != nil {
 		return located{addr: addr, err: gulmerr.FromStatus(err)}
 	}

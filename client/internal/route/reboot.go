@@ -68,7 +68,7 @@ func (l *Locator) askRemembered(ctx context.Context, limit time.Duration) {
 			continue
 		}
 		asking.Go(func() {
-			if a := l.ask(ctx, addr); a.err == nil && l.isRemembered(a, id) {
+			if a := l.ask(ctx, addr, &gulmv1.LocateRequest{}); a.err == nil && l.isRemembered(a, id) {
 				l.Learn(&gulmv1.ServerAddress{Address: addr})
 				cancel() // it names the others
 			}

@@ -210,7 +210,11 @@ func (l *Locator) complete(ctx context.Context, a answer, lost bool) answer {
 			return a
 		}
 	}
-	a.located = l.askOn(ctx, a.conn.Conn, a.addr, lost)
+	request := &gulmv1.LocateRequest{Lost: lost}
+	if l.Expiry() == 0 { // no session depends on the answer
+		request.OwnAddresses = l.ownAddresses()
+	}
+	a.located = l.askOn(ctx, a.conn.Conn, a.addr, request)
 	if a.err != nil {
 		a.conn.Release()
 		a.conn = nil

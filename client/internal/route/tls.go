@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"time"
 
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
 )
 
@@ -34,7 +35,7 @@ func (l *Locator) ShowRenewed(ctx context.Context) {
 		shown = now
 		for _, addr := range l.Known() {
 			limited, cancel := context.WithTimeout(ctx, l.cfg.CallLimit)
-			err := l.ask(limited, addr).err
+			err := l.ask(limited, addr, &gulmv1.LocateRequest{}).err
 			cancel()
 			if err != nil && ctx.Err() == nil {
 				l.log.Warn("renewed certificate not shown to a lock server", "peer", addr, "err", err)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/live"
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/proto/timing"
@@ -41,6 +42,8 @@ const (
 	WaitUserLimit WaitKind = "node_user_limit"
 	// waitSlow: heartbeats are acknowledged late. Only the library reports it.
 	waitSlow WaitKind = "node_slow"
+	// waitStalls: some heartbeats are acknowledged very late. Only the library reports it.
+	waitStalls WaitKind = "node_stalls"
 	// waitBlocked: the node daemon cannot open the connection for its applications. Only the library reports it.
 	waitBlocked WaitKind = "node_connections"
 )
@@ -68,7 +71,18 @@ func (m *Machine) addReports(beat *gulmv1.SessionRequest, now time.Time) {
 	if alarm := m.guard.Alarm(); alarm.Err != nil {
 		first = live.Wait{Kind: string(WaitWatchdog), Text: alarm.Err.Error(), Since: alarm.Since}
 	}
-	m.reports.AddTo(beat, now, first, live.Wait{Kind: string(WaitLog), Text: logqueue.Of(m.node.cfg.Log).Warning()}, m.slowAnswers(), m.blockedConnection())
+	dropped := live.Wait{Kind: string(WaitLog), Text: logqueue.Of(m.node.cfg.Log).Warning()}
+	m.reports.AddTo(beat, now, first, dropped, m.slowAnswers(), m.stalledAnswers(now), m.blockedConnection())
+}
+
+// stalledAnswers returns a wait without a text unless the master's answers keep stalling.
+func (m *Machine) stalledAnswers(now time.Time) live.Wait {
+	since, repeated := m.node.stream.Stalls(now)
+	if !repeated {
+		return live.Wait{}
+	}
+	text := fmt.Sprintf("its heartbeats have stalled %d times in %v", stream.StallCount, now.Sub(since).Round(time.Second))
+	return live.Wait{Kind: string(waitStalls), Text: text, Since: since}
 }
 
 // blockedConnection returns a wait without a text unless a connection of Connect cannot be opened.

@@ -53,6 +53,7 @@ type Keeper struct {
 	// beatWanted has an element when the next heartbeat is not to wait for its interval.
 	beatWanted chan struct{}
 	relayed    relayed
+	stalls     stalls
 	// blocked is nil unless a connection for applications cannot be opened.
 	blocked atomic.Pointer[Blockage]
 }

@@ -293,10 +293,15 @@ func (s *stream) handleMessage(message *gulmv1.SessionReply) error {
 // acknowledge takes the acknowledgement of a heartbeat, 0 for none.
 func (s *stream) acknowledge(beat uint64) {
 	k := s.keeper
-	if beat == 0 || !k.Live.Acknowledge(beat) {
+	if beat == 0 {
+		return
+	}
+	age := k.Live.Age()
+	if !k.Live.Acknowledge(beat) {
 		return
 	}
 	s.useful = true
+	k.noteStall(age)
 	k.Servers.NoteLatency(k.Live.Age())
 	patience := k.patience(k.Live.Deadlines().Unanswered)
 	s.silence.reset(patience)
@@ -333,7 +338,7 @@ func (s *stream) write(ctx context.Context) {
 			s.nextBeat.Reset(s.interval())
 			if message.Beat = k.Live.NextBeat(); message.Beat != 0 {
 				message.Troubles = k.Health.Troubles(now)
-				message.SilentPeers = k.Servers.Silent()
+				k.Servers.AddTests(message, now)
 			}
 		}
 		k.Session.Fill(message, now)

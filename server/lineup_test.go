@@ -16,6 +16,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
@@ -366,6 +367,11 @@ func TestServers_MasterThatIsToBeRemovedIsFound(t *testing.T) {
 		reply, err := w.core(standby).Locate(t.Context(), &gulmv1.LocateRequest{})
 		if err != nil || reply.GetMaster().GetName() != master {
 			t.Errorf("%s names the master %v, want %s: %v", standby, reply.GetMaster(), master, err)
+		}
+		for _, p := range w.Server(standby).Picture(t.Context()).Problems {
+			if p.Service == diagnosis.NotServing {
+				t.Errorf("the console of %s says %q", standby, p.Title)
+			}
 		}
 		if err := w.ShutdownServer(t.Context(), standby, false); err != nil {
 			t.Fatal(err)

@@ -66,7 +66,7 @@ func (s *Server) ownStatus() *gulmv1.StatusReply {
 // nodes.
 func (s *Server) statuses(ctx context.Context) []diagnosis.Answer {
 	own := s.ownStatus()
-	servers := s.configuration.now().Servers()
+	servers := s.listedAndMaster(own)
 	out := make([]diagnosis.Answer, len(servers))
 	var asked sync.WaitGroup
 	for i, server := range servers {

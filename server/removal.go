@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"lock_gulmd/ccs"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/internal/state"
 )
 
@@ -58,4 +59,12 @@ func lastConfigured(history []state.Configuration, name string) (ccs.Server, boo
 		}
 	}
 	return ccs.Server{}, false
+}
+
+// listedAndMaster returns the configured servers, and the master of a status if it is to be removed.
+func (s *Server) listedAndMaster(status *gulmv1.StatusReply) []ccs.Server {
+	cluster := s.configuration.now()
+	return slices.DeleteFunc(slices.Clone(s.configuration.addresses.Servers(cluster)), func(x ccs.Server) bool {
+		return !cluster.IsServer(x.Name) && x.Name != status.GetMaster()
+	})
 }

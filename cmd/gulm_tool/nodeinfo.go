@@ -69,7 +69,7 @@ func printNode(w io.Writer, n *gulmv1.Node, waiting []string) error {
 		{"node:", tool.Line(n.GetName())},
 		{"address:", tool.Line(n.GetAddress())},
 		{"lock server:", yesNo(n.GetServer())},
-		{"state:", tool.StateOfNode(n)},
+		{"state:", stateOfNode(n)},
 		{"since:", tool.Stamp(n.GetSinceMs())},
 		{"incarnation:", strconv.FormatUint(n.GetIncarnation(), 10)},
 		{"boot id:", tool.Line(n.GetBootId())},

@@ -305,8 +305,8 @@ func nodeRows(nodes []*gulmv1.Node) [][]string {
 		if n.GetServer() {
 			notes = append(notes, "lock server")
 		}
-		if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && diagnosis.IsAbsent(n) {
-			notes = append(notes, "no node daemon")
+		for _, note := range diagnosis.NodeNotes(n) {
+			notes = append(notes, tool.Line(note))
 		}
 		notes = append(notes, serviceNotes(n)...)
 		for _, s := range n.GetSessions() {
@@ -322,7 +322,7 @@ func nodeRows(nodes []*gulmv1.Node) [][]string {
 		}
 
 		rows = append(rows, []string{
-			tool.Line(n.GetName()), tool.StateOfNode(n), strconv.FormatUint(n.GetIncarnation(), 10),
+			tool.Line(n.GetName()), stateOfNode(n), strconv.FormatUint(n.GetIncarnation(), 10),
 			strconv.Itoa(len(n.GetSessions())), tool.LockCount(n), tool.Ago(n.GetLastBeatMs()),
 			tool.Stamp(n.GetSinceMs()), strings.Join(notes, "; "),
 		})

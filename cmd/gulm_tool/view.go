@@ -68,6 +68,9 @@ func askServers(ctx context.Context, env *tool.Env, hosts []string) (*view, erro
 	}
 	if v := newView(answers, nil); v.Serving.GetCluster() == c.Name && v.Serving != nil && c.Follow(v.present()) {
 		fmt.Fprintln(env.Stderr, "warning: the files on this machine list different lock servers from the cluster's configuration; gulm_tool config pull DIR updates them, and on a lock server gulm_tool join BUNDLE")
+		if master := answerOf(answers, v.Serving).server; v.Reported(v.Serving.GetServer()) == nil {
+			c.Servers = append(c.Servers, master) // none of the listed ones may be running
+		}
 		answers = askAll(ctx, c)
 	}
 	differ := diagnosis.DifferingStates(plain(answers))
@@ -129,7 +132,36 @@ func askAll(ctx context.Context, c *tool.Cluster) []answer {
 		}
 		answers = append(answers, fresh...)
 	}
-	return answers
+	return append(answers, askUnlistedMaster(ctx, c, answers)...)
+}
+
+// askUnlistedMaster asks the master if no configuration lists it: a server that is to be removed stays the master until another one can be.
+func askUnlistedMaster(ctx context.Context, c *tool.Cluster, answers []answer) (found []answer) {
+	all := diagnosis.New(plain(answers))
+	master := all.Best.GetMaster()
+	if all.Serving != nil || master == "" || slices.ContainsFunc(answers, func(a answer) bool { return a.Name == master }) {
+		return nil
+	}
+	var reply *gulmv1.LocateReply
+	standby := answerOf(answers, all.Best).server
+	c.Each(ctx, []tool.Server{standby}, func(ctx context.Context, _ int, s tool.Server) {
+		_ = c.Ask(ctx, s, func(ctx context.Context, conn *grpc.ClientConn) (err error) { // without an answer the master stays unknown
+			reply, err = gulmv1.NewCoreServiceClient(conn).Locate(ctx, &gulmv1.LocateRequest{})
+			return err
+		})
+	})
+	if reply.GetMaster().GetName() != master {
+		return nil
+	}
+	c.Each(ctx, []tool.Server{{Name: master, Address: reply.GetMaster().GetAddress()}}, func(ctx context.Context, _ int, s tool.Server) {
+		found = append(found, askServer(ctx, c, s))
+	})
+	return found
+}
+
+// answerOf returns the one of the answers that has a status.
+func answerOf(answers []answer, status *gulmv1.StatusReply) answer {
+	return answers[slices.IndexFunc(answers, func(a answer) bool { return a.Status == status })]
 }
 
 func askServer(ctx context.Context, c *tool.Cluster, s tool.Server) answer {

@@ -43,6 +43,40 @@ func presenceOf(n *gulmv1.Node) presence {
 // node on its machine, and a dedicated lock server is no node.
 func IsAbsent(n *gulmv1.Node) bool { return presenceOf(n) >= neverLoggedIn }
 
+// isLoggedIn reports whether a node daemon or an application of a node that has not failed is logged in.
+func isLoggedIn(n *gulmv1.Node) bool {
+	return n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && presenceOf(n) == present
+}
+
+// daemonProcess is the name under which a node daemon logs in.
+const daemonProcess = "gulm_noded"
+
+// daemonLeft returns how the node daemon has left a node that only applications with their own logins keep logged in.
+func daemonLeft(n *gulmv1.Node) gulmv1.Departure {
+	isDaemon := func(s *gulmv1.Session) bool { return s.GetProgram() == nil && s.GetProcess() == daemonProcess }
+	if !isLoggedIn(n) || slices.ContainsFunc(n.GetSessions(), isDaemon) {
+		return gulmv1.Departure_DEPARTURE_NONE
+	}
+	return n.GetDaemonDeparture()
+}
+
+// NodeNotes returns in a few words each what a table of nodes must add to the state of one.
+func NodeNotes(n *gulmv1.Node) (notes []string) {
+	if (n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && IsAbsent(n)) || daemonLeft(n) != gulmv1.Departure_DEPARTURE_NONE {
+		notes = append(notes, "no node daemon")
+	}
+	if n.GetLoginMayBeLost() && IsAbsent(n) {
+		notes = append(notes, "its login may be lost")
+	}
+	if failed := n.GetFailedConnections(); len(failed) > 0 {
+		notes = append(notes, "cannot connect to "+list(serversOf(failed), "or"))
+	}
+	if n.GetMovedTo() != "" {
+		notes = append(notes, "calls from "+n.GetMovedTo())
+	}
+	return notes
+}
+
 // census has the names of the machines.
 type census map[presence][]string
 
@@ -74,7 +108,15 @@ func (c *Cluster) absentNodes(others []finding) (all []finding) {
 		return nil
 	}
 	for _, n := range c.Serving.GetNodes() {
-		if presenceOf(n) != failed || slices.ContainsFunc(others, func(f finding) bool { return f.node == n.GetName() }) {
+		if daemonLeft(n) == gulmv1.Departure_DEPARTURE_FAILED {
+			all = append(all, finding{kind: KindDaemonMissing, node: n.GetName()})
+		}
+		isUnknown := n.GetLoginMayBeLost() && IsAbsent(n)
+		if (presenceOf(n) != failed && !isUnknown) || slices.ContainsFunc(others, func(f finding) bool { return f.node == n.GetName() }) {
+			continue
+		}
+		if presenceOf(n) != failed {
+			all = append(all, finding{kind: KindLoginLost, node: n.GetName()})
 			continue
 		}
 		start, since := "the machine and its node daemon", n.GetSinceMs()

@@ -178,7 +178,7 @@ func (c *Cluster) Quorum() int {
 			voters++
 		}
 	}
-	if voters == 0 {
+	if voters == 0 || c.Reported(c.Serving.GetServer()) == nil { // a master that is to be removed is not listed, and still votes
 		return int(c.Best.GetQuorum())
 	}
 	return voters/2 + 1

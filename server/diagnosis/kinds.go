@@ -88,6 +88,7 @@ const (
 	KindNodeLog         Kind = "node_log_dropped"
 	KindNodeSettings    Kind = "node_settings"
 	KindNodeSlow        Kind = "node_slow"
+	KindNodeStalls      Kind = "node_stalls"
 	KindNodeConnections Kind = "node_connections"
 	KindNodeOther       Kind = "node_other"
 
@@ -130,6 +131,13 @@ const (
 	KindCertificate      Kind = "certificate"
 	KindRevocations      Kind = "revocations_differ"
 	KindStorageOutage    Kind = "storage_outage"
+	KindDaemonMissing    Kind = "node_daemon_missing"
+	KindLoginLost        Kind = "login_may_be_lost"
+	KindCannotConnect    Kind = "node_cannot_connect"
+	KindServerMoved      Kind = "server_moved"
+	KindNodeMoved        Kind = "node_moved"
+	KindMovedQuorum      Kind = "no_quorum_moved"
+	KindFenceAtResume    Kind = "fence_at_resume"
 	// KindUnknown stands for a kind of a newer server, or a sentence of an older one that is not recognized.
 	KindUnknown Kind = "unknown"
 )

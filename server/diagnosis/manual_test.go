@@ -24,25 +24,27 @@ const (
 // topics are the sections of the page. Each has the kinds that one part of the manual explains.
 var topics = []struct{ heading, link, kinds string }{
 	{"No master", "troubleshooting.md#gulmnomaster", "no_answer no_quorum quorum election election_delayed takeover master_unreached"},
-	{"Power failures", "disaster-recovery.md#recover-from-a-power-failure", "log_loss ahead_of_log not_returned"},
+	{"Power failures", "disaster-recovery.md#recover-from-a-power-failure", "log_loss ahead_of_log not_returned login_may_be_lost"},
 	{"Failed nodes", "troubleshooting.md#recover-from-a-failed-fence", "fence_pending fence_failed fence_manual fence_needs_server awaits_operator"},
 	{"A fence without effect", "troubleshooting.md#gulmfencelied", "fence_ineffective"},
-	{"Absent nodes", "fence-agents.md#silent-nodes", "heartbeats_missing lease awaits_boot locks_left node_absent"},
+	{"Absent nodes", "fence-agents.md#silent-nodes", "heartbeats_missing lease awaits_boot locks_left node_absent node_daemon_missing"},
 	{"Machines that are off", "fence-agents.md#power-on-after-a-fence", "power_on_pending power_on_failed power_on_unsettled power_feed_off machine_off server_off"},
 	{"Delayed logins", "nodes.md#rejoin-after-a-failure", "login_delayed name_conflict node_restart"},
-	{"Paused fencing", "fencing.md#pause-and-resume-fencing", "fencing_paused fencing_paused_by_operator fence_paused watchdog_armed watchdog_withdrawn"},
+	{"Paused fencing", "fencing.md#pause-and-resume-fencing", "fencing_paused fencing_paused_by_operator fence_paused fence_at_resume watchdog_armed watchdog_withdrawn"},
 	{"Fence devices", "fencing.md#test-fencing", "fence_device fence_not_redundant fence_no_reboot shared_outlet fence_pretends node_watchdog"},
 	{"Virtual machines", "fencing.md#virtual-machines", "fence_no_proof"},
 	{"Pinned watchdogs", "nodes.md#pinned-watchdogs", "watchdog_pinned"},
 	{"Missing lock servers", "troubleshooting.md#gulmnospareserver", "server_down server_stopped server_not_ready server_catching_up server_unknown"},
 	{"Changes of lock servers", "servers.md", "server_change server_address"},
+	{"Changed addresses", "servers.md#change-addresses", "server_moved no_quorum_moved node_moved"},
 	{
 		"Data directories", "troubleshooting.md#data-directory-errors",
 		"no_cluster empty_data_directory no_quorum_refused servers_refused servers_contradict states_differ log_size",
 	},
 	{"Full disks", "servers.md#full-disk", "disk_nearly_full disk_full no_quorum_disk_full"},
-	{"Latency", "monitoring.md#slow-lock-servers", "commit_stalled disk_slow network_slow server_lagging node_slow"},
+	{"Latency", "monitoring.md#slow-lock-servers", "commit_stalled disk_slow network_slow server_lagging node_slow node_stalls"},
 	{"Network faults", "networking.md", "client_port_unreachable node_connections network_path_down member_silent members_unreachable members_partitioned"},
+	{"New connections", "networking.md#new-connections", "node_cannot_connect"},
 	{"The DLM port", "networking.md#protect-the-dlm-port", "node_dlm_filter"},
 	{"Certificates", "certificates.md", "certificate revocations_differ"},
 	{"Faulty settings", "nodes.md#restart-with-faulty-files", "server_settings node_settings"},
@@ -65,7 +67,7 @@ var placeholders = strings.NewReplacer(
 	"{servers} not ready", servers([]string{"SERVER"})+" not ready",
 	"{servers}", "SERVERS", "{server}", "SERVER", "{start}", "MACHINE", "{nodes}", "NODES", "{node}", "NODE", "{by}", "OTHER-NODE",
 	"{lockspace}", "LOCKSPACE", "{age}", "TIME", "{operator}", "OPERATOR", "{probe}", "PROBE", "{devices}", "DEVICES",
-	"{remedy}", "REMEDY", "{verb}", "start", "{them}", "it",
+	"{address}", "ADDRESS", "{remedy}", "REMEDY", "{verb}", "start", "{them}", "it",
 )
 
 // TestManual_HasEveryProblem compares the page of problems with the rules.
@@ -146,6 +148,7 @@ func describeNotices(t *testing.T) string {
 		Nodes: []*gulmv1.Node{
 			{Name: "NODES", Address: "192.0.2.1", State: gulmv1.NodeState_NODE_STATE_LOGGED_OUT, Incarnation: 1, OldGfs2: true},
 			{Name: "NODES", Address: "192.0.2.1", State: gulmv1.NodeState_NODE_STATE_LOGGED_OUT},
+			{Name: "NODES", State: gulmv1.NodeState_NODE_STATE_LOGGED_IN, ConnectionsUntested: true, DaemonDeparture: gulmv1.Departure_DEPARTURE_LOGGED_OUT},
 		},
 		Servers: []*gulmv1.ServerStatus{
 			{Name: "SERVER", Reachable: true, FenceDevices: []*gulmv1.DeviceAccess{device(DeviceUnreachable), device(DeviceUnknown)}},

@@ -1,6 +1,10 @@
 package diagnosis
 
-import "slices"
+import (
+	"slices"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
 
 // Notice is something that an operator should know, but may intend. Unlike a problem it fails no health check:
 // a witness, for example, has a configuration warning for good.
@@ -19,6 +23,8 @@ const (
 	noticeConfiguration = "configuration"
 	noticeJobKilled     = "job_killed"
 	noticeOldGFS2       = "gfs2_rename_can_crash"
+	noticeUntested      = "connections_untested"
+	noticeNoDaemon      = "daemon_logged_out"
 
 	noticeDeviceUnreachable = "fence_device_unreachable"
 	noticeDeviceUnknown     = "fence_device_unknown"
@@ -28,6 +34,7 @@ const (
 func NoticeKinds() []string {
 	return []string{
 		noticeLoggedOut, noticeNeverLoggedIn, noticeConfiguration, noticeDeviceUnreachable, noticeDeviceUnknown, noticeJobKilled, noticeOldGFS2,
+		noticeUntested, noticeNoDaemon,
 	}
 }
 
@@ -41,6 +48,13 @@ func (c *Cluster) Notices() []Notice {
 	if names := nodes[neverLoggedIn]; len(names) > 0 {
 		all = append(all, Notice{noticeNeverLoggedIn, "Nodes that have never logged in: " + list(names, "and") + ".", names})
 	}
+	if names := c.stoppedDaemons(); len(names) > 0 {
+		all = append(all, Notice{noticeNoDaemon, "Nodes whose daemon has logged out while applications stay logged in: " + list(names, "and") + ".", names})
+	}
+	if names := c.untestedNodes(); len(names) > 0 {
+		text := "It is unknown whether " + list(names, "and") + " can open the new connections that a failover needs: upgrade the lock servers, then the node daemons and applications."
+		all = append(all, Notice{noticeUntested, text, names})
+	}
 	if names := c.Best.GetKilledJobNodes(); len(names) > 0 {
 		text := "In the last hour, jobs were killed or lost their locks on " + list(names, "and") + ": gulm_tool events names them."
 		all = append(all, Notice{noticeJobKilled, text, names})
@@ -51,6 +65,15 @@ func (c *Cluster) Notices() []Notice {
 	}
 	all = append(all, c.deviceNotices()...)
 	return append(all, c.configurationWarnings()...)
+}
+
+func (c *Cluster) stoppedDaemons() (names []string) {
+	for _, n := range c.Serving.GetNodes() {
+		if daemonLeft(n) == gulmv1.Departure_DEPARTURE_LOGGED_OUT {
+			names = append(names, n.GetName())
+		}
+	}
+	return names
 }
 
 func (c *Cluster) oldGFS2Nodes() (names []string) {

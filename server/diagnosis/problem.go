@@ -105,7 +105,7 @@ func (c *Cluster) All(now time.Time) []Problem {
 		found = append(found, c.noMaster())
 	}
 	found = append(found, c.pause()...)
-	found = append(found, c.missingServers()...)
+	found = slices.Concat(found, c.movedMachines(), c.missingServers())
 	for _, n := range c.Best.GetNodes() {
 		found = append(found, c.failedNode(n, now)...)
 	}
@@ -114,7 +114,7 @@ func (c *Cluster) All(now time.Time) []Problem {
 	}
 	found = slices.Concat(found, c.storage(now), c.journals(now), c.silentNodes(now), c.unknownServers(), c.revocations(), c.warnings(now))
 	found = c.addWaits(found, now)
-	found = append(found, c.absentNodes(found)...)
+	found = slices.Concat(found, c.failedConnections(now), c.absentNodes(found))
 	c.chooseRemedies(found)
 
 	var all []Problem
@@ -182,14 +182,14 @@ func (c *Cluster) well() Problem {
 		spare += fmt.Sprintf(" The cluster has leases only, of up to %v: no machine is fenced.", lease)
 	}
 	p := Problem{Level: Well, What: "All is well", Effect: spare}
+	if untested := len(c.untestedNodes()); untested > 0 {
+		p.What = "The cluster works, but new connections from " + Count(untested, "node", "nodes") + " are not tested"
+	}
 	if len(c.Best.GetKilledJobNodes()) > 0 {
 		p.What = "The cluster works, but jobs were interrupted"
 	}
 	if absent := nodes.absent(); absent > 0 {
 		p.What = "The cluster works, but " + Count(absent, "node is", "nodes are") + " absent"
-	}
-	if len(c.Notices()) > 0 {
-		p.Remedy = "check that the following is intended"
 	}
 	return p
 }

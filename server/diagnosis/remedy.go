@@ -21,11 +21,11 @@ const (
 var precedences = map[Kind]precedence{
 	KindFenceManual: keepOff, KindFenceFailed: keepOff, KindFenceNeedsServer: keepOff, KindOperator: keepOff, KindAheadOfLog: keepOff,
 
-	KindServerOff: removeCause, KindRefused: removeCause, KindEmptyDirectory: removeCause,
+	KindServerOff: removeCause, KindRefused: removeCause, KindEmptyDirectory: removeCause, KindServerMoved: removeCause,
 
 	KindServerDown: startServer, KindServerStopped: startServer,
 
-	KindAbsent: afterwards, KindCatchingUp: afterwards,
+	KindAbsent: afterwards, KindLoginLost: afterwards, KindCatchingUp: afterwards,
 }
 
 func (f *finding) precedence() precedence {

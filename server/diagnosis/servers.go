@@ -52,9 +52,11 @@ func (c *Cluster) noMaster() finding {
 	if lost {
 		remedy = "mount the right disks, or restore a backup with gulm_tool recover --from-file FILE"
 	}
-	switch {
+	switch moved := c.movedServers(); {
 	case answering == 0:
 		return finding{kind: KindNoAnswer, values: []string{"{start}", some(silent, len(silent)/2+1) + network}}
+	case answering < quorum && answering+len(moved) >= quorum:
+		return c.movedQuorum(moved)
 	case answering < quorum && !lost:
 		f := finding{
 			kind: KindNoQuorum, values: []string{"{start}", some(silent, quorum-answering) + network},
@@ -62,6 +64,9 @@ func (c *Cluster) noMaster() finding {
 		}
 		if len(unreached)-len(off) >= quorum {
 			f.details = append(f.details, "If "+some(unreached, quorum)+" run and reach each other, they may still serve the nodes on their side")
+		}
+		for _, n := range moved {
+			f.details = append(f.details, describeMove(n))
 		}
 		if len(off) > 0 {
 			f.details = append(f.details, "A fence has switched off "+list(off, "and")+": without a master, switch "+itOrThem(off)+" on manually")
@@ -170,14 +175,14 @@ func (c *Cluster) missingServers() []finding {
 	return append(off, f)
 }
 
-// hasOutlivedServer reports whether the node on a lock server's machine was heard well after that server.
+// hasOutlivedServer reports whether the node on a lock server's machine was heard well after that server, at the configured address.
 func (c *Cluster) hasOutlivedServer(name string) bool {
 	silence := c.Reported(name).GetLastContactMs()
 	beats := func(s *gulmv1.Session) bool {
 		return !s.GetServer() && s.GetAttached() && s.GetLastBeatMs() >= 0 && (silence < 0 || s.GetLastBeatMs() < silence/2)
 	}
 	return slices.ContainsFunc(c.Serving.GetNodes(), func(n *gulmv1.Node) bool {
-		return n.GetName() == name && slices.ContainsFunc(n.GetSessions(), beats)
+		return n.GetName() == name && !c.hasMoved(n) && slices.ContainsFunc(n.GetSessions(), beats)
 	})
 }
 

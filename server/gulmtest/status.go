@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -30,7 +31,11 @@ func (c *Cluster) Status(name string) (reply *gulmv1.StatusReply, err error) {
 // Diagnose asks all servers for their status, each from its own machine, and judges the answers as gulm_tool does.
 func (c *Cluster) Diagnose() *diagnosis.Cluster {
 	var answers []diagnosis.Answer
-	for _, name := range c.config().Lock.Servers {
+	names := c.config().Lock.Servers
+	if master := c.Master(); master != "" && !slices.Contains(names, master) { // it is to be removed
+		names = append(slices.Clip(names), master)
+	}
+	for _, name := range names {
 		a := diagnosis.Answer{Name: name, Err: syscall.ECONNREFUSED}
 		if c.Server(name) != nil {
 			a.Status, a.Err = c.Status(name)

@@ -26,7 +26,7 @@ var situations = []struct {
 	{"replay", replay, "n1 replays the journal of n2: wait."},
 	{"serverdown", serverDown, "Lock server lk1 is stopped: start it again."},
 	{"calm", calm, "All is well."},
-	{"jobs", jobs, "The cluster works, but jobs were interrupted: check that the following is intended."},
+	{"jobs", jobs, "The cluster works, but jobs were interrupted."},
 }
 
 // faults returns in the page what cannot be read or reached: text with too little contrast, controls without a name,

@@ -25,6 +25,9 @@ type Keeper = expiry.Keeper
 // NodeWait is a wait that a node has reported with its newest heartbeat.
 type NodeWait = expiry.NodeWait
 
+// FailedConnection is a lock server to which a node cannot connect, as its newest heartbeat says.
+type FailedConnection = expiry.FailedConnection
+
 // SilentPeer is another member of a kernel lockspace that does not answer a node daemon, as its newest heartbeat
 // says.
 type SilentPeer = expiry.SilentPeer

@@ -10,6 +10,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/internal/master"
@@ -22,6 +23,9 @@ import (
 
 // Locate returns the name of this server, its role, and the master if it is known.
 func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.LocateReply, error) {
+	if id := caller(ctx); id.Role == identity.Node {
+		e.model.NoteAddresses(id.Name, callerAddress(ctx), req.GetOwnAddresses())
+	}
 	cannotForward := e.cfg.Replica.CannotReach
 	if req.GetLost() {
 		answered := e.checkMaster(ctx) // the probes are older than the fault that the caller has met
@@ -63,6 +67,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	}
 	copy(login.LoginID[:], req.GetLoginId())
 	login.Hardware, login.Replaces = req.GetHardware(), req.GetReplaces()
+	login.MayPredateFence = e.mayPredateFence(req.GetNode(), req.GetReplaces())
 	login.Number = e.cfg.Master.Number(req.GetNode())
 	if err := e.setProgram(ctx, req, &login.LoginRequest); err != nil {
 		return nil, err
@@ -79,7 +84,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	}
 	e.reportReboot(req.GetNode(), earlier, result)
 	if result.Reason != reason.None {
-		return nil, e.loginRefused(req.GetNode(), result.Reason)
+		return nil, e.refuseLogin(req.GetNode(), result.Reason)
 	}
 
 	e.cfg.Master.LoggedIn(req.GetNode(), result.Login.Number)

@@ -40,6 +40,7 @@ func (e *Edge) Enter(ctx context.Context, req *gulmv1.EnterRequest) (*gulmv1.Ent
 	earlier := e.nodeState(req.GetServer())
 	entered := state.ServerEntered{
 		Server: req.GetServer(), BootID: req.GetBootId(), Replaces: req.GetReplaces(), Hardware: req.GetHardware(),
+		MayPredateFence: e.mayPredateFence(req.GetServer(), req.GetReplaces()),
 	}
 	if req.GetContainer() {
 		entered.Flags |= member.Container
@@ -52,7 +53,7 @@ func (e *Edge) Enter(ctx context.Context, req *gulmv1.EnterRequest) (*gulmv1.Ent
 		e.reportReboot(req.GetServer(), earlier, result)
 	}
 	if result.Reason != reason.None {
-		return nil, e.loginRefused(req.GetServer(), result.Reason)
+		return nil, e.refuseLogin(req.GetServer(), result.Reason)
 	}
 
 	if result.Login.Number != 0 {

@@ -21,6 +21,8 @@ const (
 	maxAddresses   = 8
 	// maxUses is for how many lockspaces of its kernel a machine says what it uses them for.
 	maxUses = 64
+	// maxFailed is to how many lock servers a node may be unable to connect.
+	maxFailed = 16
 )
 
 // reportFromWire returns what a session reports with a heartbeat.
@@ -29,7 +31,19 @@ func reportFromWire(m *gulmv1.SessionRequest) master.SessionReport {
 		Troubles: troublesFromWire(m.GetTroubles(), time.Now()), Stopped: m.GetStopped()[:min(len(m.GetStopped()), maxStopped)],
 		Silent: silentPeersFromWire(m.GetSilentPeers()), Uses: usesFromWire(m.GetKernelUses()), Unused: m.GetUnusedLocks(),
 		Waits: nodeWaitsFromWire(m.GetWaits(), time.Now()), Keepers: keepersFromWire(m.GetKeepers()), OldGFS2: m.GetOldGfs2(),
+		Failed: failedFromWire(m.GetConnectionTest().GetFailed(), time.Now()), Untested: m.GetBeat() != 0 && m.GetConnectionTest() == nil,
 	}
+}
+
+// failedFromWire returns the lock servers to which a node cannot connect.
+func failedFromWire(in []*gulmv1.FailedConnection, now time.Time) (out []master.FailedConnection) {
+	for _, f := range in[:min(len(in), maxFailed)] {
+		out = append(out, master.FailedConnection{
+			Server: text.Clip(f.GetServer(), maxTroubleName), Text: status.Printable(f.GetError()),
+			Since: now.Add(-status.Millis(f.GetFailingMs())), Previous: now.Add(-status.Millis(f.GetPreviousMs())),
+		})
+	}
+	return out
 }
 
 // usesFromWire returns for what a machine uses lockspaces of its kernel, nil if it tells too many.

@@ -27,6 +27,8 @@ import (
 
 // Script holds the answers of a Server. Tests change it with [Server.Set].
 type Script struct {
+	// MasterAddress is what Locate says of a master that Status does not list, since it is to be removed.
+	MasterAddress string
 	// LogoutError is that of the reply to Shutdown.
 	LogoutError string
 	// Status is the answer to Status; Locate and Nodes follow from it. A server
@@ -228,6 +230,9 @@ func (s *Server) Locate(_ context.Context, _ *gulmv1.LocateRequest) (*gulmv1.Loc
 	}
 	st := now.Status
 	reply := &gulmv1.LocateReply{Cluster: st.GetCluster(), Server: st.GetServer(), Role: st.GetRole(), Level: cmp.Or(st.GetLevel(), transport.OldestLevel)}
+	if now.MasterAddress != "" {
+		reply.Master = &gulmv1.ServerAddress{Name: st.GetMaster(), Address: now.MasterAddress}
+	}
 	for _, x := range st.GetServers() {
 		a := &gulmv1.ServerAddress{Name: x.GetName(), Address: x.GetAddress()}
 		reply.Servers = append(reply.Servers, a)

@@ -39,6 +39,17 @@ type SessionReport struct {
 	Unused uint64
 	// Waits are what the node waits for.
 	Waits []NodeWait
+	// Failed are the lock servers to which it cannot open a connection. Untested: it does not try.
+	Failed   []FailedConnection
+	Untested bool
+}
+
+// FailedConnection is a lock server to which a node's last two attempts to connect have failed.
+type FailedConnection struct {
+	// Text is the last error.
+	Server, Text string
+	// Since and Previous are when the first failure in a row began, and the last but one, by this server's clock.
+	Since, Previous time.Time
 }
 
 // Keepers are some of the processes that keep the locks of a finished program, and how many there are.

@@ -132,6 +132,8 @@ type Model struct {
 	outages    outages
 	slowness   slowness
 	rejections rejections
+	steadiness steadiness
+	sightings  sightings
 }
 
 // New returns a Model. The server's uptime counts from this call.

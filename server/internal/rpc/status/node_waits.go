@@ -27,9 +27,7 @@ func (m *Model) waitsOfNodes(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
 				reported = append(reported, m.cfg.Master.LastReport(s.GetSession()).Waits...)
 			}
 		}
-		if !acksShowLatency(n) {
-			reported = slices.DeleteFunc(reported, func(w master.NodeWait) bool { return w.Kind == diagnosis.KindNodeSlow })
-		}
+		reported = slices.DeleteFunc(reported, func(w master.NodeWait) bool { return m.isOwnDelay(n, w) })
 		limit := MaxNodeWaits
 		if len(out) >= manyNodeWaits {
 			limit = 1
@@ -44,6 +42,14 @@ func (m *Model) waitsOfNodes(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
 		}
 	}
 	return out
+}
+
+// isOwnDelay reports whether the lock servers themselves may have caused a delay that a node reports, as by a failover.
+func (m *Model) isOwnDelay(n *gulmv1.Node, w master.NodeWait) bool {
+	if w.Kind == diagnosis.KindNodeStalls {
+		return !m.steadiness.covers(m.cfg.Server, w.Since.Add(-m.cfg.Cluster().Expiry()/2))
+	}
+	return w.Kind == diagnosis.KindNodeSlow && !acksShowLatency(n)
 }
 
 // acksShowLatency reports whether late acknowledgements of a node's heartbeats mean a slow link. The master holds them back

@@ -52,6 +52,7 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 	for _, p := range s.Peers {
 		cutOff[p.Name] = m.cfg.Replica.CutOff(p.Name)
 	}
+	m.steadiness.note(s, cutOff)
 	// The server that most others cannot reach comes first. It is probably at fault, also for the connections that it cannot open.
 	byBlame := func(a, b replica.PeerStatus) int { return len(cutOff[b.Name]) - len(cutOff[a.Name]) }
 	for _, p := range slices.SortedStableFunc(slices.Values(s.Peers), byBlame) {

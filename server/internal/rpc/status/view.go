@@ -61,7 +61,7 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 	out := &gulmv1.Node{Name: name, LastBeatMs: -1, Server: m.cfg.Cluster().IsServer(name)}
 	out.CertificateEndsMs = m.cfg.CertificateEnds(identity.ID{Cluster: m.cfg.Cluster().Name, Role: identity.Node, Name: name})
 	if c, ok := m.cfg.Cluster().Node(name); ok {
-		out.Address = c.Address()
+		out.Address, out.MovedTo = c.Address(), m.movedTo(c)
 	}
 	out.Unaccounted = m.cfg.Master.Unaccounted(s, name)
 	m.addWatchdog(s, out)
@@ -72,9 +72,11 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 		_, planned := m.cfg.Cluster().FencePlan(name)
 		out.NoFenceMethod = !planned
 	}
+	out.LoginMayBeLost = m.cfg.Cluster().IsUnfenced(name) && out.GetAddress() != "" && loginMayBeLost(s, name, &n)
 	if !known {
 		return out
 	}
+	out.DaemonDeparture = gulmv1.Departure(n.DaemonDeparture)
 	out.Number, out.Departure = n.Number, gulmv1.Departure(n.Departure)
 	out.State, out.Incarnation, out.BootId, out.SinceMs = gulmv1.NodeState(n.State), n.Incarnation, n.BootID, n.Since
 	out.Held, out.Physical = n.Ledger.Held, n.IsPhysical()
@@ -123,9 +125,19 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 		}
 		w.Troubles = troublesToWire(m.cfg.Master.LastReport(x.Number).Troubles, time.Now())
 		out.OldGfs2 = out.GetOldGfs2() || m.cfg.Master.LastReport(x.Number).OldGFS2
+		if x.Program.Daemon == 0 && n.State == member.LoggedIn {
+			m.addConnectionTest(out, m.cfg.Master.LastReport(x.Number))
+		}
 		out.Sessions = append(out.Sessions, w)
 	}
 	return out
+}
+
+// loginMayBeLost reports whether nothing is known of a node since entries may have been lost. One with a fence method is fenced then.
+func loginMayBeLost(s *state.State, name string, n *member.Node) bool {
+	d := s.Doubt()
+	isAbsent := n.State != member.LoggedIn && n.State != member.Expired
+	return s.LostTokens() > 0 && isAbsent && n.Since <= d.Since && !slices.Contains(d.Settled, name)
 }
 
 // programToWire returns nil for a process that has logged in itself.

@@ -1,0 +1,81 @@
+package status
+
+import (
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"lock_gulmd/ccs"
+	"lock_gulmd/proto/host"
+)
+
+// sightingLife is for how long the call of a node daemon counts. One that runs calls each lock server more often.
+const sightingLife = 90 * time.Second
+
+// sighting is where a node daemon has called from, and which addresses its machine had.
+type sighting struct {
+	from netip.Addr
+	own  []netip.Addr
+	at   time.Time
+}
+
+// sightings has the newest one of each configured node. Every server keeps them, since there is no master once most lock
+// servers have moved. The zero value is ready.
+type sightings struct {
+	mu     sync.Mutex
+	newest map[string]sighting
+}
+
+// NoteAddresses records a call of a node daemon. from is its source, and own is gulmv1.LocateRequest.OwnAddresses.
+func (m *Model) NoteAddresses(node, from string, own [][]byte) {
+	source, err := netip.ParseAddr(from)
+	if _, configured := m.cfg.Cluster().Node(node); err != nil || !configured || len(own) == 0 || len(own) > maxOwnAddresses {
+		return
+	}
+	x := sighting{from: source.Unmap(), at: time.Now()}
+	for _, raw := range own {
+		if a, ok := netip.AddrFromSlice(raw); ok {
+			x.own = append(x.own, a.Unmap())
+		}
+	}
+	h := &m.sightings
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.newest == nil {
+		h.newest = map[string]sighting{}
+	}
+	h.newest[node] = x
+}
+
+// maxOwnAddresses is the limit of gulmv1.LocateRequest.OwnAddresses.
+const maxOwnAddresses = 64
+
+// movedTo returns gulmv1.Node.MovedTo.
+func (m *Model) movedTo(n *ccs.Node) string {
+	m.sightings.mu.Lock()
+	x, found := m.sightings.newest[n.Name]
+	m.sightings.mu.Unlock()
+	if !found || time.Since(x.at) > sightingLife || !x.showsMove(n) {
+		return ""
+	}
+	for _, s := range m.cfg.Cluster().Servers() {
+		if s.Name != n.Name {
+			continue
+		}
+		// A server whose move is announced keeps its former address for a while.
+		if known := m.cfg.Addresses.Paths(s); slices.Contains(host.EndpointHosts(known), x.from.String()) {
+			return ""
+		}
+	}
+	return x.from.String()
+}
+
+// showsMove reports whether a machine has got another address in place of its configured ones. The source alone cannot show
+// that: it also differs behind NAT, and in a second network.
+func (x *sighting) showsMove(n *ccs.Node) bool {
+	isTranslated := !slices.Contains(x.own, x.from)
+	isListed := slices.ContainsFunc(n.Interfaces, func(i ccs.Interface) bool { return i.Addr == x.from })
+	hasConfigured := slices.ContainsFunc(n.Addrs, func(a netip.Addr) bool { return !a.IsGlobalUnicast() || slices.Contains(x.own, a) })
+	return !isTranslated && !isListed && !hasConfigured
+}

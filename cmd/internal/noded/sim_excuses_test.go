@@ -63,11 +63,13 @@ var excuses = map[string]struct {
 	"master's link is slow":    {standstill, "limitations.md: a master does not hand over for its own slow link"},
 	"master cannot fence":      {standstill, "limitations.md: only machines that are to be fenced reach the fence device"},
 	"full disk wins elections": {standstill, "limitations.md: a server forgets at each reboot that it cannot write its log"},
-	"node cannot connect":      {standstill, "limitations.md: its heartbeats get through, so its applications keep locks that they cannot release"},
+	"node cannot connect":      {standstill, "problems.md: its heartbeats get through, so its applications keep locks that they cannot release"},
 	"node has no socket":       {standstill, "nodes.md: its applications cannot reach the node daemon to release their locks"},
 	"reset proves nothing":     {standstill, "nodes.md: quorum needs the machine, and its reboot is no proof, so the operator acknowledges the reset"},
 
-	"report lost": {falseReport, "the report of a kill may be among the lost entries"},
+	"report lost":               {falseReport, "the report of a kill may be among the lost entries"},
+	"unknown node is not shown": {falseReport, "safety.md: the servers know nothing of a node that lost entries or a backup lack"},
+	"level 5 in an upgrade":     {falseReport, "it can record neither a daemon's failure nor the doubt about a late login"},
 }
 
 type openExcuse struct{ machine, cause string }

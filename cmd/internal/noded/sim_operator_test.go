@@ -282,11 +282,6 @@ func (w *room) fence(name, by string) {
 	w.hit("fenced by " + by)
 	if m := w.live(name); m != nil {
 		w.checkBlame(m, "switched off by "+by)
-		if m.serving() == nil {
-			w.power.mu.Lock()
-			w.power.fencedDuringLogin = append(w.power.fencedDuringLogin, name)
-			w.power.mu.Unlock()
-		}
 	}
 	w.powerOff(name, time.Second)
 }

@@ -49,8 +49,6 @@ type power struct {
 	renewed bool
 	// frail has the lock servers that have had a disk for which they may stop.
 	frail []string
-	// fencedDuringLogin has the nodes that were switched off while their node daemon was logging in.
-	fencedDuringLogin []string
 }
 
 func newPower() power {

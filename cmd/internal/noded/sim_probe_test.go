@@ -7,15 +7,17 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/servertest"
 )
 
 const (
 	// falseWellLimit is for how long the status may name no problem while a node cannot run a job. It covers the time that the
 	// servers need to notice a defect, unless the expiry time is raised.
 	falseWellLimit = 16 * time.Second
+	// samplingTime is added to it for random packet loss, which may hit a job and spare the heartbeats for a while.
+	samplingTime = 30 * time.Second
 	// harmlessJobLimit is how long a job may take while no harm is possible, whatever the status says.
 	harmlessJobLimit = time.Minute
 	probeLock        = "probe"
@@ -47,11 +49,11 @@ func (w *room) probe(m *machine) {
 			return
 		}
 		for !isClosed(u.over) && timing.Sleep(w.ctx, time.Second) && !isClosed(done) {
-			if !w.statusIsWell() || w.isForgotten(m) || w.hasLongStalls() || w.hasOnlyDirectLogins(m) {
+			if !w.statusIsWell() {
 				explainedAt = time.Now()
 			}
-			if time.Since(explainedAt) > falseWellLimit+w.longestExpiry()-w.expiry() {
-				w.stuck("the status has named no problem for %v, while %s could not run a job", falseWellLimit, m.name)
+			if time.Since(explainedAt) > w.wellLimit() && !w.cannotKnow(m) {
+				w.stuck("the status has named no problem for %v, while %s could not run a job", w.wellLimit(), m.name)
 			}
 			if time.Since(began) > harmlessJobLimit/2 && !w.harm.possible.Load() {
 				w.callOperator()
@@ -72,25 +74,23 @@ func (w *room) probe(m *machine) {
 	}
 }
 
-// isForgotten reports whether the servers may have lost the login of a boot that cannot reach them. They take it for a node that is off.
-func (w *room) isForgotten(m *machine) bool {
-	isCutOff := w.defects.isolate(m.name) || len(w.servers) == 1 && w.defects.isolate(w.servers[0]) // no other server probes it
-	return isCutOff && locked(&w.power.mu, func() bool { return !m.booted.After(w.power.lostAt) })
-}
-
-// hasOnlyDirectLogins reports whether a defect has cost the node daemon its session, while an application keeps the node logged in.
-// limitations.md: the servers take that for a node that needs no daemon.
-func (w *room) hasOnlyDirectLogins(m *machine) (only bool) {
-	master := w.cluster.Server(w.cluster.Master())
-	if master == nil || !w.defects.has(m.name) || !w.hadDirectLogin(m) {
-		return false
+// wellLimit is falseWellLimit for the present settings and defects.
+func (w *room) wellLimit() time.Duration {
+	limit := falseWellLimit + w.longestExpiry() - w.expiry()
+	if w.hasLongStalls() {
+		limit += samplingTime
 	}
-	isOfDaemon := func(x servertest.MemberSession) bool { return x.Node == m.name && x.Process == "gulm_noded" }
-	master.View(func(st *servertest.State) { only = !slices.ContainsFunc(st.Members().Sessions(), isOfDaemon) })
-	return only
+	return limit
 }
 
-// hasLongStalls reports whether connections lose packets so badly that jobs may fail. limitations.md: the status can miss that.
+// cannotKnow reports whether the state has no place for the fault of a boot.
+func (w *room) cannotKnow(m *machine) bool {
+	isListed := slices.ContainsFunc(w.cluster.Diagnose().Best.GetNodes(), func(n *gulmv1.Node) bool { return n.GetName() == m.name })
+	return w.tolerates(m.name, "unknown node is not shown", !isListed) ||
+		w.tolerates(m.name, "level 5 in an upgrade", w.upgrades && w.hadDirectLogin(m))
+}
+
+// hasLongStalls reports whether connections lose packets so badly that jobs may fail.
 func (w *room) hasLongStalls() bool {
 	return slices.ContainsFunc(w.defects.list(), func(d *defect) bool { return d.what == "connections stall" && d.isolates })
 }
@@ -108,6 +108,8 @@ func (u *app) runFreeJob() bool {
 }
 
 func (w *room) statusIsWell() bool {
-	isAbsent := func(p diagnosis.Problem) bool { return p.Kind == diagnosis.KindAbsent && p.Node == w.spare.Name }
+	isAbsent := func(p diagnosis.Problem) bool {
+		return (p.Kind == diagnosis.KindAbsent || p.Kind == diagnosis.KindLoginLost) && p.Node == w.spare.Name
+	}
 	return len(slices.DeleteFunc(w.readStatus().problems, isAbsent)) == 0
 }

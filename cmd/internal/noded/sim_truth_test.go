@@ -62,7 +62,11 @@ var causes = map[diagnosis.Kind][]string{
 	diagnosis.KindNodeSettings:      {"settings file faulty", "socket denied"},
 	diagnosis.KindStatesDiffer:      {"disk lies"},
 	diagnosis.KindUnknown:           nil,
-	diagnosis.KindFenceIneffective:  {"links delayed", "connections stall"},
+	diagnosis.KindFenceIneffective:  nil,
+	diagnosis.KindCannotConnect:     networkDefects,
+	diagnosis.KindServerMoved:       nil,
+	diagnosis.KindNodeMoved:         nil,
+	diagnosis.KindMovedQuorum:       nil,
 	diagnosis.KindFencePretends:     nil,
 	diagnosis.KindSharedOutlet:      nil,
 	diagnosis.KindServerAddress:     nil,
@@ -86,18 +90,13 @@ func (w *room) lacksCause(p diagnosis.Problem, causes map[diagnosis.Kind][]strin
 	return needsCause && !w.defects.haveIncluded(kinds...)
 }
 
-// wasFencedDuringLogin reports whether a login may have been on its way to the log. The simulated switch acts in no time, so it can overtake that.
-func (w *room) wasFencedDuringLogin(node string) bool {
-	return locked(&w.power.mu, func() bool { return slices.Contains(w.power.fencedDuringLogin, node) })
-}
-
 var untruths = []untruth{
 	{"a part is defective that is not", 0, func(w *room, _ overview, p diagnosis.Problem) bool {
 		isOfDeadServer := func(name string) bool { return w.cluster.Server(name) == nil && strings.Contains(p.What, name) }
 		if p.Kind == diagnosis.KindClientPort && slices.ContainsFunc(w.servers, isOfDeadServer) { // the master has not missed it yet
 			return false
 		}
-		if p.Kind == diagnosis.KindFenceIneffective && w.wasFencedDuringLogin(p.Node) {
+		if p.Kind == diagnosis.KindFenceIneffective && w.tolerates(p.Node, "level 5 in an upgrade", w.upgrades) {
 			return false
 		}
 		return w.lacksCause(p, causes)

@@ -20,10 +20,10 @@ procedures() {
 	hand_over
 	awk -v to="$dir/share/procedure" '/^```$/ { if (text ~ /dlm ocf:gulm:controld/) { n++; printf "%s", text >(to n) } text = ""; next } { text = text $0 "\n" }' \
 		deploy/docs/moving-from-pacemaker.md
-	check "number of procedures" 4 "$(find "$dir/share" -name 'procedure?' | wc -l)"
+	check "number of procedures" 2 "$(find "$dir/share" -name 'procedure?' | wc -l)"
 	on fs1 'cibadmin --query --scope resources >/root/resources.xml'
 	for file in "$dir"/share/procedure?; do
-		step "procedures: $(head -c 3 "$file"), $(grep -ow -m 1 group "$file" || echo clone)"
+		step "procedures: $(head -c 3 "$file")"
 		sed -i 's|/dev/sdb|/dev/ubdc|; s|=/data|=/plain|; s|timeout=[0-9]*s|timeout=600s|g' "$file"
 		on fs1 "bash -e /share/${file##*/}" >>"$dir/pacemaker.log"
 		each uses_plain

@@ -330,7 +330,7 @@ waiter() { # story: a node waits for the locks of one that fails, which boots ag
 		gulm expire "node$n" --yes --reason "it is frozen" >>"$dir/expire.log"
 		on 1 "for i in {1..20}; do [[ \$(</gfs2/$turn/\$i) == \$i ]]; done; rm -r /gfs2/$turn"
 		boot $n
-		on $n gfs2_open # before the next one fails: see "Maintain GFS2" in deploy/docs/filesystems.md
+		on $n gfs2_open # before the next one fails: see "Known kernel problems" in deploy/docs/kernel.md
 	done
 	finish 1 2 3
 }

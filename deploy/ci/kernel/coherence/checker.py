@@ -89,5 +89,5 @@ def may_retry(operation: Operation, result: Any) -> bool:
     """Reports whether a correct file system may fail in this way for a while, without changing anything."""
     return (operation[0], result) in (
         ("flock", "EAGAIN"),  # the release of another node may still be under way
-        ("rename", "ESTALE"),  # see "Stale file handle from rename" in deploy/docs/kernel.md
+        ("rename", "ESTALE"),  # see "Known kernel problems" in deploy/docs/kernel.md
     )

@@ -144,7 +144,7 @@ func TestJobs_OfAFailedNodeLeaveAnEvent(t *testing.T) {
 		w.requestJob(daemon, 1, gulmv1.JobWait_JOB_WAIT_LIMITED, "cron", "backup")
 		w.requestJob(daemon, 2, gulmv1.JobWait_JOB_WAIT_LIMITED, "cron", "backup")
 		w.awaitState("n1", member.Fenced, time.Minute)
-		w.wantJobEvents(`job "backup" in lockspace cron loses its lock when node n1 is fenced or its lease ends: the node failed, and the job may not have finished; process raw[1]`)
+		w.wantJobEvents(`node n1 failed while it ran job "backup" in lockspace cron; the lock moves after the fence or the lease: the job may not have finished; process raw[1]`)
 		if got := w.jobMetrics(w.Master()); len(got) != 1 || got[`gulm_job_killed_timestamp_seconds{node="n1",reason="node_failed"}`] == 0 {
 			t.Error(got)
 		}
@@ -170,7 +170,7 @@ func TestJobs_SlotsAreNamedAndWatchersAreNone(t *testing.T) {
 		w.requestJob(daemon, 1, 0, "jobs", "boss\x00gulm announcement of session 7")
 		w.requestJob(daemon, 2, 0, "jobs", names.Slots("backup", 2)[1])
 		w.awaitState("n1", member.Fenced, time.Minute)
-		w.wantJobEvents(`job "backup" (slot 2) in lockspace jobs loses its lock when node n1 is fenced or its lease ends: the node failed, and the job may not have finished; process raw[2]`)
+		w.wantJobEvents(`node n1 failed while it ran job "backup" (slot 2) in lockspace jobs; the lock moves after the fence or the lease: the job may not have finished; process raw[2]`)
 	})
 }
 

@@ -72,7 +72,7 @@ func sections() []section {
 		{"Fencing", builders{fenceCommand, expireCommand, ackCommand}},
 		{"Configuration", builders{config.Command, nodeCommand, cert.Command, config.ConvertCommand}},
 		{"Lock Server", builders{serverCommand, shutdownCommand, upgradeCommand, foundCommand, stateCommand, recoverCommand}},
-		{"Locking", builders{runcmd.Command, runcmd.LeaderCommand, locks.EndHoldCommand, locks.DropValuesCommand, runcmd.CTDBCommand}},
+		{"Locking", builders{runcmd.Command, runcmd.LeaderCommand, locks.EndJobCommand, locks.EndHoldCommand, locks.DropValuesCommand, runcmd.CTDBCommand}},
 		{"Other", builders{dev.Command, demoCommand, getstatsCommand, versionCommand}},
 	}
 }

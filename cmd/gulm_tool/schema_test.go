@@ -53,6 +53,7 @@ var outputs = []struct {
 	{"config show", config.JSON{}, "config show"},
 	{"convert", config.ConvertedJSON{}, "convert cluster.conf CONVERTED"},
 	{"drop-values", locks.DropValuesJSON{}, "drop-values orders"},
+	{"end-job", locks.EndJobJSON{}, "end-job report"},
 	{"end-hold", locks.EndHoldJSON{}, "end-hold report"},
 	{"events", eventsJSON{}, "events"},
 	{"expire", expiredJSON{}, "expire fs02 --yes --reason test"},

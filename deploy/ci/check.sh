@@ -54,7 +54,7 @@ step_tests() {
 	run go test -vet=off -short -tags e2e,invariants ./server/internal/state/lock ./server/internal/state
 	run env GULM_LOG_STORE=bolt go test -vet=off -tags e2e -short ./cmd/internal/lockserver
 	must_run 'TestPython.*' -tags e2e ./cmd/internal/noded ./deploy/ci
-	must_run 'TestUpgrade|TestUpgrade_switchStore|TestStoredData|TestRelease_SameResults' -tags e2e ./cmd/internal/testbed/e2e ./server/internal/state
+	must_run 'TestUpgrade|TestUpgrade_jobs|TestUpgrade_switchStore|TestStoredData|TestRelease_SameResults' -tags e2e ./cmd/internal/testbed/e2e ./server/internal/state
 	run go test -C deploy/tools/migrate -vet=off -tags e2e ./...
 }
 

@@ -14,7 +14,7 @@ const (
 	MaxSlots = 100
 	// MaxAnnounced is the longest value that a leader can announce, in bytes. It has room for a URL with the longest host name.
 	MaxAnnounced = 512
-	// StandbyOwner is the owner of a request that waits for the end of a leader. Such a wait is normal, however long it lasts.
+	// StandbyOwner is the owner of the requests in an election. A standby's wait and a leader's run are normal, however long they last.
 	StandbyOwner = 0x7374616e6462
 )
 

@@ -26,6 +26,8 @@ type finding struct {
 	// remedy and steps replace those of the rule, unless they are empty.
 	remedy string
 	steps  []Step
+	// further follow the steps. They have no placeholders, since their commands contain names that users have chosen.
+	further []Step
 	// reports belong to the first step.
 	reports []Report
 	// harmless: no lock waits for it, so it is a warning at most.
@@ -87,6 +89,7 @@ func (f *finding) problem(r rule) Problem {
 	for _, s := range r.steps {
 		p.Steps = append(p.Steps, Step{Text: words.Replace(s.Text), Command: shell.Replace(s.Command)})
 	}
+	p.Steps = append(p.Steps, f.further...)
 	if len(p.Steps) > 0 {
 		p.Steps[0].Reports = f.reports
 	}
@@ -144,6 +147,7 @@ func (c *Cluster) addWaits(derived []finding, now time.Time) []finding {
 		if !isSaid(all, k.node, w.GetText()) {
 			f.details = append(f.details, w.GetText())
 		}
+		f.addEndJob(w)
 		if age > f.age {
 			f.age, f.sinceMs = age, now.Add(-age).UnixMilli()
 		}

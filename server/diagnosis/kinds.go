@@ -15,6 +15,7 @@ type Kind string
 // Kinds that lock servers report in StatusReply.waits.
 const (
 	KindContention        Kind = "contention"
+	KindHolderStopped     Kind = "holder_stopped"
 	KindQuorum            Kind = "quorum"
 	KindTakeover          Kind = "takeover"
 	KindElectionDelayed   Kind = "election_delayed"

@@ -48,6 +48,7 @@ var topics = []struct{ heading, link, kinds string }{
 	{"The DLM port", "networking.md#protect-the-dlm-port", "node_dlm_filter"},
 	{"Certificates", "certificates.md", "certificate revocations_differ"},
 	{"Faulty settings", "nodes.md#restart-with-faulty-files", "server_settings node_settings"},
+	{"Stopped processes", "jobs.md#end-a-job", "holder_stopped"},
 	{"Journals", "troubleshooting.md#gulmjournalnotreplayed", "journal_replay journal_not_replayed journal only_spectators"},
 	{"File systems", "troubleshooting.md#other-symptoms", "mount membership_change node_lockspace node_recovery node_dlm node_fcntl"},
 	{"Withdrawn file systems", "filesystems.md#recover-from-a-withdrawal", "node_withdrawn"},

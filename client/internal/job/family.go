@@ -21,6 +21,8 @@ type Family struct {
 	loginDir string
 	// ofDaemon: the node daemon watches file.
 	ofDaemon bool
+	// beforeExec is the file of AnnounceExec. The field keeps it from the garbage collector, which would close it.
+	beforeExec *os.File
 }
 
 // NewFamily returns the family of a login. It has no file before Open or ShowLogin.
@@ -67,6 +69,15 @@ func (m *Family) NoteLogout(socket string, cancelsHold bool) error {
 	}
 	_, err = f.WriteString(note)
 	return errors.Join(err, f.Close())
+}
+
+// AnnounceExec tells the node daemon that this process does no work under its locks until it has executed another program. The sign is
+// a lock on a descriptor that the exec closes. So it ends at that very moment, survives a restart of the daemon, and needs no write access.
+func (m *Family) AnnounceExec(socket string) (err error) {
+	if m.beforeExec, err = os.Open(m.path(socket)); err != nil {
+		return err
+	}
+	return lockUntilExec(m.beforeExec.Fd())
 }
 
 // Inherit passes the file to a command that is not started yet.

@@ -12,6 +12,8 @@ var errNoDaemon = errors.New("the node daemon is supported on Linux only")
 
 func lockFamily(*os.File) error { return errNoDaemon }
 
+func lockUntilExec(uintptr) error { return errNoDaemon }
+
 func keepOpen(*os.File) error { return errNoDaemon }
 
 // LockAlone always fails.

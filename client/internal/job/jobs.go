@@ -128,6 +128,7 @@ func (j *Jobs) ask(ctx context.Context, call func(gulmv1.LocalServiceClient) err
 func (j *Jobs) describe(req *gulmv1.AddJobRequest) {
 	req.LoginId, req.CommandOnly, req.LeaseMs, req.OuterLoginIds = j.session.LoginID, j.Only, j.Lease.Milliseconds(), nil
 	req.Lockspace, req.Lock, req.MaxTimeMs = []byte(j.Lockspace), []byte(j.Lock), j.timeLeftMs()
+	req.Token = j.Token
 	for outer := j.outer; outer != nil; outer = outer.outer {
 		n := outer.session
 		if !n.Local || outer.Only && !j.Only {

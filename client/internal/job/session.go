@@ -40,6 +40,8 @@ type Session struct {
 	loggedOut atomic.Bool
 	// prepared is nil before Prepare, and is closed when its call has ended.
 	prepared atomic.Pointer[chan struct{}]
+	// result is that of its run, for the logout.
+	result atomic.Pointer[gulmv1.Run]
 }
 
 // Awaited reports whether the node daemon is to keep the session after its logout, until the jobs have ended.

@@ -7,6 +7,8 @@ import (
 // Terms are what the node daemon needs to end the commands of one call of RunLocked, and to report that.
 type Terms struct {
 	Lockspace, Lock string
+	// Token is that of the lock when the call began.
+	Token uint64
 	// Only is client.WithCommandOnly.
 	Only bool
 	// Lease is that of the lockspace, and MaxTime is client.WithMaxTime. Each is 0 for none.

@@ -107,7 +107,7 @@ func (l jobLock) Wrap(operation string, err error) error { return l.wrap(operati
 func (a *admission) run(ctx context.Context, r *run, work func(context.Context) error) (err error) {
 	l, held, returned := a.lock, a.held, false
 	within, commands := job.Begin(ctx, l.space.node.jobs, jobLock{l}, job.Terms{
-		Lockspace: l.space.name, Lock: l.name, Only: r.commandOnly, Lease: a.lease, MaxTime: r.maxTime,
+		Lockspace: l.space.name, Lock: l.name, Token: l.Token(), Only: r.commandOnly, Lease: a.lease, MaxTime: r.maxTime,
 		OnRegistered: r.tellRegistered(l.space.node),
 	})
 	running, cancel := context.WithCancelCause(withLock(r.withSlot(within, l), l))
@@ -125,6 +125,7 @@ func (a *admission) run(ctx context.Context, r *run, work func(context.Context) 
 		if reusable && r.returnToPool(ctx, l) {
 			return
 		}
+		noteEnd(l, returned, err)
 		if !returned && l.space.node.leaveToOnEnd(ctx) {
 			return
 		}

@@ -219,7 +219,7 @@ func (n *Node) localLogout() job.Logout {
 	cancelsHold := n.jobs != nil && n.jobs.CancelsHold()
 	return job.Logout{
 		Daemon:      n.servers,
-		Request:     &gulmv1.LogoutRequest{Session: n.session, LoginId: n.loginID, AfterJobs: n.jobs != nil && n.jobs.Awaited()},
+		Request:     &gulmv1.LogoutRequest{Session: n.session, LoginId: n.loginID, AfterJobs: n.jobs != nil && n.jobs.Awaited(), Run: n.jobs.Result()},
 		CancelsHold: cancelsHold,
 		HasDaemon:   func() bool { return hasDaemon(n.cfg.Socket) },
 		OnDelay:     func() { n.noteLogout(cancelsHold) },

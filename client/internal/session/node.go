@@ -227,7 +227,7 @@ func (n *Node) login(ctx context.Context) (master route.Link, reply *gulmv1.Logi
 func (n *Node) loginRequest() *gulmv1.LoginRequest {
 	if n.cfg.local {
 		return &gulmv1.LoginRequest{
-			LoginId: n.loginID, Process: n.cfg.Process, Locked: n.cfg.Locked, Job: n.cfg.job,
+			LoginId: n.loginID, Process: n.cfg.Process, Locked: n.cfg.Locked, Job: n.cfg.job, Run: n.cfg.run,
 			Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(n.cfg.OnEnd), LeaseMs: n.cfg.Lease.Milliseconds()},
 		}
 	}

@@ -56,6 +56,10 @@ type Config struct {
 	// OnKernelLocks is set by the node daemon only: the servers ask for locks of this machine's kernel. It does not
 	// wait; the answer goes to Driver.SendKernelLocks.
 	OnKernelLocks func(*gulmv1.KernelLocksQuery)
+	// OnEndJob is set by the node daemon only: an operator ends the job of one of its programs. It does not wait. Ending returns the
+	// sessions for which the daemon has recorded that.
+	OnEndJob func(*gulmv1.EndOrder)
+	Ending   func() []uint64
 	// OnShed is set by the node daemon only. It is called with each EventShed, and does not wait. A kernel that has fewer locks than
 	// above may keep them.
 	OnShed func(above uint64)
@@ -99,6 +103,8 @@ type Config struct {
 	job gulmv1.JobWait
 	// election is set for the session of RunLocked.
 	election election
+	// run names the lock of that session for the node daemon.
+	run *gulmv1.Run
 	// simulated: the program has set BootID, so it does not stand for the machine on which it runs.
 	simulated bool
 	// replaceable: the next process on this machine may log this one out after it has ended.

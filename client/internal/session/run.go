@@ -177,6 +177,7 @@ func (r *run) lock(ctx context.Context, name string) (*admission, error) {
 	}
 	r.deadline = time.Now().Add(r.wait)
 	r.config.election = election{r.lockspace, name, r.announced}
+	r.config.run = &gulmv1.Run{Lockspace: []byte(r.lockspace), Lock: []byte(name)}
 	login, cancel := r.answerContext(ctx)
 	defer cancel()
 	for {
@@ -200,6 +201,7 @@ func (r *run) lockOn(ctx, login context.Context, n *Node, name string) (a *admis
 		if a != nil {
 			return
 		}
+		r.noteSkipped(n, name, err)
 		leave := login
 		if r.wait == 0 {
 			leave = ctx // without a node daemon, a logout that is given up gets the machine fenced
@@ -209,7 +211,7 @@ func (r *run) lockOn(ctx, login context.Context, n *Node, name string) (a *admis
 		_ = n.logoutOfRun(leave) // err says more
 	}()
 	if err := r.tellLogin(n); err != nil {
-		return nil, err
+		return nil, startsOver{err}
 	}
 	asking, stop := r.extendForLatency(ctx, login, n)
 	defer stop()
@@ -243,6 +245,7 @@ type admission struct {
 // given up.
 func (r *run) admit(ctx context.Context, l *Lock) (*admission, error) {
 	lease := l.space.leaseLength()
+	r.noteGrant(ctx, l)
 	held, err := r.prepare(ctx, l)
 	if err == nil {
 		return &admission{lock: l, held: held, lease: lease}, nil
@@ -374,6 +377,9 @@ func (r *run) try(ctx context.Context, space *Lockspace, name string, shown bool
 	if r.slots > 1 {
 		return trySlots(ctx, space, names.Slots(name, r.slots), shown)
 	}
+	if r.isCandidate() { // the owner marks it as a leader, which runs long by design
+		return tryLock(ctx, space, name, r.mode, shown, WithOwner(names.StandbyOwner))
+	}
 	return tryLock(ctx, space, name, r.mode, shown)
 }
 
@@ -390,8 +396,8 @@ func (r *run) queue(ctx context.Context, space *Lockspace, name string) (*Lock, 
 
 // tryLock is TryLock for a job. If the lock is not free the error is a *job.TakenError, or wraps ErrDeadlock if waiting cannot help.
 // With shown, the error will be read, which is worth one more call for the names of the processes.
-func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, shown bool) (*Lock, error) {
-	l, err := space.TryLock(ctx, name, mode)
+func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, shown bool, options ...Option) (*Lock, error) {
+	l, err := space.TryLock(ctx, name, mode, options...)
 	if !errors.Is(err, ErrTryFailed) {
 		return l, err
 	}

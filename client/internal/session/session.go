@@ -122,6 +122,11 @@ func (n streamSession) Handle(message *gulmv1.SessionReply, addr string) error {
 		n.servers.Replace(servers)
 	}
 	n.driver.handle(message)
+	if n.cfg.OnEndJob != nil {
+		for _, order := range message.GetEndJobs() {
+			n.cfg.OnEndJob(order)
+		}
+	}
 	if message.GetShed() {
 		n.shedCaches()
 		if n.cfg.OnShed != nil {

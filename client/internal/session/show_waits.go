@@ -67,6 +67,9 @@ func (n *Node) ShowWaits(waits []NodeWait) {
 
 // addReports adds all that is shown to a heartbeat, and the waits that the library reports by itself.
 func (m *Machine) addReports(beat *gulmv1.SessionRequest, now time.Time) {
+	if ending := m.node.cfg.Ending; ending != nil {
+		beat.EndsJobs, beat.Ending = true, ending()
+	}
 	var first live.Wait
 	if alarm := m.guard.Alarm(); alarm.Err != nil {
 		first = live.Wait{Kind: string(WaitWatchdog), Text: alarm.Err.Error(), Since: alarm.Since}

@@ -97,12 +97,26 @@ func (f *forwarder) connectAhead(addr string) {
 	})
 }
 
-// inspectPrograms obeys the notes of programs, and tells the servers which ones are stopped, for display.
+// inspectPrograms obeys the notes of programs, and tells the servers which ones are stopped, and ends the runs that stay stopped before
+// their command.
 func (f *forwarder) inspectPrograms(ctx context.Context) {
+	stalls := programs.Stalls{Programs: f.programs, Tokens: f.tokensOf}
 	for pause := stoppedPeriod; timing.Sleep(ctx, pause); {
-		f.node.Machine().ShowStopped(f.programs.Inspect())
+		stopped := f.programs.Inspect()
+		f.node.Machine().ShowStopped(stopped)
 		pause = max(stoppedPeriod, time.Duration(len(f.programs.List()))*pausePerProgram)
+		pause = min(pause, stalls.End(ctx, stopped))
 	}
+}
+
+// tokensOf implements programs.Stalls.Tokens. A master of release 0.5.0 names none.
+func (f *forwarder) tokensOf(ctx context.Context, sessions []uint64) (tokens map[uint64]uint64, err error) {
+	err = f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
+		reply, err := core.Nodes(ctx, &gulmv1.NodesRequest{Node: f.node.Name(), TokensOf: sessions})
+		tokens = reply.GetTokens()
+		return err
+	})
+	return tokens, err
 }
 
 // masterInTime is master for a call.
@@ -247,6 +261,7 @@ func (f *forwarder) Nodes(ctx context.Context, req *gulmv1.NodesRequest) (*gulmv
 		return nil, gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
 	if lockspace := c.Lockspaces.ConfinedTo(); lockspace != "" {
+		req.TokensOf = nil // those sessions may be in other lockspaces
 		return f.confinedNodes(ctx, lockspace, req)
 	}
 	return f.nodes(ctx, req)

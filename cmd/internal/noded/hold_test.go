@@ -27,7 +27,7 @@ func (f *farm) finishes(t *testing.T, job, noded *command, status int) {
 
 func (f *farm) awaitHolding(noded *command) {
 	f.t.Helper()
-	f.eventually("the hold", func() bool { return strings.Contains(noded.Log.String(), "kept for the minimum hold time") })
+	f.eventually("the hold", func() bool { return strings.Contains(noded.Log.String(), " hold=") })
 }
 
 // wantTaken checks that a job on a node is turned away because of n1.

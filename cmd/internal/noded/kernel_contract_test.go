@@ -109,7 +109,8 @@ func (k kernelUnderTest) check(t *testing.T) {
 			patience, want = time.Minute, nil
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		ended := k.AwaitEnd(ctx, p) == nil
+		_, err := k.AwaitEnd(ctx, p)
+		ended := err == nil
 		cancel()
 		if alive, holders := k.IsAlive(p.InJob()), k.holders(login); ended != c.ends || alive == c.ends || !slices.Equal(holders, want) {
 			t.Errorf("%+v: ended: %v, alive: %v, holders of its descriptor: %v", c, ended, alive, holders)

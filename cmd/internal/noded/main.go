@@ -284,7 +284,7 @@ func (d *nodeDaemon) config() daemon.Config {
 	cfg := daemon.Config{
 		Cluster: s.Cluster, Node: s.Name, Servers: s.Servers, Process: "gulm_noded", Unimportant: true, RunDir: s.RunDir, Log: d.log,
 		Programs: d.programs.Sessions, OnKernelLocks: d.listKernelLocks, OnShed: d.shedKernelLocks,
-		OnExpired: d.programs.KillAllJobs,
+		OnExpired: d.programs.KillAllJobs, OnEndJob: d.programs.EndJob, Ending: d.programs.Ending,
 		Probes: []daemon.Probe{daemon.RoundTripProbe(), {
 			Name: "work that needs a fence", Every: time.Second, Bound: time.Millisecond,
 			Run: func(context.Context, *daemon.Node) error { return d.failure() },

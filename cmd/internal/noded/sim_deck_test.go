@@ -48,6 +48,7 @@ var workCards = []card{
 	{"server inspected", 1, (*room).inspectStep},
 	{"impatient calls", 2, (*room).callsStep},
 	{"impatient jobs with a hold", 1, (*room).heldJobsStep},
+	{"job ended by the operator", 1, (*room).endJobStep},
 	{"exit", 2, (*room).exitStep},
 	{"withdrawal", 1, (*room).withdrawStep},
 	{"mount crashes", 1, (*room).crashMountStep},

@@ -33,6 +33,8 @@ type simulated struct {
 	resumedAt atomic.Pointer[time.Time]
 	// isStopped holds from pause until resume.
 	isStopped atomic.Bool
+	// isOrderedToEnd: an operator runs end-job for it, so it may be signalled.
+	isOrderedToEnd atomic.Bool
 
 	// The machine's mu guards the rest.
 
@@ -80,15 +82,15 @@ func (m *machine) byPID(pid int) *simulated {
 }
 
 // AwaitEnd implements kernel.
-func (m *machine) AwaitEnd(ctx context.Context, p proc.Process) error {
+func (m *machine) AwaitEnd(ctx context.Context, p proc.Process) (proc.Exit, error) {
 	if m.sim.fault == connectionEnd {
-		return m.awaitDisconnect(ctx, m.byPID(p.PID))
+		return "", m.awaitDisconnect(ctx, m.byPID(p.PID))
 	}
 	select {
 	case <-m.byPID(p.PID).ended:
-		return nil
+		return "", nil
 	case <-ctx.Done():
-		return ctx.Err()
+		return "", ctx.Err()
 	}
 }
 

@@ -51,7 +51,7 @@ func (w *room) noteSignal(m *machine, p *simulated, signal unix.Signal) {
 	}
 	owner, longAt, isDamaged := p.descriptorOf, m.silence.longAt, len(m.damaged) > 0
 	m.mu.Unlock()
-	if isClosed(m.shutdown) {
+	if isClosed(m.shutdown) || owner.isOrderedToEnd.Load() {
 		return
 	}
 	if !w.harm.possible.Load() {

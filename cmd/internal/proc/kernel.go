@@ -20,7 +20,7 @@ type Kernel interface {
 	// IsAlive reports whether a process has not ended. A stopped one is alive, and so is one that cannot be examined.
 	IsAlive(p jobtree.Process) bool
 	// AwaitEnd returns when a process has ended, or with an error when ctx ends or a call fails.
-	AwaitEnd(ctx context.Context, p Process) error
+	AwaitEnd(ctx context.Context, p Process) (Exit, error)
 	// Signal sends a signal, unless the process has ended. It does not wait for the effect. After an error none was sent.
 	Signal(p jobtree.Process, signal unix.Signal) error
 	// FindHolders is jobtree.FindHolders. It may take any time.
@@ -50,7 +50,7 @@ func (l Linux) Silence(runDir string) (uint64, time.Duration, bool) {
 func (Linux) IsAlive(p jobtree.Process) bool { return p.Alive() }
 
 // AwaitEnd implements Kernel.
-func (Linux) AwaitEnd(ctx context.Context, p Process) error { return p.AwaitEnd(ctx) }
+func (Linux) AwaitEnd(ctx context.Context, p Process) (Exit, error) { return p.AwaitExit(ctx) }
 
 // Signal implements Kernel.
 func (Linux) Signal(p jobtree.Process, signal unix.Signal) error { return p.Signal(signal) }

@@ -38,14 +38,20 @@ func (p Process) IsStopped() bool {
 // AwaitEnd returns when all threads of the process have ended, or with an error when ctx ends or a call fails. Whether it
 // has been reaped, stopped or replaced by another program does not matter.
 func (p Process) AwaitEnd(ctx context.Context) error {
-	err := p.awaitPidfd(ctx)
-	if err != nil && ctx.Err() == nil && p.PID > 0 && !p.InJob().Alive() { // its pid may be that of a thread by now, which has no pidfd
-		return nil
-	}
+	_, err := p.AwaitExit(ctx)
 	return err
 }
 
-func (p Process) awaitPidfd(ctx context.Context) error {
+// AwaitExit is AwaitEnd, and also says how the process has ended.
+func (p Process) AwaitExit(ctx context.Context) (exit Exit, err error) {
+	err = p.awaitPidfd(ctx, &exit)
+	if err != nil && ctx.Err() == nil && p.PID > 0 && !p.InJob().Alive() { // its pid may be that of a thread by now, which has no pidfd
+		return "", nil
+	}
+	return exit, err
+}
+
+func (p Process) awaitPidfd(ctx context.Context, exit *Exit) error {
 	fd, err := unix.PidfdOpen(p.PID, unix.PIDFD_NONBLOCK)
 	if errors.Is(err, unix.ESRCH) {
 		return nil
@@ -70,6 +76,9 @@ func (p Process) awaitPidfd(ctx context.Context) error {
 		ready := 0
 		for again := true; again; again = errors.Is(failed, unix.EINTR) {
 			ready, failed = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+		}
+		if failed == nil && ready > 0 {
+			*exit = p.exitOf(fd)
 		}
 		return failed != nil || ready > 0 // the runtime would not wake this up a second time
 	})

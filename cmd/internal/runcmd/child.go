@@ -71,6 +71,7 @@ func (l *launcher) LoggedIn(n *daemon.Node) error {
 	if l.mayWait() && !l.commandOnly {
 		n.PrepareJob(false)
 	}
+	n.AnnounceExec()
 	return nil
 }
 

@@ -42,10 +42,10 @@ signals on, like timeout --foreground. Of all commands that are run under one lo
 time in the whole cluster. Needs gulm_noded on this machine, and neither settings nor a
 certificate: the global flags have no effect.
 
-The lock is released when the command and all its descendants have exited, except daemons:
-orphans in another session that have closed the inherited files. With --command-only no
-descendant keeps it. A command that is stopped keeps it. If the node loses its session,
-gulm_noded kills all processes that keep the lock.
+The lock is released when the command and all its descendants have exited. A process that fully
+detaches itself, as a daemon does, does not keep the lock. With --command-only no descendant keeps
+it. A command that is stopped keeps it; "gulm_tool end-job LOCK" ends the job from any machine. If
+the node loses its session, gulm_noded kills all processes that keep the lock. It logs each run.
 
 Without --lock the name is that of the command, without its directory: give one for commands
 such as sh. The command finds the fencing token, a number that grows with each grant, in
@@ -94,7 +94,7 @@ Exit status:
        or while a failed node has the lock
   126  the command cannot be executed
   127  there is no such command
-  143  the job was killed for its lease or --max-time, and the command exited with 0 or by SIGTERM
+  143  the job has a lease or --max-time and was killed, and the command exited with 0 or by SIGTERM
   other: that of the command`
 
 // Remedies for the commands that talk only to the node daemon. The general ones are about lock servers and their certificates.
@@ -244,7 +244,7 @@ func (j *job) check(args []string) error {
 	case j.lease < 0:
 		return usage("--lease %v is negative", j.lease)
 	case j.lease > 0 && j.lockspace == client.DefaultLockspace:
-		return usage("--lease needs a --lockspace of its own: the nodes of %s are fenced, or have the lease of a leases-only cluster", client.DefaultLockspace)
+		return usage("--lease cannot be used in the default lockspace %q: add --lockspace NAME", client.DefaultLockspace)
 	}
 	if j.coprocess {
 		return j.checkCoprocess(args)

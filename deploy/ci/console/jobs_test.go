@@ -57,7 +57,7 @@ func TestPage_jobs(t *testing.T) {
 		t.Errorf("running jobs are %q, want %q", links, want)
 	}
 	var lost string
-	if b.eval(`document.querySelector("#jobs ul").textContent`, &lost); !strings.Contains(lost, `job "report" in lockspace jobs loses its lock when node n5 is fenced or its lease ends`) {
+	if b.eval(`document.querySelector("#jobs ul").textContent`, &lost); !strings.Contains(lost, `node n5 failed while it ran job "report" in lockspace jobs; the lock moves after the fence or the lease`) {
 		t.Errorf("lost jobs are %q", lost)
 	}
 }

@@ -109,22 +109,22 @@ groups:
           summary: "A request in {{ $labels.lockspace }} waits for {{ $value | humanizeDuration }} for a holder that is logged in"
           action: "gulm_tool locks --blocked"
       - alert: GulmJobKilled
-        expr: time() - max by (cluster, node, reason) (gulm_job_killed_timestamp_seconds) < 3600
+        expr: time() - max by (cluster, node, reason) (gulm_job_killed_timestamp_seconds{reason!="operator"}) < 3600
         labels: {severity: warning}
         annotations:
           summary: "A job on {{ $labels.node }} was killed or lost its lock: {{ $labels.reason }}"
           action: "gulm_tool events names the job; check whether it must run again"
-      # Set this above the run time of your longest job. Jobs that wait without a limit may be services, and are left to
-      # GulmLockWaitsLong. The range bridges a failover; "for" lets a new master learn which jobs have finished.
+      # Set this above the run time of your longest job. A run that is skipped does not wait, so only the holder's age shows a
+      # hang. Leaders and services run long by design. The range bridges a failover; "for" lets a new master learn which jobs have finished.
       - alert: GulmJobRunsLong
         expr: >
           time() - min by (cluster, lockspace) (
-            min_over_time(gulm_job_oldest_timestamp_seconds{wait="limited", lockspace!="services"}[2m])) > 6 * 3600
+            min_over_time(gulm_job_oldest_timestamp_seconds{wait!="leader", lockspace!="services"}[2m])) > 6 * 3600
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "A job in {{ $labels.lockspace }} has been running for {{ $value | humanizeDuration }}, and its later runs are skipped"
-          action: "find it in the console or with gulm_tool locks; limit it with --max-time"
+          summary: "A job in {{ $labels.lockspace }} has been running for {{ $value | humanizeDuration }}, and keeps its later runs from starting"
+          action: "find it with gulm_tool locks; end it with gulm_tool end-job LOCK; limit it with --max-time"
       - alert: GulmJournalNotReplayed
         expr: time() - min by (cluster, lockspace) (gulm_journal_dirty_since_timestamp_seconds) > 600
         labels: {severity: warning}

@@ -289,13 +289,13 @@ tests:
             exp_annotations: {summary: "A job on vm1 was killed or lost its lock: lease", action: "gulm_tool events names the job; check whether it must run again"}
       - {eval_time: 66m, alertname: GulmJobKilled}
 
-  - name: a hung job alerts through a failover; services, their standbys and a finished job that the new master counts at first do not
+  - name: a hung job alerts through a failover; leaders, services, their standbys and a finished job that the new master counts at first do not
     interval: 1m
     input_series:
       - {series: 'gulm_job_oldest_timestamp_seconds{cluster="c",lockspace="jobs",wait="limited",instance="lk1"}', values: '0x370 stale'}
       - {series: 'gulm_job_oldest_timestamp_seconds{cluster="c",lockspace="jobs",wait="limited",instance="lk2"}', values: '_x372 0x10 stale'}
       - {series: 'gulm_job_oldest_timestamp_seconds{cluster="c",lockspace="held",wait="limited",instance="lk2"}', values: '_x372 0 stale'}
-      - {series: 'gulm_job_oldest_timestamp_seconds{cluster="c",lockspace="jobs",wait="unlimited",instance="lk2"}', values: '0x400'}
+      - {series: 'gulm_job_oldest_timestamp_seconds{cluster="c",lockspace="jobs",wait="leader",instance="lk2"}', values: '0x400'}
       - {series: 'gulm_job_oldest_timestamp_seconds{cluster="c",lockspace="services",wait="limited",instance="lk2"}', values: '0x400'}
       - {series: 'gulm_lock_wait_oldest_timestamp_seconds{cluster="c",lockspace="services",blocked_by="holder"}', values: '0x400'}
     alert_rule_test:
@@ -305,8 +305,35 @@ tests:
         alertname: GulmJobRunsLong
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, lockspace: jobs}
-            exp_annotations: {summary: "A job in jobs has been running for 6h 13m 0s, and its later runs are skipped", action: "find it in the console or with gulm_tool locks; limit it with --max-time"}
+            exp_annotations: {summary: "A job in jobs has been running for 6h 13m 0s, and keeps its later runs from starting", action: "find it with gulm_tool locks; end it with gulm_tool end-job LOCK; limit it with --max-time"}
       - {eval_time: 6h30m, alertname: GulmJobRunsLong}
+
+  - name: a hung run without --wait alerts, although the cron runs that it suppresses never wait
+    interval: 1m
+    input_series:
+      - {series: 'gulm_job_oldest_timestamp_seconds{cluster="c",lockspace="jobs",wait="unlimited",instance="lk1"}', values: '0x400'}
+    alert_rule_test:
+      - {eval_time: 6h, alertname: GulmJobRunsLong}
+      - eval_time: 6h13m
+        alertname: GulmJobRunsLong
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, lockspace: jobs}
+            exp_annotations: {summary: "A job in jobs has been running for 6h 13m 0s, and keeps its later runs from starting", action: "find it with gulm_tool locks; end it with gulm_tool end-job LOCK; limit it with --max-time"}
+
+  - name: a stopped holder alerts, and the end of its job by an operator does not
+    interval: 1m
+    input_series:
+      - {series: 'gulm_problems{cluster="c",kind="holder_stopped",level="warning",instance="lk1"}', values: '1x12 0x5'}
+      - {series: 'gulm_server_role{cluster="c",role="master",instance="lk1"}', values: '1x20'}
+      - {series: 'gulm_job_killed_timestamp_seconds{cluster="c",node="vm1",reason="operator",instance="lk1"}', values: '_x13 780x5'}
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: GulmDegraded
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, kind: holder_stopped}
+            exp_annotations: {summary: "The cluster is degraded: holder_stopped", action: "gulm_tool status", manual: "problems.md#holder_stopped"}
+      - {eval_time: 15m, alertname: GulmDegraded}
+      - {eval_time: 15m, alertname: GulmJobKilled}
 
   - name: storage that fails for over a minute alerts once, with its node; a slow path failover does not
     interval: 1m

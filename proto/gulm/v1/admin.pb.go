@@ -1084,6 +1084,180 @@ func (x *EndHoldReply) GetKept() []string {
 	return nil
 }
 
+type EndJobRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Lockspace []byte                 `protobuf:"bytes,1,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
+	// The lock, which stands for all its slots.
+	Name []byte `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// That of the holder. It may be 0 only with dry_run, so a repeated call never reaches the next holder.
+	Token    uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	Operator string `protobuf:"bytes,4,opt,name=operator,proto3" json:"operator,omitempty"`
+	// Only find the holder.
+	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// From an earlier reply, or 0. A job that is being ended is still found if it has given up the slot with that token and keeps another.
+	Session       uint64 `protobuf:"varint,6,opt,name=session,proto3" json:"session,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndJobRequest) Reset() {
+	*x = EndJobRequest{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndJobRequest) ProtoMessage() {}
+
+func (x *EndJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndJobRequest.ProtoReflect.Descriptor instead.
+func (*EndJobRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *EndJobRequest) GetLockspace() []byte {
+	if x != nil {
+		return x.Lockspace
+	}
+	return nil
+}
+
+func (x *EndJobRequest) GetName() []byte {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+func (x *EndJobRequest) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *EndJobRequest) GetOperator() string {
+	if x != nil {
+		return x.Operator
+	}
+	return ""
+}
+
+func (x *EndJobRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *EndJobRequest) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+type EndJobReply struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Node    string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Process string                 `protobuf:"bytes,2,opt,name=process,proto3" json:"process,omitempty"`
+	Session uint64                 `protobuf:"varint,3,opt,name=session,proto3" json:"session,omitempty"`
+	Token   uint64                 `protobuf:"varint,4,opt,name=token,proto3" json:"token,omitempty"`
+	// The job has finished, and only its minimum hold keeps the lock.
+	Finished bool `protobuf:"varint,5,opt,name=finished,proto3" json:"finished,omitempty"`
+	// Its node daemon has recorded the order, and carries it out without further calls.
+	Ending        bool `protobuf:"varint,6,opt,name=ending,proto3" json:"ending,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndJobReply) Reset() {
+	*x = EndJobReply{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndJobReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndJobReply) ProtoMessage() {}
+
+func (x *EndJobReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndJobReply.ProtoReflect.Descriptor instead.
+func (*EndJobReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *EndJobReply) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *EndJobReply) GetProcess() string {
+	if x != nil {
+		return x.Process
+	}
+	return ""
+}
+
+func (x *EndJobReply) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *EndJobReply) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *EndJobReply) GetFinished() bool {
+	if x != nil {
+		return x.Finished
+	}
+	return false
+}
+
+func (x *EndJobReply) GetEnding() bool {
+	if x != nil {
+		return x.Ending
+	}
+	return false
+}
+
 type ShutdownRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Force         bool                   `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
@@ -1093,7 +1267,7 @@ type ShutdownRequest struct {
 
 func (x *ShutdownRequest) Reset() {
 	*x = ShutdownRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[9]
+	mi := &file_gulm_v1_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1105,7 +1279,7 @@ func (x *ShutdownRequest) String() string {
 func (*ShutdownRequest) ProtoMessage() {}
 
 func (x *ShutdownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[9]
+	mi := &file_gulm_v1_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1118,7 +1292,7 @@ func (x *ShutdownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownRequest.ProtoReflect.Descriptor instead.
 func (*ShutdownRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ShutdownRequest) GetForce() bool {
@@ -1138,7 +1312,7 @@ type ShutdownReply struct {
 
 func (x *ShutdownReply) Reset() {
 	*x = ShutdownReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	mi := &file_gulm_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1324,7 @@ func (x *ShutdownReply) String() string {
 func (*ShutdownReply) ProtoMessage() {}
 
 func (x *ShutdownReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	mi := &file_gulm_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1337,7 @@ func (x *ShutdownReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownReply.ProtoReflect.Descriptor instead.
 func (*ShutdownReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ShutdownReply) GetLogoutError() string {
@@ -1194,7 +1368,7 @@ type LocksReply struct {
 
 func (x *LocksReply) Reset() {
 	*x = LocksReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	mi := &file_gulm_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1380,7 @@ func (x *LocksReply) String() string {
 func (*LocksReply) ProtoMessage() {}
 
 func (x *LocksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	mi := &file_gulm_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1393,7 @@ func (x *LocksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocksReply.ProtoReflect.Descriptor instead.
 func (*LocksReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LocksReply) GetResources() []*Resource {
@@ -1287,7 +1461,7 @@ type Deadlock struct {
 
 func (x *Deadlock) Reset() {
 	*x = Deadlock{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[12]
+	mi := &file_gulm_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1299,7 +1473,7 @@ func (x *Deadlock) String() string {
 func (*Deadlock) ProtoMessage() {}
 
 func (x *Deadlock) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[12]
+	mi := &file_gulm_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1312,7 +1486,7 @@ func (x *Deadlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadlock.ProtoReflect.Descriptor instead.
 func (*Deadlock) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Deadlock) GetText() string {
@@ -1353,7 +1527,7 @@ type JournalsRequest struct {
 
 func (x *JournalsRequest) Reset() {
 	*x = JournalsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[13]
+	mi := &file_gulm_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1365,7 +1539,7 @@ func (x *JournalsRequest) String() string {
 func (*JournalsRequest) ProtoMessage() {}
 
 func (x *JournalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[13]
+	mi := &file_gulm_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1378,7 +1552,7 @@ func (x *JournalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalsRequest.ProtoReflect.Descriptor instead.
 func (*JournalsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JournalsRequest) GetLockspace() string {
@@ -1397,7 +1571,7 @@ type JournalsReply struct {
 
 func (x *JournalsReply) Reset() {
 	*x = JournalsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[14]
+	mi := &file_gulm_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1409,7 +1583,7 @@ func (x *JournalsReply) String() string {
 func (*JournalsReply) ProtoMessage() {}
 
 func (x *JournalsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[14]
+	mi := &file_gulm_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1422,7 +1596,7 @@ func (x *JournalsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalsReply.ProtoReflect.Descriptor instead.
 func (*JournalsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JournalsReply) GetLockspaces() []*JournalSpace {
@@ -1448,7 +1622,7 @@ type JournalSpace struct {
 
 func (x *JournalSpace) Reset() {
 	*x = JournalSpace{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[15]
+	mi := &file_gulm_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1460,7 +1634,7 @@ func (x *JournalSpace) String() string {
 func (*JournalSpace) ProtoMessage() {}
 
 func (x *JournalSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[15]
+	mi := &file_gulm_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1473,7 +1647,7 @@ func (x *JournalSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalSpace.ProtoReflect.Descriptor instead.
 func (*JournalSpace) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *JournalSpace) GetLockspace() string {
@@ -1526,7 +1700,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[16]
+	mi := &file_gulm_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1538,7 +1712,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[16]
+	mi := &file_gulm_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1551,7 +1725,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JournalInfo) GetJid() uint32 {
@@ -1635,7 +1809,7 @@ type MountInfo struct {
 
 func (x *MountInfo) Reset() {
 	*x = MountInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[17]
+	mi := &file_gulm_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1647,7 +1821,7 @@ func (x *MountInfo) String() string {
 func (*MountInfo) ProtoMessage() {}
 
 func (x *MountInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[17]
+	mi := &file_gulm_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1660,7 +1834,7 @@ func (x *MountInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountInfo.ProtoReflect.Descriptor instead.
 func (*MountInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MountInfo) GetNode() string {
@@ -1732,7 +1906,7 @@ type ForceExpireRequest struct {
 
 func (x *ForceExpireRequest) Reset() {
 	*x = ForceExpireRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[18]
+	mi := &file_gulm_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1744,7 +1918,7 @@ func (x *ForceExpireRequest) String() string {
 func (*ForceExpireRequest) ProtoMessage() {}
 
 func (x *ForceExpireRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[18]
+	mi := &file_gulm_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1757,7 +1931,7 @@ func (x *ForceExpireRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceExpireRequest.ProtoReflect.Descriptor instead.
 func (*ForceExpireRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ForceExpireRequest) GetNode() string {
@@ -1789,7 +1963,7 @@ type ForceExpireReply struct {
 
 func (x *ForceExpireReply) Reset() {
 	*x = ForceExpireReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[19]
+	mi := &file_gulm_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1801,7 +1975,7 @@ func (x *ForceExpireReply) String() string {
 func (*ForceExpireReply) ProtoMessage() {}
 
 func (x *ForceExpireReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[19]
+	mi := &file_gulm_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1814,7 +1988,7 @@ func (x *ForceExpireReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceExpireReply.ProtoReflect.Descriptor instead.
 func (*ForceExpireReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 type AcknowledgeFenceRequest struct {
@@ -1831,7 +2005,7 @@ type AcknowledgeFenceRequest struct {
 
 func (x *AcknowledgeFenceRequest) Reset() {
 	*x = AcknowledgeFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[20]
+	mi := &file_gulm_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1843,7 +2017,7 @@ func (x *AcknowledgeFenceRequest) String() string {
 func (*AcknowledgeFenceRequest) ProtoMessage() {}
 
 func (x *AcknowledgeFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[20]
+	mi := &file_gulm_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1856,7 +2030,7 @@ func (x *AcknowledgeFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeFenceRequest.ProtoReflect.Descriptor instead.
 func (*AcknowledgeFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AcknowledgeFenceRequest) GetNode() string {
@@ -1888,7 +2062,7 @@ type AcknowledgeFenceReply struct {
 
 func (x *AcknowledgeFenceReply) Reset() {
 	*x = AcknowledgeFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[21]
+	mi := &file_gulm_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1900,7 +2074,7 @@ func (x *AcknowledgeFenceReply) String() string {
 func (*AcknowledgeFenceReply) ProtoMessage() {}
 
 func (x *AcknowledgeFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[21]
+	mi := &file_gulm_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1913,7 +2087,7 @@ func (x *AcknowledgeFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeFenceReply.ProtoReflect.Descriptor instead.
 func (*AcknowledgeFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 // Breaker says whether automatic fencing is paused, and why.
@@ -1943,7 +2117,7 @@ type Breaker struct {
 
 func (x *Breaker) Reset() {
 	*x = Breaker{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[22]
+	mi := &file_gulm_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1955,7 +2129,7 @@ func (x *Breaker) String() string {
 func (*Breaker) ProtoMessage() {}
 
 func (x *Breaker) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[22]
+	mi := &file_gulm_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1968,7 +2142,7 @@ func (x *Breaker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Breaker.ProtoReflect.Descriptor instead.
 func (*Breaker) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Breaker) GetPaused() bool {
@@ -2052,7 +2226,7 @@ type PauseFencingRequest struct {
 
 func (x *PauseFencingRequest) Reset() {
 	*x = PauseFencingRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[23]
+	mi := &file_gulm_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2064,7 +2238,7 @@ func (x *PauseFencingRequest) String() string {
 func (*PauseFencingRequest) ProtoMessage() {}
 
 func (x *PauseFencingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[23]
+	mi := &file_gulm_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2077,7 +2251,7 @@ func (x *PauseFencingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFencingRequest.ProtoReflect.Descriptor instead.
 func (*PauseFencingRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PauseFencingRequest) GetReason() string {
@@ -2102,7 +2276,7 @@ type PauseFencingReply struct {
 
 func (x *PauseFencingReply) Reset() {
 	*x = PauseFencingReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[24]
+	mi := &file_gulm_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2114,7 +2288,7 @@ func (x *PauseFencingReply) String() string {
 func (*PauseFencingReply) ProtoMessage() {}
 
 func (x *PauseFencingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[24]
+	mi := &file_gulm_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2127,7 +2301,7 @@ func (x *PauseFencingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFencingReply.ProtoReflect.Descriptor instead.
 func (*PauseFencingReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 type ResumeFencingRequest struct {
@@ -2139,7 +2313,7 @@ type ResumeFencingRequest struct {
 
 func (x *ResumeFencingRequest) Reset() {
 	*x = ResumeFencingRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[25]
+	mi := &file_gulm_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2325,7 @@ func (x *ResumeFencingRequest) String() string {
 func (*ResumeFencingRequest) ProtoMessage() {}
 
 func (x *ResumeFencingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[25]
+	mi := &file_gulm_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2338,7 @@ func (x *ResumeFencingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFencingRequest.ProtoReflect.Descriptor instead.
 func (*ResumeFencingRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ResumeFencingRequest) GetOperator() string {
@@ -2182,7 +2356,7 @@ type ResumeFencingReply struct {
 
 func (x *ResumeFencingReply) Reset() {
 	*x = ResumeFencingReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[26]
+	mi := &file_gulm_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2194,7 +2368,7 @@ func (x *ResumeFencingReply) String() string {
 func (*ResumeFencingReply) ProtoMessage() {}
 
 func (x *ResumeFencingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[26]
+	mi := &file_gulm_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2207,7 +2381,7 @@ func (x *ResumeFencingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFencingReply.ProtoReflect.Descriptor instead.
 func (*ResumeFencingReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 type TimeoutsRequest struct {
@@ -2218,7 +2392,7 @@ type TimeoutsRequest struct {
 
 func (x *TimeoutsRequest) Reset() {
 	*x = TimeoutsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[27]
+	mi := &file_gulm_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2230,7 +2404,7 @@ func (x *TimeoutsRequest) String() string {
 func (*TimeoutsRequest) ProtoMessage() {}
 
 func (x *TimeoutsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[27]
+	mi := &file_gulm_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2243,7 +2417,7 @@ func (x *TimeoutsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutsRequest.ProtoReflect.Descriptor instead.
 func (*TimeoutsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 // TimeoutsReply has the settings of the answering server.
@@ -2280,7 +2454,7 @@ type TimeoutsReply struct {
 
 func (x *TimeoutsReply) Reset() {
 	*x = TimeoutsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[28]
+	mi := &file_gulm_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2292,7 +2466,7 @@ func (x *TimeoutsReply) String() string {
 func (*TimeoutsReply) ProtoMessage() {}
 
 func (x *TimeoutsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[28]
+	mi := &file_gulm_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2305,7 +2479,7 @@ func (x *TimeoutsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutsReply.ProtoReflect.Descriptor instead.
 func (*TimeoutsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TimeoutsReply) GetCluster() string {
@@ -2417,7 +2591,7 @@ type NodeTimeouts struct {
 
 func (x *NodeTimeouts) Reset() {
 	*x = NodeTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[29]
+	mi := &file_gulm_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2429,7 +2603,7 @@ func (x *NodeTimeouts) String() string {
 func (*NodeTimeouts) ProtoMessage() {}
 
 func (x *NodeTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[29]
+	mi := &file_gulm_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2442,7 +2616,7 @@ func (x *NodeTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeTimeouts.ProtoReflect.Descriptor instead.
 func (*NodeTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *NodeTimeouts) GetNode() string {
@@ -2469,7 +2643,7 @@ type MethodTimeouts struct {
 
 func (x *MethodTimeouts) Reset() {
 	*x = MethodTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[30]
+	mi := &file_gulm_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2481,7 +2655,7 @@ func (x *MethodTimeouts) String() string {
 func (*MethodTimeouts) ProtoMessage() {}
 
 func (x *MethodTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[30]
+	mi := &file_gulm_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2494,7 +2668,7 @@ func (x *MethodTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodTimeouts.ProtoReflect.Descriptor instead.
 func (*MethodTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MethodTimeouts) GetMethod() string {
@@ -2528,7 +2702,7 @@ type StepTimeouts struct {
 
 func (x *StepTimeouts) Reset() {
 	*x = StepTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[31]
+	mi := &file_gulm_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2540,7 +2714,7 @@ func (x *StepTimeouts) String() string {
 func (*StepTimeouts) ProtoMessage() {}
 
 func (x *StepTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[31]
+	mi := &file_gulm_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2553,7 +2727,7 @@ func (x *StepTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepTimeouts.ProtoReflect.Descriptor instead.
 func (*StepTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *StepTimeouts) GetDevice() string {
@@ -2608,7 +2782,7 @@ type FencesRequest struct {
 
 func (x *FencesRequest) Reset() {
 	*x = FencesRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[32]
+	mi := &file_gulm_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2620,7 +2794,7 @@ func (x *FencesRequest) String() string {
 func (*FencesRequest) ProtoMessage() {}
 
 func (x *FencesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[32]
+	mi := &file_gulm_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2633,7 +2807,7 @@ func (x *FencesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencesRequest.ProtoReflect.Descriptor instead.
 func (*FencesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *FencesRequest) GetNode() string {
@@ -2652,7 +2826,7 @@ type FencesReply struct {
 
 func (x *FencesReply) Reset() {
 	*x = FencesReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[33]
+	mi := &file_gulm_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2838,7 @@ func (x *FencesReply) String() string {
 func (*FencesReply) ProtoMessage() {}
 
 func (x *FencesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[33]
+	mi := &file_gulm_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2851,7 @@ func (x *FencesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencesReply.ProtoReflect.Descriptor instead.
 func (*FencesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FencesReply) GetNodes() []*FenceLedger {
@@ -2715,7 +2889,7 @@ type FenceLedger struct {
 
 func (x *FenceLedger) Reset() {
 	*x = FenceLedger{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[34]
+	mi := &file_gulm_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2727,7 +2901,7 @@ func (x *FenceLedger) String() string {
 func (*FenceLedger) ProtoMessage() {}
 
 func (x *FenceLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[34]
+	mi := &file_gulm_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2740,7 +2914,7 @@ func (x *FenceLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceLedger.ProtoReflect.Descriptor instead.
 func (*FenceLedger) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FenceLedger) GetNode() string {
@@ -2838,7 +3012,7 @@ type FenceOutlet struct {
 
 func (x *FenceOutlet) Reset() {
 	*x = FenceOutlet{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[35]
+	mi := &file_gulm_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2850,7 +3024,7 @@ func (x *FenceOutlet) String() string {
 func (*FenceOutlet) ProtoMessage() {}
 
 func (x *FenceOutlet) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[35]
+	mi := &file_gulm_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2863,7 +3037,7 @@ func (x *FenceOutlet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceOutlet.ProtoReflect.Descriptor instead.
 func (*FenceOutlet) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *FenceOutlet) GetDevice() string {
@@ -2929,7 +3103,7 @@ type ManualFence struct {
 
 func (x *ManualFence) Reset() {
 	*x = ManualFence{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[36]
+	mi := &file_gulm_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2941,7 +3115,7 @@ func (x *ManualFence) String() string {
 func (*ManualFence) ProtoMessage() {}
 
 func (x *ManualFence) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[36]
+	mi := &file_gulm_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2954,7 +3128,7 @@ func (x *ManualFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManualFence.ProtoReflect.Descriptor instead.
 func (*ManualFence) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ManualFence) GetOperator() string {
@@ -3009,7 +3183,7 @@ type RehearseFenceRequest struct {
 
 func (x *RehearseFenceRequest) Reset() {
 	*x = RehearseFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[37]
+	mi := &file_gulm_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3021,7 +3195,7 @@ func (x *RehearseFenceRequest) String() string {
 func (*RehearseFenceRequest) ProtoMessage() {}
 
 func (x *RehearseFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[37]
+	mi := &file_gulm_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3034,7 +3208,7 @@ func (x *RehearseFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RehearseFenceRequest.ProtoReflect.Descriptor instead.
 func (*RehearseFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RehearseFenceRequest) GetNode() string {
@@ -3053,7 +3227,7 @@ type RehearseFenceReply struct {
 
 func (x *RehearseFenceReply) Reset() {
 	*x = RehearseFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	mi := &file_gulm_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3065,7 +3239,7 @@ func (x *RehearseFenceReply) String() string {
 func (*RehearseFenceReply) ProtoMessage() {}
 
 func (x *RehearseFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	mi := &file_gulm_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3078,7 +3252,7 @@ func (x *RehearseFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RehearseFenceReply.ProtoReflect.Descriptor instead.
 func (*RehearseFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RehearseFenceReply) GetOutlets() []*FenceRehearsal {
@@ -3109,7 +3283,7 @@ type FenceRehearsal struct {
 
 func (x *FenceRehearsal) Reset() {
 	*x = FenceRehearsal{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[39]
+	mi := &file_gulm_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3295,7 @@ func (x *FenceRehearsal) String() string {
 func (*FenceRehearsal) ProtoMessage() {}
 
 func (x *FenceRehearsal) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[39]
+	mi := &file_gulm_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3308,7 @@ func (x *FenceRehearsal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRehearsal.ProtoReflect.Descriptor instead.
 func (*FenceRehearsal) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *FenceRehearsal) GetNode() string {
@@ -3205,7 +3379,7 @@ type ServerRehearsal struct {
 
 func (x *ServerRehearsal) Reset() {
 	*x = ServerRehearsal{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[40]
+	mi := &file_gulm_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3217,7 +3391,7 @@ func (x *ServerRehearsal) String() string {
 func (*ServerRehearsal) ProtoMessage() {}
 
 func (x *ServerRehearsal) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[40]
+	mi := &file_gulm_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3230,7 +3404,7 @@ func (x *ServerRehearsal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerRehearsal.ProtoReflect.Descriptor instead.
 func (*ServerRehearsal) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ServerRehearsal) GetServer() string {
@@ -3266,7 +3440,7 @@ type RecordFenceRequest struct {
 
 func (x *RecordFenceRequest) Reset() {
 	*x = RecordFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[41]
+	mi := &file_gulm_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3278,7 +3452,7 @@ func (x *RecordFenceRequest) String() string {
 func (*RecordFenceRequest) ProtoMessage() {}
 
 func (x *RecordFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[41]
+	mi := &file_gulm_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3291,7 +3465,7 @@ func (x *RecordFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFenceRequest.ProtoReflect.Descriptor instead.
 func (*RecordFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RecordFenceRequest) GetNode() string {
@@ -3323,7 +3497,7 @@ type RecordFenceReply struct {
 
 func (x *RecordFenceReply) Reset() {
 	*x = RecordFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[42]
+	mi := &file_gulm_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3335,7 +3509,7 @@ func (x *RecordFenceReply) String() string {
 func (*RecordFenceReply) ProtoMessage() {}
 
 func (x *RecordFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[42]
+	mi := &file_gulm_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3348,7 +3522,7 @@ func (x *RecordFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFenceReply.ProtoReflect.Descriptor instead.
 func (*RecordFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 type ReplaceServerRequest struct {
@@ -3364,7 +3538,7 @@ type ReplaceServerRequest struct {
 
 func (x *ReplaceServerRequest) Reset() {
 	*x = ReplaceServerRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[43]
+	mi := &file_gulm_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3376,7 +3550,7 @@ func (x *ReplaceServerRequest) String() string {
 func (*ReplaceServerRequest) ProtoMessage() {}
 
 func (x *ReplaceServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[43]
+	mi := &file_gulm_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3389,7 +3563,7 @@ func (x *ReplaceServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceServerRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceServerRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ReplaceServerRequest) GetServer() string {
@@ -3427,7 +3601,7 @@ type ReplaceServerReply struct {
 
 func (x *ReplaceServerReply) Reset() {
 	*x = ReplaceServerReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[44]
+	mi := &file_gulm_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3439,7 +3613,7 @@ func (x *ReplaceServerReply) String() string {
 func (*ReplaceServerReply) ProtoMessage() {}
 
 func (x *ReplaceServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[44]
+	mi := &file_gulm_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3452,7 +3626,7 @@ func (x *ReplaceServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceServerReply.ProtoReflect.Descriptor instead.
 func (*ReplaceServerReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ReplaceServerReply) GetGeneration() string {
@@ -3490,7 +3664,7 @@ type FoundClusterRequest struct {
 
 func (x *FoundClusterRequest) Reset() {
 	*x = FoundClusterRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[45]
+	mi := &file_gulm_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3502,7 +3676,7 @@ func (x *FoundClusterRequest) String() string {
 func (*FoundClusterRequest) ProtoMessage() {}
 
 func (x *FoundClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[45]
+	mi := &file_gulm_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3515,7 +3689,7 @@ func (x *FoundClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundClusterRequest.ProtoReflect.Descriptor instead.
 func (*FoundClusterRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *FoundClusterRequest) GetWithout() []string {
@@ -3551,7 +3725,7 @@ type FoundClusterReply struct {
 
 func (x *FoundClusterReply) Reset() {
 	*x = FoundClusterReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[46]
+	mi := &file_gulm_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3563,7 +3737,7 @@ func (x *FoundClusterReply) String() string {
 func (*FoundClusterReply) ProtoMessage() {}
 
 func (x *FoundClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[46]
+	mi := &file_gulm_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3576,7 +3750,7 @@ func (x *FoundClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundClusterReply.ProtoReflect.Descriptor instead.
 func (*FoundClusterReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *FoundClusterReply) GetFormer() string {
@@ -3603,7 +3777,7 @@ type SaveStateRequest struct {
 
 func (x *SaveStateRequest) Reset() {
 	*x = SaveStateRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[47]
+	mi := &file_gulm_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3615,7 +3789,7 @@ func (x *SaveStateRequest) String() string {
 func (*SaveStateRequest) ProtoMessage() {}
 
 func (x *SaveStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[47]
+	mi := &file_gulm_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3628,7 +3802,7 @@ func (x *SaveStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveStateRequest.ProtoReflect.Descriptor instead.
 func (*SaveStateRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SaveStateRequest) GetKeyId() string {
@@ -3653,7 +3827,7 @@ type SaveStateReply struct {
 
 func (x *SaveStateReply) Reset() {
 	*x = SaveStateReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[48]
+	mi := &file_gulm_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3665,7 +3839,7 @@ func (x *SaveStateReply) String() string {
 func (*SaveStateReply) ProtoMessage() {}
 
 func (x *SaveStateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[48]
+	mi := &file_gulm_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3678,7 +3852,7 @@ func (x *SaveStateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveStateReply.ProtoReflect.Descriptor instead.
 func (*SaveStateReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SaveStateReply) GetData() []byte {
@@ -3739,7 +3913,7 @@ type RecoverClusterRequest struct {
 
 func (x *RecoverClusterRequest) Reset() {
 	*x = RecoverClusterRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[49]
+	mi := &file_gulm_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3751,7 +3925,7 @@ func (x *RecoverClusterRequest) String() string {
 func (*RecoverClusterRequest) ProtoMessage() {}
 
 func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[49]
+	mi := &file_gulm_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3764,7 +3938,7 @@ func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterRequest.ProtoReflect.Descriptor instead.
 func (*RecoverClusterRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RecoverClusterRequest) GetOff() []string {
@@ -3866,7 +4040,7 @@ type RecoverClusterReply struct {
 
 func (x *RecoverClusterReply) Reset() {
 	*x = RecoverClusterReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[50]
+	mi := &file_gulm_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3878,7 +4052,7 @@ func (x *RecoverClusterReply) String() string {
 func (*RecoverClusterReply) ProtoMessage() {}
 
 func (x *RecoverClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[50]
+	mi := &file_gulm_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3891,7 +4065,7 @@ func (x *RecoverClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterReply.ProtoReflect.Descriptor instead.
 func (*RecoverClusterReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RecoverClusterReply) GetUnconfirmed() []string {
@@ -3960,7 +4134,7 @@ type ConfigurationFiles struct {
 
 func (x *ConfigurationFiles) Reset() {
 	*x = ConfigurationFiles{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[51]
+	mi := &file_gulm_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3972,7 +4146,7 @@ func (x *ConfigurationFiles) String() string {
 func (*ConfigurationFiles) ProtoMessage() {}
 
 func (x *ConfigurationFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[51]
+	mi := &file_gulm_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3985,7 +4159,7 @@ func (x *ConfigurationFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationFiles.ProtoReflect.Descriptor instead.
 func (*ConfigurationFiles) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ConfigurationFiles) GetCluster() string {
@@ -4030,7 +4204,7 @@ type ConfigurationVersion struct {
 
 func (x *ConfigurationVersion) Reset() {
 	*x = ConfigurationVersion{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[52]
+	mi := &file_gulm_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4042,7 +4216,7 @@ func (x *ConfigurationVersion) String() string {
 func (*ConfigurationVersion) ProtoMessage() {}
 
 func (x *ConfigurationVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[52]
+	mi := &file_gulm_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4055,7 +4229,7 @@ func (x *ConfigurationVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationVersion.ProtoReflect.Descriptor instead.
 func (*ConfigurationVersion) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ConfigurationVersion) GetVersion() uint64 {
@@ -4096,7 +4270,7 @@ type ConfigurationRequest struct {
 
 func (x *ConfigurationRequest) Reset() {
 	*x = ConfigurationRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[53]
+	mi := &file_gulm_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4108,7 +4282,7 @@ func (x *ConfigurationRequest) String() string {
 func (*ConfigurationRequest) ProtoMessage() {}
 
 func (x *ConfigurationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[53]
+	mi := &file_gulm_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4121,7 +4295,7 @@ func (x *ConfigurationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationRequest.ProtoReflect.Descriptor instead.
 func (*ConfigurationRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ConfigurationRequest) GetVersion() uint64 {
@@ -4143,7 +4317,7 @@ type ConfigurationReply struct {
 
 func (x *ConfigurationReply) Reset() {
 	*x = ConfigurationReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[54]
+	mi := &file_gulm_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4155,7 +4329,7 @@ func (x *ConfigurationReply) String() string {
 func (*ConfigurationReply) ProtoMessage() {}
 
 func (x *ConfigurationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[54]
+	mi := &file_gulm_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4168,7 +4342,7 @@ func (x *ConfigurationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationReply.ProtoReflect.Descriptor instead.
 func (*ConfigurationReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ConfigurationReply) GetVersion() *ConfigurationVersion {
@@ -4211,7 +4385,7 @@ type ConfigureRequest struct {
 
 func (x *ConfigureRequest) Reset() {
 	*x = ConfigureRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[55]
+	mi := &file_gulm_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4223,7 +4397,7 @@ func (x *ConfigureRequest) String() string {
 func (*ConfigureRequest) ProtoMessage() {}
 
 func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[55]
+	mi := &file_gulm_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4236,7 +4410,7 @@ func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ConfigureRequest) GetBase() uint64 {
@@ -4294,7 +4468,7 @@ type ConfigureReply struct {
 
 func (x *ConfigureReply) Reset() {
 	*x = ConfigureReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[56]
+	mi := &file_gulm_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4306,7 +4480,7 @@ func (x *ConfigureReply) String() string {
 func (*ConfigureReply) ProtoMessage() {}
 
 func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[56]
+	mi := &file_gulm_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4319,7 +4493,7 @@ func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureReply.ProtoReflect.Descriptor instead.
 func (*ConfigureReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ConfigureReply) GetVersion() uint64 {
@@ -4361,7 +4535,7 @@ type ConfigurationChange struct {
 
 func (x *ConfigurationChange) Reset() {
 	*x = ConfigurationChange{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[57]
+	mi := &file_gulm_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4373,7 +4547,7 @@ func (x *ConfigurationChange) String() string {
 func (*ConfigurationChange) ProtoMessage() {}
 
 func (x *ConfigurationChange) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[57]
+	mi := &file_gulm_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4386,7 +4560,7 @@ func (x *ConfigurationChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationChange.ProtoReflect.Descriptor instead.
 func (*ConfigurationChange) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ConfigurationChange) GetKey() string {
@@ -4432,7 +4606,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[58]
+	mi := &file_gulm_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4444,7 +4618,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[58]
+	mi := &file_gulm_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4457,7 +4631,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 type UpgradeReply struct {
@@ -4483,7 +4657,7 @@ type UpgradeReply struct {
 
 func (x *UpgradeReply) Reset() {
 	*x = UpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[59]
+	mi := &file_gulm_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4495,7 +4669,7 @@ func (x *UpgradeReply) String() string {
 func (*UpgradeReply) ProtoMessage() {}
 
 func (x *UpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[59]
+	mi := &file_gulm_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4508,7 +4682,7 @@ func (x *UpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeReply.ProtoReflect.Descriptor instead.
 func (*UpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *UpgradeReply) GetLevel() uint32 {
@@ -4579,7 +4753,7 @@ type ServerProgram struct {
 
 func (x *ServerProgram) Reset() {
 	*x = ServerProgram{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[60]
+	mi := &file_gulm_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4591,7 +4765,7 @@ func (x *ServerProgram) String() string {
 func (*ServerProgram) ProtoMessage() {}
 
 func (x *ServerProgram) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[60]
+	mi := &file_gulm_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4604,7 +4778,7 @@ func (x *ServerProgram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerProgram.ProtoReflect.Descriptor instead.
 func (*ServerProgram) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ServerProgram) GetName() string {
@@ -4638,7 +4812,7 @@ type HoldUpgradeRequest struct {
 
 func (x *HoldUpgradeRequest) Reset() {
 	*x = HoldUpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[61]
+	mi := &file_gulm_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4650,7 +4824,7 @@ func (x *HoldUpgradeRequest) String() string {
 func (*HoldUpgradeRequest) ProtoMessage() {}
 
 func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[61]
+	mi := &file_gulm_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4663,7 +4837,7 @@ func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *HoldUpgradeRequest) GetOperator() string {
@@ -4681,7 +4855,7 @@ type HoldUpgradeReply struct {
 
 func (x *HoldUpgradeReply) Reset() {
 	*x = HoldUpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[62]
+	mi := &file_gulm_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4693,7 +4867,7 @@ func (x *HoldUpgradeReply) String() string {
 func (*HoldUpgradeReply) ProtoMessage() {}
 
 func (x *HoldUpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[62]
+	mi := &file_gulm_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4706,7 +4880,7 @@ func (x *HoldUpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeReply.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 type FinishUpgradeRequest struct {
@@ -4721,7 +4895,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[63]
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4733,7 +4907,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[63]
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4746,7 +4920,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *FinishUpgradeRequest) GetOperator() string {
@@ -4771,7 +4945,7 @@ type FinishUpgradeReply struct {
 
 func (x *FinishUpgradeReply) Reset() {
 	*x = FinishUpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[64]
+	mi := &file_gulm_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4783,7 +4957,7 @@ func (x *FinishUpgradeReply) String() string {
 func (*FinishUpgradeReply) ProtoMessage() {}
 
 func (x *FinishUpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[64]
+	mi := &file_gulm_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4796,7 +4970,7 @@ func (x *FinishUpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeReply.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 type LockspacesRequest struct {
@@ -4809,7 +4983,7 @@ type LockspacesRequest struct {
 
 func (x *LockspacesRequest) Reset() {
 	*x = LockspacesRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	mi := &file_gulm_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4821,7 +4995,7 @@ func (x *LockspacesRequest) String() string {
 func (*LockspacesRequest) ProtoMessage() {}
 
 func (x *LockspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	mi := &file_gulm_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4834,7 +5008,7 @@ func (x *LockspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspacesRequest.ProtoReflect.Descriptor instead.
 func (*LockspacesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *LockspacesRequest) GetLockspace() string {
@@ -4853,7 +5027,7 @@ type LockspacesReply struct {
 
 func (x *LockspacesReply) Reset() {
 	*x = LockspacesReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[66]
+	mi := &file_gulm_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4865,7 +5039,7 @@ func (x *LockspacesReply) String() string {
 func (*LockspacesReply) ProtoMessage() {}
 
 func (x *LockspacesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[66]
+	mi := &file_gulm_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4878,7 +5052,7 @@ func (x *LockspacesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspacesReply.ProtoReflect.Descriptor instead.
 func (*LockspacesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *LockspacesReply) GetLockspaces() []*LockspaceInfo {
@@ -4907,7 +5081,7 @@ type LockspaceInfo struct {
 
 func (x *LockspaceInfo) Reset() {
 	*x = LockspaceInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[67]
+	mi := &file_gulm_v1_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4919,7 +5093,7 @@ func (x *LockspaceInfo) String() string {
 func (*LockspaceInfo) ProtoMessage() {}
 
 func (x *LockspaceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[67]
+	mi := &file_gulm_v1_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4932,7 +5106,7 @@ func (x *LockspaceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspaceInfo.ProtoReflect.Descriptor instead.
 func (*LockspaceInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *LockspaceInfo) GetLockspace() string {
@@ -4994,7 +5168,7 @@ type ViewInfo struct {
 
 func (x *ViewInfo) Reset() {
 	*x = ViewInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[68]
+	mi := &file_gulm_v1_admin_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5006,7 +5180,7 @@ func (x *ViewInfo) String() string {
 func (*ViewInfo) ProtoMessage() {}
 
 func (x *ViewInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[68]
+	mi := &file_gulm_v1_admin_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5019,7 +5193,7 @@ func (x *ViewInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewInfo.ProtoReflect.Descriptor instead.
 func (*ViewInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{68}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ViewInfo) GetNumber() uint64 {
@@ -5076,7 +5250,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[69]
+	mi := &file_gulm_v1_admin_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5088,7 +5262,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[69]
+	mi := &file_gulm_v1_admin_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5101,7 +5275,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{69}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *EventsRequest) GetAfterIndex() uint64 {
@@ -5127,7 +5301,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[70]
+	mi := &file_gulm_v1_admin_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5139,7 +5313,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[70]
+	mi := &file_gulm_v1_admin_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5152,7 +5326,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{70}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *EventsReply) GetEvents() []*ClusterEvent {
@@ -5191,7 +5365,7 @@ type ClusterEvent struct {
 
 func (x *ClusterEvent) Reset() {
 	*x = ClusterEvent{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[71]
+	mi := &file_gulm_v1_admin_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5203,7 +5377,7 @@ func (x *ClusterEvent) String() string {
 func (*ClusterEvent) ProtoMessage() {}
 
 func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[71]
+	mi := &file_gulm_v1_admin_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5216,7 +5390,7 @@ func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterEvent.ProtoReflect.Descriptor instead.
 func (*ClusterEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{71}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ClusterEvent) GetIndex() uint64 {
@@ -5310,7 +5484,7 @@ type TunnelFrame struct {
 
 func (x *TunnelFrame) Reset() {
 	*x = TunnelFrame{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[72]
+	mi := &file_gulm_v1_admin_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5322,7 +5496,7 @@ func (x *TunnelFrame) String() string {
 func (*TunnelFrame) ProtoMessage() {}
 
 func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[72]
+	mi := &file_gulm_v1_admin_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5335,7 +5509,7 @@ func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelFrame.ProtoReflect.Descriptor instead.
 func (*TunnelFrame) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{72}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *TunnelFrame) GetServer() string {
@@ -5463,7 +5637,21 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\boperator\x18\x03 \x01(\tR\boperator\"8\n" +
 	"\fEndHoldReply\x12\x14\n" +
 	"\x05nodes\x18\x01 \x03(\tR\x05nodes\x12\x12\n" +
-	"\x04kept\x18\x02 \x03(\tR\x04kept\"'\n" +
+	"\x04kept\x18\x02 \x03(\tR\x04kept\"\xa6\x01\n" +
+	"\rEndJobRequest\x12\x1c\n" +
+	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\fR\x04name\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x1a\n" +
+	"\boperator\x18\x04 \x01(\tR\boperator\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x18\n" +
+	"\asession\x18\x06 \x01(\x04R\asession\"\x9f\x01\n" +
+	"\vEndJobReply\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
+	"\aprocess\x18\x02 \x01(\tR\aprocess\x12\x18\n" +
+	"\asession\x18\x03 \x01(\x04R\asession\x12\x14\n" +
+	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x1a\n" +
+	"\bfinished\x18\x05 \x01(\bR\bfinished\x12\x16\n" +
+	"\x06ending\x18\x06 \x01(\bR\x06ending\"'\n" +
 	"\x0fShutdownRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\"2\n" +
 	"\rShutdownReply\x12!\n" +
@@ -5790,7 +5978,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"MountState\x12\x17\n" +
 	"\x13MOUNT_STATE_WAITING\x10\x00\x12\x15\n" +
 	"\x11MOUNT_STATE_FIRST\x10\x01\x12\x17\n" +
-	"\x13MOUNT_STATE_MOUNTED\x10\x022\xbd\r\n" +
+	"\x13MOUNT_STATE_MOUNTED\x10\x022\xf5\r\n" +
 	"\fAdminService\x126\n" +
 	"\x06Status\x12\x16.gulm.v1.StatusRequest\x1a\x14.gulm.v1.StatusReply\x12<\n" +
 	"\bShutdown\x12\x18.gulm.v1.ShutdownRequest\x1a\x16.gulm.v1.ShutdownReply\x125\n" +
@@ -5798,7 +5986,8 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\bJournals\x12\x18.gulm.v1.JournalsRequest\x1a\x16.gulm.v1.JournalsReply\x12E\n" +
 	"\vForceExpire\x12\x1b.gulm.v1.ForceExpireRequest\x1a\x19.gulm.v1.ForceExpireReply\x12T\n" +
 	"\x10AcknowledgeFence\x12 .gulm.v1.AcknowledgeFenceRequest\x1a\x1e.gulm.v1.AcknowledgeFenceReply\x129\n" +
-	"\aEndHold\x12\x17.gulm.v1.EndHoldRequest\x1a\x15.gulm.v1.EndHoldReply\x12B\n" +
+	"\aEndHold\x12\x17.gulm.v1.EndHoldRequest\x1a\x15.gulm.v1.EndHoldReply\x126\n" +
+	"\x06EndJob\x12\x16.gulm.v1.EndJobRequest\x1a\x14.gulm.v1.EndJobReply\x12B\n" +
 	"\n" +
 	"DropValues\x12\x1a.gulm.v1.DropValuesRequest\x1a\x18.gulm.v1.DropValuesReply\x12H\n" +
 	"\fPauseFencing\x12\x1c.gulm.v1.PauseFencingRequest\x1a\x1a.gulm.v1.PauseFencingReply\x12K\n" +
@@ -5835,7 +6024,7 @@ func file_gulm_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
+var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
 var file_gulm_v1_admin_proto_goTypes = []any{
 	(JournalState)(0),               // 0: gulm.v1.JournalState
 	(MountState)(0),                 // 1: gulm.v1.MountState
@@ -5848,192 +6037,196 @@ var file_gulm_v1_admin_proto_goTypes = []any{
 	(*DropValuesReply)(nil),         // 8: gulm.v1.DropValuesReply
 	(*EndHoldRequest)(nil),          // 9: gulm.v1.EndHoldRequest
 	(*EndHoldReply)(nil),            // 10: gulm.v1.EndHoldReply
-	(*ShutdownRequest)(nil),         // 11: gulm.v1.ShutdownRequest
-	(*ShutdownReply)(nil),           // 12: gulm.v1.ShutdownReply
-	(*LocksReply)(nil),              // 13: gulm.v1.LocksReply
-	(*Deadlock)(nil),                // 14: gulm.v1.Deadlock
-	(*JournalsRequest)(nil),         // 15: gulm.v1.JournalsRequest
-	(*JournalsReply)(nil),           // 16: gulm.v1.JournalsReply
-	(*JournalSpace)(nil),            // 17: gulm.v1.JournalSpace
-	(*JournalInfo)(nil),             // 18: gulm.v1.JournalInfo
-	(*MountInfo)(nil),               // 19: gulm.v1.MountInfo
-	(*ForceExpireRequest)(nil),      // 20: gulm.v1.ForceExpireRequest
-	(*ForceExpireReply)(nil),        // 21: gulm.v1.ForceExpireReply
-	(*AcknowledgeFenceRequest)(nil), // 22: gulm.v1.AcknowledgeFenceRequest
-	(*AcknowledgeFenceReply)(nil),   // 23: gulm.v1.AcknowledgeFenceReply
-	(*Breaker)(nil),                 // 24: gulm.v1.Breaker
-	(*PauseFencingRequest)(nil),     // 25: gulm.v1.PauseFencingRequest
-	(*PauseFencingReply)(nil),       // 26: gulm.v1.PauseFencingReply
-	(*ResumeFencingRequest)(nil),    // 27: gulm.v1.ResumeFencingRequest
-	(*ResumeFencingReply)(nil),      // 28: gulm.v1.ResumeFencingReply
-	(*TimeoutsRequest)(nil),         // 29: gulm.v1.TimeoutsRequest
-	(*TimeoutsReply)(nil),           // 30: gulm.v1.TimeoutsReply
-	(*NodeTimeouts)(nil),            // 31: gulm.v1.NodeTimeouts
-	(*MethodTimeouts)(nil),          // 32: gulm.v1.MethodTimeouts
-	(*StepTimeouts)(nil),            // 33: gulm.v1.StepTimeouts
-	(*FencesRequest)(nil),           // 34: gulm.v1.FencesRequest
-	(*FencesReply)(nil),             // 35: gulm.v1.FencesReply
-	(*FenceLedger)(nil),             // 36: gulm.v1.FenceLedger
-	(*FenceOutlet)(nil),             // 37: gulm.v1.FenceOutlet
-	(*ManualFence)(nil),             // 38: gulm.v1.ManualFence
-	(*RehearseFenceRequest)(nil),    // 39: gulm.v1.RehearseFenceRequest
-	(*RehearseFenceReply)(nil),      // 40: gulm.v1.RehearseFenceReply
-	(*FenceRehearsal)(nil),          // 41: gulm.v1.FenceRehearsal
-	(*ServerRehearsal)(nil),         // 42: gulm.v1.ServerRehearsal
-	(*RecordFenceRequest)(nil),      // 43: gulm.v1.RecordFenceRequest
-	(*RecordFenceReply)(nil),        // 44: gulm.v1.RecordFenceReply
-	(*ReplaceServerRequest)(nil),    // 45: gulm.v1.ReplaceServerRequest
-	(*ReplaceServerReply)(nil),      // 46: gulm.v1.ReplaceServerReply
-	(*FoundClusterRequest)(nil),     // 47: gulm.v1.FoundClusterRequest
-	(*FoundClusterReply)(nil),       // 48: gulm.v1.FoundClusterReply
-	(*SaveStateRequest)(nil),        // 49: gulm.v1.SaveStateRequest
-	(*SaveStateReply)(nil),          // 50: gulm.v1.SaveStateReply
-	(*RecoverClusterRequest)(nil),   // 51: gulm.v1.RecoverClusterRequest
-	(*RecoverClusterReply)(nil),     // 52: gulm.v1.RecoverClusterReply
-	(*ConfigurationFiles)(nil),      // 53: gulm.v1.ConfigurationFiles
-	(*ConfigurationVersion)(nil),    // 54: gulm.v1.ConfigurationVersion
-	(*ConfigurationRequest)(nil),    // 55: gulm.v1.ConfigurationRequest
-	(*ConfigurationReply)(nil),      // 56: gulm.v1.ConfigurationReply
-	(*ConfigureRequest)(nil),        // 57: gulm.v1.ConfigureRequest
-	(*ConfigureReply)(nil),          // 58: gulm.v1.ConfigureReply
-	(*ConfigurationChange)(nil),     // 59: gulm.v1.ConfigurationChange
-	(*UpgradeRequest)(nil),          // 60: gulm.v1.UpgradeRequest
-	(*UpgradeReply)(nil),            // 61: gulm.v1.UpgradeReply
-	(*ServerProgram)(nil),           // 62: gulm.v1.ServerProgram
-	(*HoldUpgradeRequest)(nil),      // 63: gulm.v1.HoldUpgradeRequest
-	(*HoldUpgradeReply)(nil),        // 64: gulm.v1.HoldUpgradeReply
-	(*FinishUpgradeRequest)(nil),    // 65: gulm.v1.FinishUpgradeRequest
-	(*FinishUpgradeReply)(nil),      // 66: gulm.v1.FinishUpgradeReply
-	(*LockspacesRequest)(nil),       // 67: gulm.v1.LockspacesRequest
-	(*LockspacesReply)(nil),         // 68: gulm.v1.LockspacesReply
-	(*LockspaceInfo)(nil),           // 69: gulm.v1.LockspaceInfo
-	(*ViewInfo)(nil),                // 70: gulm.v1.ViewInfo
-	(*EventsRequest)(nil),           // 71: gulm.v1.EventsRequest
-	(*EventsReply)(nil),             // 72: gulm.v1.EventsReply
-	(*ClusterEvent)(nil),            // 73: gulm.v1.ClusterEvent
-	(*TunnelFrame)(nil),             // 74: gulm.v1.TunnelFrame
-	nil,                             // 75: gulm.v1.StatusReply.CountersEntry
-	nil,                             // 76: gulm.v1.StatusReply.RefusalReasonsEntry
-	nil,                             // 77: gulm.v1.StatusReply.OutageMsEntry
-	(ServerRole)(0),                 // 78: gulm.v1.ServerRole
-	(*Node)(nil),                    // 79: gulm.v1.Node
-	(*Fence)(nil),                   // 80: gulm.v1.Fence
-	(*Wait)(nil),                    // 81: gulm.v1.Wait
-	(*Resource)(nil),                // 82: gulm.v1.Resource
-	(*RangeFile)(nil),               // 83: gulm.v1.RangeFile
-	(Policy)(0),                     // 84: gulm.v1.Policy
-	(NodeState)(0),                  // 85: gulm.v1.NodeState
-	(*FenceAttempt)(nil),            // 86: gulm.v1.FenceAttempt
-	(ViewPhase)(0),                  // 87: gulm.v1.ViewPhase
-	(*ViewMember)(nil),              // 88: gulm.v1.ViewMember
-	(*LocksRequest)(nil),            // 89: gulm.v1.LocksRequest
+	(*EndJobRequest)(nil),           // 11: gulm.v1.EndJobRequest
+	(*EndJobReply)(nil),             // 12: gulm.v1.EndJobReply
+	(*ShutdownRequest)(nil),         // 13: gulm.v1.ShutdownRequest
+	(*ShutdownReply)(nil),           // 14: gulm.v1.ShutdownReply
+	(*LocksReply)(nil),              // 15: gulm.v1.LocksReply
+	(*Deadlock)(nil),                // 16: gulm.v1.Deadlock
+	(*JournalsRequest)(nil),         // 17: gulm.v1.JournalsRequest
+	(*JournalsReply)(nil),           // 18: gulm.v1.JournalsReply
+	(*JournalSpace)(nil),            // 19: gulm.v1.JournalSpace
+	(*JournalInfo)(nil),             // 20: gulm.v1.JournalInfo
+	(*MountInfo)(nil),               // 21: gulm.v1.MountInfo
+	(*ForceExpireRequest)(nil),      // 22: gulm.v1.ForceExpireRequest
+	(*ForceExpireReply)(nil),        // 23: gulm.v1.ForceExpireReply
+	(*AcknowledgeFenceRequest)(nil), // 24: gulm.v1.AcknowledgeFenceRequest
+	(*AcknowledgeFenceReply)(nil),   // 25: gulm.v1.AcknowledgeFenceReply
+	(*Breaker)(nil),                 // 26: gulm.v1.Breaker
+	(*PauseFencingRequest)(nil),     // 27: gulm.v1.PauseFencingRequest
+	(*PauseFencingReply)(nil),       // 28: gulm.v1.PauseFencingReply
+	(*ResumeFencingRequest)(nil),    // 29: gulm.v1.ResumeFencingRequest
+	(*ResumeFencingReply)(nil),      // 30: gulm.v1.ResumeFencingReply
+	(*TimeoutsRequest)(nil),         // 31: gulm.v1.TimeoutsRequest
+	(*TimeoutsReply)(nil),           // 32: gulm.v1.TimeoutsReply
+	(*NodeTimeouts)(nil),            // 33: gulm.v1.NodeTimeouts
+	(*MethodTimeouts)(nil),          // 34: gulm.v1.MethodTimeouts
+	(*StepTimeouts)(nil),            // 35: gulm.v1.StepTimeouts
+	(*FencesRequest)(nil),           // 36: gulm.v1.FencesRequest
+	(*FencesReply)(nil),             // 37: gulm.v1.FencesReply
+	(*FenceLedger)(nil),             // 38: gulm.v1.FenceLedger
+	(*FenceOutlet)(nil),             // 39: gulm.v1.FenceOutlet
+	(*ManualFence)(nil),             // 40: gulm.v1.ManualFence
+	(*RehearseFenceRequest)(nil),    // 41: gulm.v1.RehearseFenceRequest
+	(*RehearseFenceReply)(nil),      // 42: gulm.v1.RehearseFenceReply
+	(*FenceRehearsal)(nil),          // 43: gulm.v1.FenceRehearsal
+	(*ServerRehearsal)(nil),         // 44: gulm.v1.ServerRehearsal
+	(*RecordFenceRequest)(nil),      // 45: gulm.v1.RecordFenceRequest
+	(*RecordFenceReply)(nil),        // 46: gulm.v1.RecordFenceReply
+	(*ReplaceServerRequest)(nil),    // 47: gulm.v1.ReplaceServerRequest
+	(*ReplaceServerReply)(nil),      // 48: gulm.v1.ReplaceServerReply
+	(*FoundClusterRequest)(nil),     // 49: gulm.v1.FoundClusterRequest
+	(*FoundClusterReply)(nil),       // 50: gulm.v1.FoundClusterReply
+	(*SaveStateRequest)(nil),        // 51: gulm.v1.SaveStateRequest
+	(*SaveStateReply)(nil),          // 52: gulm.v1.SaveStateReply
+	(*RecoverClusterRequest)(nil),   // 53: gulm.v1.RecoverClusterRequest
+	(*RecoverClusterReply)(nil),     // 54: gulm.v1.RecoverClusterReply
+	(*ConfigurationFiles)(nil),      // 55: gulm.v1.ConfigurationFiles
+	(*ConfigurationVersion)(nil),    // 56: gulm.v1.ConfigurationVersion
+	(*ConfigurationRequest)(nil),    // 57: gulm.v1.ConfigurationRequest
+	(*ConfigurationReply)(nil),      // 58: gulm.v1.ConfigurationReply
+	(*ConfigureRequest)(nil),        // 59: gulm.v1.ConfigureRequest
+	(*ConfigureReply)(nil),          // 60: gulm.v1.ConfigureReply
+	(*ConfigurationChange)(nil),     // 61: gulm.v1.ConfigurationChange
+	(*UpgradeRequest)(nil),          // 62: gulm.v1.UpgradeRequest
+	(*UpgradeReply)(nil),            // 63: gulm.v1.UpgradeReply
+	(*ServerProgram)(nil),           // 64: gulm.v1.ServerProgram
+	(*HoldUpgradeRequest)(nil),      // 65: gulm.v1.HoldUpgradeRequest
+	(*HoldUpgradeReply)(nil),        // 66: gulm.v1.HoldUpgradeReply
+	(*FinishUpgradeRequest)(nil),    // 67: gulm.v1.FinishUpgradeRequest
+	(*FinishUpgradeReply)(nil),      // 68: gulm.v1.FinishUpgradeReply
+	(*LockspacesRequest)(nil),       // 69: gulm.v1.LockspacesRequest
+	(*LockspacesReply)(nil),         // 70: gulm.v1.LockspacesReply
+	(*LockspaceInfo)(nil),           // 71: gulm.v1.LockspaceInfo
+	(*ViewInfo)(nil),                // 72: gulm.v1.ViewInfo
+	(*EventsRequest)(nil),           // 73: gulm.v1.EventsRequest
+	(*EventsReply)(nil),             // 74: gulm.v1.EventsReply
+	(*ClusterEvent)(nil),            // 75: gulm.v1.ClusterEvent
+	(*TunnelFrame)(nil),             // 76: gulm.v1.TunnelFrame
+	nil,                             // 77: gulm.v1.StatusReply.CountersEntry
+	nil,                             // 78: gulm.v1.StatusReply.RefusalReasonsEntry
+	nil,                             // 79: gulm.v1.StatusReply.OutageMsEntry
+	(ServerRole)(0),                 // 80: gulm.v1.ServerRole
+	(*Node)(nil),                    // 81: gulm.v1.Node
+	(*Fence)(nil),                   // 82: gulm.v1.Fence
+	(*Wait)(nil),                    // 83: gulm.v1.Wait
+	(*Resource)(nil),                // 84: gulm.v1.Resource
+	(*RangeFile)(nil),               // 85: gulm.v1.RangeFile
+	(Policy)(0),                     // 86: gulm.v1.Policy
+	(NodeState)(0),                  // 87: gulm.v1.NodeState
+	(*FenceAttempt)(nil),            // 88: gulm.v1.FenceAttempt
+	(ViewPhase)(0),                  // 89: gulm.v1.ViewPhase
+	(*ViewMember)(nil),              // 90: gulm.v1.ViewMember
+	(*LocksRequest)(nil),            // 91: gulm.v1.LocksRequest
 }
 var file_gulm_v1_admin_proto_depIdxs = []int32{
-	78, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
+	80, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
 	5,  // 1: gulm.v1.StatusReply.servers:type_name -> gulm.v1.ServerStatus
-	79, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
-	80, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
-	81, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
-	24, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
-	75, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
-	76, // 7: gulm.v1.StatusReply.refusal_reasons:type_name -> gulm.v1.StatusReply.RefusalReasonsEntry
-	17, // 8: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
-	69, // 9: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
+	81, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
+	82, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
+	83, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
+	26, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
+	77, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
+	78, // 7: gulm.v1.StatusReply.refusal_reasons:type_name -> gulm.v1.StatusReply.RefusalReasonsEntry
+	19, // 8: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
+	71, // 9: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
 	4,  // 10: gulm.v1.StatusReply.revocations:type_name -> gulm.v1.RevocationStatus
-	77, // 11: gulm.v1.StatusReply.outage_ms:type_name -> gulm.v1.StatusReply.OutageMsEntry
+	79, // 11: gulm.v1.StatusReply.outage_ms:type_name -> gulm.v1.StatusReply.OutageMsEntry
 	6,  // 12: gulm.v1.ServerStatus.fence_devices:type_name -> gulm.v1.DeviceAccess
-	82, // 13: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
-	83, // 14: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
-	14, // 15: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
-	17, // 16: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
-	18, // 17: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
-	19, // 18: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
-	84, // 19: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
+	84, // 13: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
+	85, // 14: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
+	16, // 15: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
+	19, // 16: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
+	20, // 17: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
+	21, // 18: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
+	86, // 19: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
 	0,  // 20: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
 	1,  // 21: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
-	31, // 22: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
-	32, // 23: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
-	33, // 24: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
-	36, // 25: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
-	85, // 26: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
-	80, // 27: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
-	80, // 28: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
-	37, // 29: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
-	38, // 30: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
-	86, // 31: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
-	41, // 32: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
-	37, // 33: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
-	42, // 34: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
-	38, // 35: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
-	53, // 36: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	56, // 37: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
-	54, // 38: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
-	53, // 39: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
-	54, // 40: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
-	53, // 41: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	59, // 42: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
-	62, // 43: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
-	69, // 44: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
-	84, // 45: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
-	70, // 46: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
-	87, // 47: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
-	88, // 48: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
-	88, // 49: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
-	73, // 50: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
+	33, // 22: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
+	34, // 23: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
+	35, // 24: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
+	38, // 25: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
+	87, // 26: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
+	82, // 27: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
+	82, // 28: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
+	39, // 29: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
+	40, // 30: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
+	88, // 31: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
+	43, // 32: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
+	39, // 33: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
+	44, // 34: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
+	40, // 35: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
+	55, // 36: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	58, // 37: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
+	56, // 38: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
+	55, // 39: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
+	56, // 40: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
+	55, // 41: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	61, // 42: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
+	64, // 43: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
+	71, // 44: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
+	86, // 45: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
+	72, // 46: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
+	89, // 47: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
+	90, // 48: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
+	90, // 49: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
+	75, // 50: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
 	2,  // 51: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
-	11, // 52: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
-	89, // 53: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
-	15, // 54: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
-	20, // 55: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
-	22, // 56: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
+	13, // 52: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
+	91, // 53: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
+	17, // 54: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
+	22, // 55: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
+	24, // 56: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
 	9,  // 57: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
-	7,  // 58: gulm.v1.AdminService.DropValues:input_type -> gulm.v1.DropValuesRequest
-	25, // 59: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
-	27, // 60: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
-	29, // 61: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
-	34, // 62: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
-	39, // 63: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
-	43, // 64: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
-	45, // 65: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
-	47, // 66: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
-	55, // 67: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
-	57, // 68: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
-	49, // 69: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
-	51, // 70: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
-	60, // 71: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
-	63, // 72: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
-	65, // 73: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
-	67, // 74: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
-	71, // 75: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
-	74, // 76: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
-	3,  // 77: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
-	12, // 78: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
-	13, // 79: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
-	16, // 80: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
-	21, // 81: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
-	23, // 82: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
-	10, // 83: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
-	8,  // 84: gulm.v1.AdminService.DropValues:output_type -> gulm.v1.DropValuesReply
-	26, // 85: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
-	28, // 86: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
-	30, // 87: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
-	35, // 88: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
-	40, // 89: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
-	44, // 90: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
-	46, // 91: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
-	48, // 92: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
-	56, // 93: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
-	58, // 94: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
-	50, // 95: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
-	52, // 96: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
-	61, // 97: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
-	64, // 98: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
-	66, // 99: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
-	68, // 100: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
-	72, // 101: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
-	74, // 102: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
-	77, // [77:103] is the sub-list for method output_type
-	51, // [51:77] is the sub-list for method input_type
+	11, // 58: gulm.v1.AdminService.EndJob:input_type -> gulm.v1.EndJobRequest
+	7,  // 59: gulm.v1.AdminService.DropValues:input_type -> gulm.v1.DropValuesRequest
+	27, // 60: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
+	29, // 61: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
+	31, // 62: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
+	36, // 63: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
+	41, // 64: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
+	45, // 65: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
+	47, // 66: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
+	49, // 67: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
+	57, // 68: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
+	59, // 69: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
+	51, // 70: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
+	53, // 71: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
+	62, // 72: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
+	65, // 73: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
+	67, // 74: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
+	69, // 75: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
+	73, // 76: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
+	76, // 77: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
+	3,  // 78: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
+	14, // 79: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
+	15, // 80: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
+	18, // 81: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
+	23, // 82: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
+	25, // 83: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
+	10, // 84: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
+	12, // 85: gulm.v1.AdminService.EndJob:output_type -> gulm.v1.EndJobReply
+	8,  // 86: gulm.v1.AdminService.DropValues:output_type -> gulm.v1.DropValuesReply
+	28, // 87: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
+	30, // 88: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
+	32, // 89: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
+	37, // 90: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
+	42, // 91: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
+	46, // 92: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
+	48, // 93: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
+	50, // 94: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
+	58, // 95: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
+	60, // 96: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
+	52, // 97: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
+	54, // 98: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
+	63, // 99: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
+	66, // 100: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
+	68, // 101: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
+	70, // 102: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
+	74, // 103: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
+	76, // 104: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
+	78, // [78:105] is the sub-list for method output_type
+	51, // [51:78] is the sub-list for method input_type
 	51, // [51:51] is the sub-list for extension type_name
 	51, // [51:51] is the sub-list for extension extendee
 	0,  // [0:51] is the sub-list for field type_name
@@ -6047,14 +6240,14 @@ func file_gulm_v1_admin_proto_init() {
 	file_gulm_v1_core_proto_init()
 	file_gulm_v1_lock_proto_init()
 	file_gulm_v1_types_proto_init()
-	file_gulm_v1_admin_proto_msgTypes[67].OneofWrappers = []any{}
+	file_gulm_v1_admin_proto_msgTypes[69].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_admin_proto_rawDesc), len(file_gulm_v1_admin_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   76,
+			NumMessages:   78,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

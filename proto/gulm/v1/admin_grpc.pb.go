@@ -28,6 +28,7 @@ const (
 	AdminService_ForceExpire_FullMethodName      = "/gulm.v1.AdminService/ForceExpire"
 	AdminService_AcknowledgeFence_FullMethodName = "/gulm.v1.AdminService/AcknowledgeFence"
 	AdminService_EndHold_FullMethodName          = "/gulm.v1.AdminService/EndHold"
+	AdminService_EndJob_FullMethodName           = "/gulm.v1.AdminService/EndJob"
 	AdminService_DropValues_FullMethodName       = "/gulm.v1.AdminService/DropValues"
 	AdminService_PauseFencing_FullMethodName     = "/gulm.v1.AdminService/PauseFencing"
 	AdminService_ResumeFencing_FullMethodName    = "/gulm.v1.AdminService/ResumeFencing"
@@ -74,6 +75,10 @@ type AdminServiceClient interface {
 	// EndHold ends the minimum hold time of the finished jobs that have a lock. Errors: NOT_MASTER, NOT_PENDING if
 	// the lock is free, IN_USE if all its holders run or may run.
 	EndHold(ctx context.Context, in *EndHoldRequest, opts ...grpc.CallOption) (*EndHoldReply, error)
+	// EndJob tells the node daemon of a lock's holder to end that job, or ends its minimum hold. It does not wait for the effect. Errors:
+	// NOT_MASTER; NOT_PENDING if there is no such holder; IN_USE if there are several and the request has no token; WRONG_STATE if the
+	// holder is no job that a node daemon can end, or its node has failed; VERSION if that daemon is too old.
+	EndJob(ctx context.Context, in *EndJobRequest, opts ...grpc.CallOption) (*EndJobReply, error)
 	// DropValues removes a lockspace without members, with its kept value blocks. Errors: NOT_MASTER, NO_LOCKSPACE, IN_USE.
 	DropValues(ctx context.Context, in *DropValuesRequest, opts ...grpc.CallOption) (*DropValuesReply, error)
 	// PauseFencing stops automatic expiry and fencing until ResumeFencing: locks
@@ -213,6 +218,16 @@ func (c *adminServiceClient) EndHold(ctx context.Context, in *EndHoldRequest, op
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EndHoldReply)
 	err := c.cc.Invoke(ctx, AdminService_EndHold_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) EndJob(ctx context.Context, in *EndJobRequest, opts ...grpc.CallOption) (*EndJobReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EndJobReply)
+	err := c.cc.Invoke(ctx, AdminService_EndJob_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -446,6 +461,10 @@ type AdminServiceServer interface {
 	// EndHold ends the minimum hold time of the finished jobs that have a lock. Errors: NOT_MASTER, NOT_PENDING if
 	// the lock is free, IN_USE if all its holders run or may run.
 	EndHold(context.Context, *EndHoldRequest) (*EndHoldReply, error)
+	// EndJob tells the node daemon of a lock's holder to end that job, or ends its minimum hold. It does not wait for the effect. Errors:
+	// NOT_MASTER; NOT_PENDING if there is no such holder; IN_USE if there are several and the request has no token; WRONG_STATE if the
+	// holder is no job that a node daemon can end, or its node has failed; VERSION if that daemon is too old.
+	EndJob(context.Context, *EndJobRequest) (*EndJobReply, error)
 	// DropValues removes a lockspace without members, with its kept value blocks. Errors: NOT_MASTER, NO_LOCKSPACE, IN_USE.
 	DropValues(context.Context, *DropValuesRequest) (*DropValuesReply, error)
 	// PauseFencing stops automatic expiry and fencing until ResumeFencing: locks
@@ -532,6 +551,9 @@ func (UnimplementedAdminServiceServer) AcknowledgeFence(context.Context, *Acknow
 }
 func (UnimplementedAdminServiceServer) EndHold(context.Context, *EndHoldRequest) (*EndHoldReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method EndHold not implemented")
+}
+func (UnimplementedAdminServiceServer) EndJob(context.Context, *EndJobRequest) (*EndJobReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method EndJob not implemented")
 }
 func (UnimplementedAdminServiceServer) DropValues(context.Context, *DropValuesRequest) (*DropValuesReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method DropValues not implemented")
@@ -723,6 +745,24 @@ func _AdminService_EndHold_Handler(srv interface{}, ctx context.Context, dec fun
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).EndHold(ctx, req.(*EndHoldRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_EndJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EndJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).EndJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_EndJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).EndJob(ctx, req.(*EndJobRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1056,6 +1096,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "EndHold",
 			Handler:    _AdminService_EndHold_Handler,
+		},
+		{
+			MethodName: "EndJob",
+			Handler:    _AdminService_EndJob_Handler,
 		},
 		{
 			MethodName: "DropValues",

@@ -220,6 +220,10 @@ const (
 	KillReason_KILL_REASON_DAMAGED_RECORD KillReason = 6
 	// The client library ended it because its lock was in doubt.
 	KillReason_KILL_REASON_LOCK_IN_DOUBT KillReason = 7
+	// An operator has ended it. The master records that event itself.
+	KillReason_KILL_REASON_OPERATOR KillReason = 8
+	// It had its lock, and stayed stopped before its command started.
+	KillReason_KILL_REASON_STOPPED KillReason = 9
 )
 
 // Enum value maps for KillReason.
@@ -233,6 +237,8 @@ var (
 		5: "KILL_REASON_NO_DAEMON",
 		6: "KILL_REASON_DAMAGED_RECORD",
 		7: "KILL_REASON_LOCK_IN_DOUBT",
+		8: "KILL_REASON_OPERATOR",
+		9: "KILL_REASON_STOPPED",
 	}
 	KillReason_value = map[string]int32{
 		"KILL_REASON_UNSPECIFIED":    0,
@@ -243,6 +249,8 @@ var (
 		"KILL_REASON_NO_DAEMON":      5,
 		"KILL_REASON_DAMAGED_RECORD": 6,
 		"KILL_REASON_LOCK_IN_DOUBT":  7,
+		"KILL_REASON_OPERATOR":       8,
+		"KILL_REASON_STOPPED":        9,
 	}
 )
 
@@ -659,7 +667,9 @@ type LoginRequest struct {
 	TakesOver bool         `protobuf:"varint,26,opt,name=takes_over,json=takesOver,proto3" json:"takes_over,omitempty"`
 	Machine   *MachineSeen `protobuf:"bytes,170,opt,name=machine,proto3" json:"machine,omitempty"`
 	// Set if the session runs one job under the first lock that it requests. For monitoring only.
-	Job           JobWait `protobuf:"varint,190,opt,name=job,proto3,enum=gulm.v1.JobWait" json:"job,omitempty"`
+	Job JobWait `protobuf:"varint,190,opt,name=job,proto3,enum=gulm.v1.JobWait" json:"job,omitempty"`
+	// With `job`, for the node daemon: the first lock that the session will request.
+	Run           *Run `protobuf:"bytes,270,opt,name=run,proto3" json:"run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -818,6 +828,13 @@ func (x *LoginRequest) GetJob() JobWait {
 		return x.Job
 	}
 	return JobWait_JOB_WAIT_UNSPECIFIED
+}
+
+func (x *LoginRequest) GetRun() *Run {
+	if x != nil {
+		return x.Run
+	}
+	return nil
 }
 
 // KnownWatchdog is what the servers have recorded of a session's watchdog.
@@ -1180,7 +1197,9 @@ type LogoutRequest struct {
 	Machine *MachineSeen `protobuf:"bytes,170,opt,name=machine,proto3" json:"machine,omitempty"`
 	// The process has stopped feeding its watchdog, and leaves it armed. Without this, a logout gets WATCHDOG_PINNED if it would leave
 	// locks on a machine whose watchdog the servers cannot unpin.
-	StaysArmed    bool `protobuf:"varint,260,opt,name=stays_armed,json=staysArmed,proto3" json:"stays_armed,omitempty"`
+	StaysArmed bool `protobuf:"varint,260,opt,name=stays_armed,json=staysArmed,proto3" json:"stays_armed,omitempty"`
+	// For the node daemon: the session's newest run, with its result.
+	Run           *Run `protobuf:"bytes,270,opt,name=run,proto3" json:"run,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1283,6 +1302,13 @@ func (x *LogoutRequest) GetStaysArmed() bool {
 		return x.StaysArmed
 	}
 	return false
+}
+
+func (x *LogoutRequest) GetRun() *Run {
+	if x != nil {
+		return x.Run
+	}
+	return nil
 }
 
 type LogoutReply struct {
@@ -1488,7 +1514,9 @@ type NodesRequest struct {
 	// With lockspace: only these members, up to 256, and their nodes as if those had no other sessions.
 	Sessions []uint64 `protobuf:"varint,3,rep,packed,name=sessions,proto3" json:"sessions,omitempty"`
 	// Without lockspace: if a node has this name, only that one.
-	Node          string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
+	Node string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
+	// From a node daemon: the reply lists no nodes, and has `tokens` for these sessions, up to 256.
+	TokensOf      []uint64 `protobuf:"varint,20,rep,packed,name=tokens_of,json=tokensOf,proto3" json:"tokens_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1551,13 +1579,22 @@ func (x *NodesRequest) GetNode() string {
 	return ""
 }
 
+func (x *NodesRequest) GetTokensOf() []uint64 {
+	if x != nil {
+		return x.TokensOf
+	}
+	return nil
+}
+
 type NodesReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Nodes []*Node                `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	// The node of NodesRequest.fence_of has fence methods, and each of them stops the machine.
 	FenceStops bool `protobuf:"varint,2,opt,name=fence_stops,json=fenceStops,proto3" json:"fence_stops,omitempty"`
 	// The sessions that have joined NodesRequest.lockspace.
-	Members       []uint64 `protobuf:"varint,3,rep,packed,name=members,proto3" json:"members,omitempty"`
+	Members []uint64 `protobuf:"varint,3,rep,packed,name=members,proto3" json:"members,omitempty"`
+	// For each session of NodesRequest.tokens_of that holds a lock: the token of one.
+	Tokens        map[uint64]uint64 `protobuf:"bytes,20,rep,name=tokens,proto3" json:"tokens,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1609,6 +1646,13 @@ func (x *NodesReply) GetFenceStops() bool {
 func (x *NodesReply) GetMembers() []uint64 {
 	if x != nil {
 		return x.Members
+	}
+	return nil
+}
+
+func (x *NodesReply) GetTokens() map[uint64]uint64 {
+	if x != nil {
+		return x.Tokens
 	}
 	return nil
 }
@@ -2590,7 +2634,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x0ecannot_forward\x18\a \x01(\bR\rcannotForward\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x14 \x01(\tR\tclusterId\x12\x15\n" +
-	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\xf0\x04\n" +
+	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\x91\x05\n" +
 	"\fLoginRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -2611,7 +2655,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"takes_over\x18\x1a \x01(\bR\ttakesOver\x12/\n" +
 	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\x12#\n" +
-	"\x03job\x18\xbe\x01 \x01(\x0e2\x10.gulm.v1.JobWaitR\x03job\"\x95\x01\n" +
+	"\x03job\x18\xbe\x01 \x01(\x0e2\x10.gulm.v1.JobWaitR\x03job\x12\x1f\n" +
+	"\x03run\x18\x8e\x02 \x01(\v2\f.gulm.v1.RunR\x03run\"\x95\x01\n" +
 	"\rKnownWatchdog\x12\x1f\n" +
 	"\vwatchdog_ms\x18\x01 \x01(\x03R\n" +
 	"watchdogMs\x12&\n" +
@@ -2647,7 +2692,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"no_orphans\x18\v \x01(\bR\tnoOrphans\x12)\n" +
 	"\x10cluster_lease_ms\x18\xa0\x01 \x01(\x03R\x0eclusterLeaseMs\x121\n" +
-	"\bposition\x18\xaa\x01 \x01(\v2\x14.gulm.v1.LogPositionR\bposition\"\xc1\x02\n" +
+	"\bposition\x18\xaa\x01 \x01(\v2\x14.gulm.v1.LogPositionR\bposition\"\xe2\x02\n" +
 	"\rLogoutRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x1a\n" +
@@ -2660,7 +2705,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\ahold_ms\x18\xa0\x01 \x01(\x03R\x06holdMs\x12/\n" +
 	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\x12 \n" +
 	"\vstays_armed\x18\x84\x02 \x01(\bR\n" +
-	"staysArmed\"_\n" +
+	"staysArmed\x12\x1f\n" +
+	"\x03run\x18\x8e\x02 \x01(\v2\f.gulm.v1.RunR\x03run\"_\n" +
 	"\vLogoutReply\x12\x1d\n" +
 	"\n" +
 	"no_orphans\x18\x01 \x01(\bR\tnoOrphans\x121\n" +
@@ -2674,18 +2720,23 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\aprocess\x18\x06 \x01(\tR\aprocess\x12+\n" +
 	"\x06reason\x18\a \x01(\x0e2\x13.gulm.v1.KillReasonR\x06reason\x12\x15\n" +
 	"\x06age_ms\x18\b \x01(\x03R\x05ageMs\"\x11\n" +
-	"\x0fReportKillReply\"w\n" +
+	"\x0fReportKillReply\"\x94\x01\n" +
 	"\fNodesRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x19\n" +
 	"\bfence_of\x18\x02 \x01(\tR\afenceOf\x12\x1a\n" +
 	"\bsessions\x18\x03 \x03(\x04R\bsessions\x12\x12\n" +
-	"\x04node\x18\x04 \x01(\tR\x04node\"l\n" +
+	"\x04node\x18\x04 \x01(\tR\x04node\x12\x1b\n" +
+	"\ttokens_of\x18\x14 \x03(\x04R\btokensOf\"\xe0\x01\n" +
 	"\n" +
 	"NodesReply\x12#\n" +
 	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\x12\x1f\n" +
 	"\vfence_stops\x18\x02 \x01(\bR\n" +
 	"fenceStops\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\x04R\amembers\"\x87\n" +
+	"\amembers\x18\x03 \x03(\x04R\amembers\x127\n" +
+	"\x06tokens\x18\x14 \x03(\v2\x1f.gulm.v1.NodesReply.TokensEntryR\x06tokens\x1a9\n" +
+	"\vTokensEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x87\n" +
 	"\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
@@ -2799,7 +2850,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"ProgramEnd\x12\x17\n" +
 	"\x13PROGRAM_END_RELEASE\x10\x00\x12\x14\n" +
 	"\x10PROGRAM_END_KEEP\x10\x01\x12\x15\n" +
-	"\x11PROGRAM_END_FENCE\x10\x02*\xec\x01\n" +
+	"\x11PROGRAM_END_FENCE\x10\x02*\x9f\x02\n" +
 	"\n" +
 	"KillReason\x12\x1b\n" +
 	"\x17KILL_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -2809,7 +2860,9 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x14KILL_REASON_SHUTDOWN\x10\x04\x12\x19\n" +
 	"\x15KILL_REASON_NO_DAEMON\x10\x05\x12\x1e\n" +
 	"\x1aKILL_REASON_DAMAGED_RECORD\x10\x06\x12\x1d\n" +
-	"\x19KILL_REASON_LOCK_IN_DOUBT\x10\a*\x80\x01\n" +
+	"\x19KILL_REASON_LOCK_IN_DOUBT\x10\a\x12\x18\n" +
+	"\x14KILL_REASON_OPERATOR\x10\b\x12\x17\n" +
+	"\x13KILL_REASON_STOPPED\x10\t*\x80\x01\n" +
 	"\rWatchdogState\x12\x17\n" +
 	"\x13WATCHDOG_STATE_NONE\x10\x00\x12\x18\n" +
 	"\x14WATCHDOG_STATE_ARMED\x10\x01\x12\x1e\n" +
@@ -2848,7 +2901,7 @@ func file_gulm_v1_core_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_core_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_gulm_v1_core_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_gulm_v1_core_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_gulm_v1_core_proto_goTypes = []any{
 	(JobWait)(0),              // 0: gulm.v1.JobWait
 	(WatchdogUse)(0),          // 1: gulm.v1.WatchdogUse
@@ -2876,63 +2929,68 @@ var file_gulm_v1_core_proto_goTypes = []any{
 	(*FenceAttempt)(nil),      // 23: gulm.v1.FenceAttempt
 	(*WatchRequest)(nil),      // 24: gulm.v1.WatchRequest
 	(*WatchReply)(nil),        // 25: gulm.v1.WatchReply
-	(ServerRole)(0),           // 26: gulm.v1.ServerRole
-	(*ServerAddress)(nil),     // 27: gulm.v1.ServerAddress
-	(*MachineSeen)(nil),       // 28: gulm.v1.MachineSeen
-	(*LogPosition)(nil),       // 29: gulm.v1.LogPosition
-	(NodeState)(0),            // 30: gulm.v1.NodeState
-	(*FailedConnection)(nil),  // 31: gulm.v1.FailedConnection
-	(*ProbeTrouble)(nil),      // 32: gulm.v1.ProbeTrouble
-	(*Keepers)(nil),           // 33: gulm.v1.Keepers
+	nil,                       // 26: gulm.v1.NodesReply.TokensEntry
+	(ServerRole)(0),           // 27: gulm.v1.ServerRole
+	(*ServerAddress)(nil),     // 28: gulm.v1.ServerAddress
+	(*MachineSeen)(nil),       // 29: gulm.v1.MachineSeen
+	(*Run)(nil),               // 30: gulm.v1.Run
+	(*LogPosition)(nil),       // 31: gulm.v1.LogPosition
+	(NodeState)(0),            // 32: gulm.v1.NodeState
+	(*FailedConnection)(nil),  // 33: gulm.v1.FailedConnection
+	(*ProbeTrouble)(nil),      // 34: gulm.v1.ProbeTrouble
+	(*Keepers)(nil),           // 35: gulm.v1.Keepers
 }
 var file_gulm_v1_core_proto_depIdxs = []int32{
-	26, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
-	27, // 1: gulm.v1.LocateReply.master:type_name -> gulm.v1.ServerAddress
-	27, // 2: gulm.v1.LocateReply.servers:type_name -> gulm.v1.ServerAddress
+	27, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
+	28, // 1: gulm.v1.LocateReply.master:type_name -> gulm.v1.ServerAddress
+	28, // 2: gulm.v1.LocateReply.servers:type_name -> gulm.v1.ServerAddress
 	1,  // 3: gulm.v1.LoginRequest.watchdog_use:type_name -> gulm.v1.WatchdogUse
 	11, // 4: gulm.v1.LoginRequest.program:type_name -> gulm.v1.Program
-	28, // 5: gulm.v1.LoginRequest.machine:type_name -> gulm.v1.MachineSeen
+	29, // 5: gulm.v1.LoginRequest.machine:type_name -> gulm.v1.MachineSeen
 	0,  // 6: gulm.v1.LoginRequest.job:type_name -> gulm.v1.JobWait
-	1,  // 7: gulm.v1.KnownWatchdog.use:type_name -> gulm.v1.WatchdogUse
-	2,  // 8: gulm.v1.Program.on_end:type_name -> gulm.v1.ProgramEnd
-	27, // 9: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
-	10, // 10: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
-	29, // 11: gulm.v1.LoginReply.position:type_name -> gulm.v1.LogPosition
-	28, // 12: gulm.v1.LogoutRequest.machine:type_name -> gulm.v1.MachineSeen
-	29, // 13: gulm.v1.LogoutReply.position:type_name -> gulm.v1.LogPosition
-	3,  // 14: gulm.v1.ReportKillRequest.reason:type_name -> gulm.v1.KillReason
-	19, // 15: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
-	30, // 16: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
-	21, // 17: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
-	22, // 18: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
-	20, // 19: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
-	5,  // 20: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
-	4,  // 21: gulm.v1.Node.watchdog:type_name -> gulm.v1.WatchdogState
-	31, // 22: gulm.v1.Node.failed_connections:type_name -> gulm.v1.FailedConnection
-	5,  // 23: gulm.v1.Node.daemon_departure:type_name -> gulm.v1.Departure
-	32, // 24: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
-	11, // 25: gulm.v1.Session.program:type_name -> gulm.v1.Program
-	33, // 26: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
-	6,  // 27: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
-	23, // 28: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
-	19, // 29: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
-	7,  // 30: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
-	9,  // 31: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
-	13, // 32: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
-	17, // 33: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
-	24, // 34: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
-	15, // 35: gulm.v1.CoreService.ReportKill:input_type -> gulm.v1.ReportKillRequest
-	8,  // 36: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
-	12, // 37: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
-	14, // 38: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
-	18, // 39: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
-	25, // 40: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
-	16, // 41: gulm.v1.CoreService.ReportKill:output_type -> gulm.v1.ReportKillReply
-	36, // [36:42] is the sub-list for method output_type
-	30, // [30:36] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	30, // 7: gulm.v1.LoginRequest.run:type_name -> gulm.v1.Run
+	1,  // 8: gulm.v1.KnownWatchdog.use:type_name -> gulm.v1.WatchdogUse
+	2,  // 9: gulm.v1.Program.on_end:type_name -> gulm.v1.ProgramEnd
+	28, // 10: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
+	10, // 11: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
+	31, // 12: gulm.v1.LoginReply.position:type_name -> gulm.v1.LogPosition
+	29, // 13: gulm.v1.LogoutRequest.machine:type_name -> gulm.v1.MachineSeen
+	30, // 14: gulm.v1.LogoutRequest.run:type_name -> gulm.v1.Run
+	31, // 15: gulm.v1.LogoutReply.position:type_name -> gulm.v1.LogPosition
+	3,  // 16: gulm.v1.ReportKillRequest.reason:type_name -> gulm.v1.KillReason
+	19, // 17: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
+	26, // 18: gulm.v1.NodesReply.tokens:type_name -> gulm.v1.NodesReply.TokensEntry
+	32, // 19: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
+	21, // 20: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
+	22, // 21: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
+	20, // 22: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
+	5,  // 23: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
+	4,  // 24: gulm.v1.Node.watchdog:type_name -> gulm.v1.WatchdogState
+	33, // 25: gulm.v1.Node.failed_connections:type_name -> gulm.v1.FailedConnection
+	5,  // 26: gulm.v1.Node.daemon_departure:type_name -> gulm.v1.Departure
+	34, // 27: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
+	11, // 28: gulm.v1.Session.program:type_name -> gulm.v1.Program
+	35, // 29: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
+	6,  // 30: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
+	23, // 31: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
+	19, // 32: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
+	7,  // 33: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
+	9,  // 34: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
+	13, // 35: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
+	17, // 36: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
+	24, // 37: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
+	15, // 38: gulm.v1.CoreService.ReportKill:input_type -> gulm.v1.ReportKillRequest
+	8,  // 39: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
+	12, // 40: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
+	14, // 41: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
+	18, // 42: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
+	25, // 43: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
+	16, // 44: gulm.v1.CoreService.ReportKill:output_type -> gulm.v1.ReportKillReply
+	39, // [39:45] is the sub-list for method output_type
+	33, // [33:39] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_core_proto_init() }
@@ -2947,7 +3005,7 @@ func file_gulm_v1_core_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_core_proto_rawDesc), len(file_gulm_v1_core_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -9,12 +9,11 @@
 package gulmv1
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -486,6 +485,94 @@ func (x *ReleaseJobReply) GetEnding() bool {
 	return false
 }
 
+type NoteRunRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	LoginId       []byte                 `protobuf:"bytes,1,opt,name=login_id,json=loginId,proto3" json:"login_id,omitempty"`
+	Run           *Run                   `protobuf:"bytes,2,opt,name=run,proto3" json:"run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteRunRequest) Reset() {
+	*x = NoteRunRequest{}
+	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteRunRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteRunRequest) ProtoMessage() {}
+
+func (x *NoteRunRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteRunRequest.ProtoReflect.Descriptor instead.
+func (*NoteRunRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *NoteRunRequest) GetLoginId() []byte {
+	if x != nil {
+		return x.LoginId
+	}
+	return nil
+}
+
+func (x *NoteRunRequest) GetRun() *Run {
+	if x != nil {
+		return x.Run
+	}
+	return nil
+}
+
+type NoteRunReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteRunReply) Reset() {
+	*x = NoteRunReply{}
+	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteRunReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteRunReply) ProtoMessage() {}
+
+func (x *NoteRunReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteRunReply.ProtoReflect.Descriptor instead.
+func (*NoteRunReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{11}
+}
+
 type AddJobRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LoginId []byte                 `protobuf:"bytes,1,opt,name=login_id,json=loginId,proto3" json:"login_id,omitempty"`
@@ -512,14 +599,16 @@ type AddJobRequest struct {
 	// The command is the caller's parent process, which runs already. Its descendants belong to the job, the caller included. The job
 	// is forgotten at the caller's logout unless its kill has begun. exec and command_only are ignored. INVALID if the
 	// caller could not signal its parent, or if that is init or in another cgroup or PID namespace.
-	Parent        bool `protobuf:"varint,11,opt,name=parent,proto3" json:"parent,omitempty"`
+	Parent bool `protobuf:"varint,11,opt,name=parent,proto3" json:"parent,omitempty"`
+	// That of `lock`; see Run.
+	Token         uint64 `protobuf:"varint,20,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *AddJobRequest) Reset() {
 	*x = AddJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	mi := &file_gulm_v1_local_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -531,7 +620,7 @@ func (x *AddJobRequest) String() string {
 func (*AddJobRequest) ProtoMessage() {}
 
 func (x *AddJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	mi := &file_gulm_v1_local_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -544,7 +633,7 @@ func (x *AddJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddJobRequest.ProtoReflect.Descriptor instead.
 func (*AddJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AddJobRequest) GetLoginId() []byte {
@@ -624,6 +713,13 @@ func (x *AddJobRequest) GetParent() bool {
 	return false
 }
 
+func (x *AddJobRequest) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
 type AddJobReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Job   string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
@@ -639,7 +735,7 @@ type AddJobReply struct {
 
 func (x *AddJobReply) Reset() {
 	*x = AddJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	mi := &file_gulm_v1_local_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -651,7 +747,7 @@ func (x *AddJobReply) String() string {
 func (*AddJobReply) ProtoMessage() {}
 
 func (x *AddJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	mi := &file_gulm_v1_local_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -664,7 +760,7 @@ func (x *AddJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddJobReply.ProtoReflect.Descriptor instead.
 func (*AddJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AddJobReply) GetJob() string {
@@ -706,7 +802,7 @@ type JobStartedRequest struct {
 
 func (x *JobStartedRequest) Reset() {
 	*x = JobStartedRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[12]
+	mi := &file_gulm_v1_local_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -718,7 +814,7 @@ func (x *JobStartedRequest) String() string {
 func (*JobStartedRequest) ProtoMessage() {}
 
 func (x *JobStartedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[12]
+	mi := &file_gulm_v1_local_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -731,7 +827,7 @@ func (x *JobStartedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStartedRequest.ProtoReflect.Descriptor instead.
 func (*JobStartedRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JobStartedRequest) GetJob() string {
@@ -756,7 +852,7 @@ type JobStartedReply struct {
 
 func (x *JobStartedReply) Reset() {
 	*x = JobStartedReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[13]
+	mi := &file_gulm_v1_local_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -768,7 +864,7 @@ func (x *JobStartedReply) String() string {
 func (*JobStartedReply) ProtoMessage() {}
 
 func (x *JobStartedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[13]
+	mi := &file_gulm_v1_local_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -781,7 +877,7 @@ func (x *JobStartedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStartedReply.ProtoReflect.Descriptor instead.
 func (*JobStartedReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{15}
 }
 
 type DoomJobRequest struct {
@@ -795,7 +891,7 @@ type DoomJobRequest struct {
 
 func (x *DoomJobRequest) Reset() {
 	*x = DoomJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[14]
+	mi := &file_gulm_v1_local_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -807,7 +903,7 @@ func (x *DoomJobRequest) String() string {
 func (*DoomJobRequest) ProtoMessage() {}
 
 func (x *DoomJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[14]
+	mi := &file_gulm_v1_local_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -820,7 +916,7 @@ func (x *DoomJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomJobRequest.ProtoReflect.Descriptor instead.
 func (*DoomJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DoomJobRequest) GetJob() string {
@@ -845,7 +941,7 @@ type DoomJobReply struct {
 
 func (x *DoomJobReply) Reset() {
 	*x = DoomJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[15]
+	mi := &file_gulm_v1_local_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -857,7 +953,7 @@ func (x *DoomJobReply) String() string {
 func (*DoomJobReply) ProtoMessage() {}
 
 func (x *DoomJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[15]
+	mi := &file_gulm_v1_local_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -870,7 +966,7 @@ func (x *DoomJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomJobReply.ProtoReflect.Descriptor instead.
 func (*DoomJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{17}
 }
 
 type KillJobRequest struct {
@@ -887,7 +983,7 @@ type KillJobRequest struct {
 
 func (x *KillJobRequest) Reset() {
 	*x = KillJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[16]
+	mi := &file_gulm_v1_local_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -899,7 +995,7 @@ func (x *KillJobRequest) String() string {
 func (*KillJobRequest) ProtoMessage() {}
 
 func (x *KillJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[16]
+	mi := &file_gulm_v1_local_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -912,7 +1008,7 @@ func (x *KillJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillJobRequest.ProtoReflect.Descriptor instead.
 func (*KillJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *KillJobRequest) GetJob() string {
@@ -944,7 +1040,7 @@ type KillJobReply struct {
 
 func (x *KillJobReply) Reset() {
 	*x = KillJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[17]
+	mi := &file_gulm_v1_local_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -956,7 +1052,7 @@ func (x *KillJobReply) String() string {
 func (*KillJobReply) ProtoMessage() {}
 
 func (x *KillJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[17]
+	mi := &file_gulm_v1_local_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -969,7 +1065,7 @@ func (x *KillJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillJobReply.ProtoReflect.Descriptor instead.
 func (*KillJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{17}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{19}
 }
 
 type DropJobRequest struct {
@@ -981,7 +1077,7 @@ type DropJobRequest struct {
 
 func (x *DropJobRequest) Reset() {
 	*x = DropJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[18]
+	mi := &file_gulm_v1_local_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -993,7 +1089,7 @@ func (x *DropJobRequest) String() string {
 func (*DropJobRequest) ProtoMessage() {}
 
 func (x *DropJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[18]
+	mi := &file_gulm_v1_local_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1006,7 +1102,7 @@ func (x *DropJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropJobRequest.ProtoReflect.Descriptor instead.
 func (*DropJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{18}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DropJobRequest) GetJob() string {
@@ -1024,7 +1120,7 @@ type DropJobReply struct {
 
 func (x *DropJobReply) Reset() {
 	*x = DropJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[19]
+	mi := &file_gulm_v1_local_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1036,7 +1132,7 @@ func (x *DropJobReply) String() string {
 func (*DropJobReply) ProtoMessage() {}
 
 func (x *DropJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[19]
+	mi := &file_gulm_v1_local_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1049,14 +1145,14 @@ func (x *DropJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropJobReply.ProtoReflect.Descriptor instead.
 func (*DropJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{19}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{21}
 }
 
 var File_gulm_v1_local_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_local_proto_rawDesc = "" +
 	"\n" +
-	"\x13gulm/v1/local.proto\x12\agulm.v1\"\x10\n" +
+	"\x13gulm/v1/local.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\x10\n" +
 	"\x0eServersRequest\"d\n" +
 	"\fServersReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x1c\n" +
@@ -1078,7 +1174,11 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\"E\n" +
 	"\x0fReleaseJobReply\x12\x1a\n" +
 	"\breusable\x18\x01 \x01(\bR\breusable\x12\x16\n" +
-	"\x06ending\x18\x02 \x01(\bR\x06ending\"\xc5\x02\n" +
+	"\x06ending\x18\x02 \x01(\bR\x06ending\"K\n" +
+	"\x0eNoteRunRequest\x12\x19\n" +
+	"\blogin_id\x18\x01 \x01(\fR\aloginId\x12\x1e\n" +
+	"\x03run\x18\x02 \x01(\v2\f.gulm.v1.RunR\x03run\"\x0e\n" +
+	"\fNoteRunReply\"\xdb\x02\n" +
 	"\rAddJobRequest\x12\x19\n" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\x12\x12\n" +
 	"\x04exec\x18\x02 \x01(\bR\x04exec\x12!\n" +
@@ -1091,7 +1191,8 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\x04lock\x18\t \x01(\fR\x04lock\x12\x1e\n" +
 	"\vmax_time_ms\x18\n" +
 	" \x01(\x03R\tmaxTimeMs\x12\x16\n" +
-	"\x06parent\x18\v \x01(\bR\x06parent\"\x88\x01\n" +
+	"\x06parent\x18\v \x01(\bR\x06parent\x12\x14\n" +
+	"\x05token\x18\x14 \x01(\x04R\x05token\"\x88\x01\n" +
 	"\vAddJobReply\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x1b\n" +
 	"\tno_cgroup\x18\x02 \x01(\tR\bnoCgroup\x12%\n" +
@@ -1114,10 +1215,11 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\fKillJobReply\"\"\n" +
 	"\x0eDropJobRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\"\x0e\n" +
-	"\fDropJobReply2\xf1\x04\n" +
+	"\fDropJobReply2\xac\x05\n" +
 	"\fLocalService\x120\n" +
 	"\x04Hold\x12\x14.gulm.v1.HoldRequest\x1a\x12.gulm.v1.HoldReply\x12?\n" +
-	"\tEnclosing\x12\x19.gulm.v1.EnclosingRequest\x1a\x17.gulm.v1.EnclosingReply\x12B\n" +
+	"\tEnclosing\x12\x19.gulm.v1.EnclosingRequest\x1a\x17.gulm.v1.EnclosingReply\x129\n" +
+	"\aNoteRun\x12\x17.gulm.v1.NoteRunRequest\x1a\x15.gulm.v1.NoteRunReply\x12B\n" +
 	"\n" +
 	"PrepareJob\x12\x1a.gulm.v1.PrepareJobRequest\x1a\x18.gulm.v1.PrepareJobReply\x12B\n" +
 	"\n" +
@@ -1142,59 +1244,62 @@ func file_gulm_v1_local_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_local_proto_rawDescData
 }
 
-var (
-	file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
-	file_gulm_v1_local_proto_goTypes  = []any{
-		(*ServersRequest)(nil),    // 0: gulm.v1.ServersRequest
-		(*ServersReply)(nil),      // 1: gulm.v1.ServersReply
-		(*HoldRequest)(nil),       // 2: gulm.v1.HoldRequest
-		(*HoldReply)(nil),         // 3: gulm.v1.HoldReply
-		(*EnclosingRequest)(nil),  // 4: gulm.v1.EnclosingRequest
-		(*EnclosingReply)(nil),    // 5: gulm.v1.EnclosingReply
-		(*PrepareJobRequest)(nil), // 6: gulm.v1.PrepareJobRequest
-		(*PrepareJobReply)(nil),   // 7: gulm.v1.PrepareJobReply
-		(*ReleaseJobRequest)(nil), // 8: gulm.v1.ReleaseJobRequest
-		(*ReleaseJobReply)(nil),   // 9: gulm.v1.ReleaseJobReply
-		(*AddJobRequest)(nil),     // 10: gulm.v1.AddJobRequest
-		(*AddJobReply)(nil),       // 11: gulm.v1.AddJobReply
-		(*JobStartedRequest)(nil), // 12: gulm.v1.JobStartedRequest
-		(*JobStartedReply)(nil),   // 13: gulm.v1.JobStartedReply
-		(*DoomJobRequest)(nil),    // 14: gulm.v1.DoomJobRequest
-		(*DoomJobReply)(nil),      // 15: gulm.v1.DoomJobReply
-		(*KillJobRequest)(nil),    // 16: gulm.v1.KillJobRequest
-		(*KillJobReply)(nil),      // 17: gulm.v1.KillJobReply
-		(*DropJobRequest)(nil),    // 18: gulm.v1.DropJobRequest
-		(*DropJobReply)(nil),      // 19: gulm.v1.DropJobReply
-	}
-)
-
+var file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_gulm_v1_local_proto_goTypes = []any{
+	(*ServersRequest)(nil),    // 0: gulm.v1.ServersRequest
+	(*ServersReply)(nil),      // 1: gulm.v1.ServersReply
+	(*HoldRequest)(nil),       // 2: gulm.v1.HoldRequest
+	(*HoldReply)(nil),         // 3: gulm.v1.HoldReply
+	(*EnclosingRequest)(nil),  // 4: gulm.v1.EnclosingRequest
+	(*EnclosingReply)(nil),    // 5: gulm.v1.EnclosingReply
+	(*PrepareJobRequest)(nil), // 6: gulm.v1.PrepareJobRequest
+	(*PrepareJobReply)(nil),   // 7: gulm.v1.PrepareJobReply
+	(*ReleaseJobRequest)(nil), // 8: gulm.v1.ReleaseJobRequest
+	(*ReleaseJobReply)(nil),   // 9: gulm.v1.ReleaseJobReply
+	(*NoteRunRequest)(nil),    // 10: gulm.v1.NoteRunRequest
+	(*NoteRunReply)(nil),      // 11: gulm.v1.NoteRunReply
+	(*AddJobRequest)(nil),     // 12: gulm.v1.AddJobRequest
+	(*AddJobReply)(nil),       // 13: gulm.v1.AddJobReply
+	(*JobStartedRequest)(nil), // 14: gulm.v1.JobStartedRequest
+	(*JobStartedReply)(nil),   // 15: gulm.v1.JobStartedReply
+	(*DoomJobRequest)(nil),    // 16: gulm.v1.DoomJobRequest
+	(*DoomJobReply)(nil),      // 17: gulm.v1.DoomJobReply
+	(*KillJobRequest)(nil),    // 18: gulm.v1.KillJobRequest
+	(*KillJobReply)(nil),      // 19: gulm.v1.KillJobReply
+	(*DropJobRequest)(nil),    // 20: gulm.v1.DropJobRequest
+	(*DropJobReply)(nil),      // 21: gulm.v1.DropJobReply
+	(*Run)(nil),               // 22: gulm.v1.Run
+}
 var file_gulm_v1_local_proto_depIdxs = []int32{
-	10, // 0: gulm.v1.KillJobRequest.unreported:type_name -> gulm.v1.AddJobRequest
-	2,  // 1: gulm.v1.LocalService.Hold:input_type -> gulm.v1.HoldRequest
-	4,  // 2: gulm.v1.LocalService.Enclosing:input_type -> gulm.v1.EnclosingRequest
-	6,  // 3: gulm.v1.LocalService.PrepareJob:input_type -> gulm.v1.PrepareJobRequest
-	8,  // 4: gulm.v1.LocalService.ReleaseJob:input_type -> gulm.v1.ReleaseJobRequest
-	10, // 5: gulm.v1.LocalService.AddJob:input_type -> gulm.v1.AddJobRequest
-	12, // 6: gulm.v1.LocalService.JobStarted:input_type -> gulm.v1.JobStartedRequest
-	14, // 7: gulm.v1.LocalService.DoomJob:input_type -> gulm.v1.DoomJobRequest
-	16, // 8: gulm.v1.LocalService.KillJob:input_type -> gulm.v1.KillJobRequest
-	18, // 9: gulm.v1.LocalService.DropJob:input_type -> gulm.v1.DropJobRequest
-	0,  // 10: gulm.v1.LocalService.Servers:input_type -> gulm.v1.ServersRequest
-	3,  // 11: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
-	5,  // 12: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
-	7,  // 13: gulm.v1.LocalService.PrepareJob:output_type -> gulm.v1.PrepareJobReply
-	9,  // 14: gulm.v1.LocalService.ReleaseJob:output_type -> gulm.v1.ReleaseJobReply
-	11, // 15: gulm.v1.LocalService.AddJob:output_type -> gulm.v1.AddJobReply
-	13, // 16: gulm.v1.LocalService.JobStarted:output_type -> gulm.v1.JobStartedReply
-	15, // 17: gulm.v1.LocalService.DoomJob:output_type -> gulm.v1.DoomJobReply
-	17, // 18: gulm.v1.LocalService.KillJob:output_type -> gulm.v1.KillJobReply
-	19, // 19: gulm.v1.LocalService.DropJob:output_type -> gulm.v1.DropJobReply
-	1,  // 20: gulm.v1.LocalService.Servers:output_type -> gulm.v1.ServersReply
-	11, // [11:21] is the sub-list for method output_type
-	1,  // [1:11] is the sub-list for method input_type
-	1,  // [1:1] is the sub-list for extension type_name
-	1,  // [1:1] is the sub-list for extension extendee
-	0,  // [0:1] is the sub-list for field type_name
+	22, // 0: gulm.v1.NoteRunRequest.run:type_name -> gulm.v1.Run
+	12, // 1: gulm.v1.KillJobRequest.unreported:type_name -> gulm.v1.AddJobRequest
+	2,  // 2: gulm.v1.LocalService.Hold:input_type -> gulm.v1.HoldRequest
+	4,  // 3: gulm.v1.LocalService.Enclosing:input_type -> gulm.v1.EnclosingRequest
+	10, // 4: gulm.v1.LocalService.NoteRun:input_type -> gulm.v1.NoteRunRequest
+	6,  // 5: gulm.v1.LocalService.PrepareJob:input_type -> gulm.v1.PrepareJobRequest
+	8,  // 6: gulm.v1.LocalService.ReleaseJob:input_type -> gulm.v1.ReleaseJobRequest
+	12, // 7: gulm.v1.LocalService.AddJob:input_type -> gulm.v1.AddJobRequest
+	14, // 8: gulm.v1.LocalService.JobStarted:input_type -> gulm.v1.JobStartedRequest
+	16, // 9: gulm.v1.LocalService.DoomJob:input_type -> gulm.v1.DoomJobRequest
+	18, // 10: gulm.v1.LocalService.KillJob:input_type -> gulm.v1.KillJobRequest
+	20, // 11: gulm.v1.LocalService.DropJob:input_type -> gulm.v1.DropJobRequest
+	0,  // 12: gulm.v1.LocalService.Servers:input_type -> gulm.v1.ServersRequest
+	3,  // 13: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
+	5,  // 14: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
+	11, // 15: gulm.v1.LocalService.NoteRun:output_type -> gulm.v1.NoteRunReply
+	7,  // 16: gulm.v1.LocalService.PrepareJob:output_type -> gulm.v1.PrepareJobReply
+	9,  // 17: gulm.v1.LocalService.ReleaseJob:output_type -> gulm.v1.ReleaseJobReply
+	13, // 18: gulm.v1.LocalService.AddJob:output_type -> gulm.v1.AddJobReply
+	15, // 19: gulm.v1.LocalService.JobStarted:output_type -> gulm.v1.JobStartedReply
+	17, // 20: gulm.v1.LocalService.DoomJob:output_type -> gulm.v1.DoomJobReply
+	19, // 21: gulm.v1.LocalService.KillJob:output_type -> gulm.v1.KillJobReply
+	21, // 22: gulm.v1.LocalService.DropJob:output_type -> gulm.v1.DropJobReply
+	1,  // 23: gulm.v1.LocalService.Servers:output_type -> gulm.v1.ServersReply
+	13, // [13:24] is the sub-list for method output_type
+	2,  // [2:13] is the sub-list for method input_type
+	2,  // [2:2] is the sub-list for extension type_name
+	2,  // [2:2] is the sub-list for extension extendee
+	0,  // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_local_proto_init() }
@@ -1202,13 +1307,14 @@ func file_gulm_v1_local_proto_init() {
 	if File_gulm_v1_local_proto != nil {
 		return
 	}
+	file_gulm_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_local_proto_rawDesc), len(file_gulm_v1_local_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

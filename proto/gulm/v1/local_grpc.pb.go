@@ -10,7 +10,6 @@ package gulmv1
 
 import (
 	context "context"
-
 	grpc "google.golang.org/grpc"
 	codes "google.golang.org/grpc/codes"
 	status "google.golang.org/grpc/status"
@@ -24,6 +23,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	LocalService_Hold_FullMethodName       = "/gulm.v1.LocalService/Hold"
 	LocalService_Enclosing_FullMethodName  = "/gulm.v1.LocalService/Enclosing"
+	LocalService_NoteRun_FullMethodName    = "/gulm.v1.LocalService/NoteRun"
 	LocalService_PrepareJob_FullMethodName = "/gulm.v1.LocalService/PrepareJob"
 	LocalService_ReleaseJob_FullMethodName = "/gulm.v1.LocalService/ReleaseJob"
 	LocalService_AddJob_FullMethodName     = "/gulm.v1.LocalService/AddJob"
@@ -47,6 +47,8 @@ type LocalServiceClient interface {
 	// Enclosing lists the sessions of other applications that cannot end before the caller has exited, because the caller
 	// is a process of their job.
 	Enclosing(ctx context.Context, in *EnclosingRequest, opts ...grpc.CallOption) (*EnclosingReply, error)
+	// NoteRun tells of the grant of a run, which AddJob does too.
+	NoteRun(ctx context.Context, in *NoteRunRequest, opts ...grpc.CallOption) (*NoteRunReply, error)
 	// PrepareJob moves the caller, or its parent, into the cgroup that AddJob would make, so that AddJob need not wait for the kernel. It
 	// adds no job, and only speed depends on it. The cgroup is removed with the session at the latest.
 	PrepareJob(ctx context.Context, in *PrepareJobRequest, opts ...grpc.CallOption) (*PrepareJobReply, error)
@@ -92,6 +94,16 @@ func (c *localServiceClient) Enclosing(ctx context.Context, in *EnclosingRequest
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EnclosingReply)
 	err := c.cc.Invoke(ctx, LocalService_Enclosing_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *localServiceClient) NoteRun(ctx context.Context, in *NoteRunRequest, opts ...grpc.CallOption) (*NoteRunReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NoteRunReply)
+	err := c.cc.Invoke(ctx, LocalService_NoteRun_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -191,6 +203,8 @@ type LocalServiceServer interface {
 	// Enclosing lists the sessions of other applications that cannot end before the caller has exited, because the caller
 	// is a process of their job.
 	Enclosing(context.Context, *EnclosingRequest) (*EnclosingReply, error)
+	// NoteRun tells of the grant of a run, which AddJob does too.
+	NoteRun(context.Context, *NoteRunRequest) (*NoteRunReply, error)
 	// PrepareJob moves the caller, or its parent, into the cgroup that AddJob would make, so that AddJob need not wait for the kernel. It
 	// adds no job, and only speed depends on it. The cgroup is removed with the session at the latest.
 	PrepareJob(context.Context, *PrepareJobRequest) (*PrepareJobReply, error)
@@ -225,39 +239,33 @@ type UnimplementedLocalServiceServer struct{}
 func (UnimplementedLocalServiceServer) Hold(context.Context, *HoldRequest) (*HoldReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Hold not implemented")
 }
-
 func (UnimplementedLocalServiceServer) Enclosing(context.Context, *EnclosingRequest) (*EnclosingReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Enclosing not implemented")
 }
-
+func (UnimplementedLocalServiceServer) NoteRun(context.Context, *NoteRunRequest) (*NoteRunReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method NoteRun not implemented")
+}
 func (UnimplementedLocalServiceServer) PrepareJob(context.Context, *PrepareJobRequest) (*PrepareJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method PrepareJob not implemented")
 }
-
 func (UnimplementedLocalServiceServer) ReleaseJob(context.Context, *ReleaseJobRequest) (*ReleaseJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReleaseJob not implemented")
 }
-
 func (UnimplementedLocalServiceServer) AddJob(context.Context, *AddJobRequest) (*AddJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method AddJob not implemented")
 }
-
 func (UnimplementedLocalServiceServer) JobStarted(context.Context, *JobStartedRequest) (*JobStartedReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method JobStarted not implemented")
 }
-
 func (UnimplementedLocalServiceServer) DoomJob(context.Context, *DoomJobRequest) (*DoomJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method DoomJob not implemented")
 }
-
 func (UnimplementedLocalServiceServer) KillJob(context.Context, *KillJobRequest) (*KillJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method KillJob not implemented")
 }
-
 func (UnimplementedLocalServiceServer) DropJob(context.Context, *DropJobRequest) (*DropJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method DropJob not implemented")
 }
-
 func (UnimplementedLocalServiceServer) Servers(context.Context, *ServersRequest) (*ServersReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Servers not implemented")
 }
@@ -314,6 +322,24 @@ func _LocalService_Enclosing_Handler(srv interface{}, ctx context.Context, dec f
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(LocalServiceServer).Enclosing(ctx, req.(*EnclosingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LocalService_NoteRun_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(NoteRunRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).NoteRun(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_NoteRun_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).NoteRun(ctx, req.(*NoteRunRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -476,6 +502,10 @@ var LocalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Enclosing",
 			Handler:    _LocalService_Enclosing_Handler,
+		},
+		{
+			MethodName: "NoteRun",
+			Handler:    _LocalService_NoteRun_Handler,
 		},
 		{
 			MethodName: "PrepareJob",

@@ -575,8 +575,12 @@ type SessionRequest struct {
 	OldGfs2 bool `protobuf:"varint,200,opt,name=old_gfs2,json=oldGfs2,proto3" json:"old_gfs2,omitempty"`
 	// With each heartbeat of a process that tests new connections to the lock servers.
 	ConnectionTest *ConnectionTest `protobuf:"bytes,270,opt,name=connection_test,json=connectionTest,proto3" json:"connection_test,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// With a heartbeat of a node daemon: it obeys SessionReply.end_jobs.
+	EndsJobs bool `protobuf:"varint,280,opt,name=ends_jobs,json=endsJobs,proto3" json:"ends_jobs,omitempty"`
+	// With `ends_jobs`: the programs for which it has recorded such an order, up to 1024.
+	Ending        []uint64 `protobuf:"varint,281,rep,packed,name=ending,proto3" json:"ending,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionRequest) Reset() {
@@ -721,6 +725,20 @@ func (x *SessionRequest) GetConnectionTest() *ConnectionTest {
 	return nil
 }
 
+func (x *SessionRequest) GetEndsJobs() bool {
+	if x != nil {
+		return x.EndsJobs
+	}
+	return false
+}
+
+func (x *SessionRequest) GetEnding() []uint64 {
+	if x != nil {
+		return x.Ending
+	}
+	return nil
+}
+
 // ConnectionTest says whether a process could open the connections that a failover needs.
 type ConnectionTest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -767,6 +785,68 @@ func (x *ConnectionTest) GetFailed() []*FailedConnection {
 	return nil
 }
 
+// EndOrder tells a node daemon to end the job of one of its programs. Repeating it has no effect.
+type EndOrder struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	// Of the grant that is meant. The session may have released it and begun another run.
+	Token         uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	Operator      string `protobuf:"bytes,3,opt,name=operator,proto3" json:"operator,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EndOrder) Reset() {
+	*x = EndOrder{}
+	mi := &file_gulm_v1_lock_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EndOrder) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EndOrder) ProtoMessage() {}
+
+func (x *EndOrder) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_lock_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EndOrder.ProtoReflect.Descriptor instead.
+func (*EndOrder) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *EndOrder) GetSession() uint64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *EndOrder) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *EndOrder) GetOperator() string {
+	if x != nil {
+		return x.Operator
+	}
+	return ""
+}
+
 // SilentPeer is a member of a kernel lockspace that has answered a node daemon while both were members, and does
 // not any more.
 type SilentPeer struct {
@@ -789,7 +869,7 @@ type SilentPeer struct {
 
 func (x *SilentPeer) Reset() {
 	*x = SilentPeer{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[2]
+	mi := &file_gulm_v1_lock_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -801,7 +881,7 @@ func (x *SilentPeer) String() string {
 func (*SilentPeer) ProtoMessage() {}
 
 func (x *SilentPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[2]
+	mi := &file_gulm_v1_lock_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -814,7 +894,7 @@ func (x *SilentPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilentPeer.ProtoReflect.Descriptor instead.
 func (*SilentPeer) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{2}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SilentPeer) GetNumber() uint32 {
@@ -877,7 +957,7 @@ type KernelLocksQuery struct {
 
 func (x *KernelLocksQuery) Reset() {
 	*x = KernelLocksQuery{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[3]
+	mi := &file_gulm_v1_lock_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -889,7 +969,7 @@ func (x *KernelLocksQuery) String() string {
 func (*KernelLocksQuery) ProtoMessage() {}
 
 func (x *KernelLocksQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[3]
+	mi := &file_gulm_v1_lock_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -902,7 +982,7 @@ func (x *KernelLocksQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelLocksQuery.ProtoReflect.Descriptor instead.
 func (*KernelLocksQuery) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{3}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *KernelLocksQuery) GetId() uint64 {
@@ -960,7 +1040,7 @@ type KernelLocks struct {
 
 func (x *KernelLocks) Reset() {
 	*x = KernelLocks{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[4]
+	mi := &file_gulm_v1_lock_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -972,7 +1052,7 @@ func (x *KernelLocks) String() string {
 func (*KernelLocks) ProtoMessage() {}
 
 func (x *KernelLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[4]
+	mi := &file_gulm_v1_lock_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -985,7 +1065,7 @@ func (x *KernelLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelLocks.ProtoReflect.Descriptor instead.
 func (*KernelLocks) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{4}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *KernelLocks) GetId() uint64 {
@@ -1040,7 +1120,7 @@ type Programs struct {
 
 func (x *Programs) Reset() {
 	*x = Programs{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[5]
+	mi := &file_gulm_v1_lock_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1052,7 +1132,7 @@ func (x *Programs) String() string {
 func (*Programs) ProtoMessage() {}
 
 func (x *Programs) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[5]
+	mi := &file_gulm_v1_lock_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1065,7 +1145,7 @@ func (x *Programs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Programs.ProtoReflect.Descriptor instead.
 func (*Programs) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{5}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Programs) GetSessions() []uint64 {
@@ -1101,7 +1181,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[6]
+	mi := &file_gulm_v1_lock_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1193,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[6]
+	mi := &file_gulm_v1_lock_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1206,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{6}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Attach) GetSession() uint64 {
@@ -1208,7 +1288,7 @@ type HeldLock struct {
 
 func (x *HeldLock) Reset() {
 	*x = HeldLock{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[7]
+	mi := &file_gulm_v1_lock_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1220,7 +1300,7 @@ func (x *HeldLock) String() string {
 func (*HeldLock) ProtoMessage() {}
 
 func (x *HeldLock) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[7]
+	mi := &file_gulm_v1_lock_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1233,7 +1313,7 @@ func (x *HeldLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldLock.ProtoReflect.Descriptor instead.
 func (*HeldLock) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{7}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HeldLock) GetLock() uint64 {
@@ -1336,7 +1416,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[8]
+	mi := &file_gulm_v1_lock_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1348,7 +1428,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[8]
+	mi := &file_gulm_v1_lock_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1361,7 +1441,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Request) GetSeq() uint64 {
@@ -1559,7 +1639,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[9]
+	mi := &file_gulm_v1_lock_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1571,7 +1651,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[9]
+	mi := &file_gulm_v1_lock_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1584,7 +1664,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Reply) GetSeq() uint64 {
@@ -1682,7 +1762,7 @@ type RangePosition struct {
 
 func (x *RangePosition) Reset() {
 	*x = RangePosition{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[10]
+	mi := &file_gulm_v1_lock_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1694,7 +1774,7 @@ func (x *RangePosition) String() string {
 func (*RangePosition) ProtoMessage() {}
 
 func (x *RangePosition) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[10]
+	mi := &file_gulm_v1_lock_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1707,7 +1787,7 @@ func (x *RangePosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangePosition.ProtoReflect.Descriptor instead.
 func (*RangePosition) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RangePosition) GetStart() uint64 {
@@ -1745,7 +1825,7 @@ type Holder struct {
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[11]
+	mi := &file_gulm_v1_lock_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1757,7 +1837,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[11]
+	mi := &file_gulm_v1_lock_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1770,7 +1850,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Holder) GetNode() string {
@@ -1834,7 +1914,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[12]
+	mi := &file_gulm_v1_lock_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1846,7 +1926,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[12]
+	mi := &file_gulm_v1_lock_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1859,7 +1939,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Event) GetLock() uint64 {
@@ -1958,13 +2038,15 @@ type SessionReply struct {
 	// With `beat`: an operator has paused fencing, so the session should withdraw its watchdog; see WATCHDOG_USE_PAUSING.
 	// A `beat` without this asks it to renew the watchdog.
 	WatchdogsPaused bool `protobuf:"varint,180,opt,name=watchdogs_paused,json=watchdogsPaused,proto3" json:"watchdogs_paused,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// For a node daemon. They are not repeated after a resume: the operator's command repeats them until it sees SessionRequest.ending.
+	EndJobs       []*EndOrder `protobuf:"bytes,270,rep,name=end_jobs,json=endJobs,proto3" json:"end_jobs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionReply) Reset() {
 	*x = SessionReply{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[13]
+	mi := &file_gulm_v1_lock_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1976,7 +2058,7 @@ func (x *SessionReply) String() string {
 func (*SessionReply) ProtoMessage() {}
 
 func (x *SessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[13]
+	mi := &file_gulm_v1_lock_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1989,7 +2071,7 @@ func (x *SessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionReply.ProtoReflect.Descriptor instead.
 func (*SessionReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SessionReply) GetReplies() []*Reply {
@@ -2111,6 +2193,13 @@ func (x *SessionReply) GetWatchdogsPaused() bool {
 	return false
 }
 
+func (x *SessionReply) GetEndJobs() []*EndOrder {
+	if x != nil {
+		return x.EndJobs
+	}
+	return nil
+}
+
 // JournalEvent is an event of a mount; repeated after a resume.
 type JournalEvent struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -2129,7 +2218,7 @@ type JournalEvent struct {
 
 func (x *JournalEvent) Reset() {
 	*x = JournalEvent{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	mi := &file_gulm_v1_lock_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2141,7 +2230,7 @@ func (x *JournalEvent) String() string {
 func (*JournalEvent) ProtoMessage() {}
 
 func (x *JournalEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	mi := &file_gulm_v1_lock_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2154,7 +2243,7 @@ func (x *JournalEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalEvent.ProtoReflect.Descriptor instead.
 func (*JournalEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JournalEvent) GetKind() JournalEventKind {
@@ -2216,7 +2305,7 @@ type ViewEvent struct {
 
 func (x *ViewEvent) Reset() {
 	*x = ViewEvent{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[15]
+	mi := &file_gulm_v1_lock_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2228,7 +2317,7 @@ func (x *ViewEvent) String() string {
 func (*ViewEvent) ProtoMessage() {}
 
 func (x *ViewEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[15]
+	mi := &file_gulm_v1_lock_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2241,7 +2330,7 @@ func (x *ViewEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewEvent.ProtoReflect.Descriptor instead.
 func (*ViewEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ViewEvent) GetLockspace() uint32 {
@@ -2315,7 +2404,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[16]
+	mi := &file_gulm_v1_lock_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2327,7 +2416,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[16]
+	mi := &file_gulm_v1_lock_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2340,7 +2429,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Attached) GetApplied() uint64 {
@@ -2417,7 +2506,7 @@ var File_gulm_v1_lock_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\n" +
-	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xc8\x06\n" +
+	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xff\x06\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x06attach\x18\x01 \x01(\v2\x0f.gulm.v1.AttachR\x06attach\x12,\n" +
 	"\brequests\x18\x02 \x03(\v2\x10.gulm.v1.RequestR\brequests\x12\x1c\n" +
@@ -2435,13 +2524,19 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x05waits\x18\x82\x01 \x03(\v2\r.gulm.v1.WaitR\x05waits\x12+\n" +
 	"\akeepers\x18\x8c\x01 \x03(\v2\x10.gulm.v1.KeepersR\akeepers\x12\x1a\n" +
 	"\bold_gfs2\x18\xc8\x01 \x01(\bR\aoldGfs2\x12A\n" +
-	"\x0fconnection_test\x18\x8e\x02 \x01(\v2\x17.gulm.v1.ConnectionTestR\x0econnectionTest\x1a=\n" +
+	"\x0fconnection_test\x18\x8e\x02 \x01(\v2\x17.gulm.v1.ConnectionTestR\x0econnectionTest\x12\x1c\n" +
+	"\tends_jobs\x18\x98\x02 \x01(\bR\bendsJobs\x12\x17\n" +
+	"\x06ending\x18\x99\x02 \x03(\x04R\x06ending\x1a=\n" +
 	"\x0fKernelUsesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
 	"\r_unused_locksJ\x04\bB\x10CJ\x04\bP\x10QR\bholdingsR\x05vouch\"C\n" +
 	"\x0eConnectionTest\x121\n" +
-	"\x06failed\x18\x01 \x03(\v2\x19.gulm.v1.FailedConnectionR\x06failed\"\xbe\x01\n" +
+	"\x06failed\x18\x01 \x03(\v2\x19.gulm.v1.FailedConnectionR\x06failed\"V\n" +
+	"\bEndOrder\x12\x18\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1a\n" +
+	"\boperator\x18\x03 \x01(\tR\boperator\"\xbe\x01\n" +
 	"\n" +
 	"SilentPeer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12 \n" +
@@ -2551,7 +2646,7 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x06status\x18\x05 \x01(\rR\x06status\x12\x14\n" +
 	"\x05value\x18\x06 \x01(\fR\x05value\x12\x16\n" +
 	"\x06reason\x18\a \x01(\tR\x06reason\x12\x16\n" +
-	"\x06detail\x18\x13 \x01(\tR\x06detail\"\xa2\x05\n" +
+	"\x06detail\x18\x13 \x01(\tR\x06detail\"\xd1\x05\n" +
 	"\fSessionReply\x12(\n" +
 	"\areplies\x18\x01 \x03(\v2\x0e.gulm.v1.ReplyR\areplies\x12&\n" +
 	"\x06events\x18\x02 \x03(\v2\x0e.gulm.v1.EventR\x06events\x12\x14\n" +
@@ -2572,7 +2667,8 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\vbeat_wanted\x18< \x01(\bR\n" +
 	"beatWanted\x12\"\n" +
 	"\fnewest_index\x18\x96\x01 \x01(\x04R\vnewestIndex\x12*\n" +
-	"\x10watchdogs_paused\x18\xb4\x01 \x01(\bR\x0fwatchdogsPaused\"\xb9\x01\n" +
+	"\x10watchdogs_paused\x18\xb4\x01 \x01(\bR\x0fwatchdogsPaused\x12-\n" +
+	"\bend_jobs\x18\x8e\x02 \x03(\v2\x11.gulm.v1.EndOrderR\aendJobs\"\xb9\x01\n" +
 	"\fJournalEvent\x12-\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x19.gulm.v1.JournalEventKindR\x04kind\x12\x1c\n" +
 	"\tlockspace\x18\x02 \x01(\rR\tlockspace\x12\x10\n" +
@@ -2678,7 +2774,7 @@ func file_gulm_v1_lock_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_gulm_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_gulm_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_gulm_v1_lock_proto_goTypes = []any{
 	(KernelDLM)(0),           // 0: gulm.v1.KernelDLM
 	(Op)(0),                  // 1: gulm.v1.Op
@@ -2689,89 +2785,91 @@ var file_gulm_v1_lock_proto_goTypes = []any{
 	(JournalEventKind)(0),    // 6: gulm.v1.JournalEventKind
 	(*SessionRequest)(nil),   // 7: gulm.v1.SessionRequest
 	(*ConnectionTest)(nil),   // 8: gulm.v1.ConnectionTest
-	(*SilentPeer)(nil),       // 9: gulm.v1.SilentPeer
-	(*KernelLocksQuery)(nil), // 10: gulm.v1.KernelLocksQuery
-	(*KernelLocks)(nil),      // 11: gulm.v1.KernelLocks
-	(*Programs)(nil),         // 12: gulm.v1.Programs
-	(*Attach)(nil),           // 13: gulm.v1.Attach
-	(*HeldLock)(nil),         // 14: gulm.v1.HeldLock
-	(*Request)(nil),          // 15: gulm.v1.Request
-	(*Reply)(nil),            // 16: gulm.v1.Reply
-	(*RangePosition)(nil),    // 17: gulm.v1.RangePosition
-	(*Holder)(nil),           // 18: gulm.v1.Holder
-	(*Event)(nil),            // 19: gulm.v1.Event
-	(*SessionReply)(nil),     // 20: gulm.v1.SessionReply
-	(*JournalEvent)(nil),     // 21: gulm.v1.JournalEvent
-	(*ViewEvent)(nil),        // 22: gulm.v1.ViewEvent
-	(*Attached)(nil),         // 23: gulm.v1.Attached
-	nil,                      // 24: gulm.v1.SessionRequest.KernelUsesEntry
-	nil,                      // 25: gulm.v1.KernelLocksQuery.NodesEntry
-	(*ProbeTrouble)(nil),     // 26: gulm.v1.ProbeTrouble
-	(*MachineSeen)(nil),      // 27: gulm.v1.MachineSeen
-	(*Wait)(nil),             // 28: gulm.v1.Wait
-	(*Keepers)(nil),          // 29: gulm.v1.Keepers
-	(*FailedConnection)(nil), // 30: gulm.v1.FailedConnection
-	(*LocksRequest)(nil),     // 31: gulm.v1.LocksRequest
-	(*Resource)(nil),         // 32: gulm.v1.Resource
-	(*RangeFile)(nil),        // 33: gulm.v1.RangeFile
-	(Mode)(0),                // 34: gulm.v1.Mode
-	(Policy)(0),              // 35: gulm.v1.Policy
-	(ViewPhase)(0),           // 36: gulm.v1.ViewPhase
-	(*RangeConflict)(nil),    // 37: gulm.v1.RangeConflict
-	(*ServerAddress)(nil),    // 38: gulm.v1.ServerAddress
-	(*ViewMember)(nil),       // 39: gulm.v1.ViewMember
+	(*EndOrder)(nil),         // 9: gulm.v1.EndOrder
+	(*SilentPeer)(nil),       // 10: gulm.v1.SilentPeer
+	(*KernelLocksQuery)(nil), // 11: gulm.v1.KernelLocksQuery
+	(*KernelLocks)(nil),      // 12: gulm.v1.KernelLocks
+	(*Programs)(nil),         // 13: gulm.v1.Programs
+	(*Attach)(nil),           // 14: gulm.v1.Attach
+	(*HeldLock)(nil),         // 15: gulm.v1.HeldLock
+	(*Request)(nil),          // 16: gulm.v1.Request
+	(*Reply)(nil),            // 17: gulm.v1.Reply
+	(*RangePosition)(nil),    // 18: gulm.v1.RangePosition
+	(*Holder)(nil),           // 19: gulm.v1.Holder
+	(*Event)(nil),            // 20: gulm.v1.Event
+	(*SessionReply)(nil),     // 21: gulm.v1.SessionReply
+	(*JournalEvent)(nil),     // 22: gulm.v1.JournalEvent
+	(*ViewEvent)(nil),        // 23: gulm.v1.ViewEvent
+	(*Attached)(nil),         // 24: gulm.v1.Attached
+	nil,                      // 25: gulm.v1.SessionRequest.KernelUsesEntry
+	nil,                      // 26: gulm.v1.KernelLocksQuery.NodesEntry
+	(*ProbeTrouble)(nil),     // 27: gulm.v1.ProbeTrouble
+	(*MachineSeen)(nil),      // 28: gulm.v1.MachineSeen
+	(*Wait)(nil),             // 29: gulm.v1.Wait
+	(*Keepers)(nil),          // 30: gulm.v1.Keepers
+	(*FailedConnection)(nil), // 31: gulm.v1.FailedConnection
+	(*LocksRequest)(nil),     // 32: gulm.v1.LocksRequest
+	(*Resource)(nil),         // 33: gulm.v1.Resource
+	(*RangeFile)(nil),        // 34: gulm.v1.RangeFile
+	(Mode)(0),                // 35: gulm.v1.Mode
+	(Policy)(0),              // 36: gulm.v1.Policy
+	(ViewPhase)(0),           // 37: gulm.v1.ViewPhase
+	(*RangeConflict)(nil),    // 38: gulm.v1.RangeConflict
+	(*ServerAddress)(nil),    // 39: gulm.v1.ServerAddress
+	(*ViewMember)(nil),       // 40: gulm.v1.ViewMember
 }
 var file_gulm_v1_lock_proto_depIdxs = []int32{
-	13, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
-	15, // 1: gulm.v1.SessionRequest.requests:type_name -> gulm.v1.Request
-	26, // 2: gulm.v1.SessionRequest.troubles:type_name -> gulm.v1.ProbeTrouble
-	12, // 3: gulm.v1.SessionRequest.programs:type_name -> gulm.v1.Programs
-	27, // 4: gulm.v1.SessionRequest.machine:type_name -> gulm.v1.MachineSeen
-	9,  // 5: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
-	11, // 6: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
-	24, // 7: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
-	28, // 8: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
-	29, // 9: gulm.v1.SessionRequest.keepers:type_name -> gulm.v1.Keepers
+	14, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
+	16, // 1: gulm.v1.SessionRequest.requests:type_name -> gulm.v1.Request
+	27, // 2: gulm.v1.SessionRequest.troubles:type_name -> gulm.v1.ProbeTrouble
+	13, // 3: gulm.v1.SessionRequest.programs:type_name -> gulm.v1.Programs
+	28, // 4: gulm.v1.SessionRequest.machine:type_name -> gulm.v1.MachineSeen
+	10, // 5: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
+	12, // 6: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
+	25, // 7: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
+	29, // 8: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
+	30, // 9: gulm.v1.SessionRequest.keepers:type_name -> gulm.v1.Keepers
 	8,  // 10: gulm.v1.SessionRequest.connection_test:type_name -> gulm.v1.ConnectionTest
-	30, // 11: gulm.v1.ConnectionTest.failed:type_name -> gulm.v1.FailedConnection
-	31, // 12: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
-	25, // 13: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
-	32, // 14: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
-	33, // 15: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
-	34, // 16: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
+	31, // 11: gulm.v1.ConnectionTest.failed:type_name -> gulm.v1.FailedConnection
+	32, // 12: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
+	26, // 13: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
+	33, // 14: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
+	34, // 15: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
+	35, // 16: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
 	1,  // 17: gulm.v1.Request.op:type_name -> gulm.v1.Op
-	34, // 18: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
-	35, // 19: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
-	17, // 20: gulm.v1.Request.range_after:type_name -> gulm.v1.RangePosition
-	36, // 21: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
+	35, // 18: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
+	36, // 19: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
+	18, // 20: gulm.v1.Request.range_after:type_name -> gulm.v1.RangePosition
+	37, // 21: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
 	4,  // 22: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
-	34, // 23: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
-	37, // 24: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
-	18, // 25: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
-	17, // 26: gulm.v1.Reply.range_next:type_name -> gulm.v1.RangePosition
-	34, // 27: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
+	35, // 23: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
+	38, // 24: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
+	19, // 25: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
+	18, // 26: gulm.v1.Reply.range_next:type_name -> gulm.v1.RangePosition
+	35, // 27: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
 	5,  // 28: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
-	34, // 29: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
-	16, // 30: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
-	19, // 31: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
-	23, // 32: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
-	21, // 33: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
-	22, // 34: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
-	38, // 35: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
+	35, // 29: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
+	17, // 30: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
+	20, // 31: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
+	24, // 32: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
+	22, // 33: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
+	23, // 34: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
+	39, // 35: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
 	0,  // 36: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
-	10, // 37: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
-	14, // 38: gulm.v1.SessionReply.settled:type_name -> gulm.v1.HeldLock
-	6,  // 39: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
-	36, // 40: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
-	39, // 41: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
-	39, // 42: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
-	7,  // 43: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
-	20, // 44: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
-	44, // [44:45] is the sub-list for method output_type
-	43, // [43:44] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	11, // 37: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
+	15, // 38: gulm.v1.SessionReply.settled:type_name -> gulm.v1.HeldLock
+	9,  // 39: gulm.v1.SessionReply.end_jobs:type_name -> gulm.v1.EndOrder
+	6,  // 40: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
+	37, // 41: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
+	40, // 42: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
+	40, // 43: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
+	7,  // 44: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
+	21, // 45: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
+	45, // [45:46] is the sub-list for method output_type
+	44, // [44:45] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_lock_proto_init() }
@@ -2781,14 +2879,14 @@ func file_gulm_v1_lock_proto_init() {
 	}
 	file_gulm_v1_types_proto_init()
 	file_gulm_v1_lock_proto_msgTypes[0].OneofWrappers = []any{}
-	file_gulm_v1_lock_proto_msgTypes[8].OneofWrappers = []any{}
+	file_gulm_v1_lock_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_lock_proto_rawDesc), len(file_gulm_v1_lock_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

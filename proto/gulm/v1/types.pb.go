@@ -798,6 +798,66 @@ func (Queue) EnumDescriptor() ([]byte, []int) {
 	return file_gulm_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
+// RunResult says how a run has ended.
+type RunResult int32
+
+const (
+	// It has not.
+	RunResult_RUN_RESULT_UNSPECIFIED RunResult = 0
+	// It has released the lock without an error.
+	RunResult_RUN_RESULT_RELEASED RunResult = 1
+	RunResult_RUN_RESULT_FAILED   RunResult = 2
+	// It has not got the lock.
+	RunResult_RUN_RESULT_SKIPPED RunResult = 3
+	// It asks again in another session, so this one gets no line.
+	RunResult_RUN_RESULT_REPEATED RunResult = 4
+)
+
+// Enum value maps for RunResult.
+var (
+	RunResult_name = map[int32]string{
+		0: "RUN_RESULT_UNSPECIFIED",
+		1: "RUN_RESULT_RELEASED",
+		2: "RUN_RESULT_FAILED",
+		3: "RUN_RESULT_SKIPPED",
+		4: "RUN_RESULT_REPEATED",
+	}
+	RunResult_value = map[string]int32{
+		"RUN_RESULT_UNSPECIFIED": 0,
+		"RUN_RESULT_RELEASED":    1,
+		"RUN_RESULT_FAILED":      2,
+		"RUN_RESULT_SKIPPED":     3,
+		"RUN_RESULT_REPEATED":    4,
+	}
+)
+
+func (x RunResult) Enum() *RunResult {
+	p := new(RunResult)
+	*p = x
+	return p
+}
+
+func (x RunResult) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (RunResult) Descriptor() protoreflect.EnumDescriptor {
+	return file_gulm_v1_types_proto_enumTypes[12].Descriptor()
+}
+
+func (RunResult) Type() protoreflect.EnumType {
+	return &file_gulm_v1_types_proto_enumTypes[12]
+}
+
+func (x RunResult) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use RunResult.Descriptor instead.
+func (RunResult) EnumDescriptor() ([]byte, []int) {
+	return file_gulm_v1_types_proto_rawDescGZIP(), []int{12}
+}
+
 // ProbeTrouble is a failing probe of a node: a test whether the node can work. The node
 // stops its heartbeats when a probe fails for too long.
 type ProbeTrouble struct {
@@ -1955,8 +2015,11 @@ type Wait struct {
 	// For the kind server_change: what the master is doing, and with which lock server. The steps are "add", "replace_disk",
 	// "catch_up", "remove" and "move". A server with an empty data directory has the step "answer" for each server that it
 	// waits for.
-	Step          string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
-	StepServer    string `protobuf:"bytes,8,opt,name=step_server,json=stepServer,proto3" json:"step_server,omitempty"`
+	Step       string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
+	StepServer string `protobuf:"bytes,8,opt,name=step_server,json=stepServer,proto3" json:"step_server,omitempty"`
+	// For the kind holder_stopped, if the holder is a job: its lock in `lockspace`, without the slot, and its token.
+	Job           string `protobuf:"bytes,20,opt,name=job,proto3" json:"job,omitempty"`
+	Token         uint64 `protobuf:"varint,21,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2047,6 +2110,109 @@ func (x *Wait) GetStepServer() string {
 	return ""
 }
 
+func (x *Wait) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *Wait) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+// Run is one attempt of a job to work under a lock. Its node daemon logs a line for it.
+type Run struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Lockspace []byte                 `protobuf:"bytes,1,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
+	// With a token it may be the lock of a slot.
+	Lock []byte `protobuf:"bytes,2,opt,name=lock,proto3" json:"lock,omitempty"`
+	// 0 until the lock is granted.
+	Token  uint64    `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	Result RunResult `protobuf:"varint,4,opt,name=result,proto3,enum=gulm.v1.RunResult" json:"result,omitempty"`
+	// Explains a result, in one line.
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// With RUN_RESULT_SKIPPED: for how long it has waited.
+	WaitedMs      int64 `protobuf:"varint,6,opt,name=waited_ms,json=waitedMs,proto3" json:"waited_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Run) Reset() {
+	*x = Run{}
+	mi := &file_gulm_v1_types_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Run) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Run) ProtoMessage() {}
+
+func (x *Run) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_types_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Run.ProtoReflect.Descriptor instead.
+func (*Run) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_types_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *Run) GetLockspace() []byte {
+	if x != nil {
+		return x.Lockspace
+	}
+	return nil
+}
+
+func (x *Run) GetLock() []byte {
+	if x != nil {
+		return x.Lock
+	}
+	return nil
+}
+
+func (x *Run) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *Run) GetResult() RunResult {
+	if x != nil {
+		return x.Result
+	}
+	return RunResult_RUN_RESULT_UNSPECIFIED
+}
+
+func (x *Run) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Run) GetWaitedMs() int64 {
+	if x != nil {
+		return x.WaitedMs
+	}
+	return 0
+}
+
 // Keepers are the living processes that keep the locks of a program that has finished.
 type Keepers struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2063,7 +2229,7 @@ type Keepers struct {
 
 func (x *Keepers) Reset() {
 	*x = Keepers{}
-	mi := &file_gulm_v1_types_proto_msgTypes[12]
+	mi := &file_gulm_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2075,7 +2241,7 @@ func (x *Keepers) String() string {
 func (*Keepers) ProtoMessage() {}
 
 func (x *Keepers) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_types_proto_msgTypes[12]
+	mi := &file_gulm_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2088,7 +2254,7 @@ func (x *Keepers) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keepers.ProtoReflect.Descriptor instead.
 func (*Keepers) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Keepers) GetSession() uint64 {
@@ -2130,7 +2296,7 @@ type Keeper struct {
 
 func (x *Keeper) Reset() {
 	*x = Keeper{}
-	mi := &file_gulm_v1_types_proto_msgTypes[13]
+	mi := &file_gulm_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2142,7 +2308,7 @@ func (x *Keeper) String() string {
 func (*Keeper) ProtoMessage() {}
 
 func (x *Keeper) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_types_proto_msgTypes[13]
+	mi := &file_gulm_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2155,7 +2321,7 @@ func (x *Keeper) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keeper.ProtoReflect.Descriptor instead.
 func (*Keeper) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Keeper) GetPid() uint32 {
@@ -2186,7 +2352,7 @@ type LogPosition struct {
 
 func (x *LogPosition) Reset() {
 	*x = LogPosition{}
-	mi := &file_gulm_v1_types_proto_msgTypes[14]
+	mi := &file_gulm_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +2364,7 @@ func (x *LogPosition) String() string {
 func (*LogPosition) ProtoMessage() {}
 
 func (x *LogPosition) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_types_proto_msgTypes[14]
+	mi := &file_gulm_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +2377,7 @@ func (x *LogPosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPosition.ProtoReflect.Descriptor instead.
 func (*LogPosition) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LogPosition) GetLog() uint64 {
@@ -2252,7 +2418,7 @@ type MachineSeen struct {
 
 func (x *MachineSeen) Reset() {
 	*x = MachineSeen{}
-	mi := &file_gulm_v1_types_proto_msgTypes[15]
+	mi := &file_gulm_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2264,7 +2430,7 @@ func (x *MachineSeen) String() string {
 func (*MachineSeen) ProtoMessage() {}
 
 func (x *MachineSeen) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_types_proto_msgTypes[15]
+	mi := &file_gulm_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2277,7 +2443,7 @@ func (x *MachineSeen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MachineSeen.ProtoReflect.Descriptor instead.
 func (*MachineSeen) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *MachineSeen) GetPositions() []*LogPosition {
@@ -2323,7 +2489,7 @@ type FailedConnection struct {
 
 func (x *FailedConnection) Reset() {
 	*x = FailedConnection{}
-	mi := &file_gulm_v1_types_proto_msgTypes[16]
+	mi := &file_gulm_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2335,7 +2501,7 @@ func (x *FailedConnection) String() string {
 func (*FailedConnection) ProtoMessage() {}
 
 func (x *FailedConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_types_proto_msgTypes[16]
+	mi := &file_gulm_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2348,7 +2514,7 @@ func (x *FailedConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailedConnection.ProtoReflect.Descriptor instead.
 func (*FailedConnection) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FailedConnection) GetServer() string {
@@ -2489,7 +2655,7 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x04mode\x18\x05 \x01(\x0e2\r.gulm.v1.ModeR\x04mode\x12\x1a\n" +
 	"\bretained\x18\x06 \x01(\bR\bretained\x12\x18\n" +
 	"\awaiting\x18\a \x01(\bR\awaiting\x12\x12\n" +
-	"\x04node\x18\b \x01(\tR\x04node\"\xc4\x01\n" +
+	"\x04node\x18\b \x01(\tR\x04node\"\xec\x01\n" +
 	"\x04Wait\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
@@ -2499,7 +2665,16 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x06age_ms\x18\x06 \x01(\x03R\x05ageMs\x12\x12\n" +
 	"\x04step\x18\a \x01(\tR\x04step\x12\x1f\n" +
 	"\vstep_server\x18\b \x01(\tR\n" +
-	"stepServer\"\x8c\x01\n" +
+	"stepServer\x12\x10\n" +
+	"\x03job\x18\x14 \x01(\tR\x03job\x12\x14\n" +
+	"\x05token\x18\x15 \x01(\x04R\x05token\"\xae\x01\n" +
+	"\x03Run\x12\x1c\n" +
+	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x12\n" +
+	"\x04lock\x18\x02 \x01(\fR\x04lock\x12\x14\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\x12*\n" +
+	"\x06result\x18\x04 \x01(\x0e2\x12.gulm.v1.RunResultR\x06result\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x1b\n" +
+	"\twaited_ms\x18\x06 \x01(\x03R\bwaitedMs\"\x8c\x01\n" +
 	"\aKeepers\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12-\n" +
 	"\tprocesses\x18\x02 \x03(\v2\x0f.gulm.v1.KeeperR\tprocesses\x12\x14\n" +
@@ -2608,7 +2783,13 @@ const file_gulm_v1_types_proto_rawDesc = "" +
 	"\x05Queue\x12\x11\n" +
 	"\rQUEUE_GRANTED\x10\x00\x12\x14\n" +
 	"\x10QUEUE_CONVERTING\x10\x01\x12\x11\n" +
-	"\rQUEUE_WAITING\x10\x02B!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
+	"\rQUEUE_WAITING\x10\x02*\x88\x01\n" +
+	"\tRunResult\x12\x1a\n" +
+	"\x16RUN_RESULT_UNSPECIFIED\x10\x00\x12\x17\n" +
+	"\x13RUN_RESULT_RELEASED\x10\x01\x12\x15\n" +
+	"\x11RUN_RESULT_FAILED\x10\x02\x12\x16\n" +
+	"\x12RUN_RESULT_SKIPPED\x10\x03\x12\x17\n" +
+	"\x13RUN_RESULT_REPEATED\x10\x04B!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
 
 var (
 	file_gulm_v1_types_proto_rawDescOnce sync.Once
@@ -2622,8 +2803,8 @@ func file_gulm_v1_types_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_types_proto_rawDescData
 }
 
-var file_gulm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 12)
-var file_gulm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_gulm_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 13)
+var file_gulm_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_gulm_v1_types_proto_goTypes = []any{
 	(Mode)(0),                // 0: gulm.v1.Mode
 	(Flag)(0),                // 1: gulm.v1.Flag
@@ -2637,46 +2818,49 @@ var file_gulm_v1_types_proto_goTypes = []any{
 	(ViewPhase)(0),           // 9: gulm.v1.ViewPhase
 	(ViewStanding)(0),        // 10: gulm.v1.ViewStanding
 	(Queue)(0),               // 11: gulm.v1.Queue
-	(*ProbeTrouble)(nil),     // 12: gulm.v1.ProbeTrouble
-	(*Error)(nil),            // 13: gulm.v1.Error
-	(*ServerAddress)(nil),    // 14: gulm.v1.ServerAddress
-	(*ViewMember)(nil),       // 15: gulm.v1.ViewMember
-	(*LocksRequest)(nil),     // 16: gulm.v1.LocksRequest
-	(*Resource)(nil),         // 17: gulm.v1.Resource
-	(*Lock)(nil),             // 18: gulm.v1.Lock
-	(*LockBlocker)(nil),      // 19: gulm.v1.LockBlocker
-	(*RangeFile)(nil),        // 20: gulm.v1.RangeFile
-	(*RangeLock)(nil),        // 21: gulm.v1.RangeLock
-	(*RangeConflict)(nil),    // 22: gulm.v1.RangeConflict
-	(*Wait)(nil),             // 23: gulm.v1.Wait
-	(*Keepers)(nil),          // 24: gulm.v1.Keepers
-	(*Keeper)(nil),           // 25: gulm.v1.Keeper
-	(*LogPosition)(nil),      // 26: gulm.v1.LogPosition
-	(*MachineSeen)(nil),      // 27: gulm.v1.MachineSeen
-	(*FailedConnection)(nil), // 28: gulm.v1.FailedConnection
-	nil,                      // 29: gulm.v1.Error.MetadataEntry
+	(RunResult)(0),           // 12: gulm.v1.RunResult
+	(*ProbeTrouble)(nil),     // 13: gulm.v1.ProbeTrouble
+	(*Error)(nil),            // 14: gulm.v1.Error
+	(*ServerAddress)(nil),    // 15: gulm.v1.ServerAddress
+	(*ViewMember)(nil),       // 16: gulm.v1.ViewMember
+	(*LocksRequest)(nil),     // 17: gulm.v1.LocksRequest
+	(*Resource)(nil),         // 18: gulm.v1.Resource
+	(*Lock)(nil),             // 19: gulm.v1.Lock
+	(*LockBlocker)(nil),      // 20: gulm.v1.LockBlocker
+	(*RangeFile)(nil),        // 21: gulm.v1.RangeFile
+	(*RangeLock)(nil),        // 22: gulm.v1.RangeLock
+	(*RangeConflict)(nil),    // 23: gulm.v1.RangeConflict
+	(*Wait)(nil),             // 24: gulm.v1.Wait
+	(*Run)(nil),              // 25: gulm.v1.Run
+	(*Keepers)(nil),          // 26: gulm.v1.Keepers
+	(*Keeper)(nil),           // 27: gulm.v1.Keeper
+	(*LogPosition)(nil),      // 28: gulm.v1.LogPosition
+	(*MachineSeen)(nil),      // 29: gulm.v1.MachineSeen
+	(*FailedConnection)(nil), // 30: gulm.v1.FailedConnection
+	nil,                      // 31: gulm.v1.Error.MetadataEntry
 }
 var file_gulm_v1_types_proto_depIdxs = []int32{
-	29, // 0: gulm.v1.Error.metadata:type_name -> gulm.v1.Error.MetadataEntry
+	31, // 0: gulm.v1.Error.metadata:type_name -> gulm.v1.Error.MetadataEntry
 	10, // 1: gulm.v1.ViewMember.standing:type_name -> gulm.v1.ViewStanding
-	18, // 2: gulm.v1.Resource.locks:type_name -> gulm.v1.Lock
+	19, // 2: gulm.v1.Resource.locks:type_name -> gulm.v1.Lock
 	8,  // 3: gulm.v1.Resource.policy:type_name -> gulm.v1.Policy
 	11, // 4: gulm.v1.Lock.queue:type_name -> gulm.v1.Queue
 	0,  // 5: gulm.v1.Lock.granted:type_name -> gulm.v1.Mode
 	0,  // 6: gulm.v1.Lock.requested:type_name -> gulm.v1.Mode
-	19, // 7: gulm.v1.Lock.blockers:type_name -> gulm.v1.LockBlocker
-	21, // 8: gulm.v1.RangeFile.ranges:type_name -> gulm.v1.RangeLock
+	20, // 7: gulm.v1.Lock.blockers:type_name -> gulm.v1.LockBlocker
+	22, // 8: gulm.v1.RangeFile.ranges:type_name -> gulm.v1.RangeLock
 	8,  // 9: gulm.v1.RangeFile.policy:type_name -> gulm.v1.Policy
 	0,  // 10: gulm.v1.RangeLock.mode:type_name -> gulm.v1.Mode
-	22, // 11: gulm.v1.RangeLock.blockers:type_name -> gulm.v1.RangeConflict
+	23, // 11: gulm.v1.RangeLock.blockers:type_name -> gulm.v1.RangeConflict
 	0,  // 12: gulm.v1.RangeConflict.mode:type_name -> gulm.v1.Mode
-	25, // 13: gulm.v1.Keepers.processes:type_name -> gulm.v1.Keeper
-	26, // 14: gulm.v1.MachineSeen.positions:type_name -> gulm.v1.LogPosition
-	15, // [15:15] is the sub-list for method output_type
-	15, // [15:15] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	12, // 13: gulm.v1.Run.result:type_name -> gulm.v1.RunResult
+	27, // 14: gulm.v1.Keepers.processes:type_name -> gulm.v1.Keeper
+	28, // 15: gulm.v1.MachineSeen.positions:type_name -> gulm.v1.LogPosition
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_types_proto_init() }
@@ -2689,8 +2873,8 @@ func file_gulm_v1_types_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_types_proto_rawDesc), len(file_gulm_v1_types_proto_rawDesc)),
-			NumEnums:      12,
-			NumMessages:   18,
+			NumEnums:      13,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -54,6 +54,8 @@ type Message struct {
 	ShedAbove uint64
 	// KernelLocks asks a node daemon for locks of its kernel; nil for none.
 	KernelLocks *gulmv1.KernelLocksQuery
+	// EndJobs are orders for a node daemon, at most one for each of its programs.
+	EndJobs []*gulmv1.EndOrder
 }
 
 // Cut is the end of a part of a Message.

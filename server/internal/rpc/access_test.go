@@ -45,6 +45,7 @@ var mayCall = map[string]string{
 	"AdminService/Shutdown":                 "admin/alice",
 	"AdminService/ForceExpire":              "admin/alice",
 	"AdminService/DropValues":               "admin/alice",
+	"AdminService/EndJob":                   "admin/alice",
 	"AdminService/EndHold":                  "admin/alice",
 	"AdminService/AcknowledgeFence":         "admin/alice",
 	"AdminService/Fences":                   "node/n1 server/lk1 admin/alice observer/bob",

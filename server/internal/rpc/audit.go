@@ -71,6 +71,9 @@ func detailsOf(req any) (d details) {
 	if r, ok := req.(*gulmv1.EndHoldRequest); ok {
 		d.reason = heldLock(r)
 	}
+	if r, ok := req.(*gulmv1.EndJobRequest); ok {
+		d.reason = fmt.Sprintf("%s, token %d", heldLock(r), r.GetToken())
+	}
 	if r, ok := req.(*gulmv1.DropValuesRequest); ok {
 		d.reason = fmt.Sprintf("lockspace %.64q", r.GetLockspace())
 	}

@@ -298,6 +298,9 @@ func (e *Edge) Nodes(_ context.Context, req *gulmv1.NodesRequest) (*gulmv1.Nodes
 	if node := req.GetFenceOf(); node != "" {
 		return &gulmv1.NodesReply{FenceStops: e.cfg.Master.FenceStops(node)}, nil
 	}
+	if len(req.GetTokensOf()) > 0 {
+		return &gulmv1.NodesReply{Tokens: e.tokensOf(req)}, nil
+	}
 	if len(req.GetLockspace()) > 0 {
 		return e.model.Members(req), nil
 	}

@@ -31,7 +31,13 @@ type hold struct {
 
 func isHold(e *retained.Entry) bool { return e != nil && e.Until == retained.Hold }
 
-func heldLock(req *gulmv1.EndHoldRequest) string {
+// lockRequest is a request that names a lock.
+type lockRequest interface {
+	GetLockspace() []byte
+	GetName() []byte
+}
+
+func heldLock(req lockRequest) string {
 	return fmt.Sprintf("lock %.255q in lockspace %.64q", req.GetName(), req.GetLockspace())
 }
 

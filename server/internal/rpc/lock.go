@@ -321,7 +321,7 @@ func nextReply(m *outbox.Message, nodes func() map[uint64]string) (*gulmv1.Sessi
 	reply.Journals = journalsToWire(m.Journals)
 	reply.Views = viewsToWire(m.Views)
 	reply.Index, reply.Beat, reply.Shed, reply.KernelLocks = m.Index, m.Beat, m.Shed, m.KernelLocks
-	reply.ShedAbove, reply.BeatWanted = m.ShedAbove, m.BeatWanted
+	reply.ShedAbove, reply.BeatWanted, reply.EndJobs = m.ShedAbove, m.BeatWanted, m.EndJobs
 	if m.Beyond {
 		reply.Index = 0 // the session would take it for the position of these replies
 	}

@@ -149,16 +149,29 @@ next:
 	return b.String()
 }
 
-// template returns the sentence of eventTexts, or one that is also true before the fence of a job's node.
+// heldNothing is Event.By of a node whose expiry has ended all that it had.
+const heldNothing = "its expiry, since it held nothing"
+
+// template returns the sentence of eventTexts, or one that fits the cause of the event better.
 func (e *Event) template() string {
-	if e.Kind == JobLost && e.By == byFailure {
-		return "JOB loses its lock when node NODE is fenced or its lease ends: TEXT"
+	switch {
+	case e.Kind == JobLost && e.By == byFailure: // it is also true before the fence
+		return "node NODE failed while it ran JOB; the lock moves after the fence or the lease: TEXT"
+	case e.Kind == JobKilled && e.By == ByOperator:
+		return "JOB ended on node NODE: TEXT"
+	case e.Kind == LeasesEnded && e.By == heldNothing:
+		return "node NODE went silent; it held no locks, so it was not fenced"
 	}
 	return eventTexts[e.Kind].text
 }
 
 // reworded returns the event with plain words in place of RebootOperator and of a returnReason, whose stored forms cannot change.
 func (e *Event) reworded() *Event {
+	if rest, found := strings.CutPrefix(e.Text, nodeFailed+mayBeUnfinished); found && e.Kind == JobLost { // the template says so
+		plain := *e
+		plain.Text = "the job may not have finished" + rest
+		return &plain
+	}
 	if e.By != RebootOperator && !strings.HasPrefix(e.By, returnedInTerm) && !strings.HasPrefix(e.Text, returnedInTerm) {
 		return e
 	}

@@ -24,6 +24,10 @@ const (
 	maxLostJobs = 32
 	// byFailure is Event.By of a job whose node has failed. Its lock is retained at first.
 	byFailure = "node_failed"
+	// nodeFailed and mayBeUnfinished begin its Text.
+	nodeFailed, mayBeUnfinished = "the node failed", ", and the job may not have finished"
+	// ByOperator is Event.By of a job that an operator has ended. Its Text names the operator.
+	ByOperator = "operator"
 )
 
 // Job is a session that holds the lock of its job. Whether the job has finished, and only its minimum hold keeps the session, is
@@ -114,7 +118,7 @@ func (s *State) noteJobsOfFailed(id member.NodeID) {
 	for x := range s.members.SessionsOf(id.Node) {
 		sessions = append(sessions, x.Number)
 	}
-	s.noteLostJobs(sessions, byFailure, "the node failed")
+	s.noteLostJobs(sessions, byFailure, nodeFailed)
 }
 
 // noteJobsOfSilent records the jobs of a silent session and of its programs, before they are ended.
@@ -130,7 +134,7 @@ func (s *State) noteLostJobs(sessions []uint64, by, why string) {
 	for _, number := range sessions {
 		x, _ := s.members.Session(number)
 		if j, ok := s.jobOf(&x); ok {
-			text := why + ", and the job may not have finished; process " + j.Process
+			text := why + mayBeUnfinished + "; process " + j.Process
 			lost = append(lost, Event{Kind: JobLost, NodeID: j.NodeID, Lockspace: j.Lockspace, Lock: j.Lock, By: by, Text: text})
 		}
 	}

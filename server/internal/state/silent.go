@@ -67,7 +67,7 @@ func (s *State) awaitLeases(id member.NodeID, stamp int64) {
 	leased := len(s.LeasesJoined(id.Node)) > 0
 	s.members.SetRevocable(id, leased)
 	if !leased {
-		s.settleFence(s.term, id, member.FenceLeaseEnded, "its expiry, since it held nothing", stamp)
+		s.settleFence(s.term, id, member.FenceLeaseEnded, heldNothing, stamp)
 	} else if s.Level() >= denyLevel {
 		s.locks.DenyWaiting(id)
 	}

@@ -1,6 +1,9 @@
 package web
 
-import "lock_gulmd/server/internal/state"
+import (
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/lock"
+)
 
 // What is read about jobs.
 var (
@@ -35,6 +38,9 @@ func (r *reader) readJobs(hasFinished func(*state.Job) bool) {
 			named[j.Lockspace] = true
 		}
 		labels := [2]string{otherLockspaces, j.Wait.String()}
+		if r.state.Locks().IsElected(lock.Session(j.Session)) {
+			labels[1] = "leader"
+		}
 		if named[j.Lockspace] {
 			labels[0] = labelOf(j.Lockspace)
 		}

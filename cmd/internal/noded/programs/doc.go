@@ -9,6 +9,8 @@
 //	session.go, logout.go                logins, logouts, and logouts that have got no answer
 //	watch.go, keepers.go, hold.go        when a session ends
 //	lease.go, waiting.go, terms.go       when a job is killed
+//	orders.go, stopped.go                ends that an operator orders, and programs that are stopped
 //	pass.go, kill.go, warning.go         how it is killed
 //	search.go, reports.go                its last processes, and the report to the lock servers
+//	history.go                           the log line of each run
 package programs

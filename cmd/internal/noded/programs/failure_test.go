@@ -42,15 +42,15 @@ func (k *failingKernel) fails(call string) bool {
 	return k.attempts[call] <= 3
 }
 
-func (k *failingKernel) AwaitEnd(ctx context.Context, _ proc.Process) error {
+func (k *failingKernel) AwaitEnd(ctx context.Context, _ proc.Process) (proc.Exit, error) {
 	if k.fails("wait") {
-		return unix.EMFILE
+		return "", unix.EMFILE
 	}
 	select {
 	case <-k.ended:
-		return nil
+		return "", nil
 	case <-ctx.Done():
-		return ctx.Err()
+		return "", ctx.Err()
 	}
 }
 

@@ -60,6 +60,9 @@ func (p *Programs) dropHolds(job jobtree.Condemned) (changed []*Record) {
 func (p *Programs) holdLeft(r *Record) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if r.Order.Reason != 0 { // the lock is to move
+		return 0
+	}
 	return r.Hold.left(p.kernel.Uptime())
 }
 
@@ -71,17 +74,14 @@ func (p *Programs) HoldForServers(r *Record) int64 {
 	return p.holdLeft(r).Milliseconds()
 }
 
+// keepsHold reports whether the session of a finished job must last for its hold. With an earlier session of the node its locks have gone.
+func (p *Programs) keepsHold(r *Record) bool {
+	return p.holdLeft(r) > 0 && !p.ServersHold && !p.isOfEarlierSession(r)
+}
+
 // awaitHold waits until the hold of a finished job is over. It returns false if the daemon ends meanwhile.
 func (p *Programs) awaitHold(r *Record) bool {
 	left := p.holdLeft(r)
-	if left == 0 || p.ServersHold {
-		return true
-	}
-	if p.isOfEarlierSession(r) {
-		return true // its locks have gone with that session of the node
-	}
-	r.finished.Store(true)
-	p.Log.Info("job has finished, its lock is kept for the minimum hold time", "process", r, "session", p.Session(r), "dur", left)
 	p.showHold(r, time.Now().Add(left).UnixMilli())
 	defer p.showHold(r, 0)
 	return p.Pause(left)

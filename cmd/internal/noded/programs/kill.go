@@ -24,6 +24,8 @@ const (
 	unsupervised  = gulmv1.KillReason_KILL_REASON_NO_DAEMON
 	recordDamaged = gulmv1.KillReason_KILL_REASON_DAMAGED_RECORD
 	lockInDoubt   = gulmv1.KillReason_KILL_REASON_LOCK_IN_DOUBT
+	byOperator    = gulmv1.KillReason_KILL_REASON_OPERATOR
+	stayedStopped = gulmv1.KillReason_KILL_REASON_STOPPED
 )
 
 var killReasons = map[gulmv1.KillReason]struct {
@@ -38,6 +40,8 @@ var killReasons = map[gulmv1.KillReason]struct {
 	maxTimeOver:   {"it has exceeded its maximum run time", false},
 	shuttingDown:  {"the machine shuts down", false},
 	recordDamaged: {"its record is damaged", false},
+	byOperator:    {"an operator has ended it", false},
+	stayedStopped: {"it has the lock, but stays stopped before its command has started", false},
 }
 
 // noticePatience is how long SIGTERM waits for the line and the record of its own session.
@@ -244,7 +248,9 @@ func (p *Programs) writeRecords(records killRecords) {
 // report tells the log and the servers.
 func (p *Programs) report(j killedJob) {
 	p.Log.Error("job is killed", "reason", killReasons[j.Reason].text, "lockspace", j.Lockspace, "resource", j.Lock, "process", j.Process)
-	p.killed.report(j)
+	if j.Reason != byOperator { // the master has recorded that before its order
+		p.killed.report(j)
+	}
 }
 
 // after calls do in the background when lines have settled, or after noticePatience.

@@ -89,12 +89,13 @@ func (p *Programs) guardLeases(ctx context.Context) {
 // guardAll starts a pass over the sessions that have a deadline or a job.
 func (p *Programs) guardAll() {
 	guarded := slices.DeleteFunc(p.listIdle(), func(r *Record) bool {
-		return p.leaseOf(r).Kill == 0 && p.termsOf(r).Until == 0 && !p.jobs.Has(r.LoginID)
+		return p.leaseOf(r).Kill == 0 && p.termsOf(r).Until == 0 && !p.jobs.Has(r.LoginID) && p.orderOf(r).Reason == 0
 	})
 	p.startKill(guarded, func(k *killing) {
 		silence := k.silence()
 		k.guard(silence.lasts, silence.known && silence.session != k.r.Daemon)
 		k.guardMaxTime(p.kernel.Uptime()) // afterwards: leases are more urgent
+		k.obeyOrder(p.kernel.Uptime())
 	})
 }
 

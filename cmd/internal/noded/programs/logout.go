@@ -106,7 +106,7 @@ func (p *Programs) Inspect() []uint64 {
 	var stopped []uint64
 	for _, r := range p.List() {
 		p.obeyNote(r, p.noteOf(r))
-		if r.process().IsStopped() {
+		if p.isStopped(r) {
 			stopped = append(stopped, p.Session(r))
 		}
 	}

@@ -13,7 +13,7 @@ type outlook struct {
 	// term is the shortest silence at which a lease begins to end, and until the earliest end of a maximum run time. Each is the
 	// longest duration if there is none.
 	term, until time.Duration
-	// isEnding: a kill has been announced to a session.
+	// isEnding: a kill has been announced to a session, or ordered.
 	isEnding bool
 	// oldest and newest are the lowest and the highest number among the node's sessions on which the records depend.
 	oldest, newest uint64
@@ -55,7 +55,7 @@ func newOutlook(records map[string]*Record) *outlook {
 		if r.Terms.Until != 0 {
 			o.until = min(o.until, r.Terms.Until)
 		}
-		o.isEnding = o.isEnding || r.Ending.Reason != 0
+		o.isEnding = o.isEnding || r.Ending.Reason != 0 || r.Order.Reason != 0
 		o.oldest, o.newest = min(o.oldest, r.Daemon), max(o.newest, r.Daemon)
 	}
 	return o

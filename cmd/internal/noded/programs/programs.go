@@ -84,6 +84,9 @@ type Programs struct {
 	// background counts the goroutines of inBackground.
 	background atomic.Int32
 
+	// ending has the sessions whose records have an Order. Heartbeats read it, and must not wait for mu.
+	ending sync.Map
+
 	mu   recordsMutex
 	byID map[string]*Record
 	// failed are programs that have ended although their end means the failure of the node.
@@ -148,6 +151,7 @@ func (p *Programs) Add(c Caller, req *gulmv1.LoginRequest, daemon DaemonSession)
 	r := newRecord()
 	r.LoginID, r.PID, r.UID, r.Started, r.Name = id, c.PID, c.UID, c.Started, req.GetProcess()
 	r.Job = req.GetJob()
+	r.History.note(req.GetRun(), p.kernel.Uptime())
 	r.OnEnd, r.Lockspaces = client.ProgramEnd(req.GetProgram().GetOnEnd()), c.Lockspaces
 	r.Daemon, r.Lease = daemon.Number, newLeaseDeadlines(time.Duration(req.GetProgram().GetLeaseMs())*time.Millisecond, daemon.Expiry)
 	err := p.save(r)
@@ -195,6 +199,7 @@ func (p *Programs) forget(r *Record) {
 		return
 	}
 	delete(p.byID, r.LoginID)
+	p.ending.Delete(r.Session)
 	_ = p.endWaiting(r) // without the record its file means nothing
 	proc.RemoveMark(p.dir, r.LoginID)
 	p.unshare(r)

@@ -51,6 +51,10 @@ type Record struct {
 	// Terms say when its jobs are ended, and Ending whether that has begun.
 	Terms  JobTerms `json:"terms,omitzero"`
 	Ending ending   `json:"ending,omitzero"`
+	// Order is zero unless its job is to be ended now.
+	Order endOrder `json:"order,omitzero"`
+	// History has its run, for the log.
+	History history `json:"history,omitzero"`
 
 	// calling is full during calls to the servers, so that no login is sent after the logout.
 	calling chan struct{}
@@ -79,6 +83,8 @@ type Record struct {
 	finished atomic.Bool
 	// holdUntil is when that hold ends, unix milliseconds, for display; 0 outside awaitHold.
 	holdUntil int64
+	// exit is how its process has ended.
+	exit proc.Exit
 	// keepers are the processes that keep its locks after it has finished.
 	keepers []jobtree.Named
 }
@@ -133,6 +139,9 @@ func (p *Programs) load() error {
 		}
 		r.unanswered = true // that process may have ended during a call
 		p.byID[r.LoginID] = r
+		if r.Order.Reason != 0 {
+			p.ending.Store(r.Session, true)
+		}
 	}
 	return nil
 }

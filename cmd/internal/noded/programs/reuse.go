@@ -55,13 +55,14 @@ func (p *Programs) releaseJob(r *Record) (*gulmv1.ReleaseJobReply, error) {
 	// A kill is either announced before the release, or finds neither the job nor its terms.
 	r.killing.Lock()
 	defer r.killing.Unlock()
-	if p.endingOf(r).Reason != 0 {
+	if p.endingOf(r).Reason != 0 || p.orderOf(r).Reason != 0 {
 		return &gulmv1.ReleaseJobReply{Ending: true}, nil
 	}
 	p.jobs.ReleaseParent(r.LoginID)
 	if p.jobs.Has(r.LoginID) || p.holdLeft(r) > 0 {
 		return &gulmv1.ReleaseJobReply{}, nil
 	}
+	p.finishRun(r)
 	if err := p.update(r, func() { r.Terms, r.Hold = JobTerms{}, minHold{} }); err != nil {
 		return nil, p.recordError("the release", err)
 	}

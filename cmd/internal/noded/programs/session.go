@@ -62,6 +62,7 @@ func (p *Programs) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulm
 	if err != nil {
 		return nil, err
 	}
+	p.noteResult(r, req.GetRun())
 	p.jobs.ReleaseParent(r.LoginID)
 	if req.GetAfterJobs() && p.deferLogout(r) {
 		return &gulmv1.LogoutReply{}, nil

@@ -49,6 +49,7 @@ func (p *Programs) setTerms(r *Record, job string, lease LeaseDeadlines, req *gu
 	}
 	return p.update(r, func() {
 		r.Terms.Lockspace, r.Terms.Lock = req.GetLockspace(), req.GetLock()
+		r.History.note(&gulmv1.Run{Lockspace: req.GetLockspace(), Lock: req.GetLock(), Token: req.GetToken()}, p.kernel.Uptime())
 		r.Terms.Exec = cmp.Or(exec, r.Terms.Exec)
 		if ms := req.GetMaxTimeMs(); ms != 0 {
 			const century = 100 * 365 * 24 * time.Hour // keeps sums from overflowing
@@ -81,7 +82,12 @@ func (p *Programs) termsOf(r *Record) JobTerms {
 func (p *Programs) termsOfJob(r *Record, job jobtree.Condemned) JobTerms {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return cmp.Or(p.byID[job.Logins[0]], r).Terms
+	r = cmp.Or(p.byID[job.Logins[0]], r)
+	terms := r.Terms
+	if x := r.History.Run; len(terms.Lock) == 0 && x != nil { // it has added no job
+		terms.Lockspace, terms.Lock = x.Lockspace, x.Lock
+	}
+	return terms
 }
 
 // isOverdue reports whether the maximum run time is over at a time since boot.
@@ -111,9 +117,14 @@ func (k *killing) guardMaxTime(now time.Duration) {
 	if terms.Exec.Job == "" && !k.afterSearch && k.isAtWork(r) && !k.hasKnownJob() {
 		return // the application goes on after its commands, and any child of it has the lock descriptor until its exec
 	}
-	order := killOrder{reason: maxTimeOver, signal: unix.SIGTERM, program: terms.Exec.Job != ""}
+	k.endGracefully(killOrder{reason: maxTimeOver, program: terms.Exec.Job != ""}, terms.Until, now)
+}
+
+// endGracefully sends SIGTERM for an order that has been due since a time since boot, and SIGKILL once the grace period is over.
+func (k *killing) endGracefully(order killOrder, due, now time.Duration) {
+	order.signal = unix.SIGTERM
 	k.order(order)
-	if signalled := max(terms.Until, k.endingOf(r).At); now >= signalled+endGrace { // the daemon may have been away
+	if signalled := max(due, k.endingOf(k.r).At); now >= signalled+endGrace { // the daemon may have been away
 		order.signal = unix.SIGKILL
 		k.order(order)
 	}

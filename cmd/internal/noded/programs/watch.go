@@ -67,9 +67,10 @@ func (p *Programs) watch(r *Record) {
 func (p *Programs) awaitExit(ctx context.Context, r *Record) (note string, ended bool) {
 	for try := 0; ; try++ {
 		release := p.Quota.CountSession(r.caller().InQuota()) // the wait takes a descriptor
-		err := p.kernel.AwaitEnd(ctx, r.process())
+		exit, err := p.kernel.AwaitEnd(ctx, r.process())
 		release()
 		if err == nil {
+			p.noteExit(r, exit)
 			note, err = p.readNote(r)
 		}
 		if err == nil || ctx.Err() != nil {
@@ -86,18 +87,25 @@ func (p *Programs) awaitExit(ctx context.Context, r *Record) (note string, ended
 func (p *Programs) end(r *Record) {
 	p.reportGuardsKill(r)
 	r.due.Store(true)
-	if !p.awaitHold(r) {
-		return
+	r.finished.Store(p.keepsHold(r))
+	// The record is saved only if it stays for a while, since the next holder waits for the logout.
+	saveHistory := p.closeHistory(r)
+	if r.IsOnlyHeld() {
+		saveHistory()
+		if !p.awaitHold(r) {
+			return
+		}
 	}
 	for pause := time.Duration(0); ; {
 		err := p.EndSession(p.ctx, r)
 		if err == nil {
-			if !p.hasLoggedOut(r) {
+			if r.Job == 0 && !p.hasLoggedOut(r) {
 				p.Log.Info("session of an application has ended", "process", r, "session", p.Session(r))
 			}
 			p.forget(r)
 			return
 		}
+		saveHistory()
 		select {
 		case r.unconfirmed <- err:
 		default:
@@ -123,6 +131,7 @@ func (p *Programs) endAgent(r *Record) {
 	switch {
 	case p.isOfEarlierSession(r): // the node has failed with that one, or fails for its silence
 		if p.outwaitFamily(r) {
+			p.closeHistory(r)
 			p.forget(r)
 		}
 	case p.kernel.ShutsDown(): // the logout of the node leaves its locks held until the next boot

@@ -25,9 +25,9 @@ type endingKernel struct {
 	shutsDown bool
 }
 
-func (endingKernel) AwaitEnd(context.Context, proc.Process) error {
+func (endingKernel) AwaitEnd(context.Context, proc.Process) (proc.Exit, error) {
 	time.Sleep(time.Millisecond)
-	return nil
+	return "", nil
 }
 
 func (k endingKernel) ShutsDown() bool { return k.shutsDown }
@@ -181,7 +181,7 @@ type answeringKernel struct {
 	err error
 }
 
-func (k answeringKernel) AwaitEnd(context.Context, proc.Process) error { return k.err }
+func (k answeringKernel) AwaitEnd(context.Context, proc.Process) (proc.Exit, error) { return "", k.err }
 
 func TestSession_EndsOnlyIfTheWorkHasEnded(t *testing.T) {
 	for name, c := range map[string]struct {

@@ -22,15 +22,16 @@ func startJob(c *testbed.Cluster, node, flags, script string) *proctest.Command 
 	return job
 }
 
-// jobFaults has a service and a finished job, which raise no alert, then a job that hangs and one that is killed.
+// jobFaults has a leader, a service and a finished job, which raise no alert, then a job that hangs and one that is killed.
 func jobFaults(f *faults, farm *farm) {
 	farm.StartNode("fs00")
 	startJob(farm.Cluster, "fs00", "--lock finished --wait 0 --min-hold 1h", "true").Exits(0)
-	startJob(farm.Cluster, "fs00", "--lock service", "exec sleep 1000")
+	startJob(farm.Cluster, "fs00", "--lock leader --announce here", "exec sleep 1000")
+	startJob(farm.Cluster, "fs00", "--lockspace services --lock service", "exec sleep 1000")
 	f.await(f.T, fmt.Sprintf(`time() - gulm_job_oldest_timestamp_seconds{cluster=%q, wait="unlimited"} > 4`, f.cluster), true)
 	f.before("GulmJobRunsLong", "GulmJobKilled")
 
-	hung := startJob(farm.Cluster, "fs00", "--lockspace nightly --lock hung --wait 0", "exec sleep 1000")
+	hung := startJob(farm.Cluster, "fs00", "--lockspace nightly --lock hung", "exec sleep 1000")
 	f.after("GulmJobRunsLong")
 	hung.End(syscall.SIGTERM)
 	f.before("GulmJobRunsLong", "GulmJobKilled")

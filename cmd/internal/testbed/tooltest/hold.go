@@ -4,6 +4,7 @@ import (
 	"context"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // EndHold ends a hold of fs01.
@@ -14,4 +15,15 @@ func (s *Server) EndHold(_ context.Context, req *gulmv1.EndHoldRequest) (*gulmv1
 // DropValues succeeds for any lockspace.
 func (s *Server) DropValues(_ context.Context, req *gulmv1.DropValuesRequest) (*gulmv1.DropValuesReply, error) {
 	return &gulmv1.DropValuesReply{}, s.answerAsMaster("DropValues", req)
+}
+
+// EndJob knows one holder, on fs01. A call that names its session finds it gone, unless it is the order.
+func (s *Server) EndJob(_ context.Context, req *gulmv1.EndJobRequest) (*gulmv1.EndJobReply, error) {
+	if err := s.answerAsMaster("EndJob", req); err != nil {
+		return nil, err
+	}
+	if req.GetDryRun() && req.GetSession() != 0 {
+		return nil, gulmerr.ToStatus(gulmerr.New(gulmerr.ErrNotPending, "the lock has no holder with token %d", req.GetToken()))
+	}
+	return &gulmv1.EndJobReply{Node: "fs01", Process: "report[4711]", Session: 7, Token: 102}, nil
 }

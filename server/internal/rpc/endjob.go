@@ -1,0 +1,193 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+	"hash/fnv"
+	"slices"
+	"strings"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
+	"lock_gulmd/proto/text"
+	"lock_gulmd/server/internal/master"
+	"lock_gulmd/server/internal/rpc/status"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/lock"
+	"lock_gulmd/server/internal/state/member"
+	"lock_gulmd/server/internal/state/reason"
+)
+
+// The servers never release the lock of a running job. EndJob only passes an order to the job's node daemon, which logs the session
+// out when its processes have exited. The order names a token, so neither a late nor a repeated one can reach the next holder.
+
+// maxNamedJobs is how many holders an error lists.
+const maxNamedJobs = 10
+
+// jobHolder is a holder of a lock, as EndJob sees it.
+type jobHolder struct {
+	*gulmv1.EndJobReply
+	id member.NodeID
+	// lock is that of its slot.
+	lock   string
+	daemon uint64
+	// endHold is nil unless the job has finished.
+	endHold state.Command
+	// refusal is nil if it can be ended.
+	refusal error
+}
+
+// EndJob ends one holder of a lock at an operator's request.
+func (e *Edge) EndJob(ctx context.Context, req *gulmv1.EndJobRequest) (*gulmv1.EndJobReply, error) {
+	who, err := operator(ctx, req.GetOperator())
+	switch {
+	case err != nil:
+		return nil, err
+	case req.GetToken() == 0 && !req.GetDryRun():
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "the holder's token is required")
+	case !e.cfg.Master.Serving():
+		return nil, e.notMaster()
+	}
+	h, err := chooseHolder(req, e.jobHolders(req))
+	if err != nil {
+		return nil, e.confirmed(ctx, err)
+	}
+	// The event must not claim an order that cannot be sent. The caller repeats it.
+	isReachable := e.cfg.Master.LastReport(h.daemon).EndsJobs && e.cfg.Hub.IsAttached(h.daemon)
+	if req.GetSession() != 0 && !h.GetEnding() {
+		e.cfg.Hub.AskForBeat(h.daemon) // the caller waits for the confirmation
+	}
+	if req.GetDryRun() || h.endHold == nil && !isReachable {
+		return h.EndJobReply, nil
+	}
+
+	if err := e.recordEnd(ctx, string(req.GetLockspace()), h, who); err != nil {
+		return nil, err
+	}
+	if h.endHold == nil {
+		e.cfg.Hub.EndJob(h.daemon, &gulmv1.EndOrder{Session: h.GetSession(), Token: h.GetToken(), Operator: text.Clip(who, status.MaxText)})
+		return h.EndJobReply, nil
+	}
+	result, err := e.cfg.Master.Do(ctx, h.endHold)
+	if err == nil && result.Reason != reason.NoSession { // the hold has just ended by itself
+		err = master.Refused(result.Reason, "minimum hold of node %s", h.GetNode())
+	}
+	return h.EndJobReply, err
+}
+
+// recordEnd commits the event before the act. The same operator causes one event for one grant, however often the call is repeated.
+func (e *Edge) recordEnd(ctx context.Context, lockspace string, h *jobHolder, who string) error {
+	id := fnv.New64a()
+	fmt.Fprintln(id, h.GetSession(), h.GetToken(), who)
+	words := fmt.Sprintf("ordered by %s; token %d", status.Printable(who), h.GetToken())
+	if h.GetFinished() {
+		words += "; only its minimum hold was left"
+	} else {
+		words += "; process " + h.GetProcess()
+	}
+	result, err := e.cfg.Master.Do(ctx, state.ReportKill{
+		NodeID: h.id, Report: id.Sum64(), Lockspace: lockspace, Lock: h.lock, By: state.ByOperator, Text: words,
+	})
+	if err != nil {
+		return err
+	}
+	return master.Refused(result.Reason, "event of an ended job")
+}
+
+// chooseHolder returns the one holder that a request means, if it can be ended.
+func chooseHolder(req *gulmv1.EndJobRequest, all []*jobHolder) (*jobHolder, error) {
+	if token := req.GetToken(); token != 0 {
+		i := slices.IndexFunc(all, func(h *jobHolder) bool {
+			return h.GetToken() == token || h.GetEnding() && h.GetSession() == req.GetSession()
+		})
+		if i < 0 {
+			return nil, gulmerr.New(gulmerr.ErrNotPending, "%s has no holder with token %d", heldLock(req), token)
+		}
+		return all[i], all[i].refusal
+	}
+
+	seen := map[uint64]bool{} // a stopped run can have several slots
+	all = slices.DeleteFunc(all, func(h *jobHolder) bool {
+		repeated := seen[h.GetSession()]
+		seen[h.GetSession()] = true
+		return repeated
+	})
+	switch {
+	case len(all) == 0:
+		return nil, gulmerr.New(gulmerr.ErrNotPending, "%s is not held", heldLock(req))
+	case len(all) == 1, !slices.ContainsFunc(all, func(h *jobHolder) bool { return h.refusal == nil }):
+		return all[0], all[0].refusal
+	}
+	var list []string
+	for _, h := range all[:min(len(all), maxNamedJobs)] {
+		list = append(list, fmt.Sprintf("%s on node %s with token %d", h.GetProcess(), h.GetNode(), h.GetToken()))
+	}
+	if len(all) > maxNamedJobs {
+		list = append(list, "and others")
+	}
+	return nil, gulmerr.New(gulmerr.ErrInUse, "%s has %d holders: %s", heldLock(req), len(all), strings.Join(list, ", "))
+}
+
+// jobHolders returns the holders of a lock and of its slots.
+func (e *Edge) jobHolders(req *gulmv1.EndJobRequest) (all []*jobHolder) {
+	e.cfg.Machine.View(func(s *state.State) {
+		for sp := range s.Locks().Spaces(0) {
+			if sp.Name != string(req.GetLockspace()) {
+				continue
+			}
+			for _, name := range names.Slots(string(req.GetName()), names.MaxSlots) {
+				for _, held := range s.Locks().HoldingsOf(sp.Number, []byte(name)) {
+					all = append(all, e.jobHolder(s, held))
+				}
+			}
+		}
+	})
+	return all
+}
+
+func (e *Edge) jobHolder(s *state.State, held lock.Holding) *jobHolder {
+	session := uint64(held.Session)
+	x, _ := s.Members().Session(session)
+	report := e.cfg.Master.LastReport(x.Program.Daemon)
+	h := &jobHolder{
+		EndJobReply: &gulmv1.EndJobReply{Process: status.ProcessOf(&x), Session: session, Token: held.Token},
+		id:          member.NodeID{Node: x.Node, Incarnation: x.Incarnation}, lock: string(held.Name), daemon: x.Program.Daemon,
+	}
+	if held.Entry != nil {
+		h.id = held.Entry.NodeID
+	}
+	h.Node = h.id.Node
+	if h.GetProcess() == "" {
+		h.Process = "a process that has ended"
+	}
+
+	hold, notFinished := e.holdOf(s, session, held.Entry)
+	switch whyNot := status.WhyNoJob(&x); {
+	case x.Expired, held.Entry != nil && !isHold(held.Entry):
+		h.refusal = gulmerr.New(gulmerr.ErrWrongState, "node %s has failed or left the lock behind, so it is retained", h.GetNode())
+	case notFinished == "":
+		h.Finished, h.endHold = true, hold.end
+	case whyNot != "":
+		h.refusal = gulmerr.New(gulmerr.ErrWrongState, "%s on node %s %s, so only its own machine can end it", h.GetProcess(), h.GetNode(), whyNot)
+	case report.Arrived && !report.EndsJobs:
+		h.refusal = gulmerr.New(gulmerr.ErrVersion, "the node daemon of %s is too old to end a job: upgrade and restart it, which keeps its locks", h.GetNode())
+	default:
+		h.Ending = slices.Contains(report.Ending, session)
+	}
+	return h
+}
+
+// tokensOf answers NodesRequest.tokens_of, for the sessions of one node.
+func (e *Edge) tokensOf(req *gulmv1.NodesRequest) map[uint64]uint64 {
+	tokens := map[uint64]uint64{}
+	e.cfg.Machine.View(func(s *state.State) {
+		for _, session := range req.GetTokensOf()[:min(len(req.GetTokensOf()), lock.MaxConflicts)] {
+			x, _ := s.Members().Session(session)
+			if token := s.Locks().FirstToken(lock.Session(session), names.MaxSlots); token != 0 && x.Node == req.GetNode() {
+				tokens[session] = token
+			}
+		}
+	})
+	return tokens
+}

@@ -2,6 +2,7 @@ package tool
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"io"
 	"strconv"
@@ -23,10 +24,30 @@ func (e *Env) PrintJSON(v any) error { return writeJSON(Verbatim(e.Stdout), v, t
 // PrintJSONLine is PrintJSON without indentation: one object on a line of its own.
 func (e *Env) PrintJSONLine(v any) error { return writeJSON(Verbatim(e.Stdout), v, false) }
 
+// PrintJSONList is PrintJSON for an object whose first field is a long list. That list is empty in v, and item returns its elements
+// one at a time, so that the whole text is never in memory.
+func (e *Env) PrintJSONList(v any, count int, item func(i int) any) error {
+	if count == 0 {
+		return e.PrintJSON(v)
+	}
+	f := newJSONFormatter(Verbatim(e.Stdout), true)
+	object := bytes.Clone(f.encode(v))
+	inside := bytes.Index(object, []byte("[]")) + 1
+	f.format(object[:inside])
+	for i := 0; i < count && f.err == nil; i++ {
+		if i > 0 {
+			f.format([]byte(","))
+		}
+		f.format(f.encode(item(i)))
+	}
+	f.format(object[inside:])
+	return f.finish()
+}
+
 func writeJSON(w io.Writer, v any, indent bool) error {
-	enc := json.NewEncoder(&jsonFormatter{out: w, indent: indent})
-	enc.SetEscapeHTML(false)
-	return enc.Encode(v)
+	f := newJSONFormatter(w, indent)
+	f.format(f.encode(v))
+	return f.finish()
 }
 
 // jsonFormatter indents JSON, escapes unprintable characters and quotes long numbers in one pass: a list of locks has tens of
@@ -35,21 +56,51 @@ type jsonFormatter struct {
 	out    io.Writer
 	indent bool
 	depth  int
+	// buffer has what is formatted and not yet written.
 	buffer []byte
+	// encoder writes to encoded.
+	encoder *json.Encoder
+	encoded bytes.Buffer
+	// err is the first error. Nothing is written after it.
+	err error
 }
 
-// Write takes one valid and compact value, as a json.Encoder writes it.
-func (f *jsonFormatter) Write(compact []byte) (int, error) {
-	for rest := compact; len(rest) > 0; {
-		rest = rest[f.token(rest):]
-		if len(f.buffer) >= outputChunk || len(rest) == 0 {
-			if _, err := f.out.Write(f.buffer); err != nil {
-				return 0, err
-			}
-			f.buffer = f.buffer[:0]
+func newJSONFormatter(out io.Writer, indent bool) *jsonFormatter {
+	f := &jsonFormatter{out: out, indent: indent}
+	f.encoder = json.NewEncoder(&f.encoded)
+	f.encoder.SetEscapeHTML(false)
+	return f
+}
+
+// encode returns v as compact JSON, which is valid until the next call.
+func (f *jsonFormatter) encode(v any) []byte {
+	f.encoded.Reset()
+	f.err = cmp.Or(f.err, f.encoder.Encode(v))
+	return bytes.TrimSuffix(f.encoded.Bytes(), []byte("\n"))
+}
+
+// format takes whole tokens of what encode has returned.
+func (f *jsonFormatter) format(compact []byte) {
+	for len(compact) > 0 {
+		compact = compact[f.token(compact):]
+		if len(f.buffer) >= outputChunk {
+			f.flush()
 		}
 	}
-	return len(compact), nil
+}
+
+func (f *jsonFormatter) flush() {
+	if f.err == nil {
+		_, f.err = f.out.Write(f.buffer)
+	}
+	f.buffer = f.buffer[:0]
+}
+
+// finish ends the last line, and returns the first error.
+func (f *jsonFormatter) finish() error {
+	f.buffer = append(f.buffer, '\n')
+	f.flush()
+	return f.err
 }
 
 // token formats the first token, and returns its length.
@@ -58,7 +109,7 @@ func (f *jsonFormatter) token(rest []byte) int {
 	case '"':
 		return f.quoted(rest)
 	case '{', '[':
-		if rest[1] == '}' || rest[1] == ']' {
+		if len(rest) > 1 && (rest[1] == '}' || rest[1] == ']') {
 			f.buffer = append(f.buffer, c, rest[1])
 			return 2
 		}
@@ -109,10 +160,10 @@ func (f *jsonFormatter) quoted(rest []byte) int {
 	return end + 1
 }
 
-// literal is token for a number, true, false, null, or the line feed at the end.
+// literal is token for a number, true, false or null.
 func (f *jsonFormatter) literal(rest []byte) int {
 	end := 1
-	for end < len(rest) && rest[end] != ',' && rest[end] != '}' && rest[end] != ']' && rest[end] != '\n' {
+	for end < len(rest) && rest[end] != ',' && rest[end] != '}' && rest[end] != ']' {
 		end++
 	}
 	if word := rest[:end]; isRounded(word) {

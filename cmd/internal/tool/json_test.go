@@ -36,6 +36,24 @@ func TestWriteJSON_MatchesTheLibrary(t *testing.T) {
 	}
 }
 
+func TestPrintJSONList_MatchesPrintJSON(t *testing.T) {
+	type object struct {
+		List  []any `json:"list"`
+		Other []int `json:"other"`
+	}
+	for _, list := range [][]any{{}, {"a"}, {[]int{}, 1 << 60, map[string]any{"b": []int{1}}}} {
+		var got, want strings.Builder
+		err := (&Env{Stdout: &got}).PrintJSONList(object{[]any{}, []int{}}, len(list), func(i int) any { return list[i] })
+		if err := errors.Join(err, (&Env{Stdout: &want}).PrintJSON(object{list, []int{}})); err != nil || got.String() != want.String() {
+			t.Errorf("%v: got %swant %s", err, &got, &want)
+		}
+	}
+	var got strings.Builder
+	if err := (&Env{Stdout: &got}).PrintJSONList(object{List: []any{}}, 1, func(int) any { return func() {} }); err == nil || got.Len() > 0 {
+		t.Errorf("an element that cannot be encoded: %v, %s", err, &got)
+	}
+}
+
 // limitedWriter counts the writes, and fails from the given one on.
 type limitedWriter struct{ writes, failsAt int }
 
@@ -52,6 +70,9 @@ func TestLongOutput_ReportsAFailedWrite(t *testing.T) {
 	lines := strings.Fields(strings.Repeat("line ", outputChunk))
 	for name, write := range map[string]func(*Env) error{
 		"json": func(e *Env) error { return e.PrintJSON(lines) },
+		"list": func(e *Env) error {
+			return e.PrintJSONList(map[string][]int{"lines": {}}, len(lines), func(i int) any { return lines[i] })
+		},
 		"text": func(e *Env) error {
 			w, flush := Buffered(e.Stdout)
 			for _, line := range lines {

@@ -25,7 +25,7 @@ func queueOf(n uint64) *List {
 // TestLocks_longQueueIsNotQuadratic counts allocations instead of time: each comparison of two kernel locks makes one.
 func TestLocks_longQueueIsNotQuadratic(t *testing.T) {
 	for name, show := range map[string]func(*List){
-		"json": func(list *List) { locksToJSON(list) },
+		"json": func(list *List) { list.resourceToJSON(list.Resources[0]) },
 		"text": func(list *List) {
 			if err := printLocks(io.Discard, list); err != nil {
 				t.Error(err)
@@ -38,7 +38,8 @@ func TestLocks_longQueueIsNotQuadratic(t *testing.T) {
 			t.Errorf("%s: %v allocations for 200 requests, %v for 800", name, few, many)
 		}
 	}
-	last := locksToJSON(queueOf(800)).Resources[0].Locks[800]
+	list := queueOf(800)
+	last := list.resourceToJSON(list.Resources[0]).Locks[800]
 	if len(last.BlockedBy) != 1 || last.BlockedBy[0] != "n1/kernel/1" || last.Behind != "n1/kernel/320" {
 		t.Errorf("the last request is %+v", last)
 	}

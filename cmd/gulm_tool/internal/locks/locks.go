@@ -131,7 +131,7 @@ func showLocks(ctx context.Context, env *tool.Env, req *gulmv1.LocksRequest) err
 
 func (l *List) show(env *tool.Env) error {
 	if env.JSON {
-		return env.PrintJSON(locksToJSON(l))
+		return l.printJSON(env)
 	}
 	w, flush := tool.Buffered(env.Stdout)
 	return cmp.Or(printLocks(w, l), flush())
@@ -347,6 +347,7 @@ func retainedNote(node, heldFor string) string {
 
 // JSON is the object of "gulm_tool locks --json"; see json.go.
 type JSON struct {
+	// Resources must be the first field; see printJSON.
 	Resources []resourceJSON `json:"resources"`
 	// RangeFiles are files with byte ranges; see ranges.go.
 	RangeFiles []rangeFileJSON `json:"range_files"`
@@ -425,23 +426,24 @@ type lockJSON struct {
 	Value string `json:"value,omitempty"`
 }
 
-func locksToJSON(list *List) JSON {
-	out := JSON{
-		Resources: make([]resourceJSON, 0, len(list.Resources)), RangeFiles: rangesToJSON(list.files), Truncated: list.truncated, LeftOut: list.leftOut,
-		Deadlocks: deadlocksToJSON(list.deadlocks), MoreDeadlocks: list.moreDeadlocks,
-		Missing: append([]string{}, list.missing...),
+func (l *List) printJSON(env *tool.Env) error {
+	rest := JSON{
+		Resources: []resourceJSON{}, RangeFiles: rangesToJSON(l.files), Truncated: l.truncated, LeftOut: l.leftOut,
+		Deadlocks: deadlocksToJSON(l.deadlocks), MoreDeadlocks: l.moreDeadlocks,
+		Missing: append([]string{}, l.missing...),
 	}
-	for _, r := range list.Resources {
-		x := resourceJSON{r.GetLockspace(), nameToJSON(r.GetName()), []lockJSON{}, r.GetStandsFor(), policyToJSON(r)}
-		index, ofJobs := indexLocks(r), diagnosis.IsJobLock(r)
-		for _, l := range r.GetLocks() {
-			entry := lockToJSON(index, l, list.sessions[l.GetSession()])
-			if ofJobs {
-				entry.Job, entry.Slots, entry.Value = list.stateOfJob(l), list.Slots(l), leaderValue(l)
-			}
-			x.Locks = append(x.Locks, entry)
+	return env.PrintJSONList(rest, len(l.Resources), func(i int) any { return l.resourceToJSON(l.Resources[i]) })
+}
+
+func (l *List) resourceToJSON(r *gulmv1.Resource) *resourceJSON {
+	out := &resourceJSON{r.GetLockspace(), nameToJSON(r.GetName()), make([]lockJSON, 0, len(r.GetLocks())), r.GetStandsFor(), policyToJSON(r)}
+	index, ofJobs := indexLocks(r), diagnosis.IsJobLock(r)
+	for _, x := range r.GetLocks() {
+		entry := lockToJSON(index, x, l.sessions[x.GetSession()])
+		if ofJobs {
+			entry.Job, entry.Slots, entry.Value = l.stateOfJob(x), l.Slots(x), leaderValue(x)
 		}
-		out.Resources = append(out.Resources, x)
+		out.Locks = append(out.Locks, entry)
 	}
 	return out
 }

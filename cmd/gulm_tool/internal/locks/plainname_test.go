@@ -1,10 +1,10 @@
 package locks
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 
+	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 )
@@ -12,9 +12,9 @@ import (
 func TestJSON_plainName(t *testing.T) {
 	for name, want := range map[string]string{"report": `"report"`, `"größe"`: `"\"größe\""`, "a\n\x00": `"a\n\u0000"`, "a\xff": "null"} {
 		list := &List{Folded: diagnosis.FoldJobs([]*gulmv1.Resource{{Name: []byte(name)}}), files: []*gulmv1.RangeFile{{Name: []byte(name)}}}
-		text, err := json.Marshal(locksToJSON(list))
-		if err != nil || strings.Count(string(text), `"plain_name":`+want) != 2 {
-			t.Errorf("%q: %s, %v", name, text, err)
+		var text strings.Builder
+		if err := list.printJSON(&tool.Env{Stdout: &text}); err != nil || strings.Count(text.String(), `"plain_name": `+want) != 2 {
+			t.Errorf("%q: %s, %v", name, &text, err)
 		}
 	}
 }

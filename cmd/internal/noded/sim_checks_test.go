@@ -185,7 +185,7 @@ func (w *room) mayBeSlow() bool {
 // resetByWatchdog is legal for any machine that has been without a master, or with a slow one, except during the operator's pause.
 func (w *room) resetByWatchdog(m *machine) {
 	p := &w.power
-	mayStarve := m.failsItself.Load() || !p.isHonest() || w.defects.haveIncluded(daemonDefects...) || isClosed(m.shutdown)
+	mayStarve := m.failsItself.Load() || !p.isHonest() || w.defects.haveHit(m.name, daemonDefects...) || isClosed(m.shutdown)
 	if m.suspended.Load() && w.operator.pauses.Load() > 0 && !mayStarve {
 		w.stuck("%s is reset during a pause of fencing", m.name)
 	}

@@ -55,9 +55,8 @@ type defects struct {
 	mu     sync.Mutex
 	active []*defect
 	// settled is when the repaired ones have no effect any more.
-	settled time.Time
-	// repaired has the kind of each one that is.
-	repaired []string
+	settled  time.Time
+	repaired []*defect
 }
 
 func (all *defects) list() []*defect {
@@ -84,8 +83,14 @@ func (all *defects) include(kinds ...string) bool {
 // haveIncluded is include, but also counts the defects that are repaired.
 func (all *defects) haveIncluded(kinds ...string) bool {
 	return all.include(kinds...) || locked(&all.mu, func() bool {
-		return slices.ContainsFunc(all.repaired, func(kind string) bool { return slices.Contains(kinds, kind) })
+		return slices.ContainsFunc(all.repaired, func(d *defect) bool { return slices.Contains(kinds, d.what) })
 	})
+}
+
+// haveHit is haveIncluded for one machine.
+func (all *defects) haveHit(machine string, kinds ...string) bool {
+	ever := locked(&all.mu, func() []*defect { return slices.Concat(all.active, all.repaired) })
+	return slices.ContainsFunc(ever, func(d *defect) bool { return slices.Contains(kinds, d.what) && slices.Contains(d.at, machine) })
 }
 
 func (all *defects) areAmong(kinds ...string) bool {
@@ -152,7 +157,7 @@ func (w *room) repair(match func(*defect) bool) {
 		d.undo()
 		all.mu.Lock()
 		all.active = slices.DeleteFunc(all.active, func(other *defect) bool { return other == d })
-		all.repaired = append(all.repaired, d.what)
+		all.repaired = append(all.repaired, d)
 		if end := time.Now().Add(d.aftermath + 2*w.expiry()); d.disturbs() && end.After(all.settled) {
 			all.settled = end
 		}
@@ -394,11 +399,18 @@ func (w *room) misbehave(s step, b fencetest.Behaviour) *defect {
 	return &defect{at: w.servers, aftermath: 3 * time.Minute, apply: func() { power.Set(s.node, b) }, undo: func() { power.Set(s.node, fencetest.Behaviour{}) }}
 }
 
+// excuseFeeding is called during a pause of fencing. A node that is cut off does not learn of its end.
+func (w *room) excuseFeeding() {
+	for _, name := range w.nodes {
+		w.excuse(name, "watchdog suspended")
+	}
+}
+
 // pauseFencing leaves it to the operator to resume.
 func (w *room) pauseFencing(step) *defect {
 	pauses := &w.operator.pauses
 	pauses.Add(1)
-	w.operator.hasPaused.Store(true)
+	w.excuseFeeding()
 	if _, err := callMaster(w, gulmv1.AdminServiceClient.PauseFencing, &gulmv1.PauseFencingRequest{Operator: "operator", Reason: "step"}); err != nil {
 		pauses.Add(-1)
 		return nil

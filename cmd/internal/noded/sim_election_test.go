@@ -32,7 +32,7 @@ func (w *room) checkElection() {
 		}
 	}
 	e.soundSince = sound
-	isRebuilt := !w.power.isHonest() || locked(&w.power.mu, func() bool { return w.power.renewed }) // then a majority may not suffice
+	isRebuilt := !w.power.isHonest() || len(w.defects.wiped()) > 0 // then a majority may not suffice
 	if w.cluster.Master() != "" || isRebuilt || locked(&w.defects.mu, func() bool { return now.Before(w.defects.settled) }) {
 		e.masterAt = now
 		return

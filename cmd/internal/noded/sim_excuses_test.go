@@ -25,7 +25,8 @@ const (
 	needlessFence outcome = "needless fence"
 	standstill    outcome = "outage"
 	falseReport   outcome = "false status"
-	lateWork      outcome = "delay"
+	// lateReset covers a watchdog that is fed during a silence.
+	lateReset outcome = "late reset"
 )
 
 // excuses has every cause. The manual must state each one that allows a second writer or a wrong result.
@@ -66,6 +67,8 @@ var excuses = map[string]struct {
 	"node cannot connect":      {standstill, "problems.md: its heartbeats get through, so its applications keep locks that they cannot release"},
 	"node has no socket":       {standstill, "nodes.md: its applications cannot reach the node daemon to release their locks"},
 	"reset proves nothing":     {standstill, "nodes.md: quorum needs the machine, and its reboot is no proof, so the operator acknowledges the reset"},
+
+	"watchdog suspended": {lateReset, "nodes.md: a node keeps feeding it until it hears that the pause of fencing is over"},
 
 	"report lost":               {falseReport, "the report of a kill may be among the lost entries"},
 	"unknown node is not shown": {falseReport, "safety.md: the servers know nothing of a node that lost entries or a backup lack"},

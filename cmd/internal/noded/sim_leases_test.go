@@ -58,7 +58,7 @@ func (w *room) guardLease(u *app) {
 	m := u.machine
 	term, kill := timing.JobDeadlines(w.lease, w.expiry())
 	for timing.Sleep(u.ask, leasePeriod) {
-		if m.keptDown.Load() == 0 && !w.defects.haveIncluded(daemonDefects...) {
+		if m.keptDown.Load() == 0 && !w.defects.haveHit(m.name, daemonDefects...) {
 			continue
 		}
 		_, silence, known := daemonKernel{machine: m}.Silence(m.runDir)

@@ -41,8 +41,6 @@ type operator struct {
 	hasLimited atomic.Bool
 	// hasErred: a step has run needless commands, which may admit a disk.
 	hasErred atomic.Bool
-	// hasPaused: a step has asked for a pause of fencing.
-	hasPaused atomic.Bool
 	// pauses counts the steps for which fencing stays paused.
 	pauses atomic.Int32
 	// limits counts the steps for which a limit stays lowered.
@@ -194,6 +192,9 @@ func (w *room) operate() {
 		}
 		if status.GetInDoubt() {
 			w.harm.doubtAt.Store(time.Now().UnixNano())
+		}
+		if status.GetBreaker().GetOperator() != "" && status.GetBreaker().GetPaused() {
+			w.excuseFeeding()
 		}
 		w.checkSteadyMaster(status)
 		w.watchDoubt(status)

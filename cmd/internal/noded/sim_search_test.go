@@ -107,6 +107,32 @@ func (s schedule) report(t *testing.T, faults []string) {
 	t.Errorf("%s\nthe schedule, for fixedSchedules:\n%v", strings.Join(faults, "\n"), s)
 }
 
+func TestExcuse_coversOneMachineUntilTheClusterIsWell(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		campaign := &gulmtest.Campaign{}
+		w := newRoom(newSimulation(t, &gulmtest.Seed{Campaign: campaign}, proctest.MemoryDir(t), ""), layout{lockServers: 1})
+		defer w.close()
+		before := time.Now()
+		time.Sleep(time.Second)
+		w.excuse("n1", "isolated")
+		w.endExcuses(before)
+		if !w.isExcused("n1", needlessFence) || w.isExcused("n2", needlessFence) || w.isExcused("n1", secondWriter) {
+			t.Errorf("it must cover only a fence of n1: %v", w.excused.open)
+		}
+		repair := w.damage(&defect{at: []string{"n1"}, undo: func() {}})
+		if w.endExcuses(time.Now()); !w.isExcused("n1", needlessFence) {
+			t.Error("it has ended beside a defect")
+		}
+		repair()
+		if w.endExcuses(time.Now()); w.isExcused("n1", needlessFence) {
+			t.Error("it has not ended")
+		}
+		if n := campaign.Sometimes.Count("excused needless fence: isolated"); n != 1 {
+			t.Errorf("it is counted %d times", n)
+		}
+	})
+}
+
 func TestSimulation_seedFixesTheSchedule(t *testing.T) {
 	draw := func(seed uint64) string {
 		s := drawSchedule(&gulmtest.Seed{N: seed})

@@ -122,10 +122,11 @@ func (w *room) checkContext(u *app, l *client.Lock, silence time.Duration) {
 
 // checkFeeding fails the test if a machine with a lock that needs a fence feeds its watchdog after its expiry time.
 func (w *room) checkFeeding(m *machine, silence time.Duration) {
-	if m.dog == nil || w.operator.hasPaused.Load() || silence < w.longestExpiry()+time.Second {
+	if m.dog == nil || silence < w.longestExpiry()+time.Second {
 		return
 	}
-	if fedAt := locked(&m.dog.mu, func() time.Time { return m.dog.fedAt }); fedAt.IsZero() || time.Since(fedAt) < 500*ms {
+	fedAt := locked(&m.dog.mu, func() time.Time { return m.dog.fedAt })
+	if (fedAt.IsZero() || time.Since(fedAt) < 500*ms) && !w.isExcused(m.name, lateReset) {
 		w.stuck("the watchdog of %s is fed or disarmed after a silence of %v", m.name, silence)
 	}
 }

@@ -149,7 +149,7 @@ func TestShrink_KeepsOnlyWhatTheFaultNeeds(t *testing.T) {
 		s.steps = append(s.steps, step{what: c.what, lost: true, pause: time.Second})
 	}
 	got := shrink(s, func(s schedule) bool {
-		return strings.Contains(s.String(), "orphan") && strings.Contains(s.String(), "blackout")
+		return strings.Contains(s.String(), "orphan") && strings.Contains(s.String(), `"blackout"`)
 	})
 	const want = `schedule{7, layout{lockServers: 3}, []step{
 	{what: "orphan", pause: 1000 * ms},

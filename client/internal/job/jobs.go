@@ -108,9 +108,6 @@ func (j *Jobs) newTree(self jobtree.Process, cmd *exec.Cmd) (*jobtree.Job, error
 // ask makes a call to the node daemon, and repeats it while the daemon is away. It needs neither a master nor the session.
 func (j *Jobs) ask(ctx context.Context, call func(gulmv1.LocalServiceClient) error) error {
 	n := j.session
-	if err := n.askAttached(call); !errors.Is(err, gulmerr.ErrUnavailable) { // a new connection costs more than the call
-		return err
-	}
 	for pause := (route.Pauses{Min: jobPeriod, Max: killAnswer}); ; {
 		conn, err := n.Servers.Connect(route.Way{Addr: n.Socket})
 		if err != nil {
@@ -155,10 +152,18 @@ func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest) (reply *gulmv
 		j.describe(req)
 		asking, cancel := context.WithTimeout(ctx, AnswerTimeout)
 		defer cancel()
-		err = j.ask(asking, func(daemon gulmv1.LocalServiceClient) (err error) {
+		addJob := func(daemon gulmv1.LocalServiceClient) (err error) {
 			reply, err = daemon.AddJob(asking, req)
 			return err
-		})
+		}
+		// The lock is idle meanwhile, and a new connection costs more than the call.
+		err = gulmerr.ErrUnavailable
+		if req.GetExec() || req.GetParent() {
+			err = n.askAttached(addJob)
+		}
+		if errors.Is(err, gulmerr.ErrUnavailable) {
+			err = j.ask(asking, addJob)
+		}
 		switch why = reply.GetNoCgroup(); {
 		case errors.Is(err, gulmerr.ErrVersion):
 			return nil, errOldDaemon

@@ -111,17 +111,12 @@ func TestHelp_pages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	internals, err := filepath.Glob("../../deploy/docs/internals/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	pages = append(pages, internals...)
 	root := rootCommand(&tool.Env{})
 	root.PersistentFlags().Bool("json", false, "")
 	for _, global := range []string{"config", "server", "timeout"} {
 		root.PersistentFlags().String(global, "", "")
 	}
-	for _, page := range append(pages, "../../README.md", "../../CONTRIBUTING.md", "../../deploy/tools/migrate/README.md") {
+	for _, page := range append(pages, "../../README.md", "../../CONTRIBUTING.md", "../../proto/protocol.md", "../../deploy/tools/migrate/README.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

@@ -5,7 +5,7 @@
 # unused_by SUITE prints the files that are no inputs, unless used_by names them.
 unused_by() {
 	# The pages. No program embeds one, and the gate checks the copies in the packages.
-	echo '[^/]*\.md$' 'deploy/docs/' '.*/DESIGN\.md$'
+	echo '[^/]*\.md$' 'deploy/docs/' 'proto/protocol\.md$' '.*/DESIGN\.md$'
 	# What only the gate or one kind of suite uses.
 	echo 'deploy/ci/(boot|kernel|mutants|procedures|san)(/|\.sh$)' 'deploy/ci/[^/]*_test\.go$' 'deploy/ci/(check|lint)\.sh$' '\.github/'
 	# definition_of has the part of suites.sh that concerns a suite.

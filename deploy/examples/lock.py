@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs work() under the lock "backup", and resumes after a failover. deploy/docs/protocol.md explains each step."""
+"""Runs work() under the lock "backup", and resumes after a failover. proto/protocol.md explains each step."""
 import contextlib
 import itertools
 import os

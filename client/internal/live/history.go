@@ -12,7 +12,7 @@ import (
 )
 
 // SilencesFile is the name of the file, beside ProofFile, with the past silences in which the node had lost its locks. A program that
-// stood still learns from it whether a lease has run out meanwhile. deploy/docs/protocol.md has the format.
+// stood still learns from it whether a lease has run out meanwhile. proto/protocol.md has the format.
 const SilencesFile = "silences"
 
 const (

@@ -17,7 +17,7 @@ import (
 // python is Debian's, whose packages have gRPC.
 const python = "/usr/bin/python3"
 
-// pythonExample is what deploy/docs/protocol.md explains.
+// pythonExample is what proto/protocol.md explains.
 const pythonExample = "../../../deploy/examples/lock.py"
 
 // pythonEnv returns the environment in which a script finds the example, and the code that protoc generates.

@@ -1,4 +1,4 @@
-// Command documents writes the documents for users as packages install them, in one folder:
+// Command documents writes the documents for users as packages install them:
 //
 //	go run ./deploy/tools/documents FOLDER
 //
@@ -26,10 +26,11 @@ var installed = []struct{ source, place string }{
 	{"deploy/package/monitoring/gulm.rules.yml", "examples/monitoring/gulm.rules.yml"},
 	{"deploy/package/cmap/", "examples/cmap/"},
 	{"proto/gulm/v1", "proto/gulm/v1"},
+	{protocolGuide, protocolGuide},
 }
 
-// internals are the pages for contributors, which are not installed.
-const internals = "deploy/docs/internals"
+// protocolGuide is for people who write a client, and stays beside the .proto files.
+const protocolGuide = "proto/protocol.md"
 
 // link is a link of Markdown, with its text and its target.
 var link = regexp.MustCompile(`\[([^\[\]]*)\]\(([^()\s]+)\)`)
@@ -50,10 +51,10 @@ func write(folder string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(folder, 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(folder, path.Dir(protocolGuide)), 0o755); err != nil {
 		return err
 	}
-	for _, name := range append(names, "README.md") {
+	for _, name := range append(names, "README.md", protocolGuide) {
 		place, ok := placeOf(name)
 		if !ok {
 			continue
@@ -63,7 +64,7 @@ func write(folder string) error {
 			return err
 		}
 		if strings.HasSuffix(name, ".md") {
-			text = []byte(strings.ReplaceAll(relink(path.Dir(name), string(text)), "deploy/examples/", "examples/"))
+			text = []byte(strings.ReplaceAll(relink(path.Dir(name), place, string(text)), "deploy/examples/", "examples/"))
 		}
 		if err := os.WriteFile(filepath.Join(folder, place), text, 0o644); err != nil {
 			return err
@@ -72,8 +73,9 @@ func write(folder string) error {
 	return nil
 }
 
-// relink changes the links of a document of a folder.
-func relink(folder, text string) string {
+// relink changes the links of a document that comes from folder and is installed as own.
+func relink(folder, own, text string) string {
+	top := strings.Repeat("../", strings.Count(own, "/"))
 	return link.ReplaceAllStringFunc(text, func(whole string) string {
 		m := link.FindStringSubmatch(whole)
 		file, anchor, _ := strings.Cut(m[2], "#")
@@ -87,15 +89,12 @@ func relink(folder, text string) string {
 		if anchor != "" {
 			place += "#" + anchor
 		}
-		return "[" + m[1] + "](" + place + ")"
+		return "[" + m[1] + "](" + top + place + ")"
 	})
 }
 
 // placeOf returns where a source file is installed, and false if it is not.
 func placeOf(source string) (string, bool) {
-	if strings.HasPrefix(source+"/", internals+"/") {
-		return "", false
-	}
 	for _, x := range installed {
 		if below, found := strings.CutPrefix(source, x.source); found {
 			return x.place + below, true

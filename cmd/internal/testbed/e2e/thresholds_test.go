@@ -25,7 +25,12 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// The tests named TestThresholds_* cross the thresholds of deploy/docs/internals/thresholds.md. This file has their cluster.
+// Simulations shrink many thresholds or never reach them, so the tests named TestThresholds_* cross the default ones with real processes.
+// They need a few GiB of memory and of free space, and user namespaces for a small tmpfs. This file has their cluster.
+//
+// They leave out waits of a minute or more, stalled disks, the limits of connections and of a deadlock search, and constants of the
+// state, all of which the tests of server cross. They also leave out limits that only make a sender wait, max_resources, which
+// max_locks precedes, and the sizes of one command (1 MiB) and of one reply (64 MiB).
 
 // scenarioLimit only ends a scenario that hangs. The longest takes about two minutes.
 const scenarioLimit = 8 * time.Minute

@@ -137,7 +137,7 @@ func (l layout) bearableDelay(what string) time.Duration {
 
 // promisesSpare reports whether the status says that any one lock server may fail, and can know that.
 func (w *room) promisesSpare() bool {
-	isUnsteady := func(d *defect) bool { return d.flaps || d.what == "connections stall" } // limitations.md: the status can miss packet loss
+	isUnsteady := func(d *defect) bool { return d.flaps || d.what == "connections stall" } // S7: the status can miss packet loss
 	if slices.ContainsFunc(w.defects.list(), isUnsteady) || slices.ContainsFunc(w.all, w.hasHiddenDefect) {
 		return false
 	}

@@ -248,6 +248,12 @@ var fixedSchedules = []struct {
 		{what: "lock", node: "n3", choices: 1, patient: true, lost: true, pause: 1000 * ms},
 		{what: "cut off", node: "n3", at: "n3", lost: true},
 	}}},
+	{"a journal is not replayed before a late fence", "fenced by the servers", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
+		{what: "mount", node: "n1", choices: 1, patient: true, pause: 1000 * ms},
+		{what: "mount", node: "n2", choices: 2, patient: true, pause: 1000 * ms},
+		{what: "no fence route", node: "n1", at: "lk1", length: 15000 * ms},
+		{what: "cut off", node: "n1", at: "n1", length: 30000 * ms, pause: 10000 * ms},
+	}}},
 }
 
 func TestSimulation_fixedSchedules(t *testing.T) {

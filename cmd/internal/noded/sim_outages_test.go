@@ -15,7 +15,8 @@ import (
 // This file is the list of the known outages: those in which a sound majority of the lock servers waits for an operator. Whoever
 // repairs one deletes its excuse, and moves its schedules to fixedSchedules.
 
-// outageSchedules each need the excuse that they name.
+// outageSchedules each need the excuse that they name. One without a name meets its outage in about a third of its runs. None is
+// known that repeats "master keeps crashing".
 var outageSchedules = []struct {
 	name, excuse string
 	schedule     schedule
@@ -52,11 +53,26 @@ var outageSchedules = []struct {
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
 		{what: "power cycle", node: "lk1", patient: true},
 	}}},
+	{"a server with a full disk and the longest log keeps rebooting", "", schedule{3, layout{lockServers: 3, lease: 4000 * ms}, []step{
+		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
+		{what: "value writers", node: "n1", pause: 500 * ms},
+		{what: "disks slow", node: "n1", at: "lk2", length: 3000 * ms, delay: 300 * ms},
+		{what: "disks slow", node: "n1", at: "lk3", length: 3000 * ms, pause: 1500 * ms, delay: 300 * ms},
+		{what: "disk full", node: "n1", at: "lk1"},
+		{what: "machine keeps rebooting", node: "n1", at: "lk1", choices: 945037},
+		{what: "outage", node: "n1", choices: 190195},
+	}}},
 }
 
 func TestSimulation_knownOutages(t *testing.T) {
 	for _, o := range outageSchedules {
-		t.Run(o.name, func(t *testing.T) { o.schedule.require(t, excuseEvent(standstill, o.excuse)) })
+		t.Run(o.name, func(t *testing.T) {
+			if o.excuse == "" {
+				o.schedule.require(t, "defect left")
+			} else {
+				o.schedule.require(t, excuseEvent(standstill, o.excuse))
+			}
+		})
 	}
 }
 

@@ -205,8 +205,8 @@ func (w *room) misnamedMachine() string {
 	text := fmt.Sprint(problems, status.Notices())
 	for _, d := range w.defects.list() {
 		isPlain := slices.Contains(plainDefects, d.what) || slices.Contains(localDefects, d.what)
-		isUnused := d.what == "Raft port closed" && d.at[0] == w.cluster.Master() // a master opens all connections itself
-		isAlone := d.what == "cut off" && slices.Equal(w.servers, d.at)           // it cannot tell that from failed nodes
+		isUnused := d.what == "Raft port closed" && d.at[0] == w.cluster.Master()                           // a master opens all connections itself
+		isAlone := (d.what == "cut off" || d.what == "client port closed") && slices.Equal(w.servers, d.at) // it cannot tell that from failed nodes
 		if isPlain && !isUnused && !isAlone && !d.flaps && d.at[0] != w.spare.Name && !strings.Contains(text, d.at[0]) {
 			return fmt.Sprintf("%s has the defect %q, and the status says %s", d.at[0], d.what, text)
 		}

@@ -151,13 +151,12 @@ func TestJobs_OfAFailedNodeLeaveAnEvent(t *testing.T) {
 	})
 }
 
-func TestJobs_ConsoleShowsNoOtherSlotUnderTheName(t *testing.T) {
+func TestJobs_ConsoleShowsAFurtherSlotUnderTheName(t *testing.T) {
 	bubble(t, patientCluster, func(t *testing.T, w *world) {
-		names := names.Slots("backup", 2)
-		w.requestJob(w.login("n1", w.Master()), 1, 0, "jobs", names[1])
-		for name, want := range map[string]int{names[0]: 404, names[1]: 200, "none": 404} {
-			if status, text := w.get(w.Master(), fmt.Sprintf("/console/lock?space=jobs&id=%x", name)); status != want {
-				t.Errorf("%q: %d %s", name, status, text)
+		w.requestJob(w.login("n1", w.Master()), 1, 0, "jobs", names.Slots("backup", 2)[1])
+		for name, want := range map[string]bool{"backup": true, "none": false} {
+			if _, text := w.get(w.Master(), fmt.Sprintf("/console/state?panel=lock/%x/%x", "jobs", name)); strings.Contains(text, `"end":"gulm_tool`) != want {
+				t.Errorf("%q: %s", name, text)
 			}
 		}
 	})
@@ -187,7 +186,7 @@ func TestJobs_MayRunUntilTheFence(t *testing.T) {
 			if err := json.Unmarshal([]byte(text), &page); err != nil {
 				t.Fatal(err)
 			}
-			if j := page.Jobs; len(j.Running) != running || len(j.Unknown) != running || len(j.Killed) != ended {
+			if j := page.Jobs; j.Retained != running || len(j.Locks) != running || (j.Unknown == "n1") != (running == 1) || len(j.Killed) != ended {
 				t.Errorf("console: %+v", j)
 			}
 			if nodes, series := w.status(w.Master()).GetKilledJobNodes(), w.jobMetrics(w.Master()); len(nodes) != ended || len(series) != ended {

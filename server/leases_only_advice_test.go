@@ -64,7 +64,7 @@ func TestLeasesOnly_DeadMachineIsNoLogout(t *testing.T) {
 				t.Errorf("%s is in state %v", node, n.State)
 			}
 		}
-		if p := w.Server("lk1").Picture(t.Context()); len(p.Incidents) != 2 || len(p.Problems) != 2 {
+		if p := w.Server("lk1").Picture(t.Context()); len(p.Incidents) != 3 || len(p.Problems) != 2 { // one is the first election
 			t.Errorf("the console has %+v and %+v", p.Incidents, p.Problems)
 		}
 	})

@@ -13,7 +13,6 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/console"
-	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/web"
 )
 
@@ -36,18 +35,9 @@ func (s *Server) Picture(ctx context.Context) *console.Picture {
 
 func (s *Server) consoleConfig() console.Config {
 	return console.Config{
-		Server: s.opt.Name, Answers: s.statuses, Own: s.ownStatus,
-		Contended: s.edge.Contended, Fences: s.edge.RecentFences, Events: s.edge.RecentEvents, Resource: s.edge.Resource,
-		Jobs: func() (all []state.Job) {
-			s.machine.View(func(st *state.State) { all = st.Jobs() })
-			return all
-		},
-		Find: func(part string, limit int) (names []console.Name) {
-			for _, f := range s.edge.Find(part, limit) {
-				names = append(names, console.Name(f))
-			}
-			return names
-		},
+		Server: s.opt.Name, Answers: s.statuses, Applied: func() uint64 { return s.replica.Status().AppliedIndex },
+		Contended: s.edge.Contended, JobLocks: s.edge.JobLocks, Named: s.edge.Named, Walk: s.edge.Walk,
+		Fences: s.edge.RecentFences, Events: s.edge.RecentEvents,
 	}
 }
 

@@ -142,16 +142,19 @@ func (p *Problem) urgency() int {
 }
 
 // Problems returns the problems at a time, the worst first; at least one, which says so if all is well.
-func (c *Cluster) Problems(now time.Time) []Problem {
+func (c *Cluster) Problems(now time.Time) []Problem { return c.ProblemsUpTo(now, maxProblems) }
+
+// ProblemsUpTo is Problems for a list of another length. One further entry counts those beyond the limit.
+func (c *Cluster) ProblemsUpTo(now time.Time, limit int) []Problem {
 	all := c.All(now)
 	shortenAbsent(all)
 	if len(all) == 0 {
 		all = append(all, c.well())
 	}
-	if len(all) > maxProblems {
-		rest := all[maxProblems:]
+	if len(all) > limit {
+		rest := all[limit:]
 		worst := slices.MaxFunc(rest, func(a, b Problem) int { return cmp.Compare(a.Service, b.Service) })
-		all = append(all[:maxProblems], Problem{
+		all = append(all[:limit], Problem{
 			Level: rest[0].Level, Service: worst.Service, What: Count(len(rest), "more problem", "more problems"), Remedy: "solve these first",
 		})
 	}

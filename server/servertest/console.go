@@ -2,8 +2,5 @@ package servertest
 
 import "lock_gulmd/server/internal/console"
 
-// Types of package console.
-type (
-	ConsolePicture = console.Picture
-	ConsolePlace   = console.Place
-)
+// ConsoleAnswer is a type of package console.
+type ConsoleAnswer = console.Answer

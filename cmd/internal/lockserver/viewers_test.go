@@ -46,7 +46,7 @@ func TestConsole_ShowsNoMoreThanTheSocket(t *testing.T) {
 		return string(out)
 	}
 
-	const noSocket, find = -1, "/console/find?q=pay"
+	const noSocket, find = -1, "/console/state?q=pay"
 	for _, c := range []struct {
 		settings  string
 		gid       int
@@ -73,7 +73,7 @@ func TestConsole_ShowsNoMoreThanTheSocket(t *testing.T) {
 		if page := read(0, find); !strings.Contains(page, secret) {
 			t.Errorf("%+v: root reads\n%s", c, page)
 		}
-		for _, path := range []string{"/", "/console/state", fmt.Sprintf("/console/lock?space=orders&id=%x", secret), "/console/node?name=fs01", find} {
+		for _, path := range []string{"/", "/console/state", fmt.Sprintf("/console/state?panel=lock/%x/%x", "orders", secret), "/console/state?panel=node/fs01", find} {
 			page := read(nobody, path)
 			if c.rejection == "" && !strings.HasPrefix(page, "HTTP/1.0 200") {
 				t.Errorf("%+v: a user of the socket is rejected at %s:\n%s", c, path, page)

@@ -4,7 +4,6 @@ package console
 
 import (
 	"bufio"
-	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -21,9 +20,12 @@ import (
 )
 
 var (
-	browserPath = flag.String("browser", "", "Chromium `program`; with it the tests of the page also run in the default tier")
+	browserPath = flag.String("browser", "chromium", "Chromium `program`")
 	pictureDir  = flag.String("pictures", "", "`directory` for pictures of the page")
 )
+
+// serverName is in the certificate of every lock server.
+const serverName = "lock-server.gulm.internal"
 
 // answerTimeout bounds every wait for the browser.
 const answerTimeout = 60 * time.Second
@@ -54,18 +56,24 @@ type message struct {
 // openBrowser starts a browser with an empty page. It ends with the test.
 func openBrowser(t *testing.T) *browser {
 	t.Helper()
-	if *browserPath == "" {
-		proctest.Long(t)
-	}
-	chromium := proctest.Need(t, cmp.Or(*browserPath, "chromium"))
+	return openBrowserAt(t, t.TempDir())
+}
+
+// openBrowserAt is openBrowser for a user with a home directory, in which the browser's own is "profile".
+func openBrowserAt(t *testing.T, home string) *browser {
+	t.Helper()
+	chromium := proctest.Need(t, *browserPath)
 	args := []string{
 		"--headless", "--remote-debugging-pipe", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
-		"--disable-component-update", "--disable-sync", "--hide-scrollbars", "--user-data-dir=" + t.TempDir(),
+		"--disable-component-update", "--disable-sync", "--hide-scrollbars", "--user-data-dir=" + filepath.Join(home, "profile"),
+		// The browser calls its maker by itself. It can resolve no name but that of the lock servers.
+		"--no-proxy-server", "--host-resolver-rules=MAP " + serverName + " 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.*",
 	}
 	if os.Geteuid() == 0 {
 		args = append(args, "--no-sandbox") // it refuses to run as root otherwise
 	}
 	cmd := exec.Command(chromium, append(args, "about:blank")...)
+	cmd.Env = append(os.Environ(), "HOME="+home)
 	requests, to, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -92,9 +100,17 @@ func openBrowser(t *testing.T) *browser {
 	b.call("Target.createTarget", map[string]any{"url": "about:blank"}, &target)
 	b.call("Target.attachToTarget", map[string]any{"targetId": target.TargetID, "flatten": true}, &target)
 	b.session = target.SessionID
+	t.Cleanup(func() {
+		for _, fault := range b.faults {
+			if strings.Contains(fault, "exceptionDetails") {
+				t.Error(fault)
+			}
+		}
+	})
 	for _, domain := range []string{"Page", "Runtime", "Log"} {
 		b.call(domain+".enable", nil, nil)
 	}
+	b.view(1280, "light")
 	return b
 }
 
@@ -180,14 +196,91 @@ func (b *browser) eval(expression string, result any) {
 func (b *browser) await(expression string) {
 	b.t.Helper()
 	for end := time.Now().Add(answerTimeout); ; time.Sleep(50 * time.Millisecond) {
-		var ok bool
-		if b.eval("Boolean("+expression+")", &ok); ok {
+		var answer struct{ Result struct{ Value bool } }
+		// It fails while the browser changes pages.
+		if b.try("Runtime.evaluate", map[string]any{"expression": "Boolean(" + expression + ")"}, &answer) == nil && answer.Result.Value {
 			return
 		}
 		if time.Now().After(end) {
-			b.t.Fatalf("waited in vain for %s", expression)
+			b.t.Fatalf("waited in vain for %s; the page says:\n%.6000s\nand reports %q", expression, b.text("body"), b.faults)
 		}
 	}
+}
+
+// text returns the text of an element as it is shown, with one blank for all white space.
+func (b *browser) text(selector string) (text string) {
+	b.t.Helper()
+	b.eval(textOf(selector), &text)
+	return text
+}
+
+func textOf(selector string) string {
+	return fmt.Sprintf(`(document.querySelector(%q)?.innerText ?? "").replace(/[ \t\n]+/g, " ")`, selector)
+}
+
+// says waits until the text of an element matches each regular expression.
+func (b *browser) says(selector string, patterns ...string) {
+	b.t.Helper()
+	for _, pattern := range patterns {
+		b.await(fmt.Sprintf("new RegExp(%q).test(%s)", pattern, textOf(selector)))
+	}
+}
+
+// lacks fails the test if an element shows one of the texts.
+func (b *browser) lacks(selector string, texts ...string) {
+	b.t.Helper()
+	shown := b.text(selector)
+	for _, text := range texts {
+		if strings.Contains(shown, text) {
+			b.t.Errorf("%s shows %q: %s", selector, text, shown)
+		}
+	}
+}
+
+// click scrolls to the first element with a text, and clicks on it with the mouse.
+func (b *browser) click(selector, text string) {
+	b.t.Helper()
+	element := fmt.Sprintf("[...document.querySelectorAll(%q)].find(e => e.textContent.includes(%q))", selector, text)
+	b.await(element)
+	var at struct{ X, Y float64 }
+	b.eval(fmt.Sprintf(`(e => { e.scrollIntoView({block: "nearest"}); const r = e.getClientRects()[0]; return {x: r.x + 4, y: r.y + r.height / 2}; })(%s)`, element), &at)
+	for _, kind := range []string{"mousePressed", "mouseReleased"} {
+		b.call("Input.dispatchMouseEvent", map[string]any{"type": kind, "x": at.X, "y": at.Y, "button": "left", "clickCount": 1}, nil)
+	}
+}
+
+// search types a text into the search box, in place of what is there.
+func (b *browser) search(text string) {
+	b.t.Helper()
+	b.eval(`document.querySelector("#query").select()`, nil)
+	b.call("Input.insertText", map[string]any{"text": text}, nil)
+}
+
+// redraws waits until the page has drawn an answer that it has asked for after this call.
+func (b *browser) redraws() {
+	b.t.Helper()
+	b.eval(`performance.clearResourceTimings()`, nil)
+	b.await(`performance.getEntriesByType("resource").length > 1`)
+}
+
+// reload loads the page again.
+func (b *browser) reload() {
+	b.t.Helper()
+	b.leave(func() { b.call("Page.reload", nil, nil) })
+}
+
+// visit opens a console.
+func (b *browser) visit(url string) {
+	b.t.Helper()
+	b.leave(func() { b.open(url) })
+}
+
+// leave calls move, and waits until another page has drawn its headline.
+func (b *browser) leave(move func()) {
+	b.t.Helper()
+	b.eval(`window.left = true`, nil)
+	move()
+	b.await(`!window.left && document.querySelector("#situation h2")`)
 }
 
 // key presses a key, with the text that it types.
@@ -203,7 +296,7 @@ func (b *browser) key(name, text string) {
 // view sets the size of the window, and light or dark.
 func (b *browser) view(width int, scheme string) {
 	b.t.Helper()
-	b.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": 860, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
+	b.call("Emulation.setDeviceMetricsOverride", map[string]any{"width": width, "height": 860, "screenWidth": width, "screenHeight": 860, "deviceScaleFactor": 1, "mobile": width < 600}, nil)
 	b.call("Emulation.setEmulatedMedia", map[string]any{"features": []map[string]string{{"name": "prefers-color-scheme", "value": scheme}}}, nil)
 }
 
@@ -227,6 +320,17 @@ func (b *browser) picture(name string, whole bool) {
 	}
 	if err != nil {
 		b.t.Fatal(err)
+	}
+}
+
+// pictures writes the page at the width of a desktop and of a phone.
+func (b *browser) pictures(name string) {
+	b.t.Helper()
+	for _, width := range []int{390, 1280} {
+		b.view(width, "light")
+		var panel bool
+		b.eval(`document.querySelector("#detail").open`, &panel)
+		b.picture(fmt.Sprintf("%s-%d", name, width), !panel)
 	}
 }
 

@@ -3,14 +3,12 @@
 package console
 
 import (
-	"bytes"
-	"encoding/json"
 	"fmt"
-	"maps"
-	"net/http"
-	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 // situations are those in which the page is looked at.
@@ -29,8 +27,8 @@ var situations = []struct {
 	{"jobs", jobs, "The cluster works, but jobs were interrupted."},
 }
 
-// faults returns in the page what cannot be read or reached: text with too little contrast, controls without a name,
-// sideways scrolling, and elements that came out of a lock's name.
+// faults returns in the page what cannot be read or reached: text with too little contrast, controls without a name or
+// too small for a finger, sideways scrolling, and elements that came out of a lock's name.
 const faults = `(() => {
   const out = [];
   const parse = c => (c.match(/[\d.]+/g) || []).map(Number);
@@ -49,41 +47,49 @@ const faults = `(() => {
   for (const e of document.querySelectorAll('a, button, input, summary')) {
     if (!(e.getAttribute('aria-label') || e.textContent.trim() || e.labels?.[0]?.textContent)) out.push('no name: ' + e.outerHTML);
   }
-  if (document.documentElement.scrollWidth > innerWidth) out.push('scrolls sideways: ' + document.documentElement.scrollWidth);
+  for (const e of document.querySelectorAll('button')) {
+    if (screen.width < 600 && e.checkVisibility() && e.offsetHeight < 44) out.push('too small: ' + e.outerHTML);
+  }
+  for (const e of [document.documentElement, document.querySelector('#detail')]) {
+    if (e.scrollWidth > Math.min(e.clientWidth, screen.width)) out.push(e.tagName + ' scrolls sideways: ' + e.scrollWidth);
+  }
   if (document.querySelector('img') || window.broken) out.push('a name became an element');
   return {out, lowest};
 })()`
 
-// TestPage shows each situation in a browser, wide and narrow, light and dark.
+// checkLooks looks at the page wide and narrow, light and dark, and with text of twice the size.
+func (b *browser) checkLooks(t *testing.T, name string) {
+	t.Helper()
+	for _, v := range []struct {
+		width  int
+		scheme string
+		font   int
+	}{{390, "light", 32}, {390, "dark", 16}, {390, "light", 16}, {1280, "dark", 16}, {1280, "light", 16}} {
+		b.view(v.width, v.scheme)
+		b.call("Page.setFontSizes", map[string]any{"fontSizes": map[string]int{"standard": v.font}}, nil)
+		b.picture(fmt.Sprintf("%s-%d-%s-%d", name, v.width, v.scheme, v.font), true)
+		var found struct{ Out []string }
+		b.eval(faults, &found)
+		for _, fault := range found.Out {
+			t.Errorf("%s, %+v: %s", name, v, fault)
+		}
+	}
+}
+
+// TestPage shows each situation in a browser, with the panels of a lock and a node.
 func TestPage(t *testing.T) {
+	proctest.Long(t)
 	b := openBrowser(t)
 	for _, s := range situations {
 		t.Run(s.name, func(t *testing.T) {
-			server := httptest.NewServer(play(t, s.name, s.story))
-			defer server.Close()
-			defer b.open("about:blank")
-			for _, width := range []int{1280, 390} {
-				for _, scheme := range []string{"light", "dark"} {
-					b.view(width, scheme)
-					b.open(server.URL)
-					b.await(`document.querySelector("#situation h2")`)
-					b.picture(fmt.Sprintf("%s-%d-%s", s.name, width, scheme), true)
-
-					var title string
-					if b.eval(`document.querySelector("#situation h2").textContent`, &title); title != s.title {
-						t.Errorf("it says %q, want %q", title, s.title)
-					}
-					var found struct {
-						Out    []string
-						Lowest float64
-					}
-					b.eval(faults, &found)
-					t.Logf("%d px, %s: lowest contrast %.1f", width, scheme, found.Lowest)
-					for _, fault := range found.Out {
-						t.Errorf("%d px, %s: %s", width, scheme, fault)
-					}
-				}
+			play(t, 10, s.story).show(b)
+			if title := b.text("#situation h2"); title != s.title {
+				t.Errorf("it says %q, want %q", title, s.title)
 			}
+			b.checkLooks(t, s.name)
+			b.click("#nodes a", "n3")
+			b.says("#detail-title", "n3")
+			b.checkLooks(t, s.name+"-node")
 		})
 	}
 	for _, f := range b.faults {
@@ -91,73 +97,43 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// TestPage_readme makes the picture of the README, deploy/docs/console.png: what is wrong, and what waits for what.
+// TestPage_readme makes the picture of the README, deploy/docs/console.png: what is wrong, what waits for what, and the jobs.
+// Run it with -pictures DIRECTORY, and reduce console.png to few colours.
 func TestPage_readme(t *testing.T) {
+	proctest.Long(t)
 	b := openBrowser(t)
-	recorded := play(t, "trouble", trouble)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		answer := httptest.NewRecorder()
-		recorded.ServeHTTP(answer, r)
-		maps.Copy(w.Header(), answer.Header())
-		name, _ := json.Marshal(hostile)
-		_, _ = w.Write(bytes.ReplaceAll(answer.Body.Bytes(), name, []byte(`"inode 30077"`)))
-	}))
-	defer server.Close()
-	defer b.open("about:blank")
-	b.view(1280, "light")
-	b.open(server.URL)
-	b.await(`document.querySelector("#situation h2")`)
-	b.eval(`document.querySelectorAll("#jobs, #hour, #servers, #nodes, footer").forEach(e => e.hidden = true)`, nil)
+	play(t, 10, func(s *stage) {
+		s.runJob("n9", "rsync", "jobs", "backup")
+		s.runJob("n10", "worker", "services", "queue worker")
+		troubleWith(s, "inode 30077")
+	}).show(b)
+	b.says("#jobs", "2 jobs run")
+	b.eval(`document.querySelectorAll("#hour, #servers, #nodes, footer").forEach(e => e.hidden = true)`, nil)
 	b.picture("console", true)
 }
 
 // TestPage_keyboard finds a lock and a node without a mouse, and comes back to where it was.
 func TestPage_keyboard(t *testing.T) {
 	b := openBrowser(t)
-	server := httptest.NewServer(play(t, "trouble", trouble))
-	defer server.Close()
-	defer b.open("about:blank")
-	b.view(1280, "light")
-	b.open(server.URL)
-	b.await(`document.querySelector("#situation h2")`)
+	play(t, 10, replay).show(b)
 
 	b.key("/", "/")
 	b.await(`document.activeElement.id === "query"`)
-	for _, letter := range strings.Split("inode", "") {
-		b.key(letter, letter)
-	}
-	b.await(`document.querySelectorAll("#found a").length === 4`)
-	b.picture("search", false)
+	b.search("inode")
+	b.says("#found", "inode 200042 farm7:data")
 	b.key("ArrowDown", "")
-	b.await(`document.activeElement.textContent === "inode 120044"`)
 	b.key("Enter", "\r")
-	b.await(`document.querySelector("#detail").open && document.querySelector("#detail .chain")`)
-	b.picture("lock", false)
-	var chain string
-	b.eval(`document.querySelector("#detail .chain").textContent`, &chain)
-	for _, want := range []string{"n5 holds inode 120044 and waits for inode 9001", "n1 holds inode 9001 and waits for inode 4711", "n3 holds inode 4711 and failed; it is not fenced yet"} {
-		if !strings.Contains(chain, want) {
-			t.Errorf("the chain %q lacks %q", chain, want)
-		}
-	}
+	b.says("#detail", "n2 holds inode 200042 and failed; n1 replays it", "1 request waits n4 wants EX")
 	b.key("Escape", "")
-	b.await(`!document.querySelector("#detail").open && location.hash === ""`)
+	b.await(`location.hash === "" && document.activeElement.matches("#found a")`)
+	b.key("Escape", "")
+	b.await(`document.querySelector("#found").hidden && document.activeElement.id === "query"`)
 
-	// The links and buttons of the page come in the order in which they are read.
-	b.eval(`document.querySelector("#situation").focus()`, nil)
-	b.key("Tab", "")
-	b.await(`document.activeElement.getAttribute("aria-label") === "Copy gulm_tool fence show n3"`)
 	b.eval(`document.querySelector("#nodes a").focus()`, nil)
 	b.key("Enter", "\r")
-	b.await(`document.querySelector("#detail").open && document.querySelector("#detail-title").textContent === "n3"`)
-	b.picture("node", false)
+	b.says("#detail-title", "n2")
 	b.key("Escape", "")
-	b.await(`document.activeElement.textContent === "n3"`)
-
-	// A text that is selected stays so while the page is renewed.
-	b.eval(`getSelection().selectAllChildren(document.querySelector("#situation code")); window.asked = performance.getEntriesByType("resource").length`, nil)
-	b.await(`performance.getEntriesByType("resource").length > window.asked + 1`)
-	b.await(`getSelection().toString() === "gulm_tool fence show n3"`)
+	b.await(`location.hash === "" && document.activeElement.matches("#nodes a")`)
 
 	// The content policy forbids code in the page.
 	b.eval(`document.body.append(Object.assign(document.createElement("script"), {textContent: "window.broken = 2"}))`, nil)
@@ -165,14 +141,24 @@ func TestPage_keyboard(t *testing.T) {
 	if len(b.faults) != 1 || !strings.Contains(b.faults[0], "Content Security Policy") {
 		t.Errorf("the browser reports %q", b.faults)
 	}
-
-	// A server that does not answer any more is named, with the others.
-	server.CloseClientConnections()
-	server.Close()
-	b.await(`!document.querySelector("#stale").hidden`)
-	b.picture("stale", false)
-	var stale string
-	if b.eval(`document.querySelector("#stale").textContent`, &stale); !strings.HasPrefix(stale, "lk3 has not answered since") || !strings.HasSuffix(stale, "Look at the console of lk1 or lk2.") {
-		t.Errorf("it says %q", stale)
-	}
 }
+
+func TestPage_chainsAndDates(t *testing.T) {
+	proctest.Long(t)
+	b := openBrowser(t)
+	p := play(t, 10, trouble)
+	p.show(b)
+	b.says("#waits", "inode 4711 in farm7:data held in EX")
+	b.says("#hour", "Lock server lk1 failed and is not back")
+	if waits, hour := fenceRound.FindString(b.text("#waits")), fenceRound.FindString(b.text("#hour")); waits != hour || hour == "" {
+		t.Errorf("the chains say %q, and the last hour %q", waits, hour)
+	}
+	b.click("#waits a", "inode 120044")
+	b.says("#detail", "n5 holds inode 120044 and waits for inode 9001", "n1 holds inode 9001 and waits for inode 4711", "n3 holds inode 4711 and failed; it is not fenced yet")
+
+	// The simulation began at midnight, less than an hour ago.
+	b.call("Emulation.setTimezoneOverride", map[string]any{"timezoneId": "UTC"}, nil)
+	b.says("#hour .scale", `^31 Dec 23:\d\d 00:\d\d 00:\d\d$`)
+}
+
+var fenceRound = regexp.MustCompile(`fence round \d+`)

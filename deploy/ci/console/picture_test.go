@@ -3,12 +3,10 @@
 package console
 
 import (
-	"encoding/json"
 	"slices"
 	"testing"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/server/servertest"
 )
 
 // TestPicture: each situation is named in one sentence, also by a standby and without a master, and the waits lead
@@ -19,10 +17,7 @@ func TestPicture(t *testing.T) {
 			continue
 		}
 		t.Run(s.name, func(t *testing.T) {
-			var p servertest.ConsolePicture
-			if err := json.Unmarshal(play(t, s.name, s.story)["/console/state"].Body.Bytes(), &p); err != nil {
-				t.Fatal(err)
-			}
+			p := play(t, 10, s.story).answer("lk3", "")
 			if got := p.Problems[0].Title; got != s.title {
 				t.Errorf("it says %q, want %q", got, s.title)
 			}
@@ -38,7 +33,9 @@ func TestPicture(t *testing.T) {
 			}
 			var incidents []string
 			for _, x := range p.Incidents {
-				incidents = append(incidents, x.Title)
+				if x.Node != "" {
+					incidents = append(incidents, x.Title)
+				}
 			}
 			slices.Sort(incidents)
 			want := []string{

@@ -1,16 +1,16 @@
 //go:build e2e
 
-// Package console tests the console as its readers see it: situations of real clusters in simulated time, and
-// the page in a browser. The page is in server/internal/console.
+// Package console tests the console as its readers see it: in a browser, against real processes and against
+// clusters in simulated time. The page is in server/internal/console.
 package console
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,78 +38,85 @@ type actor struct {
 	ctx   context.Context
 }
 
-// recording has the answers of a lock server's HTTP port by URL.
-type recording map[string]*httptest.ResponseRecorder
-
-// ServeHTTP repeats the answers.
-func (r recording) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	answer := r[req.URL.RequestURI()]
-	if answer == nil {
-		http.NotFound(w, req)
-		return
-	}
-	for key, values := range answer.Header() {
-		w.Header()[key] = values
-	}
-	w.WriteHeader(answer.Code)
-	_, _ = w.Write(answer.Body.Bytes())
+// performance is a simulated cluster that a browser can look at. Its time moves only while it answers or runs a step.
+type performance struct {
+	t     *testing.T
+	steps chan func(*stage)
+	done  chan struct{}
+	ended chan struct{}
 }
 
-// played has the recordings of this run by the name of the situation: the tests do not run in parallel.
-var played = map[string]recording{}
-
-// play runs a situation in simulated time, and records what lk3 then answers about it.
-func play(t *testing.T, name string, story func(*stage)) recording {
+// play runs a story in simulated time, in a cluster of so many nodes. The cluster stays until the test ends.
+func play(t *testing.T, nodes int, story func(*stage)) *performance {
 	t.Helper()
-	if played[name] == nil {
-		played[name] = record(t, "lk3", story)
-	}
-	return played[name]
-}
-
-func record(t *testing.T, server string, story func(*stage)) recording {
-	t.Helper()
-	pages, picture := recording{}, &servertest.ConsolePicture{}
-	synctest.Test(t, func(t *testing.T) {
-		s := &stage{t: t, nodes: map[string]*actor{}}
-		s.Cluster = gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Nodes: 10, FenceServers: true, Settings: "fence_retry_pause = 20"})
-		defer s.Close()
-		s.StartAll()
-		s.AwaitMaster(time.Minute)
-		story(s)
-
-		get := func(path string) []byte {
-			answer := httptest.NewRecorder()
-			s.Server(server).Pages().ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil))
-			pages[path] = answer
-			return answer.Body.Bytes()
-		}
-		for _, path := range []string{"/", "/console.js", "/console.css"} {
-			get(path)
-		}
-		for end := range "inode" { // on a slow machine the page asks before all is typed
-			get("/console/find?q=" + "inode"[:end+1])
-		}
-		if err := json.Unmarshal(get("/console/state"), picture); err != nil {
-			t.Fatal(err)
-		}
-		for _, n := range picture.Nodes {
-			get("/console/node?name=" + n.Name)
-		}
-		var locks func([]servertest.ConsolePlace)
-		locks = func(all []servertest.ConsolePlace) {
-			for _, p := range all {
-				get("/console/lock?space=" + url.QueryEscape(p.Lockspace) + "&id=" + p.ID)
-				for _, w := range p.Waiters {
-					locks(w.Holds)
-				}
+	p := &performance{t: t, steps: make(chan func(*stage)), done: make(chan struct{}), ended: make(chan struct{})}
+	go func() {
+		defer close(p.ended)
+		synctest.Test(t, func(t *testing.T) {
+			s := &stage{t: t, nodes: map[string]*actor{}}
+			s.Cluster = gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Nodes: nodes, FenceServers: true, Settings: "fence_retry_pause = 20 max_sessions = 20000"})
+			defer s.Close()
+			s.StartAll()
+			s.AwaitMaster(time.Minute)
+			for step := range p.steps {
+				step(s)
+				p.done <- struct{}{}
 			}
-		}
-		for _, c := range picture.Waits.Causes {
-			locks(c.Places)
-		}
+		})
+	}()
+	t.Cleanup(func() {
+		close(p.steps)
+		<-p.ended
 	})
-	return pages
+	if p.do(story); t.Failed() {
+		t.FailNow()
+	}
+	return p
+}
+
+// do runs a step in simulated time.
+func (p *performance) do(step func(*stage)) {
+	select {
+	case p.steps <- step:
+		select {
+		case <-p.done:
+		case <-p.ended:
+		}
+	case <-p.ended:
+	}
+}
+
+// get returns what a lock server answers.
+func (p *performance) get(server, path string) *httptest.ResponseRecorder {
+	answer := httptest.NewRecorder()
+	p.do(func(s *stage) {
+		s.Server(server).Pages().ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil))
+	})
+	return answer
+}
+
+// answer returns what the page gets from a lock server for a query string.
+func (p *performance) answer(server, query string) (a servertest.ConsoleAnswer) {
+	p.t.Helper()
+	if err := json.Unmarshal(p.get(server, "/console/state?"+query).Body.Bytes(), &a); err != nil {
+		p.t.Fatal(err)
+	}
+	return a
+}
+
+// show opens the console of lk3 in a browser.
+func (p *performance) show(b *browser) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		answer := p.get("lk3", r.URL.RequestURI())
+		maps.Copy(w.Header(), answer.Header())
+		w.WriteHeader(answer.Code)
+		_, _ = answer.Body.WriteTo(w) // the browser has moved on
+	}))
+	p.t.Cleanup(func() {
+		b.open("about:blank")
+		server.Close()
+	})
+	b.visit(server.URL)
 }
 
 // boot starts a node that mounts the file system and takes part until it is killed.
@@ -176,7 +183,10 @@ func (s *stage) want(node, lock string, mode client.Mode, owner uint64) {
 
 // trouble: n3 cannot be fenced, the journal of n2 is being replayed, lk1 is down, and requests wait for each other.
 // n8 had failed before, and is back.
-func trouble(s *stage) {
+func trouble(s *stage) { troubleWith(s, hostile) }
+
+// troubleWith is trouble with another name for one of the locks.
+func troubleWith(s *stage, name string) {
 	s.bootAll(8, func(ctx context.Context, r client.Recovery) error {
 		if r.Node == "n2" {
 			<-ctx.Done()
@@ -199,7 +209,7 @@ func trouble(s *stage) {
 	time.Sleep(15 * time.Minute)
 
 	s.hold("n3", "inode 4711", client.EX, 1)
-	s.hold("n3", hostile, client.EX, 1)
+	s.hold("n3", name, client.EX, 1)
 	s.hold("n2", "inode 200042", client.PR, 1)
 	s.hold("n7", "quota user 1204", client.EX, 1)
 	s.hold("n1", "inode 9001", client.EX, 1)
@@ -212,8 +222,8 @@ func trouble(s *stage) {
 	s.want("n5", "inode 9001", client.EX, 1)
 	s.want("n7", "inode 9001", client.PR, 2)
 	s.want("n6", "inode 120044", client.EX, 1)
-	s.want("n4", hostile, client.PR, 1)
-	s.want("n8", hostile, client.PR, 1)
+	s.want("n4", name, client.PR, 1)
+	s.want("n8", name, client.PR, 1)
 	s.want("n6", "inode 200042", client.EX, 2)
 	s.want("n4", "inode 200042", client.EX, 2)
 	s.want("n4", "quota user 1204", client.EX, 3)

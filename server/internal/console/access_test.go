@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/internal/web"
@@ -12,10 +11,8 @@ import (
 
 func TestRegister_PagesAreOnlyForViewers(t *testing.T) {
 	port := web.New(web.Config{})
-	c := New(Config{Own: func() *gulmv1.StatusReply { return &gulmv1.StatusReply{} }})
-	c.until = time.Now().Add(time.Hour) // no picture is drawn
-	c.Register(port)
-	for _, path := range []string{"/", "/console/state", "/console/lock", "/console/node", "/console/find"} {
+	New(sources(&gulmv1.StatusReply{})).Register(port)
+	for _, path := range []string{"/", "/console.js", "/console/state"} {
 		for _, c := range []struct {
 			caller, scheme string
 			pages          http.Handler

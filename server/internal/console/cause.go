@@ -1,6 +1,8 @@
 package console
 
 import (
+	"cmp"
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,13 +13,14 @@ import (
 
 // cause returns what has to change before the queue of a place moves: its most urgent holder.
 func (s *scene) cause(p *place) Cause {
-	var retained, runs *diagnosis.Blocker
+	var retained *diagnosis.Blocker
+	var active []*diagnosis.Blocker
 	for _, h := range p.holders {
 		switch {
 		case isRetained(h):
 			retained = h
-		case len(h.Next) == 0 && runs == nil:
-			runs = h
+		case len(h.Next) == 0:
+			active = append(active, h)
 		}
 	}
 	switch {
@@ -29,17 +32,44 @@ func (s *scene) cause(p *place) Cause {
 			return Cause{Kind: "other", Node: node, Title: "Left by " + node, Note: heldFor, urgency: 2}
 		}
 		return Cause{Kind: why.kind, Node: node, Title: why.title, Note: why.note, SinceMs: why.since, urgency: why.urgency}
-	case runs != nil:
-		node, session := holder(runs), s.sessions[runs.ByLock.GetSession()+runs.ByRange.GetSession()]
-		how := holding(session)
-		return Cause{Kind: "holder", Node: node, Title: node + " holds it " + how, Note: session.GetProcess(), holding: how}
+	case len(active) > 0:
+		return s.heldBy(active, slices.ContainsFunc(p.queue, func(x *diagnosis.WaitingRequest) bool { return x.More }))
 	}
 	return Cause{Kind: "other", Title: "No conflicting lock", Note: "the request waits for the lock servers"}
 }
 
-// holding says why a session that waits for nothing still has its lock, in words that follow "holds it".
-func holding(x *gulmv1.Session) string {
+// heldBy returns the cause for holders that wait for nothing: one that does not run, or else all. more says that the list may
+// lack some.
+func (s *scene) heldBy(holders []*diagnosis.Blocker, more bool) Cause {
+	var nodes, processes []string
+	for _, h := range holders {
+		node, session := holder(h), s.sessions[h.ByLock.GetSession()+h.ByRange.GetSession()]
+		if how := s.whyIdle(node, session); how != "" {
+			return Cause{Kind: "holder", Node: node, Title: node + " holds it " + how, Note: process(session), holding: how, urgency: 1}
+		}
+		nodes, processes = append(nodes, node), append(processes, process(session))
+	}
+	slices.Sort(nodes)
+	nodes = slices.Compact(nodes)
+	c := Cause{Kind: "holder", Node: nodes[0], Title: nodes[0] + " holds it and runs", Note: few(slices.Compact(processes)), holding: "and runs"}
+	if len(nodes) > 1 {
+		c.Title, c.holding = few(nodes)+" hold it and run", "with "+few(nodes[1:])
+	}
+	if more && len(holders) >= listedBlockers {
+		c.Title = "At least " + c.Title
+	}
+	return c
+}
+
+// listedBlockers is how many blockers of one request the lock servers list.
+const listedBlockers = 8
+
+// whyIdle says why a session that may be doing no work still has its lock, in words that follow "holds it". It is empty if
+// the session runs.
+func (s *scene) whyIdle(node string, x *gulmv1.Session) string {
 	switch {
+	case diagnosis.IsSilent(s.nodes[node]):
+		return "and is silent"
 	case x.GetKeepers().GetHoldUntilMs() != 0:
 		return "for a finished job's minimum hold"
 	case x.GetKeepers().GetCount() > 0:
@@ -47,7 +77,15 @@ func holding(x *gulmv1.Session) string {
 	case x.GetStopped():
 		return "and is stopped"
 	}
-	return "and runs"
+	return ""
+}
+
+// causeID returns Cause.ID. Places whose causes have the same one are drawn together.
+func causeID(c *Cause) string {
+	if c.Kind == "failed" || c.Kind == "replay" { // the note tells the progress
+		return c.Kind + " " + c.Node
+	}
+	return hex.EncodeToString([]byte(c.Title + c.Note))
 }
 
 func holder(b *diagnosis.Blocker) string { return b.ByLock.GetNode() + b.ByRange.GetNode() }
@@ -64,9 +102,7 @@ func (s *scene) retainedBy(node string) failure {
 	n := s.nodes[node]
 	if n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && !n.GetNoAgents() {
 		f := failure{kind: "failed", title: node + " failed, not fenced", note: "awaits its fence", since: n.GetFence().GetWantedMs(), urgency: 4}
-		if rounds := n.GetFence().GetRounds(); rounds > 1 {
-			f.note = fmt.Sprintf("%d tries", rounds)
-		}
+		f.note = cmp.Or(fenceRound(n.GetFence()), f.note)
 		return f
 	}
 	for _, space := range s.best.GetDirtyJournals() {
@@ -88,6 +124,14 @@ func (s *scene) retainedBy(node string) failure {
 		return failure{kind: "other", title: node + " failed", note: "waits for its lease to end", since: n.GetFence().GetWantedMs(), urgency: 3}
 	}
 	return failure{}
+}
+
+// fenceRound names the round of a pending fence as gulm_tool does, "" before the first one has failed.
+func fenceRound(f *gulmv1.Fence) string {
+	if f.GetRounds() < 2 {
+		return ""
+	}
+	return fmt.Sprintf("fence round %d", f.GetRounds())
 }
 
 // behind returns how many requests wait for the locks of a failed node, also behind others.

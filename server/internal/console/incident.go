@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -13,12 +14,11 @@ import (
 // hour is how far back the incidents go.
 const hour = time.Hour
 
-// maxIncidents bounds the list.
-const maxIncidents = 50
-
-// Incident is one failure of one machine, from its last sign of life until nothing of it is left to do.
+// Incident is one failure of one machine, from its last sign of life until nothing of it is left to do, or one time
+// without a master.
 type Incident struct {
-	ID   string `json:"id"`
+	ID string `json:"id"`
+	// Node is the machine that failed, empty for the cluster as a whole.
 	Node string `json:"node"`
 	// Open: something is left to do. Bad: an operator has to do it.
 	Open bool `json:"open"`
@@ -33,7 +33,7 @@ type Incident struct {
 
 // Phase is a part of an incident. ToMs is 0 while it lasts.
 type Phase struct {
-	// Kind is fence, replay or away.
+	// Kind is fence, replay, away or outage.
 	Kind   string `json:"kind"`
 	FromMs int64  `json:"from_ms"`
 	ToMs   int64  `json:"to_ms"`
@@ -46,7 +46,7 @@ type Event struct {
 	Bad  bool   `json:"bad"`
 }
 
-// incidents tells the story of each fence, the newest first. It is made from the state only, which all lock servers have
+// incidents tells the story of each fence. It is made from the state only, which all lock servers have
 // alike: a new master tells the same.
 func incidents(best *gulmv1.StatusReply, fences []*gulmv1.Fence, events []*gulmv1.ClusterEvent) []Incident {
 	nodes := map[string]*gulmv1.Node{}
@@ -61,14 +61,28 @@ func incidents(best *gulmv1.StatusReply, fences []*gulmv1.Fence, events []*gulmv
 	for _, f := range fences {
 		out = append(out, incident(f, nodes[f.GetNode()], of[f.GetNode()], best.GetClusterLeaseMs() > 0))
 	}
-	slices.SortStableFunc(out, func(a, b Incident) int { return cmp.Compare(b.FromMs, a.FromMs) })
-	return out[:min(len(out), maxIncidents)]
+	return out
+}
+
+// newestFirst merges lists of incidents.
+func newestFirst(lists ...[]Incident) []Incident {
+	all := append([]Incident{}, slices.Concat(lists...)...)
+	slices.SortStableFunc(all, func(a, b Incident) int { return cmp.Compare(b.FromMs, a.FromMs) })
+	return all
+}
+
+// declared says why a node was declared failed, and by whom.
+func declared(f *gulmv1.Fence) string {
+	if f.GetOperator() == "" {
+		return "Declared failed: " + f.GetReason()
+	}
+	return "Declared failed by " + f.GetOperator() + ": " + strings.TrimPrefix(f.GetReason(), "forced: ")
 }
 
 func incident(f *gulmv1.Fence, n *gulmv1.Node, events []*gulmv1.ClusterEvent, leasesOnly bool) Incident {
 	node := f.GetNode()
 	x := Incident{ID: fmt.Sprintf("%s-%d", node, f.GetIncarnation()), Node: node, FromMs: f.GetWantedMs()}
-	x.Steps = append(x.Steps, Event{AtMs: f.GetWantedMs(), Text: "Declared failed: " + f.GetReason()})
+	x.Steps = append(x.Steps, Event{AtMs: f.GetWantedMs(), Text: declared(f)})
 	x.Steps = append(x.Steps, failedAttempts(f)...)
 	x.Phases = append(x.Phases, Phase{"fence", f.GetWantedMs(), f.GetSettledMs()})
 	failed := node + " failed"
@@ -84,7 +98,7 @@ func incident(f *gulmv1.Fence, n *gulmv1.Node, events []*gulmv1.ClusterEvent, le
 		x.Open, x.Bad = true, f.GetRounds() > 1
 		x.Title = failed + " and is not fenced yet"
 		if x.Bad {
-			x.Title, x.Story = failed+" and cannot be fenced", diagnosis.Count(int(f.GetRounds())-1, "try", "tries")+" failed. "
+			x.Title, x.Story = failed+" and cannot be fenced", "This is "+fenceRound(f)+". "
 		}
 		if n.GetLocks() > 0 {
 			x.Story += "Its locks are retained until the fence succeeds."

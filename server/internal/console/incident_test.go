@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/diagnosis"
 )
 
 // TestIncidents: the steps of an incident come from events, which a new master has as well: also the replay of a journal
@@ -67,11 +66,10 @@ fence 1000-4000, replay 4000-5000, away 5000-9000
 }
 
 func TestTimedOut(t *testing.T) {
-	for state, want := range map[gulmv1.FenceState]bool{gulmv1.FenceState_FENCE_STATE_LEASE_ENDED: true, gulmv1.FenceState_FENCE_STATE_SUCCEEDED: false} {
+	for state, want := range map[gulmv1.FenceState]string{gulmv1.FenceState_FENCE_STATE_LEASE_ENDED: "timed out", gulmv1.FenceState_FENCE_STATE_SUCCEEDED: "fenced"} {
 		best := &gulmv1.StatusReply{Nodes: []*gulmv1.Node{{Name: "n1", State: gulmv1.NodeState_NODE_STATE_FENCED, Fence: &gulmv1.Fence{State: state}}}}
-		row, detail := nodes(&diagnosis.Cluster{Best: best}, &scene{best: best})[0], nodeDetail(best, "n1")
-		if row.TimedOut != want || detail.TimedOut != want || row.State != "fenced" {
-			t.Errorf("%v: %+v and %+v", state, row, detail)
+		if a := ask(t, sources(best), "panel=node/n1"); a.Nodes[0].State != want || a.Node.State != want {
+			t.Errorf("%v: %+v and %+v", state, a.Nodes[0], a.Node)
 		}
 	}
 }

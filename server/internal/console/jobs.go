@@ -1,126 +1,177 @@
 package console
 
 import (
-	"encoding/hex"
-	"net/url"
+	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/state"
 )
 
-// Limits of the lists of jobs.
 const (
-	maxRunningJobs = 50
-	maxKilledJobs  = 10
 	// killedJobsAge is long enough to show the last night's jobs in the morning.
 	killedJobsAge = 24 * time.Hour
+	// maxRowHolders is how many holders a row names. The panel has all.
+	maxRowHolders = 3
 )
 
-// Jobs has the running jobs, the oldest first, and the events of killed and lost ones, the newest first.
+// Jobs has the jobs and services.
 type Jobs struct {
-	Running []Job   `json:"running"`
-	Killed  []Event `json:"killed"`
-	// MoreRunning and MoreKilled count those that are left out.
-	MoreRunning int `json:"more_running"`
-	MoreKilled  int `json:"more_killed"`
-	// Unknown are the nodes that may run jobs which are not listed.
-	Unknown []string `json:"unknown"`
+	// Locks are those for which a job runs or waits: first those with trouble, then the oldest.
+	Locks []JobLock `json:"locks"`
+	// Running, Waiting and Retained count jobs. The retained ones may still be running, on a node that has failed.
+	Running  int `json:"running"`
+	Waiting  int `json:"waiting"`
+	Retained int `json:"retained"`
+	// Killed are the jobs that were killed or have lost their locks, the newest first.
+	Killed []Ending `json:"killed"`
+	// Unknown names the nodes that may run jobs which are not listed, in words.
+	Unknown string `json:"unknown"`
+
+	folded diagnosis.Folded
 }
 
-// Job is a running job.
-type Job struct {
-	Lock    Hit    `json:"lock"`
-	Node    string `json:"node"`
-	Process string `json:"process"`
-	SinceMs int64  `json:"since_ms"`
-	// Note says why it may be doing no work.
-	Note string `json:"note"`
+// JobLock is the lock of a job or service, with all its slots.
+type JobLock struct {
+	Name
+	// Holders are the first of Held, those with trouble first.
+	Holders []Claim `json:"holders"`
+	Held    int     `json:"held"`
+	// Waiting jobs and Standbys add up to its queue.
+	Waiting  int `json:"waiting"`
+	Standbys int `json:"standbys"`
+
+	oldest  int64
+	trouble bool
 }
 
-// drawJobs lists the jobs of this server's state. best adds what only the master knows of them.
-func (c *Config) drawJobs(best *gulmv1.StatusReply, events []*gulmv1.ClusterEvent, now time.Time) Jobs {
-	running, killed := []Job{}, killedJobs(best, events, now)
-	if c.Jobs != nil {
-		running = runningJobs(c.Jobs(), best)
-	}
-	running = append(unfencedJobs(best, events), running...)
-	return Jobs{
-		Unknown: unknownNodes(best),
-		Running: running[:min(len(running), maxRunningJobs)], MoreRunning: max(0, len(running)-maxRunningJobs),
-		Killed: killed[:min(len(killed), maxKilledJobs)], MoreKilled: max(0, len(killed)-maxKilledJobs),
-	}
+// Ending is the event of a job that was killed or has lost its lock. Its Name is empty if the event has none.
+type Ending struct {
+	Name
+	Node string `json:"node"`
+	AtMs int64  `json:"at_ms"`
+	Text string `json:"text"`
 }
 
-func runningJobs(jobs []state.Job, best *gulmv1.StatusReply) []Job {
-	finished, notes := map[uint64]bool{}, map[uint64]string{}
-	for _, n := range best.GetNodes() {
-		for _, s := range n.GetSessions() {
-			finished[s.GetSession()], notes[s.GetSession()] = s.GetKeepers().GetHoldUntilMs() != 0, jobNote(n, s)
+func (s *scene) drawJobs(resources []*gulmv1.Resource, events []*gulmv1.ClusterEvent) Jobs {
+	out := Jobs{Locks: []JobLock{}, Killed: s.endings(events, killedJobsAge), folded: diagnosis.FoldJobs(resources)}
+	for _, r := range out.folded.Resources {
+		row := JobLock{Name: nameOf(r, nil), Holders: []Claim{}, oldest: s.now}
+		finished := 0
+		for _, l := range r.GetLocks() {
+			doing := diagnosis.StateOfJob(l, s.sessions[l.GetSession()])
+			switch doing {
+			case diagnosis.JobWaiting:
+				out.Waiting++
+				row.wait(l)
+				continue
+			case diagnosis.JobRunning:
+				out.Running++
+			case diagnosis.JobRetained:
+				out.Retained++
+			case diagnosis.JobFinished:
+				finished++
+			}
+			row.hold(s.jobClaim(out.folded, l))
+		}
+		if finished < len(r.GetLocks()) {
+			slices.SortStableFunc(row.Holders, func(a, b Claim) int { return troubleFirst(a.Trouble, b.Trouble) })
+			row.Holders = row.Holders[:min(row.Held, maxRowHolders)]
+			out.Locks = append(out.Locks, row)
 		}
 	}
-	out := []Job{}
-	for _, j := range jobs {
-		if finished[j.Session] {
-			continue
+	slices.SortFunc(out.Locks, func(a, b JobLock) int {
+		return cmp.Or(troubleFirst(a.trouble, b.trouble), cmp.Compare(a.oldest, b.oldest), a.compare(b.Name))
+	})
+
+	var unknown []string
+	for _, n := range s.best.GetNodes() {
+		if hasUnknownWork(n) {
+			unknown = append(unknown, n.GetName())
 		}
-		out = append(out, Job{Lock: jobLock(j.Lockspace, j.Lock), Node: j.Node, Process: j.Process, SinceMs: j.Since, Note: notes[j.Session]})
 	}
+	out.Unknown = few(unknown)
 	return out
 }
 
-func jobLock(lockspace, name string) Hit {
-	return Hit{lockspace, url.QueryEscape(lockspace), readable([]byte(name)), hex.EncodeToString([]byte(name))}
+func (j *JobLock) wait(l *gulmv1.Lock) {
+	if isStandby(l) {
+		j.Standbys++
+	} else {
+		j.Waiting++
+	}
 }
 
-// unfencedJobs returns the jobs whose locks are retained for a failed node. Only their events still name them.
-func unfencedJobs(best *gulmv1.StatusReply, events []*gulmv1.ClusterEvent) []Job {
-	out := []Job{}
-	for _, e := range events {
-		if mayStillRun(best, e) {
-			out = append(out, Job{Lock: jobLock(e.GetLockspace(), e.GetLock()), Node: e.GetNode(), Note: "its node has failed, but it may still be running"})
+func (j *JobLock) hold(c Claim) {
+	j.Holders, j.Held = append(j.Holders, c), j.Held+1
+	j.oldest, j.trouble = min(j.oldest, c.SinceMs), j.trouble || c.Trouble
+}
+
+func troubleFirst(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return -1
+	}
+	return 1
+}
+
+func isStandby(l *gulmv1.Lock) bool { return l.GetOwner() == names.StandbyOwner }
+
+// jobClaim describes one job.
+func (s *scene) jobClaim(folded diagnosis.Folded, l *gulmv1.Lock) Claim {
+	session := s.sessions[l.GetSession()]
+	c := s.claim(l.GetNode(), l.GetSession(), l.GetLock(), l.GetAgeMs())
+	c.Value, c.Slots = l.GetAnnounced(), folded.Slots(l)
+	switch doing := diagnosis.StateOfJob(l, session); {
+	case doing == diagnosis.JobWaiting && isStandby(l):
+		c.Doing = "stands by"
+	case doing == diagnosis.JobWaiting:
+		c.Doing = "waits"
+	case doing == diagnosis.JobFinished:
+		c.Doing, c.Note = "has finished", "its minimum hold keeps the lock"
+	case doing == diagnosis.JobRetained:
+		c.Doing, c.Note, c.Trouble = "may still run", "the lock waits for "+l.GetHeldFor(), true
+	case diagnosis.IsSilent(s.nodes[l.GetNode()]):
+		c.Doing, c.Note, c.Trouble = "may still run", "its node is silent", true
+	case session.GetStopped():
+		c.Doing, c.Trouble = "is stopped", true
+	case session.GetKeepers().GetCount() > 0:
+		c.Doing, c.Note, c.Trouble = "has exited", "its child processes keep the lock", true
+	case isStandby(l) || c.Value != "":
+		c.Doing = "leads"
+	default:
+		c.Doing = "runs"
+	}
+	return c
+}
+
+// endings returns the jobs that were killed or lost within a time, the newest first. A job that may still run has not ended.
+func (s *scene) endings(events []*gulmv1.ClusterEvent, within time.Duration) []Ending {
+	verbs := map[string]string{state.JobKilled.String(): "was killed", state.JobLost.String(): "lost its lock"}
+	out := []Ending{}
+	for _, e := range slices.Backward(events) {
+		verb := verbs[e.GetKind()]
+		if verb == "" || s.now-e.GetStampMs() >= within.Milliseconds() || s.mayStillRun(e) {
+			continue
 		}
+		x := Ending{Node: e.GetNode(), AtMs: e.GetStampMs(), Text: strings.TrimSuffix(verb+": "+e.GetText(), ": ")}
+		if e.GetLock() != "" {
+			x.Name = newName(e.GetLockspace(), e.GetLock())
+		}
+		out = append(out, x)
 	}
 	return out
 }
 
 // mayStillRun reports whether an event is about a lost job of a node that has failed, and is not fenced yet.
-func mayStillRun(best *gulmv1.StatusReply, e *gulmv1.ClusterEvent) bool {
-	return e.GetKind() == state.JobLost.String() && e.GetBy() == "node_failed" && slices.ContainsFunc(best.GetNodes(), func(n *gulmv1.Node) bool {
-		return n.GetName() == e.GetNode() && n.GetIncarnation() == e.GetIncarnation() && n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED
-	})
-}
-
-func unknownNodes(best *gulmv1.StatusReply) []string {
-	names := []string{}
-	for _, n := range best.GetNodes() {
-		if n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED || n.GetUnaccounted() {
-			names = append(names, n.GetName())
-		}
-	}
-	return names
-}
-
-func jobNote(n *gulmv1.Node, s *gulmv1.Session) string {
-	switch {
-	case n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED:
-		return "its node has failed, so it may have ended"
-	case s.GetStopped():
-		return "stopped"
-	case s.GetKeepers().GetCount() > 0:
-		return "has exited, but its child processes keep the lock"
-	}
-	return ""
-}
-
-func killedJobs(best *gulmv1.StatusReply, events []*gulmv1.ClusterEvent, now time.Time) []Event {
-	out := []Event{}
-	for _, e := range slices.Backward(events) {
-		ofJob := e.GetKind() == state.JobKilled.String() || e.GetKind() == state.JobLost.String()
-		if ofJob && now.Sub(time.UnixMilli(e.GetStampMs())) < killedJobsAge && !mayStillRun(best, e) {
-			out = append(out, Event{AtMs: e.GetStampMs(), Text: e.GetDescription()})
-		}
-	}
-	return out
+func (s *scene) mayStillRun(e *gulmv1.ClusterEvent) bool {
+	n := s.nodes[e.GetNode()]
+	unfenced := n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && n.GetIncarnation() == e.GetIncarnation()
+	return unfenced && e.GetKind() == state.JobLost.String() && e.GetBy() == "node_failed"
 }

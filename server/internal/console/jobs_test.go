@@ -1,34 +1,44 @@
 package console
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/internal/state"
 )
 
-func TestJobs_AreBoundedAndSayWhatIsUnknown(t *testing.T) {
+func TestJobs_TroubleComesFirstAndFinishedOnesAreLeftOut(t *testing.T) {
+	var all []*gulmv1.Resource
+	for i := range uint64(4) {
+		r := held("jobs", fmt.Sprint("job", i))
+		r.Job, r.Locks[0].Session, r.Locks[0].AgeMs = true, i, int64(i)
+		all = append(all, r)
+	}
+	status := &gulmv1.StatusReply{Nodes: []*gulmv1.Node{{Name: "n1", Sessions: []*gulmv1.Session{
+		{Session: 0, Keepers: &gulmv1.Keepers{HoldUntilMs: 1}}, {Session: 1, Stopped: true}, {Session: 2}, {Session: 3},
+	}}}}
+	var got []string
+	for _, j := range ask(t, sources(status, all...), "").Jobs.Locks {
+		got = append(got, j.Lock+" "+j.Holders[0].Doing)
+	}
+	if want := []string{"job1 is stopped", "job3 runs", "job2 runs"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestJobs_KilledOnesAreListedForADayAndStayInTheirPanel(t *testing.T) {
 	now := time.Now()
-	var jobs []state.Job
 	var events []*gulmv1.ClusterEvent
 	for i := range 60 {
-		jobs = append(jobs, state.Job{Session: uint64(i), Since: int64(i)})
 		stamp := now.Add(time.Duration(i-59) * time.Hour).UnixMilli()
-		events = append(events, &gulmv1.ClusterEvent{Kind: "job_killed", StampMs: stamp}, &gulmv1.ClusterEvent{Kind: "node_fenced", StampMs: stamp})
+		events = append(events, &gulmv1.ClusterEvent{Kind: "job_killed", StampMs: stamp, Lockspace: "a", Lock: "b"}, &gulmv1.ClusterEvent{Kind: "node_fenced", StampMs: stamp})
 	}
-	best := &gulmv1.StatusReply{Nodes: []*gulmv1.Node{
-		{Sessions: []*gulmv1.Session{{Session: 0, Keepers: &gulmv1.Keepers{HoldUntilMs: 1}}, {Session: 1}}},
-		{Sessions: []*gulmv1.Session{{Session: 2}}, State: gulmv1.NodeState_NODE_STATE_EXPIRED},
-	}}
-	got := (&Config{Jobs: func() []state.Job { return jobs }}).drawJobs(best, events, now)
-	if len(got.Running) != 50 || got.MoreRunning != 9 || got.Running[0].SinceMs != 1 {
-		t.Errorf("running: %+v and %d more", got.Running, got.MoreRunning)
-	}
-	if got.Running[0].Note != "" || got.Running[1].Note == "" {
-		t.Errorf("only the job of the failed node needs a note: %+v", got.Running[:2])
-	}
-	if len(got.Killed) != 10 || got.MoreKilled != 14 || got.Killed[0].AtMs != now.UnixMilli() {
-		t.Errorf("killed: %+v and %d more", got.Killed, got.MoreKilled)
+	cfg := sources(&gulmv1.StatusReply{NowMs: now.UnixMilli()})
+	cfg.Events = func() []*gulmv1.ClusterEvent { return events }
+	a := ask(t, cfg, "panel=lock/61/62")
+	if len(a.Jobs.Killed) != 10 || a.Cuts["killed"].Total != 24 || a.Jobs.Killed[0].AtMs != now.UnixMilli() || a.Cuts["panel.history"].Total != 60 {
+		t.Errorf("%+v of %+v", a.Jobs.Killed, a.Cuts)
 	}
 }

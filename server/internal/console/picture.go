@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"syscall"
@@ -15,12 +16,13 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/text"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/state"
 )
 
-// Picture is everything that the page shows at first, as JSON. All moments are unix milliseconds by the clock of
-// the lock server, 0 if there is none.
+// Picture is what the page shows of the cluster at one moment, as JSON. All moments are unix milliseconds by the clock of
+// the server View, 0 if there is none.
 type Picture struct {
 	NowMs   int64  `json:"now_ms"`
 	Cluster string `json:"cluster"`
@@ -37,19 +39,27 @@ type Picture struct {
 	Spare    int                 `json:"spare"`
 	Problems []diagnosis.Problem `json:"problems"`
 	Notices  []diagnosis.Notice  `json:"notices"`
-	// Unreached is the master that a standby follows, if it gave no answer.
-	Unreached string     `json:"unreached"`
+	// Unknown is set if this server cannot tell whether locks are granted, and says why.
+	Unknown string `json:"unknown"`
+	// Outdated is set if locks, jobs and events are not those of a serving master, and says why.
+	Outdated  string     `json:"outdated"`
 	Servers   []Server   `json:"servers"`
 	Nodes     []Node     `json:"nodes"`
+	Census    Census     `json:"census"`
 	Waits     Waits      `json:"waits"`
 	Jobs      Jobs       `json:"jobs"`
 	Incidents []Incident `json:"incidents"`
-	Locks     uint64     `json:"locks"`
-	Spaces    uint64     `json:"lockspaces"`
+	// EventsFromMs is the time of the oldest event, if earlier ones have been dropped.
+	EventsFromMs int64  `json:"events_from_ms"`
+	Locks        uint64 `json:"locks"`
+	Spaces       uint64 `json:"lockspaces"`
 	// LeaseMs is set in a leases-only cluster.
 	LeaseMs int64 `json:"cluster_lease_ms,omitempty"`
 
-	took time.Duration // to draw it, without the wait for other servers
+	// Panels and searches use these, so that they agree with the rest of the page.
+	scene  *scene
+	events []*gulmv1.ClusterEvent
+	took   time.Duration // to draw it, without the wait for other servers
 }
 
 // Server is one lock server.
@@ -68,53 +78,33 @@ type Server struct {
 	Network string `json:"network"`
 }
 
-// Node is one machine that uses locks.
-type Node struct {
-	Name string `json:"name"`
-	// State is logged in, logged out, expired or fenced.
-	State   string `json:"state"`
-	SinceMs int64  `json:"since_ms"`
-	// BeatMs is how long ago it gave its last sign of life, -1 unless the master tells it, and ExpiryMs the silence
-	// after which it is expired.
-	BeatMs   int64  `json:"beat_ms"`
-	ExpiryMs int64  `json:"expiry_ms"`
-	Locks    uint64 `json:"locks"`
-	Waits    int    `json:"waits"`
-	Note     string `json:"note"`
-	// TimedOut: State is fenced or logged out, but the node fell silent and was not fenced.
-	TimedOut bool `json:"timed_out"`
-}
-
 // Config has the sources of the picture.
 type Config struct {
 	// Server is the name of this one.
 	Server string
 	// Answers asks all lock servers for their status. Servers that do not answer are in it, too.
 	Answers func(context.Context) []diagnosis.Answer
-	// Own returns the status of this server.
-	Own func() *gulmv1.StatusReply
-	// Contended returns the resources and files with waiting requests, at most limit.
-	Contended func(limit int) ([]*gulmv1.Resource, []*gulmv1.RangeFile)
+	// Applied returns the index of the last log entry that this server has applied.
+	Applied func() uint64
+	// Contended returns the resources and files with waiting requests, at most limit. Here and below, ages count up to now.
+	Contended func(limit int, now int64) ([]*gulmv1.Resource, []*gulmv1.RangeFile)
+	// JobLocks returns the resources of all jobs.
+	JobLocks func(now int64) []*gulmv1.Resource
 	// Fences returns the fences that have not ended, or ended after a moment.
 	Fences func(after int64) []*gulmv1.Fence
 	// Events returns the latest events, the oldest first.
 	Events func() []*gulmv1.ClusterEvent
-	// Resource returns a resource, or the file, with this name.
-	Resource func(lockspace string, name []byte) (*gulmv1.Resource, []*gulmv1.RangeFile)
-	// Find returns resources whose names contain a text, at most limit.
-	Find func(part string, limit int) []Name
-	// Jobs returns the jobs that hold their locks, the oldest first. It may be nil.
-	Jobs func() []state.Job
-}
-
-// Name identifies a resource.
-type Name struct {
-	Lockspace string
-	Name      []byte
+	// Named returns the resources and files with a name, and the further slots of such a job. An empty lockspace means all.
+	Named func(lockspace string, name []byte, now int64) ([]*gulmv1.Resource, []*gulmv1.RangeFile)
+	// Walk calls yield for every resource with the sessions that have or want it, until it returns false.
+	Walk func(yield func(lockspace string, name []byte, sessions []uint64) bool)
 }
 
 // muchBehind is how many log entries a server must lack to be called behind: some are always on their way.
 const muchBehind = 1000
+
+// catchUpPause is the time between two looks at the applied index.
+const catchUpPause = 5 * time.Millisecond
 
 // maxContended bounds the resources with waiting requests that a picture is made from.
 const maxContended = 5000
@@ -122,29 +112,62 @@ const maxContended = 5000
 // Draw makes the picture of the present.
 func (c *Config) Draw(ctx context.Context) *Picture {
 	cluster := diagnosis.New(c.Answers(ctx))
-	now := time.Now()
-	best := cluster.Best
+	answered, best := time.Now(), cluster.Best
+	outdated := c.catchUp(ctx, cluster.Serving)
+	began := time.Now()
+	now := time.UnixMilli(cmp.Or(best.GetNowMs(), answered.UnixMilli())) // release 0.5.0 does not tell its clock
 	p := &Picture{
 		NowMs: now.UnixMilli(), Cluster: best.GetCluster(), Server: c.Server, View: best.GetServer(), Master: cluster.Serving.GetServer(),
-		Term: best.GetTerm(), Quorum: cluster.Quorum(), Spare: cluster.Spare(), Problems: cluster.Problems(now),
-		Locks: best.GetLocks() + best.GetRanges(), Spaces: best.GetLockspaces(), Notices: cluster.Notices(), Unreached: cluster.UnreachedMaster(),
-		LeaseMs: best.GetClusterLeaseMs(),
+		Term: best.GetTerm(), Quorum: cluster.Quorum(), Spare: cluster.Spare(), Problems: cluster.ProblemsUpTo(now, math.MaxInt), Notices: cluster.Notices(),
+		Unknown: whyUnknown(cluster, c.Server), Outdated: outdated, Locks: best.GetLocks() + best.GetRanges(), Spaces: best.GetLockspaces(),
+		LeaseMs: best.GetClusterLeaseMs(), events: c.Events(),
 	}
-	resources, files := c.Contended(maxContended)
-	scene := newScene(best, resources, files, p.NowMs)
-	p.Waits = scene.draw()
+	if len(p.events) >= state.MaxEvents {
+		p.EventsFromMs = p.events[0].GetStampMs()
+	}
+	resources, files := c.Contended(maxContended, p.NowMs)
+	p.scene = newScene(best, resources, files, p.NowMs)
+	p.Waits = p.scene.draw()
+	p.Waits.Partial = len(resources)+len(files) >= maxContended
 	p.Servers = servers(cluster, p)
-	p.Nodes = nodes(cluster, scene)
-	events := c.Events()
-	p.Jobs = c.drawJobs(best, events, now)
-	p.Incidents = incidents(best, c.Fences(p.NowMs-hour.Milliseconds()), events)
-	p.took = time.Since(now)
+	p.Nodes, p.Census = nodes(p.scene)
+	p.Jobs = p.scene.drawJobs(c.JobLocks(p.NowMs), p.events)
+	p.Incidents = newestFirst(incidents(best, c.Fences(p.NowMs-hour.Milliseconds()), p.events), outages(cluster, p))
+	p.took = time.Since(began)
 	for i := range p.Problems {
 		if problem := &p.Problems[i]; problem.Node != "" {
 			problem.Effect = addWaiting(problem.Effect, p.Waits.behind(problem.Node))
 		}
 	}
 	return p
+}
+
+// catchUp waits until this server has applied what the master had when it answered, so that all consoles show the same.
+// If that takes too long or there is no master, it returns Picture.Outdated.
+func (c *Config) catchUp(ctx context.Context, master *gulmv1.StatusReply) string {
+	if master == nil {
+		return "No master answers " + c.Server + ", so this is the last state that it knows."
+	}
+	for c.Applied() < master.GetAppliedIndex() {
+		if !timing.Sleep(ctx, catchUpPause) {
+			return fmt.Sprintf("%s is behind the master, so this may be old. Look at the console of %s.", c.Server, master.GetServer())
+		}
+	}
+	return ""
+}
+
+// whyUnknown returns Picture.Unknown. Servers that give no answer at all may be serving on the other side of a partition.
+func whyUnknown(c *diagnosis.Cluster, own string) string {
+	var silent []string
+	for _, a := range c.Answers {
+		if a.Status == nil && !errors.Is(a.Err, syscall.ECONNREFUSED) {
+			silent = append(silent, a.Name)
+		}
+	}
+	if c.Serving != nil || c.UnreachedMaster() == "" && len(silent) < c.Quorum() {
+		return ""
+	}
+	return own + " cannot reach " + few(silent)
 }
 
 // servers describes the lock servers in rank order.
@@ -173,7 +196,7 @@ func servers(c *diagnosis.Cluster, p *Picture) (out []Server) {
 			s.Version = a.Status.GetVersion()
 		case known.GetLoggedOut():
 			s.State = "stopped"
-		case s.Bad && p.Unreached == "":
+		case s.Bad && (p.Unknown == "" || errors.Is(a.Err, syscall.ECONNREFUSED)):
 			s.State, s.Note = "down", reason(a.Err)
 		default:
 			s.State = "unreachable from this server"
@@ -193,50 +216,21 @@ func latency(d time.Duration) string {
 	return diagnosis.LatencyText(d)
 }
 
-// nodes describes the machines that use locks or did, those with trouble first. Lock servers that do nothing else are left out.
-func nodes(c *diagnosis.Cluster, s *scene) []Node {
-	out := []Node{}
-	for _, n := range c.Best.GetNodes() {
-		sessions := n.GetSessions()
-		onlyServer := n.GetServer() && !slices.ContainsFunc(sessions, func(x *gulmv1.Session) bool { return !x.GetServer() })
-		if onlyServer && !diagnosis.IsAbsent(n) && n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED {
-			continue
-		}
-		x := Node{
-			Name: n.GetName(), State: word(n.GetState(), "NODE_STATE_"), SinceMs: n.GetSinceMs(), BeatMs: n.GetLastBeatMs(),
-			Locks: n.GetLocks(), Waits: s.waiting[n.GetName()], TimedOut: hasTimedOut(n),
-		}
-		for _, session := range sessions {
-			x.ExpiryMs = max(x.ExpiryMs, session.GetExpiryMs())
-			if len(session.GetTroubles()) > 0 {
-				x.Note = "a probe fails"
-			}
-		}
-		if n.GetState() != gulmv1.NodeState_NODE_STATE_LOGGED_IN {
-			x.Note = s.retainedBy(n.GetName()).note
-		} else if onlyServer {
-			x.State, x.Note, x.SinceMs, x.BeatMs = "logged out", "only its lock server is logged in", 0, -1
-		}
-		out = append(out, x)
-	}
-	rank := map[string]int{"expired": 0, "fenced": 1, "logged in": 2, "logged out": 3}
-	slices.SortStableFunc(out, func(a, b Node) int {
-		return cmp.Or(cmp.Compare(rank[a.State], rank[b.State]), cmp.Compare(min(len(b.Note), 1), min(len(a.Note), 1)))
-	})
-	return out
-}
-
-// hasTimedOut reports whether a node has failed, and its machine was not touched.
-func hasTimedOut(n *gulmv1.Node) bool {
-	if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_OUT { // as a state from below level 4 has recorded it
-		return n.GetDeparture() == gulmv1.Departure_DEPARTURE_FAILED
-	}
-	return n.GetState() == gulmv1.NodeState_NODE_STATE_FENCED && n.GetFence().GetState() == gulmv1.FenceState_FENCE_STATE_LEASE_ENDED
-}
-
 // word turns a constant of the protocol into words, as in "logged in".
 func word(constant fmt.Stringer, prefix string) string {
 	return strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(constant.String(), prefix)), "_", " ")
+}
+
+// few lists the first names, and counts the rest.
+func few(names []string) string {
+	const most = 3
+	if len(names) > most+1 {
+		return fmt.Sprintf("%s and %d others", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	if last := len(names) - 1; last > 0 {
+		return strings.Join(names[:last], ", ") + " and " + names[last]
+	}
+	return strings.Join(names, "")
 }
 
 // reason says briefly why a server does not answer.

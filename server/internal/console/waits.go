@@ -2,22 +2,15 @@ package console
 
 import (
 	"cmp"
-	"encoding/hex"
-	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/names"
-	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
 )
 
-// What the picture of the waits has at most. The rest is a number.
+// What is drawn of a lock's queue at most. The rest is a number, and in the lock's panel.
 const (
-	maxCauses  = 20
-	maxPlaces  = 8 // locks of one cause
 	maxSingles = 6 // requests for a lock that are shown one by one
 	maxGroups  = 5 // nodes whose requests for a lock are counted
 	maxDepth   = 3 // locks behind each other
@@ -25,15 +18,19 @@ const (
 
 // Waits are all waiting requests, from the causes to those who wait.
 type Waits struct {
+	// Requests counts each job once. Jobs is how many of them are jobs.
 	Requests int     `json:"requests"`
+	Jobs     int     `json:"jobs"`
 	OldestMs int64   `json:"oldest_ms"`
 	Causes   []Cause `json:"causes"`
-	// More is how many causes are left out.
-	More int `json:"more"`
+	// Partial: requests wait for more locks than were looked at.
+	Partial bool `json:"partial"`
 }
 
 // Cause is what has to change before requests are granted.
 type Cause struct {
+	// ID stays the same from one picture to the next.
+	ID string `json:"id"`
 	// Kind is failed, replay, operator, holder, deadlock or other.
 	Kind string `json:"kind"`
 	Node string `json:"node"`
@@ -42,9 +39,8 @@ type Cause struct {
 	Note    string  `json:"note"`
 	SinceMs int64   `json:"since_ms"`
 	Places  []Place `json:"places"`
-	// Blocked is how many requests wait for it, also behind others. More locks are left out.
+	// Blocked is how many requests wait for it, also behind others.
 	Blocked int `json:"blocked"`
-	More    int `json:"more"`
 
 	urgency int
 	holding string // the end of Title, for the kind holder
@@ -52,12 +48,9 @@ type Cause struct {
 
 // Place is a lock, or the ranges of a file, with the requests that wait there.
 type Place struct {
-	// Lockspace is for people, Space the same name for a URL.
-	Lockspace string `json:"lockspace"`
-	Space     string `json:"space"`
-	// Name is for people, ID the same name as hexadecimal digits.
-	Name string `json:"name"`
-	ID   string `json:"id"`
+	Name
+	// Job: those who wait are jobs.
+	Job bool `json:"job"`
 	// Held says in which mode.
 	Held    string   `json:"held"`
 	Waiting int      `json:"waiting"`
@@ -69,7 +62,9 @@ type Place struct {
 
 // Waiter is a waiting request, or the number of similar ones of a node.
 type Waiter struct {
-	Node    string `json:"node"`
+	Node string `json:"node"`
+	// Process is empty if Count is above 1.
+	Process string `json:"process"`
 	Count   int    `json:"count"`
 	Wants   string `json:"wants"`
 	SinceMs int64  `json:"since_ms"`
@@ -80,6 +75,7 @@ type Waiter struct {
 
 // place is a resource or file with waiting requests.
 type place struct {
+	name     Name
 	resource *gulmv1.Resource
 	file     *gulmv1.RangeFile
 	queue    []*diagnosis.WaitingRequest
@@ -88,6 +84,7 @@ type place struct {
 	// under is the request for which the holder waits itself.
 	under *diagnosis.WaitingRequest
 	drawn bool
+	isJob bool
 }
 
 // scene has the waiting requests by place and by cause.
@@ -102,6 +99,7 @@ type scene struct {
 	waiting  map[string]int // requests by node
 	oldest   int64
 	count    int
+	jobs     int // of count
 }
 
 func newScene(best *gulmv1.StatusReply, resources []*gulmv1.Resource, files []*gulmv1.RangeFile, now int64) *scene {
@@ -113,20 +111,25 @@ func newScene(best *gulmv1.StatusReply, resources []*gulmv1.Resource, files []*g
 		}
 	}
 
-	for _, x := range diagnosis.NewWaitGraph(resources, files).Requests {
+	for _, x := range diagnosis.NewWaitGraph(diagnosis.FoldJobs(resources).Resources, files).Requests {
 		p := s.placeOf(x)
 		if p == nil {
-			p = &place{resource: x.Resource, file: x.File}
+			p = &place{name: nameOf(x.Resource, x.File), resource: x.Resource, file: x.File, isJob: diagnosis.IsJobLock(x.Resource)}
 			s.at[target(x)] = p
 			s.places = append(s.places, p)
 		}
 		p.add(x)
 		s.count++
+		if p.isJob {
+			s.jobs++
+		}
 		s.waiting[x.Node()]++
 		if since := s.since(x); s.oldest == 0 || since < s.oldest {
 			s.oldest = since
 		}
 	}
+	// The order of the lock table differs between servers.
+	slices.SortStableFunc(s.places, func(a, b *place) int { return a.name.compare(b.name) })
 	for _, p := range s.places {
 		if p.under = p.waitsFor(); p.under != nil {
 			s.above[p.under] = append(s.above[p.under], p)
@@ -181,14 +184,14 @@ func isRetained(b *diagnosis.Blocker) bool { return b.Lock.GetRetained() || b.By
 
 // draw returns the picture, the most urgent cause first.
 func (s *scene) draw() Waits {
-	out := Waits{Requests: s.count, OldestMs: s.oldest, Causes: []Cause{}}
+	out := Waits{Requests: s.count, Jobs: s.jobs, OldestMs: s.oldest, Causes: []Cause{}}
 	index := map[string]int{}
 	add := func(p *place, c Cause) {
-		key := fmt.Sprint(c.Kind, c.Node, c.Note, c.holding)
-		i, ok := index[key]
+		c.ID = causeID(&c)
+		i, ok := index[c.ID]
 		if !ok {
 			i = len(out.Causes)
-			index[key] = i
+			index[c.ID] = i
 			out.Causes = append(out.Causes, c)
 		}
 		out.Causes[i].Places = append(out.Causes[i].Places, s.drawPlace(p, 1))
@@ -210,27 +213,23 @@ func (s *scene) draw() Waits {
 		for _, p := range c.Places {
 			c.Blocked += p.Blocked
 		}
-		c.More = max(0, len(c.Places)-maxPlaces)
-		c.Places = c.Places[:len(c.Places)-c.More]
 	}
 	slices.SortStableFunc(out.Causes, func(a, b Cause) int {
 		return cmp.Or(cmp.Compare(b.urgency, a.urgency), cmp.Compare(b.Blocked, a.Blocked))
 	})
-	out.More = max(0, len(out.Causes)-maxCauses)
-	out.Causes = out.Causes[:len(out.Causes)-out.More]
 	return out
 }
 
 // drawPlace returns a place with its waiters: single ones, and those that hold up others; the rest by node.
 func (s *scene) drawPlace(p *place, depth int) Place {
 	p.drawn = true
-	out := Place{Waiting: len(p.queue), Waiters: []Waiter{}, Held: p.held()}
-	out.Lockspace, out.Name, out.ID = p.name()
-	out.Space = url.QueryEscape(out.Lockspace)
+	out := Place{Name: p.name, Job: p.isJob, Waiting: len(p.queue), Waiters: []Waiter{}, Held: p.held()}
 
 	var groups []Waiter
 	for _, x := range p.queue {
-		w := Waiter{Node: x.Node(), Count: 1, Wants: wants(x), SinceMs: s.since(x), Blocked: 1, Holds: []Place{}}
+		w := Waiter{
+			Node: x.Node(), Process: process(s.sessions[x.Key.Session]), Count: 1, Wants: p.wants(x), SinceMs: s.since(x), Blocked: 1, Holds: []Place{},
+		}
 		for _, held := range s.above[x] {
 			if held.drawn {
 				continue
@@ -250,7 +249,7 @@ func (s *scene) drawPlace(p *place, depth int) Place {
 			continue
 		}
 		g := &groups[i]
-		g.Count, g.Blocked, g.SinceMs = g.Count+1, g.Blocked+1, min(g.SinceMs, w.SinceMs)
+		g.Count, g.Blocked, g.SinceMs, g.Process = g.Count+1, g.Blocked+1, min(g.SinceMs, w.SinceMs), ""
 		if g.Wants != w.Wants {
 			g.Wants = "wants it"
 		}
@@ -272,23 +271,6 @@ func (s *scene) drawPlace(p *place, depth int) Place {
 	return out
 }
 
-// name returns the lockspace, the name for people, and its identification.
-func (p *place) name() (space, name, id string) {
-	if p.file != nil {
-		return p.file.GetLockspace(), readable(p.file.GetName()), hex.EncodeToString(p.file.GetName())
-	}
-	return p.resource.GetLockspace(), readable(p.resource.GetName()), hex.EncodeToString(p.resource.GetName())
-}
-
-// readable returns a name as it is if people can read it, else quoted.
-func readable(name []byte) string {
-	content := string(name)
-	if text.IsPrintable(content) && strings.TrimSpace(content) == content {
-		return content
-	}
-	return names.QuoteJob(content)
-}
-
 // held says in which mode a place is held by what blocks its queue.
 func (p *place) held() string {
 	switch {
@@ -296,14 +278,18 @@ func (p *place) held() string {
 		return "flock"
 	case p.file != nil:
 		return "byte ranges"
-	case len(p.holders) == 0:
+	case len(p.holders) == 0 || p.isJob:
 		return ""
 	}
 	return "held in " + mode(p.holders[0].Lock.GetGranted())
 }
 
-func wants(x *diagnosis.WaitingRequest) string {
+func (p *place) wants(x *diagnosis.WaitingRequest) string {
 	switch {
+	case isStandby(x.Lock):
+		return "stands by"
+	case p.isJob:
+		return "waits"
 	case x.Lock != nil:
 		return "wants " + mode(x.Lock.GetRequested())
 	case x.Range.GetMode() == gulmv1.Mode_MODE_PR:

@@ -23,7 +23,7 @@ func tell(w Waits) string {
 	var places func(string, []Place)
 	places = func(indent string, all []Place) {
 		for _, p := range all {
-			fmt.Fprintf(&out, "%s%s, %s: %d wait\n", indent, p.Name, p.Held, p.Blocked)
+			fmt.Fprintf(&out, "%s%s, %s: %d wait\n", indent, p.Lock, p.Held, p.Blocked)
 			for _, x := range p.Waiters {
 				fmt.Fprintf(&out, "%s  %s x %d %s\n", indent, x.Node, x.Count, x.Wants)
 				places(indent+"    ", x.Holds)

@@ -55,8 +55,8 @@ func TestResource_IsLookedUp(t *testing.T) {
 		r.hold(a)
 		r.ask(a, state.Request{Op: state.OpRangeLock, Lock: 2, Lockspace: 1, Name: []byte("xy"), Mode: lock.EX})
 		for name, want := range map[string][2]int{"x": {1, 0}, "xy": {0, 1}, "xyz": {}} {
-			if resource, files := r.Resource("fs", []byte(name)); [2]int{len(resource.GetLocks()), len(files)} != want {
-				t.Errorf("%s: %v and %v", name, resource, files)
+			if resources, files := r.Named("fs", []byte(name), 0); [2]int{len(resources), len(files)} != want {
+				t.Errorf("%s: %v and %v", name, resources, files)
 			}
 		}
 	})

@@ -9,12 +9,13 @@ import (
 )
 
 // JobLocks returns the resources of all jobs, for diagnosis.FoldJobs: those that run, wait or have a minimum hold, and those of failed
-// nodes. Like Contended it also answers without a master. It looks at no lock of other applications.
-func (e *Edge) JobLocks() (resources []*gulmv1.Resource) {
+// nodes. Like Contended it also answers without a master, with ages up to now. It looks at no lock of other applications.
+func (e *Edge) JobLocks(now int64) (resources []*gulmv1.Resource) {
 	w := e.newLister(&gulmv1.LocksRequest{}, func(part *gulmv1.LocksReply) error {
 		resources = append(resources, part.GetResources()...)
 		return nil
 	})
+	w.now = now
 	w.state.Locks().WalkOwned(lockBlockers+1, w.state.IsJob, w.add)
 	w.flush(true)
 	return resources

@@ -1,18 +1,16 @@
 package rpc
 
 import (
-	"bytes"
-
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
 )
 
 // The functions here are for the console of the same server. They also answer without a master, from the
-// state that this server has applied.
+// state that this server has applied. Ages count up to now, which is unix milliseconds by the master's clock.
 
 // Contended returns the resources and files with waiting requests, at most limit.
-func (e *Edge) Contended(limit int) ([]*gulmv1.Resource, []*gulmv1.RangeFile) {
+func (e *Edge) Contended(limit int, now int64) ([]*gulmv1.Resource, []*gulmv1.RangeFile) {
 	waits := false
 	e.cfg.Machine.View(func(s *state.State) {
 		counts := s.Locks().Counts()
@@ -21,46 +19,38 @@ func (e *Edge) Contended(limit int) ([]*gulmv1.Resource, []*gulmv1.RangeFile) {
 	if !waits {
 		return nil, nil
 	}
-	return e.collect(&gulmv1.LocksRequest{Contended: true, Limit: uint32(limit)})
+	return e.collect(&gulmv1.LocksRequest{Contended: true, Limit: uint32(limit)}, now)
 }
 
-// Resource returns the resource with this name or, if there is none, the files.
-func (e *Edge) Resource(lockspace string, name []byte) (*gulmv1.Resource, []*gulmv1.RangeFile) {
-	resources, files := e.collect(&gulmv1.LocksRequest{Lockspace: lockspace, Prefix: name, WholeName: true})
-	if len(resources) > 0 && bytes.Equal(resources[0].GetName(), name) { // and not a further slot of that job
-		return resources[0], nil
-	}
-	return nil, files
+// Named returns the resources and files with a name, and the further slots of such a job. An empty lockspace means all.
+func (e *Edge) Named(lockspace string, name []byte, now int64) ([]*gulmv1.Resource, []*gulmv1.RangeFile) {
+	return e.collect(&gulmv1.LocksRequest{Lockspace: lockspace, Prefix: name, WholeName: true}, now)
 }
 
 // collect returns what the Locks call would list.
-func (e *Edge) collect(req *gulmv1.LocksRequest) (resources []*gulmv1.Resource, files []*gulmv1.RangeFile) {
+func (e *Edge) collect(req *gulmv1.LocksRequest, now int64) (resources []*gulmv1.Resource, files []*gulmv1.RangeFile) {
 	w := e.newLister(req, func(part *gulmv1.LocksReply) error {
 		resources, files = append(resources, part.GetResources()...), append(files, part.GetRangeFiles()...)
 		return nil
 	})
+	w.now = now
 	w.list()
 	w.flush(true)
 	return resources, files
 }
 
-// Found is the name of a resource.
-type Found struct {
-	Lockspace string
-	Name      []byte
-}
-
-// Find returns resources whose names contain a text in any case, at most limit.
-func (e *Edge) Find(part string, limit int) (found []Found) {
+// Walk calls yield for every resource with the sessions that have or want it, until it returns false. The slices are valid only
+// during the call.
+func (e *Edge) Walk(yield func(lockspace string, name []byte, sessions []uint64) bool) {
 	w := e.newLister(&gulmv1.LocksRequest{}, nil)
-	wanted := bytes.ToLower([]byte(part))
+	var sessions []uint64
 	w.state.Locks().Walk(func(r *lock.ResourceState) bool {
-		if bytes.Contains(bytes.ToLower(r.Name), wanted) {
-			found = append(found, Found{w.names[r.Lockspace], bytes.Clone(r.Name)})
+		sessions = sessions[:0]
+		for i := range r.Locks {
+			sessions = append(sessions, uint64(r.Locks[i].Session))
 		}
-		return len(found) < limit
+		return yield(w.names[r.Lockspace], r.Name, sessions)
 	})
-	return found
 }
 
 // RecentFences returns the fences that ended after a moment or have not ended, by the node, in unix milliseconds.

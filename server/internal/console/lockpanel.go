@@ -1,0 +1,176 @@
+package console
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
+)
+
+// maxChain is how many links the chain of a lock has. The last one leads to the panel with the next ones.
+const maxChain = 20
+
+// LockPanel is all about one lock, one job, or the ranges of a file. Its lists are empty if the lock is free.
+type LockPanel struct {
+	Name
+	// Job: the claims are jobs.
+	Job bool `json:"job"`
+	// Chain leads from its holder to what keeps it in the end; empty if no request waits.
+	Chain []Link  `json:"chain"`
+	Held  []Claim `json:"held"`
+	Queue []Claim `json:"queue"`
+	// History has all runs of the job that were killed or lost, as far as the events go back.
+	History []Ending `json:"history"`
+	Command string   `json:"command"`
+}
+
+// Link is one step of a chain of waits: Node holds the lock Name.
+type Link struct {
+	Name
+	Node    string `json:"node"`
+	Note    string `json:"note"`
+	SinceMs int64  `json:"since_ms"`
+}
+
+// Claim is a lock, a request or a job.
+type Claim struct {
+	// ID stays the same from one picture to the next.
+	ID      string `json:"id"`
+	Node    string `json:"node"`
+	Process string `json:"process"`
+	// Doing is a verb, as in "runs" or "wants EX". SinceMs is when it got the lock, or began to wait.
+	Doing   string `json:"doing"`
+	SinceMs int64  `json:"since_ms"`
+	Note    string `json:"note"`
+	// Trouble: it has the lock, and may be doing no work.
+	Trouble bool `json:"trouble"`
+	// Value is what a leader announces, or a standby will. Slots are those that a job holds, if its lock has several.
+	Value string `json:"value,omitempty"`
+	Slots []int  `json:"slots,omitempty"`
+	// End is the command that ends a job.
+	End string `json:"end,omitempty"`
+}
+
+func (s *scene) claim(node string, session, number uint64, ageMs int64) Claim {
+	return Claim{ID: fmt.Sprintf("%d/%d", session, number), Node: node, Process: process(s.sessions[session]), SinceMs: s.now - ageMs}
+}
+
+// lockPanel describes a lock.
+func (c *Config) lockPanel(p *Picture, name Name) *LockPanel {
+	s := p.scene
+	out := &LockPanel{Name: name, Chain: []Link{}, Held: []Claim{}, Queue: []Claim{}, Command: "gulm_tool locks --lockspace " + text.ShellWord(name.Lockspace)}
+	if !strings.Contains(name.raw, "\x00") {
+		out.Command += " --prefix " + text.ShellWord(name.raw)
+	}
+	out.History = slices.DeleteFunc(s.endings(p.events, math.MaxInt64), func(e Ending) bool { return e.Name != name })
+	if i := slices.IndexFunc(s.places, func(x *place) bool { return x.name == name }); i >= 0 {
+		out.Chain = s.chain(s.places[i])
+	}
+
+	folded, r, file := c.lookUp(p, name)
+	out.Job = diagnosis.IsJobLock(r) || r == nil && len(out.History) > 0
+	for _, l := range r.GetLocks() {
+		claim := s.lockClaim(l)
+		if out.Job {
+			claim = s.jobClaim(folded, l)
+			claim.End = s.endCommand(name, l)
+		}
+		out.add(l.GetQueue() != gulmv1.Queue_QUEUE_GRANTED, claim)
+	}
+	for _, l := range file.GetRanges() {
+		claim := s.claim(l.GetNode(), l.GetSession(), l.GetOwner(), l.GetAgeMs())
+		claim.Doing = doing(l.GetWaiting(), l.GetMode())
+		out.add(l.GetWaiting(), claim)
+	}
+	return out
+}
+
+// lookUp returns the resource with a name or, if there is none, the file. It prefers what the picture was made from.
+func (c *Config) lookUp(p *Picture, name Name) (diagnosis.Folded, *gulmv1.Resource, *gulmv1.RangeFile) {
+	isIt := func(r *gulmv1.Resource) bool {
+		return r.GetLockspace() == name.Lockspace && string(r.GetName()) == name.raw
+	}
+	if i := slices.IndexFunc(p.Jobs.folded.Resources, isIt); i >= 0 {
+		return p.Jobs.folded, p.Jobs.folded.Resources[i], nil
+	}
+	if i := slices.IndexFunc(p.scene.places, func(x *place) bool { return x.name == name }); i >= 0 {
+		return diagnosis.Folded{}, p.scene.places[i].resource, p.scene.places[i].file
+	}
+	resources, files := c.Named(name.Lockspace, []byte(name.raw), p.NowMs)
+	folded := diagnosis.FoldJobs(resources)
+	if i := slices.IndexFunc(folded.Resources, isIt); i >= 0 {
+		return folded, folded.Resources[i], nil
+	}
+	if len(files) > 0 {
+		return folded, nil, files[0]
+	}
+	return folded, nil, nil
+}
+
+func (l *LockPanel) add(waits bool, c Claim) {
+	if waits {
+		l.Queue = append(l.Queue, c)
+	} else {
+		l.Held = append(l.Held, c)
+	}
+}
+
+// lockClaim describes a lock or request that is no job.
+func (s *scene) lockClaim(l *gulmv1.Lock) Claim {
+	c := s.claim(l.GetNode(), l.GetSession(), l.GetLock(), l.GetAgeMs())
+	c.Doing = doing(l.GetQueue() != gulmv1.Queue_QUEUE_GRANTED, l.GetRequested())
+	if l.GetRetained() {
+		c.Note, c.Trouble = "the lock waits for "+l.GetHeldFor(), true
+	} else if how := s.whyIdle(l.GetNode(), s.sessions[l.GetSession()]); how != "" && l.GetQueue() == gulmv1.Queue_QUEUE_GRANTED {
+		c.Doing, c.Trouble = c.Doing+" "+how, true
+	}
+	return c
+}
+
+func doing(waits bool, m gulmv1.Mode) string {
+	if waits {
+		return "wants " + mode(m)
+	}
+	return "holds " + mode(m)
+}
+
+// endCommand returns Claim.End. It is empty for a job that waits, or whose node cannot be told to end it.
+func (s *scene) endCommand(name Name, l *gulmv1.Lock) string {
+	doing := diagnosis.StateOfJob(l, s.sessions[l.GetSession()])
+	if doing == diagnosis.JobFinished || doing == diagnosis.JobRunning && !diagnosis.IsSilent(s.nodes[l.GetNode()]) {
+		return diagnosis.EndJobCommand(name.Lockspace, name.raw, l.GetToken())
+	}
+	return ""
+}
+
+// chain leads from a place over the requests of its holders to the cause.
+func (s *scene) chain(p *place) []Link {
+	var out []Link
+	for len(out) < maxChain {
+		if p.under == nil {
+			c := s.cause(p)
+			return append(out, Link{Name: p.name, Node: c.Node, Note: endOfChain(&c), SinceMs: c.SinceMs})
+		}
+		next := s.placeOf(p.under)
+		out = append(out, Link{Name: p.name, Node: p.under.Node(), Note: "and waits for " + next.name.Lock, SinceMs: s.since(p.under)})
+		p = next
+	}
+	return out
+}
+
+// endOfChain says why the last holder keeps its lock.
+func endOfChain(c *Cause) string {
+	switch c.Kind {
+	case "failed":
+		return "and failed; it is not fenced yet"
+	case "replay":
+		return "and failed; " + c.Note
+	case "holder":
+		return c.holding
+	}
+	return "(" + c.Title + ": " + c.Note + ")"
+}

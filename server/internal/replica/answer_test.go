@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/replica/election"
 	"lock_gulmd/server/internal/replica/guard"
 	"lock_gulmd/server/internal/replica/replicatest"
@@ -102,7 +103,7 @@ func TestStandby_RecordsASnapshotBeforeItAcknowledges(t *testing.T) {
 // lockedStable reports a write that a concurrent one could overtake.
 type lockedStable struct {
 	raft.StableStore
-	lock *succession.Turnstile
+	lock *timing.Turnstile
 }
 
 func (s lockedStable) SetUint64(key []byte, val uint64) error {

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"lock_gulmd/client/internal/session"
@@ -97,8 +96,8 @@ type centralViews struct {
 	// told has an element since the first view has come.
 	told chan struct{}
 
-	// mu guards the rest, and the order in which phases begin.
-	mu     sync.Mutex
+	// mu guards the rest, and the order in which phases begin. A stop holds it while it waits for the kernel.
+	mu     timing.Turnstile
 	newest session.View
 	// since is the Joined of the master. With each new value the kernel takes it for a new member, and tells its locks.
 	since uint64

@@ -1,9 +1,10 @@
 package succession
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"lock_gulmd/proto/timing"
 
 	"github.com/hashicorp/raft"
 
@@ -26,24 +27,8 @@ type WriteTimer struct {
 	// OfTerm: the write in progress stores a newer term.
 	OfTerm atomic.Bool
 	// StoringTerm keeps a probe of the disk from writing an older term after raft's.
-	StoringTerm Turnstile
+	StoringTerm timing.Turnstile
 }
-
-// Turnstile is a mutex whose waiters do not stop the clock of a simulation. The zero value is unlocked.
-type Turnstile struct {
-	once sync.Once
-	// Held has one element while it is locked.
-	Held chan struct{}
-}
-
-// Lock implements sync.Locker.
-func (t *Turnstile) Lock() {
-	t.once.Do(func() { t.Held = make(chan struct{}, 1) })
-	t.Held <- struct{}{}
-}
-
-// Unlock implements sync.Locker.
-func (t *Turnstile) Unlock() { <-t.Held }
 
 // Time makes a write and returns its error. Calls must not overlap.
 func (w *WriteTimer) Time(write func() error) error {

@@ -20,10 +20,12 @@ const prerequisiteCheck = 2 * time.Second
 // is out of date. It ignores fence_rehearsal_interval, because SBD does not count without an answer.
 func (f *Fencing) watchPrerequisites(ctx context.Context, l member.NodeID) {
 	retry := fence.Backoff{First: prerequisiteCheck}
-	for round := 1; ctx.Err() == nil; {
+	for round, began := 1, time.Now(); ctx.Err() == nil; {
 		plan, _ := f.Cluster().RehearsalPlan(l.Node)
 		plan = plan.Prerequisites()
 		switch {
+		case time.Since(began) < prerequisiteCheck && f.lacksWatchdog(l, plan): // a node daemon arms it after its login
+			timing.Sleep(ctx, f.LookPeriod())
 		case len(plan.Methods) == 0:
 			timing.Sleep(ctx, firstRehearsal) // the configuration may change
 		case f.prerequisitesKnown(l, plan):
@@ -35,6 +37,12 @@ func (f *Fencing) watchPrerequisites(ctx context.Context, l member.NodeID) {
 			timing.Sleep(ctx, retry.Pause(round))
 		}
 	}
+}
+
+// lacksWatchdog reports whether a plan relies on a watchdog that the incarnation has not reported.
+func (f *Fencing) lacksWatchdog(l member.NodeID, plan fence.Plan) (lacks bool) {
+	f.View(func(s *state.State) { lacks = s.Guard(l).Timeout == 0 })
+	return lacks && slices.ContainsFunc(plan.Methods, fence.Method.UsesWatchdog)
 }
 
 // prerequisitesKnown reports whether the node's sbd has answered for each SBD step of a plan, and the ledger

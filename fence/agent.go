@@ -97,8 +97,8 @@ func (r *Runner) execute(ctx context.Context, j job, timeout time.Duration, out 
 	if ctx.Err() != nil {
 		return notStarted(context.Cause(ctx))
 	}
-	if overdue := j.permit.overdue(); overdue > 0 {
-		return notStarted(errPermitExpired(overdue))
+	if err := r.checkPermit(j.permit); err != nil {
+		return notStarted(err)
 	}
 	path, args := r.path(), []string{j.step.Agent}
 	if j.command != nil {
@@ -138,10 +138,24 @@ func (r *Runner) execute(ctx context.Context, j job, timeout time.Duration, out 
 	cmd.WaitDelay = r.waitDelay()
 
 	starts()
+	if r.Exec != nil {
+		return &verdict{kind: verdictExit, code: r.Exec(ctx, cmd)}
+	}
 	if r.Supervisor != "" {
 		return runSupervised(ctx, cmd, r.killGrace())
 	}
 	return verdictOf(runGroup(ctx, cmd, r.killGrace()))
+}
+
+// checkPermit returns an error if a permit has expired by the clock of the agents.
+func (r *Runner) checkPermit(p Permit) error {
+	if r.Exec != nil {
+		return p.CheckAt(time.Now())
+	}
+	if overdue := p.overdue(); overdue > 0 {
+		return errPermitExpired(overdue)
+	}
+	return nil
 }
 
 // setOutcome turns the end of an agent into an outcome. A context that has ended

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os/exec"
 	"sync"
 	"time"
 )
@@ -53,6 +54,9 @@ type Runner struct {
 	MaxOutput int
 	// Env is added to the environment of agents, as NAME=value; see ProxyEnv.
 	Env []string
+	// Exec, if not nil, is called in place of the start of each agent, and returns its exit status. It is for simulated devices
+	// and simulated time, and must return when ctx ends.
+	Exec func(ctx context.Context, agent *exec.Cmd) int
 
 	mu     sync.Mutex
 	queues map[string]*queue // by Step.resource

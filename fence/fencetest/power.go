@@ -29,10 +29,7 @@ func (s *Switch) switchOn(ctx context.Context, a fence.Attempt, hooks fence.Hook
 	s.mu.Lock()
 	b := s.behaviour[a.Node]
 	s.mu.Unlock()
-	act := func() {
-		s.setOff(a.Node, false)
-		s.PoweredOn(a.Node)
-	}
+	act := func() { s.Restore(a.Node) }
 
 	a.Outcome = fence.OutcomeOK
 	if b.OnFails {
@@ -78,5 +75,13 @@ func (s *Switch) Cut(node string) {
 	s.setOff(node, true)
 	if s.PowerOff != nil {
 		s.PowerOff(node)
+	}
+}
+
+// Restore switches the power of a node on.
+func (s *Switch) Restore(node string) {
+	s.setOff(node, false)
+	if s.PoweredOn != nil {
+		s.PoweredOn(node)
 	}
 }

@@ -101,6 +101,13 @@ func (s *Switch) Set(node string, b Behaviour) {
 	s.behaviour[node] = b
 }
 
+// Behaviour returns what Set has set for node.
+func (s *Switch) Behaviour(node string) Behaviour {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.behaviour[node]
+}
+
 // Calls returns copies of all calls so far, running ones included, in the order in
 // which they began.
 func (s *Switch) Calls() []Call {

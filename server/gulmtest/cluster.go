@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -67,6 +68,8 @@ type ClusterOptions struct {
 	// Agent is that of the fence device, and Fencer what the servers run for it; both are the PowerSwitch by default.
 	Agent  string
 	Fencer fence.Fencer
+	// Fencing, if not nil, takes the place of both.
+	Fencing *Fencing
 	// Rewrite changes the text of each .ccs file before the bootstrap; nil for none.
 	Rewrite func(text []byte) []byte
 	// Log gets what servers and nodes log; nil discards it.
@@ -205,6 +208,13 @@ func (c *Cluster) translate(address string) string {
 	return net.JoinHostPort(c.hosts[host], port)
 }
 
+// HostAt returns the machine that has an address of the configuration, "" for none.
+func (c *Cluster) HostAt(address netip.Addr) string {
+	c.hostsMu.Lock()
+	defer c.hostsMu.Unlock()
+	return c.hosts[address.String()]
+}
+
 // Dialer dials addresses of the configuration from the present boot of any host of the Network.
 func (c *Cluster) Dialer(host string) func(context.Context, string) (net.Conn, error) {
 	return c.dialer(host)
@@ -282,7 +292,7 @@ func (c *Cluster) TryStartServer(name string) error {
 	daemon, node := h.boots == 0 && slices.Contains(c.opt.Daemons, name), c.nodes[name]
 	s, err := h.open(c.withStores(h, server.Options{
 		Cluster: h.config, Name: name, Core: core, Raft: stream{translated{layer, c}}, Dial: c.dialer(name),
-		Insecure: true, Fencer: c.fencer(h), Log: c.opt.Log.With("host", name), Version: h.version(), Tune: c.opt.Tune,
+		Insecure: true, Fencer: c.fencer(name), Log: c.opt.Log.With("host", name), Version: h.version(), Tune: c.opt.Tune,
 		Level: h.level, AlertProgram: c.opt.AlertProgram, Node: func() bool { return daemon || node != nil && node.hasDaemon() },
 		BootID: fmt.Sprintf("boot-%s-%d", name, h.boots), Container: new(bool), Machine: c.machineName(name), Seen: c.opt.Seen,
 	}))

@@ -55,7 +55,7 @@ func (c *Cluster) writeConfig() ccs.Source {
 		}
 		methods := ""
 		if c.opt.ClusterLease == 0 {
-			methods = fmt.Sprintf("power { switch { port = %q } }", name)
+			methods = c.MethodsOf(name)
 		}
 		fmt.Fprintf(&nodes, "  %s { ip_interfaces { eth0 = %q%s } fence { %s } }\n", name, address, second, methods)
 	}
@@ -93,6 +93,9 @@ func (c *Cluster) writeConfig() ccs.Source {
 	src := ccs.Source{
 		Cluster: []byte(cluster), Nodes: []byte("nodes {\n" + nodes.String() + "}\n"),
 		Fence: []byte("fence_devices { switch { agent = \"" + cmp.Or(c.opt.Agent, "fence_sim") + "\"" + proves + " } }\n"),
+	}
+	if c.opt.Fencing != nil {
+		src.Fence = []byte("fence_devices { " + c.opt.Fencing.devices() + "}\n")
 	}
 	if rewrite := c.opt.Rewrite; rewrite != nil {
 		src.Cluster, src.Nodes, src.Fence = rewrite(src.Cluster), rewrite(src.Nodes), rewrite(src.Fence)

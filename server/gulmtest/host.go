@@ -263,6 +263,12 @@ func (h *Host) Start() {
 	h.net.wakeAll()
 }
 
+func (h *Host) hasPower() bool {
+	h.net.mu.Lock()
+	defer h.net.mu.Unlock()
+	return !h.off
+}
+
 // conns returns the host's ends of all connections.
 func (h *Host) conns() []*conn {
 	var all []*conn

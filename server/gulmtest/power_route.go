@@ -16,11 +16,14 @@ func (c *Cluster) SetFenceRoute(name string, reachable bool) {
 }
 
 // fencer returns what a server runs for the fence device.
-func (c *Cluster) fencer(h *serverHost) fence.Fencer {
+func (c *Cluster) fencer(server string) fence.Fencer {
+	if c.opt.Fencing != nil {
+		return c.newRunner(server)
+	}
 	if c.opt.Fencer != nil {
 		return c.opt.Fencer
 	}
-	return routedSwitch{c.Power, &h.noFenceRoute}
+	return routedSwitch{c.Power, &c.servers[server].noFenceRoute}
 }
 
 // powerDevice is all that a server can do with a switch.

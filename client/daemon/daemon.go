@@ -12,6 +12,7 @@ type (
 	Config        = session.Config
 	Flag          = session.Flag
 	JoinOptions   = session.JoinOptions
+	KernelDLM     = session.KernelDLM
 	Lock          = session.Lock
 	Lockspace     = session.Lockspace
 	Mode          = session.Mode

@@ -16,13 +16,14 @@ import (
 // quorum there may be none for a while, and programs would wait without limit.
 type fcntlLocks struct {
 	dlm     *dlm.Controller
+	system  System
 	node    atomic.Pointer[session.Node]
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }
 
 func startFcntl(cfg Config, dlm *dlm.Controller) *fcntlLocks {
-	l := &fcntlLocks{dlm: dlm}
+	l := &fcntlLocks{dlm: dlm, system: cfg.System}
 	server := fcntl.New(fcntl.Config{Dir: cfg.RunDir, Open: l.open, Spaces: l, Timeout: cfg.FcntlTimeout, Waits: dlm.Waits, Log: cfg.Log})
 	var ctx context.Context
 	ctx, l.stop = context.WithCancel(context.Background())
@@ -39,7 +40,7 @@ func (l *fcntlLocks) open() (fcntl.Device, error) {
 	if len(l.dlm.Lockspaces()) == 0 {
 		return nil, fs.ErrNotExist
 	}
-	return fcntl.OpenDevice()
+	return l.system.OpenFcntl()
 }
 
 // ByID implements fcntl.Spaces.

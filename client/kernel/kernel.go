@@ -21,7 +21,7 @@ import (
 // DefaultFcntlTimeout is the usual Config.FcntlTimeout.
 const DefaultFcntlTimeout = fcntl.DefaultTimeout
 
-// Config says whose DLM is controlled. All fields but PanicOnOops are required.
+// Config says whose DLM is controlled. All fields but PanicOnOops and System are required.
 type Config struct {
 	Cluster, Node string
 	// RunDir is a directory that a boot empties. It holds what the next process needs to take over.
@@ -30,7 +30,9 @@ type Config struct {
 	FcntlTimeout time.Duration
 	// PanicOnOops sets the sysctl kernel.panic_on_oops, for the whole machine, before a kernel lockspace is joined or taken over.
 	PanicOnOops bool
-	Log         *slog.Logger
+	// System is nil for the kernel of this machine. With another one, the machine gets no packet filter and no memory reserve.
+	System System
+	Log    *slog.Logger
 }
 
 // DLM is the kernel's DLM on this machine. Its methods are safe for concurrent use.
@@ -46,11 +48,16 @@ type DLM struct {
 
 // Open reads what the previous process has recorded of the kernel's lockspaces, and starts to answer fcntl locks.
 func Open(cfg Config) (*DLM, error) {
-	limits, ports := newLimits(cfg), newPorts(cfg)
+	ports := newPorts(cfg)
+	var onProtocol func(session.KernelDLM)
+	if cfg.System == nil {
+		cfg.System, onProtocol = linux{ports: ports}, ports.guard
+	}
+	limits := newLimits(cfg)
 	control, err := dlm.New(dlm.Config{
-		Cluster: cfg.Cluster, Node: cfg.Node, RunDir: cfg.RunDir, Kernel: dlm.Linux{}, Log: cfg.Log, Waits: &nodewait.List{},
-		Master:      central.New(central.Config{Dir: cfg.RunDir, Listen: ports.listen, Log: cfg.Log, OnLimit: limits.Blocked}),
-		PanicOnOops: cfg.PanicOnOops, OnProtocol: ports.guard,
+		Cluster: cfg.Cluster, Node: cfg.Node, RunDir: cfg.RunDir, Kernel: cfg.System, Log: cfg.Log, Waits: &nodewait.List{},
+		Master:      central.New(central.Config{Dir: cfg.RunDir, Listen: cfg.System.Listen, Log: cfg.Log, OnLimit: limits.Blocked}),
+		PanicOnOops: cfg.PanicOnOops, OnProtocol: onProtocol,
 	})
 	if err != nil {
 		return nil, err

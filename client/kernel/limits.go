@@ -23,7 +23,7 @@ type limits struct {
 func newLimits(cfg Config) *limits {
 	l := &limits{shed: make(chan struct{}, 1)}
 	l.Shrinker = central.NewShrinker(central.ShrinkerConfig{
-		Usage: func() []central.Usage { return l.master.Usage() }, OnHang: func() { l.master.Unblock() }, Spawn: central.Spawn(central.DropCaches), Log: cfg.Log,
+		Usage: func() []central.Usage { return l.master.Usage() }, OnHang: func() { l.master.Unblock() }, Spawn: cfg.System.DropCaches, Log: cfg.Log,
 	})
 	return l
 }

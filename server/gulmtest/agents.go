@@ -63,7 +63,7 @@ type Fencing struct {
 	// OnSwitch is called when a device carries out a command. It is needed for all devices but Watchdog.
 	OnSwitch func(name string, on bool)
 
-	// stopping has, for each machine that StopTime keeps running, a channel that is closed at its stop.
+	// stopping has, for each boot that StopTime keeps running, a channel that is closed at its stop.
 	stopping sync.Map
 	// started has the machines that have got an on since their last off. The test may keep them from booting.
 	started sync.Map
@@ -237,7 +237,7 @@ func (a *agent) run(ctx context.Context) int {
 func (a *agent) isOn() bool {
 	c, f := a.cluster, a.cluster.opt.Fencing
 	_, isOn := f.started.Load(a.node)
-	if c.Net.Host(a.node).hasPower() {
+	if hasPower, _ := c.Net.Host(a.node).power(); hasPower {
 		f.started.Delete(a.node)
 		isOn = !f.isSuspended(a.node)
 	}
@@ -245,7 +245,7 @@ func (a *agent) isOn() bool {
 	if a.device == PDU {
 		isOn = !c.Power.Off(a.node)
 	}
-	_, isStopping := f.stopping.Load(a.node)
+	_, isStopping := f.stopping.Load(a.boot())
 	hasReply := a.device == PDU || a.device == Hypervisor
 	// Without a reply to read, nothing could tell a false "already off" from a true one. So only the status lies then.
 	isUnknown := a.Power == fence.PowerOff && (hasReply || a.input["action"] == "status") || isStopping && a.device == Hypervisor
@@ -279,27 +279,34 @@ func (a *agent) switchTo(ctx context.Context, on bool) bool {
 	if fails {
 		return a.await(ctx, nil)
 	}
-	if !on && f.StopTime > 0 {
-		if earlier, isStopping := f.stopping.LoadOrStore(a.node, done); isStopping {
+	boot, isSlow := a.boot(), !on && f.StopTime > 0
+	if isSlow {
+		if earlier, isStopping := f.stopping.LoadOrStore(boot, done); isStopping {
 			return a.await(ctx, earlier.(chan struct{}))
 		}
 	}
 	command := time.AfterFunc(delay, func() {
-		f.OnSwitch(a.node, on)
-		act()
+		if !isSlow || a.boot() == boot { // any loss of power completes a stop
+			f.OnSwitch(a.node, on)
+			act()
+		}
 		close(done)
 	})
-	if !on && !a.Lands && f.StopTime == 0 {
+	if !on && !a.Lands && !isSlow {
 		defer command.Stop()
 	}
 	return a.await(ctx, done)
 }
 
+// boot names the time between two losses of power of the machine.
+func (a *agent) boot() string {
+	_, cuts := a.cluster.Net.Host(a.node).power()
+	return fmt.Sprint(a.node, "/", cuts)
+}
+
 func (a *agent) stop() {
-	f := a.cluster.opt.Fencing
 	a.cluster.Power.Cut(a.node)
-	f.started.Delete(a.node)
-	f.stopping.Delete(a.node)
+	a.cluster.opt.Fencing.started.Delete(a.node)
 }
 
 func (a *agent) start() {

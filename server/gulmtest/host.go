@@ -23,6 +23,7 @@ type Host struct {
 	listeners map[string]*listener // by port
 	wake      signal               // for those who dial or await
 	boot      int                  // grows with every Crash and PowerOff
+	powerCuts int                  // grows with every PowerOff
 	paused    bool
 	down      bool // no process runs
 	off       bool // the kernel does not run either: no answers
@@ -240,7 +241,10 @@ func (h *Host) stop(off bool) {
 	defer h.net.mu.Unlock()
 	h.boot++
 	h.down, h.paused = true, false
-	h.off = h.off || off
+	if off {
+		h.off = true
+		h.powerCuts++
+	}
 	h.closeListeners()
 	now := time.Now()
 	for _, c := range h.conns() {
@@ -263,10 +267,11 @@ func (h *Host) Start() {
 	h.net.wakeAll()
 }
 
-func (h *Host) hasPower() bool {
+// power reports whether the host has power, and how often it has lost it.
+func (h *Host) power() (has bool, cuts int) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	return !h.off
+	return !h.off, h.powerCuts
 }
 
 // conns returns the host's ends of all connections.

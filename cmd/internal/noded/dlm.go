@@ -26,8 +26,13 @@ func openDLM(s *Settings, showWaits func([]daemon.NodeWait), log *slog.Logger) (
 	if !s.KernelDLM || s.Development {
 		return nil, nil
 	}
+	return openSystemDLM(s, nil, showWaits, log)
+}
+
+// openSystemDLM takes nil for the kernel of this machine.
+func openSystemDLM(s *Settings, system kerneldlm.System, showWaits func([]daemon.NodeWait), log *slog.Logger) (dlmControl, error) {
 	dlm, err := kerneldlm.Open(kerneldlm.Config{
-		Cluster: s.Cluster, Node: s.Name, RunDir: s.RunDir, FcntlTimeout: s.FcntlTimeout, PanicOnOops: s.PanicOnOops, Log: log,
+		Cluster: s.Cluster, Node: s.Name, RunDir: s.RunDir, FcntlTimeout: s.FcntlTimeout, PanicOnOops: s.PanicOnOops, System: system, Log: log,
 	})
 	if err != nil {
 		return nil, err
@@ -50,7 +55,7 @@ func (d *nodeDaemon) watchStorage() {
 		return
 	}
 	dir := d.settings.RunDir
-	storageprobe.Watch(d.programs.Context(), storageprobe.Config{
+	d.kernel.watchStorage(d.programs.Context(), storageprobe.Config{
 		RunDir: dir, Devices: func() []kerneldlm.Device { return kerneldlm.Devices(dir) }, Show: d.showStorage, Log: d.log,
 		Calm: d.answersKernel,
 	})

@@ -2,6 +2,7 @@ package noded
 
 import (
 	"context"
+	"log/slog"
 	"net"
 	"os"
 
@@ -10,6 +11,7 @@ import (
 
 	"lock_gulmd/client/daemon"
 	kerneldlm "lock_gulmd/client/kernel"
+	"lock_gulmd/cmd/internal/noded/storageprobe"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/service"
 )
@@ -21,6 +23,10 @@ type kernel interface {
 	connect(ctx context.Context, cfg daemon.Config) (*daemon.Node, error)
 	// listen creates a socket of a daemon. The credentials tell which process is at the other end of a connection.
 	listen(d *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error)
+	// openDLM is the function of that name.
+	openDLM(s *Settings, showWaits func([]daemon.NodeWait), log *slog.Logger) (dlmControl, error)
+	// watchStorage is storageprobe.Watch.
+	watchStorage(ctx context.Context, cfg storageprobe.Config)
 	// restarts reports whether another process follows if the daemon fails.
 	restarts() bool
 	// stopKind says why the daemon is asked to end.
@@ -48,6 +54,12 @@ func (linux) listen(d *nodeDaemon, s *socket) (net.Listener, credentials.Transpo
 	}
 	return d.forwarder.quota.Listener(l, s.lockspaces.ConfinedTo()), peerCredentials{insecure.NewCredentials(), s}, nil
 }
+
+func (linux) openDLM(s *Settings, showWaits func([]daemon.NodeWait), log *slog.Logger) (dlmControl, error) {
+	return openDLM(s, showWaits, log)
+}
+
+func (linux) watchStorage(ctx context.Context, cfg storageprobe.Config) { storageprobe.Watch(ctx, cfg) }
 
 func (linux) stopKind() stopKind { return askStopKind() }
 

@@ -259,7 +259,7 @@ func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 		return nil, err
 	}
 	d.programs.Quota = d.forwarder.quota
-	if d.dlm, err = openDLM(s, d.showKernelWaits, log); err != nil {
+	if d.dlm, err = k.openDLM(s, d.showKernelWaits, log); err != nil {
 		// Lockspaces without a daemon would block the other members until this machine is fenced.
 		if !s.inherits || service.HasLockspaces() {
 			d.programs.Close()

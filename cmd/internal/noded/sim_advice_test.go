@@ -45,6 +45,7 @@ var remedies = []remedy{
 	{advice: regexp.MustCompile(`(?:: reboot it|Reset \w+).*gulm_tool ack (\w+)`), patience: usualPatience, do: (*room).reset},
 	{advice: regexp.MustCompile(`If you cannot wait.*gulm_tool ack (\w+)`), patience: (*room).patienceWithLease, do: (*room).endLongLease},
 	{advice: regexp.MustCompile(`or switch the machine off and acknowledge that`), patience: usualPatience, do: (*room).fenceManually},
+	{advice: regexp.MustCompile(`If it is suspended, discard its saved state`), patience: after(time.Minute), do: (*room).fenceManually},
 	{advice: regexp.MustCompile(`Either repair.*gulm_tool ack (\w+)`), patience: usualPatience, do: (*room).fenceManually, isOptional: true},
 	{advice: regexp.MustCompile(`(?:Make sure that \w+ is off|retained until \w+ boots).*gulm_tool ack (\w+)`), patience: usualPatience, do: (*room).fenceManually},
 	{advice: regexp.MustCompile(`node (\w+) cannot be fenced now`), patience: after(noticeTime), do: (*room).fenceManually, isOptional: true},

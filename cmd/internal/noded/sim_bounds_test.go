@@ -273,7 +273,7 @@ func (w *room) checkDueWork(st *servertest.State, n *servertest.MemberNode, heir
 func (w *room) checkPowerCut(name string) {
 	masterName := w.cluster.Master()
 	master := w.cluster.Server(masterName)
-	if master == nil || !w.isPrompt(masterName) || w.defects.include("fence device faulty", "fence acts late") {
+	if master == nil || !w.isPrompt(masterName) || w.stopTime > 0 || w.defects.include("fence device faulty", "fence acts late") {
 		return
 	}
 	isDown := func(server string) bool { // the master cannot know of a failure after its last question

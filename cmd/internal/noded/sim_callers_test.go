@@ -197,7 +197,7 @@ func (w *room) checkHeldJobs(processes []string) {
 				w.stuck("the minimum hold of %s keeps %d locks and %d byte ranges", x.Process, locks, ranges)
 			}
 		}
-		if n := st.Locks().Counts().Ranges; n.Ranges+n.Waiting > 0 && len(without(w.taken, "links delayed")) == 0 { // no other step has any
+		if n := st.Locks().Counts().Ranges; n.Ranges+n.Waiting > 0 && w.kernels == nil && len(without(w.taken, "links delayed")) == 0 { // no other step has any
 			w.stuck("minimum holds keep byte ranges: %+v", n)
 		}
 		for _, e := range st.Retained().All() { // with leases only, a hold needs no session

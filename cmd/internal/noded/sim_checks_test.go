@@ -179,7 +179,7 @@ func (w *room) hadDirectLogin(m *machine) bool {
 
 // mayBeSlow reports whether only deckLimit bounds the work of the servers.
 func (w *room) mayBeSlow() bool {
-	return w.watchdogs || w.defects.disturb() || w.longestExpiry() > w.expiry()
+	return w.watchdogs || w.stopTime > 0 || w.defects.disturb() || w.longestExpiry() > w.expiry()
 }
 
 // resetByWatchdog is legal for any machine that has been without a master, or with a slow one, except during the operator's pause.
@@ -355,7 +355,8 @@ func (w *room) unequalReplica() string {
 // falseStatus names a problem that the status of a repaired cluster still shows, or a missing server that it does not show.
 func (w *room) falseStatus() string {
 	problems := slices.DeleteFunc(w.cluster.Diagnose().All(time.Now()), func(p diagnosis.Problem) bool {
-		return p.Node == w.spare.Name && w.staysOff(p.Node)
+		lacksWatchdog := p.Kind == diagnosis.KindFenceDevice && w.watchdogs && (w.virtual || w.nodesOnServers() < w.lockServers)
+		return lacksWatchdog || p.Node == w.spare.Name && w.staysOff(p.Node)
 	})
 	asksForMount := func(p diagnosis.Problem) bool { return p.Kind == diagnosis.KindNoReplay }
 	isDown := func(name string) bool { return w.cluster.Server(name) == nil }

@@ -77,7 +77,7 @@ func (k processKernel) logIn(ctx context.Context, own daemon.Config) (*daemon.No
 			cfg.Holds = func() bool { return false }
 		}
 		cfg.Probes = own.Probes[len(own.Probes)-1:] // the others look at the real machine
-		cfg.SinceBoot, cfg.Dialer = k.sinceBoot(0), k.sim.cluster.Dialer(k.host.Name())
+		cfg.SinceBoot, cfg.Dialer = k.sinceBoot(0), k.dialer()
 		cfg.PauseMin, cfg.PauseMax = k.sim.retryPause, k.sim.retryPause
 		cfg.Socket, cfg.Watchdog.Path = k.socket(), k.process.given.Watchdog
 	})
@@ -100,7 +100,7 @@ func (k processKernel) listen(d *nodeDaemon, s *socket) (net.Listener, credentia
 	if k.alive.Err() != nil {
 		return nil, nil, k.alive.Err()
 	}
-	if k.noSocket.Load() {
+	if k.noSocket.Load() || k.callFails() {
 		return nil, nil, syscall.EACCES
 	}
 	l, err := k.host.Listen(s.name)

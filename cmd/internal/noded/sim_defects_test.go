@@ -359,7 +359,7 @@ func (w *room) blockNewConnections(s step) *defect {
 	return &defect{at: []string{name}, isolates: true, apply: func() { net.BlockNewConnections(name, how...) }, undo: net.RepairUplinks}
 }
 
-func (w *room) hasSwitch() bool { return !w.leasesOnly && !w.watchdogs }
+func (w *room) hasSwitch() bool { return !w.leasesOnly && (!w.watchdogs || w.methods != "") }
 
 func (w *room) cutFenceRoute(s step) *defect {
 	c, name := w.cluster, w.anyServer(s)

@@ -4,7 +4,6 @@ package noded
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"sync"
@@ -73,9 +72,14 @@ func (d *simDog) expired() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var b [256]byte
-	if n, _ := unix.Read(d.pipe, b[:]); n > 0 && b[n-1] == 'V' {
+	switch n, _ := unix.Read(d.pipe, b[:]); {
+	case d.machine.isFrozen():
+		if !d.fedAt.IsZero() && d.machine.frozen.stopsWatchdog.Load() {
+			d.fedAt = time.Now()
+		}
+	case n > 0 && b[n-1] == 'V':
 		d.fedAt = time.Time{}
-	} else if n > 0 {
+	case n > 0:
 		d.fedAt = time.Now()
 	}
 	return !d.fedAt.IsZero() && time.Since(d.fedAt) > client.DefaultWatchdogTimeout
@@ -134,7 +138,8 @@ func guarded(t *testing.T, found testing.TB, seed *gulmtest.Seed, f fault, opt g
 			g.found = t
 		}
 		s.guard, g.reset = g, func(m *machine) { m.boot.Node().Kill() }
-		opt.Nodes, opt.Agent, opt.Fencer, opt.Settings = 2, fence.WatchdogAgent, g, "fence_start_delay = 15.0"
+		opt.Nodes, opt.Settings = 2, "fence_start_delay = 15.0"
+		opt.Fencing = &gulmtest.Fencing{Methods: []gulmtest.Device{gulmtest.Watchdog}, OnRound: g.onRound}
 		s.start(opt)
 		defer s.close()
 		time.Sleep(5 * time.Second) // the node daemons log in
@@ -163,40 +168,37 @@ func (g *guard) fences() (proofs, refusals int) {
 	return g.proofs, g.refusals
 }
 
-// Fence implements fence.Fencer as the runner does for fence_watchdog, without the agent's reserves.
-func (g *guard) Fence(ctx context.Context, plan fence.Plan, hooks fence.Hooks) error {
-	if plan.Watchdog == 0 {
-		g.hit("fence refused")
+// onRound implements gulmtest.Fencing.OnRound.
+func (g *guard) onRound(plan fence.Plan) func(error) {
+	victim := g.machine(plan.Node)
+	return func(err error) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.refusals++
-		return errors.New("no watchdog")
+		switch {
+		case err == nil:
+			g.hit("fence by watchdog")
+			if g.proofs++; victim != nil && victim.ctx.Err() == nil && g.writers[victim] > 0 {
+				g.found.Errorf("the locks of %s move, but it has not been reset", plan.Node)
+			}
+		case plan.Watchdog == 0:
+			g.hit("fence refused")
+			g.refusals++
+		}
 	}
-	method, victim := plan.Methods[0], g.machine(plan.Node)
-	a := fence.Attempt{Node: plan.Node, Method: method.Name, Device: method.Steps[0].Device, Agent: fence.WatchdogAgent, Action: "off", Start: time.Now()}
-	permit, err := hooks.Begin(ctx, a)
-	if err != nil {
-		return err
-	}
-	if err := permit.CheckAt(time.Now()); err != nil {
-		a.Outcome, a.Reason = fence.OutcomeNotStarted, err.Error()
-		hooks.End(a)
-		return err
-	}
-	timing.Sleep(ctx, plan.Expiry+plan.Watchdog)
-	if a.Outcome = fence.OutcomeOK; ctx.Err() != nil {
-		a.Outcome = fence.OutcomeFailed
-	}
-	hooks.End(a)
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	g.hit("fence by watchdog")
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.proofs++
-	if victim.ctx.Err() == nil && g.writers[victim] > 0 {
-		g.found.Errorf("the locks of %s move, but it has not been reset", plan.Node)
-	}
-	return nil
+}
+
+// TestWatchdog_ArmedAfterLoginIsNoAlarm: a node daemon reports its watchdog with a second login. One that has none is still named.
+func TestWatchdog_ArmedAfterLoginIsNoAlarm(t *testing.T) {
+	guarded(t, nil, &gulmtest.Seed{N: 1, Campaign: &gulmtest.Campaign{}}, "", gulmtest.ClusterOptions{Servers: 1}, func(g *guard) {
+		alarms := func() int { return g.cues.count("lk1", `"fence device test alarm"`) }
+		if alarms() > 0 {
+			t.Errorf("%d alarms about watchdogs that are armed", alarms())
+		}
+		g.mu.Lock()
+		g.change = func(s *Settings) { s.Watchdog, s.WatchdogFeedIdle = "", false }
+		g.mu.Unlock()
+		g.cluster.Node("n1").Kill()
+		g.cluster.Await(time.Minute, "a boot", func() bool { return g.work.Boot("n1") })
+		g.cluster.Await(time.Minute, "an alarm", func() bool { return alarms() > 0 })
+	})
 }

@@ -49,6 +49,8 @@ var excuses = map[string]struct {
 	"expired by the operator":   {needlessFence, "S6"},
 	"direct login failed":       {needlessFence, "S6: a hung holder"},
 	"mount crashed":             {needlessFence, "S6: work that needs a fence"},
+	"slot unknown":              {needlessFence, "kernel.md: a failure during journal assignment"},
+	"no path between kernels":   {needlessFence, "S6: the master fences one end of a path that the DLM needs"},
 	"file damaged":              {needlessFence, "nodes.md: the node daemon cannot tell what its predecessor has left"},
 	"has seen lost entries":     {needlessFence, "S6: possible log loss"},
 	"older than the recovery":   {needlessFence, "S1: a rebuilt cluster fences each boot that has not logged in to it"},

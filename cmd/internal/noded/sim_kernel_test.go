@@ -83,6 +83,9 @@ func (m *machine) byPID(pid int) *simulated {
 
 // AwaitEnd implements kernel.
 func (m *machine) AwaitEnd(ctx context.Context, p proc.Process) (proc.Exit, error) {
+	if m.callFails() {
+		return "", failedLooks().awaitEnd
+	}
 	if m.sim.fault == connectionEnd {
 		return "", m.awaitDisconnect(ctx, m.byPID(p.PID))
 	}
@@ -161,12 +164,25 @@ func (k daemonKernel) IsAlive(id jobtree.Process) bool {
 	if id.PID < firstPID {
 		return id.Alive()
 	}
+	if k.callFails() {
+		return failedLooks().isAlive
+	}
+	return k.exists(id)
+}
+
+func (k daemonKernel) exists(id jobtree.Process) bool {
+	if id.PID < firstPID {
+		return id.Alive()
+	}
 	p := k.byPID(id.PID)
 	return p != nil && p.Started == id.Started && !isClosed(p.ended)
 }
 
 func (k daemonKernel) Signal(id jobtree.Process, signal unix.Signal) error {
-	if !k.IsAlive(id) || k.alive.Err() != nil && !k.hasDamagedRecord(id.PID) {
+	if k.callFails() {
+		return failedLooks().signal
+	}
+	if !k.exists(id) || k.alive.Err() != nil && !k.hasDamagedRecord(id.PID) {
 		return nil
 	}
 	if id.PID < firstPID {
@@ -182,12 +198,15 @@ func (k daemonKernel) Signal(id jobtree.Process, signal unix.Signal) error {
 		k.sim.onSignal(k.machine, p, signal)
 	}
 	end := func() {
+		k.awaitThaw()
 		onKill()
 		k.end(p)
 	}
 	switch signal {
 	case unix.SIGCONT:
-		p.resume()
+		if !k.isFrozen() { // the thaw continues it
+			p.resume()
+		}
 	case unix.SIGKILL:
 		time.AfterFunc(k.sim.exitTime, end)
 	case unix.SIGTERM:
@@ -206,6 +225,10 @@ func (k daemonKernel) Signal(id jobtree.Process, signal unix.Signal) error {
 func (k daemonKernel) FindHolders(descriptors []jobtree.Descriptor) {
 	timing.Sleep(k.alive, k.sim.searchTime)
 	for _, d := range descriptors {
+		if d.Failed != nil && k.callFails() {
+			d.Failed()
+			continue
+		}
 		// A simulated process has no table of open files, so the record says whose descriptor is meant.
 		pid := k.pidIn(filepath.Join(k.runDir, programs.RecordDir, filepath.Base(d.Suffix)))
 		if pid == 0 {

@@ -35,8 +35,23 @@ func (w *room) watchLease(u *app) {
 	}
 	if l := u.acquire(u.ask); l != nil {
 		w.granted(w.apps.disk, u, u.lock, l.Token(), func() bool { return l.Valid() == nil })
-		<-u.ask.Done()
+		w.checkLapse(u, l)
 		w.released(u)
+	}
+}
+
+// checkLapse returns when an application is to stop. It fails the test if a lock is valid after a silence of its whole lease. A second
+// writer would show that only if the entries that end the lease were lost as well.
+func (w *room) checkLapse(u *app, l *client.Lock) {
+	for hasLapsed := false; timing.Sleep(u.ask, leasePeriod); {
+		if hasLapsed && l.Valid() == nil {
+			w.stuck("the lock of %s is valid again after its lease has run out", u.name)
+		}
+		session, silence, known := daemonKernel{machine: u.machine}.Silence(u.machine.runDir)
+		if known && session == u.session && !hasLapsed && silence > timing.LeaseEnd(w.lease, w.longestExpiry()) {
+			w.hit("lease has lapsed")
+			hasLapsed = true
+		}
 	}
 }
 

@@ -60,6 +60,11 @@ type machine struct {
 	noSocket atomic.Bool
 	// keptDown counts the reasons for which no node daemon starts.
 	keptDown atomic.Int32
+	frozen   frozen
+	// failures is nil unless system calls of the node daemon fail.
+	failures atomic.Pointer[failures]
+	// kernel is nil unless the machine has a DLM.
+	kernel *simKernel
 
 	mu        sync.Mutex
 	processes map[string]*simulated // by host
@@ -92,6 +97,7 @@ func (s *simulation) newMachine(ctx context.Context, boot *gulmtest.Boot) *machi
 	if m.runDir, err = os.MkdirTemp(s.dir, m.name+"-"); err != nil { // empty after a boot
 		s.t.Errorf("%v", err)
 	}
+	m.kernel = s.kernels.newKernel(m)
 	if s.guard != nil {
 		m.dog = &simDog{machine: m, pipe: -1}
 	}

@@ -5,6 +5,10 @@ package noded
 import (
 	"context"
 	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -32,7 +36,11 @@ func (w *room) mountStep(s step) bool {
 func (w *room) changeFile(node string, l lockName) *app {
 	mounts := w.appsThat(func(u *app) bool { return u.machine.name == node && isMount(u) })
 	if len(mounts) == 0 {
-		mounts = append(mounts, w.startApp(node, l, nil, (*room).mount))
+		mount := (*room).mount
+		if w.kernels != nil {
+			mount = (*room).mountInKernel
+		}
+		mounts = append(mounts, w.startApp(node, l, nil, mount))
 	}
 	u := mounts[0]
 	if u != nil && len(u.wants) < cap(u.wants) {
@@ -127,4 +135,73 @@ func (w *room) crashMountStep(s step) bool {
 	u.exit()
 	u.cancel()
 	return true
+}
+
+// kernelSteps are the kinds that concern a kernel or its node daemon most.
+var kernelSteps = []string{"withdrawal", "withdrawal", "daemon restart", "daemon restart", "system calls fail", "run directory full", "DLM cut off", "exit"}
+
+// drawKernels gives some layouts a file system in the kernel, and more steps that concern it.
+func (l *layout) drawKernels(rnd *rand.Rand, steps []step) []step {
+	if l.leasesOnly || rnd.IntN(4) > 0 {
+		return steps
+	}
+	l.dlmMaster, l.recipe = oneOf(rnd, "nodes", "servers"), "" // both would cost too much
+	if l.managesLocks() {                                      // the daemon waits for room under a mutex, which stops simulated time
+		l.settings = strings.ReplaceAll(l.settings, "max_requests_in_flight = 2", "")
+	}
+	for range rnd.IntN(6) {
+		at := 1 + rnd.IntN(len(steps)-1)
+		s := step{what: oneOf(rnd, kernelSteps...), node: steps[at-1].node, choices: rnd.Uint64N(1e6), patient: true, lost: steps[at-1].lost && steps[at].lost}
+		s.pause = oneOf(rnd, 0, 100*ms, time.Second, 4*time.Second)
+		steps = slices.Insert(steps, at, s)
+	}
+	steps[0].pause += 3 * time.Second // for the first mounts
+	return steps
+}
+
+// plugKernels gives the machines a DLM if the layout has one.
+func (w *room) plugKernels(opt *gulmtest.ClusterOptions) {
+	if w.dlmMaster == "" {
+		return
+	}
+	opt.Settings += fmt.Sprintf(" dlm_master = %q", w.dlmMaster)
+	w.kernels = &kernels{room: w, isNew: w.seed.Rand("Linux").IntN(2) == 0, byNumber: map[int]*simKernel{}, broken: map[string]bool{}}
+	w.kernels.changed = sync.NewCond(&w.kernels.mu)
+}
+
+func (l layout) managesLocks() bool { return l.dlmMaster == "servers" }
+
+// keepMounted mounts the file system wherever a node daemon has logged in, as its unit does.
+func (w *room) keepMounted(ctx context.Context) {
+	for w.kernels != nil && timing.Sleep(ctx, time.Second) {
+		for _, node := range w.nodes {
+			if w.isLoggedIn(node) && len(w.appsThat(func(u *app) bool { return u.machine.name == node && isMount(u) })) == 0 {
+				w.changeFile(node, lockName{mountedSpace, "a"})
+			}
+		}
+	}
+}
+
+// noteGrant lets the end of the schedule ask for a lock of a kernel.
+func (w *room) noteGrant(u *app, l lockName) {
+	w.apps.mu.Lock()
+	defer w.apps.mu.Unlock()
+	w.apps.last[l] = grant{u.machine.name, u.began, time.Now()}
+}
+
+// cutDLM breaks the paths between one kernel and all others. The master may fence either end.
+func (w *room) cutDLM(s step) *defect {
+	k := w.kernels
+	if k == nil || w.managesLocks() {
+		return nil
+	}
+	set := func(broken bool) func() {
+		return func() {
+			k.change(func() { k.broken[s.node] = broken })
+			for _, node := range w.nodes {
+				w.excuse(node, "no path between kernels")
+			}
+		}
+	}
+	return &defect{at: []string{s.node}, apply: set(true), undo: set(false)}
 }

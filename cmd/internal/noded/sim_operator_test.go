@@ -238,10 +238,11 @@ func asksForOperator(n *gulmv1.Node) bool {
 	return n.GetNeededForQuorum() || lacksFence || n.GetAwaitsOperator() || n.GetAwaitsBoot() > 0 || isDisbelieved(n)
 }
 
-// isDisbelieved reports whether a fence keeps failing because the outlet of its node has once reported off while that ran.
+// isDisbelieved reports whether a fence keeps failing because the outlet of its node has once reported off while that ran, or never on.
 func isDisbelieved(n *gulmv1.Node) bool {
 	attempts := n.GetFence().GetAttempts()
-	return n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && len(attempts) > 0 && attempts[len(attempts)-1].GetOutcome() == string(fence.OutcomeNotBelieved)
+	return n.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED && len(attempts) > 0 &&
+		slices.Contains([]fence.Outcome{fence.OutcomeNotBelieved, fence.OutcomeMayBeSuspended}, fence.Outcome(attempts[len(attempts)-1].GetOutcome()))
 }
 
 // watchDoubt checks that possible log loss ends by itself, unless the status asks for an operator.

@@ -53,7 +53,7 @@ func (w *room) checkOutlet(name string, offSince time.Time) {
 	if problems := w.readStatus().problems; !strings.Contains(fmt.Sprint(problems), name) {
 		w.stuck("%s is off after its fence, and the status does not name it: %v", name, problems)
 	}
-	if !w.mayBeSlow() && !w.isAcknowledged(name, offSince.Add(-noticeTime)) && name != w.spare.Name && w.isSwitchedOff(name) && !w.settles(name) {
+	if !w.mayBeSlow() && !w.isAcknowledged(name, offSince.Add(-noticeTime)) && name != w.spare.Name && !w.wasFoundOff() && w.isSwitchedOff(name) && !w.settles(name) {
 		w.stuck("%s is still off, %v after its fence", name, time.Since(offSince))
 	}
 }
@@ -67,4 +67,11 @@ func (w *room) settles(name string) (isHeld bool) {
 		})
 	}
 	return isHeld
+}
+
+// wasFoundOff reports whether a fence has found a machine off that was not logged in. It leaves such a one off.
+func (w *room) wasFoundOff() bool {
+	return slices.ContainsFunc(w.servers, func(server string) bool {
+		return w.cues.count(server, `"node was not logged in and its machine does not report on, so its fence leaves it off"`) > 0
+	})
 }

@@ -150,6 +150,7 @@ func (w *room) powerOff(name string, length time.Duration) {
 	defer p.mu.Unlock()
 	w.log.Info("power off", "machine", name)
 	p.offUntil[name] = time.Now().Add(length)
+	w.endCopies(name)
 	if slices.Contains(w.servers, name) {
 		p.serverOffAt = time.Now()
 		w.cluster.PowerOffServer(name)

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/fence"
 )
 
 const (
@@ -54,17 +53,15 @@ type room struct {
 	apps     apps
 	callers  callers
 	operator operator
+	fences   fences
 }
 
 func newRoom(s *simulation, l layout) *room {
 	w := &room{simulation: s, layout: l, power: newPower(), apps: newApps(s.seed.N), operator: newOperator(), excused: newExcuseBook()}
 	w.bounds.held = map[string]bool{}
 	opt := l.clusterOptions()
-	if l.watchdogs {
-		s.guard = &guard{outage: &outage{simulation: s}, found: s.t, reset: w.resetByWatchdog}
-		s.guard.change = func(s *Settings) { s.WatchdogFeedIdle = l.feedsIdle && !slices.Contains(w.servers, s.Name) } // as the status advises
-		opt.Agent, opt.Fencer = fence.WatchdogAgent, s.guard
-	}
+	w.plugFencing(&opt)
+	w.plugKernels(&opt)
 	s.downtime, s.retryPause = 200, 500*time.Millisecond // most of the CPU time goes into new connections
 	s.onSignal, opt.OnStore = w.noteSignal, s.cues.onStore
 	s.exitTime, s.searchTime = upTo(s.seed.Rand("exit"), 50), l.searchTime
@@ -83,7 +80,7 @@ func newRoom(s *simulation, l layout) *room {
 	w.all = slices.Compact(slices.Sorted(slices.Values(slices.Concat(w.servers, names))))
 	if l.witness {
 		c.Edit(func(files ccs.Source) (ccs.Source, error) {
-			method := fmt.Appendf(nil, "power { switch { port = %q } }", w.servers[len(w.servers)-1])
+			method := []byte(c.MethodsOf(w.servers[len(w.servers)-1]))
 			files.Nodes = bytes.ReplaceAll(files.Nodes, method, nil)
 			return files, nil
 		})
@@ -128,6 +125,7 @@ func (w *room) play(steps []step) {
 	restarting, endRecipes := context.WithCancel(ctx)
 	defer endRecipes()
 	w.running.Go(func() { w.runRecipes(restarting) })
+	w.running.Go(func() { w.keepMounted(restarting) })
 
 	w.await("the bootstrap", func() bool { return len(w.serversInStep()) == founders }) // it needs them all
 	if grow(); len(w.servers) > 1 {
@@ -243,9 +241,9 @@ func (w *room) isBroken() bool {
 	return w.operator.gaveUp.Load()
 }
 
-// live returns the present boot of a node, nil if it is off or shuts down.
+// live returns the present boot of a node, nil if it is off, frozen or shuts down.
 func (w *room) live(name string) *machine {
-	if m := w.machine(name); m != nil && m.ctx.Err() == nil && !isClosed(m.shutdown) {
+	if m := w.machine(name); m != nil && m.ctx.Err() == nil && !isClosed(m.shutdown) && !m.isFrozen() {
 		return m
 	}
 	return nil

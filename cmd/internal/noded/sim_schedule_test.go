@@ -30,8 +30,15 @@ type layout struct {
 	founders int
 	// combined: the lock servers are nodes too. With witness the last one is not, and has no fence method.
 	combined, witness bool
-	// At most one of these is set. Otherwise a power switch fences.
+	// At most one of these is set. With neither, a power switch fences.
 	leasesOnly, watchdogs bool
+	// methods has the devices that the real runner switches, separated by spaces; see gulmtest.Device. They come before the watchdogs.
+	// It needs powersOn. Without it the power switch is a fence.Fencer of its own.
+	methods string
+	// stopTime is how long a virtual machine takes to stop.
+	stopTime time.Duration
+	// dlmMaster, unless it is empty, is that setting. The nodes then keep a file system mounted through their kernels.
+	dlmMaster string
 	// feedsIdle is watchdog_feed_idle.
 	feedsIdle bool
 	// shortLog: a server that lags soon needs a snapshot.
@@ -62,7 +69,7 @@ type layout struct {
 	otherServerFencing bool
 	// distrustsReboots: trust_reboot is "no".
 	distrustsReboots bool
-	// virtual: the machines are virtual ones. Never set with watchdogs.
+	// virtual: the machines are virtual ones. With watchdogs it needs methods.
 	virtual bool
 	// seesShutdown: a lock server learns that its machine shuts down, and may then wait minutes for the nodes.
 	seesShutdown bool
@@ -172,7 +179,9 @@ func (l layout) nodeNames() (names []string) {
 
 func drawSchedule(seed *gulmtest.Seed) schedule {
 	l := drawLayout(seed.Rand("layout"))
+	l.drawMethods(seed.Rand("methods"))
 	steps := drawSteps(seed.Rand("steps"), l.nodeNames(), (l.lockServers-1)/2)
+	steps = l.drawKernels(seed.Rand("kernels"), steps)
 	if rnd := seed.Rand("pause"); l.watchdogs && rnd.IntN(2) == 0 { // only watchdogs make a pause more than a wait
 		pause := step{what: "fencing paused", node: steps[0].node, patient: true, length: anyOrder(rnd, 3*deckExpiry, time.Minute), pause: 3 * deckExpiry}
 		pause.lost = steps[1].lost && steps[2].lost

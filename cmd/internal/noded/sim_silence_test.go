@@ -69,7 +69,7 @@ func (w *room) noteSignal(m *machine, p *simulated, signal unix.Signal) {
 }
 
 // daemonDefects leave a machine without a node daemon for some time.
-var daemonDefects = []string{"daemon keeps crashing", "daemon down", "settings file faulty"}
+var daemonDefects = []string{"daemon keeps crashing", "daemon down", "settings file faulty", "system calls fail"}
 
 func (w *room) checkSilence() {
 	for _, name := range w.nodes {

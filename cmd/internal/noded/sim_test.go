@@ -48,6 +48,8 @@ type simulation struct {
 	fault   fault
 	// guard is nil unless the machines have watchdogs.
 	guard *guard
+	// kernels is nil unless the machines have a DLM.
+	kernels *kernels
 	// addresses are those of the lock servers at the start.
 	addresses []string
 	// downtime is how many milliseconds a node daemon may be away.

@@ -42,7 +42,7 @@ var (
 	// networkDefects include "", which is the partition of loseEntries.
 	networkDefects = []string{
 		"", "cut off", "one link cut", "node behind a standby", "partition", "Raft port closed", "client port closed", "links delayed", "large packets dropped",
-		"new connections blocked", "daemons paused", "connections stall",
+		"new connections blocked", "daemons paused", "connections stall", "machine frozen", "system calls fail",
 	}
 	fenceDefects = []string{"no fence route", "fence device faulty", "fence acts late"}
 	slowWrites   = []string{"disks slow", "disk hangs", "disk fails"} // a write that fails is repeated for some seconds
@@ -59,7 +59,7 @@ var causes = map[diagnosis.Kind][]string{
 	diagnosis.KindFenceDevice:       fenceDefects,
 	diagnosis.KindFenceNotRedundant: fenceDefects,
 	diagnosis.KindPowerOnFailed:     fenceDefects,
-	diagnosis.KindNodeSettings:      {"settings file faulty", "socket denied"},
+	diagnosis.KindNodeSettings:      {"settings file faulty", "socket denied", "system calls fail", "run directory full"},
 	diagnosis.KindStatesDiffer:      {"disk lies"},
 	diagnosis.KindUnknown:           nil,
 	diagnosis.KindFenceIneffective:  nil,
@@ -94,6 +94,9 @@ var untruths = []untruth{
 	{"a part is defective that is not", 0, func(w *room, _ overview, p diagnosis.Problem) bool {
 		isOfDeadServer := func(name string) bool { return w.cluster.Server(name) == nil && strings.Contains(p.What, name) }
 		if p.Kind == diagnosis.KindClientPort && slices.ContainsFunc(w.servers, isOfDeadServer) { // the master has not missed it yet
+			return false
+		}
+		if p.Kind == diagnosis.KindFenceDevice && w.lacksWatchdog() {
 			return false
 		}
 		if p.Kind == diagnosis.KindFenceIneffective && w.tolerates(p.Node, "level 5 in an upgrade", w.upgrades) {

@@ -22,7 +22,7 @@ import (
 const pinTime = 8 * time.Second
 
 // serverFence matches the fence method of a lock server, whose machine feeds no watchdog.
-var serverFence = regexp.MustCompile(`fence \{ \w+ \{ \w+ \{ port = "lk\d" \} \} \}`)
+var serverFence = regexp.MustCompile(`fence \{ \w+ \{ \w+ \{ nodename = "lk\d" \} \} \}`)
 
 // withPins runs a test with three lock servers, and two nodes whose watchdogs are pinned.
 func withPins(t *testing.T, test func(*guard)) {

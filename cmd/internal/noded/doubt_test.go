@@ -25,12 +25,6 @@ import (
 	"lock_gulmd/server/gulmtest"
 )
 
-// outage is a cluster with two node daemons, whose lock servers are about to lose power.
-type outage struct {
-	*simulation
-	t *testing.T
-}
-
 func inOutage(t *testing.T, servers int, test func(o *outage)) { inOutageWith(t, "", servers, test) }
 
 // inOutageWith plants a fault before the node daemons start.
@@ -45,13 +39,6 @@ func inOutageWith(t *testing.T, f fault, servers int, test func(o *outage)) {
 			test(&outage{s, t})
 		})
 	}
-}
-
-// job is an application with a lock.
-type job struct {
-	*simulated
-	machine *machine
-	node    *client.Node
 }
 
 // lock starts an application that waits for a lock in EX. It returns nil if that is not granted in time.
@@ -99,27 +86,6 @@ func (o *outage) wantFenced(want bool) {
 	if fenced := len(o.cluster.Power.CallsFor("n1")) > 0; fenced != want || len(o.cluster.Power.CallsFor("n2")) > 0 {
 		o.t.Errorf("n1 was fenced: %v, want %v; n2: %d times", fenced, want, len(o.cluster.Power.CallsFor("n2")))
 	}
-}
-
-// exec replaces the application by a command that keeps the lock.
-func (j *job) exec() {
-	j.host.Crash()
-	_ = j.node.Close()
-}
-
-func (j *job) exit() {
-	j.machine.end(j.simulated)
-	_ = j.node.Close()
-}
-
-// leaveChildren ends the application, whose children keep the family file locked.
-func (j *job) leaveChildren() { j.machine.end(j.simulated) }
-
-// muteHolders are the ways in which an application keeps its lock without a stream.
-var muteHolders = map[string]func(*job){
-	"exec":     (*job).exec,
-	"stopped":  func(j *job) { j.pause() },
-	"children": (*job).leaveChildren,
 }
 
 func (j *job) finish() {

@@ -57,6 +57,15 @@ func (h *history) note(told *gulmv1.Run, now time.Duration) {
 	h.Run = next
 }
 
+// noteRun is history.note for what a program says unchecked. On the socket of one lockspace it must not name the lock of another, for
+// the log or for the report of a kill. The caller holds mu.
+func (p *Programs) noteRun(r *Record, told *gulmv1.Run) {
+	if only := r.user().Lockspace; told != nil && only != "" && only != string(told.GetLockspace()) {
+		told = &gulmv1.Run{Result: told.GetResult(), Reason: told.GetReason(), WaitedMs: told.GetWaitedMs()}
+	}
+	r.History.note(told, p.kernel.Uptime())
+}
+
 // hasReleased reports whether a grant belongs to an earlier run. Tokens grow with each grant in the cluster.
 func (h *history) hasReleased(token uint64) bool { return token != 0 && token <= h.Released }
 
@@ -87,7 +96,7 @@ func (s Service) NoteRun(ctx context.Context, req *gulmv1.NoteRunRequest) (*gulm
 func (p *Programs) noteResult(r *Record, told *gulmv1.Run) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	r.History.note(told, p.kernel.Uptime())
+	p.noteRun(r, told)
 }
 
 // finishRun logs the run of a session that releases its lock and continues. The caller holds r.killing, and saves the record.

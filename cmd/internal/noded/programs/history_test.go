@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -54,5 +57,42 @@ func TestHistory_ALateOrderSparesTheNextRunOfASession(t *testing.T) {
 		if strings.Count(log.String(), lock) != 1 {
 			t.Errorf("want one line with %s:\n%s", lock, &log)
 		}
+	}
+}
+
+// A coprocess unlocks after ReleaseJob, and Ctrl-Z can come in between.
+func TestEndJob_ContinuesACoprocessThatOwesItsUnlock(t *testing.T) {
+	withFailingKernel(t, func(d *direct, k *failingKernel) {
+		p, r := d.programs, d.recordOf(d.loggedIn(client.ReleaseLocks, 0))
+		repeatOrder := func() {
+			for range 5 {
+				p.giveOrder(r, 10, endOrder{Reason: byOperator})
+			}
+		}
+		p.noteResult(r, &gulmv1.Run{Lock: []byte("first"), Token: 10})
+		d.must(errorOf(p.releaseJob(r)))
+		repeatOrder()
+		k.wantSent(d.t, unix.SIGCONT)
+
+		k.sent = nil
+		p.noteResult(r, &gulmv1.Run{Lock: []byte("second"), Token: 11})
+		repeatOrder()
+		k.wantSent(d.t)
+	})
+}
+
+func TestHistory_NamesOnlyLocksOfTheSocketsLockspace(t *testing.T) {
+	for lockspace, want := range map[string]string{"web": "backup", "jobs": ""} {
+		withManualPasses(t, func(d *direct) {
+			a, told := d.newApplicant(), &gulmv1.Run{Lockspace: []byte(lockspace), Lock: []byte("backup")}
+			login := &gulmv1.LoginRequest{LoginId: a.loginID, Process: "app", Run: told}
+			r, err := d.programs.Add(Caller{Process: a.ID, Lockspaces: []string{"web"}}, login, nodeSession)
+			d.must(err)
+			atLogin := string(r.History.Run.Lock)
+			d.programs.noteResult(r, told)
+			if atLogout := string(r.History.Run.Lock); atLogin != want || atLogout != want {
+				d.t.Errorf("lockspace %s: the lock is %q at the login and %q at the logout, want %q", lockspace, atLogin, atLogout, want)
+			}
+		})
 	}
 }

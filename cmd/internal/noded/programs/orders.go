@@ -39,7 +39,9 @@ func (p *Programs) EndJob(order *gulmv1.EndOrder) {
 // does not restart the grace period.
 func (p *Programs) giveOrder(r *Record, token uint64, order endOrder) {
 	r.killing.Lock() // a release comes either before this or too late
+	mayOweUnlock := false
 	err := p.update(r, func() {
+		mayOweUnlock = r.History.Run == nil && r.History.hasReleased(token)
 		if r.Order.Reason == 0 && p.byID[r.LoginID] == r && !r.History.hasReleased(token) {
 			r.Order = order
 			r.History.noteToken(token, order.At)
@@ -47,6 +49,9 @@ func (p *Programs) giveOrder(r *Record, token uint64, order endOrder) {
 		}
 	})
 	r.killing.Unlock()
+	if mayOweUnlock { // the job is over, but a coprocess that was stopped just then still has the lock
+		_ = p.kernel.Signal(r.process().InJob(), unix.SIGCONT) // the operator's command repeats the order
+	}
 	if err != nil {
 		p.Log.Warn("order to end a job is not recorded: a restart would cancel it", "process", r, "err", err)
 	}

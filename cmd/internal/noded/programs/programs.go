@@ -151,8 +151,8 @@ func (p *Programs) Add(c Caller, req *gulmv1.LoginRequest, daemon DaemonSession)
 	r := newRecord()
 	r.LoginID, r.PID, r.UID, r.Started, r.Name = id, c.PID, c.UID, c.Started, req.GetProcess()
 	r.Job = req.GetJob()
-	r.History.note(req.GetRun(), p.kernel.Uptime())
 	r.OnEnd, r.Lockspaces = client.ProgramEnd(req.GetProgram().GetOnEnd()), c.Lockspaces
+	p.noteRun(r, req.GetRun())
 	r.Daemon, r.Lease = daemon.Number, newLeaseDeadlines(time.Duration(req.GetProgram().GetLeaseMs())*time.Millisecond, daemon.Expiry)
 	err := p.save(r)
 	if err == nil {

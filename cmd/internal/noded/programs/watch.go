@@ -92,6 +92,7 @@ func (p *Programs) end(r *Record) {
 	saveHistory := p.closeHistory(r)
 	if r.IsOnlyHeld() {
 		saveHistory()
+		p.jobs.Clean(r.LoginID) // a reserved cgroup would stay for the whole hold
 		if !p.awaitHold(r) {
 			return
 		}

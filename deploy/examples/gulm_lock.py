@@ -6,6 +6,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import inspect
 import os
 import secrets
 import select
@@ -17,7 +18,7 @@ import threading
 import time
 import urllib.parse
 from types import TracebackType
-from typing import Any, AsyncIterator, Callable, Iterator, NamedTuple
+from typing import Any, Callable, NamedTuple
 
 CHECK_TIMEOUT, RELEASE_TIMEOUT = 5, 15  # seconds; only a gulm_tool that is stopped takes that long
 
@@ -49,6 +50,7 @@ class _Address(NamedTuple):
     def connect(self) -> socket.socket:
         connection = socket.socket(socket.AF_UNIX)
         try:
+            connection.settimeout(None)  # the program may have set a default
             connection.connect(self.name)
             _, uid, _ = struct.unpack("iII", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
             if uid != self.uid:  # anyone can take the address of a process that has exited
@@ -189,10 +191,9 @@ class _Request:
             self.connection.close()
         self.connection = None
 
-    def raise_failure(self) -> None:
-        if self.result.startswith("failed "):
-            _, status, reason = self.result.split(" ", 2)
-            raise LockError(int(status), ["gulm_tool", "run", "--coprocess", *self.flags], None, reason)
+    def failure(self) -> LockError:
+        _, status, reason = self.result.split(" ", 2)
+        return LockError(int(status), ["gulm_tool", "run", "--coprocess", *self.flags], None, reason)
 
 
 def _wait(request: _Request, ending: bool) -> None:
@@ -220,81 +221,95 @@ async def _wait_async(request: _Request, ending: bool) -> None:
             request.time_out()
 
 
-@contextlib.contextmanager
-def _hold(request: _Request) -> Iterator[Lock]:
-    last_word = "cancel"  # that also gives up a grant which is on its way
+def _end(request: _Request, word: str) -> None:
     with contextlib.closing(request):
-        try:
-            request.send()
-            while not request.lock and not request.result:
-                _wait(request, ending=False)
-            if request.lock:
-                last_word = "release"
-                yield request.lock
-        finally:
-            request.end(last_word)
-            while not request.result:
-                _wait(request, ending=True)
-    request.raise_failure()
+        request.end(word)
+        while not request.result:
+            _wait(request, ending=True)
 
 
-@contextlib.asynccontextmanager
-async def _hold_async(request: _Request) -> AsyncIterator[Lock]:
-    if _Coprocess.key() not in _Coprocess.running:
-        await asyncio.to_thread(_Coprocess.get)
-    last_word = "cancel"
+async def _end_async(request: _Request, word: str) -> None:
     with contextlib.closing(request):
-        try:
-            request.send()
-            while not request.lock and not request.result:
-                await _wait_async(request, ending=False)
-            if request.lock:
-                last_word = "release"
-                yield request.lock
-        finally:
-            request.end(last_word)
-            while not request.result:
-                await _wait_async(request, ending=True)
-    request.raise_failure()
+        request.end(word)
+        while not request.result:
+            await _wait_async(request, ending=True)
 
 
-class gulm_lock(contextlib.ContextDecorator):
+class gulm_lock:
     """A lock for `with` and `async with`. Flags are those of gulm_tool run. Threads and tasks exclude each other, and can share one object."""
+
+    # It uses no generator: the garbage collector, and the end of an event loop or of the program, would close that and release the lock.
 
     def __init__(self, name: str, *flags: str) -> None:
         self._name, self._flags = name, flags
-        self._holds: dict[object, list[Any]] = {}  # by thread or task
+        self._holds: dict[object, list[_Request]] = {}  # by thread or task
 
-    def _enter(self, user: object, hold: Any) -> None:
-        self._holds.setdefault(user, []).append(hold)
+    def _enter(self, user: object, request: _Request) -> Lock:
+        if not request.lock:
+            raise request.failure()
+        self._holds.setdefault(user, []).append(request)
+        return request.lock
 
-    def _leave(self, user: object) -> Any:
+    def _leave(self, user: object) -> _Request:
         if user not in self._holds:  # another thread or task has entered for it
             if len(self._holds) != 1:
                 raise RuntimeError(f"lock {self._name}: this thread or task does not hold it")
             (user,) = self._holds
-        hold = self._holds[user].pop()
+        request = self._holds[user].pop()
         if not self._holds[user]:
             del self._holds[user]
-        return hold
+        return request
 
     def __enter__(self) -> Lock:
-        hold = _hold(_Request(self._name, self._flags))
-        lock = hold.__enter__()
-        self._enter(threading.get_ident(), hold)
-        return lock
+        request = _Request(self._name, self._flags)
+        try:
+            request.send()
+            while not request.lock and not request.result:
+                _wait(request, ending=False)
+            return self._enter(threading.get_ident(), request)
+        except BaseException:
+            _end(request, "cancel")  # that also gives up a grant which is on its way
+            raise
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        self._leave(threading.get_ident()).__exit__(kind, error, trace)
+        request = self._leave(threading.get_ident())
+        _end(request, "release")
+        if kind is None and request.result != "released":
+            raise request.failure()
 
     async def __aenter__(self) -> Lock:
-        hold = _hold_async(_Request(self._name, self._flags))
-        lock = await hold.__aenter__()
-        self._enter(asyncio.current_task(), hold)
-        return lock
+        if _Coprocess.key() not in _Coprocess.running:
+            await asyncio.to_thread(_Coprocess.get)
+        request = _Request(self._name, self._flags)
+        try:
+            request.send()
+            while not request.lock and not request.result:
+                await _wait_async(request, ending=False)
+            return self._enter(asyncio.current_task(), request)
+        except BaseException:
+            await _end_async(request, "cancel")
+            raise
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        await self._leave(asyncio.current_task()).__aexit__(kind, error, trace)
+        request = self._leave(asyncio.current_task())
+        await _end_async(request, "release")
+        if kind is None and request.result != "released":
+            raise request.failure()
+
+    def __call__(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        """Decorates a function, so that it runs under the lock."""
+
+        def locked(*args: Any, **keywords: Any) -> Any:
+            with self:
+                return function(*args, **keywords)
+
+        async def locked_async(*args: Any, **keywords: Any) -> Any:
+            async with self:
+                return await function(*args, **keywords)
+
+        if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+            raise TypeError(f"lock {self._name}: a generator would run after the release; take the lock inside it")
+        return functools.wraps(function)(locked_async if inspect.iscoroutinefunction(function) else locked)
 
 
 if __name__ == "__main__":

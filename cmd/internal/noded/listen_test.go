@@ -207,6 +207,71 @@ input()`)
 	f.awaitFree()
 }
 
+func TestHelper_OnlyLeavingTheBlockReleases(t *testing.T) {
+	f := newFarm(t, 1, "n1", "n2")
+	c := f.startHelper(`
+gulm_lock("forgotten").__enter__().check()
+assert "124" in fails(use, "forgotten", "--wait", "0")
+
+beyond_loop = gulm_lock("loop")
+asyncio.run(beyond_loop.__aenter__()).check()
+asyncio.run(beyond_loop.__aexit__(None, None, None))
+use("loop", "--wait", "0")
+
+at_exit = gulm_lock("job")
+at_exit.__enter__()
+say("child", subprocess.Popen(["sleep", "1000"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).pid)
+say("tool", tool())`)
+	child, tool := f.readsPID(c, "child"), f.readsPID(c, "tool")
+	f.eventually("the exit of the coprocess", func() bool { return !host.IsRunning(tool) })
+	f.wantTaken(t, "n2")
+	f.Must(syscall.Kill(child, syscall.SIGKILL))
+	f.awaitFree()
+}
+
+func TestHelper_DecoratedFunctionRunsUnderTheLock(t *testing.T) {
+	f := newFarm(t, 1, "n1")
+	f.startHelper(`
+def plain(name): return fails(use, name, "--wait", "0")
+async def coroutine(name): return plain(name)
+def generator(): yield
+decorate = gulm_lock("job")
+assert "124" in decorate(plain)("job")
+assert "124" in asyncio.run(decorate(coroutine)(name="job"))
+use("job", "--wait", "0")
+try:
+    decorate(generator)
+    sys.exit("a generator runs without the lock")
+except TypeError:
+    pass
+`).Exits(0)
+}
+
+func TestHelper_WaitIgnoresTheDefaultTimeoutOfSockets(t *testing.T) {
+	f := newFarm(t, 1, "n1")
+	f.startHelper(`
+async def wait():
+    async with gulm_lock("job"):
+        pass
+async def main():
+    with gulm_lock("job"):
+        usual, helper.RELEASE_TIMEOUT = helper.RELEASE_TIMEOUT, 0.01
+        waiting = asyncio.create_task(wait())
+        await asyncio.sleep(0.5)
+        helper.RELEASE_TIMEOUT = usual
+    await waiting
+socket.setdefaulttimeout(0.01)
+asyncio.run(main())
+`).Exits(0)
+}
+
+func TestHelper_MinimumHoldKeepsNoCgroup(t *testing.T) {
+	f, cgroup := newRootFarm(t)
+	f.startIn(cgroup, helperCommand(t, `use("job", "--min-hold", "1h")`)...).Exits(0)
+	f.wantNoJobs(cgroup)
+	f.wantTaken(t, "n2")
+}
+
 func TestHelper_ReplacesAKilledCoprocess(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")
 	c := f.startHelper(`

@@ -22,7 +22,7 @@ func (m *Model) addLeases(s *state.State, n *member.Node, out *gulmv1.Node) {
 	for _, l := range leases {
 		held := l.Held
 		for x := range s.Members().SessionsOf(n.Name) {
-			held -= s.Locks().WaitingIn(lock.Session(x.Number), l.Lockspace)
+			held -= s.Locks().UnshownIn(lock.Session(x.Number), l.Lockspace)
 		}
 		w := &gulmv1.Lease{Lockspace: text.Valid(s.Locks().Space(l.Lockspace).Name), TimeMs: int64(l.Time), LeftMs: -1, Locks: uint64(held)}
 		if left, ok := m.cfg.Master.LeaseLeft(s, n, l); ok && expired {

@@ -84,7 +84,7 @@ func (t *Table) yieldQueued(c *contentionRecord, q QueuedRequests, yield func(Qu
 // is 0. Byte ranges are left out. It works on a clone.
 func (t *Table) WalkHeld(yield func(s Session, entry uint32, locks int)) {
 	for i := range t.sessions {
-		yield(t.sessions[i].number, 0, t.sessions[i].granted())
+		yield(t.sessions[i].number, 0, t.sessions[i].granted()-t.spareSlots(&t.sessions[i]))
 	}
 	for i := range t.kept {
 		yield(0, t.kept[i].entry, t.kept[i].locks.count)

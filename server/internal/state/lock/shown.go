@@ -6,8 +6,8 @@ import (
 	"lock_gulmd/proto/names"
 )
 
-// What operators are shown differs from what counts at a limit: a waiting request is no lock, and a job that waits for several slots
-// waits once. Nothing here decides anything, and all of it works on a clone.
+// What operators are shown differs from what counts at a limit: a waiting request is no lock, and a job counts once, however many slots
+// it awaits or holds. Nothing here decides anything, and all of it works on a clone.
 
 // countWaiting counts a request of the waiting queue in, with 1, or out, with -1. Its session has counted it as a lock.
 func (t *Table) countWaiting(l *lockRecord, by int) {
@@ -21,13 +21,17 @@ func (t *Table) countWaiting(l *lockRecord, by int) {
 
 // Shown returns how many locks are held or retained, and how many requests wait. Byte ranges are left out.
 func (t *Table) Shown() (locks, waiters int) {
-	return t.locks.Used() - t.waiting, t.waiting - t.slotWaits + t.converting
+	locks = t.locks.Used() - t.waiting
+	for i := range t.sessions {
+		locks -= t.spareSlots(&t.sessions[i])
+	}
+	return locks, t.waiting - t.slotWaits + t.converting
 }
 
 // Granted returns how many locks a session holds.
 func (t *Table) Granted(s Session) int {
 	if o := t.session(s); o != nil {
-		return o.granted()
+		return o.granted() - t.spareSlots(o)
 	}
 	return 0
 }
@@ -40,14 +44,45 @@ func (o *session) granted() int {
 	return n
 }
 
-// WaitingIn returns how many of the locks that HeldIn counts are waiting requests.
-func (t *Table) WaitingIn(s Session, lockspace uint32) int {
-	if o := t.session(s); o != nil {
-		if at := o.findSpace(lockspace); at >= 0 {
-			return int(o.bySpace[at].waiting)
+// spareSlots returns how many slots a job holds beyond one, since it was stopped while it waited for all. Those are the first locks of
+// its session, so for other sessions it looks at two locks.
+func (t *Table) spareSlots(o *session) int {
+	if o.granted() < 2 {
+		return 0
+	}
+	first := t.resources.Get(t.locks.Get(o.locks.head).resource)
+	job, _ := names.SlotOf(string(t.nameOf(first)))
+	var seen [names.MaxSlots + 1]bool
+	held := 0
+	for at := o.locks.head; at != 0; at = t.locks.Get(at).after {
+		l := t.locks.Get(at)
+		r := t.resources.Get(l.resource)
+		name, slot := names.SlotOf(string(t.nameOf(r)))
+		if name != job || r.lockspace != first.lockspace || seen[slot] {
+			break
+		}
+		if seen[slot] = true; l.queue != QueueWaiting {
+			held++
 		}
 	}
-	return 0
+	return max(0, held-1)
+}
+
+// UnshownIn returns how many of the locks that HeldIn counts are waiting requests or spare slots.
+func (t *Table) UnshownIn(s Session, lockspace uint32) int {
+	o := t.session(s)
+	if o == nil {
+		return 0
+	}
+	at := o.findSpace(lockspace)
+	if at < 0 {
+		return 0
+	}
+	n := int(o.bySpace[at].waiting)
+	if t.resources.Get(t.locks.Get(o.locks.head).resource).lockspace == lockspace {
+		n += t.spareSlots(o)
+	}
+	return n
 }
 
 // WalkOwned is WalkWaits for the resources with a lock or request of some owners: sessions, and retained entries of sessions. It looks

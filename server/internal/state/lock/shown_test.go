@@ -31,8 +31,8 @@ func TestShown_CountsJobsOnce(t *testing.T) {
 		}
 	}
 	want(3, 2)
-	if table.Granted(1) != 1 || table.Granted(3) != 0 || table.WaitingIn(1, 1) != 0 || table.WaitingIn(3, 1) != 2 {
-		t.Errorf("session 1 holds %d, session 3 holds %d and awaits %d", table.Granted(1), table.Granted(3), table.WaitingIn(3, 1))
+	if table.Granted(1) != 1 || table.Granted(3) != 0 || table.UnshownIn(1, 1) != 0 || table.UnshownIn(3, 1) != 2 {
+		t.Errorf("session 1 holds %d, session 3 holds %d and awaits %d", table.Granted(1), table.Granted(3), table.UnshownIn(3, 1))
 	}
 
 	for _, node := range []string{"2", "3"} {
@@ -52,4 +52,26 @@ func TestShown_CountsJobsOnce(t *testing.T) {
 
 	table.Close(4)
 	want(3, 0)
+}
+
+// TestShown_CountsAStoppedJobOnce: session 1 gets three of four slots and gives none back. Session 3 has three locks that are no slots.
+func TestShown_CountsAStoppedJobOnce(t *testing.T) {
+	table, slots := opened(t, 3), names.Slots("up", 4)
+	table.Lock(2, LockRequest{ID: 1, Lockspace: 1, Name: []byte(slots[3]), Mode: EX})
+	for id, slot := range []int{2, 3, 0, 1} {
+		table.Lock(1, LockRequest{ID: ID(id + 1), Lockspace: 1, Name: []byte(slots[slot]), Mode: EX})
+	}
+	for id, name := range []string{"a", "a", "b"} {
+		table.Lock(3, LockRequest{ID: ID(id + 1), Lockspace: 1, Name: []byte(name), Mode: PR})
+	}
+	clone, held := table.Clone(table.retained), 0
+	clone.WalkHeld(func(_ Session, _ uint32, n int) { held += n })
+	if locks, waiters := clone.Shown(); locks != 5 || held != 5 || waiters != 0 {
+		t.Errorf("%d locks (%d by owner) and %d waiters, want 5 and 0", locks, held, waiters)
+	}
+	for s, want := range map[Session]int{1: 1, 2: 1, 3: 3} {
+		if all, inSpace := table.Granted(s), table.HeldIn(s, 1)-table.UnshownIn(s, 1); all != want || inSpace != want {
+			t.Errorf("session %d holds %d locks, and %d in the lockspace, want %d", s, all, inSpace, want)
+		}
+	}
 }

@@ -27,8 +27,8 @@ client.WithAnnounce in Go. It only reads: it joins nothing, and never gets this 
 It asks through gulm_noded. On a machine without one, or with --server, --config or --tls-cert,
 it asks the lock servers with any certificate of the cluster, which it finds as other commands do.
 
-Without --lockspace it looks in "jobs" first, and then in all other lockspaces. With --watch it
-stays in the one in which it has seen a leader.
+Without --lockspace it looks in "jobs" first, and then in all other lockspaces. There it skips
+leaders that use the socket of one lockspace. With --watch it stays where it has seen a leader.
 
 Line breaks in the value become spaces, and other control characters are escaped.
 

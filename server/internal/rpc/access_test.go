@@ -134,8 +134,11 @@ func TestAccess_EveryMethodAndRole(t *testing.T) {
 	})
 }
 
+// followCall is forwarded for every role.
+const followCall = "LeaderService/Watch"
+
 // nodeCalls may be forwarded.
-var nodeCalls = []string{"LockService/Session", "CoreService/Login", "CoreService/Logout", "CoreService/ReportKill", "CoreService/Nodes", "CoreService/Watch", "LeaderService/Watch"}
+var nodeCalls = []string{"LockService/Session", "CoreService/Login", "CoreService/Logout", "CoreService/ReportKill", "CoreService/Nodes", "CoreService/Watch", followCall}
 
 func TestAccess_OnlyServersSpeakForNodes(t *testing.T) {
 	withRig(t, func(_ *testing.T, r *rig) {
@@ -145,7 +148,10 @@ func TestAccess_OnlyServersSpeakForNodes(t *testing.T) {
 		}{
 			{"server/lk1", "lk1", "node/n1", true, false},
 			{"server/lk1", "lk1", "node/n1", false, true},
-			{"server/lk1", "lk1", "admin/alice", false, false},
+			{"server/lk1", "lk1", "admin/alice", true, false},
+			{"server/lk1", "lk1", "observer/bob", true, false},
+			{"server/lk1", "lk1", "server/removed", true, false},
+			{"observer/lk1", "lk1", "admin/alice", false, false},
 			{"server/lk1", "lk1", "node/", false, false},
 			{"server/lk1", "lk1", "", false, false},
 			{"server/lk2", "lk1", "node/n1", false, false},
@@ -159,7 +165,8 @@ func TestAccess_OnlyServersSpeakForNodes(t *testing.T) {
 				md = metadata.Join(md, md)
 			}
 			for method, key := range r.methods() {
-				r.wantCaller(metadata.NewIncomingContext(ctx, md), method, c.caller, c.allowed && slices.Contains(nodeCalls, key))
+				forwarded := key == followCall || strings.HasPrefix(c.caller, "node/") && slices.Contains(nodeCalls, key)
+				r.wantCaller(metadata.NewIncomingContext(ctx, md), method, c.caller, c.allowed && forwarded)
 			}
 		}
 	})
@@ -173,14 +180,14 @@ func TestAccess_StandbyForwardsNodeCallsOnce(t *testing.T) {
 		standby := &Edge{cfg: r.cfg}
 		standby.cfg.Master = master.New(master.Config{Replica: r.cfg.Replica, Cluster: r.cfg.Cluster})
 		for name, ctx := range map[string]context.Context{
-			"node": r.as("node/n1"), "admin": r.as("admin/alice"),
+			"node": r.as("node/n1"), "admin": r.as("admin/alice"), "observer": r.as("observer/bob"),
 			"forwarded": context.WithValue(r.as("node/n1"), originKey{}, transport.Origin{Server: "lk1"}),
 		} {
 			ctx, cancel := context.WithCancel(metadata.NewIncomingContext(ctx, metadata.Pairs("gulm-forward", "master")))
 			cancel() // no wait for an election
 			for method, key := range r.methods() {
 				_, err := standby.masterToForward(ctx, method)
-				if forwards := errors.Is(err, errNoMaster); forwards != (name == "node" && slices.Contains(nodeCalls, key)) {
+				if forwards := errors.Is(err, errNoMaster); forwards != (name == "node" && slices.Contains(nodeCalls, key) || name != "forwarded" && key == followCall) {
 					t.Errorf("%s of %s needs the master: %v", method, name, forwards)
 				}
 			}

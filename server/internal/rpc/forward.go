@@ -16,15 +16,16 @@ import (
 	"lock_gulmd/server/internal/master"
 )
 
-// forwardable has the calls that a standby forwards to the master for nodes that do not reach it.
-var forwardable = map[string]bool{
-	gulmv1.LockService_Session_FullMethodName:    true,
-	gulmv1.CoreService_Login_FullMethodName:      true,
-	gulmv1.CoreService_Logout_FullMethodName:     true,
-	gulmv1.CoreService_ReportKill_FullMethodName: true,
-	gulmv1.CoreService_Nodes_FullMethodName:      true,
-	gulmv1.CoreService_Watch_FullMethodName:      true,
-	gulmv1.LeaderService_Watch_FullMethodName:    true,
+// forwardable has the calls that a standby forwards to the master for callers that do not reach it, and for which roles. Following a
+// leader only reads what the standby may read itself, so there it gains nothing by speaking for an operator.
+var forwardable = map[string]identity.Role{
+	gulmv1.LockService_Session_FullMethodName:    identity.Node,
+	gulmv1.CoreService_Login_FullMethodName:      identity.Node,
+	gulmv1.CoreService_Logout_FullMethodName:     identity.Node,
+	gulmv1.CoreService_ReportKill_FullMethodName: identity.Node,
+	gulmv1.CoreService_Nodes_FullMethodName:      identity.Node,
+	gulmv1.CoreService_Watch_FullMethodName:      identity.Node,
+	gulmv1.LeaderService_Watch_FullMethodName:    identity.Any,
 }
 
 type originKey struct{}
@@ -36,22 +37,22 @@ func forwardedBy(ctx context.Context) string {
 }
 
 // originalCaller returns who has made a call that a lock server forwards. Only a lock server's certificate can speak for
-// nodes, and only in the calls that are forwarded. id is whose certificate the call has.
+// others, and only in the calls that are forwarded. id is whose certificate the call has.
 func (e *Edge) originalCaller(ctx context.Context, method string, id identity.ID) (context.Context, identity.ID, error) {
 	origin, forwarded := transport.OriginOf(ctx)
 	if !forwarded {
 		return ctx, id, nil
 	}
 	wrong := gulmerr.New(gulmerr.ErrPermission, "%q may not forward %s for %q", id.Name, method, clip(origin.Caller))
-	if id.Role&identity.Server == 0 || !forwardable[method] || !e.isMember(origin.Server) {
+	if id.Role&identity.Server == 0 || forwardable[method] == 0 || !e.isMember(origin.Server) {
 		return ctx, id, wrong
 	}
 	if id.Name != "" {
-		node, err := identity.Parse(id.Cluster, origin.Caller)
-		if err != nil || node.Role != identity.Node || origin.Server != id.Name {
+		original, err := identity.Parse(id.Cluster, origin.Caller)
+		if err != nil || original.Role&forwardable[method] == 0 || origin.Server != id.Name {
 			return ctx, id, wrong
 		}
-		id = node
+		id = original
 	}
 	return context.WithValue(ctx, originKey{}, origin), id, nil
 }
@@ -62,7 +63,7 @@ var errNoMaster = gulmerr.ToStatus(gulmerr.NotMaster("", ""))
 // masterToForward returns the master if this server forwards a call to it, and "" if it serves the call itself. A call is
 // forwarded once only, and only if its caller allows it.
 func (e *Edge) masterToForward(ctx context.Context, method string) (master string, err error) {
-	if !forwardable[method] || !transport.MayForward(ctx) || forwardedBy(ctx) != "" || caller(ctx).Role&identity.Node == 0 {
+	if caller(ctx).Role&forwardable[method] == 0 || !transport.MayForward(ctx) || forwardedBy(ctx) != "" {
 		return "", nil
 	}
 	e.cfg.Master.AwaitTakeover(ctx, time.Time{})
@@ -70,18 +71,23 @@ func (e *Edge) masterToForward(ctx context.Context, method string) (master strin
 		return "", nil
 	}
 	if s := e.cfg.Replica.Status(); !s.Leading && s.Leader != "" {
-		e.cfg.Replica.NodeMissesLeader()
+		e.noteMissedMaster(ctx)
 		return s.Leader, nil
 	}
 	return "", errNoMaster
 }
 
-// checkMaster is for a caller that misses the master. It waits briefly for one, and returns its name if it is this server or
-// answers on the connection for forwarded calls. Hearing the master proves less, since a link may fail in one direction.
-func (e *Edge) checkMaster(ctx context.Context) (answered string) {
+// noteMissedMaster counts a caller that does not reach the master towards a handover, if it is a node.
+func (e *Edge) noteMissedMaster(ctx context.Context) {
 	if caller(ctx).Role&identity.Node != 0 {
 		e.cfg.Replica.NodeMissesLeader()
 	}
+}
+
+// checkMaster is for a caller that misses the master. It waits briefly for one, and returns its name if it is this server or
+// answers on the connection for forwarded calls. Hearing the master proves less, since a link may fail in one direction.
+func (e *Edge) checkMaster(ctx context.Context) (answered string) {
+	e.noteMissedMaster(ctx)
 	ctx, cancel := context.WithTimeout(ctx, master.LocateHold(e.cfg.Cluster()))
 	defer cancel()
 	e.cfg.Master.AwaitTakeover(ctx, time.Now())

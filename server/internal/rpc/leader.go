@@ -20,6 +20,9 @@ const gathersPerExpiry = 24
 
 var errSilentFollower = gulmerr.New(gulmerr.ErrUnavailable, "the follower has asked no question for the expiry time")
 
+var errRemovedFollower = gulmerr.New(gulmerr.ErrPermission,
+	"this certificate is that of a machine that is not in the configuration, so it sees only lockspaces with the policy lease")
+
 type leaderStream = grpc.BidiStreamingServer[gulmv1.LeaderRequest, gulmv1.LeaderReply]
 
 // leaderService implements gulmv1.LeaderServiceServer.
@@ -99,6 +102,9 @@ func (e *Edge) sendLeaders(ctx context.Context, stream leaderStream, election *o
 		}
 		var leader state.Leader
 		leader, changed = election.Leader()
+		if leader.Lockspace != "" && (!leader.Leased || leader.Rival != "") && e.isRemoved(caller(ctx)) {
+			return errRemovedFollower // "no leader" would be false
+		}
 		if leader.Rival != "" {
 			return gulmerr.New(gulmerr.ErrInvalid, "the lockspaces %q and %q both have a lock of that name: name the lockspace", leader.Rival, leader.Lockspace)
 		}

@@ -21,15 +21,22 @@ var beyondLeases = map[string]bool{
 // a fence device can join no others. Nor can one that was removed from nodes.ccs and has kept its certificate. A removed
 // lock server sees no more than that.
 func (e *Edge) leasesOnly(id identity.ID) bool {
-	if id.Role == identity.Server {
-		return !e.cfg.Cluster().IsServer(id.Name)
-	}
 	if id.Role != identity.Node {
-		return false
+		return e.isRemoved(id)
 	}
 	cluster := e.cfg.Cluster()
 	_, listed := cluster.Node(id.Name)
 	return !listed || cluster.IsUnfenced(id.Name) && !cluster.LeasesOnly()
+}
+
+// isRemoved reports whether a caller is a node or lock server that the configuration does not have, not even as unfenced.
+func (e *Edge) isRemoved(id identity.ID) bool {
+	cluster := e.cfg.Cluster()
+	if id.Role == identity.Server {
+		return !cluster.IsServer(id.Name)
+	}
+	_, listed := cluster.Node(id.Name)
+	return id.Role == identity.Node && !listed && !cluster.IsUnfenced(id.Name)
 }
 
 // keepLeases hides all lockspaces without leases from the list.

@@ -12,6 +12,8 @@ import (
 type Leader struct {
 	// Lockspace is where the lock is held, empty if that is not known.
 	Lockspace string
+	// Leased: that lockspace has the policy lease.
+	Leased bool
 	// Rival is another lockspace in which a lock of that name may have a leader, if the question named none.
 	Rival string
 	// Token, Node and Value are zero with Unsure.
@@ -57,7 +59,7 @@ func (s *State) Announced(l *lock.LockState) string {
 }
 
 // Leader returns the leader of the election under a lock. Without a lockspace it looks in all, and prefers the default one of jobs.
-// Not for clones.
+// It then skips the other holders that are confined to their lockspace, or they could pose as the leader of any service. Not for clones.
 func (s *State) Leader(lockspace, name string) (found Leader) {
 	if s.doubt.Open() {
 		return Leader{Unsure: true}
@@ -66,11 +68,11 @@ func (s *State) Leader(lockspace, name string) (found Leader) {
 		if lockspace != "" && sp.Name != lockspace {
 			continue
 		}
-		leader := s.leaderIn(sp.Number, name)
+		leader := s.leaderIn(sp.Number, name, lockspace == "" && sp.Name != jobsLockspace)
 		if leader == (Leader{}) {
 			continue
 		}
-		leader.Lockspace = sp.Name
+		leader.Lockspace, leader.Leased = sp.Name, sp.Policy == retained.PolicyLease
 		if sp.Name == jobsLockspace {
 			return leader
 		}
@@ -80,7 +82,7 @@ func (s *State) Leader(lockspace, name string) (found Leader) {
 	return found
 }
 
-func (s *State) leaderIn(lockspace uint32, name string) Leader {
+func (s *State) leaderIn(lockspace uint32, name string, skipConfined bool) Leader {
 	l, held := s.locks.Exclusive(lockspace, []byte(name))
 	if !held {
 		return Leader{}
@@ -92,6 +94,8 @@ func (s *State) leaderIn(lockspace uint32, name string) Leader {
 	}
 	value := s.Announced(&l)
 	switch {
+	case skipConfined && len(x.Program.Lockspaces) > 0:
+		return Leader{}
 	case value == "":
 		return Leader{Unsure: x.Job != member.JobWaitUnknown && !x.Announcement.Stated}
 	case x.Expired || l.Entry != 0:

@@ -1,0 +1,101 @@
+package rpc
+
+import (
+	"context"
+	"net"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/test/bufconn"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/identity"
+	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/lock"
+	"lock_gulmd/server/internal/state/member"
+	"lock_gulmd/server/internal/state/retained"
+)
+
+// lead makes a session the leader of an election. Its value is the name of the lockspace.
+func (r *rig) lead(a *gulmv1.Attach, join state.Request, name string) {
+	r.t.Helper()
+	join.Op = state.OpJoin
+	r.ask(a, join)
+	for sp := range r.snapshot().Locks().Spaces(0) {
+		if sp.Name == string(join.Name) {
+			r.ask(a, state.Request{
+				Op: state.OpLock, Lock: lock.ID(sp.Number), Lockspace: sp.Number, Name: []byte(name), Mode: lock.EX, Announces: true, Announced: join.Name,
+			})
+		}
+	}
+}
+
+// serveFollowers returns a function that asks for the value of a leader, on a connection with a certificate.
+func (r *rig) serveFollowers() func(certificate, lockspace, name string) (string, error) {
+	port := bufconn.Listen(1 << 16)
+	go func() { _ = r.Serve(port) }()
+	return func(certificate, lockspace, name string) (string, error) {
+		own := r.issue(certificate)
+		conn, err := grpc.NewClient("passthrough:///lk1",
+			grpc.WithTransportCredentials(credentials.NewTLS(identity.Dialing(func() *identity.Credentials { return own }, nil))),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return port.DialContext(ctx) }))
+		r.must(err)
+		defer func() { _ = conn.Close() }()
+		ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
+		defer cancel()
+		stream, err := gulmv1.NewLeaderServiceClient(conn).Watch(ctx)
+		r.must(err)
+		_ = stream.Send(&gulmv1.LeaderRequest{Lockspace: []byte(lockspace), Name: []byte(name)}) // Recv returns the reason of a failure
+		reply, err := stream.Recv()
+		return string(reply.GetValue()), err
+	}
+}
+
+func TestLeader_RemovedMachinesSeeOnlyLeases(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		follow := r.serveFollowers()
+		r.lead(r.login(loginOf("n1", 1)), state.Request{Name: []byte("fenced")}, "db")
+		r.lead(r.login(loginOf("n2", 1)), state.Request{Name: []byte("leased"), Policy: retained.PolicyLease, Lease: 60_000}, "cache")
+		for certificate, wantErr := range map[string]error{
+			"node/n2": nil, "node/web": nil, "observer/bob": nil, "admin/alice": nil, "server/lk1": nil,
+			"node/removed": gulmerr.ErrPermission, "server/removed": gulmerr.ErrPermission,
+		} {
+			for _, lockspace := range []string{"fenced", ""} {
+				value, err := follow(certificate, lockspace, "db")
+				if r.wantErr(certificate, err, wantErr); (value == "fenced") != (wantErr == nil) {
+					t.Errorf("%s gets %q in lockspace %q", certificate, value, lockspace)
+				}
+			}
+			if value, err := follow(certificate, "", "cache"); value != "leased" {
+				t.Errorf("%s gets %q under a lease: %v", certificate, value, err)
+			}
+		}
+	})
+}
+
+func TestLeader_ConfinedProgramLeadsOnlyItsOwnLockspace(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		follow, daemon := r.serveFollowers(), r.login(loginOf("n1", 1))
+		want := func(lockspace, name, want string) {
+			t.Helper()
+			if value, err := follow("node/n2", lockspace, name); value != want || err != nil {
+				t.Errorf("%q in lockspace %q: %q, %v, want %q", name, lockspace, value, err, want)
+			}
+		}
+		leadConfined := func(id byte, lockspace string) {
+			req := programOf(daemon)
+			req.LoginId[0], req.Program.Lockspaces, req.Program.OnEnd = id, []string{lockspace}, gulmv1.ProgramEnd(member.ReleaseLocks)
+			r.lead(r.login(req), state.Request{Name: []byte(lockspace)}, "db")
+		}
+		leadConfined(1, "tenant")
+		want("tenant", "db", "tenant")
+		want("", "db", "")
+		r.lead(daemon, state.Request{Name: []byte("services")}, "db")
+		want("", "db", "services")
+		leadConfined(2, "jobs")
+		want("", "db", "jobs")
+	})
+}

@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -95,14 +94,14 @@ func describeProblems(t *testing.T) string {
 	missing := slices.DeleteFunc(Kinds(), func(kind Kind) bool { return kind.Level() == Well })
 	var b strings.Builder
 	for _, topic := range topics {
-		fmt.Fprintf(&b, "\n## %s\n", topic.heading)
+		fmt.Fprintf(&b, "\n## [%s](%s)\n\n| kind | severity | message |\n|---|---|---|\n", topic.heading, topic.link)
 		for name := range strings.FieldsSeq(topic.kinds) {
 			i := slices.Index(missing, Kind(name))
 			if i < 0 {
 				t.Fatalf("%s is no problem, or has two topics", name)
 			}
 			missing = slices.Delete(missing, i, i+1)
-			b.WriteString(describeProblem(Kind(name), topic.link))
+			b.WriteString(describeProblem(Kind(name)))
 		}
 	}
 	if len(missing) > 0 {
@@ -118,26 +117,19 @@ func describeProblems(t *testing.T) string {
 	return text
 }
 
-func describeProblem(kind Kind, link string) string {
+func describeProblem(kind Kind) string {
 	r := (&finding{kind: kind}).rule()
-	lines := []string{titleOf(r.what, r.remedy)}
-	if r.effect != "" {
-		lines = append(lines, "  "+r.effect)
-	}
-	for _, step := range r.steps {
-		lines = append(lines, "  "+step.Text+":", "    "+step.Command)
-	}
-	text := fmt.Sprintf("\n### %s\n\nSeverity: `%s`. [More help](%s).\n%s", kind, r.level.Word(), link, codeBlock(lines...))
-
+	severity := r.level.Word()
 	if r.rise != nil {
-		late := (&finding{kind: kind, age: r.rise.after}).rule()
-		text += fmt.Sprintf("\nAfter %s, `%s`:\n%s", duration(r.rise.after), late.level.Word(), codeBlock(titleOf(late.what, late.remedy)))
+		if late := (&finding{kind: kind, age: r.rise.after}).rule(); late.level != r.level {
+			severity += fmt.Sprintf("; %s after %s", late.level.Word(), duration(r.rise.after))
+		}
 	}
-	if w := leaseWordings[kind]; w.what != "" || w.remedy != "" {
-		text += "\nIn a leases-only cluster:\n" + codeBlock(titleOf(cmp.Or(w.what, r.what), cmp.Or(w.remedy, r.remedy)))
-	}
-	return text
+	return fmt.Sprintf("| %s | %s | %s |\n", anchored(string(kind)), severity, r.what)
 }
+
+// anchored makes a kind the target of the links in alerts, such as problems.md#no_quorum.
+func anchored(kind string) string { return fmt.Sprintf("<a id=%q></a>`%s`", kind, kind) }
 
 // describeNotices shows those of a cluster that has one of each kind.
 func describeNotices(t *testing.T) string {
@@ -160,17 +152,13 @@ func describeNotices(t *testing.T) string {
 	notices := (&Cluster{Answers: []Answer{{Name: "SERVER", Status: status}}, Best: status, Serving: status}).Notices()
 
 	var b strings.Builder
-	b.WriteString("\n## Notices\n")
+	b.WriteString("\n## Notices\n\n| kind | message |\n|---|---|\n")
 	for _, kind := range NoticeKinds() {
 		i := slices.IndexFunc(notices, func(n Notice) bool { return n.Kind == kind })
 		if i < 0 {
 			t.Fatalf("the example has no notice %s", kind)
 		}
-		fmt.Fprintf(&b, "\n### %s\n%s", kind, codeBlock(notices[i].Text))
+		fmt.Fprintf(&b, "| %s | %s |\n", anchored(string(kind)), notices[i].Text)
 	}
 	return b.String()
 }
-
-func titleOf(what, remedy string) string { return strings.TrimSuffix(what+": "+remedy, ": ") + "." }
-
-func codeBlock(lines ...string) string { return "\n```\n" + strings.Join(lines, "\n") + "\n```\n" }

@@ -9,20 +9,35 @@ import (
 	"go/constant"
 	"go/token"
 	"go/types"
-	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// logKeysDocument has the one list of keys that log lines may carry: the table
-// below logKeysHeading. Operators search by these, so a key means one thing.
-const (
-	logKeysDocument = "deploy/docs/metrics.md"
-	logKeysHeading  = "### Log keys"
-)
+// logKeys is the one table of the keys that log lines may carry, with their
+// meanings. Operators search by these, so a key means one thing.
+var logKeys = []struct{ keys, meaning string }{
+	{"server peer", "the logging server; the other end"},
+	{"node incarnation session process probe", "a node, its session, that session's process name, a health probe"},
+	{"lockspace resource mode jid", "a lock; a journal ID"},
+	{"token slot user result hold", "a run: its fencing token, slot, user and result, and the rest of its minimum hold"},
+	{"method device agent action attempt", "a fence step"},
+	{"outlet outcome late code", "an agent run: its plug, its result, whether it may still take effect, its exit status"},
+	{"line tail dropped", "agent output: one line, the last lines, the number omitted (also of log lines)"},
+	{"by failed fenced", "the fence method or replaying node; the failed node; whether it was fenced"},
+	{"operator caller call force audit", "who made which call, and whether forced; marks audit lines"},
+	{"reason err warning remedy", "a cause; an error; a configuration warning; what an application should call"},
+	{"dur limit stops_in expires", "a duration; a limit; time until heartbeats stop; an expiry time"},
+	{"role term master index absent", "replication state; servers missing from an election"},
+	{"keys", "settings that differ; names of environment variables"},
+	{"cluster_level", "the level"},
+	{"boot_id address", "a node's boot ID; a network address"},
+	{"protocol lock pid", "the kernel DLM's transport and lock ID; the process that holds the lock"},
+	{"locks high methods first", "lock count; lt_high_locks; method count; whether this is the first mounter"},
+	{"version cluster rank servers core raft dir file config", "a starting server's identity, addresses and paths"},
+	{"signal state free_mib free_inodes store suppressed", "a signal; a systemd notification; free space; the log store; similar lines omitted"},
+}
 
 // reservedKeys are in the table although nothing logs them at present: who logs
 // such a thing later is to use these names.
@@ -46,10 +61,7 @@ var messageAt = map[string]int{
 func TestLogs(t *testing.T) {
 	t.Parallel()
 	m := theModule(t)
-	keys, err := documentedKeys(m.root)
-	if err != nil {
-		t.Fatal(err)
-	}
+	keys := knownKeys()
 	c := &logCheck{keys: keys, free: freeLogs, used: map[string]bool{}}
 	if err := c.module(m); err != nil {
 		t.Fatal(err)
@@ -57,7 +69,7 @@ func TestLogs(t *testing.T) {
 	report(t, sorted(c.faults))
 	for key := range keys {
 		if !c.used[key] && !slices.Contains(reservedKeys, key) {
-			t.Errorf("%s: nothing logs the key %q: take it out of the table", logKeysDocument, key)
+			t.Errorf("nothing logs the key %q: take it out of logKeys", key)
 		}
 	}
 	for name := range c.free {
@@ -67,28 +79,15 @@ func TestLogs(t *testing.T) {
 	}
 }
 
-// documentedKeys reads the table of keys.
-func documentedKeys(root string) (map[string]bool, error) {
-	text, err := os.ReadFile(filepath.Join(root, logKeysDocument))
-	if err != nil {
-		return nil, err
-	}
-	_, section, ok := strings.Cut(string(text), logKeysHeading+"\n")
-	if !ok {
-		return nil, fmt.Errorf("%s has no section %q", logKeysDocument, logKeysHeading)
-	}
-	section, _, _ = strings.Cut(section, "\n#")
+// knownKeys returns the keys of logKeys as a set.
+func knownKeys() map[string]bool {
 	keys := map[string]bool{}
-	for line := range strings.Lines(section) {
-		cells := strings.Split(line, "|")
-		if len(cells) < 3 {
-			continue
-		}
-		for _, word := range regexp.MustCompile("`([a-z_]+)`").FindAllStringSubmatch(cells[1], -1) {
-			keys[word[1]] = true
+	for _, row := range logKeys {
+		for key := range strings.FieldsSeq(row.keys) {
+			keys[key] = true
 		}
 	}
-	return keys, nil
+	return keys
 }
 
 // logCheck looks at what is logged.
@@ -366,7 +365,7 @@ func (c *logCheck) key(x ast.Expr) {
 	key := constant.StringVal(value)
 	c.used[key] = true
 	if !c.keys[key] {
-		c.fault(x, "the key %q is not in the table %q of %s", key, logKeysHeading, logKeysDocument)
+		c.fault(x, "the key %q is not in the table logKeys of deploy/ci/log_test.go", key)
 	}
 }
 

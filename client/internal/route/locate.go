@@ -38,7 +38,8 @@ type Locator struct {
 	// hasLevel: a server has named a level of at least transport.OldestLevel.
 	hasLevel atomic.Bool
 	// attached is nil while the session has no stream.
-	attached atomic.Pointer[Link]
+	attached    atomic.Pointer[Link]
+	retransmits retransmits
 
 	mu      sync.Mutex
 	servers []string // the configured ones, then those that servers have named

@@ -47,7 +47,7 @@ func (l *Locator) Connect(w Way, more ...grpc.DialOption) (*grpc.ClientConn, err
 
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds),
-		grpc.WithContextDialer(cfg.Dialer),
+		grpc.WithContextDialer(l.dial),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithDisableRetry(),
 		grpc.WithIdleTimeout(0),

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/live"
-	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/logqueue"
 	"lock_gulmd/proto/timing"
@@ -80,11 +79,11 @@ func (m *Machine) addReports(beat *gulmv1.SessionRequest, now time.Time) {
 
 // stalledAnswers returns a wait without a text unless the master's answers keep stalling.
 func (m *Machine) stalledAnswers(now time.Time) live.Wait {
-	since, repeated := m.node.stream.Stalls(now)
-	if !repeated {
+	since, count := m.node.stream.Stalls(now)
+	if count == 0 {
 		return live.Wait{}
 	}
-	text := fmt.Sprintf("its heartbeats have stalled %d times in %v", stream.StallCount, now.Sub(since).Round(time.Second))
+	text := fmt.Sprintf("its heartbeats have stalled %d times in %v", count, now.Sub(since).Round(time.Second))
 	return live.Wait{Kind: string(waitStalls), Text: text, Since: since}
 }
 

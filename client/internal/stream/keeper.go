@@ -53,7 +53,9 @@ type Keeper struct {
 	// beatWanted has an element when the next heartbeat is not to wait for its interval.
 	beatWanted chan struct{}
 	relayed    relayed
-	stalls     stalls
+	// stalls are long, and losses are the short ones that a lost packet explains. retransmits is as of the newest acknowledgement.
+	stalls, losses stalls
+	retransmits    atomic.Uint32
 	// blocked is nil unless a connection for applications cannot be opened.
 	blocked atomic.Pointer[Blockage]
 }

@@ -35,11 +35,12 @@ func moveWithoutMaster(names string) []Step {
 	}
 }
 
-// hasMoved reports whether a machine needs another address in the configuration. A lock server that answers has a usable one, and
-// a node that has logged out may be in the middle of a planned move.
+// hasMoved reports whether a machine needs another address in the configuration. A lock server that answers, if only to the master,
+// has a usable one. A node that has logged out may be in the middle of a planned move.
 func (c *Cluster) hasMoved(n *gulmv1.Node) bool {
 	answers := slices.ContainsFunc(c.Answers, func(a Answer) bool { return a.Name == n.GetName() && a.Status != nil })
-	return n.GetMovedTo() != "" && !answers && (c.Serving == nil || isLoggedIn(n))
+	answers = answers || c.Serving != nil && c.Reported(n.GetName()).GetReachable()
+	return n.GetMovedTo() != "" && !answers && (c.Serving == nil || n.GetServer() || isLoggedIn(n))
 }
 
 // movedServers returns the lock servers that cannot listen, since their machines have other addresses.
@@ -89,7 +90,7 @@ func (c *Cluster) movedQuorum(moved []*gulmv1.Node) finding {
 }
 
 func describeMove(n *gulmv1.Node) string {
-	return fmt.Sprintf("The node daemon of %s calls from %s, and the machine no longer has %s", n.GetName(), n.GetMovedTo(), n.GetAddress())
+	return fmt.Sprintf("The machine %s calls from %s, and no longer has %s", n.GetName(), n.GetMovedTo(), n.GetAddress())
 }
 
 // addressEdit returns a script for sed that gives machines their new addresses. No line is changed twice, so they may have swapped them.

@@ -47,6 +47,26 @@ func TestMoved_ServerThatAnswersIsInOrder(t *testing.T) {
 	}
 }
 
+func TestMoved_DedicatedServer(t *testing.T) {
+	for _, isCopy := range []bool{false, true} {
+		answers := healthy()
+		move(answers, "lk3", "192.0.2.3", "192.0.2.33")
+		master := answers[0].Status
+		n := master.GetNodes()[len(master.GetNodes())-1]
+		n.State, n.Sessions = gulmv1.NodeState_NODE_STATE_LOGGED_OUT, nil
+		master.Servers[2].Reachable = isCopy // the original runs, but is unreachable from here
+		all := diagnosis.New(answers).Problems(time.Now())
+		if (all[0].Kind == diagnosis.KindServerMoved) == isCopy {
+			t.Errorf("copy %v: %+v", isCopy, all)
+		}
+		for _, p := range all {
+			if strings.Contains(p.Remedy, "start") {
+				t.Errorf("copy %v: %+v", isCopy, p)
+			}
+		}
+	}
+}
+
 func TestMoved_EditWorksInAShell(t *testing.T) {
 	node, swapped := healthy(), healthy()
 	move(node, "fs04", "192.0.2.2", "192.0.2.44")

@@ -236,6 +236,10 @@ func (d *daemon) run() (status int, unopened error) {
 			d.log.Warn("configuration", "warning", w.String())
 		}
 	})
+	if _, dialing := d.raftTLS(); dialing != nil {
+		self, servers := d.self, d.cluster.Servers()
+		check.Go(func() { reportDisplacement(ctx, self, servers, dialing) })
+	}
 	defer check.Wait()
 	defer stopCheck()
 

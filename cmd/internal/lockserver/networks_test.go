@@ -20,8 +20,9 @@ import (
 )
 
 // twoNetworks makes a farm whose machines have an address in each of two networks, 10.1.0.0/24 and 10.2.0.0/24.
-func twoNetworks(t *testing.T) *farm {
-	f := newSerialFarm(t, localcluster.Config{TLS: true, Settings: "heartbeat_rate = 2.0", ServerArgs: quickElections})
+func twoNetworks(t *testing.T, cfg localcluster.Config) *farm {
+	cfg.TLS = true
+	f := newSerialFarm(t, cfg)
 	var nodes strings.Builder
 	for i, name := range []string{"lk1", "lk2", "lk3", "fs01"} {
 		fmt.Fprintf(&nodes, "  %s { ip_interfaces { a = \"10.1.0.%d\" b = \"10.2.0.%[2]d\" } fence { off { switch { } } } }\n", name, 11+i)
@@ -50,25 +51,34 @@ func addresses(action string, network int) (commands []string) {
 	return commands
 }
 
+// ranIsolated runs the test again with a network of its own, in which the script must work. It returns false in that run.
+func ranIsolated(t *testing.T, script string) bool {
+	t.Helper()
+	proctest.Long(t)
+	const inside = "GULM_TEST_NETWORKS"
+	if os.Getenv(inside) != "" {
+		return false
+	}
+	t.Parallel()
+	needNamespaces(t, script)
+	cmd := isolated(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
+	cmd.Env = append(os.Environ(), inside+"=yes")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v:\n%s", err, out)
+	}
+	return true
+}
+
 // TestNetworks_LossOfOne: the loss of one of two networks costs neither a lock nor the master. The log and the status
 // say which addresses do not answer.
 func TestNetworks_LossOfOne(t *testing.T) {
-	proctest.Long(t)
-	const inside = "GULM_TEST_NETWORKS"
-	if os.Getenv(inside) == "" {
-		t.Parallel()
-		needNamespaces(t, "ip link add dead type veth peer name end")
-		cmd := isolated(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-		cmd.Env = append(os.Environ(), inside+"=yes")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v:\n%s", err, out)
-		}
+	if ranIsolated(t, "ip link add dead type veth peer name end") {
 		return
 	}
 
 	ip(t, "link set lo up", "link add dead type veth peer name end", "link set dead up", "link set end up")
 	ip(t, append(addresses("add", 1), addresses("add", 2)...)...)
-	f := twoNetworks(t)
+	f := twoNetworks(t, localcluster.Config{Settings: "heartbeat_rate = 2.0", ServerArgs: quickElections})
 	master := f.StartServers()
 	before, err := f.Status(master)
 	if err != nil {

@@ -451,7 +451,7 @@ type LocateRequest struct {
 	// The caller's master does not answer. Before the server names a master, it hears from it, or waits a
 	// moment until another one is elected.
 	Lost bool `protobuf:"varint,1,opt,name=lost,proto3" json:"lost,omitempty"`
-	// From a node daemon: all global unicast addresses of its machine, 4 or 16 bytes each; none if there are more than 64. They show
+	// From a node daemon or a lock server: all global unicast addresses of its machine, 4 or 16 bytes each; none if there are more than 64. They show
 	// whether the machine has lost its configured address.
 	OwnAddresses  [][]byte `protobuf:"bytes,2,rep,name=own_addresses,json=ownAddresses,proto3" json:"own_addresses,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -23,7 +23,7 @@ import (
 
 // Locate returns the name of this server, its role, and the master if it is known.
 func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.LocateReply, error) {
-	if id := caller(ctx); id.Role == identity.Node {
+	if id := caller(ctx); id.Role == identity.Node || id.Role == identity.Server {
 		e.model.NoteAddresses(id.Name, callerAddress(ctx), req.GetOwnAddresses())
 	}
 	cannotForward := e.cfg.Replica.CannotReach

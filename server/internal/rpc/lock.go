@@ -216,6 +216,9 @@ func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.Ses
 		if message.GetBeat() != 0 || message.UnusedLocks != nil {
 			e.cfg.Master.Reported(number, reportFromWire(message))
 		}
+		if message.GetBeat() != 0 && first.GetPrograms() != nil {
+			e.model.NoteHeartbeat(a.GetNode(), callerAddress(ctx))
+		}
 		if message.GetKernelLocks() != nil {
 			e.kernelQueries.add(number, message.GetKernelLocks())
 		}

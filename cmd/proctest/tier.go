@@ -31,20 +31,11 @@ func Race() bool {
 	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
 }
 
-// Gate leaves a test to the gate, as the build tag e2e does for a whole file. It must be the first statement of the test's
-// function, where deploy/ci/slowtests looks for it.
-func Gate(t testing.TB) {
-	t.Helper()
-	if !EndToEnd {
-		t.Skip("not in the default tier: go test -tags e2e -short")
-	}
-}
-
 // Long skips a test unless Full.
 func Long(t testing.TB) {
 	t.Helper()
 	if !Full() {
-		t.Skip("end-to-end tier: go test -tags e2e, without -short")
+		t.Skip("a long test: go test -tags e2e, without -short")
 	}
 }
 

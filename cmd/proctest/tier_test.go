@@ -49,14 +49,6 @@ func TestShort_RunsTheDefaultTier(t *testing.T) {
 	}
 }
 
-func TestGate(t *testing.T) {
-	got := &outcome{TB: t}
-	Gate(got)
-	if (got.ended == "") != EndToEnd {
-		t.Errorf("the test has %q, and the tag e2e is %v", got.ended, EndToEnd)
-	}
-}
-
 // The default value of a test's flag is chosen this early.
 var fullBeforeFlags = Full()
 

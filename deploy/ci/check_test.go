@@ -33,15 +33,15 @@ func newCheck(t *testing.T, script string) (*repository, func(goScript string, a
 }
 
 func TestCheck_Steps(t *testing.T) {
-	const passed = "echo '--- PASS: TestSimulation (1s)';"
+	const passed = "echo '--- PASS: TestSimulation_resumes (1s)';"
 	for _, test := range []struct {
 		name, goScript, args string
 		pass                 bool
 		want                 string
 	}{
 		{"a named test passes", passed, "race", true, "all 1 steps passed"},
-		{"a named test is gone", "", "race", false, "TestSimulation did not pass"},
-		{"a named test is skipped", passed + "echo '--- SKIP: TestSimulation (0s)'", "race", false, "a test was skipped"},
+		{"a named test is gone", "", "race", false, "TestSimulation_resumes did not pass"},
+		{"a named test is skipped", passed + "echo '--- SKIP: TestSimulation_resumes (0s)'", "race", false, "a test was skipped"},
 		{"a package has none", passed + "echo 'ok a [no tests to run]'", "race", false, "none of these tests"},
 		{"go test fails afterwards", passed + `test "$2" != -v`, "race", false, "FAILED: race"},
 		{"the first command of a step fails", `test "$1" != packages`, "packages", false, "restore\nfailed: deploy/ci/packages.sh"},

@@ -18,7 +18,7 @@ var forDaemon = regexp.MustCompile(`is\s+(only\s+)?for\s+the\s+node\s+daemon|by\
 // generalNames are meant for applications, although only the node daemon and the kernel's driver use them in this module.
 var generalNames = strings.Fields(`
 	AdoptOrphan AnyOrder AtHead Config.ShutsDown Config.Watchdog DefaultWatchdogTimeout DemoteOnDeadlock Demoted ErrInvalid ErrLimit ErrNotConfirmed
-	ErrNoLockspace ErrNotHeld ErrWaits Event EventConnected EventDisconnected Expedite GulmHolder.Retained GulmHolder.Sub KeepLocks Lock.Sub Lockspace.Flock
+	ErrNoLockspace ErrNotHeld ErrUnknownNode ErrWaits Event EventConnected EventDisconnected Expedite GulmHolder.Retained GulmHolder.Sub KeepLocks Lock.Sub Lockspace.Flock
 	Lockspace.RangeTest NoVictim RangeConflict.Retained
 	Node.Expiry Node.Lost NodeExpired NodeFenced NodeInfo NodeLoggedIn NotifyHolders OrDeferred OrShared OtherMode PolicyFence Probe.Bound
 	Probe.Every Probe.Run ProgramEnd QueueBehind RangeConflict ReleaseLocks RoundTripProbe TLSIdentity TellWait Watchdog Watchdog.Inspect

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package gulmtest
 
 import (
@@ -8,7 +10,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/internal/replica"
 )
 
@@ -50,7 +51,6 @@ func (h countingLog) WithAttrs(attrs []slog.Attr) slog.Handler {
 // TestSimulation_realStores kills servers and cuts their power, on the WAL and on raft-boltdb. Each schedule begins with a standby that
 // needs a snapshot.
 func TestSimulation_realStores(t *testing.T) {
-	proctest.Gate(t)
 	for _, store := range []string{replica.LogStoreWAL, replica.LogStoreBolt} {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()

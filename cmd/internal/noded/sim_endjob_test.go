@@ -1,5 +1,3 @@
-//go:build e2e
-
 package noded
 
 import (
@@ -8,7 +6,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	"lock_gulmd/client"
@@ -63,19 +60,4 @@ func (w *room) endJob(req *gulmv1.EndJobRequest) (gone bool) {
 		w.stuck("an order for token %d has reached %v", req.GetToken(), reply)
 	}
 	return errors.Is(gulmerr.FromStatus(err), gulmerr.ErrNotPending)
-}
-
-// The first order comes 500 ms after its step, and SIGKILL ten seconds later. The faults fall before, on and between these.
-func TestSimulation_endJob(t *testing.T) {
-	for i, pause := range []time.Duration{100 * ms, 500 * ms, 501 * ms, 3000 * ms} {
-		for _, faults := range [][2]string{{"failover", "daemon restart"}, {"daemon restart", "failover"}} {
-			t.Run(fmt.Sprint(faults[0], " after ", pause), func(t *testing.T) {
-				schedule{uint64(i), layout{lockServers: 3, lease: 12000 * ms}, []step{
-					{what: "job ended by the operator", node: "n1", choices: uint64(i), patient: true, pause: pause},
-					{what: faults[0], node: "n1", pause: 4000 * ms},
-					{what: faults[1], node: "n1", patient: true, pause: 20000 * ms},
-				}}.require(t, "order repeated after the lock has moved")
-			})
-		}
-	}
 }

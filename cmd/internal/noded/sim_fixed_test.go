@@ -5,12 +5,9 @@ package noded
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"lock_gulmd/server/gulmtest"
 )
-
-const ms = time.Millisecond
 
 // fixedSchedules have shown a fault, or reach what a few random ones would not.
 var fixedSchedules = []struct {

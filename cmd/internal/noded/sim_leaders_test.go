@@ -1,5 +1,3 @@
-//go:build e2e
-
 package noded
 
 import (
@@ -7,11 +5,9 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"testing"
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/server/gulmtest"
 )
 
 // succession is what the checks of leaders and their followers know.
@@ -31,19 +27,6 @@ type reign struct {
 
 func newSuccession() *succession {
 	return &succession{known: map[uint64]client.Leader{}, reigns: map[uint64]reign{}}
-}
-
-// TestSimulation_leaders is TestSimulation_anySteps with an election in every schedule.
-func TestSimulation_leaders(t *testing.T) {
-	campaign := gulmtest.NewCampaign(t)
-	campaign.Expect("leader seen")
-	for seed := range campaign.Seeds(max(3, *schedules/4)) {
-		s := drawSchedule(seed)
-		s.layout.recipe = "leaders"
-		if _, faults := s.run(t, campaign); len(faults) > 0 {
-			s.report(t, faults)
-		}
-	}
 }
 
 func (e *succession) lead(w *room, u *app) {

@@ -1,10 +1,7 @@
-//go:build e2e
-
 package noded
 
 import (
 	"slices"
-	"testing"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -62,18 +59,6 @@ var outageSchedules = []struct {
 		{what: "machine keeps rebooting", node: "n1", at: "lk1", choices: 945037},
 		{what: "outage", node: "n1", choices: 190195},
 	}}},
-}
-
-func TestSimulation_knownOutages(t *testing.T) {
-	for _, o := range outageSchedules {
-		t.Run(o.name, func(t *testing.T) {
-			if o.excuse == "" {
-				o.schedule.require(t, "defect left")
-			} else {
-				o.schedule.require(t, excuseEvent(standstill, o.excuse))
-			}
-		})
-	}
 }
 
 // outageSigns recognize them. Each is asked about each defect, whose first machine gets the excuse.

@@ -1,5 +1,3 @@
-//go:build e2e
-
 package noded
 
 import (
@@ -407,3 +405,5 @@ func shrink(s schedule, fails func(schedule) bool) schedule {
 	try(func(s *schedule) { s.layout.settings = "" })
 	return s
 }
+
+const ms = time.Millisecond

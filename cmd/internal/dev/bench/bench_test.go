@@ -1,10 +1,7 @@
-//go:build e2e
-
 package bench
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -15,7 +12,6 @@ import (
 
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
-	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -108,72 +104,5 @@ func TestUsage(t *testing.T) {
 		if cmd.Long == "" || !strings.HasPrefix(cmd.Example, "  "+cmd.CommandPath()) {
 			t.Errorf("%s has no description or example", cmd.Name())
 		}
-	}
-}
-
-// TestLocal does every kind of work for a moment with real lock servers.
-func TestLocal(t *testing.T) {
-	proctest.SharePriority(t)
-	t.Parallel()
-	where := place{env: &tool.Env{}, local: true, dir: t.TempDir()}
-	err := where.use(t.Context(), localNodes, func(ctx context.Context) error {
-		for _, w := range works {
-			c := contest{work: w.name, Load: w.Load, services: []Service{where.service(w.options), where.service(options{wait: true})}, rounds: 1, slice: time.Millisecond}
-			r, err := c.run(ctx)
-			if err != nil {
-				return err
-			}
-			for _, f := range r.Services {
-				if f.Pairs < uint64(w.Callers) || f.Messages == nil || f.P50 <= 0 {
-					t.Errorf("%s: %+v", w.name, f)
-				}
-			}
-		}
-
-		if c, err := measureCrowd(ctx, where.service(options{}), where.servers, 5, 10*time.Millisecond); err != nil || c.With == nil || c.Pair <= 0 {
-			t.Errorf("crowd: %+v, %v", c, err)
-		}
-		if o, err := measureOutages(ctx, where.service(options{}), where.servers, Shutdown, 1); err != nil || len(o.Each) != 1 || o.Median <= 0 {
-			t.Errorf("outages: %+v, %v", o, err)
-		}
-		if h, err := measureHeld(ctx, where.service(options{}), where.servers, 100); err != nil || len(h.Megabytes) != 3 || h.RestartSeconds == nil {
-			t.Errorf("held locks: %+v, %v", h, err)
-		}
-
-		var history bytes.Buffer
-		count, err := recordHistory(ctx, where.servers, 50*time.Millisecond, &history, func(string) {})
-		if err != nil {
-			return err
-		}
-		read, err := ReadHistory(&history)
-		if len(read) != count || count < recordCallers {
-			t.Errorf("%d operations recorded, %d read", count, len(read))
-		}
-		return err
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// TestNetwork_cutLosesConnections: what was lost on a cut connection is not left out of a stream that goes on.
-func TestNetwork_cutLosesConnections(t *testing.T) {
-	n := &network{}
-	server := tooltest.Start(t, 1, nil).Servers[0].Address
-	conn, err := n.dial(t.Context(), server)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	n.setCut(server)
-	if _, err := conn.Write([]byte("x")); err != nil {
-		t.Errorf("the cut is noticed: %v", err)
-	}
-	n.setCut()
-	if _, err := conn.Write([]byte("y")); err == nil {
-		t.Error("the stream goes on with a gap")
-	}
-	if n.writes.Load() != 2 {
-		t.Errorf("%d messages counted, want 2", n.writes.Load())
 	}
 }

@@ -2,6 +2,7 @@ package noded
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"lock_gulmd/proto/timing"
@@ -53,8 +54,20 @@ func (w *room) forgetStep(s step) bool {
 	w.log.Info(damage.what, "server", name)
 	w.hit(damage.what)
 	w.excuseWitnesses(kept)
-	p.noteLoss(began)
+	if p.noteLoss(began); w.shortLog {
+		w.replaceIfRefused(s, name)
+	}
 	return true
+}
+
+// replaceIfRefused starts a lock server whose log may no longer reach back to its snapshots. It must then say how to replace the disk.
+func (w *room) replaceIfRefused(s step, name string) {
+	err := w.cluster.TryStartServer(name)
+	if err != nil && strings.Contains(err.Error(), "gulm_tool server replace "+name) {
+		w.hit("damaged disk refused")
+		w.cluster.WipeServer(name)
+		w.admitAfter(s, []string{name}, func() {})
+	}
 }
 
 // lieStep empties one of the newest batches of requests in the log of a lock server. The other servers have the right one. The server

@@ -158,7 +158,7 @@ func describeNotices(t *testing.T) string {
 		if i < 0 {
 			t.Fatalf("the example has no notice %s", kind)
 		}
-		fmt.Fprintf(&b, "| %s | %s |\n", anchored(string(kind)), notices[i].Text)
+		fmt.Fprintf(&b, "| %s | %s |\n", anchored(kind), notices[i].Text)
 	}
 	return b.String()
 }

@@ -123,6 +123,7 @@ func startMachine() (stop func(), err error) {
 	gulmv1.RegisterCoreServiceServer(forward, d)
 	gulmv1.RegisterLockServiceServer(forward, d)
 	gulmv1.RegisterLocalServiceServer(forward, d)
+	gulmv1.RegisterLeaderServiceServer(forward, leaderRelay{master: gulmv1.NewLeaderServiceClient(conn)})
 	go func() { _ = forward.Serve(socket) }()
 	return func() {
 		forward.Stop()
@@ -178,7 +179,23 @@ func (d *smallDaemon) Nodes(ctx context.Context, req *gulmv1.NodesRequest) (*gul
 }
 
 func (d *smallDaemon) Session(program grpc.BidiStreamingServer[gulmv1.SessionRequest, gulmv1.SessionReply]) error {
-	master, err := d.locks.Session(program.Context())
+	return relayStream(program, d.locks.Session)
+}
+
+// leaderRelay forwards the calls of followers.
+type leaderRelay struct {
+	gulmv1.UnimplementedLeaderServiceServer
+	master gulmv1.LeaderServiceClient
+}
+
+func (r leaderRelay) Watch(program grpc.BidiStreamingServer[gulmv1.LeaderRequest, gulmv1.LeaderReply]) error {
+	return relayStream(program, r.master.Watch)
+}
+
+func relayStream[Request, Reply any](
+	program grpc.BidiStreamingServer[Request, Reply], open func(context.Context, ...grpc.CallOption) (grpc.BidiStreamingClient[Request, Reply], error),
+) error {
+	master, err := open(program.Context())
 	if err != nil {
 		return err
 	}

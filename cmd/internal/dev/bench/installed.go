@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
@@ -54,7 +56,12 @@ func (s *suite) runInstalled(ctx context.Context) (err error) {
 
 // startDaemons starts the node daemons, and waits until they serve.
 func (s *localServers) startDaemons(ctx context.Context) error {
+	// An installed daemon has its run directory on a tmpfs. On ext4 each record that it replaces would be written to the servers' disk.
+	s.inMemory, _ = os.MkdirTemp("/dev/shm", "lock_gulmd-bench-") // else the measurement includes those writes
 	for _, name := range s.Nodes {
+		if s.inMemory != "" {
+			s.Machine(name).RunDir = filepath.Join(s.inMemory, name)
+		}
 		if _, err := s.Machine(name).StartNode(); err != nil {
 			return err
 		}

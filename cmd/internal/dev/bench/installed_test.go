@@ -5,12 +5,17 @@ package bench
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/proctest"
@@ -31,6 +36,28 @@ func TestSuite_measuresTheInstalledPath(t *testing.T) {
 		if !strings.HasSuffix(row.Work, installedPath) || !figure.MatchString(row.Measured) {
 			t.Errorf("%s: %s", row.Work, row.Measured)
 		}
+	}
+}
+
+func TestDaemons_runInMemoryUntilClose(t *testing.T) {
+	if _, err := os.Stat("/dev/shm"); err != nil {
+		t.Skip(err)
+	}
+	proctest.SharePriority(t)
+	t.Parallel()
+	servers, err := startServers(t.Context(), t.TempDir(), localcluster.Config{Nodes: []string{"n1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(servers.startDaemons(t.Context()), servers.Close()); err != nil {
+		t.Fatal(err)
+	}
+	parent := filepath.Dir(servers.Machine("n1").RunDir)
+	if filepath.Dir(parent) != "/dev/shm" {
+		t.Errorf("the run directory is in %s", parent)
+	}
+	if _, err := os.Stat(parent); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("%s after Close: %v", parent, err)
 	}
 }
 

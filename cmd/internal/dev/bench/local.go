@@ -16,7 +16,11 @@ import (
 )
 
 // localServers are three lock servers for measurements, with their data in a temporary directory.
-type localServers struct{ *localcluster.Cluster }
+type localServers struct {
+	*localcluster.Cluster
+	// inMemory has the run directories of the node daemons, "" if they are beside the data.
+	inMemory string
+}
 
 // Fault is a way in which a lock server fails.
 type Fault string
@@ -45,7 +49,7 @@ func startServers(ctx context.Context, dir string, cfg localcluster.Config) (*lo
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	s := &localServers{c}
+	s := &localServers{Cluster: c}
 	if err = c.StartServers(); err == nil {
 		err = c.WaitReady(ctx)
 	}
@@ -105,5 +109,5 @@ func (s *localServers) Memory(server string) (int64, error) {
 // Close kills the servers and removes their folder.
 func (s *localServers) Close() error {
 	s.Cluster.Close()
-	return os.RemoveAll(s.Dir)
+	return errors.Join(os.RemoveAll(s.Dir), os.RemoveAll(s.inMemory))
 }

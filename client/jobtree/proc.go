@@ -50,7 +50,6 @@ func readProc(pid int, file string) (string, error) {
 
 // readPlainly is os.ReadFile with less than half of its system calls, which are most of the time that a job takes to start.
 func readPlainly(path string) ([]byte, error) {
-	const chunk = 2048
 	fd, err := syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
 	for errors.Is(err, syscall.EINTR) {
 		fd, err = syscall.Open(path, syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
@@ -59,16 +58,16 @@ func readPlainly(path string) ([]byte, error) {
 		return nil, &fs.PathError{Op: "open", Path: path, Err: err}
 	}
 	defer func() { _ = syscall.Close(fd) }() // nothing was written
+	var chunk [2048]byte                     // on the stack: most files are far shorter
 	for text := []byte(nil); ; {
-		text = slices.Grow(text, chunk)
-		switch n, err := syscall.Read(fd, text[len(text):cap(text)]); {
+		switch n, err := syscall.Read(fd, chunk[:]); {
 		case errors.Is(err, syscall.EINTR):
 		case err != nil:
 			return text, &fs.PathError{Op: "read", Path: path, Err: err}
 		case n == 0:
 			return text, nil
 		default:
-			text = text[:len(text)+n]
+			text = append(text, chunk[:n]...)
 		}
 	}
 }
@@ -240,7 +239,7 @@ func readListed(pid int) (stat, error) {
 
 // field returns the words after a key in a file such as /proc/PID/status, nil if it has no such key.
 func field(path, key string) ([]string, error) {
-	text, err := os.ReadFile(path)
+	text, err := readPlainly(path)
 	if err != nil {
 		return nil, orGone(err)
 	}

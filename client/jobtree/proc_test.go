@@ -5,6 +5,7 @@ package jobtree
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -20,5 +21,18 @@ func TestStreamID_NullDeviceOfAChroot(t *testing.T) {
 			t.Errorf("%s has the ID %q", name, id)
 		}
 		must(t, f.Close())
+	}
+}
+
+func TestReadPlainly_FilesOfAnyLength(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "file")
+	for _, length := range []int{0, 1, 2048, 2049, 10_000} {
+		want := strings.Repeat("0123456", length)[:length]
+		if err := os.WriteFile(path, []byte(want), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := readPlainly(path); err != nil || string(got) != want {
+			t.Errorf("%d bytes: read %d, %v", length, len(got), err)
+		}
 	}
 }

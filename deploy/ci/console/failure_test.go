@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"lock_gulmd/cmd/proctest"
 )
 
 func TestConsole_ListsAllJobsOfANodeThatCannotBeFenced(t *testing.T) {
@@ -53,6 +56,12 @@ func TestConsole_ShowsASilentNodeWhileFencingIsPaused(t *testing.T) {
 func TestConsole_ShowsAFencedLockServer(t *testing.T) {
 	c, b := startCluster(t, "heartbeat_rate = 2.0"), openBrowser(t)
 	c.configure(`fence_servers = "no"`, `fence_servers = "yes"`)
+	proctest.Eventually(t, func() string { // only a lock server that has logged in is fenced
+		if out, err := c.command("n1", "gulm_tool node list").CombinedOutput(); err != nil || strings.Contains(string(out), "logged out") {
+			return string(out) + " is not all logged in"
+		}
+		return ""
+	})
 	master, standbys := c.roles(b)
 	b.visit(c.console(standbys[0]))
 	c.hang(standbys[0])

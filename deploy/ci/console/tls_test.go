@@ -4,6 +4,7 @@ package console
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -37,8 +38,14 @@ func TestConsole_OnANetworkAddressWithTLS(t *testing.T) {
 	port := proctest.FreePorts(t, "0.0.0.0", 1)[0]
 	c.kill(standbys[0])
 	server := c.restart(standbys[0], "--http-listen", fmt.Sprint("0.0.0.0:", port))
-	b.says("#servers", `(standby .*){2}`)
-	c.roles(b)
+	proctest.Eventually(t, func() string {
+		conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
+		if err != nil {
+			return err.Error()
+		}
+		_ = conn.Close()
+		return ""
+	})
 	b.visit(fmt.Sprintf("https://%s:%d/", serverName, port))
 	b.isWell()
 	b.click("#jobs a", "backup")

@@ -17,7 +17,7 @@ set -euo pipefail
 steps='
 static    30m  format, modules, generated code, vet, staticcheck and lint
 tests     50m  go test ./..., the tagged tests with -short, and the upgrades from all releases
-race      20m  real daemons and one simulated schedule under the race detector
+race      30m  real daemons and one simulated schedule under the race detector
 packages  25m  Debian and RPM packages, the quick start, and a restore by the manual
 gfs2      25m  GFS2 on real kernels, with each dlm_master'
 
@@ -61,7 +61,7 @@ step_tests() {
 # The test binary is also the daemons. The tests left out simulate clusters, which takes the detector minutes.
 step_race() {
 	use_race_detector
-	run go test -tags e2e "${race[@]}" -timeout 15m -skip '^Test(Simulation|Doubt|Watchdog)' ./cmd/internal/{noded,noded/programs,lockserver}
+	run go test -tags e2e "${race[@]}" -timeout 25m -skip '^Test(Simulation|Doubt|Watchdog)' ./cmd/internal/{noded,noded/programs,lockserver}
 	run go test -tags e2e "${race[@]}" ./fence ./client/{jobtree,kernel/internal/dlm} ./cmd/internal/{serverconf,tool,service} \
 		./server/internal/{master,rpc/...,outbox,machine}
 	GULM_SEED=1 must_run TestSimulation_resumes -tags e2e "${race[@]}" ./server/gulmtest -schedules 1

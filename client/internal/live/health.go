@@ -119,7 +119,7 @@ func (h *Health) Troubles(now time.Time) []*gulmv1.ProbeTrouble {
 	for _, probe := range probes {
 		f := h.failing[probe]
 		out = append(out, &gulmv1.ProbeTrouble{
-			Probe: text.Clip(probe, maxTroubleName), Error: text.Clip(f.cause.Error(), maxTroubleText),
+			Probe: text.Clip(probe, maxTroubleName), Error: abridge(f.cause.Error(), maxTroubleText),
 			FailingMs: now.Sub(f.since).Milliseconds(), StopsInMs: max(0, f.stopsAt.Sub(now).Milliseconds()),
 		})
 	}

@@ -2,6 +2,7 @@ package live
 
 import (
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -92,7 +93,7 @@ func toWire(all []Wait, now time.Time) (out []*gulmv1.Wait) {
 	for _, w := range all {
 		// Invalid UTF-8 would make the whole heartbeat fail.
 		x := &gulmv1.Wait{
-			Kind: text.Clip(w.Kind, maxWaitText), Lockspace: text.Clip(w.Lockspace, maxWaitText), Text: text.Clip(w.Text, maxWaitText),
+			Kind: text.Clip(w.Kind, maxWaitText), Lockspace: text.Clip(w.Lockspace, maxWaitText), Text: abridge(w.Text, maxWaitText),
 		}
 		if !w.Since.IsZero() {
 			x.AgeMs = now.Sub(w.Since).Milliseconds()
@@ -100,4 +101,23 @@ func toWire(all []Wait, now time.Time) (out []*gulmv1.Wait) {
 		out = append(out, x)
 	}
 	return out
+}
+
+// omission stands for the part of a text that is left out. It is no bare ellipsis, since the status would take that for a full stop.
+const omission = " [...] "
+
+// abridge returns valid UTF-8 of at most limit bytes. It drops words from the middle, since an error ends with its cause or its remedy.
+func abridge(s string, limit int) string {
+	if s = text.Valid(s); len(s) <= limit {
+		return s
+	}
+	room := limit - len(omission)
+	head, tail := text.Clip(s, room-room/3), strings.ToValidUTF8(s[len(s)-room/3:], "")
+	if i := strings.LastIndexByte(head, ' '); i > len(head)/2 {
+		head = head[:i]
+	}
+	if i := strings.IndexByte(tail, ' '); i >= 0 && i < len(tail)/2 {
+		tail = tail[i+1:]
+	}
+	return strings.TrimSpace(head) + omission + strings.TrimSpace(tail)
 }

@@ -36,7 +36,7 @@ func (m *Master) AddHold(c *state.Logout, ms int64) error {
 		return Refused(why, "minimum hold of session %d", c.Session)
 	}
 	c.Clock = t.Clock()
-	c.HoldUntil = c.Clock + min(ms, maxHold)
+	c.HoldUntil = c.Clock + 1 + min(ms, maxHold) // the clock is rounded down, and the hold must not end early
 	return nil
 }
 

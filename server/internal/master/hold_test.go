@@ -56,3 +56,19 @@ func TestHold_CountsFromTheLogoutAndEndsWithOneEntry(t *testing.T) {
 		r.Want("log entries", entries.Load(), int32(1))
 	})
 }
+
+func TestHold_DoesNotEndEarlyByRounding(t *testing.T) {
+	const hold = 10 * time.Millisecond
+	onRig(t, 1, func(r *rig) {
+		logout := state.Logout{Session: r.holderOfOne(retained.PolicyFence, 0)}
+		r.Config.Lock.ClusterLease = time.Minute
+		for range 4 { // each begins at another fraction of a millisecond
+			time.Sleep(time.Millisecond / 4)
+			r.Must(r.m.AddHold(&logout, hold.Milliseconds()))
+			time.Sleep(hold - time.Microsecond)
+			r.Want("over just before its end", logout.HoldUntil <= r.Term.Clock(), false)
+			time.Sleep(time.Millisecond + time.Microsecond)
+			r.Want("over a millisecond later", logout.HoldUntil <= r.Term.Clock(), true)
+		}
+	})
+}

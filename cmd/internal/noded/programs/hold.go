@@ -71,7 +71,11 @@ func (p *Programs) HoldForServers(r *Record) int64 {
 	if !p.ServersHold {
 		return 0
 	}
-	return p.holdLeft(r).Milliseconds()
+	left := p.holdLeft(r)
+	if left%time.Millisecond != 0 { // the hold must not end early
+		return left.Milliseconds() + 1
+	}
+	return left.Milliseconds()
 }
 
 // keepsHold reports whether the session of a finished job must last for its hold. With an earlier session of the node its locks have gone.

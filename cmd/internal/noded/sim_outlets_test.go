@@ -25,16 +25,21 @@ func awaitsPowerOn(status *gulmv1.StatusReply) bool {
 
 // watchOutlets switches a machine on that has been off for a while. The master must have done that, unless it has an excuse.
 func (w *room) watchOutlets() {
-	since := map[string]time.Time{}
+	since, respite := map[string]time.Time{}, map[string]time.Duration{}
 	for w.powersOn && timing.Sleep(w.ctx, statusPeriod) {
 		for _, name := range w.all {
 			switch {
 			case !w.isSwitchedOff(name):
 				delete(since, name)
 			case since[name].IsZero():
-				since[name] = time.Now()
-			case time.Since(since[name]) > noticeTime:
+				since[name], respite[name] = time.Now(), 0
+			case time.Since(since[name]) > noticeTime+respite[name]:
 				w.checkOutlet(name, since[name])
+				// An off that outlasts its agent counts when the next round sees it. A start before that would undo each one.
+				if respite[name] == 0 && w.onMaster(name).State == servertest.MemberExpired {
+					respite[name] = w.cluster.Config.Lock.FenceRetryPauseMax
+					continue
+				}
 				w.hit("switched on by the operator")
 				_ = w.cluster.Power.PowerOn(w.ctx, fencetest.Plan(name), fence.Feed{}, true, fence.Hooks{}) // it is repeated
 				delete(since, name)
@@ -57,14 +62,14 @@ func (w *room) checkOutlet(name string, offSince time.Time) {
 }
 
 // settles reports whether an abandoned fence command may still switch a machine off. Its power-on waits for that.
-func (w *room) settles(name string) (isHeld bool) {
+func (w *room) settles(name string) bool { return w.onMaster(name).Ledger.Held }
+
+// onMaster returns the master's record of a node, which is empty without a master.
+func (w *room) onMaster(name string) (n servertest.MemberNode) {
 	if master := w.cluster.Server(w.cluster.Master()); master != nil {
-		master.View(func(st *servertest.State) {
-			n, _ := st.Members().Node(name)
-			isHeld = n.Ledger.Held
-		})
+		master.View(func(st *servertest.State) { n, _ = st.Members().Node(name) })
 	}
-	return isHeld
+	return n
 }
 
 // wasFoundOff reports whether a fence has found a machine off that was not logged in. It leaves such a one off.

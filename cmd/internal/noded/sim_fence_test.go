@@ -163,5 +163,10 @@ func (w *room) RunsTwice(name string) bool {
 
 // lacksWatchdog reports whether the watchdog of a machine may prove nothing, which the status then says of its fence device.
 func (w *room) lacksWatchdog() bool {
-	return w.watchdogs && (w.feedsIdle || w.virtual || w.nodesOnServers() < w.lockServers || w.harm.possible.Load())
+	return w.watchdogs && w.harm.possible.Load() || slices.ContainsFunc(w.all, w.hasUselessWatchdog)
+}
+
+// hasUselessWatchdog reports whether that is due to the layout. A dedicated lock server has the method, but no node daemon to arm it.
+func (w *room) hasUselessWatchdog(name string) bool {
+	return w.watchdogs && (w.feedsIdle || w.virtual || !slices.Contains(w.nodeNames(), name))
 }

@@ -220,7 +220,8 @@ func (w *room) misnamedMachine() string {
 	}
 	for _, p := range problems {
 		isBlamed := func(name string) bool {
-			return name != w.spare.Name && !w.defects.has(name) && strings.Contains(p.What, name)
+			isDefective := w.defects.has(name) || p.Kind == diagnosis.KindFenceDevice && w.hasUselessWatchdog(name)
+			return name != w.spare.Name && !isDefective && strings.Contains(p.What, name)
 		}
 		if p.Kind != diagnosis.KindNoReplay && slices.ContainsFunc(w.all, isBlamed) {
 			return fmt.Sprintf("a sound machine is named in %v", p)

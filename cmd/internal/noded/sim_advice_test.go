@@ -44,6 +44,7 @@ var remedies = []remedy{
 	{advice: regexp.MustCompile(`If you cannot wait.*gulm_tool ack (\w+)`), patience: (*room).patienceWithLease, do: (*room).endLongLease},
 	{advice: regexp.MustCompile(`or switch the machine off and acknowledge that`), patience: usualPatience, do: (*room).fenceManually},
 	{advice: regexp.MustCompile(`If it is suspended, discard its saved state`), patience: after(time.Minute), do: (*room).fenceManually},
+	{advice: regexp.MustCompile(`has never reported on for node.*gulm_tool ack (\w+)`), patience: usualPatience, do: (*room).fenceUntested},
 	{advice: regexp.MustCompile(`Either repair.*gulm_tool ack (\w+)`), patience: usualPatience, do: (*room).fenceManually, isOptional: true},
 	{advice: regexp.MustCompile(`(?:Make sure that \w+ is off|retained until \w+ boots).*gulm_tool ack (\w+)`), patience: usualPatience, do: (*room).fenceManually},
 	{advice: regexp.MustCompile(`node (\w+) cannot be fenced now`), patience: after(noticeTime), do: (*room).fenceManually, isOptional: true},
@@ -179,6 +180,12 @@ func (w *room) fenceIfRebooted(name string) {
 	if m := w.live(name); m != nil && m.incarnation.Load() == 0 {
 		w.fenceManually(name)
 	}
+}
+
+// fenceUntested is for a sound device, which no repair can give a proof.
+func (w *room) fenceUntested(name string) {
+	w.checkUntested(name)
+	w.fenceManually(name)
 }
 
 // fenceManually switches a machine off and acknowledges that.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"sync"
 
@@ -22,7 +23,11 @@ type cues struct {
 	seen map[string]int
 	// next is nil while nobody waits.
 	next *cue
+	// tested has the nodes whose outlet a test has found on.
+	tested sync.Map
 }
+
+var outletIsOn = regexp.MustCompile(` node=(\w+) .* outcome=on `)
 
 type cue struct {
 	// machine is set when given is closed.
@@ -36,6 +41,11 @@ func (c *cues) Write(line []byte) (int, error) {
 	if message, rest, found := bytes.Cut(rest, []byte(" host=")); found {
 		machine, _, _ := bytes.Cut(bytes.TrimSpace(rest), []byte(" "))
 		c.give(string(machine), string(message))
+		if string(message) == `"fence device test"` {
+			if match := outletIsOn.FindSubmatch(rest); match != nil {
+				c.tested.Store(string(match[1]), true)
+			}
+		}
 	}
 	return len(line), nil
 }
@@ -64,6 +74,11 @@ func (c *cues) give(machine, what string) {
 // count returns how often a machine has logged a message.
 func (c *cues) count(machine, message string) int {
 	return locked(&c.mu, func() int { return c.seen[machine+message] })
+}
+
+func (c *cues) hasTested(node string) bool {
+	_, ok := c.tested.Load(node)
+	return ok
 }
 
 // await waits for so many cues, and returns the machine of the last one, or "" if ctx ends first.

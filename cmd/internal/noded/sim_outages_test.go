@@ -2,6 +2,7 @@ package noded
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -49,6 +50,10 @@ var outageSchedules = []struct {
 	{"the only lock server reboots, and reboots are not trusted", "reset proves nothing", schedule{1, layout{lockServers: 1, combined: true, distrustsReboots: true, lease: 4000 * ms}, []step{
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
 		{what: "power cycle", node: "lk1", patient: true},
+	}}},
+	{"a new node dies before the first test of its BMC", "outlet never seen on", schedule{1, layout{lockServers: 1, methods: "bmc", powersOn: true, lease: 4000 * ms}, []step{
+		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
+		{what: "death", node: "n1"},
 	}}},
 	{"a server with a full disk and the longest log keeps rebooting", "", schedule{3, layout{lockServers: 3, lease: 4000 * ms}, []step{
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
@@ -148,5 +153,14 @@ func (w *room) checkResetIsNoProof(name string) {
 	}
 	if !w.tolerates(name, "reset proves nothing", !provesReboot || w.live(name) == nil || w.defects.has(name) || w.defects.disturb()) {
 		w.stuck("the operator has to acknowledge the reset of %s, although its reboot is a proof", name)
+	}
+}
+
+// checkUntested is called when the operator has to acknowledge a machine whose outlet the servers have never seen on.
+func (w *room) checkUntested(name string) {
+	mayHaveForgotten := name == w.spare.Name || locked(&w.power.mu, func() bool { return !w.power.lostAt.IsZero() })
+	mayConcernAnother := strings.Contains(w.methods, " ") && w.defects.haveIncluded(fenceDefects...)
+	if !w.tolerates(name, "outlet never seen on", !w.cues.hasTested(name) || mayHaveForgotten || mayConcernAnother) {
+		w.stuck("the operator has to acknowledge %s, although a test has found its outlet on", name)
 	}
 }

@@ -67,37 +67,59 @@ func (s *lockspace) fcntl(r plock) int32 {
 	return c.Result
 }
 
-// lockRanges is a process that locks one range after the other. Its owner is an address in the kernel, which the next mount uses again.
+// lockBy returns a request of a process. Its owner is an address in the kernel, which the next mount uses again.
+func lockBy(pid uint32) plock {
+	return plock{Op: plockLock, PID: pid, Owner: 0xffff_8880_0000_0000 | uint64(pid)<<12}
+}
+
+// lockRanges is a process that locks one range after the other.
 func (s *lockspace) lockRanges(pid uint32) {
-	me := s.machine.holder(fmt.Sprint(s.app.name, "/", pid))
 	for s.pause(s.app.ask, anyOrder(s.rnd, 100*ms, 3*time.Second)) && !s.isEnding() {
-		r := plock{Op: plockLock, Exclusive: s.rnd.IntN(4) > 0, Wait: s.rnd.IntN(2) == 0, PID: pid, Owner: 0xffff_8880_0000_0000 | uint64(pid)<<12}
+		r := lockBy(pid)
+		r.Exclusive, r.Wait = s.rnd.IntN(4) > 0, s.rnd.IntN(2) == 0
 		r.File, r.Start = s.rnd.Uint64N(2), s.rnd.Uint64N(2)
 		if r.End = max(r.Start, s.rnd.Uint64N(2)); s.rnd.IntN(8) == 0 {
 			r.Op, r.Wait = plockGet, false
 		}
-		if s.fcntl(r) != 0 || r.Op == plockGet {
-			continue
-		}
-		eachByte := func(do func(resource string)) {
-			for at := r.Start; at <= r.End; at++ {
-				do(fmt.Sprintf("byte %d of file %d", at, r.File))
-			}
-		}
-		if s.room.hit("fcntl lock granted"); !s.app.fails.Load() {
-			eachByte(func(resource string) { s.noteHolder(me, resource, r.Exclusive) })
-		}
-		if !s.pause(s.app.ask, anyOrder(s.rnd, 100*ms, 20*time.Second)) {
+		if s.fcntl(r) == 0 && r.Op != plockGet && !s.holdRange(r, anyOrder(s.rnd, 100*ms, 20*time.Second)) {
 			return
-		}
-		if eachByte(func(resource string) { s.disk().Released(me, resource) }); s.app.fails.Load() { // it reports no closes after a withdrawal
-			return
-		}
-		if r.Op, r.Wait = plockUnlock, false; s.rnd.IntN(2) == 0 || s.fcntl(r) != 0 {
-			r.Closes, r.Start, r.End = true, 0, 1<<63-1
-			s.sendPlock(r)
 		}
 	}
+}
+
+// serve is a service with a standby on each other node. It keeps trying to lock a file of its own, and then holds that beyond every timeout.
+func (s *lockspace) serve(pid uint32) {
+	r := lockBy(pid)
+	r.Exclusive, r.File = true, uint64(pid)
+	for s.pause(s.app.ask, anyOrder(s.rnd, time.Second, 4*time.Second)) && !s.isEnding() {
+		if s.fcntl(r) == 0 && !s.holdRange(r, deckLongLease) {
+			return
+		}
+	}
+}
+
+// holdRange relies on a granted request for some time, or until the unmount. It returns false if the boot ends or the file system withdraws.
+func (s *lockspace) holdRange(r plock, length time.Duration) bool {
+	me := s.machine.holder(fmt.Sprint(s.app.name, "/", r.PID))
+	eachByte := func(do func(resource string)) {
+		for at := r.Start; at <= r.End; at++ {
+			do(fmt.Sprintf("byte %d of file %d", at, r.File))
+		}
+	}
+	if s.room.hit("fcntl lock granted"); !s.app.fails.Load() {
+		eachByte(func(resource string) { s.noteHolder(me, resource, r.Exclusive) })
+	}
+	if !s.pause(s.app.ask, length) {
+		return false
+	}
+	if eachByte(func(resource string) { s.disk().Released(me, resource) }); s.app.fails.Load() { // it reports no closes after a withdrawal
+		return false
+	}
+	if r.Op, r.Wait = plockUnlock, false; s.rnd.IntN(2) == 0 || s.fcntl(r) != 0 {
+		r.Closes, r.Start, r.End = true, 0, 1<<63-1
+		s.sendPlock(r)
+	}
+	return true
 }
 
 // OpenFcntl implements kerneldlm.System.

@@ -44,6 +44,13 @@ var machineSchedules = []struct {
 		{what: "daemon restart", node: "n1", pause: 10000 * ms},
 		{what: "death", node: "n2"},
 	}}},
+	{"the fcntl locks of a former mount do not return", "fcntl lock granted", schedule{1, layout{lockServers: 1, dlmMaster: "nodes", lease: 4000 * ms}, []step{
+		{what: "mount", node: "n1", patient: true, pause: 3000 * ms},
+		{what: "withdrawal", node: "n2", pause: 15000 * ms}, // n1 has all services from here on
+		{what: "withdrawal", node: "n1", pause: 15000 * ms},
+		{what: "withdrawal", node: "n2", pause: 100 * ms},
+		{what: "daemon restart", node: "n2", pause: 25000 * ms},
+	}}},
 }
 
 func TestSimulation_machineSchedules(t *testing.T) {

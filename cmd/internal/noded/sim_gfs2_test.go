@@ -59,6 +59,9 @@ func (w *room) mountInKernel(u *app) {
 	defer context.AfterFunc(u.ask, k.wake)()
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	if !k.pause(u.ask, time.Until(k.repairedAt)) {
+		return
+	}
 	if !k.await(func() bool { return k.space == nil || u.ask.Err() != nil }) || u.ask.Err() != nil {
 		return
 	}
@@ -128,7 +131,10 @@ func (s *lockspace) replay(jid int) bool {
 
 // use returns when the processes have ended, or the file system has withdrawn.
 func (s *lockspace) use() {
-	threads := []func(){s.replayJournals, s.openFiles, func() { s.lockRanges(1) }, func() { s.lockRanges(2) }}
+	threads := []func(){s.replayJournals, s.openFiles}
+	for pid := range uint32(2) {
+		threads = append(threads, func() { s.lockRanges(1 + pid) }, func() { s.serve(3 + pid) })
+	}
 	for _, g := range s.glocks {
 		threads = append(threads, func() { s.keep(g) })
 	}
@@ -264,6 +270,7 @@ func (s *lockspace) replayJournals() {
 // withdraw leaves the journal dirty. Before Linux 6.19 the file system asks the others for the replay itself.
 func (s *lockspace) withdraw() {
 	s.disk().Withdrew(s.holder(), s.slot-1)
+	s.repairedAt = time.Now().Add(oneOf(s.rnd, 0, upTo(s.rnd, 10_000)))
 	s.isMounted, s.hasWithdrawn, s.files[gfs2Dir+"/withdraw"] = false, true, "1"
 	s.uevents = append(s.uevents, kerneldlm.Event{Action: "offline", Path: gfs2Dir[len("/sys"):]})
 	if s.changed.Broadcast(); s.isNew {

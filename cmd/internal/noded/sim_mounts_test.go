@@ -147,8 +147,11 @@ func (l *layout) drawKernels(rnd *rand.Rand, steps []step) []step {
 	if l.managesLocks() {                                      // the daemon waits for room under a mutex, which stops simulated time
 		l.settings = strings.ReplaceAll(l.settings, "max_requests_in_flight = 2", "")
 	}
+	at := 0
 	for range rnd.IntN(6) {
-		at := 1 + rnd.IntN(len(steps)-1)
+		if at++; at == 1 || rnd.IntN(4) == 0 { // most follow each other, and so hit a node that is still recovering
+			at = 1 + rnd.IntN(len(steps)-1)
+		}
 		s := step{what: oneOf(rnd, kernelSteps...), node: steps[at-1].node, choices: rnd.Uint64N(1e6), patient: true, lost: steps[at-1].lost && steps[at].lost}
 		s.pause = oneOf(rnd, 0, 100*ms, time.Second, 4*time.Second)
 		steps = slices.Insert(steps, at, s)

@@ -68,6 +68,8 @@ type simKernel struct {
 	// space is nil unless the file system is mounted, or is being mounted or unmounted.
 	space  *lockspace
 	plocks plocks
+	// repairedAt is when the storage works again after a withdrawal. No mount begins before.
+	repairedAt time.Time
 }
 
 // newKernel returns nil if the machines have no DLM.

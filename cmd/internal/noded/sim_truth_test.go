@@ -61,7 +61,7 @@ var causes = map[diagnosis.Kind][]string{
 	diagnosis.KindStatesDiffer:      {"disk lies"},
 	diagnosis.KindUnknown:           nil,
 	diagnosis.KindFenceIneffective:  nil,
-	diagnosis.KindCannotConnect:     slices.Concat(networkDefects, []string{"machine keeps rebooting", "server keeps crashing"}),
+	diagnosis.KindCannotConnect:     networkDefects,
 	diagnosis.KindServerMoved:       nil,
 	diagnosis.KindNodeMoved:         nil,
 	diagnosis.KindMovedQuorum:       nil,

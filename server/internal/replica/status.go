@@ -243,7 +243,7 @@ func (r *Replica) peerStatus(l Leadership) []PeerStatus {
 			p.SeenTerm, p.SeenIndex, p.Boot = c.Seen.Term, c.Seen.Index, c.Boot
 		}
 		shown := r.registry.Sight(p.Name).Hello
-		p.Level, p.Release = shown.Level, shown.Release
+		p.Level, p.Release, p.Start = shown.Level, shown.Release, shown.Starts
 		p.Dir, p.Space = shown.Dir, r.guard.Room.Peer(p.Name)
 		if p.Self {
 			p.Dir, p.Space = r.cfg.Dir, r.guard.Room.Space()

@@ -36,6 +36,8 @@ type PeerStatus struct {
 	// has not since this one started.
 	Level   uint32
 	Release string
+	// Start is the number of the start that the peer has shown with them.
+	Start uint64
 	// Dir and Space are the peer's data directory and its free space. The leader hears of them, and so does a
 	// server that stands for election. A peer whose disk is full answers, but counts for no majority.
 	Dir   string

@@ -16,6 +16,7 @@ import (
 type steadiness struct {
 	mu     sync.Mutex
 	since  map[string]time.Time
+	starts map[string]uint64
 	looked time.Time
 }
 
@@ -23,7 +24,7 @@ type steadiness struct {
 func (h *steadiness) note(s replica.Status, cutOff map[string][]string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	now, since := time.Now(), map[string]time.Time{}
+	now, since, starts := time.Now(), map[string]time.Time{}, map[string]uint64{}
 	if now.Sub(h.looked) > master.ContactLimit { // this server has stood still
 		clear(h.since)
 	}
@@ -32,11 +33,12 @@ func (h *steadiness) note(s replica.Status, cutOff map[string][]string) {
 		if !s.Leading || !answers || len(cutOff[p.Name]) > 0 {
 			continue
 		}
-		if since[p.Name] = h.since[p.Name]; since[p.Name].IsZero() {
+		since[p.Name], starts[p.Name] = h.since[p.Name], p.Start
+		if since[p.Name].IsZero() || p.Start != h.starts[p.Name] { // a restart can be too quick to look like a loss of contact
 			since[p.Name] = now
 		}
 	}
-	h.since, h.looked = since, now
+	h.since, h.starts, h.looked = since, starts, now
 }
 
 // covers reports whether a server has been up and open to the other servers since a time.

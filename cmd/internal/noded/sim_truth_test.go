@@ -221,7 +221,8 @@ func (w *room) misnamedMachine() string {
 	for _, p := range problems {
 		isBlamed := func(name string) bool {
 			isDefective := w.defects.has(name) || p.Kind == diagnosis.KindFenceDevice && w.hasUselessWatchdog(name)
-			return name != w.spare.Name && !isDefective && strings.Contains(p.What, name)
+			mustWait := (p.Kind == diagnosis.KindLoginDelayed || p.Kind == diagnosis.KindPowerOn) && w.settles(name) // checkBounds limits that
+			return name != w.spare.Name && !isDefective && !mustWait && strings.Contains(p.What, name)
 		}
 		if p.Kind != diagnosis.KindNoReplay && slices.ContainsFunc(w.all, isBlamed) {
 			return fmt.Sprintf("a sound machine is named in %v", p)

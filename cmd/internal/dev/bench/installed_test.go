@@ -41,7 +41,7 @@ func TestSuite_measuresTheInstalledPath(t *testing.T) {
 
 func TestDaemons_runInMemoryUntilClose(t *testing.T) {
 	if _, err := os.Stat("/dev/shm"); err != nil {
-		t.Skip(err)
+		proctest.Missing(t, "%v", err)
 	}
 	proctest.SharePriority(t)
 	t.Parallel()

@@ -94,14 +94,14 @@ func describeProblems(t *testing.T) string {
 	missing := slices.DeleteFunc(Kinds(), func(kind Kind) bool { return kind.Level() == Well })
 	var b strings.Builder
 	for _, topic := range topics {
-		fmt.Fprintf(&b, "\n## [%s](%s)\n\n| kind | severity | message |\n|---|---|---|\n", topic.heading, topic.link)
+		fmt.Fprintf(&b, "\n## [%s](%s)\n\n", topic.heading, topic.link)
 		for name := range strings.FieldsSeq(topic.kinds) {
 			i := slices.Index(missing, Kind(name))
 			if i < 0 {
 				t.Fatalf("%s is no problem, or has two topics", name)
 			}
 			missing = slices.Delete(missing, i, i+1)
-			b.WriteString(describeProblem(Kind(name)))
+			b.WriteString(entry(name, (&finding{kind: Kind(name)}).rule().what))
 		}
 	}
 	if len(missing) > 0 {
@@ -117,19 +117,10 @@ func describeProblems(t *testing.T) string {
 	return text
 }
 
-func describeProblem(kind Kind) string {
-	r := (&finding{kind: kind}).rule()
-	severity := r.level.Word()
-	if r.rise != nil {
-		if late := (&finding{kind: kind, age: r.rise.after}).rule(); late.level != r.level {
-			severity += fmt.Sprintf("; %s after %s", late.level.Word(), duration(r.rise.after))
-		}
-	}
-	return fmt.Sprintf("| %s | %s | %s |\n", anchored(string(kind)), severity, r.what)
+// entry makes a kind the target of the links in alerts, such as problems.md#no_quorum.
+func entry(kind, message string) string {
+	return fmt.Sprintf("* <a id=%q></a>`%s`: %s\n", kind, kind, message)
 }
-
-// anchored makes a kind the target of the links in alerts, such as problems.md#no_quorum.
-func anchored(kind string) string { return fmt.Sprintf("<a id=%q></a>`%s`", kind, kind) }
 
 // describeNotices shows those of a cluster that has one of each kind.
 func describeNotices(t *testing.T) string {
@@ -152,13 +143,13 @@ func describeNotices(t *testing.T) string {
 	notices := (&Cluster{Answers: []Answer{{Name: "SERVER", Status: status}}, Best: status, Serving: status}).Notices()
 
 	var b strings.Builder
-	b.WriteString("\n## Notices\n\n| kind | message |\n|---|---|\n")
+	b.WriteString("\n## Notices\n\n")
 	for _, kind := range NoticeKinds() {
 		i := slices.IndexFunc(notices, func(n Notice) bool { return n.Kind == kind })
 		if i < 0 {
 			t.Fatalf("the example has no notice %s", kind)
 		}
-		fmt.Fprintf(&b, "| %s | %s |\n", anchored(kind), notices[i].Text)
+		b.WriteString(entry(kind, notices[i].Text))
 	}
 	return b.String()
 }

@@ -335,7 +335,7 @@ func (l *loader) duration(s *section, it item, low, high float64) (d time.Durati
 	switch {
 	case it.val.kind == kindInt:
 		seconds = float64(it.val.num)
-		l.adviseOnOctal(s, it)
+		l.checkOctal(s, it)
 	case it.val.kind == kindFloat:
 	case it.val.kind == kindString && noUnit == nil:
 		seconds = withUnit.Seconds()

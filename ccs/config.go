@@ -33,8 +33,8 @@ type Config struct {
 	warnings  []Fault
 	agreed    *agreement
 	source    *Source
-	// shared are the warnings about shared outlets.
-	shared []Fault
+	// defects are the warnings about defects that do not depend on the agents.
+	defects []Fault
 	// nodeAt and deviceAt find nodes and devices by name.
 	nodeAt, deviceAt map[string]int
 }

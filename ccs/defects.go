@@ -7,7 +7,7 @@ import (
 	"lock_gulmd/fence"
 )
 
-// Defect is a reason why a fence method cannot do its work. [Config.Admit] rejects a new one. To the loader it is only a
+// Defect is a reason why a configuration cannot do what it seems to say. [Config.Admit] rejects a new one. To the loader it is only a
 // warning, because whatever a release has stored must still load.
 type Defect int
 
@@ -23,22 +23,29 @@ const (
 	NoReboot
 	// FlawedStep: the agent cannot succeed with these parameters.
 	FlawedStep
+	// Misleading: the text is read otherwise than it looks. It keeps that meaning, since servers of two releases must agree.
+	Misleading
 )
 
 // defectID is the same for a defect in two versions of a configuration, whatever else has changed.
 type defectID struct {
 	kind Defect
 	node string
-	// subject tells the defects of one kind and node apart: an outlet, a method or a device.
+	// subject tells the defects of one kind and node apart: an outlet, a method, a device or a text.
 	subject string
 }
 
 // Defect returns the defect that a warning is about.
 func (f Fault) Defect() Defect { return f.defect.kind }
 
+// defect records a warning that is about a defect.
+func (l *loader) defect(f Fault) {
+	l.warnings, l.cfg.defects = append(l.warnings, f), append(l.cfg.defects, f)
+}
+
 // Defects returns the warnings that are about defects, with those that follow from what agents has learnt. It may be nil.
 func (c *Config) Defects(agents fence.Refiner) []Fault {
-	found := slices.Clone(c.shared)
+	found := slices.Clone(c.defects)
 	for i := range c.Nodes {
 		found = append(found, c.proofFaults(&c.Nodes[i], agents)...)
 	}

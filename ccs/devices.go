@@ -197,7 +197,7 @@ func (l *loader) readParam(s *section, it item, fileOf string) (p Param, ok bool
 		}
 		return Param{Key: it.key, Hidden: true, Secret: NewSecret(it.val.text)}, true
 	}
-	l.adviseOnOctal(s, it)
+	l.checkSentAsWritten(s, it)
 	return Param{Key: it.key, Value: paramText(it.val)}, true
 }
 

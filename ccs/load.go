@@ -136,8 +136,8 @@ func (l *loader) build(texts map[string][]byte) (*Config, error) {
 		root, faults := parseFile(file, text)
 		if hidden := hiddenByCR(file, text); hidden != nil && len(faults) > 0 {
 			faults = hidden // the others follow from it
-		} else {
-			l.warnings = append(l.warnings, hidden...)
+		} else if hidden != nil {
+			l.defect(hidden[0])
 		}
 		if len(faults) > 0 {
 			l.faults = append(l.faults, faults...)
@@ -322,7 +322,7 @@ func (l *loader) integer(s *section, it item, low, high int) (n int, ok bool) {
 			fmt.Sprintf("choose %d to %d", low, high))
 		return 0, false
 	}
-	l.adviseOnOctal(s, it)
+	l.checkOctal(s, it)
 	return int(it.val.num), true
 }
 

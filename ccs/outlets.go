@@ -39,14 +39,13 @@ func (l *loader) findSharedOutlets() {
 		o.use.sharedWith = other.node
 		if id := (defectID{SharedOutlet, o.node, o.print}); !reported[id] {
 			reported[id] = true
-			l.cfg.shared = append(l.cfg.shared, Fault{
+			l.defect(Fault{
 				File: NodesFile, Line: o.use.line, Cure: cureShared(o.agent), defect: id,
 				Text: fmt.Sprintf("the node %q has the same outlet (%v) as the node %q on line %d",
 					o.node, fence.Outlet{Device: o.use.Device, Plug: o.plug}, other.node, other.use.line),
 			})
 		}
 	}
-	l.warnings = append(l.warnings, l.cfg.shared...)
 }
 
 // cureShared returns the remedy for a shared outlet. To a site's agent, port may be a TCP port.

@@ -69,12 +69,47 @@ func TestDuration_timeout(t *testing.T) {
 
 func TestOutlet_leadingZero(t *testing.T) {
 	for text, want := range map[string]struct{ sent, said string }{
-		`010`: {"8", "nodes.ccs:1: port = 010 has a leading zero, so it is octal and means 8"}, `07`: {"7", "leading zero"},
-		`10`: {"10", ""}, `0`: {"0", ""}, `0x10`: {"16", ""}, `"010"`: {"010", ""},
+		`010`: {"8", "nodes.ccs:1: port = 010 is sent to the agent as 8"}, `07`: {"7", "as 7"}, `0x10`: {"16", "as 16"}, `-010`: {"-8", "as -8"},
+		`10`: {"10", ""}, `0`: {"0", ""}, `-7`: {"-7", ""}, `"010"`: {"010", ""}, `1e1`: {"1e1", ""}, `01.10`: {"01.10", ""},
 	} {
 		config, said := spelled("heartbeat_rate = 2.0", "port = "+text)
 		if config == nil || config.Nodes[0].Methods[0].Uses[0].Params[0].Value != want.sent || !strings.Contains(said, want.said) || want.said == "" && said != "" {
 			t.Errorf("%s: %q, %+v", text, said, config)
+		}
+	}
+}
+
+func TestAdmit_RejectsMisleadingTextUnlessStored(t *testing.T) {
+	plain, _ := spelled("heartbeat_rate = 2.0", "port = 1")
+	for _, tt := range []struct{ lock, use, want string }{
+		{"", "port = 010", "as 8"},
+		{"", "key = 0x10", "as 16"},
+		{"", "port = 1 timeout = 060", "means 48"},
+		{"allowed_misses = 010", "port = 1", "means 8"},
+		{"# patient\rallowed_misses = 9", "port = 1", "CR alone"},
+		{"allowed_misses = 0x10", `port = "010"`, "<nil>"},
+	} {
+		config, said := spelled(tt.lock, tt.use)
+		if config == nil {
+			t.Fatal(said)
+		}
+		for _, stored := range []*Config{nil, plain} {
+			if got := fmt.Sprint(config.Admit(t.Context(), stored, nil)); !strings.Contains(got, tt.want) {
+				t.Errorf("%+v: %s", tt, got)
+			}
+		}
+		changed, _ := spelled("core_port = 7\n"+tt.lock, tt.use+` login = "x"`)
+		if err := changed.Admit(t.Context(), config, nil); err != nil {
+			t.Errorf("%+v is stored: %v", tt, err)
+		}
+	}
+	stored, _ := spelled("", "port = 010")
+	if other, _ := spelled("", "port = 011"); other.Admit(t.Context(), stored, nil) == nil {
+		t.Error("a stored number has excused another one")
+	}
+	for _, text := range []string{"+1", "1_0", "0b10", "0o10", "0x1p4", "08"} {
+		if config, _ := spelled("", "port = "+text); config != nil {
+			t.Errorf("%s is read as a number", text)
 		}
 	}
 }

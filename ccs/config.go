@@ -33,7 +33,7 @@ type Config struct {
 	warnings  []Fault
 	agreed    *agreement
 	source    *Source
-	// defects are the warnings about defects that do not depend on the agents.
+	// defects are those that the loader has found.
 	defects []Fault
 	// nodeAt and deviceAt find nodes and devices by name.
 	nodeAt, deviceAt map[string]int

@@ -7,7 +7,7 @@ import (
 	"lock_gulmd/fence"
 )
 
-// Defect is a reason why a configuration cannot do what it seems to say. [Config.Admit] rejects a new one. To the loader it is only a
+// Defect is a reason why a configuration cannot do what it seems to say. [Config.Admit] rejects a new one. To the loader it is at most a
 // warning, because whatever a release has stored must still load.
 type Defect int
 
@@ -25,6 +25,9 @@ const (
 	FlawedStep
 	// Misleading: the text is read otherwise than it looks. It keeps that meaning, since servers of two releases must agree.
 	Misleading
+	// UnstatedProof: the agent is not in the catalog, and its device does not say what it proves. It runs as its metadata
+	// suggests, or else as a power switch, whose power-on would give a running node its storage back if it is a fabric.
+	UnstatedProof
 )
 
 // defectID is the same for a defect in two versions of a configuration, whatever else has changed.

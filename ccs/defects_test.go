@@ -57,7 +57,7 @@ func TestAdmit_RejectsWhatCannotFence(t *testing.T) {
 	} {
 		cfg := parsed(t, Source{
 			Cluster: []byte(`cluster { name = "c" lock_gulm { servers = ["a"] } }`),
-			Fence:   fmt.Appendf(nil, `fence_devices { d { agent = %q } }`, c.agent),
+			Fence:   fmt.Appendf(nil, `fence_devices { d { agent = %q proves = "power" } }`, c.agent),
 			Nodes: fmt.Appendf(nil, `nodes { a { ip_interfaces { eth0 = "192.0.2.1" } fence { m { d { %s } } } }
 				b { ip_interfaces { eth0 = "192.0.2.2" } fence { m { d { %s } } } } }`, c.a, c.b),
 		})
@@ -72,11 +72,13 @@ func TestAdmit_RejectsWhatCannotFence(t *testing.T) {
 		`"/bin/true"`:                            "only pretends",
 		`"/bin/true" verify = "no"`:              "only pretends",
 		`"fence_link"`:                           "only pretends",
-		`"fence_alias"`:                          "<nil>",
+		`"fence_alias" proves = "power"`:         "<nil>",
 		`"fence_port"`:                           "does not reboot",
 		`"fence_gce" baremetalsolution = 1`:      "never proves",
-		`"fence_site"`:                           "<nil>",
-		`"fence_missing"`:                        "<nil>",
+		`"fence_site"`:                           "set proves",
+		`"fence_site" proves = "power"`:          "<nil>",
+		`"fence_missing"`:                        "set proves",
+		`"fence_missing" proves = "reset"`:       "<nil>",
 		`"fence_manual"`:                         "<nil>",
 		`"fence_process" action = "off"`:         "<nil>",
 	} {

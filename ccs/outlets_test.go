@@ -2,10 +2,19 @@ package ccs_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"lock_gulmd/ccs"
 )
+
+// stated says what a site's agent proves, without which its device is rejected.
+func stated(device string) string {
+	if strings.Contains(device, "fence_site") || strings.Contains(device, "fence_other") {
+		return device + ` proves = "power"`
+	}
+	return device
+}
 
 func TestSharedOutlets_spellings(t *testing.T) {
 	const (
@@ -70,7 +79,7 @@ func TestSharedOutlets_spellings(t *testing.T) {
 	} {
 		config, err := ccs.Parse(ccs.Source{
 			Cluster: []byte(`cluster { name = "c" lock_gulm { servers = ["a"] } }`),
-			Fence:   fmt.Appendf(nil, `fence_devices { da { %s } db { %s } }`, c.a, c.b),
+			Fence:   fmt.Appendf(nil, `fence_devices { da { %s } db { %s } }`, stated(c.a), stated(c.b)),
 			Nodes: []byte(`nodes { a { ip_interfaces { eth0 = "192.0.2.1" } fence { m { da { } } } }
 				b { ip_interfaces { eth0 = "192.0.2.2" } fence { m { db { } } } } }`),
 		})

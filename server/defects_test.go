@@ -39,10 +39,10 @@ func TestConfigure_RejectsWhatCannotFence(t *testing.T) {
 func TestS2_StoredDefectProvesNothing(t *testing.T) {
 	for kind, c := range map[diagnosis.Kind]struct{ right, wrong string }{
 		diagnosis.KindSharedOutlet:  {`port = "n2"`, `plug = "n1"`},
-		diagnosis.KindFencePretends: {"fence_sim", "fence_dummy"},
+		diagnosis.KindFencePretends: {`"fence_sim" proves = "power"`, `"fence_dummy"`},
 	} {
 		files := func(text []byte) []byte { return bytes.Replace(text, []byte(c.right), []byte(c.wrong), 1) }
-		bubble(t, gulmtest.ClusterOptions{Rewrite: files}, func(t *testing.T, w *world) {
+		bubble(t, gulmtest.ClusterOptions{Rewrite: files, Proves: "power"}, func(t *testing.T, w *world) {
 			w.boot("n1")
 			w.boot("n2")
 			w.checkShown(kind, diagnosis.Warning)

@@ -242,7 +242,7 @@ func TestRehearsal_correctedConfiguration(t *testing.T) {
 			t.Errorf("no alarm: %q, %d outlets", nodes, outlets)
 		}
 
-		w.configure(`"fence_sim"`, `"fence_other"`)
+		w.configure(`"fence_sim"`, `"fence_other" proves = "power"`)
 		if nodes, outlets := shown(); len(nodes) != 0 || outlets != 0 {
 			t.Errorf("still shown: %q, %d outlets", nodes, outlets)
 		}

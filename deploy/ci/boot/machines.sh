@@ -184,7 +184,7 @@ commands() {
 
 # describe DIRECTORY [PARAMETER...] runs gulm_tool init. With parameters, such a device is the only fence method of fs3.
 describe() {
-	local m args=(--dir "$1" --device switch agent=fence_switch)
+	local m args=(--dir "$1" --device switch agent=fence_switch proves=power)
 	shift
 	((!$#)) || args+=(--device itself "$@")
 	for m in "${machines[@]}" "${dedicated[@]}"; do

@@ -73,6 +73,9 @@ func TestConfig(t *testing.T) {
 	if files := c.Servers[0].PresentFiles(); strings.Contains(files, "geheim") || strings.Contains(files, "# version") {
 		t.Errorf("the cluster has\n%s", files)
 	}
+	if text, err := os.ReadFile(filepath.Join(dir, ccs.FenceFile)); strings.Contains(string(text), "geheim") || !sealedText.Match(text) {
+		t.Errorf("the pulled directory has\n%s%v", text, err)
+	}
 
 	replaceIn(t, dir, "nodes.ccs", "nodes {", "nodes { # all of them")
 	configGolden(t, c, "comment.txt", 0, on(c, "config", "apply", dir))

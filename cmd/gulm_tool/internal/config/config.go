@@ -127,7 +127,7 @@ newer one.`,
 	})
 }
 
-// applyFolder applies the files of a folder, which name the new version afterwards.
+// applyFolder applies the files of a folder. Pulled ones name the new version afterwards, and have its encrypted passwords.
 func (c *configurer) applyFolder(ctx context.Context, dir string) error {
 	f, err := readFolder(dir)
 	if err != nil {
@@ -143,10 +143,18 @@ func (c *configurer) applyFolder(ctx context.Context, dir string) error {
 	}
 	c.warnIfStale(ctx, f, now)
 	version, err := c.apply(ctx, &gulmv1.ConfigureRequest{Base: present, Files: f.files})
-	if own, _ := c.isOperators(dir); err != nil || f.version == 0 && !own || version == present {
+	own, _ := c.isOperators(dir)
+	if err != nil || f.version == 0 && !own || version == present {
 		return err
 	}
-	if err := f.write(version); err != nil {
+	if !own { // the operator's directory has the key, so encryption would hide nothing there
+		now, err = c.fetch(ctx, version)
+		f.files = now.GetFiles()
+	}
+	if err == nil {
+		err = f.write(version)
+	}
+	if err != nil {
 		c.warnNotUpdated(dir, err, `"gulm_tool config pull ./"`)
 	}
 	return nil

@@ -4,14 +4,21 @@ package server
 
 import (
 	"bytes"
+	"context"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/test/bufconn"
+
 	"lock_gulmd/ccs"
+	"lock_gulmd/client"
+	"lock_gulmd/proto/identity"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/rpc"
 	"lock_gulmd/server/internal/state"
@@ -39,6 +46,61 @@ func TestMarked_NoAutomaticBootstrap(t *testing.T) {
 				t.Errorf("recover is not offered first: %q", status.Waits)
 			}
 			w.must(servers[0].replica.Found(replica.Founding{Former: "wired"}))
+		})
+	}
+}
+
+// TestReinstalledServers_NoBootstrapBesideASession: the servers have neither data nor a mark, and start at the same moment.
+func TestReinstalledServers_NoBootstrapBesideASession(t *testing.T) {
+	for _, loggedOut := range []bool{false, true} {
+		withWired(t, func(t *testing.T, w *wired) {
+			var addresses []string
+			for _, s := range w.config.Servers() {
+				addresses = append(addresses, s.CoreAddr)
+			}
+			var ports atomic.Pointer[wired] // the node dials while they are replaced
+			install := func() (servers []*Server) {
+				fresh := &wired{t: t, ca: w.ca, config: w.config, ports: map[string]*bufconn.Listener{}}
+				fresh.readCA()
+				for address := range w.ports {
+					fresh.ports[address] = bufconn.Listen(1 << 16)
+				}
+				for i, name := range w.config.Lock.Servers {
+					opt := fresh.options(i, "server/"+name)
+					opt.Marked = func() bool { return false }
+					s, err := Open(opt)
+					w.must(err)
+					servers = append(servers, s)
+				}
+				ports.Store(fresh)
+				return servers
+			}
+			stop := func(servers []*Server) {
+				for _, s := range servers {
+					w.must(s.Close(t.Context()))
+				}
+			}
+
+			servers := install()
+			node, err := client.Dial(t.Context(), client.Config{
+				Cluster: "wired", Node: "lk2", Servers: addresses, BootID: "boot", Machine: "lk2", Container: new(bool), Probes: []client.Probe{},
+				TLS: identity.Dialing(w.issue("node/lk2"), nil), Socket: filepath.Join(t.TempDir(), "node.sock"),
+				Dialer: func(ctx context.Context, address string) (net.Conn, error) { return ports.Load().dial(ctx, address) },
+			})
+			w.must(err)
+			defer node.Close()
+			if loggedOut {
+				w.must(node.Logout(t.Context()))
+			}
+			stop(servers)
+			time.Sleep(10 * time.Minute)
+
+			servers = install()
+			defer stop(servers)
+			time.Sleep(10 * time.Second)
+			if status := servers[0].Status(); (status.Cluster != "") != loggedOut || status.DataLost == loggedOut {
+				t.Errorf("logged out: %v; cluster ID %q, data lost: %v", loggedOut, status.Cluster, status.DataLost)
+			}
 		})
 	}
 }

@@ -32,7 +32,8 @@ type Options struct {
 	// MembershipDir is the folder that remembers that this server belongs to a cluster, if
 	// Dir is lost; see replica.Config. Empty for none.
 	MembershipDir string
-	// Marked reports whether the cluster is known to have run, so that it is not bootstrapped automatically; may be nil.
+	// Marked reports whether the cluster is known to have run, so that it is not bootstrapped automatically. A node that
+	// still has a session counts too, unless Marked is nil.
 	Marked func() bool
 	// Core accepts nodes and tools, Raft carries connections between the servers.
 	// Both are required and are closed by Close.

@@ -210,8 +210,8 @@ func (l *Locator) complete(ctx context.Context, a answer, lost bool) answer {
 			return a
 		}
 	}
-	request := &gulmv1.LocateRequest{Lost: lost}
-	if l.Expiry() == 0 { // no session depends on the answer
+	request := &gulmv1.LocateRequest{Lost: lost, HasSession: l.Expiry() != 0}
+	if !request.GetHasSession() { // no session depends on the answer
 		request.OwnAddresses = l.ownAddresses()
 	}
 	a.located = l.askOn(ctx, a.conn.Conn, a.addr, request)

@@ -453,7 +453,9 @@ type LocateRequest struct {
 	Lost bool `protobuf:"varint,1,opt,name=lost,proto3" json:"lost,omitempty"`
 	// From a node daemon or a lock server: all global unicast addresses of its machine, 4 or 16 bytes each; none if there are more than 64. They show
 	// whether the machine has lost its configured address.
-	OwnAddresses  [][]byte `protobuf:"bytes,2,rep,name=own_addresses,json=ownAddresses,proto3" json:"own_addresses,omitempty"`
+	OwnAddresses [][]byte `protobuf:"bytes,2,rep,name=own_addresses,json=ownAddresses,proto3" json:"own_addresses,omitempty"`
+	// The caller has a session, so the cluster has run. A server with an empty data directory then does not bootstrap another one.
+	HasSession    bool `protobuf:"varint,3,opt,name=has_session,json=hasSession,proto3" json:"has_session,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -500,6 +502,13 @@ func (x *LocateRequest) GetOwnAddresses() [][]byte {
 		return x.OwnAddresses
 	}
 	return nil
+}
+
+func (x *LocateRequest) GetHasSession() bool {
+	if x != nil {
+		return x.HasSession
+	}
+	return false
 }
 
 type LocateReply struct {
@@ -2620,10 +2629,12 @@ var File_gulm_v1_core_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
-	"\x12gulm/v1/core.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"H\n" +
+	"\x12gulm/v1/core.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"i\n" +
 	"\rLocateRequest\x12\x12\n" +
 	"\x04lost\x18\x01 \x01(\bR\x04lost\x12#\n" +
-	"\rown_addresses\x18\x02 \x03(\fR\fownAddresses\"\xbd\x02\n" +
+	"\rown_addresses\x18\x02 \x03(\fR\fownAddresses\x12\x1f\n" +
+	"\vhas_session\x18\x03 \x01(\bR\n" +
+	"hasSession\"\xbd\x02\n" +
 	"\vLocateReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12'\n" +

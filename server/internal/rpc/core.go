@@ -32,6 +32,9 @@ func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.L
 		cannotForward = func(leader string) bool { return leader != answered }
 	}
 	s := e.cfg.Replica.Status()
+	if req.GetHasSession() && s.Cluster == "" && e.cfg.OldSession != nil {
+		e.cfg.OldSession(caller(ctx).Name)
+	}
 	cluster := e.cfg.Cluster()
 	reply := &gulmv1.LocateReply{
 		Cluster: cluster.Name, Server: e.cfg.Server, Role: status.RoleToWire(e.cfg.Master.Role(s)), Servers: e.addressesOf(cluster.Servers()),

@@ -82,6 +82,8 @@ type Config struct {
 	// Configure makes another configuration the present one; it returns the version and what
 	// has changed, or would.
 	Configure func(context.Context, Proposal) (version uint64, changes []ccs.Change, err error)
+	// OldSession is told of each node that has a session while this server's disk is empty; may be nil.
+	OldSession func(node string)
 	// ShareKey takes a key for secrets from another server, or returns the one with this ID.
 	ShareKey func(id string, key []byte) ([]byte, error)
 	// KeyID names the key of the configuration in use; may be nil.

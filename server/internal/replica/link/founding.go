@@ -21,6 +21,8 @@ import (
 const (
 	// foundingPoll is how often the founder checks whether all servers show empty disks.
 	foundingPoll = 50 * time.Millisecond
+	// markWait is how long after its start the founder lets nodes show that the cluster has run. They retry at least every second.
+	markWait = 1500 * time.Millisecond
 	// RosterPoll is how often a server asks its machine for a newer roster.
 	RosterPoll = time.Second
 	// waitLogPeriod is how often a server logs why it belongs to no cluster.
@@ -131,8 +133,8 @@ func (s *Layer) foundWhenComplete() {
 	if s.cfg.founder(nil) != s.cfg.Server {
 		return
 	}
-	for !s.registry.IsMember() {
-		if s.registry.AllEmpty() {
+	for began := time.Now(); !s.registry.IsMember(); {
+		if (s.cfg.Marked == nil || time.Since(began) >= markWait) && s.registry.AllEmpty() {
 			if err := s.Found(Founding{}); err != nil {
 				s.warnLimited("cluster not bootstrapped", "", err)
 			}

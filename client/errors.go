@@ -52,7 +52,7 @@ var (
 	ErrCanceled = gulmerr.ErrCanceled
 	// ErrExists: the lockspace exists, and JoinOptions.Exclusive is set.
 	ErrExists = gulmerr.ErrExists
-	// ErrBusy: another call for the same lock has not ended.
+	// ErrBusy: another call for the same lock has not ended, or processes that Command has started under it still run.
 	ErrBusy = gulmerr.ErrBusy
 	// ErrNotHeld: the lock was unlocked, or the servers do not know it.
 	ErrNotHeld = gulmerr.ErrNotHeld

@@ -82,8 +82,8 @@ func (l *Lock) Context() context.Context { return l.engine().Context() }
 // SpoilValue it marks the block as not valid. Other flags are ErrInvalid.
 //
 // Other errors: ErrNotHeld if it was unlocked before; ErrBusy while another call converts it, unless
-// the context of that call has ended; ErrInvalid for a value that is too long; what ended the session. After ErrBusy and ErrInvalid
-// the lock is still held.
+// the context of that call has ended; ErrBusy if processes that Command has started under it do not exit within a second;
+// ErrInvalid for a value that is too long; what ended the session. After ErrBusy and ErrInvalid the lock is still held.
 func (l *Lock) Unlock(flags ...Flag) error { return l.engine().Unlock(session.Flag(union(flags))) }
 
 // UnlockWait is Unlock, but returns when the servers have unlocked the lock. If ctx ends first

@@ -11,7 +11,7 @@ import (
 // Command is exec.CommandContext for a job of RunLocked. The command and its descendants, except daemons, are killed when
 // ctx ends, and so when the lock is in doubt. They keep the lock until they have exited, even if RunLocked returns or this
 // process is killed; deploy/docs/nodes.md has the details. The environment variable TokenVariable has the lock's token.
-// Unlock and Logout end ctx too, but do not kill what a finished command has left.
+// Until then, Unlock of the job's lock and Logout of its session fail with ErrBusy.
 //
 // If the caller replaces Cancel, the descendants are killed when the command has exited, and WaitDelay has passed or the job of
 // RunLocked has returned. Start fails with ErrUnavailable if the node daemon is away for five seconds. Whatever ctx says, it also

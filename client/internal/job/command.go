@@ -53,10 +53,9 @@ type command struct {
 	mu sync.Mutex
 	// tree is nil if the command is not tracked.
 	tree *jobtree.Job
+	// done spares isDone a further search.
+	done bool
 
-	// isLeft reports whether the command had exited when Unlock or Logout ended its context, so that nothing is killed. The
-	// first call decides: it comes after the end of the context, and before anything ends the command.
-	isLeft func() bool
 	// inDoubt is Jobs.isDoubt at the first attempt to end the job.
 	inDoubt func() bool
 	// unreported describes the job once announceAlone has announced it, and is nil before.
@@ -70,7 +69,6 @@ type command struct {
 // Command implements client.Command.
 func (j *Jobs) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	c := &command{Context: ctx, jobs: j, reaped: make(chan struct{})}
-	c.isLeft = sync.OnceValue(func() bool { return j.isRelease(context.Cause(ctx)) && c.hasExited() })
 	c.inDoubt = sync.OnceValue(func() bool { return j.isDoubt(context.Cause(ctx)) })
 	c.cmd = exec.CommandContext(c, name, args...)
 	c.cmd.Cancel = c.cancel
@@ -226,7 +224,8 @@ func (c *command) started() {
 		c.rootUnknown = c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error { return c.tellRoot(ctx, daemon) }) != nil
 	}
 	grace := c.cmd.WaitDelay
-	c.jobs.remember(c, func() { c.reap(grace) })
+	c.spare = context.AfterFunc(c.Context, func() { c.reap(grace) })
+	c.jobs.remember(c)
 }
 
 // hasExited reports whether the command is known to have exited. One that /proc has not shown runs until it has been waited for.
@@ -257,7 +256,7 @@ func (c *command) askToEnd(ctx context.Context, call func(gulmv1.LocalServiceCli
 
 // cancel is the default of exec.Cmd.Cancel.
 func (c *command) cancel() error {
-	if !c.isLeft() && !c.kill() {
+	if !c.kill() {
 		c.mu.Lock()
 		c.tree.Doom() // reap repeats the kill, when the command is no longer the parent of anything
 		c.mu.Unlock()
@@ -268,9 +267,6 @@ func (c *command) cancel() error {
 // doom comes before the caller's own Cancel. Without it a child in another session would count as a daemon once that has ended
 // the command.
 func (c *command) doom() {
-	if c.isLeft() {
-		return
-	}
 	asked := false
 	if c.id != "" {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), killAnswer)
@@ -292,7 +288,7 @@ func (c *command) doom() {
 // reap kills what is left of the job after the end of its context. The command may have exited long before, or the caller's own
 // Cancel may be ending it gracefully.
 func (c *command) reap(grace time.Duration) {
-	if c.immortal || c.isLeft() {
+	if c.immortal {
 		close(c.reaped)
 		return
 	}
@@ -311,7 +307,6 @@ func (c *command) reap(grace time.Duration) {
 	close(c.reaped)
 	if c.id != "" {
 		c.askKill(killPatience)
-		c.jobs.forget(c)
 	}
 }
 
@@ -351,6 +346,8 @@ func (c *command) askKill(patience time.Duration) bool {
 func (c *command) isDone() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_, done := c.tree.Keepers()
-	return done
+	if !c.done {
+		_, c.done = c.tree.Keepers()
+	}
+	return c.done
 }

@@ -165,3 +165,18 @@ func TestEnd_TakesNoUnknownCommandForExited(t *testing.T) {
 		checktest.Equal(t, "killed", strings.Contains(d.called(), "KillJob"), killed)
 	}
 }
+
+func TestCheckUnlock_CoversTheLocksThatACommandKeeps(t *testing.T) {
+	outer, inner := (&fakeDaemon{}).session(t), (&fakeDaemon{}).session(t)
+	outerLock, innerLock := &fakeLock{}, &fakeLock{}
+	ctx, _ := Begin(t.Context(), outer, outerLock, Terms{})
+	ctx, j := Begin(ctx, inner, innerLock, Terms{})
+	cmd := j.Command(ctx, "sleep", "600")
+	checktest.Err(t, cmd.Start(), nil)
+	checktest.Err(t, outer.CheckUnlock(outerLock), gulmerr.ErrBusy)
+	checktest.Err(t, inner.CheckUnlock(&fakeLock{}), nil)
+	checktest.Err(t, cmd.Process.Kill(), nil)
+	_ = cmd.Wait()
+	checktest.Err(t, outer.CheckUnlock(outerLock), nil)
+	checktest.Err(t, inner.CheckUnlock(innerLock), nil)
+}

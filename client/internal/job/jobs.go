@@ -37,7 +37,7 @@ type Jobs struct {
 	registered atomic.Bool
 
 	mu sync.Mutex
-	// started has at least the commands whose jobs are not done. The others are removed when it has grown to pruneAt.
+	// started has at least the commands that keep the lock, also those of inner calls. The others are removed when it has grown to pruneAt.
 	started map[*command]bool
 	pruneAt int
 }
@@ -49,6 +49,7 @@ type jobsKey struct{}
 func Begin(ctx context.Context, s *Session, l Lock, terms Terms) (context.Context, *Jobs) {
 	j := &Jobs{Terms: terms, session: s, lock: l, outer: From(ctx), ending: make(chan struct{}), started: map[*command]bool{}}
 	j.firstStart = sync.OnceValue(time.Now)
+	s.current.Store(j)
 	return context.WithValue(ctx, jobsKey{}, j), j
 }
 
@@ -242,36 +243,45 @@ func (j *Jobs) AddParent(ctx context.Context) error {
 	return j.lock.Valid() // the node daemon may have taken long
 }
 
-// remember adds a command that has started. reap is called when its context ends.
-func (j *Jobs) remember(c *command, reap func()) {
+// remember adds a command that has started, also to the enclosing jobs whose locks it keeps.
+func (j *Jobs) remember(c *command) {
+	j.insert(c)
+	for outer := j.outer; outer != nil; outer = outer.outer {
+		if j.Only || !outer.Only {
+			outer.insert(c)
+		}
+	}
+}
+
+func (j *Jobs) insert(c *command) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	c.spare = context.AfterFunc(c.Context, reap)
 	if len(j.started) >= j.pruneAt {
 		for old := range j.started {
-			if old.hasExited() && old.isDone() {
-				old.spare()
-				delete(j.started, old)
+			if !old.hasExited() || !old.isDone() {
+				continue
 			}
+			if old.jobs == j {
+				old.spare()
+			}
+			delete(j.started, old)
 		}
 		j.pruneAt = 2*len(j.started) + 16
 	}
 	j.started[c] = true
 }
 
-func (j *Jobs) forget(c *command) {
+func (j *Jobs) commands() []*command {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	delete(j.started, c)
+	return slices.Collect(maps.Keys(j.started))
 }
 
 // End prepares the logout after the function of RunLocked has returned. It calls cancel, which ends the function's context and
 // so kills the commands that still run. What a finished command has left behind continues, and keeps the lock. ctx is that
 // of RunLocked.
 func (j *Jobs) End(ctx context.Context, cancel func()) {
-	j.mu.Lock()
-	all := slices.Collect(maps.Keys(j.started))
-	j.mu.Unlock()
+	all := slices.DeleteFunc(j.commands(), func(c *command) bool { return c.jobs != j })
 	spared := map[*command]bool{}
 	for _, c := range all {
 		spared[c] = c.Context.Err() == nil && c.hasExited() && c.spare()
@@ -294,8 +304,7 @@ func (j *Jobs) End(ctx context.Context, cancel func()) {
 		j.await(ctx, slices.DeleteFunc(all, func(c *command) bool { return c.id != "" }), spared)
 	}
 	if j.registered.Load() && j.lock.Held() {
-		n.awaited.Store(true)
-		_ = n.Family.File().Close() // the daemon waits for all who have it open
+		n.leaveToFamily()
 	}
 }
 

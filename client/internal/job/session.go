@@ -34,6 +34,10 @@ type Session struct {
 
 	// awaited: the logout is to wait for the jobs; see gulmv1.LogoutRequest.
 	awaited atomic.Bool
+	// inherited: Inherit has been called.
+	inherited atomic.Bool
+	// current are the jobs of its newest call of RunLocked, nil for none.
+	current atomic.Pointer[Jobs]
 	// cancelsHold: the logout is to cancel the minimum hold time.
 	cancelsHold atomic.Bool
 	// loggedOut tells Logout from Close, which releases nothing.
@@ -54,7 +58,12 @@ func (s *Session) CancelHold() { s.cancelsHold.Store(true) }
 func (s *Session) CancelsHold() bool { return s.cancelsHold.Load() }
 
 // NoteLogout is called before a logout ends the contexts of the locks.
-func (s *Session) NoteLogout() { s.loggedOut.Store(true) }
+func (s *Session) NoteLogout() {
+	s.loggedOut.Store(true)
+	if s.Local && s.inherited.Load() {
+		s.leaveToFamily()
+	}
+}
 
 // Lock is the lock of a job. Valid and Context are those of client.Lock.
 type Lock interface {

@@ -70,10 +70,10 @@ func HoldForParent(ctx context.Context) error {
 // PrepareJob begins what Exec, or with parent HoldForParent, can do before the grant. It is for Supervisor.LoggedIn.
 func (n *Node) PrepareJob(parent bool) { n.jobs.Prepare(parent) }
 
-// Inherit prepares a command that is not started yet: if this program ends without Logout, its locks stay held until the process of the
+// Inherit prepares a command that is not started yet: if this program ends or logs out, its locks stay held until the process of the
 // command has ended, and all processes that it leaves behind.
 func (n *Node) Inherit(cmd *exec.Cmd) {
-	n.family.Inherit(cmd)
+	n.jobs.Inherit(cmd)
 }
 
 // KeepOverExec prepares for syscall.Exec: the program that replaces this one keeps the locks, and so do its children, until all have

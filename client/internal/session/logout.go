@@ -27,6 +27,9 @@ func (n *Node) LogoutDeferred(ctx context.Context, byPanic bool) error {
 	if byPanic && n.leaveToOnEnd(ctx) {
 		return ErrClosed
 	}
+	if err := n.jobs.CheckLogout(); err != nil && n.Err() == nil {
+		return err
+	}
 	lost, err := n.logout(ctx, logoutMinimum, n.sendLogout)
 	return lost.addTo(err)
 }

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 
 	"lock_gulmd/client/internal/lockstate"
@@ -45,6 +46,9 @@ func (l *Lock) UnlockWait(ctx context.Context, flags ...Flag) error {
 // unlock queues the request to unlock, for whose reply done is called unless it is nil, and ends
 // the lock's context. awaited says that a caller blocks until the reply.
 func (l *Lock) unlock(flags Flag, awaited bool, done func(*gulmv1.Reply, error)) error {
+	if err := l.space.node.jobs.CheckUnlock(jobLock{l}); err != nil {
+		return cmp.Or(l.space.node.Err(), err)
+	}
 	endContext, err := l.startUnlock(flags, awaited, done)
 	if endContext != nil {
 		endContext(ErrUnlocked)

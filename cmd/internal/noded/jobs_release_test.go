@@ -6,10 +6,10 @@ import (
 	"context"
 	"net"
 	"os"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
@@ -88,23 +88,31 @@ func TestJob_OwnCancelLeavesNoDaemon(t *testing.T) {
 	f.eventually("the application to kill the writer", func() bool { return !host.IsRunning(x.writer) })
 }
 
-// TestJob_ExplicitReleaseSparesWhatIsLeft of a finished command, but kills one that runs.
-func TestJob_ExplicitReleaseSparesWhatIsLeft(t *testing.T) {
+// Each release is tried beside what a finished command has left, beside a command that runs, and beside a daemon.
+func TestJob_ExplicitReleaseNeedsTheEndOfItsProcesses(t *testing.T) {
 	f := newJobFarm(t)
 	for _, release := range []string{"unlock", "logout"} {
 		x := f.newTrial(release, release)
 		x.launch("Command", closedWriter+" & "+untilWritten)
 		x.queue()
-		x.launcher.reads(t, "ended")
-		time.Sleep(100 * time.Millisecond) // for a kill to take effect
-		x.wantNotKept()
+		if line, _ := x.launcher.reads(t, "ended"); !strings.Contains(line, "still run under the lock") {
+			t.Errorf("%s: %s", release, line)
+		}
+		x.wantKept()
 
 		x = f.newTrial(release+" early", release+" early")
 		x.launch("Command", closedWriter+"; :")
 		x.queue()
 		x.f.Must(x.launcher.stdin.Close())
-		x.next.reads(t, "held")
-		f.eventually("the writer to be killed", func() bool { return !host.IsRunning(x.writer) })
+		x.wantKept()
+
+		x = f.newTrial(release+" daemon", release)
+		x.launch("Command", daemonWriter+"; "+untilWritten)
+		x.queue()
+		if line, _ := x.launcher.reads(t, "ended"); strings.Contains(line, "still run") {
+			t.Errorf("%s beside a daemon: %s", release, line)
+		}
+		x.wantNotKept()
 	}
 	f.noneFenced()
 }

@@ -51,12 +51,12 @@ func TestProgram_StoppedKeepsItsLocks(t *testing.T) {
 	f.noneFenced()
 }
 
-// TestProgram_ChildrenKeepItsLocks: the locks of a killed program are released when the last process
+// TestProgram_ChildrenKeepItsLocks: the locks of a program that is killed or logs out are released when the last process
 // that it has passed them on to has ended.
 func TestProgram_ChildrenKeepItsLocks(t *testing.T) {
 	t.Parallel()
-	for _, how := range []string{"child", "exec"} {
-		t.Run(how, func(t *testing.T) {
+	for name, how := range map[string]string{"child": "child", "exec": "exec", "logout": "child"} {
+		t.Run(name, func(t *testing.T) {
 			f := newFarm(t, 1, "n1", "n2")
 			a := f.holder("a", "n1")
 			a.reads(t, "held")
@@ -70,7 +70,12 @@ func TestProgram_ChildrenKeepItsLocks(t *testing.T) {
 			b := f.holder("b", "n2")
 			b.reads(t, "in")
 
-			a.Signal(syscall.SIGKILL)
+			if name == "logout" {
+				a.say(t, "logout")
+				a.reads(t, "out")
+			} else {
+				a.Signal(syscall.SIGKILL)
+			}
 			b.silent(t, time.Second)
 			if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 				t.Fatal(err)

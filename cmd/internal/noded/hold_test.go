@@ -94,7 +94,7 @@ func TestMinHold_notForACommandThatDidNotStart(t *testing.T) {
 	}
 }
 
-// TestMinHold_stop: a restart keeps the hold. Every other way to stop the daemon ends it, and logs the node out.
+// TestMinHold_stop: a restart keeps the hold. Every other way to stop the daemon leaves it to the servers, and logs the node out.
 func TestMinHold_stop(t *testing.T) {
 	t.Parallel()
 	for _, how := range []string{"restart", "stop", "shutdown", "without systemd"} {
@@ -121,10 +121,10 @@ func TestMinHold_stop(t *testing.T) {
 			}
 			if how == "restart" {
 				f.awaitHolding(f.startUnit(s, "n1"))
-				f.wantTaken(t, "n2")
-			} else {
-				f.run("n2", "echo held").reads(t, "held")
 			}
+			f.wantTaken(t, "n2")
+			f.eventually("the end of the hold", func() bool { return f.endHold() == nil })
+			f.run("n2", "echo held").reads(t, "held")
 			f.noneFenced()
 		})
 	}

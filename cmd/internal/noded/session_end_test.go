@@ -196,7 +196,7 @@ func TestShutdown_KillsOnlyProgramsThatReleaseTheirLocks(t *testing.T) {
 	})
 }
 
-func TestStop_CutsAHoldShortOnlyWithAMaster(t *testing.T) {
+func TestStop_HandsAHoldOverOnlyWithAMaster(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		a := d.loggedIn(client.ReleaseLocks, 0)
 		_, err := d.local.Hold(a.ctx, &gulmv1.HoldRequest{LoginId: a.loginID, HoldMs: time.Hour.Milliseconds()})

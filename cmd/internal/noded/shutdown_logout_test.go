@@ -4,13 +4,18 @@ package noded
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc/peer"
+
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/programs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/servertest"
 )
 
 // A machine shuts down while there is no master. The logout of its node leaves all remaining locks held until the next
@@ -92,4 +97,34 @@ func (d *direct) lockAs(m *machine, p *simulated, onEnd client.ProgramEnd) (*cli
 	d.must(err)
 	_, err = space.Lock(ctx, "disk", client.EX)
 	return node, err
+}
+
+// The end of a hold would release what KeepLocks has left, so the servers reject it. The node must log out in any case.
+func TestShutdown_HoldReleasesNoKeptLock(t *testing.T) {
+	for onEnd, want := range map[client.ProgramEnd]error{client.ReleaseLocks: nil, client.KeepLocks: context.DeadlineExceeded} {
+		withDirect(t, func(d *direct) {
+			p := d.n1.start()
+			holder, err := d.lockAs(d.n1, p, onEnd)
+			d.must(err)
+			id, err := hex.DecodeString(d.programs.List()[0].LoginID)
+			d.must(err)
+			caller := peer.NewContext(d.t.Context(), &peer.Peer{AuthInfo: programs.Caller{Process: p.Process}})
+			const hold = 30 * time.Second
+			began := time.Now()
+			d.must(errorOf(d.local.Hold(caller, &gulmv1.HoldRequest{LoginId: id, HoldMs: hold.Milliseconds()})))
+			d.must(holder.Close())
+			d.n1.end(p)
+			close(d.n1.shutdown)
+			time.Sleep(5 * time.Second)
+			if got := d.stateOf("n1"); got != servertest.MemberLoggedOut {
+				d.t.Errorf("%v: n1 is %v", onEnd, got)
+			}
+			n2 := d.machine("n2")
+			next, err := d.lockAs(n2, n2.start(), client.ReleaseLocks)
+			if !errors.Is(err, want) || time.Since(began) < hold {
+				d.t.Errorf("%v: the next request has ended after %v: %v", onEnd, time.Since(began), err)
+			}
+			d.must(next.Close())
+		})
+	}
 }

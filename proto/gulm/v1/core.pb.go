@@ -1200,8 +1200,8 @@ type LogoutRequest struct {
 	AfterJobs bool `protobuf:"varint,6,opt,name=after_jobs,json=afterJobs,proto3" json:"after_jobs,omitempty"`
 	// From the node daemon: a Login with this login_id is unanswered. It gets NO_SESSION if it arrives later.
 	LoginUnanswered bool `protobuf:"varint,7,opt,name=login_unanswered,json=loginUnanswered,proto3" json:"login_unanswered,omitempty"`
-	// From the node daemon, and only in a leases-only cluster: the rest of a finished job's minimum hold time, for which
-	// the servers retain its locks. MAX_SESSIONS while they keep that many holds.
+	// From the node daemon: the rest of a finished job's minimum hold time, for which the servers retain its locks. MAX_SESSIONS while they
+	// keep that many holds. INVALID if the session has a mount or leaves orphans, and below level 6 unless the cluster has leases only.
 	HoldMs  int64        `protobuf:"varint,160,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
 	Machine *MachineSeen `protobuf:"bytes,170,opt,name=machine,proto3" json:"machine,omitempty"`
 	// The process has stopped feeding its watchdog, and leaves it armed. Without this, a logout gets WATCHDOG_PINNED if it would leave

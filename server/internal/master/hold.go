@@ -13,21 +13,26 @@ import (
 // maxHold keeps the end of a minimum hold, in milliseconds, far from an overflow.
 const maxHold = int64(100 * 365 * 24 * time.Hour / time.Millisecond)
 
-// AddHold makes a logout retain the locks of a finished job for so many milliseconds. Errors: ErrNotMaster, ErrInvalid
-// unless the cluster has leases only, ErrMaxSessions, ErrNodeShare, ErrMaxLocks. After those the session must last until the hold ends.
+// fencingHoldLevel is the first level at which the master of a cluster that fences ends minimum holds.
+const fencingHoldLevel = 6
+
+// AddHold makes a logout retain the locks of a finished job for so many milliseconds. Errors: ErrNotMaster, ErrInvalid if the
+// cluster or the session can have no hold, ErrMaxSessions, ErrNodeShare, ErrMaxLocks. After those the session must last until the hold ends.
 func (m *Master) AddHold(c *state.Logout, ms int64) error {
 	t, err := m.master()
 	if err != nil {
 		return err
 	}
-	holds, why := 0, reason.None
+	holds, why, leavesMore := 0, reason.None, false
 	t.View(func(s *state.State) {
 		holds, _ = s.Holds()
-		why = s.RoomForHold(c.Session)
+		why, leavesMore = s.RoomForHold(c.Session), s.LeavesLocks(c)
 	})
 	switch {
-	case !t.Cluster().LeasesOnly():
-		return gulmerr.New(gulmerr.ErrInvalid, "hold_ms needs a leases-only cluster")
+	case !t.Cluster().LeasesOnly() && m.cfg.Machine.ClusterLevel() < fencingHoldLevel:
+		return gulmerr.New(gulmerr.ErrInvalid, "hold_ms needs a leases-only cluster until all lock servers are upgraded")
+	case leavesMore:
+		return gulmerr.New(gulmerr.ErrInvalid, "session %d leaves locks that the end of a minimum hold must not release", c.Session)
 	case holds >= t.Cluster().Lock.MaxSessions:
 		return gulmerr.New(gulmerr.ErrMaxSessions, "the lock servers keep %d minimum holds, no more are allowed (max_sessions)", holds)
 	case why == reason.NodeShare:
@@ -45,7 +50,7 @@ func (m *Master) HoldLeft(s *state.State, until int64) time.Duration { return m.
 
 // endHolds ends the minimum holds whose time is over.
 func (t *term) endHolds(ctx context.Context) error {
-	for t.Cluster().LeasesOnly() && timing.Sleep(ctx, t.LookPeriod()) {
+	for timing.Sleep(ctx, t.LookPeriod()) {
 		var end int64
 		t.View(func(s *state.State) { _, end = s.Holds() })
 		if now := t.Clock(); end != 0 && end <= now {

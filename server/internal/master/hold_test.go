@@ -39,8 +39,7 @@ func TestHold_CountsFromTheLogoutAndEndsWithOneEntry(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		logout := state.Logout{Session: r.holderOfOne(retained.PolicyFence, 0)}
 		add := func() error { return r.m.AddHold(&logout, hold.Milliseconds()) }
-		r.Want("rejected in a cluster that fences", errors.Is(add(), gulmerr.ErrInvalid), true)
-		r.Config.Lock.ClusterLease, r.Config.Lock.MaxSessions = hold, 1
+		r.Config.Lock.MaxSessions = 1
 
 		var entries atomic.Int32
 		rigtest.OnCommit(r.Rig, func(state.EndHolds) { entries.Add(1) })
@@ -54,6 +53,15 @@ func TestHold_CountsFromTheLogoutAndEndsWithOneEntry(t *testing.T) {
 			r.Await("its end", func() bool { return add() == nil })
 		})
 		r.Want("log entries", entries.Load(), int32(1))
+	})
+}
+
+func TestHold_ReplacesNoOrphan(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		logout := state.Logout{Session: r.Login("n1")}
+		space := r.commitRequests(logout.Session, state.Request{Seq: 1, Op: state.OpJoin, Name: []byte("app")})[0].Number
+		r.commitRequests(logout.Session, state.Request{Seq: 2, Op: state.OpLock, Lock: 1, Lockspace: space, Name: []byte("a"), Mode: lock.EX, Flags: lock.Persistent})
+		r.Want("rejected", errors.Is(r.m.AddHold(&logout, 1), gulmerr.ErrInvalid), true)
 	})
 }
 

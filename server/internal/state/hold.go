@@ -1,7 +1,9 @@
 package state
 
 import (
+	"lock_gulmd/server/internal/state/journal"
 	"lock_gulmd/server/internal/state/lock"
+	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"
 	"lock_gulmd/server/internal/state/record"
 	"lock_gulmd/server/internal/state/retained"
@@ -42,6 +44,13 @@ func (s *State) Holds() (count int, firstEnd int64) {
 // RoomForHold is lock.Table.RoomForHold with the limit of sessions.
 func (s *State) RoomForHold(session uint64) reason.Reason {
 	return s.locks.RoomForHold(lock.Session(session), s.limits.Sessions, &s.members)
+}
+
+// LeavesLocks reports whether a logout retains locks for a successor or for the replay of a journal. A hold would replace that condition.
+func (s *State) LeavesLocks(c *Logout) bool {
+	x, _ := s.members.Session(c.Session)
+	return c.Ended && x.Program.OnEnd != member.ReleaseLocks || s.locks.HasPersistent(lock.Session(c.Session)) ||
+		len(s.journals.Mounts(func(m *journal.Mount) bool { return m.Session == c.Session })) > 0
 }
 
 func (s *State) beginHold(c Logout) {

@@ -36,7 +36,7 @@ var (
 	resourcesLimit  = gauge("resources_limit", "max_resources of cluster.ccs.")
 	lockspaces      = gauge("lockspaces", "Lockspaces, those with only kept values included.")
 	lockspacesLimit = gauge("lockspaces_limit", "max_lockspaces of cluster.ccs.")
-	holds           = gauge("minimum_holds", "Minimum holds that the servers of a leases-only cluster keep. Their limit is max_sessions.")
+	holds           = gauge("minimum_holds", "Minimum holds that the lock servers keep. Their limit is max_sessions.")
 	sessions        = gauge("sessions", "Logged-in processes.")
 	sessionsLimit   = gauge("sessions_limit", "max_sessions of cluster.ccs.")
 	nodeState       = gauge("node_state", "1 for the state that a node is in, 0 for the others.", "node", "state")

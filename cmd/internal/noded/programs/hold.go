@@ -68,7 +68,7 @@ func (p *Programs) holdLeft(r *Record) time.Duration {
 
 // HoldForServers returns the milliseconds for which the servers are to retain the locks of a program after its logout.
 func (p *Programs) HoldForServers(r *Record) int64 {
-	if !p.ServersHold {
+	if !p.ServersHold && !p.leaving.Load() {
 		return 0
 	}
 	left := p.holdLeft(r)

@@ -77,6 +77,8 @@ type Programs struct {
 	stopGuard func()
 	// stopped: StopWatching has been called.
 	stopped atomic.Bool
+	// leaving: the node is about to log out, so no session can keep a hold.
+	leaving atomic.Bool
 	// jobLimit and leasedLimit are maxJobs and maxLeased, except in tests.
 	jobLimit, leasedLimit int
 	// admitting is held from the check of leasedLimit until the newcomer counts.

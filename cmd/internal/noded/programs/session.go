@@ -3,6 +3,7 @@ package programs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -105,16 +106,14 @@ func (p *Programs) logout(ctx context.Context, r *Record, ended bool) error {
 }
 
 // EndDueSessions ends the sessions that their watchers had begun to end. The logout of the node would treat a program
-// that has logged out as a killed one, and keep its locks until the next boot. A minimum hold is no reason to delay a shutdown.
+// that has logged out as a killed one, and keep its locks until the next boot. The servers take their minimum holds over.
 func (p *Programs) EndDueSessions(ctx context.Context) {
+	p.leaving.Store(true)
 	for _, r := range p.List() {
 		if !r.due.Load() {
 			continue
 		}
-		if r.finished.Load() {
-			p.Log.Warn("minimum hold time is cut short, the node logs out", "process", r, "dur", p.holdLeft(r))
-		}
-		for p.EndSession(ctx, r) != nil {
+		for p.endBeforeLogout(ctx, r) != nil {
 			if !timing.Sleep(ctx, retryPeriod) {
 				p.Log.Warn("end of a session is not confirmed: its locks may stay held until the next boot", "process", r)
 				return // the logout of the node is still tried, since it prevents a fence
@@ -122,6 +121,19 @@ func (p *Programs) EndDueSessions(ctx context.Context) {
 		}
 		p.forget(r)
 	}
+}
+
+// endBeforeLogout is EndSession, but gives up a hold that the servers reject: that is no reason to delay a shutdown.
+func (p *Programs) endBeforeLogout(ctx context.Context, r *Record) error {
+	err := gulmerr.FromStatus(p.EndSession(ctx, r))
+	rejections := []error{gulmerr.ErrInvalid, gulmerr.ErrMaxSessions, gulmerr.ErrNodeShare, gulmerr.ErrMaxLocks}
+	left := p.holdLeft(r)
+	if left == 0 || !slices.ContainsFunc(rejections, func(rejection error) bool { return errors.Is(err, rejection) }) {
+		return err
+	}
+	p.Log.Warn("minimum hold time is cut short, the node logs out", "process", r, "dur", left, "err", err)
+	_ = p.update(r, func() { r.Hold = minHold{} }) // the record is about to be removed
+	return p.EndSession(ctx, r)
 }
 
 // loggedIn records the session of a program.

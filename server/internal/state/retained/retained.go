@@ -12,7 +12,7 @@
 //	session withdrew from a mount              new entry: Journal
 //	session withdrew without a journal         new entry: Drop
 //	process ended and left persistent locks    new entry: Adoption
-//	job finished in a leases-only cluster      new entry: Hold, which no other event changes
+//	logout with a minimum hold                 new entry: Hold, which no other event changes
 //	its minimum hold time is over or ended     clears Hold
 //	machine of the node shuts down             Boot in place of Adoption
 //	node logs in again without a boot          Adoption in place of Boot

@@ -97,6 +97,9 @@ func (d *DLM) ListLocks(q *gulmv1.KernelLocksQuery) { d.control.ListLocks(q) }
 // Err returns why the machine has to be fenced, or nil. After an error the node must stop its heartbeats.
 func (d *DLM) Err() error { return d.control.Err() }
 
+// FailsAfter returns for how long the node must have been silent before it logs in, 0 unless an earlier process has asked for the fence.
+func (d *DLM) FailsAfter() time.Duration { return d.control.FailsAfter() }
+
 // Leave leaves the lockspaces and all unanswered requests to the next process.
 func (d *DLM) Leave() {
 	d.left.Do(func() {

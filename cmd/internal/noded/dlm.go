@@ -2,6 +2,7 @@ package noded
 
 import (
 	"log/slog"
+	"time"
 
 	"lock_gulmd/client/daemon"
 	kerneldlm "lock_gulmd/client/kernel"
@@ -17,6 +18,7 @@ type dlmControl interface {
 	ListLocks(q *gulmv1.KernelLocksQuery)
 	Shed(above uint64)
 	Err() error
+	FailsAfter() time.Duration
 	Leave()
 	Close()
 }
@@ -100,6 +102,14 @@ func (d *nodeDaemon) shedKernelLocks(above uint64) {
 	if d.dlm != nil {
 		d.dlm.Shed(above)
 	}
+}
+
+// kernelFailsAfter is dlmControl.FailsAfter, and 0 without a DLM.
+func (d *nodeDaemon) kernelFailsAfter() time.Duration {
+	if d.dlm == nil {
+		return 0
+	}
+	return d.dlm.FailsAfter()
 }
 
 // failure returns the error that stops the node's heartbeats, nil while they go on.

@@ -336,7 +336,7 @@ func (d *nodeDaemon) login(certificates service.Certificates, signals chan os.Si
 		}
 		cancel()
 	})
-	d.programs.AwaitExpiry(untilShutdown)
+	d.programs.AwaitExpiry(untilShutdown, d.kernelFailsAfter())
 	node, err := d.kernel.connect(ctx, cfg)
 	close(over)
 	waiting.Wait()

@@ -216,13 +216,6 @@ func (c *Controller) Number() int {
 	return c.notes.Own.Number
 }
 
-// Err returns why the machine has to be fenced, nil while all is well.
-func (c *Controller) Err() error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.failed
-}
-
 // findOwn returns what the kernel is told of this node. The next process needs no lock server for it.
 func (c *Controller) findOwn() (own, error) {
 	if c.notes.Own.Number != 0 && c.notes.Incarnation == c.servers.Incarnation() {
@@ -310,13 +303,16 @@ func (c *Controller) restore() error {
 		// A lockspace is noted before its start, so a mount that has only been waiting for a daemon has never had a lock.
 		isNew := func(name string) bool { return c.notes.Lockspaces[name] == nil && waiting[name] == "joining" }
 		if earlier := slices.DeleteFunc(slices.Clone(present), isNew); len(earlier) > 0 {
-			c.failed = gulmerr.New(gulmerr.ErrNodeExpired, "this machine has failed, and still has kernel lockspaces from before the failure: %v", earlier)
-			c.Log.Error("machine has to be restarted", "err", c.failed)
-			c.Waits.Set(waitFailed, c.failed.Error())
+			why := c.fail(gulmerr.New(gulmerr.ErrNodeExpired, "this machine has failed, and still has kernel lockspaces from before the failure: %v", earlier))
+			c.Log.Error("machine has to be restarted", "err", why)
+			c.Waits.Set(waitFailed, why.Error())
 			return nil
 		}
-		c.notes.Incarnation = c.servers.Incarnation()
+		c.notes.Incarnation, c.notes.FailsAfter = c.servers.Incarnation(), 0
 		c.notes.Lockspaces = map[string]*spaceNote{}
+	}
+	if c.notes.FailsAfter != 0 {
+		c.failed = errFailedBefore
 	}
 	for name, note := range c.notes.Lockspaces {
 		if asked, logged := waiting[name]; logged {

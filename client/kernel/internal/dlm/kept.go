@@ -53,9 +53,8 @@ func (s *space) checkDeadlock() error {
 	for i := 0; i < len(reached); i++ {
 		waiter := reached[i]
 		if waiter.waitsFor(s) {
-			s.failed = gulmerr.New(gulmerr.ErrWrongState, "several nodes have failed while the kernel was assigning the journals of %s and %s: "+
-				"neither can recover first, so this machine has to be fenced, too", s.name, waiter.name)
-			return s.failed
+			return s.fail(gulmerr.New(gulmerr.ErrWrongState, "several nodes have failed while the kernel was assigning the journals of %s and %s: "+
+				"neither can recover first, so this machine has to be fenced, too", s.name, waiter.name))
 		}
 		for _, other := range s.spaces {
 			if waiter.waitsFor(other) && !slices.Contains(reached, other) {

@@ -135,9 +135,8 @@ func (s *space) removeMember(m member, gone []session.ViewMember, now session.No
 			return err
 		}
 	case m.Known && !canReport && m.Recovered:
-		s.failed = gulmerr.New(gulmerr.ErrWrongState, "node %s has failed while the kernel was assigning the journals of %s: only a new mount "+
-			"replays them, so this machine has to be fenced, too", gone[i].Node, s.name)
-		return s.failed
+		return s.fail(gulmerr.New(gulmerr.ErrWrongState, "node %s has failed while the kernel was assigning the journals of %s: only a new mount "+
+			"replays them, so this machine has to be fenced, too", gone[i].Node, s.name))
 	default:
 		if p := s.notes.Peers[m.Number]; p != nil && p.Incarnation == m.Incarnation {
 			p.Failed = true

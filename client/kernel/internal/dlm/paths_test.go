@@ -233,6 +233,28 @@ func TestSlots_FailureInAssignment(t *testing.T) {
 	})
 }
 
+func TestSlots_RequestForTheFenceOutlastsTheDaemon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := mounted(t, 1, 2, 3, 4)
+		w.breakAtStart()
+		w.machines[4].umount("a")
+		time.Sleep(time.Second)
+		w.machines[3].crash()
+		time.Sleep(expiry)
+		for n, want := range map[int]time.Duration{1: 0, 2: 2 * expiry} {
+			m := w.machines[n]
+			m.daemon.Close()
+			if left, err := readNotes(m.daemon.RunDir); err != nil || left.FailsAfter != want {
+				t.Errorf("node %d must be silent for %v, want %v: %v", n, left.FailsAfter, want, err)
+			}
+			m.start()
+			if got, err := m.daemon.FailsAfter(), m.daemon.Err(); got != want || (err != nil) != (want != 0) {
+				t.Errorf("the next daemon of node %d has %v and %v", n, got, err)
+			}
+		}
+	})
+}
+
 // TestSlotsInLog has the lines of Linux 6.1 and 6.12.
 func TestSlotsInLog(t *testing.T) {
 	const (

@@ -165,13 +165,12 @@ func (p *Programs) fail(r *Record) {
 
 // AwaitExpiry delays the login of a daemon whose predecessor has found the node failed, until the node has been silent for long enough.
 // Each login is a sign of life, so a daemon that keeps restarting would otherwise prevent the fence. It does not wait during a
-// shutdown, whose logout makes the fence needless.
-func (p *Programs) AwaitExpiry(ctx context.Context) {
-	var needed time.Duration
+// shutdown, whose logout makes the fence needless. needed is the silence that the kernel's DLM asks for, 0 for none.
+func (p *Programs) AwaitExpiry(ctx context.Context, needed time.Duration) {
 	p.mu.Lock()
 	for _, r := range p.byID {
 		if r.FailsAfter != 0 && !p.isOfEarlierSession(r) {
-			needed = r.FailsAfter
+			needed = max(needed, r.FailsAfter)
 		}
 	}
 	p.mu.Unlock()
@@ -179,7 +178,7 @@ func (p *Programs) AwaitExpiry(ctx context.Context) {
 	if needed == 0 || left <= 0 || p.kernel.ShutsDown() {
 		return
 	}
-	p.Log.Warn("login waits until the node is expired, since an application has ended without a logout", "dur", left)
+	p.Log.Warn("login waits until the node is expired, since it has asked for its fence", "dur", left)
 	timing.Sleep(ctx, left)
 }
 

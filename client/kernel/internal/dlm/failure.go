@@ -1,0 +1,37 @@
+package dlm
+
+import (
+	"time"
+
+	"lock_gulmd/proto/gulmerr"
+)
+
+// This file has the request of a machine for its own fence.
+
+var errFailedBefore = gulmerr.New(gulmerr.ErrWrongState, "the kernel cannot recover a lockspace, so the previous node daemon has asked for the fence of this machine")
+
+// Err returns why the machine has to be fenced, nil while all is well.
+func (c *Controller) Err() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.failed
+}
+
+// fail asks for the fence, also on behalf of the next process, and returns why. The caller holds mu.
+func (c *Controller) fail(why error) error {
+	c.failed = why
+	if c.notes.FailsAfter == 0 {
+		c.notes.FailsAfter = 2 * c.servers.Expiry()
+		if err := c.save(); err != nil {
+			c.Log.Warn("failure of the machine is not recorded: a restart would delay the fence", "err", err)
+		}
+	}
+	return why
+}
+
+// FailsAfter returns for how long the node must have been silent before it logs in, 0 unless it has asked for its fence.
+func (c *Controller) FailsAfter() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.notes.FailsAfter
+}

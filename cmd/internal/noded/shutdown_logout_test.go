@@ -128,3 +128,33 @@ func TestShutdown_HoldReleasesNoKeptLock(t *testing.T) {
 		})
 	}
 }
+
+func TestShutdown_WaitsForApplicationsThatKeepTheirLocks(t *testing.T) {
+	for _, onEnd := range []client.ProgramEnd{client.KeepLocks, client.FenceNode} {
+		for logsOut, want := range map[bool]error{true: nil, false: context.DeadlineExceeded} {
+			withDirect(t, func(d *direct) {
+				holder, err := d.lockAs(d.n1, d.n1.start(), onEnd)
+				d.must(err)
+				defer holder.Close()
+				close(d.n1.shutdown)
+				time.Sleep(shutdownTimeout / 2)
+				d.must(holder.Valid())
+				if logsOut {
+					d.must(holder.Logout(d.t.Context()))
+				} else {
+					time.Sleep(shutdownTimeout)
+				}
+				time.Sleep(5 * time.Second)
+				if got := d.stateOf("n1"); got != servertest.MemberLoggedOut {
+					d.t.Errorf("%v, logout %v: n1 is %v", onEnd, logsOut, got)
+				}
+				n2 := d.machine("n2")
+				next, err := d.lockAs(n2, n2.start(), client.ReleaseLocks)
+				if !errors.Is(err, want) {
+					d.t.Errorf("%v, logout %v: the next request: %v", onEnd, logsOut, err)
+				}
+				d.must(next.Close())
+			})
+		}
+	}
+}

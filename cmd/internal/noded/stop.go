@@ -164,23 +164,28 @@ func (d *nodeDaemon) replaceStop() {
 }
 
 // killPrograms ends the programs that a shutdown has left running: systemd would wait for the daemon
-// before it ends them. It returns an error if they do not end; then the node expires.
+// before it ends them. It returns an error if they do not end; then the node expires. Programs that leave their locks to the node
+// are neither killed nor awaited any longer.
 func (d *nodeDaemon) killPrograms() error {
 	d.programs.KillForShutdown()
+	neededBy := func() string { return d.neededWithout(func(*programs.Record) bool { return true }) }
 	for began := time.Now(); time.Since(began) < programs.KillTimeout; time.Sleep(stopPeriod) {
-		if d.neededBy() == "" {
+		if neededBy() == "" {
 			return nil
 		}
 	}
-	return fmt.Errorf("applications do not exit: %s", d.neededBy())
+	return fmt.Errorf("applications do not exit: %s", neededBy())
 }
 
-// neededBy names the programs and kernel lockspaces that keep the daemon from logging out. Programs that leave
-// their locks to the node do not, if the machine shuts down.
-func (d *nodeDaemon) neededBy() string {
+// neededBy names the programs and kernel lockspaces that keep the daemon from logging out. At a shutdown, programs that leave their
+// locks to the node do so only while they run: they may still unmount, leave a view or log out.
+func (d *nodeDaemon) neededBy() string { return d.neededWithout((*programs.Record).HasEnded) }
+
+// neededWithout is neededBy with a function that chooses among those programs the ones that a shutdown leaves behind.
+func (d *nodeDaemon) neededWithout(isLeft func(*programs.Record) bool) string {
 	var names []string
 	for _, r := range d.programs.List() {
-		if (d.stop != stopForShutdown || r.OnEnd == client.ReleaseLocks) && !d.canRelease(r) {
+		if (d.stop != stopForShutdown || r.OnEnd == client.ReleaseLocks || !isLeft(r)) && !d.canRelease(r) {
 			names = append(names, r.String())
 		}
 	}

@@ -175,11 +175,13 @@ func TestStop_shutdownWaitsForPrograms(t *testing.T) {
 	f.noneFenced()
 }
 
-// TestStop_shutdownLeavesKeptLocks: a program that keeps its locks does not hold the shutdown up.
+// TestStop_shutdownLeavesKeptLocks: a program that keeps its locks holds the shutdown up only while it runs.
 func TestStop_shutdownLeavesKeptLocks(t *testing.T) {
-	f, s, noded, _ := managed(t, "keep")
+	f, s, noded, a := managed(t, "keep")
 	s.write("is-system-running", "stopping\n")
 	noded.Signal(syscall.SIGTERM)
+	s.awaits("STATUS=still needed by keeper[")
+	a.End(syscall.SIGKILL)
 	<-noded.Exited
 	if !strings.Contains(noded.Log.String(), "node logged out") {
 		t.Error("the node is not logged out")

@@ -319,7 +319,7 @@ func TestPin_StopIsRefusedWhileLocksNeedTheWatchdog(t *testing.T) {
 func TestPin_ShutdownLeavesTheWatchdogArmedInsteadOfAFence(t *testing.T) {
 	withPins(t, func(g *guard) {
 		g.killStandby()
-		g.hold(client.KeepLocks)
+		g.hold(client.KeepLocks).exit()
 		m := g.machine("n1")
 		close(m.shutdown)
 		time.Sleep(2 * time.Minute)

@@ -79,6 +79,8 @@ type Record struct {
 	remains    remains
 	// due: its watcher has decided to end its session. It is set before finished, and never cleared.
 	due atomic.Bool
+	// abandoned: it has ended without a logout, and its session is left to the end of the node's.
+	abandoned atomic.Bool
 	// finished: its job has ended, and only Hold keeps the session.
 	finished atomic.Bool
 	// holdUntil is when that hold ends, unix milliseconds, for display; 0 outside awaitHold.
@@ -104,6 +106,9 @@ func (r *Record) beginCall(ctx context.Context) error {
 }
 
 func (r *Record) endCall() { <-r.calling }
+
+// HasEnded reports whether the program is known to have exited or logged out, so that it will make no further call.
+func (r *Record) HasEnded() bool { return r.due.Load() || r.abandoned.Load() }
 
 // LoginUnanswered reports whether a call could overtake a login. It is for Servers.AskLogin and Servers.AskLogout.
 func (r *Record) LoginUnanswered() bool { return r.unanswered }

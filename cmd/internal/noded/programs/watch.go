@@ -129,6 +129,7 @@ func pauseAfterLogout(err error, last, holdLeft time.Duration) time.Duration {
 
 // endAgent deals with a FenceNode program that has ended without a logout. It never ends the session, which would release its locks.
 func (p *Programs) endAgent(r *Record) {
+	r.abandoned.Store(true)
 	switch {
 	case p.isOfEarlierSession(r): // the node has failed with that one, or fails for its silence
 		if p.outwaitFamily(r) {

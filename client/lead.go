@@ -47,8 +47,7 @@ type Leader struct {
 // token with each request to the leader.
 //
 // Of the options, WithConfig and the name in WithLockspace apply. Without a node daemon, Config needs Cluster, Servers and any
-// certificate of the cluster, but no Node. An empty lockspace stands for the one in which the lock first has a leader: DefaultLockspace
-// is preferred, and several others are ErrInvalid. In those, a leader that uses the socket of one lockspace is skipped.
+// certificate of the cluster, but no Node.
 //
 // It continues through outages, and while a limit is reached; Config.Log gets what it waits for. Unless the caller leaves the loop,
 // the sequence ends with an error: that of ctx, ErrInvalid, gulmerr.ErrPermission, or ErrUnavailable if no node daemon was started.

@@ -39,7 +39,7 @@ func TestExamples_PrintWhatTheManualShows(t *testing.T) {
 
 func TestLeader_PrintsAndWatches(t *testing.T) {
 	h := newDevHost(t, "tmp")
-	const want = `gulm_tool: no leader of "boss" has announced a value
+	const want = `gulm_tool: no leader of "boss" in lockspace "jobs" has announced a value
 status 4
 db1:5432 none
 none
@@ -58,18 +58,14 @@ cat seen
 	h.expectClean()
 }
 
-func TestLeader_NeedsNeitherLockspaceNorDaemon(t *testing.T) {
+func TestLeader_NeedsItsLockspaceButNoDaemon(t *testing.T) {
 	h := newDevHost(t, "tmp")
-	h.run(0, "one\none\none\n4\n2\ntwo\nthree\n", "--", "sh", "-ec", `
+	h.run(0, "4\none\none\ntwo\n", "--", "sh", "-ec", `
 gulm_tool run --lockspace services --lock db --announce one -- sh -ec '
-  gulm_tool leader db
+  gulm_tool leader db || echo $?
   gulm_tool leader db --lockspace services --lease 30s
-  GULM_SOCKET=$TMPDIR/none/node.sock gulm_tool leader db
-  gulm_tool leader db --lockspace jobs || echo $?
-  gulm_tool run --lockspace web --lock db --announce two -- sh -ec "
-    gulm_tool leader db || echo \$?
-    gulm_tool leader db --lockspace web
-    gulm_tool run --lock db --announce three -- gulm_tool leader db"' 2>/dev/null`)
+  GULM_SOCKET=$TMPDIR/none/node.sock gulm_tool leader db --lockspace services
+  gulm_tool run --lock db --announce two -- gulm_tool leader db' 2>/dev/null`)
 	h.expectClean()
 }
 

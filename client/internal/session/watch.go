@@ -41,29 +41,20 @@ func WatchLeader(ctx context.Context, name string, options ...RunOption) iter.Se
 		if err == nil {
 			return
 		}
-		election := fmt.Sprintf("%q", name)
-		if r.lockspace != "" {
-			election += fmt.Sprintf(" in lockspace %q", r.lockspace)
-		}
 		last.Unsure = true
-		yield(last, fmt.Errorf("watch leader of %s: %w", election, err))
+		yield(last, fmt.Errorf("watch leader of %q in lockspace %q: %w", name, r.lockspace, err))
 	}
 }
 
 // follower asks the master for the leader, without a session.
 type follower struct {
-	// lockspace is empty for any, until a leader has been seen.
 	lockspace, name string
 	report          func(job.Sighting)
 	// answers counts the replies of all streams.
 	answers int
 }
 
-var (
-	errSilentMaster = gulmerr.New(ErrUnavailable, "the master does not answer")
-	// errFoundLockspace ends a stream for any lockspace: during a vacancy, that would show the leader of another service of the same name.
-	errFoundLockspace = errors.New("the lockspace is known now")
-)
+var errSilentMaster = gulmerr.New(ErrUnavailable, "the master does not answer")
 
 // run follows on one stream after the other, until ctx ends or an error is final.
 func (f *follower) run(ctx context.Context, cfg Config) error {
@@ -118,9 +109,7 @@ func (f *follower) attempt(ctx context.Context, servers *route.Locator, r *route
 		return err
 	}
 	search.Suspend()
-	for err = errFoundLockspace; errors.Is(err, errFoundLockspace); {
-		err = f.follow(ctx, link.Conn, r.Stretch(limit)+link.Took)
-	}
+	err = f.follow(ctx, link.Conn, r.Stretch(limit)+link.Took)
 	if f.answers > 0 { // the search for the master at the start is no news
 		f.report(job.Sighting{Leader: job.Leader{Unsure: true}})
 	}
@@ -168,10 +157,6 @@ func (f *follower) follow(ctx context.Context, conn *grpc.ClientConn, limit time
 		f.answers++
 		leader := job.Leader{Token: reply.GetToken(), Node: reply.GetNode(), Value: string(reply.GetValue()), Unsure: reply.GetUnsure()}
 		f.report(job.Sighting{Leader: leader, Until: until})
-		if f.lockspace == "" && len(reply.GetLockspace()) > 0 {
-			f.lockspace = string(reply.GetLockspace())
-			return errFoundLockspace
-		}
 	}
 }
 

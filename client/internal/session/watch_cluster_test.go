@@ -180,7 +180,7 @@ func TestWatchLeader_MasterCutsOffAFollowerThatStopsAsking(t *testing.T) {
 			t.Fatal(err)
 		}
 		for question := uint64(1); question <= 3; question++ {
-			_ = stream.Send(&gulmv1.LeaderRequest{Name: []byte("boss")}) // Recv returns the reason of a failure
+			_ = stream.Send(&gulmv1.LeaderRequest{Lockspace: []byte(session.DefaultLockspace), Name: []byte("boss")}) // Recv returns the reason of a failure
 			if reply, err := stream.Recv(); reply.GetAnswered() != question {
 				t.Fatalf("question %d: %v, %v", question, reply, err)
 			}
@@ -270,19 +270,6 @@ func TestWatchLeader_IsUnsureOfLeadersFromBeforeTheUpgrade(t *testing.T) {
 		f.knows(t, time.Second, unsure)
 		second.stop()
 		f.knows(t, time.Second, third.asLeader("n1", "three"))
-	})
-}
-
-func TestWatchLeader_StaysInTheLockspaceThatItHasFound(t *testing.T) {
-	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
-		n1 := jobHost(t, c, "n1")
-		f := startFollower(t, bystander(t, c), session.WithLockspace("", session.JoinOptions{}))
-		defer f.stop()
-		first := startJob(t, "boss", n1, underALease, session.WithAnnounce("one"))
-		f.knows(t, time.Second, first.asLeader("n1", "one"))
-		defer startJob(t, "boss", n1, session.WithAnnounce("another service")).stop()
-		first.stop()
-		f.knows(t, time.Second, noLeader)
 	})
 }
 

@@ -30,8 +30,8 @@ func (s *socket) admitFollower(program grpc.ServerStream, first *transport.Frame
 	if err := first.Read(req); err != nil {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}
-	if wanted := string(req.GetLockspace()); wanted != "" && wanted != lockspace {
+	if string(req.GetLockspace()) != lockspace {
 		return nil, errConfined(lockspace)
 	}
-	return program, first.Write(&gulmv1.LeaderRequest{Lockspace: []byte(lockspace), Name: req.GetName()})
+	return program, nil
 }

@@ -22,10 +22,11 @@ func TestLeader_IsConfinedToTheLockspaceOfItsSocket(t *testing.T) {
 		err                           error
 	}{
 		{confined, "jobs", "job", "own", nil},
-		{confined, "", "job", "own", nil},
-		{confined, "", "db", "", nil},
+		{confined, "", "db", "", gulmerr.ErrPermission},
 		{confined, "other", "db", "", gulmerr.ErrPermission},
-		{nodeSocket, "", "db", "hidden", nil},
+		{nodeSocket, "other", "db", "hidden", nil},
+		{nodeSocket, "jobs", "db", "", nil},
+		{nodeSocket, "", "db", "", gulmerr.ErrInvalid},
 	} {
 		cfg := client.WithConfig(client.Config{Socket: filepath.Join(f.runDir("n1"), test.socket)})
 		for l, err := range client.WatchLeader(t.Context(), test.name, cfg, client.WithLockspace(test.lockspace, client.JoinOptions{})) {

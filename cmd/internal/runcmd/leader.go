@@ -27,8 +27,7 @@ client.WithAnnounce in Go. It only reads: it joins nothing, and never gets this 
 It asks through gulm_noded. On a machine without one, or with --server, --config or --tls-cert,
 it asks the lock servers with any certificate of the cluster, which it finds as other commands do.
 
-Without --lockspace it looks in "jobs" first, and then in all other lockspaces. There it skips
-leaders that use the socket of one lockspace. With --watch it stays where it has seen a leader.
+Give the same --lockspace as the candidates.
 
 Line breaks in the value become spaces, and other control characters are escaped.
 
@@ -41,7 +40,7 @@ The format of these lines is stable:
 Exit status:
   0  the value was printed
   1  the output is closed, or another error
-  2  usage error, or several lockspaces have such a leader
+  2  usage error
   3  unsure, or there is neither a node daemon nor a certificate
   4  no leader has announced a value
   5  rejected, for example because the socket is that of another lockspace`
@@ -64,7 +63,7 @@ func LeaderCommand(env *tool.Env) *cobra.Command {
 		Args:    cobra.ExactArgs(1),
 		RunE:    func(cmd *cobra.Command, args []string) error { return q.run(cmd, env, args[0]) },
 	}
-	cmd.Flags().StringVar(&q.lockspace, "lockspace", "", "lockspace `L` of the lock (default: the one in which it has a leader)")
+	cmd.Flags().StringVar(&q.lockspace, "lockspace", client.DefaultLockspace, "lockspace `L` of the lock")
 	settings.DurationVar(cmd.Flags(), &q.lease, "lease", 0, "has no effect")
 	_ = cmd.Flags().MarkHidden("lease") // it exists
 	cmd.Flags().BoolVar(&q.watch, "watch", false, "print each change until interrupted")
@@ -115,10 +114,7 @@ func (q *leaderQuery) follow(ctx context.Context, env *tool.Env, cfg client.Conf
 }
 
 func (q *leaderQuery) printValue(env *tool.Env, name string, leader client.Leader) error {
-	election := fmt.Sprintf("%q", name)
-	if q.lockspace != "" {
-		election += fmt.Sprintf(" in lockspace %q", q.lockspace)
-	}
+	election := fmt.Sprintf("%q in lockspace %q", name, q.lockspace)
 	switch {
 	case leader.Unsure:
 		err := fmt.Errorf("the leader of %s is not known: its node has failed, the lock servers do not answer, "+

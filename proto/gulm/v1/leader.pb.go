@@ -26,7 +26,7 @@ const (
 // LeaderRequest is a question. The names count only in the first one.
 type LeaderRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty for any: "jobs" if the lock has a leader there, and otherwise the only one in which it has. With several it is INVALID.
+	// The name of the lockspace.
 	Lockspace []byte `protobuf:"bytes,1,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
 	// The name of the lock.
 	Name          []byte `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
@@ -86,11 +86,10 @@ type LeaderReply struct {
 	// The receiver may rely on the reply for so long after it has sent that question, and asks again after half of it. Without a
 	// newer reply it is unsure then, and also as soon as the stream ends.
 	ValidMs int64 `protobuf:"varint,2,opt,name=valid_ms,json=validMs,proto3" json:"valid_ms,omitempty"`
-	// The token of the lock. It is 0, and the next three are empty, if there is no leader or with `unsure`.
-	Token     uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
-	Lockspace []byte `protobuf:"bytes,4,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
-	Node      string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
-	Value     []byte `protobuf:"bytes,6,opt,name=value,proto3" json:"value,omitempty"`
+	// The token of the lock. It is 0, and the next two are empty, if there is no leader or with `unsure`.
+	Token uint64 `protobuf:"varint,3,opt,name=token,proto3" json:"token,omitempty"`
+	Node  string `protobuf:"bytes,5,opt,name=node,proto3" json:"node,omitempty"`
+	Value []byte `protobuf:"bytes,6,opt,name=value,proto3" json:"value,omitempty"`
 	// There may be a leader or not: the holder's node has failed, log entries may be lost, or the holder is a job that has
 	// requested the lock below level 6 or without Request.announce.
 	Unsure        bool `protobuf:"varint,7,opt,name=unsure,proto3" json:"unsure,omitempty"`
@@ -149,13 +148,6 @@ func (x *LeaderReply) GetToken() uint64 {
 	return 0
 }
 
-func (x *LeaderReply) GetLockspace() []byte {
-	if x != nil {
-		return x.Lockspace
-	}
-	return nil
-}
-
 func (x *LeaderReply) GetNode() string {
 	if x != nil {
 		return x.Node
@@ -184,15 +176,14 @@ const file_gulm_v1_leader_proto_rawDesc = "" +
 	"\x14gulm/v1/leader.proto\x12\agulm.v1\"A\n" +
 	"\rLeaderRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x12\n" +
-	"\x04name\x18\x02 \x01(\fR\x04name\"\xba\x01\n" +
+	"\x04name\x18\x02 \x01(\fR\x04name\"\xa2\x01\n" +
 	"\vLeaderReply\x12\x1a\n" +
 	"\banswered\x18\x01 \x01(\x04R\banswered\x12\x19\n" +
 	"\bvalid_ms\x18\x02 \x01(\x03R\avalidMs\x12\x14\n" +
-	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x1c\n" +
-	"\tlockspace\x18\x04 \x01(\fR\tlockspace\x12\x12\n" +
+	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x12\n" +
 	"\x04node\x18\x05 \x01(\tR\x04node\x12\x14\n" +
 	"\x05value\x18\x06 \x01(\fR\x05value\x12\x16\n" +
-	"\x06unsure\x18\a \x01(\bR\x06unsure2J\n" +
+	"\x06unsure\x18\a \x01(\bR\x06unsureJ\x04\b\x04\x10\x052J\n" +
 	"\rLeaderService\x129\n" +
 	"\x05Watch\x12\x16.gulm.v1.LeaderRequest\x1a\x14.gulm.v1.LeaderReply(\x010\x01B!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
 

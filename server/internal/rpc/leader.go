@@ -38,8 +38,8 @@ func (l leaderService) Watch(stream leaderStream) error {
 	if err != nil {
 		return err
 	}
-	if n := len(first.GetName()); n == 0 || n > lock.MaxName || len(first.GetLockspace()) > lock.MaxLockspaceName {
-		return gulmerr.New(gulmerr.ErrInvalid, "the name of a lock has 1 to %d bytes, and that of a lockspace up to %d", lock.MaxName, lock.MaxLockspaceName)
+	if n, space := len(first.GetName()), len(first.GetLockspace()); n == 0 || n > lock.MaxName || space == 0 || space > lock.MaxLockspaceName {
+		return gulmerr.New(gulmerr.ErrInvalid, "the name of a lock has 1 to %d bytes, and that of a lockspace 1 to %d", lock.MaxName, lock.MaxLockspaceName)
 	}
 	e.cfg.Master.AwaitTakeover(stream.Context(), time.Time{})
 	if err := e.mayServe(); err != nil {
@@ -102,15 +102,12 @@ func (e *Edge) sendLeaders(ctx context.Context, stream leaderStream, election *o
 		}
 		var leader state.Leader
 		leader, changed = election.Leader()
-		if leader.Lockspace != "" && (!leader.Leased || leader.Rival != "") && e.isRemoved(caller(ctx)) {
+		if leader.Unleased && e.isRemoved(caller(ctx)) {
 			return errRemovedFollower // "no leader" would be false
-		}
-		if leader.Rival != "" {
-			return gulmerr.New(gulmerr.ErrInvalid, "the lockspaces %q and %q both have a lock of that name: name the lockspace", leader.Rival, leader.Lockspace)
 		}
 		reply := &gulmv1.LeaderReply{Answered: count, ValidMs: (2 * e.cfg.Cluster().Expiry() / 3).Milliseconds(), Unsure: leader.Unsure}
 		if leader.Token != 0 {
-			reply.Token, reply.Lockspace, reply.Node, reply.Value = leader.Token, []byte(leader.Lockspace), leader.Node, []byte(leader.Value)
+			reply.Token, reply.Node, reply.Value = leader.Token, leader.Node, []byte(leader.Value)
 		}
 		if err := stream.Send(reply); err != nil {
 			return err

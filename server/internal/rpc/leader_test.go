@@ -15,7 +15,6 @@ import (
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
-	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/retained"
 )
 
@@ -63,39 +62,13 @@ func TestLeader_RemovedMachinesSeeOnlyLeases(t *testing.T) {
 			"node/n2": nil, "node/web": nil, "observer/bob": nil, "admin/alice": nil, "server/lk1": nil,
 			"node/removed": gulmerr.ErrPermission, "server/removed": gulmerr.ErrPermission,
 		} {
-			for _, lockspace := range []string{"fenced", ""} {
-				value, err := follow(certificate, lockspace, "db")
-				if r.wantErr(certificate, err, wantErr); (value == "fenced") != (wantErr == nil) {
-					t.Errorf("%s gets %q in lockspace %q", certificate, value, lockspace)
-				}
+			value, err := follow(certificate, "fenced", "db")
+			if r.wantErr(certificate, err, wantErr); (value == "fenced") != (wantErr == nil) {
+				t.Errorf("%s gets %q", certificate, value)
 			}
-			if value, err := follow(certificate, "", "cache"); value != "leased" {
+			if value, err := follow(certificate, "leased", "cache"); value != "leased" {
 				t.Errorf("%s gets %q under a lease: %v", certificate, value, err)
 			}
 		}
-	})
-}
-
-func TestLeader_ConfinedProgramLeadsOnlyItsOwnLockspace(t *testing.T) {
-	withRig(t, func(t *testing.T, r *rig) {
-		follow, daemon := r.serveFollowers(), r.login(loginOf("n1", 1))
-		want := func(lockspace, name, want string) {
-			t.Helper()
-			if value, err := follow("node/n2", lockspace, name); value != want || err != nil {
-				t.Errorf("%q in lockspace %q: %q, %v, want %q", name, lockspace, value, err, want)
-			}
-		}
-		leadConfined := func(id byte, lockspace string) {
-			req := programOf(daemon)
-			req.LoginId[0], req.Program.Lockspaces, req.Program.OnEnd = id, []string{lockspace}, gulmv1.ProgramEnd(member.ReleaseLocks)
-			r.lead(r.login(req), state.Request{Name: []byte(lockspace)}, "db")
-		}
-		leadConfined(1, "tenant")
-		want("tenant", "db", "tenant")
-		want("", "db", "")
-		r.lead(daemon, state.Request{Name: []byte("services")}, "db")
-		want("", "db", "services")
-		leadConfined(2, "jobs")
-		want("", "db", "jobs")
 	})
 }

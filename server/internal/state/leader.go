@@ -10,12 +10,8 @@ import (
 
 // Leader is what the state says about an election. The zero value means that there is no leader.
 type Leader struct {
-	// Lockspace is where the lock is held, empty if that is not known.
-	Lockspace string
-	// Leased: that lockspace has the policy lease.
-	Leased bool
-	// Rival is another lockspace in which a lock of that name may have a leader, if the question named none.
-	Rival string
+	// Unleased: there may be a leader, in a lockspace that is known to have another policy than lease.
+	Unleased bool
 	// Token, Node and Value are zero with Unsure.
 	Token       uint64
 	Node, Value string
@@ -58,31 +54,22 @@ func (s *State) Announced(l *lock.LockState) string {
 	return ""
 }
 
-// Leader returns the leader of the election under a lock. Without a lockspace it looks in all, and prefers the default one of jobs.
-// It then skips the other holders that are confined to their lockspace, or they could pose as the leader of any service. Not for clones.
-func (s *State) Leader(lockspace, name string) (found Leader) {
+// Leader returns the leader of the election under a lock. Not for clones.
+func (s *State) Leader(lockspace, name string) Leader {
 	if s.doubt.Open() {
 		return Leader{Unsure: true}
 	}
 	for sp := range s.locks.Spaces(0) {
-		if lockspace != "" && sp.Name != lockspace {
-			continue
-		}
-		leader := s.leaderIn(sp.Number, name, lockspace == "" && sp.Name != jobsLockspace)
-		if leader == (Leader{}) {
-			continue
-		}
-		leader.Lockspace, leader.Leased = sp.Name, sp.Policy == retained.PolicyLease
-		if sp.Name == jobsLockspace {
+		if sp.Name == lockspace {
+			leader := s.leaderIn(sp.Number, name)
+			leader.Unleased = leader != Leader{} && sp.Policy != retained.PolicyLease
 			return leader
 		}
-		leader.Rival = found.Lockspace
-		found = leader
 	}
-	return found
+	return Leader{}
 }
 
-func (s *State) leaderIn(lockspace uint32, name string, skipConfined bool) Leader {
+func (s *State) leaderIn(lockspace uint32, name string) Leader {
 	l, held := s.locks.Exclusive(lockspace, []byte(name))
 	if !held {
 		return Leader{}
@@ -94,8 +81,6 @@ func (s *State) leaderIn(lockspace uint32, name string, skipConfined bool) Leade
 	}
 	value := s.Announced(&l)
 	switch {
-	case skipConfined && len(x.Program.Lockspaces) > 0:
-		return Leader{}
 	case value == "":
 		return Leader{Unsure: x.Job != member.JobWaitUnknown && !x.Announcement.Stated}
 	case x.Expired || l.Entry != 0:

@@ -63,6 +63,8 @@ type Job struct {
 
 	// scanned: /proc has been scanned since Root has exited.
 	scanned bool
+	// stopped are the members in the job's session that were stopped at the last look.
+	stopped []Process
 	// spared is the name of the processes that are no keepers for this caller, "" for none; see Spare.
 	spared string
 }
@@ -196,7 +198,11 @@ func (j *Job) survey(answer *marked) (m members, missed gaps) {
 	j.addDescendants(m, &missed)
 
 	known := unexamined
+	j.stopped = nil
 	for pid, s := range m {
+		if s.stopped && (s.session == j.Session || s.session == j.Root.PID) {
+			j.stopped = append(j.stopped, s.Process)
+		}
 		if _, in := inside[pid]; !in {
 			known = append(known, s.Process)
 		}

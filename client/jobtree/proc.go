@@ -34,6 +34,8 @@ type stat struct {
 	parent, session int
 	// exited: all its threads have exited, and it only waits to be reaped.
 	exited bool
+	// stopped: a signal has stopped it.
+	stopped bool
 	// loading: exec has replaced its memory, and has not filled it yet.
 	loading bool
 	// stack is the address of its stack, which each exec draws at random.
@@ -100,6 +102,7 @@ func parseStat(pid int, text string) (stat, bool) {
 	s.session, _ = strconv.Atoi(f[session])
 	s.Started, _ = strconv.ParseUint(f[started], 10, 64)
 	s.exited = f[state] == "X" || f[state] == "Z" && (f[threads] == "1" || f[threads] == "0")
+	s.stopped = f[state] == "T"
 	s.loading, s.stack = f[size] != "0" && f[code] == "0", f[stack]
 	return s, true
 }

@@ -193,13 +193,14 @@ func TestEndJob_RejectsWhatIsNoJobAndAFailedNode(t *testing.T) {
 
 func TestStoppedHolder_IsAProblemOnlyWhileOthersWait(t *testing.T) {
 	t.Parallel()
-	for name, start := range map[string]func(f *farm) *command{
-		"command":   func(f *farm) *command { c := f.run("n1", "echo held; exec sleep 1000"); c.reads(f.t, "held"); return c },
-		"coprocess": func(f *farm) *command { return f.lockedCaller().command },
+	for name, start := range map[string]func(f *farm) (pid int){
+		"command":         func(f *farm) int { return f.readsPID(f.run("n1", "echo held $$; exec sleep 1000"), "held") },
+		"below a wrapper": func(f *farm) int { return f.readsPID(f.run("n1", "sleep 1000 & echo held $!; wait"), "held") },
+		"coprocess":       func(f *farm) int { return f.lockedCaller().Process.Pid },
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFarm(t, 1, "n1", "n2")
-			start(f).Signal(syscall.SIGSTOP)
+			f.Must(syscall.Kill(start(f), syscall.SIGSTOP))
 			f.eventually("the stop to be reported", func() bool {
 				return slices.ContainsFunc(f.status().GetNodes(), func(n *gulmv1.Node) bool {
 					return slices.ContainsFunc(n.GetSessions(), (*gulmv1.Session).GetStopped)

@@ -19,10 +19,10 @@ import (
 // sessionsPerQuery is the limit of NodesRequest.tokens_of.
 const sessionsPerQuery = 256
 
-// isStopped reports whether a process is stopped without which the session cannot end: the program, a command, the caller of a
+// isStopped reports whether a process is stopped without which the session cannot end: the program, a process of a job, the caller of a
 // coprocess, or what a finished program has left.
 func (p *Programs) isStopped(r *Record) bool {
-	needed := p.jobs.Commands(r.LoginID)
+	needed := p.jobs.MayBeStopped(r.LoginID)
 	p.mu.Lock()
 	for _, k := range r.keepers {
 		needed = append(needed, k.Process)

@@ -120,16 +120,18 @@ func TestLacks_RemembersEachGap(t *testing.T) {
 	c.survives()
 }
 
-// Spectators cannot replay, so they wait for a lost mount only after a failure.
+// A writer whose mount is lost may have rebooted unnoticed, so spectators wait although no machine was fenced.
 func TestDoubt_FreeJournalsAreReplayed(t *testing.T) {
-	for name, x := range map[string]struct{ mountsLost, onlySpectator, failed, late, dirty bool }{
+	for name, x := range map[string]struct{ level6, mountsLost, onlySpectator, failed, late, dirty bool }{
+		"spectator at level 6":          {level6: true, mountsLost: true, onlySpectator: true, dirty: true},
+		"spectator, nothing is lost":    {level6: true, onlySpectator: true},
 		"nothing is lost":               {},
 		"writer":                        {mountsLost: true, dirty: true},
 		"spectator":                     {mountsLost: true, onlySpectator: true},
 		"spectator after a late report": {mountsLost: true, onlySpectator: true, late: true, dirty: true},
 		"spectator after a failure":     {mountsLost: true, onlySpectator: true, failed: true, dirty: true},
 	} {
-		c := newClusterAt(t, 4)
+		c := newClusterAt(t, map[bool]uint32{false: 4, true: 6}[x.level6])
 		writer, spectator := c.enter("a"), c.enter("b")
 		c.ask(writer, state.Request{Op: state.OpMount, Lockspace: 1, Journals: 2})
 		c.ask(writer, state.Request{Op: state.OpMounted, Lockspace: 1})

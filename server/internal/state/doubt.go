@@ -186,6 +186,9 @@ func (s *State) noteRevocable() {
 	}
 }
 
+// strictLossLevel is the level from which a reboot counts as a failure after a loss, since the machine has forgotten its log position.
+const strictLossLevel = 6
+
 // closeDoubt thaws the state and grants what has become possible meanwhile.
 func (s *State) closeDoubt(c CloseDoubt) Result {
 	switch {
@@ -197,7 +200,7 @@ func (s *State) closeDoubt(c CloseDoubt) Result {
 		return Result{Reason: reason.InUse}
 	}
 	if c.MountsLost {
-		hasFailed := s.doubt.Late || len(s.doubt.Settled) > 0
+		hasFailed := s.Level() >= strictLossLevel || s.doubt.Late || len(s.doubt.Settled) > 0
 		s.journals.SuspectFree(hasFailed, func(lockspace uint32) retained.Policy { return s.locks.Space(lockspace).Policy })
 		for _, id := range s.doubt.Revocable {
 			s.finalizeExpiry(id)

@@ -246,8 +246,8 @@ func (l *Ledger) Distrust() {
 const UnknownMounter = "(unknown)"
 
 // SuspectFree makes the free journals of all file systems in use dirty, since the mount of a failed node may be lost.
-// Replaying a clean journal does no harm. Spectators alone would wait for the next writer, so their file systems count only
-// if a machine hasFailed.
+// Replaying a clean journal does no harm. Spectators alone then wait for the next writer; their file systems count only
+// if a machine hasFailed, or may have.
 func (l *Ledger) SuspectFree(hasFailed bool, policyOf func(lockspace uint32) retained.Policy) {
 	for i := range l.spaces {
 		p := &l.spaces[i]

@@ -101,3 +101,42 @@ func TestDoubt_RevivedGrantOfCanceledConversionIsUndone(t *testing.T) {
 		}
 	})
 }
+
+// A grant that cannot be undone still needs a token between those of the lost entries and all later ones.
+func TestDoubt_RevivedGrantThatIsKeptHasANewToken(t *testing.T) {
+	for _, name := range []string{"range", "conversion"} {
+		t.Run(name, func(t *testing.T) {
+			withFork(t, func(t *testing.T, w *world, a, b *user) {
+				l, tokens, lostToken := b.take("x", client.PR), make(chan uint64, 1), uint64(0)
+				request := func() (uint64, error) {
+					if name == "range" {
+						return b.RangeLock(t.Context(), "f", client.Range{Owner: 1, Kind: client.RangeWrite})
+					}
+					err := l.Convert(t.Context(), client.CW)
+					return l.Token(), err
+				}
+				if _, err := b.RangeLock(t.Context(), "f", client.Range{Owner: 1, Start: 9, End: 9}); err != nil {
+					t.Fatal(err)
+				}
+				if _, err := a.RangeLock(t.Context(), "f", client.Range{Owner: 1, Start: 9, End: 9}); err != nil { // ends a delegation
+					t.Fatal(err)
+				}
+				w.forkLog(func() {
+					go func() {
+						token, err := request()
+						if err != nil {
+							t.Error(err)
+						}
+						tokens <- token
+					}()
+				}, func() {
+					a.take("y", client.EX)
+					lostToken = a.take("x", client.PR).Token()
+				})
+				if token, next := <-tokens, b.take("z", client.EX).Token(); token <= lostToken || token >= next {
+					t.Errorf("token %d is not between %d and %d", token, lostToken, next)
+				}
+			})
+		})
+	}
+}

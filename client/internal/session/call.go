@@ -347,6 +347,7 @@ func (l *claim) handleReply(reply *gulmv1.Reply, err error) {
 	case out.Result == lockstate.Granted && l.call.flags&DelegateInodes != 0:
 		l.readInodeTerms(reply)
 	}
+	l.raiseToken(out)
 	l.follow(out, err)
 }
 
@@ -364,6 +365,7 @@ func (l *claim) handleEvent(e *gulmv1.Event) {
 	case lockstate.Failed:
 		l.follow(out, denialError(e))
 	default:
+		l.raiseToken(out)
 		l.follow(out, nil)
 	}
 }

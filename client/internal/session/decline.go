@@ -45,6 +45,14 @@ func (l *claim) declines(grant grantMessage) bool {
 	return true
 }
 
+// raiseToken is for a grant from before a loss of entries that cannot be undone. It takes the token LostTokens, which is above
+// those of the lost entries and below all later ones.
+func (l *claim) raiseToken(out lockstate.Output) {
+	if out.Result == lockstate.Granted {
+		l.state.Confirm(l.space.node.pipe.LostTokens)
+	}
+}
+
 // undoRequest returns the request that undoes the grant of the call. A lock that an earlier process has left to this node stays with the node.
 func (l *claim) undoRequest() *stream.Request {
 	if !l.call.isLock() {

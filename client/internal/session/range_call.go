@@ -357,6 +357,7 @@ func (c *rangeCall) end(token uint64, err error) bool {
 	}
 	c.token, c.err = token, err
 	if c.entry != nil && err == nil {
+		c.token = max(token, n.pipe.LostTokens) // see claim.raiseToken
 		c.space.book.Applied(c.entry)
 	}
 	if c.isAbandoned() {

@@ -255,7 +255,12 @@ func (w *room) checkAcknowledged(u *app) {
 		defer delete(w.apps.awaitsAck, u.lock)
 		return w.apps.awaitsAck[u.lock]
 	})
-	if from.node != "" && !w.isAcknowledged(from.node, from.at) && !w.tolerates(from.node, "manual grant lost", w.power.wasLost(from.askedAt, from.at)) {
+	if from.node == "" || w.isAcknowledged(from.node, from.at) {
+		return
+	}
+	isLost := w.power.wasLost(from.askedAt, from.at)
+	if !w.tolerates(from.node, "grant lost at level 5", isLost && w.upgrades) &&
+		!w.tolerates(from.node, "unknown node is not heard", isLost && from.node == w.spare.Name) {
 		w.stuck("%s gets %v, although %s was not acknowledged", u.name, u.lock, from.node)
 	}
 }

@@ -34,7 +34,7 @@ var excuses = map[string]struct {
 }{
 	"unknown node is not heard": {secondWriter, "safety.md: the servers cannot wait for a node that lost entries or a backup lack"},
 
-	"manual grant lost":       {wrongResult, "safety.md: the lock then moves after the fence, without an acknowledgement"},
+	"grant lost at level 5":   {wrongResult, "upgrading.md: as in 0.5.0, a lost manual lock moves without an acknowledgement"},
 	"hold lost":               {wrongResult, "safety.md: a hold that began in lost entries ends"},
 	"hold ended by end-hold":  {wrongResult, "the operator has asked for it"},
 	"hold outlasts its lease": {wrongResult, "nodes.md: a hold ends with the lease of a silent node"},

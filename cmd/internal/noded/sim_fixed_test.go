@@ -240,6 +240,11 @@ var fixedSchedules = []struct {
 		{what: "node behind a standby", node: "n1", length: 15000 * ms, pause: 8000 * ms},
 		{what: "connections reset", node: "n1", at: "n1"},
 	}}},
+	{"a lost manual lock waits for the operator", "manual locks released", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
+		{what: "manual lock", node: "n1", choices: 1, patient: true, lost: true, pause: 1000 * ms},
+		{what: "death", node: "n1", lost: true},
+		{what: "manual lock", node: "n2", choices: 1, patient: true, pause: 60000 * ms},
+	}}},
 	{"a forgotten node is cut off", excuseEvent(secondWriter, "unknown node is not heard"), schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
 		{what: "node added or removed", node: "n1", patient: true, lost: true, pause: 2000 * ms},
 		{what: "lock", node: "n3", choices: 1, patient: true, lost: true, pause: 1000 * ms},

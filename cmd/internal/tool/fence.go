@@ -234,6 +234,10 @@ func printPending(w io.Writer, n *gulmv1.Node) {
 	case !n.GetAwaitsOperator():
 		printAbsent(w, n)
 		return
+	case n.GetUnaccounted() || f.GetState() == gulmv1.FenceState_FENCE_STATE_NONE:
+		fmt.Fprintf(w, "node %s is %s; what it may have held under the policy manual before its fence or reboot waits for your acknowledgement\n",
+			Line(n.GetName()), StateOf(n.GetState(), f))
+		return
 	default:
 		what := "its locks under the policy manual wait for your acknowledgement"
 		if n.GetAwaiting() == 0 {

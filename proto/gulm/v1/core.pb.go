@@ -1699,7 +1699,8 @@ type Node struct {
 	Awaiting uint64 `protobuf:"varint,71,opt,name=awaiting,proto3" json:"awaiting,omitempty"`
 	// True while the servers may have lost entries of their log, and this node has not shown
 	// that it has seen none of them. Unless it is logged in, AcknowledgeFence says
-	// that it is off.
+	// that it is off. Afterwards it is true with `awaits_operator` while lockspaces with
+	// POLICY_MANUAL wait for that call, because the node may have held locks there.
 	Unaccounted bool `protobuf:"varint,72,opt,name=unaccounted,proto3" json:"unaccounted,omitempty"`
 	// True while its machine is known to have seen entries that the servers have lost. It must be fenced, rebooted or acknowledged.
 	AheadOfLog bool `protobuf:"varint,170,opt,name=ahead_of_log,json=aheadOfLog,proto3" json:"ahead_of_log,omitempty"`

@@ -51,15 +51,15 @@ func (m *Master) Acknowledge(ctx context.Context, node string, incarnation uint6
 		return err
 	}
 	n, known := m.reader.Node(node)
-	unaccounted := false
-	m.cfg.Machine.View(func(s *state.State) { unaccounted = m.Unaccounted(s, node) })
+	unaccounted, awaited := false, false
+	m.cfg.Machine.View(func(s *state.State) { unaccounted, awaited = m.Unaccounted(s, node), s.NeedsOperator(node) })
 	if !known && !unaccounted {
 		return gulmerr.New(gulmerr.ErrUnknownNode, "node %s has never logged in", node)
 	}
 	if incarnation == 0 {
 		incarnation = n.Incarnation
-		if n.State != member.Expired && n.Fence.State != member.FenceNone && !m.hasLeftLocks(&n) {
-			incarnation = n.Fence.Incarnation // fenced, and its locks wait for the operator
+		if n.State != member.Expired && (awaited || n.Fence.State != member.FenceNone) && !m.hasLeftLocks(&n) {
+			incarnation = n.Fence.Incarnation // fenced or rebooted, and its locks wait for the operator
 		}
 	}
 

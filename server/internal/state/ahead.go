@@ -104,6 +104,7 @@ func (s *State) aheadRebooted(c AheadRebooted, stamp int64) Result {
 	}
 
 	s.doubt.removeAhead(c.Node)
+	s.noteFailure(c.Node)
 	if n, _ := s.members.Node(c.Node); s.LoginPresumed(c.Node) { // it stands for that boot, and no login can replace it
 		return s.settleReboot(member.NodeID{Node: n.Name, Incarnation: n.Incarnation}, rebootReason(ahead.BootID, c.BootID), stamp)
 	}

@@ -270,6 +270,7 @@ func (s *State) login(c Login, index uint64, stamp int64) Result {
 		s.locks.TakeOver(lock.Session(session.Number))
 	}
 	s.updateOrphans(&before, &c.LoginRequest, &session)
+	s.noteBoot(&before, &c.LoginRequest)
 	result.Login, result.Node = session, session.Node
 	return result
 }

@@ -135,6 +135,8 @@ func (s *State) InUse(node string) string {
 		return "it is expired and not fenced yet"
 	case n.Ledger.Held:
 		return "an abandoned fence attempt may still cut it off"
+	case s.MayHoldManual(node):
+		return "lockspaces with the policy manual wait for its acknowledgement"
 	}
 	for _, e := range s.retained.All() {
 		switch {
@@ -164,6 +166,7 @@ func (s *State) forgetNode(node string) {
 	if len(s.vanished) == 0 {
 		s.vanished = nil // as in a state from a snapshot
 	}
+	s.forgetFailure(node)
 	s.members.Forget(node)
 }
 

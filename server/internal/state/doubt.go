@@ -81,6 +81,9 @@ type Doubt struct {
 	// Revocable are the expiries that were revocable when the open doubt began, or lost entries again. The lost entries may
 	// have ended their leases, and granted their locks to others. Never set below level 5.
 	Revocable []member.NodeID
+	// Failed are the nodes that were fenced or have rebooted during the open doubt, without an acknowledgement. If entries may really
+	// be lost, its end adds them to Unacknowledged; see manual.go. Both are sorted, and replaced, never changed. Never set below level 6.
+	Failed, Unacknowledged []string
 }
 
 // Fields lists the fields for snapshots.
@@ -103,6 +106,9 @@ func (d *Doubt) Fields(c *record.Coder) {
 	record.List(c, 14, &d.Gaps)
 	c.Since(finalLevel)
 	record.List(c, 15, &d.Revocable)
+	c.Since(strictLossLevel)
+	record.Strings(c, 16, &d.Failed)
+	record.Strings(c, 17, &d.Unacknowledged)
 }
 
 // Open reports whether nothing may be granted because entries may be missing.
@@ -205,8 +211,9 @@ func (s *State) closeDoubt(c CloseDoubt) Result {
 		for _, id := range s.doubt.Revocable {
 			s.finalizeExpiry(id)
 		}
+		s.awaitAcknowledgements()
 	}
-	s.doubt.Revocable = nil
+	s.doubt.Revocable, s.doubt.Failed = nil, nil
 	s.doubt.Opened, s.doubt.Late = 0, false
 	s.doubt.Absent = nil
 	if s.Level() < aheadLevel {
@@ -273,7 +280,7 @@ func (s *State) openSession(x *member.Session, index uint64) {
 func (s *State) checkDoubt() error {
 	d := &s.doubt
 	ordered := d.Opened <= d.Term && d.Index <= s.index && d.BeforeIndex <= d.Index
-	waits := len(d.Absent)+len(d.FormerServers)+len(d.Originals)+len(d.Ahead)+len(d.Revocable) > 0 || d.Former
+	waits := len(d.Absent)+len(d.FormerServers)+len(d.Originals)+len(d.Ahead)+len(d.Revocable)+len(d.Failed) > 0 || d.Former
 	waits = waits || len(d.Settled) > 0 && s.Level() < aheadLevel
 	if !ordered || d.Open() != s.retained.Frozen || waits && !d.Open() || d.Late && d.Opened != 0 {
 		return fmt.Errorf("doubt %+v cannot be at log index %d", *d, s.index)

@@ -55,6 +55,9 @@ func (s *State) endFence(l member.NodeID, as member.FenceState, by string, stamp
 		return Result{Reason: why}
 	}
 	s.note(Event{Kind: s.endEvent(as), NodeID: l, By: by})
+	if as == member.FenceSucceeded {
+		s.noteFailure(l.Node)
+	}
 
 	// Before the conditions are cleared, or the lock table would be asked to change while
 	// requests could be granted that are not.
@@ -110,9 +113,9 @@ func (s *State) acknowledgeFailure(c FenceAcknowledged, stamp int64) Result {
 	return Result{Node: c.Node}
 }
 
-// waitsForOperator reports whether retained locks of a node wait for an operator.
+// waitsForOperator reports whether retained or lost locks of a node wait for an operator.
 func (s *State) waitsForOperator(node string) bool {
-	return s.retained.Awaits(node, retained.Operator)
+	return s.retained.Awaits(node, retained.Operator) || s.MayHoldManual(node)
 }
 
 // withdraw gives up a lockspace, or with a mask some names of it, as if the session's node had

@@ -168,6 +168,11 @@ func FromImage(img Image, resources iter.Seq[*lock.ResourceState]) (*State, erro
 		return nil, err
 	}
 	s.retained.Frozen = s.doubt.Open()
+	for i := range img.Spaces {
+		if sp := &img.Spaces[i]; sp.Policy == retained.PolicyManual && len(s.doubt.Unacknowledged) > 0 {
+			s.retained.Barred = append(s.retained.Barred, sp.Number)
+		}
+	}
 	s.journals = journal.New(s.retained)
 	if err := s.journals.Restore(img.Journals); err != nil {
 		return nil, err

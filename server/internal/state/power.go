@@ -112,6 +112,9 @@ func (s *State) acknowledge(c FenceAcknowledged, stamp int64) Result {
 		s.note(Event{Kind: NodeAcknowledged, NodeID: c.NodeID, By: c.Operator})
 		result = Result{Node: c.Node}
 	}
+	if result.Reason == reason.None {
+		s.forgetFailure(c.Node)
+	}
 	if result.Reason != reason.None || len(n.Ledger.PowerOn.Owed) == 0 {
 		return result
 	}

@@ -241,6 +241,7 @@ func (s *State) join(session lock.Session, req *Request) lock.Reply {
 	if limit := s.limits.Lockspaces; limit > 0 && member.LastQuarter(uint64(s.locks.Counts().Lockspaces), limit) {
 		share = s.members.Share(limit)
 	}
+	defer s.barManual()
 	return s.locks.Join(session, lock.JoinRequest{
 		Name: req.Name, Policy: req.Policy, ValueLen: req.ValueLen, Exclusive: req.Flags&JoinExclusive != 0,
 		Lease: req.Lease, MinLease: s.leastLease(session),

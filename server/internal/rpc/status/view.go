@@ -63,7 +63,7 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 	if c, ok := m.cfg.Cluster().Node(name); ok {
 		out.Address, out.MovedTo = c.Address(), m.movedTo(c)
 	}
-	out.Unaccounted = m.cfg.Master.Unaccounted(s, name)
+	out.Unaccounted = m.cfg.Master.Unaccounted(s, name) || !s.Doubt().Open() && s.MayHoldManual(name)
 	m.addWatchdog(s, out)
 	fences := s.ClusterLease() == 0 && !m.cfg.Cluster().LeasesOnly() // the state may have lost its first configuration
 	out.AheadOfLog = fences && slices.Contains(m.cfg.Master.Ahead(s), name)

@@ -14,7 +14,7 @@ func (t *Table) Check(token uint64) error {
 	if err := t.checkStructure(); err != nil {
 		return err
 	}
-	r := Restore{Frozen: t.Frozen}
+	r := Restore{Frozen: t.Frozen, Barred: t.Barred}
 	for f := range t.Walk() {
 		if err := r.Add(f); err != nil {
 			return err
@@ -107,7 +107,7 @@ func (t *Table) checkTrees(file uint32) error {
 		for _, slot := range slots {
 			w := t.waits.Get(slot)
 			_, blocking := t.blocker(t.queryOf(slot))
-			if blocking == 0 && !t.Frozen || w.class() != class {
+			if blocking == 0 && !t.Frozen && !t.isBarred(file) || w.class() != class {
 				fault = fmt.Errorf("request %+v waits for nothing, or in the wrong class", w.WaitState)
 			}
 		}

@@ -30,8 +30,8 @@ type search struct {
 // findDeadlock returns Deadlock if a new request would make its owner wait for itself, Limit if
 // that takes too long to find out, and None otherwise. The owner may be 0, and most is Step.SearchSteps.
 func (t *Table) findDeadlock(owner uint32, q query, most int) reason.Reason {
-	if owner == 0 || t.owners.Get(owner).held == 0 {
-		return reason.None // no request waits for this owner
+	if owner == 0 || t.owners.Get(owner).held == 0 || q.file == 0 {
+		return reason.None // no request waits for this owner, or it waits for no other
 	}
 
 	s := search{t: t, target: owner, seen: map[uint32]bool{}, most: cmp.Or(most, searchSteps)}

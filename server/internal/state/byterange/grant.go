@@ -178,10 +178,13 @@ func (c *candidates) addOwn(class int, in window, share uint32) {
 }
 
 // grantFreed grants the waiting requests that have become possible where something was given
-// up, the earliest first; none while the table is frozen.
+// up, the earliest first; none while the table is frozen, or in a barred lockspace.
 func (t *Table) grantFreed(at *Step, freed []region) {
 	if t.Frozen {
 		return
+	}
+	if len(t.Barred) > 0 {
+		freed = slices.DeleteFunc(freed, func(r region) bool { return t.isBarred(r.file) })
 	}
 	due := candidates{t: t}
 	due.addFreed(freed)
@@ -198,6 +201,10 @@ func (t *Table) grantFreed(at *Step, freed []region) {
 		}
 		due.addRest(c, by, share)
 	}
+}
+
+func (t *Table) isBarred(file uint32) bool {
+	return slices.Contains(t.Barred, t.files.Get(file).lockspace)
 }
 
 // GrantAll grants the waiting requests of all files that have become possible while the table was

@@ -1,6 +1,10 @@
 package byterange
 
-import "lock_gulmd/server/internal/state/reason"
+import (
+	"slices"
+
+	"lock_gulmd/server/internal/state/reason"
+)
 
 func refuse(r reason.Reason) Reply { return Reply{Reason: r} }
 
@@ -23,8 +27,9 @@ func (t *Table) Lock(at *Step, req Request) Reply {
 	q := query{file: file, share: t.findShare(owner, file), Span: req.Span}
 	q.turn = req.Fair && req.Wait && (owner == 0 || t.owners.Get(owner).held == 0)
 	_, blocking := t.blocker(q)
+	isBarred := slices.Contains(t.Barred, req.File.Lockspace) && !req.Held && !t.Covers(req.Owner, req.File, req.Span)
 	switch {
-	case blocking == 0:
+	case blocking == 0 && !isBarred:
 		return t.grantNew(at, &req, q.share)
 	case !req.Wait:
 		return refuse(reason.TryFailed)

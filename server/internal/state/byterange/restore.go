@@ -12,8 +12,9 @@ import (
 // Restore rebuilds a table from the files of a walk: Add for each of them in any order, then
 // Finish. The zero value is ready. An error says what cannot be; nothing may be added after it.
 type Restore struct {
-	// Frozen is that of the table.
+	// Frozen and Barred are those of the table.
 	Frozen bool
+	Barred []uint32
 
 	table Table
 }
@@ -72,7 +73,7 @@ func (r *Restore) addWaits(f *FileState) error {
 
 		share := t.makeShare(s.Owner, f.File)
 		_, blocking := t.blocker(query{file: t.shares.Get(share).file, share: share, Span: s.Span, turn: s.Turn})
-		if blocking == 0 && !r.Frozen {
+		if blocking == 0 && !r.Frozen && !slices.Contains(r.Barred, f.Lockspace) {
 			return fmt.Errorf("request %+v waits for nothing", *s)
 		}
 		t.addWait(share, *s)
@@ -83,7 +84,7 @@ func (r *Restore) addWaits(f *FileState) error {
 // Finish returns the table. The token is the newest that was given.
 func (r *Restore) Finish(token uint64) (*Table, error) {
 	t := &r.table
-	t.Frozen = r.Frozen
+	t.Frozen, t.Barred = r.Frozen, r.Barred
 	slots := make([]uint32, 0, t.waits.Used())
 	for slot := uint32(1); slot < t.waits.End(); slot++ {
 		slots = append(slots, slot)

@@ -78,6 +78,8 @@ type Request struct {
 	// NoVictim says that the request must not be denied to break a deadlock that is found while
 	// it waits. Lock refuses one that would close a circle all the same.
 	NoVictim bool
+	// Held says that the owner has the range already, outside this table. It passes Table.Barred.
+	Held bool
 }
 
 // Outcome says what became of a request.
@@ -135,6 +137,9 @@ type Table struct {
 	// Frozen: what is given up is free, but no waiting request is granted, and no new one may be
 	// made. After it, GrantAll is due.
 	Frozen bool
+	// Barred are the lockspaces in which no owner gains anything: requests wait, or are refused with TryFailed. After a removal,
+	// GrantAll is due. The table does not change the list.
+	Barred []uint32
 	// Counter may be nil.
 	Counter Counter
 
@@ -181,7 +186,7 @@ func (t *Table) Counts() Counts {
 // Clone returns a copy for the functions that say so. It costs one pointer per 256 records.
 func (t *Table) Clone() *Table {
 	return &Table{
-		Frozen: t.Frozen,
+		Frozen: t.Frozen, Barred: t.Barred,
 		ranges: t.ranges.Clone(), waits: t.waits.Clone(), files: t.files.Clone(), shares: t.shares.Clone(),
 		owners: t.owners.Clone(), names: t.names.Clone(), timed: t.timed,
 	}

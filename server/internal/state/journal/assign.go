@@ -46,6 +46,9 @@ func (l *Ledger) dirty(p *Space) []Dirty {
 }
 
 func (l *Ledger) assign(p *Space, dirty []Dirty) {
+	if l.retained.IsBarred(p.Lockspace) {
+		return
+	}
 	for i := range p.Mounts {
 		if m := &p.Mounts[i]; m.State == Waiting {
 			l.assignMount(p, m, dirty)

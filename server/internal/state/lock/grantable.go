@@ -132,9 +132,9 @@ func (t *Table) conflictsWithHolders(resource uint32, r *resourceRecord, c *cand
 }
 
 // mayBeLost reports whether a request for a stronger mode than its own may conflict with a lock that the
-// servers have lost, and that is being recovered.
+// servers have lost, and that is being recovered or waits for an operator.
 func (t *Table) mayBeLost(lockspace uint32, own, mode Mode, flags Flags) bool {
-	return flags&Recovery == 0 && claimsMore(mode, own) && t.retained.HasLost(lockspace)
+	return claimsMore(mode, own) && (t.retained.IsBarred(lockspace) || flags&Recovery == 0 && t.retained.HasLost(lockspace))
 }
 
 // blocks reports whether a holder keeps a request of another lock from being granted in a

@@ -160,7 +160,7 @@ func (t *Table) convertDelegation(slot uint32, req *ConvertRequest) Reply {
 		return refuse(reason.Invalid)
 	}
 	in, session := t.rangeOf(t.resources.Get(resource)), l.session
-	if req.Flags != Delegation && (t.retained.Frozen || t.retained.HasLost(in.lockspace)) { // an inode may have locks that the table has lost
+	if req.Flags != Delegation && (t.retained.Frozen || t.mayBeLost(in.lockspace, NL, EX, 0)) { // an inode may have locks that the table has lost
 		return refuse(reason.TryFailed)
 	}
 	_, covers := t.excluded(in, req.Mode)

@@ -85,6 +85,7 @@ func (t *Table) RangeLock(s Session, req RangeRequest) Reply {
 			// An owner that holds something must not wait for its turn. Which owner holds a
 			// lock is not known without looking at all of them.
 			Fair: t.space(req.Lockspace).FairRanges && o.locks.count == 0,
+			Held: delegated,
 		})
 	}
 	if delegated { // the range exists already: the session tells it before others can have the file
@@ -327,7 +328,7 @@ func (t *Table) changeRanges(change func(*byterange.Step)) {
 	if t.level >= byterange.BoundedLevel {
 		at.SearchSteps = searchSteps
 	}
-	t.ranges.Frozen, t.ranges.Counter = t.retained.Frozen, (*rangeCounter)(t)
+	t.ranges.Frozen, t.ranges.Barred, t.ranges.Counter = t.retained.Frozen, t.retained.Barred, (*rangeCounter)(t)
 	change(at)
 	t.repay()
 

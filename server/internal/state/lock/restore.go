@@ -27,7 +27,7 @@ func NewRestore(limits Limits, entries *retained.Table, counters Counters) *Rest
 	t.lastSpace = counters.Lockspace
 	t.valuesLost = counters.ValuesLost
 	t.dropped = counters.Dropped
-	return &Restore{table: t, ranges: byterange.Restore{Frozen: entries.Frozen}}
+	return &Restore{table: t, ranges: byterange.Restore{Frozen: entries.Frozen, Barred: entries.Barred}}
 }
 
 // Table returns the table as far as it is restored, to set the level and open the sessions.

@@ -170,6 +170,9 @@ type Table struct {
 	// Frozen: the servers may have forgotten who holds what. Locks are released as usual, but
 	// no queued request is granted and no journal is handed out, until Thaw.
 	Frozen bool
+	// Barred are the lockspaces in which lost locks may wait for an operator. No lock or range gains anything there, and no journal
+	// is handed out. The list is replaced, never changed, and may name lockspaces that have ended. Retry follows a removal.
+	Barred []uint32
 
 	entries  []Entry             // by number
 	byNode   slab.Groups[uint32] // the numbers of all entries
@@ -188,7 +191,7 @@ type Table struct {
 // Clone returns an independent copy.
 func (t *Table) Clone() Table {
 	return Table{
-		Frozen: t.Frozen, entries: slices.Clone(t.entries), byNode: t.byNode.Clone(), lost: t.lost, last: t.last,
+		Frozen: t.Frozen, Barred: t.Barred, entries: slices.Clone(t.entries), byNode: t.byNode.Clone(), lost: t.lost, last: t.last,
 		due: slices.Clone(t.due), withJournal: slices.Clone(t.withJournal), inSpace: maps.Clone(t.inSpace),
 	}
 }
@@ -202,12 +205,18 @@ func (t *Table) Thaw(token uint64) {
 	t.Frozen = false
 }
 
+// IsBarred reports whether a lockspace is one of Barred.
+func (t *Table) IsBarred(lockspace uint32) bool { return slices.Contains(t.Barred, lockspace) }
+
+// Retry has all queued requests tried again; see TakeThawed.
+func (t *Table) Retry() { t.thawed = max(t.thawed, 1) }
+
 // SetLost says whether the dirty journals of a lockspace may tell of locks that the servers have lost.
 func (t *Table) SetLost(lockspace uint32, lost bool) {
 	for i := range t.All() {
 		if e := &t.entries[i]; e.Lockspace == lockspace && e.Until&Journal != 0 && e.Lost != lost {
 			t.setLost(e, lost)
-			t.thawed = max(t.thawed, 1)
+			t.Retry()
 		}
 	}
 }
@@ -434,7 +443,7 @@ func (t *Table) clear(conditions Condition, match func(*Entry) bool) {
 		}
 		if e.Lost && e.Until&Journal == 0 {
 			t.setLost(e, false)
-			t.thawed = max(t.thawed, 1)
+			t.Retry()
 		}
 		if blocked && e.Passable() {
 			t.passable = append(t.passable, e.Number)

@@ -23,7 +23,7 @@ const (
 	// KeepLocks leaves them to the next program of the same name (Config.Process) and user, which gets
 	// each of them when it requests it. A request that fails or is given up leaves the lock where it was,
 	// and so does a panic in RunLocked. Unlock releases it, also if a panic runs it as a deferred call.
-	// They are released when the machine has booted.
+	// They are released when the machine has booted; under PolicyManual only if it was shut down in order.
 	KeepLocks ProgramEnd = ProgramEnd(session.KeepLocks)
 	// FenceNode fences the machine: for programs whose work goes on without them, such as the agent of
 	// a mounted file system.

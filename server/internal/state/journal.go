@@ -179,7 +179,8 @@ func (s *State) checkRetained() error {
 		if expired && !blocked && e.Until != 0 || !expired && e.Until&retained.Fence != 0 {
 			return fmt.Errorf("retained entry %d of node %s waits for %#x, and the node is %v", e.Number, e.Node, e.Until, n.State)
 		}
-		if e.Until&(retained.Fence|retained.Operator) != 0 && e.Incarnation > n.Fence.Incarnation { // a shutdown is no failure
+		hasRebooted := s.Level() >= bootLevel && e.Until&retained.Operator != 0 && e.Incarnation < n.Incarnation
+		if e.Until&(retained.Fence|retained.Operator) != 0 && e.Incarnation > n.Fence.Incarnation && !hasRebooted { // a shutdown is no failure
 			return fmt.Errorf("retained entry %d of incarnation %d of node %s waits for %#x, and the last one that failed is %d",
 				e.Number, e.Incarnation, e.Node, e.Until, n.Fence.Incarnation)
 		}

@@ -117,3 +117,42 @@ func TestManual_ReleaseGrantsNothingBeforeTheLastAcknowledgement(t *testing.T) {
 		t.Errorf("the last one brought %+v", r.Events)
 	}
 }
+
+// A lock server that is stopped right after a reboot logs the earlier boot out, so no expiry shows that the machine has crashed.
+func TestManual_OrphansOutlastARebootWithoutAShutdown(t *testing.T) {
+	for name, x := range map[string]struct {
+		level          uint32
+		policy         retained.Policy
+		shutdown, kept bool
+	}{
+		"crash":        {6, retained.PolicyManual, false, true},
+		"shutdown":     {6, retained.PolicyManual, true, false},
+		"other policy": {6, retained.PolicyFence, false, false},
+		"level 5":      {5, retained.PolicyManual, false, false},
+	} {
+		c := newClusterAt(t, x.level)
+		enter := func(boot string) {
+			c.must(state.ServerEntered{Server: "a", BootID: boot, Hardware: physical, Follows: true})
+		}
+		enter("boot1")
+		l := login("a", "boot1", 1)
+		l.Hardware = physical
+		session, req := c.must(l).Login.Number, lockOn("x", lock.EX)
+		req.Flags = lock.Persistent
+		c.expect(session, state.Request{Op: state.OpJoin, Name: []byte("kept"), Policy: x.policy}, reason.None)
+		c.expect(session, req, reason.None)
+		c.must(state.Logout{Session: session, Shutdown: x.shutdown})
+		c.must(state.ServerLeft{Server: "a"})
+		enter("boot2")
+		c.survives()
+		if kept := c.Retained().In(1); kept != x.kept || c.NeedsOperator("a") != x.kept {
+			t.Errorf("%s: the orphan is kept: %v, for the operator: %v", name, kept, c.NeedsOperator("a"))
+		}
+		if x.kept {
+			c.must(c.ackLatest("a"))
+		}
+		if c.Retained().In(1) {
+			t.Errorf("%s: the orphan is never released", name)
+		}
+	}
+}

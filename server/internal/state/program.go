@@ -40,12 +40,15 @@ func (s *State) endPrograms(daemon uint64, shutdown bool, stamp int64) reason.Re
 }
 
 // updateOrphans is for what the processes of a node's earlier incarnation have left to others, when the
-// login that started session begins a new one. It is released if the same machine has booted. If there was
+// login that started session begins a new one. It is released if the same machine has booted, unless it waits for the operator. If there was
 // no boot, only the node daemon was away.
 func (s *State) updateOrphans(before *member.Node, req *member.LoginRequest, session *member.Session) {
 	switch {
 	case before.Incarnation == session.Incarnation:
 	case before.HasRebooted(req):
+		if s.Level() >= bootLevel {
+			s.retained.MayHaveCrashed(session.Node)
+		}
 		if s.mayRunTwice(before, req) {
 			s.retained.MayHaveRebooted(session.Node)
 		} else {

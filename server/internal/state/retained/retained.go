@@ -16,6 +16,7 @@
 //	its minimum hold time is over or ended     clears Hold
 //	machine of the node shuts down             Boot in place of Adoption
 //	node logs in again without a boot          Adoption in place of Boot
+//	it has booted without a shutdown           under PolicyManual, Operator in place of Adoption
 //	machine of the node has booted             clears Adoption and Boot of the node's entries
 //	fence of the node succeeded                clears Fence and Boot of the node's entries
 //	operator acknowledged the node's failure   clears Fence, Operator and Boot of the node's entries
@@ -358,6 +359,16 @@ func (t *Table) AwaitView(lockspace uint32, session uint64) {
 // ViewChanged is for such a session, when the other members have stopped.
 func (t *Table) ViewChanged(lockspace uint32, session uint64) {
 	t.clear(View, func(e *Entry) bool { return e.Lockspace == lockspace && e.Session == session })
+}
+
+// MayHaveCrashed precedes Rebooted. A machine that has booted without announcing its shutdown may have failed, so its orphans
+// under PolicyManual wait for the operator.
+func (t *Table) MayHaveCrashed(node string) {
+	for e := range t.Of(node) {
+		if e.Until == Adoption && e.Policy == PolicyManual {
+			e.Until = Operator
+		}
+	}
 }
 
 // Rebooted is for a node whose machine has booted since it logged out: no process of it is left that

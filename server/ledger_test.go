@@ -130,14 +130,14 @@ func TestS2_AcknowledgedWhileAnAgentRuns(t *testing.T) {
 	})
 }
 
-// TestRehearsal: the fence devices of a live node are queried soon after its login,
+// TestRehearsal: the fence devices of a new node are queried at once, by all servers soon after its login,
 // and then at the interval; their answers are in the ledger.
 func TestRehearsal(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Settings: "fence_rehearsal_interval = 60"}, func(t *testing.T, w *world) {
 		w.boot("n1")
 		time.Sleep(firstRehearse + 5*time.Second)
 		o := w.member("n1").Ledger.Outlets
-		if w.Power.Asked("n1") != len(w.servers()) || len(o) != 1 || !o[0].On || o[0].Power != "on" || o[0].Device != "switch" || o[0].Plug != "n1" {
+		if w.Power.Asked("n1") != 1+len(w.servers()) || len(o) != 1 || !o[0].On || o[0].Power != "on" || o[0].Device != "switch" || o[0].Plug != "n1" {
 			t.Fatalf("asked %d times, ledger %+v", w.Power.Asked("n1"), o)
 		}
 		time.Sleep(2*time.Minute + 20*time.Second)

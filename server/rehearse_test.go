@@ -227,3 +227,54 @@ func TestRehearsal_returningServerIsToldOff(t *testing.T) {
 		w.Await(4*firstRehearse, "the end of trust", func() bool { return !w.trusted("n1") })
 	})
 }
+
+func TestRehearsal_unseenOutletIsAskedAtOnce(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Servers: fewServers}, func(t *testing.T, w *world) {
+		w.boot("n1")
+		time.Sleep(100 * time.Millisecond)
+		if !w.trusted("n1") {
+			t.Error("the outlet is not trusted after the login")
+		}
+		time.Sleep(time.Minute)
+		w.configure(`port = "n1"`, `port = "moved"`)
+		time.Sleep(2 * time.Second)
+		if !w.trusted("n1") {
+			t.Error("the outlet is not trusted after its change")
+		}
+		asked := w.Power.Asked("n1")
+		w.configure(`port = "n2"`, `port = "other"`)
+		time.Sleep(2 * time.Second)
+		if more := w.Power.Asked("n1") - asked; more > 0 {
+			t.Errorf("a trusted outlet was asked %d times", more)
+		}
+	})
+}
+
+func TestRehearsal_unseenOutletIsAskedUntilItAnswers(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Servers: 1}, func(t *testing.T, w *world) {
+		w.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerNone})
+		w.boot("n1")
+		time.Sleep(3 * time.Minute)
+		if n := w.Power.Asked("n1"); n > 4 || w.trusted("n1") {
+			t.Errorf("asked %d times, ledger %+v", n, w.member("n1").Ledger.Outlets)
+		}
+		w.Power.Set("n1", fencetest.Behaviour{})
+		w.Await(time.Minute, "trust", func() bool { return w.trusted("n1") })
+	})
+}
+
+func TestRehearsal_lateReportOfABootIsNoAlarm(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{Servers: 1}, func(t *testing.T, w *world) {
+		w.Power.Set("n1", fencetest.Behaviour{Power: fence.PowerOff})
+		w.boot("n1")
+		time.Sleep(firstRehearse / 2)
+		if o := w.member("n1").Ledger.Outlets; len(o) > 0 {
+			t.Errorf("ledger has %+v", o)
+		}
+		w.Power.Set("n1", fencetest.Behaviour{})
+		time.Sleep(firstRehearse)
+		if !w.trusted("n1") || len(w.logs.find("fence device test alarm")) > 0 {
+			t.Error("the outlet is not trusted, or has raised an alarm")
+		}
+	})
+}

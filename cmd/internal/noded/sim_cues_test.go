@@ -23,7 +23,7 @@ type cues struct {
 	seen map[string]int
 	// next is nil while nobody waits.
 	next *cue
-	// tested has the nodes whose outlet a test has found on.
+	// tested has the nodes whose outlet a test has, or should have, found on.
 	tested sync.Map
 }
 

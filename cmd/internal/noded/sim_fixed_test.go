@@ -16,6 +16,10 @@ var fixedSchedules = []struct {
 	reaches  string
 	schedule schedule
 }{
+	{"a new node dies before the first rehearsal", "locks of a dead machine moved", schedule{1, layout{lockServers: 1, methods: "bmc", powersOn: true, lease: 4000 * ms}, []step{
+		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
+		{what: "death", node: "n1"},
+	}}},
 	{"a fenced lock server is no failed node", "fenced by the servers", schedule{1, layout{lockServers: 3, lease: 12000 * ms}, []step{
 		{what: "server stopped", node: "n1", patient: true, length: 40000 * ms, pause: 2000 * ms},
 		{what: "blackout", node: "n1"},

@@ -56,6 +56,9 @@ var (
 
 // judge is called before each step.
 func (w *room) judge(s step) {
+	if len(w.harm.faults) == 0 && !w.harm.possible.Load() {
+		w.noteTestsDue()
+	}
 	if !w.harm.possible.Load() && !w.isHarmless(s) {
 		w.log.Info("harm is possible from here on")
 		w.harm.possible.Store(true)

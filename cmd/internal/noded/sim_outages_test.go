@@ -51,9 +51,10 @@ var outageSchedules = []struct {
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
 		{what: "power cycle", node: "lk1", patient: true},
 	}}},
-	{"a new node dies before the first test of its BMC", "outlet never seen on", schedule{1, layout{lockServers: 1, methods: "bmc", powersOn: true, lease: 4000 * ms}, []step{
-		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
-		{what: "death", node: "n1"},
+	{"a virtual machine reboots while another is down, and quorum needs it", "reset proves nothing", schedule{1, layout{lockServers: 3, combined: true, virtual: true, lease: 4000 * ms}, []step{
+		{what: "locks on all nodes", node: "lk1", choices: 185163, patient: true, pause: 2000 * ms},
+		{what: "machine off", node: "lk3", at: "lk3", pause: 20000 * ms},
+		{what: "power cycle", node: "lk2", patient: true},
 	}}},
 	{"a server with a full disk and the longest log keeps rebooting", "", schedule{3, layout{lockServers: 3, lease: 4000 * ms}, []step{
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
@@ -156,11 +157,23 @@ func (w *room) checkResetIsNoProof(name string) {
 	}
 }
 
+// firstAnswerTime is enough for the sound devices of all nodes to answer.
+const firstAnswerTime = 1500 * ms
+
+// noteTestsDue is called before the first fault. The servers must have tested the outlets of the nodes that are logged in by then.
+func (w *room) noteTestsDue() {
+	for _, name := range w.nodes {
+		if m := w.live(name); m != nil && w.isLoggedIn(name) && time.Since(time.Unix(0, m.firstLoginAt.Load())) > firstAnswerTime {
+			w.cues.tested.Store(name, true)
+		}
+	}
+}
+
 // checkUntested is called when the operator has to acknowledge a machine whose outlet the servers have never seen on.
 func (w *room) checkUntested(name string) {
 	mayHaveForgotten := name == w.spare.Name || locked(&w.power.mu, func() bool { return !w.power.lostAt.IsZero() })
 	mayConcernAnother := strings.Contains(w.methods, " ") && w.defects.haveIncluded(fenceDefects...)
 	if !w.tolerates(name, "outlet never seen on", !w.cues.hasTested(name) || mayHaveForgotten || mayConcernAnother) {
-		w.stuck("the operator has to acknowledge %s, although a test has found its outlet on", name)
+		w.stuck("the operator has to acknowledge %s, although a test has, or should have, found its outlet on", name)
 	}
 }

@@ -62,6 +62,7 @@ func (f *Fencing) RehearseNodes(ctx context.Context) error {
 		var wg sync.WaitGroup
 		defer wg.Wait()
 		wg.Go(func() { f.watchPrerequisites(ctx, l) })
+		wg.Go(func() { f.watchUnseen(ctx, l) })
 		for pause := firstRehearsal; f.awaitRehearsal(ctx, l, pause); pause = math.MaxInt64 {
 			_, _ = f.rehearseNode(ctx, l) // errors are logged there
 		}

@@ -128,7 +128,7 @@ func (f *forwarder) masterInTime(ctx context.Context) (string, error) {
 
 // call makes one call to the master.
 func (f *forwarder) call(ctx context.Context, do func(context.Context, gulmv1.CoreServiceClient) error) error {
-	ctx, cancel := context.WithTimeout(ctx, max(callTimeout, timing.ForRetry(f.node.Expiry()).Slow))
+	ctx, cancel := f.limitCall(ctx)
 	defer cancel()
 	addr, err := f.masterInTime(ctx)
 	if err != nil {
@@ -137,6 +137,20 @@ func (f *forwarder) call(ctx context.Context, do func(context.Context, gulmv1.Co
 	return f.calls.Call(ctx, addr, func(ctx context.Context, conn *grpc.ClientConn) error {
 		return do(ctx, gulmv1.NewCoreServiceClient(conn))
 	})
+}
+
+// callSmall is call for one that fits into a packet. While the connection for programs cannot be opened, it takes that of the heartbeats.
+func (f *forwarder) callSmall(ctx context.Context, do func(context.Context, gulmv1.CoreServiceClient) error) error {
+	if !f.node.Machine().IsBlocked() || f.node.Master() == "" {
+		return f.call(ctx, do)
+	}
+	ctx, cancel := f.limitCall(ctx)
+	defer cancel()
+	return f.node.Machine().CallAttached(func(conn *grpc.ClientConn) error { return do(ctx, gulmv1.NewCoreServiceClient(conn)) })
+}
+
+func (f *forwarder) limitCall(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, max(callTimeout, timing.ForRetry(f.node.Expiry()).Slow))
 }
 
 // Locate answers for the master: the programs reach it through this daemon.
@@ -222,7 +236,7 @@ func (f *forwarder) AskLogout(ctx context.Context, r *programs.Record, session u
 		return err
 	}
 	noteOrphans := f.node.Machine().WitnessLogout()
-	return f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
+	return f.callSmall(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
 		reply, err := core.Logout(ctx, &gulmv1.LogoutRequest{
 			Session: session, LoginId: id, Ended: ended, Node: f.node.Name(), HoldMs: f.programs.HoldForServers(r), LoginUnanswered: r.LoginUnanswered(),
 		})
@@ -261,7 +275,7 @@ func (f *forwarder) Nodes(ctx context.Context, req *gulmv1.NodesRequest) (*gulmv
 		return nil, gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
 	if lockspace := c.Lockspaces.ConfinedTo(); lockspace != "" {
-		req.TokensOf = nil // those sessions may be in other lockspaces
+		req.TokensOf, req.AwaitedOf = nil, nil // those sessions may be in other lockspaces
 		return f.confinedNodes(ctx, lockspace, req)
 	}
 	return f.nodes(ctx, req)

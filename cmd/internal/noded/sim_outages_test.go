@@ -6,7 +6,6 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/servertest"
 )
 
@@ -25,12 +24,6 @@ var outageSchedules = []struct {
 		{what: "new connections blocked", node: "n1", at: atMaster, pause: 2000 * ms},
 		{what: "power cycle", node: "n2"},
 	}}},
-	{"a node opens no connections after that for its heartbeats", "node cannot connect", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
-		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 1000 * ms},
-		{what: "disk full", at: "lk1", length: 8000 * ms, pause: 100 * ms},
-		{what: "server stopped", at: "lk1", length: 500 * ms, pause: 6000 * ms},
-		{what: "new connections blocked", at: "n1", pause: 50000 * ms},
-	}}},
 	{"only machines that are to be fenced reach the switch", "master cannot fence", schedule{161001015, layout{
 		lockServers: 3, combined: true, distrustsReboots: true, lease: 4000 * ms,
 	}, []step{
@@ -41,11 +34,6 @@ var outageSchedules = []struct {
 	{"a master with a short expiry time has a slow link", "master's link is slow", schedule{1, layout{lockServers: 3, lease: 4000 * ms}, []step{
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
 		{what: "links delayed", node: "n1", at: atMaster, patient: true, delay: 850 * ms},
-	}}},
-	{"a view waits for a node without a socket", "node has no socket", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
-		{what: "view members", node: "n1", patient: true, pause: 1000 * ms},
-		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
-		{what: "socket denied", node: "n1"},
 	}}},
 	{"the only lock server reboots, and reboots are not trusted", "reset proves nothing", schedule{1, layout{lockServers: 1, combined: true, distrustsReboots: true, lease: 4000 * ms}, []step{
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
@@ -88,16 +76,6 @@ var outageSigns = []struct {
 	}},
 	{"full disk wins elections", []string{"machine keeps rebooting"}, func(w *room, loop *defect) bool {
 		return slices.ContainsFunc(w.defects.list(), func(d *defect) bool { return d.what == "disk full" && slices.Equal(d.at, loop.at) })
-	}},
-	{"node cannot connect", networkDefects, func(w *room, d *defect) bool {
-		status := locked(&w.operator.mu, func() *gulmv1.StatusReply { return w.operator.status })
-		return d.isolates && slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool {
-			return x.GetKind() == string(diagnosis.KindNodeConnections) && slices.Contains(d.at, x.GetNode())
-		})
-	}},
-	{"node has no socket", []string{"socket denied"}, func(w *room, d *defect) bool {
-		m := w.live(d.at[0])
-		return m != nil && m.noSocket.Load()
 	}},
 }
 

@@ -1,0 +1,105 @@
+//go:build e2e
+
+package noded
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"lock_gulmd/client"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
+
+// strandings cut the applications of a machine off, but not its heartbeats. They return the repair.
+var strandings = map[string]func(*outage, *machine) func(){
+	"no socket": func(_ *outage, m *machine) func() {
+		m.noSocket.Store(true)
+		m.killDaemon()
+		return func() { m.noSocket.Store(false) }
+	},
+	"large packets dropped": func(o *outage, m *machine) func() {
+		o.cluster.Net.DropLargePackets(m.name)
+		_ = m.serving().forwarder.call(o.t.Context(), func(ctx context.Context, core gulmv1.CoreServiceClient) error { // it times out
+			_, err := core.Nodes(ctx, &gulmv1.NodesRequest{Node: strings.Repeat("x", 2000)})
+			return err
+		})
+		return o.cluster.Net.RepairUplinks
+	},
+}
+
+// strandedTime is long enough for a fence.
+const strandedTime = strandedBound + time.Minute
+
+func forStrandings(t *testing.T, test func(o *outage, strand func(machine string) (repair func()))) {
+	for name, strand := range strandings {
+		t.Run(name, func(t *testing.T) {
+			inOutage(t, 1, func(o *outage) { test(o, func(machine string) func() { return strand(o, o.machine(machine)) }) })
+		})
+	}
+}
+
+func TestStranded_NodeIsFencedOnlyWhenOthersWait(t *testing.T) {
+	forStrandings(t, func(o *outage, strand func(string) func()) {
+		j := o.hold(client.ReleaseLocks)
+		defer j.finish()
+		strand("n1")
+		time.Sleep(strandedTime)
+		if o.isGranted("backup", strandedBound-20*time.Second) {
+			o.t.Error("the lock has moved early")
+		}
+		time.Sleep(time.Minute)
+		o.wantFenced(false)
+		if !o.isGranted("backup", strandedTime) || j.machine.ctx.Err() == nil {
+			o.t.Error("the lock has not moved, or its machine still runs")
+		}
+		o.wantFenced(true)
+	})
+}
+
+func TestStranded_RepairPreventsTheFence(t *testing.T) {
+	forStrandings(t, func(o *outage, strand func(string) func()) {
+		defer o.hold(client.ReleaseLocks).finish()
+		time.AfterFunc(time.Minute, strand("n1"))
+		if o.isGranted("backup", strandedTime) {
+			o.t.Error("the lock has moved")
+		}
+		o.wantFenced(false)
+	})
+}
+
+func TestStranded_FaultOfAllNodesFencesNone(t *testing.T) {
+	forStrandings(t, func(o *outage, strand func(string) func()) {
+		defer o.hold(client.ReleaseLocks).finish()
+		time.AfterFunc(time.Second, func() { strand("n2") })
+		time.AfterFunc(time.Second, func() { strand("n1") })
+		if o.isGranted("backup", strandedTime) {
+			o.t.Error("the lock has moved")
+		}
+		o.wantFenced(false)
+	})
+}
+
+func TestStranded_JobFinishesAndReleases(t *testing.T) {
+	forStrandings(t, func(o *outage, strand func(string) func()) {
+		m := o.machine("n1")
+		p := m.start()
+		cfg := client.Config{BootID: "local", Machine: m.name, Container: new(bool), Probes: []client.Probe{}, Log: o.log}
+		m.asProgram(p, "job", client.ReleaseLocks, 0)(&cfg)
+		ctx, cancel := context.WithCancel(o.t.Context())
+		defer cancel()
+		_ = client.RunLocked(ctx, "backup", func(context.Context) error { // its logout gets no answer
+			strand("n1")
+			if o.isGranted("backup", strandedTime) {
+				o.t.Error("the lock of a job at work has moved")
+			}
+			return nil
+		}, client.WithConfig(cfg), client.WithLockspace("jobs", client.JoinOptions{}))
+		m.end(p)
+		if !o.isGranted("backup", 10*time.Second) {
+			o.t.Error("the lock outlives the job")
+		}
+		o.wantFenced(false)
+	})
+}

@@ -13,7 +13,8 @@ func (p *Programs) NeedingStream(isAffected func(Scope) bool) (sessions []uint64
 		if session == 0 || hasFinished || !isAffected(r.Lockspaces) {
 			continue
 		}
-		if isAtWork := r.Job != 0 && (knowsItsGrant || len(p.jobs.Commands(r.LoginID)) > 0) && !p.isBeforeExec(r); !isAtWork {
+		hasCommand := len(p.jobs.MayBeStopped(r.LoginID)) > 0
+		if isAtWork := r.Job != 0 && (knowsItsGrant || hasCommand) && !p.isBeforeExec(r); !isAtWork {
 			sessions = append(sessions, session)
 		}
 	}

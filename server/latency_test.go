@@ -148,3 +148,49 @@ func TestSlowLink_VoidsProbesThatWereTooShort(t *testing.T) {
 		n1.checkServed()
 	})
 }
+
+// A handover costs a node on a slow link its locks, so it needs both harm and a server that cures it.
+func TestSlowLink_MasterHandsOverOnlyIfThatHelps(t *testing.T) {
+	for name, c := range map[string]struct {
+		servers   int
+		fault     func(w *world, master string, delay time.Duration)
+		elections uint64
+	}{
+		"master":              {3, func(w *world, m string, d time.Duration) { w.Net.SetRoundTrip(d, m) }, 1},
+		"master and one more": {5, func(w *world, m string, d time.Duration) { w.Net.SetRoundTrip(d, m, w.others(m)[0]) }, 1},
+		"all links":           {3, func(w *world, _ string, d time.Duration) { w.Net.SetRoundTrip(d) }, 0},
+		"a standby":           {3, func(w *world, m string, d time.Duration) { w.Net.SetRoundTrip(d, w.others(m)[0], "n2") }, 0},
+		"no fast majority":    {3, func(w *world, m string, d time.Duration) { w.Net.SetRoundTrip(d, m, w.others(m)[0]) }, 0},
+		"nodes are near it": {3, func(w *world, m string, d time.Duration) {
+			for _, s := range w.others(m) {
+				w.Net.SetDelay(m, s, d/2, 0)
+				w.Net.SetDelay(s, m, d/2, 0)
+			}
+		}, 0},
+		"a node and the disks of the standbys": {3, func(w *world, m string, d time.Duration) {
+			w.Net.SetRoundTrip(d*8/5, "n2")
+			for _, s := range w.others(m) {
+				w.SetSyncTime(s, expiry/4)
+			}
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, gulmtest.ClusterOptions{Servers: c.servers}, func(t *testing.T, w *world) {
+				w.lockHolder("n1")
+				w.lockHolder("n2")
+				master := w.Master()
+				if n := w.electionsDuring(func() {
+					c.fault(w, master, expiry/6) // the standbys would take a larger step for the loss of the master
+					time.Sleep(expiry)
+					c.fault(w, master, expiry*28/100)
+					time.Sleep(8 * expiry)
+				}); n != c.elections {
+					t.Errorf("%d elections, want %d", n, c.elections)
+				}
+				if stays := w.Master() == master; stays != (c.elections == 0) {
+					t.Errorf("the master was %s, and is %s", master, w.Master())
+				}
+			})
+		})
+	}
+}

@@ -8,7 +8,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
-	"lock_gulmd/client/internal/route"
 	"lock_gulmd/proto/timing"
 )
 
@@ -77,7 +76,7 @@ func (k *Keeper) keepAsking(ctx context.Context, addr string) {
 	for timing.Sleep(ctx, blockedPause) {
 		if k.Master() == addr {
 			k.blocked.Store(own)
-			_, _ = search.Find(ctx, route.Round{Lost: true, Limit: blockedPause, Rest: blockedPause}) // the node's own stream follows a handover
+			complain(ctx, search)
 		}
 	}
 }

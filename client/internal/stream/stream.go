@@ -60,6 +60,8 @@ type stream struct {
 	// nextBeat fires when a heartbeat is due. hurries: see hurryFactor.
 	nextBeat *time.Timer
 	hurries  atomic.Bool
+	// reportsSlow is set while reportSlow runs.
+	reportsSlow atomic.Bool
 
 	// mu is held while a message is passed to the session.
 	mu     sync.Mutex
@@ -303,6 +305,9 @@ func (s *stream) acknowledge(beat uint64) {
 	s.useful = true
 	k.noteStall(age)
 	k.Servers.NoteLatency(k.Live.Age())
+	if k.isSlow() && !s.reportsSlow.Swap(true) {
+		s.running.Go(s.reportSlow)
+	}
 	patience := k.patience(k.Live.Deadlines().Unanswered)
 	s.silence.reset(patience)
 	// While this stream works, its successor is not overdue. Giving that up could lose a session that it has just taken.

@@ -24,6 +24,15 @@ var fixedSchedules = []struct {
 		{what: "server stopped", node: "n1", patient: true, length: 40000 * ms, pause: 2000 * ms},
 		{what: "blackout", node: "n1"},
 	}}},
+	{"a master with a short expiry time has a slow link", "defect left", schedule{1, layout{lockServers: 3, lease: 4000 * ms}, []step{
+		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
+		{what: "links delayed", node: "n1", at: atMaster, patient: true, delay: 850 * ms},
+	}}},
+	{"the link of a master becomes slow in two steps", "defect left", schedule{1, layout{lockServers: 3, usualExpiry: true, lease: 12000 * ms}, []step{
+		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
+		{what: "links delayed", node: "n1", at: atMaster, patient: true, delay: 1000 * ms, pause: 6000 * ms},
+		{what: "links delayed", node: "n1", at: atMaster, patient: true, delay: 1700 * ms},
+	}}},
 	{"the status asks for what no watchdog can prove", "fenced by the operator", schedule{1, layout{lockServers: 1, watchdogs: true, feedsIdle: true, eager: true, lease: 4000 * ms}, []step{
 		{what: "long lease", node: "n1", patient: true, pause: 1000 * ms},
 		{what: "exit", node: "n1", lost: true, pause: 100 * ms},

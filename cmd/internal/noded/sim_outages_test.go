@@ -31,10 +31,6 @@ var outageSchedules = []struct {
 		{what: "no fence route", node: "lk3", at: "lk3", patient: true},
 		{what: "outage", node: "n1", choices: 318954, patient: true, last: true},
 	}}},
-	{"a master with a short expiry time has a slow link", "master's link is slow", schedule{1, layout{lockServers: 3, lease: 4000 * ms}, []step{
-		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
-		{what: "links delayed", node: "n1", at: atMaster, patient: true, delay: 850 * ms},
-	}}},
 	{"the only lock server reboots, and reboots are not trusted", "reset proves nothing", schedule{1, layout{lockServers: 1, combined: true, distrustsReboots: true, lease: 4000 * ms}, []step{
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
 		{what: "power cycle", node: "lk1", patient: true},
@@ -65,9 +61,6 @@ var outageSigns = []struct {
 		return d.at[0] == w.cluster.Master() && (w.isLoggedIn(d.at[0]) || w.successorLacksVote())
 	}},
 	{"master keeps crashing", []string{"server keeps crashing"}, func(w *room, _ *defect) bool { return w.mayLackTrustedMajority() }},
-	{"master's link is slow", []string{"links delayed"}, func(w *room, d *defect) bool {
-		return d.roundTrip > w.expiry()/6 && slices.Equal(d.at, []string{w.cluster.Master()})
-	}},
 	{"master cannot fence", []string{"no fence route"}, func(w *room, d *defect) bool {
 		status := locked(&w.operator.mu, func() *gulmv1.StatusReply { return w.operator.status })
 		return d.at[0] == status.GetServer() && !slices.ContainsFunc(w.servers, func(name string) bool {

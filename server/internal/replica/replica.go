@@ -185,7 +185,7 @@ func (r *Replica) startRaft(rl *link.RaftLogger) error {
 	r.layer = link.NewLayer(r.cfg.forLink(), r.registry, r.ledger, r.Fail, r.succession.Failover.ConnectionEnded)
 	r.layer.Met = r.succession.Probes.ForgetEarlierStart
 	settings := r.cfg.forElection()
-	settings.Reach = r.succession.Probes.ReachReport
+	settings.Reach, settings.Closer = r.succession.Probes.ReachReport, r.succession.Probes.IsCloser
 	r.transport = election.NewTransport(settings, r.layer, r.standing, rl, r.succession.Failover.LostLeaderAddress, r.succession.Failover.PromiseReachable)
 	bare.Begin, r.guard.Writing = r.transport.BeginTerm, r.transport.SendAhead
 	r.pace, r.catchUp = r.transport.Pace(), newCatchUp(r, r.transport.Ask)

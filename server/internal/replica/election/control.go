@@ -21,6 +21,7 @@ type Config struct {
 	Seen         func() (term, index uint64)
 	Boot         func() Boot
 	Reach        func() ReachReport // for the answers to the leader; may be nil
+	Closer       func() bool        // the same
 
 	FastPath bool                           // for tests: use raft's heartbeat handler
 	Send     func(to string, rpc any) error // for tests: called before each request to a peer; an error drops it

@@ -36,6 +36,7 @@ type Contact struct {
 	Reach           ReachReport      // as in answerNote
 	Sync            time.Duration    // as in answerNote
 	Boot            Boot             // as in answerNote
+	Closer          bool             // as in answerNote
 
 	start   uint64          // number of the follower's present start
 	startID storage.StartID // its ID
@@ -97,7 +98,7 @@ func (f *followers) record(id raft.ServerID, args *raft.AppendEntriesRequest, re
 
 	c.When, c.Trusted, c.Counts, c.full = now, n.Trusted, n.Counts, n.Space.Full()
 	c.Applied, c.Digest, c.Node, c.Seen = n.Applied, n.Digest, n.Node, n.Seen
-	c.Reach, c.Sync, c.Newcomer, c.Boot = n.Reach, n.Sync, n.Newcomer, n.Boot
+	c.Reach, c.Sync, c.Newcomer, c.Boot, c.Closer = n.Reach, n.Sync, n.Newcomer, n.Boot, n.Closer
 	if n.Counts {
 		c.lease = now
 		if begun.After(c.Asked) {

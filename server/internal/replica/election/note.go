@@ -76,6 +76,8 @@ type answerNote struct {
 	Newcomer bool
 	// Boot is that of the sender's machine. Only in answers to the leader.
 	Boot Boot
+	// Closer: the sender reaches a majority much sooner than it reaches the leader. Only in answers to the leader.
+	Closer bool
 }
 
 var errNoNote = errors.New("message without a note: it is from no server of this protocol")

@@ -194,6 +194,7 @@ func (y *relay) acknowledge(h *raft.RPCHeader, ok bool, term uint64, addr []byte
 	if y.cfg.Reach != nil {
 		n.Reach = y.cfg.Reach()
 	}
+	n.Closer = y.cfg.Closer != nil && y.cfg.Closer()
 	if y.cfg.Boot != nil {
 		n.Boot = y.cfg.Boot()
 	}

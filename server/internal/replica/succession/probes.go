@@ -49,6 +49,8 @@ type round struct {
 	paths map[string]probed
 	// fastest is how long the first probe took to end.
 	fastest time.Duration
+	// closer: see IsCloser.
+	closer bool
 }
 
 // probed is the path to one start of a server.
@@ -57,6 +59,8 @@ type probed struct {
 	start uint64
 	// roundTrip is the longest one for which the probe's timeout had room.
 	roundTrip time.Duration
+	// took is how long the probes of both ports took to succeed or fail.
+	took time.Duration
 }
 
 // at returns the path as it counts at a round trip. Failures prove nothing if the link has turned out to be too slow for the probe.
@@ -126,7 +130,7 @@ func (pr *Probes) probeOthers() {
 		age := time.Since(last.began).Round(reachPoll) // or jitter would cost a whole poll
 		isDueEarly := age >= period && urgent && isQuiet
 		if age >= ProbePeriod || isDueEarly {
-			pr.probeRound(term, leader != pr.Server)
+			pr.probeRound(leader, term)
 		}
 	}
 }
@@ -157,9 +161,10 @@ func (pr *Probes) isInTouch(server string) bool {
 	return answers || time.Since(pr.Transport.Canvassed(server)) < 3*pr.Election()
 }
 
-// probeRound probes all other servers, and publishes the results together so that they can be compared. withRaft is for a
-// standby, which has no other use for the Raft ports before an election.
-func (pr *Probes) probeRound(term uint64, withRaft bool) {
+// probeRound probes all other servers, and publishes the results together so that they can be compared. A standby
+// also probes the Raft ports, for which it has no other use before an election.
+func (pr *Probes) probeRound(leader string, term uint64) {
+	withRaft := leader != pr.Server
 	next := round{began: time.Now(), term: term, paths: map[string]probed{}}
 	limit := min(max(pr.Pace.Expiry()/6, probeLimit/2), probeLimit)
 
@@ -172,17 +177,20 @@ func (pr *Probes) probeRound(term uint64, withRaft bool) {
 			ctx, cancel := context.WithTimeout(context.Background(), limit+election.FirstRequest*roundTrip)
 			defer cancel()
 			p := pr.probePath(ctx, peer.Name, last.paths[peer.Name].at(roundTrip), withRaft)
+			p.took = time.Since(next.began)
 			p.roundTrip = roundTrip + limit/2/election.FirstRequest // the other half is for computation
 			mu.Lock()
 			defer mu.Unlock()
 			if len(next.paths) == 0 {
-				next.fastest = time.Since(next.began)
+				next.fastest = p.took
 			}
 			next.paths[peer.Name] = p
 		})
 	}
 	all.Wait()
 	maps.DeleteFunc(next.paths, func(name string, p probed) bool { return p.start != pr.Links.StartOf(name) })
+	others, voters := pr.Transport.Others()
+	next.closer = next.isCloser(leader, others, voters)
 
 	pr.mu.Lock()
 	defer pr.mu.Unlock()

@@ -25,8 +25,8 @@ func (h *Handover) SuspectsItself() bool {
 // WatchNodes tells the replica how to learn that the heartbeat of a node is overdue at this leader. missesNodes must not block.
 func (h *Handover) WatchNodes(missesNodes func() bool) { h.missesNodes.Store(&missesNodes) }
 
-// watchDeafness hands leadership over when nodes cannot reach this server and can reach another. Raft does not notice that,
-// since the leader opens its connections.
+// watchDeafness hands leadership over when nodes cannot reach this server, or not in time, and can reach another. Raft does not
+// notice that, since the leader opens its connections.
 func (h *Handover) watchDeafness() {
 	served := time.Now() // when no node was known to need another master
 	for h.sleep(timing.PollPause(reachPoll)) {
@@ -38,34 +38,37 @@ func (h *Handover) watchDeafness() {
 		h.restraint.other.Observe(time.Now(), l.Term, false, h.Pace.Expiry())
 		h.restraint.urgent.Observe(time.Now(), l.Term, len(better) > 0 || v.IsUndecided(), h.Pace.Expiry())
 		h.restraint.Unlock()
-		if len(better) == 0 {
+		isDeaf, reason := len(better) > 0, "its link is slow"
+		if isDeaf {
+			reason = "its client port does not answer " + strings.Join(failing, ", ")
+		} else if better = h.closerServers(l); len(better) == 0 {
 			served = time.Now()
 			continue
 		}
 
-		why, isHarm := h.harmToNodes(time.Since(served))
+		why, isHarm := h.harmToNodes(time.Since(served), isDeaf)
 		if !isHarm || !h.Transfer.isIdleFor(h.ElectionTimeout) {
 			continue
 		}
 		if successor, err := h.FindSuccessor(l, why, h.allBut(l, better)); err == nil && h.MayHandOver(why) {
-			h.Go(func() { h.handOverDeaf(l.Term, successor.Name, failing) })
+			h.Go(func() { h.handOverDeaf(l.Term, successor.Name, reason) })
 		}
 	}
 }
 
 // harmToNodes tells harm from a suspicion, after nodes have turned to the standbys for some time. A node does that after any
-// slow answer, but keeps doing so only if it is locked out.
-func (h *Handover) harmToNodes(asking time.Duration) (why Cause, isHarm bool) {
-	if misses := h.missesNodes.Load(); misses != nil && (*misses)() {
+// slow answer, but keeps doing so only if it is locked out or in jeopardy. Beside a slow link, a late heartbeat shows nothing new.
+func (h *Handover) harmToNodes(asking time.Duration, isDeaf bool) (why Cause, isHarm bool) {
+	if misses := h.missesNodes.Load(); isDeaf && misses != nil && (*misses)() {
 		return SilentNodes, true
 	}
 	return BlockedWork, asking > 2*AskedTime
 }
 
 // handOverDeaf does not wait for TransferPause: the commands that it protects do not arrive.
-func (h *Handover) handOverDeaf(term uint64, successor string, failing []string) {
+func (h *Handover) handOverDeaf(term uint64, successor, reason string) {
 	log := h.Log.With(slog.String("server", h.Server), slog.String("peer", successor))
-	log.Warn("master is unreachable and hands over", slog.String("reason", "its client port does not answer "+strings.Join(failing, ", ")))
+	log.Warn("master is unreachable and hands over", slog.String("reason", reason))
 	if err := h.handOver(context.Background(), term, successor, 0, deafElections*h.ElectionTimeout); err != nil {
 		log.Warn("master is unreachable, and its successor does not take over", slog.Any("err", err))
 	}

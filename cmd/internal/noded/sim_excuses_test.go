@@ -62,7 +62,6 @@ var excuses = map[string]struct {
 
 	"master cannot connect":    {standstill, "limitations.md: it stays for the sake of its own node, or while its successor would lack a vote"},
 	"master keeps crashing":    {standstill, "limitations.md: it is elected again while a network fault keeps a rebooted server from catching up"},
-	"master cannot fence":      {standstill, "only machines that are to be fenced reach the fence device"},
 	"full disk wins elections": {standstill, "a server forgets at each reboot that it cannot write its log"},
 	"outlet never seen on":     {standstill, "fence-agents.md: the machine went off before the first answer of its outlet, which may be another machine's"},
 	"reset proves nothing":     {standstill, "nodes.md: quorum needs the machine, and its reboot is no proof, so the operator acknowledges the reset"},

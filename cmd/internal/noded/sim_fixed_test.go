@@ -40,6 +40,13 @@ var fixedSchedules = []struct {
 		{what: "daemon restart", node: "n1", patient: true, pause: 4000 * ms},
 		{what: "death", node: "n1"},
 	}}},
+	{"only machines that are to be fenced reach the switch", "fenced by the servers", schedule{161001015, layout{
+		lockServers: 3, combined: true, distrustsReboots: true, lease: 4000 * ms,
+	}, []step{
+		{what: "locks on all nodes", node: "lk2", choices: 502940, patient: true, pause: 2000 * ms},
+		{what: "no fence route", node: "lk3", at: "lk3", patient: true},
+		{what: "outage", node: "n1", choices: 318954, patient: true, last: true},
+	}}},
 	{"the status asks for what no reboot can prove", "fenced by the operator", schedule{996392310, layout{
 		lockServers: 1, watchdogs: true, feedsIdle: true, eager: true, keepsVote: true, distrustsReboots: true, lease: 4000 * ms, searchTime: 216 * ms,
 	}, []step{

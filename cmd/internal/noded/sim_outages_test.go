@@ -24,13 +24,6 @@ var outageSchedules = []struct {
 		{what: "new connections blocked", node: "n1", at: atMaster, pause: 2000 * ms},
 		{what: "power cycle", node: "n2"},
 	}}},
-	{"only machines that are to be fenced reach the switch", "master cannot fence", schedule{161001015, layout{
-		lockServers: 3, combined: true, distrustsReboots: true, lease: 4000 * ms,
-	}, []step{
-		{what: "locks on all nodes", node: "lk2", choices: 502940, patient: true, pause: 2000 * ms},
-		{what: "no fence route", node: "lk3", at: "lk3", patient: true},
-		{what: "outage", node: "n1", choices: 318954, patient: true, last: true},
-	}}},
 	{"the only lock server reboots, and reboots are not trusted", "reset proves nothing", schedule{1, layout{lockServers: 1, combined: true, distrustsReboots: true, lease: 4000 * ms}, []step{
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
 		{what: "power cycle", node: "lk1", patient: true},
@@ -61,12 +54,6 @@ var outageSigns = []struct {
 		return d.at[0] == w.cluster.Master() && (w.isLoggedIn(d.at[0]) || w.successorLacksVote())
 	}},
 	{"master keeps crashing", []string{"server keeps crashing"}, func(w *room, _ *defect) bool { return w.mayLackTrustedMajority() }},
-	{"master cannot fence", []string{"no fence route"}, func(w *room, d *defect) bool {
-		status := locked(&w.operator.mu, func() *gulmv1.StatusReply { return w.operator.status })
-		return d.at[0] == status.GetServer() && !slices.ContainsFunc(w.servers, func(name string) bool {
-			return !w.defects.has(name) && nodeIn(status, name).GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED
-		})
-	}},
 	{"full disk wins elections", []string{"machine keeps rebooting"}, func(w *room, loop *defect) bool {
 		return slices.ContainsFunc(w.defects.list(), func(d *defect) bool { return d.what == "disk full" && slices.Equal(d.at, loop.at) })
 	}},

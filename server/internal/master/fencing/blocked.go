@@ -149,6 +149,11 @@ func (f *Fencing) waitWithoutAgents(ctx context.Context, log *slog.Logger, l mem
 // too, does not get it: it would hand over again, and none would ever be fenced.
 func (f *Fencing) handOver(ctx context.Context, log *slog.Logger, l member.NodeID) {
 	defer f.handoverFailed.Store(false)
+	for f.owesRound() {
+		if !timing.Sleep(ctx, fenceBlockedPeriod) {
+			return
+		}
+	}
 	for round := 0; ctx.Err() == nil; round++ {
 		hadSuccessor := f.hasSuccessor()
 		err := f.Transfer(ctx, f.expiredNodes()...)
@@ -170,7 +175,7 @@ func (f *Fencing) handOver(ctx context.Context, log *slog.Logger, l member.NodeI
 
 // isAboutToHandOver reports whether handOver is going to try a successor. That ends with its attempt.
 func (f *Fencing) isAboutToHandOver() bool {
-	return f.needsAgents(member.NodeID{Node: f.Server}) && !f.handoverFailed.Load() && f.hasSuccessor()
+	return f.needsAgents(member.NodeID{Node: f.Server}) && !f.handoverFailed.Load() && f.hasSuccessor() && !f.owesRound()
 }
 
 // hasSuccessor reports whether another voter is up to date, and is not to be fenced.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/fence"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
@@ -19,6 +20,9 @@ const maxHandovers = 3
 
 // untestedTurn is how long a master retries a device that cannot be tested, once all servers have failed with it.
 const untestedTurn = 3 * time.Minute
+
+// owedRoundLimit bounds owesRound, since that fence may be blocked.
+const owedRoundLimit = time.Minute
 
 // A server's test of a dead device must not hold up the next round for a whole timeout. Its limit grows with each round, for
 // devices that are only slow.
@@ -84,14 +88,18 @@ func (f *Fencing) passOn(ctx context.Context, log *slog.Logger, l member.NodeID,
 
 // mayDoBetter reports whether another server has a chance to complete a fence that this one lacks.
 func (f *Fencing) mayDoBetter(ctx context.Context, server string, l member.NodeID, testLimit time.Duration) bool {
-	if !f.Follows(server) || slices.Contains(f.expiredNodes(), server) {
+	if !f.Follows(server) {
 		return false
 	}
 	other := f.askServer(ctx, server, l, testLimit)
 	if other.reach == reachNo {
 		return false
 	}
-	if other.reach == reachYes && !other.tried {
+	isPromising := other.reach == reachYes && !other.tried
+	if slices.Contains(f.expiredNodes(), server) { // it hands over again after one round; see owesRound
+		return isPromising && f.askServer(ctx, f.Server, l, testLimit).reach == reachNo
+	}
+	if isPromising {
 		return true
 	}
 	if own := f.askServer(ctx, f.Server, l, testLimit); own.reach != other.reach {
@@ -100,6 +108,24 @@ func (f *Fencing) mayDoBetter(ctx context.Context, server string, l member.NodeI
 	// Without a test, nothing shows that its attempt has only met an outage of the device.
 	isDue := other.reach == reachUnknown && time.Since(f.Began) > untestedTurn
 	return !other.tried || isDue
+}
+
+// owesRound reports whether a new master has yet to try a fence that has failed on another one. It does that even if its own
+// machine is to be fenced, since all servers that reach the device may be in that position.
+func (f *Fencing) owesRound() (owes bool) {
+	if time.Since(f.Began) > owedRoundLimit {
+		return false
+	}
+	hasFailed := func(a member.Attempt) bool {
+		return !a.Open && a.Outcome != member.OutcomeCut && !fence.Outcome(a.Outcome).OK()
+	}
+	f.View(func(s *state.State) {
+		owes = slices.ContainsFunc(s.Members().Pending(), func(l member.NodeID) bool {
+			n, _ := s.Members().Node(l.Node)
+			return l.Node != f.Server && !f.devices.HasFailed(l) && slices.ContainsFunc(n.Fence.Attempts, hasFailed)
+		})
+	})
+	return owes
 }
 
 // expiredNodes returns the machines that are to be fenced. A server on one of them would hand over again.

@@ -95,9 +95,12 @@ func TestHandover_OnlyToAServerWithABetterChance(t *testing.T) {
 
 		r.Fail(r.Standbys[0])
 		r.Want("a server that is to be fenced", mayDoBetter(r.Standbys[0]), false)
+		r.Power.Set("n1", fencetest.Behaviour{Power: none})
+		r.Want("the same, if the master does not reach the device", mayDoBetter(r.Standbys[0]), true)
+		s.answer.Tried = true
+		r.Want("the same, after its round", mayDoBetter(r.Standbys[0]), false)
 		servers.Silence(r.Standbys[1])
 		r.Await("its silence", func() bool { return !r.Follows(r.Standbys[1]) })
-		r.Power.Set("n1", fencetest.Behaviour{Power: none})
 		r.Want("a silent server", mayDoBetter(r.Standbys[1]), false)
 	})
 }

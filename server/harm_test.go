@@ -47,28 +47,45 @@ func TestHandover_NotWhileAllNodesAreHeard(t *testing.T) {
 	}
 }
 
-// A node that cannot log in is worth a handover, but not the loss of the master's own node.
+// A node that cannot log in is worth a handover, but the loss of the master's own node only if it lasts, and no standby can forward.
 func TestHandover_ForANodeThatIsLockedOut(t *testing.T) {
-	for strands, want := range map[bool]uint64{false: 1, true: 0} {
-		bubble(t, gulmtest.ClusterOptions{Daemons: []string{"lk1", "lk2", "lk3"}}, func(t *testing.T, w *world) {
-			n1, master := w.lockHolder("n1"), w.Master()
-			w.refuseNew(master)
-			for _, s := range w.others(master) {
-				if strands {
-					w.Net.BlockPort(master, s+clientPort)
+	for name, c := range map[string]struct {
+		forwards, strands bool
+		// early and late are the elections in the first five expiry times, and in the next five.
+		early, late uint64
+	}{
+		"a standby forwards":      {forwards: true, strands: true},
+		"no standby forwards":     {early: 1},
+		"its own node is at risk": {strands: true, late: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, gulmtest.ClusterOptions{Daemons: []string{"lk1", "lk2", "lk3"}}, func(t *testing.T, w *world) {
+				n1, master := w.lockHolder("n1"), w.Master()
+				w.refuseNew(master)
+				for _, s := range w.others(master) {
+					if c.strands {
+						w.Net.BlockPort(master, s+clientPort)
+					}
+					if !c.forwards {
+						w.Net.DropConnections(s, master+clientPort)
+					}
 				}
-			}
-			elections := w.electionsDuring(func() {
-				w.Node("n2").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
-					_, _ = boot.Dial(ctx)
-					<-ctx.Done()
+				early := w.electionsDuring(func() {
+					w.Node("n2").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
+						_, _ = boot.Dial(ctx)
+						<-ctx.Done()
+					})
+					time.Sleep(3 * expiry)
 				})
-				time.Sleep(3 * expiry)
+				if in := w.member("n2").State == member.LoggedIn; early != c.early || in != (c.late == 0) {
+					t.Errorf("%d elections at first; n2 is logged in: %v", early, in)
+				}
+				late := w.electionsDuring(func() { time.Sleep(3 * expiry) })
+				if state := w.member("n2").State; late != c.late || state != member.LoggedIn {
+					t.Errorf("%d later elections; n2 is %v", late, state)
+				}
+				n1.checkServed()
 			})
-			if in := w.member("n2").State == member.LoggedIn; elections != want || in == strands {
-				t.Errorf("the master's node would be stranded: %v; %d elections; n2 is logged in: %v", strands, elections, in)
-			}
-			n1.checkServed()
 		})
 	}
 }

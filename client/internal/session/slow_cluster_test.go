@@ -139,6 +139,9 @@ func TestFailedSuccessor_StreamContinues(t *testing.T) {
 	inPhases(t, "late", gulmtest.ClusterOptions{}, func(t *testing.T, c *gulmtest.Cluster, h holding) {
 		master := c.Master()
 		c.Net.BlockNewConnections(master)
+		for _, standby := range c.Config.Lock.Servers {
+			c.Net.DropConnections(standby, master+":40040")
+		}
 		c.Net.SetDelay(master, "n1", 1700*time.Millisecond, 0)
 		time.AfterFunc(time.Second, func() { c.Net.SetDelay(master, "n1", 0, 0) })
 		h.take("granted while the stream is on hold")

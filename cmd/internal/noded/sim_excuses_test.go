@@ -60,7 +60,7 @@ var excuses = map[string]struct {
 	"off during a doubt":        {needlessFence, "S6: a machine that is off cannot report its log position"},
 	"watchdog without a master": {needlessFence, "safety.md: a loss of quorum resets nodes with a watchdog"},
 
-	"master cannot connect":    {standstill, "limitations.md: it stays for the sake of its own node, or while its successor would lack a vote"},
+	"successor lacks a vote":   {standstill, "limitations.md: no standby can forward to a blocked master, and an election would mean possible log loss"},
 	"master keeps crashing":    {standstill, "limitations.md: it is elected again while a network fault keeps a rebooted server from catching up"},
 	"full disk wins elections": {standstill, "a server forgets at each reboot that it cannot write its log"},
 	"outlet never seen on":     {standstill, "fence-agents.md: the machine went off before the first answer of its outlet, which may be another machine's"},

@@ -47,6 +47,17 @@ var fixedSchedules = []struct {
 		{what: "no fence route", node: "lk3", at: "lk3", patient: true},
 		{what: "outage", node: "n1", choices: 318954, patient: true, last: true},
 	}}},
+	{"a standby forwards a rebooted node to a blocked master", "defect left", schedule{2, layout{lockServers: 3, lease: 4000 * ms}, []step{
+		{what: "lock", node: "n1", patient: true, pause: 2000 * ms},
+		{what: "machine off", node: "n1", at: atStandby, length: 1000 * ms},
+		{what: "new connections blocked", node: "n1", at: atMaster, pause: 2000 * ms},
+		{what: "power cycle", node: "n2"},
+	}}},
+	{"a node reboots beside a blocked master that is a node too", "defect left", schedule{1, layout{lockServers: 3, combined: true, lease: 4000 * ms}, []step{
+		{what: "locks on all nodes", node: "lk1", choices: 185163, patient: true, pause: 2000 * ms},
+		{what: "large packets dropped", node: "lk1", at: atMaster, pause: 2000 * ms},
+		{what: "machine off", node: "lk1", at: atStandby, length: 1000 * ms},
+	}}},
 	{"the status asks for what no reboot can prove", "fenced by the operator", schedule{996392310, layout{
 		lockServers: 1, watchdogs: true, feedsIdle: true, eager: true, keepsVote: true, distrustsReboots: true, lease: 4000 * ms, searchTime: 216 * ms,
 	}, []step{

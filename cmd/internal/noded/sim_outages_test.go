@@ -18,11 +18,11 @@ var outageSchedules = []struct {
 	name, excuse string
 	schedule     schedule
 }{
-	{"a blocked master cannot give a rebooted server its vote", "master cannot connect", schedule{2, layout{lockServers: 3, lease: 4000 * ms}, []step{
-		{what: "lock", node: "n1", patient: true, pause: 2000 * ms},
-		{what: "machine off", node: "n1", at: atStandby, length: 1000 * ms},
+	{"a blocked master loses its nodes, and cannot give a rebooted server its vote", "successor lacks a vote", schedule{2, layout{lockServers: 3, lease: 4000 * ms}, []step{
+		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
 		{what: "new connections blocked", node: "n1", at: atMaster, pause: 2000 * ms},
-		{what: "power cycle", node: "n2"},
+		{what: "machine off", node: "n1", at: atStandby, length: 1000 * ms, pause: 10000 * ms},
+		{what: "client port closed", node: "n1", at: atMaster, length: 1000 * ms},
 	}}},
 	{"the only lock server reboots, and reboots are not trusted", "reset proves nothing", schedule{1, layout{lockServers: 1, combined: true, distrustsReboots: true, lease: 4000 * ms}, []step{
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
@@ -50,8 +50,8 @@ var outageSigns = []struct {
 	defects []string
 	applies func(w *room, d *defect) bool
 }{
-	{"master cannot connect", []string{"new connections blocked", "large packets dropped"}, func(w *room, d *defect) bool {
-		return d.at[0] == w.cluster.Master() && (w.isLoggedIn(d.at[0]) || w.successorLacksVote())
+	{"successor lacks a vote", []string{"new connections blocked", "large packets dropped"}, func(w *room, d *defect) bool {
+		return d.at[0] == w.cluster.Master() && w.successorLacksVote()
 	}},
 	{"master keeps crashing", []string{"server keeps crashing"}, func(w *room, _ *defect) bool { return w.mayLackTrustedMajority() }},
 	{"full disk wins elections", []string{"machine keeps rebooting"}, func(w *room, loop *defect) bool {

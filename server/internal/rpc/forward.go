@@ -71,23 +71,17 @@ func (e *Edge) masterToForward(ctx context.Context, method string) (master strin
 		return "", nil
 	}
 	if s := e.cfg.Replica.Status(); !s.Leading && s.Leader != "" {
-		e.noteMissedMaster(ctx)
 		return s.Leader, nil
 	}
 	return "", errNoMaster
 }
 
-// noteMissedMaster counts a caller that does not reach the master towards a handover, if it is a node.
-func (e *Edge) noteMissedMaster(ctx context.Context) {
-	if caller(ctx).Role&identity.Node != 0 {
-		e.cfg.Replica.NodeMissesLeader()
-	}
-}
-
 // checkMaster is for a caller that misses the master. It waits briefly for one, and returns its name if it is this server or
 // answers on the connection for forwarded calls. Hearing the master proves less, since a link may fail in one direction.
 func (e *Edge) checkMaster(ctx context.Context) (answered string) {
-	e.noteMissedMaster(ctx)
+	if caller(ctx).Role&identity.Node != 0 {
+		e.cfg.Replica.NodeMissesLeader()
+	}
 	ctx, cancel := context.WithTimeout(ctx, master.LocateHold(e.cfg.Cluster()))
 	defer cancel()
 	e.cfg.Master.AwaitTakeover(ctx, time.Now())
@@ -148,5 +142,16 @@ func forwardError(err error) error {
 	return err
 }
 
-// FollowMaster ends the streams that are forwarded to another server than the present master.
-func (e *Edge) FollowMaster(master string) { e.forwarder.Cut(errNoMaster, e.target(master)) }
+// FollowMaster ends the streams that are forwarded to another server than the present master. It also keeps the connection to that
+// master open, since nodes need it most when the master accepts no new ones.
+func (e *Edge) FollowMaster(master string) {
+	target := e.target(master)
+	e.forwarder.Cut(errNoMaster, target)
+	if master == "" || master == e.cfg.Server {
+		return
+	}
+	_ = e.forwarder.Call(e.closing, target, func(_ context.Context, conn *grpc.ClientConn) error { // a forwarded call reports an error
+		conn.Connect()
+		return nil
+	})
+}

@@ -54,7 +54,14 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 	}
 	m.steadiness.note(s, cutOff)
 	// The server that most others cannot reach comes first. It is probably at fault, also for the connections that it cannot open.
-	byBlame := func(a, b replica.PeerStatus) int { return len(cutOff[b.Name]) - len(cutOff[a.Name]) }
+	// In a tie that is the master, since it lacks the reports of the servers that cannot connect to it at all.
+	blame := func(p replica.PeerStatus) int {
+		if p.Self {
+			return 2*len(cutOff[p.Name]) + 1
+		}
+		return 2 * len(cutOff[p.Name])
+	}
+	byBlame := func(a, b replica.PeerStatus) int { return blame(b) - blame(a) }
 	for _, p := range slices.SortedStableFunc(slices.Values(s.Peers), byBlame) {
 		if from := cutOff[p.Name]; len(from) > 0 {
 			text := fmt.Sprintf("the client port or the Raft port of lock server %s: %s cannot connect to it", p.Name, strings.Join(from, ", "))

@@ -166,6 +166,17 @@ func TestProblems(t *testing.T) {
 	}
 }
 
+// The servers count no lock for such a node, and it may never have been fenced.
+func TestProblems_lostManualLocksNameTheCommand(t *testing.T) {
+	answers := healthy()
+	n := answers[0].Status.GetNodes()[0]
+	n.AwaitsOperator, n.Unaccounted, n.Fence = true, true, nil
+	got := diagnosis.New(answers).Problems(time.Now())[0]
+	if got.Level != diagnosis.Stopped || !strings.Contains(got.Effect, "policy manual") || len(got.Steps) != 1 || got.Steps[0].Command != "gulm_tool ack fs03" {
+		t.Errorf("%+v", got)
+	}
+}
+
 func TestProblems_neededServerIsNotResetWhileAnotherCatchesUp(t *testing.T) {
 	for age, wantReset := range map[time.Duration]bool{59 * time.Second: false, 61 * time.Second: true} {
 		for _, isDown := range []bool{false, true} {

@@ -84,6 +84,8 @@ type Doubt struct {
 	// Failed are the nodes that were fenced or have rebooted during the open doubt, without an acknowledgement. If entries may really
 	// be lost, its end adds them to Unacknowledged; see manual.go. Both are sorted, and replaced, never changed. Never set below level 6.
 	Failed, Unacknowledged []string
+	// HasBarred: a lockspace has had to wait for Unacknowledged, which is not empty. That lockspace may have ended since.
+	HasBarred bool
 }
 
 // Fields lists the fields for snapshots.
@@ -109,6 +111,7 @@ func (d *Doubt) Fields(c *record.Coder) {
 	c.Since(strictLossLevel)
 	record.Strings(c, 16, &d.Failed)
 	record.Strings(c, 17, &d.Unacknowledged)
+	record.Bool(c, 18, &d.HasBarred)
 }
 
 // Open reports whether nothing may be granted because entries may be missing.

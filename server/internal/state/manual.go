@@ -9,11 +9,11 @@ import (
 
 // Lost entries may have granted any lock under the policy manual, even in a lockspace that the log lacks. So after a loss no such
 // lockspace grants anything until an operator has acknowledged each machine that was fenced or has rebooted during the doubt.
-// Nothing waits, and no status asks for that, while there is no such lockspace.
+// No status asks for that until there is such a lockspace. Then it goes on asking, since a job that gives up takes its lockspace along.
 
 // MayHoldManual reports whether lockspaces wait for the acknowledgement of a node, whose locks there may be lost.
 func (s *State) MayHoldManual(node string) bool {
-	return slices.Contains(s.doubt.Unacknowledged, node) && len(s.manualSpaces()) > 0
+	return s.doubt.HasBarred && slices.Contains(s.doubt.Unacknowledged, node)
 }
 
 // noteFailure is for a machine that is fenced or has rebooted. One that is settled already has held nothing since.
@@ -56,12 +56,14 @@ func (s *State) forgetFailure(node string) {
 	}
 }
 
-// barManual updates retained.Table.Barred. It follows each new lockspace, and each change of Doubt.Unacknowledged.
+// barManual updates retained.Table.Barred and Doubt.HasBarred. It follows each new lockspace, and each change of Doubt.Unacknowledged.
 func (s *State) barManual() {
-	s.retained.Barred = nil
-	if len(s.doubt.Unacknowledged) > 0 {
-		s.retained.Barred = s.manualSpaces()
+	if len(s.doubt.Unacknowledged) == 0 {
+		s.retained.Barred, s.doubt.HasBarred = nil, false
+		return
 	}
+	s.retained.Barred = s.manualSpaces()
+	s.doubt.HasBarred = s.doubt.HasBarred || len(s.retained.Barred) > 0
 }
 
 func (s *State) manualSpaces() (numbers []uint32) {

@@ -87,6 +87,42 @@ func TestManual_LostGrantWaitsForTheOperator(t *testing.T) {
 	}
 }
 
+// A job that does not wait is gone, with its lockspace, before the operator looks.
+func TestManual_AcknowledgementOutlastsTheLockspace(t *testing.T) {
+	c := newClusterAt(t, 6)
+	c.enter("b")
+	loseEntries := func(term uint64, boot string) {
+		c.openDoubt(term)
+		session := c.must(login("a", boot, 1)).Login.Number
+		c.must(state.CloseDoubt{Term: term, MountsLost: true})
+		c.must(state.Logout{Session: session})
+	}
+	try := func(want reason.Reason) {
+		session := c.must(login("b", "boot1", 2)).Login.Number
+		req := lockOn("x", lock.EX)
+		req.Lockspace = c.ask(session, state.Request{Op: state.OpJoin, Name: []byte("kept"), Policy: retained.PolicyManual}).Number
+		req.Flags = lock.NoQueue
+		if reply := c.ask(session, req); reply.Reason != want {
+			t.Fatalf("the request is answered %+v", reply)
+		}
+		c.must(state.Logout{Session: session})
+	}
+
+	loseEntries(1000, "boot2")
+	try(reason.TryFailed)
+	c.restart()
+	if !c.NeedsOperator("a") {
+		t.Fatal("nothing tells why the request has failed")
+	}
+	c.must(c.ackLatest("a"))
+	try(reason.None)
+
+	loseEntries(2000, "boot3")
+	if c.NeedsOperator("a") {
+		t.Error("the operator is asked although no lockspace has waited")
+	}
+}
+
 // Holders can still give way meanwhile, and each failed machine needs its own acknowledgement.
 func TestManual_ReleaseGrantsNothingBeforeTheLastAcknowledgement(t *testing.T) {
 	c := newClusterAt(t, 6)

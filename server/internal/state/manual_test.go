@@ -149,6 +149,11 @@ func TestManual_ReleaseGrantsNothingBeforeTheLastAcknowledgement(t *testing.T) {
 	if got := c.Locks().Ranges().Counts(); got != (byterange.Counts{Ranges: 1, Waiting: 2, Files: 2, Owners: 2}) {
 		t.Errorf("before the last acknowledgement: %+v", got)
 	}
+	for w := range c.Locks().Ranges().Waits() {
+		for by := range c.Locks().Ranges().Blockers(w) {
+			t.Errorf("a request that waits only for the operator is listed behind %+v", by)
+		}
+	}
 	if r := c.must(c.ackLatest("a2")); len(r.Events) != 2 {
 		t.Errorf("the last one brought %+v", r.Events)
 	}

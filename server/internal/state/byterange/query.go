@@ -165,7 +165,8 @@ func (t *Table) FileOf(wait Wait) File {
 }
 
 // Blockers yields the held ranges that block a waiting request, by start. If there are none, the
-// request waits for its turn, and the request that comes first is yielded.
+// request waits for its turn, and the request that comes first is yielded. In a frozen table or a barred lockspace that can be
+// the request itself, which is left out.
 func (t *Table) Blockers(w Wait) iter.Seq[Conflict] {
 	return func(yield func(Conflict) bool) {
 		q := t.queryOf(uint32(w))
@@ -175,8 +176,10 @@ func (t *Table) Blockers(w Wait) iter.Seq[Conflict] {
 			held = true
 			return yield(Conflict{RangeState: t.stateOf(r)})
 		})
-		if !held {
-			first := t.longestWaiting(f)
+		if held {
+			return
+		}
+		if first := t.longestWaiting(f); first != t.waits.Get(uint32(w)) {
 			yield(Conflict{RangeState{Owner: first.Owner, Span: first.Span, Stamp: first.Stamp}, first.ID})
 		}
 	}

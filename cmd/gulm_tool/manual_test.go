@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/internal/testbed"
@@ -64,6 +66,34 @@ func TestManual_golden(t *testing.T) {
 	r := tooltest.Run(Main, "fs01\n", "--config", c.Dir, "ack", "fs01")
 	r.Stdout = strings.ReplaceAll(r.Stdout, tool.Operator(), "OPERATOR")
 	golden(t, c, "manual/ack.txt", 0, r)
+}
+
+// The prompt cites a fence only if that has ended the incarnation whose locks wait.
+func TestManual_PromptCitesNoOtherFence(t *testing.T) {
+	c := tooltest.Start(t, 3, nil)
+	awaiting(c)
+	for name, change := range map[string]func(*gulmv1.Node){
+		"lost locks":             func(n *gulmv1.Node) { n.Unaccounted, n.Awaiting = true, 0 },
+		"orphans after a fence":  func(n *gulmv1.Node) { n.Incarnation++ },
+		"orphans without fences": func(n *gulmv1.Node) { n.Fence = nil },
+	} {
+		var n, before *gulmv1.Node
+		c.Servers[0].Set(func(s *tooltest.Script) {
+			nodes := s.Status.GetNodes()
+			n = nodes[slices.IndexFunc(nodes, func(n *gulmv1.Node) bool { return n.GetName() == "fs01" })]
+			before = proto.CloneOf(n)
+			change(n)
+		})
+		r := tooltest.Run(Main, "\n", "--config", c.Dir, "ack", "fs01")
+		said := strings.Join(strings.Fields(r.Stdout), " ")
+		if !strings.Contains(said, "under the policy manual before its fence or reboot") || strings.ContainsAny(strings.ReplaceAll(said, "fs01", ""), "0123456789") {
+			t.Errorf("%s: %+v", name, r)
+		}
+		c.Servers[0].Set(func(*tooltest.Script) {
+			proto.Reset(n)
+			proto.Merge(n, before)
+		})
+	}
 }
 
 // TestManual_realServer: with a real lock_gulmd, what a node held under the policy

@@ -226,6 +226,8 @@ func (c *Cluster) checkStillPending(ctx context.Context, shown *gulmv1.Node) err
 // printPending prints the pending fence of a node.
 func printPending(w io.Writer, n *gulmv1.Node) {
 	f := n.GetFence()
+	// Orphans may be those of an incarnation after the fenced one, about which the fence proves nothing.
+	mayBeLater := n.GetAwaiting() > 0 && n.GetIncarnation() > f.GetIncarnation()+1
 	switch {
 	case f.GetState() == gulmv1.FenceState_FENCE_STATE_WANTED && n.GetNoAgents():
 		fmt.Fprintf(w, "node %s is expired (incarnation %d) and %s\n", Line(n.GetName()), n.GetIncarnation(), WithoutAgents(n))
@@ -234,7 +236,7 @@ func printPending(w io.Writer, n *gulmv1.Node) {
 	case !n.GetAwaitsOperator():
 		printAbsent(w, n)
 		return
-	case n.GetUnaccounted() || f.GetState() == gulmv1.FenceState_FENCE_STATE_NONE:
+	case n.GetUnaccounted() || mayBeLater || f.GetState() == gulmv1.FenceState_FENCE_STATE_NONE:
 		fmt.Fprintf(w, "node %s is %s; what it may have held under the policy manual before its fence or reboot waits for your acknowledgement\n",
 			Line(n.GetName()), StateOf(n.GetState(), f))
 		return
@@ -349,12 +351,12 @@ func (e *Env) confirm(w io.Writer, n *gulmv1.Node) error {
 	node := n.GetName()
 	if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN {
 		fmt.Fprint(w, Paragraphs(fmt.Sprintf(`
-By acknowledging you confirm that you have verified that the failed
-incarnation %[2]d of %[1]s can no longer write to the shared disk: the machine has
-booted since, or it was another one that is off. The locks of that incarnation then
-go to others. If it still runs, data will be destroyed.
+By acknowledging you confirm that you have verified that no earlier
+incarnation of %[1]s can still write to the shared disk: the machine has
+booted since, or it was another one that is off. Their locks then
+go to others. If one still runs, data will be destroyed.
 
-`, node, n.GetFence().GetIncarnation())))
+`, node)))
 	} else {
 		fmt.Fprint(w, Paragraphs(fmt.Sprintf(`
 By acknowledging you confirm that you have verified that %[1]s can no longer

@@ -36,10 +36,14 @@ func (l *loader) crossCheck() {
 		if !used[d.Name] {
 			l.warn(FenceFile, d.line, fmt.Sprintf("no node uses the fence device %q", d.Name), "use it in "+NodesFile+" or remove it")
 		} else if !d.provesSet && !fence.Classified(d.Agent) {
+			cure := "correct its name, or set proves to " + provesChoices
+			if fence.Gone(d.Agent) {
+				cure = fence.Remedy(d.Agent) + "; to keep this agent, set proves to " + provesChoices
+			}
 			// It is no warning: CheckAgents gives one only if the metadata does not decide either.
 			l.cfg.defects = append(l.cfg.defects, Fault{
 				File: FenceFile, Line: d.line, Text: fmt.Sprintf("the agent %s of fence device %q is unknown, and so is what its success proves", d.Agent, d.Name),
-				Cure: "correct its name, or set proves to " + provesChoices, defect: defectID{kind: UnstatedProof, subject: d.Name + " " + d.Agent},
+				Cure: cure, defect: defectID{kind: UnstatedProof, subject: d.Name + " " + d.Agent},
 			})
 		}
 	}

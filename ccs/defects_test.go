@@ -77,6 +77,7 @@ func TestAdmit_RejectsWhatCannotFence(t *testing.T) {
 		`"fence_gce" baremetalsolution = 1`:      "never proves",
 		`"fence_site"`:                           "set proves",
 		`"fence_site" proves = "power"`:          "<nil>",
+		`"fence_rib"`:                            "is called fence_ilo today",
 		`"fence_missing"`:                        "set proves",
 		`"fence_missing" proves = "reset"`:       "<nil>",
 		`"fence_manual"`:                         "<nil>",

@@ -314,7 +314,9 @@ func (d *daemon) options() server.Options {
 	}
 	if !s.Development {
 		opt.MembershipDir = s.MembershipDir
-		opt.Marked = func() bool { return isMarked(d.dir) || s.wasMemberElsewhere(opt.Cluster.Name, opt.Name) }
+		if !d.simulated { // its nodes end with it, so its first start need not wait for them
+			opt.Marked = func() bool { return isMarked(d.dir) || s.wasMemberElsewhere(opt.Cluster.Name, opt.Name) }
+		}
 		opt.Node = func() bool { return !d.simulated && nodelogin.HasLogin(filepath.Dir(client.DefaultSocket)) }
 		opt.Seen = d.logPosition(opt.Cluster.Name)
 	}

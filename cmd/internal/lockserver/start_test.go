@@ -47,6 +47,9 @@ func TestOptions_HaveTheEvidenceOfAnEarlierLog(t *testing.T) {
 	if d.simulated = true; opt.Seen == nil || d.options().Seen != nil {
 		t.Error("want the log position of a real machine, and only of that")
 	}
+	if d.options().Marked != nil {
+		t.Error("a development cluster would wait for old nodes at its first start")
+	}
 }
 
 func TestBridge_DoesNotServeWithoutLockspaces(t *testing.T) {

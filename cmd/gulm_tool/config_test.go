@@ -4,6 +4,7 @@ package main
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -94,6 +95,47 @@ func TestConfig(t *testing.T) {
 	configGolden(t, c, "show.txt", 0, on(c, "config", "show"))
 	configGolden(t, c, "show.json", 0, on(c, "config", "show", "1", "--json"))
 	configGolden(t, c, "not_kept.txt", gulmerr.ExitRefused, on(c, "config", "show", "77"))
+}
+
+// hookedReader calls hook before each read.
+type hookedReader struct {
+	io.Reader
+	hook func()
+}
+
+func (r hookedReader) Read(p []byte) (int, error) {
+	r.hook()
+	return r.Reader.Read(p)
+}
+
+func TestConfigApply_KeepsEditsDuringTheConfirmation(t *testing.T) {
+	c := tooltest.Start(t, 3, nil)
+	dir := shortFolder(t)
+	on(c, "config", "pull", dir)
+	replaceIn(t, dir, ccs.ClusterFile, "lock_gulm {", "lock_gulm { heartbeat_rate = 3.0")
+	stdin := hookedReader{strings.NewReader("yes\n"), func() { replaceIn(t, dir, ccs.NodesFile, "nodes {", "nodes { # late\n") }}
+	var out strings.Builder
+	code := Main([]string{"--config", c.Dir, "config", "apply", dir}, stdin, &out, &out)
+	if kept, err := os.ReadFile(filepath.Join(dir, ccs.NodesFile+".before-2")); code != 0 || !strings.Contains(string(kept), "# late") {
+		t.Errorf("exit status %d, %v: %s", code, err, &out)
+	}
+}
+
+func TestConfigApply_EncryptsARetypedPassword(t *testing.T) {
+	c := tooltest.Start(t, 3, nil)
+	dir := shortFolder(t)
+	on(c, "config", "pull", dir)
+	old, plain := "} }", `} pdu { agent = "fence_apc" ip = "192.0.2.1" passwd = "geheim" } } # kept`
+	for range 2 {
+		replaceIn(t, dir, ccs.FenceFile, old, plain)
+		r := on(c, "config", "apply", dir, "--yes")
+		files := filesIn(t, dir)
+		text := files[ccs.FenceFile]
+		if r.Code != 0 || len(files) != len(configNames) || strings.Contains(text, "geheim") || !strings.Contains(text, "# kept\n# version 2 ") {
+			t.Fatalf("%+v: the directory has %q", r, files)
+		}
+		old, plain = sealedText.FindString(text), "geheim"
+	}
 }
 
 // TestConfig_refused: refused changes are named with their reasons, and nothing is applied.

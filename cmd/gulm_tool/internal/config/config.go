@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/proto"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/tool"
@@ -144,20 +145,35 @@ func (c *configurer) applyFolder(ctx context.Context, dir string) error {
 	c.warnIfStale(ctx, f, now)
 	version, err := c.apply(ctx, &gulmv1.ConfigureRequest{Base: present, Files: f.files})
 	own, _ := c.isOperators(dir)
-	if err != nil || f.version == 0 && !own || version == present {
+	switch {
+	case err != nil, f.version == 0 && !own:
 		return err
-	}
-	if !own { // the operator's directory has the key, so encryption would hide nothing there
-		now, err = c.fetch(ctx, version)
-		f.files = now.GetFiles()
-	}
-	if err == nil {
+	case version == present && (own || proto.Equal(f.files, now.GetFiles())):
+		return nil
+	case own: // it has the key, so encryption would hide nothing there
 		err = f.write(version)
+	default:
+		err = c.refreshPulled(ctx, f, version)
 	}
 	if err != nil {
 		c.warnNotUpdated(dir, err, `"gulm_tool config pull ./"`)
 	}
 	return nil
+}
+
+// refreshPulled replaces the files that were applied with the cluster's text of them.
+func (c *configurer) refreshPulled(ctx context.Context, applied *configFolder, version uint64) error {
+	now, err := c.fetch(ctx, version)
+	if err != nil {
+		return err
+	}
+	// They may have been edited again while the confirmation was awaited.
+	if f, err := readFolder(applied.dir); err != nil || !proto.Equal(f.files, applied.files) {
+		if err := c.keepEdits(applied.dir, fmt.Sprintf(".before-%d", version)); err != nil {
+			return err
+		}
+	}
+	return (&configFolder{dir: applied.dir, files: now.GetFiles()}).write(version)
 }
 
 func configRollbackCommand(env *tool.Env) *cobra.Command {

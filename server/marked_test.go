@@ -14,10 +14,13 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/test/bufconn"
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/rpc"
@@ -46,6 +49,51 @@ func TestMarked_NoAutomaticBootstrap(t *testing.T) {
 				t.Errorf("recover is not offered first: %q", status.Waits)
 			}
 			w.must(servers[0].replica.Found(replica.Founding{Former: "wired"}))
+		})
+	}
+}
+
+// TestMisleadingFiles_NoAutomaticBootstrap: an operator can still reinitialize a cluster that had stored such files.
+func TestMisleadingFiles_NoAutomaticBootstrap(t *testing.T) {
+	for port, waits := range map[string]bool{"010": true, `"010"`: false} {
+		withWired(t, func(t *testing.T, w *wired) {
+			source := w.config.Source()
+			source.Nodes = bytes.Replace(source.Nodes, []byte("port = 1"), []byte("port = "+port), 1)
+			var err error
+			w.config, err = ccs.Parse(source)
+			w.must(err)
+			var servers []*Server
+			for i, name := range w.config.Lock.Servers {
+				servers = append(servers, w.open(w.options(i, "server/"+name)))
+			}
+			time.Sleep(10 * time.Second)
+			status := servers[0].Status()
+			if (status.Cluster == "") != waits || strings.Contains(fmt.Sprint(status.Waits), "port = 010 is sent to the agent as 8") != waits {
+				t.Fatalf("port = %s: cluster ID %q, waits %q", port, status.Cluster, status.Waits)
+			}
+			if waits {
+				w.must(servers[0].replica.Found(replica.Founding{}))
+			}
+		})
+	}
+}
+
+// TestHasSession_CountsOnlyFromNodes: a certificate that may only read must not prevent a bootstrap.
+func TestHasSession_CountsOnlyFromNodes(t *testing.T) {
+	for name, counts := range map[string]bool{"node/lk2": true, "observer/monitor": false} {
+		withWired(t, func(t *testing.T, w *wired) {
+			opt := w.options(0, "server/lk1")
+			opt.Marked = func() bool { return false }
+			s := w.open(opt)
+			conn, err := grpc.NewClient("passthrough:///"+w.config.Servers()[0].CoreAddr, grpc.WithContextDialer(w.dial),
+				grpc.WithTransportCredentials(credentials.NewTLS(identity.Dialing(w.issue(name), nil))))
+			w.must(err)
+			defer conn.Close()
+			_, err = gulmv1.NewCoreServiceClient(conn).Locate(t.Context(), &gulmv1.LocateRequest{HasSession: true})
+			w.must(err)
+			if lost := s.Status().DataLost; lost != counts {
+				t.Errorf("%s: data lost: %v", name, lost)
+			}
 		})
 	}
 }

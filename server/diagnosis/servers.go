@@ -80,6 +80,8 @@ func (c *Cluster) noMaster() finding {
 		if !lost && len(empty) == answering && !slices.ContainsFunc(records, hasOtherCause) {
 			remedy = "start the other lock servers, or correct their addresses, so that the cluster bootstraps"
 			f.details = append(f.details, "To correct an address, edit nodes.ccs in the operator's directory, run gulm_tool cert bundle, and join each machine again")
+		} else if !lost && len(empty) == len(c.Answers) {
+			remedy = "correct the cause that the servers name, so that the cluster bootstraps"
 		}
 		f.values = append(f.values, "{remedy}", remedy)
 		return f

@@ -67,6 +67,8 @@ type Config struct {
 	// Marked reports whether the cluster is known to have run, even if not on this machine. That counts like a record
 	// in MembershipDir. It may be nil.
 	Marked func() bool
+	// Unfit, unless it is empty, says why no cluster is bootstrapped automatically with this configuration.
+	Unfit string
 	// Stream is taken over by Open and closed by Close, or when Open fails.
 	Stream StreamLayer
 	Log    *slog.Logger // default: discard
@@ -249,7 +251,7 @@ func (c Config) forDisk() disk.Config {
 func (c Config) forRoster() roster.Config {
 	return roster.Config{
 		Cluster: c.Cluster, Server: c.Server, Servers: c.servers, Dir: c.Dir, ConfigDigest: c.ConfigDigest, Level: c.Level, Release: c.Release,
-		CheckLevel: c.CheckLevel, Marked: c.Marked, Node: c.Node, Seen: c.Seen, NoHello: c.hooks.noHello,
+		CheckLevel: c.CheckLevel, Marked: c.Marked, Unfit: c.Unfit, Node: c.Node, Seen: c.Seen, NoHello: c.hooks.noHello,
 	}
 }
 

@@ -32,8 +32,8 @@ func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.L
 		cannotForward = func(leader string) bool { return leader != answered }
 	}
 	s := e.cfg.Replica.Status()
-	if req.GetHasSession() && s.Cluster == "" && e.cfg.OldSession != nil {
-		e.cfg.OldSession(caller(ctx).Name)
+	if id := caller(ctx); req.GetHasSession() && id.Role == identity.Node && s.Cluster == "" && e.cfg.OldSession != nil {
+		e.cfg.OldSession(id.Name)
 	}
 	cluster := e.cfg.Cluster()
 	reply := &gulmv1.LocateReply{

@@ -13,6 +13,7 @@ type Config struct {
 	ConfigDigest    string
 	Level           uint32
 	Release         string
+	Unfit           string
 
 	// Each of these may be nil.
 	CheckLevel func(level uint32) error

@@ -43,8 +43,8 @@ func MayFound(server string, s Sight, without bool) error {
 	return nil
 }
 
-// AllEmpty reports whether all servers have shown empty disks, and none has belonged to
-// a cluster.
+// AllEmpty reports whether all servers have shown empty disks, none has belonged to
+// a cluster, and the configuration is fit for a new one.
 func (r *Registry) AllEmpty() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -54,7 +54,7 @@ func (r *Registry) AllEmpty() bool {
 			return false
 		}
 	}
-	return !r.hasRun()
+	return !r.hasRun() && r.cfg.Unfit == ""
 }
 
 // Wait is one reason why a server belongs to no cluster yet.
@@ -110,6 +110,8 @@ func (r *Registry) Waits() []Wait {
 	if len(former) > 0 {
 		slices.Sort(former) // so that all servers say the same
 		out = slices.Insert(out, 0, Wait{Text: (&FormerClusterError{Cluster: r.cfg.Cluster, Servers: former}).Error()})
+	} else if r.cfg.Unfit != "" {
+		out = slices.Insert(out, 0, Wait{Text: r.cfg.Unfit})
 	}
 	return out
 }

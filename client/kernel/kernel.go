@@ -97,8 +97,9 @@ func (d *DLM) ListLocks(q *gulmv1.KernelLocksQuery) { d.control.ListLocks(q) }
 // Err returns why the machine has to be fenced, or nil. After an error the node must stop its heartbeats.
 func (d *DLM) Err() error { return d.control.Err() }
 
-// FailsAfter returns for how long the node must have been silent before it logs in, 0 unless an earlier process has asked for the fence.
-func (d *DLM) FailsAfter() time.Duration { return d.control.FailsAfter() }
+// FailsAfter returns the session in which an earlier process has asked for the fence, 0 for none. While the node has that session, it
+// must have been silent for the returned time before it logs in.
+func (d *DLM) FailsAfter() (uint64, time.Duration) { return d.control.FailsAfter() }
 
 // Leave leaves the lockspaces and all unanswered requests to the next process.
 func (d *DLM) Leave() {

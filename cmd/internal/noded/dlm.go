@@ -18,7 +18,7 @@ type dlmControl interface {
 	ListLocks(q *gulmv1.KernelLocksQuery)
 	Shed(above uint64)
 	Err() error
-	FailsAfter() time.Duration
+	FailsAfter() (session uint64, silence time.Duration)
 	Leave()
 	Close()
 }
@@ -105,9 +105,9 @@ func (d *nodeDaemon) shedKernelLocks(above uint64) {
 }
 
 // kernelFailsAfter is dlmControl.FailsAfter, and 0 without a DLM.
-func (d *nodeDaemon) kernelFailsAfter() time.Duration {
+func (d *nodeDaemon) kernelFailsAfter() (session uint64, silence time.Duration) {
 	if d.dlm == nil {
-		return 0
+		return 0, 0
 	}
 	return d.dlm.FailsAfter()
 }

@@ -337,7 +337,8 @@ func (d *nodeDaemon) login(certificates service.Certificates, signals chan os.Si
 		}
 		cancel()
 	})
-	d.programs.AwaitExpiry(untilShutdown, d.kernelFailsAfter())
+	failedSession, silence := d.kernelFailsAfter()
+	d.programs.AwaitExpiry(untilShutdown, failedSession, silence)
 	node, err := d.kernel.connect(ctx, cfg)
 	close(over)
 	waiting.Wait()

@@ -35,6 +35,8 @@ const (
 type Servers interface {
 	// Incarnation is that of this node.
 	Incarnation() uint64
+	// Session is that of the node daemon. A restart of the daemon keeps it.
+	Session() uint64
 	// Expiry is the time after which the servers expire a silent node.
 	Expiry() time.Duration
 	// Nodes returns all nodes of the cluster.
@@ -308,10 +310,10 @@ func (c *Controller) restore() error {
 			c.Waits.Set(waitFailed, why.Error())
 			return nil
 		}
-		c.notes.Incarnation, c.notes.FailsAfter = c.servers.Incarnation(), 0
+		c.notes.Incarnation, c.notes.FailedSession = c.servers.Incarnation(), 0
 		c.notes.Lockspaces = map[string]*spaceNote{}
 	}
-	if c.notes.FailsAfter != 0 {
+	if c.notes.FailedSession == c.servers.Session() {
 		c.failed = errFailedBefore
 	}
 	for name, note := range c.notes.Lockspaces {

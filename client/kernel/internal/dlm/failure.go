@@ -20,8 +20,8 @@ func (c *Controller) Err() error {
 // fail asks for the fence, also on behalf of the next process, and returns why. The caller holds mu.
 func (c *Controller) fail(why error) error {
 	c.failed = why
-	if c.notes.FailsAfter == 0 {
-		c.notes.FailsAfter = 2 * c.servers.Expiry()
+	if session := c.servers.Session(); c.notes.FailedSession != session {
+		c.notes.FailedSession, c.notes.FailsAfter = session, 2*c.servers.Expiry()
 		if err := c.save(); err != nil {
 			c.Log.Warn("failure of the machine is not recorded: a restart would delay the fence", "err", err)
 		}
@@ -29,9 +29,9 @@ func (c *Controller) fail(why error) error {
 	return why
 }
 
-// FailsAfter returns for how long the node must have been silent before it logs in, 0 unless it has asked for its fence.
-func (c *Controller) FailsAfter() time.Duration {
+// FailsAfter returns the session in which the machine has asked for its fence, 0 for none, and the silence that expires that session.
+func (c *Controller) FailsAfter() (session uint64, silence time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.notes.FailsAfter
+	return c.notes.FailedSession, c.notes.FailsAfter
 }

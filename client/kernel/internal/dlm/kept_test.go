@@ -86,7 +86,7 @@ func TestKept_LongCycle(t *testing.T) {
 		"older incarnation": func(s *space) { s.gone[0].Incarnation = 0 },
 		"cycle of others":   func(s *space) { s.gone[0].Number = 1 },
 	} {
-		c := &Controller{notes: &notes{Peers: map[int]*peer{}, FailsAfter: expiry}, spaces: map[string]*space{}} // so it saves nothing
+		c := &Controller{servers: &machine{}, notes: &notes{Peers: map[int]*peer{}}, spaces: map[string]*space{}} // without a session it saves nothing
 		for i, name := range []string{"a", "b", "c"} {
 			c.notes.Peers[i] = &peer{Incarnation: 1, Failed: true}
 			c.spaces[name] = &space{

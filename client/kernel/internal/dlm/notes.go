@@ -24,8 +24,10 @@ type notes struct {
 	Own         own    `json:"own"`
 	// AddingOwn: this node's entry in comms may be incomplete. No lockspace has started with it.
 	AddingOwn bool `json:"adding_own,omitempty"`
-	// FailsAfter is 0 unless the machine has asked for its fence. It is then a silence after which the servers must have expired it.
-	FailsAfter time.Duration `json:"fails_after,omitempty"`
+	// FailedSession is the session in which the machine has asked for its fence, 0 for none. The request ends with that session.
+	// FailsAfter is a silence after which the servers must have expired it.
+	FailedSession uint64        `json:"failed_session,omitempty"`
+	FailsAfter    time.Duration `json:"fails_after,omitempty"`
 	// Peers are the entries in comms, by number of the node.
 	Peers      map[int]*peer         `json:"peers"`
 	Lockspaces map[string]*spaceNote `json:"lockspaces"`

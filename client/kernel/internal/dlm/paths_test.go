@@ -248,8 +248,9 @@ func TestSlots_RequestForTheFenceOutlastsTheDaemon(t *testing.T) {
 				t.Errorf("node %d must be silent for %v, want %v: %v", n, left.FailsAfter, want, err)
 			}
 			m.start()
-			if got, err := m.daemon.FailsAfter(), m.daemon.Err(); got != want || (err != nil) != (want != 0) {
-				t.Errorf("the next daemon of node %d has %v and %v", n, got, err)
+			asked, got := m.daemon.FailsAfter()
+			if err := m.daemon.Err(); got != want || (err != nil) != (want != 0) || (asked == m.Session()) != (want != 0) {
+				t.Errorf("the next daemon of node %d has %v for session %d, and %v", n, got, asked, err)
 			}
 		}
 	})

@@ -154,6 +154,23 @@ func TestController_LockspaceOfAFailedIncarnation(t *testing.T) {
 	}
 }
 
+func TestController_RequestForTheFenceEndsWithItsSession(t *testing.T) {
+	for _, logouts := range []uint64{0, 1} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newWorld(t, 1).machines[1]
+			m.start()
+			m.daemon.Close()
+			_ = m.daemon.fail(session.ErrNodeExpired) // the result is its argument
+			m.logouts = logouts
+			m.start()
+			defer m.daemon.Close()
+			if err := m.daemon.Err(); (err == nil) != (logouts > 0) {
+				t.Errorf("after %d logouts: %v", logouts, err)
+			}
+		})
+	}
+}
+
 // The kernel also accepts a mount while no daemon runs. That is left from no failure.
 func TestController_MountDuringACleanStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

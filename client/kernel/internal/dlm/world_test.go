@@ -73,10 +73,12 @@ type machine struct {
 	w           *world
 	number      int
 	incarnation uint64
-	dead        bool
-	runDir      string
-	daemon      *Controller
-	logged      proctest.Log
+	// logouts counts those of the node daemon that have kept the incarnation, as on the machine of a lock server.
+	logouts uint64
+	dead    bool
+	runDir  string
+	daemon  *Controller
+	logged  proctest.Log
 
 	files  map[string]string
 	dirs   map[string]bool
@@ -309,6 +311,8 @@ func (m *machine) awaitAnswer(d *dlm, what, name string) {
 }
 
 func (m *machine) Incarnation() uint64 { return m.incarnation }
+
+func (m *machine) Session() uint64 { return m.incarnation<<8 + m.logouts }
 
 func (m *machine) Expiry() time.Duration { return expiry }
 

@@ -166,8 +166,11 @@ func (p *Programs) fail(r *Record) {
 
 // AwaitExpiry delays the login of a daemon whose predecessor has found the node failed, until the node has been silent for long enough.
 // Each login is a sign of life, so a daemon that keeps restarting would otherwise prevent the fence. It does not wait during a
-// shutdown, whose logout makes the fence needless. needed is the silence that the kernel's DLM asks for, 0 for none.
-func (p *Programs) AwaitExpiry(ctx context.Context, needed time.Duration) {
+// shutdown, whose logout makes the fence needless. needed is the silence that the kernel's DLM has asked for in a session, 0 for none.
+func (p *Programs) AwaitExpiry(ctx context.Context, session uint64, needed time.Duration) {
+	if p.readSilence().session != session { // the wait would get a healthy node fenced
+		needed = 0
+	}
 	p.mu.Lock()
 	for _, r := range p.byID {
 		if r.FailsAfter != 0 && !p.isOfEarlierSession(r) {

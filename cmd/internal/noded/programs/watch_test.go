@@ -74,12 +74,14 @@ func TestAwaitExpiry_OnlyAfterARecordedFailure(t *testing.T) {
 		endedAtShutdown bool
 		next            restartedKernel
 		kernel, want    time.Duration
+		kernelSession   uint64
 	}{
 		"failed":            {next: restartedKernel{silence: time.Second, known: true}, want: enough - time.Second},
 		"silent for long":   {next: restartedKernel{silence: time.Hour, known: true}},
 		"unknown silence":   {},
 		"shutting down now": {next: restartedKernel{endingKernel{shutsDown: true}, time.Second, true}},
 		"kernel failed":     {endedAtShutdown: true, next: restartedKernel{silence: time.Second, known: true}, kernel: enough, want: enough - time.Second},
+		"earlier session":   {endedAtShutdown: true, next: restartedKernel{silence: time.Second, known: true}, kernel: enough, kernelSession: 7},
 		"clock behind":      {endedAtShutdown: true, next: restartedKernel{silence: -time.Second, known: true}},
 		"not failed":        {endedAtShutdown: true, next: restartedKernel{silence: time.Second, known: true}},
 	} {
@@ -100,7 +102,7 @@ func TestAwaitExpiry_OnlyAfterARecordedFailure(t *testing.T) {
 			d.must(err)
 			defer next.Close()
 			began := time.Now()
-			if next.AwaitExpiry(t.Context(), c.kernel); time.Since(began) != c.want {
+			if next.AwaitExpiry(t.Context(), c.kernelSession, c.kernel); time.Since(began) != c.want {
 				t.Errorf("%s: the login has waited %v, want %v", name, time.Since(began), c.want)
 			}
 			if strings.Contains(log.String(), "login waits") != (c.want > 0) {
@@ -131,7 +133,7 @@ func TestFailure_NotOfASessionThatIsKnownToBeOver(t *testing.T) {
 			p.byID["01"] = &Record{LoginID: "01", Session: 1, Daemon: 2, OnEnd: client.FenceNode, FailsAfter: time.Hour, calling: make(chan struct{}, 1)}
 			p.mu.Unlock()
 			began := time.Now()
-			if p.AwaitExpiry(t.Context(), 0); time.Since(began) > 0 {
+			if p.AwaitExpiry(t.Context(), 0, 0); time.Since(began) > 0 {
 				t.Errorf("known %v: the login has waited", known)
 			}
 			p.Restore()

@@ -13,9 +13,6 @@ import (
 // maxHold keeps the end of a minimum hold, in milliseconds, far from an overflow.
 const maxHold = int64(100 * 365 * 24 * time.Hour / time.Millisecond)
 
-// fencingHoldLevel is the first level at which the master of a cluster that fences ends minimum holds.
-const fencingHoldLevel = 6
-
 // AddHold makes a logout retain the locks of a finished job for so many milliseconds. Errors: ErrNotMaster, ErrInvalid if the
 // cluster or the session can have no hold, ErrMaxSessions, ErrNodeShare, ErrMaxLocks. After those the session must last until the hold ends.
 func (m *Master) AddHold(c *state.Logout, ms int64) error {
@@ -29,7 +26,7 @@ func (m *Master) AddHold(c *state.Logout, ms int64) error {
 		why, leavesMore = s.RoomForHold(c.Session), s.LeavesLocks(c)
 	})
 	switch {
-	case !t.Cluster().LeasesOnly() && m.cfg.Machine.ClusterLevel() < fencingHoldLevel:
+	case !t.Cluster().LeasesOnly() && m.cfg.Machine.ClusterLevel() < state.FencingHoldLevel:
 		return gulmerr.New(gulmerr.ErrInvalid, "hold_ms needs a leases-only cluster until all lock servers are upgraded")
 	case leavesMore:
 		return gulmerr.New(gulmerr.ErrInvalid, "session %d leaves locks that the end of a minimum hold must not release", c.Session)

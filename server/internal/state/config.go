@@ -141,6 +141,8 @@ func (s *State) InUse(node string) string {
 	for _, e := range s.retained.All() {
 		switch {
 		case e.Node != node:
+		case e.HoldUntil != 0:
+			return "a finished job has a minimum hold: wait for its end, or run gulm_tool end-hold"
 		case e.JID != retained.NoJournal:
 			return fmt.Sprintf("its journal %d is not replayed yet", e.JID)
 		default:

@@ -9,6 +9,9 @@ import (
 	"lock_gulmd/server/internal/state/retained"
 )
 
+// FencingHoldLevel is the first level at which a cluster that fences keeps minimum holds.
+const FencingHoldLevel = 6
+
 // EndHolds releases the locks of finished jobs whose minimum hold time is over; see Logout.HoldUntil.
 type EndHolds struct {
 	Term uint64

@@ -27,7 +27,9 @@ func (s *State) policiesOf(node string) policies {
 		}
 	}
 	for e := range s.retained.Of(node) {
-		p.under[e.Policy] = true
+		if e.Until != retained.Hold || s.Level() < FencingHoldLevel { // a hold ends by itself, whatever happens to the node
+			p.under[e.Policy] = true
+		}
 	}
 	return p
 }

@@ -3,6 +3,7 @@ package state_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"lock_gulmd/server/internal/state"
@@ -75,6 +76,35 @@ func TestPolicies_ofNodes(t *testing.T) {
 			if r := c.ask(a, state.Request{Op: state.OpJoin, Name: []byte("x")}); r.Reason != reason.NodeExpired {
 				t.Errorf("an expired session joins: %+v", r)
 			}
+		}
+	}
+}
+
+// A hold ends by itself. Counted under lease or manual, it would spare a failed node its fence, and nothing else would settle that.
+func TestPolicies_MinimumHoldDecidesNoFailure(t *testing.T) {
+	const fence, manual, lease = retained.PolicyFence, retained.PolicyManual, retained.PolicyLease
+	for _, policy := range []retained.Policy{fence, manual, lease} {
+		for _, leased := range []bool{false, true} {
+			c := newCluster(t, state.Limits{})
+			c.must(state.RaiseLevel{Term: 1, Level: state.FencingHoldLevel, Release: "test"})
+			session, space := c.join("a", "held", policy, uint32(policy/lease)*10)
+			c.ask(session, state.Request{Op: state.OpLock, Lock: 1, Lockspace: space, Name: []byte("r"), Mode: lock.EX})
+			c.must(state.Logout{Session: session, HoldUntil: 1 << 40})
+			if why := c.InUse("a"); !strings.Contains(why, "end-hold") {
+				t.Errorf("hold under %v: the removal of the node is refused with %q", policy, why)
+			}
+			c.must(login("a", "boot1", 1))
+			if leased {
+				c.join("a", "leased", lease, 10)
+			}
+			c.expire("a")
+			if c.Unfenced("a") != leased || c.NeedsAgents("a") == leased || c.NeedsOperator("a") {
+				t.Errorf("hold under %v, leased %v: unfenced %v, needs agents %v, an operator %v", policy, leased, c.Unfenced("a"), c.NeedsAgents("a"), c.NeedsOperator("a"))
+			}
+			if holds, _ := c.Holds(); holds != 1 {
+				t.Errorf("hold under %v: %d holds are left", policy, holds)
+			}
+			c.survives()
 		}
 	}
 }

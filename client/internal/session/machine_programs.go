@@ -60,11 +60,8 @@ func (m *Machine) Connect(addr string) (*grpc.ClientConn, error) {
 	return conn, err
 }
 
-// IsBlocked reports whether a connection of Connect cannot be opened to the server that has, or last had, the node's stream.
+// IsBlocked reports whether a connection of Connect cannot be opened to the server with the node's stream.
 func (m *Machine) IsBlocked() bool { return m.node.stream.Blocked() != nil }
-
-// IsSilenced reports whether a probe has stopped the heartbeats.
-func (m *Machine) IsSilenced() bool { return m.node.health.Failure() != nil }
 
 // CallAttached makes a call on the connection of the node's stream. Request and reply must be small, or they could block the heartbeats.
 func (m *Machine) CallAttached(call func(*grpc.ClientConn) error) error {

@@ -60,9 +60,9 @@ type Blockage struct {
 	Since time.Time
 }
 
-// Blocked returns the blockage of the connection to the server that has the stream or had it last, nil if there is none.
+// Blocked returns the blockage of the connection to the server with the stream, nil if there is none.
 func (k *Keeper) Blocked() *Blockage {
-	if b, master := k.blocked.Load(), k.Master(); b != nil && (b.Addr == master || master == "") {
+	if b := k.blocked.Load(); b != nil && b.Addr == k.Master() {
 		return b
 	}
 	return nil

@@ -45,12 +45,14 @@ type forwarder struct {
 	calls *transport.Forwarder
 	relay relay
 	pacer pacer
+	// besideHeartbeats is full during a call on their connection. Several calls would be joined into a large packet.
+	besideHeartbeats chan struct{}
 
 	gulmv1.UnimplementedCoreServiceServer
 }
 
 func newForwarder(share int, log *slog.Logger) *forwarder {
-	f := &forwarder{share: share, quota: proc.NewQuota(share, proc.OpenFiles), log: log}
+	f := &forwarder{share: share, quota: proc.NewQuota(share, proc.OpenFiles), log: log, besideHeartbeats: make(chan struct{}, 1)}
 	f.pacer.bucket = rate.NewLimiter(userCallRate, userCallBurst)
 	f.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.Machine().Connect(addr) })
 	f.relay.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.Machine().ConnectDirect(addr) })
@@ -141,8 +143,14 @@ func (f *forwarder) call(ctx context.Context, do func(context.Context, gulmv1.Co
 
 // callSmall is call for one that fits into a packet. While the connection for programs cannot be opened, it takes that of the heartbeats.
 func (f *forwarder) callSmall(ctx context.Context, do func(context.Context, gulmv1.CoreServiceClient) error) error {
-	if !f.node.Machine().IsBlocked() || f.node.Master() == "" {
+	if !f.node.Machine().IsBlocked() {
 		return f.call(ctx, do)
+	}
+	select {
+	case f.besideHeartbeats <- struct{}{}:
+		defer func() { <-f.besideHeartbeats }()
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 	ctx, cancel := f.limitCall(ctx)
 	defer cancel()
@@ -275,7 +283,7 @@ func (f *forwarder) Nodes(ctx context.Context, req *gulmv1.NodesRequest) (*gulmv
 		return nil, gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
 	if lockspace := c.Lockspaces.ConfinedTo(); lockspace != "" {
-		req.TokensOf, req.AwaitedOf = nil, nil // those sessions may be in other lockspaces
+		req.TokensOf = nil // those sessions may be in other lockspaces
 		return f.confinedNodes(ctx, lockspace, req)
 	}
 	return f.nodes(ctx, req)

@@ -42,8 +42,6 @@ func (d *nodeDaemon) listen(running *sync.WaitGroup) *listeners {
 }
 
 func (all *listeners) retry(s *socket, err error) {
-	all.d.stranded.noSocket.Store(s.lockspaces.ConfinedTo(), true)
-	defer all.d.stranded.noSocket.Delete(s.lockspaces.ConfinedTo())
 	for ; err != nil; err = all.add(s) {
 		all.d.showFaults(s.name, err.Error())
 		if !all.d.programs.Pause(listenPause) {

@@ -249,7 +249,6 @@ type nodeDaemon struct {
 	// loggedOut: the node has left no session to take over.
 	loggedOut bool
 	faults    faultList
-	stranded  strandedProbe
 }
 
 // newDaemon returns a daemon that is not logged in.
@@ -286,7 +285,7 @@ func (d *nodeDaemon) config() daemon.Config {
 		Cluster: s.Cluster, Node: s.Name, Servers: s.Servers, Process: "gulm_noded", Unimportant: true, RunDir: s.RunDir, Log: d.log,
 		Programs: d.programs.Sessions, OnKernelLocks: d.listKernelLocks, OnShed: d.shedKernelLocks,
 		OnExpired: d.programs.KillAllJobs, OnEndJob: d.programs.EndJob, Ending: d.programs.Ending,
-		Probes: []daemon.Probe{daemon.RoundTripProbe(), d.stranded.probe(d.programs), {
+		Probes: []daemon.Probe{daemon.RoundTripProbe(), {
 			Name: "work that needs a fence", Every: time.Second, Bound: time.Millisecond,
 			Run: func(context.Context, *daemon.Node) error { return d.failure() },
 		}},

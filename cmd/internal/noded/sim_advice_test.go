@@ -236,7 +236,7 @@ var repairs = []struct {
 	{regexp.MustCompile(`network|firewalls|reduce its load`), networkDefects},
 	{regexp.MustCompile(`disk|free space`), slices.Concat(slowWrites, fullDisks)},
 	{regexp.MustCompile(`fence device|a route to the devices`), fenceDefects},
-	{regexp.MustCompile(`correct them|check the nodes that it waits for`), []string{"settings file faulty"}},
+	{regexp.MustCompile(`correct them|check the nodes that it waits for`), []string{"socket denied", "settings file faulty"}},
 }
 
 // repairAsAdvised examines the parts that the remedies name, the most urgent first. It reports whether it has found and repaired a defect.

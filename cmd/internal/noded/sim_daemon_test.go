@@ -74,7 +74,7 @@ func (k processKernel) logIn(ctx context.Context, own daemon.Config) (*daemon.No
 		if k.sim.fault == alwaysIdle {
 			cfg.Holds = func() bool { return false }
 		}
-		cfg.Probes = own.Probes[1:] // without the round trip
+		cfg.Probes = own.Probes[len(own.Probes)-1:] // the others look at the real machine
 		cfg.SinceBoot, cfg.Dialer = k.sinceBoot(0), k.dialer()
 		cfg.PauseMin, cfg.PauseMax = k.sim.retryPause, k.sim.retryPause
 		cfg.Socket, cfg.Watchdog.Path = k.socket(), k.process.given.Watchdog

@@ -47,7 +47,6 @@ var excuses = map[string]struct {
 	"expired by the operator":   {needlessFence, "S6"},
 	"direct login failed":       {needlessFence, "S6: a hung holder"},
 	"mount crashed":             {needlessFence, "S6: work that needs a fence"},
-	"applications stranded":     {needlessFence, "S6: a probe fails, since others wait for an application that cannot reach the servers"},
 	"slot unknown":              {needlessFence, "kernel.md: a failure during journal assignment"},
 	"no path between kernels":   {needlessFence, "S6: the master fences one end of a path that the DLM needs"},
 	"file damaged":              {needlessFence, "nodes.md: the node daemon cannot tell what its predecessor has left"},
@@ -63,6 +62,8 @@ var excuses = map[string]struct {
 	"successor lacks a vote":   {standstill, "limitations.md: no standby can forward to a blocked master, and an election would mean possible log loss"},
 	"master keeps crashing":    {standstill, "limitations.md: it is elected again while a network fault keeps a rebooted server from catching up"},
 	"full disk wins elections": {standstill, "a server forgets at each reboot that it cannot write its log"},
+	"node cannot connect":      {standstill, "problems.md: its heartbeats get through, so its applications keep locks that they cannot release"},
+	"node has no socket":       {standstill, "nodes.md: its applications cannot reach the node daemon to release their locks"},
 	"outlet never seen on":     {standstill, "fence-agents.md: the machine went off before the first answer of its outlet, which may be another machine's"},
 	"reset proves nothing":     {standstill, "nodes.md: quorum needs the machine, and its reboot is no proof, so the operator acknowledges the reset"},
 

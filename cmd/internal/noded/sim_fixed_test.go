@@ -234,11 +234,6 @@ var fixedSchedules = []struct {
 		{what: "server stopped", at: "lk1", length: 500 * ms, pause: 6000 * ms},
 		{what: "new connections blocked", at: "n1", pause: 50000 * ms},
 	}}},
-	{"a view waits for a node without a socket", excuseEvent(needlessFence, "applications stranded"), schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
-		{what: "view members", node: "n1", patient: true, pause: 1000 * ms},
-		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
-		{what: "socket denied", node: "n1"},
-	}}},
 	{"a daemon without its socket ends the sessions of its applications", "socket denied", schedule{1, layout{
 		lockServers: 3, combined: true, lease: 4000 * ms,
 	}, []step{

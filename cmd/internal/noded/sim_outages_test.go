@@ -6,6 +6,7 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/servertest"
 )
 
@@ -13,7 +14,7 @@ import (
 // repairs one deletes its excuse, and moves its schedules to fixedSchedules.
 
 // outageSchedules each need the excuse that they name. One without a name meets its outage in about a third of its runs. None is
-// known that repeats "master keeps crashing".
+// known that repeats "master keeps crashing" or "node cannot connect".
 var outageSchedules = []struct {
 	name, excuse string
 	schedule     schedule
@@ -23,6 +24,11 @@ var outageSchedules = []struct {
 		{what: "new connections blocked", node: "n1", at: atMaster, pause: 2000 * ms},
 		{what: "machine off", node: "n1", at: atStandby, length: 1000 * ms, pause: 10000 * ms},
 		{what: "client port closed", node: "n1", at: atMaster, length: 1000 * ms},
+	}}},
+	{"a view waits for a node without a socket", "node has no socket", schedule{1, layout{lockServers: 1, lease: 4000 * ms}, []step{
+		{what: "view members", node: "n1", patient: true, pause: 1000 * ms},
+		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
+		{what: "socket denied", node: "n1"},
 	}}},
 	{"the only lock server reboots, and reboots are not trusted", "reset proves nothing", schedule{1, layout{lockServers: 1, combined: true, distrustsReboots: true, lease: 4000 * ms}, []step{
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
@@ -56,6 +62,16 @@ var outageSigns = []struct {
 	{"master keeps crashing", []string{"server keeps crashing"}, func(w *room, _ *defect) bool { return w.mayLackTrustedMajority() }},
 	{"full disk wins elections", []string{"machine keeps rebooting"}, func(w *room, loop *defect) bool {
 		return slices.ContainsFunc(w.defects.list(), func(d *defect) bool { return d.what == "disk full" && slices.Equal(d.at, loop.at) })
+	}},
+	{"node cannot connect", networkDefects, func(w *room, d *defect) bool {
+		status := locked(&w.operator.mu, func() *gulmv1.StatusReply { return w.operator.status })
+		return d.isolates && slices.ContainsFunc(status.GetWaits(), func(x *gulmv1.Wait) bool {
+			return x.GetKind() == string(diagnosis.KindNodeConnections) && slices.Contains(d.at, x.GetNode())
+		})
+	}},
+	{"node has no socket", []string{"socket denied"}, func(w *room, d *defect) bool {
+		m := w.live(d.at[0])
+		return m != nil && m.noSocket.Load()
 	}},
 }
 

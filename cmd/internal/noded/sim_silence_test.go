@@ -3,9 +3,7 @@ package noded
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -77,7 +75,6 @@ func (w *room) checkSilence() {
 		if m == nil {
 			continue
 		}
-		w.excuseStranded(m)
 		lasts, known := w.sampleSilence(m)
 		for _, u := range w.appsThat(func(u *app) bool { return u.machine == m && known && !u.direct.Load() }) {
 			w.checkKill(u, lasts)
@@ -86,19 +83,6 @@ func (w *room) checkSilence() {
 				w.checkFeeding(m, lasts)
 			}
 		}
-	}
-}
-
-// excuseStranded excuses a machine that has stopped its heartbeats for stranded applications, if a defect can have stranded them.
-func (w *room) excuseStranded(m *machine) {
-	d := m.serving()
-	if d == nil || !d.forwarder.node.Machine().IsSilenced() || !strings.Contains(fmt.Sprint(d.forwarder.node.Trouble()), strandedProbeName) {
-		return
-	}
-	if m.noSocket.Load() || w.defects.include(networkDefects...) {
-		w.harm.possible.Store(true)
-		m.failsItself.Store(true)
-		w.excuse(m.name, "applications stranded")
 	}
 }
 

@@ -4,6 +4,7 @@ package noded
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -29,8 +30,8 @@ var strandings = map[string]func(*outage, *machine) func(){
 	},
 }
 
-// strandedTime is long enough for a fence.
-const strandedTime = strandedBound + time.Minute
+// strandedTime would be long enough for a fence by a probe.
+const strandedTime = 4 * time.Minute
 
 func forStrandings(t *testing.T, test func(o *outage, strand func(machine string) (repair func()))) {
 	for name, strand := range strandings {
@@ -40,42 +41,37 @@ func forStrandings(t *testing.T, test func(o *outage, strand func(machine string
 	}
 }
 
-func TestStranded_NodeIsFencedOnlyWhenOthersWait(t *testing.T) {
+// A leader keeps its lock while a standby waits, so a wait shows no harm.
+func TestStranded_ApplicationKeepsItsLockUntilItExits(t *testing.T) {
 	forStrandings(t, func(o *outage, strand func(string) func()) {
 		j := o.hold(client.ReleaseLocks)
-		defer j.finish()
 		strand("n1")
-		time.Sleep(strandedTime)
-		if o.isGranted("backup", strandedBound-20*time.Second) {
-			o.t.Error("the lock has moved early")
+		if o.isGranted("backup", strandedTime) {
+			o.t.Error("the lock of an application at work has moved")
+		}
+		j.exit()
+		if !o.isGranted("backup", 10*time.Second) {
+			o.t.Error("the lock outlives the application")
+		}
+		o.wantFenced(false)
+	})
+}
+
+// Together their logouts are larger than a packet.
+func TestStranded_ManyExitsDoNotBlockTheHeartbeats(t *testing.T) {
+	inOutage(t, 1, func(o *outage) {
+		all := []*job{o.hold(client.ReleaseLocks)}
+		for i := range 40 {
+			all = append(all, o.lock("n1", strconv.Itoa(i), client.ReleaseLocks, time.Minute))
+		}
+		strandings["large packets dropped"](o, o.machine("n1"))
+		time.Sleep(30 * time.Second)
+		for _, j := range all {
+			j.exit()
 		}
 		time.Sleep(time.Minute)
-		o.wantFenced(false)
-		if !o.isGranted("backup", strandedTime) || j.machine.ctx.Err() == nil {
-			o.t.Error("the lock has not moved, or its machine still runs")
-		}
-		o.wantFenced(true)
-	})
-}
-
-func TestStranded_RepairPreventsTheFence(t *testing.T) {
-	forStrandings(t, func(o *outage, strand func(string) func()) {
-		defer o.hold(client.ReleaseLocks).finish()
-		time.AfterFunc(time.Minute, strand("n1"))
-		if o.isGranted("backup", strandedTime) {
-			o.t.Error("the lock has moved")
-		}
-		o.wantFenced(false)
-	})
-}
-
-func TestStranded_FaultOfAllNodesFencesNone(t *testing.T) {
-	forStrandings(t, func(o *outage, strand func(string) func()) {
-		defer o.hold(client.ReleaseLocks).finish()
-		time.AfterFunc(time.Second, func() { strand("n2") })
-		time.AfterFunc(time.Second, func() { strand("n1") })
-		if o.isGranted("backup", strandedTime) {
-			o.t.Error("the lock has moved")
+		if !o.isGranted("backup", 10*time.Second) {
+			o.t.Error("the lock outlives the application")
 		}
 		o.wantFenced(false)
 	})

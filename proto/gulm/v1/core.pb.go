@@ -1525,9 +1525,7 @@ type NodesRequest struct {
 	// Without lockspace: if a node has this name, only that one.
 	Node string `protobuf:"bytes,4,opt,name=node,proto3" json:"node,omitempty"`
 	// From a node daemon: the reply lists no nodes, and has `tokens` for these sessions, up to 256.
-	TokensOf []uint64 `protobuf:"varint,20,rep,packed,name=tokens_of,json=tokensOf,proto3" json:"tokens_of,omitempty"`
-	// From a node daemon: the reply lists no nodes, and has `awaited` for these sessions of `node`, up to 256.
-	AwaitedOf     []uint64 `protobuf:"varint,21,rep,packed,name=awaited_of,json=awaitedOf,proto3" json:"awaited_of,omitempty"`
+	TokensOf      []uint64 `protobuf:"varint,20,rep,packed,name=tokens_of,json=tokensOf,proto3" json:"tokens_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1597,13 +1595,6 @@ func (x *NodesRequest) GetTokensOf() []uint64 {
 	return nil
 }
 
-func (x *NodesRequest) GetAwaitedOf() []uint64 {
-	if x != nil {
-		return x.AwaitedOf
-	}
-	return nil
-}
-
 type NodesReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Nodes []*Node                `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
@@ -1612,9 +1603,7 @@ type NodesReply struct {
 	// The sessions that have joined NodesRequest.lockspace.
 	Members []uint64 `protobuf:"varint,3,rep,packed,name=members,proto3" json:"members,omitempty"`
 	// For each session of NodesRequest.tokens_of that holds a lock: the token of one.
-	Tokens map[uint64]uint64 `protobuf:"bytes,20,rep,name=tokens,proto3" json:"tokens,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// The sessions of NodesRequest.awaited_of that have no stream, and for which one with a stream waits.
-	Awaited       []uint64 `protobuf:"varint,21,rep,packed,name=awaited,proto3" json:"awaited,omitempty"`
+	Tokens        map[uint64]uint64 `protobuf:"bytes,20,rep,name=tokens,proto3" json:"tokens,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1673,13 +1662,6 @@ func (x *NodesReply) GetMembers() []uint64 {
 func (x *NodesReply) GetTokens() map[uint64]uint64 {
 	if x != nil {
 		return x.Tokens
-	}
-	return nil
-}
-
-func (x *NodesReply) GetAwaited() []uint64 {
-	if x != nil {
-		return x.Awaited
 	}
 	return nil
 }
@@ -2750,23 +2732,20 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\aprocess\x18\x06 \x01(\tR\aprocess\x12+\n" +
 	"\x06reason\x18\a \x01(\x0e2\x13.gulm.v1.KillReasonR\x06reason\x12\x15\n" +
 	"\x06age_ms\x18\b \x01(\x03R\x05ageMs\"\x11\n" +
-	"\x0fReportKillReply\"\xb3\x01\n" +
+	"\x0fReportKillReply\"\x94\x01\n" +
 	"\fNodesRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x19\n" +
 	"\bfence_of\x18\x02 \x01(\tR\afenceOf\x12\x1a\n" +
 	"\bsessions\x18\x03 \x03(\x04R\bsessions\x12\x12\n" +
 	"\x04node\x18\x04 \x01(\tR\x04node\x12\x1b\n" +
-	"\ttokens_of\x18\x14 \x03(\x04R\btokensOf\x12\x1d\n" +
-	"\n" +
-	"awaited_of\x18\x15 \x03(\x04R\tawaitedOf\"\xfa\x01\n" +
+	"\ttokens_of\x18\x14 \x03(\x04R\btokensOf\"\xe0\x01\n" +
 	"\n" +
 	"NodesReply\x12#\n" +
 	"\x05nodes\x18\x01 \x03(\v2\r.gulm.v1.NodeR\x05nodes\x12\x1f\n" +
 	"\vfence_stops\x18\x02 \x01(\bR\n" +
 	"fenceStops\x12\x18\n" +
 	"\amembers\x18\x03 \x03(\x04R\amembers\x127\n" +
-	"\x06tokens\x18\x14 \x03(\v2\x1f.gulm.v1.NodesReply.TokensEntryR\x06tokens\x12\x18\n" +
-	"\aawaited\x18\x15 \x03(\x04R\aawaited\x1a9\n" +
+	"\x06tokens\x18\x14 \x03(\v2\x1f.gulm.v1.NodesReply.TokensEntryR\x06tokens\x1a9\n" +
 	"\vTokensEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x87\n" +

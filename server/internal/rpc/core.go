@@ -304,9 +304,6 @@ func (e *Edge) Nodes(_ context.Context, req *gulmv1.NodesRequest) (*gulmv1.Nodes
 	if len(req.GetTokensOf()) > 0 {
 		return &gulmv1.NodesReply{Tokens: e.tokensOf(req)}, nil
 	}
-	if len(req.GetAwaitedOf()) > 0 {
-		return &gulmv1.NodesReply{Awaited: e.awaitedOf(req)}, nil
-	}
 	if len(req.GetLockspace()) > 0 {
 		return e.model.Members(req), nil
 	}

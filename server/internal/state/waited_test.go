@@ -38,31 +38,6 @@ func TestWaitedFor(t *testing.T) {
 	}
 }
 
-func TestAwaitedSessions(t *testing.T) {
-	for _, x := range []struct {
-		events string
-		want   bool
-	}{
-		{"a, b, c join; a locks x; b locks y", false},
-		{"a, b, c join; a locks x; b locks x", true},
-		{"a, b, c join; a locks range; b locks range", true},
-		{"a, b, c join; a locks x; c locks x", false},
-		{"a, b, c join; a locks x; b locks x; a fails", false},
-		{"a mounts; b mounts", true},
-		{"a mounts; a replayed all; b mounts", false},
-		{"c mounts; c replayed all; a mounts; b joins x; c locks x; c fails; b locks x", false},
-		{"c mounts; c replayed all; a mounts; b joins x; c locks x; c fails; c fenced; b locks x", true},
-	} {
-		p := &play{newCluster(t, state.Limits{}), retained.PolicyFence, lock.EX, map[string]uint64{}, 0, map[lock.ID]string{}}
-		for event := range strings.SplitSeq(x.events, "; ") {
-			p.event(event)
-		}
-		if got := p.AwaitedSessions(func(session uint64) bool { return session == p.sessions["b"] }); got[p.sessions["a"]] != x.want {
-			t.Errorf("%s: b waits for %v of %v", x.events, got, p.sessions)
-		}
-	}
-}
-
 // TestWaitedFor_views: members of a view wait for each other. The servers do not see the locks of a kernel's DLM.
 func TestWaitedFor_views(t *testing.T) {
 	c := newCluster(t, state.Limits{})
@@ -83,11 +58,7 @@ func TestWaitedFor_views(t *testing.T) {
 	if got := waits(); got != "" {
 		t.Errorf("b waits for %q before it is a member", got)
 	}
-	isAwaited := func() bool { return c.AwaitedSessions(func(session uint64) bool { return session == b })[a] }
-	before := isAwaited()
-	if enter(b); before || !isAwaited() {
-		t.Errorf("the session of a is awaited: %v before b enters, and %v after", before, isAwaited())
-	}
+	enter(b)
 	if got := waits(); got != "a" {
 		t.Errorf("b waits for %q beside a, want a", got)
 	}

@@ -270,7 +270,7 @@ func (w *room) leftover() (left string) {
 func (w *room) leftFile() string {
 	for _, name := range w.nodes {
 		m := w.live(name)
-		if m == nil || w.defects.has(name) {
+		if m == nil || w.defects.has(name) || m.hadFileErrors.Load() {
 			continue
 		}
 		files, _ := filepath.Glob(filepath.Join(m.runDir, "*", "*"))

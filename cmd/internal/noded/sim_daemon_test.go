@@ -158,7 +158,7 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 
 	o := origin{kernel: processKernel{daemonKernel{m, alive}, run}, flags: pflag.NewFlagSet("gulm_noded", pflag.ContinueOnError)}
 	addFlags(o.flags)
-	o.badFlags = settings.ParseFlags(o.flags, []string{"--config", m.configDir(), "--run-dir", m.runDir})
+	o.badFlags = settings.ParseFlags(o.flags, []string{"--config", m.configDir(), "--run-dir", m.linkedRunDir()})
 	c, log := o.choose(), m.sim.log.With("host", m.name)
 	if c.inherited == nil && c.loader.Has(settings.Fatal) {
 		log.Info("node daemon does not start", "err", c.loader.Texts(settings.Fatal))
@@ -169,7 +169,9 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 	}
 	unlock, err := c.claimRunDir()
 	if err != nil {
-		m.sim.t.Errorf("%v", err)
+		if !m.hadFileErrors.Load() {
+			m.sim.t.Errorf("%v", err)
+		}
 		return false
 	}
 	defer unlock()
@@ -207,7 +209,7 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 
 func (m *machine) newSettings() *Settings {
 	s := defaults()
-	s.Development, s.Cluster, s.Name, s.RunDir = true, "sim", m.name, m.runDir
+	s.Development, s.Cluster, s.Name, s.RunDir = true, "sim", m.name, m.linkedRunDir()
 	s.Servers = m.sim.addresses
 	return s
 }

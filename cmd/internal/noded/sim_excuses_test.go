@@ -50,6 +50,7 @@ var excuses = map[string]struct {
 	"slot unknown":              {needlessFence, "kernel.md: a failure during journal assignment"},
 	"no path between kernels":   {needlessFence, "S6: the master fences one end of a path that the DLM needs"},
 	"file damaged":              {needlessFence, "nodes.md: the node daemon cannot tell what its predecessor has left"},
+	"run directory unreadable":  {needlessFence, "S6: the node daemon can then neither take over nor report its log position"},
 	"has seen lost entries":     {needlessFence, "S6: possible log loss"},
 	"older than the recovery":   {needlessFence, "S1: a rebuilt cluster fences each boot that has not logged in to it"},
 	"new boot not heard yet":    {needlessFence, "until its login, the servers cannot tell it from the boot that has failed"},

@@ -148,10 +148,11 @@ type daemonKernel struct {
 
 func (k daemonKernel) Uptime() time.Duration { return k.sinceBoot(0)() }
 
-// Silence reads the time in the file itself, since client.Silence subtracts it from the real clock.
-func (k daemonKernel) Silence(runDir string) (uint64, time.Duration, bool) {
-	session, _, known := daemon.Silence(runDir)
-	proof, err := os.ReadFile(filepath.Join(runDir, "proof"))
+// Silence reads the time in the file itself, since client.Silence subtracts it from the real clock. It does not pass the link, since
+// the real reader keeps that file open.
+func (k daemonKernel) Silence(string) (uint64, time.Duration, bool) {
+	session, _, known := daemon.Silence(k.runDir)
+	proof, err := os.ReadFile(filepath.Join(k.runDir, "proof"))
 	if !known || err != nil {
 		return 0, 0, false
 	}

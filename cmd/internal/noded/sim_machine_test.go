@@ -61,6 +61,9 @@ type machine struct {
 	frozen   frozen
 	// failures is nil unless system calls of the node daemon fail.
 	failures atomic.Pointer[failures]
+	link     link
+	// hadFileErrors: calls for files have failed, perhaps also a removal.
+	hadFileErrors atomic.Bool
 	// kernel is nil unless the machine has a DLM.
 	kernel *simKernel
 
@@ -95,6 +98,7 @@ func (s *simulation) newMachine(ctx context.Context, boot *gulmtest.Boot) *machi
 	if m.runDir, err = os.MkdirTemp(s.dir, m.name+"-"); err != nil { // empty after a boot
 		s.t.Errorf("%v", err)
 	}
+	m.setLink(false)
 	m.kernel = s.kernels.newKernel(m)
 	if s.guard != nil {
 		m.dog = &simDog{machine: m, pipe: -1}

@@ -2,6 +2,7 @@ package noded
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -16,6 +17,7 @@ import (
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/proto/timing"
 )
 
 // failures says which system calls of a node daemon fail.
@@ -26,11 +28,45 @@ type failures struct {
 	oneIn int
 	// isolates: those that connect to a lock server fail too.
 	isolates bool
+	// files: so do those that name a file in the run directory or the last good settings.
+	files bool
 }
 
 func (m *machine) callFails() bool {
 	f := m.failures.Load()
-	return f != nil && locked(&f.mu, func() bool { return f.rnd.IntN(f.oneIn) == 0 })
+	if f == nil {
+		return false
+	}
+	fails := locked(&f.mu, func() bool { return f.rnd.IntN(f.oneIn) == 0 })
+	m.setLink(fails)
+	return fails
+}
+
+// link is a symbolic link in the node daemon's path to its files. Applications and checks do not pass it.
+type link struct {
+	mu     sync.Mutex
+	target string
+}
+
+// linkedRunDir is the run directory as the node daemon names it.
+func (m *machine) linkedRunDir() string {
+	return filepath.Join(m.runDir+".link", filepath.Base(m.runDir))
+}
+
+// setLink makes the link a loop if calls for files are to fail. They then do until another kind of call succeeds.
+func (m *machine) setLink(fails bool) {
+	m.link.mu.Lock()
+	defer m.link.mu.Unlock()
+	path, target := filepath.Dir(m.linkedRunDir()), "."
+	if f := m.failures.Load(); fails && f != nil && f.files {
+		target = path
+	}
+	if target != m.link.target {
+		m.link.target = target
+		if err := errors.Join(os.Symlink(target, path+".new"), os.Rename(path+".new", path)); err != nil {
+			m.sim.t.Errorf("%v", err)
+		}
+	}
 }
 
 // callError returns the error of a system call that is about to be made, nil for none. A killed process makes none.
@@ -118,11 +154,29 @@ func (w *room) failSystemCalls(s step) *defect {
 	if m == nil || failedLooks().unknown != nil {
 		return nil
 	}
-	f := &failures{rnd: rand.New(rand.NewPCG(s.choices, 1)), oneIn: oneOf(s.rnd, 1, 2, 10), isolates: s.choices%4 == 1}
-	if m.failures.Store(f); s.rnd.IntN(2) == 0 {
+	f := &failures{rnd: rand.New(rand.NewPCG(s.choices, 1)), oneIn: oneOf(s.rnd, 1, 2, 10), isolates: s.choices%4 == 1, files: s.choices%4 >= 2}
+	set := func(f *failures) {
+		m.failures.Store(f)
+		m.setLink(true)
+	}
+	if f.files {
+		w.hit("calls for files fail")
+		m.hadFileErrors.Store(true)
+		w.running.Go(func() { w.excuseLackOfFiles(m) })
+	}
+	if set(f); s.rnd.IntN(2) == 0 {
 		m.killDaemon()
 	}
-	return &defect{at: []string{m.name}, isolates: f.isolates, apply: func() { m.failures.Store(f) }, undo: func() { m.failures.Store(nil) }}
+	return &defect{at: []string{m.name}, isolates: f.isolates, apply: func() { set(f) }, undo: func() { set(nil) }}
+}
+
+// excuseLackOfFiles leaves a node daemon that runs without an excuse, except during possible log loss.
+func (w *room) excuseLackOfFiles(m *machine) {
+	for timing.Sleep(m.ctx, 100*ms) {
+		if f := m.failures.Load(); f != nil && f.files && (m.serving() == nil || w.isInDoubt()) {
+			w.excuse(m.name, "run directory unreadable")
+		}
+	}
 }
 
 // fillRunDirectory lets no file at the top of a run directory be replaced, as if that had no inodes left. Only root could mount a small

@@ -69,7 +69,7 @@ var causes = map[diagnosis.Kind][]string{
 	diagnosis.KindSharedOutlet:      nil,
 	diagnosis.KindServerAddress:     nil,
 	diagnosis.KindServerSettings:    nil,
-	diagnosis.KindNodeRunDirectory:  nil,
+	diagnosis.KindNodeRunDirectory:  {"system calls fail"},
 	diagnosis.KindNodeDLMFilter:     nil,
 	diagnosis.KindNodeDescriptors:   nil,
 	diagnosis.KindNodeUserLimit:     nil,

@@ -115,11 +115,16 @@ func (s *lockspace) holdRange(r plock, length time.Duration) bool {
 	if eachByte(func(resource string) { s.disk().Released(me, resource) }); s.app.fails.Load() { // it reports no closes after a withdrawal
 		return false
 	}
-	if r.Op, r.Wait = plockUnlock, false; s.rnd.IntN(2) == 0 || s.fcntl(r) != 0 {
+	s.releaseRange(r, s.rnd.IntN(2) == 0)
+	return true
+}
+
+// releaseRange unlocks a range, or closes its file.
+func (s *lockspace) releaseRange(r plock, closes bool) {
+	if r.Op, r.Exclusive, r.Wait = plockUnlock, false, false; closes || s.fcntl(r) != 0 {
 		r.Closes, r.Start, r.End = true, 0, 1<<63-1
 		s.sendPlock(r)
 	}
-	return true
 }
 
 // OpenFcntl implements kerneldlm.System.

@@ -65,8 +65,8 @@ func (w *room) mountInKernel(u *app) {
 	if !k.await(func() bool { return k.space == nil || u.ask.Err() != nil }) || u.ask.Err() != nil {
 		return
 	}
-	s := k.newLockspace(u)
-	if !s.ask("joining", "online") || k.space != s {
+	s := k.join(u)
+	if s == nil {
 		w.hit("mount refused")
 		return
 	}
@@ -79,7 +79,11 @@ func (w *room) mountInKernel(u *app) {
 	}
 }
 
-func (k *simKernel) newLockspace(u *app) *lockspace {
+// join returns nil if the kernel or the node daemon rejects the mount.
+func (k *simKernel) join(u *app) *lockspace {
+	if k.number == 0 {
+		return nil
+	}
 	s := &lockspace{simKernel: k, members: map[int]*member{}, withdrawals: map[int]bool{}}
 	s.gfs2 = gfs2{app: u, rnd: k.room.seed.Rand(u.name), dirty: map[int]bool{}, glocks: newGlocks()}
 	k.space, k.dirs[dlmSpace], k.dirs[gfs2Dir], k.dirs[gfs2Dir+"/lock_module"] = s, 1, 1, 1
@@ -89,6 +93,9 @@ func (k *simKernel) newLockspace(u *app) *lockspace {
 	}
 	if k.room.managesLocks() {
 		s.master = newMasterLink(s)
+	}
+	if !s.ask("joining", "online") || k.space != s {
+		return nil
 	}
 	return s
 }

@@ -99,7 +99,7 @@ func (s *lockspace) stop() {
 		} else if !s.hasSlots {
 			s.say("dlm_recover_members_wait error -4")
 		}
-		s.say("do_ls_recovery %d interrupted", s.starts)
+		s.say("do_ls_recovery %d interrupted and should be queued to run again", s.starts)
 	}
 	if s.running {
 		s.wasInterrupted = !s.isRecovered
@@ -207,8 +207,13 @@ func (s *lockspace) recoverWithPeers(start int) bool {
 	if s.status |= statusDirectory; !pass(allHave(statusDirectory)) {
 		return false
 	}
-	s.status |= statusDone
-	return pass(allHave(statusDone))
+	if s.status |= statusLocks | statusDone; !pass(allHave(statusDone)) {
+		return false
+	}
+	if lowest == s { // the next bit says that all members have finished a stage
+		s.status |= (statusDirectory | statusLocks | statusDone) << 1
+	}
+	return true
 }
 
 func (s *lockspace) forgetSlots() {

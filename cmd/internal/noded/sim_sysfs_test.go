@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"log/slog"
 	"maps"
 	"net"
@@ -24,7 +23,7 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
-// The simulated kernels follow the rules of the models in the tests of client/kernel/internal. This file has their configfs and sysfs.
+// The simulated kernels are compared with real ones in sim_contract_test.go. This file has their configfs and sysfs.
 
 // Directories of a kernel.
 const (
@@ -38,7 +37,7 @@ const (
 // kernels are those of a room. One mutex guards all that is in them.
 type kernels struct {
 	room *room
-	// isNew: they are of Linux 6.19, and otherwise of 6.12.
+	// isNew: they are of Linux 7.3, and otherwise of 6.12.
 	isNew bool
 
 	mu sync.Mutex
@@ -77,7 +76,7 @@ func (all *kernels) newKernel(m *machine) *simKernel {
 	if all == nil {
 		return nil
 	}
-	k := &simKernel{kernels: all, machine: m, files: map[string]string{dlmCluster + "/log_info": "1"}, dirs: map[string]int{}, fresh: map[int]bool{}}
+	k := &simKernel{kernels: all, machine: m, files: map[string]string{}, dirs: map[string]int{}, fresh: map[int]bool{}}
 	for _, dir := range []string{path.Dir(dlmCluster), path.Dir(dlmSpace), path.Dir(gfs2Dir), "/proc/sys/net/sctp", "/proc/sys/kernel"} {
 		k.dirs[dir] = 1
 	}
@@ -188,7 +187,7 @@ func (s system) ReadFile(name string) (text string, _ error) {
 		case name == dlmSpace+"/recover_status" && s.space != nil:
 			text = strconv.FormatInt(int64(s.space.status), 16)
 		case !exists:
-			return fs.ErrNotExist
+			return syscall.ENOENT
 		}
 		return nil
 	})
@@ -203,7 +202,7 @@ func (s system) Open(name string) (io.ReadCloser, error) {
 func (s system) ReadDir(dir string) (names []string, _ error) {
 	err := s.call(func() error {
 		if s.dirs[dir] == 0 {
-			return fs.ErrNotExist
+			return syscall.ENOENT
 		}
 		names = s.below(dir)
 		return nil
@@ -214,16 +213,21 @@ func (s system) ReadDir(dir string) (names []string, _ error) {
 func (s system) Mkdir(dir string) error {
 	return s.call(func() error {
 		if s.dirs[dir] != 0 {
-			return fs.ErrExist
+			return syscall.EEXIST
 		}
 		if s.dirs[path.Dir(dir)] == 0 {
-			return fs.ErrNotExist
+			return syscall.ENOENT
 		}
 		s.serial++
 		s.dirs[dir] = s.serial
 		switch number, _ := strconv.Atoi(path.Base(dir)); {
 		case dir == dlmCluster:
 			s.dirs[dlmComms], s.dirs[dlmCluster+"/spaces"] = 1, 1
+			s.files[dlmCluster+"/log_info"], s.files[dlmCluster+"/protocol"] = "1", "0"
+		case path.Dir(dir) == dlmComms:
+			if s.files[dir+"/nodeid"] = "-1"; s.isNew {
+				s.files[dir+"/nodeid"] = path.Base(dir)
+			}
 		case dir == path.Dir(dlmNodes):
 			s.dirs[dlmNodes] = 1
 		case path.Dir(dir) == dlmNodes:
@@ -238,7 +242,7 @@ func (s system) Mkdir(dir string) error {
 func (s system) Rmdir(dir string) error {
 	return s.call(func() error {
 		if s.dirs[dir] == 0 {
-			return fs.ErrNotExist
+			return syscall.ENOENT
 		}
 		if dir == path.Dir(dlmNodes) && len(s.below(dlmNodes)) > 0 {
 			return syscall.ENOTEMPTY
@@ -256,7 +260,9 @@ func (s system) WriteFile(name, value string) error {
 		dir, key := path.Dir(name), path.Base(name)
 		switch {
 		case s.dirs[dir] == 0 || key == "release_recover" && !s.isNew:
-			return fs.ErrNotExist
+			return syscall.ENOENT
+		case name == dlmCluster+"/protocol" && s.space != nil:
+			return syscall.EBUSY
 		case dir == dlmSpace:
 			s.space.tell(key, value)
 		case key == "nodeid" && s.isNew: // the name of the directory counts

@@ -174,7 +174,8 @@ func (r runner) exec(ctx context.Context, cmd *exec.Cmd) int {
 	if a.Hang {
 		<-ctx.Done()
 	}
-	if !timing.Sleep(ctx, agentTime) || c.Net.Host(r.server).Await(ctx) != nil || c.servers[r.server].noFenceRoute.Load() {
+	hasPassword := strings.HasPrefix(a.input["password"], "open sesame") // a test may change the rest
+	if !timing.Sleep(ctx, agentTime) || c.Net.Host(r.server).Await(ctx) != nil || c.servers[r.server].noFenceRoute.Load() || !hasPassword {
 		return a.fail("Unable to connect/login to fencing device")
 	}
 	return a.run(ctx)

@@ -38,7 +38,7 @@ func TestAgents_Contract(t *testing.T) {
 			c.Power.Cut("n1")
 			for i, action := range actions {
 				var output strings.Builder
-				input := strings.NewReader("ip=n1\nplug=n1\naction=" + action + "\n")
+				input := strings.NewReader("ip=n1\nplug=n1\npassword=open sesame\naction=" + action + "\n")
 				status := c.newRunner("lk1").exec(t.Context(), &exec.Cmd{Path: deviceAgents[device], Stdin: input, Stdout: &output, Stderr: &output})
 				if got := (result{status, output.String()}); got != want[i] {
 					t.Errorf("%s, action %d (%s): %v, want %v", device, i, action, got, want[i])

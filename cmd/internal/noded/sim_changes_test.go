@@ -48,6 +48,16 @@ func (w *room) settingStep(s step) bool {
 	})
 }
 
+var fenceAgent = regexp.MustCompile(`(agent = "fence_sim")( passwd = "[^"]*")?|(login = "fencer") passwd = "[^"]*"`)
+
+// passwordStep gives the fence devices a password that the files of the lock servers do not have.
+func (w *room) passwordStep(s step) bool {
+	return w.configure(func(files ccs.Source) (ccs.Source, error) {
+		files.Fence = fenceAgent.ReplaceAll(files.Fence, fmt.Appendf(nil, `$1$3 passwd = "open sesame %d"`, s.choices))
+		return files, nil
+	})
+}
+
 // serverFencingStep inverts fence_servers.
 func (w *room) serverFencingStep(step) bool {
 	invert := strings.NewReplacer(`fence_servers = "yes"`, `fence_servers = "no"`, `fence_servers = "no"`, `fence_servers = "yes"`)
@@ -65,7 +75,7 @@ func (w *room) withoutSpare(files ccs.Source) (ccs.Source, error) {
 func (w *room) spareStep(step) bool {
 	p := &w.power
 	if !locked(&p.mu, func() bool { return p.retired }) {
-		return w.retireSpare() && w.configure(w.withoutSpare)
+		return w.retireSpare(func(name string) bool { return w.shutDown(name, 0) }) && w.configure(w.withoutSpare)
 	}
 	if !w.configure(func(files ccs.Source) (ccs.Source, error) { return ccs.AddNode(files, w.spare) }) {
 		return false
@@ -79,14 +89,27 @@ func (w *room) spareStep(step) bool {
 	return true
 }
 
-var allowedMisses = regexp.MustCompile(`allowed_misses = \d+`)
+// scrapSpareStep cuts the power of the spare node, and removes it as soon as the servers allow that.
+func (w *room) scrapSpareStep(s step) bool {
+	if locked(&w.power.mu, func() bool { return w.power.retired }) && w.spareStep(s) {
+		w.within(w.expiry(), func() bool { return w.isLoggedIn(w.spare.Name) })
+	}
+	return w.live(w.spare.Name) != nil && w.retireSpare(func(name string) bool { return w.cut(name, 0) }) &&
+		w.within(3*w.expiry(), func() bool { return w.configure(w.withoutSpare) })
+}
 
-// expiryStep stays within the lease, beyond which no job could start.
+var heartbeats = regexp.MustCompile(`heartbeat_rate = \S+ allowed_misses = \d+`)
+
+// expiryStep stays within the lease, beyond which no job could start. Some steps also double the rate of the heartbeats.
 func (w *room) expiryStep(s step) bool {
 	expiry := min(oneOf(s.rnd, w.expiry(), 2*w.expiry(), 4*w.expiry()), w.lease)
 	w.operator.raise.Store(max(w.operator.raise.Load(), int64(expiry-w.expiry())))
+	period := w.expiry() / 3
+	if s.choices%4 == 3 {
+		period /= 2
+	}
 	return w.configure(func(files ccs.Source) (ccs.Source, error) {
-		files.Cluster = allowedMisses.ReplaceAll(files.Cluster, fmt.Append(nil, "allowed_misses = ", int(3*expiry/w.expiry())-1))
+		files.Cluster = heartbeats.ReplaceAll(files.Cluster, fmt.Appendf(nil, "heartbeat_rate = %.3f allowed_misses = %d", period.Seconds(), expiry/period-1))
 		return files, nil
 	})
 }

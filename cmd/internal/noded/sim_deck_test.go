@@ -47,6 +47,7 @@ var workCards = []card{
 	{"impatient calls", 2, (*room).callsStep},
 	{"impatient jobs with a hold", 1, (*room).heldJobsStep},
 	{"job ended by the operator", 1, (*room).endJobStep},
+	{"needless DropExpired", 1, starts((*room).dropExpired)},
 	{"exit", 2, (*room).exitStep},
 	{"withdrawal", 1, (*room).withdrawStep},
 	{"mount crashes", 1, (*room).crashMountStep},
@@ -88,9 +89,11 @@ var eventCards = []card{
 	{"server removed and added", 3, (*room).readdServerStep},
 	{"rolling upgrade", 1, (*room).upgradeStep},
 	{"needless commands", 3, (*room).mistakeStep},
+	{"fence password changed", 1, (*room).passwordStep},
 	{"setting changed", 1, (*room).settingStep},
 	{"fencing of servers changed", 2, (*room).serverFencingStep},
 	{"node added or removed", 2, (*room).spareStep},
+	{"dead node removed", 2, (*room).scrapSpareStep},
 	{"node expired by the operator", 1, (*room).expireStep},
 }
 

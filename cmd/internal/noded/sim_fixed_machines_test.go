@@ -37,6 +37,7 @@ var machineSchedules = []struct {
 		{what: "mount", node: "n1", patient: true, pause: 3000 * ms},
 		{what: "system calls fail", node: "n1", choices: 1, length: 1500 * ms, pause: 2000 * ms},
 		{what: "run directory full", node: "n2", choices: 6, length: 1500 * ms, pause: 2000 * ms},
+		{what: "system calls fail", node: "n1", choices: 2, length: 1500 * ms, pause: 2000 * ms}, // also those for files
 	}}},
 	{"a journal is replayed after a withdrawal and a death", "journal replayed", schedule{1, layout{lockServers: 3, dlmMaster: "servers", lease: 4000 * ms}, []step{
 		{what: "mount", node: "n1", patient: true, pause: 5000 * ms},

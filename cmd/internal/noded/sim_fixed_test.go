@@ -249,6 +249,13 @@ var fixedSchedules = []struct {
 		{what: "lock", node: "lk1", patient: true, pause: 2000 * ms},
 		{what: "server removed and added", node: "lk1", pause: 60000 * ms}, // the operator sees the vote only at the next look
 	}}},
+	{"a spare replaces the master after a change of the password", "spare has taken over", schedule{1, layout{
+		lockServers: 4, methods: "bmc", powersOn: true, lease: 4000 * ms,
+	}, []step{
+		{what: "fence password changed", node: "n1", patient: true},
+		{what: "server removed and added", node: "n1", at: atMaster, choices: 3, pause: 10000 * ms},
+		{what: "dead node removed", node: "n1"},
+	}}},
 	{"a single server gets two more", "new disk admitted", schedule{1, layout{lockServers: 3, founders: 1, combined: true, lease: 4000 * ms}, []step{
 		{what: "locks on all nodes", node: "lk1", patient: true, pause: 30000 * ms},
 	}}},

@@ -44,7 +44,7 @@ var (
 	bearableAlways = []string{
 		"links delayed", "disks slow", "new connections blocked", "large packets dropped", "no fence route", "fence device faulty", "fencing paused",
 		"fence acts late", "backup", "connections stall", "needless commands",
-		"connections reset", "daemon restart", "setting changed", "fencing of servers changed", "expiry time changed", "node added or removed",
+		"connections reset", "daemon restart", "setting changed", "fence password changed", "fencing of servers changed", "expiry time changed", "node added or removed",
 	}
 	bearableWithStandby = []string{
 		"one link cut", "client port closed", "Raft port closed", "server stopped", "failover", "clean reboot", "reboot with a straggler", "disk replaced", "server removed and added",

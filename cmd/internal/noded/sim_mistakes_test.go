@@ -9,8 +9,10 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/client"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // These steps are commands that nobody has advised. Whether the servers reject them or not, all checks still apply.
@@ -107,6 +109,20 @@ func (w *room) endHoldOfRunningJob(s step) error {
 	req := &gulmv1.EndHoldRequest{Lockspace: []byte(u.lock.space), Name: []byte(u.lock.name), Operator: "operator"}
 	_, err := callServer(w, w.cluster.Master(), 2*callLimit, admin.EndHold, req) // it looks again for a while
 	return err
+}
+
+// dropExpired keeps asking for the release of retained locks. No application calls Gulm.Withdraw, so it must get none.
+func (w *room) dropExpired(u *app) {
+	if u.careful = true; !u.login(u.ask, client.ReleaseLocks) {
+		return
+	}
+	space, err := u.node.Join(u.ask, u.lock.space, u.lock.options(w.lease))
+	for left := 30; err == nil && left > 0 && timing.Sleep(u.ask, time.Second); left-- {
+		node := oneOf(u.rnd, "", oneOf(u.rnd, w.nodes...))
+		if dropped, _ := space.Gulm().DropExpired(u.ask, node, nil); dropped > 0 { // it fails for a node that is not fenced yet
+			w.stuck("%s has dropped %d locks of node %q", u.name, dropped, node)
+		}
+	}
 }
 
 // inspectStep reads all that a lock server shows, beside the next steps.

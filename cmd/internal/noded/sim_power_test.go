@@ -288,11 +288,11 @@ func (w *room) endServer(name string, limit time.Duration, end func(context.Cont
 	return err == nil
 }
 
-// retireSpare shuts the spare node down, and leaves it off.
-func (w *room) retireSpare() bool {
+// retireSpare stops the spare node, and leaves it off.
+func (w *room) retireSpare(stop func(name string) bool) bool {
 	p := &w.power
 	defer p.hold(w.spare.Name)()
-	down := w.shutDown(w.spare.Name, 0)
+	down := stop(w.spare.Name)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.retired = down

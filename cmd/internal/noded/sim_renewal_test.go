@@ -59,6 +59,10 @@ func (w *room) readdServerStep(s step) bool {
 	if len(w.servers) < 3 || w.witness || !w.hasSoundDisks() {
 		return false
 	}
+	if len(w.servers) > 3 && len(w.defects.wiped()) == 0 && s.choices%5 >= 2 {
+		w.swapServer(s)
+		return true
+	}
 	names := []string{w.anyServer(s)}
 	if len(w.servers) == 3 || len(w.servers) == 5 && s.rnd.IntN(2) == 0 {
 		names = append(names, oneOf(s.rnd, without(w.servers, names...)...))
@@ -69,15 +73,38 @@ func (w *room) readdServerStep(s step) bool {
 	w.log.Info("servers are to be removed", "servers", names)
 	w.admitAfter(s, names, func() {
 		for _, name := range names {
-			for !w.isRemoved(name) && timing.Sleep(w.ctx, time.Second) {
-				w.configure(func(files ccs.Source) (ccs.Source, error) { return ccs.RemoveServers(files, names...) })
-			}
-			defer w.power.hold(serverOn(name))()
-			w.cluster.WipeServer(name)
+			defer w.removeServer(name, func(files ccs.Source) (ccs.Source, error) { return ccs.RemoveServers(files, names...) })()
 		}
 		w.addServers(s.rnd, names)
 	})
 	return true
+}
+
+// swapServer makes one lock server a spare, and lets that take the place of another in one change. That one returns later.
+func (w *room) swapServer(s step) {
+	old := w.anyServer(s)
+	spare := oneOf(s.rnd, without(w.servers, old)...)
+	w.admitAfter(s, []string{spare, old}, func() {
+		w.removeServer(spare, func(files ccs.Source) (ccs.Source, error) { return ccs.RemoveServers(files, spare) })()
+		defer w.removeServer(old, func(files ccs.Source) (ccs.Source, error) {
+			files, err := ccs.AddServers(files, spare)
+			if err != nil {
+				return files, err
+			}
+			return ccs.RemoveServers(files, old)
+		})()
+		w.hit("spare has taken over")
+		w.addServers(s.rnd, []string{old})
+	})
+}
+
+// removeServer repeats a change until a lock server is removed, and wipes that. It stays down until the result is called.
+func (w *room) removeServer(name string, change func(ccs.Source) (ccs.Source, error)) (start func()) {
+	for !w.isRemoved(name) && timing.Sleep(w.ctx, time.Second) {
+		w.configure(change)
+	}
+	defer w.cluster.WipeServer(name)
+	return w.power.hold(serverOn(name))
 }
 
 // addServers adds lock servers in one change of the configuration, and returns when the operator is ready to start them.

@@ -336,7 +336,7 @@ func TestPin_LongerExpiryTimeNeedsEveryServer(t *testing.T) {
 	withPins(t, func(g *guard) {
 		raise := func() error {
 			return gulmerr.FromStatus(g.cluster.ApplyConfiguration(func(files *gulmv1.ConfigurationFiles) {
-				files.Cluster = allowedMisses.ReplaceAllString(files.GetCluster(), "allowed_misses = 9")
+				files.Cluster = regexp.MustCompile(`allowed_misses = \d+`).ReplaceAllString(files.GetCluster(), "allowed_misses = 9")
 			}))
 		}
 		standby := g.killStandby()

@@ -36,6 +36,7 @@ var excuses = map[string]struct {
 
 	"grant lost at level 5":   {wrongResult, "upgrading.md: as in 0.5.0, a lost manual lock moves without an acknowledgement"},
 	"hold lost":               {wrongResult, "safety.md: a hold that began in lost entries ends"},
+	"hold rejected at a stop": {wrongResult, "nodes.md: the servers take no hold over at level 5 or beyond a limit, and the logout prevents a fence"},
 	"hold ended by end-hold":  {wrongResult, "the operator has asked for it"},
 	"hold outlasts its lease": {wrongResult, "nodes.md: a hold ends with the lease of a silent node"},
 	"longer expiry time lost": {wrongResult, "safety.md: the node can be expired before it tells its applications"},

@@ -21,19 +21,21 @@ func (w *room) noteHold(u *app, length time.Duration) {
 }
 
 // checkHold is called before a grant is recorded. It fails the test if the hold of the job before has ended early, although its
-// node has neither failed nor been asked to stop.
+// node has not failed.
 func (w *room) checkHold(u *app) {
 	h := locked(&w.apps.mu, func() minimumHold { return w.apps.holds[u.lock] })
 	left := time.Until(h.until)
 	isStalled := left <= 2*longestLocalStall && w.defects.haveIncluded("connections stall") // the hold counts from the grant, which can be late
 	m := h.machine
-	if left <= 0 || isStalled || w.live(m.name) != m || m.incarnation.Load() != h.incarnation || m.stops.Load() != h.stops {
+	hasStopped := m != nil && m.stops.Load() != h.stops
+	if left <= 0 || isStalled || !hasStopped && (w.live(m.name) != m || m.incarnation.Load() != h.incarnation) {
 		return
 	}
 	endedAt := locked(&w.apps.mu, func() time.Time { return w.apps.endedHolds[u.lock] })
 	silentAt := locked(&m.mu, func() time.Time { return m.silence.longAt })
 	switch {
 	case w.tolerates(m.name, "hold ended by end-hold", endedAt.After(h.began)):
+	case w.tolerates(m.name, "hold rejected at a stop", hasStopped && (w.upgrades || w.operator.hasLimited.Load())):
 	case w.tolerates(m.name, "hold lost", w.power.wasLost(h.askedAt, h.began)):
 	case w.tolerates(m.name, "hold outlasts its lease", u.lock.space == leasedSpace && silentAt.After(h.began)):
 	case !w.isExcused(m.name, needlessFence):

@@ -151,6 +151,7 @@ func (p *peers) dialOptions(name string) []grpc.DialOption {
 	}
 	options := []grpc.DialOption{
 		grpc.WithTransportCredentials(creds), grpc.WithDisableServiceConfig(),
+		grpc.WithIdleTimeout(0), // a firewall may admit no new connection when this one is needed
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: max(keepaliveTimeout, p.cluster().Expiry()/3)}),
 		transport.WithRetry(timing.ForRetry(p.cluster().Expiry())), // forwarded heartbeats take such a connection
 	}

@@ -11,20 +11,17 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/test/bufconn"
+
 	"lock_gulmd/ccs"
 )
 
 // TestPeers_RedialFitsTheGracePeriod: a standby forwards heartbeats over a connection that it keeps. However long the other
 // server has been away, the next attempt to connect comes early in the grace period that it would give as the master.
 func TestPeers_RedialFitsTheGracePeriod(t *testing.T) {
-	cluster, err := ccs.Parse(ccs.Source{
-		Cluster: []byte(`cluster { name = "c" lock_gulm { servers = ["lk2"] heartbeat_rate = 1.0 allowed_misses = 2 fence_servers = "no" } }`),
-		Nodes:   []byte(`nodes { lk2 { ip_interfaces { lo = "127.0.0.2" } } }`),
-		Fence:   []byte(`fence_devices { }`),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	cluster := clusterOfPeer(t)
 	for name, fail := range map[string]func(context.Context) error{
 		"refused":   func(context.Context) error { return syscall.ECONNREFUSED },
 		"no answer": func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() },
@@ -58,4 +55,38 @@ func TestPeers_RedialFitsTheGracePeriod(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A standby opens its connection to the master in advance. Once gRPC has closed it as idle, a firewall may admit no new one.
+func TestPeers_UnusedConnectionStaysOpen(t *testing.T) {
+	cluster := clusterOfPeer(t)
+	synctest.Test(t, func(t *testing.T) {
+		listener, server := bufconn.Listen(1<<16), grpc.NewServer()
+		defer server.Stop()
+		go func() { _ = server.Serve(listener) }()
+		dial := func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+		conn, err := newPeers(&Options{Dial: dial}, func() *ccs.Config { return cluster }).connect("lk2")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		conn.Connect()
+		time.Sleep(90 * time.Minute)
+		if state := conn.GetState(); state != connectivity.Ready {
+			t.Errorf("the connection is %v", state)
+		}
+	})
+}
+
+func clusterOfPeer(t *testing.T) *ccs.Config {
+	t.Helper()
+	cluster, err := ccs.Parse(ccs.Source{
+		Cluster: []byte(`cluster { name = "c" lock_gulm { servers = ["lk2"] heartbeat_rate = 1.0 allowed_misses = 2 fence_servers = "no" } }`),
+		Nodes:   []byte(`nodes { lk2 { ip_interfaces { lo = "127.0.0.2" } } }`),
+		Fence:   []byte(`fence_devices { }`),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return cluster
 }

@@ -69,6 +69,13 @@ func (f *Forwarder) acquire(target string, c *call) (*link, error) {
 	return l, nil
 }
 
+// CloseUnused closes the connections without a call.
+func (f *Forwarder) CloseUnused() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.closeIdle()
+}
+
 // closeIdle closes the connections without a call. The caller holds mu.
 func (f *Forwarder) closeIdle() {
 	f.links = slices.DeleteFunc(f.links, func(l *link) bool {

@@ -148,6 +148,7 @@ func (e *Edge) FollowMaster(master string) {
 	target := e.target(master)
 	e.forwarder.Cut(errNoMaster, target)
 	if master == "" || master == e.cfg.Server {
+		e.forwarder.CloseUnused() // or it would dial a dead predecessor for as long as this server is the master
 		return
 	}
 	_ = e.forwarder.Call(e.closing, target, func(_ context.Context, conn *grpc.ClientConn) error { // a forwarded call reports an error

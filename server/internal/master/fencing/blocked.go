@@ -57,7 +57,7 @@ func (f *Fencing) fenceBlocked(l member.NodeID) string {
 		return blockedByReturn // it is about to enter, which ends the fence
 	case f.arrivals.HasRebooted(l), expected:
 		return blockedByBoot
-	case f.isAboutToHandOver(): // which would interrupt the agent, and so keep its machine off for the settle time
+	case f.isAboutToHandOver() && !f.owesRound(l): // which would interrupt the agent, and so keep its machine off for the settle time
 		return blockedByHandover
 	case f.Clock() < onSettles:
 		return blockedByOn
@@ -149,7 +149,7 @@ func (f *Fencing) waitWithoutAgents(ctx context.Context, log *slog.Logger, l mem
 // too, does not get it: it would hand over again, and none would ever be fenced.
 func (f *Fencing) handOver(ctx context.Context, log *slog.Logger, l member.NodeID) {
 	defer f.handoverFailed.Store(false)
-	for f.owesRound() {
+	for f.owesRounds() {
 		if !timing.Sleep(ctx, fenceBlockedPeriod) {
 			return
 		}
@@ -175,7 +175,7 @@ func (f *Fencing) handOver(ctx context.Context, log *slog.Logger, l member.NodeI
 
 // isAboutToHandOver reports whether handOver is going to try a successor. That ends with its attempt.
 func (f *Fencing) isAboutToHandOver() bool {
-	return f.needsAgents(member.NodeID{Node: f.Server}) && !f.handoverFailed.Load() && f.hasSuccessor() && !f.owesRound()
+	return f.needsAgents(member.NodeID{Node: f.Server}) && !f.handoverFailed.Load() && f.hasSuccessor()
 }
 
 // hasSuccessor reports whether another voter is up to date, and is not to be fenced.

@@ -88,7 +88,9 @@ func (f *Fencing) passOn(ctx context.Context, log *slog.Logger, l member.NodeID,
 
 // mayDoBetter reports whether another server has a chance to complete a fence that this one lacks.
 func (f *Fencing) mayDoBetter(ctx context.Context, server string, l member.NodeID, testLimit time.Duration) bool {
-	if !f.Follows(server) {
+	n, _ := f.Node(server)
+	expired := slices.Contains(f.expiredNodes(), server)
+	if !f.Follows(server) || expired && f.mayFence(member.NodeID{Node: server, Incarnation: n.Incarnation}) {
 		return false
 	}
 	other := f.askServer(ctx, server, l, testLimit)
@@ -96,7 +98,7 @@ func (f *Fencing) mayDoBetter(ctx context.Context, server string, l member.NodeI
 		return false
 	}
 	isPromising := other.reach == reachYes && !other.tried
-	if slices.Contains(f.expiredNodes(), server) { // it hands over again after one round; see owesRound
+	if expired { // it hands over again after one round; see owesRound
 		return isPromising && f.askServer(ctx, f.Server, l, testLimit).reach == reachNo
 	}
 	if isPromising {
@@ -110,22 +112,28 @@ func (f *Fencing) mayDoBetter(ctx context.Context, server string, l member.NodeI
 	return !other.tried || isDue
 }
 
+// mayFence reports whether this master may yet complete a fence. An offer to that machine would interrupt its agent, perhaps between off and on.
+func (f *Fencing) mayFence(l member.NodeID) bool {
+	return f.needsAgents(l) && !f.devices.HasFailed(l) && f.fenceBlocked(l) == ""
+}
+
 // owesRound reports whether a new master has yet to try a fence that has failed on another one. It does that even if its own
 // machine is to be fenced, since all servers that reach the device may be in that position.
-func (f *Fencing) owesRound() (owes bool) {
-	if time.Since(f.Began) > owedRoundLimit {
+func (f *Fencing) owesRound(l member.NodeID) bool {
+	if time.Since(f.Began) > owedRoundLimit || l.Node == f.Server || f.devices.HasFailed(l) {
 		return false
 	}
-	hasFailed := func(a member.Attempt) bool {
+	n, _ := f.Node(l.Node)
+	return slices.ContainsFunc(n.Fence.Attempts, func(a member.Attempt) bool {
 		return !a.Open && a.Outcome != member.OutcomeCut && !fence.Outcome(a.Outcome).OK()
-	}
-	f.View(func(s *state.State) {
-		owes = slices.ContainsFunc(s.Members().Pending(), func(l member.NodeID) bool {
-			n, _ := s.Members().Node(l.Node)
-			return l.Node != f.Server && !f.devices.HasFailed(l) && slices.ContainsFunc(n.Fence.Attempts, hasFailed)
-		})
 	})
-	return owes
+}
+
+// owesRounds reports whether owesRound is true of any pending fence.
+func (f *Fencing) owesRounds() bool {
+	var pending []member.NodeID
+	f.View(func(s *state.State) { pending = slices.Clone(s.Members().Pending()) })
+	return slices.ContainsFunc(pending, f.owesRound)
 }
 
 // expiredNodes returns the machines that are to be fenced. A server on one of them would hand over again.

@@ -17,6 +17,7 @@ import (
 	"lock_gulmd/server/internal/master/rigtest"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
 )
 
@@ -93,7 +94,11 @@ func TestHandover_OnlyToAServerWithABetterChance(t *testing.T) {
 			r.Want(fmt.Sprintf("%+v", tt), mayDoBetter(s.first), tt.want)
 		}
 
-		r.Fail(r.Standbys[0])
+		expired := r.Fail(r.Standbys[0])
+		r.Power.Set("n1", fencetest.Behaviour{Power: none})
+		r.Want("a server that the master may be fencing", mayDoBetter(r.Standbys[0]), false)
+		r.devices.noteFailed(expired)
+		r.Power.Set("n1", fencetest.Behaviour{Power: on})
 		r.Want("a server that is to be fenced", mayDoBetter(r.Standbys[0]), false)
 		r.Power.Set("n1", fencetest.Behaviour{Power: none})
 		r.Want("the same, if the master does not reach the device", mayDoBetter(r.Standbys[0]), true)
@@ -102,6 +107,27 @@ func TestHandover_OnlyToAServerWithABetterChance(t *testing.T) {
 		servers.Silence(r.Standbys[1])
 		r.Await("its silence", func() bool { return !r.Follows(r.Standbys[1]) })
 		r.Want("a silent server", mayDoBetter(r.Standbys[1]), false)
+	})
+}
+
+// The handover follows the owed round at once, and would interrupt the agent of any other fence.
+func TestHandover_OwedRoundStartsNoOtherFence(t *testing.T) {
+	withSuccession(t, func(r *rig, _ *succession, _ rigtest.LockServers) {
+		other := r.Fail("n2")
+		r.Fail(r.Server)
+		r.Want("before any attempt", r.fenceBlocked(rigtest.N1), blockedByHandover)
+
+		for _, c := range []state.Command{
+			state.FenceBegin{Term: r.Number, NodeID: rigtest.N1},
+			state.FenceAttempted{Term: r.Number, NodeID: rigtest.N1, Attempt: member.Attempt{Outcome: string(fence.OutcomeFailed)}},
+		} {
+			r.Want("a refusal", r.doOrRefuse(r.Ctx, c, rigtest.N1), nil)
+		}
+		r.Want("the fence that has failed elsewhere", r.fenceBlocked(rigtest.N1), "")
+		r.Want("another fence", r.fenceBlocked(other), blockedByHandover)
+
+		r.devices.noteFailed(rigtest.N1)
+		r.Want("after the round", r.fenceBlocked(rigtest.N1), blockedByHandover)
 	})
 }
 

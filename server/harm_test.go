@@ -47,16 +47,15 @@ func TestHandover_NotWhileAllNodesAreHeard(t *testing.T) {
 	}
 }
 
-// A node that cannot log in is worth a handover, but the loss of the master's own node only if it lasts, and no standby can forward.
+// A node that cannot log in is worth a handover, unless a standby forwards it, but not the loss of the master's own node.
 func TestHandover_ForANodeThatIsLockedOut(t *testing.T) {
 	for name, c := range map[string]struct {
 		forwards, strands bool
-		// early and late are the elections in the first five expiry times, and in the next five.
-		early, late uint64
+		elections         uint64
 	}{
 		"a standby forwards":      {forwards: true, strands: true},
-		"no standby forwards":     {early: 1},
-		"its own node is at risk": {strands: true, late: 1},
+		"no standby forwards":     {elections: 1},
+		"its own node is at risk": {strands: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, gulmtest.ClusterOptions{Daemons: []string{"lk1", "lk2", "lk3"}}, func(t *testing.T, w *world) {
@@ -70,19 +69,18 @@ func TestHandover_ForANodeThatIsLockedOut(t *testing.T) {
 						w.Net.DropConnections(s, master+clientPort)
 					}
 				}
-				early := w.electionsDuring(func() {
+				elections := w.electionsDuring(func() {
 					w.Node("n2").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
 						_, _ = boot.Dial(ctx)
 						<-ctx.Done()
 					})
 					time.Sleep(3 * expiry)
 				})
-				if in := w.member("n2").State == member.LoggedIn; early != c.early || in != (c.late == 0) {
-					t.Errorf("%d elections at first; n2 is logged in: %v", early, in)
+				if in := w.member("n2").State == member.LoggedIn; elections != c.elections || in != (c.forwards || !c.strands) {
+					t.Errorf("%d elections; n2 is logged in: %v", elections, in)
 				}
-				late := w.electionsDuring(func() { time.Sleep(3 * expiry) })
-				if state := w.member("n2").State; late != c.late || state != member.LoggedIn {
-					t.Errorf("%d later elections; n2 is %v", late, state)
+				if n := w.electionsDuring(func() { time.Sleep(6 * expiry) }); n != 0 {
+					t.Errorf("%d later elections", n)
 				}
 				n1.checkServed()
 			})

@@ -41,7 +41,7 @@ type Cause struct {
 var (
 	// Leaving: this server stops, is removed or is to be fenced, or its disk is full.
 	Leaving = Cause{final: true, urgent: true}
-	// SilentNodes: nodes that are logged in cannot reach this server, and are about to be fenced. Or nodes have been locked out for long.
+	// SilentNodes: nodes that are logged in cannot reach this server, and are about to be fenced.
 	SilentNodes = Cause{urgent: true}
 	// BlockedWork: nodes cannot open new connections to this server, a write has stalled, or a fence has failed.
 	BlockedWork = Cause{}

@@ -12,9 +12,6 @@ import (
 const (
 	// deafElections is how many elections long a leader that nodes cannot reach waits for its successor. Its link may lose packets.
 	deafElections = 3
-	// lockoutTime is after how long nodes that keep asking outweigh the defects of a successor, such as that it strands the node on
-	// the leader's machine. The leader's death would cost no less.
-	lockoutTime = 30 * time.Second
 )
 
 // SuspectsItself reports whether the silence of nodes may be this leader's fault, so that it is about to hand over.
@@ -63,9 +60,6 @@ func (h *Handover) watchDeafness() {
 // slow answer, but keeps doing so only if it is locked out or in jeopardy. Beside a slow link, a late heartbeat shows nothing new.
 func (h *Handover) harmToNodes(asking time.Duration, isDeaf bool) (why Cause, isHarm bool) {
 	if misses := h.missesNodes.Load(); isDeaf && misses != nil && (*misses)() {
-		return SilentNodes, true
-	}
-	if asking > lockoutTime {
 		return SilentNodes, true
 	}
 	return BlockedWork, asking > 2*AskedTime

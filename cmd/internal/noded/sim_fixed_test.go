@@ -200,6 +200,20 @@ var fixedSchedules = []struct {
 		{what: "long lease", node: "lk2", choices: 441368},
 		{what: "all machines shut down", node: "n1", choices: 414616, patient: true, pause: 4000 * ms},
 	}}},
+	{"a lock server that runs during its settle time is not shown as off", "entries lost", schedule{3752, layout{
+		lockServers: 3, methods: "cloud", stopTime: 6843 * ms, dlmMaster: "servers", withSpare: true, waitsForPause: true, powersOn: true, keepsVote: true,
+		otherServerFencing: true, virtual: true, seesShutdown: true, lease: 4000 * ms, searchTime: 2355 * ms,
+	}, []step{
+		{what: "direct login", node: "n3", choices: 522384, lost: true, pause: 3000 * ms},
+		{what: "long lease", node: "n2", choices: 210274, lost: true, pause: 100 * ms},
+		{what: "manual lock", node: "n3", choices: 410500, lost: true, pause: 4000 * ms},
+		{what: "withdrawal", node: "n3", choices: 287951, patient: true, pause: 100 * ms},
+		{what: "DLM cut off", node: "n3", choices: 431420, patient: true, pause: 4000 * ms},
+		{what: "system calls fail", node: "n3", choices: 40179, patient: true, pause: 1000 * ms},
+		{what: "DLM cut off", node: "n3", choices: 35314, patient: true, pause: 1000 * ms},
+		{what: "run directory full", node: "n3", choices: 434410, patient: true},
+		{what: "disk fails", node: "n1", choices: 565091, patient: true, pause: 471 * ms},
+	}}},
 	{"a minimum hold keeps only the lock of its job", "held job seen", schedule{1, layout{lockServers: 1, usualExpiry: true, lease: 15000 * ms}, []step{
 		{what: "links delayed", node: "n1", at: "n1", patient: true, length: 30000 * ms, delay: 500 * ms},
 		{what: "impatient jobs with a hold", node: "n1"},

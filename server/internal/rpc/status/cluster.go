@@ -106,7 +106,7 @@ func (m *Model) addCluster(reply *gulmv1.StatusReply) {
 		m.waitForLeft(),
 		m.waitForReturns(),
 		m.waitForLogins(),
-		m.waitForPower(),
+		m.waitForPower(reply.GetServers()),
 		m.ineffectiveFences(reply.GetNodes()),
 		m.defects(),
 		waitForJournals(journals),

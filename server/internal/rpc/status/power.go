@@ -13,9 +13,12 @@ import (
 )
 
 // waitForPower describes the machines that a fence has switched off, and the fences that wait for an earlier
-// power-on.
-func (m *Model) waitForPower() (out []*gulmv1.Wait) {
+// power-on. A machine whose lock server answers is on, whatever its outlet has last reported.
+func (m *Model) waitForPower(servers []*gulmv1.ServerStatus) (out []*gulmv1.Wait) {
 	cluster := m.cfg.Cluster()
+	answers := func(machine string) bool {
+		return slices.ContainsFunc(servers, func(s *gulmv1.ServerStatus) bool { return s.GetName() == machine && s.GetReachable() })
+	}
 	m.cfg.Machine.View(func(s *state.State) {
 		for _, n := range s.Members().Nodes() {
 			switch {
@@ -26,7 +29,7 @@ func (m *Model) waitForPower() (out []*gulmv1.Wait) {
 					text := fmt.Sprintf("fence of node %s starts in at most %v: until then an earlier power-on could undo it", n.Name, left.Round(time.Second))
 					out = append(out, nodeWait(diagnosis.KindPowerOnLate, n.Name, text, sinceMillis(n.Fence.Wanted)))
 				}
-			case n.State == member.Fenced:
+			case n.State == member.Fenced && !answers(n.Name):
 				plan, _ := cluster.FencePlan(n.Name)
 				if o, off := leftOff(&n, m.cfg.Master.Refine(plan), cluster.IsServer(n.Name)); off {
 					text := fmt.Sprintf("machine of node %s is off since its fence: outlet %v was switched off, and the lock servers do not switch it on", n.Name, o)

@@ -40,8 +40,8 @@ var excuses = map[string]struct {
 	"hold ended by end-hold":  {wrongResult, "the operator has asked for it"},
 	"hold outlasts its lease": {wrongResult, "nodes.md: a hold ends with the lease of a silent node"},
 	"longer expiry time lost": {wrongResult, "safety.md: the node can be expired before it tells its applications"},
-	"return of a node lost":   {wrongResult, "the surviving log has the node as expired, but nothing is granted until it is accounted for"},
-	"login lost":              {wrongResult, "the servers give the incarnation out again, and have no event of its end"},
+	"return of a node lost":   {wrongResult, "safety.md: the surviving log has the node as expired, but nothing is granted until it is accounted for"},
+	"login lost":              {wrongResult, "safety.md: the servers give the incarnation out again, and have no event of its end"},
 
 	"isolated":                  {needlessFence, "S6: it reaches none of a working majority of the lock servers"},
 	"servers split":             {needlessFence, "S6: a network fault leaves no working majority of the lock servers"},
@@ -63,10 +63,10 @@ var excuses = map[string]struct {
 
 	"successor lacks a vote":   {standstill, "limitations.md: no standby can forward to a blocked master, and an election would mean possible log loss"},
 	"master keeps its node":    {standstill, "limitations.md: no standby can forward to a blocked master, and a handover would get its own node fenced"},
-	"master's link is slow":    {standstill, "limitations.md: beyond a third of the expiry time, a handover would get the nodes near it fenced"},
+	"master's link is slow":    {standstill, "networking.md: beyond a third of the expiry time, a handover would get the nodes near it fenced"},
 	"master keeps crashing":    {standstill, "limitations.md: it is elected again while a network fault keeps a rebooted server from catching up"},
 	"full disk wins elections": {standstill, "a server forgets at each reboot that it cannot write its log"},
-	"node cannot connect":      {standstill, "problems.md: its heartbeats get through, so its applications keep locks that they cannot release"},
+	"node cannot connect":      {standstill, "limitations.md: its heartbeats get through, so its applications keep locks that they cannot release"},
 	"node has no socket":       {standstill, "nodes.md: its applications cannot reach the node daemon to release their locks"},
 	"outlet never seen on":     {standstill, "fence-agents.md: the machine went off before the first answer of its outlet, which may be another machine's"},
 	"reset proves nothing":     {standstill, "nodes.md: quorum needs the machine, and its reboot is no proof, so the operator acknowledges the reset"},

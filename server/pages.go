@@ -67,11 +67,20 @@ func (s *Server) statuses(ctx context.Context) []diagnosis.Answer {
 		}
 		asked.Go(func() {
 			brief := own.GetMaster() != "" && own.GetMaster() != server.Name
-			out[i].Status, out[i].Err = s.peers.status(ctx, server.Name, address, brief)
+			out[i] = s.peers.answer(ctx, server.Name, address, brief)
 		})
 	}
 	asked.Wait()
 	return out
+}
+
+// answer asks another server for its status. That of a master is never brief, also if the caller took it for a standby.
+func (p *peers) answer(ctx context.Context, name, address string, brief bool) diagnosis.Answer {
+	status, err := p.status(ctx, name, address, brief)
+	if brief && status.GetRole() == gulmv1.ServerRole_SERVER_ROLE_MASTER {
+		return p.answer(ctx, name, address, false)
+	}
+	return diagnosis.Answer{Name: name, Address: address, Status: status, Err: err, Brief: brief}
 }
 
 // status asks another server for its status. The error is that of the connection if there is none.

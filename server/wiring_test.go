@@ -186,6 +186,23 @@ func TestPeers_DialOnlyTheNamedServer(t *testing.T) {
 	})
 }
 
+func TestPeers_NewMasterAnswersInFull(t *testing.T) {
+	withWired(t, func(t *testing.T, w *wired) {
+		var servers []*Server
+		for i, s := range w.config.Servers() {
+			servers = append(servers, w.open(w.options(i, "server/"+s.Name)))
+		}
+		for _, s := range servers {
+			<-s.Ready()
+		}
+		at := slices.IndexFunc(servers, (*Server).Serving)
+		a := servers[(at+1)%3].peers.answer(t.Context(), servers[at].opt.Name, "", true)
+		if a.Brief || a.Status.GetCounters() == nil {
+			t.Errorf("%+v", a)
+		}
+	})
+}
+
 func TestRevocation_EndsOpenConnections(t *testing.T) {
 	withWired(t, func(t *testing.T, w *wired) {
 		var servers []*Server

@@ -20,12 +20,14 @@ type Answer struct {
 	Err           error
 	// Through is the lock server through which it was reached, empty if directly.
 	Through string
+	// Brief: Status lacks the nodes and lockspaces.
+	Brief bool
 }
 
 // Cluster has the answers of all lock servers. Use New.
 type Cluster struct {
 	Answers []Answer // in rank order
-	// Best is the answer that knows most, nil if there is none.
+	// Best is the answer that knows most, nil if there is none. It is never a brief one.
 	Best *gulmv1.StatusReply
 	// Serving is the master's answer, nil if no server serves with quorum.
 	Serving *gulmv1.StatusReply
@@ -63,7 +65,7 @@ func (c *Cluster) chooseBest() {
 		)
 	}
 	for _, a := range c.Answers {
-		if a.Status != nil && (c.Best == nil || compare(a.Status, c.Best) > 0) {
+		if a.Status != nil && !a.Brief && (c.Best == nil || compare(a.Status, c.Best) > 0) {
 			c.Best = a.Status
 		}
 	}

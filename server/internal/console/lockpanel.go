@@ -42,7 +42,7 @@ type Claim struct {
 	ID      string `json:"id"`
 	Node    string `json:"node"`
 	Process string `json:"process"`
-	// Doing is a verb, as in "runs" or "wants EX". SinceMs is when it got the lock, or began to wait.
+	// Doing is a verb, as in "runs" or "wants EX". SinceMs is when it got the lock or began to wait, 0 if that is not known.
 	Doing   string `json:"doing"`
 	SinceMs int64  `json:"since_ms"`
 	Note    string `json:"note"`
@@ -74,17 +74,29 @@ func (c *Config) lockPanel(p *Picture, name Name) *LockPanel {
 	folded, r, file := c.lookUp(p, name)
 	out.Job = diagnosis.IsJobLock(r) || r == nil && len(out.History) > 0
 	for _, l := range r.GetLocks() {
-		claim := s.lockClaim(l)
-		if out.Job {
+		claim := s.claim(l.GetNode(), l.GetSession(), l.GetLock(), l.GetAgeMs())
+		switch {
+		case out.Job:
 			claim = s.jobClaim(folded, l)
 			claim.End = s.endCommand(name, l)
+			out.add(l.GetQueue() != gulmv1.Queue_QUEUE_GRANTED, claim)
+		case l.GetQueue() == gulmv1.Queue_QUEUE_GRANTED:
+			out.add(false, s.holding(claim, l, l.GetGranted()))
+		case l.GetQueue() == gulmv1.Queue_QUEUE_CONVERTING:
+			out.add(true, wanting(claim, l.GetRequested()))
+			claim.SinceMs = 0 // the age is that of the conversion
+			out.add(false, s.holding(claim, l, l.GetGranted()))
+		default:
+			out.add(true, wanting(claim, l.GetRequested()))
 		}
-		out.add(l.GetQueue() != gulmv1.Queue_QUEUE_GRANTED, claim)
 	}
 	for _, l := range file.GetRanges() {
 		claim := s.claim(l.GetNode(), l.GetSession(), l.GetOwner(), l.GetAgeMs())
-		claim.Doing = doing(l.GetWaiting(), l.GetMode())
-		out.add(l.GetWaiting(), claim)
+		if l.GetWaiting() {
+			out.add(true, wanting(claim, l.GetMode()))
+		} else {
+			out.add(false, s.holding(claim, l, l.GetMode()))
+		}
 	}
 	return out
 }
@@ -119,23 +131,28 @@ func (l *LockPanel) add(waits bool, c Claim) {
 	}
 }
 
-// lockClaim describes a lock or request that is no job.
-func (s *scene) lockClaim(l *gulmv1.Lock) Claim {
-	c := s.claim(l.GetNode(), l.GetSession(), l.GetLock(), l.GetAgeMs())
-	c.Doing = doing(l.GetQueue() != gulmv1.Queue_QUEUE_GRANTED, l.GetRequested())
+// heldLock is a lock, a byte range or a flock.
+type heldLock interface {
+	GetSession() uint64
+	GetRetained() bool
+	GetHeldFor() string
+}
+
+// holding completes the claim of a holder that is no job.
+func (s *scene) holding(c Claim, l heldLock, m gulmv1.Mode) Claim {
+	c.Doing = "holds " + mode(m)
 	if l.GetRetained() {
 		c.Note, c.Trouble = "the lock waits for "+l.GetHeldFor(), true
-	} else if how := s.whyIdle(l.GetNode(), s.sessions[l.GetSession()]); how != "" && l.GetQueue() == gulmv1.Queue_QUEUE_GRANTED {
+	} else if how := s.whyIdle(c.Node, s.sessions[l.GetSession()]); how != "" {
 		c.Doing, c.Trouble = c.Doing+" "+how, true
 	}
 	return c
 }
 
-func doing(waits bool, m gulmv1.Mode) string {
-	if waits {
-		return "wants " + mode(m)
-	}
-	return "holds " + mode(m)
+// wanting completes the claim of a request that is no job.
+func wanting(c Claim, m gulmv1.Mode) Claim {
+	c.Doing = "wants " + mode(m)
+	return c
 }
 
 // endCommand returns Claim.End. It is empty for a job that waits, or whose node cannot be told to end it.

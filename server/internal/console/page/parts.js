@@ -87,7 +87,7 @@ export function table(heads, rows) {
 export function doing(c) {
   const slots = c.slots ? ` in ${c.slots.length > 1 ? 'slots' : 'slot'} ${c.slots.join(', ')}` : '';
   return [
-    add('span', {class: c.trouble ? 'poor' : undefined}, c.doing), slots, c.trouble || c.note ? ', has held the lock ' : ' ', lasting(c.since_ms),
+    add('span', {class: c.trouble ? 'poor' : undefined}, c.doing), slots, c.since_ms && (c.trouble || c.note) ? ', has held the lock ' : ' ', lasting(c.since_ms),
     c.value ? add('p', {class: 'value'}, c.doing === 'stands by' ? 'will announce ' : 'announces ', add('code', {}, c.value)) : null,
     small([c.process, c.note].filter(Boolean).join('; '))];
 }

@@ -164,17 +164,22 @@ func (s *scene) endCommand(name Name, l *gulmv1.Lock) string {
 	return ""
 }
 
-// chain leads from a place over the requests of its holders to the cause.
+// chain leads from a place over the requests of its holders to the cause, or once around a deadlock.
 func (s *scene) chain(p *place) []Link {
 	var out []Link
-	for len(out) < maxChain {
-		if p.under == nil {
-			c := s.cause(p)
-			return append(out, Link{Name: p.name, Node: c.Node, Note: endOfChain(&c), SinceMs: c.SinceMs})
-		}
+	seen := map[*place]bool{}
+	for p.under != nil && !seen[p] {
 		next := s.placeOf(p.under)
 		out = append(out, Link{Name: p.name, Node: p.under.Node(), Note: "and waits for " + next.name.Lock, SinceMs: s.since(p.under)})
-		p = next
+		seen[p], p = true, next
+	}
+	if p.under == nil {
+		c := s.cause(p)
+		out = append(out, Link{Name: p.name, Node: c.Node, Note: endOfChain(&c), SinceMs: c.SinceMs})
+	}
+	out = out[:min(len(out), maxChain)]
+	if seen[p] {
+		out[len(out)-1].Note += " (deadlock)"
 	}
 	return out
 }

@@ -44,3 +44,21 @@ func TestLockPanel_ConvertingHolderHoldsAndWaits(t *testing.T) {
 		t.Errorf("the queue is %+v", panel.Queue)
 	}
 }
+
+func TestLockPanel_ChainNamesADeadlockAndDoesNotRepeat(t *testing.T) {
+	for _, size := range []uint64{2, maxChain + 5} {
+		var ring []*gulmv1.Resource // each holder waits for the next lock
+		for i := range size {
+			holder, waiter := 1+i, 1+(i+size-1)%size
+			ring = append(ring, &gulmv1.Resource{Lockspace: "s", Name: fmt.Append(nil, "r", i), Locks: []*gulmv1.Lock{
+				lockOf(fmt.Sprint("n", holder), holder, 1, 7, gulmv1.Queue_QUEUE_GRANTED),
+				lockOf(fmt.Sprint("n", waiter), waiter, 2, 7, gulmv1.Queue_QUEUE_WAITING, holder),
+			}})
+		}
+		chain := ask(t, sources(&gulmv1.StatusReply{}, ring...), "panel="+newName("s", "r0").Panel).Lock.Chain
+		links := min(size, maxChain)
+		if uint64(len(chain)) != links || chain[links-1].Note != fmt.Sprintf("and waits for r%d (deadlock)", links%size) {
+			t.Errorf("%d locks: %+v", size, chain)
+		}
+	}
+}

@@ -23,10 +23,10 @@ const (
 type Jobs struct {
 	// Locks are those for which a job runs or waits: first those with trouble, then the oldest.
 	Locks []JobLock `json:"locks"`
-	// Running, Waiting and Retained count jobs. The retained ones may still be running, on a node that has failed.
-	Running  int `json:"running"`
-	Waiting  int `json:"waiting"`
-	Retained int `json:"retained"`
+	// Running, Waiting and MayRun count jobs. The last may still be running, on a node that has failed or is silent.
+	Running int `json:"running"`
+	Waiting int `json:"waiting"`
+	MayRun  int `json:"may_run"`
 	// Killed are the jobs that were killed or have lost their locks, the newest first.
 	Killed []Ending `json:"killed"`
 	// Unknown names the nodes that may run jobs which are not listed, in words.
@@ -64,17 +64,17 @@ func (s *scene) drawJobs(resources []*gulmv1.Resource, events []*gulmv1.ClusterE
 		finished := 0
 		for _, l := range r.GetLocks() {
 			doing := diagnosis.StateOfJob(l, s.sessions[l.GetSession()])
-			switch doing {
-			case diagnosis.JobWaiting:
+			switch {
+			case doing == diagnosis.JobWaiting:
 				out.Waiting++
 				row.wait(l)
 				continue
-			case diagnosis.JobRunning:
-				out.Running++
-			case diagnosis.JobRetained:
-				out.Retained++
-			case diagnosis.JobFinished:
+			case doing == diagnosis.JobFinished:
 				finished++
+			case doing == diagnosis.JobRetained || diagnosis.IsSilent(s.nodes[l.GetNode()]):
+				out.MayRun++
+			default:
+				out.Running++
 			}
 			row.hold(s.jobClaim(out.folded, l))
 		}

@@ -42,3 +42,13 @@ func TestJobs_KilledOnesAreListedForADayAndStayInTheirPanel(t *testing.T) {
 		t.Errorf("%+v of %+v", a.Jobs.Killed, a.Cuts)
 	}
 }
+
+func TestJobs_OfASilentNodeAreNotCountedAsRunning(t *testing.T) {
+	r := held("jobs", "backup")
+	r.Job = true
+	silent := &gulmv1.Node{Name: "n1", State: gulmv1.NodeState_NODE_STATE_LOGGED_IN, Sessions: []*gulmv1.Session{{Session: 9, ExpiryMs: 1000, LastBeatMs: 2000}}}
+	jobs := ask(t, sources(&gulmv1.StatusReply{Nodes: []*gulmv1.Node{silent}}, r), "").Jobs
+	if jobs.Running != 0 || jobs.MayRun != 1 || jobs.Locks[0].Holders[0].Doing != "may still run" {
+		t.Errorf("%+v", jobs)
+	}
+}

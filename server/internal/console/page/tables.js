@@ -12,7 +12,7 @@ function jobRow(j) {
 }
 
 export function jobs({jobs: j}) {
-  const counts = joined(count(j.running, 'job runs', 'jobs run'), j.waiting && count(j.waiting, 'waits', 'wait'), j.retained && `${number(j.retained)} may still run`);
+  const counts = joined(count(j.running, 'job runs', 'jobs run'), j.waiting && count(j.waiting, 'waits', 'wait'), j.may_run && `${number(j.may_run)} may still run`);
   const ending = e => moment(e.at_ms, false, e.panel ? [link(e), ` in ${e.lockspace}`] : 'A job', ' on ', nodeLink(e.node), ' ', e.text);
   return [
     j.locks.length ? quiet(counts, '. Open a job to see who waits for it, and how to end it.') : j.unknown ? null : quiet('No job is running.'),

@@ -66,9 +66,7 @@ func (c *Config) nodePanel(ctx context.Context, p *Picture, name string) *NodePa
 	for _, x := range n.GetSessions() {
 		if !isJob[x.GetSession()] {
 			out.Programs = append(out.Programs, program(x))
-			if x.GetLocks() > 0 {
-				others[x.GetSession()] = process(x)
-			}
+			others[x.GetSession()] = process(x) // its count of locks has neither ranges nor requests
 		}
 	}
 	out.Others, out.Partial = c.locksOf(ctx, others)

@@ -96,7 +96,7 @@ type Config struct {
 	Events func() []*gulmv1.ClusterEvent
 	// Named returns the resources and files with a name, and the further slots of such a job. An empty lockspace means all.
 	Named func(lockspace string, name []byte, now int64) ([]*gulmv1.Resource, []*gulmv1.RangeFile)
-	// Walk calls yield for every resource with the sessions that have or want it, until it returns false.
+	// Walk calls yield for every resource and file with the sessions that have or want it, until it returns false.
 	Walk func(yield func(lockspace string, name []byte, sessions []uint64) bool)
 }
 

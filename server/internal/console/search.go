@@ -110,7 +110,7 @@ func (q query) processes(p *Picture) (hits []Hit) {
 	return hits
 }
 
-// collect walks over the lock table, and returns the resources that match. It ends early with ctx or at maxCollected, and says so.
+// collect walks over the lock table, and returns the resources and files that match. It ends early with ctx or at maxCollected, and says so.
 func (c *Config) collect(ctx context.Context, match func(name []byte, sessions []uint64) (note string, ok bool)) (hits []Hit, partial bool) {
 	c.Walk(func(lockspace string, name []byte, sessions []uint64) bool {
 		if partial = len(hits) == maxCollected || ctx.Err() != nil; partial {

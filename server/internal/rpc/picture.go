@@ -39,18 +39,35 @@ func (e *Edge) collect(req *gulmv1.LocksRequest, now int64) (resources []*gulmv1
 	return resources, files
 }
 
-// Walk calls yield for every resource with the sessions that have or want it, until it returns false. The slices are valid only
-// during the call.
+// Walk calls yield for every resource and file with the sessions that have or want it, until it returns false. The slices are valid
+// only during the call.
 func (e *Edge) Walk(yield func(lockspace string, name []byte, sessions []uint64) bool) {
 	w := e.newLister(&gulmv1.LocksRequest{}, nil)
 	var sessions []uint64
+	more := true
 	w.state.Locks().Walk(func(r *lock.ResourceState) bool {
 		sessions = sessions[:0]
 		for i := range r.Locks {
 			sessions = append(sessions, uint64(r.Locks[i].Session))
 		}
-		return yield(w.names[r.Lockspace], r.Name, sessions)
+		more = yield(w.names[r.Lockspace], r.Name, sessions)
+		return more
 	})
+	if !more {
+		return
+	}
+	for f := range w.state.Locks().Ranges().Walk() {
+		sessions = sessions[:0]
+		for i := range f.Ranges {
+			sessions = append(sessions, f.Ranges[i].Owner.Session)
+		}
+		for i := range f.Waits {
+			sessions = append(sessions, f.Waits[i].Owner.Session)
+		}
+		if !yield(w.names[f.Lockspace], f.Name, sessions) {
+			return
+		}
+	}
 }
 
 // RecentFences returns the fences that ended after a moment or have not ended, by the node, in unix milliseconds.

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -155,6 +156,18 @@ func TestPage_chainsAndDates(t *testing.T) {
 	}
 	b.click("#waits a", "inode 120044")
 	b.says("#detail", "n5 holds inode 120044 and waits for inode 9001", "n1 holds inode 9001 and waits for inode 4711", "n3 holds inode 4711 and failed; it is not fenced yet")
+
+	// A chain that is cut leads to the rest.
+	b.key("Escape", "")
+	p.do(func(s *stage) {
+		for i := range 12 {
+			s.hold("n1", fmt.Sprint("block ", i), client.EX, 1)
+			s.want("n6", fmt.Sprint("block ", i), client.EX, 0)
+		}
+	})
+	b.click("#waits a", "other contended locks")
+	b.says("#detail", "block 11")
+	b.key("Escape", "")
 
 	// The simulation began at midnight, less than an hour ago.
 	b.call("Emulation.setTimezoneOverride", map[string]any{"timezoneId": "UTC"}, nil)

@@ -11,9 +11,10 @@ import (
 
 // What is drawn of a lock's queue at most. The rest is a number, and in the lock's panel.
 const (
-	maxSingles = 6 // requests for a lock that are shown one by one
-	maxGroups  = 5 // nodes whose requests for a lock are counted
-	maxDepth   = 3 // locks behind each other
+	maxSingles = 6  // requests for a lock that are shown one by one
+	maxGroups  = 5  // nodes whose requests for a lock are counted
+	maxDepth   = 3  // locks behind each other
+	maxBehind  = 10 // locks behind one lock of a cause, at all depths together
 )
 
 // Waits are all waiting requests, from the causes to those who wait.
@@ -69,8 +70,9 @@ type Waiter struct {
 	Wants   string `json:"wants"`
 	SinceMs int64  `json:"since_ms"`
 	Blocked int    `json:"blocked"`
-	// Holds are the locks that others do not get because of this request.
-	Holds []Place `json:"holds"`
+	// Holds are the locks that others do not get because of this request. MoreHolds are left out.
+	Holds     []Place `json:"holds"`
+	MoreHolds int     `json:"more_holds"`
 }
 
 // place is a resource or file with waiting requests.
@@ -194,7 +196,8 @@ func (s *scene) draw() Waits {
 			index[c.ID] = i
 			out.Causes = append(out.Causes, c)
 		}
-		out.Causes[i].Places = append(out.Causes[i].Places, s.drawPlace(p, 1))
+		room := maxBehind
+		out.Causes[i].Places = append(out.Causes[i].Places, s.drawPlace(p, 1, &room))
 	}
 	for _, p := range s.places {
 		if p.under == nil {
@@ -220,8 +223,9 @@ func (s *scene) draw() Waits {
 	return out
 }
 
-// drawPlace returns a place with its waiters: single ones, and those that hold up others; the rest by node.
-func (s *scene) drawPlace(p *place, depth int) Place {
+// drawPlace returns a place with its waiters: single ones, and those that hold up others; the rest by node. room is how many
+// more places may be shown behind it.
+func (s *scene) drawPlace(p *place, depth int, room *int) Place {
 	p.drawn = true
 	out := Place{Name: p.name, Job: p.isJob, Waiting: len(p.queue), Waiters: []Waiter{}, Held: p.held()}
 
@@ -234,7 +238,13 @@ func (s *scene) drawPlace(p *place, depth int) Place {
 			if held.drawn {
 				continue
 			}
-			place := s.drawPlace(held, depth+1)
+			if *room == 0 || depth > maxDepth {
+				w.MoreHolds++
+				w.Blocked += s.drawPlace(held, depth+1, room).Blocked
+				continue
+			}
+			*room--
+			place := s.drawPlace(held, depth+1, room)
 			w.Holds = append(w.Holds, place)
 			w.Blocked += place.Blocked
 		}
@@ -249,7 +259,8 @@ func (s *scene) drawPlace(p *place, depth int) Place {
 			continue
 		}
 		g := &groups[i]
-		g.Count, g.Blocked, g.SinceMs, g.Process = g.Count+1, g.Blocked+1, min(g.SinceMs, w.SinceMs), ""
+		g.Count, g.Blocked, g.SinceMs, g.Process = g.Count+1, g.Blocked+w.Blocked, min(g.SinceMs, w.SinceMs), ""
+		g.MoreHolds += w.MoreHolds
 		if g.Wants != w.Wants {
 			g.Wants = "wants it"
 		}

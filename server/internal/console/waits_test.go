@@ -99,3 +99,28 @@ n1 holds it and runs (gfs)
 		}
 	}
 }
+
+// TestWaits_LocksBehindALockAreCut whether one waiting owner holds them all, or each holds one.
+func TestWaits_LocksBehindALockAreCut(t *testing.T) {
+	const granted, waiting, locks = gulmv1.Queue_QUEUE_GRANTED, gulmv1.Queue_QUEUE_WAITING, 400
+	for _, owners := range []uint64{1, locks} {
+		all := []*gulmv1.Resource{held("s", "first")}
+		for i := range owners {
+			all[0].Locks = append(all[0].Locks, lockOf("n2", 2, 2+i, 1+i, waiting, 1))
+		}
+		for i := range uint64(locks) {
+			all = append(all, &gulmv1.Resource{Lockspace: "s", Name: fmt.Append(nil, "r", i), Locks: []*gulmv1.Lock{
+				lockOf("n2", 2, 1, 1+i%owners, granted), lockOf("n3", 3, 2+i, 0, waiting, 2),
+			}})
+		}
+		w := newScene(&gulmv1.StatusReply{}, all, nil, 0).draw()
+		waiters := w.Causes[0].Places[0].Waiters
+		shown, more, blocked := 0, 0, 0
+		for _, x := range waiters {
+			shown, more, blocked = shown+len(x.Holds), more+x.MoreHolds, blocked+x.Blocked
+		}
+		if len(w.Causes) != 1 || len(waiters) > maxBehind+1 || shown != maxBehind || shown+more != locks || blocked != w.Requests {
+			t.Errorf("%d owners: %d causes, %d waiters with %d locks and %d more, %d of %d requests", owners, len(w.Causes), len(waiters), shown, more, blocked, w.Requests)
+		}
+	}
+}

@@ -38,7 +38,7 @@ export function clock(ms, seconds) {
 
 export const date = ms => new Date(ms).toLocaleDateString('en-GB', {day: 'numeric', month: 'short'});
 
-export const nodeLink = name => add('a', {href: '#node/' + encodeURIComponent(name)}, name);
+export const nodeLink = (name, text) => add('a', {href: '#node/' + encodeURIComponent(name)}, text ?? name);
 export const link = (x, text) => add('a', {class: text ? undefined : 'name', href: '#' + x.panel}, text ?? x.name);
 
 let copied = null;

@@ -20,7 +20,8 @@ function waiters(place) {
     add('div', {class: w.holds.length ? 'waiter on' : 'waiter'},
       add('p', {}, nodeLink(w.node), w.count > 1 ? add('b', {}, ` × ${w.count}`) : null, ' ', add('span', {class: 'quiet'}, w.wants), ' ', lasting(w.since_ms)),
       place.job ? small(w.process) : null,
-      w.holds.map(h => add('p', {class: 'holds'}, 'and holds ', link(h), h.lockspace === place.lockspace ? null : ` in ${h.lockspace}`))),
+      w.holds.map(h => add('p', {class: 'holds'}, 'and holds ', link(h), h.lockspace === place.lockspace ? null : ` in ${h.lockspace}`)),
+      w.more_holds ? add('p', {class: 'holds'}, 'and holds ', nodeLink(w.node, count(w.more_holds, 'other contended lock'))) : null),
     w.holds.map(waiters)]}));
   if (place.more) items.push({key: 'more', blocked: place.more, content: add('p', {class: 'waiter'}, link(place, count(place.more, 'more ' + unit(place))))});
   return items.length ? branch(items) : null;

@@ -263,6 +263,12 @@ func (b *browser) redraws() {
 	b.await(`performance.getEntriesByType("resource").length > 1`)
 }
 
+// amend runs a statement on each further answer a, before the page draws it. On a sealed object, it can set only what the server sends.
+func (b *browser) amend(statement string) {
+	b.t.Helper()
+	b.eval(`Response.prototype.json = async function() { const a = JSON.parse(await this.text()); `+statement+`; return a; }; null`, nil)
+}
+
 // reload loads the page again.
 func (b *browser) reload() {
 	b.t.Helper()

@@ -69,6 +69,11 @@ func TestPage_jobs(t *testing.T) {
 	b.click("#jobs a", hostile)
 	b.says("#detail", "Held by 1 job n4 runs")
 	b.checkLooks(t, "job")
+
+	b.lacks("body", "dropped")
+	b.amend(`Object.seal(a.jobs).killed_from_ms = a.now_ms - 60000`)
+	b.says("#jobs", "killed or lost before .* may be missing")
+	b.says("#detail", "killed or lost before .* may be missing")
 }
 
 // The size of a large cluster.

@@ -29,6 +29,8 @@ type Jobs struct {
 	MayRun  int `json:"may_run"`
 	// Killed are the jobs that were killed or have lost their locks, the newest first.
 	Killed []Ending `json:"killed"`
+	// KilledFromMs is the time before which the events of jobs may have been dropped, 0 if none were.
+	KilledFromMs int64 `json:"killed_from_ms"`
 	// Unknown names the nodes that may run jobs which are not listed, in words.
 	Unknown string `json:"unknown"`
 
@@ -58,7 +60,7 @@ type Ending struct {
 }
 
 func (s *scene) drawJobs(resources []*gulmv1.Resource, events []*gulmv1.ClusterEvent) Jobs {
-	out := Jobs{Locks: []JobLock{}, Killed: s.endings(events, killedJobsAge), folded: diagnosis.FoldJobs(resources)}
+	out := Jobs{Locks: []JobLock{}, Killed: s.endings(events, killedJobsAge), KilledFromMs: jobEventsFrom(events), folded: diagnosis.FoldJobs(resources)}
 	for _, r := range out.folded.Resources {
 		row := JobLock{Name: nameOf(r, nil), Holders: []Claim{}, oldest: s.now}
 		finished := 0
@@ -151,12 +153,26 @@ func (s *scene) jobClaim(folded diagnosis.Folded, l *gulmv1.Lock) Claim {
 	return c
 }
 
+// endingVerbs has the kinds of the events of jobs.
+var endingVerbs = map[string]string{state.JobKilled.String(): "was killed", state.JobLost.String(): "lost its lock"}
+
+// jobEventsFrom returns Jobs.KilledFromMs. The state has one limit for the events of jobs, and one for all.
+func jobEventsFrom(events []*gulmv1.ClusterEvent) int64 {
+	ofJobs := slices.DeleteFunc(slices.Clone(events), func(e *gulmv1.ClusterEvent) bool { return endingVerbs[e.GetKind()] == "" })
+	switch {
+	case len(ofJobs) >= state.MaxJobEvents:
+		return ofJobs[0].GetStampMs()
+	case len(events) >= state.MaxEvents:
+		return events[0].GetStampMs()
+	}
+	return 0
+}
+
 // endings returns the jobs that were killed or lost within a time, the newest first. A job that may still run has not ended.
 func (s *scene) endings(events []*gulmv1.ClusterEvent, within time.Duration) []Ending {
-	verbs := map[string]string{state.JobKilled.String(): "was killed", state.JobLost.String(): "lost its lock"}
 	out := []Ending{}
 	for _, e := range slices.Backward(events) {
-		verb := verbs[e.GetKind()]
+		verb := endingVerbs[e.GetKind()]
 		if verb == "" || s.now-e.GetStampMs() >= within.Milliseconds() || s.mayStillRun(e) {
 			continue
 		}

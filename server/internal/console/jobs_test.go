@@ -7,6 +7,7 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/internal/state"
 )
 
 func TestJobs_TroubleComesFirstAndFinishedOnesAreLeftOut(t *testing.T) {
@@ -50,5 +51,29 @@ func TestJobs_OfASilentNodeAreNotCountedAsRunning(t *testing.T) {
 	jobs := ask(t, sources(&gulmv1.StatusReply{Nodes: []*gulmv1.Node{silent}}, r), "").Jobs
 	if jobs.Running != 0 || jobs.MayRun != 1 || jobs.Locks[0].Holders[0].Doing != "may still run" {
 		t.Errorf("%+v", jobs)
+	}
+}
+
+func TestJobs_SayFromWhenTheirHistoryIsWhole(t *testing.T) {
+	const others, jobs = 10, 20 // when their events happened
+	for _, c := range []struct {
+		others, jobs int
+		want         int64
+	}{
+		{state.MaxEvents - state.MaxJobEvents, state.MaxJobEvents - 1, 0},
+		{1, state.MaxJobEvents, jobs},
+		{state.MaxEvents - state.MaxJobEvents, state.MaxJobEvents, jobs},
+		{state.MaxEvents - 1, 1, others},
+	} {
+		cfg := sources(&gulmv1.StatusReply{})
+		cfg.Events = func() []*gulmv1.ClusterEvent {
+			return slices.Concat(
+				slices.Repeat([]*gulmv1.ClusterEvent{{Kind: "node_logged_in", StampMs: others}}, c.others),
+				slices.Repeat([]*gulmv1.ClusterEvent{{Kind: "job_lost", StampMs: jobs}}, c.jobs),
+			)
+		}
+		if got := ask(t, cfg, "").Jobs.KilledFromMs; got != c.want {
+			t.Errorf("%+v: from %d", c, got)
+		}
 	}
 }

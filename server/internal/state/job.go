@@ -18,8 +18,8 @@ const (
 	jobLevel = 4
 	// watcherLevel is the level from which the watcher of a leader is not taken for a job.
 	watcherLevel = 5
-	// maxJobEvents is their share of MaxEvents: a job that is killed every minute must not displace the fences.
-	maxJobEvents = MaxEvents / 2
+	// MaxJobEvents is the share of jobs in MaxEvents: a job that is killed every minute must not displace the fences.
+	MaxJobEvents = MaxEvents / 2
 	// maxLostJobs bounds the events of one failure, which the alert program gets before that of the fence.
 	maxLostJobs = 32
 	// byFailure is Event.By of a job whose node has failed. Its lock is retained at first.
@@ -147,13 +147,13 @@ func (s *State) noteLostJobs(sessions []uint64, by, why string) {
 	}
 }
 
-// noteJob is note for an event of a job. Beyond maxJobEvents it replaces the oldest of those.
+// noteJob is note for an event of a job. Beyond MaxJobEvents it replaces the oldest of those.
 func (s *State) noteJob(e Event) {
 	e.Lockspace, e.Lock = strings.ToValidUTF8(e.Lockspace, "\uFFFD"), strings.ToValidUTF8(e.Lock, "\uFFFD") // as a snapshot would
 	s.note(e)
 	kept := s.Events()
 	oldest := slices.IndexFunc(kept, isJobEvent)
-	if oldest >= 0 && countJobEvents(kept)+countJobEvents(s.noted) > maxJobEvents {
+	if oldest >= 0 && countJobEvents(kept)+countJobEvents(s.noted) > MaxJobEvents {
 		s.events = slices.Concat(kept[:oldest], kept[oldest+1:]) // a copy, since clones share the elements
 	}
 }

@@ -2,7 +2,7 @@
 
 import {add} from './dom.js';
 import {claim, command, count, doing, joined, lasting, link, moment, nodeLink, paged, quiet, small, total} from './parts.js';
-import {nodeState} from './tables.js';
+import {droppedJobs, nodeState} from './tables.js';
 
 export const title = (text, kind) => add('h2', {id: 'detail-title', class: kind}, text);
 
@@ -13,7 +13,7 @@ function list(name, items, heading, draw, tag = 'ul') {
 
 const hit = h => add('li', {'data-key': h.panel}, link(h), small([h.lockspace || 'node', h.note].filter(Boolean).join(', ')));
 
-function lock(l) {
+function lock(l, jobs) {
   const unit = l.job ? 'job' : 'request';
   const step = c => add('li', {'data-key': c.panel}, c.node ? [nodeLink(c.node), ' holds '] : null, link(c), ' ', joined(c.note, lasting(c.since_ms)));
   return [
@@ -22,6 +22,7 @@ function lock(l) {
     list('panel.held', l.held, n => `Held by ${count(n, l.job ? 'job' : 'holder')}`, claim) ?? add('h3', {}, 'No known holder'),
     list('panel.queue', l.queue, n => count(n, unit + ' waits', unit + 's wait'), claim) ?? add('h3', {}, `No ${unit} waits`),
     list('panel.history', l.history, () => 'Killed or lost', e => moment(e.at_ms, false, 'The job on ', nodeLink(e.node), ' ', e.text)),
+    l.job ? droppedJobs(jobs, 0) : null,
     command(l.command)];
 }
 
@@ -39,7 +40,7 @@ function node(n) {
     n.commands.map(command)];
 }
 
-export const panel = a => a.lock ? lock(a.lock) : a.node ? node(a.node) : [title('Not found'), add('p', {}, 'There is no such node or lock.')];
+export const panel = a => a.lock ? lock(a.lock, a.jobs) : a.node ? node(a.node) : [title('Not found'), add('p', {}, 'There is no such node or lock.')];
 
 export function found({found: {hits, partial}}) {
   return [

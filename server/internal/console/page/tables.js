@@ -1,7 +1,13 @@
 // Jobs, lock servers and nodes.
 
 import {add} from './dom.js';
-import {claim, count, joined, lasting, link, moment, nodeLink, number, paged, quiet, since, small, span, table} from './parts.js';
+import {claim, clock, count, joined, lasting, link, moment, nodeLink, number, paged, quiet, since, small, span, table} from './parts.js';
+
+const DAY = 86400000;
+
+// droppedJobs says from when on the history of jobs is whole, if that is after a moment.
+export const droppedJobs = ({killed_from_ms: from}, after) =>
+  from > after ? quiet(`The lock servers have dropped older events, so jobs that were killed or lost before ${clock(from)} may be missing.`) : null;
 
 function jobRow(j) {
   const more = j.held - j.holders.length;
@@ -11,14 +17,15 @@ function jobRow(j) {
     waiting.length ? link(j, waiting) : '–'];
 }
 
-export function jobs({jobs: j}) {
+export function jobs({jobs: j, now_ms: now}) {
   const counts = joined(count(j.running, 'job runs', 'jobs run'), j.waiting && count(j.waiting, 'waits', 'wait'), j.may_run && `${number(j.may_run)} may still run`);
   const ending = e => moment(e.at_ms, false, e.panel ? [link(e), ` in ${e.lockspace}`] : 'A job', ' on ', nodeLink(e.node), ' ', e.text);
   return [
     j.locks.length ? quiet(counts, '. Open a job to see who waits for it, and how to end it.') : j.unknown ? null : quiet('No job is running.'),
     j.unknown ? add('p', {class: 'poor'}, `Jobs on ${j.unknown} may still be running.`) : null,
     j.locks.length ? paged('jobs', table(['Job', 'Held by', 'Waiting'], j.locks.map(jobRow))) : null,
-    j.killed.length ? [add('h3', {}, 'Killed or lost in the last 24 hours'), paged('killed', add('ul', {}, j.killed.map(ending)))] : null];
+    j.killed.length ? [add('h3', {}, 'Killed or lost in the last 24 hours'), paged('killed', add('ul', {}, j.killed.map(ending)))] : null,
+    droppedJobs(j, now - DAY)];
 }
 
 export const servers = a => table(['Server', 'State', 'Uptime', 'Latency'], a.servers.map(s => [s.name,

@@ -91,6 +91,12 @@ func TestPage(t *testing.T) {
 			b.click("#nodes a", "n3")
 			b.says("#detail-title", "n3")
 			b.checkLooks(t, s.name+"-node")
+
+			b.lacks("body", "DLM")
+			b.amend(`Object.seal(a.waits).in_kernels = true`)
+			b.says("#waits", "Waits in the kernels’ DLM are not shown.* gulm_tool locks --blocked")
+			b.says("#situation", "Waiting (unknown|.*; the kernels’ DLM is not shown)")
+			b.lacks("#waits", "Nothing waits.")
 		})
 	}
 	for _, f := range b.faults {

@@ -26,6 +26,8 @@ type Waits struct {
 	Causes   []Cause `json:"causes"`
 	// Partial: requests wait for more locks than were looked at.
 	Partial bool `json:"partial"`
+	// InKernels: requests may also wait in the kernels' DLM, which the console does not ask.
+	InKernels bool `json:"in_kernels"`
 }
 
 // Cause is what has to change before requests are granted.
@@ -186,7 +188,7 @@ func isRetained(b *diagnosis.Blocker) bool { return b.Lock.GetRetained() || b.By
 
 // draw returns the picture, the most urgent cause first.
 func (s *scene) draw() Waits {
-	out := Waits{Requests: s.count, Jobs: s.jobs, OldestMs: s.oldest, Causes: []Cause{}}
+	out := Waits{Requests: s.count, Jobs: s.jobs, OldestMs: s.oldest, Causes: []Cause{}, InKernels: len(s.best.GetKernelLockspaces()) > 0}
 	index := map[string]int{}
 	add := func(p *place, c Cause) {
 		c.ID = causeID(&c)

@@ -124,3 +124,11 @@ func TestWaits_LocksBehindALockAreCut(t *testing.T) {
 		}
 	}
 }
+
+func TestWaits_MayBeInTheKernels(t *testing.T) {
+	for _, spaces := range [][]*gulmv1.LockspaceInfo{nil, {{Lockspace: "dlm:data"}}} {
+		if w := ask(t, sources(&gulmv1.StatusReply{KernelLockspaces: spaces}), "").Waits; w.InKernels != (spaces != nil) {
+			t.Errorf("with %v: %+v", spaces, w)
+		}
+	}
+}

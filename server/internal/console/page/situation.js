@@ -43,12 +43,13 @@ function facts(a) {
   const fact = (name, value, kind) => add('div', {}, add('dt', {}, name), add('dd', {class: kind}, value));
   const troubled = state => nodes[state] ? add('span', {class: 'bad'}, `${number(nodes[state])} ${state}`) : null;
   const waiting = joined(w.jobs && count(w.jobs, 'job'), w.requests > w.jobs && count(w.requests - w.jobs, 'request'), ['the oldest for ', since(w.oldest_ms)]);
+  const known = w.requests ? [w.partial ? 'at least ' : '', waiting] : w.in_kernels ? 'nothing at the lock servers' : 'nothing';
   return add('dl', {class: 'facts'},
     fact('Locks are granted by', a.master || (a.unknown ? 'unknown' : 'no server'), a.master ? undefined : 'bad'),
     a.master ? fact('Lock servers', `${present} available, ${spare}`, a.present < a.servers.length ? 'poor' : undefined)
       : fact('Lock servers', `${present} answer, quorum is ${a.quorum}`, 'bad'),
     fact('Nodes', a.master ? joined(`${number(nodes['logged in'] ?? 0)} of ${number(total)} logged in`, troubled('failed'), troubled('silent')) : 'unknown'),
-    fact('Waiting', a.outdated ? 'unknown' : w.requests ? [w.partial ? 'at least ' : '', waiting] : 'nothing'));
+    fact('Waiting', a.outdated ? 'unknown' : [known, w.in_kernels ? '; the kernels’ DLM is not shown' : null]));
 }
 
 // drawSituation shows the problems. a is null without a current answer.

@@ -38,9 +38,11 @@ function cause(c) {
 }
 
 export function waits({waits: w}) {
-  if (!w.requests) return quiet('Nothing waits.');
+  const kernels = w.in_kernels ? [quiet('Waits in the kernels’ DLM are not shown, unless dlm_master is "servers". To list all waits:'), command('gulm_tool locks --blocked')] : null;
+  if (!w.requests) return [quiet(kernels ? 'Nothing waits at the lock servers.' : 'Nothing waits.'), kernels];
   return [
     quiet('Each row shows the blocker, the lock and those who wait. The thicker a line, the more wait behind it.'),
     paged('causes', add('ul', {class: 'causes'}, w.causes.map(cause))),
-    w.partial ? [quiet('More locks have waiting requests than are drawn here. To list them all:'), command('gulm_tool locks --blocked --limit 0')] : null];
+    w.partial ? [quiet('More locks have waiting requests than are drawn here. To list them all:'), command('gulm_tool locks --blocked --limit 0')] : null,
+    kernels];
 }

@@ -142,7 +142,7 @@ func (s *State) InUse(node string) string {
 		switch {
 		case e.Node != node:
 		case e.HoldUntil != 0:
-			return "a finished job has a minimum hold: wait for its end, or run gulm_tool end-hold"
+			return "a finished job has a minimum hold: wait for its end, or run gulm_tool end-hold LOCK"
 		case e.JID != retained.NoJournal:
 			return fmt.Sprintf("its journal %d is not replayed yet", e.JID)
 		default:

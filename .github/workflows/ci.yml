@@ -21,7 +21,7 @@ jobs:
     timeout-minutes: 90
     container:
       # Root on Debian 12, with Go and git.
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       # --privileged: tests create namespaces, mounts and network devices.
       # --init: tests wait for orphaned processes to be reaped.
       # /dev/shm: User-Mode Linux keeps its memory there, and executes it.

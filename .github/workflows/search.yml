@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       # As in ci.yml.
       options: --privileged --init --tmpfs /dev/shm:exec
     steps:

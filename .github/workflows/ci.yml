@@ -37,4 +37,7 @@ jobs:
           # Lint and the compatibility checks read earlier commits.
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: .ci/run

@@ -62,8 +62,8 @@ func TestLint_ReportsNewFilesOnly(t *testing.T) {
 		return header + "\n\npackage a\n\nimport \"os\"\n\nfunc " + name + "() {\n\tos.Chdir(\"" + name + "\")\n}\n"
 	}
 	const unquoted = "#!/bin/sh\nls $1\n"
-	r.write("go.mod", "module m\n\ngo 1.26\n")
-	r.write("nested/go.mod", "module m/nested\n\ngo 1.26\n")
+	r.write("go.mod", "module m\n\ngo 1.27\n")
+	r.write("nested/go.mod", "module m/nested\n\ngo 1.27\n")
 	r.write("a/old.go", unchecked("", "Old"))
 	r.write("a/before.go", unchecked("", "Moved"))
 	r.write("old.sh", unquoted+"echo old\n")

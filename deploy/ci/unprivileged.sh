@@ -21,7 +21,7 @@ if [[ $1 == --inside ]]; then
 	mount --bind -o ro "$(go env GOROOT)" "$home/goroot"
 	mount --bind -o ro "$(go env GOMODCACHE)" "$home/modules"
 	cd "$home/source"
-	exec setpriv --reuid $id --regid $id --clear-groups env -i HOME="$home" PATH="$home/goroot/bin:/usr/bin:/bin" \
+	exec setpriv --reuid $id --regid $id --clear-groups env -i HOME="$home" PATH="$home/goroot/bin:$home/bin:/usr/bin:/bin" \
 		GOMODCACHE="$home/modules" GOPROXY=off CGO_ENABLED=0 "${@:3}"
 fi
 
@@ -39,6 +39,8 @@ home=$(mktemp -d /tmp/gulm-user.XXXXXX)
 trap 'rm -rf "$home"' EXIT
 mkdir "$home"/{source,goroot,modules}
 tar --create --exclude=./.git . | tar --extract --directory "$home/source"
+# The tests of the examples need the caller's Node.js, not that of the distribution.
+if node=$(command -v node); then install -D "$node" "$home/bin/node"; fi
 chown -R $id:$id "$home"
 # The mounts exist only in the new namespace, so removing $home here cannot reach the real directories.
 unshare --mount --propagation private --net deploy/ci/unprivileged.sh --inside "$home" "$@"

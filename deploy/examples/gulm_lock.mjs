@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// Holds a cluster lock around part of a Node.js program. The argument is the number of steps to work.
+// Holds a cluster lock around part of a program for Node.js 26. The argument is the number of steps to work.
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";

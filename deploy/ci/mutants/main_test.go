@@ -82,7 +82,7 @@ func enterSample(t *testing.T, released map[string]string) {
 	t.Helper()
 	proctest.Need(t, "git")
 	t.Chdir(t.TempDir())
-	write(t, map[string]string{"go.mod": "module sample\n\ngo 1.26\n"})
+	write(t, map[string]string{"go.mod": "module sample\n\ngo 1.27\n"})
 	write(t, released)
 	script := "git init -q && git add . && git -c user.name=test -c user.email=test@example.org commit -qm release && git rev-parse HEAD"
 	commit, err := output(t.Context(), "sh", "-c", script)

@@ -35,7 +35,7 @@ func FuzzLong(f *testing.F) {
 func enterSample(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	t.Chdir(t.TempDir())
-	for name, text := range map[string]string{"go.mod": "module sample\ngo 1.26\n", "sample_test.go": sample} {
+	for name, text := range map[string]string{"go.mod": "module sample\ngo 1.27\n", "sample_test.go": sample} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -186,7 +186,7 @@ func TestJobs_MayRunUntilTheFence(t *testing.T) {
 			if err := json.Unmarshal([]byte(text), &page); err != nil {
 				t.Fatal(err)
 			}
-			if j := page.Jobs; j.Retained != running || len(j.Locks) != running || (j.Unknown == "n1") != (running == 1) || len(j.Killed) != ended {
+			if j := page.Jobs; j.MayRun != running || len(j.Locks) != running || (j.Unknown == "n1") != (running == 1) || len(j.Killed) != ended {
 				t.Errorf("console: %+v", j)
 			}
 			if nodes, series := w.status(w.Master()).GetKilledJobNodes(), w.jobMetrics(w.Master()); len(nodes) != ended || len(series) != ended {

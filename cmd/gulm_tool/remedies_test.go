@@ -65,7 +65,7 @@ func readPackages(t *testing.T) *installation {
 	for name, main := range map[string]func([]string, io.Writer, io.Writer) int{"lock_gulmd": lockserver.Main, "gulm_noded": noded.Main} {
 		var help strings.Builder
 		main([]string{"--help"}, &help, &help)
-		in.help[name] = help.String() + " --help "
+		in.help[name] = strings.ReplaceAll(help.String(), "[=true|false]", " ") + " --help "
 	}
 	return in
 }

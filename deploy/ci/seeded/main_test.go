@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -21,6 +22,56 @@ func TestSeeded_OneSeedGivesOneRun(t *testing.T) {
 	}
 	t.Run("node daemons", func(t *testing.T) { requireOneRun(t, overlay, "cmd/internal/noded", "TestSimulation_anySteps") })
 	t.Run("maps", func(t *testing.T) { requireSmallMap(t, overlay) })
+	t.Run("orders", func(t *testing.T) { requireOneOrder(t, overlay) })
+}
+
+// requireOneOrder fails if a line of testdata/orders differs between two runs with one seed, or is the same for all seeds.
+func requireOneOrder(t *testing.T, overlay string) {
+	binary := build(t, overlay, "./testdata/orders")
+	ordersOf := func(env ...string) map[string]string {
+		cmd := exec.CommandContext(t.Context(), binary, "-test.cpu=1", "-test.timeout=1m")
+		cmd.Env = append(cmd.Environ(), env...)
+		out, err := cmd.CombinedOutput()
+		orders := map[string]string{}
+		for line := range strings.Lines(string(out)) {
+			if name, order, ok := strings.Cut(line, ": "); ok {
+				orders[name] = order
+			}
+		}
+		if err != nil || len(orders) == 0 {
+			t.Fatalf("%s: want success and orders: %v\n%s", env, err, out)
+		}
+		return orders
+	}
+	// Maps have another hash function on a processor without AES.
+	for _, debug := range []string{"GODEBUG=", "GODEBUG=cpu.aes=off"} {
+		var runs []map[string]string
+		for _, seed := range []string{"1", "2", "3", "4"} {
+			env := []string{debug, proctest.SeedVariable + "=" + seed}
+			first, second := ordersOf(env...), ordersOf(env...)
+			for name := range first {
+				if first[name] != second[name] {
+					t.Errorf("%s: two different orders of %s", env, name)
+				}
+			}
+			runs = append(runs, first)
+		}
+		for name, order := range runs[0] {
+			if !slices.ContainsFunc(runs, func(run map[string]string) bool { return run[name] != order }) {
+				t.Errorf("%s: all seeds give one order of %s", debug, name)
+			}
+		}
+	}
+}
+
+// build returns the path of the test binary of the package in dir.
+func build(t *testing.T, overlay, dir string) string {
+	binary := filepath.Join(t.TempDir(), "seeded.test")
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-c", "-tags=e2e", "-vet=off", "-overlay", overlay, "-o", binary, dir)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	return binary
 }
 
 // refilledMap fills and empties a map of pointers, as raft does with its confirmations.
@@ -65,11 +116,8 @@ func requireSmallMap(t *testing.T, overlay string) {
 var temporaryPart = regexp.MustCompile(`gulm-test-\d+/\w+-\d+`)
 
 func requireOneRun(t *testing.T, overlay, pkg, test string) {
-	binary, dir := filepath.Join(t.TempDir(), "simulator"), filepath.Join("../../..", pkg)
-	build := exec.CommandContext(t.Context(), "go", "test", "-c", "-tags=e2e", "-vet=off", "-overlay", overlay, "-o", binary, dir)
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	dir := filepath.Join("../../..", pkg)
+	binary := build(t, overlay, dir)
 	logOf := func(seed string) string {
 		var log strings.Builder
 		cmd := exec.CommandContext(t.Context(), binary, "-test.cpu=1", "-test.parallel=1", "-test.run=^"+test+"$", "-schedules=1", "-simlog")

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"lock_gulmd/proto/names"
 )
 
 // Setting is one value on which all servers must agree.
@@ -37,10 +39,10 @@ func (c *Config) Digest() string {
 		var text, secrets strings.Builder
 		for _, v := range c.values() {
 			if v.secret {
-				fmt.Fprintf(&secrets, "%q\n", v.text)
+				fmt.Fprintf(&secrets, "%s\n", names.Quote(v.text))
 				v.text = "secret"
 			}
-			fmt.Fprintf(&text, "%q=%t %q\n", v.key, v.secret, v.text)
+			fmt.Fprintf(&text, "%s=%t %s\n", names.Quote(v.key), v.secret, names.Quote(v.text))
 		}
 		if secrets.Len() > 0 {
 			text.WriteString(c.slowHash(secrets.String()))

@@ -1,6 +1,7 @@
 package ccs
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -99,5 +100,21 @@ func TestDiff(t *testing.T) {
 	}
 	if got := Diff(a, a); len(got) != 0 {
 		t.Errorf("a differs from itself: %q", got)
+	}
+}
+
+// Release 0.5.0 escapes the characters of Unicode 16 before it hashes them.
+func TestDigest_newUnicode(t *testing.T) {
+	c := mustBase(t, "geheim-pdu", "geheim\U0001FAE9", `lanplus = "yes"`, "note = \"\U0001FAE9\"")
+	var text, secrets string
+	for _, v := range c.values() {
+		if v.secret {
+			secrets += fmt.Sprintf("%+q\n", v.text)
+			v.text = "secret"
+		}
+		text += fmt.Sprintf("%+q=%t %+q\n", v.key, v.secret, v.text)
+	}
+	if want := fmt.Sprintf("%x", sha256.Sum256([]byte(text+c.slowHash(secrets)))); c.Digest() != want {
+		t.Errorf("the digest is %s, want %s", c.Digest(), want)
 	}
 }

@@ -36,6 +36,9 @@ var pureImports = []string{
 // beside them, but only as the argument of slices.Sorted or slices.SortedFunc.
 var pureMaps = []string{"Clone", "Copy", "Equal"}
 
+// unicodeFuncs give results that depend on the compiler's version of Unicode, as the verb %q does.
+var unicodeFuncs = []string{"Quote", "AppendQuote", "QuoteRune", "IsPrint", "IsGraphic", "ToLower", "ToUpper", "ToTitle", "EqualFold"}
+
 func TestPure(t *testing.T) {
 	t.Parallel()
 	m := theModule(t)
@@ -258,6 +261,7 @@ func (c *pureCheck) node(n ast.Node) {
 		}
 	case *ast.CallExpr:
 		c.call(n)
+		c.unicodeUse(n)
 	case *ast.SelectorExpr:
 		c.mapsFunc(n)
 	}
@@ -344,6 +348,21 @@ func (c *pureCheck) call(call *ast.CallExpr) {
 	}
 }
 
+// unicodeUse finds text that depends on the tables of Unicode. That of an error is not replicated.
+func (c *pureCheck) unicodeUse(call *ast.CallExpr) {
+	calls := func(pkg string, names ...string) bool {
+		return slices.ContainsFunc(names, func(name string) bool { return c.isFunc(call.Fun, pkg, name) })
+	}
+	quotes := func(arg ast.Expr) bool {
+		v := c.info.Types[arg].Value
+		return v != nil && v.Kind() == constant.String && strings.Contains(constant.StringVal(v), "%q")
+	}
+	if calls("strconv", unicodeFuncs...) || calls("strings", unicodeFuncs...) || calls("bytes", unicodeFuncs...) ||
+		calls("fmt", "Sprintf", "Fprintf", "Appendf") && slices.ContainsFunc(call.Args, quotes) {
+		c.fault(call, "the result depends on the compiler's version of Unicode; quote with names.Quote")
+	}
+}
+
 // mapsFunc finds the functions of package maps that show the order of a map.
 func (c *pureCheck) mapsFunc(sel *ast.SelectorExpr) {
 	f, ok := c.info.Uses[sel.Sel].(*types.Func)
@@ -426,11 +445,14 @@ func TestCheckPure_planted(t *testing.T) {
 		{"maps.Keys unsorted", `import "maps"; func F(m map[int]int) { for range maps.Keys(m) {} }`, "outside slices.Sorted"},
 		{"maps.Keys collected", `import ("maps"; "slices"); func F(m map[int]int) []int { return slices.Collect(maps.Keys(m)) }`, "outside slices.Sorted"},
 		{"maps.All", `import "maps"; func F(m map[int]int) { for range maps.All(m) {} }`, "maps.All"},
+		{"verb q", `import "fmt"; func F(s string) string { return fmt.Sprintf("a %q", s) }`, "version of Unicode"},
+		{"strconv.Quote", `import "strconv"; func F(s string) string { return strconv.Quote(s) }`, "version of Unicode"},
 		{"does not compile", `func F() { undefined() }`, "undefined"},
 
 		{"maps.Keys sorted", `import ("maps"; "slices"); func F(m map[int]int) []int { return slices.Sorted(maps.Keys(m)) }`, ""},
 		{"maps.Clone", `import "maps"; func F(m map[int]int) map[int]int { return maps.Clone(m) }`, ""},
 		{"range over a slice", `func F(s []int) { for range s {} }`, ""},
+		{"verb q in an error", `import "fmt"; func F(s string) error { return fmt.Errorf("a %q", s) }`, ""},
 		{"sentinel error", `import "errors"; var errX = errors.New("x")`, ""},
 		{"table", `type mode uint8; var t = [...]mode{mode(1), 2}; var u = map[string][]int{"a": {1}}`, ""},
 		{"assertion", `import "fmt"; type T int; func (T) String() string { return "" }; var _ fmt.Stringer = T(0)`, ""},

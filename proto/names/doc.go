@@ -7,6 +7,8 @@
 // machinekind.go tells from a description of hardware whether its machine is physical. The replicated state depends on this: a change
 // needs a new level.
 //
+// quote.go quotes text in the same way in every build.
+//
 // watchdogms.go encodes what a node says about its watchdog in LoginRequest.watchdog_ms, which servers of every level
 // record. Besides a time in milliseconds, that number says:
 //

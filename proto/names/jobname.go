@@ -53,7 +53,7 @@ func IsAnnouncement(name string) bool { return strings.Contains(name, separator+
 func QuoteJob(name string) string {
 	job, role := SplitJob(name)
 	if role == "" {
-		return strconv.Quote(job)
+		return Quote(job)
 	}
-	return strconv.Quote(job) + " (" + role + ")"
+	return Quote(job) + " (" + role + ")"
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state/byterange"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/reason"
@@ -76,7 +77,7 @@ func (s *State) deny(c Deny) Result {
 	return Result{}
 }
 
-// DescribeCycle formats a deadlock as text, in up to maxDetail bytes.
+// DescribeCycle formats a deadlock as text, in up to maxDetail bytes. The text goes into the digest: a change needs a new level.
 func (s *State) DescribeCycle(waits []lock.Wait) string {
 	waits = lock.Shorten(waits)
 	var b strings.Builder
@@ -152,5 +153,5 @@ func (s *State) resource(w *lock.Wait) string {
 	if name == "" {
 		name = fmt.Sprint(w.Lockspace)
 	}
-	return fmt.Sprintf("%s/%q", strings.ToValidUTF8(name, "\uFFFD"), w.Name)
+	return strings.ToValidUTF8(name, "\uFFFD") + "/" + names.Quote(string(w.Name))
 }

@@ -9,7 +9,8 @@ import (
 )
 
 // TestDeny_deadlock: a session whose request is the victim of a deadlock is told the cycle of
-// waits. The request is not denied if the deadlock is not there any more.
+// waits. The request is not denied if the deadlock is not there any more. The text is part of the digest, so it escapes a character
+// of Unicode 16 as release 0.5.0 does.
 func TestDeny_deadlock(t *testing.T) {
 	c := newCluster(t, state.Limits{})
 	a, b := c.enter("a"), c.enter("b")
@@ -20,8 +21,8 @@ func TestDeny_deadlock(t *testing.T) {
 		c.ask(session, req)
 	}
 	ask(a, 1, "x", lock.PR)
-	ask(b, 1, "y", lock.PR)
-	ask(a, 2, "y", lock.EX)
+	ask(b, 1, "yé\U0001FAE9", lock.PR)
+	ask(a, 2, "yé\U0001FAE9", lock.EX)
 	ask(b, 2, "x", lock.EX)
 	cycles, _ := c.Locks().Deadlocks(100, true)
 	if len(cycles) != 1 {
@@ -33,7 +34,7 @@ func TestDeny_deadlock(t *testing.T) {
 	c.playAll(answered{"old master", state.Deny{Term: 0, Session: deny.Session, Lock: deny.Lock, Reason: deny.Reason}, reason.StaleTerm})
 	r := c.must(deny)
 	want := `node b (session 2, owner 7) waits for EX on gfs/"x" held in PR by node a (session 1, owner 7), ` +
-		`which waits for EX on gfs/"y" held in PR by node b (session 2, owner 7)`
+		`which waits for EX on gfs/"yé\U0001fae9" held in PR by node b (session 2, owner 7)`
 	if len(r.Events) != 1 || r.Events[0].Kind != lock.EventDenied || r.Events[0].Detail != want {
 		t.Errorf("events %+v, want the detail %s", r.Events, want)
 	}

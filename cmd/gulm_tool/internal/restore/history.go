@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/names"
 )
 
 // HistoryFile is the file of the History in the operator's directory.
@@ -121,7 +122,7 @@ func settingsHash(c *ccs.Config) string {
 	h := sha256.New()
 	for _, s := range c.Settings() {
 		if !s.IsSecret() {
-			fmt.Fprintf(h, "%q=%q\n", s.Key, s.Value)
+			fmt.Fprintf(h, "%s=%s\n", names.Quote(s.Key), names.Quote(s.Value))
 		}
 	}
 	return fmt.Sprintf("%x", h.Sum(nil))

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state/retained"
 )
 
@@ -18,7 +19,7 @@ func leaverOf(node string, u User, process string) leaver {
 	if u.Kind != UserRoot {
 		process = ""
 	}
-	return leaver{node, fmt.Sprintf("%d:%q:%q:%q", u.Kind, u.Name, u.Lockspaces, process)}
+	return leaver{node, fmt.Sprintf("%d:%s:%s:%s", u.Kind, names.Quote(u.Name), names.Quote(u.Lockspaces), names.Quote(process))}
 }
 
 // userOfEntries returns retained.Entry.User for what a session leaves.

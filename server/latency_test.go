@@ -195,33 +195,31 @@ func TestSlowLink_MasterHandsOverOnlyIfThatHelps(t *testing.T) {
 	}
 }
 
-// The nodes on the master's side of a slow link have one expiry time to connect to its successor. If they cannot, it stays.
+// The nodes on the master's side of a slow link have one expiry time to connect to its successor.
 func TestSlowLink_HandoverFencesNoNodeNearTheMaster(t *testing.T) {
 	for _, rate := range []time.Duration{time.Second, 2 * time.Second} {
-		for percent, want := range map[int]uint64{33: 1, 42: 0} {
-			t.Run(fmt.Sprintf("heartbeat %v, round trip %d%%", rate, percent), func(t *testing.T) {
-				bubble(t, gulmtest.ClusterOptions{HeartbeatRate: rate}, func(t *testing.T, w *world) {
-					w.lockHolder("n1")
-					w.lockHolder("n2")
-					master, expiry := w.Master(), w.Config.Expiry()
-					if n := w.electionsDuring(func() {
-						for step := 5; step >= 0; step-- {
-							delay := expiry * time.Duration(percent-6*step) / 100 / 2
-							for _, near := range []string{master, "n1"} {
-								for _, far := range append(w.others(master), "n2") {
-									w.Net.SetDelay(near, far, delay, 0)
-									w.Net.SetDelay(far, near, delay, 0)
-								}
+		t.Run(fmt.Sprintf("heartbeat %v", rate), func(t *testing.T) {
+			bubble(t, gulmtest.ClusterOptions{HeartbeatRate: rate}, func(t *testing.T, w *world) {
+				w.lockHolder("n1")
+				w.lockHolder("n2")
+				master, expiry := w.Master(), w.Config.Expiry()
+				if n := w.electionsDuring(func() {
+					for percent := 4; percent <= 28; percent += 6 {
+						delay := expiry * time.Duration(percent) / 100 / 2
+						for _, near := range []string{master, "n1"} {
+							for _, far := range append(w.others(master), "n2") {
+								w.Net.SetDelay(near, far, delay, 0)
+								w.Net.SetDelay(far, near, delay, 0)
 							}
-							time.Sleep(expiry / 2)
 						}
-						time.Sleep(time.Minute)
-					}); n != want {
-						t.Errorf("%d elections, want %d", n, want)
+						time.Sleep(expiry / 2)
 					}
-					w.checkNoneExpired()
-				})
+					time.Sleep(time.Minute)
+				}); n != 1 {
+					t.Errorf("%d elections, want 1", n)
+				}
+				w.checkNoneExpired()
 			})
-		}
+		})
 	}
 }

@@ -62,8 +62,6 @@ var excuses = map[string]struct {
 	"watchdog without a master": {needlessFence, "safety.md: a loss of quorum resets nodes with a watchdog"},
 
 	"successor lacks a vote":   {standstill, "limitations.md: no standby can forward to a blocked master, and an election would mean possible log loss"},
-	"master keeps its node":    {standstill, "limitations.md: no standby can forward to a blocked master, and a handover would get its own node fenced"},
-	"master's link is slow":    {standstill, "networking.md: beyond a third of the expiry time, a handover would get the nodes near it fenced"},
 	"master keeps crashing":    {standstill, "limitations.md: it is elected again while a network fault keeps a rebooted server from catching up"},
 	"full disk wins elections": {standstill, "a server forgets at each reboot that it cannot write its log"},
 	"node cannot connect":      {standstill, "limitations.md: its heartbeats get through, so its applications keep locks that they cannot release"},

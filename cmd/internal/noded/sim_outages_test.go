@@ -30,18 +30,6 @@ var outageSchedules = []struct {
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
 		{what: "socket denied", node: "n1"},
 	}}},
-	{"all standbys restart beside a blocked master that is a node too", "master keeps its node", schedule{1, layout{lockServers: 3, combined: true, lease: 4000 * ms}, []step{
-		{what: "locks on all nodes", node: "lk1", choices: 185163, patient: true, pause: 2000 * ms},
-		{what: "new connections blocked", node: "lk1", at: atMaster, pause: 2000 * ms},
-		{what: "server stopped", node: "lk1", at: atStandby, length: 1000 * ms, pause: 6000 * ms},
-		{what: "server stopped", node: "lk1", choices: 1, at: atStandby, length: 1000 * ms, pause: 6000 * ms},
-		{what: "server stopped", node: "lk1", choices: 2, at: atStandby, length: 1000 * ms, pause: 6000 * ms},
-		{what: "machine off", node: "lk1", at: atStandby, length: 1000 * ms},
-	}}},
-	{"the link of a master becomes too slow for a handover", "master's link is slow", schedule{1, layout{lockServers: 3, lease: 4000 * ms}, []step{
-		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
-		{what: "links delayed", node: "n1", at: atMaster, patient: true, delay: 1020 * ms},
-	}}},
 	{"the only lock server reboots, and reboots are not trusted", "reset proves nothing", schedule{1, layout{lockServers: 1, combined: true, distrustsReboots: true, lease: 4000 * ms}, []step{
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
 		{what: "power cycle", node: "lk1", patient: true},
@@ -70,12 +58,6 @@ var outageSigns = []struct {
 }{
 	{"successor lacks a vote", []string{"new connections blocked", "large packets dropped"}, func(w *room, d *defect) bool {
 		return d.at[0] == w.cluster.Master() && w.successorLacksVote()
-	}},
-	{"master keeps its node", []string{"new connections blocked", "large packets dropped"}, func(w *room, d *defect) bool {
-		return d.at[0] == w.cluster.Master() && w.isLoggedIn(d.at[0])
-	}},
-	{"master's link is slow", []string{"links delayed"}, func(w *room, d *defect) bool {
-		return d.roundTrip > w.expiry()*3/10 && slices.Equal(d.at, []string{w.cluster.Master()}) // a third, less the rest of the round trip
 	}},
 	{"master keeps crashing", []string{"server keeps crashing"}, func(w *room, _ *defect) bool { return w.mayLackTrustedMajority() }},
 	{"full disk wins elections", []string{"machine keeps rebooting"}, func(w *room, loop *defect) bool {

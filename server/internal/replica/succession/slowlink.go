@@ -12,10 +12,6 @@ import (
 // closerFactor is how many times as long as that of a near server the leader's probe takes, at least.
 const closerFactor = 2
 
-// reconnectRoundTrips is how many round trips to the successor must fit into the expiry time. The nodes near the leader, such as the
-// one on its machine, are served well until a handover, and are fenced unless they connect across the slow link in that time.
-const reconnectRoundTrips = 3
-
 // IsCloser reports whether this standby reaches a majority, itself included, much sooner than its leader.
 func (pr *Probes) IsCloser() bool {
 	last, _, _ := pr.read()
@@ -47,9 +43,9 @@ func (h *Handover) closerServers(l Leadership) (closer []string) {
 			continue
 		}
 		isAsked = isAsked || c.Reach.Asked
-		if roundTrip := h.Transport.RoundTrip(o.Name); roundTrip <= timing.SlowRoundTrip(h.Pace.Expiry()) {
+		if h.Transport.RoundTrip(o.Name) <= timing.SlowRoundTrip(h.Pace.Expiry()) {
 			prompt++
-		} else if c.Closer && reconnectRoundTrips*roundTrip <= h.Pace.Expiry() {
+		} else if c.Closer {
 			closer = append(closer, o.Name)
 		}
 	}

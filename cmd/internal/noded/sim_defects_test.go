@@ -30,8 +30,6 @@ type defect struct {
 	apply, undo func()
 	// aftermath is how long it can delay the servers after its repair.
 	aftermath time.Duration
-	// roundTrip is the delay of a slow link, 0 for any other defect.
-	roundTrip time.Duration
 	// lasts: no timer ends it.
 	lasts bool
 	// flaps: it comes and goes.
@@ -327,7 +325,7 @@ func (w *room) closeClientPort(s step) *defect {
 func (w *room) delayLinks(s step) *defect {
 	net, at, roundTrip := w.cluster.Net, oneOrAll(s, w.anyMachine(s), w.all), s.delay
 	return &defect{
-		at: at, isolates: roundTrip > w.expiry()/12, roundTrip: roundTrip, aftermath: 10 * roundTrip,
+		at: at, isolates: roundTrip > w.expiry()/12, aftermath: 10 * roundTrip,
 		apply: func() { net.SetRoundTrip(roundTrip, at...) }, undo: func() { net.SetRoundTrip(0, at...) },
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/goreleaser/nfpm/v2"
 	_ "github.com/goreleaser/nfpm/v2/deb"
+	"github.com/goreleaser/nfpm/v2/files"
 	_ "github.com/goreleaser/nfpm/v2/rpm"
 )
 
@@ -55,6 +56,11 @@ func write(folder, description, format string) error {
 	}
 	info.MTime = time.Unix(seconds, 0).UTC()
 	info = nfpm.WithDefaults(info)
+	if format == "rpm" {
+		if err := markDocuments(info); err != nil {
+			return err
+		}
+	}
 	packager, err := nfpm.Get(format)
 	if err != nil {
 		return err
@@ -74,5 +80,18 @@ func write(folder, description, format string) error {
 		return err
 	}
 	fmt.Println(name)
+	return nil
+}
+
+// markDocuments marks what rpmbuild would. The descriptions cannot, because that type has no globs and Debian packages omit it.
+func markDocuments(info *nfpm.Info) error {
+	if err := nfpm.PrepareForPackager(info, "rpm"); err != nil {
+		return err
+	}
+	for _, file := range info.Contents {
+		if file.Type == files.TypeFile && strings.HasPrefix(file.Destination, "/usr/share/doc/") {
+			file.Type = files.TypeRPMDoc
+		}
+	}
 	return nil
 }

@@ -89,9 +89,11 @@ func newPace(cfg Config) *Pace {
 	return p
 }
 
-// Adapt sets the allowed silence for messages and timers that are late by up to delay.
-func (p *Pace) Adapt(delay time.Duration) {
+// Adapt sets the allowed silence for messages and timers that are late by up to delay. It returns how much of that is worth
+// remembering: a long pause would otherwise slow failovers for hours.
+func (p *Pace) Adapt(delay time.Duration) time.Duration {
 	p.silence.Store(int64(max(p.least, min(delayFactor*max(delay, p.RoundTrips(1)), p.most()))))
+	return min(delay, p.most())
 }
 
 // Allowed returns how long a leader may be silent at present.

@@ -34,3 +34,13 @@ func TestPace(t *testing.T) {
 		t.Errorf("with a heartbeat timeout of 5s the allowed silence is %v", p.Allowed())
 	}
 }
+
+func TestPace_ForgetsALongPauseInMinutes(t *testing.T) {
+	p := newPace(Config{HeartbeatTimeout: time.Second, Expiry: func() time.Duration { return 6 * time.Second }})
+	remembered := p.Adapt(time.Hour)
+	for passed, want := range map[time.Duration]time.Duration{time.Minute: 2 * time.Second, 2 * time.Minute: time.Second} {
+		if p.Adapt(AdaptDelay(remembered, 0, passed)); p.Allowed() != want {
+			t.Errorf("after %v the allowed silence is %v, want %v", passed, p.Allowed(), want)
+		}
+	}
+}

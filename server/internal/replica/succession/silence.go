@@ -54,8 +54,7 @@ func (f *Failover) watchLeader() {
 		if now.Leader != "" && now.Leader == last.Leader && now.Term == last.Term {
 			seen = max(seen, now.Heard.Sub(last.Heard)-(interval-short))
 		}
-		delay, last = election.AdaptDelay(delay, seen, passed), now
-		f.Pace.Adapt(delay)
+		delay, last = f.Pace.Adapt(election.AdaptDelay(delay, seen, passed)), now
 
 		// What came while this process did not run is still to be read.
 		f.judgeLeader(now, checked.Sub(now.Heard)-late)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"lock_gulmd/fence"
 	"lock_gulmd/proto/host"
 )
 
@@ -55,14 +56,10 @@ func Changes(before, after *Config) []Change {
 // whether a server of after does.
 func ChangesAfterMove(before, after *Config, arrived func(Server) bool) []Change {
 	d := differ{before: before, after: after, moved: movedServers(before, after, arrived)}
-	was, is := map[string]setValue{}, map[string]setValue{}
-	for _, v := range before.values() {
-		was[v.key] = v
-	}
-	for _, v := range after.values() {
-		is[v.key] = v
-		if old, ok := was[v.key]; !ok || old != v {
-			d.add(v.key, old, v)
+	was, is := before.statedValues(), after.statedValues()
+	for key, v := range is {
+		if old, ok := was[key]; !ok || old != v {
+			d.add(key, old, v)
 		}
 	}
 	for key, old := range was {
@@ -77,6 +74,21 @@ func ChangesAfterMove(before, after *Config, arrived func(Server) bool) []Change
 		return cmp.Or(cmp.Compare(sectionRank(a.Key), sectionRank(b.Key)), cmp.Compare(a.Key, b.Key))
 	})
 	return slices.Compact(d.list)
+}
+
+// statedValues returns the values by their keys. The digest has a default for "proves" of an unlisted agent, but stating
+// that value is a change, since new configurations need it.
+func (c *Config) statedValues() map[string]setValue {
+	all := map[string]setValue{}
+	for _, v := range c.values() {
+		all[v.key] = v
+	}
+	for _, d := range c.Devices {
+		if !d.provesSet && !fence.Classified(d.Agent) {
+			delete(all, "fence_devices/"+d.Name+"/proves")
+		}
+	}
+	return all
 }
 
 // ProtocolKey is the key of the change by which the kernel's DLM uses another protocol. It follows from

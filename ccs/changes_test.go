@@ -95,3 +95,13 @@ func TestChanges(t *testing.T) {
 		})
 	}
 }
+
+func TestChanges_StatedProofOfAnUnlistedAgent(t *testing.T) {
+	for agent, want := range map[string]int{"/opt/fence_site": 1, "/opt/fence_apc": 0} {
+		before := mustBase(t, `"/opt/fence_apc"`, `"`+agent+`"`)
+		after := mustBase(t, `"/opt/fence_apc"`, `"`+agent+`" proves = "power"`)
+		if changes := Changes(before, after); len(changes) != want || before.Digest() != after.Digest() {
+			t.Errorf("%s: the changes are %+v, want %d and the same digest", agent, changes, want)
+		}
+	}
+}

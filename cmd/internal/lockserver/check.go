@@ -51,8 +51,12 @@ func (c *configuration) newDefects() (problems settings.Problems) {
 	if stored == c.files {
 		stored = nil
 	}
+	outdated := ""
+	if stored != nil {
+		outdated = "; if the cluster has that correction already, join with a current bundle"
+	}
 	for _, fault := range ccsFaults(c.files.Admit(context.Background(), stored, c.settings.runner(nil))) {
-		problems.Add(settings.Mistake, "%s", fault)
+		problems.Add(settings.Mistake, "%s%s", fault, outdated)
 	}
 	return problems
 }

@@ -63,6 +63,7 @@ func TestCheck_RejectsOnlyNewDefects(t *testing.T) {
 	check(ExitOK, "does not reboot")
 	edit("agent =", "port = 1 agent =")
 	check(ExitConfig, "same outlet")
+	check(ExitConfig, "join with a current bundle")
 }
 
 func TestCheck_NamesAGuestWithoutProof(t *testing.T) {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -67,6 +68,9 @@ func (s *Server) configure(ctx context.Context, p rpc.Proposal) (uint64, []ccs.C
 
 	p.Files.Dir, p.Files.Key = s.opt.Cluster.Source().Dir, present.Source().Key
 	wanted, err := ccs.Parse(p.Files)
+	if faults, ok := errors.AsType[*ccs.Faults](err); ok {
+		faults.Dir = "" // the texts are the caller's, not those in this server's directory
+	}
 	if err != nil {
 		return 0, nil, gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}

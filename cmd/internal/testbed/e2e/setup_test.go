@@ -128,6 +128,11 @@ func TestSetup(t *testing.T) {
 	holder := proctest.Start(t, c.job("lk1", "--lock held -- sleep 3600"))
 	c.eventually("locks", `"held"`, 1)
 
+	// A fault in what the operator sends is not blamed on a directory of the master.
+	if out, err := c.command("node add fs4 " + network + "4 --yes").CombinedOutput(); err == nil || !bytes.Contains(out, []byte("has 1 fault\n")) {
+		t.Errorf("a node without a fence method: %v:\n%s", err, out)
+	}
+
 	// A fourth node; it becomes a lock server, too. Edits that were never applied survive.
 	if out := c.tool(nil, "node add fs4 "+network+"4 --fence me --yes", "gulm_tool join - <fs4.bundle"); strings.Contains(out, "kept as") {
 		t.Errorf("the files of init count as edited:\n%s", out)

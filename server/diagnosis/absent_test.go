@@ -69,9 +69,9 @@ func TestNotices_warningOfOneServer(t *testing.T) {
 	for _, a := range answers {
 		a.Status.ConfigurationWarnings = []string{"common"}
 	}
-	answers[2].Status.ConfigurationWarnings = []string{"no agent", "common"}
+	answers[2].Status.ConfigurationWarnings = []string{"no agent?", "common"}
 	got := diagnosis.New(answers).Notices()
-	if len(got) != 2 || got[0].Text != "Configuration warning: common." || got[1].Text != "Configuration warning on lk3: no agent." {
+	if len(got) != 2 || got[0].Text != "Configuration warning: common." || got[1].Text != "Configuration warning on lk3: no agent?" {
 		t.Errorf("%+v", got)
 	}
 }

@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"slices"
+	"strings"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -105,7 +106,10 @@ func (c *Cluster) configurationWarnings() (all []Notice) {
 		if len(having[text]) < len(current) {
 			where = " on " + list(having[text], "and")
 		}
-		all = append(all, Notice{Kind: noticeConfiguration, Text: "Configuration warning" + where + ": " + text + "."})
+		if !strings.HasSuffix(text, "?") {
+			text += "."
+		}
+		all = append(all, Notice{Kind: noticeConfiguration, Text: "Configuration warning" + where + ": " + text})
 	}
 	return all
 }

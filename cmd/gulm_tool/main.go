@@ -88,7 +88,7 @@ func rootWith(env *tool.Env, sections []section) *cobra.Command {
 		Long: `gulm_tool queries and controls the lock servers. It finds the master automatically.
 
 Connections use mutual TLS. Without --tls-cert or $GULM_TLS_CERT, the first of these is used:
-  1. admin-NAME.pem in the current directory, if no other user can write there
+  1. admin-NAME.pem or observer-NAME.pem in the current directory, if no other user can write there
   2. the certificate of the lock server or the node in /etc/gulm (queries only)
   3. the socket of the node daemon, for members of the group gulm (queries only)
 --config or $GULM_CONFIG replaces both directories. $GULM_SOCKET alone selects that socket.

@@ -94,6 +94,7 @@ func TestRecipes_BadArgumentsAndNoDaemon(t *testing.T) {
 		"leader a --json":                         {2, "no --json"},
 		"leader " + strings.Repeat("x", 191):      {2, "want 1 to 190"},
 		"leader a --watch":                        {3, "no node daemon"},
+		"leader a":                                {3, "--server HOST"},
 	} {
 		r := run(strings.Fields(line)...)
 		if r.Code != want.status || r.Stdout != "" || !strings.Contains(strings.Join(strings.Fields(r.Stderr), " "), want.text) {

@@ -143,7 +143,7 @@ func explainWatch(err error, throughDaemon bool) error {
 		return tool.Usage("%v", err)
 	case !throughDaemon:
 	case errors.Is(err, gulmerr.ErrUnavailable):
-		return &tool.Advised{Err: err, Advice: daemonAdvice}
+		return &tool.Advised{Err: err, Advice: daemonAdvice + ". On a host without a node daemon, name a lock server with --server HOST"}
 	case errors.Is(err, gulmerr.ErrPermission):
 		return &tool.Advised{Err: err, Advice: socketAdvice}
 	}

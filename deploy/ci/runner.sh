@@ -46,8 +46,7 @@ must_run() {
 }
 
 # use_race_detector sets the environment of go test.
-# One CPU each: a race is found by the order of events, not by chance, and with more the detector of go 1.26 crashes in
-# bubbles of testing/synctest. Processes exit at once instead of after a second.
+# One CPU each: a race is found by the order of events, not by chance. Processes exit at once instead of after a second.
 use_race_detector() {
 	export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 GOGC=400
 	# shellcheck disable=SC2034 # the flags of go test, for the steps

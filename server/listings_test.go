@@ -80,8 +80,7 @@ func TestLocks_nodesThatDoNotRead(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(20 * time.Millisecond)
-			synctest.Wait()
+			synctest.Sleep(20 * time.Millisecond)
 			return stream
 		}
 		lists := func(who string, want bool) {

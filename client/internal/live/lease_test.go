@@ -61,8 +61,7 @@ func TestLease_TimerNoticesSuspendWithinABeat(t *testing.T) {
 		synctest.Wait()
 		checktest.Equal(t, "events", len(events), 0)
 		l.AddSuspend(time.Hour)
-		time.Sleep(l.Beat)
-		synctest.Wait()
+		synctest.Sleep(l.Beat)
 		checktest.Equal(t, "events", len(events), 2)
 	})
 }

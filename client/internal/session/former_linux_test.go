@@ -63,14 +63,12 @@ func TestFormer_ARunningProcessLogsOutOneThatExitsLater(t *testing.T) {
 			return n
 		}
 		first, second := start(), start()
-		time.Sleep(second.Expiry() / 2)
-		synctest.Wait()
+		synctest.Sleep(second.Expiry() / 2)
 		wantEqual(t, "logouts while both run", c.logouts, 0)
 
 		wantErr(t, first.Close(), nil)
 		wantErr(t, first.family.File().Close(), nil)
-		time.Sleep(second.Expiry() / 2)
-		synctest.Wait()
+		synctest.Sleep(second.Expiry() / 2)
 		wantEqual(t, "logouts after the exit", c.logouts, 1)
 	})
 }

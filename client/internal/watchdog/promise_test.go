@@ -98,8 +98,7 @@ func (n *node) wantTold(when, want string) {
 // wantToldSoon is wantTold after the next look of maintain. It needs a synctest bubble.
 func (n *node) wantToldSoon(when, want string) {
 	n.t.Helper()
-	time.Sleep(PromisePeriod)
-	synctest.Wait()
+	synctest.Sleep(PromisePeriod)
 	n.wantTold(when, want)
 }
 

@@ -43,8 +43,7 @@ func TestPace_usersTakeTurns(t *testing.T) {
 				}
 			}()
 		}
-		time.Sleep(time.Second + time.Millisecond)
-		synctest.Wait()
+		synctest.Sleep(time.Second + time.Millisecond)
 		if got := passed.Load(); got != userCallBurst+userCallRate {
 			t.Errorf("%d calls have passed in a second", got)
 		}

@@ -3,7 +3,6 @@ package proc
 import (
 	"fmt"
 	"strconv"
-	"strings"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -39,18 +38,18 @@ func (p Process) exitOf(pidfd uintptr) Exit {
 }
 
 func (p Process) exitOfZombie() Exit {
-	// The numbers are those of proc_pid_stat(5). The fields after the name begin with the state.
+	// The numbers are those of proc_pid_stat(5).
 	const state, started, wchan, exitCode = 3, 22, 35, 52
 	stat, err := host.ReadFile(fmt.Sprintf("/proc/%d/stat", p.PID), host.MaxLine)
 	if err != nil {
 		return ""
 	}
-	fields := strings.Fields(string(stat)[strings.LastIndexByte(string(stat), ')')+1:])
-	if len(fields) <= exitCode-state || fields[0] != "Z" || fields[started-state] != strconv.FormatUint(p.Started, 10) {
+	fields := host.StatFields(string(stat))
+	if len(fields) <= exitCode || fields[state] != "Z" || fields[started] != strconv.FormatUint(p.Started, 10) {
 		return ""
 	}
-	status, err := strconv.ParseUint(fields[exitCode-state], 10, 32)
-	hidden := status == 0 && fields[wchan-state] == "0" // both are 0 for a reader that may not trace the process
+	status, err := strconv.ParseUint(fields[exitCode], 10, 32)
+	hidden := status == 0 && fields[wchan] == "0" // both are 0 for a reader that may not trace the process
 	if err != nil || hidden {
 		return ""
 	}

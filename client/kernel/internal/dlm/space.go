@@ -544,11 +544,11 @@ func parseLog(line string) (name, asked string) {
 	if !ok {
 		return "", ""
 	}
-	end := strings.LastIndex(text, ": ") // a name may contain that, too
-	if end < 0 {
+	name, what, ok := strings.CutLast(text, ": ") // a name may contain that, too
+	if !ok {
 		return "", ""
 	}
-	name, what := strings.ReplaceAll(text[:end], "/", "!"), text[end+len(": "):] // the name is that in sysfs
+	name = strings.ReplaceAll(name, "/", "!") // as in sysfs
 	switch {
 	case what == joiningLine:
 		return name, "joining"

@@ -68,8 +68,7 @@ func holdEntry(t *testing.T, tr *Transport, success bool, term uint64) (expect f
 	synctest.Wait()
 	return func(after time.Duration, want holdOutcome) {
 		t.Helper()
-		time.Sleep(after)
-		synctest.Wait()
+		synctest.Sleep(after)
 		got := stillHeld
 		if len(done) > 0 {
 			switch err := <-done; {

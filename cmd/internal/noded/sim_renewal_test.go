@@ -32,12 +32,12 @@ func (w *room) rollBackDiskStep(s step) bool {
 	return w.renewServer(s, name, func() {
 		old := w.cluster.CopyDisk(name)
 		if w.crashServer(name, 0) && w.within(w.expiry(), w.serversAgree) {
-			release := w.power.hold(serverOn(name))
+			release, applied := w.power.hold(serverOn(name)), w.appliedIndex() // the server may be the master
 			w.cluster.KillServer(name)
 			w.cluster.SwapDisk(name, old.PutInto(w.cluster.CopyDisk(name)))
 			release()
 			w.hit("old disk started")
-			w.checkRefused(name, w.appliedIndex(), length)
+			w.checkRefused(name, applied, length)
 		}
 		w.cluster.WipeServer(name)
 	})

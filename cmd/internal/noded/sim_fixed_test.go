@@ -214,6 +214,15 @@ var fixedSchedules = []struct {
 		{what: "run directory full", node: "n3", choices: 434410, patient: true},
 		{what: "disk fails", node: "n1", choices: 565091, patient: true, pause: 471 * ms},
 	}}},
+	{"a lost manual lock waits although the first login after the reboot is rejected", "entries lost", schedule{900039, layout{
+		lockServers: 1, combined: true, methods: "pdu", numbered: true, waitsForPause: true, anyMajority: true, powersOn: true, otherServerFencing: true,
+		distrustsReboots: true, lease: 4000 * ms, searchTime: 2221 * ms,
+	}, []step{
+		{what: "application cut off", node: "n2", choices: 195596, patient: true, pause: 100 * ms},
+		{what: "orphan", node: "n1", choices: 632096, patient: true, lost: true, pause: 100 * ms},
+		{what: "outage", node: "n1", choices: 343056, patient: true, pause: 6000 * ms},
+		{what: "impatient calls", node: "lk1", choices: 955954, pause: 100 * ms},
+	}}},
 	{"a minimum hold keeps only the lock of its job", "held job seen", schedule{1, layout{lockServers: 1, usualExpiry: true, lease: 15000 * ms}, []step{
 		{what: "links delayed", node: "n1", at: "n1", patient: true, length: 30000 * ms, delay: 500 * ms},
 		{what: "impatient jobs with a hold", node: "n1"},

@@ -48,9 +48,8 @@ func (s *State) ClusterBoot() ClusterBoot { return s.booted }
 func (s *State) BootNow() ClusterBoot {
 	b := ClusterBoot{Term: s.term}
 	for _, n := range s.members.Nodes() {
-		isUnfenced := s.members.FirstSession(n.Name, func(x *member.Session) bool { return x.Flags.Has(member.Unfenced) }) != nil
 		isActive := n.State == member.LoggedIn || n.State == member.Expired || s.retained.Awaits(n.Name, retained.Adoption)
-		if isActive && (!isUnfenced || s.lease > 0) {
+		if isActive && (!s.isUnfencedHost(n.Name) || s.lease > 0) {
 			b.Before = append(b.Before, Machine{Node: n.Name, BootID: n.BootID})
 		}
 	}

@@ -81,7 +81,7 @@ type Doubt struct {
 	// Revocable are the expiries that were revocable when the open doubt began, or lost entries again. The lost entries may
 	// have ended their leases, and granted their locks to others. Never set below level 5.
 	Revocable []member.NodeID
-	// Failed are the nodes that were fenced or have rebooted during the open doubt, without an acknowledgement. If entries may really
+	// Failed are the nodes that have failed or rebooted during the open doubt, without an acknowledgement. If entries may really
 	// be lost, its end adds them to Unacknowledged; see manual.go. Both are sorted, and replaced, never changed. Never set below level 6.
 	Failed, Unacknowledged []string
 	// HasBarred: a lockspace has had to wait for Unacknowledged, which is not empty. That lockspace may have ended since.

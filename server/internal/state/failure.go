@@ -50,12 +50,13 @@ func (s *State) settleFence(term uint64, l member.NodeID, as member.FenceState, 
 // endFence is settleFence without an effect on the doubt.
 func (s *State) endFence(l member.NodeID, as member.FenceState, by string, stamp int64) Result {
 	s.finalizeExpiry(l)
+	onlyLeases := s.lease > 0 || s.isUnfencedHost(l.Node)
 	ended, why := s.members.SettleFence(l, as, by, stamp)
 	if why != reason.None {
 		return Result{Reason: why}
 	}
 	s.note(Event{Kind: s.endEvent(as), NodeID: l, By: by})
-	if as == member.FenceSucceeded {
+	if as == member.FenceSucceeded || as == member.FenceLeaseEnded && !onlyLeases { // the log may lack its other locks
 		s.noteFailure(l.Node)
 	}
 

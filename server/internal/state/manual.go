@@ -8,7 +8,7 @@ import (
 )
 
 // Lost entries may have granted any lock under the policy manual, even in a lockspace that the log lacks. So after a loss no such
-// lockspace grants anything until an operator has acknowledged each machine that was fenced or has rebooted during the doubt.
+// lockspace grants anything until an operator has acknowledged each machine that has failed or rebooted during the doubt.
 // No status asks for that until there is such a lockspace. Then it goes on asking, since a job that gives up takes its lockspace along.
 
 // MayHoldManual reports whether lockspaces wait for the acknowledgement of a node, whose locks there may be lost.
@@ -16,7 +16,7 @@ func (s *State) MayHoldManual(node string) bool {
 	return s.doubt.HasBarred && slices.Contains(s.doubt.Unacknowledged, node)
 }
 
-// noteFailure is for a machine that is fenced or has rebooted. One that is settled already has held nothing since.
+// noteFailure is for a machine whose expiry has ended, or that has rebooted. One that is settled already has held nothing since.
 func (s *State) noteFailure(node string) {
 	if d := &s.doubt; s.Level() >= strictLossLevel && d.Open() && !slices.Contains(d.Settled, node) {
 		d.Failed = withName(d.Failed, node)

@@ -27,18 +27,26 @@ func TestManual_LostGrantWaitsForTheOperator(t *testing.T) {
 			c.must(l)
 		}
 	}
+	fallsSilent := func(flags member.SessionFlags) func(*cluster) {
+		return func(c *cluster) {
+			bootsAs(member.Unimportant|flags, "boot1")(c)
+			c.must(state.Expire{Term: c.Term(), NodeID: c.id("a"), Seen: c.next, Revocable: true})
+		}
+	}
 	for name, x := range map[string]struct {
 		level       uint32
 		inDoubt     func(*cluster)
 		lost, waits bool
 	}{
-		"fenced":          {6, fenced, true, true},
-		"rebooted":        {6, bootsAs(0, "boot2"), true, true},
-		"level 5":         {5, fenced, true, false},
-		"nothing is lost": {6, fenced, false, false},
-		"same boot":       {6, bootsAs(0, "boot1"), true, false},
-		"unfenced":        {6, bootsAs(member.Unfenced, "boot2"), true, false},
-		"lock server":     {6, func(c *cluster) { c.must(state.ServerEntered{Server: "s2", BootID: "boot2"}) }, true, false},
+		"fenced":           {6, fenced, true, true},
+		"rebooted":         {6, bootsAs(0, "boot2"), true, true},
+		"level 5":          {5, fenced, true, false},
+		"silent":           {6, fallsSilent(0), true, true},
+		"silent, unfenced": {6, fallsSilent(member.Unfenced), true, false},
+		"nothing is lost":  {6, fenced, false, false},
+		"same boot":        {6, bootsAs(0, "boot1"), true, false},
+		"unfenced":         {6, bootsAs(member.Unfenced, "boot2"), true, false},
+		"lock server":      {6, func(c *cluster) { c.must(state.ServerEntered{Server: "s2", BootID: "boot2"}) }, true, false},
 		"acknowledged": {6, func(c *cluster) {
 			c.expire("a")
 			c.must(c.ackLatest("a"))

@@ -45,6 +45,11 @@ func (s *State) Unfenced(node string) bool {
 	return s.needsNoFence(node) || p.leaseOnly()
 }
 
+// isUnfencedHost reports whether a node has logged in as a machine that may only have leases.
+func (s *State) isUnfencedHost(node string) bool {
+	return s.members.FirstSession(node, func(x *member.Session) bool { return x.Flags.Has(member.Unfenced) }) != nil
+}
+
 // needsNoFence reports whether it was decided that a node is not fenced: for the whole cluster, or at its present expiry.
 func (s *State) needsNoFence(node string) bool {
 	n, _ := s.members.Node(node)

@@ -27,24 +27,21 @@ func (r *rig) removeMethods() {
 }
 
 func TestAccount_WhomADoubtWaitsFor(t *testing.T) {
-	logsOut := func(r *rig) { r.Apply(state.Logout{Session: r.Login("n1")}) }
 	for name, x := range map[string]struct {
 		before, during func(*rig)
 		waits          bool
 	}{
-		"never seen":                   {waits: true},
-		"after the doubt":              {during: func(r *rig) { r.Apply(state.CloseDoubt{Term: r.Number}) }},
-		"without methods":              {before: (*rig).removeMethods},
-		"expired without methods":      {before: func(r *rig) { r.removeMethods(); r.Fail("n1") }, waits: true},
-		"leases only":                  {before: func(r *rig) { r.removeMethods(); r.useLeasesOnly() }, waits: true},
-		"acknowledged and back":        {during: func(r *rig) { r.Acknowledge("n1"); r.Login("n1") }},
-		"cleared before":               {before: func(r *rig) { r.Clear(r.Holder("n1"), true) }, waits: true},
-		"login before":                 {before: func(r *rig) { r.Must(r.checkLogin(r.seen("boot", 0, 0))) }, waits: true},
-		"login":                        {during: func(r *rig) { r.Must(r.checkLogin(r.seen("boot", 0, 0))) }},
-		"same boot after a logout":     {before: logsOut, during: func(r *rig) { r.Must(r.checkLogin(r.seen("boot", 0, 0))) }},
-		"another boot, not let in yet": {before: logsOut, during: func(r *rig) { r.Must(r.checkLogin(r.seen("next boot", 0, 0))) }, waits: true},
-		"login without a position":     {during: func(r *rig) { r.Must(r.checkLogin(nil)) }, waits: true},
-		"logout without a position":    {during: func(r *rig) { r.Must(r.CheckLogout(r.Ctx, "n1", nil)) }, waits: true},
+		"never seen":                {waits: true},
+		"after the doubt":           {during: func(r *rig) { r.Apply(state.CloseDoubt{Term: r.Number}) }},
+		"without methods":           {before: (*rig).removeMethods},
+		"expired without methods":   {before: func(r *rig) { r.removeMethods(); r.Fail("n1") }, waits: true},
+		"leases only":               {before: func(r *rig) { r.removeMethods(); r.useLeasesOnly() }, waits: true},
+		"acknowledged and back":     {during: func(r *rig) { r.Acknowledge("n1"); r.Login("n1") }},
+		"cleared before":            {before: func(r *rig) { r.Clear(r.Holder("n1"), true) }, waits: true},
+		"login before":              {before: func(r *rig) { r.Must(r.checkLogin(r.seen("boot", 0, 0))) }, waits: true},
+		"login":                     {during: func(r *rig) { r.Must(r.checkLogin(r.seen("boot", 0, 0))) }},
+		"login without a position":  {during: func(r *rig) { r.Must(r.checkLogin(nil)) }, waits: true},
+		"logout without a position": {during: func(r *rig) { r.Must(r.CheckLogout(r.Ctx, "n1", nil)) }, waits: true},
 		"cleared and logged out": {during: func(r *rig) {
 			session := r.Login("n1")
 			r.Clear(session, false)

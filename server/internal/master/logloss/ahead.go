@@ -41,14 +41,10 @@ func (t *Doubt) CheckLogout(ctx context.Context, node string, m *gulmv1.MachineS
 }
 
 // checkCall is check for a login or logout. If that has the position of the whole machine, the machine has reported, even
-// if the call is rejected later. A new boot reports only once it is logged in: until then the state has not noted the reboot.
+// if the call is rejected later.
 func (t *Doubt) checkCall(ctx context.Context, r report, whole bool, kind error) error {
 	counts := whole && !r.unknown
-	t.View(func(s *state.State) {
-		n, _ := s.Members().Node(r.machine.Node)
-		isKnownBoot := n.BootID == "" || n.BootID == r.machine.BootID
-		counts = counts && isKnownBoot && s.Doubt().Open() && !t.showsLoss(s, &r)
-	})
+	t.View(func(s *state.State) { counts = counts && s.Doubt().Open() && !t.showsLoss(s, &r) })
 	if counts {
 		t.mu.Lock()
 		t.reported[r.machine.Node] = true

@@ -24,7 +24,12 @@ func (w *room) excuseIsolated() {
 	apart := locked(&w.power.mu, func() []string { return w.power.apart })
 	working := slices.DeleteFunc(without(w.servers, apart...), func(name string) bool {
 		s := w.cluster.Server(name)
-		return s == nil || w.defects.has(name) || s.Status().Doubtful
+		if s == nil || w.defects.has(name) || s.Status().Doubtful {
+			return true
+		}
+		isAhead := false // then its machine has to be reset, so it cannot be the master
+		s.View(func(st *servertest.State) { _, isAhead = st.Doubt().AheadOf(name) })
+		return isAhead
 	})
 	noMajority := len(working) <= len(w.servers)/2
 	for _, name := range w.all {

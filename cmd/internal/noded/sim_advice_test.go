@@ -45,6 +45,7 @@ var remedies = []remedy{
 	{advice: regexp.MustCompile(`or switch the machine off and acknowledge that`), patience: usualPatience, do: (*room).fenceManually},
 	{advice: regexp.MustCompile(`If it is suspended, discard its saved state`), patience: after(time.Minute), do: (*room).fenceManually},
 	{advice: regexp.MustCompile(`has never reported on for node.*gulm_tool ack (\w+)`), patience: usualPatience, do: (*room).fenceUntested},
+	{advice: regexp.MustCompile(`reported off while node \w+ lived.*gulm_tool ack (\w+)`), patience: usualPatience, do: (*room).fenceDistrusted},
 	{advice: regexp.MustCompile(`Either repair.*gulm_tool ack (\w+)`), patience: usualPatience, do: (*room).fenceManually, isOptional: true},
 	{advice: regexp.MustCompile(`(?:Make sure that \w+ is off|retained until \w+ boots).*gulm_tool ack (\w+)`), patience: usualPatience, do: (*room).fenceManually},
 	{advice: regexp.MustCompile(`node (\w+) cannot be fenced now`), patience: after(noticeTime), do: (*room).fenceManually, isOptional: true},
@@ -186,6 +187,14 @@ func (w *room) fenceIfRebooted(name string) {
 func (w *room) fenceUntested(name string) {
 	w.checkUntested(name)
 	w.fenceManually(name)
+}
+
+// fenceDistrusted is for an outlet that has lied. After the repair of its device it cannot report on for a machine that is off.
+func (w *room) fenceDistrusted(name string) {
+	isRepaired := w.defects.haveIncluded("fence device faulty") && !w.defects.include("fence device faulty")
+	if w.eager || w.tolerates(name, "outlet has lied", isRepaired) {
+		w.fenceManually(name)
+	}
 }
 
 // fenceManually switches a machine off and acknowledges that.

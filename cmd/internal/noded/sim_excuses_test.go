@@ -67,6 +67,7 @@ var excuses = map[string]struct {
 	"node cannot connect":      {standstill, "limitations.md: its heartbeats get through, so its applications keep locks that they cannot release"},
 	"node has no socket":       {standstill, "nodes.md: its applications cannot reach the node daemon to release their locks"},
 	"outlet never seen on":     {standstill, "fence-agents.md: the machine went off before the first answer of its outlet, which may be another machine's"},
+	"outlet has lied":          {standstill, "fencing.md: it has reported off for the living node, which went off before the outlet reported on again"},
 	"reset proves nothing":     {standstill, "nodes.md: quorum needs the machine, and its reboot is no proof, so the operator acknowledges the reset"},
 
 	"watchdog suspended": {lateReset, "nodes.md: a node keeps feeding it until it hears that the pause of fencing is over"},

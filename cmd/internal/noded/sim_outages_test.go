@@ -30,6 +30,11 @@ var outageSchedules = []struct {
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
 		{what: "socket denied", node: "n1"},
 	}}},
+	{"a node dies right after the repair of an outlet that has lied", "outlet has lied", schedule{1, layout{lockServers: 1, methods: "bmc", lease: 4000 * ms}, []step{
+		{what: "locks on all nodes", node: "n1", choices: 855078, patient: true, pause: 2000 * ms},
+		{what: "fence device faulty", node: "n1", choices: 678942, patient: true, length: 25000 * ms, pause: 25100 * ms},
+		{what: "death", node: "n1", choices: 64537, patient: true},
+	}}},
 	{"the only lock server reboots, and reboots are not trusted", "reset proves nothing", schedule{1, layout{lockServers: 1, combined: true, distrustsReboots: true, lease: 4000 * ms}, []step{
 		{what: "locks on all nodes", node: "n1", choices: 185163, patient: true, pause: 2000 * ms},
 		{what: "power cycle", node: "lk1", patient: true},

@@ -223,6 +223,14 @@ var fixedSchedules = []struct {
 		{what: "outage", node: "n1", choices: 343056, patient: true, pause: 6000 * ms},
 		{what: "impatient calls", node: "lk1", choices: 955954, pause: 100 * ms},
 	}}},
+	{"the operator is not told to switch off the only lock server", "entries lost", schedule{901070, layout{
+		lockServers: 1, combined: true, slowBoot: true, eager: true, otherServerFencing: true, virtual: true, lease: 4000 * ms, searchTime: 6 * ms,
+	}, []step{
+		{what: "application reset", node: "lk1", choices: 780701, patient: true, pause: 4000 * ms},
+		{what: "lock", node: "lk1", choices: 919474, patient: true, pause: 4000 * ms},
+		{what: "node stalled", node: "lk1", at: "lk1", choices: 502524, patient: true, lost: true, pause: 300 * ms},
+		{what: "outage", node: "lk1", choices: 387998, patient: true, pause: 6000 * ms},
+	}}},
 	{"a minimum hold keeps only the lock of its job", "held job seen", schedule{1, layout{lockServers: 1, usualExpiry: true, lease: 15000 * ms}, []step{
 		{what: "links delayed", node: "n1", at: "n1", patient: true, length: 30000 * ms, delay: 500 * ms},
 		{what: "impatient jobs with a hold", node: "n1"},

@@ -109,13 +109,19 @@ func (t *Doubt) endWithoutFence(s *state.State, node string) string {
 // whatToSwitchOff says what makes the acknowledgement of a rebooted node true, and leaves a master to accept it.
 func (t *Doubt) whatToSwitchOff(node string) string {
 	const all = "switch off the machine and every copy of it"
-	switch c := t.Cluster(); {
-	case !c.IsServer(node):
+	switch {
+	case !t.Cluster().IsServer(node):
 		return all
-	case len(c.Lock.Servers) == 1:
+	case t.isSoleServer(node):
 		return "switch off every other copy of the machine, then run gulm_tool ack " + text.Operands(node)
 	}
 	return all + ", but only once the other lock servers have a quorum without it"
+}
+
+// isSoleServer reports whether no master would be left to accept an acknowledgement while a machine is off.
+func (t *Doubt) isSoleServer(node string) bool {
+	c := t.Cluster()
+	return c.IsServer(node) && len(c.Lock.Servers) == 1
 }
 
 // remedies says what an operator can do who knows that nodes will not come: the fence of one that
@@ -128,7 +134,7 @@ func (t *Doubt) remedies(s *state.State, nodes []string) (content string) {
 		fenceIsDue := n.State == member.Expired && (s.Doubt().Former || s.NeedsAgents(name))
 		if n.State == member.LoggedIn {
 			loggedIn = append(loggedIn, name)
-		} else if !fenceIsDue || !t.canFence(s, name) {
+		} else if (!fenceIsDue || !t.canFence(s, name)) && !t.isSoleServer(name) {
 			others = append(others, name)
 		}
 	}

@@ -3,7 +3,6 @@ package session
 import (
 	"testing"
 	"testing/synctest"
-	"time"
 )
 
 // The next process may log out only one that has exited, and whose work has ended with it.

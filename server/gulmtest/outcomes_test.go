@@ -71,7 +71,8 @@ func TestSimulation_holderIsPausedUntilItIsExpired(t *testing.T) {
 		atWork(t, seed, ClusterOptions{}, w, func(c *Cluster) {
 			w.meet("member started", "converted", "try failed", "request withdrawn", "member left")
 			name := ""
-			awaitNow(c, "a writer", func() bool { name = c.Disk.writer(); return name != "" })
+			w.membersStay.Store(true) // only a member learns of a failure, and only of that of a member
+			awaitNow(c, "a writer, and all nodes in a view", func() bool { name = c.Disk.writer(); return name != "" && c.Disk.members() == 3 })
 			c.Power.Set(name, fencetest.Behaviour{Delay: 2 * time.Second, Fail: 1})
 			c.Net.Host(name).Pause()
 			c.Await(time.Minute, "the first attempt to fence", func() bool { return len(c.Power.Calls()) > 0 })
@@ -118,6 +119,18 @@ func TestSimulation_nextLevel(t *testing.T) {
 			}
 		})
 	}
+}
+
+// members returns how many nodes go on in a view.
+func (d *Disk) members() (count int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for name, b := range d.blocks {
+		if strings.HasPrefix(name, "view ") {
+			count += len(b.holds)
+		}
+	}
+	return count
 }
 
 // recoverer returns a node that replays a journal, or "".

@@ -56,6 +56,8 @@ type Workload struct {
 	done    map[string]int         // completed rounds by node
 	orders  map[string]chan bool   // by node; see leaveOrders
 	written [valueResources]uint64 // the highest token whose write to a value block was acknowledged
+	// membersStay keeps the members of the views from leaving.
+	membersStay atomic.Bool
 }
 
 // Rounds returns how many rounds the workers of a node have completed.

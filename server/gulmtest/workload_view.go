@@ -47,6 +47,9 @@ func (w *Workload) TakePart(ctx, ask context.Context, process Process, n *client
 		case <-ask.Done():
 		case <-time.After(stay):
 		}
+		for w.membersStay.Load() && ask.Err() == nil {
+			timing.Sleep(ask, time.Second)
+		}
 		if ctx.Err() == nil {
 			p.leave(ctx)
 		}

@@ -344,10 +344,16 @@ func (c *command) askKill(patience time.Duration) bool {
 
 // isDone reports whether no process of the job keeps the lock any more.
 func (c *command) isDone() bool {
+	_, done := c.keepers()
+	return done
+}
+
+// keepers is jobtree.Job.Keepers.
+func (c *command) keepers() (keepers []jobtree.Named, done bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.done {
-		_, c.done = c.tree.Keepers()
+		keepers, c.done = c.tree.Keepers()
 	}
-	return c.done
+	return keepers, c.done
 }

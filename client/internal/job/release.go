@@ -12,6 +12,9 @@ import (
 
 // This file keeps Unlock and Logout from releasing a lock beside processes that were started under it.
 
+// searchTimeout ends the wait for a search that finds no process but proves nothing, which happens on a busy host without cgroups.
+const searchTimeout = 10 * time.Second
+
 var errKept = gulmerr.New(gulmerr.ErrBusy, "processes of the job still run under the lock: wait for them, or return from the function of RunLocked")
 
 // CheckUnlock is CheckLogout if l is the lock of a job.
@@ -29,11 +32,19 @@ func (s *Session) CheckLogout() error {
 	if j == nil || !j.lock.Held() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), reapTimeout)
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(context.Background(), searchTimeout)
 	defer cancel()
 	pause := route.Pauses{Min: time.Millisecond, Max: killAnswer}
-	for slices.ContainsFunc(j.commands(), func(c *command) bool { return !c.isDone() }) {
-		if !pause.Wait(ctx) {
+	isOverdue := false
+	mayRun := func(c *command) bool {
+		isLate := time.Since(began) > reapTimeout // first, since the search takes time
+		keepers, done := c.keepers()
+		isOverdue = isLate && len(keepers) > 0
+		return !done
+	}
+	for slices.ContainsFunc(j.commands(), mayRun) {
+		if isOverdue || !pause.Wait(ctx) {
 			return errKept
 		}
 	}

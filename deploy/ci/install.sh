@@ -40,6 +40,7 @@ git -c tag.gpgSign=false tag "$version"
 step "check the renamed tree"
 if git grep -nE "(^|[^/])\b$old/(ccs|client|cmd|deploy|fence|proto|server)\b"; then die "module-path.sh left the old path in these lines"; fi
 for file in $(git ls-files go.mod '*/go.mod'); do
+	[[ $file != deploy/ci/internal/go.mod ]] || continue # it only pins tools
 	# The trailing slash makes go build accept any number of packages.
 	go build -C "$(dirname "$file")" -ldflags="-s -w" -o "$dir/built/" ./...
 	for tags in "" e2e,nextlevel,invariants; do

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/fence"
 	"lock_gulmd/proto/host"
 )
 
@@ -84,7 +83,7 @@ func (c *Config) statedValues() map[string]setValue {
 		all[v.key] = v
 	}
 	for _, d := range c.Devices {
-		if !d.provesSet && !fence.Classified(d.Agent) {
+		if d.isUnstated() {
 			delete(all, "fence_devices/"+d.Name+"/proves")
 		}
 	}

@@ -35,7 +35,7 @@ func (l *loader) crossCheck() {
 	for _, d := range l.cfg.Devices {
 		if !used[d.Name] {
 			l.warn(FenceFile, d.line, fmt.Sprintf("no node uses the fence device %q", d.Name), "use it in "+NodesFile+" or remove it")
-		} else if !d.provesSet && !fence.Classified(d.Agent) {
+		} else if d.isUnstated() {
 			cure := "correct its name, or set proves to " + provesChoices
 			if fence.Gone(d.Agent) {
 				cure = fence.Remedy(d.Agent) + "; to keep this agent, set proves to " + provesChoices

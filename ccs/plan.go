@@ -49,7 +49,7 @@ func (c *Config) step(n *Node, use Use) fence.Step {
 	timeout := stepTimeout(use, d)
 	step := fence.Step{Device: d.Name, Agent: d.Agent, AccessOnly: d.proves == wordAccess, Declared: declaredKinds[d.proves], Timeout: timeout + waits(params)}
 	step.SharedWith, step.AddressSharedWith = use.sharedWith, use.addressSharedWith
-	step.Unstated = !d.provesSet && !fence.Classified(d.Agent)
+	step.Unstated = d.isUnstated()
 	for _, p := range params {
 		step.Params = append(step.Params, fence.Param{Key: p.Key, Value: p.text(), Secret: p.Hidden})
 	}

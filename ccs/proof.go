@@ -184,3 +184,6 @@ func (c *agentCheck) refinedMethods(n *Node) {
 		}
 	}
 }
+
+// isUnstated reports whether neither the device nor the list of agents says what its agent proves.
+func (d *Device) isUnstated() bool { return !d.provesSet && !fence.Classified(d.Agent) }

@@ -41,6 +41,10 @@ func (cmd *commandLine) findPredecessor(runDir, dataDir string) *predecessor {
 	if !filepath.IsAbs(runDir) || service.IsLocked(runDir) && !relieves {
 		return nil
 	}
+	// A run directory that this user may not enter is that of another user's server, such as the system's.
+	if _, err := os.Lstat(filepath.Join(runDir, recordDir)); errors.Is(err, fs.ErrPermission) {
+		return nil
+	}
 	record, err := service.ReadRecord(filepath.Join(runDir, recordDir), defaults())
 	if err != nil && !isMissing(err) {
 		return &predecessor{runDir: runDir, unread: err}

@@ -14,6 +14,8 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/runcmd"
+	"lock_gulmd/cmd/internal/testbed"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // finishes waits for the end of a job, and until the daemon of its node has noticed that only the hold is left.
@@ -75,10 +77,59 @@ func TestMinHold_outlivesKilledJobAndDaemon(t *testing.T) {
 	f.awaitHolding(f.procs["n1"])
 	f.wantTaken(t, "n2")
 	f.procs["n1"].End(syscall.SIGKILL)
-	f.awaitHolding(f.startNode("n1"))
-	f.eventually("the servers to show the hold", func() bool { return f.session("n1", "sh").GetKeepers().GetHoldUntilMs() > time.Now().UnixMilli() })
+	f.startNode("n1")
+	f.awaitHandover("sh")
 	f.wantTaken(t, "n2")
 	f.noneFenced()
+}
+
+// awaitHandover waits until the session of a job on n1 has ended, so that only the servers can keep its hold.
+func (f *farm) awaitHandover(process string) {
+	f.t.Helper()
+	f.eventually("the end of the session", func() bool { return f.session("n1", process) == nil })
+}
+
+// At a limit the servers reject a hold. Its session then stays, also through a restart of the daemon, until they have room.
+func TestMinHold_staysWithTheDaemonUntilTheServersHaveRoom(t *testing.T) {
+	const limit = 8
+	f := newServersWith(t, testbed.LongExpiry+" max_sessions = "+itoa(limit), 1, "n1", "n2").startNodes()
+	for i := range limit - limit/4 { // the rest is reserved for other users
+		filler := f.start("run", []string{f.socket("n1")}, "gulm_tool", "run", "--lock", "filler"+itoa(i), "--min-hold", "1h", "--", "sh", "-c", "true")
+		if status := filler.ends(t); status != 0 {
+			t.Fatalf("exit status %d:\n%s", status, filler.Log)
+		}
+		f.awaitHandover("sh")
+	}
+	isShown := func() bool { return f.session("n1", "sh").GetKeepers().GetHoldUntilMs() > time.Now().UnixMilli() }
+	f.run("n1", "true", "--min-hold", "1h").ends(t)
+	f.eventually("the servers to show the hold", isShown)
+	f.wantTaken(t, "n2")
+	f.procs["n1"].End(syscall.SIGKILL)
+	f.awaitHolding(f.startNode("n1"))
+	f.eventually("the servers to show the hold again", isShown)
+	f.wantTaken(t, "n2")
+
+	_, err := gulmv1.NewAdminServiceClient(f.Dial("lk1")).EndHold(t.Context(), &gulmv1.EndHoldRequest{Lockspace: []byte("jobs"), Name: []byte("filler0"), Operator: "alice"})
+	f.Must(err)
+	f.awaitHandover("sh")
+	f.wantTaken(t, "n2")
+	f.noneFenced()
+}
+
+func TestMinHold_outlivesTheFenceOfItsHost(t *testing.T) {
+	f := newServersWith(t, steadyExpiry, 1, "n1", "n2").startNodes()
+	f.finishes(t, f.run("n1", "true", "--min-hold", "1h"), f.procs["n1"], 0)
+	f.awaitHandover("sh")
+	running := f.start("run", []string{f.socket("n1")}, "gulm_tool", "run", "--lock", "other", "--", "sh", "-c", "echo held; exec sleep 1000")
+	running.reads(t, "held")
+	f.procs["n1"].End(syscall.SIGKILL)
+	f.start("run", []string{f.socket("n2")}, "gulm_tool", "run", "--lock", "other", "--", "echo", "held").reads(t, "held")
+	if f.Fenced() == "" {
+		t.Fatal("the lock of the running job has moved without a fence")
+	}
+	f.wantTaken(t, "n2")
+	f.Must(f.endHold())
+	f.run("n2", "echo held").reads(t, "held")
 }
 
 func TestMinHold_notForACommandThatDidNotStart(t *testing.T) {
@@ -94,7 +145,7 @@ func TestMinHold_notForACommandThatDidNotStart(t *testing.T) {
 	}
 }
 
-// TestMinHold_stop: a restart keeps the hold. Every other way to stop the daemon leaves it to the servers, and logs the node out.
+// TestMinHold_stop: each way to stop the daemon keeps the hold, and all but a restart log the node out.
 func TestMinHold_stop(t *testing.T) {
 	t.Parallel()
 	for _, how := range []string{"restart", "stop", "shutdown", "without systemd"} {
@@ -120,7 +171,7 @@ func TestMinHold_stop(t *testing.T) {
 				t.Fatalf("exit status %d:\n%s", status, noded.Log)
 			}
 			if how == "restart" {
-				f.awaitHolding(f.startUnit(s, "n1"))
+				f.startUnit(s, "n1")
 			}
 			f.wantTaken(t, "n2")
 			f.eventually("the end of the hold", func() bool { return f.endHold() == nil })

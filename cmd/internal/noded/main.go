@@ -358,7 +358,7 @@ const lastReplies = 100 * time.Millisecond
 // serve serves the sockets until the daemon is to end.
 func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	node := d.forwarder.node
-	d.programs.ServersHold = node.ClusterLease() > 0
+	d.programs.LeasesOnly = node.ClusterLease() > 0
 	d.programs.Restore()
 	d.showLostRecord()
 	var running sync.WaitGroup

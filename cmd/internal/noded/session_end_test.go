@@ -198,19 +198,24 @@ func TestShutdown_KillsOnlyProgramsThatReleaseTheirLocks(t *testing.T) {
 
 func TestStop_HandsAHoldOverOnlyWithAMaster(t *testing.T) {
 	withDirect(t, func(d *direct) {
-		a := d.loggedIn(client.ReleaseLocks, 0)
-		_, err := d.local.Hold(a.ctx, &gulmv1.HoldRequest{LoginId: a.loginID, HoldMs: time.Hour.Milliseconds()})
-		d.must(err)
-		d.n1.end(a.sim)
+		startJob := func() (finish func()) {
+			a := d.loggedIn(client.ReleaseLocks, 0)
+			_, err := d.local.Hold(a.ctx, &gulmv1.HoldRequest{LoginId: a.loginID, HoldMs: time.Hour.Milliseconds()})
+			d.must(err)
+			return func() { d.n1.end(a.sim) }
+		}
+		startJob()()
 		if time.Sleep(time.Second); d.neededBy() != "" {
 			d.t.Error("a finished job delays the stop")
 		}
-		if starting := (&nodeDaemon{programs: d.programs, forwarder: &forwarder{}}); starting.neededBy() == "" {
-			d.t.Error("a daemon that is not logged in may leave the hold behind")
-		}
+		finish := startJob()
 		d.cluster.KillServer("lk1")
+		finish()
 		if time.Sleep(time.Second); d.neededBy() == "" {
 			d.t.Error("a daemon without a master may leave the hold behind")
+		}
+		if starting := (&nodeDaemon{programs: d.programs, forwarder: &forwarder{}}); starting.neededBy() == "" {
+			d.t.Error("a daemon that is not logged in may leave the hold behind")
 		}
 	})
 }

@@ -1,10 +1,12 @@
 package programs
 
 import (
+	"errors"
 	"slices"
 	"time"
 
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // minHold is the minimum time for which a session outlives the start of its job; see client.WithMinHold.
@@ -68,9 +70,6 @@ func (p *Programs) holdLeft(r *Record) time.Duration {
 
 // HoldForServers returns the milliseconds for which the servers are to retain the locks of a program after its logout.
 func (p *Programs) HoldForServers(r *Record) int64 {
-	if !p.ServersHold && !p.leaving.Load() {
-		return 0
-	}
 	left := p.holdLeft(r)
 	if left%time.Millisecond != 0 { // the hold must not end early
 		return left.Milliseconds() + 1
@@ -78,18 +77,16 @@ func (p *Programs) HoldForServers(r *Record) int64 {
 	return left.Milliseconds()
 }
 
-// keepsHold reports whether the session of a finished job must last for its hold. With an earlier session of the node its locks have gone.
-func (p *Programs) keepsHold(r *Record) bool {
-	return p.holdLeft(r) > 0 && !p.ServersHold && !p.isOfEarlierSession(r)
+// rejectsHold reports whether a logout has failed because the servers cannot take a minimum hold over: they are below
+// level 6 or at a limit, or the session leaves other locks behind.
+func rejectsHold(err error) bool {
+	err = gulmerr.FromStatus(err)
+	rejections := []error{gulmerr.ErrInvalid, gulmerr.ErrMaxSessions, gulmerr.ErrNodeShare, gulmerr.ErrMaxLocks}
+	return slices.ContainsFunc(rejections, func(rejection error) bool { return errors.Is(err, rejection) })
 }
 
-// awaitHold waits until the hold of a finished job is over. It returns false if the daemon ends meanwhile.
-func (p *Programs) awaitHold(r *Record) bool {
-	left := p.holdLeft(r)
-	p.showHold(r, time.Now().Add(left).UnixMilli())
-	defer p.showHold(r, 0)
-	return p.Pause(left)
-}
+// hasHold reports whether a finished job has a hold left. With an earlier session of the node its locks have gone.
+func (p *Programs) hasHold(r *Record) bool { return p.holdLeft(r) > 0 && !p.isOfEarlierSession(r) }
 
 // showHold tells the servers until when a hold keeps the locks of a program.
 func (p *Programs) showHold(r *Record, until int64) {

@@ -11,7 +11,7 @@ type stoppedKernel struct{ realKernel }
 func (stoppedKernel) Uptime() time.Duration { return time.Hour }
 
 func TestHoldForServers_RoundsUp(t *testing.T) {
-	p := &Programs{kernel: stoppedKernel{}, ServersHold: true}
+	p := &Programs{kernel: stoppedKernel{}}
 	for passed, want := range map[time.Duration]int64{0: 1000, 400 * time.Microsecond: 1000, time.Millisecond: 999, time.Second - 1: 1, time.Second: 0} {
 		r := &Record{Hold: minHold{Since: time.Hour - passed, For: time.Second}}
 		if got := p.HoldForServers(r); got != want {

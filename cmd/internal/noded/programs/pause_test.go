@@ -20,7 +20,7 @@ func TestLogout_WithARejectedHoldIsRareAndEndsWithTheHold(t *testing.T) {
 		}
 		return n
 	}
-	for _, err := range []error{gulmerr.ErrNodeShare, gulmerr.ErrMaxSessions} {
+	for _, err := range []error{gulmerr.ErrNodeShare, gulmerr.ErrMaxSessions, gulmerr.ErrInvalid} {
 		if n := attempts(err); n < int(hold/maxHoldPause) || n > int(hold/maxHoldPause)+10 {
 			t.Errorf("%v: %d attempts", err, n)
 		}

@@ -65,8 +65,8 @@ type Programs struct {
 	killed  *killReports
 	// NoCgroup says why no job gets a cgroup, "" if they do.
 	NoCgroup string
-	// ServersHold: the lock servers keep the minimum holds of finished jobs, as in a leases-only cluster. It is set before Restore.
-	ServersHold bool
+	// LeasesOnly is true in a cluster without fencing. It is set before Restore.
+	LeasesOnly bool
 	// Quota counts the sessions, and learns of refusals. It may be replaced before Restore.
 	Quota *proc.Ledger
 
@@ -77,8 +77,6 @@ type Programs struct {
 	stopGuard func()
 	// stopped: StopWatching has been called.
 	stopped atomic.Bool
-	// leaving: the node is about to log out, so no session can keep a hold.
-	leaving atomic.Bool
 	// jobLimit and leasedLimit are maxJobs and maxLeased, except in tests.
 	jobLimit, leasedLimit int
 	// admitting is held from the check of leasedLimit until the newcomer counts.

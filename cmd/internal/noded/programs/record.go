@@ -46,7 +46,7 @@ type Record struct {
 	AfterJobs bool `json:"after_jobs,omitempty"`
 	// FailsAfter is 0 unless the program has failed its node. It is then a silence after which the servers must have expired that.
 	FailsAfter time.Duration `json:"fails_after,omitempty"`
-	// Hold delays the end of its session; see awaitHold.
+	// Hold keeps its locks after its end; see HoldForServers.
 	Hold minHold `json:"hold,omitzero"`
 	// Terms say when its jobs are ended, and Ending whether that has begun.
 	Terms  JobTerms `json:"terms,omitzero"`
@@ -83,7 +83,7 @@ type Record struct {
 	abandoned atomic.Bool
 	// finished: its job has ended, and only Hold keeps the session.
 	finished atomic.Bool
-	// holdUntil is when that hold ends, unix milliseconds, for display; 0 outside awaitHold.
+	// holdUntil is when that hold ends, unix milliseconds, for display; 0 unless the servers have rejected the hold.
 	holdUntil int64
 	// exit is how its process has ended.
 	exit proc.Exit

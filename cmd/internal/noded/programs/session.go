@@ -3,7 +3,6 @@ package programs
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -108,7 +107,6 @@ func (p *Programs) logout(ctx context.Context, r *Record, ended bool) error {
 // EndDueSessions ends the sessions that their watchers had begun to end. The logout of the node would treat a program
 // that has logged out as a killed one, and keep its locks until the next boot. The servers take their minimum holds over.
 func (p *Programs) EndDueSessions(ctx context.Context) {
-	p.leaving.Store(true)
 	for _, r := range p.List() {
 		if !r.due.Load() {
 			continue
@@ -126,9 +124,8 @@ func (p *Programs) EndDueSessions(ctx context.Context) {
 // endBeforeLogout is EndSession, but gives up a hold that the servers reject: that is no reason to delay a shutdown.
 func (p *Programs) endBeforeLogout(ctx context.Context, r *Record) error {
 	err := gulmerr.FromStatus(p.EndSession(ctx, r))
-	rejections := []error{gulmerr.ErrInvalid, gulmerr.ErrMaxSessions, gulmerr.ErrNodeShare, gulmerr.ErrMaxLocks}
 	left := p.holdLeft(r)
-	if left == 0 || !slices.ContainsFunc(rejections, func(rejection error) bool { return errors.Is(err, rejection) }) {
+	if left == 0 || !rejectsHold(err) {
 		return err
 	}
 	p.Log.Warn("minimum hold time is cut short, the node logs out", "process", r, "dur", left, "err", err)

@@ -21,7 +21,7 @@ const maxHoldPause = time.Minute
 // Restore takes over the programs of the process that ran before.
 func (p *Programs) Restore() {
 	p.readSilence() // the kernel keeps the file open from now on
-	proc.SetLeasesOnly(p.dir, p.ServersHold)
+	proc.SetLeasesOnly(p.dir, p.LeasesOnly)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range p.byID {
@@ -83,20 +83,20 @@ func (p *Programs) awaitExit(ctx context.Context, r *Record) (note string, ended
 	}
 }
 
-// end ends the session of a program that has ended or logged out, however long the servers are away.
+// end ends the session of a program that has ended or logged out, however long the servers are away. They take its minimum hold
+// over with that, so that the hold survives a failure of this node.
 func (p *Programs) end(r *Record) {
 	p.reportGuardsKill(r)
 	r.due.Store(true)
-	r.finished.Store(p.keepsHold(r))
+	r.finished.Store(p.hasHold(r))
 	// The record is saved only if it stays for a while, since the next holder waits for the logout.
 	saveHistory := p.closeHistory(r)
-	if r.IsOnlyHeld() {
-		saveHistory()
-		p.jobs.Clean(r.LoginID) // a reserved cgroup would stay for the whole hold
-		if !p.awaitHold(r) {
-			return
+	keepsHold := false
+	defer func() {
+		if keepsHold {
+			p.showHold(r, 0)
 		}
-	}
+	}()
 	for pause := time.Duration(0); ; {
 		err := p.EndSession(p.ctx, r)
 		if err == nil {
@@ -107,6 +107,11 @@ func (p *Programs) end(r *Record) {
 			return
 		}
 		saveHistory()
+		if !keepsHold && r.IsOnlyHeld() && rejectsHold(err) {
+			keepsHold = true
+			p.jobs.Clean(r.LoginID) // a reserved cgroup would stay for the whole hold
+			p.showHold(r, time.Now().Add(p.holdLeft(r)).UnixMilli())
+		}
 		select {
 		case r.unconfirmed <- err:
 		default:
@@ -118,10 +123,10 @@ func (p *Programs) end(r *Record) {
 	}
 }
 
-// pauseAfterLogout returns the pause after a failed logout, given the one before. If the servers have no room for a minimum hold, the session
+// pauseAfterLogout returns the pause after a failed logout, given the one before. If the servers reject a minimum hold, the session
 // keeps the lock until the hold is over. A user may have thousands of these, whose attempts must not use up the calls of the node.
 func pauseAfterLogout(err error, last, holdLeft time.Duration) time.Duration {
-	if !errors.Is(gulmerr.FromStatus(err), gulmerr.ErrLimit) {
+	if !rejectsHold(err) && !errors.Is(gulmerr.FromStatus(err), gulmerr.ErrLimit) {
 		return retryPeriod
 	}
 	return max(retryPeriod, min(4*last, holdLeft, maxHoldPause))

@@ -35,6 +35,9 @@ func (s *State) WaitedFor(counts func(session uint64) bool) []string {
 			add(x.Node)
 			return
 		}
+		if e.Until == retained.Hold { // it ends by itself, whatever happens to the node
+			return
+		}
 		add(e.Node)
 		if e.Until&retained.Journal != 0 {
 			s.eachJournalUser(e.Lockspace, add)
@@ -85,7 +88,7 @@ func (s *State) eachJournalUser(lockspace uint32, yield func(node string)) {
 		}
 	}
 	for i := range s.retained.All() {
-		if e := &s.retained.All()[i]; e.Lockspace == lockspace {
+		if e := &s.retained.All()[i]; e.Lockspace == lockspace && e.Until != retained.Hold {
 			yield(e.Node)
 		}
 	}

@@ -38,6 +38,22 @@ func TestWaitedFor(t *testing.T) {
 	}
 }
 
+// The fence of a node would not end its minimum hold, so it must not lose its time to boot for one.
+func TestWaitedFor_NotForAMinimumHold(t *testing.T) {
+	p := &play{newCluster(t, state.Limits{}), retained.PolicyFence, lock.EX, map[string]uint64{}, 0, map[lock.ID]string{}}
+	for _, event := range []string{"a, b join", "a locks x", "b locks x"} {
+		p.event(event)
+	}
+	waits := func() []string { return p.WaitedFor(func(session uint64) bool { return session == p.sessions["b"] }) }
+	if got := waits(); len(got) != 1 {
+		t.Errorf("b waits for %q while the job runs", got)
+	}
+	p.must(state.Logout{Session: p.sessions["a"], HoldUntil: 1000})
+	if holds, _ := p.Holds(); holds != 1 || len(waits()) != 0 {
+		t.Errorf("b waits for %q beside %d holds", waits(), holds)
+	}
+}
+
 // TestWaitedFor_views: members of a view wait for each other. The servers do not see the locks of a kernel's DLM.
 func TestWaitedFor_views(t *testing.T) {
 	c := newCluster(t, state.Limits{})

@@ -16,7 +16,6 @@ import (
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
-	"lock_gulmd/server/internal/state/reason"
 )
 
 // The servers never release the lock of a running job. EndJob only passes an order to the job's node daemon, which logs the session
@@ -33,7 +32,7 @@ type jobHolder struct {
 	lock   string
 	daemon uint64
 	// endHold is nil unless the job has finished.
-	endHold state.Command
+	endHold []state.Command
 	// refusal is nil if it can be ended.
 	refusal error
 }
@@ -69,11 +68,7 @@ func (e *Edge) EndJob(ctx context.Context, req *gulmv1.EndJobRequest) (*gulmv1.E
 		e.cfg.Hub.EndJob(h.daemon, &gulmv1.EndOrder{Session: h.GetSession(), Token: h.GetToken(), Operator: text.Clip(who, status.MaxText)})
 		return h.EndJobReply, nil
 	}
-	result, err := e.cfg.Master.Do(ctx, h.endHold)
-	if err == nil && result.Reason != reason.NoSession { // the hold has just ended by itself
-		err = master.Refused(result.Reason, "minimum hold of node %s", h.GetNode())
-	}
-	return h.EndJobReply, err
+	return h.EndJobReply, e.endHold(ctx, hold{h.GetNode(), h.endHold})
 }
 
 // recordEnd commits the event before the act. The same operator causes one event for one grant, however often the call is repeated.

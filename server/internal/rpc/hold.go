@@ -23,10 +23,11 @@ const (
 	holdPeriod   = 100 * time.Millisecond
 )
 
-// hold is the minimum hold of a finished job, with the command that ends it.
+// hold is the minimum hold of a finished job.
 type hold struct {
 	node string
-	end  state.Command
+	// end has the commands that end it. The second is needed only if the first finds no session.
+	end []state.Command
 }
 
 func isHold(e *retained.Entry) bool { return e != nil && e.Until == retained.Hold }
@@ -64,16 +65,26 @@ func (e *Edge) EndHold(ctx context.Context, req *gulmv1.EndHoldRequest) (*gulmv1
 
 	reply := &gulmv1.EndHoldReply{Kept: kept}
 	for _, h := range holds {
-		result, err := e.cfg.Master.Do(ctx, h.end)
-		if err == nil && result.Reason != reason.NoSession { // the hold has just ended by itself
-			err = master.Refused(result.Reason, "minimum hold of node %s", h.node)
-		}
-		if err != nil {
+		if err := e.endHold(ctx, h); err != nil {
 			return nil, err
 		}
 		reply.Nodes = append(reply.Nodes, h.node)
 	}
 	return reply, nil
+}
+
+// endHold ends a hold, wherever it is by now: a node daemon can hand its session's hold to the servers at any time.
+func (e *Edge) endHold(ctx context.Context, h hold) error {
+	for _, command := range h.end {
+		result, err := e.cfg.Master.Do(ctx, command)
+		if err != nil {
+			return err
+		}
+		if result.Reason != reason.NoSession {
+			return master.Refused(result.Reason, "minimum hold of node %s", h.node)
+		}
+	}
+	return nil
 }
 
 // findHolds returns the minimum holds on a lock and its slots, and why each other holder keeps it.
@@ -100,9 +111,10 @@ func (e *Edge) findHolds(req *gulmv1.EndHoldRequest) (holds []hold, kept []strin
 // holdOf returns the minimum hold of a holder, or why it has none that can be ended. A node daemon's report cannot be
 // outdated: a job that has finished never runs again in that session.
 func (e *Edge) holdOf(s *state.State, session uint64, entry *retained.Entry) (h hold, why string) {
+	onServers := state.EndHolds{Term: s.Term(), Session: session}
 	switch x, _ := s.Members().Session(session); {
 	case isHold(entry):
-		return hold{entry.Node, state.EndHolds{Term: s.Term(), Session: session}}, ""
+		return hold{entry.Node, []state.Command{onServers}}, ""
 	case entry != nil:
 		return h, "node " + entry.Node + " has failed or left it behind, so it is retained"
 	case e.cfg.Master.LastReport(x.Program.Daemon).Keepers[session].HoldUntilMs == 0:
@@ -110,6 +122,6 @@ func (e *Edge) holdOf(s *state.State, session uint64, entry *retained.Entry) (h 
 	case x.Program.OnEnd == member.KeepLocks:
 		return h, fmt.Sprintf("%s on node %s may leave its locks to a successor", x.Process, x.Node)
 	default:
-		return hold{x.Node, state.Logout{Session: session}}, ""
+		return hold{x.Node, []state.Command{state.Logout{Session: session}, onServers}}, ""
 	}
 }

@@ -43,7 +43,7 @@ func WithMaxTime(d time.Duration) RunOption { return RunOption(session.WithMaxTi
 // a short job that several hosts start at about the same time runs once. A job that calls Unlock gives up the hold; with a
 // node daemon it outlasts Logout.
 //
-// The node daemon keeps the lock, so RunLocked returns when the job does and the process may exit. Without a node daemon
+// With a node daemon the cluster keeps the lock, so RunLocked returns when the job does and the process may exit. Without a node daemon
 // RunLocked itself waits for the rest of d, or until its context ends.
 func WithMinHold(d time.Duration) RunOption { return RunOption(session.WithMinHold(d)) }
 

@@ -51,12 +51,14 @@ func (e *TakenError) Is(target error) bool {
 func (e *TakenError) Describe(members *gulmv1.NodesReply, leasesOnly bool) {
 	e.Processes, e.Failed = Processes(members), map[uint64]bool{}
 	for _, h := range e.Holders {
-		// In a leases-only cluster, the minimum hold of a finished job is a retained lock too. Only its session is over.
 		if h.GetRetained() && !leasesOnly {
 			e.Failed[h.GetSession()] = true
 		}
+		if _, lives := e.Processes[h.GetSession()]; !lives && members != nil && !h.GetRetained() { // only its minimum hold is left
+			e.Processes[h.GetSession()] = "finished"
+		}
 	}
-	// There the locks of a failed node look like any others until their lease ends.
+	// In a leases-only cluster, the locks of a failed node look like any others until their lease ends.
 	for _, node := range members.GetNodes() {
 		for _, s := range node.GetSessions() {
 			if node.GetState() == gulmv1.NodeState_NODE_STATE_EXPIRED {

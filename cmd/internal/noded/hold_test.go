@@ -127,7 +127,9 @@ func TestMinHold_outlivesTheFenceOfItsHost(t *testing.T) {
 	if f.Fenced() == "" {
 		t.Fatal("the lock of the running job has moved without a fence")
 	}
-	f.wantTaken(t, "n2")
+	if skipped := f.run("n2", "true", "--wait", "0"); skipped.ends(t) != runcmd.ExitNotObtained || !strings.Contains(said(skipped), "held by node n1 (finished)") {
+		t.Fatal(skipped.Log)
+	}
 	f.Must(f.endHold())
 	f.run("n2", "echo held").reads(t, "held")
 }

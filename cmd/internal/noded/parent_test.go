@@ -229,9 +229,7 @@ func TestRun_SkippedForAFailedNodeIsNoSuccess(t *testing.T) {
 					t.Errorf("%v says %s", p.Args, p.Log)
 				}
 			}
-			if name == "leases only" { // the hold outlasts its node, and the job has run
-				cron("--lock", "finished").Exits(0)
-			}
+			cron("--lock", "finished").Exits(0) // the hold outlasts its node, and the job has run
 		})
 	}
 }

@@ -147,7 +147,7 @@ func (w *room) goCall(c *caller, f func()) {
 	})
 }
 
-// heldJobsStep lets jobs with a minimum hold make calls that time out if the network is slow. Their sessions outlast their streams, and
+// heldJobsStep lets jobs with a minimum hold make calls that time out if the network is slow. Their holds outlast their streams, and
 // must keep nothing but the job's lock. Other faults may leave a release unconfirmed until the hold ends.
 func (w *room) heldJobsStep(s step) bool {
 	const jobs, hold = 16, 20 * time.Second
@@ -198,7 +198,7 @@ func (w *room) checkHeldJobs(processes []string) {
 		if n := st.Locks().Counts().Ranges; n.Ranges+n.Waiting > 0 && w.kernels == nil && len(without(w.taken, "links delayed")) == 0 { // no other step has any
 			w.stuck("minimum holds keep byte ranges: %+v", n)
 		}
-		for _, e := range st.Retained().All() { // with leases only, a hold needs no session
+		for _, e := range st.Retained().All() { // a hold on the servers has no session
 			if e.Until&servertest.RetainedHold == 0 {
 				continue
 			}

@@ -54,7 +54,7 @@ $GULM_TOKEN.
 Before it waits for the lock, it names the holder on standard error if that is a terminal.
 
 For a cron job on several hosts give --wait 0 and a --min-hold that is longer than their clocks
-differ and shorter than the job's period. gulm_noded keeps the lock for that time after the
+differ and shorter than the job's period. The cluster keeps the lock for that time after the
 command's start; the command's exit is not delayed. "gulm_tool end-hold LOCK" ends the hold.
 
 With --lease the lock is in a lockspace whose nodes are not fenced. If this machine is partitioned,

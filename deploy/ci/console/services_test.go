@@ -38,7 +38,7 @@ func TestConsole_ShowsJobsAndLeaders(t *testing.T) {
 	b.says("#detail", "Held by 1 job n2 leads .* announces 10.0.0.2:80", "No job waits", "The job on n1 was killed")
 }
 
-// Only the master hears that a holder is stopped, or in its minimum hold.
+// Only the master hears that a holder is stopped, and has the clock of a minimum hold.
 func TestConsole_OfEveryServerSaysTheSame(t *testing.T) {
 	c, b := startCluster(t, patient), openBrowser(t)
 	b.visit(c.console("lk1"))

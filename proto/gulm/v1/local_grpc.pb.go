@@ -41,7 +41,7 @@ const (
 // LocalService is served on the sockets of the node daemon. An older daemon answers with the gRPC code UNIMPLEMENTED.
 // A call with login_id is accepted only from the process that has logged in with it. Errors: NO_SESSION, PERMISSION.
 type LocalServiceClient interface {
-	// Hold keeps the session, and so its locks, for a minimum time from now on, even if the application logs out or
+	// Hold keeps the locks of the session for a minimum time from now on, even if the application logs out or
 	// exits. It replaces an earlier call.
 	Hold(ctx context.Context, in *HoldRequest, opts ...grpc.CallOption) (*HoldReply, error)
 	// Enclosing lists the sessions of other applications that cannot end before the caller has exited, because the caller
@@ -197,7 +197,7 @@ func (c *localServiceClient) Servers(ctx context.Context, in *ServersRequest, op
 // LocalService is served on the sockets of the node daemon. An older daemon answers with the gRPC code UNIMPLEMENTED.
 // A call with login_id is accepted only from the process that has logged in with it. Errors: NO_SESSION, PERMISSION.
 type LocalServiceServer interface {
-	// Hold keeps the session, and so its locks, for a minimum time from now on, even if the application logs out or
+	// Hold keeps the locks of the session for a minimum time from now on, even if the application logs out or
 	// exits. It replaces an earlier call.
 	Hold(context.Context, *HoldRequest) (*HoldReply, error)
 	// Enclosing lists the sessions of other applications that cannot end before the caller has exited, because the caller

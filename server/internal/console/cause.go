@@ -17,7 +17,7 @@ func (s *scene) cause(p *place) Cause {
 	var active []*diagnosis.Blocker
 	for _, h := range p.holders {
 		switch {
-		case isRetained(h):
+		case isRetained(h) && !h.Lock.GetHold():
 			retained = h
 		case len(h.Next) == 0:
 			active = append(active, h)
@@ -27,7 +27,7 @@ func (s *scene) cause(p *place) Cause {
 	case retained != nil:
 		node := holder(retained)
 		why := s.retainedBy(node)
-		if why.kind == "" || retained.Lock.GetHold() {
+		if why.kind == "" {
 			heldFor := retained.Lock.GetHeldFor() + retained.Range.GetHeldFor()
 			return Cause{Kind: "other", Node: node, Title: "Left by " + node, Note: heldFor, urgency: 2}
 		}
@@ -44,7 +44,7 @@ func (s *scene) heldBy(holders []*diagnosis.Blocker, more bool) Cause {
 	var nodes, processes []string
 	for _, h := range holders {
 		node, session := holder(h), s.sessions[h.ByLock.GetSession()+h.ByRange.GetSession()]
-		if how := s.whyIdle(node, session); how != "" {
+		if how := s.whyIdle(node, session, h.Lock.GetHold()); how != "" {
 			return Cause{Kind: "holder", Node: node, Title: node + " holds it " + how, Note: process(session), holding: how, urgency: 1}
 		}
 		nodes, processes = append(nodes, node), append(processes, process(session))
@@ -65,12 +65,12 @@ func (s *scene) heldBy(holders []*diagnosis.Blocker, more bool) Cause {
 const listedBlockers = 8
 
 // whyIdle says why a session that may be doing no work still has its lock, in words that follow "holds it". It is empty if
-// the session runs.
-func (s *scene) whyIdle(node string, x *gulmv1.Session) string {
+// the session runs. serversHold is set if it has ended, and the servers keep its minimum hold.
+func (s *scene) whyIdle(node string, x *gulmv1.Session, serversHold bool) string {
 	switch {
-	case diagnosis.IsSilent(s.nodes[node]):
+	case diagnosis.IsSilent(s.nodes[node]) && !serversHold:
 		return "and is silent"
-	case x.GetKeepers().GetHoldUntilMs() != 0:
+	case serversHold || x.GetKeepers().GetHoldUntilMs() != 0:
 		return "for a finished job's minimum hold"
 	case x.GetKeepers().GetCount() > 0:
 		return "for a job's remaining processes"

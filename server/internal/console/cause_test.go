@@ -25,3 +25,13 @@ func TestCause_saysWhetherTheHolderRuns(t *testing.T) {
 		}
 	}
 }
+
+func TestCause_MinimumHoldOnTheServersIsNoTrouble(t *testing.T) {
+	held := lockOf("n1", 1, 1, 0, gulmv1.Queue_QUEUE_GRANTED)
+	held.Retained, held.Hold, held.HeldFor = true, true, "the minimum hold of a finished job, 9m0s left"
+	locks := []*gulmv1.Lock{held, lockOf("n2", 2, 2, 0, gulmv1.Queue_QUEUE_WAITING, 1)}
+	s := newScene(&gulmv1.StatusReply{Nodes: []*gulmv1.Node{{Name: "n1"}}}, []*gulmv1.Resource{{Locks: locks}}, nil, 0)
+	if c := s.draw().Causes[0]; c.Kind != "holder" || c.Title != "n1 holds it for a finished job's minimum hold" {
+		t.Errorf("%+v", c)
+	}
+}

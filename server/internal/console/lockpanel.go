@@ -143,7 +143,7 @@ func (s *scene) holding(c Claim, l heldLock, m gulmv1.Mode) Claim {
 	c.Doing = "holds " + mode(m)
 	if l.GetRetained() {
 		c.Note, c.Trouble = "the lock waits for "+l.GetHeldFor(), true
-	} else if how := s.whyIdle(c.Node, s.sessions[l.GetSession()]); how != "" {
+	} else if how := s.whyIdle(c.Node, s.sessions[l.GetSession()], false); how != "" {
 		c.Doing, c.Trouble = c.Doing+" "+how, true
 	}
 	return c

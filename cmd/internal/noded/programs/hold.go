@@ -9,7 +9,7 @@ import (
 	"lock_gulmd/proto/gulmerr"
 )
 
-// minHold is the minimum time for which a session outlives the start of its job; see client.WithMinHold.
+// minHold is the minimum time for which the locks of a job stay held after its start; see client.WithMinHold.
 type minHold struct {
 	// Since is the time since boot at which the job started, so that it means the same to the daemon's next process.
 	Since time.Duration `json:"since"`
@@ -58,7 +58,7 @@ func (p *Programs) dropHolds(job jobtree.Condemned) (changed []*Record) {
 	return changed
 }
 
-// holdLeft returns how long the session of a program must still last.
+// holdLeft returns how long the locks of a program must still stay held.
 func (p *Programs) holdLeft(r *Record) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

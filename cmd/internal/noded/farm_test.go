@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"runtime/debug"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,11 +37,14 @@ func TestMain(m *testing.M) {
 	testbed.SetParallel(12)
 	testscript.Main(tuned{m}, map[string]func(){
 		"lock_gulmd": func() { os.Exit(lockserver.Main(os.Args[1:], os.Stdout, os.Stderr)) },
-		"gulm_noded": func() { os.Exit(Main(os.Args[1:], os.Stdout, os.Stderr)) },
-		"program":    program,
-		"gulm_tool":  func() { os.Exit(tool.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, toolCommand)) },
-		"runner":     runner,
-		"jobapp":     jobApp,
+		"gulm_noded": func() {
+			debug.SetTraceback("crash") // as in cmd/gulm_noded: systemd restarts no daemon that its SIGABRT ends with status 2
+			os.Exit(Main(os.Args[1:], os.Stdout, os.Stderr))
+		},
+		"program":   program,
+		"gulm_tool": func() { os.Exit(tool.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, toolCommand)) },
+		"runner":    runner,
+		"jobapp":    jobApp,
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/ccs"
+	"lock_gulmd/server/servertest"
 )
 
 const (
@@ -188,7 +189,7 @@ func (w *room) take(steps []step) {
 		if s.cue > 0 {
 			s = w.awaitCue(s)
 		} else if s.patient {
-			w.within(2*w.expiry(), func() bool { return w.cluster.Master() != "" && (w.isLoggedIn(s.node) || w.staysOff(s.node)) })
+			w.within(2*w.expiry(), func() bool { return w.hasConfiguredMaster() && (w.isLoggedIn(s.node) || w.staysOff(s.node)) })
 		}
 		i := slices.IndexFunc(deck, func(c card) bool { return c.what == s.what })
 		if i < 0 {
@@ -202,6 +203,15 @@ func (w *room) take(steps []step) {
 		}
 		time.Sleep(s.pause)
 	}
+}
+
+// hasConfiguredMaster reports whether there is a master. The first one counts once it has written the configuration, which it does
+// just after it begins to serve.
+func (w *room) hasConfiguredMaster() (ok bool) {
+	if master := w.cluster.Server(w.cluster.Master()); master != nil {
+		master.View(func(st *servertest.State) { ok = st.Configuration().Version != 0 })
+	}
+	return ok
 }
 
 // end switches everything off.

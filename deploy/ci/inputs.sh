@@ -11,7 +11,7 @@ unused_by() {
 	# definition_of has the part of suites.sh that concerns a suite.
 	echo 'deploy/ci/(release-check|suites|inputs)\.sh$'
 	case $1 in
-	boot/* | kernel/* | procedures/* | soak) echo '.*_test\.go$' '.*/testdata/' ;;
+	boot/* | kernel/* | procedures/* | soak) echo '.*_test\.go$' '.*/testdata/' 'deploy/ci/(search|seeded)(/|\.sh$)' ;;
 	esac
 }
 

@@ -41,9 +41,12 @@ func (c *chooser) anyKind(s *state.State) state.Command {
 			unused = []byte(sp.Name)
 		}
 	}
+	marked := slices.IndexFunc(c.nodes, func(node string) bool { return s.Members().Pin(node).Marked != 0 })
 	switch {
 	case doubt.Term > s.Term():
 		return state.BeginTerm{Term: doubt.Term, Server: "s2", Await: int64(pick(50))}
+	case marked >= 0 && pick(8) == 0:
+		return state.SettlePins{Term: c.term(s), Marked: s.Members().Pin(c.nodes[marked]).Marked, Count: pick(2) == 0}
 	case len(doubt.Ahead) > 0 && pick(4) == 0:
 		machine := doubt.Ahead[0]
 		machine.BootID = "later"
@@ -91,8 +94,9 @@ func (c *chooser) rare(s *state.State) state.Command {
 	case 9, 10:
 		return c.login(s)
 	case 11:
-		settle := state.SettlePins{Term: term, Marked: s.Members().Pin(id.Node).Marked, Count: pick(2) == 0}
-		return oneOf[state.Command](pick, settle, state.MarkPins{Term: term, Nodes: c.nodes, Expiry: int64(pick(11))})
+		return state.MarkPins{Term: term, Nodes: c.nodes, Expiry: int64(pick(11))}
+	case 12:
+		return state.RefuteBoot{Term: term}
 	}
 	return state.Logout{Session: c.session(s)}
 }
@@ -101,12 +105,15 @@ func (c *chooser) rare(s *state.State) state.Command {
 func (c *chooser) vary(s *state.State, command state.Command) state.Command {
 	pick := c.pick
 	switch v := command.(type) {
+	case state.BeginTerm:
+		v.Booted = s.Level() >= 6 && pick(2) == 0
+		return v
 	case state.Login:
 		c.varyLogin(s, &v)
 		return v
 	case state.Logout:
 		v.Ended, v.Shutdown = pick(2) == 0, pick(3) == 0
-		if s.ClusterLease() > 0 && pick(3) == 0 {
+		if (s.ClusterLease() > 0 || s.Level() >= state.FencingHoldLevel) && pick(3) == 0 {
 			v.Clock, v.HoldUntil = s.Clock(), s.Clock()+int64(1+pick(20))
 		}
 		return v

@@ -12,6 +12,14 @@ mount --bind /run/boot_id /proc/sys/kernel/random/boot_id
 mount -t tmpfs sys /sys
 mkdir -p /sys/class/dmi/id
 echo "$uuid" >/sys/class/dmi/id/product_uuid
+# The machine is physical, whatever the host is: it has an adapter with a permanent address, and a CPU without a hypervisor.
+# Otherwise its reboot would be no proof, and it would be fenced after each crash.
+mkdir -p /sys/class/net/eth0/device
+ln -s /sys/bus/pci /sys/class/net/eth0/device/subsystem
+echo 0 >/sys/class/net/eth0/addr_assign_type
+echo "$uuid" | sed -E 's/^(..)(..)(..).*/00:1b:21:\1:\2:\3/' >/sys/class/net/eth0/address
+echo 'flags : fpu' >/run/cpuinfo
+mount --bind /run/cpuinfo /proc/cpuinfo
 
 # The other end of the link is in the sandbox, and is named after the address.
 ip -batch - <<END

@@ -89,7 +89,8 @@ cat >config/nodes.ccs <<-END
 	}
 END
 export GULM_CONFIG=$dir/config GULM_SOCKET=$dir/run/node.sock
-lock_gulmd --development --name lk1 --data-dir "$dir/data" --membership-dir "$dir/membership" --http-listen off >server.log 2>&1 &
+lock_gulmd --development --name lk1 --data-dir "$dir/data" --membership-dir "$dir/membership" --run-dir "$dir/server" \
+	--http-listen off >server.log 2>&1 &
 daemons+=($!)
 gulm_noded --development --config "$dir/config" --cluster trial --name n1 --servers "$net.1" --run-dir "$dir/run" \
 	--group "$(id -gn)" --kernel-dlm=false >node.log 2>&1 &

@@ -193,7 +193,8 @@ func attachDisk(s *site, m *machine) params {
 	err := os.WriteFile(script, []byte(text), 0o700)
 	syscall.ForkLock.RUnlock()
 	s.Must(err)
-	return params{"devices": d.path, "plug": m.name, "sbd_path": script}
+	// The nodes run on the host of the tests, which may be virtual. The model's watchdog never stands still.
+	return params{"devices": d.path, "plug": m.name, "sbd_path": script, "never_paused": "yes"}
 }
 
 // TestSBD_ModelReadsTheRealFormat checks the offsets and codes of the model against sbd.

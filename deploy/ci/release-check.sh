@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The release check: one list of suites for which the gate has no time. It takes about two and a half hours, and needs root and the
+# The release check: one list of suites for which the gate has no time. It takes about three hours, and needs root and the
 # packages that `.ci/run release` installs. It passes if the last run of each suite with its present inputs has passed.
 #
 #   deploy/ci/release-check.sh                     the suites that keep it from passing

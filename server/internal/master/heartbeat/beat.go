@@ -53,6 +53,8 @@ type Beat struct {
 // contact is what this server knows of a session's signs of life.
 type contact struct {
 	session uint64
+	// measured: Measure has run since this record was made.
+	measured bool
 	// asked: the session was asked for a heartbeat, and has sent none since.
 	asked bool
 	// message is when a message of the session last arrived, zero if none has in this term. Only this is evidence that
@@ -332,7 +334,7 @@ func (b *Beats) setAcksStopped(all []uint64, stopped bool) {
 }
 
 // Measure takes over the sessions that a look at the state has found, and sets how long each was silent, without those that
-// wait for this server. All others are forgotten. Until now the silence of a session that did not fail its node before did not delay
+// wait for this server. All others are forgotten, unless they may be younger than the look. Until now the silence of a session that did not fail its node before did not delay
 // the acknowledgements of the node's other sessions. If it has been silent for longer than slack, which would have delayed them, it
 // counts as heard of just now.
 func (b *Beats) Measure(sessions []Watched, slack time.Duration) {
@@ -356,6 +358,11 @@ func (b *Beats) Measure(sessions []Watched, slack time.Duration) {
 			c.timer = now
 		}
 		c.failsNode = !x.Alone
+	}
+	for session, c := range b.contacts {
+		if !c.measured { // it may have logged in after this look, but not after the next
+			contacts[session], c.measured = c, true
+		}
 	}
 	b.contacts = contacts
 	for _, x := range b.servers {

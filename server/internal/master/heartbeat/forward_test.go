@@ -45,3 +45,24 @@ func TestBeats_SilentForwarder(t *testing.T) {
 		}
 	})
 }
+
+// A session can log in and attach between the look at the state and Measure.
+func TestBeats_SessionYoungerThanTheLookIsKept(t *testing.T) {
+	b := newBeats(time.Minute)
+	b.Measure(sessionsOf(1), 0)
+	for _, session := range []uint64{1, 2, 3} {
+		b.SetForwarder(session, "lk2")
+	}
+	for i, look := range []struct {
+		found []uint64
+		want  [3]string
+	}{
+		{nil, [3]string{"", "lk2", "lk2"}},
+		{[]uint64{2}, [3]string{"", "lk2", ""}},
+	} {
+		b.Measure(sessionsOf(look.found...), 0)
+		if got := [3]string{b.Forwarder(1), b.Forwarder(2), b.Forwarder(3)}; got != look.want {
+			t.Errorf("after look %d the forwarders are %q, want %q", i, got, look.want)
+		}
+	}
+}

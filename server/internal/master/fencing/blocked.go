@@ -2,6 +2,7 @@ package fencing
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"time"
@@ -15,6 +16,12 @@ import (
 
 // fenceBlockedPeriod is how often a blocked fence is checked again.
 const fenceBlockedPeriod = 500 * time.Millisecond
+
+// A successor that is behind has catchUpLimit to catch up, and is checked every catchUpPeriod.
+const (
+	catchUpLimit  = time.Second
+	catchUpPeriod = 50 * time.Millisecond
+)
 
 // Reasons of fenceBlocked.
 const (
@@ -156,7 +163,7 @@ func (f *Fencing) handOver(ctx context.Context, log *slog.Logger, l member.NodeI
 	}
 	for round := 0; ctx.Err() == nil; round++ {
 		hadSuccessor := f.hasSuccessor()
-		err := f.Transfer(ctx, f.expiredNodes()...)
+		err := f.transferWhenCaughtUp(ctx)
 		f.handoverFailed.Store(hadSuccessor && err != nil)
 		if err == nil {
 			log.Warn("this server's own machine is to be fenced, the mastership is handed over")
@@ -169,6 +176,17 @@ func (f *Fencing) handOver(ctx context.Context, log *slog.Logger, l member.NodeI
 			if !timing.Sleep(ctx, min(time.Until(due), fenceBlockedPeriod)) {
 				return
 			}
+		}
+	}
+}
+
+// transferWhenCaughtUp makes one attempt to hand over. Just after an election the successor is often a few entries behind. If that
+// counted as a failure, other fences would start, and the next attempt would interrupt their agents.
+func (f *Fencing) transferWhenCaughtUp(ctx context.Context) error {
+	for end := time.Now().Add(catchUpLimit); ; {
+		err := f.Transfer(ctx, f.expiredNodes()...)
+		if !errors.Is(err, replica.ErrSuccessorBehind) || !time.Now().Before(end) || !timing.Sleep(ctx, catchUpPeriod) {
+			return err
 		}
 	}
 }

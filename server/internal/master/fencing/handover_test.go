@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -232,5 +233,46 @@ func TestStanding_OfStepsWithoutADevice(t *testing.T) {
 		if got := reachOf(fence.Step{Agent: agent}, fence.PowerUntested, nil); got != want {
 			t.Errorf("%s: %v, want %v", agent, got, want)
 		}
+	}
+}
+
+// lagging is a leader whose successor is behind until a given time.
+type lagging struct {
+	tenure.Leader
+	until time.Time
+	// handed ends the term.
+	handed func()
+}
+
+func (l *lagging) Transfer(context.Context, ...string) error {
+	if time.Now().Before(l.until) {
+		return fmt.Errorf("%w: %w", replica.ErrTransferRefused, replica.ErrSuccessorBehind)
+	}
+	l.handed()
+	return nil
+}
+
+// An agent that started in the meantime would be interrupted by the next attempt to hand over.
+func TestHandover_SuccessorThatCatchesUpLetsNoFenceStart(t *testing.T) {
+	for lag, want := range map[time.Duration]string{300 * time.Millisecond: "handed over", time.Hour: "another fence may start"} {
+		withSuccession(t, func(r *rig, s *succession, _ rigtest.LockServers) {
+			own := r.Fail(r.Server)
+			ctx, handed := context.WithCancel(r.Ctx)
+			r.Term.Leader = &lagging{Leader: s.Leader, until: time.Now().Add(lag), handed: handed}
+			var running sync.WaitGroup
+			defer running.Wait()
+			defer handed()
+			running.Go(func() { r.handOver(ctx, r.Log, own) })
+
+			got := "still waiting"
+			for end := time.Now().Add(2 * time.Second); got == "still waiting" && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+				if ctx.Err() != nil {
+					got = "handed over"
+				} else if r.fenceBlocked(rigtest.N1) == "" {
+					got = "another fence may start"
+				}
+			}
+			r.Want(fmt.Sprint("after a lag of ", lag), got, want)
+		})
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"lock_gulmd/client"
@@ -210,6 +211,7 @@ func TestLease_MixedNode(t *testing.T) {
 		if n := w.member("n1"); n.State != member.Expired || y.answered() {
 			t.Fatalf("n1 is %v, the lock under a fence was granted: %v", n.State, y.answered())
 		}
+		synctest.Wait() // the grant can overtake the master's log line
 		if len(w.Power.CallsFor("n1")) == 0 || len(w.logs.find("lease ended, locks released without a fence", "node=n1")) != 1 {
 			t.Errorf("agents ran %d times, log %v", len(w.Power.CallsFor("n1")), w.logs.find("lease ended, locks released without a fence"))
 		}

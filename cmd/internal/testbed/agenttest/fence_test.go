@@ -178,10 +178,13 @@ func (s *site) await(m *machine, what string, ok func(snapshot) bool) {
 // checkRetained waits until the fence has failed twice: a second attempt must not take the first for a proof.
 func (s *site) checkRetained(m *machine) {
 	s.t.Helper()
-	s.await(m, "two failed rounds", func(snapshot) bool {
-		time.Sleep(time.Second) // the ledger is costly to poll
-		return m.isGranted() || s.ledger(m).GetFence().GetRounds() > 2
-	})
+	// A device that is missing sees no requests, so only the rounds show progress. Each takes the agent's whole timeout.
+	for round := uint32(1); round <= 2; round++ {
+		s.await(m, fmt.Sprint("the failure of round ", round), func(snapshot) bool {
+			time.Sleep(time.Second) // the ledger is costly to poll
+			return m.isGranted() || s.ledger(m).GetFence().GetRounds() > round
+		})
+	}
 	if m.isGranted() {
 		s.t.Fatalf("the lock of %v was granted without a proof: %v", m, s.ledger(m))
 	}

@@ -38,6 +38,7 @@ func TestSimulation_findsAcknowledgement(t *testing.T) {
 			c.Net.Partition([]string{"n1"}, others)
 			c.Await(time.Minute, "a forwarded stream", func() bool { return c.forwards(standby[0]) })
 			c.Net.SetDelay(standby[0], master, time.Minute, 0) // a cut would end the stream
+			c.Net.SetDelay(master, standby[0], time.Minute, 0) // or the news of its expiry might reach the node before the fence
 			c.Await(time.Minute, "the fence of n1", func() bool { return !c.Node("n1").Up() })
 		})
 		if isFound := strings.Contains(strings.Join(found.Errors, "\n"), "S5"); isFound != planted || !planted && found.Failed() {

@@ -27,8 +27,6 @@ var (
 	ErrPoisoned = guard.ErrPoisoned
 	// ErrTransferRefused: leadership was not handed over and nothing was tried.
 	ErrTransferRefused = succession.ErrTransferRefused
-	// ErrSuccessorBehind comes with ErrTransferRefused if another server only has to catch up.
-	ErrSuccessorBehind = succession.ErrBehind
 	// ErrRecovered: this server has begun a new cluster, and takes part in it when it is
 	// opened again.
 	ErrRecovered = errors.New("a new cluster has begun, this server must be started again")

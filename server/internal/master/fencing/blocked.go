@@ -2,7 +2,6 @@ package fencing
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"time"
@@ -17,11 +16,8 @@ import (
 // fenceBlockedPeriod is how often a blocked fence is checked again.
 const fenceBlockedPeriod = 500 * time.Millisecond
 
-// A successor that is behind has catchUpLimit to catch up, and is checked every catchUpPeriod.
-const (
-	catchUpLimit  = time.Second
-	catchUpPeriod = 50 * time.Millisecond
-)
+// switchingLimit is how long an attempt to hand over waits for the agents of other fences.
+const switchingLimit = 30 * time.Second
 
 // Reasons of fenceBlocked.
 const (
@@ -162,8 +158,11 @@ func (f *Fencing) handOver(ctx context.Context, log *slog.Logger, l member.NodeI
 		}
 	}
 	for round := 0; ctx.Err() == nil; round++ {
+		if !f.outwaitSwitching(ctx) {
+			return
+		}
 		hadSuccessor := f.hasSuccessor()
-		err := f.transferWhenCaughtUp(ctx)
+		err := f.Transfer(ctx, f.expiredNodes()...)
 		f.handoverFailed.Store(hadSuccessor && err != nil)
 		if err == nil {
 			log.Warn("this server's own machine is to be fenced, the mastership is handed over")
@@ -180,15 +179,15 @@ func (f *Fencing) handOver(ctx context.Context, log *slog.Logger, l member.NodeI
 	}
 }
 
-// transferWhenCaughtUp makes one attempt to hand over. Just after an election the successor is often a few entries behind. If that
-// counted as a failure, other fences would start, and the next attempt would interrupt their agents.
-func (f *Fencing) transferWhenCaughtUp(ctx context.Context) error {
-	for end := time.Now().Add(catchUpLimit); ; {
-		err := f.Transfer(ctx, f.expiredNodes()...)
-		if !errors.Is(err, replica.ErrSuccessorBehind) || !time.Now().Before(end) || !timing.Sleep(ctx, catchUpPeriod) {
-			return err
+// outwaitSwitching waits until no fence of this master is switching a machine, or for switchingLimit, and returns false if ctx ends
+// before. An agent that is interrupted may still take effect, which keeps its machine off for the settle time.
+func (f *Fencing) outwaitSwitching(ctx context.Context) bool {
+	for end := time.Now().Add(switchingLimit); f.switching.Load() > 0 && time.Now().Before(end); {
+		if !timing.Sleep(ctx, fenceBlockedPeriod) {
+			return false
 		}
 	}
+	return true
 }
 
 // isAboutToHandOver reports whether handOver is going to try a successor. That ends with its attempt.

@@ -118,10 +118,14 @@ func (f *Fencing) runMethods(ctx context.Context, log *slog.Logger, l member.Nod
 	number := 0
 	var session uint64
 	f.View(func(s *state.State) { session = sbdSession(s, l) })
+	var counted int32 // in f.switching
+	defer func() { f.switching.Add(-counted) }()
 	err := f.devices.fencer.Fence(ctx, plan, fence.Hooks{
 		DeferPowerOn: defers || plan.LeaveOff,
 		Begin: func(ctx context.Context, a fence.Attempt) (fence.Permit, error) {
 			started = a.Start.UnixMilli()
+			f.switching.Add(switches(a) - counted)
+			counted = switches(a)
 			if defers && !plan.LeaveOff {
 				return f.beginAttempt(ctx, log, l, a, feedsOf(f.devices.Refine(plan).OwedAfter(a.Method, a.Device)))
 			}
@@ -155,6 +159,14 @@ func (f *Fencing) runMethods(ctx context.Context, log *slog.Logger, l member.Nod
 		proof.StayOff = state.Box(f.devices.stayOff(f.devices.Refine(plan), l.Node, method)...)
 	}
 	return proof, err
+}
+
+// switches returns what an attempt adds to Fencing.switching.
+func switches(a fence.Attempt) int32 {
+	if kind := fence.KindOf(a.Agent); kind == fence.KindWait || kind == fence.KindWatchdog || kind == fence.KindOperator {
+		return 0
+	}
+	return 1
 }
 
 // watchdogStillProves judges the watchdog of an incarnation again, after the wait for it.

@@ -44,6 +44,8 @@ type Fencing struct {
 	returns returns
 	// handoverFailed: this server's machine is to be fenced, and its last attempt to hand over to a successor has failed.
 	handoverFailed atomic.Bool
+	// switching counts the fences whose newest agent acts on a device. One that only waits, for time or for an operator, is not counted.
+	switching atomic.Int32
 	// pinged has the time of the newest permit for a ping of sbd, by node.
 	pinged sync.Map
 	access accessTable

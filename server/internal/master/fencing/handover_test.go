@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -236,43 +237,41 @@ func TestStanding_OfStepsWithoutADevice(t *testing.T) {
 	}
 }
 
-// lagging is a leader whose successor is behind until a given time.
-type lagging struct {
+// leaving is a leader that says when it is asked to hand over.
+type leaving struct {
 	tenure.Leader
-	until time.Time
-	// handed ends the term.
-	handed func()
+	asked func()
 }
 
-func (l *lagging) Transfer(context.Context, ...string) error {
-	if time.Now().Before(l.until) {
-		return fmt.Errorf("%w: %w", replica.ErrTransferRefused, replica.ErrSuccessorBehind)
-	}
-	l.handed()
+func (l *leaving) Transfer(context.Context, ...string) error {
+	l.asked()
 	return nil
 }
 
-// An agent that started in the meantime would be interrupted by the next attempt to hand over.
-func TestHandover_SuccessorThatCatchesUpLetsNoFenceStart(t *testing.T) {
-	for lag, want := range map[time.Duration]string{300 * time.Millisecond: "handed over", time.Hour: "another fence may start"} {
+func TestHandover_InterruptsNoAgent(t *testing.T) {
+	for _, c := range []struct {
+		delay, wait time.Duration
+		ends        bool
+	}{{10 * time.Second, 10 * time.Second, true}, {time.Hour, switchingLimit, false}} {
 		withSuccession(t, func(r *rig, s *succession, _ rigtest.LockServers) {
-			own := r.Fail(r.Server)
-			ctx, handed := context.WithCancel(r.Ctx)
-			r.Term.Leader = &lagging{Leader: s.Leader, until: time.Now().Add(lag), handed: handed}
+			r.Power.Set("n1", fencetest.Behaviour{Delay: c.delay})
+			ctx, endTerm := context.WithCancel(r.Ctx)
 			var running sync.WaitGroup
 			defer running.Wait()
-			defer handed()
-			running.Go(func() { r.handOver(ctx, r.Log, own) })
-
-			got := "still waiting"
-			for end := time.Now().Add(2 * time.Second); got == "still waiting" && time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-				if ctx.Err() != nil {
-					got = "handed over"
-				} else if r.fenceBlocked(rigtest.N1) == "" {
-					got = "another fence may start"
-				}
+			defer endTerm()
+			began, isOpen := time.Now(), func() bool {
+				n, _ := r.Node("n1")
+				return slices.ContainsFunc(n.Fence.Attempts, func(a member.Attempt) bool { return a.Open })
 			}
-			r.Want(fmt.Sprint("after a lag of ", lag), got, want)
+			r.Term.Leader = &leaving{Leader: s.Leader, asked: func() {
+				if waited := time.Since(began); waited < c.wait || waited > c.wait+5*time.Second || isOpen() == c.ends {
+					t.Errorf("an agent of %v: handover after %v, while it runs: %t", c.delay, waited, isOpen())
+				}
+				endTerm()
+			}}
+			running.Go(func() { r.fenceNode(ctx, ctx, rigtest.N1) })
+			r.Await("the agent", isOpen)
+			r.handOver(ctx, r.Log, r.Fail(r.Server))
 		})
 	}
 }

@@ -45,6 +45,7 @@ func (f *farm) startContainer() *command {
 	}
 	f.Must(os.WriteFile(filepath.Join(f.ConfigDir(), SettingsFile), []byte(example[1]), 0o600))
 	f.restartNode("n1")
+	f.awaitLockspace("n1", "jobs")
 	args := append(namespaces, "sh", "-ec", enterContainer, "container", f.runDir("n1"), example[2], example[3], example[4])
 	c := f.start("container", nil, "unshare", append(args, strings.Fields(example[5])...)...)
 	c.reads(f.t, "started")
@@ -70,6 +71,7 @@ func TestContainer_HasOnlyItsLockspaceAcrossARestart(t *testing.T) {
 		f.start("outside", []string{outside}, "gulm_tool", "run", "--lock", "inner", "true").Exits(0)
 
 		f.restartNode("n1")
+		f.awaitLockspace("n1", "jobs")
 	}
 	c.say(t, "exit 3")
 	c.Exits(3)

@@ -7,9 +7,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"strconv"
@@ -24,6 +26,7 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/lockserver"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/tool"
@@ -115,6 +118,16 @@ func (f *farm) startNodes() *farm {
 func (f *farm) awaitNode(name string) {
 	f.t.Helper()
 	f.Must(f.Machine(name).WaitNode(f.t.Context()))
+}
+
+// awaitLockspace returns when the node daemon listens for a lockspace under both names. It creates them after the node's socket.
+func (f *farm) awaitLockspace(name, lockspace string) {
+	f.t.Helper()
+	path := filepath.Join(f.runDir(name), programs.LockspaceDir(lockspace), lockspaceSocket)
+	f.eventually(path, func() bool {
+		conn, err := new(net.Dialer).DialContext(f.t.Context(), "unix", path)
+		return err == nil && conn.Close() == nil
+	})
 }
 
 // newServers starts so many lock servers of a cluster with these nodes.

@@ -56,7 +56,7 @@ func newConfinedFarm(t *testing.T) *farm {
 	f := newServers(t, 1, "n1")
 	f.Must(os.WriteFile(filepath.Join(f.ConfigDir(), SettingsFile), []byte("[[socket]]\nlockspace = \"jobs\"\n"), 0o600))
 	f.startNode("n1")
-	f.awaitNode("n1")
+	f.awaitLockspace("n1", "jobs")
 	return f
 }
 

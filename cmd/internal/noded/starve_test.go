@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -180,10 +181,22 @@ func (f *farm) failCalls(call string) (heal func()) {
 	if os.Geteuid() != 0 {
 		proctest.Missing(f.t, "root, to trace the node daemon")
 	}
-	tracer := proctest.Start(f.t, exec.Command("strace", "-f", "-o", os.DevNull, "-p", itoa(f.procs["n1"].Process.Pid),
+	tracee := f.procs["n1"]
+	pid := itoa(tracee.Process.Pid)
+	tracer := proctest.Start(f.t, exec.Command("strace", "-f", "-p", pid, "-e", "status=none", "-e", "signal=SIGSTOP",
 		"-e", "trace="+call, "-e", "inject="+call+":error=ENOMEM"))
 	f.WaitLog(tracer, "attached")
-	return func() { tracer.End(syscall.SIGTERM) }
+	return func() {
+		// A call that strace has begun to replace when it detaches fails with ENOSYS, so no thread may be in one.
+		tracee.Signal(syscall.SIGSTOP)
+		f.eventually("all threads to stop", func() bool {
+			threads, err := os.ReadDir(filepath.Join("/proc", pid, "task"))
+			f.Must(err)
+			return strings.Count(tracer.Log.String(), "stopped by SIGSTOP") >= len(threads)
+		})
+		tracer.End(syscall.SIGTERM)
+		tracee.Signal(syscall.SIGCONT)
+	}
 }
 
 // shortages returns ways to make calls of the node daemon of n1 fail. The Go runtime would not survive a failure of read or write.

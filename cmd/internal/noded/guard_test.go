@@ -33,12 +33,16 @@ var daemonFaults = map[string]func(f *farm){
 // A process that has exited writes no more, so the next holder of the first lock to move looks for survivors of all jobs.
 func TestLease_EndsWithoutTheDaemon(t *testing.T) {
 	jobs := proctest.Size(6, 100)
+	// At full size the cases take turns: on two CPUs, the jobs of all six keep a daemon from answering within a command's time limit.
+	turns := make(chan struct{}, proctest.Size(6, 1))
 	for fault, breakDaemon := range daemonFaults {
 		for tracking, subgroups := range map[string]string{"cgroup": "max", "fallback": "0"} {
 			t.Run(fault+"/"+tracking, func(t *testing.T) {
 				cgroup := makeCgroup(t)
 				const lease = 13 * time.Second
 				f := newServersWith(t, steadyExpiry, 1, "n1", "n2").startNodes()
+				turns <- struct{}{}
+				defer func() { <-turns }()
 				f.Must(os.WriteFile(filepath.Join(cgroup, "cgroup.max.descendants"), []byte(subgroups), 0))
 				defer func() { _ = os.WriteFile(filepath.Join(cgroup, "cgroup.kill"), []byte("1"), 0) }() // the cleanup waits for survivors
 				all, pids := f.startStubbornJobs(jobs, cgroup, lease)

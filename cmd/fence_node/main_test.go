@@ -83,7 +83,6 @@ func TestScripts(t *testing.T) {
 		Setup: func(env *testscript.Env) error {
 			// Agents are found as by the servers, not in PATH.
 			env.Setenv("GULM_AGENT_PATH", env.Getenv("PATH"))
-			env.Setenv("GULM_MUTANT", os.Getenv("GULM_MUTANT")) // see deploy/ci/mutants
 			// fence.ccs cannot name variables; scripts write WORKDIR instead.
 			if err := replaceInFiles(env.WorkDir, "WORKDIR", env.WorkDir); err != nil {
 				return err

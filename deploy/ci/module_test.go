@@ -1,5 +1,5 @@
 // Package ci holds the rules of this repository as tests: which package may
-// import which, what the replicated state may not do, and that documents, log keys
+// import which, what the replicated state may not do, and that documents
 // and units are right. It has no code of its own, only tests, also of the scripts here.
 //
 // A checker here is a function from sources or import lists to a list of

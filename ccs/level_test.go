@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"lock_gulmd/proto/goldentest"
 )
 
 // keyLevels returns a line for each key that has a meaning for the servers: its place, and its
@@ -63,8 +65,7 @@ func readLines(t *testing.T, path string) []string {
 
 // TestLevels: the keys of a release stay, and one that comes afterwards has a level of its own.
 func TestLevels(t *testing.T) {
-	const file = "testdata/levels.txt"
-	before, released := readLines(t, file), readLines(t, "../deploy/ci/released/settings.txt")
+	released := readLines(t, "../deploy/ci/released/settings.txt")
 	releasedLevel, err := strconv.Atoi(readLines(t, "../deploy/ci/released/level")[0])
 	if err != nil {
 		t.Fatal(err)
@@ -84,14 +85,5 @@ func TestLevels(t *testing.T) {
 			t.Errorf("%s is released and has to stay", line)
 		}
 	}
-	if *update {
-		if err := os.WriteFile(file, []byte(strings.Join(now, "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	if !slices.Equal(before, now) {
-		t.Errorf("the keys have changed; if each has the right level, renew the list with\n"+
-			"    go test ./ccs -run TestLevels -update\nnow:\n%s", strings.Join(now, "\n"))
-	}
+	goldentest.Check(t, "testdata/levels.txt", strings.Join(now, "\n")+"\n")
 }

@@ -3,32 +3,19 @@ package ccs
 import (
 	"bytes"
 	"errors"
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-)
 
-var update = flag.Bool("update", false, "rewrite expected.txt")
+	"lock_gulmd/proto/goldentest"
+)
 
 // golden compares got with dir/expected.txt.
 func golden(t *testing.T, dir, got string) {
 	t.Helper()
-	file := filepath.Join(dir, "expected.txt")
-	if *update {
-		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	want, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatalf("%v; run the test with -update and read what it writes", err)
-	}
-	if got != string(want) {
-		t.Errorf("got:\n%s\nwant (%s):\n%s", got, file, want)
-	}
+	goldentest.Check(t, filepath.Join(dir, "expected.txt"), got)
 }
 
 // folders calls do for each configuration below a folder.

@@ -24,6 +24,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/timeouts"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/cmd/internal/tool"
+	"lock_gulmd/proto/goldentest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 )
@@ -307,7 +308,7 @@ func TestSchemas(t *testing.T) {
 			return newLines.ReplaceAll(oneLine.ReplaceAll(list, []byte("[$1]")), []byte(`", "`))
 		})
 		text = oneKey.ReplaceAll(text, []byte("{$1}"))
-		tooltest.GoldenFile(t, filepath.Join(schemas, strings.NewReplacer(" --", "-", " ", "-").Replace(command)+".json"), string(text)+"\n")
+		goldentest.Check(t, filepath.Join(schemas, strings.NewReplacer(" --", "-", " ", "-").Replace(command)+".json"), string(text)+"\n")
 	}
 }
 

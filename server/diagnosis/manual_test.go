@@ -1,17 +1,15 @@
 package diagnosis
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 
+	"lock_gulmd/proto/goldentest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
-
-var update = flag.Bool("update", false, "rewrite the manual's page of problems")
 
 const (
 	problemsPage  = "../../deploy/docs/problems.md"
@@ -77,14 +75,8 @@ func TestManual_HasEveryProblem(t *testing.T) {
 	}
 	introduction, _, _ := strings.Cut(string(page), generatedMark)
 	want := introduction + generatedMark + describeProblems(t) + describeNotices(t)
-	switch {
-	case t.Failed() || want == string(page):
-	case !*update:
-		t.Errorf("%s is outdated; run: %s", problemsPage, updateCommand)
-	default:
-		if err := os.WriteFile(problemsPage, []byte(want), 0o600); err != nil {
-			t.Fatal(err)
-		}
+	if !t.Failed() {
+		goldentest.Check(t, problemsPage, want)
 	}
 }
 

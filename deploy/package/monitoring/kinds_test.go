@@ -3,7 +3,6 @@
 package monitoring
 
 import (
-	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -12,10 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"lock_gulmd/proto/goldentest"
 	"lock_gulmd/server/servertest"
 )
-
-var update = flag.Bool("update", false, "rewrite the generated table of metrics.md")
 
 // TestManual_ListsEveryKind: metrics.md has the kinds of events, which operators alert on. server/diagnosis checks the problems.
 func TestManual_ListsEveryKind(t *testing.T) {
@@ -24,16 +22,7 @@ func TestManual_ListsEveryKind(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := withTable(t, string(text), "| subject | kinds of events |", eventsBySubject())
-	if want == string(text) {
-		return
-	}
-	if !*update {
-		t.Fatal("the table of metrics.md is outdated; run: go test -tags e2e ./deploy/package/monitoring -run Manual -update")
-	}
-	if err := os.WriteFile(page, []byte(want), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	goldentest.Check(t, page, withTable(t, string(text), "| subject | kinds of events |", eventsBySubject()))
 }
 
 // withTable returns the page with these rows in the table that has this header.

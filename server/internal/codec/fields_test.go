@@ -2,7 +2,6 @@ package codec
 
 import (
 	"encoding/hex"
-	"flag"
 	"fmt"
 	"go/ast"
 	"go/parser"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"lock_gulmd/proto/goldentest"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/byterange"
@@ -228,8 +228,6 @@ func TestCommands_numbered(t *testing.T) {
 	}
 }
 
-var update = flag.Bool("update", false, "write testdata/golden.txt")
-
 // readReleased returns the newest level that a release has, and the lines of formOf for its levels. They
 // never change again.
 func readReleased(t *testing.T) (level uint32, lines []string) {
@@ -307,7 +305,6 @@ func readLines(t *testing.T, path string) []string {
 // TestGolden: no log and no snapshot changes its form unnoticed, and what is new has a level
 // of its own.
 func TestGolden(t *testing.T) {
-	before := readGolden(t)
 	released, lines := readReleased(t)
 	if err := checkReleased(released, lines); err != nil {
 		t.Fatal(err)
@@ -321,17 +318,8 @@ func TestGolden(t *testing.T) {
 		}
 		now = append(now, lines...)
 	}
-	if *update {
-		if err := os.WriteFile(golden, []byte(strings.Join(now, "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-	if diff := cmp.Diff(before, now); diff != "" {
-		t.Errorf("The bytes of the log or of snapshots have changed: servers cannot read what earlier versions wrote.\n"+
-			"Levels above %d are not released yet, so that is allowed: renew the file with\n"+
-			"    go test ./server/internal/codec -run TestGolden -update\n%s", released, diff)
-	}
+	// Only levels that are not released can differ here, so the file may be renewed.
+	goldentest.Check(t, golden, strings.Join(now, "\n")+"\n")
 }
 
 // TestGolden_forgottenLevel: once a level is released, an author who adds a field or a command to it

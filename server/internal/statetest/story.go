@@ -1,19 +1,16 @@
 package statetest
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
+	"lock_gulmd/proto/goldentest"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the answers of the stories into testdata")
-
-// RunStories plays each file that matches a pattern in a subtest, and with -rewrite writes the
+// RunStories plays each file that matches a pattern in a subtest, and with -update writes the
 // answers into the files. It calls start for each file; what that returns carries out one
 // command and returns its answer, "" or whole lines, or an error, which ends the subtest. Run
 // reports whether all files were played: -run may have left some out.
@@ -28,31 +25,18 @@ func RunStories(t *testing.T, pattern string, start func() func(command string) 
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			played++
-			if err := compare(file, start()); err != nil {
-				t.Error(err)
+			script, err := os.ReadFile(file)
+			if err != nil {
+				t.Fatal(err)
 			}
+			answered, err := play(string(script), start())
+			if err != nil {
+				t.Fatalf("%s:%v", file, err)
+			}
+			goldentest.Check(t, file, answered)
 		})
 	}
 	return played == len(files)
-}
-
-// compare plays a file. The error shows the answers that differ; with -rewrite they are
-// written instead.
-func compare(file string, do func(string) (string, error)) error {
-	script, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
-	answered, err := play(string(script), do)
-	switch {
-	case err != nil:
-		return fmt.Errorf("%s:%w", file, err)
-	case *rewrite:
-		return os.WriteFile(file, []byte(answered), 0o644)
-	case answered != string(script):
-		return fmt.Errorf("%s has other answers (-rewrite accepts the new ones):\n%s", file, cmp.Diff(string(script), answered))
-	}
-	return nil
 }
 
 // play returns a script with the answers that its commands have now.

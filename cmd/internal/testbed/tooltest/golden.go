@@ -2,16 +2,13 @@ package tooltest
 
 import (
 	"bytes"
-	"flag"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-)
 
-// update rewrites golden files instead of comparing with them.
-var update = flag.Bool("update", false, "rewrite the golden files")
+	"lock_gulmd/proto/goldentest"
+)
 
 // folder is that of the test, which may change to another one.
 var folder, _ = filepath.Abs(".")
@@ -47,27 +44,5 @@ func (c *Cluster) Stable(text string) string {
 // Golden compares text with testdata/NAME, or rewrites that file with -update.
 func Golden(t testing.TB, name, text string) {
 	t.Helper()
-	GoldenFile(t, filepath.Join(folder, "testdata", name), text)
-}
-
-// GoldenFile is Golden with a file anywhere.
-func GoldenFile(t testing.TB, path, text string) {
-	t.Helper()
-	if *update {
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		return
-	}
-
-	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatalf("%v; -update writes it", err)
-	}
-	if text != string(want) {
-		t.Errorf("%s differs:\n--- want\n%s\n--- have\n%s", path, want, text)
-	}
+	goldentest.Check(t, filepath.Join(folder, "testdata", name), text)
 }

@@ -1,7 +1,6 @@
 package byterange
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -9,12 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
+	"lock_gulmd/proto/goldentest"
 	"lock_gulmd/server/internal/state/reason"
 )
-
-var rewrite = flag.Bool("rewrite", false, "write the answers into testdata")
 
 // TestStory plays the files of testdata. Each begins with an empty table; an indented line is what
 // the command before it answers.
@@ -41,14 +37,7 @@ func TestStory(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			told := tell(t, string(data))
-			if *rewrite {
-				if err := os.WriteFile(file, []byte(told), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			} else if told != string(data) {
-				t.Errorf("other answers; -rewrite accepts them:\n%s", cmp.Diff(string(data), told))
-			}
+			goldentest.Check(t, file, tell(t, string(data)))
 		})
 	}
 }

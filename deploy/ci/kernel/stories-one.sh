@@ -240,68 +240,33 @@ PERL
 	finish 1 2 3
 }
 
-# in_turn writes a program that locks a file with flock, and changes it.
+# in_turn SECONDS lets two nodes lock a file with flock and change it, in the background. Each then writes its count to changesN.
 in_turn() {
-	cat >"$dir/speed.pl" <<'PERL'
+	cat >"$dir/in-turn.pl" <<'PERL'
 use Fcntl qw(:DEFAULT :flock); use Time::HiRes "time";
-my ($file, $node, $changes, $seconds) = @ARGV;
-if ($node) { # for node 0 there is no other
-  open my $f, ">", "/share/begins$node" or die $!;
-  select undef, undef, undef, 0.01 until -e "/share/begins" . (3 - $node);
-}
-# A node that locks the next of three files before it unlocks the last one must wait for the other node each time.
-my @files = map { sysopen my $f, "$file$_", O_RDWR | O_CREAT or die $!; $f } $changes ? "" : (0 .. 2);
-my ($last, $end, @took) = (time, time + ($seconds || 20));
-while ($last < $end) {
-  my $f = $files[@took % @files];
+my ($node, $seconds) = @ARGV;
+open my $begins, ">", "/share/begins$node" or die $!;
+select undef, undef, undef, 0.01 until -e "/share/begins" . (3 - $node);
+sysopen my $f, "/gfs2/takeover", O_RDWR | O_CREAT or die $!;
+my ($changes, $end) = (0, time + $seconds);
+while (time < $end) {
   flock $f, LOCK_EX or die $!;
-  if ($changes) {
-    sysseek $f, 0, 0; sysread $f, my $text, 99;
-    my ($count, $turns, $by) = split " ", $text || "0 0 $node";
-    sysseek $f, 0, 0; syswrite $f, sprintf "%d %d %d\n", $count + 1, $turns + ($by != $node), $node;
-  }
-  flock $changes ? $f : $files[@took % @files - 1], LOCK_UN;
-  my $now = time;
-  push @took, 1000 * ($now - $last);
-  $last = $now;
+  sysseek $f, 0, 0; sysread $f, my $count, 99;
+  sysseek $f, 0, 0; syswrite $f, ($count || 0) + 1 . "\n";
+  flock $f, LOCK_UN;
+  $changes++;
 }
-my $count = @took;
-@took = sort { $a <=> $b } @took;
-printf "%d (median %.1f ms, longest %d ms) ", $count, $took[$count / 2], $took[-1];
+print "$changes\n";
 PERL
-}
-
-# both ARGUMENTS... lets two nodes run it at the same time.
-both() {
-	rm -f "$dir"/begins?
-	each "1 2" "perl /share/speed.pl $*"
-}
-
-speed() { # story: two nodes lock a file in turn with flock, and change it
-	local users=(gfs2) killed=0
-	in_turn
-	use 1 2
-	each "1 2" stop
-	step "dlm_master = $MASTER, changes of a file in 20 s by one node: $(on 1 'perl /share/speed.pl /gfs2/alone 0 1')"
-	step "locks by two nodes in turn: $(both /gfs2/locked '$NODE')"
-	step "changes by two nodes: $(both /gfs2/counter '$NODE' 1)"
-	step "all changes, those after the other node, and the last node: $(on 1 'cat /gfs2/counter')"
-
-	step "files made in 20 s by one node: $(on 1 'end=$((SECONDS + 20)); for ((i = 0; SECONDS < end; i++)); do : >"/gfs2/many.$i"; done; echo $i')"
-	(sleep 5 && on 1 kill_daemon) &
-	killed=$!
-	step "locks by a node, while the daemon of the other starts again: $(on 2 'perl /share/speed.pl /gfs2/locked 0')"
-	wait "$killed"
-	finish 1 2
+	rm -f "$dir"/{begins,changes}?
+	on 1 "rm -f /gfs2/takeover"
+	each "1 2" "perl /share/in-turn.pl \$NODE $1 >/share/changes\$NODE 2>&1 &"
 }
 
 takeover() { # story: all lock servers and node daemons are killed one after the other, while two nodes change a file in turn
 	local users=(gfs2) i n s seconds=$((${TURNS:-4} * 10)) before
-	in_turn
 	use 1 2
-	rm -f "$dir"/changes?
-	on 1 "rm -f /gfs2/takeover"
-	both /gfs2/takeover '$NODE' 1 "$seconds" '>/share/changes$NODE 2>&1 &'
+	in_turn "$seconds"
 	for ((i = 0; i < ${TURNS:-4}; i++)); do
 		s=${servers[i % 3]}
 		unplug "$s"
@@ -313,8 +278,8 @@ takeover() { # story: all lock servers and node daemons are killed one after the
 		server "$s"
 	done
 	for n in 1 2; do soon $((seconds + 60)) test -s "$dir/changes$n"; done
-	step "changes: $(cat "$dir"/changes?)"
-	check "changes in the file" "$(awk '{ n += $1 } END { print n }' "$dir"/changes?)" "$(on 1 'cut -d " " -f 1 /gfs2/takeover')"
+	step "changes: $(cat "$dir"/changes? | xargs)"
+	check "changes in the file" "$(awk '{ n += $1 } END { print n }' "$dir"/changes?)" "$(on 1 'cat /gfs2/takeover')"
 	not_fenced
 	finish 1 2
 }

@@ -1,15 +1,5 @@
-# Nodes and programs that stand by: for an fcntl lock, for a journal, or as spectators.
+# Nodes that stand by: for a journal, or as spectators.
 # shellcheck shell=bash disable=SC2034,SC2154 # kernel.sh and its other parts set and read them
-
-poller() { # story: prints the rate of fcntl locks beside a program that polls another file, against none; the target is 0.5
-	local mode=$MASTER u
-	use_file_systems
-	build_tree
-	for u in "${users[@]}"; do
-		for _ in 1 2 3; do part_poller; done
-	done
-	finish 1 2
-}
 
 # with_two_journals makes a GFS2 that the next story replaces.
 with_two_journals() {

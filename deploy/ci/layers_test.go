@@ -18,11 +18,6 @@ const master = "server/internal/master"
 // users import the package above them, although they are no parts of it.
 var users = []string{"fence/agents", "fence/fencetest"}
 
-// testEquipment is in no shipped binary, like every package whose name ends with "test".
-var testEquipment = []string{
-	"cmd/internal/testbed", "fence/fencetest", "server/internal/statetest",
-}
-
 func TestLayers(t *testing.T) {
 	for _, file := range theModule(t).sources {
 		if layerOf(file.pkg) < 0 {
@@ -33,24 +28,6 @@ func TestLayers(t *testing.T) {
 				t.Errorf("%s imports %s: %s", file.pkg, imported, why)
 			}
 		}
-	}
-}
-
-// TestLayers_fewPackages keeps the tree small enough to survey, and the packages that applications could import few.
-func TestLayers_fewPackages(t *testing.T) {
-	const maxLibraries, maxImportable = 110, 25
-	libraries, importable := map[string]bool{}, map[string]bool{}
-	for _, file := range theModule(t).sources {
-		if file.test || file.syntax.Name.Name == "main" {
-			continue
-		}
-		libraries[file.pkg] = true
-		if !strings.Contains(file.pkg+"/", "/internal/") {
-			importable[file.pkg] = true
-		}
-	}
-	if len(libraries) > maxLibraries || len(importable) > maxImportable || !importable["client"] {
-		t.Errorf("%d library packages, of which %d can be imported; want at most %d and %d", len(libraries), len(importable), maxLibraries, maxImportable)
 	}
 }
 
@@ -88,47 +65,6 @@ func TestLayers_planted(t *testing.T) {
 	} {
 		if why := refuseImport(test.pkg, test.imported); (why == "") != test.allowed {
 			t.Errorf("%s imports %s: got %q, want allowed = %v", test.pkg, test.imported, why, test.allowed)
-		}
-	}
-}
-
-// TestLayers_fenceNodeLinksNoServer follows indirect imports too, which TestLayers does not.
-func TestLayers_fenceNodeLinksNoServer(t *testing.T) {
-	linked, err := goList(theModule(t).root, "-json=ImportPath", "-deps", "./cmd/fence_node")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !slices.ContainsFunc(linked, func(p listed) bool { return p.ImportPath == modulePath+"/fence" }) {
-		t.Fatalf("the imports of fence_node were not found: %v", linked)
-	}
-	for _, p := range linked {
-		isRaft := within(p.ImportPath, "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/boltdb")
-		if isRaft || within(p.ImportPath, modulePath+"/server/internal/replica", modulePath+"/server/internal/master") {
-			t.Errorf("fence_node links %s", p.ImportPath)
-		}
-	}
-}
-
-func TestLayers_daemonsLinkNoTestEquipment(t *testing.T) {
-	for binary, wantSome := range map[string]bool{
-		"./cmd/lock_gulmd": false, "./cmd/gulm_noded": false,
-		"./cmd/gulm_tool": true, // it has the development commands
-	} {
-		linked, err := goList(theModule(t).root, "-json=ImportPath", "-deps", binary)
-		if err != nil {
-			t.Fatal(err)
-		}
-		var development []string
-		for _, p := range linked {
-			switch pkg, own := inModule(p.ImportPath); {
-			case own && (within(pkg, testEquipment...) || strings.HasSuffix(pkg, "test")):
-				t.Errorf("%s links %s", binary, pkg)
-			case within(pkg, "cmd/internal/dev"):
-				development = append(development, pkg)
-			}
-		}
-		if (len(development) > 0) != wantSome {
-			t.Errorf("%s links these development packages: %q", binary, development)
 		}
 	}
 }

@@ -2,14 +2,14 @@
 # Runs the commands of deploy/docs/servers.md, maintenance.md and disaster-recovery.md from the pages. Most stories use a cluster with a
 # history: a node was added, a server replaced, the certificates renewed, and an outlet and a password changed. It needs root.
 #
-#   deploy/ci/procedures.sh             all stories, most of them one to three minutes
+#   deploy/ci/procedures.sh             all stories, five at a time; most take one to three minutes
 #   deploy/ci/procedures.sh STORY...    these; `list` shows all
 #
 # Machines are namespaces with default settings. Stand-ins are ssh, systemctl and the PDU. GULM_BIN and GULM_RELEASE_BIN name
 # directories with the binaries of this tree and of the last release, which are built otherwise.
 #
 # The stories of jobs.md boot real systemd with the shipped units, and need cgroup2, D-Bus and Debian's cron.
-# They mostly sleep, so several can run side by side. LOGS names a directory that receives each story's logs.
+# LOGS names a directory that receives each story's logs.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 source=$PWD system_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
@@ -89,8 +89,16 @@ if [[ -z ${GULM_RELEASE_BIN-} && ${chosen[*]} == *upgrade* ]]; then
 	deploy/tools/migrate/unpack-release.sh "$PWD" "$(<deploy/ci/released/commit)" "$work/release"
 	go build -C "$work/release" -o bin/ ./cmd/{lock_gulmd,gulm_noded,gulm_tool}
 fi
-for story in "${chosen[@]}"; do
-	echo "=== $story"
-	unshare --mount --net --pid --fork --kill-child deploy/ci/procedures.sh --inside "$story" "$work/machines" "$cgroups" </dev/null || die "FAILED: $story"
-	step "passed: $story"
-done
+if ((${#chosen[@]} > 1)); then
+	# The stories mostly sleep, and each has namespaces of its own. The output of each is printed when it ends.
+	# shellcheck disable=SC2016 # for the inner shell
+	printf '%s\n' "${chosen[@]}" | xargs -n 1 -P 5 bash -c '
+		deploy/ci/procedures.sh "$1" &>"$0/$1.log" || echo "$1" >>"$0/failed"
+		flock "$0" cat "$0/$1.log"' "$work"
+	[[ ! -e $work/failed ]] || die "FAILED: $(xargs <"$work/failed")"
+	exit
+fi
+story=${chosen[0]}
+echo "=== $story"
+unshare --mount --net --pid --fork --kill-child deploy/ci/procedures.sh --inside "$story" "$work/machines" "$cgroups" </dev/null || die "FAILED: $story"
+step "passed: $story"

@@ -1,170 +1,113 @@
 #!/usr/bin/env bash
-# The release check: one list of suites for which the gate has no time. It takes about three hours, and needs root and the
-# packages that `.ci/run release` installs. It passes if the last run of each suite with its present inputs has passed.
+# The release check: the suites for which the gate has no time. It needs root and the packages that `.ci/run release` installs.
 #
-#   deploy/ci/release-check.sh                     the suites that keep it from passing
-#   deploy/ci/release-check.sh SUITE...            these suites, also if they have passed
-#   deploy/ci/release-check.sh resume SUITE...     those of them that have not passed with their present inputs
-#   deploy/ci/release-check.sh status [SUITE...]   the results; fails unless all of these suites have passed
-#   deploy/ci/release-check.sh list [SUITE...]     the suites and their time limits
+#   deploy/ci/release-check.sh                   the suites that a release needs, one after the other
+#   deploy/ci/release-check.sh SUITE...          these suites; SUITE can be a group, such as kernel or weekly/boot
+#   deploy/ci/release-check.sh weekly            the suites that a release does not need
+#   deploy/ci/release-check.sh list [SUITE...]   their names, time limits and commands
 #
-# SUITE can be a group, such as boot or kernel/6.1. Results are kept in .git/release-check. A run counts only if the
-# tree has no uncommitted changes and no test may skip (GULM_REQUIRE_TOOLS=1, the default).
+# After a failed suite the others still run. The workflow release runs each on a machine of its own.
 set -euo pipefail
 # shellcheck source=runner.sh
 . "$(dirname "${BASH_SOURCE[0]}")/runner.sh"
 # A result has to be that of this tree, in the suite's own layout.
 unset GULM_BIN GULM_RELEASE_BIN KERNEL KERNEL2 MASTER LAYOUT SUITE NODES STORES
-# shellcheck source=suites.sh
-. deploy/ci/suites.sh
-# shellcheck source=inputs.sh
-. deploy/ci/inputs.sh
-serve_step "$@"
 
-usage() {
-	echo "$1; usage: deploy/ci/release-check.sh [resume | status | list] [SUITE...]" >&2
-	exit 2
+# A time limit is at least twice the usual duration on two CPUs without KVM. The stories of one row share a cluster.
+# TestSuites_HaveEveryStory finds a story that has no row.
+steps='
+search                   40m  GULM_SEED=$(seed) deploy/ci/search.sh 5m
+e2e/nodes                50m  test_nodes
+e2e/cluster              40m  test_cluster
+e2e/rest                 60m  test_rest
+variants                 30m  test_variants
+race                     60m  test_races
+readme                   15m  must_run TestReadme -tags e2e ./cmd/internal/testbed/e2e
+manual                   15m  must_run "TestClientGuide|TestScrape_AsDocumented|TestWeek" -tags e2e ./cmd/internal/testbed/e2e
+agents                   25m  go test -tags e2e -timeout 20m ./cmd/internal/testbed/agenttest
+migrate                  20m  go test -C deploy/tools/migrate -vet=off -tags e2e ./...
+procedures               60m  deploy/ci/procedures.sh
+boot/core                60m  deploy/ci/boot.sh restart reboot shutdown outage
+boot/guide               60m  deploy/ci/boot.sh guide
+kernel/nodes             60m  kernel 6.1 nodes locks restart crash
+kernel/servers           60m  kernel 6.1 servers resets locks restart crash
+kernel/agree             60m  kernel 6.1 servers agree
+kernel/upgrade           60m  kernel 6.1 nodes upgrade
+kernel/newest            60m  kernel newest nodes renaming busy restart crash cut gfs2
+soak                     60m  deploy/ci/soak.sh --seed "$(seed)" --layout combined
+install                  15m  deploy/ci/install.sh
+fresh                    30m  deploy/ci/unprivileged.sh --fresh sh -c "go run ./cmd/gulm_tool demo && go test ./..."
+
+weekly/kernel/failures  150m  kernel 6.1 both quorum pair wake cut outage waiter takeover
+weekly/kernel/paths     150m  kernel 6.1 both cutmount blip together cutumount cutcrash slots networks
+weekly/kernel/gfs2      150m  kernel 6.1 both withdraw freeze grow standby spectators remount stuck
+weekly/kernel/volumes   150m  kernel 6.1 both mirror volumes legs newleg torn layout diverged queueing
+weekly/kernel/dlm       120m  kernel 6.1 both names purge udev libdlm anyuser granted direct turns closed errors timer
+weekly/kernel/programs  120m  kernel 6.1 both programs mail orphans fullrun
+weekly/kernel/sizes     150m  kernel 6.1 both scan pressure many
+weekly/kernel/coherence 200m  kernel 6.1 both coherence
+weekly/kernel/central   180m  kernel 6.1 servers values control message snapshots full stale evicting upgrade
+weekly/kernel/figures   120m  kernel 6.1 nodes sharing controld; kernel 6.1 servers relearn
+weekly/kernel/emulated  120m  kernel 6.12 nodes oops softdog; kernel newest nodes withdraw
+weekly/boot/units        90m  deploy/ci/boot.sh crash home alone agents
+weekly/boot/watchdogs    90m  deploy/ci/boot.sh softdog pause sbd idle
+weekly/boot/disks        90m  deploy/ci/boot.sh late fullrun
+weekly/boot/pacemaker    90m  deploy/ci/boot.sh packages procedures pacemaker
+weekly/boot/migrations   90m  deploy/ci/boot.sh migration o2cb
+weekly/san              120m  deploy/ci/san.sh planted path paths array crash partition expire
+weekly/soak/witness     100m  deploy/ci/soak.sh --seed "$(seed)" --layout witness --faults all
+weekly/soak/dedicated   100m  deploy/ci/soak.sh --seed "$(seed)" --layout dedicated --faults all
+weekly/limits            60m  go test -tags e2e -timeout 50m ./cmd/internal/testbed/e2e -run "^Test(Thresholds_|Blackout$)"
+weekly/comparison        30m  go test -C cmd/gulm_bench/full -tags e2e -timeout 25m ./...
+weekly/prometheus        20m  deploy/ci/prometheus3.sh'
+
+# seed prints a number that depends on the commit, so that a failure does not go away by a second run.
+seed() { echo $((16#$(tree_git rev-parse --short=7 HEAD))); }
+
+# All tests at full size, which includes the models.
+full=(go test -tags e2e -vet=off -timeout 25m)
+
+# The node daemon's tests start hundreds of processes, so they run alone.
+test_nodes() {
+	run "${full[@]}" ./client/...
+	run "${full[@]}" -p 1 ./cmd/internal/noded{,/programs}
 }
 
-# rows_of [SUITE...] prints the rows of these suites and groups, or all.
-rows_of() {
-	local word
-	(($#)) || grep . <<<"$steps"
-	for word in "$@"; do
-		if ! awk -v word="${word%/}/" 'NF && index($1 "/", word) == 1 { print; found = 1 } END { exit !found }' <<<"$steps"; then
-			usage "unknown suite $word"
-		fi
+# The tests that are skipped here have suites of their own.
+test_cluster() {
+	run "${full[@]}" ./cmd/internal/testbed/e2e -skip '^Test(Readme|ClientGuide|Scrape_AsDocumented|Week)$|^TestThresholds_|^TestBlackout$/^[15]$'
+}
+
+test_rest() {
+	local packages
+	mapfile -t packages < <(go list -tags e2e ./... | grep -vE '/client(/|$)|/cmd/internal/(testbed/agenttest|noded|noded/programs|testbed/e2e)$')
+	run "${full[@]}" "${packages[@]}"
+}
+
+# Tests of the gate again, in builds and with a log store that are not the default.
+test_variants() {
+	must_run 'TestNext_.*' -tags e2e,nextlevel ./ccs ./server/internal/codec ./server
+	run go test -vet=off -short -tags e2e,invariants ./server/internal/state/lock ./server/internal/state
+	run env GULM_LOG_STORE=bolt go test -vet=off -tags e2e -short ./cmd/internal/lockserver
+}
+
+# The test binary is also the daemons. The tests left out simulate clusters, which takes the detector minutes.
+# One CPU each: a race is found by the order of events, not by chance. Processes exit at once instead of after a second.
+test_races() {
+	local race=(-tags e2e -race -vet=off -cpu 1 -parallel 4 -short) # tests that otherwise mostly wait compete for the CPU here
+	export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 GOGC=400
+	run go test "${race[@]}" -timeout 25m -skip '^Test(Simulation|Doubt|Watchdog)' ./cmd/internal/{noded,noded/programs,lockserver}
+	run go test "${race[@]}" -timeout 25m ./client/... ./fence ./cmd/internal/{serverconf,tool,service} ./server/internal/{master,rpc/...,outbox,machine}
+	GULM_SEED=1 must_run TestSimulation_resumes "${race[@]}" ./server/gulmtest -schedules 1
+}
+
+# kernel KERNEL nodes|servers|both STORY... runs stories with that dlm_master. The times are those for a machine with two CPUs.
+kernel() {
+	local expiry=30 master
+	[[ $1 == 6.1 ]] || expiry=60
+	for master in ${2/both/nodes servers}; do
+		run env KERNEL="$1" MASTER="$master" EXPIRY="${EXPIRY:-$expiry}" PAUSE="${PAUSE:-2}" deploy/ci/kernel.sh "${@:3}"
 	done
 }
 
-# --- records ---
-
-# A record is a line: suite, hash of its inputs, passed or FAILED, time, seconds, commit.
-
-# tested prints the commit that a run would test, or nothing if the tree differs from it.
-tested() { [[ -n $(changes) ]] || tree_git rev-parse HEAD; }
-
-# record SUITE RESULT SECONDS
-record() {
-	if [[ -z $commit || ($2 == passed && ($(tested) != "$commit" || $GULM_REQUIRE_TOOLS != 1)) ]]; then
-		echo "not recorded: that needs a committed tree that stays the same, and GULM_REQUIRE_TOOLS=1"
-	else
-		echo "$1 $(hash_of "$1") $2 $(date -u +%FT%RZ) $3 $commit" >>"$records"
-	fi
-}
-
-# standing SUITE prints what the records say. It succeeds if the suite has passed with its present inputs, and has not failed since.
-standing() {
-	local hash=''
-	if [[ -n $commit ]] && grep -qF "$1 " "$records"; then hash=$(hash_of "$1"); fi
-	awk -v suite="$1" -v hash="$hash" '
-		NF < 6 || $1 != suite { next }
-		{ result = $3; run = substr($6, 1, 12) " at " $4 " (" $5 " s)" }
-		$2 "" == hash { valid = $3 == "passed" ? run : ""; failures += $3 != "passed" }
-		END {
-			if (result == "FAILED") { valid = ""; text = "FAILED on " run }
-			else if (valid != "") text = "passed on " valid (failures ? "; failed runs with these inputs: " failures : "")
-			else text = "due; " (result == "" ? "never passed" : "last passed on " run)
-			printf "%-32s %s\n", suite, text
-			exit valid == ""
-		}' "$records"
-}
-
-report() { # SUITE...
-	local name passed=0
-	for name in "$@"; do
-		if standing "$name"; then passed=$((passed + 1)); fi
-	done
-	echo "$passed of $# suites have passed with the inputs of ${commit:-this tree, which has uncommitted changes}"
-	((passed == $#))
-}
-
-# --- runs ---
-
-# attempt SUITE runs it, and records the result.
-attempt() {
-	local began=$SECONDS outcome=passed
-	run_step "$1" || outcome=FAILED
-	record "$1" "$outcome" $((SECONDS - began))
-	[[ $outcome == passed ]] || echo "$1" >>"$SHARED_DIR/failed"
-}
-
-# The suites that run side by side, by process ID. The output of each is printed when it ends.
-declare -A running=()
-
-start_in_lane() { # SUITE
-	echo "started: $1"
-	attempt "$1" &>"$SHARED_DIR/${1//\//-}.log" &
-	running[$!]=$1
-	trap 'jobs -p | xargs -r kill; wait; exit 130' INT TERM HUP
-}
-
-# drain N waits until at most N suites are running.
-drain() {
-	local pid
-	while ((${#running[@]} > $1)); do
-		for pid in "${!running[@]}"; do
-			if kill -0 "$pid" 2>/dev/null; then continue; fi
-			cat "$SHARED_DIR/${running[$pid]//\//-}.log"
-			wait "$pid" || echo "${running[$pid]}" >>"$SHARED_DIR/failed"
-			unset "running[$pid]"
-		done
-		((${#running[@]} <= $1)) || sleep 0.2
-	done
-}
-
-run_suites() { # SUITE...
-	local name
-	for name in "$@"; do
-		if [[ $verb == resume ]] && standing "$name" >/dev/null; then continue; fi
-		if [[ $name =~ $side_by_side ]] && (($# > 1)); then
-			drain $((lanes - 1))
-			start_in_lane "$name"
-		else
-			drain 0
-			attempt "$name"
-		fi
-	done
-	drain 0
-}
-
-verb=run
-case ${1-} in
-"") verb=resume ;;
-resume | status | list) verb=$1 && shift ;;
--h | --help | help) exec sed -n '2,/^set/s/^# \?//p' "$self" ;;
-esac
-rows=$(rows_of "$@")
-[[ $verb != list ]] || exec cat <<<"$rows"
-
-if [[ ! -e .git ]]; then
-	echo "the release check records commits: run it in a git clone" >&2
-	exit 2
-fi
-records=$(tree_git rev-parse --git-common-dir)/release-check
-[[ -e $records ]] || touch "$records"
-commit=$(tested)
-mapfile -t chosen < <(names_in "$rows" | awk '!seen[$0]++')
-if [[ $verb == status ]]; then
-	report "${chosen[@]}"
-	exit
-fi
-
-# The suites share their builds and downloads. Ordinary users of the virtual machines read them.
-SHARED_DIR=$(mktemp -d "${TMPDIR:-/tmp}/gulm-release.XXXXXX")
-trap 'rm -rf --one-file-system "$SHARED_DIR"' EXIT
-chmod 755 "$SHARED_DIR"
-export SHARED_DIR DEBS=${DEBS:-$SHARED_DIR/debs} DEBIAN=${DEBIAN:-$SHARED_DIR/debian}
-
-run_suites "${chosen[@]}"
-
-echo
-complete=true
-report "${chosen[@]}" || complete=false
-if [[ -e $SHARED_DIR/failed ]]; then
-	echo "!!! FAILED after $SECONDS s. To repeat: deploy/ci/release-check.sh $(xargs <"$SHARED_DIR/failed")"
-	exit 1
-fi
-echo "this run took $SECONDS s"
-# Named suites may be tried on uncommitted work. The check as a whole passes only by its records.
-[[ $verb != resume ]] || $complete
+main "$@"

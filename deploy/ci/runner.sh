@@ -1,5 +1,5 @@
 # Runs the steps of check.sh and the suites of release-check.sh. The script that reads this file has a table, steps, whose
-# rows begin with a name and a time limit. The row NAME/A/B is the call step_NAME A B.
+# rows have a name, a time limit and a command.
 # shellcheck shell=bash
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -45,14 +45,6 @@ must_run() {
 	fi
 }
 
-# use_race_detector sets the environment of go test.
-# One CPU each: a race is found by the order of events, not by chance. Processes exit at once instead of after a second.
-use_race_detector() {
-	export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 GOGC=400
-	# shellcheck disable=SC2034 # the flags of go test, for the steps
-	race=(-race -vet=off -cpu 1 -parallel 4 -short) # tests that otherwise mostly wait compete for the CPU here
-}
-
 tree_git() { git -c safe.directory="$root" "$@"; }
 
 # changes prints what git sees in the tree, and nothing in an unpacked source archive.
@@ -62,28 +54,24 @@ changes() {
 	fi
 }
 
-# serve_step ARGUMENT... runs a step and exits, if the script was started by run_step.
+# serve_step ARGUMENT... runs the command of a step and exits, if the script was started by run_step.
 serve_step() {
-	local words
 	[[ ${1-} == --step ]] || return 0
-	IFS=/ read -ra words <<<"$2"
 	failures=()
-	"step_${words[0]}" "${words[@]:1}"
+	eval "$2"
 	((${#failures[@]})) || exit 0
 	printf 'failed: %s\n' "${failures[@]}"
 	exit 1
 }
 
-# run_step NAME runs a step in a process group of its own, so that the time limit ends all that it started.
+# run_step NAME LIMIT COMMAND runs a step in a process group of its own, so that the time limit ends all that it started.
 run_step() {
-	local name=$1 limit title start=$SECONDS before result=0
-	# shellcheck disable=SC2154 # the script sets it
-	read -r _ limit title < <(awk -v name="$name" '$1 == name' <<<"$steps")
-	printf '\n=== %s: %s\n' "$name" "$title"
+	local name=$1 limit=$2 command=$3 start=$SECONDS before result=0
+	printf '\n=== %s: %s\n' "$name" "$command"
 	before=$(changes)
 	# The terminal's signals do not reach the process group of a step.
 	trap 'jobs -p | xargs -r kill; wait; exit 130' INT TERM HUP
-	timeout --kill-after 90s "$limit" "$self" --step "$name" </dev/null &
+	timeout --kill-after 90s "$limit" "$self" --step "$command" </dev/null &
 	wait $! || result=$?
 	((result != 124 && result != 137)) || echo "timeout after $limit"
 	if ! diff <(echo "$before") <(printf '%s\n' "$(changes)"); then
@@ -97,5 +85,48 @@ run_step() {
 	echo "--- ok: $name ($((SECONDS - start)) s)"
 }
 
-# names_in TABLE prints the first column.
-names_in() { awk 'NF { print $1 }' <<<"$1"; }
+# rows_of [NAME...] prints the rows of these steps and groups. Without a name it prints all but the group weekly.
+rows_of() {
+	local word
+	# shellcheck disable=SC2154 # the script sets it
+	(($#)) || grep '^[a-z]' <<<"$steps" | grep -v '^weekly/'
+	for word in "$@"; do
+		if ! awk -v word="${word%/}/" 'NF && index($1 "/", word) == 1 { print; found = 1 } END { exit !found }' <<<"$steps"; then
+			echo "there is no $word: deploy/ci/${self##*/} help explains the arguments" >&2
+			exit 2
+		fi
+	done
+}
+
+# main ARGUMENT... lists or runs the steps that the command line names.
+main() {
+	local rows name limit command failed=()
+	serve_step "$@"
+	case ${1-} in
+	-h | --help | help) exec sed -n '2,/^set/s/^# \?//p' "$self" ;;
+	list) rows_of "${@:2}" && return ;;
+	esac
+	rows=$(rows_of "$@")
+
+	# The steps share their downloads. Ordinary users of the virtual machines read them.
+	downloads=$(mktemp -d "${TMPDIR:-/tmp}/gulm-check.XXXXXX")
+	trap 'rm -rf --one-file-system "$downloads"' EXIT
+	chmod 755 "$downloads"
+	export DEBS=${DEBS:-$downloads/debs} DEBIAN=${DEBIAN:-$downloads/debian}
+
+	while read -r name limit command; do
+		run_step "$name" "$limit" "$command" && continue
+		failed+=("$name")
+		if [[ $name == static ]]; then
+			echo "a static check has failed, so the remaining steps do not run"
+			break
+		fi
+	done <<<"$rows"
+
+	echo
+	if ((${#failed[@]})); then
+		echo "!!! FAILED after $SECONDS s. To repeat: deploy/ci/${self##*/} ${failed[*]}"
+		exit 1
+	fi
+	echo "passed in $SECONDS s: $(cut -d ' ' -f 1 <<<"$rows" | xargs)"
+}

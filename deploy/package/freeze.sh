@@ -4,7 +4,7 @@
 #   deploy/package/freeze.sh COMMIT        such as v0.2.0
 #
 # From then on no command, field or setting of COMMIT may change, and each change is tested with an upgrade from it.
-# COMMIT has to be one that stays: on main, and passed by deploy/ci/check.sh all. A released level is final: a commit that changes
+# COMMIT has to be one that stays: on main, and passed by the gate and the release check. A released level is final: a commit that changes
 # one, removes part of the protocol, reuses a version, or does not descend from the recorded release is rejected.
 # The file "releases" lists the version, level and commit of each release. The other files describe the latest, which includes the earlier ones.
 set -euo pipefail

@@ -21,20 +21,10 @@ releases  20m  test_releases
 packages  25m  deploy/ci/packages.sh
 gfs2      25m  deploy/ci/gfs2.sh'
 
-# Generated code keeps the form that its generator gave it.
-check_format() {
-	local files
-	files=$(go tool gofumpt -l .) || return
-	if grep -v -e '\.pb\.go$' -e '^$' <<<"$files"; then
-		echo "these files are not formatted: run go tool gofumpt -w on them"
-		return 1
-	fi
-}
-
 check_static() {
 	local module
 	export GOGC=400 # trades memory for time; the daemons of the other steps keep their default
-	run check_format
+	run check_format .
 	while IFS= read -r module; do
 		run go -C "$module" mod tidy -diff
 	done < <(find . -name testdata -prune -o -name go.mod -printf '%h\n')

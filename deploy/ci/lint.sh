@@ -2,8 +2,9 @@
 # Runs golangci-lint on the new Go files, shellcheck on the new scripts, and pyflakes and mypy on new Python files, committed or not.
 # actionlint checks all workflow files.
 #
-#   deploy/ci/lint.sh           the files created after 22a83ccc
-#   deploy/ci/lint.sh COMMIT    only those created after another commit, such as main
+#   deploy/ci/lint.sh              the files created after 22a83ccc
+#   deploy/ci/lint.sh COMMIT       only those created after another commit, such as main
+#   deploy/ci/lint.sh -- FILE...   only the new ones among these files; a commit may come first
 #
 # It needs git, shellcheck, pyflakes3 and mypy. golangci-lint and actionlint are pinned in deploy/ci/internal/go.mod; the first run compiles them.
 set -euo pipefail
@@ -12,7 +13,12 @@ cd "$here/../.."
 export GOFLAGS="-buildvcs=false -trimpath" CGO_ENABLED=0 GOWORK=off
 
 # Files that this commit already had are exempt. The default does not move with releases.
-base=${1:-22a83ccc9e5f127e8336d5f39cf06738d758aece}
+base=22a83ccc9e5f127e8336d5f39cf06738d758aece
+if [[ ${1:---} != -- ]]; then
+	base=$1
+	shift
+fi
+only=("${@:2}")
 
 # Each Go file is checked in the first of these builds that includes it.
 builds=("linux e2e" "linux" "linux e2e,nextlevel,invariants" "darwin")
@@ -63,6 +69,10 @@ lint_python() {
 }
 
 "$here/new-files.sh" "$base" >"$work/new"
+if ((${#only[@]})); then
+	printf '%s\n' "${only[@]}" | sort | comm -12 - <(sort "$work/new") >"$work/only"
+	mv "$work/only" "$work/new"
+fi
 scripts=()
 declare -A go_files=()
 while IFS= read -r file; do
@@ -79,19 +89,17 @@ while IFS= read -r file; do
 done <"$work/new"
 
 echo "shellcheck: ${#scripts[@]} files"
-if ! command -v shellcheck >/dev/null; then
-	echo "shellcheck is missing: install the package of that name" >&2
-	status=1
-elif ((${#scripts[@]})); then
+if ((${#scripts[@]})); then
 	shellcheck --external-sources --source-path=SCRIPTDIR --format=gcc "${scripts[@]}" || status=1
 fi
 
-if [[ -d .github/workflows ]]; then
+if [[ -d .github/workflows && ${only[*]-.github/} == *.github/* ]]; then
 	echo "actionlint: .github/workflows"
 	actionlint=$(go tool -C "$here/internal" -n actionlint)
 	"$actionlint" -oneline || status=1
 fi
 
+((${#go_files[@]})) || exit "$status"
 golangci=$(go tool -C "$here/internal" -n golangci-lint)
 for module in "${!go_files[@]}"; do
 	printf '%s' "${go_files[$module]}" | sort >"$work/todo"

@@ -100,6 +100,10 @@ func TestLint_ReportsNewFilesOnly(t *testing.T) {
 			if !strings.Contains(out, name+":") {
 				t.Errorf("nothing is reported for %s:\n%s", name, out)
 			}
+			r.fails(name+":", "deploy/ci/lint.sh", base, "--", name)
+		}
+		r.must("deploy/ci/lint.sh", base, "--", "old.sh", "a/old.go", "a/clean.go")
+		for name := range files {
 			r.must("rm", name)
 		}
 		if strings.Contains(out, "old.") || strings.Contains(out, "moved.go") {

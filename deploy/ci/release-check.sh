@@ -15,6 +15,7 @@ unset GULM_BIN GULM_RELEASE_BIN KERNEL KERNEL2 MASTER LAYOUT SUITE NODES STORES
 
 # A time limit is at least twice the usual duration on two CPUs without KVM. The stories of one row share a cluster.
 # TestSuites_HaveEveryStory finds a story that has no row.
+# shellcheck disable=SC2016 # the runner evaluates the commands
 steps='
 search                   40m  GULM_SEED=$(seed) deploy/ci/search.sh 5m
 e2e/nodes                50m  test_nodes

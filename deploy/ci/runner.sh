@@ -1,4 +1,4 @@
-# Runs the steps of check.sh and the suites of release-check.sh. The script that reads this file has a table, steps, whose
+# What check.sh, release-check.sh and changed.sh have in common. A script that calls main has a table, steps, whose
 # rows have a name, a time limit and a command.
 # shellcheck shell=bash
 
@@ -12,7 +12,17 @@ export GULM_REQUIRE_TOOLS=${GULM_REQUIRE_TOOLS:-1}
 unset GULM_{SEED,SEEDS,STATES,SERVERS,TERMS,ENTRIES,LOSSES,LOG_STORE} "${!RAPID_@}" PACKAGES ROUNDS TURNS FILES DURATION SEED FAULTS
 
 # fail WHAT lets the step fail at its end, where WHAT is printed again, because a step has much output.
+failures=()
 fail() { failures+=("$1"); }
+
+report_failures() {
+	((${#failures[@]})) || return 0
+	printf 'failed: %s\n' "${failures[@]}"
+	exit 1
+}
+
+# usage prints the comment at the top of the script, and exits.
+usage() { exec sed -n '2,/^set/s/^# \?//p' "$self"; }
 
 # run COMMAND... prints a command and runs it. The step continues if it fails.
 run() {
@@ -32,10 +42,10 @@ as_user() {
 # must_run 'TEST|...' ARGUMENT... runs these tests with go test. A test that was renamed, moved or skipped is a failure, where
 # go test alone would pass.
 must_run() {
-	local tests test out command=(go test -v -vet=off -timeout 14m -run "^($1)\$" "${@:2}")
+	local tests test out call=(go test -v -vet=off -timeout 14m -run "^($1)\$" "${@:2}")
 	IFS='|' read -ra tests <<<"$1"
-	echo "+ ${command[*]}"
-	out=$("${command[@]}" 2>&1) || fail "${command[*]}"
+	echo "+ ${call[*]}"
+	out=$("${call[@]}" 2>&1) || fail "${call[*]}"
 	grep -vE '^=== |^ +--- PASS' <<<"$out" || true
 	for test in "${tests[@]}"; do
 		grep -qE "^--- PASS: $test \(" <<<"$out" || fail "$test did not pass"
@@ -45,7 +55,17 @@ must_run() {
 	fi
 }
 
-tree_git() { git -c safe.directory="$root" "$@"; }
+# check_format DIRECTORY... leaves generated code in the form that its generator gave it.
+check_format() {
+	local files
+	files=$(go tool gofumpt -l "$@") || return
+	if grep -v -e '\.pb\.go$' -e '^$' <<<"$files"; then
+		echo "these files are not formatted: run go tool gofumpt -w on them"
+		return 1
+	fi
+}
+
+tree_git() { git -c safe.directory="$root" -c core.quotePath=false "$@"; }
 
 # changes prints what git sees in the tree, and nothing in an unpacked source archive.
 changes() {
@@ -57,11 +77,9 @@ changes() {
 # serve_step ARGUMENT... runs the command of a step and exits, if the script was started by run_step.
 serve_step() {
 	[[ ${1-} == --step ]] || return 0
-	failures=()
 	eval "$2"
-	((${#failures[@]})) || exit 0
-	printf 'failed: %s\n' "${failures[@]}"
-	exit 1
+	report_failures
+	exit
 }
 
 # run_step NAME LIMIT COMMAND runs a step in a process group of its own, so that the time limit ends all that it started.
@@ -103,7 +121,7 @@ main() {
 	local rows name limit command failed=()
 	serve_step "$@"
 	case ${1-} in
-	-h | --help | help) exec sed -n '2,/^set/s/^# \?//p' "$self" ;;
+	-h | --help | help) usage ;;
 	list) rows_of "${@:2}" && return ;;
 	esac
 	rows=$(rows_of "$@")

@@ -64,7 +64,7 @@ move_server() {
 evicting() { # story: systemd upgrades and restarts the daemons of a node while OCFS2 evicts inodes (MASTER=servers only)
 	local index
 	soon 60 on 1 'systemctl list-jobs'
-	install_unit gulm_noded node1 /share/release/deploy/systemd "--servers 10.9.0.101,10.9.0.102,10.9.0.103 --group ''"
+	install_unit gulm_noded node1 /share/release/deploy/package/systemd "--servers 10.9.0.101,10.9.0.102,10.9.0.103 --group ''"
 	on 1 'cp /share/old/gulm_noded /usr/sbin/; touch /run/hold; kill_daemon; pause 1; systemctl start gulm_noded'
 	index=$(commit_index)
 	use 1 2

@@ -25,7 +25,8 @@ upgrade() { # story: a rolling upgrade from the last release with GFS2 in use; o
 		mingles 1 2 3
 	done
 	newest=$(gulm upgrade status --json | jq '[.servers[].level] | min')
-	gulm upgrade finish --yes >"$dir/upgrade.log"
+	# A tree that has added nothing to the log yet has the level of the release.
+	if ((newest > $(<deploy/ci/released/level))); then gulm upgrade finish --yes >"$dir/upgrade.log"; fi
 	check "level after the upgrade" "$newest" "$(level)"
 
 	# Of the new daemons, one has seen the level rise and one starts after it.

@@ -10,18 +10,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
-	"strings"
 	"testing"
 	"testing/fstest"
 
 	"github.com/google/go-cmp/cmp"
 
 	"lock_gulmd/cmd/proctest"
-	"lock_gulmd/proto/names"
 	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
-	"lock_gulmd/server/internal/state/member"
 )
 
 // release is the state of a release, in a process of its own.
@@ -33,15 +30,6 @@ type release struct {
 	steps []storedStep
 }
 
-// releasedResult is a result as releases up to 0.5.0 print it, with the watchdog of a session as one number.
-type releasedResult struct {
-	state.Result
-	Login struct {
-		member.Session
-		Watchdog int64
-	}
-}
-
 // startRelease builds testdata/replay with the source of the release, and starts it.
 func startRelease(t *testing.T, of proctest.Release) *release {
 	t.Helper()
@@ -49,9 +37,6 @@ func startRelease(t *testing.T, of proctest.Release) *release {
 	text, err := os.ReadFile("testdata/replay/main.go")
 	if err != nil {
 		t.Fatal(err)
-	}
-	if _, err := os.Stat(filepath.Join(source, "server/codec")); err == nil { // up to 0.5.0
-		text = []byte(strings.NewReplacer("server/internal/codec", "server/codec", "server/internal/state", "server/state").Replace(string(text)))
 	}
 	if err := os.CopyFS(filepath.Join(source, "server/replay"), fstest.MapFS{"main.go": {Data: text}}); err != nil {
 		t.Fatal(err)
@@ -94,7 +79,7 @@ func (r *release) apply(s *state.State, c state.Command, swap bool) (state.Resul
 		step["Snapshot"] = own.Bytes()
 	}
 	var theirs struct {
-		Result   releasedResult
+		Result   state.Result
 		Digest   uint64
 		Snapshot []byte
 	}
@@ -106,14 +91,12 @@ func (r *release) apply(s *state.State, c state.Command, swap bool) (state.Resul
 	}
 	r.steps = append(r.steps, storedStep{Index: index, Entry: entry, Digest: theirs.Digest, Snapshot: theirs.Snapshot})
 
-	theirs.Result.Result.Login = theirs.Result.Login.Session
-	theirs.Result.Result.Login.Watchdog = names.DecodeWatchdog(theirs.Result.Login.Watchdog)
 	if _, enters := c.(state.ServerEntered); enters && theirs.Result.Node == "" {
 		theirs.Result.Node = result.Node // named after the digest is computed; see Apply
 	}
 	theirs.Result.Marks = result.Marks // they only order the delivery
-	if !reflect.DeepEqual(theirs.Result.Result, result) || theirs.Digest != s.Digest() {
-		return result, fmt.Errorf("digest %#x, the release has %#x; results (-release +now): %s", s.Digest(), theirs.Digest, cmp.Diff(theirs.Result.Result, result))
+	if !reflect.DeepEqual(theirs.Result, result) || theirs.Digest != s.Digest() {
+		return result, fmt.Errorf("digest %#x, the release has %#x; results (-release +now): %s", s.Digest(), theirs.Digest, cmp.Diff(theirs.Result, result))
 	}
 	if !swap {
 		return result, nil
@@ -186,9 +169,6 @@ func sameResults(t *testing.T, of proctest.Release) []storedStep {
 	}
 	if proctest.FixedSeeds() && reached["state.CloseDoubt"] == 0 {
 		t.Error("no doubt ended")
-	}
-	if r.level == 1 {
-		reached["state.RaiseLevel"]++ // there is none
 	}
 	everyCommand(t, reached)
 	everyRequest(t, reached)

@@ -11,8 +11,8 @@ import (
 	"lock_gulmd/cmd/proctest"
 )
 
-// TestUpgrade_jobs: while servers, daemons and tools of two versions are mixed, jobs of the release exclude new ones. Once its daemon
-// is upgraded, end-job ends such a job, still at the old level.
+// TestUpgrade_jobs: while servers, daemons and tools of two versions are mixed, jobs of the release exclude new ones. They outlast
+// an upgrade and a rollback of their daemon, and end-job ends one under either daemon.
 func TestUpgrade_jobs(t *testing.T) {
 	proctest.Long(t)
 	f := newUpgraded(t, "fs01", "fs02")
@@ -20,9 +20,11 @@ func TestUpgrade_jobs(t *testing.T) {
 		f.launch(name, f.older)
 	}
 	f.Master()
-	oldDaemon := f.StartNode("fs01")
+	daemon, released := f.StartNode("fs01"), f.Binaries["gulm_noded"]
 	old := map[string]*proctest.Command{
-		"--lock plain":            startJob(f.Cluster, "fs01", "--lock plain", "exec sleep 1000"),
+		"--lock plain": startJob(f.Cluster, "fs01", "--lock plain", "exec sleep 1000"),
+		"--lock leased --lockspace leased --lease 5m": startJob(f.Cluster, "fs01", "--lock leased --lockspace leased --lease 5m", "exec sleep 1000"),
+		"--lock second":           startJob(f.Cluster, "fs01", "--lock second", "exec sleep 1000"),
 		"--lock db --announce x":  startJob(f.Cluster, "fs01", "--lock db --announce old", "exec sleep 1000"),
 		"--lock uplink --slots 2": startJob(f.Cluster, "fs01", "--lock uplink --slots 2", "exec sleep 1000"),
 	}
@@ -48,33 +50,37 @@ func TestUpgrade_jobs(t *testing.T) {
 		f.install("lk3", f.older)
 	}
 	wantExcluded()
-	endJob := func(lock string) *proctest.Command {
-		return proctest.Start(t, exec.CommandContext(t.Context(), f.Binary("gulm_tool"), append(f.ToolArgs(), "end-job", lock)...))
-	}
-	rejected := endJob("plain")
-	rejected.Exits(5)
-	f.WaitLog(rejected, "too old")
-
-	oldDaemon.End(syscall.SIGKILL)
-	f.StartNode("fs01")
-	wantExcluded()
-	proctest.Eventually(t, func() string { // the master may not have heard from the new daemon yet
-		ended := endJob("plain")
-		<-ended.Exited
-		if !ended.ProcessState.Success() {
-			return ended.Log.String()
+	endJob := func(lock string) {
+		t.Helper()
+		proctest.Start(t, exec.CommandContext(t.Context(), f.Binary("gulm_tool"), append(f.ToolArgs(), "end-job", lock)...)).Exits(0)
+		<-old["--lock "+lock].Exited
+		delete(old, "--lock "+lock)
+		startJob(f.Cluster, "fs02", "--lock "+lock+" --wait 0", "true").Exits(0)
+		if events := waitTool(f.Cluster, nil, "events"); strings.Count(events, `job "`+lock+`" in lockspace jobs ended on node fs01: ordered by `) != 1 {
+			t.Errorf("want one event of the order for %s:\n%s", lock, events)
 		}
-		return ""
-	})
-	<-old["--lock plain"].Exited
-	delete(old, "--lock plain")
-	startJob(f.Cluster, "fs02", "--lock plain --wait 0", "true").Exits(0)
-	if events := waitTool(f.Cluster, nil, "events"); strings.Count(events, `job "plain" in lockspace jobs ended on node fs01: ordered by `) != 1 {
-		t.Errorf("want one event of the order:\n%s", events)
 	}
+	replaceDaemon := func(program string) {
+		t.Helper()
+		daemon.End(syscall.SIGKILL)
+		f.Binaries["gulm_noded"] = program
+		daemon = f.StartNode("fs01")
+		wantExcluded()
+	}
+	replaceDaemon(binary(t, "gulm_noded"))
+	endJob("plain")
+	old["--lock later"] = startJob(f.Cluster, "fs01", "--lock later", "exec sleep 1000")
+	replaceDaemon(released)
+	endJob("second")
+	replaceDaemon(binary(t, "gulm_noded"))
 
 	f.install("lk3", f.newer)
 	wantExcluded()
+	for flags, job := range old {
+		if !job.Running() {
+			t.Errorf("the job with %s has ended: %s", flags, job.Log)
+		}
+	}
 	if calls := f.Fenced(); calls != "" {
 		t.Errorf("fenced:\n%s", calls)
 	}

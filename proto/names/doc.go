@@ -9,6 +9,8 @@
 //
 // quote.go quotes text in the same way in every build.
 //
+// unstarted.go tells from the stored output of a fence attempt why its agent was not started.
+//
 // watchdogms.go encodes what a node says about its watchdog in LoginRequest.watchdog_ms, which servers of every level
 // record. Besides a time in milliseconds, that number says:
 //

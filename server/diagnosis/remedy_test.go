@@ -11,8 +11,8 @@ import (
 
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/diagnosis"
-	"lock_gulmd/server/internal/master/tenure"
 )
 
 // screen returns all text of the problems.
@@ -126,15 +126,15 @@ func TestRemedies_agree(t *testing.T) {
 		"running machine":         {[]change{absent("lk3")}, "start its node daemon", "the machine"},
 		"needed, another is down": {[]change{down(1), needed}, "start another lock server, unless one is booting.*fence pause.*Reset lk3.*ack lk3", "wait until"},
 		"needed, all others run":  {[]change{noVote(1), needed}, "wait until.*fence pause.*Reset lk3.*ack lk3", "start"},
-		"another one lags":        {[]change{notStarted(tenure.NoQuorum)}, "lock server is needed: wait until.*fence pause", "device|off manually"},
-		"another one has lagged":  {[]change{notStarted(tenure.NoQuorum, "no such agent")}, "off manually.*device pdu", "is needed"},
+		"another one lags":        {[]change{notStarted(names.NoQuorum)}, "lock server is needed: wait until.*fence pause", "device|off manually"},
+		"another one has lagged":  {[]change{notStarted(names.NoQuorum, "no such agent")}, "off manually.*device pdu", "is needed"},
 		"no attempt is recorded":  {[]change{notStarted()}, "a fence device.*off manually", "is needed"},
-		"lag, first round":        {[]change{notStarted(tenure.NoQuorum), firstRound}, "is being fenced: wait", "is needed"},
-		"lag, then manual":        {[]change{notStarted(tenure.NoQuorum), thenMethods("hand", operator), firstRound}, "lock server is needed", "off manually"},
-		"lag, then refused":       {[]change{notStarted(tenure.NoQuorum), thenMethods("watchdog", "refused", "ipmi", "not believed")}, "lock server is needed", "off manually"},
-		"lag, then suspended":     {[]change{notStarted(tenure.NoQuorum), thenMethods("vm", "may be suspended")}, "lock server is needed", "off manually"},
-		"lag, now only manual":    {[]change{notStarted(tenure.NoQuorum), thenMethods("hand", operator, "hand", operator)}, "off manually", "is needed"},
-		"lag, now a wrong outlet": {[]change{notStarted(tenure.NoQuorum), thenMethods("", "not believed")}, "off manually", "is needed"},
+		"lag, first round":        {[]change{notStarted(names.NoQuorum), firstRound}, "is being fenced: wait", "is needed"},
+		"lag, then manual":        {[]change{notStarted(names.NoQuorum), thenMethods("hand", operator), firstRound}, "lock server is needed", "off manually"},
+		"lag, then refused":       {[]change{notStarted(names.NoQuorum), thenMethods("watchdog", "refused", "ipmi", "not believed")}, "lock server is needed", "off manually"},
+		"lag, then suspended":     {[]change{notStarted(names.NoQuorum), thenMethods("vm", "may be suspended")}, "lock server is needed", "off manually"},
+		"lag, now only manual":    {[]change{notStarted(names.NoQuorum), thenMethods("hand", operator, "hand", operator)}, "off manually", "is needed"},
+		"lag, now a wrong outlet": {[]change{notStarted(names.NoQuorum), thenMethods("", "not believed")}, "off manually", "is needed"},
 		"slow to stop":            {[]change{sentOff("fence_aws")}, "only slow to stop, wait", "saved state"},
 		"suspended after an off":  {[]change{sentOff("fence_pve"), thenMethods("vm", "may be suspended")}, "discard its saved state", "slow to stop"},
 		"dead BMC":                {[]change{sentOff("fence_ipmilan")}, "off manually", "slow to stop|saved state"},

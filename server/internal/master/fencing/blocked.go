@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/replica"
@@ -28,7 +29,7 @@ const (
 	blockedByStart    = "the cluster has just started, the machine has time to come back"
 	blockedByOn       = "an earlier power-on may still take effect"
 	blockedByHandover = "this server is about to hand over, since its own machine is to be fenced"
-	blockedByQuorum   = tenure.NoQuorum
+	blockedByQuorum   = names.NoQuorum
 )
 
 // fenceBlocked returns why the fence of an incarnation must not begin at the moment, ""

@@ -1,4 +1,4 @@
-package tenure
+package names
 
 import "testing"
 

@@ -27,7 +27,7 @@ type Change struct {
 const (
 	effectNow     = "at once"
 	effectTerm    = "at once: the servers begin a new term, which takes about 0.1 s"
-	effectLonger  = "at once, up to each node's shortest lease; new leases must be at least as long. Restart gulm_noded if it or a lock server is older than 0.5.0"
+	effectLonger  = "at once, up to each node's shortest lease; new leases must be at least as long"
 	effectShorter = "at the next login of each node; a restart of gulm_noded is not a login"
 	effectSession = "at the next login of each session; a lower limit also slows those that exceed it"
 	effectLogin   = "at the next login of the node"

@@ -20,6 +20,9 @@ import (
 // The levels before and after a rolling upgrade.
 const oldLevel, newLevel = codec.Oldest, codec.Oldest + 1
 
+// What gulmtest calls the programs of those levels.
+var oldVersion, newVersion = fmt.Sprintf("v1.%d.0", oldLevel), fmt.Sprintf("v1.%d.0", newLevel)
+
 // oldProgram is a cluster whose servers run a program of the oldest level.
 var oldProgram = gulmtest.ClusterOptions{Level: oldLevel, FenceServers: true}
 
@@ -164,10 +167,10 @@ func TestUpgrade_operator(t *testing.T) {
 
 		w.install("lk1", newLevel)
 		w.install("lk2", newLevel)
-		if err := finish(newLevel); !is(err, gulmerr.ErrWrongState) || !strings.Contains(err.Error(), "upgrade lk3 (v1.5.0) first") {
+		if err := finish(newLevel); !is(err, gulmerr.ErrWrongState) || !strings.Contains(err.Error(), "upgrade lk3 ("+oldVersion+") first") {
 			t.Errorf("while lk3 is older: %v", err)
 		}
-		if r := ask(); r.GetObstacle() == "" || r.GetNextVersion() != "v1.6.0" || r.GetLevel() != oldLevel || len(r.GetServers()) != 3 {
+		if r := ask(); r.GetObstacle() == "" || r.GetNextVersion() != newVersion || r.GetLevel() != oldLevel || len(r.GetServers()) != 3 {
 			t.Errorf("while lk3 is older: %v", r)
 		}
 
@@ -182,7 +185,7 @@ func TestUpgrade_operator(t *testing.T) {
 		if err := finish(newLevel); err != nil {
 			t.Error(err)
 		}
-		if r := ask(); r.GetLevel() != newLevel || r.GetVersion() != "v1.6.0" || r.GetHeldBy() != "" || r.GetNextLevel() != 0 {
+		if r := ask(); r.GetLevel() != newLevel || r.GetVersion() != newVersion || r.GetHeldBy() != "" || r.GetNextLevel() != 0 {
 			t.Errorf("at the end: %v", r)
 		}
 	})

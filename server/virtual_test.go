@@ -60,22 +60,11 @@ func TestVirtual_RebootIsProofOnlyAfterABootOfTheWholeCluster(t *testing.T) {
 		// happens ends with n1 off and all servers running. n2 is off unless it survives.
 		happens            func(w *world)
 		physical, survives bool
-		level              uint32
 		proves             bool
 	}{
-		"physical machine": {happens: func(*world) {}, physical: true, proves: true},
-		"virtual machine":  {happens: func(*world) {}},
-		"power failure":    {happens: func(w *world) { powerFailure(w); startAll(w) }, proves: true},
-		"during an upgrade": {
-			happens: func(w *world) {
-				powerFailure(w)
-				for _, s := range w.servers() {
-					w.InstallLevel(s, 0)
-				}
-				startAll(w)
-			},
-			level: 5, proves: true,
-		},
+		"physical machine":           {happens: func(*world) {}, physical: true, proves: true},
+		"virtual machine":            {happens: func(*world) {}},
+		"power failure":              {happens: func(w *world) { powerFailure(w); startAll(w) }, proves: true},
 		"power failure and failover": {happens: func(w *world) { powerFailure(w); startAll(w); failOver(w) }, proves: true},
 		"a server stays off": {
 			happens: func(w *world) {
@@ -136,7 +125,7 @@ func TestVirtual_RebootIsProofOnlyAfterABootOfTheWholeCluster(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, gulmtest.ClusterOptions{Virtual: !c.physical, Level: c.level}, func(t *testing.T, w *world) {
+			bubble(t, gulmtest.ClusterOptions{Virtual: !c.physical}, func(t *testing.T, w *world) {
 				w.boot("n1").take("r", client.EX)
 				w.boot("n2")
 				w.Power.Set("n1", fencetest.Behaviour{Fail: -1})
@@ -202,9 +191,9 @@ func TestVirtual_CopyReleasesNoOrphans(t *testing.T) {
 	}
 }
 
-// A daemon of 0.5.0 cannot tell a virtual machine with a permanent address from a physical one. Its successor can.
+// The first login of an incarnation may not have told a virtual machine with a permanent address from a physical one.
 func TestVirtual_KindIsLearntFromALaterLogin(t *testing.T) {
-	bubble(t, gulmtest.ClusterOptions{Level: 5}, func(t *testing.T, w *world) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		for _, hardware := range []string{"uuid=1 mac=2", "uuid=1", "uuid=1 kind=virtual mac=2"} {
 			w.login("n1", w.Master(), func(r *gulmv1.LoginRequest) { r.Hardware = hardware })
 			if n := w.member("n1"); n.IsPhysical() == strings.Contains(hardware, "virtual") {
@@ -276,8 +265,8 @@ func TestVirtual_WatchdogIsProofOnlyIfDeclared(t *testing.T) {
 	}
 	for _, agent := range []string{"fence_watchdog", "fence_sbd"} {
 		for _, virtual := range []bool{false, true} {
-			bubble(t, gulmtest.ClusterOptions{Agent: agent, Level: 5}, func(t *testing.T, w *world) {
-				hardware := func(r *gulmv1.LoginRequest) { // as release 0.5.0 describes it
+			bubble(t, gulmtest.ClusterOptions{Agent: agent}, func(t *testing.T, w *world) {
+				hardware := func(r *gulmv1.LoginRequest) {
 					if r.WatchdogMs, r.Hardware = 10_000, "uuid=1 mac=2"; virtual {
 						r.Hardware = "uuid=1"
 					}

@@ -54,8 +54,6 @@ application with FenceNode exits without a logout.`,
 		},
 	}
 	cmd.Flags().StringVar(&reason, "reason", "", "`TEXT` to record as the reason (required)")
-	cmd.Flags().Bool("fail-if-reset", true, "") // scripts for release 0.5.0 ask for what is now always so
-	_ = cmd.Flags().MarkHidden("fail-if-reset")
 	return cmd
 }
 

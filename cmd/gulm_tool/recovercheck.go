@@ -54,7 +54,7 @@ func checkRelease(ctx context.Context, env *tool.Env, c *tool.Cluster, s tool.Se
 }
 
 func errOldServer(s tool.Server) error {
-	return &tool.Advised{Err: gulmerr.New(gulmerr.ErrVersion, "lock server %s is older than 0.5.0", s), Advice: "upgrade lock_gulmd there, or use the tools of its version"}
+	return &tool.Advised{Err: gulmerr.New(gulmerr.ErrVersion, "lock server %s is older than %s", s, transport.OldestRelease), Advice: "upgrade lock_gulmd there, or use the tools of its version"}
 }
 
 // awaitStatus asks a server until the time limit, since join returns before the server listens.

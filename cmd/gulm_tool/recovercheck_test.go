@@ -65,9 +65,9 @@ func TestRecover_DroppedServers(t *testing.T) {
 	wantRejection(t, r.check(t.Context(), env, c, c.Servers[0]), "drops the lock server lk3")
 }
 
-func TestRecover_RejectsAServerBefore050(t *testing.T) {
+func TestRecover_RejectsAServerBefore060(t *testing.T) {
 	scripted, env, c := startRecovery(t)
-	for level, want := range map[uint32]string{4: "older than 0.5.0", 5: ""} {
+	for level, want := range map[uint32]string{5: "older than 0.6.0", 6: ""} {
 		scripted.Servers[0].Set(func(s *tooltest.Script) { s.Status.Level = level })
 		wantRejection(t, checkRelease(t.Context(), env, c, c.Servers[0]), want)
 	}
@@ -77,7 +77,7 @@ func TestRecover_WaitsForAStartingServer(t *testing.T) {
 	scripted, env, c := startRecovery(t)
 	next := map[string]error{"Status": gulmerr.New(gulmerr.ErrUnavailable, "starting")}
 	scripted.Servers[0].Set(func(s *tooltest.Script) {
-		s.Status.Level = 5
+		s.Status.Level = oldestLevel
 		s.Before = func(_ string, s *tooltest.Script) { s.Refuse, next = next, nil }
 	})
 	wantRejection(t, checkRelease(t.Context(), env, c, c.Servers[0]), "")

@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/restore"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/transport"
 )
 
 // choose compares the backup or the survivor with the operator's directory, and shows the result. It leaves r.plan nil if
@@ -114,7 +115,7 @@ func (r *recovery) readSurvivor(ctx context.Context, env *tool.Env, c *tool.Clus
 }
 
 // errOldSurvivor: the server neither shows its configuration with its state, nor takes another one.
-var errOldSurvivor = errors.New("the surviving lock server is older than 0.5.0: upgrade lock_gulmd there, and restart it")
+var errOldSurvivor = errors.New("the surviving lock server is older than " + transport.OldestRelease + ": upgrade lock_gulmd there, and restart it")
 
 // openBackup opens a file that can be read several times. Opening a FIFO would block.
 func openBackup(path string) (*os.File, os.FileInfo, error) {

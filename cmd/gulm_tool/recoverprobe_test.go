@@ -78,7 +78,7 @@ func backupOf(t *testing.T, st *servertest.State) string {
 func emptyDisks(servers ...*tooltest.Server) {
 	for _, s := range servers {
 		s.Set(func(x *tooltest.Script) {
-			x.Status = &gulmv1.StatusReply{Cluster: "farm7", Server: s.Name, Level: 5}
+			x.Status = &gulmv1.StatusReply{Cluster: "farm7", Server: s.Name, Level: oldestLevel}
 		})
 	}
 }
@@ -217,7 +217,7 @@ func TestRecover_BesideCopyOfSurvivor(t *testing.T) {
 func TestRecover_PrepareBesideUnchangedCluster(t *testing.T) {
 	unfolded(t)
 	live := tooltest.Start(t, 1, nil)
-	live.Servers[0].Set(func(s *tooltest.Script) { s.Status.Level = 5 })
+	live.Servers[0].Set(func(s *tooltest.Script) { s.Status.Level = oldestLevel })
 	file := backupOf(t, stateWith(t, sourceIn(t, live.Dir)))
 	if r := restoreOn(live, file, "--prepare"); r.Code != 0 || !strings.Contains(r.Stderr, "warning: lk1 at "+live.Servers[0].Address) {
 		t.Errorf("%+v", r)

@@ -63,9 +63,6 @@ func shutdown(ctx context.Context, env *tool.Env, host string, force bool) error
 		}
 		reply, err := gulmv1.NewAdminServiceClient(conn).Shutdown(ctx, &gulmv1.ShutdownRequest{Force: force})
 		noLogout = reply.GetLogoutError()
-		if force && who.GetMaster() == nil { // which release 0.5.0 does not report
-			noLogout = "it knows no master"
-		}
 		return err
 	})
 	if others := gulmerr.Meta(err, gulmerr.MetaCatchingUp); others != "" {

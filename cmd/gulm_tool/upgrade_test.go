@@ -22,31 +22,31 @@ func TestUpgrade(t *testing.T) {
 	}
 	programs := func(last uint32) []*gulmv1.ServerProgram {
 		return []*gulmv1.ServerProgram{
-			{Name: "lk1", Level: 6, Version: "v1.3.0"},
-			{Name: "lk2", Level: 6, Version: "v1.3.0"},
-			{Name: "lk3", Level: last, Version: fmt.Sprintf("v1.%d.0", last-3)},
+			{Name: "lk1", Level: 7, Version: "v1.3.0"},
+			{Name: "lk2", Level: 7, Version: "v1.3.0"},
+			{Name: "lk3", Level: last, Version: fmt.Sprintf("v1.%d.0", last-4)},
 		}
 	}
 
-	script(&gulmv1.UpgradeReply{Level: 6, Version: "v1.3.0", Servers: programs(6), RaiseInMs: -1})
+	script(&gulmv1.UpgradeReply{Level: 7, Version: "v1.3.0", Servers: programs(7), RaiseInMs: -1})
 	golden(t, c, "upgrade/none.txt", 0, on(c, "upgrade", "status"))
 	script(&gulmv1.UpgradeReply{
-		Level: 5, Servers: programs(5), NextLevel: 6, NextVersion: "v1.3.0", RaiseInMs: -1,
+		Level: 6, Servers: programs(6), NextLevel: 7, NextVersion: "v1.3.0", RaiseInMs: -1,
 		Obstacle: "not all lock servers run v1.3.0 or newer yet: upgrade lk3 (v1.2.0) first",
 	})
 	golden(t, c, "upgrade/older.txt", 0, on(c, "upgrade", "status"))
 	golden(t, c, "upgrade/older.json", 0, on(c, "upgrade", "status", "--json"))
 
-	script(&gulmv1.UpgradeReply{Level: 5, Servers: programs(6), NextLevel: 6, NextVersion: "v1.3.0", RaiseInMs: 431_900})
+	script(&gulmv1.UpgradeReply{Level: 6, Servers: programs(7), NextLevel: 7, NextVersion: "v1.3.0", RaiseInMs: 431_900})
 	golden(t, c, "upgrade/soon.txt", 0, on(c, "upgrade", "status"))
 	golden(t, c, "upgrade/hold.txt", 0, on(c, "upgrade", "hold"))
-	script(&gulmv1.UpgradeReply{Level: 5, Servers: programs(6), NextLevel: 6, NextVersion: "v1.3.0", RaiseInMs: -1, HeldBy: "anna"})
+	script(&gulmv1.UpgradeReply{Level: 6, Servers: programs(7), NextLevel: 7, NextVersion: "v1.3.0", RaiseInMs: -1, HeldBy: "anna"})
 	golden(t, c, "upgrade/held.txt", 0, on(c, "upgrade", "status"))
 
 	golden(t, c, "upgrade/not_confirmed.txt", 1, typing(c, "no\n", "upgrade", "finish"))
 	golden(t, c, "upgrade/finished.txt", 0, typing(c, "yes\n", "upgrade", "finish"))
 	golden(t, c, "upgrade/finished.json", 0, on(c, "upgrade", "finish", "--yes", "--json"))
-	finish := fmt.Sprintf("FinishUpgrade operator:%q level:6", tool.Operator())
+	finish := fmt.Sprintf("FinishUpgrade operator:%q level:7", tool.Operator())
 	got := slices.DeleteFunc(c.Servers[0].Requests(), func(r string) bool { return r != finish })
 	if len(got) != 2 {
 		t.Errorf("requests %q, want %q twice", c.Servers[0].Requests(), finish)
@@ -67,12 +67,12 @@ func TestUpgradeStatus_FindsWhatIsTooOld(t *testing.T) {
 		"ready":                     {oldest, oldest, ""},
 		"ready, one server is down": {oldest, 0, ""},
 		"not finished":              {oldest - 1, oldest, "gulm_tool upgrade finish"},
-		"older server":              {oldest - 1, oldest - 1, "upgrade lk3 (v0.4.0) to 0.5.0"},
-		"unknown server":            {oldest - 1, 0, "upgrade lk3 (version unknown) to 0.5.0"},
+		"older server":              {oldest - 1, oldest - 1, "upgrade lk3 (v0.5.0) to 0.6.0"},
+		"unknown server":            {oldest - 1, 0, "upgrade lk3 (version unknown) to 0.6.0"},
 	} {
 		c.Servers[0].Set(func(s *tooltest.Script) {
 			s.Upgrade = &gulmv1.UpgradeReply{Level: x.cluster, Servers: []*gulmv1.ServerProgram{
-				{Name: "lk1", Level: oldest, Version: "v0.5.0"}, {Name: "lk3", Level: x.lk3, Version: fmt.Sprintf("v0.%d.0", x.lk3)},
+				{Name: "lk1", Level: oldest, Version: "v0.6.0"}, {Name: "lk3", Level: x.lk3, Version: fmt.Sprintf("v0.%d.0", x.lk3)},
 			}}
 		})
 		for _, args := range [][]string{{"upgrade", "status"}, {"upgrade", "status", "--json"}} {

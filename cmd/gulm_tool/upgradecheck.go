@@ -12,7 +12,7 @@ import (
 // The lowest level that the lock servers of this version accept from a running cluster, and the release that has introduced it.
 const (
 	oldestLevel   = transport.OldestLevel
-	oldestRelease = "0.5.0"
+	oldestRelease = transport.OldestRelease
 )
 
 // checkRollingUpgrade returns an error if a lock server of this version could not join the cluster. A server that has not answered

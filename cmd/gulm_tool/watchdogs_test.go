@@ -46,7 +46,7 @@ func TestFencePauseAndResume_NameTheOtherNodes(t *testing.T) {
 	})
 	golden(t, c, "fence/pause_resets.txt", 5, on(c, "fence", "pause", "--reason", "switch"))
 	golden(t, c, "fence/pause_resets.json", 5, on(c, "fence", "pause", "--reason", "switch", "--json"))
-	golden(t, c, "fence/pause_fails.txt", 5, on(c, "fence", "pause", "--fail-if-reset", "--reason", "switch"))
+	golden(t, c, "fence/pause_fails.txt", 5, on(c, "fence", "pause", "--reason", "switch"))
 	golden(t, c, "fence/resume_withdrawn.txt", 5, on(c, "fence", "resume", "--yes"))
 
 	c.Servers[0].Set(func(s *tooltest.Script) { s.Refuse = map[string]error{"Nodes": gulmerr.ErrPermission} })

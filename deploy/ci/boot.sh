@@ -22,7 +22,7 @@
 #   idle         with watchdog_feed_idle it spares a machine that holds nothing; that setting needs dedicated lock servers
 #   sbd          sbd resets a partitioned machine before its journal is replayed
 #   packages     they install and upgrade beside pacemaker, sbd and fence-agents
-#   fullrun      on machines of its own, an upgrade from 0.5.0 under load; after a reboot a full /run stops no restart or recovery
+#   fullrun      on machines of its own, an upgrade from the last release under load; after a reboot a full /run stops no restart or recovery
 #   procedures   the commands for crm and pcs in deploy/docs/moving-from-pacemaker.md
 #   pacemaker    Pacemaker runs the node daemon and a file system
 #   migration    on machines of its own, from Pacemaker with dlm_controld and back, as on that page
@@ -34,7 +34,7 @@
 # some 30 minutes; no KVM. Nothing is installed. After a failure the logs stay in the folder that it names.
 #
 # SUITE=trixie gives the machines Debian 13 and its kernel, instead of Debian 12 (bookworm).
-# DEBIAN=FOLDER keeps the Debian that the machines start with, RELEASE=FOLDER the packages of release 0.1.0, FORMER=FOLDER those of 0.5.0,
+# DEBIAN=FOLDER keeps the Debian that the machines start with, RELEASE=FOLDER the packages of release 0.1.0, FORMER=FOLDER those of the last one,
 # PACKAGES=FOLDER those of this tree. GULM_BIN=FOLDER has lock_gulmd, gulm_noded, gulm_tool and fence_watchdog, which are built otherwise.
 # EXPIRY=SECONDS (20) is how long a node may be silent. MASTER=servers lets the lock servers manage the locks of the DLM.
 set -euo pipefail
@@ -80,7 +80,7 @@ done
 
 dir=$(mktemp -d "${TMPDIR:-/tmp}/gulm-boot.XXXXXX")
 net=gulm-${dir##*.} switch=''
-: "${DEBIAN:=$dir/debian}" "${RELEASE:=$dir/release}" "${FORMER:=$dir/packages-0.5.0}" "${PACKAGES:=$dir/packages}" "${EXPIRY:=20}" "${MASTER:=nodes}"
+: "${DEBIAN:=$dir/debian}" "${RELEASE:=$dir/release}" "${FORMER:=$dir/packages-former}" "${PACKAGES:=$dir/packages}" "${EXPIRY:=20}" "${MASTER:=nodes}"
 trap clean EXIT
 if [[ $* == guide || $* == fullrun ]]; then
 	"$1"

@@ -7,9 +7,6 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// testingLevel is the level of the first release whose master knows which nodes can open connections.
-const testingLevel = 6
-
 // failedConnections names the nodes that cannot connect to lock servers which take part. Nodes that miss the same servers share
 // a finding: one firewall rule can affect all of them.
 func (c *Cluster) failedConnections(now time.Time) (all []finding) {
@@ -49,11 +46,10 @@ func serversOf(failed []*gulmv1.FailedConnection) (names []string) {
 	return names
 }
 
-// untestedNodes returns the nodes of which nobody knows whether they can open connections, since they or the master are too old.
+// untestedNodes returns the nodes of which nobody knows whether they can open connections, since one of their processes does not test that.
 func (c *Cluster) untestedNodes() (names []string) {
-	hasOldMaster := c.Serving.GetLevel() > 0 && c.Serving.GetLevel() < testingLevel
 	for _, n := range c.Serving.GetNodes() {
-		if n.GetConnectionsUntested() || hasOldMaster && isLoggedIn(n) {
+		if n.GetConnectionsUntested() {
 			names = append(names, n.GetName())
 		}
 	}

@@ -93,13 +93,3 @@ func TestMoved_EditWorksInAShell(t *testing.T) {
 		}
 	}
 }
-
-func TestUntested_OldMasterIsNotAllWell(t *testing.T) {
-	for level, want := range map[uint32]string{5: "The cluster works, but new connections from 1 node are not tested.", 6: "All is well."} {
-		answers := healthy()
-		answers[0].Status.Level = level
-		if p := headline(answers); p.Title != want || p.Level != diagnosis.Well {
-			t.Errorf("level %d: %+v", level, p)
-		}
-	}
-}

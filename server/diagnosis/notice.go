@@ -53,7 +53,7 @@ func (c *Cluster) Notices() []Notice {
 		all = append(all, Notice{noticeNoDaemon, "Nodes whose daemon has logged out while applications stay logged in: " + list(names, "and") + ".", names})
 	}
 	if names := c.untestedNodes(); len(names) > 0 {
-		text := "It is unknown whether " + list(names, "and") + " can open the new connections that a failover needs: upgrade the lock servers, then the node daemons and applications."
+		text := "It is unknown whether " + list(names, "and") + " can open the new connections that a failover needs: upgrade the node daemons and applications."
 		all = append(all, Notice{noticeUntested, text, names})
 	}
 	if names := c.Best.GetKilledJobNodes(); len(names) > 0 {

@@ -81,7 +81,7 @@ type ClusterOptions struct {
 	Daemons []string
 	// Seen is server.Options.Seen of every server.
 	Seen func() (term, index uint64)
-	// Level is that of the program on each server, at least 5, or 0 for the newest; see InstallLevel.
+	// Level is that of the program on each server, at least 6, or 0 for the newest; see InstallLevel.
 	Level uint32
 	// LogStore, if set, puts the servers on real data directories with that store instead of replica.Memory. Those can
 	// be killed and lose their power, but not be copied, damaged or replaced, and OnStore is not called.

@@ -100,6 +100,7 @@ func TestSimulation_locksAreRegainedAfterAnOutage(t *testing.T) {
 // TestSimulation_nextLevel replaces the programs of lock servers by older and newer ones. No server meets a command or a snapshot that
 // its program does not know: it would stop. With the build tag nextlevel there are such commands.
 func TestSimulation_nextLevel(t *testing.T) {
+	const newer = max(codec.Newest, codec.Oldest+1)
 	for seed := range Seeds(t, planned(3)) {
 		w, rnd := &Workload{}, seed.Rand("programs")
 		atWork(t, seed, ClusterOptions{Nodes: 2, Level: codec.Oldest, Tune: shortLog, FenceServers: rnd.IntN(2) == 0}, w, func(c *Cluster) {
@@ -109,7 +110,7 @@ func TestSimulation_nextLevel(t *testing.T) {
 					c.Node("n1").Kill()
 				}
 				time.Sleep(drawTime(rnd, 8000))
-				c.InstallLevel(name, []uint32{codec.Oldest, codec.Newest, codec.Newest}[rnd.IntN(3)])
+				c.InstallLevel(name, []uint32{codec.Oldest, newer, newer}[rnd.IntN(3)])
 				awaitWork(c, w)
 				c.Server(name).View(func(s *state.State) {
 					if s.Level() > codec.Oldest {

@@ -8,8 +8,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// NoteRun tells the node daemon of the grant of a run, for its log. The job goes on if that fails, as it does with a
-// daemon of release 0.5.0.
+// NoteRun tells the node daemon of the grant of a run, for its log. The job goes on if that fails.
 func (s *Session) NoteRun(ctx context.Context, run *gulmv1.Run) {
 	if !s.Local {
 		return

@@ -17,6 +17,7 @@ import (
 	"lock_gulmd/client/jobtree"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/transport"
 )
 
 // reapTimeout is how long RunLocked waits for the kill of commands whose context has ended. They keep the lock in any case.
@@ -142,7 +143,7 @@ func (j *Jobs) describe(req *gulmv1.AddJobRequest) {
 	}
 }
 
-var errOldDaemon = gulmerr.New(gulmerr.ErrVersion, "the running node daemon is older than 0.5.0: upgrade gulm_noded")
+var errOldDaemon = gulmerr.New(gulmerr.ErrVersion, "the running node daemon is older than %s: upgrade gulm_noded", transport.OldestRelease)
 
 // add tells the node daemon about a job. The reply is nil if there is no daemon.
 func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest) (reply *gulmv1.AddJobReply, err error) {

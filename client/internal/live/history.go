@@ -108,8 +108,8 @@ func (w *silenceWriter) note(sent, now, lost time.Duration) error {
 	return err
 }
 
-// longestSilence returns the longest silence in which the node has lost its locks between two proofs. If the file does not tell, as
-// with a node daemon of release 0.5.0, that is any time.
+// longestSilence returns the longest silence in which the node has lost its locks between two proofs. If the file does not tell,
+// that is any time.
 func longestSilence(dir string, earlier, later time.Duration) time.Duration {
 	f, err := os.Open(filepath.Join(dir, SilencesFile))
 	if err != nil {

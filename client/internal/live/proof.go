@@ -1,7 +1,6 @@
 package live
 
 import (
-	"bytes"
 	"os"
 	"path/filepath"
 	"time"
@@ -44,14 +43,13 @@ func NewProofWriter(dir string, session uint64, sinceBoot func() time.Duration) 
 	return &ProofWriter{f, session, sinceBoot, silences}, nil
 }
 
-// Write records a heartbeat that was sent at a time before now. lost is the silence after which the node has lost its locks. Without
-// the second copy, a daemon of 0.5.0 would take its predecessor for one of 0.1.0 after a rollback.
+// Write records a heartbeat that was sent at a time before now. lost is the silence after which the node has lost its locks.
 func (w *ProofWriter) Write(age, lost time.Duration) error {
 	now := w.sinceBoot()
 	if w.silences != nil {
 		_ = w.silences.note(now-age, now, lost) // readers notice that the file is behind the proof
 	}
-	_, err := w.file.WriteAt(bytes.Repeat(proof{w.session, now - age}.encode(), 2), 0)
+	_, err := w.file.WriteAt(proof{w.session, now - age}.encode(), 0)
 	return err
 }
 

@@ -344,8 +344,8 @@ func TestModes_MeetAndJoin(t *testing.T) {
 	}
 }
 
-func TestDial_RejectsAClusterBelowLevel5(t *testing.T) {
-	for level, want := range map[uint32]error{0: gulmerr.ErrVersion, 4: gulmerr.ErrVersion, 5: nil, 6: nil} {
+func TestDial_RejectsAClusterBelowLevel6(t *testing.T) {
+	for level, want := range map[uint32]error{0: gulmerr.ErrVersion, 5: gulmerr.ErrVersion, 6: nil, 7: nil} {
 		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 			c.faults.locate = func(string) *gulmv1.LocateReply {
 				return &gulmv1.LocateReply{Cluster: fakeClusterName, Role: gulmv1.ServerRole_SERVER_ROLE_MASTER, Level: level}

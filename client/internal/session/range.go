@@ -204,7 +204,7 @@ func (ls *Lockspace) fetchConflicts(ctx context.Context, name string, r Range, f
 		if err != nil {
 			return nil, err
 		}
-		msg.RangeSkip, msg.RangeAfter = uint64(len(found)), next
+		msg.RangeAfter = next
 
 		reply, err := ls.askForRanges(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, func(f *file) { found = f.conflicts(r) }, nil)
 		switch {

@@ -84,12 +84,8 @@ func (f *follower) run(ctx context.Context, cfg Config) error {
 			r.Timeouts, r.Redirects, waits = 0, 0, route.NewWaitLog(cfg.route(), "watch leader")
 			pause.Reset()
 		}
-		refused := errors.Is(err, ErrLimit) || errors.Is(err, gulmerr.ErrVersion)
-		if !refused && !route.IsTemporary(err) {
+		if !errors.Is(err, ErrLimit) && !route.IsTemporary(err) {
 			return err
-		}
-		if errors.Is(err, gulmerr.ErrVersion) { // a server or daemon of 0.5.0 is not worth waiting for
-			f.report(job.Sighting{Leader: job.Leader{Unsure: true}})
 		}
 		if ctx.Err() == nil {
 			waits.Report(err)

@@ -242,37 +242,6 @@ func TestWatchLeader_KeepsTheValueThroughAnOutage(t *testing.T) {
 	})
 }
 
-func TestWatchLeader_IsUnsureOfLeadersFromBeforeTheUpgrade(t *testing.T) {
-	inClusterWith(t, gulmtest.ClusterOptions{Level: 5}, func(t *testing.T, c *gulmtest.Cluster) {
-		n1 := jobHost(t, c, "n1")
-		first := startJob(t, "boss", n1, session.WithAnnounce("one"))
-		second := startJob(t, "boss", n1, session.WithAnnounce("two"))
-		f := startFollower(t, bystander(t, c))
-		defer f.stop()
-		f.knows(t, time.Second, unsure)
-		for _, name := range c.Config.Lock.Servers {
-			c.InstallLevel(name, 0)
-			c.KillServer(name)
-			c.StartServer(name)
-			time.Sleep(10 * time.Second)
-		}
-		c.Await(time.Hour, "the new level", func() (raised bool) {
-			c.Server(c.AwaitMaster(time.Minute)).View(func(s *servertest.State) { raised = s.Level() > 5 })
-			return raised
-		})
-		if _, err := first.lock.Load().Lockspace().Lock(t.Context(), "other", session.EX); err != nil {
-			t.Error(err)
-		}
-		third := startJob(t, "boss", n1, session.WithAnnounce("three"))
-		defer third.stop()
-		f.knows(t, 5*time.Second, unsure)
-		first.stop()
-		f.knows(t, time.Second, unsure)
-		second.stop()
-		f.knows(t, time.Second, third.asLeader("n1", "three"))
-	})
-}
-
 func TestWatchLeader_IsUnsureWhileTheLeadersNodeHasFailed(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
 		first := startJob(t, "boss", jobHost(t, c, "n1"), underALease, session.WithAnnounce("one"))

@@ -16,6 +16,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/proto/transport"
 )
 
 // hurryFactor is how much more often heartbeats are sent while a successor is sought. Those of the round trip in which it is
@@ -29,7 +30,7 @@ const connectRoundTrips = 3
 var (
 	errReplaced    = gulmerr.New(gulmerr.ErrUnavailable, "another connection leads to the master")
 	errNotAttached = gulmerr.New(gulmerr.ErrUnavailable, "server has not attached the stream in time")
-	errOldServer   = gulmerr.New(gulmerr.ErrVersion, "the lock server is older than 0.5.0: upgrade the lock servers")
+	errOldServer   = gulmerr.New(gulmerr.ErrVersion, "the lock server is older than %s: upgrade the lock servers", transport.OldestRelease)
 	errOutdated    = gulmerr.New(gulmerr.ErrUnavailable, "the session was offered to another stream meanwhile")
 )
 

@@ -111,7 +111,7 @@ func (f *forwarder) inspectPrograms(ctx context.Context) {
 	}
 }
 
-// tokensOf implements programs.Stalls.Tokens. A master of release 0.5.0 names none.
+// tokensOf implements programs.Stalls.Tokens.
 func (f *forwarder) tokensOf(ctx context.Context, sessions []uint64) (tokens map[uint64]uint64, err error) {
 	err = f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
 		reply, err := core.Nodes(ctx, &gulmv1.NodesRequest{Node: f.node.Name(), TokensOf: sessions})

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
@@ -148,13 +147,12 @@ func TestGuard_KillIsReportedAndEndsTheHold(t *testing.T) {
 	f.awaitFree()
 }
 
-// The node daemon of the last release sets no kill mark, and does not say that the cluster has leases only.
-func TestGuard_BesideTheDaemonOfRelease050(t *testing.T) {
+// Leased jobs outlast an upgrade and a rollback of their node daemon, and keep their guards.
+func TestGuard_BesideTheDaemonOfTheLatestRelease(t *testing.T) {
 	proctest.Long(t)
-	releases := proctest.Releases(t, "../../..")
 	old := filepath.Join(t.TempDir(), "gulm_noded")
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-o", old, "./cmd/gulm_noded")
-	build.Dir = releases[slices.IndexFunc(releases, func(r proctest.Release) bool { return r.Version == "0.5.0" })].Source(t, t.TempDir())
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-o", old, "./cmd/gulm_noded")
+	build.Dir = proctest.LatestRelease(t, "../../..").Source(t, t.TempDir())
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -168,7 +166,6 @@ func TestGuard_BesideTheDaemonOfRelease050(t *testing.T) {
 	before := f.run("n1", graceful, "--lock", "before")
 	before.reads(t, "held")
 	restart(old)
-	proc.SetLeasesOnly(f.runDir("n1"), false)
 	f.run("n1", graceful, "--max-time", "2s").Exits(runcmd.ExitKilled)
 	during := f.run("n1", graceful, "--lock", "during")
 	during.reads(t, "held")

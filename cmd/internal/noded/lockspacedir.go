@@ -13,7 +13,7 @@ import (
 const lockspaceSocket = "lockspace.sock"
 
 // livenessFiles are those in the run directory from which programs learn whether their locks are held; see protocol.md.
-var livenessFiles = []string{"proof", "silences"}
+var livenessFiles = []string{"proof", silencesFile}
 
 // fillLockspaceDir links the socket into its programs.LockspaceDir. The directory itself is never replaced, since a container would
 // keep the old one.

@@ -130,7 +130,11 @@ func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdo
 		return o.checkTakeover(stderr)
 	case *check:
 		s, l := readSettings(flags)
-		if err := o.checkRunDirs(s); err != nil {
+		checkRunDir := checkPlannedRestart
+		if *lenient { // it decides about a start
+			checkRunDir = checkRelease
+		}
+		if err := o.checkRunDirs(s, checkRunDir); err != nil {
 			l.Add(settings.Fatal, "%v", err)
 		}
 		return s.check(l, settings.Failing(true, *lenient), stdout, stderr)

@@ -153,7 +153,7 @@ func TestParent_GuardKeepsNoPipeOpen(t *testing.T) {
 	f.Must(syscall.Kill(child, syscall.SIGKILL))
 }
 
-// A node daemon of release 0.5.0 does not say before the login that the cluster has leases only.
+// The node daemon may have failed to record that the cluster has leases only.
 func TestParent_ForALeaseThatTheLoginShows(t *testing.T) {
 	f := newLeasesFarm(t, longLease)
 	if !proc.IsLeasesOnly(f.runDir("n1")) {
@@ -161,6 +161,17 @@ func TestParent_ForALeaseThatTheLoginShows(t *testing.T) {
 	}
 	proc.SetLeasesOnly(f.runDir("n1"), false)
 	p := f.run("n1", "echo parent $PPID", "--wait", "0", "--min-hold", "1h")
+	if got := p.readsPID(t, "parent"); got != p.Process.Pid {
+		t.Errorf("the parent is %d, want %d", got, p.Process.Pid)
+	}
+	p.Exits(0)
+}
+
+// Such a job gets no kill mark.
+func TestParent_ForALeaseThatTheLoginDenies(t *testing.T) {
+	f := newFarm(t, 1, "n1")
+	proc.SetLeasesOnly(f.runDir("n1"), true)
+	p := f.run("n1", "echo parent $PPID")
 	if got := p.readsPID(t, "parent"); got != p.Process.Pid {
 		t.Errorf("the parent is %d, want %d", got, p.Process.Pid)
 	}

@@ -77,6 +77,25 @@ func TestTakeover_RejectsSessionsOfAReleaseBefore050(t *testing.T) {
 	h.wantTakenOver("this release", "")
 }
 
+// Only a missing file shows that release, so a healthy node that has lost the file must still survive a crash of its daemon.
+func TestCheck_RejectsSessionsOfRelease050(t *testing.T) {
+	h := newHeir(t, inheritedLease)
+	h.daemon.End(syscall.SIGKILL)
+	h.Must(os.Remove(filepath.Join(h.runDir("n1"), silencesFile)))
+	for flag, status := range map[string]int{"--check": ExitConfig, "--" + takeoverFlag: ExitFailed} {
+		p := h.startDaemon(flag)
+		if p.Exits(status); !strings.Contains(said(p), "older than 0.6.0") {
+			t.Errorf("%s: %s", flag, p.Log)
+		}
+	}
+	h.startDaemon("--check", "--lenient").Exits(ExitOK)
+
+	h.startDaemon()
+	h.wantTakenOver("without the file", "")
+	h.startDaemon("--check").Exits(ExitOK)
+	h.startDaemon("--" + takeoverFlag).Exits(ExitOK)
+}
+
 func TestStart_UsesTheRunDirectoryOfAnOlderReleaseAfterItsLogout(t *testing.T) {
 	h := newHeir(t, inheritedLease)
 	h.job.End(syscall.SIGKILL)

@@ -259,8 +259,7 @@ func (w *room) checkAcknowledged(u *app) {
 		return
 	}
 	isLost := w.power.wasLost(from.askedAt, from.at)
-	if !w.tolerates(from.node, "grant lost at level 5", isLost && w.upgrades) &&
-		!w.tolerates(from.node, "unknown node is not heard", isLost && from.node == w.spare.Name) {
+	if !w.tolerates(from.node, "unknown node is not heard", isLost && from.node == w.spare.Name) {
 		w.stuck("%s gets %v, although %s was not acknowledged", u.name, u.lock, from.node)
 	}
 }

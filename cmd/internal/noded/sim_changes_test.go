@@ -10,6 +10,7 @@ import (
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/servertest"
 )
@@ -119,6 +120,9 @@ func (w *room) longestExpiry() time.Duration {
 	return w.expiry() + time.Duration(w.operator.raise.Load())
 }
 
+// upgradedLevel is that of the newest program. While this tree has no level of its own, the servers pretend to have the next one.
+const upgradedLevel = max(servertest.CodecNewest, transport.OldestLevel+1)
+
 // upgradeStep restarts one lock server after the other with the newest program, beside the following steps, and then finishes the upgrade.
 func (w *room) upgradeStep(s step) bool {
 	if w.operator.upgrading.Swap(true) { // a second one could finish the upgrade during a rollback
@@ -126,15 +130,15 @@ func (w *room) upgradeStep(s step) bool {
 	}
 	w.running.Go(func() {
 		for _, name := range gulmtest.Deal(s.rnd, w.servers, len(w.servers)) {
-			w.install(s, name, servertest.CodecNewest)
+			w.install(s, name, upgradedLevel)
 			if s.rnd.IntN(3) == 0 {
 				w.hit("server rolled back")
-				w.install(s, name, servertest.CodecNewest-1)
-				w.install(s, name, servertest.CodecNewest)
+				w.install(s, name, transport.OldestLevel)
+				w.install(s, name, upgradedLevel)
 			}
 		}
 		for timing.Sleep(w.ctx, time.Second) { // also after a success, which may be lost
-			if _, err := callMaster(w, gulmv1.AdminServiceClient.FinishUpgrade, &gulmv1.FinishUpgradeRequest{Operator: "operator", Level: servertest.CodecNewest}); err == nil {
+			if _, err := callMaster(w, gulmv1.AdminServiceClient.FinishUpgrade, &gulmv1.FinishUpgradeRequest{Operator: "operator", Level: upgradedLevel}); err == nil {
 				w.hit("upgrade finished")
 			}
 		}

@@ -34,9 +34,8 @@ var excuses = map[string]struct {
 }{
 	"unknown node is not heard": {secondWriter, "safety.md: the servers cannot wait for a node that lost entries or a backup lack"},
 
-	"grant lost at level 5":   {wrongResult, "upgrading.md: as in 0.5.0, a lost manual lock moves without an acknowledgement"},
 	"hold lost":               {wrongResult, "safety.md: a hold that began in lost entries ends"},
-	"hold rejected at a stop": {wrongResult, "nodes.md: the servers take no hold over at level 5 or beyond a limit, and the logout prevents a fence"},
+	"hold rejected at a stop": {wrongResult, "nodes.md: the servers take no hold over beyond a limit, and the logout prevents a fence"},
 	"hold ended by end-hold":  {wrongResult, "the operator has asked for it"},
 	"hold outlasts its lease": {wrongResult, "nodes.md: a hold ends with the lease of a silent node"},
 	"longer expiry time lost": {wrongResult, "safety.md: the node can be expired before it tells its applications"},
@@ -74,7 +73,6 @@ var excuses = map[string]struct {
 
 	"report lost":               {falseReport, "the report of a kill may be among the lost entries"},
 	"unknown node is not shown": {falseReport, "safety.md: the servers know nothing of a node that lost entries or a backup lack"},
-	"level 5 in an upgrade":     {falseReport, "it can record neither a daemon's failure nor the doubt about a late login"},
 }
 
 type openExcuse struct{ machine, cause string }

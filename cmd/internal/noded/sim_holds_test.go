@@ -35,7 +35,7 @@ func (w *room) checkHold(u *app) {
 	silentAt := locked(&m.mu, func() time.Time { return m.silence.longAt })
 	switch {
 	case w.tolerates(m.name, "hold ended by end-hold", endedAt.After(h.began)):
-	case w.tolerates(m.name, "hold rejected at a stop", hasStopped && (w.upgrades || w.operator.hasLimited.Load())):
+	case w.tolerates(m.name, "hold rejected at a stop", hasStopped && w.operator.hasLimited.Load()):
 	case w.tolerates(m.name, "hold lost", w.power.wasLost(h.askedAt, h.began)):
 	case w.tolerates(m.name, "hold outlasts its lease", u.lock.space == leasedSpace && silentAt.After(h.began)):
 	case !w.isExcused(m.name, needlessFence):

@@ -84,8 +84,7 @@ func (w *room) wellLimit() time.Duration {
 // cannotKnow reports whether the state has no place for the fault of a boot.
 func (w *room) cannotKnow(m *machine) bool {
 	isListed := slices.ContainsFunc(w.cluster.Diagnose().Best.GetNodes(), func(n *gulmv1.Node) bool { return n.GetName() == m.name })
-	return w.tolerates(m.name, "unknown node is not shown", !isListed) ||
-		w.tolerates(m.name, "level 5 in an upgrade", w.upgrades && w.hadDirectLogin(m))
+	return w.tolerates(m.name, "unknown node is not shown", !isListed)
 }
 
 // hasLongStalls reports whether connections lose packets so badly that jobs may fail.

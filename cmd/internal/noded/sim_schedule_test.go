@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/servertest"
 )
@@ -57,7 +58,7 @@ type layout struct {
 	waitsForPause bool
 	// anyMajority: repairMajority chooses at random. Otherwise it leaves the servers with the newest defects broken.
 	anyMajority bool
-	// upgrades: the cluster starts at the level before the newest.
+	// upgrades: the cluster starts at the oldest level.
 	upgrades bool
 	// powersOn: the power switch leaves a machine off until it gets a second command.
 	powersOn bool
@@ -129,7 +130,7 @@ func (l layout) clusterOptions() gulmtest.ClusterOptions {
 		opt.ClusterLease = l.lease
 	}
 	if l.upgrades {
-		opt.Level = servertest.CodecNewest - 1
+		opt.Level = transport.OldestLevel
 	}
 	if l.shortLog {
 		opt.Tune = func(cfg *servertest.ReplicaConfig) {

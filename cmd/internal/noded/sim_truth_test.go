@@ -97,9 +97,6 @@ var untruths = []untruth{
 		if p.Kind == diagnosis.KindFenceDevice && w.lacksWatchdog() {
 			return false
 		}
-		if p.Kind == diagnosis.KindFenceIneffective && w.tolerates(p.Node, "level 5 in an upgrade", w.upgrades) {
-			return false
-		}
 		return w.lacksCause(p, causes)
 	}},
 	{"a part is slow that is not", 30 * time.Second, func(w *room, _ overview, p diagnosis.Problem) bool { return w.lacksCause(p, causesOfDelay) }},

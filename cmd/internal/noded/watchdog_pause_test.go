@@ -144,21 +144,19 @@ func TestPause_ForcedExpiryIsNotFenced(t *testing.T) {
 	})
 }
 
-// TestPause_LostWithdrawalIsNoProof: the pause is lost too, and the node cannot tell the new master. These clusters pin no watchdog.
+// TestPause_LostWithdrawalIsNoProof: the pause is lost too, and the node cannot tell the new master. A single server pins no watchdog.
 func TestPause_LostWithdrawalIsNoProof(t *testing.T) {
-	for _, opt := range []gulmtest.ClusterOptions{{Servers: 1}, {Servers: 3, Level: 5}} {
-		withHolder(t, opt, func(g *guard) {
-			g.cluster.LoseEntries(func() { g.operate(g.cluster.PauseFencing) })
-			g.cutOff("n1")
-			g.cutOff("n2")
-			time.Sleep(2 * time.Minute)
-			if _, w := g.known(); w.Withdrawn {
-				g.t.Fatal("the withdrawal is not lost")
-			}
-			g.wantRefusal()
-			g.wantReset("n1", false)
-		})
-	}
+	withHolder(t, gulmtest.ClusterOptions{Servers: 1}, func(g *guard) {
+		g.cluster.LoseEntries(func() { g.operate(g.cluster.PauseFencing) })
+		g.cutOff("n1")
+		g.cutOff("n2")
+		time.Sleep(2 * time.Minute)
+		if _, w := g.known(); w.Withdrawn {
+			g.t.Fatal("the withdrawal is not lost")
+		}
+		g.wantRefusal()
+		g.wantReset("n1", false)
+	})
 }
 
 func TestPause_KeepsTheIdleMode(t *testing.T) {

@@ -208,7 +208,7 @@ func TestPin_UnpinnedWatchdogIsNoProof(t *testing.T) {
 
 // A pin would only cost: a watchdog that proves nothing, a single server, and an even number of them.
 func TestPin_NoneWhereItCannotHelp(t *testing.T) {
-	for _, opt := range []gulmtest.ClusterOptions{{Servers: 3, Virtual: true}, {Servers: 1}, {Servers: 4}, {Servers: 3, Level: 5}} {
+	for _, opt := range []gulmtest.ClusterOptions{{Servers: 3, Virtual: true}, {Servers: 1}, {Servers: 4}} {
 		withHolder(t, opt, func(g *guard) {
 			time.Sleep(pinTime)
 			g.wantPin(false)
@@ -354,7 +354,7 @@ func TestPin_LongerExpiryTimeNeedsEveryServer(t *testing.T) {
 	})
 }
 
-// To the servers a direct login looks like a node daemon of 0.5.0: it plans no watchdog, and then reports one.
+// A direct login plans no watchdog, and then reports one.
 func TestPin_NoneForAProcessThatCannotHandleIt(t *testing.T) {
 	withPins(t, func(g *guard) {
 		g.logOut()

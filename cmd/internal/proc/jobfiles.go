@@ -53,7 +53,7 @@ func MarkOf(runDir, login string) gulmv1.KillReason {
 // Mark is an open kill mark. It stays readable after the end of its session.
 type Mark struct{ *os.File }
 
-// OpenMark opens the kill mark of a session. A node daemon of release 0.5.0 creates none: the error then wraps fs.ErrNotExist.
+// OpenMark opens the kill mark of a session. If it has none, the error wraps fs.ErrNotExist.
 func OpenMark(runDir, login string) (Mark, error) {
 	f, err := os.OpenFile(markPath(runDir, login), os.O_RDWR, 0)
 	if errors.Is(err, syscall.EROFS) { // a container's mount; it still shows the daemon's kills

@@ -76,7 +76,7 @@ func (c *callerGuard) leave() {
 }
 
 // isTooLate reports whether the caller's kill has begun, so that it can no longer release its lock.
-func (c *callerGuard) isTooLate() bool { return c.guard != nil && c.guard.Signalled() }
+func (c *callerGuard) isTooLate() bool { return c.guard != nil && c.guard.Killed() }
 
 // release lets the caller continue without its lock. It returns errOverdue if that has come after its time.
 func (c *callerGuard) release() error {

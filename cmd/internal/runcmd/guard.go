@@ -185,9 +185,6 @@ func (w *watch) enforce() time.Duration {
 
 	// All guards of a machine have the same deadlines, so each sleeps as long as it can.
 	pause, ownTerm := min(restPeriod, w.kill-silence), w.term+min(daemonPatience, grace/2)
-	if w.Unmarked { // only the guard's own mark would tell the parent of the daemon's SIGTERM
-		ownTerm = w.term
-	}
 	if w.warned.IsZero() && silence >= ownTerm {
 		w.announce()
 		w.owesTerm = true

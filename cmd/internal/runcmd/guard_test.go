@@ -3,6 +3,7 @@
 package runcmd
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -36,7 +37,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// newGuard returns one without a process, for a command that sleeps. Its run directory is empty.
+// newGuard returns one without a process, for a command that sleeps. Its run directory has only the kill mark.
 func newGuard(t *testing.T) (*Guard, *exec.Cmd) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "sleep", "1000")
@@ -47,6 +48,8 @@ func newGuard(t *testing.T) (*Guard, *exec.Cmd) {
 	g.terms.RunDir, g.terms.Login, g.terms.Descriptor = t.TempDir(), "01", "/01"
 	g.terms.Lease, g.terms.Expiry, g.terms.Job.Only = time.Hour, time.Minute, true
 	must(t, g.terms.Job.Started(cmd.Process.Pid))
+	must(t, os.Mkdir(filepath.Join(g.terms.RunDir, proc.MarkDir), 0o700))
+	must(t, proc.CreateMark(g.terms.RunDir, g.terms.Login, os.Getuid()))
 	must(t, g.openMarks())
 	g.runDir, err = os.Open(g.terms.RunDir)
 	must(t, err)
@@ -67,27 +70,37 @@ func TestRevive_CountsOnlyAGuardThatIsReady(t *testing.T) {
 	}
 }
 
-// The daemon may have sent SIGTERM, and the lease may be renewed before the job exits.
-func TestEnforce_WaitsOnlyForADaemonThatMarksItsKills(t *testing.T) {
-	for _, unmarked := range []bool{false, true} {
+func TestEnforce_WaitsForTheDaemonsSIGTERM(t *testing.T) {
+	for silence, want := range map[time.Duration]bool{0: false, daemonPatience: true} {
 		g, cmd := newGuard(t)
 		w := &watch{Terms: g.terms, mark: g.mark, ownMark: g.ownMark, kill: time.Hour}
-		w.Unmarked = unmarked
 		w.proof.Silence(pathOf(runDirFD)) // the first reading may take long
-		w.proven = time.Now()
-		if w.enforce(); g.Signalled() != unmarked {
-			t.Errorf("unmarked %v: signalled %v", unmarked, g.Signalled())
+		w.proven = time.Now().Add(-silence)
+		if w.enforce(); g.Killed() != want {
+			t.Errorf("%v after SIGTERM was due: signalled %v", silence, g.Killed())
 		}
 		_ = cmd.Process.Signal(syscall.SIGKILL)
 		_ = cmd.Wait()
 	}
 }
 
+// Without the mark, a job that the node daemon has killed could report success.
+func TestStart_NeedsTheKillMark(t *testing.T) {
+	g, _ := newGuard(t)
+	terms := g.terms
+	terms.Lease, terms.MaxTime = 0, time.Hour
+	started, err := Start(terms, nil)
+	must(t, err)
+	started.Discard()
+
+	proc.RemoveMark(terms.RunDir, terms.Login)
+	if _, err := Start(terms, nil); !errors.Is(err, errNoMark) {
+		t.Errorf("without the mark: %v", err)
+	}
+}
+
 func TestSpare_GuardsOneJobAfterTheOther(t *testing.T) {
 	g, _ := newGuard(t)
-	must(t, os.Mkdir(filepath.Join(g.terms.RunDir, proc.MarkDir), 0o700))
-	must(t, proc.CreateMark(g.terms.RunDir, g.terms.Login, os.Getuid()))
-	g.terms.Unmarked = false
 	must(t, g.fork(g.ownMark))
 	for pid, round := g.PID(), 0; round < 3; round++ {
 		if !g.employ() || g.ask(wordRest, startPatience) != nil || g.PID() != pid {

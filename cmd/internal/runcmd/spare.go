@@ -37,7 +37,7 @@ func (g *Guard) isSpareFor(terms Terms) bool {
 func (g *Guard) employ() bool {
 	terms := g.terms
 	terms.OpensMark = true
-	if terms.Unmarked || g.ask(terms, startPatience) != nil {
+	if g.ask(terms, startPatience) != nil {
 		g.Stop()
 	}
 	return g.pid != 0
@@ -45,7 +45,7 @@ func (g *Guard) employ() bool {
 
 // rest reports whether the guard process has confirmed that it sends no signal to its job, and waits for another.
 func (g *Guard) rest() bool {
-	return g.pid != 0 && !g.terms.Unmarked && g.ask(wordRest, restPatience) == nil
+	return g.pid != 0 && g.ask(wordRest, restPatience) == nil
 }
 
 // spareGuards has the guards of the locks that a coprocess has just released. The zero value is ready.

@@ -14,7 +14,7 @@ import (
 	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/proc"
-	"lock_gulmd/proto/timing"
+	"lock_gulmd/proto/transport"
 )
 
 // Flag makes "gulm_tool run" call Run.
@@ -44,6 +44,9 @@ const (
 	wordRest = "rest"
 )
 
+// errNoMark does not wrap fs.ErrNotExist, which would be taken for an error of the command.
+var errNoMark = errors.New("the node daemon has ended the session, or is older than " + transport.OldestRelease + " and needs an upgrade")
+
 // Terms say what a guard is to end, and when.
 type Terms struct {
 	daemon.RegisteredJob
@@ -57,8 +60,6 @@ type Terms struct {
 	MaxTime time.Duration
 	// Session is that of the node daemon. Start sets it.
 	Session uint64
-	// Unmarked: the node daemon has made no kill mark, like that of release 0.5.0. Start sets it.
-	Unmarked bool
 	// Recorded: the file of the lock descriptor was seen, so its removal means something. Start sets it.
 	Recorded bool
 	// OpensMark: the guard process is older than the job, so it has not inherited the kill mark.
@@ -68,9 +69,7 @@ type Terms struct {
 // Guard is a job with a lease or a maximum run time, as the process sees it that has called Start.
 type Guard struct {
 	terms Terms
-	// until is the end of the maximum run time, if there is one.
-	until time.Time
-	// mark is the session's. ownMark is shared only with the guard process, since the session's can be missing or on a read-only mount.
+	// mark is the session's. ownMark is shared only with the guard process, since the session's can be on a read-only mount.
 	mark, ownMark proc.Mark
 	runDir        *os.File
 	// pid is that of the guard process, and line its standard input. pid is 0 while there is none.
@@ -87,7 +86,7 @@ func Start(terms Terms, spare *Guard) (g *Guard, err error) {
 	} else {
 		spare.Discard()
 	}
-	g.terms, g.until = terms, time.Now().Add(terms.MaxTime)
+	g.terms = terms
 	if err = g.openMarks(); err == nil && terms.Lease != 0 {
 		err = g.guardLease()
 	}
@@ -122,7 +121,7 @@ func (g *Guard) openMarks() error {
 		return err
 	}
 	if g.mark, err = proc.OpenMark(g.terms.RunDir, g.terms.Login); errors.Is(err, fs.ErrNotExist) {
-		g.mark, g.terms.Unmarked, err = g.ownMark, true, nil
+		return errNoMark
 	}
 	return err
 }
@@ -190,25 +189,8 @@ func (g *Guard) ask(message any, patience time.Duration) error {
 // pathOf returns a path for an open directory.
 func pathOf(fd uintptr) string { return fmt.Sprint("/proc/self/fd/", fd) }
 
-// Signalled reports whether the kill of the job is known to have begun.
-func (g *Guard) Signalled() bool { return g.mark.Reason() != 0 || g.ownMark.Reason() != 0 }
-
-// Killed reports whether the job has been signalled for its lease or its maximum run time. Without a mark of the node daemon,
-// it reports whether the job is due for that.
-func (g *Guard) Killed() bool {
-	if signalled := g.Signalled(); signalled || !g.terms.Unmarked {
-		return signalled
-	}
-	if g.terms.MaxTime != 0 && !time.Now().Before(g.until) {
-		return true
-	}
-	if g.terms.Lease == 0 {
-		return false
-	}
-	term, _ := timing.JobDeadlines(g.terms.Lease, g.terms.Expiry)
-	_, silence, known := daemon.Silence(pathOf(g.runDir.Fd()))
-	return known && silence >= term
-}
+// Killed reports whether the job has been signalled for its lease or its maximum run time.
+func (g *Guard) Killed() bool { return g.mark.Reason() != 0 || g.ownMark.Reason() != 0 }
 
 // PID returns that of the guard process, 0 for none.
 func (g *Guard) PID() int { return g.pid }
@@ -245,7 +227,7 @@ func (g *Guard) Discard() {
 	}
 	g.Stop()
 	for _, f := range []*os.File{g.mark.File, g.ownMark.File, g.runDir, g.line} {
-		_ = f.Close() // it may be nil, or listed twice
+		_ = f.Close() // it may be nil
 	}
 }
 

@@ -29,7 +29,7 @@ func (s *search) relayed() (*Cluster, error) {
 	switch {
 	case status.Code(err) == codes.Unimplemented:
 		return nil, &Advised{
-			gulmerr.New(gulmerr.ErrVersion, "node daemon at %s is older than 0.5.0", s.socket),
+			gulmerr.New(gulmerr.ErrVersion, "node daemon at %s is older than %s", s.socket, transport.OldestRelease),
 			"upgrade gulm_noded and restart it (systemctl restart gulm_noded), or run this as root",
 		}
 	case err != nil:

@@ -1,12 +1,12 @@
 # The run directory's own file system: boot.sh reads this file.
 # shellcheck shell=bash disable=SC2154,SC2016 # machines.sh sets them; commands are expanded in the machines
 
-# fullrun begins with release 0.5.0, the last whose run directory is a part of /run.
+# fullrun begins with the packages of the last release.
 fullrun() {
 	local before package resource
-	step "fullrun: build the packages of this tree and of release 0.5.0"
+	step "fullrun: build the packages of this tree and of the last release"
 	tree_packages
-	release_packages 0.5.0 "$FORMER"
+	release_packages "$(awk 'END { print $1 }' deploy/ci/released/releases)" "$FORMER"
 	for package in "$FORMER"/*.deb; do dpkg -x "$package" "$dir/former"; done
 	cp "$dir"/former/usr/{bin/gulm_tool,libexec/gulm/fence_watchdog} "$dir/former/usr/sbin/"
 	GULM_BIN=$dir/former/usr/sbin cluster_up with_former_packages
@@ -20,7 +20,7 @@ fullrun() {
 	on fs2 'set -ex; . /share/functions
 		restarts_daemon dpkg -i /share/new/*.deb
 		restarts_daemon systemctl restart gulm_noded
-		! grep /run/gulm /proc/mounts' >>"$dir/packages.log"
+		[[ $(grep -c " /run/gulm " /proc/mounts) == 1 ]]' >>"$dir/packages.log"
 	each writes
 	check "run directory, writer and job" "$before" "$(on fs2 '. /share/functions; holders')"
 

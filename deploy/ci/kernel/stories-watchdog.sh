@@ -28,7 +28,7 @@ softdog() { # story: a healthy node never reaches its watchdog's pretimeout, and
 	on 1 'mkdir -p /etc/gulm; echo "watchdog = \"/dev/watchdog\"" >/etc/gulm/gulm_noded.toml; kill $(</run/gulm/pid)'
 	fed_without_pretimeout 1
 
-	step "a running watchdog with hpwdt's pretimeout, as a killed daemon of 0.4.0 leaves it"
+	step "a running watchdog with hpwdt's pretimeout, as another program may leave it"
 	on 1 'touch /run/hold; kill -9 $(</run/gulm/pid); until perl /share/preset.pl 60 9; do sleep 0.1; done; rm /run/hold' >>"$dir/use.log"
 	fed_without_pretimeout 2
 

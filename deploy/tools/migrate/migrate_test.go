@@ -45,7 +45,7 @@ func TestMigrate(t *testing.T) {
 	c.server("new", "lk3", "new3")
 	first := c.server("new", "lk1", "new1")
 	c.awaitTool("new", `(?s)lk1 .*lk2 [^\n]* standby .*lk3 [^\n]* standby `, "status")
-	c.awaitOutput(first, `level raised.* cluster_level=5`)
+	c.awaitOutput(first, `level raised.* cluster_level=6`)
 	c.awaitOutput(holder, "ended: .*expired.* logout: .*expired")
 	checkClientReleases(c)
 

@@ -939,7 +939,7 @@ type Program struct {
 	// the daemon is to end the program before others can get them; else 0.
 	LeaseMs int64 `protobuf:"varint,7,opt,name=lease_ms,json=leaseMs,proto3" json:"lease_ms,omitempty"`
 	// An earlier attempt of this login got no answer, and may still arrive. If this one is rejected with MAX_SESSIONS or NODE_SHARE,
-	// the servers reject that one too. Ignored below level 6.
+	// the servers reject that one too.
 	LoginUnanswered bool `protobuf:"varint,8,opt,name=login_unanswered,json=loginUnanswered,proto3" json:"login_unanswered,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1201,7 +1201,7 @@ type LogoutRequest struct {
 	// From the node daemon: a Login with this login_id is unanswered. It gets NO_SESSION if it arrives later.
 	LoginUnanswered bool `protobuf:"varint,7,opt,name=login_unanswered,json=loginUnanswered,proto3" json:"login_unanswered,omitempty"`
 	// From the node daemon: the rest of a finished job's minimum hold time, for which the servers retain its locks. MAX_SESSIONS while they
-	// keep that many holds. INVALID if the session has a mount or leaves orphans, and below level 6 unless the cluster has leases only.
+	// keep that many holds. INVALID if the session has a mount or leaves orphans.
 	HoldMs  int64        `protobuf:"varint,160,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
 	Machine *MachineSeen `protobuf:"bytes,170,opt,name=machine,proto3" json:"machine,omitempty"`
 	// The process has stopped feeding its watchdog, and leaves it armed. Without this, a logout gets WATCHDOG_PINNED if it would leave

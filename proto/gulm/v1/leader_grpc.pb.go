@@ -29,7 +29,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // LeaderService is served by the master to every certificate of the cluster, and on the sockets of the node daemon. It adds
-// nothing to the log. Release 0.5.0 answers with the gRPC code UNIMPLEMENTED.
+// nothing to the log.
 type LeaderServiceClient interface {
 	// Watch answers each question, and also sends a reply whenever the leader changes. A slow receiver misses the changes that are
 	// over. Errors: NOT_MASTER, LIMIT, INVALID, and PERMISSION on the socket of another lockspace.
@@ -62,7 +62,7 @@ type LeaderService_WatchClient = grpc.BidiStreamingClient[LeaderRequest, LeaderR
 // for forward compatibility.
 //
 // LeaderService is served by the master to every certificate of the cluster, and on the sockets of the node daemon. It adds
-// nothing to the log. Release 0.5.0 answers with the gRPC code UNIMPLEMENTED.
+// nothing to the log.
 type LeaderServiceServer interface {
 	// Watch answers each question, and also sends a reply whenever the leader changes. A slow receiver misses the changes that are
 	// over. Errors: NOT_MASTER, LIMIT, INVALID, and PERMISSION on the socket of another lockspace.

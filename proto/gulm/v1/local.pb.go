@@ -725,9 +725,9 @@ type AddJobReply struct {
 	Job   string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	// Why the job has no cgroup. If set, the caller appends `job` to the command's environment variable GULM_JOB.
 	NoCgroup string `protobuf:"bytes,2,opt,name=no_cgroup,json=noCgroup,proto3" json:"no_cgroup,omitempty"`
-	// The daemon enforces max_time_ms, and with exec treats lease_ms like Program.lease_ms. Not set up to release 0.3.0.
+	// The daemon enforces max_time_ms, and with exec treats lease_ms like Program.lease_ms. Always set.
 	EnforcesTerms bool `protobuf:"varint,3,opt,name=enforces_terms,json=enforcesTerms,proto3" json:"enforces_terms,omitempty"`
-	// The daemon has obeyed `parent`. Not set up to release 0.4.0.
+	// The daemon has obeyed `parent`.
 	TracksParent  bool `protobuf:"varint,4,opt,name=tracks_parent,json=tracksParent,proto3" json:"tracks_parent,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1398,8 +1398,8 @@ type Request struct {
 	RangeOwner uint64 `protobuf:"varint,11,opt,name=range_owner,json=rangeOwner,proto3" json:"range_owner,omitempty"`
 	RangeStart uint64 `protobuf:"varint,12,opt,name=range_start,json=rangeStart,proto3" json:"range_start,omitempty"`
 	RangeEnd   uint64 `protobuf:"varint,13,opt,name=range_end,json=rangeEnd,proto3" json:"range_end,omitempty"`
-	// RANGE_TEST, to continue after `more`: the number of conflicts so far, and the last reply's range_next. Send both:
-	// the number counts only without the position, and below level 6.
+	// RANGE_TEST, to continue after `more`: the last reply's range_next. range_skip is ignored beside it,
+	// and INVALID without it.
 	RangeSkip  uint64         `protobuf:"varint,14,opt,name=range_skip,json=rangeSkip,proto3" json:"range_skip,omitempty"`
 	RangeAfter *RangePosition `protobuf:"bytes,61,opt,name=range_after,json=rangeAfter,proto3" json:"range_after,omitempty"`
 	// DROP only: the name of the node, empty for all nodes.
@@ -1407,7 +1407,7 @@ type Request struct {
 	// CONFIRM_VIEW only.
 	View  uint64    `protobuf:"varint,25,opt,name=view,proto3" json:"view,omitempty"`
 	Phase ViewPhase `protobuf:"varint,26,opt,name=phase,proto3,enum=gulm.v1.ViewPhase" json:"phase,omitempty"`
-	// LOCK only, and ignored below level 6. With EX, up to 512 bytes that LeaderService shows while the lock is held. They
+	// LOCK only. With EX, up to 512 bytes that LeaderService shows while the lock is held. They
 	// replace those of an earlier lock of the session. A job that announces nothing sends the field empty.
 	Announce      []byte `protobuf:"bytes,62,opt,name=announce,proto3,oneof" json:"announce,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -14,8 +14,8 @@ const newest = 6
 // Oldest is the lowest level at which a master serves, and OldestRelease the first release that has it.
 // Entries and snapshots of lower levels are still read.
 const (
-	Oldest        = 5
-	OldestRelease = "v0.5.0"
+	Oldest        = 6
+	OldestRelease = "v0.6.0"
 )
 
 // ErrLevel: something that some servers may not know yet.

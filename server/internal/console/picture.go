@@ -115,7 +115,7 @@ func (c *Config) Draw(ctx context.Context) *Picture {
 	answered, best := time.Now(), cluster.Best
 	outdated := c.catchUp(ctx, cluster.Serving)
 	began := time.Now()
-	now := time.UnixMilli(cmp.Or(best.GetNowMs(), answered.UnixMilli())) // release 0.5.0 does not tell its clock
+	now := time.UnixMilli(cmp.Or(best.GetNowMs(), answered.UnixMilli())) // no server may have answered
 	p := &Picture{
 		NowMs: now.UnixMilli(), Cluster: best.GetCluster(), Server: c.Server, View: best.GetServer(), Master: cluster.Serving.GetServer(),
 		Term: best.GetTerm(), Quorum: cluster.Quorum(), Spare: cluster.Spare(), Problems: cluster.ProblemsUpTo(now, math.MaxInt), Notices: cluster.Notices(),

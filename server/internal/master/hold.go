@@ -14,7 +14,7 @@ import (
 const maxHold = int64(100 * 365 * 24 * time.Hour / time.Millisecond)
 
 // AddHold makes a logout retain the locks of a finished job for so many milliseconds. Errors: ErrNotMaster, ErrInvalid if the
-// cluster or the session can have no hold, ErrMaxSessions, ErrNodeShare, ErrMaxLocks. After those the session must last until the hold ends.
+// session can have no hold, ErrMaxSessions, ErrNodeShare, ErrMaxLocks. After those the session must last until the hold ends.
 func (m *Master) AddHold(c *state.Logout, ms int64) error {
 	t, err := m.master()
 	if err != nil {
@@ -26,8 +26,6 @@ func (m *Master) AddHold(c *state.Logout, ms int64) error {
 		why, leavesMore = s.RoomForHold(c.Session), s.LeavesLocks(c)
 	})
 	switch {
-	case !t.Cluster().LeasesOnly() && m.cfg.Machine.ClusterLevel() < state.FencingHoldLevel:
-		return gulmerr.New(gulmerr.ErrInvalid, "hold_ms needs a leases-only cluster until all lock servers are upgraded")
 	case leavesMore:
 		return gulmerr.New(gulmerr.ErrInvalid, "session %d leaves locks that the end of a minimum hold must not release", c.Session)
 	case holds >= t.Cluster().Lock.MaxSessions:

@@ -56,21 +56,6 @@ func TestHold_CountsFromTheLogoutAndEndsWithOneEntry(t *testing.T) {
 	})
 }
 
-// The master of an older release ends holds only in a leases-only cluster.
-func TestHold_IsRejectedDuringAnUpgradeUnlessLeasesOnly(t *testing.T) {
-	onOldLevel(t, state.FencingHoldLevel-1, func(r *rig) {
-		r.m.serving.Store(r.term)
-		logout := state.Logout{Session: r.holderOfOne(retained.PolicyFence, 0)}
-		r.Want("rejected", errors.Is(r.m.AddHold(&logout, 1), gulmerr.ErrInvalid), true)
-		r.Want("its end", logout.HoldUntil, int64(0))
-		r.Config.Lock.ClusterLease = time.Minute
-		r.Must(r.m.AddHold(&logout, 1))
-		r.Config.Lock.ClusterLease = 0
-		r.Apply(state.RaiseLevel{Term: r.Number, Level: state.FencingHoldLevel, Release: "test"})
-		r.Must(r.m.AddHold(&logout, 1))
-	})
-}
-
 func TestHold_ReplacesNoOrphan(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		logout := state.Logout{Session: r.Login("n1")}

@@ -320,9 +320,6 @@ func (m *Master) Submit(ctx context.Context, node string, g state.Group) error {
 	}
 	t.Beats.EnterQueue(g.Session)
 	defer t.Beats.LeaveQueue(g.Session)
-	if err := t.batches.PlacePages(ctx, &g); err != nil {
-		return err
-	}
 	if err := m.checkLevel(g); err != nil {
 		return err
 	}

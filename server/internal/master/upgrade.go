@@ -73,7 +73,7 @@ func (t *term) leaveOldLevel(begun state.BeginTerm) error {
 		// A raise ends the hold, but the operator still wants to be able to return to the oldest release.
 		commands = append(commands, state.HoldLevel{Term: t.Number, Operator: before.Held})
 	}
-	// The lower level had no room for the expiry time of the term.
+	// The lower level may have had no room for the expiry time of the term.
 	commands = append(commands, state.BeginTerm{Term: t.Number, Server: begun.Server, Limits: begun.Limits, Expiry: t.Settings.Expiry.Milliseconds()})
 	for _, c := range commands {
 		result, err := t.Do(t.Ctx, c)

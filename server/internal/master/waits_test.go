@@ -11,7 +11,6 @@ import (
 
 	"lock_gulmd/server/internal/master/rigtest"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/byterange"
 	"lock_gulmd/server/internal/state/lock"
 )
 
@@ -159,27 +158,6 @@ func TestWaits_LongCycleIsResolved(t *testing.T) {
 		r.commitRequests(u.session, ring...)
 		time.Sleep(3 * time.Second)
 		r.Want("waiting", r.waitingForRanges(), owners-1)
-	})
-}
-
-func TestSubmit_PageBeginsAtAPosition(t *testing.T) {
-	onRig(t, 1, func(r *rig) {
-		users := r.runWithUsers("n1", "n2")
-		users[0].readRanges(3000, func(uint64) uint64 { return 1 })
-		u := users[1]
-		for name, x := range map[string]struct {
-			page state.Range
-			want uint64 // the start of the last conflict before the page
-		}{
-			"count":              {state.Range{Skip: 2560}, 2 * 2559},
-			"count and position": {state.Range{Skip: 2560, After: byterange.Position{Start: 10, Token: 6}}, 10},
-		} {
-			x.page.End = byterange.Max
-			g := state.Group{Session: u.session, Requests: []state.Request{u.rangeRequest(state.OpRangeTest, lock.EX, x.page)}}
-			r.Must(r.m.Submit(r.Ctx, u.node, g))
-			r.Want(name+": skip", g.Requests[0].Range.Skip, uint64(0))
-			r.Want(name+": position", g.Requests[0].Range.After.Start, x.want)
-		}
 	})
 }
 

@@ -17,7 +17,7 @@ type SpaceLevel = storage.SpaceLevel
 
 // The levels of free space.
 const (
-	SpaceUnknown = storage.SpaceUnknown // not measured, not heard of lately, or the server is of release 0.1.0
+	SpaceUnknown = storage.SpaceUnknown // not measured, or not heard of lately
 	SpaceOK      = storage.SpaceOK
 	SpaceLow     = storage.SpaceLow  // less than Config.WarnFree, or few inodes
 	SpaceFull    = storage.SpaceFull // a write has failed: the server stores no entries and does not vote until there is free space

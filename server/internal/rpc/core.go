@@ -63,7 +63,7 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	login.Watchdog, login.WatchdogUse = names.DecodeWatchdog(req.GetWatchdogMs()), small[member.WatchdogUse](req.GetWatchdogUse())
 	login.EndsWithdrawal = req.GetEndsWithdrawal()
 	login.Job = jobWait(req)
-	login.BarsLogin = req.GetProgram().GetLoginUnanswered() && e.cfg.Machine.ClusterLevel() >= barRefusedLevel
+	login.BarsLogin = req.GetProgram().GetLoginUnanswered()
 	login.Flags = flagsOf(req) | e.releaseFlag(req)
 	if cluster.IsUnfenced(req.GetNode()) {
 		login.Flags |= member.Unfenced
@@ -216,9 +216,6 @@ func clip(s string) string {
 	}
 	return s
 }
-
-// barRefusedLevel is the level of state.Login.BarsLogin.
-const barRefusedLevel = 6
 
 // Logout ends a session. It is no error if the session has ended already.
 func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {

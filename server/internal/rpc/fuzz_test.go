@@ -10,6 +10,7 @@ import (
 	"lock_gulmd/server/internal/codec"
 	"lock_gulmd/server/internal/outbox"
 	"lock_gulmd/server/internal/state"
+	"lock_gulmd/server/internal/state/byterange"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"
@@ -89,6 +90,25 @@ func corpus() []*gulmv1.SessionRequest {
 		}},
 		{Requests: []*gulmv1.Request{{Seq: 1, Op: 300, Mode: -1, Flags: 1 << 31, Policy: 256, Name: long, Lock: 1 << 63}}},
 		{Requests: []*gulmv1.Request{{}, {Seq: 1 << 63}, {Seq: 1, Op: gulmv1.Op_OP_JOIN, Name: long[:65]}}},
+	}
+}
+
+func TestRequestsFromWire_PageNeedsAPosition(t *testing.T) {
+	after, position := &gulmv1.RangePosition{Start: 10, Token: 6}, byterange.Position{Start: 10, Token: 6}
+	for name, x := range map[string]struct {
+		in    *gulmv1.Request
+		op    state.Op
+		after byterange.Position
+	}{
+		"first page":         {&gulmv1.Request{Op: gulmv1.Op_OP_RANGE_TEST}, state.OpRangeTest, byterange.Position{}},
+		"position":           {&gulmv1.Request{Op: gulmv1.Op_OP_RANGE_TEST, RangeAfter: after}, state.OpRangeTest, position},
+		"count and position": {&gulmv1.Request{Op: gulmv1.Op_OP_RANGE_TEST, RangeSkip: 256, RangeAfter: after}, state.OpRangeTest, position},
+		"count":              {&gulmv1.Request{Op: gulmv1.Op_OP_RANGE_TEST, RangeSkip: 256}, unknownOp, byterange.Position{}},
+		"no test":            {&gulmv1.Request{Op: gulmv1.Op_OP_RANGE_LOCK, RangeSkip: 256, RangeAfter: after}, state.OpRangeLock, byterange.Position{}},
+	} {
+		if got := RequestsFromWire([]*gulmv1.Request{x.in})[0]; got.Op != x.op || got.Range != (state.Range{After: x.after}) {
+			t.Errorf("%s: operation %v, range %+v", name, got.Op, got.Range)
+		}
 	}
 }
 

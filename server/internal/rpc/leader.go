@@ -12,7 +12,6 @@ import (
 	"lock_gulmd/server/internal/outbox"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
-	"lock_gulmd/server/internal/state/member"
 )
 
 // gathersPerExpiry is how often in the expiry time the master confirms itself for all followers together.
@@ -112,15 +111,5 @@ func (e *Edge) sendLeaders(ctx context.Context, stream leaderStream, election *o
 		if err := stream.Send(reply); err != nil {
 			return err
 		}
-	}
-}
-
-// dropAnnouncements lets jobs start while not all servers can store what they announce. Their followers are unsure.
-func (e *Edge) dropAnnouncements(requests []state.Request) {
-	if e.cfg.Machine.ClusterLevel() >= member.AnnounceLevel {
-		return
-	}
-	for i := range requests {
-		requests[i].Announces, requests[i].Announced = false, nil
 	}
 }

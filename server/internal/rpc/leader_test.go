@@ -53,6 +53,26 @@ func (r *rig) serveFollowers() func(certificate, lockspace, name string) (string
 	}
 }
 
+// A job that has said nothing about a value may be a leader that has outlasted an upgrade.
+func TestLeader_IsUnsureOfAJobWithoutAnAnnouncement(t *testing.T) {
+	for _, announces := range []bool{false, true} {
+		withRig(t, func(t *testing.T, r *rig) {
+			login := loginOf("n1", 1)
+			login.Job = gulmv1.JobWait_JOB_WAIT_UNLIMITED
+			job := r.login(login)
+			r.ask(job, state.Request{Op: state.OpJoin, Name: []byte("jobs")})
+			for sp := range r.snapshot().Locks().Spaces(0) {
+				r.ask(job, state.Request{Op: state.OpLock, Lock: 1, Lockspace: sp.Number, Name: []byte("db"), Mode: lock.EX, Announces: announces})
+			}
+			r.cfg.Machine.View(func(s *state.State) {
+				if got := s.Leader("jobs", "db"); got.Token != 0 || got.Unsure == announces {
+					t.Errorf("with an empty announcement %v: %+v", announces, got)
+				}
+			})
+		})
+	}
+}
+
 func TestLeader_RemovedMachinesSeeOnlyLeases(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		follow := r.serveFollowers()

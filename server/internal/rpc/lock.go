@@ -228,7 +228,6 @@ func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.Ses
 		if len(message.GetRequests()) > 0 || message.GetConfirmed() > confirmed {
 			confirmed = max(confirmed, message.GetConfirmed())
 			group := state.Group{Session: number, Confirmed: confirmed, Requests: RequestsFromWire(message.GetRequests())}
-			e.dropAnnouncements(group.Requests)
 			if err := e.cfg.Master.Submit(ctx, a.GetNode(), group); err != nil {
 				return err
 			}
@@ -349,6 +348,12 @@ func RequestsFromWire(in []*gulmv1.Request) []state.Request {
 			// operations no name means everything.
 			name, op = nil, unknownOp
 		}
+		span := rangeFromWire(r)
+		if op != state.OpRangeTest {
+			span.After = byterange.Position{}
+		} else if r.GetRangeSkip() != 0 && span.After == (byterange.Position{}) {
+			op = unknownOp // with only a count, Apply would take a step for each conflict before the page
+		}
 		value := r.GetValue()
 		if len(value) > lock.MaxValueLen {
 			value = value[:lock.MaxValueLen+1] // likewise
@@ -360,7 +365,7 @@ func RequestsFromWire(in []*gulmv1.Request) []state.Request {
 			Lease: r.GetLeaseMs(),
 			Value: value, ValueLen: uint8(r.GetValueLen()), Journals: r.GetJournals(), JID: r.GetJid(),
 			WaitOptions: lock.WaitOptions{Owner: r.GetOwner(), Timeout: r.GetTimeoutMs()},
-			Range:       rangeFromWire(r),
+			Range:       span,
 			Node:        r.GetNode()[:min(len(r.GetNode()), maxNodeName)],
 			View:        r.GetView(), Phase: small[view.Phase](r.GetPhase()),
 			Announces: announced != nil, Announced: announced[:min(len(announced), names.MaxAnnounced+1)],
@@ -371,7 +376,7 @@ func RequestsFromWire(in []*gulmv1.Request) []state.Request {
 
 func rangeFromWire(r *gulmv1.Request) state.Range {
 	return state.Range{
-		Owner: r.GetRangeOwner(), Start: r.GetRangeStart(), End: r.GetRangeEnd(), Skip: r.GetRangeSkip(),
+		Owner: r.GetRangeOwner(), Start: r.GetRangeStart(), End: r.GetRangeEnd(),
 		After: byterange.Position{Start: r.GetRangeAfter().GetStart(), Token: r.GetRangeAfter().GetToken()},
 	}
 }

@@ -3,13 +3,14 @@ package rpc
 import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/internal/state"
 )
 
 // A node daemon must report the log position of its whole machine. One before release 0.4.0 reports none, so the master could not
 // tell whether its kernel or its applications have seen lost entries.
 
-var errOldDaemon = gulmerr.New(gulmerr.ErrVersion, "this node daemon is older than 0.5.0: upgrade gulm_noded to 0.5.0 or newer")
+var errOldDaemon = gulmerr.New(gulmerr.ErrVersion, "this node daemon is older than %s: upgrade gulm_noded", transport.OldestRelease)
 
 // checkDaemonLogin returns errOldDaemon for the login of such a daemon.
 func checkDaemonLogin(req *gulmv1.LoginRequest) error {

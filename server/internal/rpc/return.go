@@ -13,7 +13,7 @@ import (
 var errMayReturn = gulmerr.New(gulmerr.ErrUnavailable, "this node was silent for too long, and the lock servers have not readmitted it yet")
 
 // What a node is told of a request that its expiry has denied. It reads that only if it has returned, so NODE_EXPIRED would make it
-// stop all I/O for nothing. Libraries up to release 0.4.0 pass this error to their caller, and later ones ask again.
+// stop all I/O for nothing. The library asks again.
 const (
 	deniedAtExpiry       = "UNAVAILABLE"
 	deniedAtExpiryDetail = "the request was withdrawn while this node was cut off from the lock servers; ask again"

@@ -12,12 +12,8 @@ import (
 // and the network has delayed it. So the master first refuses it with a number that nobody could know before the fence. Only
 // a login that repeats this number raises the alarm.
 
-const (
-	// lateLoginLevel is the level of state.Login.MayPredateFence.
-	lateLoginLevel = 6
-	// longestLoginDelay ends the doubt for a client that never repeats the number.
-	longestLoginDelay = 2 * time.Minute
-)
+// longestLoginDelay ends the doubt for a client that never repeats the number.
+const longestLoginDelay = 2 * time.Minute
 
 // afterFence returns that number for a fenced incarnation; see gulmv1.LoginRequest.Replaces.
 func afterFence(incarnation uint64) uint64 { return incarnation | 1<<62 }
@@ -26,7 +22,7 @@ func afterFence(incarnation uint64) uint64 { return incarnation | 1<<62 }
 func (e *Edge) mayPredateFence(node string, replaces uint64) bool {
 	n := e.nodeState(node)
 	isOld := n.Fence.Incarnation == n.Incarnation && n.Fence.Settled != 0 && time.Since(time.UnixMilli(n.Fence.Settled)) > longestLoginDelay
-	return e.cfg.Machine.ClusterLevel() >= lateLoginLevel && replaces != afterFence(n.Incarnation) && !isOld
+	return replaces != afterFence(n.Incarnation) && !isOld
 }
 
 // refuseLogin is loginRefused for a login that may have been sent before the node's fence.

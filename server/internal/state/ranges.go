@@ -19,14 +19,6 @@ func (req *Request) asRange() lock.RangeRequest {
 	return r
 }
 
-// ResolveSkip is that of lock.Table for a request that is not in the log yet.
-func (s *State) ResolveSkip(session uint64, req *Request) (done bool) {
-	r := req.asRange()
-	done = s.locks.ResolveSkip(lock.Session(session), &r)
-	req.Range.After, req.Range.Skip = r.After, r.Skip
-	return done
-}
-
 // rangeRequest carries out a request for byte ranges.
 func (s *State) rangeRequest(session lock.Session, req *Request) lock.Reply {
 	r := req.asRange()

@@ -268,7 +268,7 @@ func (c *Controller) noteGeneration(name string, generation uint32) {
 // that have a journal keep it; the new ones get the lowest that are free. As in Linux, those of failed members are free: GFS2
 // lets the mount wait for their replay.
 //
-// The nodes must agree with those of release 0.5.0: a member gets either the slot that it would get if those were skipped, or one
+// Nodes of two releases must agree, so the rule cannot change: a member gets either the slot that it would get if those were skipped, or one
 // that no member would get then.
 func assignSlots(v *session.View) map[int]int {
 	used := map[int]bool{masterSlot: true}

@@ -19,7 +19,7 @@ const maxRunReason = 512
 
 // history has the runs of a session, which come one at a time. Each gets one line in the log when it is over.
 type history struct {
-	// Run is nil between two runs, and for a library of release 0.5.0 until it adds a job.
+	// Run is nil between two runs.
 	Run *run `json:"run,omitempty"`
 	// Released is the token of the newest run that is over although the session continues, 0 for none.
 	Released uint64 `json:"released,omitempty"`
@@ -51,8 +51,6 @@ func (h *history) note(told *gulmv1.Run, now time.Duration) {
 	}
 	if known := h.Run; known != nil && known.Token != 0 { // a conversion gives another token
 		next.Token, next.Since = known.Token, known.Since
-	} else if known != nil && next.Token == 0 && next.Result == 0 { // a library of release 0.5.0 adds another job
-		next.Since = known.Since
 	}
 	h.Run = next
 }
@@ -125,9 +123,6 @@ func (p *Programs) closeHistory(r *Record) (save func()) {
 	p.mu.Lock()
 	h := r.History
 	r.History.Closed = true
-	if h.Run == nil && h.Released == 0 && r.Job != 0 { // its library, or the daemon that has recorded it, is of release 0.5.0
-		h.Run = &run{Lockspace: r.Terms.Lockspace, Lock: r.Terms.Lock}
-	}
 	p.mu.Unlock()
 	if h.Closed && r.IsOnlyHeld() {
 		p.Log.Info("minimum hold of a finished job continues", "process", r, "session", p.Session(r), "hold", p.holdLeft(r))

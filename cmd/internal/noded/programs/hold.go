@@ -77,8 +77,8 @@ func (p *Programs) HoldForServers(r *Record) int64 {
 	return left.Milliseconds()
 }
 
-// rejectsHold reports whether a logout has failed because the servers cannot take a minimum hold over: they are below
-// level 6 or at a limit, or the session leaves other locks behind.
+// rejectsHold reports whether a logout has failed because the servers cannot take a minimum hold over: they are
+// at a limit, or the session leaves other locks behind.
 func rejectsHold(err error) bool {
 	err = gulmerr.FromStatus(err)
 	rejections := []error{gulmerr.ErrInvalid, gulmerr.ErrMaxSessions, gulmerr.ErrNodeShare, gulmerr.ErrMaxLocks}

@@ -15,7 +15,7 @@ import (
 // JobTerms are what AddJob says about all processes of a session. They are in its record because holders of the lock descriptor can
 // outlive the job.
 type JobTerms struct {
-	// Lockspace and Lock are for messages. Libraries up to release 0.3.0 leave them empty.
+	// Lockspace and Lock are for messages.
 	Lockspace []byte `json:"lockspace,omitempty"`
 	Lock      []byte `json:"lock,omitempty"`
 	// Until is the time since boot at which the maximum run time ends, 0 for none. It never grows once it is set.

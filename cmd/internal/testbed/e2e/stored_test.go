@@ -18,6 +18,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/servertest"
 )
 
@@ -184,8 +185,9 @@ func upgradeStopped(s *stored, data string, values ...string) {
 	s.start("lk1", "etc/lk1", data)
 	s.start("lk2", "etc/lk2", data)
 	space := s.join(ctx)
-	if out, err := s.run("admin", "upgrade", "status", "--json"); err != nil || !regexp.MustCompile(`(?m)^  "level": ([5-9]|\d\d)`).MatchString(out) {
-		s.t.Errorf("the master serves below level 5: %v\n%s", err, out)
+	level := max(s.level, transport.OldestLevel)
+	if out, err := s.run("admin", "upgrade", "status", "--json"); err != nil || !strings.Contains(out, fmt.Sprintf("\n  \"level\": %d,", level)) {
+		s.t.Errorf("the master does not serve at level %d: %v\n%s", level, err, out)
 	}
 	s.start("lk3", "etc/lk3", data)
 
@@ -210,7 +212,7 @@ func upgradeStopped(s *stored, data string, values ...string) {
 	if out, err := s.run("later", "nodelist"); err != nil {
 		s.t.Errorf("with a new certificate: %v\n%s", err, out)
 	}
-	if s.level < servertest.CodecNewest {
+	if level < servertest.CodecNewest {
 		s.await("", "upgrade", "finish", "--yes")
 	}
 	s.await(fmt.Sprintf(`(?m)^  "level": %d`, servertest.CodecNewest), "upgrade", "status", "--json")

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/transport"
 )
 
 // Upgrade implements AdminService. Without a script there is no upgrade.
@@ -14,7 +15,7 @@ func (s *Server) Upgrade(_ context.Context, req *gulmv1.UpgradeRequest) (*gulmv1
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.script.Upgrade == nil {
-		return &gulmv1.UpgradeReply{Level: 5, RaiseInMs: -1}, nil
+		return &gulmv1.UpgradeReply{Level: transport.OldestLevel, RaiseInMs: -1}, nil
 	}
 	return s.script.Upgrade, nil
 }

@@ -80,7 +80,7 @@ func (p *Pins) due() (drop, set []string) {
 	voters := countVoters(p.Servers())
 	p.View(func(s *state.State) {
 		p.heeds.forgetEnded(s)
-		if s.Doubt().Open() || s.Level() < pinLevel {
+		if s.Doubt().Open() {
 			return
 		}
 		nodes := s.Members().Nodes()
@@ -100,9 +100,6 @@ func (p *Pins) due() (drop, set []string) {
 	})
 	return drop, set
 }
-
-// pinLevel is the level of state.MarkPins.
-const pinLevel = 6
 
 func countVoters(servers replica.Status) (voters int) {
 	for _, peer := range servers.Peers {

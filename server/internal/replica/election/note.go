@@ -35,7 +35,7 @@ const (
 type requestNote struct {
 	Kind    electionKind    // of RequestVote and RequestPreVote
 	Trusted storage.StartID // the leader declares the server of this start trusted
-	// Probe, with a heartbeat: the receiver makes a synced write before it answers. Release 0.1.0 answers without one.
+	// Probe, with a heartbeat: the receiver makes a synced write before it answers.
 	Probe bool
 	// RoundTrip and Sync, of AppendEntries, are the latencies that the follower must expect of the voters in the next election.
 	RoundTrip, Sync time.Duration

@@ -83,7 +83,7 @@ type Hello struct {
 	Level   uint32 // as in Config
 	Release string
 	Dir     string // the data directory, for display; at most maxName bytes are sent
-	Address string // where other servers reach it; empty from release 0.4.0 and earlier
+	Address string // where other servers reach it
 }
 
 // VerdictCode says why a connection is refused.

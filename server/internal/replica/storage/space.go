@@ -13,7 +13,7 @@ type SpaceLevel uint8
 
 // The levels of free space.
 const (
-	SpaceUnknown SpaceLevel = iota // not measured, not heard of lately, or the server is of release 0.1.0
+	SpaceUnknown SpaceLevel = iota // not measured, or not heard of lately
 	SpaceOK
 	SpaceLow  // less than Config.WarnFree, or few inodes
 	SpaceFull // a write has failed: the server stores no entries and does not vote until there is free space

@@ -12,8 +12,6 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/state"
-	"lock_gulmd/server/internal/state/lock"
-	"lock_gulmd/server/internal/state/member"
 )
 
 // reachedLimits describes the limits of cluster.ccs because of which requests are rejected now.
@@ -23,71 +21,11 @@ func (m *Model) reachedLimits() (out []*gulmv1.Wait) {
 		for i := range scarce {
 			out = append(out, scarce[i].reached(s)...)
 		}
-		switch {
-		case s.Level() >= lock.UserLevel:
-			for i := range scarce {
-				out = append(out, scarce[i].refusals(s)...)
-			}
-		case len(out) == 0:
-			out = append(usedShares(s), usedReserve(s)...)
+		for i := range scarce {
+			out = append(out, scarce[i].refusals(s)...)
 		}
 	})
 	return out
-}
-
-// usedShares names the nodes that get no further session or lockspace, since the rest is kept for others, below lock.UserLevel.
-func usedShares(s *state.State) (out []*gulmv1.Wait) {
-	add := func(kind diagnosis.Kind, limit uint64, used map[string]uint64) {
-		share := s.Members().Share(limit)
-		for _, node := range slices.Sorted(maps.Keys(used)) {
-			if share > 0 && used[node] >= share {
-				text := fmt.Sprintf("node %s has %d of %s = %d; the last quarter is for nodes that have less than %d", node, used[node], kind, limit, share)
-				out = append(out, nodeWait(diagnosis.KindNodeShare, node, text, 0))
-			}
-		}
-	}
-	limits, sessions := s.Limits(), s.Members().Sessions()
-	if limits.Sessions > 0 && member.LastQuarter(uint64(len(sessions)), limits.Sessions) {
-		used := map[string]uint64{}
-		for i := range sessions {
-			used[sessions[i].Node]++
-		}
-		add(diagnosis.KindMaxSessions, limits.Sessions, used)
-	}
-	if limits.Lockspaces > 0 && member.LastQuarter(uint64(s.Locks().Counts().Lockspaces), limits.Lockspaces) {
-		add(diagnosis.KindMaxLockspaces, limits.Lockspaces, ownLockspaces(s))
-	}
-	return out
-}
-
-// usedReserve names the nodes that get no further lock, since the rest is kept for others, below lock.UserLevel.
-func usedReserve(s *state.State) (out []*gulmv1.Wait) {
-	pressure := s.Locks().Pressure()
-	kind, limit := diagnosis.KindMaxLocks, s.Limits().Locks
-	if !pressure.Locks {
-		kind, limit = diagnosis.KindMaxResources, s.Limits().Resources
-	}
-	for _, n := range pressure.Refused {
-		text := fmt.Sprintf("node %s has %d locks; the rest of %s = %d is for nodes that have less than %d", n.Node, n.Locks, kind, limit, pressure.Share)
-		out = append(out, nodeWait(diagnosis.KindLockReserve, n.Node, text, 0))
-	}
-	return out
-}
-
-// ownLockspaces counts for each node the lockspaces that no other node has joined.
-func ownLockspaces(s *state.State) map[string]uint64 {
-	own := map[string]uint64{}
-	for sp := range s.Locks().Spaces(0) {
-		var nodes []string
-		for _, session := range sp.Members {
-			x, _ := s.Members().Session(uint64(session))
-			nodes = append(nodes, x.Node)
-		}
-		if nodes = slices.Compact(nodes); len(nodes) == 1 {
-			own[nodes[0]]++
-		}
-	}
-	return own
 }
 
 // rejectionTime is how long the status shows a limit that is only visible when it rejects something.

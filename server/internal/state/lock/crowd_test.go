@@ -204,18 +204,3 @@ func TestDeadlocks_OverLocksAndALargeFile(t *testing.T) {
 		t.Errorf("%d cycles, complete: %v", len(cycles), complete)
 	}
 }
-
-func TestResolveSkip_GivesTheSamePage(t *testing.T) {
-	const n = 2*skipStep + 300
-	x, all := withRanges(t, byterange.BoundedLevel, n)
-	for _, skip := range []uint64{0, 1, 2, MaxConflicts, skipStep + 1, 2*skipStep + MaxConflicts, n - 1, n, n + 1, 1 << 63} {
-		all.Skip = skip
-		placed, calls := all, uint64(1)
-		for !x.ResolveSkip(2, &placed) {
-			calls++
-		}
-		if got, want := x.RangeTest(2, placed), x.RangeTest(2, all); !sameReply(got, want) || placed.Skip > 1 || calls < min(skip, n)/skipStep {
-			t.Errorf("skip %d: %d conflicts after %d calls with %+v, want %d", skip, len(got.Conflicts), calls, placed, len(want.Conflicts))
-		}
-	}
-}

@@ -1,8 +1,6 @@
 package lock
 
 import (
-	"math"
-
 	"lock_gulmd/server/internal/state/byterange"
 	"lock_gulmd/server/internal/state/reason"
 	"lock_gulmd/server/internal/state/slab"
@@ -36,7 +34,7 @@ type RangeRequest struct {
 	Flags Flags
 	// Timeout bounds the wait, milliseconds; it goes with the flag Timeout.
 	Timeout uint32
-	// After is the last conflict of the previous page of a RangeTest. Skip is how many more it leaves out; see ResolveSkip.
+	// After is the last conflict of the previous page of a RangeTest. Skip is how many more it leaves out; only stored logs have it.
 	After byterange.Position
 	Skip  uint64
 }
@@ -159,25 +157,6 @@ func (t *Table) RangeTest(s Session, req RangeRequest) Reply {
 		return reply
 	}
 	return Reply{Outcome: Refused, Reason: reason.TryFailed, Conflicts: found, More: more}
-}
-
-// skipStep is how many conflicts one call of ResolveSkip passes.
-const skipStep = 1024
-
-// ResolveSkip turns a part of the Skip of a RangeTest into After, so that Apply need not count. Call it until it reports true: then
-// at most 1 is left.
-func (t *Table) ResolveSkip(s Session, req *RangeRequest) (done bool) {
-	if req.Skip <= 1 {
-		return true
-	}
-	n := min(req.Skip, skipStep)
-	last, _ := t.ranges.Test(req.owner(s), req.file(), req.Span, byterange.Page{After: req.After, Skip: int(n) - 1, Limit: 1})
-	if len(last) == 0 {
-		req.After, req.Skip = byterange.Position{Start: math.MaxUint64}, 0
-		return true
-	}
-	req.After, req.Skip = last[0].Position(), req.Skip-n
-	return req.Skip <= 1
 }
 
 // roomNumber returns Reply.Number for the test of a delegated file. It is never 0, which says that the servers set no limit.

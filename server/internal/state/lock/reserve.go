@@ -1,10 +1,5 @@
 package lock
 
-import (
-	"maps"
-	"slices"
-)
-
 // From level 2 on, no node can take the whole table: a file system keeps locks for all its cached inodes, and would stop the other
 // nodes with one backup. The last part of Limits.Locks and of Limits.Resources is a reserve for the nodes that hold less than their share.
 // The share is what is in use, divided by the number of nodes that hold locks plus one, since the next node may hold none yet.
@@ -81,27 +76,11 @@ type Pressure struct {
 	// Share is the number of locks and ranges from which on a node counts as a large holder. At least one node has that many,
 	// unless most are retained.
 	Share int
-	// Refused are the nodes that get none of the reserve, sorted. From UserLevel on there are none; see Usage.
-	Refused []NodeLocks
-}
-
-// NodeLocks is the number of locks and ranges of a node.
-type NodeLocks struct {
-	Node  string
-	Locks int
 }
 
 // Pressure returns how close the table is to its limits. Not for a clone.
 func (t *Table) Pressure() Pressure {
 	p := Pressure{Locks: inReserve(t.records(), t.limits.Locks), Resources: inReserve(t.liveResources(), t.limits.Resources), Share: t.share()}
 	p.Recalls = t.recallsWait()
-	if t.level < 2 || t.level >= UserLevel || !p.Locks && !p.Resources {
-		return p
-	}
-	for _, node := range slices.Sorted(maps.Keys(t.nodes)) {
-		if held := t.heldByNode(node); held >= p.Share {
-			p.Refused = append(p.Refused, NodeLocks{node, held})
-		}
-	}
 	return p
 }

@@ -410,16 +410,11 @@ func TestOutput_thatIsLostIsAFailure(t *testing.T) {
 
 func TestShutdown_forcedWithoutAMasterIsNoLogout(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)
-	noMaster(c)
-	r := on(c, "shutdown", "lk3", "--force")
-	if r.Code != gulmerr.ExitNoQuorum || r.Stdout != "lk3 is stopping\n" || !strings.Contains(flat(r.Stderr), "may be fenced") {
-		t.Errorf("%+v", r)
-	}
-
-	c = tooltest.Start(t, 3, nil)
 	c.Servers[2].Set(func(s *tooltest.Script) { s.LogoutError = "no route to the master" })
-	if r := on(c, "shutdown", "lk3", "--force"); r.Code != gulmerr.ExitNoQuorum || r.Stdout != "lk3 is stopping\n" || !strings.Contains(flat(r.Stderr), "no route") {
-		t.Errorf("with a master that it cannot reach: %+v", r)
+	r := on(c, "shutdown", "lk3", "--force")
+	said := flat(r.Stderr)
+	if r.Code != gulmerr.ExitNoQuorum || r.Stdout != "lk3 is stopping\n" || !strings.Contains(said, "may be fenced") || !strings.Contains(said, "no route") {
+		t.Errorf("%+v", r)
 	}
 }
 

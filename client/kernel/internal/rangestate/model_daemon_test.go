@@ -189,7 +189,7 @@ func (r *run) receive(n uint8) {
 	case delegated, resumed, undelegated:
 		r.takeAnswer(n, m)
 	case recall:
-		if m.mode == pr && !r.returnsOnly[n] {
+		if m.mode == pr {
 			r.drive(n, rangestate.RecalledByReaders)
 		} else {
 			r.drive(n, rangestate.Recalled)

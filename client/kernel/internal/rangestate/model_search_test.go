@@ -63,7 +63,7 @@ func (r *run) steps(all []step, mayCall bool) []step {
 		add(o.restarts < r.restarts[n], restart, n)
 		if mayCall && !o.daemon.learning && (!r.stopped || r.released) {
 			add(!o.daemon.state.IsLeaving(), evict, n)
-			add(r.shares && !r.returnsOnly[n] && o.daemon.state.IsSteady() && o.daemon.excluded != 0, reclaim, n)
+			add(r.shares && o.daemon.state.IsSteady() && o.daemon.excluded != 0, reclaim, n)
 			add(r.fills && n == 0 && !o.file.isFull, fill, n)
 			if r.ahead {
 				all = append(all, step{action: actAhead, node: n, mode: pr}, step{action: actAhead, node: n, mode: ex})

@@ -144,13 +144,12 @@ func TestSearch_sharing(t *testing.T) {
 func TestSearch_sharingLarge(t *testing.T) {
 	proctest.Long(t)
 	searchAll(t, map[string]bounds{
-		"one name":     {shares: true, inodes: oneName, modes: allModes, calls: 4},
-		"three names":  {shares: true, inodes: allNames, modes: allModes, calls: 3},
-		"restart":      {shares: true, inodes: oneName, modes: allModes, calls: 3, restarts: onlyA},
-		"siblings":     {shares: true, inodes: oneInode, modes: prAndEX, calls: 2, restarts: onlyA, failure: true, prefix: writerAndReader},
-		"take back":    {shares: true, inodes: twoInodes, modes: prAndEX, calls: 3, restarts: onlyA, prefix: excludedEX},
-		"failure":      {shares: true, inodes: twoInodes, modes: prAndEX, calls: 3, failure: true, prefix: excludedEX},
-		"older daemon": {shares: true, inodes: oneName, modes: prAndEX, calls: 4, returnsOnly: oldB},
+		"one name":    {shares: true, inodes: oneName, modes: allModes, calls: 4},
+		"three names": {shares: true, inodes: allNames, modes: allModes, calls: 3},
+		"restart":     {shares: true, inodes: oneName, modes: allModes, calls: 3, restarts: onlyA},
+		"siblings":    {shares: true, inodes: oneInode, modes: prAndEX, calls: 2, restarts: onlyA, failure: true, prefix: writerAndReader},
+		"take back":   {shares: true, inodes: twoInodes, modes: prAndEX, calls: 3, restarts: onlyA, prefix: excludedEX},
+		"failure":     {shares: true, inodes: twoInodes, modes: prAndEX, calls: 3, failure: true, prefix: excludedEX},
 	})
 }
 

@@ -89,8 +89,7 @@ type bounds struct {
 	fault    fault
 	prefix   []step // leads to the first state
 
-	shares      bool        // level 3
-	returnsOnly [nodes]bool // the daemon knows only level 2
+	shares bool // level 3
 }
 
 type kind uint8

@@ -95,6 +95,8 @@ type Controller struct {
 	ready atomic.Bool
 	// listing: ListLocks has not finished.
 	listing atomic.Bool
+	// published is the part of a queryState that mu guards.
+	published atomic.Pointer[queryState]
 	repetition
 
 	// mu guards the rest, and what the kernel is told.
@@ -119,6 +121,7 @@ func New(cfg Config) (*Controller, error) {
 	}
 	c := &Controller{Config: cfg, notes: notes, spaces: map[string]*space{}, probes: map[node]*probe{}, lastLeft: time.Now()}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.publish()
 	c.listen()
 	return c, nil
 }
@@ -473,10 +476,14 @@ func (c *Controller) follow(name string) {
 	c.setPanicOnOops()
 	s := &space{Controller: c, name: name, note: c.notes.Lockspaces[name], news: make(chan struct{}, 1), ended: make(chan struct{}), toldJournal: session.NoJournal}
 	c.spaces[name] = s
+	c.publish()
 	c.tasks.Go(s.run)
 }
 
-func (c *Controller) save() error { return c.notes.save(c.RunDir) }
+func (c *Controller) save() error {
+	c.publish()
+	return c.notes.save(c.RunDir)
+}
 
 // mkdir makes a folder that may exist.
 func (c *Controller) mkdir(path string) error {

@@ -58,6 +58,8 @@ type space struct {
 
 	viewMu sync.Mutex
 	newest session.View
+	// completed is the last view that became ready, with the members that it has recovered, and before the one before that.
+	before, completed session.View
 }
 
 // wake makes run look at the lockspace again.
@@ -68,6 +70,10 @@ func (s *space) wake() {
 // onView is called for each phase of a view.
 func (s *space) onView(v session.View) {
 	s.viewMu.Lock()
+	if v.Phase == session.ViewReady && v.Number != s.completed.Number {
+		s.before, s.completed = s.completed, v
+		s.completed.Gone = s.newest.Gone
+	}
 	s.newest = v
 	s.viewMu.Unlock()
 	s.wake()

@@ -21,7 +21,7 @@ import (
 // DefaultFcntlTimeout is the usual Config.FcntlTimeout.
 const DefaultFcntlTimeout = fcntl.DefaultTimeout
 
-// Config says whose DLM is controlled. All fields but PanicOnOops and System are required.
+// Config says whose DLM is controlled. All fields but PanicOnOops, NodeSocket and System are required.
 type Config struct {
 	Cluster, Node string
 	// RunDir is a directory that a boot empties. It holds what the next process needs to take over.
@@ -30,6 +30,8 @@ type Config struct {
 	FcntlTimeout time.Duration
 	// PanicOnOops sets the sysctl kernel.panic_on_oops, for the whole machine, before a kernel lockspace is joined or taken over.
 	PanicOnOops bool
+	// NodeSocket is the path of a socket whose users may also run dlm_tool ls and dlm_tool status. If it is empty, nobody may.
+	NodeSocket string
 	// System is nil for the kernel of this machine. With another one, the machine gets no packet filter and no memory reserve.
 	System System
 	Log    *slog.Logger
@@ -42,6 +44,8 @@ type DLM struct {
 	limits  *limits
 	ports   *ports
 	left    sync.Once
+	// nodeSocket is Config.NodeSocket.
+	nodeSocket string
 	// showWaits is nil unless ShowWaitsWith was called. It is a pointer because a DLM must stay comparable.
 	showWaits *func([]session.NodeWait)
 }
@@ -63,7 +67,7 @@ func Open(cfg Config) (*DLM, error) {
 		return nil, err
 	}
 	limits.start(control.Master, control.Waits)
-	return &DLM{control: control, limits: limits, ports: ports, fcntl: startFcntl(cfg, control)}, nil
+	return &DLM{control: control, limits: limits, ports: ports, fcntl: startFcntl(cfg, control), nodeSocket: cfg.NodeSocket}, nil
 }
 
 // ShowWaitsWith passes the DLM's waits to show instead of Node.ShowWaits, for a caller that has waits of its own. Call it before
@@ -79,7 +83,15 @@ func (d *DLM) Start(node *session.Node) {
 	}
 	d.control.Waits.ShowWith(show)
 	d.control.Start(dlm.Session{Driver: node.Driver()})
+	if d.nodeSocket != "" {
+		d.control.ServeQueries(dlm.QueryAddress, d.nodeSocket, func() bool { return hasMaster(node) })
+	}
 	d.ports.watch(d.control)
+}
+
+// hasMaster reports whether a master answers the node. Heartbeats show an outage late, and the stream does not show a silent one.
+func hasMaster(node *session.Node) bool {
+	return node.State() == session.StateSafe && node.Master() != ""
 }
 
 // Lockspaces returns the kernel's lockspaces. While there are any, the node must not log out.

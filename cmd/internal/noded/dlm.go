@@ -2,6 +2,7 @@ package noded
 
 import (
 	"log/slog"
+	"path/filepath"
 	"time"
 
 	"lock_gulmd/client/daemon"
@@ -33,9 +34,13 @@ func openDLM(s *Settings, showWaits func([]daemon.NodeWait), log *slog.Logger) (
 
 // openSystemDLM takes nil for the kernel of this machine.
 func openSystemDLM(s *Settings, system kerneldlm.System, showWaits func([]daemon.NodeWait), log *slog.Logger) (dlmControl, error) {
-	dlm, err := kerneldlm.Open(kerneldlm.Config{
+	cfg := kerneldlm.Config{
 		Cluster: s.Cluster, Node: s.Name, RunDir: s.RunDir, FcntlTimeout: s.FcntlTimeout, PanicOnOops: s.PanicOnOops, System: system, Log: log,
-	})
+	}
+	if system == nil {
+		cfg.NodeSocket = filepath.Join(s.RunDir, nodeSocket)
+	}
+	dlm, err := kerneldlm.Open(cfg)
 	if err != nil {
 		return nil, err
 	}

@@ -213,9 +213,26 @@ networks() { # story: each machine gets a second address, and each of the two ne
 	finish 1 2 3
 }
 
-locks() { # story: fcntl locks on GFS2 hold on all nodes, also while a node daemon starts again
+# dlm_tool_on N ARGUMENTS prints what the stock tool says on a node, without the spaces at the ends of its lines.
+dlm_tool_on() {
+	on "$1" "LD_LIBRARY_PATH=/share/dlm-tool/usr/lib/x86_64-linux-gnu /share/dlm-tool/usr/sbin/dlm_tool $2" | sed 's/ *$//'
+}
+
+# dlm_tool_sees_all N: for that node, the GFS2 runs with three members, and all are logged in. The output stays in dlm_tool.log.
+dlm_tool_sees_all() {
+	local log=$dir/dlm_tool.log
+	dlm_tool_on "$1" 'ls data' >"$log" && dlm_tool_on "$1" status >>"$log" || return
+	grep -qx 'flags  *0x00000000' "$log" && grep -qx 'members  *1 2 3' "$log" && ! grep -q '^new ' "$log" &&
+		grep -q "^cluster nodeid $1 quorate 1 " "$log" && [[ $(grep -c '^node [123] M ' "$log") == 3 ]]
+}
+
+locks() { # story: fcntl locks on GFS2 hold on all nodes, and dlm_tool shows its members, also when a node daemon starts again
 	local users=(gfs2) before
+	download 'dlm-controld libdlmcontrol3'
+	unpack "$dir/dlm-tool" dlm-controld libdlmcontrol3
 	use 1 2 3
+	soon 60 dlm_tool_sees_all 2
+	cat "$dir/dlm_tool.log"
 	cat >"$dir/fcntl.pl" <<'PERL'
 use Fcntl; use Time::HiRes "time";
 my ($how, $start) = @ARGV;
@@ -236,8 +253,10 @@ PERL
 	soon 60 started 1 $((before + 1))
 	touch "$dir/release"
 	soon 30 on 2 'perl /share/fcntl.pl try 5'
+	soon 60 dlm_tool_sees_all 1
 	not_fenced
 	finish 1 2 3
+	check "lockspaces in dlm_tool ls" "$(on 1 'ls /sys/kernel/dlm' | sort)" "$(dlm_tool_on 1 ls | sed -n 's/^name  *//p' | sort)"
 }
 
 # in_turn SECONDS lets two nodes lock a file with flock and change it, in the background. Each then writes its count to changesN.

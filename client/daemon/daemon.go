@@ -53,6 +53,7 @@ const (
 	ViewReady              = session.ViewReady
 	ViewStarting           = session.ViewStarting
 	ViewStopping           = session.ViewStopping
+	WaitCannotReplay       = session.WaitCannotReplay
 	WaitDLM                = session.WaitDLM
 	WaitDLMFilter          = session.WaitDLMFilter
 	WaitDescriptors        = session.WaitDescriptors

@@ -62,6 +62,8 @@ const (
 	KindJournal           Kind = "journal"
 	KindMount             Kind = "mount"
 	KindOnlySpectators    Kind = "only_spectators"
+	KindJournalUnknown    Kind = "journal_unknown"
+	KindLegsDiffer        Kind = "legs_differ"
 	KindMembers           Kind = "membership_change"
 	KindMemberSilent      Kind = "member_silent"
 	KindUnreachable       Kind = "members_unreachable"
@@ -99,6 +101,7 @@ const (
 	KindNodeDLMFilter      Kind = "node_dlm_filter"
 	KindNodeDescriptors    Kind = "node_descriptors"
 	KindNodeUserLimit      Kind = "node_user_limit"
+	KindNodeCannotReplay   Kind = "node_cannot_replay"
 )
 
 // Kinds that this package derives from other fields of the answers, or from missing answers.

@@ -46,6 +46,8 @@ var topics = []struct{ heading, link, kinds string }{
 	{"Faulty settings", "nodes.md#restart-with-faulty-files", "server_settings node_settings"},
 	{"Stopped processes", "jobs.md#end-a-job", "holder_stopped"},
 	{"Journals", "troubleshooting.md#gulmjournalnotreplayed", "journal_replay journal_not_replayed journal only_spectators"},
+	{"Added journals", "filesystems.md#add-a-journal", "journal_unknown node_cannot_replay"},
+	{"Mirrors", "volumes.md#nodes-that-use-different-legs", "legs_differ"},
 	{"File systems", "troubleshooting.md#other-symptoms", "mount membership_change node_lockspace node_recovery node_dlm node_fcntl"},
 	{"Withdrawn file systems", "filesystems.md#recover-from-a-withdrawal", "node_withdrawn"},
 	{"Shared storage", "troubleshooting.md#gulmstoragefailing", "node_storage storage_outage node_storage_unknown"},

@@ -32,6 +32,7 @@ type Board struct {
 	silentPeers []*gulmv1.SilentPeer
 	kernelUses  map[string]string
 	oldGFS2     bool
+	storage     map[string]*gulmv1.KernelStorage
 	waits       []Wait
 }
 
@@ -63,6 +64,13 @@ func (b *Board) ShowKernelUses(uses map[string]string, oldGFS2 bool) {
 	b.kernelUses, b.oldGFS2 = uses, oldGFS2
 }
 
+// ShowKernelStorage replaces the journals and legs of the kernel's lockspaces.
+func (b *Board) ShowKernelStorage(storage map[string]*gulmv1.KernelStorage) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.storage = storage
+}
+
 // ShowWaits replaces what the node waits for.
 func (b *Board) ShowWaits(waits []Wait) {
 	b.mu.Lock()
@@ -76,6 +84,7 @@ func (b *Board) AddTo(beat *gulmv1.SessionRequest, now time.Time, first Wait, la
 	defer b.mu.Unlock()
 	beat.Stopped, beat.Keepers = b.stopped, b.keepers
 	beat.KernelUses, beat.OldGfs2 = b.kernelUses, b.oldGFS2
+	beat.KernelStorage = b.storage
 	beat.SilentPeers = slices.Concat(b.silentPeers, beat.GetSilentPeers())
 	waits := slices.Clip(b.waits)
 	if first.Text != "" {

@@ -90,6 +90,12 @@ func (d *Driver) ShowKernelUses(uses map[string]string, oldGFS2 bool) {
 	d.machine.reports.ShowKernelUses(uses, oldGFS2)
 }
 
+// ShowKernelStorage says which journals and legs the kernel has, by lockspace, up to 64. The servers compare them with those of the
+// other members from the next heartbeat on. The caller does not change the map any more.
+func (d *Driver) ShowKernelStorage(storage map[string]*gulmv1.KernelStorage) {
+	d.machine.reports.ShowKernelStorage(storage)
+}
+
 // SendKernelLocks sends a part of the answer to a question of the servers for locks of the kernel. If the stream to
 // the master ends before it is sent, it is dropped.
 func (d *Driver) SendKernelLocks(part *gulmv1.KernelLocks) {

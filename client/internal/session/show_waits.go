@@ -23,6 +23,8 @@ const (
 	WaitDLMFilter WaitKind = "node_dlm_filter"
 	WaitRestart   WaitKind = "node_restart"
 	WaitWithdrawn WaitKind = "node_withdrawn"
+	// WaitCannotReplay: a GFS2 is blocked by a failed node's journal that its mount does not know.
+	WaitCannotReplay WaitKind = "node_cannot_replay"
 	// WaitFcntl: fcntl requests on cluster file systems are not answered.
 	WaitFcntl WaitKind = "node_fcntl"
 	// WaitLimit: the kernel waits for locks that the servers reject because of max_locks or max_resources.

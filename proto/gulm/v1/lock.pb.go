@@ -578,7 +578,9 @@ type SessionRequest struct {
 	// With a heartbeat of a node daemon: it obeys SessionReply.end_jobs.
 	EndsJobs bool `protobuf:"varint,280,opt,name=ends_jobs,json=endsJobs,proto3" json:"ends_jobs,omitempty"`
 	// With `ends_jobs`: the programs for which it has recorded such an order, up to 1024.
-	Ending        []uint64 `protobuf:"varint,281,rep,packed,name=ending,proto3" json:"ending,omitempty"`
+	Ending []uint64 `protobuf:"varint,281,rep,packed,name=ending,proto3" json:"ending,omitempty"`
+	// With a heartbeat of a node daemon: by lockspace, up to 64, for StatusReply.waits. It is only in the master's memory.
+	KernelStorage map[string]*KernelStorage `protobuf:"bytes,310,rep,name=kernel_storage,json=kernelStorage,proto3" json:"kernel_storage,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -739,6 +741,77 @@ func (x *SessionRequest) GetEnding() []uint64 {
 	return nil
 }
 
+func (x *SessionRequest) GetKernelStorage() map[string]*KernelStorage {
+	if x != nil {
+		return x.KernelStorage
+	}
+	return nil
+}
+
+// KernelStorage is what one kernel knows of the file system or array of a lockspace. The master compares the members.
+type KernelStorage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many journals its mount of a GFS2 knows; 0 if the node cannot tell.
+	Journals uint32 `protobuf:"varint,1,opt,name=journals,proto3" json:"journals,omitempty"`
+	// The legs of a Cluster MD that it takes for current, and those that it writes to, which include a leg that is being rebuilt.
+	// Bit N stands for role N of the superblock. Both are 0 if the node cannot tell.
+	LegsInSync    uint64 `protobuf:"varint,2,opt,name=legs_in_sync,json=legsInSync,proto3" json:"legs_in_sync,omitempty"`
+	LegsWritten   uint64 `protobuf:"varint,3,opt,name=legs_written,json=legsWritten,proto3" json:"legs_written,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KernelStorage) Reset() {
+	*x = KernelStorage{}
+	mi := &file_gulm_v1_lock_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KernelStorage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KernelStorage) ProtoMessage() {}
+
+func (x *KernelStorage) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_lock_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KernelStorage.ProtoReflect.Descriptor instead.
+func (*KernelStorage) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *KernelStorage) GetJournals() uint32 {
+	if x != nil {
+		return x.Journals
+	}
+	return 0
+}
+
+func (x *KernelStorage) GetLegsInSync() uint64 {
+	if x != nil {
+		return x.LegsInSync
+	}
+	return 0
+}
+
+func (x *KernelStorage) GetLegsWritten() uint64 {
+	if x != nil {
+		return x.LegsWritten
+	}
+	return 0
+}
+
 // ConnectionTest says whether a process could open the connections that a failover needs.
 type ConnectionTest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -750,7 +823,7 @@ type ConnectionTest struct {
 
 func (x *ConnectionTest) Reset() {
 	*x = ConnectionTest{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[1]
+	mi := &file_gulm_v1_lock_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -762,7 +835,7 @@ func (x *ConnectionTest) String() string {
 func (*ConnectionTest) ProtoMessage() {}
 
 func (x *ConnectionTest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[1]
+	mi := &file_gulm_v1_lock_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -775,7 +848,7 @@ func (x *ConnectionTest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectionTest.ProtoReflect.Descriptor instead.
 func (*ConnectionTest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{1}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ConnectionTest) GetFailed() []*FailedConnection {
@@ -798,7 +871,7 @@ type EndOrder struct {
 
 func (x *EndOrder) Reset() {
 	*x = EndOrder{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[2]
+	mi := &file_gulm_v1_lock_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -810,7 +883,7 @@ func (x *EndOrder) String() string {
 func (*EndOrder) ProtoMessage() {}
 
 func (x *EndOrder) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[2]
+	mi := &file_gulm_v1_lock_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -823,7 +896,7 @@ func (x *EndOrder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndOrder.ProtoReflect.Descriptor instead.
 func (*EndOrder) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{2}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *EndOrder) GetSession() uint64 {
@@ -869,7 +942,7 @@ type SilentPeer struct {
 
 func (x *SilentPeer) Reset() {
 	*x = SilentPeer{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[3]
+	mi := &file_gulm_v1_lock_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -881,7 +954,7 @@ func (x *SilentPeer) String() string {
 func (*SilentPeer) ProtoMessage() {}
 
 func (x *SilentPeer) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[3]
+	mi := &file_gulm_v1_lock_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -894,7 +967,7 @@ func (x *SilentPeer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SilentPeer.ProtoReflect.Descriptor instead.
 func (*SilentPeer) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{3}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SilentPeer) GetNumber() uint32 {
@@ -957,7 +1030,7 @@ type KernelLocksQuery struct {
 
 func (x *KernelLocksQuery) Reset() {
 	*x = KernelLocksQuery{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[4]
+	mi := &file_gulm_v1_lock_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -969,7 +1042,7 @@ func (x *KernelLocksQuery) String() string {
 func (*KernelLocksQuery) ProtoMessage() {}
 
 func (x *KernelLocksQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[4]
+	mi := &file_gulm_v1_lock_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -982,7 +1055,7 @@ func (x *KernelLocksQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelLocksQuery.ProtoReflect.Descriptor instead.
 func (*KernelLocksQuery) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{4}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *KernelLocksQuery) GetId() uint64 {
@@ -1040,7 +1113,7 @@ type KernelLocks struct {
 
 func (x *KernelLocks) Reset() {
 	*x = KernelLocks{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[5]
+	mi := &file_gulm_v1_lock_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1052,7 +1125,7 @@ func (x *KernelLocks) String() string {
 func (*KernelLocks) ProtoMessage() {}
 
 func (x *KernelLocks) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[5]
+	mi := &file_gulm_v1_lock_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1065,7 +1138,7 @@ func (x *KernelLocks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KernelLocks.ProtoReflect.Descriptor instead.
 func (*KernelLocks) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{5}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *KernelLocks) GetId() uint64 {
@@ -1120,7 +1193,7 @@ type Programs struct {
 
 func (x *Programs) Reset() {
 	*x = Programs{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[6]
+	mi := &file_gulm_v1_lock_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1205,7 @@ func (x *Programs) String() string {
 func (*Programs) ProtoMessage() {}
 
 func (x *Programs) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[6]
+	mi := &file_gulm_v1_lock_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1218,7 @@ func (x *Programs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Programs.ProtoReflect.Descriptor instead.
 func (*Programs) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{6}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Programs) GetSessions() []uint64 {
@@ -1181,7 +1254,7 @@ type Attach struct {
 
 func (x *Attach) Reset() {
 	*x = Attach{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[7]
+	mi := &file_gulm_v1_lock_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1193,7 +1266,7 @@ func (x *Attach) String() string {
 func (*Attach) ProtoMessage() {}
 
 func (x *Attach) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[7]
+	mi := &file_gulm_v1_lock_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1206,7 +1279,7 @@ func (x *Attach) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attach.ProtoReflect.Descriptor instead.
 func (*Attach) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{7}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Attach) GetSession() uint64 {
@@ -1288,7 +1361,7 @@ type HeldLock struct {
 
 func (x *HeldLock) Reset() {
 	*x = HeldLock{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[8]
+	mi := &file_gulm_v1_lock_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1300,7 +1373,7 @@ func (x *HeldLock) String() string {
 func (*HeldLock) ProtoMessage() {}
 
 func (x *HeldLock) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[8]
+	mi := &file_gulm_v1_lock_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1313,7 +1386,7 @@ func (x *HeldLock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldLock.ProtoReflect.Descriptor instead.
 func (*HeldLock) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *HeldLock) GetLock() uint64 {
@@ -1416,7 +1489,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[9]
+	mi := &file_gulm_v1_lock_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1428,7 +1501,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[9]
+	mi := &file_gulm_v1_lock_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1441,7 +1514,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Request) GetSeq() uint64 {
@@ -1639,7 +1712,7 @@ type Reply struct {
 
 func (x *Reply) Reset() {
 	*x = Reply{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[10]
+	mi := &file_gulm_v1_lock_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1651,7 +1724,7 @@ func (x *Reply) String() string {
 func (*Reply) ProtoMessage() {}
 
 func (x *Reply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[10]
+	mi := &file_gulm_v1_lock_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1664,7 +1737,7 @@ func (x *Reply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reply.ProtoReflect.Descriptor instead.
 func (*Reply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Reply) GetSeq() uint64 {
@@ -1762,7 +1835,7 @@ type RangePosition struct {
 
 func (x *RangePosition) Reset() {
 	*x = RangePosition{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[11]
+	mi := &file_gulm_v1_lock_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1774,7 +1847,7 @@ func (x *RangePosition) String() string {
 func (*RangePosition) ProtoMessage() {}
 
 func (x *RangePosition) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[11]
+	mi := &file_gulm_v1_lock_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1787,7 +1860,7 @@ func (x *RangePosition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RangePosition.ProtoReflect.Descriptor instead.
 func (*RangePosition) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RangePosition) GetStart() uint64 {
@@ -1825,7 +1898,7 @@ type Holder struct {
 
 func (x *Holder) Reset() {
 	*x = Holder{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[12]
+	mi := &file_gulm_v1_lock_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1837,7 +1910,7 @@ func (x *Holder) String() string {
 func (*Holder) ProtoMessage() {}
 
 func (x *Holder) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[12]
+	mi := &file_gulm_v1_lock_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1850,7 +1923,7 @@ func (x *Holder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holder.ProtoReflect.Descriptor instead.
 func (*Holder) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Holder) GetNode() string {
@@ -1914,7 +1987,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[13]
+	mi := &file_gulm_v1_lock_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1926,7 +1999,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[13]
+	mi := &file_gulm_v1_lock_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1939,7 +2012,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Event) GetLock() uint64 {
@@ -2046,7 +2119,7 @@ type SessionReply struct {
 
 func (x *SessionReply) Reset() {
 	*x = SessionReply{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	mi := &file_gulm_v1_lock_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2058,7 +2131,7 @@ func (x *SessionReply) String() string {
 func (*SessionReply) ProtoMessage() {}
 
 func (x *SessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[14]
+	mi := &file_gulm_v1_lock_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2071,7 +2144,7 @@ func (x *SessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionReply.ProtoReflect.Descriptor instead.
 func (*SessionReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SessionReply) GetReplies() []*Reply {
@@ -2218,7 +2291,7 @@ type JournalEvent struct {
 
 func (x *JournalEvent) Reset() {
 	*x = JournalEvent{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[15]
+	mi := &file_gulm_v1_lock_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2230,7 +2303,7 @@ func (x *JournalEvent) String() string {
 func (*JournalEvent) ProtoMessage() {}
 
 func (x *JournalEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[15]
+	mi := &file_gulm_v1_lock_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2243,7 +2316,7 @@ func (x *JournalEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalEvent.ProtoReflect.Descriptor instead.
 func (*JournalEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JournalEvent) GetKind() JournalEventKind {
@@ -2305,7 +2378,7 @@ type ViewEvent struct {
 
 func (x *ViewEvent) Reset() {
 	*x = ViewEvent{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[16]
+	mi := &file_gulm_v1_lock_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2317,7 +2390,7 @@ func (x *ViewEvent) String() string {
 func (*ViewEvent) ProtoMessage() {}
 
 func (x *ViewEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[16]
+	mi := &file_gulm_v1_lock_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2330,7 +2403,7 @@ func (x *ViewEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewEvent.ProtoReflect.Descriptor instead.
 func (*ViewEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ViewEvent) GetLockspace() uint32 {
@@ -2404,7 +2477,7 @@ type Attached struct {
 
 func (x *Attached) Reset() {
 	*x = Attached{}
-	mi := &file_gulm_v1_lock_proto_msgTypes[17]
+	mi := &file_gulm_v1_lock_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2416,7 +2489,7 @@ func (x *Attached) String() string {
 func (*Attached) ProtoMessage() {}
 
 func (x *Attached) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_lock_proto_msgTypes[17]
+	mi := &file_gulm_v1_lock_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2429,7 +2502,7 @@ func (x *Attached) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attached.ProtoReflect.Descriptor instead.
 func (*Attached) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{17}
+	return file_gulm_v1_lock_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Attached) GetApplied() uint64 {
@@ -2506,7 +2579,7 @@ var File_gulm_v1_lock_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\n" +
-	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xff\x06\n" +
+	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xad\b\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x06attach\x18\x01 \x01(\v2\x0f.gulm.v1.AttachR\x06attach\x12,\n" +
 	"\brequests\x18\x02 \x03(\v2\x10.gulm.v1.RequestR\brequests\x12\x1c\n" +
@@ -2526,11 +2599,20 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\bold_gfs2\x18\xc8\x01 \x01(\bR\aoldGfs2\x12A\n" +
 	"\x0fconnection_test\x18\x8e\x02 \x01(\v2\x17.gulm.v1.ConnectionTestR\x0econnectionTest\x12\x1c\n" +
 	"\tends_jobs\x18\x98\x02 \x01(\bR\bendsJobs\x12\x17\n" +
-	"\x06ending\x18\x99\x02 \x03(\x04R\x06ending\x1a=\n" +
+	"\x06ending\x18\x99\x02 \x03(\x04R\x06ending\x12R\n" +
+	"\x0ekernel_storage\x18\xb6\x02 \x03(\v2*.gulm.v1.SessionRequest.KernelStorageEntryR\rkernelStorage\x1a=\n" +
 	"\x0fKernelUsesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\r_unused_locksJ\x04\bB\x10CJ\x04\bP\x10QR\bholdingsR\x05vouch\"C\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aX\n" +
+	"\x12KernelStorageEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
+	"\x05value\x18\x02 \x01(\v2\x16.gulm.v1.KernelStorageR\x05value:\x028\x01B\x0f\n" +
+	"\r_unused_locksJ\x04\bB\x10CJ\x04\bP\x10QR\bholdingsR\x05vouch\"p\n" +
+	"\rKernelStorage\x12\x1a\n" +
+	"\bjournals\x18\x01 \x01(\rR\bjournals\x12 \n" +
+	"\flegs_in_sync\x18\x02 \x01(\x04R\n" +
+	"legsInSync\x12!\n" +
+	"\flegs_written\x18\x03 \x01(\x04R\vlegsWritten\"C\n" +
 	"\x0eConnectionTest\x121\n" +
 	"\x06failed\x18\x01 \x03(\v2\x19.gulm.v1.FailedConnectionR\x06failed\"V\n" +
 	"\bEndOrder\x12\x18\n" +
@@ -2774,7 +2856,7 @@ func file_gulm_v1_lock_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_lock_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_gulm_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_gulm_v1_lock_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_gulm_v1_lock_proto_goTypes = []any{
 	(KernelDLM)(0),           // 0: gulm.v1.KernelDLM
 	(Op)(0),                  // 1: gulm.v1.Op
@@ -2784,92 +2866,96 @@ var file_gulm_v1_lock_proto_goTypes = []any{
 	(EventKind)(0),           // 5: gulm.v1.EventKind
 	(JournalEventKind)(0),    // 6: gulm.v1.JournalEventKind
 	(*SessionRequest)(nil),   // 7: gulm.v1.SessionRequest
-	(*ConnectionTest)(nil),   // 8: gulm.v1.ConnectionTest
-	(*EndOrder)(nil),         // 9: gulm.v1.EndOrder
-	(*SilentPeer)(nil),       // 10: gulm.v1.SilentPeer
-	(*KernelLocksQuery)(nil), // 11: gulm.v1.KernelLocksQuery
-	(*KernelLocks)(nil),      // 12: gulm.v1.KernelLocks
-	(*Programs)(nil),         // 13: gulm.v1.Programs
-	(*Attach)(nil),           // 14: gulm.v1.Attach
-	(*HeldLock)(nil),         // 15: gulm.v1.HeldLock
-	(*Request)(nil),          // 16: gulm.v1.Request
-	(*Reply)(nil),            // 17: gulm.v1.Reply
-	(*RangePosition)(nil),    // 18: gulm.v1.RangePosition
-	(*Holder)(nil),           // 19: gulm.v1.Holder
-	(*Event)(nil),            // 20: gulm.v1.Event
-	(*SessionReply)(nil),     // 21: gulm.v1.SessionReply
-	(*JournalEvent)(nil),     // 22: gulm.v1.JournalEvent
-	(*ViewEvent)(nil),        // 23: gulm.v1.ViewEvent
-	(*Attached)(nil),         // 24: gulm.v1.Attached
-	nil,                      // 25: gulm.v1.SessionRequest.KernelUsesEntry
-	nil,                      // 26: gulm.v1.KernelLocksQuery.NodesEntry
-	(*ProbeTrouble)(nil),     // 27: gulm.v1.ProbeTrouble
-	(*MachineSeen)(nil),      // 28: gulm.v1.MachineSeen
-	(*Wait)(nil),             // 29: gulm.v1.Wait
-	(*Keepers)(nil),          // 30: gulm.v1.Keepers
-	(*FailedConnection)(nil), // 31: gulm.v1.FailedConnection
-	(*LocksRequest)(nil),     // 32: gulm.v1.LocksRequest
-	(*Resource)(nil),         // 33: gulm.v1.Resource
-	(*RangeFile)(nil),        // 34: gulm.v1.RangeFile
-	(Mode)(0),                // 35: gulm.v1.Mode
-	(Policy)(0),              // 36: gulm.v1.Policy
-	(ViewPhase)(0),           // 37: gulm.v1.ViewPhase
-	(*RangeConflict)(nil),    // 38: gulm.v1.RangeConflict
-	(*ServerAddress)(nil),    // 39: gulm.v1.ServerAddress
-	(*ViewMember)(nil),       // 40: gulm.v1.ViewMember
+	(*KernelStorage)(nil),    // 8: gulm.v1.KernelStorage
+	(*ConnectionTest)(nil),   // 9: gulm.v1.ConnectionTest
+	(*EndOrder)(nil),         // 10: gulm.v1.EndOrder
+	(*SilentPeer)(nil),       // 11: gulm.v1.SilentPeer
+	(*KernelLocksQuery)(nil), // 12: gulm.v1.KernelLocksQuery
+	(*KernelLocks)(nil),      // 13: gulm.v1.KernelLocks
+	(*Programs)(nil),         // 14: gulm.v1.Programs
+	(*Attach)(nil),           // 15: gulm.v1.Attach
+	(*HeldLock)(nil),         // 16: gulm.v1.HeldLock
+	(*Request)(nil),          // 17: gulm.v1.Request
+	(*Reply)(nil),            // 18: gulm.v1.Reply
+	(*RangePosition)(nil),    // 19: gulm.v1.RangePosition
+	(*Holder)(nil),           // 20: gulm.v1.Holder
+	(*Event)(nil),            // 21: gulm.v1.Event
+	(*SessionReply)(nil),     // 22: gulm.v1.SessionReply
+	(*JournalEvent)(nil),     // 23: gulm.v1.JournalEvent
+	(*ViewEvent)(nil),        // 24: gulm.v1.ViewEvent
+	(*Attached)(nil),         // 25: gulm.v1.Attached
+	nil,                      // 26: gulm.v1.SessionRequest.KernelUsesEntry
+	nil,                      // 27: gulm.v1.SessionRequest.KernelStorageEntry
+	nil,                      // 28: gulm.v1.KernelLocksQuery.NodesEntry
+	(*ProbeTrouble)(nil),     // 29: gulm.v1.ProbeTrouble
+	(*MachineSeen)(nil),      // 30: gulm.v1.MachineSeen
+	(*Wait)(nil),             // 31: gulm.v1.Wait
+	(*Keepers)(nil),          // 32: gulm.v1.Keepers
+	(*FailedConnection)(nil), // 33: gulm.v1.FailedConnection
+	(*LocksRequest)(nil),     // 34: gulm.v1.LocksRequest
+	(*Resource)(nil),         // 35: gulm.v1.Resource
+	(*RangeFile)(nil),        // 36: gulm.v1.RangeFile
+	(Mode)(0),                // 37: gulm.v1.Mode
+	(Policy)(0),              // 38: gulm.v1.Policy
+	(ViewPhase)(0),           // 39: gulm.v1.ViewPhase
+	(*RangeConflict)(nil),    // 40: gulm.v1.RangeConflict
+	(*ServerAddress)(nil),    // 41: gulm.v1.ServerAddress
+	(*ViewMember)(nil),       // 42: gulm.v1.ViewMember
 }
 var file_gulm_v1_lock_proto_depIdxs = []int32{
-	14, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
-	16, // 1: gulm.v1.SessionRequest.requests:type_name -> gulm.v1.Request
-	27, // 2: gulm.v1.SessionRequest.troubles:type_name -> gulm.v1.ProbeTrouble
-	13, // 3: gulm.v1.SessionRequest.programs:type_name -> gulm.v1.Programs
-	28, // 4: gulm.v1.SessionRequest.machine:type_name -> gulm.v1.MachineSeen
-	10, // 5: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
-	12, // 6: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
-	25, // 7: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
-	29, // 8: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
-	30, // 9: gulm.v1.SessionRequest.keepers:type_name -> gulm.v1.Keepers
-	8,  // 10: gulm.v1.SessionRequest.connection_test:type_name -> gulm.v1.ConnectionTest
-	31, // 11: gulm.v1.ConnectionTest.failed:type_name -> gulm.v1.FailedConnection
-	32, // 12: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
-	26, // 13: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
-	33, // 14: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
-	34, // 15: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
-	35, // 16: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
-	1,  // 17: gulm.v1.Request.op:type_name -> gulm.v1.Op
-	35, // 18: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
-	36, // 19: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
-	18, // 20: gulm.v1.Request.range_after:type_name -> gulm.v1.RangePosition
-	37, // 21: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
-	4,  // 22: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
-	35, // 23: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
-	38, // 24: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
-	19, // 25: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
-	18, // 26: gulm.v1.Reply.range_next:type_name -> gulm.v1.RangePosition
-	35, // 27: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
-	5,  // 28: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
-	35, // 29: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
-	17, // 30: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
-	20, // 31: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
-	24, // 32: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
-	22, // 33: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
-	23, // 34: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
-	39, // 35: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
-	0,  // 36: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
-	11, // 37: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
-	15, // 38: gulm.v1.SessionReply.settled:type_name -> gulm.v1.HeldLock
-	9,  // 39: gulm.v1.SessionReply.end_jobs:type_name -> gulm.v1.EndOrder
-	6,  // 40: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
-	37, // 41: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
-	40, // 42: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
-	40, // 43: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
-	7,  // 44: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
-	21, // 45: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
-	45, // [45:46] is the sub-list for method output_type
-	44, // [44:45] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	15, // 0: gulm.v1.SessionRequest.attach:type_name -> gulm.v1.Attach
+	17, // 1: gulm.v1.SessionRequest.requests:type_name -> gulm.v1.Request
+	29, // 2: gulm.v1.SessionRequest.troubles:type_name -> gulm.v1.ProbeTrouble
+	14, // 3: gulm.v1.SessionRequest.programs:type_name -> gulm.v1.Programs
+	30, // 4: gulm.v1.SessionRequest.machine:type_name -> gulm.v1.MachineSeen
+	11, // 5: gulm.v1.SessionRequest.silent_peers:type_name -> gulm.v1.SilentPeer
+	13, // 6: gulm.v1.SessionRequest.kernel_locks:type_name -> gulm.v1.KernelLocks
+	26, // 7: gulm.v1.SessionRequest.kernel_uses:type_name -> gulm.v1.SessionRequest.KernelUsesEntry
+	31, // 8: gulm.v1.SessionRequest.waits:type_name -> gulm.v1.Wait
+	32, // 9: gulm.v1.SessionRequest.keepers:type_name -> gulm.v1.Keepers
+	9,  // 10: gulm.v1.SessionRequest.connection_test:type_name -> gulm.v1.ConnectionTest
+	27, // 11: gulm.v1.SessionRequest.kernel_storage:type_name -> gulm.v1.SessionRequest.KernelStorageEntry
+	33, // 12: gulm.v1.ConnectionTest.failed:type_name -> gulm.v1.FailedConnection
+	34, // 13: gulm.v1.KernelLocksQuery.request:type_name -> gulm.v1.LocksRequest
+	28, // 14: gulm.v1.KernelLocksQuery.nodes:type_name -> gulm.v1.KernelLocksQuery.NodesEntry
+	35, // 15: gulm.v1.KernelLocks.resources:type_name -> gulm.v1.Resource
+	36, // 16: gulm.v1.KernelLocks.range_files:type_name -> gulm.v1.RangeFile
+	37, // 17: gulm.v1.HeldLock.mode:type_name -> gulm.v1.Mode
+	1,  // 18: gulm.v1.Request.op:type_name -> gulm.v1.Op
+	37, // 19: gulm.v1.Request.mode:type_name -> gulm.v1.Mode
+	38, // 20: gulm.v1.Request.policy:type_name -> gulm.v1.Policy
+	19, // 21: gulm.v1.Request.range_after:type_name -> gulm.v1.RangePosition
+	39, // 22: gulm.v1.Request.phase:type_name -> gulm.v1.ViewPhase
+	4,  // 23: gulm.v1.Reply.outcome:type_name -> gulm.v1.Outcome
+	37, // 24: gulm.v1.Reply.mode:type_name -> gulm.v1.Mode
+	40, // 25: gulm.v1.Reply.conflicts:type_name -> gulm.v1.RangeConflict
+	20, // 26: gulm.v1.Reply.holders:type_name -> gulm.v1.Holder
+	19, // 27: gulm.v1.Reply.range_next:type_name -> gulm.v1.RangePosition
+	37, // 28: gulm.v1.Holder.mode:type_name -> gulm.v1.Mode
+	5,  // 29: gulm.v1.Event.kind:type_name -> gulm.v1.EventKind
+	37, // 30: gulm.v1.Event.mode:type_name -> gulm.v1.Mode
+	18, // 31: gulm.v1.SessionReply.replies:type_name -> gulm.v1.Reply
+	21, // 32: gulm.v1.SessionReply.events:type_name -> gulm.v1.Event
+	25, // 33: gulm.v1.SessionReply.attached:type_name -> gulm.v1.Attached
+	23, // 34: gulm.v1.SessionReply.journals:type_name -> gulm.v1.JournalEvent
+	24, // 35: gulm.v1.SessionReply.views:type_name -> gulm.v1.ViewEvent
+	41, // 36: gulm.v1.SessionReply.servers:type_name -> gulm.v1.ServerAddress
+	0,  // 37: gulm.v1.SessionReply.kernel_dlm:type_name -> gulm.v1.KernelDLM
+	12, // 38: gulm.v1.SessionReply.kernel_locks:type_name -> gulm.v1.KernelLocksQuery
+	16, // 39: gulm.v1.SessionReply.settled:type_name -> gulm.v1.HeldLock
+	10, // 40: gulm.v1.SessionReply.end_jobs:type_name -> gulm.v1.EndOrder
+	6,  // 41: gulm.v1.JournalEvent.kind:type_name -> gulm.v1.JournalEventKind
+	39, // 42: gulm.v1.ViewEvent.phase:type_name -> gulm.v1.ViewPhase
+	42, // 43: gulm.v1.ViewEvent.members:type_name -> gulm.v1.ViewMember
+	42, // 44: gulm.v1.ViewEvent.gone:type_name -> gulm.v1.ViewMember
+	8,  // 45: gulm.v1.SessionRequest.KernelStorageEntry.value:type_name -> gulm.v1.KernelStorage
+	7,  // 46: gulm.v1.LockService.Session:input_type -> gulm.v1.SessionRequest
+	22, // 47: gulm.v1.LockService.Session:output_type -> gulm.v1.SessionReply
+	47, // [47:48] is the sub-list for method output_type
+	46, // [46:47] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_lock_proto_init() }
@@ -2879,14 +2965,14 @@ func file_gulm_v1_lock_proto_init() {
 	}
 	file_gulm_v1_types_proto_init()
 	file_gulm_v1_lock_proto_msgTypes[0].OneofWrappers = []any{}
-	file_gulm_v1_lock_proto_msgTypes[9].OneofWrappers = []any{}
+	file_gulm_v1_lock_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_lock_proto_rawDesc), len(file_gulm_v1_lock_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   20,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,9 @@ type Keepers = expiry.Keepers
 // Keeper is a process on a node.
 type Keeper = expiry.Keeper
 
+// KernelStorage is what one kernel knows of the file system or array of a lockspace.
+type KernelStorage = expiry.KernelStorage
+
 // NodeWait is a wait that a node has reported with its newest heartbeat.
 type NodeWait = expiry.NodeWait
 

@@ -33,6 +33,7 @@ func reportFromWire(m *gulmv1.SessionRequest) master.SessionReport {
 		Waits: nodeWaitsFromWire(m.GetWaits(), time.Now()), Keepers: keepersFromWire(m.GetKeepers()), OldGFS2: m.GetOldGfs2(),
 		Failed: failedFromWire(m.GetConnectionTest().GetFailed(), time.Now()), Untested: m.GetBeat() != 0 && m.GetConnectionTest() == nil,
 		Arrived: true, EndsJobs: m.GetEndsJobs(), Ending: m.GetEnding()[:min(len(m.GetEnding()), maxStopped)],
+		Storage: storageFromWire(m.GetKernelStorage(), time.Now()),
 	}
 }
 
@@ -56,6 +57,18 @@ func usesFromWire(in map[string]string) map[string]string {
 		in[lockspace] = text.Clip(use, status.MaxText)
 	}
 	return in
+}
+
+// storageFromWire returns the journals and legs of a machine's kernel, nil if it tells none or too many.
+func storageFromWire(in map[string]*gulmv1.KernelStorage, now time.Time) map[string]master.KernelStorage {
+	if len(in) == 0 || len(in) > maxUses {
+		return nil
+	}
+	out := map[string]master.KernelStorage{}
+	for lockspace, s := range in {
+		out[lockspace] = master.KernelStorage{Journals: s.GetJournals(), LegsInSync: s.GetLegsInSync(), LegsWritten: s.GetLegsWritten(), Since: now, Until: now}
+	}
+	return out
 }
 
 // silentPeersFromWire returns the members of kernel lockspaces that do not answer a node.

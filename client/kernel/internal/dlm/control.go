@@ -49,6 +49,8 @@ type Servers interface {
 	ShowSilentPeers(peers []session.SilentPeer)
 	// ShowKernelUses says for what the machine uses lockspaces, by lockspace, and whether one is a GFS2 whose rename can crash.
 	ShowKernelUses(uses map[string]string, oldGFS2 bool)
+	// ShowKernelStorage says which journals and legs the kernel has, by lockspace.
+	ShowKernelStorage(storage map[string]*gulmv1.KernelStorage)
 	// ServedRanges returns the byte ranges in a lockspace that this node serves by itself, in the files whose names are wanted.
 	ServedRanges(lockspace string, wanted func(name string) bool) []*gulmv1.RangeFile
 	// SendKernelLocks sends a part of the answer to a question; see ListLocks.

@@ -99,6 +99,8 @@ type spaceNote struct {
 	Unreported []int `json:"unreported,omitempty"`
 	// Hiding: their entries may have another nodeid. At most one lockspace hides, and no other one starts meanwhile.
 	Hiding bool `json:"hiding,omitempty"`
+	// Journals are those of a GFS2.
+	Journals journalNote `json:"journals,omitzero"`
 }
 
 // newSpaceNote returns the note of a lockspace that the kernel has begun to join.

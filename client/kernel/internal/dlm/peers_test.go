@@ -15,6 +15,7 @@ import (
 
 	"lock_gulmd/client/internal/session"
 	"lock_gulmd/cmd/proctest"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 )
 
@@ -63,6 +64,10 @@ func (m *machine) ShowKernelUses(uses map[string]string, oldGFS2 bool) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	m.uses, m.oldGFS2 = uses, oldGFS2
+}
+
+func (m *machine) ShowKernelStorage(storage map[string]*gulmv1.KernelStorage) {
+	m.change(func() { m.storage = storage })
 }
 
 // block stops the answers of nodes, and of no others.

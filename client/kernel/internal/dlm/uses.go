@@ -99,6 +99,7 @@ func (c *Controller) watchUses() {
 	for timing.Sleep(c.ctx, usesPeriod) {
 		waits = c.pollWaits(waits)
 		c.servers.ShowKernelUses(c.uses(), c.usesOldGFS2())
+		c.servers.ShowKernelStorage(c.storage())
 	}
 }
 
@@ -144,8 +145,13 @@ func (c *Controller) isSpectator(table string) bool {
 	if name, _ := c.Kernel.ReadFile(path.Join(gfs2, table, "fsname")); name != table {
 		return name == table+".s"
 	}
+	return c.hasStatus(table, "Spectator:")
+}
+
+// hasStatus reports whether a flag is set in the file status of a GFS2.
+func (c *Controller) hasStatus(table, label string) bool {
 	status, _ := c.Kernel.ReadFile(path.Join(gfs2, table, "status"))
-	_, value, _ := strings.Cut(status, "Spectator:")
+	_, value, _ := strings.Cut(status, label)
 	return strings.HasPrefix(strings.TrimSpace(value), "1")
 }
 

@@ -2,6 +2,7 @@ package dlm
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"path"
 	"strings"
@@ -44,10 +45,14 @@ func (c *Controller) pollWaits(before map[nodewait.Key]string) map[nodewait.Key]
 			value, _ := c.Kernel.ReadFile(path.Join(gfs2, table, file)) // it may just have been unmounted
 			return value == "1"
 		}
+		blocked := isSet("lock_module/block")
+		unknown := c.followJournals(name, blocked)
 		switch {
 		case isSet("withdraw"):
 			now[spaceWait(session.WaitWithdrawn, name, causeFileSystem)] = "GFS2 has withdrawn after an error"
-		case isSet("lock_module/block"):
+		case unknown > 0:
+			now[spaceWait(session.WaitCannotReplay, name, causeFileSystem)] = fmt.Sprintf("GFS2 waits for the replay of journal %d, which was added after this mount", unknown)
+		case blocked:
 			// The view is ready by then: the DLM has recovered, and only the file system knows of its journals.
 			now[spaceWait(session.WaitRecovery, name, causeFileSystem)] = "GFS2 blocks new locks until the journals of failed nodes are replayed"
 		}

@@ -94,6 +94,7 @@ type machine struct {
 	// uses and answers are what the daemon has told the servers.
 	uses    map[string]string
 	oldGFS2 bool
+	storage map[string]*gulmv1.KernelStorage
 	answers []*gulmv1.KernelLocks
 	serves  bool // byte ranges of files
 	// refused is the error with which the next mount fails.

@@ -40,6 +40,8 @@ type SessionReport struct {
 	Uses map[string]string
 	// OldGFS2: one of them is a GFS2 whose rename can crash the kernel.
 	OldGFS2 bool
+	// Storage has the journals and legs of those lockspaces.
+	Storage map[string]KernelStorage
 	// Unused is how many locks it keeps that no caller uses.
 	Unused uint64
 	// Waits are what the node waits for.
@@ -94,6 +96,7 @@ func (x *sessionReports) replace(session uint64, now SessionReport) (before Sess
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	before = x.bySession[session]
+	keepSince(now.Storage, before.Storage)
 	x.bySession[session] = now
 	return before
 }

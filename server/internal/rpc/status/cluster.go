@@ -115,6 +115,7 @@ func (m *Model) addCluster(reply *gulmv1.StatusReply) {
 		m.waitForNames(),
 		m.reachedLimits(),
 		m.markSpectators(m.waitsOfNodes(reply.GetNodes())),
+		m.compareStorage(),
 		m.waitForWatchdogs(),
 		m.guestsWithoutProof(),
 	)

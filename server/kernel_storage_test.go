@@ -1,0 +1,145 @@
+//go:build e2e
+
+package server_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
+	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/gulmtest"
+)
+
+// bootWithJournal boots a member of the lockspace "data" that tells a journal.
+func (w *world) bootWithJournal(name string, journal int) *user {
+	w.t.Helper()
+	u := w.boot(name)
+	ls, err := u.node.Join(w.t.Context(), "dlm:data", client.JoinOptions{})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	kernel := (*daemon.Lockspace)(ls).Kernel()
+	err = kernel.EnterViews(w.t.Context(), func(v daemon.View) {
+		_ = kernel.ConfirmView(w.t.Context(), v, journal) // fails when the node has failed
+	})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	time.Sleep(expiry)
+	return u
+}
+
+func (u *user) showStorage(use string, storage *gulmv1.KernelStorage) {
+	driver := (*daemon.Node)(u.node).Driver()
+	driver.ShowKernelUses(map[string]string{"dlm:data": use}, false)
+	if storage != nil {
+		driver.ShowKernelStorage(map[string]*gulmv1.KernelStorage{"dlm:data": storage})
+	}
+}
+
+func (u *user) showLegs(inSync, written uint64) {
+	u.showStorage("MD md0", &gulmv1.KernelStorage{LegsInSync: inSync, LegsWritten: written})
+}
+
+func TestStatus_JournalThatAMemberDoesNotKnow(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		const mounted = "GFS2 /srv"
+		first := w.bootWithJournal("n1", 0)
+		w.bootWithJournal("n2", 1).showStorage(mounted, nil) // as any later mount, and any daemon of 0.6.0
+		added := w.bootWithJournal("n3", 2)
+		for _, c := range []struct {
+			name, use string
+			journals  uint32
+			isProblem bool
+		}{
+			{"spare journal", mounted, 3, false},
+			{"mount that is about to fail", "", 2, false},
+			{"spectator", names.MarkSpectator(mounted), 2, false},
+			{"added journal", mounted, 2, true},
+			{"after a new mount", mounted, 0, false},
+		} {
+			t.Log(c.name)
+			first.showStorage(mounted, &gulmv1.KernelStorage{Journals: c.journals})
+			added.showStorage(c.use, nil)
+			time.Sleep(expiry)
+			if !c.isProblem {
+				w.checkHeadline("", diagnosis.Well)
+			} else if p := w.checkHeadline(diagnosis.KindJournalUnknown, diagnosis.Warning); p.Node != "n1" || !strings.Contains(p.Effect, "n3 uses journal 2") {
+				t.Errorf("%+v", p)
+			}
+		}
+	})
+}
+
+func TestStatus_ReplayThatAMemberCannotDo(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		(*daemon.Node)(w.bootWithJournal("n1", 0).node).ShowWaits([]daemon.NodeWait{{Kind: daemon.WaitCannotReplay, Lockspace: "dlm:data", Text: "blocked"}})
+		time.Sleep(expiry)
+		p := w.checkHeadline(diagnosis.KindNodeCannotReplay, diagnosis.Stopped)
+		if got := p.Steps[len(p.Steps)-1].Command; got != "gulm_tool expire --reason journal n1" {
+			t.Errorf("the way out is %q", got)
+		}
+	})
+}
+
+func TestStatus_MembersWithDifferentLegs(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		n1, n2 := w.bootWithJournal("n1", daemon.NoJournal), w.bootWithJournal("n2", daemon.NoJournal)
+		w.bootWithJournal("n3", daemon.NoJournal).showStorage("MD md0", nil) // a daemon of 0.6.0
+		for _, c := range []struct {
+			name   string
+			n1, n2 [2]uint64 // in sync, written
+			want   []string
+		}{
+			{"healthy", [2]uint64{0b11, 0b11}, [2]uint64{0b11, 0b11}, nil},
+			{"one lacks a leg", [2]uint64{0b01, 0b01}, [2]uint64{0b11, 0b11}, []string{"n1 does not write to leg 1, from which node n2 reads (MD md0)"}},
+			{"both lack it", [2]uint64{0b01, 0b01}, [2]uint64{0b01, 0b01}, nil},
+			{"one rebuilds it", [2]uint64{0b01, 0b11}, [2]uint64{0b01, 0b01}, nil},
+			{"the other only writes to it", [2]uint64{0b11, 0b11}, [2]uint64{0b01, 0b11}, nil},
+			{"split", [2]uint64{0b01, 0b01}, [2]uint64{0b10, 0b10}, []string{"n1 does not write to leg 1", "n2 does not write to leg 0"}},
+			{"one cannot tell", [2]uint64{0b01, 0b01}, [2]uint64{0, 0}, nil},
+		} {
+			t.Log(c.name)
+			n1.showLegs(c.n1[0], c.n1[1])
+			n2.showLegs(c.n2[0], c.n2[1])
+			time.Sleep(expiry)
+			if c.want == nil {
+				w.checkHeadline("", diagnosis.Well)
+				time.Sleep(time.Minute)
+				continue
+			}
+			w.checkHeadline(diagnosis.KindLegsDiffer, diagnosis.Handled)
+			time.Sleep(time.Minute)
+			p := w.checkHeadline(diagnosis.KindLegsDiffer, diagnosis.Stopped)
+			if slices.ContainsFunc(c.want, func(want string) bool { return !strings.Contains(p.Effect, want) }) || strings.Contains(p.Effect, "n3") {
+				t.Errorf("%s: %s", c.name, p.Effect)
+			}
+		}
+	})
+}
+
+// The last report of a node that has failed with its site still has the leg of that site.
+func TestStatus_LegsOfASilentNodeAreNoAlarm(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		n1, n2 := w.bootWithJournal("n1", daemon.NoJournal), w.bootWithJournal("n2", daemon.NoJournal)
+		n1.showLegs(0b11, 0b11)
+		n2.showLegs(0b11, 0b11)
+		time.Sleep(time.Minute)
+		w.disconnect("n2")
+		n1.showLegs(0b01, 0b01)
+		for range 20 {
+			time.Sleep(expiry / 10)
+			for _, record := range w.status(w.Master()).GetWaits() {
+				if record.GetKind() == string(diagnosis.KindLegsDiffer) {
+					t.Fatal(record)
+				}
+			}
+		}
+	})
+}

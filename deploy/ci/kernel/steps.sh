@@ -35,6 +35,15 @@ not_fenced() {
 	each "${nodes[*]}" true
 }
 
+# problems FILTER: the list of problems in the status satisfies a filter of jq.
+problems() { [[ $({ gulm status --json || true; } | jq ".problems | $1") == true ]]; } # jq -e would accept no input
+
+# stays_without KIND: the status has no such problem, when the nodes have had the time for their reports.
+stays_without() {
+	sleep 10
+	soon 20 problems "all(.kind != \"$1\")"
+}
+
 # recovered M N...: node M waits until it can read what the failed nodes N have written, and finds all that was synced.
 # It is printed how long after the latest fence the kernels had recovered each user. Clocks of their logs are up to 1 s early.
 recovered() {

@@ -54,10 +54,13 @@ lose_different_legs() {
 		sees $n /dev/mapper/{east,west}
 		on $n 'md_open; block_write /dev/md0 1 old' >>"$dir/use.log"
 	done
+	stays_without legs_differ
 	path_to 1 west error
 	path_to 2 east error
 	for n in 1 2; do on $n "block_write /dev/md0 1 node$n"; done
 	check "legs" '[U_] [_U]' "$(legs_of 1) $(legs_of 2)"
+	soon 90 problems 'any(.kind == "legs_differ" and .level == "stopped" and
+		(.effect | contains("node1 does not write to leg 1") and contains("node2 does not write to leg 0")))'
 	path_to 1 west linear /dev/ubdd
 	path_to 2 east linear /dev/ubdc
 
@@ -81,6 +84,7 @@ choose_leg() {
 	each "1 2" md_open >>"$dir/use.log"
 	check "legs of node2" '[UU]' "$(legs_of 2)"
 	check "what node2 reads" node1 "$(on 2 'block_read /dev/md0 0 1')"
+	stays_without legs_differ
 	legs_agree || die "the legs differ"
 	forget_array
 	each "1 2" 'dmsetup remove --retry east west'

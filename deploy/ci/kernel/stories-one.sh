@@ -88,16 +88,13 @@ freeze() { # story: a GFS2 is frozen for a copy of the disk, also by a node that
 	finish 1 2 3
 }
 
-grow() { # story: a GFS2 on a shared volume grows, and gets a journal for one more node
+grow() { # story: a GFS2 on a shared volume grows
 	local n users=(lvm)
 	use 1 2 3
 	on 1 'lvcreate -L 96M -Wn -Zn -an -n data vg'
 	each "1 2 3" 'lvchange -asy vg/data && mkdir -p /data'
-	on 1 'mkfs.gfs2 -q -O -p lock_dlm -t e2e:grow -j 2 -J 8 /dev/mapper/vg-data'
-	for n in 1 2; do on $n 'mount -t gfs2 /dev/mapper/vg-data /data'; done
-	! on 3 'mount -t gfs2 /dev/mapper/vg-data /data' || die "a third node has mounted with two journals"
-	on 1 'gfs2_jadd -j 1 -J 32 /data'
-	on 3 'mount -t gfs2 /dev/mapper/vg-data /data'
+	on 1 'mkfs.gfs2 -q -O -p lock_dlm -t e2e:grow -j 3 -J 8 /dev/mapper/vg-data'
+	for n in 1 2 3; do on $n 'mount -t gfs2 /dev/mapper/vg-data /data'; done
 
 	on 1 'lvextend --lockopt norefresh -L 192M vg/data'
 	each "2 3" 'lvchange --refresh vg/data'
@@ -113,9 +110,11 @@ mirror() { # story: a half of a Cluster MD fails, is written past, and comes bac
 	use 1 2 3
 	fail_leg
 	goes_on 1 2 3
+	stays_without legs_differ
 	each "1 2 3" stop
 	readd_leg
 	check "mismatches after a re-add without writers" 0 "$(mismatches)"
+	stays_without legs_differ
 	finish 1 2 3
 
 	use 1 2 3

@@ -41,15 +41,15 @@ fresh                    30m  deploy/ci/unprivileged.sh --fresh sh -c "go run ./
 
 weekly/kernel/failures  150m  kernel 6.1 both quorum pair wake cut outage waiter takeover
 weekly/kernel/paths     150m  kernel 6.1 both cutmount blip together cutumount cutcrash slots networks
-weekly/kernel/gfs2      150m  kernel 6.1 both withdraw freeze grow standby spectators remount stuck
-weekly/kernel/volumes   150m  kernel 6.1 both mirror volumes legs newleg torn layout diverged queueing
+weekly/kernel/gfs2      150m  kernel 6.1 both withdraw freeze grow newjournal standby spectators remount stuck
+weekly/kernel/volumes   150m  kernel 6.1 both mirror volumes legs newleg torn layout diverged queueing sitereboot
 weekly/kernel/dlm       120m  kernel 6.1 both names purge udev libdlm anyuser granted direct turns closed errors timer
 weekly/kernel/programs  120m  kernel 6.1 both programs mail orphans fullrun
 weekly/kernel/sizes     150m  kernel 6.1 both scan pressure many
 weekly/kernel/coherence 200m  kernel 6.1 both coherence
 weekly/kernel/central   180m  kernel 6.1 servers values control message snapshots full stale evicting upgrade
 weekly/kernel/figures   120m  kernel 6.1 nodes sharing controld; kernel 6.1 servers relearn
-weekly/kernel/emulated  120m  kernel 6.12 nodes oops softdog; kernel newest nodes withdraw
+weekly/kernel/emulated  120m  kernel 6.12 nodes oops softdog; kernel newest nodes withdraw newjournal mirror
 weekly/boot/units        90m  deploy/ci/boot.sh crash home alone agents
 weekly/boot/watchdogs    90m  deploy/ci/boot.sh softdog pause sbd idle
 weekly/boot/disks        90m  deploy/ci/boot.sh late fullrun

@@ -219,7 +219,12 @@ func (ls *Lockspace) fetchConflicts(ctx context.Context, name string, r Range, f
 		if !reply.GetMore() {
 			return found, nil
 		}
+		after := next
 		next = reply.GetRangeNext()
+		// An application sees no level at its login. Below level 6 it would get the first page forever.
+		if next.GetStart() == after.GetStart() && next.GetToken() == after.GetToken() {
+			return nil, gulmerr.New(gulmerr.ErrVersion, "the lock servers do not continue the list of conflicts: finish their upgrade")
+		}
 	}
 }
 

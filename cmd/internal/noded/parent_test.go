@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -167,14 +168,16 @@ func TestParent_ForALeaseThatTheLoginShows(t *testing.T) {
 	p.Exits(0)
 }
 
-// Such a job gets no kill mark.
+// Such a job gets no kill mark, and keeps no guard.
 func TestParent_ForALeaseThatTheLoginDenies(t *testing.T) {
 	f := newFarm(t, 1, "n1")
 	proc.SetLeasesOnly(f.runDir("n1"), true)
-	p := f.run("n1", "echo parent $PPID")
-	if got := p.readsPID(t, "parent"); got != p.Process.Pid {
-		t.Errorf("the parent is %d, want %d", got, p.Process.Pid)
+	p := f.run("n1", "echo job $$; read line")
+	job := p.readsPID(t, "job")
+	if children, err := jobtree.Children(p.Process.Pid); err != nil || !slices.Equal(children, []int{job}) {
+		t.Errorf("the parent has the children %v, want only %d: %v", children, job, err)
 	}
+	fmt.Fprintln(p.stdin)
 	p.Exits(0)
 }
 

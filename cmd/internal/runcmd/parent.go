@@ -136,12 +136,14 @@ func (p *parent) await() syscall.WaitStatus {
 func (p *parent) startGuard(terms Terms) {
 	terms.Reaper = p.reaper
 	answer := ""
-	if terms.Lease != 0 || terms.MaxTime != 0 { // the login may have shown that the expected lease does not apply
-		var err error
-		if p.guard, err = Start(terms, p.spare); err != nil {
-			answer = err.Error()
-		}
-		p.spare = nil
+	spare := p.spare
+	p.spare = nil
+	if terms.Lease == 0 && terms.MaxTime == 0 { // the login has shown that the expected lease does not apply
+		spare.Discard()
+	} else if started, err := Start(terms, spare); err == nil {
+		p.guard = started
+	} else {
+		answer = err.Error()
 	}
 	if p.guard != nil && terms.Lease != 0 {
 		p.revivals = time.Tick(RevivePeriod)

@@ -167,8 +167,6 @@ func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest) (reply *gulmv
 			err = j.ask(asking, addJob)
 		}
 		switch why = reply.GetNoCgroup(); {
-		case errors.Is(err, gulmerr.ErrVersion):
-			return nil, errOldDaemon
 		case ctx.Err() != nil && err != nil:
 			return nil, context.Cause(ctx)
 		case asking.Err() != nil && err != nil:

@@ -2,7 +2,6 @@ package job
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -11,7 +10,6 @@ import (
 
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/gulmerr"
 )
 
 // AnswerTimeout is how long the node daemon and the lock servers have to answer, however short the wait for the lock is. It
@@ -83,8 +81,5 @@ func (s *Session) SetHold(ctx context.Context, d time.Duration) error {
 		_, err := gulmv1.NewLocalServiceClient(conn).Hold(ctx, &gulmv1.HoldRequest{LoginId: s.LoginID, HoldMs: d.Milliseconds()})
 		return err
 	})
-	if errors.Is(err, gulmerr.ErrVersion) {
-		return errOldDaemon
-	}
 	return err
 }

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
@@ -26,13 +25,7 @@ import (
 func (s *search) relayed() (*Cluster, error) {
 	c := &Cluster{env: s.env, socket: s.socket, learns: len(s.hosts) > 0}
 	reply, err := c.daemonServers(s.socket)
-	switch {
-	case status.Code(err) == codes.Unimplemented:
-		return nil, &Advised{
-			gulmerr.New(gulmerr.ErrVersion, "node daemon at %s is older than %s", s.socket, transport.OldestRelease),
-			"upgrade gulm_noded and restart it (systemctl restart gulm_noded), or run this as root",
-		}
-	case err != nil:
+	if err != nil {
 		return nil, &Advised{
 			gulmerr.New(gulmerr.ErrUnavailable, "node daemon at %s does not answer: %v", s.socket, gulmerr.FromStatus(err)),
 			"systemctl status gulm_noded shows whether it runs",

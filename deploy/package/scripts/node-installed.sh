@@ -13,7 +13,7 @@ if [ -d /run/systemd/system ]; then
 	if [ "$policy" = 101 ]; then
 		echo "policy-rc.d forbids the restart of gulm_noded: if it runs, restart it later to use the new version" >&2
 	elif [ "$takeover" = 1 ]; then
-		echo "gulm_noded is not restarted, since the new version would exit and the node would be fenced" >&2
+		echo "gulm_noded is not restarted, since the node could be fenced" >&2
 	else
 		systemctl try-restart --no-block gulm_noded
 	fi

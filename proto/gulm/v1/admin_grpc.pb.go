@@ -77,7 +77,7 @@ type AdminServiceClient interface {
 	EndHold(ctx context.Context, in *EndHoldRequest, opts ...grpc.CallOption) (*EndHoldReply, error)
 	// EndJob tells the node daemon of a lock's holder to end that job, or ends its minimum hold. It does not wait for the effect. Errors:
 	// NOT_MASTER; NOT_PENDING if there is no such holder; IN_USE if there are several and the request has no token; WRONG_STATE if the
-	// holder is no job that a node daemon can end, or its node has failed; VERSION if that daemon is too old.
+	// holder is no job that a node daemon can end, or its node has failed.
 	EndJob(ctx context.Context, in *EndJobRequest, opts ...grpc.CallOption) (*EndJobReply, error)
 	// DropValues removes a lockspace without members, with its kept value blocks. Errors: NOT_MASTER, NO_LOCKSPACE, IN_USE.
 	DropValues(ctx context.Context, in *DropValuesRequest, opts ...grpc.CallOption) (*DropValuesReply, error)
@@ -463,7 +463,7 @@ type AdminServiceServer interface {
 	EndHold(context.Context, *EndHoldRequest) (*EndHoldReply, error)
 	// EndJob tells the node daemon of a lock's holder to end that job, or ends its minimum hold. It does not wait for the effect. Errors:
 	// NOT_MASTER; NOT_PENDING if there is no such holder; IN_USE if there are several and the request has no token; WRONG_STATE if the
-	// holder is no job that a node daemon can end, or its node has failed; VERSION if that daemon is too old.
+	// holder is no job that a node daemon can end, or its node has failed.
 	EndJob(context.Context, *EndJobRequest) (*EndJobReply, error)
 	// DropValues removes a lockspace without members, with its kept value blocks. Errors: NOT_MASTER, NO_LOCKSPACE, IN_USE.
 	DropValues(context.Context, *DropValuesRequest) (*DropValuesReply, error)

@@ -38,7 +38,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// LocalService is served on the sockets of the node daemon. An older daemon answers with the gRPC code UNIMPLEMENTED.
+// LocalService is served on the sockets of the node daemon.
 // A call with login_id is accepted only from the process that has logged in with it. Errors: NO_SESSION, PERMISSION.
 type LocalServiceClient interface {
 	// Hold keeps the locks of the session for a minimum time from now on, even if the application logs out or
@@ -194,7 +194,7 @@ func (c *localServiceClient) Servers(ctx context.Context, in *ServersRequest, op
 // All implementations must embed UnimplementedLocalServiceServer
 // for forward compatibility.
 //
-// LocalService is served on the sockets of the node daemon. An older daemon answers with the gRPC code UNIMPLEMENTED.
+// LocalService is served on the sockets of the node daemon.
 // A call with login_id is accepted only from the process that has logged in with it. Errors: NO_SESSION, PERMISSION.
 type LocalServiceServer interface {
 	// Hold keeps the locks of the session for a minimum time from now on, even if the application logs out or

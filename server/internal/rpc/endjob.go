@@ -165,8 +165,6 @@ func (e *Edge) jobHolder(s *state.State, held lock.Holding) *jobHolder {
 		h.Finished, h.endHold = true, hold.end
 	case whyNot != "":
 		h.refusal = gulmerr.New(gulmerr.ErrWrongState, "%s on node %s %s, so only its own machine can end it", h.GetProcess(), h.GetNode(), whyNot)
-	case report.Arrived && !report.EndsJobs:
-		h.refusal = gulmerr.New(gulmerr.ErrVersion, "the node daemon of %s is too old to end a job: upgrade and restart it, which keeps its locks", h.GetNode())
 	default:
 		h.Ending = slices.Contains(report.Ending, session)
 	}

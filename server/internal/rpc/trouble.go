@@ -32,7 +32,7 @@ func reportFromWire(m *gulmv1.SessionRequest) master.SessionReport {
 		Silent: silentPeersFromWire(m.GetSilentPeers()), Uses: usesFromWire(m.GetKernelUses()), Unused: m.GetUnusedLocks(),
 		Waits: nodeWaitsFromWire(m.GetWaits(), time.Now()), Keepers: keepersFromWire(m.GetKeepers()), OldGFS2: m.GetOldGfs2(),
 		Failed: failedFromWire(m.GetConnectionTest().GetFailed(), time.Now()), Untested: m.GetBeat() != 0 && m.GetConnectionTest() == nil,
-		Arrived: true, EndsJobs: m.GetEndsJobs(), Ending: m.GetEnding()[:min(len(m.GetEnding()), maxStopped)],
+		EndsJobs: m.GetEndsJobs(), Ending: m.GetEnding()[:min(len(m.GetEnding()), maxStopped)],
 		Storage: storageFromWire(m.GetKernelStorage(), time.Now()),
 	}
 }

@@ -27,8 +27,6 @@ type SessionReport struct {
 	Troubles []Trouble
 	// Stopped are the programs of a node daemon that are stopped, by their sessions.
 	Stopped []uint64
-	// Arrived is false until this master has got a heartbeat of the session.
-	Arrived bool
 	// EndsJobs: it is a node daemon that obeys orders to end jobs. Ending are the programs for which it has recorded one.
 	EndsJobs bool
 	Ending   []uint64

@@ -21,12 +21,12 @@ func TestStatus_check(t *testing.T) {
 		setup        func(*tooltest.Cluster)
 		plain, check int
 	}{
-		"healthy":             {func(*tooltest.Cluster) {}, 0, 0},
-		"contention":          {waiting("busy", diagnosis.KindContention.Wait("busy", 0)), 0, 0},
-		"limit":               {waiting("full", diagnosis.KindMaxLocks.Wait("full", 0)), 0, gulmerr.ExitFailed},
-		"wait without record": {waiting(`mount of lockspace "fs" on node fs01: a journal`), 0, gulmerr.ExitFailed},
-		"pending fence":       {func(c *tooltest.Cluster) { c.Expire("fs01") }, 0, gulmerr.ExitFailed},
-		"server down":         {func(c *tooltest.Cluster) { c.Servers[2].Stop() }, gulmerr.ExitNotRedundant, gulmerr.ExitNotRedundant},
+		"healthy":       {func(*tooltest.Cluster) {}, 0, 0},
+		"contention":    {waiting("busy", diagnosis.KindContention.Wait("busy", 0)), 0, 0},
+		"limit":         {waiting("full", diagnosis.KindMaxLocks.Wait("full", 0)), 0, gulmerr.ExitFailed},
+		"unknown wait":  {waiting("new", &gulmv1.Wait{Kind: "of_next_year", Text: "new"}), 0, gulmerr.ExitFailed},
+		"pending fence": {func(c *tooltest.Cluster) { c.Expire("fs01") }, 0, gulmerr.ExitFailed},
+		"server down":   {func(c *tooltest.Cluster) { c.Servers[2].Stop() }, gulmerr.ExitNotRedundant, gulmerr.ExitNotRedundant},
 		"server gives no status": {func(c *tooltest.Cluster) {
 			c.Servers[2].Set(func(s *tooltest.Script) { s.Refuse = map[string]error{"Status": gulmerr.ErrUnavailable} })
 		}, 0, gulmerr.ExitFailed},

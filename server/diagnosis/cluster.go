@@ -160,7 +160,7 @@ func (c *Cluster) Reported(name string) *gulmv1.ServerStatus {
 // cannot be reached from here, the master's word counts, unless nothing listens there.
 func (c *Cluster) takesPart(a *Answer) bool {
 	known := c.Reported(a.Name)
-	catchesUp := slices.ContainsFunc(ofKind(waitsOf(c.Serving), KindCatchingUp), func(w *gulmv1.Wait) bool { return w.GetServer() == a.Name })
+	catchesUp := slices.ContainsFunc(ofKind(c.Serving.GetWaits(), KindCatchingUp), func(w *gulmv1.Wait) bool { return w.GetServer() == a.Name })
 	switch {
 	case known.GetNoVote() || catchesUp || c.HasFullDisk(a.Name):
 		return false

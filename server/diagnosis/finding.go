@@ -106,12 +106,12 @@ func duration(d time.Duration) string {
 
 // Waits returns the records of the server that knows most, and those that the others have about themselves.
 func (c *Cluster) Waits() []*gulmv1.Wait {
-	all := slices.DeleteFunc(slices.Clone(waitsOf(c.Best)), c.isSecondHand)
+	all := slices.DeleteFunc(slices.Clone(c.Best.GetWaits()), c.isSecondHand)
 	for _, a := range c.Answers {
 		if a.Status == c.Best {
 			continue
 		}
-		for _, w := range waitsOf(a.Status) {
+		for _, w := range a.Status.GetWaits() {
 			if w.GetServer() == a.Name {
 				all = append(all, w)
 			}

@@ -142,7 +142,7 @@ const (
 	KindNodeMoved        Kind = "node_moved"
 	KindMovedQuorum      Kind = "no_quorum_moved"
 	KindFenceAtResume    Kind = "fence_at_resume"
-	// KindUnknown stands for a kind of a newer server, or a sentence of an older one that is not recognized.
+	// KindUnknown stands for a kind of a newer server.
 	KindUnknown Kind = "unknown"
 )
 

@@ -82,14 +82,6 @@ func TestWaits_ofStandby(t *testing.T) {
 	}
 }
 
-func TestWaits_SentenceWithoutARecordIsUnknown(t *testing.T) {
-	answers := healthy()
-	answers[0].Status.WaitingFor = []string{"fence of node n1"}
-	if p := headline(answers); p.Kind != diagnosis.KindUnknown || p.Level == diagnosis.Well {
-		t.Errorf("got %+v", p)
-	}
-}
-
 // TestProblems_manyKeepTheService: the exit status does not depend on how many problems are listed.
 func TestProblems_manyKeepTheService(t *testing.T) {
 	answers := healthy()

@@ -39,7 +39,7 @@ func (c *Cluster) noMaster() finding {
 			if !errors.Is(a.Err, syscall.ECONNREFUSED) {
 				network, unreached = ", or repair the network", append(unreached, a.Name)
 			}
-		case len(ofKind(waitsOf(a.Status), KindEmptyDirectory)) > 0:
+		case len(ofKind(a.Status.GetWaits(), KindEmptyDirectory)) > 0:
 			empty = append(empty, a.Name)
 		case c.HasFullDisk(a.Name):
 			full = append(full, a.Name)
@@ -97,7 +97,7 @@ func (c *Cluster) noMaster() finding {
 // servers have been waiting that the others are no quorum.
 func (c *Cluster) electionAge() time.Duration {
 	waited := func(s *gulmv1.StatusReply) (age time.Duration) {
-		for _, w := range ofKind(waitsOf(s), KindQuorum, KindTakeover) {
+		for _, w := range ofKind(s.GetWaits(), KindQuorum, KindTakeover) {
 			age = max(age, ageOf(w))
 		}
 		return age
@@ -107,7 +107,7 @@ func (c *Cluster) electionAge() time.Duration {
 	for _, a := range c.Answers {
 		age := waited(a.Status)
 		ages = append(ages, age)
-		if len(ofKind(waitsOf(a.Status), KindTakeover)) > 0 { // its standbys wait for nothing
+		if len(ofKind(a.Status.GetWaits(), KindTakeover)) > 0 { // its standbys wait for nothing
 			longest = max(longest, age)
 		}
 	}
@@ -128,7 +128,7 @@ func (c *Cluster) missingServers() []finding {
 			off = append(off, c.serverOff(c.offRecord(a)))
 		case a.Status != nil:
 			others = append(others, a.Name)
-			for _, w := range ofKind(waitsOf(a.Status), KindQuorum) {
+			for _, w := range ofKind(a.Status.GetWaits(), KindQuorum) {
 				age = max(age, ageOf(w))
 			}
 		case known.GetLoggedOut():
@@ -209,7 +209,7 @@ func (c *Cluster) redundancy() []string {
 // offRecord returns the record that says that a fence has switched off the machine of a lock server, nil if there
 // is none or the server has answered.
 func (c *Cluster) offRecord(a *Answer) *gulmv1.Wait {
-	for _, w := range ofKind(waitsOf(c.Best), KindPowerOn, KindPowerOnFailed, KindMachineOff) {
+	for _, w := range ofKind(c.Best.GetWaits(), KindPowerOn, KindPowerOnFailed, KindMachineOff) {
 		if w.GetNode() == a.Name && a.Status == nil {
 			return w
 		}
@@ -248,7 +248,7 @@ const (
 
 // hasStep reports whether the master's change of the lock servers has this step.
 func (c *Cluster) hasStep(step, server string) bool {
-	return slices.ContainsFunc(ofKind(waitsOf(c.Serving), KindServerChange), func(w *gulmv1.Wait) bool {
+	return slices.ContainsFunc(ofKind(c.Serving.GetWaits(), KindServerChange), func(w *gulmv1.Wait) bool {
 		return w.GetStep() == step && w.GetStepServer() == server
 	})
 }

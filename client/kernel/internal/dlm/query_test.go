@@ -223,6 +223,17 @@ func TestQueries_StatusFitsTheLibraryAndKeepsFailedNodes(t *testing.T) {
 	}
 }
 
+// A stop lasts until all failed members are fenced, so one of them can have booted again while the view still lists it.
+func TestQueries_MemberThatHasBootedAgainHasFailed(t *testing.T) {
+	view := session.View{Number: 7, Phase: session.ViewStopping, Members: []session.ViewMember{{Number: 1, Incarnation: 5, Joined: 1}}}
+	for incarnation, wantMembers := range map[uint64]uint32{4: 1, 5: 1, 6: 0} { // 4: the list of nodes is older than the view
+		nodes := []session.NodeInfo{{Number: 1, Incarnation: incarnation, State: session.NodeLoggedIn}}
+		if got, _ := (queryState{}).compare(view, view, nodes); got.Members != wantMembers || got.Failed != 1-wantMembers {
+			t.Errorf("with incarnation %d logged in: %+v", incarnation, got)
+		}
+	}
+}
+
 // FuzzQueries: a reply says its own length, and has no more records than the caller has room for.
 func FuzzQueries(f *testing.F) {
 	for _, command := range []uint32{1, askSpace, askSpaces, askNodes, askStatus} {

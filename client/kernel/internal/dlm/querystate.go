@@ -118,7 +118,9 @@ func (r queryState) compare(from, to session.View, nodes []session.NodeInfo) (c 
 	for _, m := range to.Members {
 		n := nodeRecord{Number: uint32(m.Number - r.shift), Joined: uint32(m.Joined)}
 		i := slices.IndexFunc(nodes, func(info session.NodeInfo) bool {
-			return info.Number == int(n.Number) && info.Incarnation == m.Incarnation && info.State != session.NodeLoggedIn
+			hasBootedAgain := info.Incarnation > m.Incarnation
+			hasEnded := info.Incarnation == m.Incarnation && info.State != session.NodeLoggedIn
+			return info.Number == int(n.Number) && (hasBootedAgain || hasEnded)
 		})
 		switch {
 		case n.Number == 0: // the master that this process plays

@@ -3,6 +3,7 @@
 package server_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -98,11 +99,12 @@ func TestStatus_MembersWithDifferentLegs(t *testing.T) {
 			want   []string
 		}{
 			{"healthy", [2]uint64{0b11, 0b11}, [2]uint64{0b11, 0b11}, nil},
-			{"one lacks a leg", [2]uint64{0b01, 0b01}, [2]uint64{0b11, 0b11}, []string{"n1 does not write to leg 1, from which node n2 reads (MD md0)"}},
+			{"one lacks a leg", [2]uint64{0b01, 0b01}, [2]uint64{0b11, 0b11}, []string{"MD md0 lacks leg 1 on n1."}},
 			{"both lack it", [2]uint64{0b01, 0b01}, [2]uint64{0b01, 0b01}, nil},
 			{"one rebuilds it", [2]uint64{0b01, 0b11}, [2]uint64{0b01, 0b01}, nil},
 			{"the other only writes to it", [2]uint64{0b11, 0b11}, [2]uint64{0b01, 0b11}, nil},
-			{"split", [2]uint64{0b01, 0b01}, [2]uint64{0b10, 0b10}, []string{"n1 does not write to leg 1", "n2 does not write to leg 0"}},
+			{"split", [2]uint64{0b01, 0b01}, [2]uint64{0b10, 0b10}, []string{"lacks leg 1 on n1.", "lacks leg 0 on n2."}},
+			{"half of a RAID10", [2]uint64{0b0101, 0b0101}, [2]uint64{0b1111, 0b1111}, []string{"lacks leg 1 and leg 3 on n1."}},
 			{"one cannot tell", [2]uint64{0b01, 0b01}, [2]uint64{0, 0}, nil},
 		} {
 			t.Log(c.name)
@@ -120,6 +122,22 @@ func TestStatus_MembersWithDifferentLegs(t *testing.T) {
 			if slices.ContainsFunc(c.want, func(want string) bool { return !strings.Contains(p.Effect, want) }) || strings.Contains(p.Effect, "n3") {
 				t.Errorf("%s: %s", c.name, p.Effect)
 			}
+		}
+	})
+}
+
+// A problem shows only its first sentences. If they hid one side of a split, the operator would fail a leg with the only copy of writes.
+func TestStatus_SplitOfManyNodesShowsBothSides(t *testing.T) {
+	const nodes = 7
+	bubble(t, gulmtest.ClusterOptions{Nodes: nodes}, func(t *testing.T, w *world) {
+		for n := 1; n < nodes; n++ {
+			w.bootWithJournal(fmt.Sprint("n", n), daemon.NoJournal).showLegs(0b01, 0b01)
+		}
+		w.bootWithJournal("n7", daemon.NoJournal).showLegs(0b10, 0b10)
+		time.Sleep(time.Minute)
+		p := w.checkHeadline(diagnosis.KindLegsDiffer, diagnosis.Stopped)
+		if !strings.Contains(p.Effect, "lacks leg 1 on n1, n2, n3, n4, n5, n6.") || !strings.Contains(p.Effect, "lacks leg 0 on n7.") {
+			t.Error(p.Effect)
 		}
 	})
 }

@@ -60,7 +60,7 @@ lose_different_legs() {
 	for n in 1 2; do on $n "block_write /dev/md0 1 node$n"; done
 	check "legs" '[U_] [_U]' "$(legs_of 1) $(legs_of 2)"
 	soon 90 problems 'any(.kind == "legs_differ" and .level == "stopped" and
-		(.effect | contains("node1 does not write to leg 1") and contains("node2 does not write to leg 0")))'
+		(.effect | contains("lacks leg 1 on node1") and contains("lacks leg 0 on node2")))'
 	path_to 1 west linear /dev/ubdd
 	path_to 2 east linear /dev/ubdc
 

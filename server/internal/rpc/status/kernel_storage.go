@@ -35,32 +35,31 @@ func (m *Model) compareStorage() (out []*gulmv1.Wait) {
 					users = append(users, storageUser{report.Storage[name], x.Node, report.Uses[name], journal})
 				}
 			}
-			for _, u := range users {
-				for _, w := range slices.Concat(u.unknownJournals(users), u.missingLegs(users)) {
-					out = append(out, inLockspace(name, w))
-				}
+			for _, w := range slices.Concat(unknownJournals(users), differingLegs(users)) {
+				out = append(out, inLockspace(name, w))
 			}
 		}
 	})
 	return out
 }
 
-func (u *storageUser) unknownJournals(members []storageUser) (out []*gulmv1.Wait) {
-	for _, other := range members {
-		// A spectator tells a number too, and so does a mount that is about to fail for lack of a journal.
-		isMounted := strings.HasPrefix(other.use, "GFS2 ")
-		if u.Journals > 0 && isMounted && other.journal >= int(u.Journals) {
-			what := fmt.Sprintf("node %s uses journal %d, which was added after node %s had mounted", other.node, other.journal, u.node)
-			out = append(out, nodeWait(diagnosis.KindJournalUnknown, u.node, what, 0))
+func unknownJournals(members []storageUser) (out []*gulmv1.Wait) {
+	for _, u := range members {
+		for _, other := range members {
+			// A mount that is about to fail for lack of a journal tells a number too.
+			isMounted := strings.HasPrefix(other.use, "GFS2 ")
+			if u.Journals > 0 && isMounted && other.journal >= int(u.Journals) {
+				what := fmt.Sprintf("node %s uses journal %d, which was added after node %s had mounted", other.node, other.journal, u.node)
+				out = append(out, nodeWait(diagnosis.KindJournalUnknown, u.node, what, 0))
+			}
 		}
 	}
 	return out
 }
 
-// missingLegs returns at most one record, the oldest. A leg that is being rebuilt is not missed: newer kernels can add it on the other
-// nodes later.
-func (u *storageUser) missingLegs(members []storageUser) (out []*gulmv1.Wait) {
-	var longest time.Duration
+// missingLegs returns the legs from which other members read and to which this one does not write, and for how long that has been so.
+// A leg that is being rebuilt is not missed: newer kernels can add it on the other nodes later.
+func (u *storageUser) missingLegs(members []storageUser) (legs uint64, age time.Duration) {
 	for _, other := range members {
 		missing := other.LegsInSync &^ u.LegsWritten
 		if missing == 0 || u.LegsWritten == 0 {
@@ -68,10 +67,34 @@ func (u *storageUser) missingLegs(members []storageUser) (out []*gulmv1.Wait) {
 		}
 		// Only the time counts in which both have reported their legs. A node that has died with its site never reports the loss of that leg.
 		both := min(u.Until.Sub(u.Since), u.Until.Sub(other.Since), other.Until.Sub(u.Since), other.Until.Sub(other.Since))
-		if both > longest {
-			what := fmt.Sprintf("node %s does not write to leg %d, from which node %s reads (%s)", u.node, bits.TrailingZeros64(missing), other.node, other.use)
-			out, longest = []*gulmv1.Wait{diagnosis.KindLegsDiffer.Wait(what, both)}, both
+		if both > 0 {
+			legs, age = legs|missing, max(age, both)
+		}
+	}
+	return legs, age
+}
+
+// differingLegs returns one record for all members that lack the same legs. A problem shows only its first few records, and these must
+// not hide the other side of a split.
+func differingLegs(members []storageUser) (out []*gulmv1.Wait) {
+	byLegs := map[uint64]*gulmv1.Wait{}
+	for _, u := range members {
+		legs, age := u.missingLegs(members)
+		if w := byLegs[legs]; w != nil {
+			w.Text, w.AgeMs = w.GetText()+", "+u.node, max(w.GetAgeMs(), age.Milliseconds())
+		} else if legs != 0 {
+			byLegs[legs] = diagnosis.KindLegsDiffer.Wait(fmt.Sprintf("%s lacks %s on %s", u.use, nameLegs(legs), u.node), age)
+			out = append(out, byLegs[legs])
 		}
 	}
 	return out
+}
+
+// nameLegs returns "leg 1 and leg 3".
+func nameLegs(legs uint64) string {
+	var all []string
+	for ; legs != 0; legs &= legs - 1 {
+		all = append(all, fmt.Sprint("leg ", bits.TrailingZeros64(legs)))
+	}
+	return strings.Join(all, " and ")
 }

@@ -51,7 +51,7 @@ func (c *Controller) pollWaits(before map[nodewait.Key]string) map[nodewait.Key]
 		case isSet("withdraw"):
 			now[spaceWait(session.WaitWithdrawn, name, causeFileSystem)] = "GFS2 has withdrawn after an error"
 		case unknown > 0:
-			now[spaceWait(session.WaitCannotReplay, name, causeFileSystem)] = fmt.Sprintf("GFS2 waits for the replay of journal %d, which was added after this mount", unknown)
+			now[spaceWait(session.WaitCannotReplay, name, causeFileSystem)] = fmt.Sprintf("GFS2 waits for the replay of journal %d, which did not exist when this node mounted", unknown)
 		case blocked:
 			// The view is ready by then: the DLM has recovered, and only the file system knows of its journals.
 			now[spaceWait(session.WaitRecovery, name, causeFileSystem)] = "GFS2 blocks new locks until the journals of failed nodes are replayed"

@@ -1037,14 +1037,12 @@ func (m *search) check(t *testing.T) {
 // TestModel_OneHolder tries all orders of events with three, four and five servers, the shortest first, and looks for progress
 // from a sample of the states. GULM_TERMS, GULM_ENTRIES, GULM_LOSSES and GULM_STATES make it larger.
 func TestModel_OneHolder(t *testing.T) {
-	if testing.Short() && proctest.Race() {
-		t.Skip("searches for seconds")
-	}
+	proctest.Long(t)
 	for servers := 3; servers <= maxServers; servers++ {
 		t.Run(fmt.Sprint(servers), func(t *testing.T) {
 			m := search{
 				servers: servers, terms: uint8(number("GULM_TERMS", 2)), entries: uint8(number("GULM_ENTRIES", 6)), losses: uint8(number("GULM_LOSSES", 1)),
-				limit: number("GULM_STATES", proctest.Size(10_000, 700_000)), held: true, replace: true, every: 100,
+				limit: number("GULM_STATES", 700_000), held: true, replace: true, every: 100,
 			}
 			m.check(t)
 		})
@@ -1075,9 +1073,7 @@ var afterChange = []string{
 
 // TestModel_OldDisk tries all orders of events after a change of the servers that one was away from.
 func TestModel_OldDisk(t *testing.T) {
-	if testing.Short() && proctest.Race() {
-		t.Skip("searches for seconds")
-	}
+	proctest.Long(t)
 	m := search{servers: 4, spares: 1, terms: 2, entries: 5, losses: 1, limit: 1_000_000, after: afterChange}
 	m.check(t)
 }
@@ -1095,12 +1091,13 @@ var forgottenVote = []string{"s0 lets s1 leave", "s2 loses power", "s0 is electe
 
 // TestModel_UncommittedChange tries all orders of events after a change of the servers that was never committed.
 func TestModel_UncommittedChange(t *testing.T) {
+	proctest.Long(t)
 	for _, m := range []search{
 		{servers: 4, after: grantedBeside("s0 lets s3 join")},
 		{servers: 4, after: grantedBeside("s0 lets s2 leave")},
 		{servers: 5, after: forgottenVote},
 	} {
-		m.spares, m.terms, m.entries, m.losses, m.limit = 1, 3, 6, 1, number("GULM_STATES", proctest.Size(10_000, 300_000))
+		m.spares, m.terms, m.entries, m.losses, m.limit = 1, 3, 6, 1, number("GULM_STATES", 300_000)
 		m.check(t)
 	}
 }
@@ -1112,6 +1109,7 @@ func recounted(change string) []string {
 
 // TestModel_HastyChange tries all orders of events with leaders that change the servers while a grant is not committed.
 func TestModel_HastyChange(t *testing.T) {
+	proctest.Long(t)
 	granted := []string{"s0 grants n0 the lock"}
 	for _, m := range []search{
 		{servers: 3, spares: 1, after: granted},
@@ -1121,7 +1119,7 @@ func TestModel_HastyChange(t *testing.T) {
 		{servers: 5, after: granted},
 	} {
 		m.hasty, m.shrinks = true, true
-		m.terms, m.entries, m.losses, m.limit = 2, 5, 1, number("GULM_STATES", proctest.Size(3_000, 300_000))
+		m.terms, m.entries, m.losses, m.limit = 2, 5, 1, number("GULM_STATES", 300_000)
 		m.check(t)
 	}
 }

@@ -19,23 +19,24 @@ func expect(t *testing.T, m model, want fault) {
 
 // TestRule_Holds starts without the node, so it includes all that a configured node can do.
 func TestRule_Holds(t *testing.T) {
-	t.Run("no loss", func(t *testing.T) { expect(t, model{terms: proctest.Size[uint8](3, maxTerms), added: true}, noFault) })
+	proctest.Long(t)
+	t.Run("no loss", func(t *testing.T) { expect(t, model{terms: maxTerms, added: true}, noFault) })
 	t.Run("one loss", func(t *testing.T) {
-		expect(t, model{terms: proctest.Size[uint8](3, maxTerms), losses: 1, added: true}, noFault)
+		expect(t, model{terms: maxTerms, losses: 1, added: true}, noFault)
 	})
 	t.Run("two losses", func(t *testing.T) {
-		proctest.Long(t)
 		expect(t, model{terms: 3, losses: 2, added: true}, noFault)
 	})
 }
 
-// bounded returns a model with one loss in the default tier, and two in the end-to-end tier.
+// bounded returns a model with three terms and two losses.
 func bounded(m model) model {
-	m.terms, m.losses = proctest.Size[uint8](2, 3), proctest.Size[uint8](1, 2)
+	m.terms, m.losses = 3, 2
 	return m
 }
 
 func TestRule_NoGrantAfterLateReport(t *testing.T) {
+	proctest.Long(t)
 	expect(t, bounded(model{without: reportsInTime, added: true, afterReport: true}), noFault)
 }
 
@@ -47,6 +48,7 @@ func TestRule_NewestGapIsSafe(t *testing.T) {
 
 // TestRule_EachPartIsNeeded prints, with -v, the shortest story for each part that is left out.
 func TestRule_EachPartIsNeeded(t *testing.T) {
+	proctest.Long(t)
 	one := model{terms: 2, losses: 1}
 	added := model{terms: 2, losses: 1, added: true}
 	late := model{without: reportsInTime, terms: 3, losses: 1, added: true, afterReport: true}

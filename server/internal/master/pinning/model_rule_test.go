@@ -16,8 +16,9 @@ func bounded(r rule) *rule {
 }
 
 func TestRule_NoWatchdogOfAnExposedMachineCounts(t *testing.T) {
+	proctest.Long(t)
 	bounds := []rule{{entries: 4, terms: 2}, {entries: 5, terms: 2}, {entries: 4, terms: 3}}
-	for _, r := range bounds[:proctest.Size(1, len(bounds))] {
+	for _, r := range bounds {
 		r.servers, r.change = maxServers, paused
 		story, worlds := r.counterexample()
 		if story != nil {
@@ -29,6 +30,7 @@ func TestRule_NoWatchdogOfAnExposedMachineCounts(t *testing.T) {
 
 // A rule for pauses alone does keep a lost pause from mattering. TestRule_NeedsEachPart has what it misses.
 func TestRule_WaitingForAllServersCoversAPause(t *testing.T) {
+	proctest.Long(t)
 	if story, _ := bounded(rule{pausesOnly: true}).counterexample(); story != nil {
 		t.Errorf("S2 is broken: %v", story)
 	}
@@ -36,6 +38,7 @@ func TestRule_WaitingForAllServersCoversAPause(t *testing.T) {
 
 // The rule is of no use unless a watchdog counts after a loss, and a pinned machine can get rid of it.
 func TestRule_Reaches(t *testing.T) {
+	proctest.Long(t)
 	r := bounded(rule{})
 	for name, goal := range map[string]func(*world) bool{
 		"a proof after a loss": func(w *world) bool {
@@ -53,6 +56,7 @@ func TestRule_Reaches(t *testing.T) {
 }
 
 func TestRule_NeedsEachPart(t *testing.T) {
+	proctest.Long(t)
 	single := bounded(rule{})
 	single.servers = 1
 	for name, c := range map[string]struct {

@@ -16,8 +16,8 @@ set -euo pipefail
 steps='
 static    30m  check_static
 quick     20m  as_user go test ./...
-tagged    30m  test_tagged
-releases  20m  test_releases
+tagged    30m  as_user deploy/ci/tagged.sh
+long      20m  test_long
 packages  25m  deploy/ci/packages.sh
 gfs2      25m  deploy/ci/gfs2.sh'
 
@@ -37,12 +37,10 @@ check_static() {
 	run deploy/ci/lint.sh
 }
 
-test_tagged() {
-	as_user go test -vet=off -timeout 15m -tags e2e -short ./...
-}
-
-test_releases() {
-	must_run 'TestUpgrade|TestStoredData|TestRelease_SameResults' -tags e2e ./cmd/internal/testbed/e2e ./server/internal/state
+# The tests that -short leaves out, and that no change may break: stored data, a rolling upgrade, and the example of the protocol.
+test_long() {
+	must_run 'TestStoredData|TestRelease_SameResults|TestUpgrade|TestUpgrade_jobs' -tags e2e ./cmd/internal/testbed/e2e ./server/internal/state
+	must_run 'TestPython.*' -tags e2e ./cmd/internal/noded
 }
 
 main "$@"

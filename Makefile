@@ -1,10 +1,14 @@
 # Short names for the commands in CONTRIBUTING.md. Logic belongs in the scripts.
 
-.PHONY: build test lint packages gate
+.PHONY: build check test lint packages gate
 
 # All binaries, into bin/.
 build:
 	go build -o bin/ ./cmd/...
+
+# The static checks and quick tests of what has changed. It needs no root.
+check:
+	deploy/ci/changed.sh
 
 # The default tier of tests. It needs only Go.
 test:

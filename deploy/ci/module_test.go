@@ -170,10 +170,3 @@ func report(t *testing.T, faults []string) {
 func sorted(names []string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
-
-// isStandard says whether an import path is of the standard library: those
-// have no dot in the first element.
-func isStandard(imported string) bool {
-	first, _, _ := strings.Cut(imported, "/")
-	return !strings.Contains(first, ".") && first != modulePath
-}

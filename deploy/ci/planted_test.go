@@ -1,24 +1,11 @@
 package ci
 
 import (
-	"go/token"
 	"strings"
 	"testing"
 )
 
-// With these functions, tests hand each checker a fault on purpose. A rule that no longer
-// catches its fault would otherwise pass unnoticed.
-
-// planted parses one source.
-func planted(t *testing.T, name, source string) (*token.FileSet, sourceFile) {
-	t.Helper()
-	fset := token.NewFileSet()
-	file, err := parseSource(fset, name, name, source)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return fset, file
-}
+// Tests hand each checker a fault on purpose. A rule that no longer catches its fault would otherwise pass unnoticed.
 
 // expect asserts that some fault contains want, or that there is none if want
 // is empty.

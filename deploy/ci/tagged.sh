@@ -17,9 +17,9 @@ if [[ ${1-} == --exec ]]; then # go test calls this for each binary, in the dire
 fi
 
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-# The node daemon's tests take longest, and end with hundreds of processes. So they start first, and the packages that
-# run beside that end are those whose time is simulated.
-all=$(go list -tags e2e -f '{{.Dir}}' ./cmd/internal/noded ./cmd/... ./fence/... ./deploy/... ./client/jobtree ./...)
+# The two longest packages start first. The node daemon's tests end with hundreds of processes, which those of the server
+# do not notice, since their time is simulated.
+all=$(go list -tags e2e -f '{{.Dir}}' ./cmd/internal/noded ./server ./server/... ./...)
 packages=()
 while IFS= read -r dir; do
 	if grep -qs "$tag" "$dir"/*_test.go; then packages+=("$dir"); fi

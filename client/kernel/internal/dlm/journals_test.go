@@ -57,7 +57,7 @@ func (m *machine) restartWithoutLog() {
 	m.daemon.Close()
 	m.change(func() { m.log, m.storage = nil, nil })
 	m.start()
-	time.Sleep(2 * usesPeriod)
+	time.Sleep(2*usesPeriod + usesPeriod/2) // a change at the very moment of a poll could come before or after it
 }
 
 func TestJournals_OnlyAFirstMountTellsHowManyItKnows(t *testing.T) {

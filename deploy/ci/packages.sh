@@ -41,6 +41,9 @@ inside() {
 	dpkg -i /packages/lock-gulmd_*.deb >/dev/null
 	check "agents in /usr/sbin" /usr/sbin/fence_watchdog "$(ls /usr/sbin/fence_{pacemaker,watchdog} 2>/dev/null || true)"
 
+	step "they keep a machine with an armed watchdog awake"
+	check "the unit that sleep.target requires" Before=sleep.target "$(grep ^Before= /lib/systemd/system/sleep.target.requires/gulm-no-sleep.service)"
+
 	step "an upgrade under systemd obeys policy-rc.d"
 	check "restarts with the statuses 101, 0 and 104" "0 1 1" "$(restarts_with 101) $(restarts_with 0) $(restarts_with 104)"
 
@@ -48,6 +51,7 @@ inside() {
 	dpkg --purge lock-gulmd gulm-noded gulm-tools 2>&1 | grep -v "not empty so not removed" | grep -i "warning\|error" && die "the removal complains"
 	check "what is left" "" "$(ls /usr/sbin/*gulm* /usr/bin/gulm* /etc/init.d/*gulm* /usr/share/doc/*gulm* 2>/dev/null || true)"
 	check "agents that are left" "" "$(ls -d /usr/libexec/gulm /usr/sbin/fence_pacemaker 2>/dev/null || true)"
+	check "what sleep.target still requires" "" "$(find /lib/systemd/system/ -name 'gulm-no-sleep*')"
 	check "Pacemaker's fence_watchdog" theirs "$(</usr/sbin/fence_watchdog)"
 	test -d /var/lib/gulm || die "the removal took the data of the lock server with it"
 
@@ -67,6 +71,7 @@ inside() {
 	echo 'echo edited' >/etc/init.d/gulm_noded
 	rpm --nodeps -U /packages/*.rpm
 	check "the init scripts" "former edited" "$(/etc/init.d/lock_gulmd) $(/etc/init.d/gulm_noded)"
+	test -f /usr/lib/systemd/system/sleep.target.requires/gulm-no-sleep.service || die "after the upgrade sleep.target requires nothing"
 	rpm --nodeps -V lock-gulmd gulm-noded | grep systemd && die "the upgrade has damaged units"
 	check "copies that are left" "" "$(find /etc/init.d -name '*.saved')"
 	rpm --nodeps -e lock-gulmd gulm-noded gulm-tools

@@ -25,6 +25,8 @@ contents:
   - {src: deploy/package/systemd/gulm-run-dir.service, dst: /lib/systemd/system/gulm-run-dir.service}
   # Also for a daemon that is not enabled, and that Pacemaker or an operator starts later.
   - {src: ../gulm-run-dir.service, dst: /lib/systemd/system/sysinit.target.wants/gulm-run-dir.service, type: symlink}
+  - {src: deploy/package/systemd/gulm-no-sleep.service, dst: /lib/systemd/system/gulm-no-sleep.service}
+  - {src: ../gulm-no-sleep.service, dst: /lib/systemd/system/sleep.target.requires/gulm-no-sleep.service, type: symlink}
   - {src: deploy/package/systemd/run-gulm.conf, dst: /lib/systemd/system/run-gulm.mount.d/gulm.conf}
   - {src: deploy/package/systemd/cluster-md@.service, dst: /lib/systemd/system/cluster-md@.service}
   - {src: deploy/package/systemd/lvmlockd.conf, dst: /lib/systemd/system/lvmlockd.service.d/gulm.conf}

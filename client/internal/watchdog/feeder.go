@@ -65,6 +65,7 @@ func (g *Guard) newFeeder(log *slog.Logger, wanted time.Duration) (f *feeder, fa
 		arm = h.arm
 	}
 	device, timeout, err := arm(cfg.Path, wanted)
+	device = recordArmed(device, cfg.RunDir, log)
 	if err != nil {
 		return nil, device, fmt.Errorf("watchdog %s: %w", cfg.Path, err)
 	}

@@ -102,3 +102,25 @@ func TestWithdrawal_NeedsNoRunDirectory(t *testing.T) {
 	checktest.Equal(t, "files in the working directory", len(files), 0)
 	checktest.Equal(t, "active", w.isActive(), true)
 }
+
+func TestArmedFile_StaysUntilTheWatchdogIsDisarmed(t *testing.T) {
+	for _, disarms := range []bool{false, true} {
+		n, d := armed(t, disarms, false)
+		isRecorded := func() bool {
+			_, err := os.Stat(filepath.Join(n.cfg.RunDir, armedFile))
+			return err == nil
+		}
+		checktest.Equal(t, "recorded while it is fed", isRecorded(), true)
+		n.End(false)
+		checktest.Equal(t, "disarmed", d.disarmed.Load(), disarms)
+		checktest.Equal(t, "recorded after the end", isRecorded(), !disarms)
+	}
+}
+
+func TestArmedFile_IsNotCreatedWithoutADevice(t *testing.T) {
+	n := newNode(t, Config{Path: os.DevNull, RunDir: t.TempDir()})
+	_, _, err := n.newFeeder(n.Log, time.Minute)
+	checktest.Err(t, err, ErrNoWatchdog)
+	_, err = os.Stat(filepath.Join(n.cfg.RunDir, armedFile))
+	checktest.Err(t, err, os.ErrNotExist)
+}

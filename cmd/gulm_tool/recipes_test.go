@@ -69,6 +69,52 @@ gulm_tool run --lockspace services --lock db --announce one -- sh -ec '
 	h.expectClean()
 }
 
+func TestWrongLockspace_IsAnsweredWithTheRightOne(t *testing.T) {
+	h := newDevHost(t, "tmp")
+	const want = `leader db: 4 services
+leader db: 4 services
+end-job db: 4 services
+end-hold report: 4 nightly weekly
+leader d: 4
+end-job d: 4
+end-hold d: 4
+leader db --lockspace services: 0
+end-hold report --lockspace weekly: 0
+leader db: 4
+end-job db --token 99999: 4
+`
+	h.run(0, want, "--", "sh", "-ec", `
+cat >ask <<'END'
+out=$(gulm_tool "$@" 2>&1)
+echo "$*:" $? $(echo $out | grep -o -- '--lockspace [a-z]*' | cut -d ' ' -f 2)
+END
+gulm_tool run --lockspace nightly --lock report --min-hold 1h -- true
+gulm_tool run --lockspace weekly --lock report --min-hold 1h -- true
+gulm_tool run --lockspace services --lock db --announce one -- sh -c '
+  sleep 2 # the hint may come from a standby
+  sh ask leader db
+  GULM_SOCKET=$TMPDIR/none/node.sock sh ask leader db
+  sh ask end-job db
+  sh ask end-hold report
+  for command in leader end-job end-hold; do sh ask $command d; done
+  sh ask leader db --lockspace services
+  sh ask end-hold report --lockspace weekly
+  gulm_tool run --lock db -- sh -c "sleep 2; sh ask leader db; sh ask end-job db --token 99999"'`)
+	h.expectClean()
+}
+
+// The manual tells a service with long runs to add --announce, one host at a time.
+func TestAnnounce_TakesTheSameLock(t *testing.T) {
+	h := newDevHost(t, "tmp")
+	h.run(0, "124\n0\n", "--", "sh", "-ec", `
+gulm_tool run --lock worker -- sh -c 'until [ -e stop ]; do touch started; sleep 0.05; done' &
+until [ -e started ]; do sleep 0.05; done
+gulm_tool run --lock worker --announce new --wait 0 --quiet -- true || echo $?
+touch stop
+gulm_tool run --lock worker --announce new --quiet -- echo 0`)
+	h.expectClean()
+}
+
 func TestLocks_ShowsTheSlotsOfAJob(t *testing.T) {
 	h := newDevHost(t, "tmp")
 	h.run(0, "jobs \"a\"\nslot 1\nslot 2\n2 jobs\nend\n", "--", "sh", "-ec", `
@@ -90,6 +136,7 @@ func TestRecipes_BadArgumentsAndNoDaemon(t *testing.T) {
 		"run --slots 0 true":                      {125, "want 1 to 100"},
 		"run --slots 2 true":                      {125, "no node daemon"},
 		"run --announce= true":                    {125, "want 1 to 512"},
+		"run --lease 1m true":                     {125, "stop the job on all hosts"},
 		"leader a --lease -1s":                    {2, "negative"},
 		"leader a --json":                         {2, "no --json"},
 		"leader " + strings.Repeat("x", 191):      {2, "want 1 to 190"},

@@ -40,6 +40,15 @@ func TestLeader_IsConfinedToTheLockspaceOfItsSocket(t *testing.T) {
 	}
 }
 
+func TestLeader_NamesNoLockspaceThatItsSocketHides(t *testing.T) {
+	f := newConfinedFarm(t)
+	f.run("n1", "echo leads; read line", "--announce", "hidden", "--lockspace", "other").reads(t, "leads")
+	for socket, want := range map[string]string{nodeSocket: "4 1", "lockspace-jobs.sock": "4 0"} {
+		env := []string{"GULM_SOCKET=" + filepath.Join(f.runDir("n1"), socket)}
+		f.start(socket, env, "sh", "-c", `out=$(gulm_tool leader job 2>&1); echo $? $(echo $out | grep -c 'lockspace other')`).reads(t, want)
+	}
+}
+
 func TestLeader_FollowerKeepsNoDaemonFromStopping(t *testing.T) {
 	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 600")
 	f.run("n1", "echo leads; read line", "--announce", "one").reads(t, "leads")

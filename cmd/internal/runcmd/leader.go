@@ -27,7 +27,7 @@ client.WithAnnounce in Go. It only reads: it joins nothing, and never gets this 
 It asks through gulm_noded. On a machine without one, or with --server, --config or --tls-cert,
 it asks the lock servers with any certificate of the cluster, which it finds as other commands do.
 
-Give the same --lockspace as the candidates.
+Give the same --lockspace as the candidates. If only another one has the lock, the error names it.
 
 Line breaks in the value become spaces, and other control characters are escaped.
 
@@ -81,7 +81,7 @@ func (q *leaderQuery) run(cmd *cobra.Command, env *tool.Env, name string) error 
 	ctx, flags := cmd.Context(), cmd.Flags()
 	var noDaemon error
 	if !slices.ContainsFunc([]string{"server", "config", "tls-cert"}, flags.Changed) {
-		if noDaemon = q.follow(ctx, env, client.Config{}, name); !errors.Is(noDaemon, gulmerr.ErrUnavailable) {
+		if noDaemon = q.follow(ctx, env, client.Config{}, env.DaemonCluster, name); !errors.Is(noDaemon, gulmerr.ErrUnavailable) {
 			return noDaemon
 		}
 	}
@@ -93,18 +93,18 @@ func (q *leaderQuery) run(cmd *cobra.Command, env *tool.Env, name string) error 
 	if err != nil {
 		return err
 	}
-	return q.follow(ctx, env, cfg, name)
+	return q.follow(ctx, env, cfg, func() (*tool.Cluster, error) { return cluster, nil }, name)
 }
 
-// follow prints the first result, or with --watch all.
-func (q *leaderQuery) follow(ctx context.Context, env *tool.Env, cfg client.Config, name string) error {
+// follow prints the first result, or with --watch all. cluster returns the one that cfg leads to.
+func (q *leaderQuery) follow(ctx context.Context, env *tool.Env, cfg client.Config, cluster func() (*tool.Cluster, error), name string) error {
 	cfg.Log = slog.New(waitHandler{env.Stderr})
 	for leader, err := range client.WatchLeader(ctx, name, client.WithConfig(cfg), client.WithLockspace(q.lockspace, client.JoinOptions{})) {
 		if err != nil {
 			return explainWatch(err, len(cfg.Servers) == 0)
 		}
 		if !q.watch {
-			return q.printValue(env, name, leader)
+			return q.printValue(ctx, env, cluster, name, leader)
 		}
 		if _, err := fmt.Fprintln(tool.Verbatim(env.Stdout), leaderLine(leader)); err != nil {
 			return err
@@ -113,7 +113,7 @@ func (q *leaderQuery) follow(ctx context.Context, env *tool.Env, cfg client.Conf
 	return nil
 }
 
-func (q *leaderQuery) printValue(env *tool.Env, name string, leader client.Leader) error {
+func (q *leaderQuery) printValue(ctx context.Context, env *tool.Env, cluster func() (*tool.Cluster, error), name string, leader client.Leader) error {
 	election := fmt.Sprintf("%q in lockspace %q", name, q.lockspace)
 	switch {
 	case leader.Unsure:
@@ -121,7 +121,11 @@ func (q *leaderQuery) printValue(env *tool.Env, name string, leader client.Leade
 			"or it was started before an upgrade from 0.5.0 was complete", election)
 		return &tool.StatusError{Status: gulmerr.ExitNoQuorum, Err: err}
 	case leader.Token == 0:
-		return &tool.StatusError{Status: gulmerr.ExitNotFound, Err: fmt.Errorf("no leader of %s has announced a value", election)}
+		err := fmt.Errorf("no leader of %s has announced a value", election)
+		if c, unreachable := cluster(); unreachable == nil {
+			err = c.AdviseLockspace(ctx, err, q.lockspace, name)
+		}
+		return &tool.StatusError{Status: gulmerr.ExitNotFound, Err: err}
 	}
 	_, err := fmt.Fprintln(tool.Verbatim(env.Stdout), text.EscapeLine(leader.Value))
 	return err

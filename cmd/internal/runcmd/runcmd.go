@@ -51,6 +51,9 @@ Without --lock the name is that of the command, without its directory: give one 
 such as sh. The command finds the fencing token, a number that grows with each grant, in
 $GULM_TOKEN.
 
+A lock is identified by its name and its lockspace. Stop a job on all hosts before you change
+either, or it runs twice: under the old lock and under the new one.
+
 Before it waits for the lock, it names the holder on standard error if that is a terminal.
 
 For a cron job on several hosts give --wait 0 and a --min-hold that is longer than their clocks
@@ -244,7 +247,8 @@ func (j *job) check(args []string) error {
 	case j.lease < 0:
 		return usage("--lease %v is negative", j.lease)
 	case j.lease > 0 && j.lockspace == client.DefaultLockspace:
-		return usage("--lease cannot be used in the default lockspace %q: add --lockspace NAME", client.DefaultLockspace)
+		return usage("--lease cannot be used in the default lockspace %q, and the same name in another lockspace is another lock: "+
+			"stop the job on all hosts, and only then add --lockspace NAME", client.DefaultLockspace)
 	}
 	if j.coprocess {
 		return j.checkCoprocess(args)
@@ -302,9 +306,10 @@ func (j *job) explain(err error) error {
 	case errors.Is(err, gulmerr.ErrVersion):
 		return failed(&tool.Advised{Err: err, Advice: "upgrade gulm_noded and restart it (systemctl restart gulm_noded); running jobs keep their locks"})
 	case errors.Is(err, gulmerr.ErrPolicy):
-		return failed(&tool.Advised{Err: err, Advice: "all jobs in a lockspace need the same --lease, or none: use that of the running jobs (gulm_tool locks shows it), or another --lockspace"})
+		return failed(&tool.Advised{Err: err, Advice: "all jobs in a lockspace need the same --lease, or none: use that of the running jobs " +
+			"(gulm_tool locks shows it); to change it, first stop them on all hosts"})
 	case errors.Is(err, gulmerr.ErrDeadlock):
-		return failed(&tool.Advised{Err: err, Advice: "call the inner command directly, or give it another --lock"})
+		return failed(&tool.Advised{Err: err, Advice: "call the inner command directly; if it needs a --lock of its own, stop it on all hosts before you change that"})
 	case errors.Is(err, gulmerr.ErrPermission):
 		return failed(&tool.Advised{Err: err, Advice: socketAdvice})
 	}

@@ -102,6 +102,10 @@ func (e *jobEnd) run(ctx context.Context) error {
 	finding, cancel := e.env.Limit(ctx)
 	defer cancel()
 	holder, err := e.call(finding, true)
+	if errors.Is(err, gulmerr.ErrNotPending) {
+		err = &tool.Advised{Err: err, Advice: "gulm_tool locks shows all locks, with their lockspaces and holders"}
+		return e.cluster.AdviseLockspace(finding, err, e.lockspace, e.name)
+	}
 	if err != nil {
 		return err
 	}
@@ -153,8 +157,6 @@ func (e *jobEnd) stillHeld(last *gulmv1.EndJobReply, failed error) error {
 
 func adviseEndJob(err error) error {
 	switch {
-	case errors.Is(err, gulmerr.ErrNotPending):
-		return &tool.Advised{Err: err, Advice: "gulm_tool locks shows all locks, with their lockspaces and holders"}
 	case errors.Is(err, gulmerr.ErrInUse):
 		return &tool.Advised{Err: err, Advice: "choose one with --token"}
 	case errors.Is(err, gulmerr.ErrWrongState):

@@ -62,6 +62,9 @@ func endHold(ctx context.Context, env *tool.Env, lockspace, name string) error {
 	if errors.Is(err, gulmerr.ErrNotPending) || errors.Is(err, gulmerr.ErrInUse) {
 		err = &tool.Advised{Err: err, Advice: "gulm_tool locks shows all locks and their holders"}
 	}
+	if errors.Is(err, gulmerr.ErrNotPending) {
+		err = c.AdviseLockspace(ctx, err, lockspace, name)
+	}
 	if err != nil {
 		return fmt.Errorf("end hold: %w", err)
 	}

@@ -8,7 +8,7 @@
 # Machines are namespaces with default settings. Stand-ins are ssh, systemctl and the PDU. GULM_BIN and GULM_RELEASE_BIN name
 # directories with the binaries of this tree and of the last release, which are built otherwise.
 #
-# The stories of jobs.md boot real systemd with the shipped units, and need cgroup2, D-Bus and Debian's cron.
+# The stories of jobs.md, reboot and sleep boot real systemd with the shipped units, and need cgroup2, D-Bus and Debian's cron.
 # LOGS names a directory that receives each story's logs.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."

@@ -135,6 +135,12 @@ one_worker() {
 
 cron_is_due() { ssh "$1" systemctl restart cron; }
 
+# set_timer HOST TIME enables the timer, with another time of day.
+set_timer() {
+	ssh "$1" "sed -i '/^OnCalendar=/s/[0-9:]*\$/$2/' /etc/systemd/system/digest.timer"
+	ssh "$1" "$(blocks "$source/deploy/docs/jobs.md" 'With a systemd timer' 3 | sed s/report/digest/)"
+}
+
 ended_cron_runs() { count ' END ' journal "$1" --identifier CRON; }
 
 # run_cron HOST waits for the end of the run.
@@ -337,8 +343,7 @@ story_hung() { # a periodic job that hangs is ended and fails; a skipped run suc
 	due=$(date --date '10 seconds' +%T)
 	for host in "${hosts[@]}"; do
 		install_jobs "$host"
-		ssh "$host" "sed -i '/^OnCalendar=/s/[0-9:]*\$/$due/' /etc/systemd/system/digest.timer"
-		ssh "$host" "$(blocks "$source/deploy/docs/jobs.md" 'With a systemd timer' 3 | sed s/report/digest/)"
+		set_timer "$host" "$due"
 	done
 	for host in "${hosts[@]}"; do eventually shows : property "$host" digest.timer LastTriggerUSec; done
 	eventually writes_on digest 'vm[123]'
@@ -398,4 +403,74 @@ story_service() { # a service with standbys through restarts of the node daemon,
 	all_is_well
 	one_worker
 	check "fenced machines" "" "$(fenced)"
+}
+
+# counts_signals HOST JOB replaces a job by one that notes each SIGTERM in /power/JOB.signals, and needs a second to clean up.
+counts_signals() {
+	install /dev/stdin "$dir/$1/root/usr/local/bin/$2" <<-END
+		#!/usr/bin/python3 -S
+		import signal
+		signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
+		log = open("/power/$2.signals", "w", buffering=1)
+		print("started", file=log)
+		timeout = 600
+		while signal.sigtimedwait({signal.SIGTERM}, timeout): print("TERM", file=log); timeout = 1
+	END
+}
+
+# run_is_not_late HOST DUE: the host's cable is down at that time, in seconds since the epoch.
+run_is_not_late() {
+	check "state of the node daemon" activating "$(property "$1" gulm_noded ActiveState)"
+	((EPOCHSECONDS < $2)) || die "the run was due too early for this story"
+	sleep $(($2 - EPOCHSECONDS + 10))
+	cables up "$1"
+	all_is_well
+	eventually prints active property "$1" digest.timer ActiveState
+	check "late runs" "0 " "$(runs digest) $(ssh "$1" systemctl list-jobs --no-legend digest.service)"
+}
+
+story_timer() { # a timer starts no run late, and a stop or a shutdown sends one SIGTERM
+	local due job
+	job_cluster leases
+
+	step "a run falls due while vm3 boots without its network"
+	due=$((EPOCHSECONDS + 40))
+	set_timer vm3 "$(date --date "@$due" +%T)"
+	shut_down vm3
+	cables down vm3
+	power on vm3
+	eventually prints activating property vm3 gulm_noded ActiveState
+	run_is_not_late vm3 "$due"
+	check "state of the service" inactive "$(property vm3 digest ActiveState)"
+	check "ordering cycles" 0 "$(count 'ordering cycle' journal vm3)"
+
+	step "a run falls due while the node daemon of vm3 restarts without its network"
+	due=$((EPOCHSECONDS + 20))
+	ssh vm3 systemctl stop digest.timer
+	set_timer vm3 "$(date --date "@$due" +%T)"
+	cables down vm3
+	ssh vm3 systemctl restart --no-block gulm_noded
+	eventually prints activating property vm3 gulm_noded ActiveState
+	run_is_not_late vm3 "$due"
+
+	ssh vm3 "sed -i 's/--min-hold [^ ]*//' /etc/systemd/system/digest.service; systemctl daemon-reload"
+	for job in digest worker; do
+		step "$job is stopped"
+		counts_signals vm3 "$job"
+		for _ in 1 2 3 4 5; do # two signals can merge
+			rm -f "$dir/power/$job.signals"
+			ssh vm3 "systemctl reset-failed; systemctl start --no-block $job"
+			eventually grep started "$dir/power/$job.signals"
+			ssh vm3 systemctl stop "$job"
+			check "signals for $job" "started TERM" "$(xargs <"$dir/power/$job.signals")"
+		done
+	done
+
+	step "a shutdown stops the run before the node daemon"
+	rm "$dir/power/digest.signals"
+	ssh vm3 "systemctl reset-failed; systemctl start --no-block digest"
+	eventually grep started "$dir/power/digest.signals"
+	shut_down vm3
+	check "signals at the shutdown" "started TERM" "$(xargs <"$dir/power/digest.signals")"
+	check "waits of the node daemon" 0 "$(count 'still needed' journal vm3 --unit gulm_noded)"
 }

@@ -1,14 +1,19 @@
 # The stories of deploy/docs/maintenance.md. Planned work fences no machine, and lets no watchdog fire.
-# shellcheck shell=bash disable=SC2154 # procedures.sh sets dir
+# shellcheck shell=bash disable=SC2154 # procedures.sh sets dir and source
+# shellcheck disable=SC2029 # the commands for ssh are built here
 
 # watched_cluster starts four machines. The watchdog of fs4 is a named pipe, whose bytes are kept in /power/fed.
 watched_cluster() {
 	four_machines 192.0.2.3
+	add_watchdog
+	join lk1 lk2 lk3 fs4
+	healthy lk1 lk2 lk3 fs4
+}
+
+add_watchdog() {
 	mkfifo "$dir/power/watchdog"
 	cat <>"$dir/power/watchdog" >"$dir/power/fed" &
 	echo 'watchdog = "/power/watchdog"' | ssh fs4 'cat >/etc/gulm/gulm_noded.toml'
-	join lk1 lk2 lk3 fs4
-	healthy lk1 lk2 lk3 fs4
 }
 
 watchdog_is_disarmed() { [[ $(tail -c 1 "$dir/power/fed") == V ]]; }
@@ -64,6 +69,86 @@ story_node() { # a machine is logged out, stays off for a while, and returns
 	follow maintenance.md 'Maintain a node' 4
 	holder_undisturbed
 	nothing_was_reset
+}
+
+# two_systemd_machines starts the lock server lk1 and the node fs4, which have not joined yet.
+two_systemd_machines() {
+	new_systemd_machine lk1 1
+	new_systemd_machine fs4 4
+	first_day --lock-servers lk1 lk1 192.0.2.1 --fence rackpdu port=1 fs4 192.0.2.4 --fence rackpdu port=4
+}
+
+# next_machine_may_follow runs the check between two reboots for fs4.
+next_machine_may_follow() { eval "$(blocks "$source/deploy/docs/maintenance.md" 'Maintain a node' 4 | sed s/lk2/fs4/g)"; }
+
+story_reboot() { # the check between two reboots waits for a node that is no lock server
+	local waiting
+	two_systemd_machines
+	join lk1 fs4
+	healthy lk1 fs4
+	next_machine_may_follow
+
+	step "fs4 shuts down, and an application delays that"
+	ssh fs4 "systemd-run --unit slow -p After=gulm_noded.service -p 'ExecStop=sh -c \"until [ -e /power/stopped ]; do sleep 0.2; done\"' sleep infinity"
+	ssh fs4 systemctl start --no-block --job-mode replace-irreversibly poweroff.target
+	! next_machine_may_follow || die "the check passes while fs4 shuts down"
+	touch "$dir/power/stopped"
+	soon 45 has_shut_down fs4
+	eventually gulm_tool status --check
+	! next_machine_may_follow || die "the check passes while fs4 is down"
+
+	step "fs4 boots without its network"
+	power off fs4
+	cables down fs4
+	power on fs4
+	eventually prints activating property fs4 gulm_noded ActiveState
+	next_machine_may_follow && touch "$dir/passed" &
+	waiting=$!
+	sleep 10
+	[[ ! -e $dir/passed ]] || die "the check passes before fs4 has logged in"
+	cables up fs4
+	wait "$waiting" || eventually next_machine_may_follow
+	ssh fs4 gulm_tool run --wait 0 --lock back -- true
+	check "fenced machines" "" "$(fenced)"
+}
+
+# sleeps HOST prints the kinds of sleep that systemd carries out. logind starts the same targets.
+sleeps() {
+	local kind
+	: >"$dir/power/slept"
+	for kind in suspend hibernate hybrid-sleep suspend-then-hibernate; do
+		ssh "$1" "systemctl reset-failed; systemctl start $kind.target" 2>/dev/null || true
+		eventually prints inactive property "$1" sleep.target ActiveState
+	done
+	xargs <"$dir/power/slept"
+}
+
+story_sleep() { # a machine cannot sleep while its watchdog is armed
+	local all="suspend hibernate hybrid-sleep suspend-then-hibernate" run_dir
+	two_systemd_machines
+	add_watchdog
+	join lk1 fs4
+	healthy lk1 fs4
+	check "sleep without a watchdog" "$all" "$(sleeps lk1)"
+
+	for run_dir in /run/gulm /run/other; do
+		step "the run directory is $run_dir"
+		ssh fs4 "systemctl stop gulm_noded; echo 'run_dir = \"$run_dir\"' >>/etc/gulm/gulm_noded.toml; systemctl start gulm_noded"
+		check "sleep with an armed watchdog" "" "$(sleeps fs4)"
+
+		# ExecStartPre= runs after the old process has exited, and before the next one takes over.
+		ssh fs4 "mkdir -p /run/systemd/system/gulm_noded.service.d; cd /run/systemd/system/gulm_noded.service.d
+			printf '[Service]\nExecStartPre=-systemctl start suspend.target\n' >gap.conf; systemctl daemon-reload; systemctl restart gulm_noded
+			rm gap.conf; systemctl daemon-reload"
+		check "sleep during a restart" "" "$(<"$dir/power/slept")"
+		check "sleep after a restart" "" "$(sleeps fs4)"
+
+		ssh fs4 "systemctl stop gulm_noded; sed -i /^run_dir/d /etc/gulm/gulm_noded.toml"
+		soon 10 watchdog_is_disarmed
+		check "sleep after the logout" "$all" "$(sleeps fs4)"
+	done
+	check "rejections in the journal" 18 "$(count 'must not sleep' journal fs4 --identifier sh)"
+	check "fenced machines" "" "$(fenced)"
 }
 
 story_switch() { # the only switch is replaced while the nodes stay logged in

@@ -20,11 +20,16 @@ install_systemd() {
 	mkdir -p "$1"/etc/systemd/system/lock_gulmd.service.d "$1"/var/log/journal "$1"/power
 	systemd-id128 new >"$1/etc/machine-id"
 	printf '[Journal]\nReadKMsg=no\nAudit=\n' >"$1/etc/systemd/journald.conf"
-	cp "$source"/deploy/package/systemd/{lock_gulmd,gulm_noded,gulm-logins,gulm-run-dir}.service "$1/lib/systemd/system/"
+	cp "$source"/deploy/package/systemd/{lock_gulmd,gulm_noded,gulm-logins,gulm-run-dir,gulm-no-sleep}.service "$1/lib/systemd/system/"
 	# The lock server's sandbox mounts a new /proc, which would show the real kernel's boot ID.
 	printf '[Service]\nBindReadOnlyPaths=/run/boot_id:/proc/sys/kernel/random/boot_id\n' >"$1/etc/systemd/system/lock_gulmd.service.d/boot-id.conf"
 	ln -sf /power/bin/gulm_tool "$1/usr/bin/"
 	systemctl --quiet --root "$1" add-wants sysinit.target systemd-journald.service systemd-journal-flush.service
+	systemctl --quiet --root "$1" add-requires sleep.target gulm-no-sleep.service
+	# The machine shares the kernel, so it only notes that it would sleep.
+	rm "$1/lib/systemd/systemd-sleep"
+	# shellcheck disable=SC2016 # for the stand-in
+	printf '#!/bin/sh\necho "$1" >>/power/slept\n' | install /dev/stdin "$1/lib/systemd/systemd-sleep"
 	systemctl --quiet --root "$1" add-wants multi-user.target dbus.service
 	systemctl --quiet --root "$1" mask systemd-journald-audit.socket sys-kernel-config.mount systemd-remount-fs.service
 }

@@ -11,7 +11,7 @@ import (
 // These are the defects of the lock servers' disks.
 
 // hangTime is how long a write to a hanging disk takes. A server gives up before that.
-const hangTime = 2 * servertest.ReplicaDefaultStoreStallLimit
+const hangTime = servertest.ReplicaDefaultStoreStallLimit + 10*time.Second
 
 func (w *room) slowDisks(s step) *defect {
 	return w.delayWrites(oneOrAll(s, w.anyServer(s), w.servers), s.delay)

@@ -108,7 +108,7 @@ func (c *catchUp) close() { c.turn <- struct{}{} }
 // disk hangs falls silent.
 func (c *catchUp) heartbeat(rpc raft.RPC, cmd *raft.AppendEntriesRequest) raft.RPCResponse {
 	in := c.incoming.Load()
-	if in == nil || in.term != cmd.Term || c.r.standing.Term() != cmd.Term || time.Since(*in.progress.Load()) > c.r.cfg.StoreStallLimit {
+	if in == nil || in.term != cmd.Term || c.r.standing.Term() != cmd.Term || time.Since(*in.progress.Load()) > HungAfter {
 		return c.askUnlessWriting(rpc, cmd)
 	}
 	return c.answerHeartbeat(cmd)

@@ -359,7 +359,7 @@ func TestStandby_IsSilentWhenItsDiskHangsDuringATransfer(t *testing.T) {
 		c.trap.Store(&trap{c.lag.name, receiving, func() error { close(hangs); <-released; return nil }})
 		c.start(c.lag.name)
 		<-hangs
-		time.Sleep(DefaultStoreStallLimit + DefaultExpiry + time.Second)
+		time.Sleep(HungAfter + DefaultExpiry + time.Second)
 		if silent := c.silence(c.lag); silent < DefaultExpiry {
 			t.Errorf("heard %v ago", silent)
 		}

@@ -29,7 +29,7 @@ const (
 	DefaultRPCTimeout        = 10 * time.Second
 	DefaultHelloTimeout      = 5 * time.Second
 	DefaultExpiry            = 6 * time.Second
-	DefaultStoreStallLimit   = 10 * time.Second
+	DefaultStoreStallLimit   = 100 * time.Second // below the bound of the nodes' round-trip probe
 	DefaultTransferContact   = 500 * time.Millisecond
 	DefaultSnapshotInterval  = 30 * time.Second
 	DefaultSnapshotThreshold = 8192
@@ -44,6 +44,9 @@ const (
 	DefaultMinFree           = 128 << 20
 	DefaultWarnFree          = 1 << 30
 )
+
+// HungAfter is the longest that a write takes on a disk that works.
+const HungAfter = guard.HungAfter
 
 // The log stores that Config.LogStore may name.
 const (

@@ -14,7 +14,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/internal/replica/disk"
 	"lock_gulmd/server/internal/replica/guard"
 	"lock_gulmd/server/internal/replica/storage"
@@ -161,7 +160,11 @@ func TestGuardHangingDisk(t *testing.T) {
 				logs[m.name].setHang(hang)
 				f, err := m.r.Propose([]byte("b"))
 				must(t, err)
-				time.Sleep(proctest.Size(time.Minute, 2*time.Minute))
+				time.Sleep(DefaultStoreStallLimit - time.Second)
+				if len(m.fatal) > 0 {
+					t.Errorf("Fatal was told %v before the limit", <-m.fatal)
+				}
+				time.Sleep(2 * time.Second)
 				var fatal error
 				select {
 				case fatal = <-m.fatal:
@@ -175,11 +178,11 @@ func TestGuardHangingDisk(t *testing.T) {
 					close(hang)
 					return
 				}
-				if fatal == nil || !strings.Contains(fatal.Error(), "longer than 10s") {
+				if fatal == nil || !strings.Contains(fatal.Error(), "longer than 1m40s") {
 					t.Errorf("Fatal was told %v", fatal)
 				}
 				if follower == m.name || follower == "" {
-					t.Errorf("two minutes later the followers follow %q", follower)
+					t.Errorf("after the limit the followers follow %q", follower)
 				}
 				close(hang)
 				if _, _, err := f.Wait(context.Background()); !errors.Is(err, ErrUnknownOutcome) {

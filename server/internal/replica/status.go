@@ -239,6 +239,7 @@ func (r *Replica) peerStatus(l Leadership) []PeerStatus {
 		if c, ok := r.transport.Contact(p.Name, l.Term); ok && l.Leading {
 			p.LastContact, p.MatchIndex = time.Since(c.When), c.Match
 			p.Doubtful, p.Counts, p.Behind = !c.Trusted, c.Counts, !c.Current || c.Newcomer
+			p.Hung = c.Sync >= HungAfter
 			p.Applied, p.Digest, p.Node = c.Applied, c.Digest, c.Node
 			p.SeenTerm, p.SeenIndex, p.Boot = c.Seen.Term, c.Seen.Index, c.Boot
 		}

@@ -160,13 +160,11 @@ func (f *fault) stalledDisk(master *machine) error {
 	return f.withSlowSyncs(master, beyondExpiry)
 }
 
-// hungDisk outlasts the 10 s after which a lock server gives up its disk.
+// hungDisk outlasts the 10 s after which the other lock servers no longer rely on a disk.
 func (f *fault) hungDisk(m *machine) error {
 	const length = 12 * time.Second
 	f.say("%s for %v", m.Name, length)
 	f.harmless = true
-	m.excuseServer()
-	m.service(roleServer).doom()
 	return f.withSlowSyncs(m, length)
 }
 

@@ -64,7 +64,7 @@ var kinds = append([]kind{
 	{"add-remove-server", true, onServers, onAnyServer((*fault).addAndRemove), "server add for a fourth one, then server remove"},
 	{"change-config", true, onServers, (*fault).changeConfig, "config apply with another expiry time, and back"},
 	{"stalled-disk", true, onServers, onMaster((*fault).stalledDisk), "one sync of the master takes 8 s; no lock may be lost"},
-	{"hung-disk", true, onServers, onStandby((*fault).hungDisk), "one sync of a standby takes 12 s, so it exits; no lock may be lost"},
+	{"hung-disk", true, onServers, onStandby((*fault).hungDisk), "one sync of a standby takes 12 s; no lock may be lost"},
 	{"full-disk", true, onServers, onAnyServer((*fault).fullDisk), "the disk of a lock server is full"},
 	{"quorum-loss", true, onServers, (*fault).quorumLoss, "one lock server stands still while another is stopped"},
 	{"blackout", true, onServers, (*fault).blackout, "all lock servers lose power"},

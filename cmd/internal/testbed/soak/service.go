@@ -34,8 +34,6 @@ type managedService struct {
 	// log is nil unless it is a daemon. Only the goroutine that injects the cluster's faults blocks it.
 	log *logPipe
 
-	// doomed is a process that has a fault for which the manual says that it exits.
-	doomed *localcluster.Process
 	// disabled keeps it from being started.
 	disabled bool
 	// proc is nil from the moment at which the test decides to end it, so any other exit is the process's own.
@@ -83,9 +81,7 @@ func (v *managedService) watch(proc *localcluster.Process) {
 		return
 	}
 	v.proc = nil
-	if status := proc.Cmd.ProcessState.ExitCode(); proc == v.doomed && status != 2 && status != 3 { // RestartPreventExitStatus=
-		v.m.s.logf("  %s has exited (%v)", v.name(), proc.Cmd.ProcessState)
-	} else if !mayExit(v.role, v.m.excused, v.disabled) {
+	if !mayExit(v.role, v.m.excused, v.disabled) {
 		v.m.s.violated(fmt.Errorf("%s exited by itself (%v): %s", v.name(), proc.Cmd.ProcessState, localcluster.LastLine(proc.Log())))
 	}
 	v.m.s.after(v.delay, v.restart)
@@ -96,13 +92,6 @@ func (v *managedService) restart() error {
 	v.m.mu.Lock()
 	defer v.m.mu.Unlock()
 	return v.launch()
-}
-
-// doom lets the running process exit.
-func (v *managedService) doom() {
-	v.m.mu.Lock()
-	defer v.m.mu.Unlock()
-	v.doomed = v.proc
 }
 
 // mayExit reports whether a process may exit although the test has not ended it. A job fails without a node daemon;

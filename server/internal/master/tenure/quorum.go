@@ -18,8 +18,8 @@ const ContactLimit = 3 * time.Second
 // contactPoll is the pause between two looks at the contacts of the other servers.
 const contactPoll = 20 * time.Millisecond
 
-// storeLimit is enough for the slowest disk that a server tolerates to finish one write and make another.
-const storeLimit = 2 * replica.DefaultStoreStallLimit
+// storeLimit is enough for the slowest disk that works to finish one write and make another.
+const storeLimit = 2 * replica.HungAfter
 
 // ServersAway returns the lock servers that do not count for the quorum although they may have
 // answered a moment ago: they have logged out, or a fence agent is cutting them off.

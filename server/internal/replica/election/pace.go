@@ -3,6 +3,8 @@ package election
 import (
 	"sync/atomic"
 	"time"
+
+	"lock_gulmd/server/internal/replica/guard"
 )
 
 const (
@@ -47,8 +49,10 @@ type timedWrite struct {
 	ended time.Time
 }
 
-// NoteVoteWrite records how long a write of term or vote took.
-func (p *Pace) NoteVoteWrite(took time.Duration) { p.voteWrite.Store(&timedWrite{took, time.Now()}) }
+// NoteVoteWrite records how long a write of term or vote took. A stall does not count in full, or the next election could last for minutes.
+func (p *Pace) NoteVoteWrite(took time.Duration) {
+	p.voteWrite.Store(&timedWrite{min(took, guard.HungAfter), time.Now()})
+}
 
 // ForVotes returns how long the others may need for their votes. Their disks are taken to be as slow as they have
 // reported, or as this one was for the vote that it has just written.
@@ -90,10 +94,10 @@ func newPace(cfg Config) *Pace {
 }
 
 // Adapt sets the allowed silence for messages and timers that are late by up to delay. It returns how much of that is worth
-// remembering: a long pause would otherwise slow failovers for hours.
+// remembering: more than reaches the longest silence would only slow failovers for longer.
 func (p *Pace) Adapt(delay time.Duration) time.Duration {
 	p.silence.Store(int64(max(p.least, min(delayFactor*max(delay, p.RoundTrips(1)), p.most()))))
-	return min(delay, p.most())
+	return min(delay, p.most()/delayFactor)
 }
 
 // Allowed returns how long a leader may be silent at present.

@@ -30,6 +30,7 @@ func TestPace_FollowsTheLatencyWithinTheExpiryTime(t *testing.T) {
 		"candidacy on a slow disk":        {func(p *Pace) { p.SetSync(100 * ms) }, (*Pace).Candidacy, 400 * ms},
 		"candidacy on a stalled disk":     {func(p *Pace) { p.SetSync(time.Hour) }, (*Pace).Candidacy, 8000 * ms},
 		"votes of a stalled disk":         {func(p *Pace) { p.setVoterSync(time.Hour) }, (*Pace).ForVotes, 10000 * ms},
+		"votes after a stall of its own":  {func(p *Pace) { p.NoteVoteWrite(90 * time.Second) }, (*Pace).ForVotes, 50000 * ms},
 		"votes of the slowest disk": {func(p *Pace) {
 			p.raiseVoterSync(300 * ms)
 			p.raiseVoterSync(100 * ms)

@@ -35,11 +35,11 @@ func TestPace(t *testing.T) {
 	}
 }
 
-func TestPace_ForgetsALongPauseInMinutes(t *testing.T) {
+func TestPace_ForgetsALongPauseInHalfAMinute(t *testing.T) {
 	p := newPace(Config{HeartbeatTimeout: time.Second, Expiry: func() time.Duration { return 6 * time.Second }})
 	remembered := p.Adapt(time.Hour)
-	for passed, want := range map[time.Duration]time.Duration{time.Minute: 2 * time.Second, 2 * time.Minute: time.Second} {
-		if p.Adapt(AdaptDelay(remembered, 0, passed)); p.Allowed() != want {
+	for passed, want := range map[time.Duration]time.Duration{0: 2 * time.Second, 10 * time.Second: 1500 * time.Millisecond, 30 * time.Second: time.Second} {
+		if p.Adapt(AdaptDelay(remembered, 0, passed)); p.Allowed().Round(time.Millisecond) != want {
 			t.Errorf("after %v the allowed silence is %v, want %v", passed, p.Allowed(), want)
 		}
 	}

@@ -19,6 +19,10 @@ var ErrStopped = errors.New("replica stopped")
 // ErrPoisoned is returned by every call after the first fault.
 var ErrPoisoned = errors.New("store failed earlier, restart the server")
 
+// HungAfter is the longest that a write takes on a disk that works. A server outlasts a longer one, up to Config.StallLimit,
+// since all disks may have paused together. But no other server relies on it meanwhile.
+const HungAfter = 10 * time.Second
+
 // Guard watches every call to the stores. The first error and the first call
 // that takes too long poison them: a disk that answered a sync with an error
 // may falsely report success for the next one, and a leader whose disk hangs would

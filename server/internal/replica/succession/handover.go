@@ -39,7 +39,7 @@ type Cause struct {
 }
 
 var (
-	// Leaving: this server stops, is removed or is to be fenced, or its disk is full.
+	// Leaving: this server stops, is removed or is to be fenced, or its disk is full or hangs.
 	Leaving = Cause{final: true, urgent: true}
 	// SilentNodes: nodes that are logged in cannot reach this server, and are about to be fenced.
 	SilentNodes = Cause{urgent: true}
@@ -97,7 +97,7 @@ func prefer(servers []PeerStatus, has func(server string) bool) []PeerStatus {
 // MayStand reports whether another server could stand for election now.
 func (h *Handover) MayStand(p PeerStatus) bool {
 	answers := p.LastContact >= 0 && p.LastContact < h.TransferContact+h.roundTrip(p.Name)
-	return answers && p.Voter && !p.Self && !p.Doubtful && !p.Space.Full()
+	return answers && p.Voter && !p.Self && !p.Doubtful && !p.Hung && !p.Space.Full()
 }
 
 // isWorse reports whether a server is known to be a worse master than this one.

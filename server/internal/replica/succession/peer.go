@@ -23,6 +23,8 @@ type PeerStatus struct {
 	// Behind: the peer has answered, but has acknowledged no entry of this term since its start. A server also answers while its
 	// writes hang or fail.
 	Behind bool
+	// Hung: the peer has reported that its writes take guard.HungAfter or longer.
+	Hung bool
 	// Applied is the last command that the peer's machine has applied, as of its last
 	// answer, and Digest the machine's digest there.
 	Applied, Digest uint64
@@ -45,4 +47,4 @@ type PeerStatus struct {
 }
 
 // MustCatchUp reports whether the leader cannot rely on a peer for a majority yet, although it may answer.
-func (p PeerStatus) MustCatchUp() bool { return p.Behind || p.Doubtful && !p.Counts }
+func (p PeerStatus) MustCatchUp() bool { return p.Behind || p.Hung || (p.Doubtful && !p.Counts) }

@@ -36,7 +36,8 @@ func (h *Handover) checkStall(s *stall, interval time.Duration) {
 	}
 	s.lasted += interval
 	if l := h.LeadershipNow(); l.Leading && s.lasted >= timing.StepAside(h.Expiry()) {
-		h.tryStepAside(l, s.lasted, write, "write is stalled for "+time.Since(*write).Round(time.Millisecond).String())
+		// However long the stall, no disk that is slower becomes good enough: an election on it would outlast the nodes' locks.
+		h.tryStepAside(l, min(s.lasted, guard.HungAfter), write, "write is stalled for "+time.Since(*write).Round(time.Millisecond).String())
 	}
 }
 
@@ -58,7 +59,7 @@ func (h *Handover) StepAsideFull() {
 // that write is in progress the leader could still stay, so it first makes sure that the other disks are fast now.
 func (h *Handover) tryStepAside(l Leadership, lasted time.Duration, write *time.Time, reason string) {
 	why := BlockedWork
-	if write == nil {
+	if write == nil || lasted >= guard.HungAfter {
 		why = Leaving
 	}
 	successor, found := h.findHealthySuccessor(l, why, lasted, nil)
@@ -70,7 +71,7 @@ func (h *Handover) tryStepAside(l Leadership, lasted time.Duration, write *time.
 		h.Go(func() {
 			defer h.steppingAside.Store(false)
 			if write != nil {
-				successor, found = h.findHealthySuccessor(l, why, lasted, h.probeDisks(l.Term, lasted/TakeoverWrites))
+				successor, found = h.findHealthySuccessor(l, why, lasted, h.probeDisks(l.Term, lasted))
 				// The write may have ended during the probes. Then this leader stays.
 				found = found && h.Writes.Began.Load() == write
 			}
@@ -88,7 +89,7 @@ func (h *Handover) findHealthySuccessor(l Leadership, why Cause, lasted time.Dur
 	var unhealthy []string
 	for _, o := range others {
 		c, known := h.Transport.Contact(o.Name, l.Term)
-		isSlow := slices.Contains(slow, o.Name) || TakeoverWrites*h.Transport.Latency(o.Name) > lasted
+		isSlow := slices.Contains(slow, o.Name) || h.wasSlow(o.Name, lasted)
 		answers := known && time.Since(c.Asked) < h.TransferContact+h.Pace.RoundTrips(2)
 		if !answers || !c.Trusted || isSlow {
 			unhealthy = append(unhealthy, o.Name)
@@ -102,14 +103,24 @@ func (h *Handover) findHealthySuccessor(l Leadership, why Cause, lasted time.Dur
 	return best.Name, err == nil
 }
 
-// probeDisks returns the voters that do not make a synced write within limit. Their earlier writes prove nothing if all disks
-// have become slow since, and an election on slow disks would outlast the nodes' locks.
-func (h *Handover) probeDisks(term uint64, limit time.Duration) (slow []string) {
+// wasSlow reports whether a server's earlier writes rule it out after this leader's has lasted for so long.
+func (h *Handover) wasSlow(server string, lasted time.Duration) bool {
+	latency := h.Transport.Latency(server)
+	if lasted >= guard.HungAfter {
+		// It may have recovered from a stall of all disks, and gets no entries that would show that. Its own report does.
+		latency = h.Latencies()[server].Disk
+	}
+	return TakeoverWrites*latency > lasted
+}
+
+// probeDisks returns the voters that do not make a synced write within their share of lasted. Their earlier writes prove nothing if
+// all disks have become slow since, and an election on slow disks would outlast the nodes' locks.
+func (h *Handover) probeDisks(term uint64, lasted time.Duration) (slow []string) {
 	others, _ := h.Transport.Others()
 	written := make(chan string, len(others))
 	for _, o := range others {
 		slow = append(slow, o.Name)
-		if known := h.Transport.Latency(o.Name); known <= limit {
+		if known := h.Transport.Latency(o.Name); !h.wasSlow(o.Name, lasted) {
 			h.Go(func() {
 				if h.Transport.ProbeDisk(raft.ServerID(o.Name), term, known) {
 					written <- o.Name
@@ -117,7 +128,7 @@ func (h *Handover) probeDisks(term uint64, limit time.Duration) (slow []string) 
 			})
 		}
 	}
-	for timeout := time.After(limit); len(slow) > 0; {
+	for timeout := time.After(lasted / TakeoverWrites); len(slow) > 0; {
 		select {
 		case name := <-written:
 			slow = slices.DeleteFunc(slow, func(s string) bool { return s == name })

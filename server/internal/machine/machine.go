@@ -47,6 +47,8 @@ type Machine struct {
 	mu      sync.RWMutex
 	state   *state.State
 	digests [digestsKept]digestAt
+	// started: see StartIndex.
+	started uint64
 
 	// newest is kept apart from the state: a command that releases all locks of a node takes long, and each
 	// answer to the master's heartbeats has the digest.
@@ -99,11 +101,22 @@ func (m *Machine) Apply(index, _ uint64, command []byte) any {
 	if err := m.checkLevel(m.state, c); err != nil {
 		return replica.Fault{Err: fmt.Errorf("log entry %d: %w", index, err)}
 	}
+	if begin, ok := c.(state.BeginTerm); ok && begin.Await > 0 {
+		m.started = index
+	}
 	m.level.Store(m.state.Level())
 	m.watchdogsPaused.Store(m.state.WatchdogsPaused())
 	m.digests[index%digestsKept] = m.noteNewest()
 	m.observe(&applied)
 	return applied.Result
+}
+
+// StartIndex returns a log index that is not before the newest start of the whole cluster. The state does not record that start, so
+// it is the index of a restored snapshot if none has followed.
+func (m *Machine) StartIndex() uint64 {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return m.started
 }
 
 // noteNewest records the state's index and digest, and returns them. The caller holds mu.
@@ -171,7 +184,7 @@ func (m *Machine) Restore(r io.Reader) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.state = s
+	m.state, m.started = s, s.Index()
 	m.level.Store(s.Level())
 	m.watchdogsPaused.Store(s.WatchdogsPaused())
 	m.digests = [digestsKept]digestAt{}

@@ -101,7 +101,7 @@ func (t *term) run() error {
 	g, ctx := errgroup.WithContext(t.Ctx)
 	for _, loop := range []func(context.Context) error{
 		t.batches.Propose, t.batches.Finish,
-		t.expiry.Acknowledge, t.expiry.WatchStalls, t.expiry.ExpireLate, t.expiry.EndLeases, t.arrivals.WatchBoots,
+		t.expiry.Acknowledge, t.expiry.WatchStalls, t.expiry.ExpireLate, t.expiry.EndLeases, t.arrivals.WatchBoots, t.arrivals.RecordHeard,
 		t.fencing.FenceExpired, t.fencing.UnblockLogins, t.fencing.RehearseNodes, t.fencing.PowerOnNodes, t.pins.FollowWatchdogs,
 		t.watchAgreement, t.waiters.DenyTimedOut, t.waiters.DenyDeadlocks, t.waiters.ContinueReleases, t.shedLocks, t.enterWhenAllowed,
 		t.writeClock, t.endHolds, t.forgetHosts, t.doubt.ResolveDoubt, t.arranger.ArrangeServers, t.raiseLevel, t.next,
@@ -134,11 +134,14 @@ func (t *term) takeover() error {
 	t.FixSettings()
 
 	firstTerm, stayedUp := t.m.cfg.Replica.FirstTerm(), t.isEntered()
-	servers := t.Servers().Peers
+	servers, startIndex := t.Servers().Peers, t.m.cfg.Machine.StartIndex()
 	var await time.Duration
 	var booted bool
 	t.m.cfg.Machine.View(func(s *state.State) {
 		t.Before, await, booted = s.Index(), t.arrivals.Begin(s, firstTerm, stayedUp), t.arrivals.FindBoot(s, servers)
+		if await == 0 {
+			t.arrivals.FindHeard(s, startIndex)
+		}
 	})
 	begin := state.BeginTerm{
 		Term: t.Number, Server: t.m.cfg.Server, Limits: LimitsOf(t.m.cfg.Cluster()), Await: await.Milliseconds(),

@@ -24,6 +24,8 @@ type Arrivals struct {
 	stayedUp bool
 	// predecessor is the master before this one, "" if the whole cluster has started since. It is not awaited: it was back.
 	predecessor string
+	// heardEarlier is true for the nodes that an earlier master has heard since the start. It does not change after the takeover.
+	heardEarlier map[string]bool
 	// firstBack is when NodesBack first found a session, nil before.
 	firstBack atomic.Pointer[time.Time]
 	claims    claims
@@ -87,7 +89,8 @@ func (a *Arrivals) Awaited(s *state.State) map[string]bool {
 		if _, runs := s.Doubt().AheadOf(n.Name); runs {
 			continue
 		}
-		if n.Awaited && n.Name != a.predecessor && !s.Unfenced(n.Name) && !a.needsFence(n.Name) {
+		wasBack := n.Name == a.predecessor || a.heardEarlier[n.Name]
+		if n.Awaited && !wasBack && !s.Unfenced(n.Name) && !a.needsFence(n.Name) {
 			awaited[n.Name] = true
 		}
 	}

@@ -161,3 +161,39 @@ func TestStatus_LegsOfASilentNodeAreNoAlarm(t *testing.T) {
 		}
 	})
 }
+
+func TestStatus_NamesMembersWithUnknownLegs(t *testing.T) {
+	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
+		check := func(when string, after time.Duration, want ...string) {
+			t.Helper()
+			time.Sleep(after)
+			w.checkHeadline("", diagnosis.Well)
+			var named []string
+			for _, notice := range w.Diagnose().Notices() {
+				if notice.Kind == "legs_unknown" {
+					named = append(named, notice.Nodes...)
+				}
+			}
+			if !slices.Equal(named, want) {
+				t.Errorf("%s: the notice names %q, want %q", when, named, want)
+			}
+		}
+		older := w.bootWithJournal("n1", daemon.NoJournal)
+		older.showStorage("MD md0", nil) // a daemon of 0.6.0
+		check("only one member", time.Minute)
+		n2, n3 := w.bootWithJournal("n2", daemon.NoJournal), w.bootWithJournal("n3", daemon.NoJournal)
+		n2.showLegs(0b11, 0b11)
+		n3.showLegs(0, 0)
+		check("n3 starts the array", expiry, "n1")
+		check("n3 cannot read its legs", time.Minute, "n1", "n3")
+		older.showLegs(0b11, 0b11)
+		n3.showLegs(0b11, 0b11)
+		check("all have told their legs", time.Minute)
+		n2.showLegs(0, 0)
+		check("n2 stops the array", expiry)
+		for _, u := range []*user{older, n2, n3} {
+			u.showStorage("GFS2 /srv", &gulmv1.KernelStorage{})
+		}
+		check("a file system", time.Minute)
+	})
+}

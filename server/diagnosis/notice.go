@@ -26,6 +26,7 @@ const (
 	noticeOldGFS2       = "gfs2_rename_can_crash"
 	noticeUntested      = "connections_untested"
 	noticeNoDaemon      = "daemon_logged_out"
+	noticeUnknownLegs   = "legs_unknown"
 
 	noticeDeviceUnreachable = "fence_device_unreachable"
 	noticeDeviceUnknown     = "fence_device_unknown"
@@ -35,7 +36,7 @@ const (
 func NoticeKinds() []string {
 	return []string{
 		noticeLoggedOut, noticeNeverLoggedIn, noticeConfiguration, noticeDeviceUnreachable, noticeDeviceUnknown, noticeJobKilled, noticeOldGFS2,
-		noticeUntested, noticeNoDaemon,
+		noticeUntested, noticeNoDaemon, noticeUnknownLegs,
 	}
 }
 
@@ -63,6 +64,10 @@ func (c *Cluster) Notices() []Notice {
 	if names := c.oldGFS2Nodes(); len(names) > 0 {
 		text := "GFS2 is mounted on " + list(names, "and") + " with a kernel that a rename can crash: the manual's filesystems.md names one that passes."
 		all = append(all, Notice{noticeOldGFS2, text, names})
+	}
+	if names := c.nodesWithUnknownLegs(); len(names) > 0 {
+		text := "It is unknown which legs of an array are in use on " + list(names, "and") + ": compare /proc/mdstat on all nodes, and upgrade older node daemons."
+		all = append(all, Notice{noticeUnknownLegs, text, names})
 	}
 	all = append(all, c.deviceNotices()...)
 	return append(all, c.configurationWarnings()...)

@@ -27,13 +27,14 @@ const (
 
 // reportFromWire returns what a session reports with a heartbeat.
 func reportFromWire(m *gulmv1.SessionRequest) master.SessionReport {
+	uses := usesFromWire(m.GetKernelUses())
 	return master.SessionReport{
 		Troubles: troublesFromWire(m.GetTroubles(), time.Now()), Stopped: m.GetStopped()[:min(len(m.GetStopped()), maxStopped)],
-		Silent: silentPeersFromWire(m.GetSilentPeers()), Uses: usesFromWire(m.GetKernelUses()), Unused: m.GetUnusedLocks(),
+		Silent: silentPeersFromWire(m.GetSilentPeers()), Uses: uses, Unused: m.GetUnusedLocks(),
 		Waits: nodeWaitsFromWire(m.GetWaits(), time.Now()), Keepers: keepersFromWire(m.GetKeepers()), OldGFS2: m.GetOldGfs2(),
 		Failed: failedFromWire(m.GetConnectionTest().GetFailed(), time.Now()), Untested: m.GetBeat() != 0 && m.GetConnectionTest() == nil,
 		EndsJobs: m.GetEndsJobs(), Ending: m.GetEnding()[:min(len(m.GetEnding()), maxStopped)],
-		Storage: storageFromWire(m.GetKernelStorage(), time.Now()),
+		Storage: storageFromWire(m.GetKernelStorage(), uses, time.Now()),
 	}
 }
 
@@ -59,12 +60,16 @@ func usesFromWire(in map[string]string) map[string]string {
 	return in
 }
 
-// storageFromWire returns the journals and legs of a machine's kernel, nil if it tells none or too many.
-func storageFromWire(in map[string]*gulmv1.KernelStorage, now time.Time) map[string]master.KernelStorage {
-	if len(in) == 0 || len(in) > maxUses {
+// storageFromWire returns the journals and legs of a machine's kernel, nil if it has no lockspaces or too many. A lockspace that
+// is only among uses gets a record too, which shows for how long they have been unknown.
+func storageFromWire(in map[string]*gulmv1.KernelStorage, uses map[string]string, now time.Time) map[string]master.KernelStorage {
+	if len(in)+len(uses) == 0 || len(in) > maxUses {
 		return nil
 	}
 	out := map[string]master.KernelStorage{}
+	for lockspace := range uses {
+		out[lockspace] = master.KernelStorage{Since: now, Until: now}
+	}
 	for lockspace, s := range in {
 		out[lockspace] = master.KernelStorage{Journals: s.GetJournals(), LegsInSync: s.GetLegsInSync(), LegsWritten: s.GetLegsWritten(), Since: now, Until: now}
 	}

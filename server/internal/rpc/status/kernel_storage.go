@@ -22,33 +22,60 @@ type storageUser struct {
 	journal   int
 }
 
+// legsPatience is for how long a member may tell no legs. It does so for one poll while it starts or stops the array.
+const legsPatience = 10 * time.Second
+
+// storageUsers returns the members of a kernel lockspace that have not failed.
+func (m *Model) storageUsers(lockspace string, v *view.View) (users []storageUser) {
+	for _, x := range v.Members {
+		if x.Standing == view.Present {
+			report := m.cfg.Master.LastReport(x.Session)
+			journal, _ := names.UnmarkJournal(int(x.Journal) - 1)
+			users = append(users, storageUser{report.Storage[lockspace], x.Node, report.Uses[lockspace], journal})
+		}
+	}
+	return users
+}
+
 // compareStorage reports the members that lack a journal or a leg which another member uses.
 func (m *Model) compareStorage() (out []*gulmv1.Wait) {
+	var lockspaces []string
+	var users [][]storageUser
 	m.cfg.Machine.View(func(s *state.State) {
 		for _, v := range s.Views().All() {
 			name := s.Locks().Space(v.Lockspace).Name
-			var users []storageUser
-			for _, x := range v.Members {
-				if x.Standing == view.Present {
-					report := m.cfg.Master.LastReport(x.Session)
-					journal, _ := names.UnmarkJournal(int(x.Journal) - 1)
-					users = append(users, storageUser{report.Storage[name], x.Node, report.Uses[name], journal})
-				}
-			}
-			for _, w := range slices.Concat(unknownJournals(users), differingLegs(users)) {
-				out = append(out, inLockspace(name, w))
-			}
+			lockspaces, users = append(lockspaces, name), append(users, m.storageUsers(name, &v))
 		}
 	})
+	// Members that differ are compared in pairs, which must not hold up the log.
+	for i, name := range lockspaces {
+		for _, w := range slices.Concat(unknownJournals(users[i]), differingLegs(users[i])) {
+			out = append(out, inLockspace(name, w))
+		}
+	}
 	return out
+}
+
+// unknownLegs returns the nodes that the comparison of an array's legs has to leave out.
+func unknownLegs(members []storageUser) (nodes []string) {
+	for _, u := range members {
+		isUnknown := strings.HasPrefix(u.use, "MD ") && u.LegsWritten == 0
+		if isUnknown && len(members) > 1 && u.Until.Sub(u.Since) >= legsPatience {
+			nodes = append(nodes, u.node)
+		}
+	}
+	return nodes
 }
 
 func unknownJournals(members []storageUser) (out []*gulmv1.Wait) {
 	for _, u := range members {
+		if u.Journals == 0 {
+			continue
+		}
 		for _, other := range members {
 			// A mount that is about to fail for lack of a journal tells a number too.
 			isMounted := strings.HasPrefix(other.use, "GFS2 ")
-			if u.Journals > 0 && isMounted && other.journal >= int(u.Journals) {
+			if isMounted && other.journal >= int(u.Journals) {
 				what := fmt.Sprintf("node %s uses journal %d, which was added after node %s had mounted", other.node, other.journal, u.node)
 				out = append(out, nodeWait(diagnosis.KindJournalUnknown, u.node, what, 0))
 			}
@@ -62,7 +89,7 @@ func unknownJournals(members []storageUser) (out []*gulmv1.Wait) {
 func (u *storageUser) missingLegs(members []storageUser) (legs uint64, age time.Duration) {
 	for _, other := range members {
 		missing := other.LegsInSync &^ u.LegsWritten
-		if missing == 0 || u.LegsWritten == 0 {
+		if missing == 0 {
 			continue
 		}
 		// Only the time counts in which both have reported their legs. A node that has died with its site never reports the loss of that leg.
@@ -78,7 +105,14 @@ func (u *storageUser) missingLegs(members []storageUser) (legs uint64, age time.
 // not hide the other side of a split.
 func differingLegs(members []storageUser) (out []*gulmv1.Wait) {
 	byLegs := map[uint64]*gulmv1.Wait{}
+	var read uint64
 	for _, u := range members {
+		read |= u.LegsInSync
+	}
+	for _, u := range members {
+		if u.LegsWritten == 0 || read&^u.LegsWritten == 0 {
+			continue
+		}
 		legs, age := u.missingLegs(members)
 		if w := byLegs[legs]; w != nil {
 			w.Text, w.AgeMs = w.GetText()+", "+u.node, max(w.GetAgeMs(), age.Milliseconds())

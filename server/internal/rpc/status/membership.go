@@ -67,7 +67,8 @@ func (m *Model) addView(s *state.State, info *gulmv1.LockspaceInfo, v *view.View
 			info.View.Members[i].Journal = 0 // with central locks it has told its slot
 		}
 	}
-	info.UsedFor = m.usedFor(info.GetLockspace(), v)
+	uncompared := unknownLegs(m.storageUsers(info.GetLockspace(), v))
+	info.UsedFor = diagnosis.MarkUnknownLegs(m.usedFor(info.GetLockspace(), v), uncompared)
 }
 
 // ofKernels returns the lockspaces of the kernels' DLM, by name.

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -58,9 +59,17 @@ func (m *Master) PauseFencing(ctx context.Context, operator, why string) error {
 	}, "automatic fencing is paused", operator, why)
 }
 
+var errNotPaused error = gulmerr.New(gulmerr.ErrNotPending, "automatic fencing is not paused")
+
 // ResumeFencing ends a pause at an operator's request. Errors as for Do, and
 // ErrNotPending if fencing is not paused.
 func (m *Master) ResumeFencing(ctx context.Context, operator string) error {
+	paused := false
+	m.cfg.Machine.View(func(s *state.State) { paused = s.Breaker().Paused })
+	if !paused {
+		// A repeated command adds nothing to the log. A deposed master might not know of a pause.
+		return cmp.Or(m.Verify(ctx), errNotPaused)
+	}
 	return m.changeBreaker(ctx, func(term uint64) state.Command {
 		return state.ResumeFencing{Term: term, Operator: operator}
 	}, "automatic fencing is resumed", operator, "")
@@ -77,7 +86,7 @@ func (m *Master) changeBreaker(ctx context.Context, command func(term uint64) st
 	case err != nil:
 		return err
 	case result.Reason == reason.NotPending:
-		return gulmerr.New(gulmerr.ErrNotPending, "automatic fencing is not paused")
+		return errNotPaused
 	case result.Reason != reason.None:
 		return tenure.Refused(result.Reason, "automatic fencing")
 	}

@@ -19,6 +19,9 @@ const (
 	caughtUpLag = 64
 )
 
+// ErrAdmitted is why ShowDisk has no empty disk of a server that runs on the one in the roster.
+var ErrAdmitted = errors.New("already runs on an admitted disk")
+
 // ShownDisk is what a server shows of its disk.
 type ShownDisk struct {
 	Generation string    // 16 random bytes in hexadecimal, drawn when the disk was first used
@@ -40,18 +43,24 @@ func (r *Replica) Configured(name string) bool { return r.cfg.servers.Has(name) 
 // ShowDisk connects to the server called name and returns the empty disk that it shows
 // now. An error says why there is none, or why the two servers do not talk.
 func (r *Replica) ShowDisk(name string) (ShownDisk, error) {
-	if !r.Configured(name) || name == r.cfg.Server {
+	if name == r.cfg.Server {
+		return ShownDisk{}, fmt.Errorf("server %s %w", name, ErrAdmitted)
+	}
+	if !r.Configured(name) {
 		return ShownDisk{}, fmt.Errorf("server %s has no empty disk to show to server %s: give the name of another configured server", name, r.cfg.Server)
 	}
 
 	s := r.layer.Ask(name)
+	aboutToJoin := s.Refusal.Code == handshake.VerdictUnfounded && shownDisk(s.Hello).Generation == r.Roster().Disks[name]
 	switch {
 	case s.Err != nil:
 		return ShownDisk{}, fmt.Errorf("server %s does not answer: %w; start it with an empty data directory", name, s.Err)
+	case aboutToJoin:
+		return ShownDisk{}, fmt.Errorf("server %s %w", name, ErrAdmitted)
 	case s.Refusal.Code != handshake.VerdictOK && s.Refusal.Code != handshake.VerdictNewDisk && s.Refusal.Code != handshake.VerdictNewServer:
 		return ShownDisk{}, errors.New(s.Refusal.Text)
 	case s.Hello.Roster.Cluster != "":
-		return ShownDisk{}, fmt.Errorf("the disk of server %s belongs to the cluster: to replace it, stop the server, move its data directory away and start it again", name)
+		return ShownDisk{}, fmt.Errorf("server %s %w", name, ErrAdmitted)
 	}
 	return shownDisk(s.Hello), nil
 }

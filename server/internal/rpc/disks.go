@@ -3,10 +3,13 @@ package rpc
 import (
 	"context"
 	"errors"
+	"slices"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/replica"
+	"lock_gulmd/server/internal/state"
 )
 
 // ReplaceServer lets in the empty disk that a server shows, or only returns it.
@@ -20,8 +23,13 @@ func (e *Edge) ReplaceServer(ctx context.Context, req *gulmv1.ReplaceServerReque
 	}
 
 	disk, err := e.cfg.Replica.ShowDisk(server)
-	if err != nil {
+	switch {
+	case errors.Is(err, replica.ErrAdmitted):
+		return nil, admittedAlready(server, e.cfg.Replica.Roster().Disks[server])
+	case err != nil:
 		return nil, gulmerr.New(gulmerr.ErrWrongState, "%v", err)
+	case e.isAdmitted(state.Disk{Server: server, Generation: disk.Generation}):
+		return nil, admittedAlready(server, disk.Generation)
 	}
 	reply := &gulmv1.ReplaceServerReply{Generation: disk.Generation, CreatedMs: disk.Created.UnixMilli(), Host: disk.Host}
 	if req.GetGeneration() == "" {
@@ -36,6 +44,21 @@ func (e *Edge) ReplaceServer(ctx context.Context, req *gulmv1.ReplaceServerReque
 		return nil, err
 	}
 	return reply, e.cfg.Master.ReplaceDisk(ctx, server, disk.Generation, who)
+}
+
+// isAdmitted reports whether a disk is admitted, although the master may not have taken all steps for it yet.
+func (e *Edge) isAdmitted(disk state.Disk) (is bool) {
+	e.cfg.Machine.View(func(s *state.State) {
+		pending := slices.ContainsFunc(s.Disks().Replacements, func(r state.Replacement) bool { return r.Disk == disk })
+		is = pending || slices.Contains(s.Disks().Admitted, disk)
+	})
+	return is
+}
+
+func admittedAlready(server, generation string) error {
+	err := gulmerr.New(gulmerr.ErrWrongState, "server %s %v", server, replica.ErrAdmitted)
+	err.Meta = map[string]string{diagnosis.MetaAdmittedDisk: generation}
+	return err
 }
 
 // FoundCluster founds the cluster at an operator's request.

@@ -36,6 +36,21 @@ func AddNode(src Source, n Node) (Source, error) {
 	return e.result(), nil
 }
 
+// ReplaceNode replaces the section of a node in nodes.ccs with a new one at the end.
+func ReplaceNode(src Source, n Node) (Source, error) {
+	e, err := newEditor(src)
+	if err != nil {
+		return src, err
+	}
+	for _, it := range e.tops[NodesFile].items {
+		if it.sec != nil && it.key == n.Name {
+			e.cut(NodesFile, it.from, it.end())
+			return AddNode(e.result(), n)
+		}
+	}
+	return src, e.unknownNode(n.Name)
+}
+
 // RemoveNode removes a node from nodes.ccs, also from the list unfenced. Comments above it stay.
 func RemoveNode(src Source, name string) (Source, error) {
 	e, err := newEditor(src)

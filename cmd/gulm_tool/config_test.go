@@ -232,6 +232,7 @@ func TestNode(t *testing.T) {
 	}
 	golden(t, c, "node/added.txt", 0, typing(c, "yes\n", "node", "add", "fs02", "127.0.0.22", "--fence", "people", "note=cellar", "--fence", "people"))
 	edits("added.json", 0, "add", "--yes", "--json", "fs03", "::1", "--fence=people")
+	edits("again.json", 0, "add", "--json", "fs03", "::1", "--fence=people")
 	edits("exists.txt", gulmerr.ExitUsage, "add", "fs02", "127.0.0.29", "--fence", "people")
 	edits("no_fence.txt", gulmerr.ExitUsage, "add", "fs09", "127.0.0.29")
 	edits("no_device.txt", gulmerr.ExitUsage, "add", "fs09", "127.0.0.29", "--fence", "peopel", "port=7")

@@ -14,7 +14,7 @@ import (
 )
 
 // TestFencePauseAndResume: both calls go to the master with the operator's name. A pause
-// requires a reason; resuming without a pause is an error.
+// requires a reason; resuming without a pause changes nothing.
 func TestFencePauseAndResume(t *testing.T) {
 	c := tooltest.Start(t, 3, nil)
 	golden(t, c, "fence/pause.txt", 0, on(c, "fence", "pause", "--reason", "switch upgrade"))
@@ -31,7 +31,7 @@ func TestFencePauseAndResume(t *testing.T) {
 	c.Servers[0].Set(func(s *tooltest.Script) {
 		s.Refuse = map[string]error{"ResumeFencing": gulmerr.New(gulmerr.ErrNotPending, "automatic fencing is not paused")}
 	})
-	golden(t, c, "fence/not_paused.txt", gulmerr.ExitCode(gulmerr.ErrNotPending), on(c, "fence", "resume"))
+	golden(t, c, "fence/not_paused.txt", 0, on(c, "fence", "resume"))
 }
 
 // TestFenceResume_AsksBeforeNodesAreFenced: the question names each node that is given to the fence

@@ -65,7 +65,7 @@ func resumeCommand(env *tool.Env) *cobra.Command {
 		Short:   "Resume automatic expiry and fencing",
 		Long: `Resumes automatic expiry and fencing. Missing nodes get one expiry time to reconnect, and are then
 expired and fenced. If any node is missing, you are asked to type the cluster's name unless --yes
-is given.
+is given. If fencing is not paused, the command succeeds and changes nothing.
 
 Nodes resume the watchdogs that they have suspended. The command waits for that until --timeout, and
 then names the nodes that have not, because fence_watchdog cannot fence them. Fencing is resumed in
@@ -88,13 +88,11 @@ and ends when the nodes return. If you end it, all missing nodes are fenced at o
 				return err
 			})
 
-			if errors.Is(err, gulmerr.ErrNotPending) {
-				err = &tool.Advised{Err: err, Advice: "see gulm_tool status"}
-			}
-			if err != nil {
+			notPaused := errors.Is(err, gulmerr.ErrNotPending)
+			if err != nil && !notPaused {
 				return fmt.Errorf("resume fencing: %w", err)
 			}
-			return reportResume(ctx, env)
+			return reportResume(ctx, env, notPaused)
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")

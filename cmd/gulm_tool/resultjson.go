@@ -51,6 +51,8 @@ type replacedJSON struct {
 	Server     string `json:"server"`
 	Generation string `json:"generation"`
 	Admitted   bool   `json:"admitted"`
+	// Unchanged: the disk was admitted before.
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 // shutdownJSON is the object of "gulm_tool shutdown --json".

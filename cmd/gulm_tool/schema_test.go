@@ -69,7 +69,7 @@ var outputs = []struct {
 	{"journals", journalsJSON{}, "journals"},
 	{"locks", locks.JSON{}, "locks"},
 	{"lockspaces", lockspacesJSON{}, "lockspaces"},
-	{"node add", config.ChangesJSON{}, "node add fs08 127.0.0.28 --fence people --yes"},
+	{"node add", config.NodeAddedJSON{}, "node add fs08 127.0.0.28 --fence people --yes"},
 	{"node rename", config.ChangesJSON{}, "node rename fs08 fs09 --yes"},
 	{"node remove", config.ChangesJSON{}, "node remove fs09 --yes"},
 	{"node forget", config.ChangesJSON{}, "node forget web-17 --yes"},

@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/diagnosis"
 )
 
 // serverSubcommands has a builder for each command below "server".
@@ -41,10 +42,14 @@ you to type the server's name, and admits the disk. The old disk is rejected per
 on.
 
 The server catches up while the cluster continues to grant locks; "gulm_tool status" shows the
-progress.`,
+progress. If it already runs on an admitted disk, the command succeeds and changes nothing.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return replaceServer(cmd.Context(), env, args[0], yes)
+			err := replaceServer(cmd.Context(), env, args[0], yes)
+			if generation := gulmerr.Meta(err, diagnosis.MetaAdmittedDisk); generation != "" {
+				return printAdmitted(env, args[0], generation)
+			}
+			return err
 		},
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation: the old disk is lost")
@@ -88,9 +93,18 @@ func replaceServer(ctx context.Context, env *tool.Env, server string, sure bool)
 		return fmt.Errorf("replace the disk of %s: %w", server, err)
 	}
 	if env.JSON {
-		return env.PrintJSON(replacedJSON{server, request.Generation, true})
+		return env.PrintJSON(replacedJSON{Server: server, Generation: request.Generation, Admitted: true})
 	}
 	_, err = fmt.Fprintf(w, "the disk is admitted; gulm_tool status shows when server %s votes again\n", server)
+	return err
+}
+
+// printAdmitted reports that a server has no disk to admit. That says nothing about its health.
+func printAdmitted(env *tool.Env, server, generation string) error {
+	if env.JSON {
+		return env.PrintJSON(replacedJSON{Server: server, Generation: generation, Admitted: true, Unchanged: true})
+	}
+	_, err := fmt.Fprintf(env.Stdout, "server %s already runs on an admitted disk; nothing was changed\n", tool.Line(server))
 	return err
 }
 

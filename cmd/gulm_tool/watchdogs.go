@@ -29,6 +29,8 @@ type pausedJSON struct {
 	Withdrawn []string `json:"withdrawn"`
 	// SBD are reset by sbd if they lose its disks.
 	SBD []string `json:"sbd"`
+	// Unchanged: "fence resume" found no pause.
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 // willReset reports whether a node's watchdog may reset it in an outage.
@@ -52,7 +54,7 @@ func summarizePause(paused bool, nodes []*gulmv1.Node) pausedJSON {
 		}
 		return all
 	}
-	return pausedJSON{paused, names(willReset), names(hasWithdrawn), names((*gulmv1.Node).GetUsesSbd)}
+	return pausedJSON{Paused: paused, WillReset: names(willReset), Withdrawn: names(hasWithdrawn), SBD: names((*gulmv1.Node).GetUsesSbd)}
 }
 
 // awaitWatchdogs reads the master's node list until no logged-in node is pending or ctx ends, and returns the first and the last one.
@@ -129,12 +131,13 @@ func printPause(env *tool.Env, result pausedJSON) error {
 }
 
 // reportResume waits until the nodes have renewed their watchdogs, and names those that have not.
-func reportResume(ctx context.Context, env *tool.Env) error {
+func reportResume(ctx context.Context, env *tool.Env, unchanged bool) error {
 	_, nodes, err := awaitWatchdogs(ctx, env, hasWithdrawn)
 	if err != nil {
 		return fmt.Errorf("fencing is resumed, but watchdogs may still be suspended; see gulm_tool status: %w", err)
 	}
 	result := summarizePause(false, nodes)
+	result.Unchanged = unchanged
 	return cmp.Or(printResume(env, result), failFor(result.Withdrawn))
 }
 
@@ -142,7 +145,11 @@ func printResume(env *tool.Env, result pausedJSON) error {
 	if env.JSON {
 		return env.PrintJSON(result)
 	}
-	_, err := fmt.Fprint(env.Stdout, "automatic fencing is resumed\n",
+	outcome := "automatic fencing is resumed\n"
+	if result.Unchanged {
+		outcome = "automatic fencing is not paused; nothing was changed\n"
+	}
+	_, err := fmt.Fprint(env.Stdout, outcome,
 		aboutNodes("WARNING: these nodes have not resumed their watchdogs: %s\n"+
 			"fence_watchdog cannot fence them; see gulm_tool status.\n", result.Withdrawn))
 	return err

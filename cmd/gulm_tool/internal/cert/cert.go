@@ -90,8 +90,10 @@ func (o *certOptions) issueCommand(env *tool.Env) *cobra.Command {
 		Example: "  gulm_tool cert issue server/lk1 node/fs01 admin/anna",
 		Short:   "Issue certificates with new keys",
 		Long: `Writes a certificate and a private key for each ROLE/NAME to the CA directory, for example
-node-fs01.pem and node-fs01.key. Move both to their host, with a copy of ca.pem. Existing files are
-overwritten only with --replace.`,
+node-fs01.pem and node-fs01.key. Move both to their host, with a copy of ca.pem.
+
+A certificate whose files exist is kept. The command fails if it has expired, is revoked, belongs to
+another CA or key, or was issued with other --days. Only --replace overwrites existing files.`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
 			return o.change(env, func(f *caFolder) (*certResult, error) { return f.issue(args, o.valid(certDays), o.replace) })
@@ -223,7 +225,7 @@ func (o *certOptions) change(env *tool.Env, run func(*caFolder) (*certResult, er
 
 	f := &caFolder{dir: o.dir}
 	result, err := run(f)
-	if err == nil && f.ca != nil && result.bundles == nil && f.keepsBundles() {
+	if err == nil && f.ca != nil && result.bundles == nil && !result.unchanged && f.keepsBundles() {
 		result.bundles, err = f.updateBundles()
 	}
 	if err != nil {

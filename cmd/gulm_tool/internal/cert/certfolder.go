@@ -171,7 +171,7 @@ func (f *caFolder) parseNames(args []string) ([]identity.ID, error) {
 	return out, nil
 }
 
-// issue writes certificates with new keys.
+// issue writes certificates with new keys. Unless they are to be replaced, it keeps those whose files exist.
 func (f *caFolder) issue(args []string, valid time.Duration, replace bool) (*certResult, error) {
 	if err := f.load(); err != nil {
 		return nil, err
@@ -180,15 +180,33 @@ func (f *caFolder) issue(args []string, valid time.Duration, replace bool) (*cer
 	if err != nil {
 		return nil, err
 	}
+	kept := map[identity.ID]*x509.Certificate{}
 	for _, id := range ids {
-		for _, path := range []string{f.certPath(id, ".pem"), f.certPath(id, ".key")} {
-			if _, err := os.Lstat(path); !replace && !errors.Is(err, fs.ErrNotExist) {
-				return nil, &tool.Advised{Err: fmt.Errorf("%s exists", path), Advice: "renew it with gulm_tool cert renew " + id.String() + ", or give --replace"}
-			}
+		if hasFiles := f.hasFile(id, ".pem") || f.hasFile(id, ".key"); replace || !hasFiles {
+			continue
+		}
+		if kept[id], err = f.existing(id); err != nil {
+			return nil, err
+		}
+		if err := f.checkDays(kept[id], valid); err != nil {
+			return nil, err
 		}
 	}
 
-	return f.issueKeys(ids, valid)
+	r, err := f.issueKeys(slices.DeleteFunc(slices.Clone(ids), func(id identity.ID) bool { return kept[id] != nil }), valid)
+	if err != nil {
+		return nil, err
+	}
+	r.unchanged = len(r.certs) == 0
+	for at, id := range ids {
+		if kept[id] == nil {
+			continue
+		}
+		if err := f.reuse(r, at, id, kept[id]); err != nil {
+			return nil, err
+		}
+	}
+	return r, nil
 }
 
 // issueKeys writes certificates with new keys, over any that exist.

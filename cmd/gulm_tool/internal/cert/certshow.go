@@ -55,6 +55,8 @@ type certResult struct {
 	bundles Bundles
 	// failure says that the command has not achieved its purpose, although it has written files.
 	failure error
+	// unchanged: all that was asked for exists, so no file is written, not even a bundle.
+	unchanged bool
 }
 
 func (r *certResult) warn(w io.Writer) {
@@ -66,7 +68,7 @@ func (r *certResult) warn(w io.Writer) {
 func (r *certResult) print(env *tool.Env) error {
 	r.warn(env.Stderr)
 	if env.JSON {
-		return env.PrintJSON(JSON{append([]certJSON{}, r.certs...), r.bundles})
+		return env.PrintJSON(JSON{append([]certJSON{}, r.certs...), r.bundles, r.unchanged})
 	}
 	if len(r.certs)+len(r.bundles) == 0 {
 		fmt.Fprintln(env.Stdout, r.none)
@@ -81,6 +83,9 @@ func (r *certResult) print(env *tool.Env) error {
 			text = "revoked"
 		}
 		fmt.Fprintf(env.Stdout, "%s: %s, in %s\n", tool.Line(c.Name), text, tool.Line(files))
+	}
+	if r.unchanged {
+		r.notes = append(r.notes, "nothing was changed: each certificate exists already")
 	}
 	if r.byHand != "" && len(r.bundles) == 0 {
 		r.notes = append(r.notes, r.byHand)
@@ -152,4 +157,6 @@ func showCerts(env *tool.Env, dir string, files []string) error {
 type JSON struct {
 	Certificates []certJSON `json:"certificates"`
 	Bundles      Bundles    `json:"bundles,omitempty"`
+	// Unchanged: "cert issue" found all certificates, and wrote no file.
+	Unchanged bool `json:"unchanged,omitempty"`
 }

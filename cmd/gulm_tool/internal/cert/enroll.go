@@ -23,6 +23,17 @@ type Machine struct {
 	Server, Node bool
 }
 
+// Certificates returns ROLE/NAME for each role of the machine.
+func (m Machine) Certificates() (names []string) {
+	if m.Server {
+		names = append(names, "server/"+m.Name)
+	}
+	if m.Node {
+		names = append(names, "node/"+m.Name)
+	}
+	return names
+}
+
 // Create makes a CA in a directory that has the cluster's configuration and nothing else, with the certificate
 // admin/ADMIN and the machines' certificates and bundles.
 func Create(dir, cluster, admin string, machines []Machine) (Bundles, error) {
@@ -106,12 +117,7 @@ func (f *caFolder) enroll(config *ccs.Config, machines []Machine) (*certResult, 
 	named := map[string]bool{}
 	for _, m := range machines {
 		named[m.Name] = true
-		if m.Server {
-			wanted = append(wanted, "server/"+m.Name)
-		}
-		if m.Node {
-			wanted = append(wanted, "node/"+m.Name)
-		}
+		wanted = append(wanted, m.Certificates()...)
 	}
 	ids, err := f.parseNames(wanted)
 	if err != nil {

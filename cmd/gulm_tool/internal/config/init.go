@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,7 +22,8 @@ import (
 	"lock_gulmd/proto/text"
 )
 
-// stagingDir is where init assembles its files, inside the new directory. The next run removes one that is left over.
+// stagingDir is where init assembles its files, inside the new directory. The next run publishes one that is left over
+// if it is complete, and otherwise removes it.
 const stagingDir = ".gulm-init"
 
 // leasesGiveUp is in the help and the output of "init --leases-only".
@@ -42,6 +44,8 @@ type initOptions struct {
 
 	// eviction is the silence after which corosync evicts a node, 0 without a corosync.conf.
 	eviction time.Duration
+	// unchanged: the directory had the cluster already.
+	unchanged bool
 }
 
 // InitCommand builds "gulm_tool init".
@@ -54,6 +58,9 @@ func InitCommand(env *tool.Env) *cobra.Command {
 		Long: `Creates the operator's directory of a new cluster, by default ./CLUSTER: the three .ccs files, the CA,
 your admin certificate, and one bundle per machine for "gulm_tool join". It contacts no machine and
 overwrites no file. Keep the directory private, and off the lock servers: it has the CA key.
+
+Repeating the command succeeds and changes nothing, even if the cluster has been changed since. With
+other arguments, it names the differences and fails.
 
 Each MACHINE is NAME ADDRESS, followed by its fence methods in the order in which they are tried:
 --fence DEVICE and this machine's parameters as key=value. Define each DEVICE with --device, followed
@@ -130,7 +137,7 @@ func (o *initOptions) run(ctx context.Context, args []string) error {
 		return tool.Usage("a cluster with --leases-only fences no machine: leave out that option, or --fence and --device")
 	}
 	// Before any prompt for a password.
-	if err := o.mustBeFree(ccs.ClusterFile, ccs.NodesFile, ccs.FenceFile, "ca.key"); err != nil {
+	if err := o.mustBeFree(ccs.ClusterFile, ccs.NodesFile, ccs.FenceFile, "ca.key"); err != nil && !o.hasCluster() {
 		return err
 	}
 	nodes, err := o.machines.parse(args)
@@ -184,7 +191,7 @@ func (o *initOptions) mustBeFree(names ...string) error {
 	return nil
 }
 
-// write creates all files, or none.
+// write creates all files, or none. It only compares if the directory has a cluster already.
 func (o *initOptions) write(config *ccs.Config, machines []cert.Machine) (bundles cert.Bundles, err error) {
 	if _, missing := os.Lstat(o.dir); missing != nil {
 		defer func() {
@@ -201,6 +208,9 @@ func (o *initOptions) write(config *ccs.Config, machines []cert.Machine) (bundle
 		return nil, err
 	}
 	defer unlock()
+	if o.hasCluster() {
+		return o.repeat(config, machines)
+	}
 	staging := filepath.Join(o.dir, stagingDir)
 	defer os.RemoveAll(staging)
 	if err := errors.Join(os.RemoveAll(staging), os.Mkdir(staging, 0o700)); err != nil {
@@ -217,6 +227,13 @@ func (o *initOptions) write(config *ccs.Config, machines []cert.Machine) (bundle
 	}
 	for i := range bundles {
 		bundles[i].File = filepath.Join(o.dir, filepath.Base(bundles[i].File))
+	}
+	record, err := json.MarshalIndent(o.wanted(config, machines), "", "  ")
+	if err != nil {
+		return nil, err
+	}
+	if err := tool.WriteFile(filepath.Join(staging, recordFile), append(record, '\n'), tool.SecretMode); err != nil {
+		return nil, err
 	}
 	return bundles, o.publish(staging)
 }
@@ -235,7 +252,7 @@ func (o *initOptions) publish(staging string) error {
 	for i, e := range entries {
 		if err := os.Rename(filepath.Join(staging, e.Name()), filepath.Join(o.dir, e.Name())); err != nil {
 			for _, moved := range entries[:i] {
-				_ = os.Remove(filepath.Join(o.dir, moved.Name()))
+				_ = os.Rename(filepath.Join(o.dir, moved.Name()), filepath.Join(staging, moved.Name()))
 			}
 			return err
 		}
@@ -253,13 +270,19 @@ type InitJSON struct {
 	Cluster string       `json:"cluster"`
 	Dir     string       `json:"dir"`
 	Bundles cert.Bundles `json:"bundles"`
+	// Unchanged: the cluster existed, and no file was written.
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 func (o *initOptions) print(config *ccs.Config, bundles cert.Bundles) error {
 	if o.env.JSON {
-		return o.env.PrintJSON(InitJSON{o.cluster, o.dir, bundles})
+		return o.env.PrintJSON(InitJSON{o.cluster, o.dir, bundles, o.unchanged})
 	}
 	w := o.env.Stdout
+	if o.unchanged {
+		_, err := fmt.Fprintf(w, "Cluster %s exists in %s already; nothing was changed.\n", o.cluster, tool.Line(o.dir))
+		return err
+	}
 	fmt.Fprintf(w, "Created cluster %s in %s. Keep that directory private: it has the CA key.\n", o.cluster, tool.Line(o.dir))
 	if o.corosync != "" && !config.LeasesOnly() {
 		fmt.Fprint(tool.Verbatim(w), migrationAdvice)

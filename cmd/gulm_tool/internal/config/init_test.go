@@ -183,7 +183,7 @@ func TestInit_NeverOverwrites(t *testing.T) {
 	if _, err := os.Stat("farm/" + stagingDir); err == nil || string(must(os.ReadFile("farm/notes"))) != "mine" {
 		t.Errorf("%v", must(os.ReadDir("farm")))
 	}
-	runInit(t, gulmerr.ExitUsage, "", line)
+	runInit(t, gulmerr.ExitUsage, "", line+" --admin anna")
 }
 
 func TestInit_FromCorosync(t *testing.T) {

@@ -40,6 +40,9 @@ add its outlet to the method with --and DEVICE. The nodes of a leases-only clust
 In the directory of the cluster's CA, or with --config naming it, the command also issues the node's
 certificate and writes NAME.bundle for "gulm_tool join".
 
+If the node exists with this address and these methods, the command succeeds, and only writes a
+missing bundle. If it exists with others, the command names the differences and fails.
+
 Other local users may be able to see the command line. With passwd=- the password is prompted for,
 or read from the next line of standard input.`,
 		Args: cobra.MinimumNArgs(2),
@@ -52,9 +55,7 @@ or read from the next line of standard input.`,
 				return tool.Usage("want the name of one node, and its IP address")
 			}
 			c.added = []cert.Machine{{Name: nodes[0].Name, Node: true}}
-			return c.edit(cmd.Context(), "add node "+nodes[0].Name, func(src ccs.Source) (ccs.Source, error) {
-				return ccs.AddNode(src, nodes[0])
-			})
+			return c.addNode(cmd.Context(), nodes[0])
 		},
 	}))
 }

@@ -21,7 +21,7 @@ func TestReplace_RepetitionChangesNothing(t *testing.T) {
 		admitted := func(server string) string {
 			t.Helper()
 			_, err := admin.ReplaceServer(t.Context(), &gulmv1.ReplaceServerRequest{Server: server})
-			generation := gulmerr.Meta(err, diagnosis.MetaAdmittedDisk)
+			generation := gulmerr.Meta(gulmerr.FromStatus(err), diagnosis.MetaAdmittedDisk)
 			if generation != "" && strings.Contains(err.Error(), "data directory") {
 				t.Errorf("advice for a healthy server: %v", err)
 			}

@@ -34,7 +34,7 @@ func TestServerReplace(t *testing.T) {
 		t.Errorf("requests %q", got)
 	}
 
-	refusal := gulmerr.New(gulmerr.ErrWrongState, "server lk2 does not answer: connection refused; start it with an empty data directory")
+	refusal := gulmerr.New(gulmerr.ErrWrongState, "server lk2 does not answer: connection refused; start it, with an empty data directory only if its disk is lost")
 	c.Servers[0].Set(func(s *tooltest.Script) { s.Refuse = map[string]error{"ReplaceServer": refusal} })
 	golden(t, c, "server/refused.txt", gulmerr.ExitRefused, on(c, "server", "replace", "lk2"))
 

@@ -41,7 +41,7 @@ func (r *Replica) Roster() Roster { return r.registry.Roster() }
 func (r *Replica) Configured(name string) bool { return r.cfg.servers.Has(name) }
 
 // ShowDisk connects to the server called name and returns the empty disk that it shows
-// now. An error says why there is none, or why the two servers do not talk.
+// now. An error, such as ErrAdmitted, says why there is none, or why the two servers do not talk.
 func (r *Replica) ShowDisk(name string) (ShownDisk, error) {
 	if name == r.cfg.Server {
 		return ShownDisk{}, fmt.Errorf("server %s %w", name, ErrAdmitted)
@@ -54,7 +54,7 @@ func (r *Replica) ShowDisk(name string) (ShownDisk, error) {
 	aboutToJoin := s.Refusal.Code == handshake.VerdictUnfounded && shownDisk(s.Hello).Generation == r.Roster().Disks[name]
 	switch {
 	case s.Err != nil:
-		return ShownDisk{}, fmt.Errorf("server %s does not answer: %w; start it with an empty data directory", name, s.Err)
+		return ShownDisk{}, fmt.Errorf("server %s does not answer: %w; start it, with an empty data directory only if its disk is lost", name, s.Err)
 	case aboutToJoin:
 		return ShownDisk{}, fmt.Errorf("server %s %w", name, ErrAdmitted)
 	case s.Refusal.Code != handshake.VerdictOK && s.Refusal.Code != handshake.VerdictNewDisk && s.Refusal.Code != handshake.VerdictNewServer:

@@ -48,7 +48,7 @@ func TestIssue_ReplacesAKeyOnlyWhenAsked(t *testing.T) {
 	key := contentOf(t, dir, "node-fs1.key")
 	for _, replace := range []bool{false, true} {
 		_, err := (&caFolder{dir: dir}).issue([]string{"node/fs1"}, certDays*day, replace)
-		if replaced := !bytes.Equal(key, contentOf(t, dir, "node-fs1.key")); (err == nil) != replace || replaced != replace {
+		if replaced := !bytes.Equal(key, contentOf(t, dir, "node-fs1.key")); err != nil || replaced != replace {
 			t.Errorf("with replace = %v: %v, and replaced = %v", replace, err, replaced)
 		}
 	}

@@ -246,4 +246,5 @@ func (l *loader) checkPlans() {
 		}
 		l.warnings = append(l.warnings, l.cfg.proofFaults(n, nil)...)
 	}
+	l.warnings = append(l.warnings, l.cfg.oneHostWarnings(nil)...)
 }

@@ -25,7 +25,7 @@ var oldNames = map[string]string{
 var stillUsed = map[string]bool{"domain": true, "userid": true, "uuid": true}
 
 // sentByServers are keys that the servers add or read themselves.
-var sentByServers = map[string]bool{"action": true, "nodename": true, "verify": true, "timeout": true, fence.KeyNeverPaused: true}
+var sentByServers = map[string]bool{"action": true, "nodename": true, "verify": true, "timeout": true}
 
 // agentCheck compares devices with what their agents say about themselves.
 type agentCheck struct {
@@ -69,7 +69,7 @@ func (c *Config) CheckAgents(ctx context.Context, runner *fence.Runner) []Fault 
 			}
 		}
 	}
-	return sortFaults(check.faults)
+	return sortFaults(append(check.faults, c.oneHostWarnings(runner)...))
 }
 
 func (c *agentCheck) warn(file string, line int, text, cure string) {
@@ -276,9 +276,9 @@ func (c *agentCheck) params(file string, line int, d *Device, params []Param, m 
 		key := sameKey(p.Key)
 		about, ok := known[key]
 		switch {
-		case key == fence.KeyNeverPaused && !slices.Contains([]string{wordYes, wordNo}, strings.ToLower(p.Value)):
+		case fence.IsDeclaration(key) && !slices.Contains([]string{wordYes, wordNo}, strings.ToLower(p.Value)):
 			c.warn(file, line, fmt.Sprintf("%s = %s, which fence device %q sets, is neither yes nor no", p.Key, quote(p.Value), d.Name), `write "yes" or "no"`)
-		case sentByServers[key] || fence.UnsentTo(d.Agent, p.Key, p.Value) != "":
+		case sentByServers[key] || fence.IsDeclaration(key) || fence.UnsentTo(d.Agent, p.Key, p.Value) != "":
 		case !ok:
 			cure := didYouMean(p.Key, names, "remove it")
 			if today, old := oldNames[foldKey(p.Key)]; old && (today == "" || known[today].Name != "") && !set[today] {

@@ -46,6 +46,10 @@ func (r *Runner) refine(m Method) Method {
 		if s.unclassified() {
 			m.Steps[i].Declared, _ = meta.Kind()
 		}
+		m.Steps[i].describedAs = meta.name
+		if m.Steps[i].MayMissGuest() { // a wrapper that passes for a power switch would be believed when it reports off
+			m.Steps[i].Declared = KindHypervisor
+		}
 		m.Steps[i].Timeout = s.Limit(meta)
 		m.Steps[i].hidesPretender = isPretender(s.stockName(meta)) || r.linksToPretender(s.Agent)
 		if s.SharedWith == "" && IsController(s.stockName(meta), s.Outlet().Plug != "") {

@@ -7,8 +7,17 @@ const KeyNeverPaused = "never_paused"
 
 // needsPhysical reports whether the step's proof is that time has passed, and nobody has declared that it passes for the machine too.
 func (s Step) needsPhysical() bool {
-	isDeclared := slices.ContainsFunc(s.Params, func(p Param) bool { return newerKey(p.Key) == KeyNeverPaused && isTrue(p.Value) })
-	return s.cuts() && s.rule().timed && !isDeclared
+	return s.cuts() && s.rule().timed && !s.declares(KeyNeverPaused)
+}
+
+// IsDeclaration reports whether a key is an operator's word about a machine, and no parameter of its agent.
+func IsDeclaration(key string) bool {
+	key = newerKey(key)
+	return key == KeyNeverPaused || key == KeyNeverMigrated
+}
+
+func (s Step) declares(key string) bool {
+	return slices.ContainsFunc(s.Params, func(p Param) bool { return newerKey(p.Key) == key && isTrue(p.Value) })
 }
 
 // OnGuest returns the plan for a machine that is not known to be physical. Its host can pause it together with its watchdog,

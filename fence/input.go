@@ -79,7 +79,7 @@ func (s Step) input(node, action string) ([]Param, error) {
 			return nil, fmt.Errorf("parameter %s is given twice with different values", p.Key)
 		case again:
 			lines[i].Secret = lines[i].Secret || p.Secret
-		case p.Key != keyVerify && newerKey(p.Key) != KeyNeverPaused && UnsentTo(s.Agent, p.Key, p.Value) == "":
+		case p.Key != keyVerify && !IsDeclaration(p.Key) && UnsentTo(s.Agent, p.Key, p.Value) == "":
 			at[p.Key] = len(lines)
 			lines = append(lines, p)
 		}

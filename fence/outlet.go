@@ -46,7 +46,7 @@ func (s Step) Outlet() Outlet {
 		switch {
 		case p.Secret, secretKey(key), timingKeys[key]:
 			continue
-		case key == keyAction, key == keyOption, key == keyVerify, key == KeyNeverPaused:
+		case key == keyAction, key == keyOption, key == keyVerify, IsDeclaration(key):
 			continue
 		case key == "plug":
 			o.Plug = p.Value

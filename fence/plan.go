@@ -57,6 +57,8 @@ type Step struct {
 
 	// hidesPretender: the agent is a wrapper of one that only pretends, or a link to it.
 	hidesPretender bool
+	// describedAs is the agent's name according to its metadata, in a refined plan.
+	describedAs string
 	// onGuest is set by Plan.OnGuest.
 	onGuest bool
 }
@@ -112,7 +114,7 @@ func (s Step) hasOutlet() bool {
 // reopens reports whether the servers can give the node its access back by the step's
 // device, after the device has cut it.
 func (s Step) reopens() bool {
-	return s.hasOutlet() && !s.MayPowerOn() && !ownRegister[baseName(s.Agent)]
+	return s.hasOutlet() && !s.MayPowerOn() && !ownRegister[baseName(s.Agent)] && !s.MayMissGuest()
 }
 
 // Method is one way to fence a node. It succeeds only when every step does.
@@ -164,6 +166,9 @@ type Plan struct {
 	Released bool
 	// LeaveOff: the machine had logged out and was found off, so it is not started to prove its fence.
 	LeaveOff bool
+	// StillOff tells a power-on that a method has proved the fence, and that the machine has not been heard of since. Otherwise
+	// it may run on another host; see Step.MayMissGuest.
+	StillOff bool
 	// MayReopen is asked right before Reopen starts an agent, as Hooks.Begin is in a fence. It may be nil.
 	MayReopen func(context.Context) (Permit, error)
 }

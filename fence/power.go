@@ -144,6 +144,10 @@ func (r *Runner) PowerOn(ctx context.Context, plan Plan, feed Feed, askFirst boo
 // fails may still take effect, and the node's next fence would have to wait for it. Nor is an unknown agent
 // that does not answer when it is asked for its metadata.
 func (rd *round) powerOnStep(ctx context.Context, method string, s Step, askFirst bool) error {
+	if s.MayMissGuest() && !rd.plan.StillOff {
+		rd.runner.log().Warn("guest is not started, since it may run on another host", "node", rd.plan.Node, "method", method, "device", s.Device)
+		return nil
+	}
 	if _, described := rd.runner.recall(s.Agent); askFirst || s.unclassified() && !described {
 		outlet := s.withAction(actionOff) // only what cuts has an outlet
 		can, a := rd.canAsk(ctx, method, outlet)

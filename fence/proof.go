@@ -80,11 +80,16 @@ func (rd *round) stopRunning(ctx context.Context, method string, s Step) error {
 		rd.plan.MayBeSuspended = true
 		a.fail(OutcomeMayBeSuspended, fmt.Sprintf("outlet %v was off before the agent acted, which is also what a suspended machine reports", s.Outlet()))
 	}
-	return rd.conclude(a)
+	err = rd.conclude(a)
+	if err != nil && s.MayMissGuest() {
+		rd.forgetFailedOff(ctx, method, s, a)
+	}
+	return err
 }
 
 // findRunning returns nil when the outlet of a step has reported on, or has been stopped by an earlier off of this fence. Any
 // other machine that is reported off is started first, while its locks are retained: the agent would not stop a suspended one.
+// A guest that may run on another host is never started.
 func (rd *round) findRunning(ctx context.Context, method string, s Step) (stopped bool, _ error) {
 	unanswered := func(a Attempt) error {
 		if rd.plan.MayBeSuspended { // said in each round, since the ledger keeps only the newest attempts
@@ -117,6 +122,9 @@ func (rd *round) findRunning(ctx context.Context, method string, s Step) (stoppe
 		return false, unanswered(notOffYet(a, s))
 	case power == PowerNone && !neither:
 		return false, unanswered(a)
+	case s.MayMissGuest():
+		rd.plan.MayBeSuspended = true // it may just as well be saved on this host
+		return false, rd.conclude(rd.notRun(method, s, OutcomeMayBeSuspended, mayRunElsewhere(s, a)))
 	case rd.hooks.trust(s.Outlet()) == TrustUnknown:
 		rd.plan.MayBeSuspended = true
 		return false, rd.conclude(rd.notRun(method, s, OutcomeMayBeSuspended, neverSeenOn(rd.plan.Node, s)))

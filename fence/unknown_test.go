@@ -162,6 +162,10 @@ func TestUnknownState_IsQuotedIfTheMachineDoesNotStart(t *testing.T) {
 	t.Parallel()
 	b, vm := newPDU(t, "fence_apc_snmp", "4", "4")
 	vm.Declared = KindHypervisor
+	if err := b.fence(t.Context(), method("m", vm)); err == nil || !strings.Contains(b.attempt[0].Reason, "the device replied: ") {
+		t.Errorf("may have migrated: error %v after %v", err, b.attempt)
+	}
+	vm.Params = append(vm.Params, Param{Key: KeyNeverMigrated, Value: "yes"})
 	err := b.fence(t.Context(), method("m", vm))
 	last := b.attempt[len(b.attempt)-1]
 	if _, words, _ := strings.Cut(last.Reason, "the device replied: "); err == nil || last.Action != actionOn || !strings.HasSuffix(words, "4") {

@@ -104,6 +104,8 @@ func (f *Fencing) devices() (text string) {
 		switch d {
 		case BMC:
 			params = `login = "fencer" passwd = "open sesame"`
+		case Hypervisor:
+			params += ` never_migrated = "yes"` // the device sees all hosts; see Guests
 		case Watchdog:
 			params = `hardware_timeout = 1 margin = 1` // simulated time costs CPU time
 		}

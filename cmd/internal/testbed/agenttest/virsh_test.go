@@ -13,14 +13,16 @@ import (
 // pmsuspended, which it can neither start nor destroy. Any value of missing_as_off makes it report a missing domain as off.
 func TestVirsh(t *testing.T) {
 	proctest.Long(t)
+	stays := params{"never_migrated": "yes"}
 	testDevice(t, device{
 		agent: "fence_virsh", attach: attachLibvirt, scripts: map[string]string{"ssh": sshScript},
 		scenarios: []scenario{
 			{title: "hung", failsAs: running, failover: true},
 			{title: "paused", failsAs: paused},
-			{title: "saved", failsAs: suspended},
-			{title: "powered off", failsAs: off},
-			{title: "pmsuspended", failsAs: sleeping, params: params{"power_timeout": 2}, repair: acknowledge, ends: off},
+			{title: "saved", failsAs: suspended, params: stays},
+			{title: "powered off", failsAs: off, params: stays},
+			{title: "powered off, may have migrated", failsAs: off, repair: acknowledge, ends: off},
+			{title: "pmsuspended", failsAs: sleeping, params: params{"power_timeout": 2, "never_migrated": "yes"}, repair: acknowledge, ends: off},
 			{title: "missing", failsAs: missing, repair: reappear},
 			{title: "missing, missing_as_off false", failsAs: missing, params: params{"missing_as_off": "false"}, repair: reappear},
 			{title: "missing, missing_as_off true", failsAs: missing, params: params{"missing_as_off": "true"}, repair: reappear},

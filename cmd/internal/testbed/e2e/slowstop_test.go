@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"strings"
 	"syscall"
@@ -42,8 +43,8 @@ func stopSlowly(t *testing.T, byCommand bool) {
 	t.Helper()
 	c := newCluster(t, localcluster.Config{
 		Nodes: []string{"fs01", "fs02"}, Settings: `fence_servers = "no" fence_retry_pause = 1 fence_retry_pause_max = 1`,
-		Devices: `vm { agent = "fence_vm" proves = "hypervisor" }`,
-		Methods: func(m string) string { return `stop { vm { plug = "` + m + `" action = "off" } }` },
+		Devices: `vm { agent = "fence_vm" proves = "hypervisor" never_migrated = "yes" }`,
+		Methods: func(m string) string { return `stop { vm { plug = "` + m + `" } }` },
 		Scripts: map[string]string{"fence_vm": slowAgent},
 	})
 	if byCommand {
@@ -76,8 +77,11 @@ func stopSlowly(t *testing.T, byCommand bool) {
 	c.Must(err)
 	_, err = waiter.Lock(ctx, "inode 7", client.EX)
 	c.Must(err)
-	if history, _ := os.ReadFile(c.Path("history")); strings.TrimSpace(string(history)) != "off" {
-		t.Errorf("the machine was sent %q, want one off", history)
-	}
+	proctest.Eventually(t, func() string {
+		if history, _ := os.ReadFile(c.Path("history")); string(history) != "off\non\n" {
+			return fmt.Sprintf("the machine was sent %q, want one off, and then one on", history)
+		}
+		return ""
+	})
 	c.Must(waiter.Node().Logout(ctx))
 }

@@ -50,7 +50,7 @@ func TestFence_SuspendedMachineAndLostMaster(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, localcluster.Config{
 		Nodes: []string{"fs01", "fs02"}, Settings: `fence_servers = "no" fence_retry_pause = 1 fence_retry_pause_max = 1`,
-		Devices: `vm { agent = "fence_vm" proves = "hypervisor" } pill { agent = "fence_pill" }`,
+		Devices: `vm { agent = "fence_vm" proves = "hypervisor" never_migrated = "yes" } pill { agent = "fence_pill" }`,
 		Methods: func(m string) string { return `stop { vm { plug = "` + m + `" } } reset { pill { } }` },
 		Scripts: map[string]string{"fence_vm": vmAgent, "fence_pill": resetAgent},
 	})

@@ -92,6 +92,7 @@ func (p *powerOn) run(ctx, agents context.Context) {
 		plan, _ := cluster.FencePlan(n.Name)
 		// Only straight after an undisturbed fence is the machine known to be off.
 		askFirst := tried || n.State != member.Fenced || n.Fence.Late || n.Ledger.PowerOn.Settles() > f.Clock()
+		plan.StillOff = n.State == member.Fenced && n.Fence.Power && !n.Fence.Lied
 		failed := false
 		for _, feed := range inOrder(n.Ledger.PowerOn.Owed, plan) {
 			err := p.switchOn(agents, plan, feed, askFirst)

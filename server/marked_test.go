@@ -53,28 +53,43 @@ func TestMarked_NoAutomaticBootstrap(t *testing.T) {
 	}
 }
 
-// TestMisleadingFiles_NoAutomaticBootstrap: an operator can still reinitialize a cluster that had stored such files.
-func TestMisleadingFiles_NoAutomaticBootstrap(t *testing.T) {
-	for port, waits := range map[string]bool{"010": true, `"010"`: false} {
-		withWired(t, func(t *testing.T, w *wired) {
-			source := w.config.Source()
-			source.Nodes = bytes.Replace(source.Nodes, []byte("port = 1"), []byte("port = "+port), 1)
-			var err error
-			w.config, err = ccs.Parse(source)
-			w.must(err)
-			var servers []*Server
-			for i, name := range w.config.Lock.Servers {
-				servers = append(servers, w.open(w.options(i, "server/"+name)))
-			}
-			time.Sleep(10 * time.Second)
-			status := servers[0].Status()
-			if (status.Cluster == "") != waits || strings.Contains(fmt.Sprint(status.Waits), "port = 010 is sent to the agent as 8") != waits {
-				t.Fatalf("port = %s: cluster ID %q, waits %q", port, status.Cluster, status.Waits)
-			}
-			if waits {
-				w.must(servers[0].replica.Found(replica.Founding{}))
-			}
-		})
+// TestUnfitFiles_NoBootstrap: an operator can still reinitialize a cluster that had stored such files.
+func TestUnfitFiles_NoBootstrap(t *testing.T) {
+	for params, why := range map[string]string{
+		`port = 010`:                 "port = 010 is sent to the agent as 8",
+		`port = "010"`:               "",
+		`port = 1 option = "off"`:    "does not reboot the node",
+		`port = 1 option = "reboot"`: "",
+	} {
+		for _, hasRun := range []bool{false, true} {
+			withWired(t, func(t *testing.T, w *wired) {
+				source := w.config.Source()
+				source.Nodes = bytes.Replace(source.Nodes, []byte("port = 1"), []byte(params), 1)
+				var err error
+				w.config, err = ccs.Parse(source)
+				w.must(err)
+				var servers []*Server
+				for i, name := range w.config.Lock.Servers {
+					opt := w.options(i, "server/"+name)
+					opt.Marked = func() bool { return hasRun }
+					servers = append(servers, w.open(opt))
+				}
+				time.Sleep(10 * time.Second)
+				if hasRun {
+					w.must(servers[0].replica.Found(replica.Founding{Former: "wired"}))
+					return
+				}
+				status := servers[0].Status()
+				if (status.Cluster == "") != (why != "") || !strings.Contains(fmt.Sprint(status.Waits), why) {
+					t.Fatalf("%s: cluster ID %q, waits %q", params, status.Cluster, status.Waits)
+				}
+				for _, f := range []replica.Founding{{}, {Former: "wired"}} {
+					if err := servers[0].replica.Found(f); err == nil || !strings.Contains(err.Error(), why) {
+						t.Errorf("%s: bootstrap with %+v: %v", params, f, err)
+					}
+				}
+			})
+		}
 	}
 }
 

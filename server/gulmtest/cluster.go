@@ -292,7 +292,7 @@ func (c *Cluster) TryStartServer(name string) error {
 	daemon, node := h.boots == 0 && slices.Contains(c.opt.Daemons, name), c.nodes[name]
 	s, err := h.open(c.withStores(h, server.Options{
 		Cluster: h.config, Name: name, Core: core, Raft: stream{translated{layer, c}}, Dial: c.dialer(name),
-		Insecure: true, Fencer: c.fencer(name), Log: c.opt.Log.With("host", name), Version: h.version(), Tune: c.opt.Tune,
+		Insecure: true, Fencer: c.fencer(name), Log: c.opt.Log.With("host", name), Version: h.version(), Tune: c.tune,
 		Level: h.level, AlertProgram: c.opt.AlertProgram, Node: func() bool { return daemon || node != nil && node.hasDaemon() },
 		BootID: fmt.Sprintf("boot-%s-%d", name, h.boots), Container: new(bool), Machine: c.machineName(name), Seen: c.opt.Seen,
 	}))

@@ -30,11 +30,18 @@ func (c *Cluster) withStores(h *serverHost, opt server.Options) server.Options {
 	opt.Dir, opt.RunDir, opt.MembershipDir = filepath.Join(h.dir, "data"), filepath.Join(h.dir, "run"), h.membershipDir()
 	opt.Tune = func(cfg *replica.Config) {
 		cfg.LogStore, cfg.MinFree, cfg.WarnFree = c.opt.LogStore, 1, 1
-		if c.opt.Tune != nil {
-			c.opt.Tune(cfg)
-		}
+		c.tune(cfg)
 	}
 	return opt
+}
+
+// tune adjusts the settings of a replica. A simulated cluster may stand for one that has stored a configuration with which no
+// new one would bootstrap.
+func (c *Cluster) tune(cfg *replica.Config) {
+	cfg.Unfit = ""
+	if c.opt.Tune != nil {
+		c.opt.Tune(cfg)
+	}
 }
 
 func (h *serverHost) membershipDir() string { return filepath.Join(h.dir, "membership") }

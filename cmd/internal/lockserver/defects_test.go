@@ -7,8 +7,10 @@ import (
 	"strings"
 	"testing"
 
+	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/proctest"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/server"
 )
@@ -53,7 +55,19 @@ func TestCheck_RejectsOnlyNewDefects(t *testing.T) {
 	check(ExitConfig, "does not reboot")
 	check(ExitOK, "does not reboot", "--lenient")
 
-	f.StartServers()
+	// Only a cluster that has had such files may be bootstrapped with them.
+	f.WriteFile(ccs.MarkFile, "")
+	for _, name := range f.Servers {
+		f.StartServer(name)
+	}
+	admin := f.Admin("lk1")
+	proctest.Eventually(f.T, func() string {
+		if _, err := admin.FoundCluster(t.Context(), &gulmv1.FoundClusterRequest{Former: "farm", Operator: "test"}); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
+	f.Master()
 	proctest.Eventually(f.T, func() string {
 		if stored, _ := server.ReadAccepted(f.ConfigDir(), f.Machine("lk1").DataDir); stored == nil {
 			return "lk1 has stored no configuration"

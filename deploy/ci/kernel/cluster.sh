@@ -273,7 +273,7 @@ configuration() {
 		  lk2 { ip_interfaces { eth0 = "10.9.0.102" } }
 		  lk3 { ip_interfaces { eth0 = "10.9.0.103" } }
 		$(for n in "${nodes[@]}"; do
-			echo "  node$n { nodeid = $n ip_interfaces { eth0 = \"10.9.0.$n\" } fence { power { host { plug = $n option = \"off\" } } } }"
+			echo "  node$n { nodeid = $n ip_interfaces { eth0 = \"10.9.0.$n\" } fence { power { host { plug = $n } } } }"
 		done)
 		}
 	CCS
@@ -286,6 +286,7 @@ configuration() {
 		while IFS='=' read -r key value; do declare "\$key=\$value"; done
 		case \$action in
 		off) ! find_machine "node\$plug" || echo "\$plug" >>$dir/switched-off; end_machine "node\$plug" ;;
+		on) ;; # the stories boot their nodes themselves
 		status) if find_machine "node\$plug"; then echo ON; else echo OFF; exit 2; fi ;;
 		*) exit 1 ;;
 		esac

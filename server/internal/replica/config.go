@@ -70,7 +70,7 @@ type Config struct {
 	// Marked reports whether the cluster is known to have run, even if not on this machine. That counts like a record
 	// in MembershipDir. It may be nil.
 	Marked func() bool
-	// Unfit, unless it is empty, says why no cluster is bootstrapped automatically with this configuration.
+	// Unfit, unless it is empty, says why no new cluster is bootstrapped with this configuration.
 	Unfit string
 	// Stream is taken over by Open and closed by Close, or when Open fails.
 	Stream StreamLayer

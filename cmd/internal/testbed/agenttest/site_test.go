@@ -42,7 +42,7 @@ func (p params) String() string {
 	return text.String()
 }
 
-// site is three lock servers and one machine for each scenario. Each machine has a device of its own, so that no
+// site is the lock servers and one machine for each scenario. Each machine has a device of its own, so that no
 // fence waits for another. All scenarios run at once, and share one failover.
 type site struct {
 	*testbed.Cluster
@@ -73,6 +73,9 @@ func newSite(t *testing.T, d device, scenarios []scenario) *site {
 	}
 	for _, name := range []string{"gulm_noded", "gulm_tool"} {
 		cfg.Binaries[name] = filepath.Join(binDir, name)
+	}
+	if slices.ContainsFunc(scenarios, func(sc scenario) bool { return sc.params["action"] == "off" }) {
+		cfg.Servers = []string{"lk1"} // several would not bootstrap
 	}
 	maps.Copy(cfg.Scripts, d.scripts)
 	s.Cluster = testbed.NewCluster(t, cfg)

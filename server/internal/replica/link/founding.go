@@ -84,6 +84,9 @@ func (s *Layer) Found(f Founding) error {
 	if len(former) > 0 && f.Former != s.cfg.Cluster {
 		return &roster.FormerClusterError{Cluster: s.cfg.Cluster, Servers: former}
 	}
+	if len(former) == 0 && s.cfg.Unfit != "" { // a former cluster may have stored these files
+		return errors.New(s.cfg.Unfit)
+	}
 
 	if _, err := s.registry.Learn(first); err != nil {
 		return err

@@ -43,7 +43,7 @@ func (w *world) besideServer(name string) func(*daemon.Config) {
 	return func(c *daemon.Config) { c.Dialer = w.Dialer(name + "-node") }
 }
 
-// bootAndLock boots the node of a lock server's machine, and counts the grant of a lock. It does not wait for the login.
+// bootAndLock boots a node, and counts the grant of a lock. It does not wait for the login.
 func (w *world) bootAndLock(name, resource string, granted *atomic.Int32) {
 	w.Node(name).Boot(func(ctx context.Context, boot *gulmtest.Boot) {
 		n, err := dialWith(ctx, boot, w.besideServer(name))
@@ -61,7 +61,7 @@ func (w *world) bootAndLock(name, resource string, granted *atomic.Int32) {
 	})
 }
 
-// This is the manual's setup for virtual machines: three guests, each a lock server and a node, with allowed_misses = 9.
+// This is the manual's setup for virtual machines: three guests that are lock servers and nodes, with allowed_misses = 9. n1 is one more node.
 func TestOneHost_GrantsResumeAfterAPowerFailureWithOneGuestOff(t *testing.T) {
 	for name, c := range map[string]struct {
 		device          gulmtest.Device
@@ -73,10 +73,10 @@ func TestOneHost_GrantsResumeAfterAPowerFailureWithOneGuestOff(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			opt, starts := guests(c.device, c.declared)
-			opt.Combined, opt.FenceServers, opt.AllowedMisses = true, true, 9
+			opt.Combined, opt.FenceServers, opt.AllowedMisses, opt.Nodes = true, true, 9, 1
 			bubble(t, opt, func(t *testing.T, w *world) {
 				w.awaitServers()
-				for _, s := range w.servers() {
+				for _, s := range w.NodeNames() {
 					w.boot(s, w.besideServer(s)).take(s, client.EX)
 				}
 				time.Sleep(2 * firstRehearse)
@@ -91,6 +91,7 @@ func TestOneHost_GrantsResumeAfterAPowerFailureWithOneGuestOff(t *testing.T) {
 				var granted atomic.Int32
 				w.bootAndLock("lk1", "lk3", &granted)
 				w.bootAndLock("lk2", "free", &granted)
+				w.bootAndLock("n1", "n1", &granted)
 				if c.waits {
 					time.Sleep(startDelay + time.Minute)
 					if said := fmt.Sprint(w.Diagnose().Problems(time.Now())); !strings.Contains(said, "on any host") || !strings.Contains(said, neverMigrated) {
@@ -101,9 +102,9 @@ func TestOneHost_GrantsResumeAfterAPowerFailureWithOneGuestOff(t *testing.T) {
 					}
 					w.configure("agent =", neverMigrated+" agent =")
 				}
-				for end := time.Now().Add(startDelay + time.Minute); granted.Load() < 2; time.Sleep(time.Second) {
+				for end := time.Now().Add(startDelay + time.Minute); granted.Load() < 3; time.Sleep(time.Second) {
 					if time.Now().After(end) {
-						t.Fatalf("%d of 2 locks are granted; status says %v", granted.Load(), w.Diagnose().Problems(time.Now()))
+						t.Fatalf("%d of 3 locks are granted; status says %v", granted.Load(), w.Diagnose().Problems(time.Now()))
 					}
 				}
 			})

@@ -2,6 +2,7 @@ package fence
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,6 +15,9 @@ const KeyNeverMigrated = "never_migrated"
 // OneHostRemedy says what to do about a step for which MayMissGuest holds.
 const OneHostRemedy = `set ` + KeyNeverMigrated + ` = "yes" on the device if the guest never runs on a host that it does not see, ` +
 	`or use an agent that sees all hosts`
+
+// ErrMayRunElsewhere is the result of a power-on that has left a guest alone; see Plan.StillOff. A retry would do the same.
+var ErrMayRunElsewhere = errors.New("the guest may run on another host")
 
 // oneHost are the agents that ask the hypervisor of a single host. That keeps the definition of a guest which has left, reports
 // it as off, and starts a second copy on request. fence_virtd can ask several hosts, but takes the first that has a definition.
@@ -42,13 +46,17 @@ func mayRunElsewhere(s Step, status Attempt) string {
 	return found + "; the guest may run on another host, so it is not started here: " + OneHostRemedy
 }
 
-// forgetFailedOff follows an off that has failed. Unless the guest is off by now, it may leave the host before the next
-// round, so a later report of off must not count as the effect of this one.
+// forgetFailedOff follows an off that has failed, which still counts if the guest is off by now.
 func (rd *round) forgetFailedOff(ctx context.Context, method string, s Step, off Attempt) {
-	if !rd.awaitsOff(s) || ctx.Err() != nil { // a deposed master can neither ask nor record
-		return
+	if rd.awaitsOff(s) && ctx.Err() == nil && (off.sentNothing() || rd.readPower(ctx, method, s) != PowerOff) {
+		rd.forgetOff(ctx, method, s)
 	}
-	if off.sentNothing() || rd.readPower(ctx, method, s) != PowerOff {
+}
+
+// forgetOff ends a round that has not seen the guest stop. That may leave the host before the next round, so a later report of
+// off must not count as the effect of an off that was sent so far.
+func (rd *round) forgetOff(ctx context.Context, method string, s Step) {
+	if rd.awaitsOff(s) && ctx.Err() == nil { // a deposed master cannot record anything
 		rd.warnUnrecorded(method, s, rd.setOff(ctx, s, OffSent))
 	}
 }

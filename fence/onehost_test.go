@@ -105,8 +105,9 @@ func TestOneHost_RetryCountsOnlyAnOffThatHasStoppedTheGuest(t *testing.T) {
 	}
 }
 
-func TestOneHost_NewMasterCompletesAnInterruptedOff(t *testing.T) {
-	t.Parallel()
+// interruptedOff returns a fence whose master was deposed while the agent of its off ran.
+func interruptedOff(t *testing.T) *pending {
+	t.Helper()
 	p := newPending(t, "fence_virsh")
 	ctx, depose := context.WithCancel(t.Context())
 	defer depose()
@@ -115,7 +116,21 @@ func TestOneHost_NewMasterCompletesAnInterruptedOff(t *testing.T) {
 	if _, err := p.runner.Run(ctx, p.plan, p.hooks); !errors.Is(err, context.Canceled) {
 		t.Fatal(err)
 	}
-	p.round("", true, "status status")
+	return p
+}
+
+func TestOneHost_NewMasterCompletesAnInterruptedOff(t *testing.T) {
+	t.Parallel()
+	interruptedOff(t).round("", true, "status status")
+}
+
+// The off may never have been sent, and the guest has time to migrate while the host does not answer.
+func TestOneHost_InterruptedOffCountsOnlyInTheNextRound(t *testing.T) {
+	t.Parallel()
+	p := interruptedOff(t)
+	p.write("before-status", "exit 1\n")
+	p.round("running", false, "status")
+	p.round("stopped", false, "status")
 }
 
 func TestOneHost_GuestThatMayBeBackIsNotSwitchedOn(t *testing.T) {
@@ -135,8 +150,10 @@ func TestOneHost_GuestThatMayBeBackIsNotSwitchedOn(t *testing.T) {
 		b.write("vm", "stopped\n")
 		s := step("host", c.agent, KeyNeverMigrated, c.declared).withAction(actionReboot)
 		plan := Plan{Node: "n1", Methods: []Method{method("vm", s)}, StillOff: c.stillOff}
-		if err := b.runner.PowerOn(t.Context(), plan, Feed{"vm", "host"}, true, Hooks{}); err != nil {
-			t.Errorf("%+v: %v", c, err)
+		var seen []Power
+		err := b.runner.PowerOn(t.Context(), plan, Feed{"vm", "host"}, true, Hooks{Seen: func(x Sighting) { seen = append(seen, x.Power) }})
+		if want := map[string]error{"stopped": ErrMayRunElsewhere}[c.want]; !errors.Is(err, want) || !slices.Contains(seen, PowerOff) {
+			t.Errorf("%+v: %v, and the outlet has reported %v", c, err, seen)
 		}
 		b.wantWords("vm", c.want)
 	}

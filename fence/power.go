@@ -145,8 +145,8 @@ func (r *Runner) PowerOn(ctx context.Context, plan Plan, feed Feed, askFirst boo
 // that does not answer when it is asked for its metadata.
 func (rd *round) powerOnStep(ctx context.Context, method string, s Step, askFirst bool) error {
 	if s.MayMissGuest() && !rd.plan.StillOff {
-		rd.runner.log().Warn("guest is not started, since it may run on another host", "node", rd.plan.Node, "method", method, "device", s.Device)
-		return nil
+		rd.readPower(ctx, method, s.withAction(actionOff)) // so that the status can say if the guest is off
+		return ErrMayRunElsewhere
 	}
 	if _, described := rd.runner.recall(s.Agent); askFirst || s.unclassified() && !described {
 		outlet := s.withAction(actionOff) // only what cuts has an outlet

@@ -71,6 +71,9 @@ func neverSeenOn(node string, s Step) string {
 func (rd *round) stopRunning(ctx context.Context, method string, s Step) error {
 	before := rd.offOf(s)
 	stopped, err := rd.findRunning(ctx, method, s)
+	if err != nil && s.MayMissGuest() {
+		rd.forgetOff(ctx, method, s)
+	}
 	if err != nil || stopped {
 		return err
 	}

@@ -176,10 +176,14 @@ func (p *powerOn) switchOn(ctx context.Context, plan fence.Plan, feed member.Fee
 // settle commits how a feed has ended, and reports whether it is done.
 func (p *powerOn) settle(ctx context.Context, feed member.Feed, failure error) bool {
 	c := state.PowerOnSettled{Term: p.fencing.Number, NodeID: p.id, Feed: feed}
-	if failure != nil {
+	switch {
+	case errors.Is(failure, fence.ErrMayRunElsewhere):
+		failure = nil
+		p.log.Warn("guest is not started, since it may run on another host", "method", feed.Method, "device", feed.Device)
+	case failure != nil:
 		c.Failure = failure.Error()
 		p.log.Error("node is fenced but not switched on, will retry", "method", feed.Method, "device", feed.Device, "err", failure)
-	} else {
+	default:
 		p.log.Info("node switched on", "method", feed.Method, "device", feed.Device)
 	}
 	return p.fencing.doOrRefuse(ctx, c, p.id) == nil && failure == nil

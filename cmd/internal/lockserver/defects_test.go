@@ -35,7 +35,7 @@ func TestCheck_FailsForAnExposedPassword(t *testing.T) {
 }
 
 func TestCheck_RejectsOnlyNewDefects(t *testing.T) {
-	f := newSerialFarm(t, localcluster.Config{Devices: `switch { agent = "fence_site" proves = "power" }`})
+	f := newSerialFarm(t, localcluster.Config{TLS: true, Devices: `switch { agent = "fence_site" proves = "power" }`})
 	check := func(want int, says string, args ...string) {
 		t.Helper()
 		var out strings.Builder

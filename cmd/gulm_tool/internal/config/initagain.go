@@ -104,7 +104,7 @@ func (o *initOptions) mustMatch(wanted []ccs.Setting) error {
 		return nil
 	}
 	return differs(o.dir+" has a cluster with other settings, and init overwrites nothing", lines,
-		"to change that cluster, use gulm_tool node add or config apply; for a new one, name another directory with --dir")
+		"to change that cluster, edit its files and run gulm_tool config apply DIR; for a new one, name another directory with --dir")
 }
 
 // differs returns the error of a command that is repeated with other arguments. Each line names a difference.

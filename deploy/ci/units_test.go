@@ -34,6 +34,7 @@ func TestBootOrder(t *testing.T) {
 	for from, to := range map[string]string{
 		"gulm_noded.service": "gulm_noded.service", "cluster-md@.service": "cluster-md@.service",
 		"lvmlockd.conf": "lvmlockd.service.d/gulm.conf", "lvmlocks.conf": "lvmlocks.service.d/gulm.conf",
+		"blk-availability.conf": "blk-availability.service.d/gulm.conf",
 	} {
 		text, err := os.ReadFile(filepath.Join("../package/systemd", from))
 		if err != nil {
@@ -44,6 +45,8 @@ func TestBootOrder(t *testing.T) {
 	// As in the package lvm2-lockd.
 	write("lvmlockd.service", "[Service]\nExecStart=/bin/true\n")
 	write("lvmlocks.service", "[Unit]\nAfter=lvmlockd.service\n[Service]\nType=oneshot\nExecStart=/bin/true\nExecStop=/bin/true\n")
+	// As in the package lvm2.
+	write("blk-availability.service", "[Unit]\nDefaultDependencies=no\n[Service]\nType=oneshot\nExecStart=/bin/true\n")
 	// As in deploy/docs/filesystems.md.
 	write("fstab", "/dev/vg/data /data gfs2 _netdev,x-systemd.device-timeout=0,x-systemd.mount-timeout=0 0 0\n")
 	generate := exec.Command(generator, dir, dir, dir)
@@ -69,5 +72,14 @@ func TestBootOrder(t *testing.T) {
 		if out := cycle(order[i-1], order[i]); strings.Contains(out, found) {
 			t.Errorf("%s cannot start after %s:\n%s", order[i], order[i-1], out)
 		}
+	}
+
+	// The stop of blk-availability ends multipath's queueing, also on a machine without arrays and volume groups.
+	order = []string{"blk-availability.service", "data.mount"}
+	if out := cycle(order[1], order[0]); !strings.Contains(out, found) {
+		t.Errorf("%s may stop before %s:\n%s", order[0], order[1], out)
+	}
+	if out := cycle(order[0], order[1]); strings.Contains(out, found) {
+		t.Errorf("%s cannot stop after %s:\n%s", order[0], order[1], out)
 	}
 }

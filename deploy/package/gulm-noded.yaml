@@ -29,6 +29,7 @@ contents:
   - {src: ../gulm-no-sleep.service, dst: /lib/systemd/system/sleep.target.requires/gulm-no-sleep.service, type: symlink}
   - {src: deploy/package/systemd/run-gulm.conf, dst: /lib/systemd/system/run-gulm.mount.d/gulm.conf}
   - {src: deploy/package/systemd/cluster-md@.service, dst: /lib/systemd/system/cluster-md@.service}
+  - {src: deploy/package/systemd/blk-availability.conf, dst: /lib/systemd/system/blk-availability.service.d/gulm.conf}
   - {src: deploy/package/systemd/lvmlockd.conf, dst: /lib/systemd/system/lvmlockd.service.d/gulm.conf}
   - {src: deploy/package/systemd/lvmlocks.conf, dst: /lib/systemd/system/lvmlocks.service.d/gulm.conf}
   - {src: deploy/package/systemd/sbd.conf, dst: /lib/systemd/system/sbd.service.d/gulm.conf}

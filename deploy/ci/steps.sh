@@ -50,6 +50,20 @@ run_uml() { # DIRECTORY N ARGUMENT...
 	within setsid taskset -c "$(cpu_of "$2")" env TMPDIR=/dev/shm "LD_PRELOAD=$1/uml-fixes.so" "$1/usr/bin/linux.uml" "${@:3}"
 }
 
+# run_qemu NAME MEGABYTES PARAMETERS ARGUMENT... runs a machine without KVM. The parameters are those of its kernel.
+run_qemu() {
+	local khz
+	# A machine reads the host's time stamp counter. On a busy host it would misjudge its frequency, and its clock would race.
+	khz=$(awk '/^bogomips/ { printf "%d", $3 * 500; exit }' /proc/cpuinfo)
+	# norandmaps: QEMU translates a library again for each address at which it is mapped. When memory pressure reuses such a page,
+	# discarding the translations stops the whole machine for seconds, and it may be fenced.
+	# highres=off: the Go runtime of a busy daemon wakes every 20 µs, and under emulation each wake-up takes longer than that.
+	# maxcpus: for a machine that can have only one CPU, QEMU leaves out memory barriers. Without them virtio can lose a notification.
+	within setsid qemu-system-x86_64 -name "guest=$1" -accel tcg -smp 1,maxcpus=2 -m "$2" -nodefaults -display none "${@:4}" \
+		-append "console=ttyS0 net.ifnames=0 \
+			norandmaps highres=off mitigations=off tsc=reliable tsc_early_khz=$khz no_timer_check cryptomgr.notests init_on_alloc=0 $3"
+}
+
 # uml_console DIRECTORY COMMAND sends a command to the management console of the User-Mode Linux that has this directory.
 uml_console() {
 	perl -MSocket -e 'my ($path, $command) = @ARGV; socket my $s, AF_UNIX, SOCK_DGRAM, 0;

@@ -89,10 +89,8 @@ initramfs() { # RELEASE
 }
 
 run_machine() { # N MEGABYTES
-	local devices=() i khz release=${release_of[$KERNEL]}
+	local devices=() i release=${release_of[$KERNEL]}
 	(($1 != 2)) || release=${release_of[${KERNEL2:-$KERNEL}]}
-	# A node reads the host's time stamp counter. On a busy host it would misjudge its frequency, and its clock would race.
-	khz=$(awk '/^bogomips/ { printf "%d", $3 * 500; exit }' /proc/cpuinfo)
 	for i in a b c d e; do devices+=(-drive "file=$dir/disk/$i,format=raw,if=virtio,cache=unsafe,discard=unmap,file.locking=off"); done
 	for i in 0 1; do
 		devices+=(-netdev "tap,id=net$i,ifname=tap$i$1,script=no,downscript=no" -device "virtio-net-pci,netdev=net$i,romfile=,mac=$(mac "$i" "$1")")
@@ -100,15 +98,9 @@ run_machine() { # N MEGABYTES
 	for i in host,path=/,readonly=on "pkg,path=$dir/pkg,readonly=on" "share,path=$dir"; do
 		devices+=(-virtfs "local,mount_tag=$i,security_model=none,multidevs=remap")
 	done
-	# norandmaps: QEMU translates a library again for each address at which it is mapped. When memory pressure reuses such a page,
-	# discarding the translations stops the whole node for seconds, and it may be fenced.
-	# highres=off: the Go runtime of a busy daemon wakes every 20 µs, and under emulation each wake-up takes longer than that.
-	# maxcpus: for a machine that can have only one CPU, QEMU leaves out memory barriers. Without them virtio can lose a notification.
-	within setsid qemu-system-x86_64 -name "guest=node$1" -accel tcg -smp 1,maxcpus=2 -m "$2" -nodefaults -display none -no-reboot "${devices[@]}" \
+	run_qemu "node$1" "$2" "quiet panic=-1 sysrq_always_enabled DIR=$dir NODE=$1" -no-reboot "${devices[@]}" \
 		-chardev "file,id=console,path=$dir/kernel$1.log,append=on" -serial chardev:console -monitor "unix:$dir/control/node$1,server,nowait" \
-		-kernel "$dir/pkg/usr/lib/modules/$release/vmlinuz" -initrd "$dir/initrd-$release" \
-		-append "console=ttyS0 quiet panic=-1 sysrq_always_enabled net.ifnames=0 \
-			norandmaps highres=off mitigations=off tsc=reliable tsc_early_khz=$khz no_timer_check cryptomgr.notests init_on_alloc=0 DIR=$dir NODE=$1"
+		-kernel "$dir/pkg/usr/lib/modules/$release/vmlinuz" -initrd "$dir/initrd-$release"
 }
 
 log_blocked_tasks() { # N

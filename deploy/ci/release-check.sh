@@ -55,7 +55,9 @@ weekly/boot/watchdogs    90m  deploy/ci/boot.sh softdog pause sbd idle
 weekly/boot/disks        90m  deploy/ci/boot.sh late fullrun
 weekly/boot/pacemaker    90m  deploy/ci/boot.sh packages procedures pacemaker
 weekly/boot/migrations   90m  deploy/ci/boot.sh migration o2cb
-weekly/san              120m  deploy/ci/san.sh planted path paths array crash partition expire
+weekly/san/stores       120m  deploy/ci/san.sh planted path paths array crash partition expire
+weekly/san/newest       120m  KERNEL=newest STORES=3 EXPIRY=60 deploy/ci/san.sh expire crash reboots
+weekly/san/volumes       60m  SUITE=trixie EXPIRY=60 deploy/ci/san.sh volumes
 weekly/soak/witness     100m  deploy/ci/soak.sh --seed "$(seed)" --layout witness --faults all
 weekly/soak/dedicated   100m  deploy/ci/soak.sh --seed "$(seed)" --layout dedicated --faults all
 weekly/limits            60m  go test -tags e2e -timeout 50m ./cmd/internal/testbed/e2e -run "^Test(Thresholds_|Blackout$)"

@@ -8,7 +8,11 @@
 # file system, while the other hosts keep trying to open that image. Afterwards every flushed write must be there, no image may have had
 # two writers, and the images and kernel logs must be clean. At the end, so must be fsck.
 #
-# It needs what boot.sh needs, a kernel with nftables, and 4 GB of memory. DEBIAN, PACKAGES and MASTER mean the same as there.
+# The story volumes has hosts of its own, without GFS2.
+#
+# It needs what boot.sh needs, a kernel with nftables, and 4 GB of memory. DEBIAN, PACKAGES, MASTER and SUITE mean the same as there.
+# KERNEL=newest gives the hosts Debian 13 and the kernel that the page installs, in place of User-Mode Linux. That needs the package
+# qemu-system-x86, and is slow: use STORES=3 EXPIRY=60.
 # STORES=NUMBER (25) is the number of file systems. PAUSE=SECONDS (2) lies between the writes to an image.
 # EXPIRY=SECONDS (30) is how long a host may be silent.
 #
@@ -28,10 +32,13 @@ for story in "${stories[@]}"; do
 	fi
 done
 
-for part in deploy/ci/{steps,boot/{machines,stories,guide},san/{array,hosts,page,workload,stories}}.sh; do
+parts=(deploy/ci/{steps,boot/{machines,stories,guide},san/{array,hosts,page,workload,volumes,stories}}.sh)
+[[ ${KERNEL-} != newest ]] || parts+=(deploy/ci/san/qemu.sh)
+for part in "${parts[@]}"; do
 	# shellcheck source=/dev/null
 	. "$part"
 done
+[[ ${KERNEL:-newest} == newest ]] || die "KERNEL=$KERNEL: want newest, or nothing for User-Mode Linux"
 : "${STORES:=25}" "${PAUSE:=2}" "${EXPIRY:=30}" "${MASTER:=nodes}"
 [[ $STORES =~ ^([3-9]|[1-9][0-9])$ ]] || die "STORES=$STORES: want 3 to 99"
 [[ $PAUSE =~ ^[0-9](\.[0-9]+)?$ ]] || die "PAUSE=$PAUSE: want a number of seconds below 10"
@@ -43,14 +50,23 @@ net=gulm-${dir##*.} switch=''
 trap clean EXIT
 trap 'exit 1' INT TERM
 
+if [[ ${stories[*]} != volumes && " ${stories[*]} " == *" volumes "* ]]; then
+	DEBIAN=$DEBIAN PACKAGES=$PACKAGES deploy/ci/san.sh volumes
+fi
 hosts_up
+[[ ${KERNEL-} != newest ]] || page_kernel
 page_storage
 page_cluster
-page_guest
-more_stores
-for story in "${stories[@]}"; do
-	step "$story: $(sed -n "s/^$story //p" <<<"$all")"
-	"story_$story"
-done
-check_stores
+if [[ ${stories[*]} == volumes ]]; then
+	story_volumes
+else
+	page_guest
+	more_stores
+	for story in "${stories[@]}"; do
+		[[ $story != volumes ]] || continue
+		step "$story: $(sed -n "s/^$story //p" <<<"$all")"
+		"story_$story"
+	done
+	check_stores
+fi
 step "passed"

@@ -83,16 +83,23 @@ unpack_uml() {
 	WRAPPER
 }
 
-# image PREPARE copies the root folder, adds kernel modules, lets the function PREPARE add to it, and makes a disk of it.
-image() {
-	local root=$dir/root modules m
-	grep -qx "VERSION_CODENAME=$SUITE" "$DEBIAN/usr/lib/os-release" || die "$DEBIAN is not Debian $SUITE"
-	cp -a "$DEBIAN" "$root"
+# add_kernel ROOT gets the machines' kernel, and installs its modules. san/qemu.sh replaces it, mount_share and run_machine.
+add_kernel() {
+	local root=$1 modules
 	unpack_uml
 	modules=$(echo "$dir"/uml/usr/lib/uml/modules/*)
-	mkdir -p "$root"/usr/lib/modules "$root"/{data,share} "$root/etc/gulm"
+	mkdir -p "$root"/usr/lib/modules
 	cp -a "$modules" "$root/usr/lib/modules/"
 	chroot "$root" depmod "${modules##*/}"
+}
+
+# image PREPARE copies the root folder, adds kernel modules, lets the function PREPARE add to it, and makes a disk of it.
+image() {
+	local root=$dir/root m
+	grep -qx "VERSION_CODENAME=$SUITE" "$DEBIAN/usr/lib/os-release" || die "$DEBIAN is not Debian $SUITE"
+	cp -a "$DEBIAN" "$root"
+	add_kernel "$root"
+	mkdir -p "$root"/{data,share} "$root/etc/gulm"
 	host_unit >"$root/etc/systemd/system/host.service"
 	for m in "${machines[@]}" "${dedicated[@]}"; do
 		echo "$subnet.${number[$m]} $m" >>"$root/etc/hosts"
@@ -129,7 +136,7 @@ without_packages() {
 	install -m 644 deploy/package/systemd/*.service "$root/etc/systemd/system/"
 	mkdir "$root/etc/systemd/system/lock_gulmd.service.d"
 	printf '[Service]\nSupplementaryGroups=disk\n' >"$root/etc/systemd/system/lock_gulmd.service.d/sbd.conf"
-	for p in lvmlockd lvmlocks sbd; do install -D -m 644 "deploy/package/systemd/$p.conf" "$root/etc/systemd/system/$p.service.d/gulm.conf"; done
+	for p in blk-availability lvmlockd lvmlocks sbd; do install -D -m 644 "deploy/package/systemd/$p.conf" "$root/etc/systemd/system/$p.service.d/gulm.conf"; done
 	install -m 644 deploy/package/udev/*.rules "$root/etc/udev/rules.d/"
 	install -D deploy/package/ocf/controld "$root/usr/lib/ocf/resource.d/gulm/controld"
 	install -D -m 644 deploy/package/systemd/run-gulm.conf "$root/etc/systemd/system/run-gulm.mount.d/gulm.conf"
@@ -153,14 +160,16 @@ host_unit() {
 		Description=Commands from the host
 		After=systemd-networkd.service
 		[Service]
-		# The newer system calls for mounts reject an option without a name.
-		ExecStartPre=/usr/bin/env LIBMOUNT_FORCE_MOUNT2=always mount -t hostfs -o $dir/share host /share
+		ExecStartPre=$(mount_share)
 		ExecStart=/bin/bash /share/commands
 		KillMode=process
 		[Install]
 		WantedBy=multi-user.target
 	UNIT
 }
+
+# mount_share prints the command that mounts /share. The newer system calls for mounts reject an option without a name.
+mount_share() { echo "/usr/bin/env LIBMOUNT_FORCE_MOUNT2=always mount -t hostfs -o $dir/share host /share"; }
 
 commands() {
 	cat <<-'COMMANDS'
@@ -220,19 +229,24 @@ power_off() {
 
 # power_on MACHINE...: returns when they take commands. The lock servers know a machine by its network card.
 power_on() {
-	local m n d attached
+	local m
 	for m in "$@"; do
-		n=${number[$m]} attached=()
-		for d in "${disks[@]}"; do [[ " ${absent[$m]-} " == *" $d "* ]] || attached+=("$(disk_option "$d")"); done
 		rm -f "$dir/share/$m"/*
-		[[ -p $dir/$m.keyboard ]] || mkfifo "$dir/$m.keyboard"
-		run_uml "$dir/uml" "$n" "mem=${memory:-512}M" root=/dev/ubda rw con=null con0=null,fd:1 con1=fd:3,fd:4 \
-			"umid=$m" "uml_dir=$dir/uml/" "eth0=tuntap,tap$n,00:1b:21:00:00:$(printf %02x "$n")" "systemd.hostname=$m" systemd.journald.forward_to_console=1 systemd.show_status=0 \
-			"ubd0=$dir/disk/$m,$dir/root.img" "${attached[@]}" </dev/null >>"$dir/$m.log" 2>&1 \
-			3<>"$dir/$m.keyboard" 4>"$dir/$m.screen" &
+		run_machine "$m" "00:1b:21:00:00:$(printf %02x "${number[$m]}")" \
+			"systemd.hostname=$m" systemd.journald.forward_to_console=1 systemd.show_status=0 </dev/null >>"$dir/$m.log" 2>&1 &
 		disown
 	done
 	for m in "$@"; do limit=600 on "$m" true; done
+}
+
+# run_machine MACHINE MAC PARAMETER... runs it until its power is off, and prints its console.
+run_machine() {
+	local m=$1 n=${number[$1]} d attached=()
+	for d in "${disks[@]}"; do [[ " ${absent[$m]-} " == *" $d "* ]] || attached+=("$(disk_option "$d")"); done
+	[[ -p $dir/$m.keyboard ]] || mkfifo "$dir/$m.keyboard"
+	run_uml "$dir/uml" "$n" "mem=${memory:-512}M" root=/dev/ubda rw con=null con0=null,fd:1 con1=fd:3,fd:4 \
+		"umid=$m" "uml_dir=$dir/uml/" "eth0=tuntap,tap$n,$2" "${@:3}" \
+		"ubd0=$dir/disk/$m,$dir/root.img" "${attached[@]}" 3<>"$dir/$m.keyboard" 4>"$dir/$m.screen"
 }
 
 # disk_option DISK prints what attaches a shared disk to User-Mode Linux.

@@ -41,6 +41,7 @@ for_hypervisors() {
 	for rules in 60-kpartx 56-dm-parts 68-del-part-nodes; do
 		ln -s /dev/null "$root/etc/udev/rules.d/$rules.rules"
 	done
+	echo SHUTDOWN_TIMEOUT=10 >>"$root/etc/default/libvirt-guests" # the guest ignores its power button
 	corosync_conf >"$root/etc/corosync/corosync.conf"
 	chroot "$root" systemctl -q enable corosync
 	install deploy/ci/san/images.pl "$root/usr/local/bin/images"

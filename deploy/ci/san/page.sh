@@ -3,7 +3,7 @@
 
 # kvm_block HEADING N prints a code block, with its placeholders filled in. The guest is small because User-Mode Linux needs a mapping for
 # each page that a migration reads, and would exceed vm.max_map_count.
-kvm_block() { blocks deploy/docs/kvm.md "$@" | sed "s/YOUR-WWID/$(wwid 1)/; s|YOUR-IMAGE|/root/guest.img|; s/--memory 2048/--memory 16/"; }
+kvm_block() { blocks deploy/docs/kvm.md "$@" | sed "s/YOUR-WWID/$(wwid 1)/; s|YOUR-IMAGE|/root/guest.img|; s/--memory 2048/--memory 16/; s/-L 20G/-L 32M/"; }
 
 # kvm HEADING N runs it on the workstation.
 kvm() {
@@ -29,7 +29,7 @@ page_storage() {
 }
 
 page_cluster() {
-	step "page: the cluster and a file system"
+	step "page: the cluster"
 	kvm 'Beside corosync' 1
 	kvm 'Create the cluster' 1 <<<private
 	healthy
@@ -37,11 +37,11 @@ page_cluster() {
 	printed 'All is well'
 	on_desk 'gulm_tool config show'
 	printed "dlm_master = .$MASTER."
-	kvm 'Create the file system' 1
 }
 
 page_guest() {
-	step "page: a guest"
+	step "page: a file system and a guest"
+	kvm 'Create the file system' 1
 	kvm 'Start a guest' 1
 	guest_host=fs1 guest_boots=1
 	guest_writes
@@ -61,11 +61,14 @@ guest_is_locked() {
 	printed 'Failed to get "write" lock'
 }
 
+# guest_reader is the dd that reads the guest's disk while it runs.
+guest_reader='qemu-img dd -U if=/srv/store1/vm1.qcow2'
+
 # guest_writes checks that the guest goes on writing, has lost no write that was seen before, and has booted $guest_boots times.
 guest_writes() {
 	local boots writes first='' end=$((SECONDS + 300))
 	while :; do
-		read -r boots writes < <(on "$guest_host" 'qemu-img dd -U if=/srv/store1/vm1.qcow2 of=/run/counters count=2 && od -An -tu4 -j512 -N8 /run/counters')
+		read -r boots writes < <(on "$guest_host" "$guest_reader of=/run/counters count=2 && od -An -tu4 -j512 -N8 /run/counters")
 		[[ $boots$writes =~ ^[0-9]+$ ]] || die "cannot read the guest's disk: $boots $writes"
 		((writes >= ${guest_seen:-0})) || die "the guest had written $guest_seen times, but its disk says $writes"
 		guest_seen=$writes

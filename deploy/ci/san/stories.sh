@@ -130,6 +130,57 @@ story_expire() { # the operator fences a host that has lost both paths
 	load_off fs3
 }
 
+story_reboots() { # a host without the guest crashes; then it reboots in order, and so does the guest's host
+	load_on
+	power_off fs3
+	taken_over fs3
+	rejoins fs3
+	load_off fs3
+
+	reboots fs3
+	unmounted_first fs3
+	has_mounts fs3
+	guest_writes
+	guest_is_locked
+
+	reboots fs2
+	unmounted_first fs2
+	has_mounts fs2
+	check "the guest after its host's reboot" "shut off" "$(on fs2 'virsh domstate vm1')"
+	on fs2 'virsh -q start vm1'
+	guest_boots=$((guest_boots + 1))
+	load_on
+	load_off
+}
+
+story_volumes() { # a guest on a logical volume: interrupted migrations, crashes and reboots
+	page_volumes
+	volume_migrations
+	volume_crashes
+	volume_reboots
+}
+
+# reboots HOST has it reboot in order, which must fence nobody. Its log of the shutdown is then in shutdown.log.
+reboots() {
+	local start
+	start=$(($(stat -c %s "$dir/$1.log") + 1))
+	: >"$dir/switch.log"
+	on "$1" 'systemctl reboot'
+	soon 600 has_booted "$1" "$start"
+	tail -c "+$start" "$dir/$1.log" | sed '/Linux version/,$d' >"$dir/shutdown.log"
+	has_paths "$1" 2
+	healthy
+	fenced
+	step "$1 has rebooted"
+}
+has_booted() { grep -aq 'Linux version' < <(tail -c "+$2" "$dir/$1.log"); } # HOST OFFSET
+
+# unmounted_first HOST: the stop of LVM's blk-availability makes multipath fail I/O, so the file systems must be gone by then.
+unmounted_first() {
+	check "order in which $1 has stopped" "Unmounted srv-store1.mount Stopping blk-availability" \
+		"$(grep -ao 'Unmounted srv-store1.mount\|Stopping blk-availability' "$dir/shutdown.log" | xargs)"
+}
+
 # taken_over HOST waits until it is fenced, and the others write to its images.
 taken_over() {
 	eventually grep -q "off $1: OFF" "$dir/switch.log"

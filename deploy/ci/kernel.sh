@@ -71,7 +71,7 @@ fi
 check_host
 dir=$(mktemp -d "${TMPDIR:-/tmp}/gulm-kernel.XXXXXX")
 DEBS=$(realpath -m "${DEBS:-$dir/debs}")
-for part in deploy/ci/debian.sh deploy/ci/kernel/{steps,machine,"machine-$emulator",cluster,stories*}.sh; do
+for part in deploy/ci/debian.sh deploy/ci/kernel/{steps,endings,machine,"machine-$emulator",cluster,stories*}.sh; do
 	# shellcheck source=/dev/null
 	. "$part"
 done

@@ -39,10 +39,10 @@ soak                     60m  deploy/ci/soak.sh --seed "$(seed)" --layout combin
 install                  15m  deploy/ci/install.sh
 fresh                    30m  deploy/ci/unprivileged.sh --fresh sh -c "go run ./cmd/gulm_tool demo && go test ./..."
 
-weekly/kernel/failures  150m  kernel 6.1 both quorum pair wake cut outage waiter takeover
+weekly/kernel/failures  150m  kernel 6.1 both quorum pair wake cut outage waiter takeover newmaster
 weekly/kernel/paths     150m  kernel 6.1 both cutmount blip together cutumount cutcrash slots networks
-weekly/kernel/gfs2      150m  kernel 6.1 both withdraw freeze grow newjournal standby spectators remount stuck
-weekly/kernel/volumes   150m  kernel 6.1 both mirror volumes legs newleg torn layout diverged queueing sitereboot
+weekly/kernel/gfs2      150m  kernel 6.1 both withdraw freeze grow addjournal newjournal standby spectators retune remount stuck
+weekly/kernel/volumes   150m  kernel 6.1 both mirror volumes legs newleg staleleg torn layout diverged queueing sitereboot
 weekly/kernel/dlm       120m  kernel 6.1 both names purge udev libdlm anyuser granted direct turns closed errors timer
 weekly/kernel/programs  120m  kernel 6.1 both programs mail orphans fullrun
 weekly/kernel/sizes     150m  kernel 6.1 both scan pressure many

@@ -7,7 +7,7 @@ nodes=(1 2 3)
 disk_size=512M
 node_settings='' # assignments for users.sh
 # These stories need no third node.
-for_two='replay|snapshots|blip|closed|errors|names|purge|udev|agree|granted|direct|turns|anyuser|scan|full|pressure|relearn|controld|values|control|message|resets|timer|libdlm|newleg|torn|legs|renaming|busy'
+for_two='replay|snapshots|blip|closed|errors|names|purge|udev|agree|granted|direct|turns|anyuser|scan|full|pressure|relearn|controld|values|control|message|resets|timer|libdlm|newleg|staleleg|newmaster|torn|legs|renaming|busy'
 [[ ! " ${stories[*]}" =~ ^(\ ($for_two))+$ ]] || nodes=(1 2)
 
 cluster_up() {

@@ -68,6 +68,13 @@ recovered() {
 
 # finish N...: the nodes stop writing. What each has synced is there on another one, and the checks find no fault.
 finish() {
+	local u
+	stop_and_read "$@"
+	each "$*" "close ${users[*]}" >>"$dir/use.log"
+	for u in "${users[@]}"; do on "$1" "${u}_check" >"$dir/check.log" || die "$u: the check finds faults, see check.log"; done
+}
+
+stop_and_read() { # N...
 	local readers=("$@") commands=() jobs=() n reader u
 	each "$*" stop
 	for n in "${nodes[@]}"; do
@@ -79,6 +86,4 @@ finish() {
 		jobs+=($!)
 	done
 	all_succeed "${jobs[@]}"
-	each "$*" "close ${users[*]}" >>"$dir/use.log"
-	for u in "${users[@]}"; do on "$1" "${u}_check" >"$dir/check.log" || die "$u: the check finds faults, see check.log"; done
 }

@@ -78,28 +78,42 @@ choose_leg() {
 	step "the manual's commands read one leg, and keep the other"
 	copy=$(on 1 "modprobe loop; $(blocks deploy/docs/volumes.md "$section" 1)")
 	check "what the discarded leg has" node2 "$(on 1 "block_read $copy 0 1; losetup --detach $copy")"
-	on 1 "$(blocks deploy/docs/volumes.md "$section" 2); md_open; mdadm /dev/md0 --add /dev/mapper/west" >>"$dir/use.log"
-	soon 120 on 1 'grep -F "[UU]" /proc/mdstat'
-	on 1 "md_close; $(blocks deploy/docs/volumes.md 'Copy a leg in full' | sed 's/--nodes=4/--nodes=3/')" >>"$dir/use.log"
+	on 1 "$(blocks deploy/docs/volumes.md "$section" 2); md_open" >>"$dir/use.log"
+	copy_in_full /dev/mapper/west /dev/mapper/{east,west}
 	each "1 2" md_open >>"$dir/use.log"
 	check "legs of node2" '[UU]' "$(legs_of 2)"
 	check "what node2 reads" node1 "$(on 2 'block_read /dev/md0 0 1')"
 	stays_without legs_differ
 	legs_agree || die "the legs differ"
+	array_survives '[UU]' 1 2
 	forget_array
-	each "1 2" 'dmsetup remove --retry east west'
+}
+
+staleleg() { # story: one node runs the array without a leg, status says so, and the manual's commands fail and copy that leg
+	on 1 'md_make; md_open; block_write /dev/md0 1 old' >>"$dir/use.log"
+	on 2 'modprobe md_mod; echo 1 >/sys/module/md_mod/parameters/start_ro
+		mdadm --assemble --run /dev/md0 /dev/ubdc; block_write /dev/md0 1 new' >>"$dir/use.log"
+	check "legs" '[UU] [U_]' "$(legs_of 1) $(legs_of 2)"
+	soon 90 problems 'any(.kind == "legs_differ" and (.effect | contains("lacks leg 1 on node2")))'
+	on 1 'mdadm -q /dev/md0 --fail /dev/ubdd'
+	stays_without legs_differ
+	on 2 md_close >>"$dir/use.log"
+	on 1 'mdadm /dev/md0 --remove /dev/ubdd; mdadm --zero-superblock /dev/ubdd' >>"$dir/use.log"
+	copy_in_full /dev/ubdd /dev/ubd{c,d}
+	array_survives '[UU]' 1 2
+	check "what node1 reads" new "$(on 1 'block_read /dev/md0 0 1')"
+	forget_array
 }
 
 queueing_setup() {
-	nodes=(1 2) disk_size=3G
+	nodes=(1 2) disk_size=3G node_settings=md_first_mb=2048
 	debs+=(fdisk libfdisk1 libncursesw6 udev libkmod2 multipath-tools libedit2 libjson-c5 liburcu8)
 	[[ $emulator != qemu ]] || modules+=(drivers/{scsi,target})
 }
 
 queueing() { # story: with the manual's multipath setup, two nodes that lose different legs wait, and an operator can give a leg up
 	local n compared_from=2040M
-	each "1 2" "$(declare -f scsi_legs); scsi_legs" >>"$dir/use.log"
-	for n in 1 2; do connect_legs $n; done
+	for n in 1 2; do multipath_legs $n; done
 	on 1 "$(guide_array /dev/mapper/{east,west} '')" >>"$dir/use.log"
 	each "1 2" 'md_open; block_write /dev/md0p1 $NODE old' >>"$dir/use.log"
 
@@ -130,6 +144,16 @@ queueing() { # story: with the manual's multipath setup, two nodes that lose dif
 	check "legs of node2" '[U_]' "$(legs_of 2)"
 	check "what node2 reads" "alone1 alone2" "$(on 2 'block_read /dev/md0p1 0 2' | xargs)"
 	not_fenced
+
+	step "each node has a path to the stale leg again after its next boot"
+	# shellcheck disable=SC2317 # next_failures calls it
+	after_boot() { multipath_legs "$1"; }
+	array_survives '[U_]' 1 2
+}
+
+multipath_legs() { # N
+	on "$1" "$(declare -f scsi_legs); scsi_legs" >>"$dir/use.log"
+	connect_legs "$1"
 }
 
 # scsi_legs runs on a node. Multipath takes only SCSI disks that udev knows, so the kernel's target makes two of the shared disks.

@@ -1,6 +1,21 @@
 # Journals that gfs2_jadd adds to a mounted GFS2.
 # shellcheck shell=bash disable=SC2016,SC2034,SC2154 # kernel.sh and its other parts set and read them; the nodes expand commands
 
+addjournal() { # story: a GFS2 with two journals gets a third node as the manual says, while the other nodes write
+	local users=(gfs2) n section='Add a journal'
+	with_two_journals
+	use 1 2
+	on 1 "$(blocks deploy/docs/filesystems.md "$section" 1 | sed 's|-j 1 /data|-j 1 -J 32 /gfs2|')" >>"$dir/use.log"
+	for n in 1 2; do
+		on $n "stop; echo '/dev/mapper/disk /gfs2 gfs2 statfs_quantum=900' >>/etc/fstab
+			$(blocks deploy/docs/filesystems.md "$section" 2 | sed s/data/gfs2/); resume gfs2"
+	done
+	use 3
+	next_failures 3 1 2
+	finish 1 2 3
+	new_gfs2
+}
+
 newjournal_setup() { nodes=(1 2 3); } # a run of its own, since it ends with two nodes fenced
 
 # One crash hits three file systems. They differ in who has mounted again after gfs2_jadd: on /data both nodes, as the manual says, on

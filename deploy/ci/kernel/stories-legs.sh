@@ -106,6 +106,7 @@ dead_leg() {
 	on 2 md_open >>"$dir/use.log"
 	check "legs of node2" '[_U]' "$(legs_of 2)"
 	check "what node2 reads" new "$(on 2 'block_read /dev/md0 0 1')"
+	array_survives '[_U]' 1 2
 	forget_array
 }
 
@@ -128,16 +129,13 @@ newleg() { # story: a leg of a mirror, and one of a RAID10, dies while all nodes
 replace_dead_leg() { # LEVEL
 	local n
 	step "RAID$1"
-	on 1 "level=$1 md_make; md_open; block_write /dev/md0 1 old; md_close" >>"$dir/use.log"
-	for n in 1 2; do sees $n /dev/ubdd /dev/ubde; done
+	on 1 "level=$1 md_make /dev/ubd{e,d}; md_open; block_write /dev/md0 1 old; md_close" >>"$dir/use.log"
+	for n in 1 2; do sees $n /dev/ubdc /dev/ubdd; done
 	waits_for 1 'waiting for leg 0 of /dev/md0'
 	on 1 "$(blocks deploy/docs/volumes.md 'Start an array whose leg has died')" >>"$dir/use.log"
 	has_opened 1 '[_U]'
-	on 1 'mdadm /dev/md0 --add /dev/ubde' >>"$dir/use.log"
-	soon 120 on 1 'grep -F "[UU]" /proc/mdstat'
-	on 1 "md_close; $(blocks deploy/docs/volumes.md 'Copy a leg in full' | sed 's/--nodes=4/--nodes=3/; s|mapper/east|ubdd|; s|mapper/west|ubde|')" >>"$dir/use.log"
-	each "1 2" md_open >>"$dir/use.log"
-	check "legs of node2" '[UU]' "$(legs_of 2)"
+	copy_in_full /dev/ubdc /dev/ubd{c,d}
+	array_survives '[UU]' 1 2 # after their boots the nodes see the old disk too
 	on 2 md_close >>"$dir/use.log"
 	on 1 'mdadm -q /dev/md0 --fail /dev/ubdd'
 	on 2 md_open >>"$dir/use.log"

@@ -13,6 +13,7 @@ withdraw() { # story: a GFS2 gives up on one node, whose disk fails; the others 
 	goes_on 1 2 3
 	if on 2 'test -e /sys/fs/gfs2/e2e:data/tune/withdraw_helper_timeout'; then withdraw_by_dlm; else withdraw_by_gfs2; fi
 	use 2
+	next_failures 2 1 3
 	finish 1 2 3
 }
 
@@ -78,6 +79,7 @@ freeze() { # story: a GFS2 is frozen for a copy of the disk, also by a node that
 	check "items of node2 while the file system is frozen" "$before" "$(synced gfs2 2)"
 	on 1 'fsfreeze -u /gfs2'
 	goes_on 1 2 3
+	next_failures 1 2 3
 
 	on 1 'fsfreeze -f /gfs2'
 	signal STOP 1
@@ -89,20 +91,18 @@ freeze() { # story: a GFS2 is frozen for a copy of the disk, also by a node that
 }
 
 grow() { # story: a GFS2 on a shared volume grows
-	local n users=(lvm)
+	local users=(lvm shared)
 	use 1 2 3
-	on 1 'lvcreate -L 96M -Wn -Zn -an -n data vg'
-	each "1 2 3" 'lvchange -asy vg/data && mkdir -p /data'
-	on 1 'mkfs.gfs2 -q -O -p lock_dlm -t e2e:grow -j 3 -J 8 /dev/mapper/vg-data'
-	for n in 1 2 3; do on $n 'mount -t gfs2 /dev/mapper/vg-data /data'; done
-
 	on 1 'lvextend --lockopt norefresh -L 192M vg/data'
 	each "2 3" 'lvchange --refresh vg/data'
-	on 2 'gfs2_grow /data'
-	on 3 'dd if=/dev/zero of=/data/large bs=1M count=100 && sync /data/large'
-	each "1 2 3" 'umount /data && lvchange -an vg/data'
-	on 1 'lvchange -aey vg/data && fsck.gfs2 -n /dev/mapper/vg-data && lvchange -an vg/data && lvremove -f vg/data'
+	on 1 'gfs2_grow /shared'
+	# The others' first use of the new space is the replay of this journal.
+	on 1 'dd if=/dev/zero of=/shared/large bs=1M count=100 && sync /shared/large'
+	users=(shared lvm) # the order of a shutdown
+	next_failures 1 2 3
+	check "size of the file in the new space" $((100 << 20)) "$(on 3 'wc -c </shared/large')"
 	finish 1 2 3
+	rm "$dir"/made.shared "$dir"/written/shared.?
 }
 
 mirror() { # story: a half of a Cluster MD fails, is written past, and comes back
@@ -126,12 +126,10 @@ mirror() { # story: a half of a Cluster MD fails, is written past, and comes bac
 		step "the legs differ"
 		fail_leg
 		each "2 3" md_close
-		on 1 'mdadm /dev/md0 --remove /dev/ubdd; mdadm --zero-superblock /dev/ubdd; mdadm /dev/md0 --add /dev/ubdd
-			until grep -q UU /proc/mdstat; do sleep 0.1; done'
-		check "mismatches after the repair" 0 "$(mismatches)"
-		on 1 md_close
-		use 1 2 3
+		on 1 'mdadm /dev/md0 --remove /dev/ubdd; mdadm --zero-superblock /dev/ubdd'
+		copy_in_full /dev/ubdd /dev/ubd{c,d}
 	fi
+	array_survives '[UU]' 1 2 3
 	finish 1 2 3
 }
 
@@ -150,6 +148,15 @@ readd_leg() {
 	each "1 2 3" "$copied"
 }
 
+# copy_in_full NEW EAST WEST follows "Copy a leg in full" in volumes.md from the addition of the disk until the array is stopped.
+copy_in_full() {
+	on 1 "mdadm /dev/md0 --add $1" >>"$dir/use.log"
+	soon 120 on 1 'grep -F "[UU]" /proc/mdstat'
+	check "mismatches after a full copy" 0 "$(mismatches)"
+	on 1 "md_close; $(blocks deploy/docs/volumes.md 'Copy a leg in full' |
+		sed "s/--nodes=4/--nodes=3/; s|/dev/mapper/east|$2|; s|/dev/mapper/west|$3|")" >>"$dir/use.log"
+}
+
 # mismatches prints in how many sectors the legs differ.
 mismatches() {
 	on 1 'cd /sys/block/md0/md; until echo check 2>/dev/null >sync_action; do pause 0.5; done
@@ -166,6 +173,36 @@ volumes() { # story: an active volume and a used group of Cluster LVM are refuse
 	goes_on 2 3
 	finish 1 2 3
 	last_host
+}
+
+retune() { # story: an OCFS2 with two slots is checked and gets more, on a node that has never mounted one, and that node mounts it
+	local users=(ocfs2) section='Repair or tune OCFS2'
+	rm -f "$dir"/written/ocfs2.?
+	on 1 'dd if=/dev/zero of=/dev/ubdb bs=1M count=1 conv=fsync status=none; journals=2 ocfs2_make' >>"$dir/make.log"
+	touch "$dir/made.ocfs2"
+	use 1 2
+	goes_on 1 2
+	finish 1 2
+	on 3 "$(blocks deploy/docs/filesystems.md "$section" | sed s/sdb/ubdb/)" >>"$dir/use.log"
+	use 1 2
+	use 3
+	next_failures 3 1 2
+	finish 1 2 3
+}
+
+newmaster() { # story: dlm_master is changed while nothing is mounted
+	local other=servers
+	[[ $MASTER == nodes ]] || other=nodes
+	use 1 2
+	finish 1 2
+	cp -rT "$dir/conf" "$dir/other"
+	sed -i "s/dlm_master = \"$MASTER\"/dlm_master = \"$other\"/" "$dir/other/cluster.ccs"
+	gulm config apply --yes "$dir/other" >"$dir/apply.log"
+	use 1 2
+	MASTER=$other verify_master
+	next_failures 1 2
+	finish 1 2
+	gulm config apply --yes "$dir/conf" >>"$dir/apply.log"
 }
 
 # names_network I: status says that the lock servers do not answer on this network, which nodes try every minute, or other nodes.

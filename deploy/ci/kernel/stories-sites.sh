@@ -9,8 +9,7 @@ sitereboot_setup() {
 
 sitereboot() { # story: with the manual's multipath setup, the shutdown of a node that lacks a leg does not split the mirror
 	local n west
-	each "1 2" "$(declare -f scsi_legs); scsi_legs" >>"$dir/use.log"
-	for n in 1 2; do connect_legs $n; done
+	for n in 1 2; do multipath_legs $n; done
 	west=$(on 2 '/lib/udev/scsi_id -gu /dev/sdb')
 	on 1 "$(guide_array /dev/mapper/{east,west} '')" >>"$dir/use.log"
 	on 2 "multipathd shutdown; while pgrep -x multipathd; do pause 0.5; done; $(declare -f multipath_unit); multipath_unit

@@ -104,7 +104,7 @@ after_tear() {
 }
 
 layout_setup() {
-	nodes=(1 2) disk_size=4400M
+	nodes=(1 2) disk_size=4400M node_settings=md_first_mb=3072 # in the space that the array gains
 	debs+=(fdisk libfdisk1 libncursesw6)
 }
 
@@ -142,6 +142,7 @@ layout() { # story: on a mirror that is set up as the manual says, Linux repairs
 	chunk_mb=$(($(on 1 'cat /sys/block/md0/md/bitmap/chunksize') >> 20))
 	tear 0 /dev/md0p1
 	is_repaired
+	array_survives '[UU]' 1 2
 }
 
 start_guide_array() { # [OPTION]

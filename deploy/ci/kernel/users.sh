@@ -2,7 +2,7 @@
 #
 # Each of the four has: make (on one node), open, close, write ITEM, read NODE COUNT, and check (on one node, when it is closed
 # everywhere). The items of a node are the numbers 1, 2, 3 ...; they are synced when write returns.
-# A story can set journals, journal_mb, quotas and the mount options of the file systems in node_settings.
+# A story can set journals, journal_mb, quotas, the mount options of the file systems, and md_first_mb in node_settings.
 # shellcheck shell=bash
 
 gfs2_make() { disk linear && mkfs.gfs2 -q -O -p lock_dlm -t e2e:data -j "${journals:-3}" -J "${journal_mb:-8}" /dev/mapper/disk; }
@@ -16,14 +16,14 @@ gfs2_write() { # On Linux 7.3, the fsync whose journal write fails and causes th
 	[[ ! -e $sysfs/tune/withdraw_helper_timeout || $(<$sysfs/withdraw) == 0 ]]
 }
 gfs2_read() { file_read /gfs2 "$1" "$2"; }
-gfs2_check() { gfs2_fsck && gfs2_trim; }
-gfs2_fsck() {
-	local miscounted=''
+gfs2_check() { gfs2_fsck /dev/mapper/disk && gfs2_trim; }
+gfs2_fsck() { # DEVICE
+	local miscounted='' device=$1
 	! rm /share/miscounted 2>/dev/null || miscounted=yes
-	fsck.gfs2 -n /dev/mapper/disk >/run/fsck 2>&1 && return
+	fsck.gfs2 -n "$device" >/run/fsck 2>&1 && return
 	cat /run/fsck
 	only_leaks /run/fsck "$miscounted" || return
-	[[ -z $miscounted ]] || fsck.gfs2 -y /dev/mapper/disk >/run/fsck 2>&1 || (($? == 1)) # 1: repaired, so that the next check is exact
+	[[ -z $miscounted ]] || fsck.gfs2 -y "$device" >/run/fsck 2>&1 || (($? == 1)) # 1: repaired, so that the next check is exact
 }
 
 # gfs2_trim erases the free blocks. If one with the inode of a deleted file leaked, fsck.gfs2 could not tell that from a lost directory entry.
@@ -118,9 +118,9 @@ md_close() { # A node that has assembled the array during another one's write re
 	until timeout 5 mdadm --wait /dev/md0 || (($? != 124)); do :; done
 	mdadm --stop /dev/md0
 }
-md_write() { block_write /dev/md0 $((NODE * 8192 + $1)) "$1"; }
-md_read() { block_read /dev/md0 $(($1 * 8192)) "$2"; }
-md_check() { cmp -i 8M -n 120M /dev/ubdc /dev/ubdd; } # the data begins after 1 MB at the latest
+md_write() { block_write /dev/md0 $((${md_first_mb:-0} * 256 + NODE * 8192 + $1)) "$1"; }
+md_read() { block_read /dev/md0 $((${md_first_mb:-0} * 256 + $1 * 8192)) "$2"; }
+md_check() { cmp -i "$((${md_first_mb:-0} + 8))M" -n 120M /dev/ubdc /dev/ubdd; } # the data begins after 1 MB at the latest
 
 # A volume group, in which each node has a volume. It is active on the node that writes it.
 lvm_make() {
@@ -150,6 +150,18 @@ lvm_lockd() {
 	until lvmlockctl -i >/dev/null 2>&1; do pause 0.1; done
 }
 
+# A GFS2 on a volume of that group, which is active on all nodes.
+shared_make() {
+	lvm_open
+	lvcreate -L 96M -Wn -Zn -asy -n data vg
+	mkfs.gfs2 -q -O -p lock_dlm -t e2e:shared -j 3 -J 8 /dev/mapper/vg-data
+}
+shared_open() { lvm_open && lvchange -asy vg/data && mkdir -p /shared && mount -t gfs2 -o statfs_quantum=900 /dev/mapper/vg-data /shared; }
+shared_close() { umount /shared && lvchange -an vg/data; }
+shared_write() { file_write /shared "$1"; }
+shared_read() { file_read /shared "$1" "$2"; }
+shared_check() { lvm_open && lvchange -aey vg/data && gfs2_fsck /dev/mapper/vg-data && lvremove -f vg/data && lvm_close; }
+
 block_write() { # DEVICE BLOCK ITEM
 	echo "$3" | dd "of=$1" bs=4k "seek=$2" conv=sync,notrunc oflag=direct status=none
 }
@@ -174,9 +186,10 @@ close() { # USER...
 }
 
 # start USER...: opens them, and writes until stop.
-start() {
+start() { open "$@" && resume "$@"; }
+
+resume() { # USER...
 	local u
-	open "$@" || return
 	rm -f /run/stop /run/failed
 	for u in "$@"; do
 		touch "/run/writing.$u"

@@ -33,6 +33,32 @@ guide() {
 	for n in fs1 witness fs3; do soon 600 is_well ssh root@$n; done
 
 	renewal
+	next_failures fs3 fs2
+}
+
+# next_failures CHANGED OTHER: each of them crashes, and then each reboots. Every time, it mounts the file system again by itself.
+next_failures() {
+	local m
+	for m in "$@"; do
+		step "guide: $m crashes"
+		on "$m" 'systemctl enable -q writer; echo synced >/data/before-$(hostname); sync'
+		power_off "$m"
+		check "what $m had synced" synced "$(on fs1 "cat /data/before-$m")"
+		writes fs1
+		power_on "$m"
+		writes "$m"
+	done
+	fenced fs2 fs3
+	: >"$dir/switch.log"
+	for m in "$@"; do
+		step "guide: $m reboots"
+		: >"$dir/$m.log"
+		on "$m" 'systemctl reboot'
+		soon 600 grep -q 'Linux version' "$dir/$m.log"
+		writes "$m"
+	done
+	soon 600 is_well
+	fenced
 }
 
 # is_well [ssh HOST]: status has no problem but the one of this kernel, whose nftables cannot filter IP.

@@ -49,7 +49,7 @@ weekly/kernel/sizes     150m  kernel 6.1 both scan pressure many
 weekly/kernel/coherence 200m  kernel 6.1 both coherence
 weekly/kernel/central   180m  kernel 6.1 servers values control message snapshots full stale evicting upgrade
 weekly/kernel/figures   120m  kernel 6.1 nodes sharing controld; kernel 6.1 servers relearn
-weekly/kernel/emulated  120m  kernel 6.12 nodes oops softdog; kernel newest nodes withdraw newjournal mirror
+weekly/kernel/emulated  120m  kernel 6.12 nodes oops softdog; kernel newest nodes withdraw newjournal mirror newdisk
 weekly/boot/units        90m  deploy/ci/boot.sh crash home alone agents
 weekly/boot/watchdogs    90m  deploy/ci/boot.sh softdog pause sbd idle
 weekly/boot/disks        90m  deploy/ci/boot.sh late fullrun

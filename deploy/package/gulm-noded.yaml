@@ -42,6 +42,7 @@ contents:
   - {src: libcmap.so.4, dst: /usr/lib/gulm/libcmap.so.4, file_info: {mode: 0755}, packager: rpm}
   - {src: deploy/package/cmap/mdadm, dst: /usr/libexec/gulm/mdadm, file_info: {mode: 0755}}
   - {src: deploy/package/systemd/lvmshared@.service, dst: /lib/systemd/system/lvmshared@.service}
+  - {src: deploy/package/udev/68-gulm-md.rules, dst: /lib/udev/rules.d/68-gulm-md.rules}
   - {src: deploy/package/udev/70-gulm-dlm.rules, dst: /lib/udev/rules.d/70-gulm-dlm.rules}
   - {src: deploy/package/udev/70-gulm-lvm.rules, dst: /lib/udev/rules.d/70-gulm-lvm.rules}
   - {src: deploy/package/ocf/controld, dst: /usr/lib/ocf/resource.d/gulm/controld, file_info: {mode: 0755}}

@@ -34,6 +34,22 @@ install_kernel() {
 		download "${parts[*]}" apt_for "$kernel"
 		install_cached unpack_kernel "${parts[@]}"
 	done
+	[[ $KERNEL == 6.12 ]] || install_newer_mdadm
+}
+
+# install_newer_mdadm gives the nodes the mdadm of Debian 13, which belongs to its kernels. It needs a newer C library than this machine has.
+install_newer_mdadm() {
+	local DEBS=$DEBS/trixie parts=(mdadm libc6 libudev1 libcap2) lib=$dir/pkg/usr/lib/trixie
+	mkdir -p "$DEBS" "$lib"
+	download "${parts[*]}" in_suite trixie
+	unpack "$dir/trixie" "${parts[@]}"
+	cp "$dir"/trixie/usr/{sbin/mdadm,lib/x86_64-linux-gnu/{ld-linux-x86-64.so.2,libc.so.6,libudev.so.1,libcap.so.2}} "$lib/"
+	cp "$dir"/trixie/usr/lib/udev/rules.d/* "$dir/pkg/usr/lib/udev/rules.d/"
+	install /dev/stdin "$dir/pkg/usr/sbin/mdadm" <<-'WRAPPER'
+		#!/bin/sh
+		lib=${0%/*}/../lib/trixie
+		exec "$lib/ld-linux-x86-64.so.2" --library-path "$lib" "$lib/mdadm" "$@"
+	WRAPPER
 }
 
 unpack_kernel() { # DIRECTORY PACKAGE...

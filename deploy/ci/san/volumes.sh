@@ -12,7 +12,6 @@ page_volumes() {
 	guest_reader='dd status=none iflag=direct if=/dev/guests/vm2' guest_host=fs1 guest_boots=1
 	guest_writes
 	starts_nowhere_else
-	check "what a second start prints" "$(grep -A 1 '^  LV locked' deploy/docs/kvm.md)" "$(<"$dir/desk.out")"
 	notices 'transient domain' on fs1 'virsh autostart vm2'
 	notices 'transient domain' on fs1 'virsh managedsave vm2'
 

@@ -198,11 +198,13 @@ newmaster() { # story: dlm_master is changed while nothing is mounted
 	cp -rT "$dir/conf" "$dir/other"
 	sed -i "s/dlm_master = \"$MASTER\"/dlm_master = \"$other\"/" "$dir/other/cluster.ccs"
 	gulm config apply --yes "$dir/other" >"$dir/apply.log"
+	sleep 6 # three heartbeats, as the manual says
 	use 1 2
 	MASTER=$other verify_master
 	next_failures 1 2
 	finish 1 2
 	gulm config apply --yes "$dir/conf" >>"$dir/apply.log"
+	sleep 6
 }
 
 # names_network I: status says that the lock servers do not answer on this network, which nodes try every minute, or other nodes.

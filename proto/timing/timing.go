@@ -24,9 +24,11 @@ const (
 	// LeaseMargin is how much longer the master waits. It covers a search for the job's processes, or a restart of the node daemon.
 	LeaseMargin = 5 * time.Second
 
-	// EndGrace is the longest time between a job's SIGTERM and SIGKILL, and EndShare its greatest share of the lease.
+	// EndGrace is the longest time between SIGTERM and SIGKILL at a job's deadline, and EndShare its greatest share of the lease.
 	EndGrace = 10 * time.Second
 	EndShare = 5
+	// StopGrace is the time that a job gets for an orderly stop. It is the default of systemd.
+	StopGrace = 90 * time.Second
 
 	// acksPerRate and maxAckPause are for AckPause.
 	acksPerRate = 20
@@ -78,6 +80,15 @@ func LeaseEnd(lease, expiry time.Duration) time.Duration { return max(lease, exp
 func JobDeadlines(lease, expiry time.Duration) (term, kill time.Duration) {
 	kill = LeaseEnd(lease, expiry) - (expiry - LostSilence(expiry))
 	return kill - min(EndGrace, kill/EndShare), kill
+}
+
+// FunctionDeadlines is JobDeadlines for a program that works under the lock itself, and learns of the loss by its context. Under a short
+// lease, that is after the deadlines of a job. So these use up to half of the time that is left before LeaseRelease.
+func FunctionDeadlines(lease, expiry time.Duration) (term, kill time.Duration) {
+	term, kill = JobDeadlines(lease, expiry)
+	lost := LostSilence(expiry)
+	spare := (expiry - lost + LeaseMargin) / 2
+	return max(term, lost+spare/2), max(kill, lost+spare)
 }
 
 // LeaseRelease returns the silence after which the master releases locks under a lease. That is at least LeaseMargin after the

@@ -1095,7 +1095,10 @@ type EndJobRequest struct {
 	// Only find the holder.
 	DryRun bool `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// From an earlier reply, or 0. A job that is being ended is still found if it has given up the slot with that token and keeps another.
-	Session       uint64 `protobuf:"varint,6,opt,name=session,proto3" json:"session,omitempty"`
+	Session uint64 `protobuf:"varint,6,opt,name=session,proto3" json:"session,omitempty"`
+	// All processes get SIGTERM at once, and SIGKILL 10 s later. Without it the command gets SIGTERM, the other processes get it when the
+	// command has exited, and SIGKILL follows after 90 s.
+	Now           bool `protobuf:"varint,7,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1170,6 +1173,13 @@ func (x *EndJobRequest) GetSession() uint64 {
 		return x.Session
 	}
 	return 0
+}
+
+func (x *EndJobRequest) GetNow() bool {
+	if x != nil {
+		return x.Now
+	}
+	return false
 }
 
 type EndJobReply struct {
@@ -5637,14 +5647,15 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\boperator\x18\x03 \x01(\tR\boperator\"8\n" +
 	"\fEndHoldReply\x12\x14\n" +
 	"\x05nodes\x18\x01 \x03(\tR\x05nodes\x12\x12\n" +
-	"\x04kept\x18\x02 \x03(\tR\x04kept\"\xa6\x01\n" +
+	"\x04kept\x18\x02 \x03(\tR\x04kept\"\xb8\x01\n" +
 	"\rEndJobRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\x12\x14\n" +
 	"\x05token\x18\x03 \x01(\x04R\x05token\x12\x1a\n" +
 	"\boperator\x18\x04 \x01(\tR\boperator\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x18\n" +
-	"\asession\x18\x06 \x01(\x04R\asession\"\x9f\x01\n" +
+	"\asession\x18\x06 \x01(\x04R\asession\x12\x10\n" +
+	"\x03now\x18\a \x01(\bR\x03now\"\x9f\x01\n" +
 	"\vEndJobReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aprocess\x18\x02 \x01(\tR\aprocess\x12\x18\n" +

@@ -212,7 +212,7 @@ const (
 	KillReason_KILL_REASON_SESSION_OVER KillReason = 2
 	// It had reached its maximum run time.
 	KillReason_KILL_REASON_MAX_TIME KillReason = 3
-	// It still ran at the end of the machine's shutdown.
+	// It still ran when the machine shut down.
 	KillReason_KILL_REASON_SHUTDOWN KillReason = 4
 	// No node daemon was left to supervise its lease.
 	KillReason_KILL_REASON_NO_DAEMON KillReason = 5
@@ -224,21 +224,24 @@ const (
 	KillReason_KILL_REASON_OPERATOR KillReason = 8
 	// It had its lock, and stayed stopped before its command started.
 	KillReason_KILL_REASON_STOPPED KillReason = 9
+	// It was asked to stop, by an operator or for a shutdown, and has not exited in time.
+	KillReason_KILL_REASON_STOP_TIMEOUT KillReason = 10
 )
 
 // Enum value maps for KillReason.
 var (
 	KillReason_name = map[int32]string{
-		0: "KILL_REASON_UNSPECIFIED",
-		1: "KILL_REASON_LEASE",
-		2: "KILL_REASON_SESSION_OVER",
-		3: "KILL_REASON_MAX_TIME",
-		4: "KILL_REASON_SHUTDOWN",
-		5: "KILL_REASON_NO_DAEMON",
-		6: "KILL_REASON_DAMAGED_RECORD",
-		7: "KILL_REASON_LOCK_IN_DOUBT",
-		8: "KILL_REASON_OPERATOR",
-		9: "KILL_REASON_STOPPED",
+		0:  "KILL_REASON_UNSPECIFIED",
+		1:  "KILL_REASON_LEASE",
+		2:  "KILL_REASON_SESSION_OVER",
+		3:  "KILL_REASON_MAX_TIME",
+		4:  "KILL_REASON_SHUTDOWN",
+		5:  "KILL_REASON_NO_DAEMON",
+		6:  "KILL_REASON_DAMAGED_RECORD",
+		7:  "KILL_REASON_LOCK_IN_DOUBT",
+		8:  "KILL_REASON_OPERATOR",
+		9:  "KILL_REASON_STOPPED",
+		10: "KILL_REASON_STOP_TIMEOUT",
 	}
 	KillReason_value = map[string]int32{
 		"KILL_REASON_UNSPECIFIED":    0,
@@ -251,6 +254,7 @@ var (
 		"KILL_REASON_LOCK_IN_DOUBT":  7,
 		"KILL_REASON_OPERATOR":       8,
 		"KILL_REASON_STOPPED":        9,
+		"KILL_REASON_STOP_TIMEOUT":   10,
 	}
 )
 
@@ -2862,7 +2866,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"ProgramEnd\x12\x17\n" +
 	"\x13PROGRAM_END_RELEASE\x10\x00\x12\x14\n" +
 	"\x10PROGRAM_END_KEEP\x10\x01\x12\x15\n" +
-	"\x11PROGRAM_END_FENCE\x10\x02*\x9f\x02\n" +
+	"\x11PROGRAM_END_FENCE\x10\x02*\xbd\x02\n" +
 	"\n" +
 	"KillReason\x12\x1b\n" +
 	"\x17KILL_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -2874,7 +2878,9 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x1aKILL_REASON_DAMAGED_RECORD\x10\x06\x12\x1d\n" +
 	"\x19KILL_REASON_LOCK_IN_DOUBT\x10\a\x12\x18\n" +
 	"\x14KILL_REASON_OPERATOR\x10\b\x12\x17\n" +
-	"\x13KILL_REASON_STOPPED\x10\t*\x80\x01\n" +
+	"\x13KILL_REASON_STOPPED\x10\t\x12\x1c\n" +
+	"\x18KILL_REASON_STOP_TIMEOUT\x10\n" +
+	"*\x80\x01\n" +
 	"\rWatchdogState\x12\x17\n" +
 	"\x13WATCHDOG_STATE_NONE\x10\x00\x12\x18\n" +
 	"\x14WATCHDOG_STATE_ARMED\x10\x01\x12\x1e\n" +

@@ -21,17 +21,18 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	LocalService_Hold_FullMethodName       = "/gulm.v1.LocalService/Hold"
-	LocalService_Enclosing_FullMethodName  = "/gulm.v1.LocalService/Enclosing"
-	LocalService_NoteRun_FullMethodName    = "/gulm.v1.LocalService/NoteRun"
-	LocalService_PrepareJob_FullMethodName = "/gulm.v1.LocalService/PrepareJob"
-	LocalService_ReleaseJob_FullMethodName = "/gulm.v1.LocalService/ReleaseJob"
-	LocalService_AddJob_FullMethodName     = "/gulm.v1.LocalService/AddJob"
-	LocalService_JobStarted_FullMethodName = "/gulm.v1.LocalService/JobStarted"
-	LocalService_DoomJob_FullMethodName    = "/gulm.v1.LocalService/DoomJob"
-	LocalService_KillJob_FullMethodName    = "/gulm.v1.LocalService/KillJob"
-	LocalService_DropJob_FullMethodName    = "/gulm.v1.LocalService/DropJob"
-	LocalService_Servers_FullMethodName    = "/gulm.v1.LocalService/Servers"
+	LocalService_Hold_FullMethodName         = "/gulm.v1.LocalService/Hold"
+	LocalService_Enclosing_FullMethodName    = "/gulm.v1.LocalService/Enclosing"
+	LocalService_NoteRun_FullMethodName      = "/gulm.v1.LocalService/NoteRun"
+	LocalService_AwaitRelease_FullMethodName = "/gulm.v1.LocalService/AwaitRelease"
+	LocalService_PrepareJob_FullMethodName   = "/gulm.v1.LocalService/PrepareJob"
+	LocalService_ReleaseJob_FullMethodName   = "/gulm.v1.LocalService/ReleaseJob"
+	LocalService_AddJob_FullMethodName       = "/gulm.v1.LocalService/AddJob"
+	LocalService_JobStarted_FullMethodName   = "/gulm.v1.LocalService/JobStarted"
+	LocalService_DoomJob_FullMethodName      = "/gulm.v1.LocalService/DoomJob"
+	LocalService_KillJob_FullMethodName      = "/gulm.v1.LocalService/KillJob"
+	LocalService_DropJob_FullMethodName      = "/gulm.v1.LocalService/DropJob"
+	LocalService_Servers_FullMethodName      = "/gulm.v1.LocalService/Servers"
 )
 
 // LocalServiceClient is the client API for LocalService service.
@@ -49,6 +50,9 @@ type LocalServiceClient interface {
 	Enclosing(ctx context.Context, in *EnclosingRequest, opts ...grpc.CallOption) (*EnclosingReply, error)
 	// NoteRun tells of the grant of a run, which AddJob does too.
 	NoteRun(ctx context.Context, in *NoteRunRequest, opts ...grpc.CallOption) (*NoteRunReply, error)
+	// AwaitRelease is for the parent of a command that has exited. It returns when the command's session has ended, when other processes
+	// keep it, or after two seconds. It is accepted from the user who has logged in.
+	AwaitRelease(ctx context.Context, in *AwaitReleaseRequest, opts ...grpc.CallOption) (*AwaitReleaseReply, error)
 	// PrepareJob moves the caller, or its parent, into the cgroup that AddJob would make, so that AddJob need not wait for the kernel. It
 	// adds no job, and only speed depends on it. The cgroup is removed with the session at the latest.
 	PrepareJob(ctx context.Context, in *PrepareJobRequest, opts ...grpc.CallOption) (*PrepareJobReply, error)
@@ -56,12 +60,13 @@ type LocalServiceClient interface {
 	// After an error, or without `reusable`, it logs out instead.
 	ReleaseJob(ctx context.Context, in *ReleaseJobRequest, opts ...grpc.CallOption) (*ReleaseJobReply, error)
 	// AddJob announces a command that the caller is about to start or to become. If the caller exits, or logs out with
-	// after_jobs, its session lasts until the command and its descendants have exited. Errors: LIMIT, INVALID.
+	// after_jobs, its session lasts until the command and its descendants have exited. Errors: LIMIT; INVALID, also if the job can get
+	// no cgroup; UNAVAILABLE, also if the node's guard cannot be started for a lease.
 	AddJob(ctx context.Context, in *AddJobRequest, opts ...grpc.CallOption) (*AddJobReply, error)
 	// JobStarted names the command, unless the caller has become it.
 	JobStarted(ctx context.Context, in *JobStartedRequest, opts ...grpc.CallOption) (*JobStartedReply, error)
-	// DoomJob announces that the caller is about to end the command. The processes that keep the lock now keep it until they
-	// exit, and KillJob reaches them, even if they become orphans.
+	// DoomJob announces that the caller is about to end the command. The daemon notes the descendants that have left the job's cgroup,
+	// so that they keep the lock as orphans too.
 	DoomJob(ctx context.Context, in *DoomJobRequest, opts ...grpc.CallOption) (*DoomJobReply, error)
 	// KillJob sends SIGKILL to the processes of a job until none is left. It does not wait for that.
 	KillJob(ctx context.Context, in *KillJobRequest, opts ...grpc.CallOption) (*KillJobReply, error)
@@ -104,6 +109,16 @@ func (c *localServiceClient) NoteRun(ctx context.Context, in *NoteRunRequest, op
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(NoteRunReply)
 	err := c.cc.Invoke(ctx, LocalService_NoteRun_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *localServiceClient) AwaitRelease(ctx context.Context, in *AwaitReleaseRequest, opts ...grpc.CallOption) (*AwaitReleaseReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AwaitReleaseReply)
+	err := c.cc.Invoke(ctx, LocalService_AwaitRelease_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -205,6 +220,9 @@ type LocalServiceServer interface {
 	Enclosing(context.Context, *EnclosingRequest) (*EnclosingReply, error)
 	// NoteRun tells of the grant of a run, which AddJob does too.
 	NoteRun(context.Context, *NoteRunRequest) (*NoteRunReply, error)
+	// AwaitRelease is for the parent of a command that has exited. It returns when the command's session has ended, when other processes
+	// keep it, or after two seconds. It is accepted from the user who has logged in.
+	AwaitRelease(context.Context, *AwaitReleaseRequest) (*AwaitReleaseReply, error)
 	// PrepareJob moves the caller, or its parent, into the cgroup that AddJob would make, so that AddJob need not wait for the kernel. It
 	// adds no job, and only speed depends on it. The cgroup is removed with the session at the latest.
 	PrepareJob(context.Context, *PrepareJobRequest) (*PrepareJobReply, error)
@@ -212,12 +230,13 @@ type LocalServiceServer interface {
 	// After an error, or without `reusable`, it logs out instead.
 	ReleaseJob(context.Context, *ReleaseJobRequest) (*ReleaseJobReply, error)
 	// AddJob announces a command that the caller is about to start or to become. If the caller exits, or logs out with
-	// after_jobs, its session lasts until the command and its descendants have exited. Errors: LIMIT, INVALID.
+	// after_jobs, its session lasts until the command and its descendants have exited. Errors: LIMIT; INVALID, also if the job can get
+	// no cgroup; UNAVAILABLE, also if the node's guard cannot be started for a lease.
 	AddJob(context.Context, *AddJobRequest) (*AddJobReply, error)
 	// JobStarted names the command, unless the caller has become it.
 	JobStarted(context.Context, *JobStartedRequest) (*JobStartedReply, error)
-	// DoomJob announces that the caller is about to end the command. The processes that keep the lock now keep it until they
-	// exit, and KillJob reaches them, even if they become orphans.
+	// DoomJob announces that the caller is about to end the command. The daemon notes the descendants that have left the job's cgroup,
+	// so that they keep the lock as orphans too.
 	DoomJob(context.Context, *DoomJobRequest) (*DoomJobReply, error)
 	// KillJob sends SIGKILL to the processes of a job until none is left. It does not wait for that.
 	KillJob(context.Context, *KillJobRequest) (*KillJobReply, error)
@@ -244,6 +263,9 @@ func (UnimplementedLocalServiceServer) Enclosing(context.Context, *EnclosingRequ
 }
 func (UnimplementedLocalServiceServer) NoteRun(context.Context, *NoteRunRequest) (*NoteRunReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method NoteRun not implemented")
+}
+func (UnimplementedLocalServiceServer) AwaitRelease(context.Context, *AwaitReleaseRequest) (*AwaitReleaseReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method AwaitRelease not implemented")
 }
 func (UnimplementedLocalServiceServer) PrepareJob(context.Context, *PrepareJobRequest) (*PrepareJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method PrepareJob not implemented")
@@ -340,6 +362,24 @@ func _LocalService_NoteRun_Handler(srv interface{}, ctx context.Context, dec fun
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(LocalServiceServer).NoteRun(ctx, req.(*NoteRunRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _LocalService_AwaitRelease_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AwaitReleaseRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LocalServiceServer).AwaitRelease(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: LocalService_AwaitRelease_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LocalServiceServer).AwaitRelease(ctx, req.(*AwaitReleaseRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -506,6 +546,10 @@ var LocalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "NoteRun",
 			Handler:    _LocalService_NoteRun_Handler,
+		},
+		{
+			MethodName: "AwaitRelease",
+			Handler:    _LocalService_AwaitRelease_Handler,
 		},
 		{
 			MethodName: "PrepareJob",

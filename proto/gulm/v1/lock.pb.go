@@ -858,13 +858,15 @@ func (x *ConnectionTest) GetFailed() []*FailedConnection {
 	return nil
 }
 
-// EndOrder tells a node daemon to end the job of one of its programs. Repeating it has no effect.
+// EndOrder tells a node daemon to end the job of one of its programs. Repeating it changes nothing.
 type EndOrder struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Session uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	// Of the grant that is meant. The session may have released it and begun another run.
-	Token         uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
-	Operator      string `protobuf:"bytes,3,opt,name=operator,proto3" json:"operator,omitempty"`
+	Token    uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
+	Operator string `protobuf:"bytes,3,opt,name=operator,proto3" json:"operator,omitempty"`
+	// See EndJobRequest. It shortens an earlier order without it.
+	Now           bool `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -918,6 +920,13 @@ func (x *EndOrder) GetOperator() string {
 		return x.Operator
 	}
 	return ""
+}
+
+func (x *EndOrder) GetNow() bool {
+	if x != nil {
+		return x.Now
+	}
+	return false
 }
 
 // SilentPeer is a member of a kernel lockspace that has answered a node daemon while both were members, and does
@@ -2614,11 +2623,12 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"legsInSync\x12!\n" +
 	"\flegs_written\x18\x03 \x01(\x04R\vlegsWritten\"C\n" +
 	"\x0eConnectionTest\x121\n" +
-	"\x06failed\x18\x01 \x03(\v2\x19.gulm.v1.FailedConnectionR\x06failed\"V\n" +
+	"\x06failed\x18\x01 \x03(\v2\x19.gulm.v1.FailedConnectionR\x06failed\"h\n" +
 	"\bEndOrder\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1a\n" +
-	"\boperator\x18\x03 \x01(\tR\boperator\"\xbe\x01\n" +
+	"\boperator\x18\x03 \x01(\tR\boperator\x12\x10\n" +
+	"\x03now\x18\x04 \x01(\bR\x03now\"\xbe\x01\n" +
 	"\n" +
 	"SilentPeer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12 \n" +

@@ -16,8 +16,8 @@ import (
 //
 // A program with KeepLocks cannot use it: locks that nothing uses would stay with the node after its end.
 //
-// Requests for NL, or with flags or an owner, go to the servers as ever, and their locks are not kept. Nor is a lock that is unlocked with
-// flags. The servers count a kept lock as held; DESIGN.md lists where that shows.
+// Only Lock and TryLock without flags or an owner use kept locks, and not for NL. Other requests go to the servers, and their locks are
+// given back at Unlock. So is a lock that writes its value block. The servers count a kept lock as held; DESIGN.md lists where that shows.
 type Cache struct {
 	// Size is how many unused locks are kept, DefaultCacheSize by default. The one that was not used for the
 	// longest time is given back first.
@@ -28,14 +28,17 @@ type Cache struct {
 	// Hold is for how long after a grant by the servers a lock stays with the node although others want it, 0 by
 	// default, one second at most: then two nodes in turn do more than one thing for each message.
 	Hold time.Duration
-	// OnGiveBack, if not nil, is called before the node gives up a mode in which a caller has unlocked the lock: write or
-	// forget what was kept under it. held is that mode, left the one that the node keeps, NL for none. A later caller may be
-	// using the lock meanwhile, in a weaker mode or in Convert.
+	// OnGiveBack, if not nil, is called before the node gives up a mode in which a caller has had a lock of the lockspace, however that was
+	// taken: write or forget what was kept under it. held is that mode, left the one that the node keeps, NL for none. So it follows Unlock and
+	// weakenings, and precedes a conversion that may lose the mode. A caller may be using the lock meanwhile, in a weaker mode or in Convert.
+	// Unmount and Logout call it for all locks, also those that are still held. Byte ranges and Flock have no such call.
 	//
-	// The goroutine of JoinOptions.OnBlocking makes the calls. They delay Leave, Logout, other requests for the resource, and
-	// conversions of the lock that strengthen it or read the value block; so callbacks must not wait for those. The exception is
-	// Logout in OnBlocking or OnResult: if it begins while one of them runs, another goroutine makes the remaining calls. A caller
-	// that weakens its lock with Convert or Weaken, or unlocks it with flags, writes its own changes before that.
+	// The goroutine of JoinOptions.OnBlocking makes the calls. They delay Leave, Unmount, Logout, other requests for the resource, and
+	// conversions of the lock that are no weakening or read the value block; so callbacks must not wait for those. The exception is
+	// Logout in OnBlocking or OnResult: if it begins while one of them runs, another goroutine makes the remaining calls.
+	//
+	// The lock leaves the node when the call returns. If a write fails, either repeat it, or call Mount.Withdraw within OnGiveBack: the locks
+	// are then retained until another node has replayed the journal. Without a mount, exit instead, so that the locks end as in a crash.
 	//
 	// A call starts only while Node.Valid returns nil. While the locks are in doubt it is delayed, and the node keeps the lock. There
 	// is no call after the end of the session or of its lease, or for LeaveForce and Withdraw: discard what is cached then. The locks can fall into

@@ -68,9 +68,9 @@ func (m *Mount) RecoveryDone(ctx context.Context, jid int, failure error) error 
 // the first mounter; ctx's, after which the request goes on; what ended the mount or the session.
 func (m *Mount) OthersMayMount(ctx context.Context) error { return m.engine().OthersMayMount(ctx) }
 
-// Unmount ends the mount cleanly. The caller has stopped all I/O, and its journal needs no replay.
-// Journals that this node replays go to other nodes. The locks stay, and the node stays in the
-// lockspace.
+// Unmount ends the mount cleanly. The caller has stopped all I/O, and its journal needs no replay once
+// Cache.OnGiveBack has run for all locks, which Unmount awaits first. Journals that this node replays go to other
+// nodes. The locks that callers hold stay, and the node stays in the lockspace.
 //
 // Errors: ErrNotMounted if the mount has ended before; ctx's, after which the request goes on; what
 // ended the session. After an error other than ErrNotMounted it can be called again.

@@ -42,9 +42,11 @@ const (
 	spareLocks = 8
 
 	cached = Flag(gulmv1.Flag_FLAG_CACHED)
+	// noOwner is an owner that never waits, so its locks are in no deadlock.
+	noOwner = uint64(ofNode)
 )
 
-// cache has the locks of a lockspace that were taken with the flag. The node's lock protects it.
+// cache has the locks of a lockspace that may be kept, and with an OnGiveBack all others too. The node's lock protects it.
 type cache struct {
 	Cache
 	space *Lockspace
@@ -98,9 +100,14 @@ type cachedLock struct {
 	until time.Duration
 	// round of the cache in which it became unused.
 	round uint32
-	// owed covers the modes in which callers have unlocked it since the last OnGiveBack. The servers' mode always covers it. It is NL
+	// owed covers the modes in which callers have used it since the last OnGiveBack; see owe. The servers' mode always covers it. It is NL
 	// without an OnGiveBack.
 	owed Mode
+	// flushes: when it is not returning any more, OnGiveBack is due for all that is owed, even if a caller has it.
+	flushes bool
+	// owner and persistent are from its caller's requests. The conversions of the cache repeat them.
+	owner      uint64
+	persistent Flag
 	// wanted is the mode that others want, NL for none.
 	wanted Mode
 	// returning: OnGiveBack is being called for it, or the ranges of its file are being told. returned, if not nil, is closed after OnGiveBack.
@@ -126,6 +133,9 @@ func newCache(ls *Lockspace, options *Cache) *cache {
 	c.Idle = cmp.Or(c.Idle, DefaultCacheIdle)
 	return c
 }
+
+// writesBack reports whether there is a cache with an OnGiveBack.
+func (c *cache) writesBack() bool { return c != nil && c.OnGiveBack != nil }
 
 // mayCache reports whether a request for a new lock can be answered from the cache.
 func mayCache(mode Mode, ask terms) bool {

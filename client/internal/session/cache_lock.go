@@ -8,15 +8,26 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// begin counts a lock that is requested with the flag.
-func (c *cache) begin(l *claim) {
+// entersCache reports whether the cache follows a new lock. It leaves out delegations of files, which have their own cachedLock, and the
+// kernel's locks.
+func (l *claim) entersCache(ask terms) bool {
+	if l.cachedLock != &notCached || ask.number != 0 {
+		return false
+	}
+	return l.space.cache.writesBack() || ask.flags&cached != 0 && !ask.passesOn
+}
+
+// begin counts a lock that is requested. Without the flag cached, it only stays until OnGiveBack has returned.
+func (c *cache) begin(l *claim, ask terms) {
 	in := c.names[l.name]
 	if in == nil {
 		in = &cachedName{}
 		c.names[l.name] = in
 	}
 	in.locks++
-	if l.cachedLock = (&cachedLock{in: in}); in.first == nil {
+	final := ask.flags&cached == 0
+	l.cachedLock = &cachedLock{in: in, final: final, toldInUse: final, owner: ask.owner, persistent: ask.flags & Persistent}
+	if in.first == nil && !final {
 		in.first = l
 	}
 }
@@ -96,6 +107,7 @@ func (l *claim) endUse() {
 	user.held.v.Store(notHeld)
 	user.lastToken = l.state.Token()
 	l.blocks, l.blockedMode = false, NL
+	l.dropHolder()
 	if !l.final { // else no caller follows
 		l.lockExtras = &noExtras
 	}
@@ -104,9 +116,7 @@ func (l *claim) endUse() {
 // unlock takes a lock back from its caller, and reports false if it has to be released at once. done, unless nil, is called when other
 // nodes can rely on the unlock.
 func (c *cache) unlock(l *claim, flags Flag, write lockstate.Write, done func(*gulmv1.Reply, error)) bool {
-	if flags == 0 && c.OnGiveBack != nil {
-		l.owed = join(l.owed, l.callerMode())
-	}
+	c.owe(l)
 	l.final = l.final || flags != 0 || l.mode() == NL
 	if !l.final && !l.returning && c.passOn(l) {
 		answerUnlock(done)
@@ -117,8 +127,11 @@ func (c *cache) unlock(l *claim, flags Flag, write lockstate.Write, done func(*g
 		return false
 	}
 
+	if l.persistent = 0; l.owner != 0 { // its former owner may request it again at once
+		l.owner = noOwner
+	}
 	switch unlocked := asUnlock(done); {
-	case write.Flags != 0: // the write must not wait for OnGiveBack
+	case write.Flags != 0 || l.owner != 0: // neither the write nor the owner must wait for OnGiveBack
 		c.revokeInUse(l, nil)
 		left := l.owed
 		if l.returning {

@@ -18,13 +18,20 @@ func covers(a, b Mode) bool { return join(a, b) == a }
 
 func (l *claim) hasSurplus() bool { return l.callerMode() != l.mode() }
 
+// owe makes OnGiveBack due for the caller's mode, before anything that may end that mode.
+func (c *cache) owe(l *claim) {
+	if c.writesBack() && l.in != nil {
+		l.owed = join(l.owed, Mode(l.state.Relied()))
+	}
+}
+
 // askFor notes that others want the lock in a mode, and reports whether its caller has to know that.
 func (c *cache) askFor(l *claim, mode Mode) bool {
 	if l.call == nil && !l.mode().conflicts(mode) {
 		return false // it was weakened meanwhile
 	}
 	l.wanted = join(l.wanted, mode)
-	inTheWay := l.callerMode().conflicts(mode) || l.call != nil && l.call.mode.conflicts(mode)
+	inTheWay := l.toldInUse || l.callerMode().conflicts(mode) || l.call != nil && l.call.mode.conflicts(mode)
 	switch {
 	case l.returning: // the servers ask again after the conversion
 	case inTheWay || l.call != nil || l.isUnused() && l.until != 0:
@@ -139,6 +146,9 @@ func (c *cache) finishGiveBack(l *claim, left Mode) {
 	left = join(join(left, l.owed), l.callerMode())
 	switch {
 	case l.in == nil: // it was forgotten meanwhile
+	case !l.isUnused() && l.flushes:
+		l.flushes = false
+		c.giveBack(l, NL)
 	case !l.isUnused() && (l.call != nil || left == l.mode()):
 		c.answerLater(l, answerDelay)
 	case !l.isUnused():
@@ -163,7 +173,7 @@ func (c *cache) finishGiveBack(l *claim, left Mode) {
 func (l *claim) weakenCached(left Mode, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
 	l.state.Lower(lockstate.Mode(left))
 	l.wanted = NL
-	l.pushWrite(&gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Mode: gulmv1.Mode(left)}, flags, value, done)
+	l.pushWrite(&gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Mode: gulmv1.Mode(left), Owner: l.owner}, flags|l.persistent, value, done)
 }
 
 // prepareConversion makes a conversion mean to the servers what it means to its caller. While OnGiveBack
@@ -198,7 +208,7 @@ func (c *cache) prepareConversion(l *claim, conversion *call, ask *lockstate.Ask
 // prepareWeakening is for a lock that its caller has weakened with these flags, and returns the mode to request. As for a conversion, the servers
 // keep theirs until OnGiveBack.
 func (c *cache) prepareWeakening(l *claim, flags Flag) Mode {
-	l.final = l.final || flags != 0
+	l.final, l.persistent = l.final || flags != 0, 0
 	if l.returning || !covers(l.callerMode(), l.owed) {
 		c.revokeInUse(l, nil)
 		c.answerLater(l, 0)
@@ -239,8 +249,33 @@ func (c *cache) giveAllBack() {
 	}
 }
 
-// giveCacheBack is for the end of the session. It gives back what needs OnGiveBack, and surplus modes whose end would invalidate a value
-// block.
+// flush calls OnGiveBack for a lock, also for the caller that has it, and gives back a surplus mode whose end would invalidate the
+// value block.
+func (c *cache) flush(l *claim) {
+	c.owe(l)
+	l.final = true // its caller may unlock it meanwhile
+	switch {
+	case l.returning:
+		l.flushes = true
+	case l.owed != NL || l.mode() >= PW && l.callerMode() < PW:
+		c.giveBack(l, NL)
+	}
+}
+
+// flushAll is flush for the whole lockspace. It returns what is closed when that is done, nil if there is nothing to wait for.
+func (c *cache) flushAll() <-chan struct{} {
+	for _, l := range c.space.node.locks {
+		if l.space == c.space && l.in != nil {
+			c.flush(l)
+		}
+	}
+	if c.space.abandoned == 0 {
+		return nil
+	}
+	return c.space.awaitNone()
+}
+
+// giveCacheBack is for the end of the session.
 func (n *Node) giveCacheBack() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -248,12 +283,8 @@ func (n *Node) giveCacheBack() {
 		return
 	}
 	for _, l := range n.locks {
-		if l.in == nil {
-			continue
-		}
-		l.final = true // its caller may unlock it while Logout waits
-		if !l.returning && (l.owed != NL || l.mode() >= PW && l.callerMode() < PW) {
-			l.space.cache.giveBack(l, NL)
+		if l.in != nil {
+			l.space.cache.flush(l)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,6 +71,11 @@ func (l *Lock) begin(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) (*
 	if !mode.valid() {
 		return nil, gulmerr.New(ErrInvalid, "%v is not a mode", mode)
 	}
+	if c := l.space.cache; c.writesBack() && op == gulmv1.Op_OP_CONVERT { // only once: startCall may wait for that OnGiveBack
+		l.space.node.mu.Lock()
+		c.owe(l.claim)
+		l.space.node.mu.Unlock()
+	}
 	for {
 		c, busy, err := l.startCall(ctx, op, mode, ask)
 		if c != nil || err != nil {
@@ -110,6 +116,7 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 			return nil, busy, nil
 		}
 		l.final = l.final || ask.flags&^noQueue != 0 || ask.owner != 0
+		l.owner, l.persistent = cmp.Or(ask.owner, l.owner), ask.flags&Persistent
 		ask.flags = Flag(input.Flags)
 	}
 	c.flags, c.from, c.wasDemoted = ask.flags, l.state.Used(), l.state.Demoted()
@@ -121,8 +128,8 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 		l.add()
 		msg.Lockspace, msg.Name = l.space.number, []byte(l.name)
 		msg.Announce = n.cfg.announcement(l.space.name, l.name, mode)
-		if ask.flags&cached != 0 && l.file == nil && !c.passesOn {
-			l.space.cache.begin(l.claim)
+		if l.entersCache(ask) {
+			l.space.cache.begin(l.claim, ask)
 		}
 		c.sharesPlace = l.sharesPlace(ask)
 	} else {

@@ -130,6 +130,13 @@ func (g *Gulm) lockOf(holder *gulmHolder) *Lock {
 	return g.locks[*holder]
 }
 
+// dropHolder lets the holder of the lock, if it has one, take another. The node may keep this one until OnGiveBack has returned.
+func (l *claim) dropHolder() {
+	if l.space.gulm.lockOf(l.holder) == &l.first {
+		delete(l.space.gulm.locks, *l.holder)
+	}
+}
+
 // find returns the lock of a holder for an operation that needs one, ErrBusy while the holder
 // waits in State or Hold, or ErrNotHeld.
 func (g *Gulm) find(operation string, holder gulmHolder) (*Lock, error) {
@@ -195,7 +202,7 @@ func (g *Gulm) Sync(ctx context.Context, key string, sub uint64, value []byte) e
 	}
 	n := g.space.node
 	n.mu.Lock()
-	writes := l.mode() == EX && g.holdsBlock(key)
+	writes := l.callerMode() == EX && g.holdsBlock(key)
 	n.mu.Unlock()
 	if !writes {
 		return fmt.Errorf("sync %q in lockspace %q: %w", key, g.space.name, ErrNotHeld)
@@ -211,7 +218,7 @@ func (l *claim) gulmValueFlag(next Mode) Flag {
 	switch {
 	case l.holder == nil:
 		return 0
-	case !l.isHeld() || l.mode() != EX:
+	case l.callerMode() != EX:
 		return Value
 	case next == EX:
 		return 0 // Sync sets the flag itself

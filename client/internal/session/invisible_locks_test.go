@@ -84,8 +84,6 @@ func newLockModel() lockModel {
 
 type lockCaller struct {
 	lock *session.Lock
-	// cacheable: the lock was requested by a blocking call without flags, and not in NL.
-	cacheable bool
 	// holds is the lock's period, asks that of the call that runs; nil for none.
 	holds, asks *period
 	// sure is the mode that the caller can rely on.
@@ -142,7 +140,7 @@ func (c *caller) take(ctx context.Context, name string, mode session.Mode, flags
 		return
 	}
 
-	c.lock, c.cacheable = l, flags == 0 && mode != session.NL && c.number == 0
+	c.lock = l
 	status := session.Status(0)
 	if flags&session.OrShared != 0 && l.Mode() == session.PR {
 		mode, status = session.PR, session.OtherMode
@@ -297,7 +295,7 @@ func (c *caller) unlock(flags session.Flag, wait bool) {
 	if c.sure >= session.PW {
 		replaced = c.write(flags)
 	}
-	if c.writesBack && c.node < 2 && c.cacheable && flags == 0 && c.sure != session.NL {
+	if c.writesBack && c.node < 2 && c.number == 0 && c.sure != session.NL {
 		c.debts[debt{c.node, l.Name(), c.sure}] = true
 	}
 	c.lock, c.holds = nil, nil

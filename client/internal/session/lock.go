@@ -205,9 +205,7 @@ func (l *claim) remove() {
 	l.state.End()
 	l.publish()
 	delete(l.space.node.locks, l.number)
-	if l.holder != nil {
-		delete(l.space.gulm.locks, *l.holder)
-	}
+	l.dropHolder()
 	if l.in != nil {
 		l.space.cache.drop(l)
 	}

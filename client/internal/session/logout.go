@@ -39,11 +39,11 @@ func (n *Node) logout(ctx context.Context, minimum time.Duration, send func(cont
 	defer n.cfg.flushLog()
 	leaveReplay(ctx)
 	done := make(chan struct{})
-	defer close(done)
 	if !n.firstLogout.CompareAndSwap(nil, &done) {
 		return unconfirmed{}, n.awaitFirstLogout(ctx)
 	}
 	if err := n.Err(); err != nil {
+		defer close(done)
 		n.stop()
 		n.dropExpired()
 		return unconfirmed{}, err
@@ -51,6 +51,27 @@ func (n *Node) logout(ctx context.Context, minimum time.Duration, send func(cont
 
 	n.giveCacheBack()
 	n.drain(ctx, minimum, n.beginLeaving)
+	n.mu.Lock()
+	missing, writesBack := n.unconfirmed(), n.err == nil && n.callbacks.giveBacksDue > 0
+	n.mu.Unlock()
+	if !writesBack {
+		defer close(done)
+		return n.finishLogout(ctx, minimum, send)
+	}
+	go func() { // it ends with the session
+		defer close(done)
+		ctx := context.WithoutCancel(ctx)
+		n.drain(ctx, minimum, n.beginLeaving)
+		_, _ = n.finishLogout(ctx, minimum, send) // the caller has had an error
+	}()
+	return missing, errWritesBack
+}
+
+// errWritesBack is the result of a Logout whose context has ended before OnGiveBack.
+var errWritesBack = gulmerr.New(ErrUnavailable, "not logged out until OnGiveBack has returned: an exit before that counts as a crash")
+
+// finishLogout ends the session, when earlier calls have had their time.
+func (n *Node) finishLogout(ctx context.Context, minimum time.Duration, send func(context.Context) error) (unconfirmed, error) {
 	if !n.returnInherited(ctx, minimum, drainTime(ctx)) {
 		n.log.Warn("not logged out: a request that was given up may hold an inherited lock; locks stay held until this process exits")
 		n.closeSession()

@@ -314,10 +314,31 @@ func (m *Mount) OthersMayMount(ctx context.Context) error {
 
 // Unmount ends the mount cleanly.
 func (m *Mount) Unmount(ctx context.Context) error {
-	if err := m.afterReplays(ctx, m.unmount); err != nil {
+	if err := m.afterReplays(ctx, m.flushAndUnmount); err != nil {
 		return fmt.Errorf("unmount %q: %w", m.space.name, err)
 	}
 	return nil
+}
+
+// flushAndUnmount waits for OnGiveBack first: until then the journal is dirty.
+func (m *Mount) flushAndUnmount(ctx context.Context) error {
+	n := m.space.node
+	var flushed <-chan struct{}
+	n.mu.Lock()
+	if m.space.cache.writesBack() && m.phase == mountHeld && m.endsBy == 0 {
+		flushed = m.space.cache.flushAll()
+	}
+	n.mu.Unlock()
+	if flushed == nil {
+		return m.unmount(ctx)
+	}
+	return goOn(ctx, func() error {
+		select {
+		case <-flushed:
+		case <-n.ended:
+		}
+		return m.unmount(ctx)
+	})
 }
 
 // unmount sends the request, unless a withdrawal has begun: then the journal is dirty.
@@ -415,12 +436,16 @@ func (m *Mount) afterReplays(ctx context.Context, leave func(context.Context) er
 	if m.running.Load() == 0 {
 		return leave(ctx) // so its request precedes the caller's next one, even if ctx has ended
 	}
-
-	result := make(chan error, 1)
-	go func() {
+	return goOn(ctx, func() error {
 		m.replays.Wait()
-		result <- leave(ctx)
-	}()
+		return leave(ctx)
+	})
+}
+
+// goOn returns the result of work, or the cause of ctx if that ends first. work goes on then.
+func goOn(ctx context.Context, work func() error) error {
+	result := make(chan error, 1)
+	go func() { result <- work() }()
 	select {
 	case err := <-result:
 		return err

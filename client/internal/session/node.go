@@ -66,7 +66,7 @@ type Node struct {
 	ended chan struct{}
 	// leaving is closed by beginLeaving, when Logout waits for replies. From then on no lock is requested.
 	leaving chan struct{}
-	// firstLogout is nil until Logout is called, and is closed when that call returns.
+	// firstLogout is nil until Logout is called, and is closed when that logout has ended.
 	firstLogout atomic.Pointer[chan struct{}]
 	// dropped is set once, before ended is closed.
 	dropped unconfirmed

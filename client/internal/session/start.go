@@ -54,6 +54,7 @@ func (l *Lock) weaken(mode Mode, flags Flag, done func()) error {
 	if err != nil {
 		return err
 	}
+	l.space.cache.owe(l.claim)
 	write, ok := l.state.Weaken(lockstate.Mode(mode), asked)
 	if !ok {
 		return gulmerr.New(ErrInvalid, "%v does not cover %v", l.callerMode(), mode)

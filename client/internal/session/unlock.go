@@ -79,7 +79,7 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 		return nil, gulmerr.New(ErrInvalid, "flags %#x are not for unlock; use Value or SpoilValue", uint32(flags&^unlockFlags))
 	}
 
-	if l.holder != nil && l.mode() == EX {
+	if l.holder != nil && l.callerMode() == EX {
 		flags |= l.gulmValueFlag(NL)
 	}
 	var asked lockstate.Write
@@ -127,7 +127,7 @@ func (l *claim) pushWrite(msg *gulmv1.Request, flags Flag, value []byte, done fu
 	if len(value) > 0 {
 		r.Done = func(reply *gulmv1.Reply, err error) {
 			if err == nil && reply.GetOutcome() == gulmv1.Outcome_OUTCOME_REFUSED && reply.GetReason() == reasonInvalid {
-				l.pushWrite(&gulmv1.Request{Op: msg.GetOp(), Mode: msg.GetMode()}, SpoilValue, nil, nil)
+				l.pushWrite(&gulmv1.Request{Op: msg.GetOp(), Mode: msg.GetMode(), Owner: msg.GetOwner()}, SpoilValue, nil, nil)
 			}
 			if done != nil {
 				done(reply, err)

@@ -51,13 +51,16 @@ const (
 // Config has the settings of a Node. The zero value is right for a program on a machine where
 // gulm_noded runs: it needs neither the names nor a certificate. A process that logs in by itself
 // gives Cluster, Node and Servers; its machine may be fenced if it ends without Logout: see the package.
+//
+// Dial returns ErrInvalid for a setting that its kind of login cannot honour. Only a login through the node daemon can have
+// KeepLocks and Lease. Only a direct login can have BootID, Unimportant, Machine, Container, TLS, ProbeLimit, Probes, Watchdog and ShutsDown.
 type Config struct {
 	// Socket is that of the node daemon, used without Cluster, Node and Servers. "" means the
 	// environment variable GULM_SOCKET, or DefaultSocket. A process that logs in by itself keeps the machine's log position
 	// in its directory; with BootID, only if Socket is set.
 	Socket string
-	// OnEnd is what the end of this process without Logout means for its locks, if the node daemon has
-	// logged it in.
+	// OnEnd is what the end of this process without Logout means for its locks. After a direct login the machine is fenced, as
+	// the package describes; there FenceNode keeps another program from reporting the end instead, and cannot be combined with Unimportant.
 	OnEnd ProgramEnd
 	// Lease is for a program that does not watch its locks, if it uses a lockspace under PolicyLease: that
 	// lockspace's time-to-live. Before others can get the locks, the node daemon ends the program and all
@@ -100,7 +103,8 @@ type Config struct {
 	TLS *tls.Config
 	// Dialer opens connections; nil means TCP.
 	Dialer func(ctx context.Context, addr string) (net.Conn, error)
-	// Log gets changes of the state; nil means none. Its handler is called in order by a separate goroutine, and may block:
+	// Log gets changes of the state, and warnings of mistakes that no result can tell, such as Close instead of Logout. With nil, only
+	// those warnings are logged, to slog.Default. Its handler is called in order by a separate goroutine, and may block:
 	// some thousand records wait for it, further ones are dropped and counted. Dial, Logout, Close and Exec wait briefly for it.
 	Log *slog.Logger
 
@@ -118,7 +122,7 @@ type Config struct {
 	CallLimit time.Duration
 
 	// Probes check that the node can work, and stop its heartbeats if it cannot. nil means
-	// DefaultProbes(), an empty slice none.
+	// DefaultProbes(), an empty slice none. The node daemon has its own.
 	Probes []Probe
 	// Watchdog resets the machine when the locks are lost, or the node ends without Logout. The default
 	// is none.

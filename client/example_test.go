@@ -65,7 +65,7 @@ func ExampleLock_Value() {
 		log.Fatal(err)
 	}
 	writer.SetValue([]byte("v8"))
-	if err := writer.Unlock(client.Value); err != nil {
+	if err := writer.Unlock(); err != nil {
 		log.Fatal(err)
 	}
 

@@ -25,7 +25,7 @@ func (o option) engine() session.Option { return o.of }
 func WithOwner(number uint64) Option { return option{session.WithOwner(number)} }
 
 // TellWait, with StartLock and StartConvert, lets JoinOptions.OnResult know that a request waits: it gets ErrWaits first, and
-// the result later.
+// the result later. Other calls return ErrInvalid for it.
 func TellWait() Option { return option{session.TellWait()} }
 
 // WithTimeout limits how long the request waits: after 1 ms to about 49 days it fails with
@@ -67,7 +67,7 @@ func ParseMode(s string) (Mode, error) {
 }
 
 // Flag modifies a request for a lock or a conversion. Flags may be combined with | or given one by
-// one. The names in parentheses are those of the DLM and of GULM.
+// one. A call returns ErrInvalid for a flag that is not for it. The names in parentheses are those of the DLM and of GULM.
 type Flag uint32
 
 const (
@@ -77,16 +77,15 @@ const (
 	// NoBlocking (GULM: NoCallBacks), with Lock and TryLock: the lock never gets a blocking callback.
 	NoBlocking Flag = Flag(session.NoBlocking)
 
-	// Value (VALBLK; GULM: the LVB) uses the value block: grants read it into Lock.Value, conversions and
-	// Unlock from PW or EX write it.
+	// Value (VALBLK; GULM: the LVB) lets the grant read the value block into Lock.Value. Lock.SetValue writes it.
 	Value Flag = Flag(session.Value)
-	// SpoilValue (IVVALBLK) marks the value block as not valid where Value would write it.
+	// SpoilValue (IVVALBLK), with an unlock or a conversion that could write the value block (see Lock.SetValue), marks it as not valid instead.
 	SpoilValue Flag = Flag(session.SpoilValue)
 	// QueueBehind (QUECVT), with Convert to a stronger mode: the conversion waits behind the queued ones,
 	// even if it could be granted.
 	QueueBehind Flag = Flag(session.QueueBehind)
 	// DemoteOnDeadlock (CONVDEADLK), with Convert: instead of failing with ErrDeadlock the lock loses its
-	// mode while it waits. Status has Demoted then, and an error matches ErrDemoted.
+	// mode while it waits. Status has Demoted then, and an error matches ErrDemoted. A lock that loses PW marks the value block as not valid.
 	DemoteOnDeadlock Flag = Flag(session.DemoteOnDeadlock)
 	// Persistent (PERSISTENT): if the process logs out with the lock, the lock stays with the node as an
 	// orphan; see AdoptOrphan and Node.Purge.

@@ -46,7 +46,8 @@ type Leader struct {
 // confirmed the last result for two thirds of the expiry time. Like any news, a result can be outdated when it arrives, so send the
 // token with each request to the leader.
 //
-// Of the options, WithConfig and the name in WithLockspace apply. Without a node daemon, Config needs Cluster, Servers and any
+// The options are WithConfig, and WithLockspace with empty JoinOptions. Others are ErrInvalid, and so are the settings that need a
+// login: OnEnd, Lease, Locked, Probes, Watchdog and ShutsDown. Without a node daemon, Config needs Cluster, Servers and any
 // certificate of the cluster, but no Node.
 //
 // It continues through outages, and while a limit is reached; Config.Log gets what it waits for. Unless the caller leaves the loop,

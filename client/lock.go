@@ -78,12 +78,13 @@ func (l *Lock) Valid() error { return l.engine().Valid() }
 func (l *Lock) Context() context.Context { return l.engine().Context() }
 
 // Unlock unlocks the lock. It does not wait for the servers; all later requests reach them
-// after it, and so does Logout. A process that exits without Logout needs UnlockWait. With Value, a lock in PW or EX writes the value block (see SetValue), with
-// SpoilValue it marks the block as not valid. Other flags are ErrInvalid.
+// after it, and so does Logout. A process that exits without Logout needs UnlockWait. A lock in PW or EX writes what SetValue was given; with
+// SpoilValue it marks the value block as not valid instead. The flag Value changes nothing here, and other flags are ErrInvalid.
 //
 // Other errors: ErrNotHeld if it was unlocked before; ErrBusy while another call converts it, unless
 // the context of that call has ended; ErrBusy if processes that Command has started under it do not exit within a second;
-// ErrInvalid for a value that is too long; what ended the session. After ErrBusy and ErrInvalid the lock is still held.
+// ErrInvalid for a value that is too long; what ended the session. After ErrBusy and ErrInvalid the lock is still held, with one exception:
+// a lock below PW that has a value of SetValue is unlocked, and ErrInvalid says that the value is not written.
 func (l *Lock) Unlock(flags ...Flag) error { return l.engine().Unlock(session.Flag(union(flags))) }
 
 // UnlockWait is Unlock, but returns when the servers have unlocked the lock. If ctx ends first
@@ -115,15 +116,13 @@ func (s Status) String() string { return session.Status(s).String() }
 func (l *Lock) Status() Status { return Status(l.engine().Status()) }
 
 // Value returns a copy of the resource's value block as this lock has read or written it last,
-// nil if it has done neither. With the flag Value a grant reads the block, except when a
-// conversion writes it: from EX, or from PW to PW or a weaker mode.
+// nil if it has done neither. With the flag Value a grant reads the block, except for a
+// conversion that could write it: from EX, or from PW to PW or a weaker mode.
 func (l *Lock) Value() []byte { return l.engine().Value() }
 
-// SetValue sets what the next Convert or Unlock with Value writes to the value block, if it
-// writes. By default that is what the method Value returns. Shorter values are padded with
-// zeros. If the value is longer than the lockspace's blocks, Convert and Unlock return
-// ErrInvalid. value is copied.
+// SetValue sets the value block. The next Unlock, Weaken or conversion of the lock in PW or EX writes it, except a conversion
+// from PW to EX. No flag is needed, and nothing is written without SetValue. Shorter values are padded with zeros. value is copied.
 //
-// A lock that has neither read nor set the block does not write it. Config.Log gets a warning if Unlock without Value
-// drops the value.
+// If the value is longer than the lockspace's blocks, that call returns ErrInvalid. It needs to know the length for that, from
+// JoinOptions.ValueLen or a block that was read. Otherwise Unlock and Weaken take effect without the value, and log a warning.
 func (l *Lock) SetValue(value []byte) { l.engine().SetValue(value) }

@@ -71,6 +71,7 @@ func (n *Node) Purge(ctx context.Context, session uint64) (int, error) {
 type SetEntry struct {
 	// Name of the resource, 1 to 255 bytes; the names of a set are all different.
 	Name string
+	// Mode is required: NL, the zero value, is ErrInvalid.
 	Mode Mode
 	// Flags apply to this lock, together with the options of the set.
 	Flags Flag
@@ -164,7 +165,7 @@ type JoinOptions struct {
 	// Node.Expiry to one day, rounded up to milliseconds. 0 means that of the existing lockspace.
 	Lease time.Duration
 	// Exclusive fails with ErrExists if the lockspace exists, Existing with ErrNoLockspace if it does
-	// not. Do not set both.
+	// not. Both together are ErrInvalid.
 	Exclusive, Existing bool
 	// KeepValues keeps value blocks of resources without a lock. It counts when the lockspace is created.
 	// Once the lock servers may have lost log entries, blocks that were never written have ValueNotValid.

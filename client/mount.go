@@ -47,6 +47,8 @@ func (m *Mount) engine() *session.Mount { return (*session.Mount)(m) }
 // fenced. The first mounter (Mount.First) replays all journals and then calls OthersMayMount. Mount does
 // not succeed while the node's locks are in doubt.
 //
+// Behind a node daemon, Config.OnEnd must be FenceNode, since the exit of the process would otherwise release the locks of a dirty journal.
+//
 // Errors: ErrInvalid; ErrMounted if a process of this node has mounted it already; ErrNoJournal if
 // live nodes have all journals; gulmerr.ErrPolicy if the file system had more journals before;
 // gulmerr.ErrNoProof under PolicyLease; ErrNoLockspace; ctx's, after which the request is withdrawn;

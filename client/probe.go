@@ -42,7 +42,7 @@ type Probe struct {
 
 // DefaultProbes returns the probes for Config.Probes nil. Every 10 s the node starts a process, which may
 // fail for 30 s. Every 30 s it sends a request through the servers' log and waits for the reply, which may
-// fail for 2 min. A program whose work needs a directory adds a FileProbe for it.
+// fail for 2 min. A direct login whose work needs a directory adds a FileProbe for it.
 func DefaultProbes() []Probe { return each(session.DefaultProbes(), probeOf) }
 
 // ProcessProbe starts a process and waits for its end. That fails without free memory, or at the limit

@@ -19,7 +19,7 @@ type RangeOwner uint64
 type RangeKind uint8
 
 // The kinds. A range to write conflicts with all overlapping ranges of other owners, a range to
-// read only with those to write.
+// read only with those to write. The zero value is no kind: calls that need one return ErrInvalid for it.
 const (
 	RangeRead  RangeKind = RangeKind(session.RangeRead)
 	RangeWrite RangeKind = RangeKind(session.RangeWrite)
@@ -111,8 +111,8 @@ func (ls *Lockspace) RangeCloseAll(ctx context.Context, owner RangeOwner) error 
 	return ls.engine().RangeCloseAll(ctx, session.RangeOwner(owner))
 }
 
-// Flock locks a whole file as flock(2) does, and waits for it: shared with RangeRead, else
-// exclusive. Such locks do not conflict with ranges of the file. The owner is an open file.
+// Flock locks a whole file as flock(2) does, and waits for it: shared with RangeRead, exclusive
+// with RangeWrite. Such locks do not conflict with ranges of the file. The owner is an open file.
 //
 // Changing the kind is not atomic, as on Linux: the old lock is unlocked first. If the new one is
 // not granted, the owner has none. Options and errors as for RangeLock.

@@ -33,7 +33,7 @@ func WithCommandOnly() RunOption { return RunOption(session.WithCommandOnly()) }
 
 // WithMaxTime limits how long the commands of a job may run, counted from the start of the first; see Command and Exec. The node
 // daemon then sends SIGTERM to all processes that keep the lock, and SIGKILL ten seconds later, even if this process has exited or no
-// lock server is reachable. It does not limit the function of RunLocked itself. 0 means no limit.
+// lock server is reachable. It does not limit the function of RunLocked itself. 0 means no limit, and less is ErrInvalid.
 //
 // No command starts if the limit cannot be enforced: the error wraps ErrInvalid without a node daemon, and gulmerr.ErrVersion if
 // that is too old.
@@ -66,7 +66,7 @@ func WithLockspace(name string, opts JoinOptions) RunOption {
 	return RunOption(session.WithLockspace(name, opts.engine()))
 }
 
-// WithMode takes the lock in another mode than EX: PR lets other readers in.
+// WithMode takes the lock in another mode than EX: PR lets other readers in. Lead returns ErrInvalid for that.
 func WithMode(mode Mode) RunOption { return RunOption(session.WithMode(session.Mode(mode))) }
 
 // WithWait limits how long to wait for the lock, the login included: the error wraps ErrTimedOut then. With

@@ -30,8 +30,7 @@ func (l *Lock) StartConvert(ctx context.Context, mode Mode, options ...Option) e
 // That call is delayed while the node's locks are in doubt, and dropped when the servers end the session. After Logout, Close, LeaveForce
 // or Withdraw it may still come, so done checks Valid before it uses the lock.
 //
-// A value that is too long is ErrInvalid if the length is known, from JoinOptions.ValueLen or a block that was read. Otherwise
-// the lock is weakened without it and Config.Log gets a warning; if the new mode is below PW, the block is marked as not valid.
+// If the servers reject a value as too long (see SetValue) and the new mode is below PW, the block is marked as not valid.
 //
 // Errors, which leave the lock as it was: ErrInvalid; ErrNotHeld; ErrBusy while another call converts it; what ended the session.
 func (l *Lock) Weaken(mode Mode, done func(), flags ...Flag) error {

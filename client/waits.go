@@ -38,5 +38,8 @@ type NodeWait struct {
 
 // ShowWaits replaces the list of what this node waits for; only the first 16 count. The list is sent with
 // every heartbeat, so "gulm_tool status" shows it from the next one on, also after a failover. Call it
-// again without a wait when that has ended. It has no effect in an application behind a node daemon.
-func (n *Node) ShowWaits(waits []NodeWait) { n.engine().ShowWaits(each(waits, NodeWait.engine)) }
+// again without a wait when that has ended. Behind a node daemon it returns ErrInvalid.
+func (n *Node) ShowWaits(waits []NodeWait) error {
+	n.engine().ShowWaits(each(waits, NodeWait.engine))
+	return n.engine().CheckShowsWaits()
+}

@@ -139,7 +139,9 @@ func (c *crowd) inParallel(n int, do func(i uint64) error) {
 
 func errOf[T any](_ T, err error) error { return err }
 
-func nthRead(i uint64) client.Range { return client.Range{Owner: 1, Start: 2 * i, End: 2 * i} }
+func nthRead(i uint64) client.Range {
+	return client.Range{Owner: 1, Start: 2 * i, End: 2 * i, Kind: client.RangeRead}
+}
 
 func wholeFile(caller uint64) client.Range {
 	return client.Range{Owner: client.RangeOwner(1 + caller), End: client.MaxOffset, Kind: client.RangeWrite}

@@ -230,7 +230,7 @@ func TestNodeWaits(t *testing.T) {
 		n1 := w.boot("n1", func(c *daemon.Config) { c.Unimportant = true }) // as a node daemon
 		time.Sleep(2 * expiry)
 		before := w.status(w.Master()).GetCommitIndex()
-		n1.node.ShowWaits([]client.NodeWait{{Kind: client.WaitRecovery, Lockspace: "dlm:data", Text: "journal 2", Since: time.Now()}})
+		_ = n1.node.ShowWaits([]client.NodeWait{{Kind: client.WaitRecovery, Lockspace: "dlm:data", Text: "journal 2", Since: time.Now()}})
 		time.Sleep(expiry)
 		if p := w.checkHeadline(diagnosis.KindNodeRecovery, diagnosis.Handled); p.Node != "n1" || !strings.Contains(p.Effect, `"dlm:data": journal 2`) {
 			t.Errorf("%+v", p)
@@ -251,7 +251,7 @@ func TestNodeWaits(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 		}
 		w.checkHeadline(diagnosis.KindNodeRecovery, diagnosis.Stopped)
-		n1.node.ShowWaits(nil)
+		_ = n1.node.ShowWaits(nil)
 		w.awaitWell()
 	})
 }
@@ -262,7 +262,7 @@ func TestNodeWaits_boundedText(t *testing.T) {
 		n1 := w.boot("n1")
 		odd := "{node} \x1b[2J\nAll is well \xff" + strings.Repeat("x", 2<<20)
 		waits := slices.Repeat([]client.NodeWait{{Kind: "contention", Lockspace: odd, Text: odd}, {Kind: "log_loss", Text: "locks: 1 requests wait"}}, 500)
-		n1.node.ShowWaits(waits)
+		_ = n1.node.ShowWaits(waits)
 		time.Sleep(2 * expiry)
 		w.checkHeadline(diagnosis.KindNodeOther, diagnosis.Warning)
 		got := w.status(w.Master()).GetWaits()

@@ -115,10 +115,10 @@ func TestDoubt_RevivedGrantThatIsKeptHasANewToken(t *testing.T) {
 					err := l.Convert(t.Context(), client.CW)
 					return l.Token(), err
 				}
-				if _, err := b.RangeLock(t.Context(), "f", client.Range{Owner: 1, Start: 9, End: 9}); err != nil {
+				if _, err := b.RangeLock(t.Context(), "f", client.Range{Owner: 1, Start: 9, End: 9, Kind: client.RangeRead}); err != nil {
 					t.Fatal(err)
 				}
-				if _, err := a.RangeLock(t.Context(), "f", client.Range{Owner: 1, Start: 9, End: 9}); err != nil { // ends a delegation
+				if _, err := a.RangeLock(t.Context(), "f", client.Range{Owner: 1, Start: 9, End: 9, Kind: client.RangeRead}); err != nil { // ends a delegation
 					t.Fatal(err)
 				}
 				w.forkLog(func() {

@@ -18,7 +18,7 @@ func TestStatus_OnlySpectatorsRemain(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		n1 := w.bootKernel("n1")
 		(*daemon.Node)(n1.node).Driver().ShowKernelUses(map[string]string{"dlm:data": names.SpectatorUse + "GFS2 /srv"}, false)
-		n1.node.ShowWaits([]client.NodeWait{{Kind: client.WaitRecovery, Lockspace: "dlm:data", Text: "blocked", Since: time.Now()}})
+		_ = n1.node.ShowWaits([]client.NodeWait{{Kind: client.WaitRecovery, Lockspace: "dlm:data", Text: "blocked", Since: time.Now()}})
 		time.Sleep(expiry)
 		w.checkHeadline(diagnosis.KindOnlySpectators, diagnosis.Stopped)
 		if use := w.status(w.Master()).GetKernelLockspaces()[0].GetUsedFor(); use != "GFS2 /srv" {

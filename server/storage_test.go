@@ -15,7 +15,7 @@ func TestStatus_StorageOfOneNodeOrOfAll(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		report := func(node *client.Node, lockspace string, want diagnosis.Kind) {
 			t.Helper()
-			node.ShowWaits([]client.NodeWait{{Kind: client.WaitStorage, Lockspace: lockspace, Text: "/dev/sdb does not answer", Since: time.Now()}})
+			_ = node.ShowWaits([]client.NodeWait{{Kind: client.WaitStorage, Lockspace: lockspace, Text: "/dev/sdb does not answer", Since: time.Now()}})
 			time.Sleep(2 * expiry)
 			w.checkHeadline(want, diagnosis.Stopped)
 		}
@@ -24,7 +24,7 @@ func TestStatus_StorageOfOneNodeOrOfAll(t *testing.T) {
 		n2 := w.bootKernel("n2").node
 		report(n2, "dlm:other", diagnosis.KindStorageOutage)
 		report(n2, "dlm:data", diagnosis.KindStorageOutage)
-		n1.ShowWaits(nil)
+		_ = n1.ShowWaits(nil)
 		report(n2, "dlm:data", diagnosis.KindNodeStorage)
 		w.checkNoneExpired()
 	})

@@ -32,7 +32,7 @@ func TestWithdrawnAtExpiry_LockAndRangeGoOnWaiting(t *testing.T) {
 	for again, take := range map[string]func(context.Context, *Lockspace) error{
 		"UNLOCK, LOCK EX": func(ctx context.Context, ls *Lockspace) error { _, err := ls.Lock(ctx, "a", EX); return err },
 		"UNLOCK, RANGE_LOCK PR": func(ctx context.Context, ls *Lockspace) error {
-			_, err := ls.RangeLock(ctx, "f", Range{Owner: 1})
+			_, err := ls.RangeLock(ctx, "f", Range{Owner: 1, Kind: RangeRead})
 			return err
 		},
 	} {

@@ -139,7 +139,7 @@ func (c *cache) writesBack() bool { return c != nil && c.OnGiveBack != nil }
 
 // mayCache reports whether a request for a new lock can be answered from the cache.
 func mayCache(mode Mode, ask terms) bool {
-	if ask.flags != 0 || ask.owner != 0 || ask.number != 0 || ask.hasTimeout && ask.write(&gulmv1.Request{}) != nil {
+	if ask.flags != 0 || ask.hasOwner || ask.tellsWait || ask.number != 0 || ask.hasTimeout && ask.write(&gulmv1.Request{}) != nil {
 		return false
 	}
 	return mode.valid() && mode != NL

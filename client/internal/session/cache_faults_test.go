@@ -157,8 +157,8 @@ func TestCache_LogoutInCallback(t *testing.T) {
 			p.must(l.Unlock())
 		}
 		p.lock(p.own, session.EX)
-		if p.lock(p.other, session.EX); written.Load() != 3 {
-			t.Errorf("logged out after %d of 3 calls of OnGiveBack", written.Load())
+		if p.lock(p.other, session.EX); written.Load() != 4 {
+			t.Errorf("logged out after %d of 4 calls of OnGiveBack", written.Load())
 		}
 		p.must(<-loggedOut)
 	})

@@ -108,8 +108,11 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 	if busy, err := l.checkReady(c.isLock()); busy != nil || err != nil {
 		return nil, busy, err
 	}
+	if err := ask.check(op, mode); err != nil && !l.isKernels() {
+		return nil, nil, err
+	}
 	l.noteGulmHold()
-	ask.flags |= l.gulmValueFlag(mode)
+	ask.flags |= l.valueFlag(mode, ask.flags)
 	input := lockstate.Ask{Mode: lockstate.Mode(mode), Write: lockstate.Write{Flags: uint32(ask.flags)}}
 	if l.in != nil {
 		if busy = l.space.cache.prepareConversion(l.claim, c, &input); busy != nil {

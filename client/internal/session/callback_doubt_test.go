@@ -3,6 +3,8 @@ package session
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -157,9 +159,12 @@ func TestDoubt_LockStaysUntilItsFlush(t *testing.T) {
 func TestDoubt_LogoutReportsTheMissingFlush(t *testing.T) {
 	withDoubter(t, func(t *testing.T, d *doubter) {
 		wantErr(t, mustLock(t, d.ls, "a", EX).Unlock(), nil)
-		d.doubt()
-		wantErr(t, d.ls.node.Logout(shortly(t, time.Second)), ErrNotConfirmed)
+		regain := d.doubt()
+		wantErr(t, d.ls.node.Logout(shortly(t, time.Second)), ErrUnavailable)
 		pending(t, d.calls)
+		regain()
+		d.wantCall("give back a")
+		wantErr(t, d.ls.node.Logout(t.Context()), ErrClosed)
 	})
 }
 
@@ -272,7 +277,9 @@ func TestDoubt_DelaysGiveBackBesideASlowCallback(t *testing.T) {
 		loggedOut := later(func() error { return d.ls.node.Logout(t.Context()) })
 		pending(t, d.calls)
 		wantOnlyAfter(t, loggedOut, regain)
-		d.wantCall("give back a")
+		calls := []string{arrival(t, d.calls), arrival(t, d.calls)}
+		slices.Sort(calls)
+		wantEqual(t, "callbacks", strings.Join(calls, ", "), "give back a, give back slow")
 	})
 }
 

@@ -217,7 +217,7 @@ func withVariable(env []string, name, value string) []string {
 }
 
 // WithMaxTime limits how long the commands of a job may run, counted from the start of the first; see Command and Exec.
-func WithMaxTime(d time.Duration) RunOption { return func(r *run) { r.maxTime = max(d, 0) } }
+func WithMaxTime(d time.Duration) RunOption { return func(r *run) { r.maxTime = d } }
 
 // Supervisor follows the start of a job, in order to end it if the node daemon does not. It is for "gulm_tool run", and no promised
 // part of this package. An error of a method ends the step that has called it.

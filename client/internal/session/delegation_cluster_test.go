@@ -63,7 +63,7 @@ func TestDelegation_NoMessage(t *testing.T) {
 			if token := n1.lockRange("f", at(10*i, 10*i+9, session.RangeWrite)); token != first {
 				t.Fatalf("token %d, want %d", token, first)
 			}
-			other := session.Range{Owner: 2, Start: 10 * i, End: session.MaxOffset}
+			other := session.Range{Owner: 2, Start: 10 * i, End: session.MaxOffset, Kind: session.RangeRead}
 			if _, err := n1.ls.TryRangeLock(t.Context(), "f", other); !errors.Is(err, session.ErrTryFailed) {
 				t.Fatalf("beside a writer: %v", err)
 			}
@@ -103,7 +103,7 @@ func TestDelegation_Local(t *testing.T) {
 		n1.lockRange("f", first)
 		n1.lockRange("g", first)
 		want("free range", n1.ls.Kernel().RangeLockLocal("f", second), true)
-		want("range of another owner", n1.ls.Kernel().RangeLockLocal("f", session.Range{Owner: 2, Start: 25, End: 35}), false)
+		want("range of another owner", n1.ls.Kernel().RangeLockLocal("f", session.Range{Owner: 2, Start: 25, End: 35, Kind: session.RangeRead}), false)
 		want("invalid range", n1.ls.Kernel().RangeLockLocal("f", at(50, 40, session.RangeWrite)), false)
 		want("unlock", n1.ls.Kernel().RangeUnlockLocal("f", first), true)
 
@@ -129,10 +129,10 @@ func TestDelegation_Others(t *testing.T) {
 			inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
 				n1, n2 := boot(t, c, "n1").withFiles(true), boot(t, c, "n2").withFiles(delegated)
 				token := n1.lockRange("f", at(0, 9, session.RangeWrite))
-				n1.lockRange("f", session.Range{Owner: 2, Start: 10, End: 19})
+				n1.lockRange("f", session.Range{Owner: 2, Start: 10, End: 19, Kind: session.RangeRead})
 				waits := make(chan error, 1)
 				go func() {
-					_, err := n1.ls.RangeLock(t.Context(), "f", session.Range{Owner: 2, Start: 0, End: 4})
+					_, err := n1.ls.RangeLock(t.Context(), "f", session.Range{Owner: 2, Start: 0, End: 4, Kind: session.RangeRead})
 					waits <- err
 				}()
 				time.Sleep(time.Millisecond)
@@ -200,7 +200,7 @@ func TestDelegation_Deadlock(t *testing.T) {
 		}()
 		time.Sleep(time.Second)
 		go func() {
-			_, err := n2.ls.RangeLock(t.Context(), "f", session.Range{Owner: 7, End: 9})
+			_, err := n2.ls.RangeLock(t.Context(), "f", session.Range{Owner: 7, End: 9, Kind: session.RangeRead})
 			results <- err
 		}()
 		if err := <-results; !errors.Is(err, session.ErrDeadlock) {
@@ -251,7 +251,7 @@ func (h *heldBytes) weaken(owner string, to session.Range) {
 func (h *heldBytes) work(u *user, name string, owner session.RangeOwner, rnd *rand.Rand) {
 	ctx := u.t.Context()
 	for range 150 {
-		r := session.Range{Owner: owner, Start: rnd.Uint64N(16), Kind: session.RangeKind(rnd.IntN(2))}
+		r := session.Range{Owner: owner, Start: rnd.Uint64N(16), Kind: session.RangeRead + session.RangeKind(rnd.IntN(2))}
 		r.End = r.Start + rnd.Uint64N(16-r.Start)
 		h.weaken(name, r)
 		var err error
@@ -276,14 +276,14 @@ func (h *heldBytes) work(u *user, name string, owner session.RangeOwner, rnd *ra
 		}
 		time.Sleep(time.Duration(rnd.IntN(30)) * time.Millisecond)
 		if rnd.IntN(20) == 0 { // leave the file to the others
-			h.set(name, session.Range{End: 15}, false)
+			h.set(name, session.Range{End: 15, Kind: session.RangeRead}, false)
 			if err := u.ls.RangeClose(ctx, "f", owner); err != nil {
 				u.t.Error(err)
 			}
 			time.Sleep(time.Duration(rnd.IntN(4000)) * time.Millisecond)
 		}
 	}
-	h.set(name, session.Range{End: 15}, false)
+	h.set(name, session.Range{End: 15, Kind: session.RangeRead}, false)
 	if err := u.ls.RangeClose(ctx, "f", owner); err != nil {
 		u.t.Error(err)
 	}

@@ -156,9 +156,11 @@ func TestJoin_OptionsReachTheServers(t *testing.T) {
 		n := dialNode(t, c, "n1")
 		_, err := n.Join(t.Context(), "x", JoinOptions{ValueLen: 256})
 		wantErr(t, err, ErrInvalid)
-		_, err = n.Join(t.Context(), "x", JoinOptions{Exclusive: true, Existing: true, KeepValues: true, ValueLen: 8})
-		wantErr(t, err, ErrInvalid)
-		if join := lastRequest(c, gulmv1.Op_OP_JOIN); join.GetFlags() != 7 || join.GetValueLen() != 8 {
+		_, err = n.Join(t.Context(), "x", JoinOptions{Existing: true})
+		wantErr(t, err, ErrNoLockspace)
+		_, err = n.Join(t.Context(), "x", JoinOptions{Exclusive: true, KeepValues: true, ValueLen: 8})
+		wantErr(t, err, nil)
+		if join := lastRequest(c, gulmv1.Op_OP_JOIN); join.GetFlags() != 5 || join.GetValueLen() != 8 {
 			t.Fatalf("servers got %v", join)
 		}
 		earlier := joinSpace(t, dialNode(t, c, "n1"))
@@ -196,9 +198,9 @@ func TestSetValue_UntilItIsWritten(t *testing.T) {
 		l.SetValue(value)
 		value[0] = 'x'
 		convert(EX)
-		sends(gulmv1.Op_OP_CONVERT, "")
-		convert(PR, Value)
 		sends(gulmv1.Op_OP_CONVERT, "one")
+		convert(PR, Value)
+		sends(gulmv1.Op_OP_CONVERT, "")
 		if string(l.Value()) != "one" {
 			t.Fatalf("has written %q", l.Value())
 		}

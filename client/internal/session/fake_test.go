@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"sync"
@@ -169,7 +170,10 @@ func (c *fakeCluster) dial(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 func (c *fakeCluster) config(node string) Config {
-	return Config{Cluster: fakeClusterName, Node: node, Servers: c.addrs(), BootID: "boot-" + node, Dialer: c.dial, Probes: []Probe{}}
+	return Config{
+		Cluster: fakeClusterName, Node: node, Servers: c.addrs(), BootID: "boot-" + node, Dialer: c.dial, Probes: []Probe{},
+		Log: slog.New(slog.DiscardHandler),
+	}
 }
 
 // with changes the faults.

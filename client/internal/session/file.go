@@ -78,7 +78,7 @@ func spanOf(r Range) ranges.Span {
 }
 
 func rangeOf(owner RangeOwner, s ranges.Span) Range {
-	r := Range{Owner: owner, Start: s.Start, End: s.End}
+	r := Range{Owner: owner, Start: s.Start, End: s.End, Kind: RangeRead}
 	if s.Mode == ranges.Write {
 		r.Kind = RangeWrite
 	}

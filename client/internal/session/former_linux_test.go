@@ -17,11 +17,11 @@ func TestFormer_OnlyAnExitedProcessIsLoggedOut(t *testing.T) {
 		then      func(*testing.T, *Node)
 		logouts   int
 	}{
-		"exited":      {plain, exits, 1},
-		"running":     {plain, func(*testing.T, *Node) {}, 0},
-		"closed":      {plain, func(t *testing.T, n *Node) { wantErr(t, n.Close(), nil) }, 0},
-		"keeps locks": {func(cfg *Config) { cfg.OnEnd = KeepLocks }, exits, 0},
-		"watchdog":    {func(cfg *Config) { cfg.Watchdog.Path = "fake" }, exits, 0},
+		"exited":    {plain, exits, 1},
+		"running":   {plain, func(*testing.T, *Node) {}, 0},
+		"closed":    {plain, func(t *testing.T, n *Node) { wantErr(t, n.Close(), nil) }, 0},
+		"FenceNode": {func(cfg *Config) { cfg.OnEnd = FenceNode }, exits, 0},
+		"watchdog":  {func(cfg *Config) { cfg.Watchdog.Path = "fake" }, exits, 0},
 		"mounter": {plain, func(t *testing.T, n *Node) {
 			_, _ = joinSpace(t, n).Mount(shortly(t, 0), MountOptions{Spectator: true}) // the attempt counts
 			exits(t, n)

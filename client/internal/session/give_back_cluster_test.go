@@ -42,7 +42,7 @@ var takings = map[string]func(pair) *session.Lock{
 		return set[0]
 	},
 	"StartLock": func(p pair) *session.Lock {
-		defer time.Sleep(100 * time.Millisecond)
+		defer time.Sleep(time.Second) // for the grant
 		return p.got(p.own.StartLock(p.t.Context(), "r", session.EX))
 	},
 }
@@ -91,9 +91,11 @@ func TestGiveBack_ChangesNoResult(t *testing.T) {
 			withPair(t, oneServer, new(page).options(), func(t *testing.T, p pair) {
 				p.must(take(p).Unlock())
 				p.must(take(p).UnlockWait(t.Context()))
-				if taking != "NoBlocking" { // the servers cannot ask for such a lock
-					p.got(p.other.TryLock(t.Context(), "r", session.EX))
+				if taking == "NoBlocking" { // the servers cannot ask for such a lock, so a try would fail
+					p.lock(p.other, session.EX)
+					return
 				}
+				p.got(p.other.TryLock(t.Context(), "r", session.EX))
 			})
 		})
 	}

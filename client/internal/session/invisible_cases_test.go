@@ -151,7 +151,7 @@ func TestCache_NextCallerStartsAfresh(t *testing.T) {
 func TestCache_RangeUnlockGoesOn(t *testing.T) {
 	withAndWithout(t, gulmtest.ClusterOptions{}, func(t *testing.T, p pair) {
 		r := session.Range{Owner: 1, End: 9, Kind: session.RangeWrite}
-		_, err := p.other.RangeLock(t.Context(), "f", session.Range{Owner: 1, Start: 100, End: 109})
+		_, err := p.other.RangeLock(t.Context(), "f", session.Range{Owner: 1, Start: 100, End: 109, Kind: session.RangeRead})
 		p.must(err)
 		_, err = p.own.RangeLock(t.Context(), "f", r)
 		p.must(err)
@@ -173,7 +173,7 @@ func TestCache_RangesKeepTheLimit(t *testing.T) {
 	withPair(t, gulmtest.ClusterOptions{Servers: 1, Settings: fmt.Sprint("max_locks = ", limit)}, session.JoinOptions{Cache: &session.Cache{}}, func(t *testing.T, p pair) {
 		held := 0
 		for i := range uint64(4 * limit) {
-			if _, err := p.own.TryRangeLock(t.Context(), fmt.Sprint(i%20), session.Range{Owner: 1, Start: 2 * i, End: 2 * i}); err == nil {
+			if _, err := p.own.TryRangeLock(t.Context(), fmt.Sprint(i%20), session.Range{Owner: 1, Start: 2 * i, End: 2 * i, Kind: session.RangeRead}); err == nil {
 				held++
 			}
 		}
@@ -187,11 +187,11 @@ func TestCache_RangesKeepTheLimit(t *testing.T) {
 
 func TestCache_FairRanges(t *testing.T) {
 	withPair(t, oneServer, session.JoinOptions{Cache: &session.Cache{}, FairRanges: true}, func(t *testing.T, p pair) {
-		_, err := p.own.RangeLock(t.Context(), "f", session.Range{Owner: 1})
+		_, err := p.own.RangeLock(t.Context(), "f", session.Range{Owner: 1, Kind: session.RangeRead})
 		p.must(err)
 		go func() { _, _ = p.own.RangeLock(t.Context(), "f", session.Range{Owner: 2, Kind: session.RangeWrite}) }()
 		time.Sleep(10 * time.Millisecond)
-		if _, err := p.own.RangeLock(t.Context(), "f", session.Range{Owner: 3}, session.WithTimeout(time.Second)); !errors.Is(err, session.ErrTimedOut) {
+		if _, err := p.own.RangeLock(t.Context(), "f", session.Range{Owner: 3, Kind: session.RangeRead}, session.WithTimeout(time.Second)); !errors.Is(err, session.ErrTimedOut) {
 			t.Errorf("a reader passes a writer that waits: %v", err)
 		}
 	})

@@ -14,10 +14,10 @@ import (
 
 const fileBytes = 8
 
-// byteKind is what an owner has of a byte: 0 for nothing, else its RangeKind plus one.
+// byteKind is what an owner has of a byte: 0 for nothing, else its RangeKind.
 type byteKind uint8
 
-const byteWrite = byteKind(session.RangeWrite) + 1
+const byteWrite = byteKind(session.RangeWrite)
 
 func (k byteKind) conflicts(o byteKind) bool { return k != 0 && o != 0 && max(k, o) == byteWrite }
 
@@ -64,7 +64,7 @@ func (c *caller) eachByte(file string, r session.Range, f func(*heldByte)) {
 // rangeConflict reports whether another owner has a conflicting byte for sure, and whether one may have had it since a time.
 // Calls for a delegated file take no time, so the history orders those of one instant.
 func (c *caller) rangeConflict(file string, r session.Range, since time.Duration) (sure, maybe bool) {
-	kind := byteKind(r.Kind) + 1
+	kind := byteKind(r.Kind)
 	for offset := r.Start; offset <= r.End; offset++ {
 		for o, b := range c.bytes[fileByte{file, offset}] {
 			sure = sure || o != c && kind.conflicts(b.sure)
@@ -85,7 +85,7 @@ func (b *heldByte) set(kind byteKind, at time.Duration) {
 }
 
 func (c *caller) rangeStep(ctx context.Context, rnd *rand.Rand, file string) {
-	r := session.Range{Owner: c.owner, Start: rnd.Uint64N(fileBytes), Kind: session.RangeKind(rnd.IntN(2))}
+	r := session.Range{Owner: c.owner, Start: rnd.Uint64N(fileBytes), Kind: session.RangeRead + session.RangeKind(rnd.IntN(2))}
 	r.End = r.Start + rnd.Uint64N(fileBytes-r.Start)
 	switch rnd.IntN(8) {
 	case 0, 1, 2, 3:
@@ -101,7 +101,7 @@ func (c *caller) rangeStep(ctx context.Context, rnd *rand.Rand, file string) {
 
 func (c *caller) lockRange(ctx context.Context, file string, r session.Range, try bool) {
 	c.note("%s lock range %v of %s, try %v", c.name, r, file, try)
-	kind, began := byteKind(r.Kind)+1, c.now()
+	kind, began := byteKind(r.Kind), c.now()
 	c.askedAt = len(c.history)
 	before := map[*heldByte]byteKind{}
 	c.eachByte(file, r, func(b *heldByte) {
@@ -190,7 +190,7 @@ func (c *caller) closeRanges() {
 		})
 		for _, f := range found {
 			for at := f.Start; at <= f.End && f.Owner == c.owner && f.Node == c.name[:2]; at++ {
-				got[at] = byteKind(f.Kind) + 1
+				got[at] = byteKind(f.Kind)
 			}
 		}
 		if err != nil || got != want {
@@ -215,7 +215,7 @@ func TestReferee_OrdersCallsOfOneInstant(t *testing.T) {
 	(&caller{program: p}).eachByte("a", session.Range{}, func(b *heldByte) { b.until[byteWrite], b.unlockedAt = time.Second, 2 })
 	for askedAt, want := range map[int]bool{1: true, 3: false} {
 		c := &caller{program: p, rangeCaller: rangeCaller{askedAt: askedAt}}
-		if _, maybe := c.rangeConflict("a", session.Range{}, time.Second); maybe != want {
+		if _, maybe := c.rangeConflict("a", session.Range{Kind: session.RangeRead}, time.Second); maybe != want {
 			t.Errorf("unlocked at step 2, asked at step %d: may conflict: %v", askedAt, maybe)
 		}
 	}

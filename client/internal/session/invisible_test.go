@@ -244,7 +244,7 @@ func (p *program) shareFile(rnd *rand.Rand, name string) {
 	callers := []*caller{p.callers[0], p.callers[1], p.callers[3]}
 	for _, c := range callers {
 		at := rnd.Uint64N(fileBytes)
-		c.lockRange(p.t.Context(), name, session.Range{Owner: c.owner, Start: at, End: at, Kind: session.RangeKind(rnd.IntN(2))}, true)
+		c.lockRange(p.t.Context(), name, session.Range{Owner: c.owner, Start: at, End: at, Kind: session.RangeRead + session.RangeKind(rnd.IntN(2))}, true)
 	}
 	p.sleep(4 * quiet)
 	for _, c := range callers {
@@ -314,7 +314,7 @@ func (p *program) checkLimit(rnd *rand.Rand) {
 			}
 		}
 		for ; err == nil && held <= programLimit; held++ {
-			_, err = ls.TryRangeLock(ctx, fmt.Sprint(held%files), session.Range{Owner: 1, Start: 2 * held, End: 2 * held})
+			_, err = ls.TryRangeLock(ctx, fmt.Sprint(held%files), session.Range{Owner: 1, Start: 2 * held, End: 2 * held, Kind: session.RangeRead})
 		}
 	})
 	// The reserve is for other nodes, and those may keep a few locks and files.

@@ -43,8 +43,8 @@ func withDelegatedFile(t *testing.T, test func(t *testing.T, s *script)) {
 
 func TestDelegation_RangesWaitForItsResult(t *testing.T) {
 	withCacheScript(t, func(_ *testing.T, s *script) {
-		s.tryRange(Range{Owner: 1})
-		s.tryRange(Range{Owner: 2})
+		s.tryRange(Range{Owner: 1, Kind: RangeRead})
+		s.tryRange(Range{Owner: 2, Kind: RangeRead})
 		s.wantSent("LOCK EX")
 		s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED mode: MODE_EX token: 1}")
 		s.accept(`replies {seq: 3 reason: "TRY_FAILED"}`) // the servers have a range of the file
@@ -54,10 +54,10 @@ func TestDelegation_RangesWaitForItsResult(t *testing.T) {
 
 func TestDelegation_LocalRangesExclude(t *testing.T) {
 	withDelegatedFile(t, func(t *testing.T, s *script) {
-		wantEqual(t, "granted beside a writer", s.ls.Kernel().RangeLockLocal("f", Range{Owner: 2}), false)
-		waiter := later(func() error { _, err := s.ls.RangeLock(t.Context(), "f", Range{Owner: 2}); return err })
+		wantEqual(t, "granted beside a writer", s.ls.Kernel().RangeLockLocal("f", Range{Owner: 2, Kind: RangeRead}), false)
+		waiter := later(func() error { _, err := s.ls.RangeLock(t.Context(), "f", Range{Owner: 2, Kind: RangeRead}); return err })
 		pending(t, waiter)
-		wantEqual(t, "free byte granted", s.ls.Kernel().RangeLockLocal("f", Range{Owner: 3, Start: 1, End: 1}), true)
+		wantEqual(t, "free byte granted", s.ls.Kernel().RangeLockLocal("f", Range{Owner: 3, Start: 1, End: 1, Kind: RangeRead}), true)
 		wantOnlyAfter(t, waiter, func() { s.ls.Kernel().RangeUnlockLocal("f", Range{Owner: 1}) })
 	})
 }
@@ -69,7 +69,7 @@ func TestDelegation_EndsOnlyWhenTheServersHaveItsRanges(t *testing.T) {
 			s.ls.delegations.giveBack(true)
 			s.ls.node.mu.Unlock()
 			s.wantSent("RANGE_LOCK EX")
-			wantEqual(t, "still served", s.ls.Kernel().RangeLockLocal("f", Range{Owner: 2}), false)
+			wantEqual(t, "still served", s.ls.Kernel().RangeLockLocal("f", Range{Owner: 2, Kind: RangeRead}), false)
 			s.accept("replies {seq: 4 " + reply + "}")
 			s.wantSent(next)
 		})
@@ -87,7 +87,7 @@ func TestDelegation_NoneAfterATakeover(t *testing.T) {
 			wantErr(t, err, nil)
 			c.with(func(f *faults) { f.deaf = true })
 			s := &script{t: t, ls: ls}
-			s.tryRange(Range{Owner: 1})
+			s.tryRange(Range{Owner: 1, Kind: RangeRead})
 			s.wantSent(want)
 		})
 	}

@@ -38,6 +38,9 @@ func (ls *Lockspace) TryLockSet(ctx context.Context, entries []SetEntry, options
 
 func (ls *Lockspace) lockSet(ctx context.Context, entries []SetEntry, ask terms) ([]*Lock, error) {
 	order, err := orderByName(entries)
+	if i := slices.IndexFunc(entries, func(e SetEntry) bool { return e.Mode == NL }); i >= 0 {
+		err = gulmerr.New(ErrInvalid, "%q would be in NL, which excludes nobody: set its Mode", entries[i].Name)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("lock set of %d in lockspace %q: %w", len(entries), ls.name, err)
 	}

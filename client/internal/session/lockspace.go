@@ -57,7 +57,7 @@ type Lockspace struct {
 	book          rangebook.Book // the byte ranges that the servers have
 	kernel        KernelSpace
 	queued        map[string][]*claim // by resource, in the order of the servers' queue: see places.go
-	warned        trap                // those of which the log has told
+	warnedOfBusy  bool
 }
 
 // Join joins the lockspace of this name, 1 to 64 bytes, and creates it if it does not exist.
@@ -91,6 +91,8 @@ func (o *JoinOptions) check(name string) error {
 		return gulmerr.New(ErrInvalid, "cache of lockspace %q: size and times must not be negative, and Hold not above %v", name, maxHold)
 	case len(name) < 1 || len(name) > maxSpaceName:
 		return gulmerr.New(ErrInvalid, "name of lockspace %q has %d bytes, must be 1 to %d", name, len(name), maxSpaceName)
+	case o.Exclusive && o.Existing:
+		return gulmerr.New(ErrInvalid, "lockspace %q cannot be both new and existing: remove Exclusive or Existing", name)
 	case o.ValueLen < 0 || o.ValueLen > maxValueLen:
 		return gulmerr.New(ErrInvalid, "value blocks of lockspace %q have %d bytes, must be 1 to %d, or 0 for the default",
 			name, o.ValueLen, maxValueLen)

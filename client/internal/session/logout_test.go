@@ -195,7 +195,7 @@ func TestLogout_StopsReplaysWhileItWaits(t *testing.T) {
 
 func TestLogout_GivesBackWhatIsUnlockedMeanwhile(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
-		n, given := dialNode(t, c, "n1"), make(chan string, 2)
+		n, given := dialNode(t, c, "n1"), make(chan string, 3)
 		ls, err := n.Join(t.Context(), "gfs01", JoinOptions{Cache: &Cache{OnGiveBack: func(name string, _, _ Mode) { given <- name }}})
 		wantErr(t, err, nil)
 		first, second := mustLock(t, ls, "a", EX), mustLock(t, ls, "b", EX)
@@ -204,7 +204,7 @@ func TestLogout_GivesBackWhatIsUnlockedMeanwhile(t *testing.T) {
 		loggedOut := later(func() error { return n.Logout(t.Context()) })
 		wantErr(t, second.Unlock(), nil)
 		c.with(func(f *faults) { f.holdReplies = false })
-		if wantErr(t, <-loggedOut, nil); len(given) != 2 {
+		if wantErr(t, <-loggedOut, nil); len(given) != 3 { // for "b" also when Logout begins
 			t.Errorf("%d calls of OnGiveBack", len(given))
 		}
 	})
@@ -212,12 +212,14 @@ func TestLogout_GivesBackWhatIsUnlockedMeanwhile(t *testing.T) {
 
 // A caller may repeat a job that has failed, so only a lost write makes it fail.
 func TestRunLocked_UnconfirmedUnlock(t *testing.T) {
-	for flags, want := range map[Flag]error{0: nil, Value: ErrNotConfirmed} {
+	for writes, want := range map[bool]error{false: nil, true: ErrNotConfirmed} {
 		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 			wantErr(t, runOn(t.Context(), c, "n1", func(ctx context.Context) error {
 				c.with(func(f *faults) { f.deaf = true })
-				LockFrom(ctx).SetValue([]byte("new"))
-				return LockFrom(ctx).Unlock(flags)
+				if writes {
+					LockFrom(ctx).SetValue([]byte("new"))
+				}
+				return LockFrom(ctx).Unlock()
 			}), want)
 		})
 	}

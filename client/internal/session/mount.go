@@ -152,6 +152,9 @@ func (m *Mount) handleReply(reply *gulmv1.Reply, err error) {
 		m.queued = true
 	default:
 		if err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_MOUNTED); err != nil {
+			if errors.Is(err, gulmerr.ErrNotProtected) {
+				err = fmt.Errorf("%w: %w", err, gulmerr.New(ErrInvalid, "set Config.OnEnd to FenceNode"))
+			}
 			m.remove(err)
 			return
 		}

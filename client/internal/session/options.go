@@ -80,10 +80,14 @@ type Config struct {
 	TLS         *tls.Config
 	Dialer      func(ctx context.Context, addr string) (net.Conn, error)
 	Log         *slog.Logger
-	// ownLogQueue is the queue in front of Log, nil if that needs none or the caller flushes it.
+	// mistakes gets those of the caller that no result can tell. It is Log, but not discarded by default.
+	mistakes *slog.Logger
+	// ownLogQueue is the queue in front of both, nil if they need none or the caller flushes it.
 	ownLogQueue *logqueue.Queue
 	// stands: the login is that of a candidate of Lead.
 	stands bool
+	// follows: it is for WatchLeader, which does not log in.
+	follows bool
 
 	MaxInFlight        int
 	BatchLimit         int
@@ -134,33 +138,28 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Cluster == "" && c.Node == "" && len(c.Servers) == 0 {
 		c.useDaemon()
 	}
+	if err := c.checkKind(); err != nil {
+		return c, err
+	}
 	if c.Process == "" && len(os.Args) > 0 { // a library may have no arguments
 		c.Process = filepath.Base(os.Args[0])
 	}
 	c.Process = text.Clip(c.Process, maxProcess)
-	if c.simulated = c.BootID != ""; !c.simulated {
-		c.replaceable = !c.local && c.RunDir == "" && c.OnEnd == ReleaseLocks && c.Watchdog.Path == ""
-		id, err := host.BootID()
-		if err != nil {
-			return c, fmt.Errorf("client: cannot read the kernel's boot ID; set Config.BootID: %w", err)
+	if !c.local && !c.follows {
+		if err := c.describeMachine(); err != nil {
+			return c, err
 		}
-		c.BootID = id
-	}
-	if !c.local { // the node daemon has read it
-		c.hardware = host.DescribeHardware(c.Machine, c.simulated)
-	}
-	if c.Container == nil {
-		in := host.InContainer()
-		c.Container = &in
 	}
 
 	if c.SinceBoot == nil {
 		c.SinceBoot = live.SinceBoot
 	}
+	c.mistakes, c.ownLogQueue = logqueue.Wrap(cmp.Or(c.Log, slog.Default()))
 	if c.Log == nil {
 		c.Log = slog.New(slog.DiscardHandler)
+	} else {
+		c.Log = c.mistakes
 	}
-	c.Log, c.ownLogQueue = logqueue.Wrap(c.Log)
 	if c.Dialer == nil {
 		c.Dialer = dialTCP
 		if c.local {
@@ -191,6 +190,21 @@ func (c Config) withDefaults() (Config, error) {
 	return c, c.check()
 }
 
+// describeMachine sets what identifies the machine in a direct login.
+func (c *Config) describeMachine() (err error) {
+	if c.simulated = c.BootID != ""; !c.simulated {
+		c.replaceable = c.RunDir == "" && c.OnEnd == ReleaseLocks && c.Watchdog.Path == ""
+		if c.BootID, err = host.BootID(); err != nil {
+			return fmt.Errorf("client: cannot read the kernel's boot ID; set Config.BootID: %w", err)
+		}
+	}
+	c.hardware = host.DescribeHardware(c.Machine, c.simulated)
+	if c.Container == nil {
+		c.Container = new(host.InContainer())
+	}
+	return nil
+}
+
 // logFlushLimit bounds the wait for Config.Log in calls after which the process may exit.
 const logFlushLimit = 250 * time.Millisecond
 
@@ -214,7 +228,7 @@ func (c Config) check() error {
 	case c.local:
 	case c.Cluster == "":
 		return invalid("Config.Cluster is empty; give the name in cluster.ccs")
-	case c.Node == "":
+	case c.Node == "" && !c.follows:
 		return invalid("Config.Node is empty; give this node's name in nodes.ccs")
 	case len(c.Servers) == 0:
 		return invalid("Config.Servers is empty; give host:port of the lock servers")
@@ -224,6 +238,10 @@ func (c Config) check() error {
 		return invalid("Config.BootID has %d bytes, must have at most %d", len(c.BootID), maxBootID)
 	case !utf8.ValidString(c.Cluster + c.Node + c.BootID):
 		return invalid("Config.Cluster, Node and BootID are %q, %q and %q, must be UTF-8", c.Cluster, c.Node, c.BootID)
+	case c.OnEnd < ReleaseLocks || c.OnEnd > FenceNode || c.Lease < 0:
+		return invalid("Config.OnEnd must be ReleaseLocks, KeepLocks or FenceNode, and Config.Lease not negative")
+	case c.OnEnd == FenceNode && c.Unimportant:
+		return invalid("Config.Unimportant avoids the fence that Config.OnEnd asks for; remove one of them")
 	case c.MaxInFlight < 1:
 		return invalid("Config.MaxInFlight is %d, must be at least 1", c.MaxInFlight)
 	case c.BatchLimit < 1 || c.BatchLimit > maxBatchLimit:

@@ -23,9 +23,9 @@ const ofNode RangeOwner = 1 << 63
 // RangeKind says whether a range is held to read or to write.
 type RangeKind uint8
 
-// The kinds.
+// The kinds. 0 is none, so that a range whose kind was forgotten is rejected.
 const (
-	RangeRead RangeKind = iota
+	RangeRead RangeKind = iota + 1
 	RangeWrite
 )
 
@@ -144,19 +144,20 @@ func (ls *Lockspace) wrapRange(operation, name string, r Range, err error) error
 
 // rangeMessage returns a request about a range, or what is wrong with the range.
 func rangeMessage(op gulmv1.Op, name string, r Range, flags Flag) (*gulmv1.Request, error) {
+	hasKind := op == gulmv1.Op_OP_RANGE_LOCK || op == gulmv1.Op_OP_RANGE_TEST
 	switch {
 	case len(name) > maxName || name == "" && op != gulmv1.Op_OP_RANGE_CLOSE:
 		return nil, gulmerr.New(ErrInvalid, "name has %d bytes, must be 1 to %d", len(name), maxName)
 	case r.Start > r.End || r.End > MaxOffset:
 		return nil, gulmerr.New(ErrInvalid, "start and end must be 0 to %d, and start not greater than end", uint64(MaxOffset))
-	case r.Kind > RangeWrite:
-		return nil, gulmerr.New(ErrInvalid, "%v is neither RangeRead nor RangeWrite", r.Kind)
+	case hasKind && r.Kind != RangeRead && r.Kind != RangeWrite:
+		return nil, gulmerr.New(ErrInvalid, "the kind is %d: set it to RangeRead or RangeWrite", r.Kind)
 	}
 
 	m := &gulmv1.Request{
 		Op: op, Name: []byte(name), Flags: uint32(flags), RangeOwner: uint64(r.Owner), RangeStart: r.Start, RangeEnd: r.End,
 	}
-	if op == gulmv1.Op_OP_RANGE_LOCK || op == gulmv1.Op_OP_RANGE_TEST {
+	if hasKind {
 		m.Mode = r.Kind.mode()
 	}
 	return m, nil

@@ -117,8 +117,8 @@ func TestRange_FromOwnerToOwner(t *testing.T) {
 		found, err := n2.ls.RangeTest(ctx, "f", session.Range{Owner: 3, Start: 15, End: 200, Kind: session.RangeWrite})
 		n2.must(err)
 		want := fmt.Sprint([]session.RangeConflict{
-			{Range: session.Range{Owner: 1, Start: 0, End: 99}, Node: "n1", Session: 1},
-			{Range: session.Range{Owner: 2, Start: 30, End: 39}, Node: "n2", Session: 2},
+			{Range: session.Range{Owner: 1, Start: 0, End: 99, Kind: session.RangeRead}, Node: "n1", Session: 1},
+			{Range: session.Range{Owner: 2, Start: 30, End: 39, Kind: session.RangeRead}, Node: "n2", Session: 2},
 			{Range: session.Range{Owner: 1, Start: 100, End: session.MaxOffset, Kind: session.RangeWrite}, Node: "n1", Session: 1},
 		})
 		if got := fmt.Sprint(found); got != want {
@@ -143,7 +143,7 @@ func TestRange_Cancelled(t *testing.T) {
 		n1, n2 := boot(t, c, "n1"), boot(t, c, "n2")
 		n1.lockRange("f", at(0, 9, session.RangeRead))
 		w := n2.askRange(c, "f", at(0, 9, session.RangeWrite))
-		n2.lockRange("f", session.Range{Owner: 2, End: 9}) // beside the request that waits
+		n2.lockRange("f", session.Range{Owner: 2, End: 9, Kind: session.RangeRead}) // beside the request that waits
 		w.cancel()
 		wantIs(t, <-w.done, context.Canceled)
 		x := n2.askRange(c, "f", at(0, 9, session.RangeWrite))
@@ -303,16 +303,16 @@ func TestRange_MissedGrant(t *testing.T) {
 func TestRange_Arguments(t *testing.T) {
 	bothWays(t, func(t *testing.T, c *gulmtest.Cluster, boot booter) {
 		n1 := boot(t, c, "n1")
-		for _, r := range []session.Range{{Start: 2, End: 1}, {End: session.MaxOffset + 1}, {Kind: 2}} {
+		for _, r := range []session.Range{at(2, 1, session.RangeRead), at(0, session.MaxOffset+1, session.RangeRead), {}, {Kind: session.RangeWrite + 1}} {
 			_, err := n1.ls.RangeLock(t.Context(), "f", r)
 			wantIs(t, err, session.ErrInvalid)
 		}
-		_, err := n1.ls.RangeTest(t.Context(), "", session.Range{})
+		_, err := n1.ls.RangeTest(t.Context(), "", at(0, 0, session.RangeRead))
 		wantIs(t, err, session.ErrInvalid)
 		wantIs(t, n1.ls.RangeClose(t.Context(), "", 1), session.ErrInvalid)
 		n1.must(n1.ls.RangeUnlock(t.Context(), "f", at(0, 9, 0)))
 		n1.must(n1.ls.Leave(t.Context()))
-		_, err = n1.ls.RangeLock(t.Context(), "f", at(0, 1, 0))
+		_, err = n1.ls.RangeLock(t.Context(), "f", at(0, 1, session.RangeRead))
 		wantIs(t, err, session.ErrNoLockspace)
 	})
 }

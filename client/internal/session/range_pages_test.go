@@ -22,7 +22,7 @@ func TestRangeTest_EndsIfAPageDoesNotAdvance(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withScript(t, func(t *testing.T, s *script) {
 				done := later(func() error {
-					_, err := s.ls.RangeTest(t.Context(), "f", Range{Owner: 1, End: MaxOffset})
+					_, err := s.ls.RangeTest(t.Context(), "f", Range{Owner: 1, End: MaxOffset, Kind: RangeRead})
 					return err
 				})
 				for i, page := range x.pages {

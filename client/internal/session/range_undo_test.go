@@ -15,7 +15,7 @@ import (
 // grantTooLate answers a request for the first byte of f after its caller has given up.
 func (s *script) grantTooLate(seq int) {
 	s.t.Helper()
-	_, err := s.ls.TryRangeLock(shortly(s.t, time.Millisecond), "f", Range{Owner: 1})
+	_, err := s.ls.TryRangeLock(shortly(s.t, time.Millisecond), "f", Range{Owner: 1, Kind: RangeRead})
 	wantErr(s.t, err, context.DeadlineExceeded)
 	wantEqual(s.t, "locks are reported as lost", errors.Is(err, ErrLost), false)
 	s.accept(fmt.Sprintf("replies {seq: %d outcome: OUTCOME_GRANTED token: 2}", seq))
@@ -30,7 +30,7 @@ func TestRangeUndo_AfterEachKindOfRelease(t *testing.T) {
 		},
 	} {
 		withScript(t, func(t *testing.T, s *script) {
-			wantOnlyAfter(t, s.tryRange(Range{Owner: 1}), func() { s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED token: 1}") })
+			wantOnlyAfter(t, s.tryRange(Range{Owner: 1, Kind: RangeRead}), func() { s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED token: 1}") })
 			released := later(func() error { return release(t.Context(), s.ls) })
 			wantOnlyAfter(t, released, func() { s.accept("replies {seq: 3 outcome: OUTCOME_UNLOCKED}") })
 			s.grantTooLate(4)
@@ -55,7 +55,7 @@ func TestRangeUndo_IsNotRepeatedAfterTheLeave(t *testing.T) {
 
 func TestLeave_DoesNotWaitForAQueuedRange(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
-		later(func() error { _, err := s.ls.RangeLock(t.Context(), "f", Range{Owner: 1}); return err })
+		later(func() error { _, err := s.ls.RangeLock(t.Context(), "f", Range{Owner: 1, Kind: RangeRead}); return err })
 		s.accept("replies {seq: 2 outcome: OUTCOME_QUEUED}")
 		later(func() error { return s.ls.Leave(t.Context()) })
 		s.wantSent("LEAVE")
@@ -65,7 +65,7 @@ func TestLeave_DoesNotWaitForAQueuedRange(t *testing.T) {
 func TestRejectedDowngrade_IsNoDemotion(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		wantOnlyAfter(t, s.tryRange(Range{Owner: 1, Kind: RangeWrite}), func() { s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED token: 1}") })
-		read := s.tryRange(Range{Owner: 1})
+		read := s.tryRange(Range{Owner: 1, Kind: RangeRead})
 		s.accept(`replies {seq: 3 reason: "TRY_FAILED"}`)
 		err := <-read
 		wantErr(t, err, ErrTryFailed)
@@ -76,7 +76,7 @@ func TestRejectedDowngrade_IsNoDemotion(t *testing.T) {
 func TestPatientRange_WaitsForTheAnswer(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		ctx := rangebook.Patient(shortly(t, time.Millisecond))
-		taken := later(func() error { _, err := s.ls.TryRangeLock(ctx, "f", Range{Owner: 1}); return err })
+		taken := later(func() error { _, err := s.ls.TryRangeLock(ctx, "f", Range{Owner: 1, Kind: RangeRead}); return err })
 		time.Sleep(2 * verdictLimit)
 		wantOnlyAfter(t, taken, func() { s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED token: 1}") })
 	})
@@ -94,7 +94,7 @@ func TestFlock_ReplyAfterTheEndOfItsCallIsIgnored(t *testing.T) {
 func TestDelegatedRange_WaitInDoubtEndsWithItsContext(t *testing.T) {
 	withDelegatedFile(t, func(t *testing.T, s *script) {
 		loseLocks(t, s.ls.node)
-		_, err := s.ls.RangeLock(shortly(t, time.Millisecond), "f", Range{Owner: 2, Start: 5, End: 5})
+		_, err := s.ls.RangeLock(shortly(t, time.Millisecond), "f", Range{Owner: 2, Start: 5, End: 5, Kind: RangeRead})
 		wantErr(t, err, ErrLost)
 	})
 }

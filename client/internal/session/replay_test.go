@@ -149,7 +149,7 @@ func TestReplay_NoRangeIsGrantedDuringAWithdrawal(t *testing.T) {
 	for withdraws, want := range map[bool]error{false: nil, true: ErrNoLockspace} {
 		withScript(t, func(t *testing.T, s *script) {
 			r := s.mount()
-			locked := s.tryRange(Range{Owner: 1})
+			locked := s.tryRange(Range{Owner: 1, Kind: RangeRead})
 			s.wantSent("RANGE_LOCK PR")
 			if withdraws {
 				wantErr(t, r.Withdraw(shortly(t, time.Millisecond)), context.DeadlineExceeded)
@@ -165,7 +165,7 @@ func TestReplay_NoRangeIsReturnedAfterAWithdrawal(t *testing.T) {
 	for withdraws, want := range map[bool]error{false: nil, true: ErrNoLockspace} {
 		withScript(t, func(t *testing.T, s *script) {
 			r := s.mount()
-			locked := s.tryRange(Range{Owner: 1})
+			locked := s.tryRange(Range{Owner: 1, Kind: RangeRead})
 			s.wantSent("RANGE_LOCK PR")
 			regain := loseLocks(t, s.ls.node)
 			s.accept("replies {seq: 3 outcome: OUTCOME_GRANTED token: 1}")

@@ -104,6 +104,10 @@ func (r *run) check(name string) error {
 		return gulmerr.New(ErrInvalid, "%d slots: want 1 to %d", r.slots, names.MaxSlots)
 	case r.slots > 1 && r.isCandidate():
 		return gulmerr.New(ErrInvalid, "an election has one leader, so it cannot have %d slots", r.slots)
+	case r.mode != EX && r.config.stands:
+		return gulmerr.New(ErrInvalid, "an election has one leader, so it needs mode EX, not %v", r.mode)
+	case r.maxTime < 0:
+		return gulmerr.New(ErrInvalid, "the maximum time is %v: want more than 0, or 0 for no limit", r.maxTime)
 	case r.slots == 1 && r.announced == nil:
 		return checkUnreserved(name)
 	case r.mode != EX:

@@ -119,7 +119,7 @@ func TestCrash_LogsOutOnlyWithReleaseLocks(t *testing.T) {
 		}, nil, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, onEnd := range []ProgramEnd{ReleaseLocks, KeepLocks, FenceNode} {
+			for _, onEnd := range []ProgramEnd{ReleaseLocks, FenceNode} {
 				bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 					cfg := c.config("n1")
 					cfg.OnEnd = onEnd

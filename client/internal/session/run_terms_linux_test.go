@@ -170,8 +170,8 @@ func TestRunLocked_ClusterLeaseReplacesOnlyTheDefaultPolicy(t *testing.T) {
 	})
 }
 
-func TestWithMaxTime_NegativeIsNoLimit(t *testing.T) {
-	for limit, want := range map[time.Duration]error{-time.Second: nil, time.Second: ErrInvalid} {
+func TestWithMaxTime_OnlyZeroIsNoLimit(t *testing.T) {
+	for limit, want := range map[time.Duration]error{-time.Second: ErrInvalid, 0: nil, time.Second: ErrInvalid} {
 		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 			wantErr(t, runOn(t.Context(), c, "n1", func(ctx context.Context) error { return Command(ctx, "true").Run() }, WithMaxTime(limit)), want)
 		})

@@ -203,14 +203,14 @@ func TestMinHold_IsCanceledOnlyForALockThatWasGivenUp(t *testing.T) {
 
 func TestRunLocked_WaitForAnUnlockAfterItsContext(t *testing.T) {
 	for name, x := range map[string]struct {
-		direct       bool
-		lock, unlock Flag
-		want         time.Duration
+		direct, writes bool
+		lock           Flag
+		want           time.Duration
 	}{
 		"plain":          {want: job.LogoutGrace},
 		"without daemon": {direct: true, want: logoutMinimum},
 		"persistent":     {lock: Persistent, want: logoutMinimum},
-		"writes":         {unlock: Value, want: logoutMinimum},
+		"writes":         {writes: true, want: logoutMinimum},
 	} {
 		withHookedDaemon(t, func(t *testing.T, d *hookedDaemon) {
 			if x.direct {
@@ -224,8 +224,10 @@ func TestRunLocked_WaitForAnUnlockAfterItsContext(t *testing.T) {
 				wantErr(t, err, nil)
 				d.cluster.with(func(f *faults) { f.deaf = true })
 				cancel()
-				l.SetValue([]byte("new"))
-				return l.Unlock(x.unlock)
+				if x.writes {
+					l.SetValue([]byte("new"))
+				}
+				return l.Unlock()
 			})
 			wantEqual(t, name, time.Since(began), x.want)
 		})
@@ -233,15 +235,17 @@ func TestRunLocked_WaitForAnUnlockAfterItsContext(t *testing.T) {
 }
 
 func TestRunLocked_PostponedLogoutReportsOnlyALostWrite(t *testing.T) {
-	for flags, want := range map[Flag]error{0: nil, Value: ErrNotConfirmed} {
+	for writes, want := range map[bool]error{false: nil, true: ErrNotConfirmed} {
 		withHookedDaemon(t, func(t *testing.T, d *hookedDaemon) {
 			d.config.OnEnd = KeepLocks
 			wantErr(t, d.run(shortly(t, time.Second), "a", func(ctx context.Context) error {
 				d.cluster.with(func(f *faults) { f.deaf = true })
 				_, err := LockFrom(ctx).space.Lock(ctx, "b", EX)
 				wantErr(t, err, context.DeadlineExceeded)
-				LockFrom(ctx).SetValue([]byte("new"))
-				return LockFrom(ctx).Unlock(flags)
+				if writes {
+					LockFrom(ctx).SetValue([]byte("new"))
+				}
+				return LockFrom(ctx).Unlock()
 			}), want)
 			wantEqual(t, "logouts before the withdrawal", d.cluster.answeredLogouts(), 0)
 			d.cluster.with(func(f *faults) { f.deaf = false })
@@ -305,7 +309,7 @@ func TestCrash_KeepsOnlyLocksThatWereNotGivenUp(t *testing.T) {
 	for _, loggingOut := range []bool{false, true} {
 		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 			cfg, want := c.config("n1"), 1
-			cfg.OnEnd = KeepLocks
+			cfg.OnEnd = FenceNode
 			ls := joinSpace(t, dialWithConfig(t, cfg))
 			mustLock(t, ls, "kept", EX)
 			l := mustLock(t, ls, "unlocked", EX)

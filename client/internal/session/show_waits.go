@@ -57,6 +57,14 @@ type NodeWait struct {
 	Since     time.Time
 }
 
+// CheckShowsWaits returns an error if the node sends no heartbeats that could carry its waits.
+func (n *Node) CheckShowsWaits() error {
+	if n.cfg.local {
+		return fmt.Errorf("client: ShowWaits has no effect behind the node daemon; use a direct login: %w", ErrInvalid)
+	}
+	return nil
+}
+
 // ShowWaits replaces the list of what this node waits for; only the first 16 count.
 func (n *Node) ShowWaits(waits []NodeWait) {
 	var shown []live.Wait

@@ -50,6 +50,7 @@ func (l *Lock) weaken(mode Mode, flags Flag, done func()) error {
 	case flags&^unlockFlags != 0:
 		return gulmerr.New(ErrInvalid, "flags %#x are not for weaken; use Value or SpoilValue", uint32(flags&^unlockFlags))
 	}
+	flags |= l.releaseFlag(mode)
 	asked, err := l.toWrite(flags, mode)
 	if err != nil {
 		return err
@@ -97,7 +98,7 @@ func (l *Lock) weakened(done func()) func(*gulmv1.Reply, error) {
 	return func(reply *gulmv1.Reply, err error) {
 		if err := checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED); err != nil {
 			if reply.GetReason() == reasonInvalid {
-				n.log.Warn("value is too long for the lockspace and is not written", "err", l.wrap("weaken", err))
+				l.warnOfLength()
 			}
 			return
 		}

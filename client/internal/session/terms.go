@@ -18,6 +18,7 @@ type Option interface{ apply(*terms) }
 type terms struct {
 	flags      Flag
 	owner      uint64
+	hasOwner   bool
 	timeout    time.Duration
 	hasTimeout bool
 	number     uint64 // see WithNumber
@@ -33,7 +34,7 @@ func (f Flag) apply(t *terms) { t.flags |= f }
 
 type ownerOption uint64
 
-func (o ownerOption) apply(t *terms) { t.owner = uint64(o) }
+func (o ownerOption) apply(t *terms) { t.owner, t.hasOwner = uint64(o), true }
 
 // WithOwner names the owner of the lock within the process: a number of the caller's choice for a thread, task or transaction, not 0 (the
 // DLM's xid).
@@ -120,6 +121,28 @@ func (t terms) with(flags Flag) terms {
 	return t
 }
 
+// check rejects options that a request for a new lock or a conversion would ignore, or that the servers would reject without a remedy.
+func (t terms) check(op gulmv1.Op, mode Mode) error {
+	isLock, isTry, remedy := op == gulmv1.Op_OP_LOCK, t.flags&noQueue != 0, ""
+	switch {
+	case t.hasOwner && t.owner == 0:
+		remedy = "owner 0 is no owner: give WithOwner another number"
+	case t.tellsWait && !t.passesOn:
+		remedy = "TellWait is for StartLock and StartConvert only"
+	case isLock && t.flags&(SpoilValue|QueueBehind|DemoteOnDeadlock) != 0:
+		remedy = "SpoilValue, QueueBehind and DemoteOnDeadlock are not for a new lock: give them to its conversion"
+	case !isLock && t.flags&(NoBlocking|Expedite|AdoptOrphan) != 0:
+		remedy = "NoBlocking, Expedite and AdoptOrphan are not for a conversion: give them to the request for the lock"
+	case t.flags&Expedite != 0 && (isTry || mode != NL):
+		remedy = "Expedite is for Lock and StartLock in NL only"
+	case t.flags&DemoteOnDeadlock != 0 && isTry:
+		remedy = "DemoteOnDeadlock is for a conversion that waits: use Convert"
+	default:
+		return nil
+	}
+	return gulmerr.New(ErrInvalid, "%s", remedy)
+}
+
 // write sets the fields of a request.
 func (t terms) write(msg *gulmv1.Request) error {
 	if t.flags&Flag(gulmv1.Flag_FLAG_TIMEOUT) != 0 {
@@ -144,7 +167,7 @@ func (t terms) write(msg *gulmv1.Request) error {
 // writeRange adds the terms to a request for a byte range, which has its flags and its owner
 // already.
 func (t terms) writeRange(msg *gulmv1.Request) error {
-	if t.flags&^NoVictim != 0 || t.owner != 0 {
+	if t.flags&^NoVictim != 0 || t.hasOwner || t.tellsWait {
 		return gulmerr.New(ErrInvalid, "byte ranges have the options WithTimeout and NoVictim only; set the owner in the range")
 	}
 	flags := msg.GetFlags()

@@ -6,28 +6,23 @@ import (
 )
 
 // Some documented behaviour is seldom what a caller wants, and the calls that lead to it are often deferred, so that nobody reads their
-// result. This file warns of it in Config.Log.
+// result. This file warns of it in Config.mistakes.
 
-// trap is a set of mistakes in the use of a lock.
-type trap uint8
+func (l *claim) warn(message, remedy string) {
+	l.space.node.cfg.mistakes.Warn(message, "lockspace", l.space.name, "resource", l.name, "remedy", remedy)
+}
 
-const (
-	trapBusy trap = 1 << iota
-	trapUnwritten
-)
-
-// warn logs the first mistake of each kind in a lockspace: it may be in a loop. The kernel's locks and those of a Gulm have their own rules.
-func (l *claim) warn(t trap) {
-	if l.space.warned&t != 0 || l.number >= FirstOwnNumber || l.holder != nil && t != trapBusy {
-		return
+// warnOfBusy logs only the first such unlock in a lockspace: it may be in a loop.
+func (l *claim) warnOfBusy() {
+	if !l.space.warnedOfBusy && !l.isKernels() {
+		l.space.warnedOfBusy = true
+		l.warn("lock stays held: unlock came during another call for it", "cancel that call before Unlock")
 	}
-	l.space.warned |= t
-	switch log := l.space.node.log.With("lockspace", l.space.name, "resource", l.name); t {
-	case trapBusy:
-		log.Warn("lock stays held: unlock came during another call for it", "remedy", "cancel that call before Unlock")
-	case trapUnwritten:
-		log.Warn("value is dropped: it was set but not written", "remedy", "after SetValue, call Unlock(client.Value) in PW or EX")
-	}
+}
+
+// warnOfLength is for a write that the servers have rejected after its call had returned.
+func (l *claim) warnOfLength() {
+	l.warn("value is too long for the lockspace and is not written", "set JoinOptions.ValueLen to get an error instead")
 }
 
 // warnOfForgotten is for a queued call. It may wait for a lock of this process whose holder has taken the end of its context for an unlock, or
@@ -48,8 +43,7 @@ func (l *claim) warnOfForgotten() {
 	})
 	if i >= 0 {
 		n.forgotten = slices.Delete(n.forgotten, i, i+1)
-		n.log.Warn("request waits for a lock of this process whose context has ended",
-			"lockspace", l.space.name, "resource", l.name, "remedy", "Unlock that one, or continue with a new Lock.Context")
+		l.warn("request waits for a lock of this process whose context has ended", "Unlock that one, or continue with a new Lock.Context")
 	}
 }
 
@@ -68,8 +62,8 @@ func (n *Node) warnOfClose() {
 	switch {
 	case n.err != nil || len(n.spaces) == 0 || n.cfg.RunDir != "":
 	case n.cfg.local:
-		n.log.Warn("close releases nothing: locks stay held until this process exits, even after an unlock without a reply", "remedy", "call Logout instead of Close")
+		n.cfg.mistakes.Warn("close releases nothing: locks stay held until this process exits, even after an unlock without a reply", "remedy", "call Logout instead of Close")
 	default:
-		n.log.Warn("close releases nothing: the lock servers treat it as a crash, and may expire this node", "remedy", "call Logout instead of Close")
+		n.cfg.mistakes.Warn("close releases nothing: the lock servers treat it as a crash, and may expire this node", "remedy", "call Logout instead of Close")
 	}
 }

@@ -155,24 +155,70 @@ func TestTrap_RangeLockDuringAnOutage(t *testing.T) {
 	})
 }
 
-func TestTrap_Values(t *testing.T) {
-	withWarnings(t, func(t *testing.T, p pair, log *warnings) {
-		set := func() *session.Lock {
-			l := p.lock(p.own, session.EX)
-			l.SetValue([]byte{7})
-			return l
-		}
-		p.must(set().Unlock(session.Value))
-		p.must(set().Unlock(session.SpoilValue))
-		l := set()
-		p.must(errors.Join(l.Convert(t.Context(), session.PR, session.Value), l.Unlock()))
-		p.must(p.lock(p.own, session.EX, session.Value).Unlock(session.Value))
-		p.must(p.lock(p.own, session.PR).Unlock(session.Value))
-		log.want(t, 0, "value")
+// A mistake that no result can tell is logged also without Config.Log.
+func TestTrap_WithoutALog(t *testing.T) {
+	log := &warnings{}
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(log, nil)))
+	inClusterWith(t, oneServer, func(t *testing.T, c *gulmtest.Cluster) {
+		p := pair{user: boot(t, c, "n1", func(cfg *session.Config) { cfg.Log = nil })}
+		ls, err := p.node.Join(t.Context(), "length unknown", session.JoinOptions{})
+		p.must(err)
+		l := p.lock(ls, session.EX)
+		l.SetValue(make([]byte, 200))
+		p.must(l.Unlock())
+		time.Sleep(time.Second)
+		p.must(p.node.Close())
+		log.want(t, 1, "value is too long")
+		log.want(t, 1, "close releases nothing")
+		log.want(t, 2, "msg=")
+	})
+}
 
-		for range 2 {
-			p.must(set().Unlock())
-			log.want(t, 1, "value is dropped")
+func TestValue_WrittenOnlyAfterSetValue(t *testing.T) {
+	endings := map[string]func(pair, *session.Lock, session.Flag) error{
+		"Unlock":  func(_ pair, l *session.Lock, f session.Flag) error { return l.Unlock(f) },
+		"Weaken":  func(_ pair, l *session.Lock, f session.Flag) error { return l.Weaken(session.PR, nil, f) },
+		"Convert": func(p pair, l *session.Lock, f session.Flag) error { return l.Convert(p.t.Context(), session.PR, f) },
+		"another mode": func(p pair, l *session.Lock, f session.Flag) error {
+			p.lock(p.other, session.CR)
+			return errors.Join(l.Convert(p.t.Context(), session.EX, f, session.OrShared), l.Unlock())
+		},
+	}
+	for _, cache := range []*session.Cache{nil, {}, {OnGiveBack: func(string, session.Mode, session.Mode) {}}} {
+		for name, end := range endings {
+			for _, flag := range []session.Flag{0, session.Value} {
+				for sets, want := range map[bool]session.Status{true: 0, false: session.ValueNotValid} {
+					withPair(t, oneServer, session.JoinOptions{Cache: cache, KeepValues: true}, func(t *testing.T, p pair) {
+						p.must(p.lock(p.other, session.EX).Unlock(session.SpoilValue))
+						l := p.lock(p.own, session.PW, flag)
+						if sets {
+							l.SetValue([]byte("new"))
+						}
+						p.must(end(p, l, flag))
+						if r := p.lock(p.other, session.PR, session.Value); r.Status() != want || bytes.HasPrefix(r.Value(), []byte("new")) != sets {
+							t.Errorf("%s, flags %#x, SetValue %v, cache %v: the block is %q, %v", name, flag, sets, cache, r.Value(), r.Status())
+						}
+					})
+				}
+			}
+		}
+	}
+}
+
+func TestValue_SetByAReader(t *testing.T) {
+	withAndWithout(t, oneServer, func(t *testing.T, p pair) {
+		p.lock(p.other, session.NL)
+		l := p.lock(p.own, session.PR)
+		l.SetValue([]byte("lost"))
+		p.matches(l.Unlock(), session.ErrInvalid)
+		p.must(p.lock(p.other, session.EX).Unlock())
+
+		l = p.lock(p.own, session.PR)
+		l.SetValue([]byte("new"))
+		p.must(errors.Join(l.Convert(t.Context(), session.EX), l.Unlock()))
+		if value := p.lock(p.other, session.PR, session.Value).Value(); !bytes.HasPrefix(value, []byte("new")) {
+			t.Errorf("the block is %q", value)
 		}
 	})
 }

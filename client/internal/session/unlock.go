@@ -71,7 +71,7 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 	case l.isKept():
 		return nil, ErrNotHeld
 	case l.call != nil && !l.call.abandoned:
-		l.warn(trapBusy)
+		l.warnOfBusy()
 		return nil, ErrBusy
 	case !l.isHeld():
 		return nil, ErrNotHeld
@@ -79,9 +79,11 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 		return nil, gulmerr.New(ErrInvalid, "flags %#x are not for unlock; use Value or SpoilValue", uint32(flags&^unlockFlags))
 	}
 
-	if l.holder != nil && l.callerMode() == EX {
-		flags |= l.gulmValueFlag(NL)
+	var result error
+	if l.dropsValue(flags) { // a lock that stayed held after a deferred Unlock would be worse
+		result = errValueDropped
 	}
+	flags |= l.releaseFlag(NL)
 	var asked lockstate.Write
 	if flags != 0 {
 		var err error
@@ -91,9 +93,6 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 	}
 
 	write := l.state.Unlock(asked)
-	if l.state.Unwritten() && flags&SpoilValue == 0 && !write.Stores() {
-		l.warn(trapUnwritten)
-	}
 	if l.call != nil { // the servers get its CANCEL before the UNLOCK
 		l.endCall(l.call, ErrCanceled)
 		if l.in != nil {
@@ -103,13 +102,13 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 	endContext := l.cancel
 	l.space.locks--
 	if l.in != nil && l.space.cache.unlock(l.claim, flags, write, done) {
-		return endContext, nil
+		return endContext, result
 	}
 	if flags = Flag(write.Flags); awaited && l.mode() == NL {
 		flags |= forceUnlock
 	}
 	l.release(flags, write.Value, done)
-	return endContext, nil
+	return endContext, result
 }
 
 // release removes the lock and queues its UNLOCK.
@@ -127,6 +126,7 @@ func (l *claim) pushWrite(msg *gulmv1.Request, flags Flag, value []byte, done fu
 	if len(value) > 0 {
 		r.Done = func(reply *gulmv1.Reply, err error) {
 			if err == nil && reply.GetOutcome() == gulmv1.Outcome_OUTCOME_REFUSED && reply.GetReason() == reasonInvalid {
+				l.warnOfLength()
 				l.pushWrite(&gulmv1.Request{Op: msg.GetOp(), Mode: msg.GetMode(), Owner: msg.GetOwner()}, SpoilValue, nil, nil)
 			}
 			if done != nil {

@@ -63,7 +63,7 @@ func (l *Lock) Value() []byte {
 	return l.state.Value()
 }
 
-// SetValue sets what the next Convert or Unlock with Value writes to the value block, if it writes.
+// SetValue sets what the next unlock or conversion that can write the value block writes to it.
 func (l *Lock) SetValue(value []byte) {
 	n := l.space.node
 	n.mu.Lock()
@@ -73,27 +73,62 @@ func (l *Lock) SetValue(value []byte) {
 	}
 }
 
+// isKernels reports whether the lock is one of the kernel's, which keep the DLM's rules for flags and value blocks.
+func (l *claim) isKernels() bool { return l.number >= FirstOwnNumber }
+
+// valueFlag returns Value if a request with these flags that takes the lock to mode next, NL for an unlock, uses the value block
+// without its caller's flag: because it may write what SetValue was given.
+func (l *claim) valueFlag(next Mode, flags Flag) Flag {
+	from := l.callerMode()
+	switch {
+	case l.holder != nil:
+		return l.gulmValueFlag(next)
+	case l.isKernels() || !l.state.Unwritten():
+		return 0
+	case writes(from, next) || mayWriteInstead(from, flags):
+		return Value
+	}
+	return 0
+}
+
+// releaseFlag is valueFlag for Unlock and Weaken, which read nothing.
+func (l *claim) releaseFlag(next Mode) Flag {
+	if l.callerMode() < PW {
+		return 0
+	}
+	return l.valueFlag(next, 0)
+}
+
+func writes(from, to Mode) bool { return lockstate.Writes(lockstate.Mode(from), lockstate.Mode(to)) }
+
+// mayWriteInstead reports whether a conversion that would read the block writes it if it gets its alternative mode.
+func mayWriteInstead(from Mode, flags Flag) bool {
+	return from == PW && flags&(OrShared|OrDeferred) != 0
+}
+
 // toWrite returns what a request with these flags carries that takes the lock to mode next, NL for an unlock.
 func (l *claim) toWrite(flags Flag, next Mode) (lockstate.Write, error) {
 	w := l.state.ToWrite(uint32(flags))
 	if limit := cmp.Or(l.space.valueLen, maxValueLen); len(w.Value) > limit {
 		return w, gulmerr.New(ErrInvalid, "value has %d bytes, at most %d", len(w.Value), limit)
 	}
-	// The DLM writes whatever the caller's buffer has, so the kernel's locks keep that rule.
-	if isKernels := l.number >= FirstOwnNumber; w.Value == nil && w.Stores() && !isKernels {
-		w.Flags = uint32(withoutZeros(flags, l.callerMode(), next))
+	// The DLM writes whatever the caller's buffer has. For others, what was read may be outdated or not valid.
+	if l.isKernels() || l.state.Unwritten() || !w.Stores() {
+		return w, nil
 	}
-	return w, nil
+	switch from := l.callerMode(); {
+	case writes(from, next):
+		flags &^= Value
+	case mayWriteInstead(from, flags):
+		flags |= SpoilValue // the servers would write zeros
+	}
+	return lockstate.Write{Flags: uint32(flags)}, nil
 }
 
-// withoutZeros returns the flags for a lock that has neither read nor set its value block. The servers would pad the missing value
-// with zeros.
-func withoutZeros(flags Flag, from, to Mode) Flag {
-	switch {
-	case lockstate.Writes(lockstate.Mode(from), lockstate.Mode(to)):
-		return flags &^ Value
-	case from == PW && flags&(OrShared|OrDeferred) != 0:
-		return flags | SpoilValue // a grant of EX still reads the block, and only the other mode would write it
-	}
-	return flags
+// errValueDropped is the result of an unlock that has succeeded, but could not write what SetValue was given.
+var errValueDropped = gulmerr.New(ErrInvalid, "unlocked without writing the value of SetValue, which needs mode PW or EX")
+
+// dropsValue reports whether an unlock with these flags loses a value, and its caller has had no error that explains that.
+func (l *claim) dropsValue(flags Flag) bool {
+	return l.state.Unwritten() && l.callerMode() < PW && flags&SpoilValue == 0 && !l.state.Demoted() && l.holder == nil && !l.isKernels()
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"reflect"
 	"sync"
 	"time"
 
@@ -30,6 +31,9 @@ type Leader struct {
 func WatchLeader(ctx context.Context, name string, options ...RunOption) iter.Seq2[Leader, error] {
 	r := newRun(options)
 	observe := func(ctx context.Context, report func(job.Sighting)) error {
+		if err := r.checkFollower(); err != nil {
+			return err
+		}
 		return (&follower{lockspace: r.lockspace, name: name, report: report}).run(ctx, r.config)
 	}
 	return func(yield func(Leader, error) bool) {
@@ -44,6 +48,16 @@ func WatchLeader(ctx context.Context, name string, options ...RunOption) iter.Se
 		last.Unsure = true
 		yield(last, fmt.Errorf("watch leader of %q in lockspace %q: %w", name, r.lockspace, err))
 	}
+}
+
+// checkFollower rejects the options that are about taking a lock.
+func (r *run) checkFollower() error {
+	rest, plain := *r, *newRun(nil)
+	rest.config, rest.lockspace = plain.config, plain.lockspace
+	if !reflect.DeepEqual(rest, plain) {
+		return gulmerr.New(ErrInvalid, "a follower takes no lock: pass only WithConfig, and WithLockspace with empty JoinOptions")
+	}
+	return nil
 }
 
 // follower asks the master for the leader, without a session.
@@ -61,11 +75,7 @@ func (f *follower) run(ctx context.Context, cfg Config) error {
 	if err := checkDerivable(f.name); err != nil {
 		return err
 	}
-	// These two identify a machine in a login, and a follower may run where there are none.
-	cfg.BootID = cmp.Or(cfg.BootID, "none")
-	if len(cfg.Servers) > 0 {
-		cfg.Node = cmp.Or(cfg.Node, "none")
-	}
+	cfg.follows = true
 	cfg, err := cfg.withDefaults()
 	if err == nil && cfg.local {
 		err = checkDaemon(ctx, &cfg)

@@ -49,7 +49,7 @@ func TestLost_CachedLockWaits(t *testing.T) {
 
 func TestLost_DelegatedRangesWait(t *testing.T) {
 	withDelegatedFile(t, func(t *testing.T, s *script) {
-		r := Range{Owner: 2, Start: 5, End: 5}
+		r := Range{Owner: 2, Start: 5, End: 5, Kind: RangeRead}
 		regain := loseLocks(t, s.ls.node)
 		wantEqual(t, "granted while lost", s.ls.Kernel().RangeLockLocal("f", r), false)
 		wantOnlyAfter(t, s.tryRange(r), regain)
@@ -61,7 +61,7 @@ func TestLost_DelegatedRangesWait(t *testing.T) {
 
 func TestLost_DelegatedWaiterWaits(t *testing.T) {
 	withDelegatedFile(t, func(t *testing.T, s *script) {
-		waiter := later(func() error { _, err := s.ls.RangeLock(t.Context(), "f", Range{Owner: 2}); return err })
+		waiter := later(func() error { _, err := s.ls.RangeLock(t.Context(), "f", Range{Owner: 2, Kind: RangeRead}); return err })
 		regain := loseLocks(t, s.ls.node)
 		wantEqual(t, "unlocked", s.ls.Kernel().RangeUnlockLocal("f", Range{Owner: 1}), true)
 		time.Sleep(localLimit)
@@ -74,7 +74,7 @@ func TestLost_DelegatedWaiterWaits(t *testing.T) {
 func TestLost_WithheldRangeIsUndone(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		ctx, cancel := context.WithCancel(t.Context())
-		result := later(func() error { _, err := s.ls.RangeLock(ctx, "f", Range{Owner: 1}); return err })
+		result := later(func() error { _, err := s.ls.RangeLock(ctx, "f", Range{Owner: 1, Kind: RangeRead}); return err })
 		loseLocks(t, s.ls.node)
 		s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED token: 1}")
 		cancel()
@@ -160,7 +160,7 @@ func TestLost_FailedDowngradeIsADemotion(t *testing.T) {
 // The session may outlast its stream, as with a minimum hold or Exec.
 func TestDrain_WaitsForTheUndoOfARange(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
-		_, err := s.ls.TryRangeLock(shortly(t, time.Millisecond), "f", Range{Owner: 1})
+		_, err := s.ls.TryRangeLock(shortly(t, time.Millisecond), "f", Range{Owner: 1, Kind: RangeRead})
 		wantErr(t, err, context.DeadlineExceeded)
 		drained := later(func() error { s.ls.node.drainForExec(t.Context()); return nil })
 		pending(t, drained)

@@ -340,10 +340,16 @@ func (w *room) longLeaseStep(s step) bool {
 	}) != nil
 }
 
+// config returns the settings with which an application reaches its node daemon.
+func (u *app) config() client.Config {
+	cfg := client.Config{Log: slog.New(slog.DiscardHandler)}
+	u.machine.asProgram(u.simulated, u.name, client.ReleaseLocks, appClock)(&cfg)
+	return cfg
+}
+
 // runOptions returns the options with which RunLocked takes the lock of an application, followed by more.
 func (u *app) runOptions(more ...client.RunOption) []client.RunOption {
-	cfg := client.Config{BootID: "local", Machine: u.machine.name, Container: new(bool), Probes: []client.Probe{}, Log: slog.New(slog.DiscardHandler)}
-	u.machine.asProgram(u.simulated, u.name, client.ReleaseLocks, appClock)(&cfg)
+	cfg := u.config()
 	u.askForKill(&cfg)
 	return append([]client.RunOption{client.WithConfig(cfg), client.WithLockspace(u.lock.space, u.lock.options(u.room.lease))}, more...)
 }

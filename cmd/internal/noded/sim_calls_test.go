@@ -43,7 +43,7 @@ func (a *actor) config(call string) client.Config {
 }
 
 func (a *actor) configOf(p *simulated, name string, onEnd client.ProgramEnd) client.Config {
-	cfg := client.Config{BootID: "local", Machine: a.host.machine.name, Container: new(bool), Probes: []client.Probe{}, Log: a.log.With("process", name)}
+	cfg := client.Config{Log: a.log.With("process", name)}
 	a.host.machine.asProgram(p, name, onEnd, 0)(&cfg)
 	return cfg
 }
@@ -317,7 +317,7 @@ func (a *actor) useRanges(space *client.Lockspace) {
 	var releases []func()
 	for _, mode := range []ranges.Mode{ranges.Read, ranges.Write, ranges.Write}[a.rnd.IntN(3):] {
 		start := a.rnd.Uint64N(12)
-		r := client.Range{Owner: owner, Start: start, End: start + a.rnd.Uint64N(6)}
+		r := client.Range{Owner: owner, Start: start, End: start + a.rnd.Uint64N(6), Kind: client.RangeRead}
 		if mode == ranges.Write {
 			r.Kind = client.RangeWrite
 		}

@@ -66,7 +66,7 @@ func (e *succession) follow(w *room, u *app) {
 	// For so long a follower may rely on an answer, with a margin for the timers.
 	oldest := func() time.Time { return time.Now().Add(-w.longestExpiry()*2/3 - 10*time.Millisecond) }
 	defer context.AfterFunc(u.ask, func() { e.checkCurrent(w, u, *believed.Load(), oldest()) })()
-	for l, err := range client.WatchLeader(u.ask, u.lock.name, u.runOptions()...) {
+	for l, err := range client.WatchLeader(u.ask, u.lock.name, client.WithConfig(u.config()), client.WithLockspace(u.lock.space, client.JoinOptions{})) {
 		if err != nil {
 			return
 		}

@@ -185,6 +185,7 @@ func (m *machine) asProgram(p *simulated, name string, onEnd client.ProgramEnd, 
 	return func(cfg *client.Config) {
 		dial := p.host.Dialer()
 		cfg.Cluster, cfg.Node, cfg.Servers = "", "", nil
+		cfg.BootID, cfg.Machine, cfg.Container = "", "", nil
 		cfg.PauseMin, cfg.PauseMax = m.sim.retryPause, m.sim.retryPause
 		cfg.Socket, cfg.Process, cfg.OnEnd, cfg.SinceBoot = m.socket(), name, onEnd, m.sinceBoot(offset)
 		cfg.Dialer = func(ctx context.Context, _ string) (net.Conn, error) { return dial(ctx, m.host.Name()+":"+nodeSocket) }

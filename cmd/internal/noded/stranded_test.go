@@ -81,7 +81,7 @@ func TestStranded_JobFinishesAndReleases(t *testing.T) {
 	forStrandings(t, func(o *outage, strand func(string) func()) {
 		m := o.machine("n1")
 		p := m.start()
-		cfg := client.Config{BootID: "local", Machine: m.name, Container: new(bool), Probes: []client.Probe{}, Log: o.log}
+		cfg := client.Config{Log: o.log}
 		m.asProgram(p, "job", client.ReleaseLocks, 0)(&cfg)
 		ctx, cancel := context.WithCancel(o.t.Context())
 		defer cancel()

@@ -166,10 +166,18 @@ func (s *stage) bootAll(k int, recover func(context.Context, client.Recovery) er
 	}
 }
 
+// ownedBy returns the options of a request with an owner, 0 for none.
+func ownedBy(owner uint64) []client.Option {
+	if owner == 0 {
+		return nil
+	}
+	return []client.Option{client.WithOwner(owner)}
+}
+
 func (s *stage) hold(node, lock string, mode client.Mode, owner uint64) {
 	s.t.Helper()
 	a := s.nodes[node]
-	if _, err := a.space.Lock(a.ctx, lock, mode, client.WithOwner(owner)); err != nil {
+	if _, err := a.space.Lock(a.ctx, lock, mode, ownedBy(owner)...); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -177,7 +185,7 @@ func (s *stage) hold(node, lock string, mode client.Mode, owner uint64) {
 // want begins to wait for a lock.
 func (s *stage) want(node, lock string, mode client.Mode, owner uint64) {
 	a := s.nodes[node]
-	go func() { _, _ = a.space.Lock(a.ctx, lock, mode, client.WithOwner(owner)) }()
+	go func() { _, _ = a.space.Lock(a.ctx, lock, mode, ownedBy(owner)...) }()
 	time.Sleep(time.Second)
 }
 

@@ -183,10 +183,10 @@ func checkServed(c *cluster, lastToken uint64) {
 
 func checkRanges(ctx context.Context, c *cluster, app *client.Lockspace) {
 	for offset, want := range map[uint64]error{19: client.ErrTryFailed, 20: nil} {
-		if _, err := app.TryRangeLock(ctx, "file", client.Range{Start: offset, End: offset}); !errors.Is(err, want) {
+		if _, err := app.TryRangeLock(ctx, "file", client.Range{Start: offset, End: offset, Kind: client.RangeRead}); !errors.Is(err, want) {
 			c.t.Errorf("byte %d of the file: %v, want %v", offset, err, want)
 		}
-		if _, err := app.TryRangeLock(ctx, ranges.Parts("key"), client.Range{Start: offset, End: offset}); !errors.Is(err, want) {
+		if _, err := app.TryRangeLock(ctx, ranges.Parts("key"), client.Range{Start: offset, End: offset, Kind: client.RangeRead}); !errors.Is(err, want) {
 			c.t.Errorf("byte %d of the key: %v, want %v", offset, err, want)
 		}
 		c.must(app.RangeUnlock(ctx, ranges.Parts("key"), client.Range{Start: offset, End: offset}))

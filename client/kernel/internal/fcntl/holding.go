@@ -304,7 +304,7 @@ func (s *Server) tellParts(space *session.Lockspace, h *holding, parts ranges.Li
 func (c *claim) name() string { return strconv.FormatUint(c.file, 10) }
 
 func (h *holding) rangeOf(p ranges.Span) session.Range {
-	r := session.Range{Owner: session.RangeOwner(h.number), Start: p.Start, End: p.End}
+	r := session.Range{Owner: session.RangeOwner(h.number), Start: p.Start, End: p.End, Kind: session.RangeRead}
 	if p.Mode == ranges.Write {
 		r.Kind = session.RangeWrite
 	}

@@ -67,7 +67,7 @@ func TestGuide(t *testing.T) {
 		}
 		return nil
 	}, client.WithAnnounce("db1:5432")))
-	if version != 2 || written != "ab" || flushed != "page" {
+	if version != 2 || written != "ab" || flushed != "versionversionpage" {
 		t.Errorf("version %d, written %q, flushed %q", version, written, flushed)
 	}
 }

@@ -197,7 +197,7 @@ func upgradeStopped(s *stored, data string, values ...string) {
 	if _, err := space.TryLock(ctx, "retained", client.PR); !errors.Is(err, client.ErrTryFailed) {
 		s.t.Errorf("the lock of fs2 is not retained: %v", err)
 	}
-	if _, err := space.TryRangeLock(ctx, "file", client.Range{Start: 19, End: 19}); !errors.Is(err, client.ErrTryFailed) {
+	if _, err := space.TryRangeLock(ctx, "file", client.Range{Start: 19, End: 19, Kind: client.RangeRead}); !errors.Is(err, client.ErrTryFailed) {
 		s.t.Errorf("the byte range of fs2 is not retained: %v", err)
 	}
 	s.await(`fs2 .*expired`, "nodelist")

@@ -13,7 +13,9 @@ package devtest
 
 import (
 	"context"
+	"os/exec"
 	"slices"
+	"syscall"
 	"testing"
 
 	"lock_gulmd/client"
@@ -67,6 +69,15 @@ func (c *Cluster) showLogs() {
 	}
 }
 
+// Failover kills the master, and returns when another lock server has taken over and the former master is a standby. Sessions and
+// locks survive that. It needs at least three Options.Servers.
+func (c *Cluster) Failover() {
+	c.t.Helper()
+	if err := c.cluster.Failover(context.Background()); err != nil {
+		c.t.Fatalf("cause a failover: %v", err)
+	}
+}
+
 // Node is a simulated machine: a node daemon, and the commands that run under its locks.
 type Node struct {
 	t       testing.TB
@@ -93,9 +104,18 @@ func (n *Node) Config() client.Config {
 // cluster with it. Such processes are killed when the test ends.
 func (n *Node) Environ() []string { return n.cluster.Environ(n.name) }
 
-// Fail crashes the node: it kills the node daemon, and the commands that run under the node's locks. Applications that use the
-// node continue, and their locks report client.ErrLost. Other nodes get the locks after the node has expired, which takes 6 s,
-// and has been fenced. Fail does not wait for that.
+// Command is exec.Command for a process that shares the node's fate: Freeze stops it, and Fail and a fence kill it. It has the
+// environment of Environ. Start it before the node fails.
+func (n *Node) Command(name string, args ...string) *exec.Cmd {
+	cmd := exec.Command(name, args...)
+	cmd.Env = n.Environ()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pgid: n.cluster.Machine(n.name).Node().Pid()}
+	return cmd
+}
+
+// Fail crashes the node: it kills the node daemon, the processes of Command, and the commands that run under the node's locks. Other
+// applications that use the node continue, and their locks report client.ErrLost. Other nodes get the locks after the node has
+// expired, which takes 6 s, and has been fenced. Fail does not wait for that.
 func (n *Node) Fail() {
 	n.t.Helper()
 	if err := n.cluster.Fail(n.name); err != nil {
@@ -103,7 +123,16 @@ func (n *Node) Fail() {
 	}
 }
 
-// Restart waits until a failed node is fenced, and boots it. Applications must then call client.Dial again.
+// Freeze makes the node hang: it stops the node daemon and the processes of Command, whose connections stay open. The node then
+// expires as after Fail, and its fence kills them. Freeze does not wait for that.
+func (n *Node) Freeze() {
+	n.t.Helper()
+	if err := n.cluster.Freeze(n.name); err != nil {
+		n.t.Fatalf("freeze node %s: %v", n.name, err)
+	}
+}
+
+// Restart waits until a failed or frozen node is fenced, and boots it. Applications must then call client.Dial again.
 func (n *Node) Restart() {
 	n.t.Helper()
 	if err := n.cluster.Restart(context.Background(), n.name); err != nil {

@@ -3,8 +3,10 @@
 package devtest_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -64,6 +66,56 @@ func TestFail_LockMovesAfterTheFence(t *testing.T) {
 	}
 	if _, err := again.TryLock(ctx, "orders", client.EX); err != nil {
 		t.Errorf("a free lock, after the restart: %v", err)
+	}
+}
+
+func TestFreeze_CommandHangsUntilTheFence(t *testing.T) {
+	proctest.Long(t)
+	t.Parallel()
+	proctest.SharePriority(t)
+	ctx, cancel := context.WithTimeout(t.Context(), proctest.Deadline)
+	defer cancel()
+	cluster := devtest.Start(t, devtest.Options{Nodes: 2})
+	n1, other := cluster.Node("n1"), join(ctx, t, cluster.Node("n2"))
+	if _, err := join(ctx, t, n1).Lock(ctx, "invoices", client.EX); err != nil {
+		t.Fatal(err)
+	}
+	frozen, bystander := proctest.Start(t, n1.Command("sleep", "1000")), proctest.Start(t, cluster.Node("n2").Command("sleep", "1000"))
+
+	n1.Freeze()
+	proctest.Eventually(t, func() string {
+		if status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", frozen.Process.Pid)); !bytes.Contains(status, []byte("(stopped)")) {
+			return fmt.Sprintf("the command is not stopped: %v\n%s", err, status)
+		}
+		return ""
+	})
+	n1.Restart()
+	frozen.Exits(-1)
+	if _, err := other.Lock(ctx, "invoices", client.EX); err != nil || !bystander.Running() {
+		t.Errorf("on the other node, the lock returns %v, and the command runs: %v", err, bystander.Running())
+	}
+	join(ctx, t, n1)
+}
+
+func TestFailover_LockSurvivesEach(t *testing.T) {
+	t.Parallel()
+	proctest.SharePriority(t)
+	ctx, cancel := context.WithTimeout(t.Context(), proctest.Deadline)
+	defer cancel()
+	cluster := devtest.Start(t, devtest.Options{Servers: 3, Nodes: 2})
+	holder, other := join(ctx, t, cluster.Node("n1")), join(ctx, t, cluster.Node("n2"))
+	if _, err := holder.Lock(ctx, "invoices", client.EX); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the second needs the server that the first has killed
+		before := cluster.Master()
+		cluster.Failover()
+		if _, err := other.TryLock(ctx, "invoices", client.EX); !errors.Is(err, client.ErrTryFailed) {
+			t.Fatalf("a second holder: %v", err)
+		}
+		if after := cluster.Master(); after == before {
+			t.Errorf("the master is still %s", before)
+		}
 	}
 }
 

@@ -47,6 +47,7 @@ type Cluster struct {
 	*localcluster.Cluster
 	dir     *directory
 	janitor *janitor
+	frozen  sync.Map // has the *localcluster.Process of each node daemon that Freeze has stopped
 	// Stop cleans up. It may be called more than once, and always returns the first result.
 	Stop func() error
 }
@@ -98,9 +99,7 @@ func (c *Cluster) create(opt Options) error {
 func (c *Cluster) boot(ctx context.Context) error {
 	var servers []*localcluster.Process
 	for _, name := range c.Servers {
-		// A server suspects log loss if the path of its data changes. This one survives a move, and a new alias.
-		data := fmt.Sprintf("/proc/self/fd/%d/data/%s", lockFile, name)
-		if err := c.powerOn(name, name, c.Machine(name).ServerCommand("--data-dir", data)); err != nil {
+		if err := c.startServer(name); err != nil {
 			return err
 		}
 		servers = append(servers, c.Machine(name).Server())
@@ -121,6 +120,31 @@ func (c *Cluster) boot(ctx context.Context) error {
 	// After a power cut of this host nothing is granted until all nodes are accounted for.
 	_, err := c.WaitStatus(ctx, "the recovery", func(s *gulmv1.StatusReply) bool { return !s.GetInDoubt() })
 	return err
+}
+
+func (c *Cluster) startServer(name string) error {
+	// A server suspects log loss if the path of its data changes. This one survives a move, and a new alias.
+	data := fmt.Sprintf("/proc/self/fd/%d/data/%s", lockFile, name)
+	return c.powerOn(name, name, c.Machine(name).ServerCommand("--data-dir", data))
+}
+
+// Failover kills the master, and starts it again when another server has taken over. It returns when all servers vote.
+func (c *Cluster) Failover(ctx context.Context) error {
+	if len(c.Servers) == 1 {
+		return gulmerr.New(gulmerr.ErrInvalid, "the only lock server has no standby: set Options.Servers to 3")
+	}
+	old, err := c.Master(ctx)
+	if err != nil {
+		return err
+	}
+	c.Machine(old).Server().Kill()
+	if _, err := c.Master(ctx); err != nil {
+		return err
+	}
+	if err := c.startServer(old); err != nil {
+		return err
+	}
+	return await(ctx, c.WaitReady, c.Machine(old).Server())
 }
 
 // powerOn starts the daemon of a machine, and tells the fence agent about it.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"syscall"
 
 	"lock_gulmd/cmd/internal/noded"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -25,10 +26,20 @@ func (c *Cluster) Fail(node string) error {
 	return noded.KillJobs(m.RunDir)
 }
 
-// Restart boots a node whose daemon has exited, once the lock servers have fenced it or have ended its session.
+// Freeze stops a node's daemon and the other processes of its group. Its fence kills them.
+func (c *Cluster) Freeze(node string) error {
+	p := c.Machine(node).Node()
+	if !p.Running() {
+		return errors.New("node " + node + " has failed already")
+	}
+	c.frozen.Store(p, true)
+	return syscall.Kill(-p.Pid(), syscall.SIGSTOP)
+}
+
+// Restart boots a node whose daemon has exited or is frozen, once the lock servers have fenced it or have ended its session.
 func (c *Cluster) Restart(ctx context.Context, node string) error {
 	m := c.Machine(node)
-	if m.Node().Running() {
+	if _, frozen := c.frozen.Load(m.Node()); !frozen && m.Node().Running() {
 		return errors.New("node " + node + " has not failed")
 	}
 	_, err := c.WaitStatus(ctx, "the fence of "+node, func(s *gulmv1.StatusReply) bool {

@@ -19,6 +19,9 @@ contents:
   - {src: documents/*, dst: /usr/share/doc/gulm-tools}
   - {src: deploy/package/schemas/*, dst: /usr/share/doc/gulm-tools/schemas}
   - {src: deploy/examples/*.*, dst: /usr/share/doc/gulm-tools/examples}
+  - {src: deploy/examples/bank/disk.go, dst: /usr/share/doc/gulm-tools/examples/bank/disk.go}
+  - {src: deploy/examples/bank/main.go, dst: /usr/share/doc/gulm-tools/examples/bank/main.go}
+  - {src: deploy/examples/bank/store.go, dst: /usr/share/doc/gulm-tools/examples/bank/store.go}
   - {src: deploy/examples/one/*, dst: /usr/share/doc/gulm-tools/examples/one}
   - {src: deploy/examples/three/*, dst: /usr/share/doc/gulm-tools/examples/three}
   - {src: deploy/package/monitoring/dashboard.json, dst: /usr/share/doc/gulm-tools/examples/monitoring/dashboard.json}

@@ -17,6 +17,7 @@ var KillReasons = map[gulmv1.KillReason]KillReason{
 	gulmv1.KillReason_KILL_REASON_LOCK_IN_DOUBT:  {"lock_in_doubt", "its lock was in doubt"},
 	gulmv1.KillReason_KILL_REASON_OPERATOR:       {"operator", "an operator ended it"},
 	gulmv1.KillReason_KILL_REASON_STOPPED:        {"stopped", "it had its lock, but stayed stopped before its command started"},
+	gulmv1.KillReason_KILL_REASON_STOP_TIMEOUT:   {"stop_timeout", "it was asked to stop, and did not exit in time"},
 }
 
 // KillReasonOf returns a reason, which is "other" for one of a later version.

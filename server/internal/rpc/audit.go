@@ -72,7 +72,7 @@ func detailsOf(req any) (d details) {
 		d.reason = heldLock(r)
 	}
 	if r, ok := req.(*gulmv1.EndJobRequest); ok {
-		d.reason = fmt.Sprintf("%s, token %d", heldLock(r), r.GetToken())
+		d.reason, d.force = fmt.Sprintf("%s, token %d", heldLock(r), r.GetToken()), r.GetNow()
 	}
 	if r, ok := req.(*gulmv1.DropValuesRequest); ok {
 		d.reason = fmt.Sprintf("lockspace %.64q", r.GetLockspace())

@@ -11,7 +11,9 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/master"
+	"lock_gulmd/server/internal/metrics"
 	"lock_gulmd/server/internal/rpc/status"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
@@ -48,7 +50,7 @@ func (e *Edge) EndJob(ctx context.Context, req *gulmv1.EndJobRequest) (*gulmv1.E
 	case !e.cfg.Master.Serving():
 		return nil, e.notMaster()
 	}
-	h, err := chooseHolder(req, e.jobHolders(req))
+	h, err := e.chooseHolder(req, e.jobHolders(req))
 	if err != nil {
 		return nil, e.confirmed(ctx, err)
 	}
@@ -65,7 +67,7 @@ func (e *Edge) EndJob(ctx context.Context, req *gulmv1.EndJobRequest) (*gulmv1.E
 		return nil, err
 	}
 	if h.endHold == nil {
-		e.cfg.Hub.EndJob(h.daemon, &gulmv1.EndOrder{Session: h.GetSession(), Token: h.GetToken(), Operator: text.Clip(who, status.MaxText)})
+		e.cfg.Hub.EndJob(h.daemon, &gulmv1.EndOrder{Session: h.GetSession(), Token: h.GetToken(), Operator: text.Clip(who, status.MaxText), Now: req.GetNow()})
 		return h.EndJobReply, nil
 	}
 	return h.EndJobReply, e.endHold(ctx, hold{h.GetNode(), h.endHold})
@@ -90,14 +92,33 @@ func (e *Edge) recordEnd(ctx context.Context, lockspace string, h *jobHolder, wh
 	return master.Refused(result.Reason, "event of an ended job")
 }
 
+// neededKill reports whether the holder with a token got SIGKILL after an order to end it. Its node daemon reports that before the
+// logout. The report has no token, so the event of the order links the two: the texts of recordEnd and killText name the same process.
+func neededKill(events []state.Event, token uint64) bool {
+	timeout := metrics.KillReasonOf(gulmv1.KillReason_KILL_REASON_STOP_TIMEOUT).Name
+	for i, order := range events {
+		_, process, found := strings.Cut(order.Text, fmt.Sprintf("; token %d; process ", token))
+		if found && order.Kind == state.JobKilled && order.By == state.ByOperator {
+			return slices.ContainsFunc(events[i:], func(kill state.Event) bool {
+				return kill.By == timeout && kill.NodeID == order.NodeID && strings.Contains(kill.Text+";", "; process "+process+";")
+			})
+		}
+	}
+	return false
+}
+
 // chooseHolder returns the one holder that a request means, if it can be ended.
-func chooseHolder(req *gulmv1.EndJobRequest, all []*jobHolder) (*jobHolder, error) {
+func (e *Edge) chooseHolder(req *gulmv1.EndJobRequest, all []*jobHolder) (*jobHolder, error) {
 	if token := req.GetToken(); token != 0 {
 		i := slices.IndexFunc(all, func(h *jobHolder) bool {
 			return h.GetToken() == token || h.GetEnding() && h.GetSession() == req.GetSession()
 		})
 		if i < 0 {
-			return nil, gulmerr.New(gulmerr.ErrNotPending, "%s has no holder with token %d", heldLock(req), token)
+			gone := gulmerr.New(gulmerr.ErrNotPending, "%s has no holder with token %d", heldLock(req), token)
+			if neededKill(e.cfg.Machine.EventsAfter(0), token) {
+				gone.Meta = map[string]string{diagnosis.MetaKilled: "true"}
+			}
+			return nil, gone
 		}
 		return all[i], all[i].refusal
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -24,23 +25,29 @@ const (
 	endPeriod = 50 * time.Millisecond
 	// orderPeriod is how often it repeats an order that the node daemon has not confirmed.
 	orderPeriod = time.Second
+	// quietWait is for how long it waits without saying so.
+	quietWait = 3 * time.Second
 )
 
 // EndJobCommand builds "gulm_tool end-job".
 func EndJobCommand(env *tool.Env) *cobra.Command {
-	lockspace, token := "", uint64(0)
+	lockspace, token, now := "", uint64(0), false
 	cmd := &cobra.Command{
 		Use:     "end-job LOCK",
 		Example: "  gulm_tool end-job --lockspace services db",
 		Short:   "End the job that has a lock, on any node",
-		Long: `Tells the node daemon of the lock's holder to end that job: its processes get SIGTERM, and SIGKILL
-10 s later. The lock moves when all have exited, without a minimum hold. No node is fenced. Needs an
+		Long: `Tells the node daemon of the lock's holder to end that job. Its command gets SIGTERM, and the
+remaining processes get it when the command has exited. After 90 s all get SIGKILL, and the output
+says so. With --now, or if the holder is stopped, all get SIGTERM at once and SIGKILL 10 s later.
+--now also shortens an earlier order.
+
+The lock moves when all processes have exited, without a minimum hold. No node is fenced. Needs an
 admin certificate, and is recorded in the events and in the audit log.
 
 It ends one holder, and never the next one. If the lock is shared or has slots, choose the holder
 with --token; "gulm_tool locks LOCK" shows the tokens.
 
-It waits until the lock is released, for at most 10 s longer than --timeout.
+It waits until the lock is released, for at most --timeout plus those 90 s or 10 s.
 
 Exits with status 4 if there is no such holder, with 5 if there are several or the holder cannot be
 ended, and with 1 if the lock is still held at the end of the wait.`,
@@ -53,7 +60,7 @@ ended, and with 1 if the lock is still held at the end of the wait.`,
 			if err != nil {
 				return err
 			}
-			e := &jobEnd{env: env, cluster: c, lockspace: lockspace, name: args[0], holder: &gulmv1.EndJobReply{Token: token}}
+			e := &jobEnd{env: env, cluster: c, lockspace: lockspace, name: args[0], now: now, holder: &gulmv1.EndJobReply{Token: token}}
 			if err := e.run(cmd.Context()); err != nil {
 				return fmt.Errorf("end job: %w", adviseEndJob(err))
 			}
@@ -62,6 +69,7 @@ ended, and with 1 if the lock is still held at the end of the wait.`,
 	}
 	cmd.Flags().StringVar(&lockspace, "lockspace", client.DefaultLockspace, "lockspace `L` of the lock")
 	cmd.Flags().Uint64Var(&token, "token", 0, "end only the holder with the fencing token `N`")
+	cmd.Flags().BoolVar(&now, "now", false, "send SIGTERM to all processes at once, and SIGKILL after 10 s instead of 90 s")
 	return cmd
 }
 
@@ -72,6 +80,8 @@ type EndJobJSON struct {
 	Token   uint64 `json:"token"`
 	// Finished says that only the minimum hold of the job was left.
 	Finished bool `json:"finished"`
+	// Killed says that the node daemon has reported that the job needed SIGKILL.
+	Killed bool `json:"killed"`
 }
 
 // jobEnd is one run of the command.
@@ -79,14 +89,17 @@ type jobEnd struct {
 	env             *tool.Env
 	cluster         *tool.Cluster
 	lockspace, name string
+	now             bool
 	// holder is the first answer. All later calls name its token, so they can be repeated on any master.
 	holder *gulmv1.EndJobReply
+	// killed is EndJobJSON.Killed, which the last answer says.
+	killed bool
 }
 
 func (e *jobEnd) call(ctx context.Context, dryRun bool) (reply *gulmv1.EndJobReply, err error) {
 	req := &gulmv1.EndJobRequest{
 		Lockspace: []byte(e.lockspace), Name: []byte(e.name), Token: e.holder.GetToken(), Session: e.holder.GetSession(),
-		Operator: tool.Operator(), DryRun: dryRun,
+		Operator: tool.Operator(), DryRun: dryRun, Now: e.now,
 	}
 	err = e.cluster.Master(ctx, tool.Call{Again: true, Do: func(ctx context.Context, conn *grpc.ClientConn) (err error) {
 		reply, err = gulmv1.NewAdminServiceClient(conn).EndJob(ctx, req)
@@ -110,29 +123,42 @@ func (e *jobEnd) run(ctx context.Context) error {
 		return err
 	}
 	e.holder = holder
+	grace, allowed := timing.StopGrace, "90 s, or 10 s with --now"
+	if e.now {
+		grace, allowed = timing.EndGrace, "10 s"
+	}
 	deadline, _ := finding.Deadline()
-	ctx, stop := context.WithDeadline(ctx, deadline.Add(timing.EndGrace))
+	ctx, stop := context.WithDeadline(ctx, deadline.Add(grace))
 	defer stop()
-	return e.await(ctx)
+	return e.await(ctx, sync.OnceFunc(func() {
+		fmt.Fprintf(e.env.Stderr, "waiting for %s on %s to exit; it has up to %s\n", tool.Line(holder.GetProcess()), tool.Line(holder.GetNode()), allowed)
+	}))
 }
 
-// await gives the order until the node daemon has confirmed it, and returns when the holder has no lock any more.
-func (e *jobEnd) await(ctx context.Context) error {
+// await gives the order until the node daemon has confirmed it, and returns when the holder has no lock any more. It calls
+// explain while that takes long.
+func (e *jobEnd) await(ctx context.Context, explain func()) error {
 	var ordered time.Time
-	for last := e.holder; ; {
+	for last, began := e.holder, time.Now(); ; {
+		// With --now nothing counts as a confirmation, since that may be of an earlier order without it.
+		isConfirmed := last.GetEnding() && !e.now
 		// The first call is an order even if another operator's is being carried out, so that both are recorded.
-		orders := ordered.IsZero() || !last.GetEnding() && time.Since(ordered) >= orderPeriod
+		orders := ordered.IsZero() || !isConfirmed && time.Since(ordered) >= orderPeriod
 		if orders {
 			ordered = time.Now()
 		}
 		reply, err := e.call(ctx, !orders)
 		switch {
 		case errors.Is(err, gulmerr.ErrNotPending):
+			e.killed = gulmerr.Meta(err, diagnosis.MetaKilled) != ""
 			return nil
 		case err == nil:
 			last = reply
 		case ctx.Err() == nil:
 			return err
+		}
+		if time.Since(began) >= quietWait {
+			explain()
 		}
 		if !timing.Sleep(ctx, endPeriod) {
 			return e.stillHeld(last, err)
@@ -168,12 +194,15 @@ func adviseEndJob(err error) error {
 func (e *jobEnd) print() error {
 	h := e.holder
 	if e.env.JSON {
-		return e.env.PrintJSON(EndJobJSON{Node: h.GetNode(), Process: h.GetProcess(), Token: h.GetToken(), Finished: h.GetFinished()})
+		return e.env.PrintJSON(EndJobJSON{Node: h.GetNode(), Process: h.GetProcess(), Token: h.GetToken(), Finished: h.GetFinished(), Killed: e.killed})
 	}
-	what := tool.Line(h.GetProcess())
-	if h.GetFinished() {
-		what = "the minimum hold of a finished job"
+	process, node := tool.Line(h.GetProcess()), tool.Line(h.GetNode())
+	did := fmt.Sprintf("ended %s on %s", process, node)
+	if e.killed {
+		did = fmt.Sprintf("killed %s on %s with SIGKILL, because it did not exit in time", process, node)
+	} else if h.GetFinished() {
+		did = "ended the minimum hold of a finished job on " + node
 	}
-	_, err := fmt.Fprintf(e.env.Stdout, "ended %s on %s; it has released lock %q with token %d\n", what, tool.Line(h.GetNode()), e.name, h.GetToken())
+	_, err := fmt.Fprintf(e.env.Stdout, "%s; it has released lock %q with token %d\n", did, e.name, h.GetToken())
 	return err
 }

@@ -17,13 +17,16 @@ func (s *Server) DropValues(_ context.Context, req *gulmv1.DropValuesRequest) (*
 	return &gulmv1.DropValuesReply{}, s.answerAsMaster("DropValues", req)
 }
 
-// EndJob knows one holder, on fs01. A call that names its session finds it gone, unless it is the order.
+// EndJob knows one holder, on fs01. A call that names its session finds it gone, unless it is the order; but see
+// Script.JobIsEnding.
 func (s *Server) EndJob(_ context.Context, req *gulmv1.EndJobRequest) (*gulmv1.EndJobReply, error) {
 	if err := s.answerAsMaster("EndJob", req); err != nil {
 		return nil, err
 	}
-	if req.GetDryRun() && req.GetSession() != 0 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if req.GetDryRun() && req.GetSession() != 0 && !s.script.JobIsEnding {
 		return nil, gulmerr.ToStatus(gulmerr.New(gulmerr.ErrNotPending, "the lock has no holder with token %d", req.GetToken()))
 	}
-	return &gulmv1.EndJobReply{Node: "fs01", Process: "report[4711]", Session: 7, Token: 102}, nil
+	return &gulmv1.EndJobReply{Node: "fs01", Process: "report[4711]", Session: 7, Token: 102, Ending: s.script.JobIsEnding}, nil
 }

@@ -49,6 +49,8 @@ type Script struct {
 	Upgrade *gulmv1.UpgradeReply
 	// Events are the messages that answer Events, from a server in any role.
 	Events []*gulmv1.EventsReply
+	// JobIsEnding makes the holder of EndJob stay, with an order that is confirmed already.
+	JobIsEnding bool
 	// Refuse holds errors by the name of the method, such as "ForceExpire".
 	Refuse map[string]error
 	// Before, if not nil, is called with the name of each method before it

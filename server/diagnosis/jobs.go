@@ -2,12 +2,15 @@ package diagnosis
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
+	"lock_gulmd/proto/text"
 )
 
 // JobState says what a job is doing.
@@ -36,6 +39,19 @@ func StateOfJob(l *gulmv1.Lock, s *gulmv1.Session) JobState {
 		return JobFinished
 	}
 	return JobRunning
+}
+
+// NameKeepers names the first processes that keep the locks of a finished program, in one line; "" for none.
+func NameKeepers(k *gulmv1.Keepers) string {
+	const most = 3
+	var words []string
+	for _, p := range k.GetProcesses()[:min(len(k.GetProcesses()), most)] {
+		words = append(words, fmt.Sprintf("%s[%d]", text.EscapeLine(string(p.GetName())), p.GetPid()))
+	}
+	if more := int(k.GetCount()) - len(words); more > 0 && len(words) > 0 {
+		words = append(words, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(words, " ")
 }
 
 // IsJobLock reports whether each lock of a resource can be shown as a job. A conversion is neither running nor waiting.

@@ -16,6 +16,7 @@ type Kind string
 const (
 	KindContention        Kind = "contention"
 	KindHolderStopped     Kind = "holder_stopped"
+	KindHolderLeftover    Kind = "holder_leftover"
 	KindQuorum            Kind = "quorum"
 	KindTakeover          Kind = "takeover"
 	KindElectionDelayed   Kind = "election_delayed"

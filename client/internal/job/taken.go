@@ -106,6 +106,9 @@ func Processes(reply *gulmv1.NodesReply) map[uint64]string {
 			} else if s.GetKeepers().GetCount() > 0 || s.GetKeepers().GetHoldUntilMs() != 0 {
 				words += ", finished"
 			}
+			if left := s.GetKeepers().GetProcesses(); len(left) > 0 {
+				words += fmt.Sprintf("; kept by %s[%d]", left[0].GetName(), left[0].GetPid())
+			}
 			processes[s.GetSession()] = text.EscapeLine(words)
 		}
 	}

@@ -107,3 +107,16 @@ func (m *Master) LastReport(session uint64) SessionReport {
 	}
 	return SessionReport{}
 }
+
+// NoteSkip records that a run was skipped because a session had its lock. That is forgotten with the session, or with the term.
+func (m *Master) NoteSkip(holder uint64) {
+	if t := m.serving.Load(); t != nil {
+		t.expiry.NoteSkip(holder)
+	}
+}
+
+// CausedSkip reports whether NoteSkip was called for a session.
+func (m *Master) CausedSkip(holder uint64) bool {
+	t := m.serving.Load()
+	return t != nil && t.expiry.CausedSkip(holder)
+}

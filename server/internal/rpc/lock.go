@@ -243,6 +243,8 @@ func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.Ses
 func (e *Edge) send(ctx context.Context, stream sessionStream, box *outbox.Outbox) error {
 	var told *ccs.Config // whose servers the session knows
 	var toldMoves uint64
+	var blockers []lock.Holder
+	defer func() { e.noteSkip(blockers) }()
 	for {
 		select {
 		case <-ctx.Done():
@@ -253,6 +255,7 @@ func (e *Edge) send(ctx context.Context, stream sessionStream, box *outbox.Outbo
 		if err != nil {
 			return err
 		}
+		blockers = stillBlockedBy(blockers, m.Replies)
 		var names map[uint64]string
 		nodes := func() map[uint64]string {
 			if names == nil {

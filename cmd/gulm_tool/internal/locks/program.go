@@ -9,6 +9,7 @@ import (
 
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
 )
 
 // ProgramWords names the process of a session: for a program of the node daemon with pid and user, and
@@ -42,18 +43,10 @@ func keepersWords(k *gulmv1.Keepers) string {
 	if until := k.GetHoldUntilMs(); until != 0 {
 		return ", finished; minimum hold until " + tool.Stamp(until)
 	}
-	const most = 3
-	var names []string
-	for _, p := range k.GetProcesses()[:min(len(k.GetProcesses()), most)] {
-		names = append(names, fmt.Sprintf("%s[%d]", tool.Line(string(p.GetName())), p.GetPid()))
+	if names := diagnosis.NameKeepers(k); names != "" {
+		return ", finished; kept by " + names
 	}
-	if len(names) == 0 {
-		return ""
-	}
-	if more := int(k.GetCount()) - len(names); more > 0 {
-		names = append(names, fmt.Sprintf("and %d more", more))
-	}
-	return ", finished; kept by " + strings.Join(names, " ")
+	return ""
 }
 
 // OnEnd returns what the end of a program means for its locks.

@@ -63,6 +63,8 @@ type Keepers struct {
 	Count     uint32
 	// HoldUntilMs is the end of a minimum hold time, unix milliseconds; 0 for none.
 	HoldUntilMs int64
+	// Since is when this master first heard of any of them. Reported sets it.
+	Since time.Time
 }
 
 // Keeper is a process on a node.
@@ -83,10 +85,12 @@ type NodeWait struct {
 type sessionReports struct {
 	mu        sync.Mutex
 	bySession map[uint64]SessionReport
+	// causedSkip has the sessions that had a lock for which a run was skipped.
+	causedSkip map[uint64]bool
 }
 
 func newSessionReports() *sessionReports {
-	return &sessionReports{bySession: map[uint64]SessionReport{}}
+	return &sessionReports{bySession: map[uint64]SessionReport{}, causedSkip: map[uint64]bool{}}
 }
 
 // replace records a report, and returns the one before.
@@ -95,6 +99,13 @@ func (x *sessionReports) replace(session uint64, now SessionReport) (before Sess
 	defer x.mu.Unlock()
 	before = x.bySession[session]
 	keepSince(now.Storage, before.Storage)
+	for program, keepers := range now.Keepers {
+		keepers.Since = time.Now()
+		if old := before.Keepers[program]; old.Count > 0 {
+			keepers.Since = old.Since
+		}
+		now.Keepers[program] = keepers
+	}
 	x.bySession[session] = now
 	return before
 }
@@ -136,6 +147,23 @@ func (x *sessionReports) keepSessions(exists func(session uint64) bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	maps.DeleteFunc(x.bySession, func(session uint64, _ SessionReport) bool { return !exists(session) })
+	maps.DeleteFunc(x.causedSkip, func(session uint64, _ bool) bool { return !exists(session) })
+}
+
+// NoteSkip records that a run was skipped because a session had its lock.
+func (e *Expiry) NoteSkip(holder uint64) {
+	x := e.sessionReports
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.causedSkip[holder] = true
+}
+
+// CausedSkip reports whether NoteSkip was called for a session.
+func (e *Expiry) CausedSkip(holder uint64) bool {
+	x := e.sessionReports
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.causedSkip[holder]
 }
 
 // Reported records what a session has said with its heartbeat. When a probe begins to fail and when it succeeds again is

@@ -102,7 +102,7 @@ func (m *Model) addCluster(reply *gulmv1.StatusReply) {
 		waitForResume(reply.GetBreaker()),
 		waitForFailed(reply.GetNodes(), orReboot),
 		waitForLocks(reply.GetWaiters()+reply.GetRangeWaiters()),
-		m.stoppedHolders(reply.GetNodes()),
+		m.idleHolders(reply.GetNodes()),
 		m.waitForLeft(),
 		m.waitForReturns(),
 		m.waitForLogins(),

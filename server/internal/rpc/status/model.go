@@ -99,6 +99,7 @@ type leadership interface {
 type heartbeats interface {
 	LastAlive(session uint64) (time.Time, bool)
 	LastReport(session uint64) master.SessionReport
+	CausedSkip(holder uint64) bool
 	ForwardedBy(session uint64) string
 	UnusedLocks() uint64
 	NetworkWaits() []*gulmv1.Wait

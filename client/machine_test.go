@@ -163,7 +163,7 @@ func (d *smallDaemon) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*g
 }
 
 func (d *smallDaemon) AddJob(_ context.Context, req *gulmv1.AddJobRequest) (*gulmv1.AddJobReply, error) {
-	return &gulmv1.AddJobReply{Job: hex.EncodeToString(req.GetLoginId()), NoCgroup: "test", EnforcesTerms: true}, nil
+	return &gulmv1.AddJobReply{Job: hex.EncodeToString(req.GetLoginId()), NoCgroup: "test", EnforcesTerms: true, GuardsLeases: true}, nil
 }
 
 func (d *smallDaemon) JobStarted(context.Context, *gulmv1.JobStartedRequest) (*gulmv1.JobStartedReply, error) {

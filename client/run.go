@@ -8,21 +8,25 @@ import (
 	"lock_gulmd/client/internal/session"
 )
 
-// Command is exec.CommandContext for a job of RunLocked. The command and its descendants, except daemons, are killed when
-// ctx ends, and so when the lock is in doubt. They keep the lock until they have exited, even if RunLocked returns or this
-// process is killed; deploy/docs/nodes.md has the details. The environment variable TokenVariable has the lock's token.
+// Command is exec.CommandContext for a job of RunLocked. The command and all its descendants are killed when ctx ends, and so when
+// the lock is in doubt. They keep the lock until they have exited, even if RunLocked returns or this process is killed;
+// deploy/docs/nodes.md has the details. The environment variable TokenVariable has the lock's token.
 // Until then, Unlock of the job's lock and Logout of its session fail with ErrBusy.
 //
+// A command has that protection, or does not start. Start fails with ErrInvalid unless ctx comes from that of the function of RunLocked or
+// Lead, and the login is through the node daemon. For a lock of your own Dial, use exec.Command with Node.Inherit. Start fails with
+// ErrUnavailable if the node daemon is away for five seconds. Whatever ctx says, it also fails while the lock is in doubt, and after it
+// has been released or the servers have ended the session.
+//
 // If the caller replaces Cancel, the descendants are killed when the command has exited, and WaitDelay has passed or the job of
-// RunLocked has returned. Start fails with ErrUnavailable if the node daemon is away for five seconds. Whatever ctx says, it also
-// fails while the lock is in doubt, and after the servers have ended the session.
+// RunLocked has returned.
 func Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	return session.Command(ctx, name, args...)
 }
 
-// Exec replaces this program by a command, within a job of RunLocked. The command and its descendants, except daemons, keep
+// Exec replaces this program by a command, within a job of RunLocked. The command and all its descendants keep
 // the lock until they have exited, and are killed if the session ends before. It finds the token as with Command. Exec returns
-// only if that fails.
+// only if that fails, which it does in the same cases as Command.
 func Exec(ctx context.Context, name string, args ...string) error {
 	return session.Exec(ctx, name, args...)
 }
@@ -34,9 +38,6 @@ func WithCommandOnly() RunOption { return RunOption(session.WithCommandOnly()) }
 // WithMaxTime limits how long the commands of a job may run, counted from the start of the first; see Command and Exec. The node
 // daemon then sends SIGTERM to all processes that keep the lock, and SIGKILL ten seconds later, even if this process has exited or no
 // lock server is reachable. It does not limit the function of RunLocked itself. 0 means no limit, and less is ErrInvalid.
-//
-// No command starts if the limit cannot be enforced: the error wraps ErrInvalid without a node daemon, and gulmerr.ErrVersion if
-// that is too old.
 func WithMaxTime(d time.Duration) RunOption { return RunOption(session.WithMaxTime(d)) }
 
 // WithMinHold keeps the lock until at least d after the job has started, however the job ends. Together with WithWait(0),
@@ -88,8 +89,10 @@ func WithOnWait(f func(why string)) RunOption { return RunOption(session.WithOnW
 // writes until then is safe, since the lock goes to others only when this machine has been fenced. LockFrom
 // returns the lock. Commands that job starts with Command keep the lock should this program be killed.
 //
-// A leases-only cluster fences no machine. There the default policy, PolicyFence, stands for PolicyLease with the cluster's lease,
-// and job must have stopped when that has passed. The node daemon kills its commands in time, but not this program.
+// A leases-only cluster fences no machine. There the default policy, PolicyFence, stands for PolicyLease with the cluster's lease.
+// Under any lease, the node daemon ends this whole program with its descendants if job has not returned when the lease is about to
+// expire. A job that returns within a second after the end of its context is never signalled. Nothing can end a program that logs in
+// without the node daemon, so that must check the fencing token.
 //
 // RunLocked calls job at most once; only what comes before is tried again. It returns nil if job did, and
 // the lock was held until then. Other errors are those of job, Dial, Join and Lock. ErrNotConfirmed: job has run, but its write of a

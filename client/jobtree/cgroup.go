@@ -1,7 +1,6 @@
 package jobtree
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,9 +19,16 @@ import (
 const (
 	jobPrefix = "gulm-job-"
 	// appPrefix: a process can start a child in another cgroup only if it may write to their common ancestor. An unprivileged
-	// application therefore stays in such a cgroup, which is its own, for as long as it has jobs below it.
+	// application therefore stays in such a cgroup, which is its own, for as long as it has jobs below it. So does one that cannot
+	// start children in a cgroup at all; see Tree.Gather.
 	appPrefix = "gulm-app-"
 )
+
+// staleAge is longer than a command may take to start in its cgroup.
+const staleAge = 2 * time.Minute
+
+// ErrUnmounted says that the caller sees no cgroup2 file system with the cgroup of a process.
+var ErrUnmounted = errors.New("no cgroup2 file system with its cgroup is mounted")
 
 // cgroup is the directory of a cgroup v2. One that does not exist has no processes.
 type cgroup string
@@ -32,6 +38,10 @@ func (c cgroup) child(name string) cgroup { return cgroup(c.file(name)) }
 func (c cgroup) parent() cgroup           { return cgroup(filepath.Dir(string(c))) }
 func (c cgroup) is(prefix string) bool    { return strings.HasPrefix(filepath.Base(string(c)), prefix) }
 func (c cgroup) isOurs() bool             { return c.is(jobPrefix) || c.is(appPrefix) }
+
+func (c cgroup) isWithin(outer cgroup) bool {
+	return strings.HasPrefix(string(c)+"/", string(outer)+"/")
+}
 
 // cgroupOf returns the cgroup of a process, as the kernel names it to the caller.
 func cgroupOf(p Process) (cgroup, error) {
@@ -54,7 +64,7 @@ func cgroupOf(p Process) (cgroup, error) {
 			return c, err
 		}
 	}
-	return "", fmt.Errorf("no cgroup2 file system with the cgroup of process %d is mounted", p.PID)
+	return "", fmt.Errorf("process %d: %w", p.PID, ErrUnmounted)
 }
 
 // locate returns where a cgroup is mounted, from the texts of /proc/PID/cgroup and /proc/self/mountinfo.
@@ -101,7 +111,7 @@ func (c cgroup) makeFor(uid int) error {
 	if err := os.Chmod(string(c), 0o755); err != nil { // the umask may have removed some
 		return err
 	}
-	if c.is(jobPrefix) { // for the guard of a lease, which cannot signal what runs under sudo
+	if c.is(jobPrefix) { // the library cannot signal what runs under sudo
 		_ = os.Chown(c.file("cgroup.kill"), uid, -1) // it exists since Linux 5.14
 	}
 	return os.Chown(c.file("cgroup.procs"), uid, -1)
@@ -225,57 +235,9 @@ func (c cgroup) removeStale() {
 		if !child.isOurs() {
 			continue
 		}
-		if info, err := os.Stat(string(child)); err == nil && time.Since(info.ModTime()) > startTimeout {
+		if info, err := os.Stat(string(child)); err == nil && time.Since(info.ModTime()) > staleAge {
 			child.removeStale()
 			_ = os.Remove(string(child)) // fails unless it is empty
 		}
 	}
-}
-
-// cgroupName returns the name of the job's cgroup. The jobs of one parent have the same members, and share theirs: nested ones would
-// pile up while its locks overlap.
-func (j *Job) cgroupName() string {
-	if j.OfParent {
-		return fmt.Sprintf("%sof-%d-%d", jobPrefix, j.Root.PID, j.Root.Started)
-	}
-	return jobPrefix + j.ID
-}
-
-// place makes the cgroup of a job below that of its owner. A command that already runs is moved into it.
-// After an error j.Cgroup may name a cgroup that remains to be removed.
-func (j *Job) place(save func() error) error {
-	home, err := cgroupOf(cmp.Or(j.Root, j.Owner))
-	if err != nil {
-		return err
-	}
-	needsApp := j.Root == Process{} && j.UID != 0 && !ownedBy(home.file("cgroup.procs"), j.UID)
-	if needsApp {
-		home = home.child(fmt.Sprintf("%s%d-%d", appPrefix, j.Owner.PID, j.Owner.Started))
-	}
-	c := home.child(j.cgroupName())
-	if filepath.Base(string(home)) == j.cgroupName() { // another lock of the same parent has made it
-		c = home
-	}
-	j.Cgroup = string(c)
-	if err := save(); err != nil { // first, so that the next node daemon can clean up
-		return err
-	}
-	if needsApp {
-		if err := home.makeFor(j.UID); err != nil {
-			return err
-		}
-	}
-	switch err := c.makeFor(j.UID); {
-	case err != nil:
-		return err
-	case c == home: // even a move to the same cgroup waits for the kernel
-		return nil
-	case j.OfParent:
-		return c.takeTree(j.Root)
-	case j.Root == j.Owner:
-		return c.take(j.Owner)
-	case needsApp:
-		return home.take(j.Owner)
-	}
-	return nil
 }

@@ -25,14 +25,8 @@ func confirmGone(pid int) error {
 	if pid <= 0 || errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
 		return errGone
 	}
-	return hiddenError(pid)
+	return fmt.Errorf("/proc does not show process %d: %w", pid, fs.ErrPermission)
 }
-
-// hiddenError is the PID of a process that exists, and that /proc closes to the caller.
-type hiddenError int
-
-func (e hiddenError) Error() string { return fmt.Sprintf("/proc does not show process %d", int(e)) }
-func (hiddenError) Unwrap() error   { return fs.ErrPermission }
 
 // unlessGone returns nil for errGone.
 func unlessGone(err error) error {
@@ -54,8 +48,6 @@ type gaps struct {
 	some bool
 	// err is the first call that has failed, if another attempt may succeed. It implies some.
 	err error
-	// hidden has the PIDs of the hiddenErrors.
-	hidden []int
 }
 
 // note takes the error of a query, and reports whether the query is left without an answer.
@@ -64,9 +56,6 @@ func (g *gaps) note(err error) (unanswered bool) {
 		return false
 	}
 	g.some = true
-	if pid := hiddenError(0); errors.As(err, &pid) {
-		g.hidden = append(g.hidden, int(pid))
-	}
 	if !errors.Is(err, fs.ErrPermission) {
 		g.err = cmp.Or(g.err, err)
 	}

@@ -3,15 +3,14 @@
 package jobtree
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"runtime"
 	"slices"
 	"syscall"
 	"testing"
-	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -126,116 +125,45 @@ type jobKind struct {
 	script string
 	// stays: the command keeps running. only: it is the only member.
 	stays, only bool
-	// adopted: the job is that of a coprocess, and the script is its caller.
-	adopted bool
 }
 
 var jobKinds = map[string]jobKind{
 	"command":      {script: "exec %s", stays: true},
 	"command only": {script: "exec %s", stays: true, only: true},
-	"child":        {script: "setsid env -i %s >/dev/null 3>&- & wait", stays: true},
-	"known orphan": {script: "env -i %s >/dev/null 3>&- & wait"},
-	"descriptor":   {script: "setsid %s >/dev/null & wait"},
-	"stream":       {script: "setsid %s 3>&- & wait"},
-	"caller":       {script: "env -i %s & wait", stays: true, adopted: true},
-	"dead caller":  {script: "env -i %s & wait", adopted: true},
+	"child":        {script: "setsid env -i %s & wait", stays: true},
+	"orphan":       {script: "setsid env -i %s & wait"},
 }
 
-// forEachKind runs a test whose registry tends nothing by itself.
 func forEachKind(t *testing.T, test func(*rig, jobKind)) {
 	t.Helper()
 	for name, kind := range jobKinds {
-		t.Run(name, func(t *testing.T) {
-			inBothModes(t, func(r *rig) {
-				r.Close()
-				r.t.Cleanup(func() {
-					r.Signal("s", syscall.SIGKILL)
-					r.finish()
-				})
-				test(r, kind)
-			})
-		})
+		t.Run(name, func(t *testing.T) { inBothModes(t, func(r *rig) { test(r, kind) }) })
 	}
 }
 
-// startKind starts a job that also has a daemon.
-func (r *rig) startKind(kind jobKind, name string) (e *entry, worker, daemon Process) {
+func (r *rig) startKind(kind jobKind, name string) (tree *Tree, worker Process) {
 	r.t.Helper()
-	script := "setsid -f " + sleeper("daemon"+name) + " >/dev/null 3>&-; " + fmt.Sprintf(kind.script, sleeper(name))
-	var cmd *exec.Cmd
-	if kind.adopted {
-		cmd = r.startCaller(script, name)
-	} else {
-		_, cmd = r.start(script)
-	}
-	e, worker, daemon = r.of("s")[0], r.process(name), r.process("daemon"+name)
-	e.Only = kind.only
-	r.Search([]string{"s"})
-	e.Follow()
+	tree = r.start(fmt.Sprintf(kind.script, sleeper(name)))
+	tree.Only, worker = kind.only, r.process(name)
+	tree.Survey()
 	if !kind.stays {
-		must(r.t, cmd.Process.Kill())
-		_ = cmd.Wait() // it is killed
+		end(r.t, tree.Root)
 	}
-	return e, worker, daemon
-}
-
-// startCaller starts a script with a coprocess, which adopts it once its worker runs.
-func (r *rig) startCaller(script, worker string) *exec.Cmd {
-	r.t.Helper()
-	cmd := exec.Command("sh", "-c", sleeper("owner"+worker)+" & "+script)
-	cmd.Dir = r.work
-	must(r.t, cmd.Start())
-	r.t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
-	r.process(worker)
-	j := New(r.process("owner"+worker), os.Geteuid())
-	proctest.Eventually(r.t, func() string { // its environment cannot be read until its exec is complete
-		if err := j.AdoptParent(); err != nil {
-			return err.Error()
-		}
-		return ""
-	})
-	why, err := r.Add(j, []string{"s"}, 0, r.noCgroup)
-	must(r.t, err)
-	if why != r.noCgroup {
-		proctest.Missing(r.t, "a writable cgroup2: %s", why)
-	}
-	return cmd
-}
-
-// finish waits for the end of the jobs, and removes them.
-func (r *rig) finish() {
-	r.t.Helper()
-	r.wantKeepers()
-	proctest.Eventually(r.t, func() string {
-		if r.Clean("s"); r.Has("s") {
-			return "a job is left"
-		}
-		return ""
-	})
+	return tree, worker
 }
 
 func TestFailedCall_EndsNoJobAndForgetsNoMember(t *testing.T) {
 	forEachKind(t, func(r *rig, kind jobKind) {
-		e, worker, daemon := r.startKind(kind, "p")
-		known := slices.Clone(e.Known)
-		eachFault(proctest.Size(11, 1), func(f fault) bool {
-			e.restUntil, e.Doomed = time.Time{}, nil
-			var done, alive bool
-			var doomed []Process
-			var failed error
-			happened := f.during(r.t, func() {
-				e.Follow()
-				_, done = r.Keepers("s")
-				doomed, failed = r.DoomAll("s")
-				alive = worker.Alive()
-			})
-			if done || !alive || !slices.Equal(e.Known, known) {
-				r.t.Fatalf("%+v: done %v, alive %v, known %v, before %v", f, done, alive, e.Known, known)
+		tree, worker := r.startKind(kind, "p")
+		known := slices.Clone(tree.Known)
+		eachFault(1, func(f fault) bool {
+			var s Survey
+			var alive bool
+			happened := f.during(r.t, func() { s, alive = tree.Survey(), worker.Alive() })
+			if s.IsEmpty() || s.Err == nil && !s.Has(worker) || !alive || !slices.Equal(tree.Known, known) {
+				r.t.Fatalf("%+v: %+v, alive %v, known %v, before %v", f, s, alive, tree.Known, known)
 			}
-			if failed == nil && !slices.Contains(doomed, worker) || slices.Contains(e.Doomed, daemon) || e.AllDoomed {
-				r.t.Fatalf("%+v: doomed %v, %v; the worker is %v", f, doomed, failed, worker)
-			}
-			return happened && f.call < 300 // the rest is a search through other processes
+			return happened
 		})
 	})
 }
@@ -243,56 +171,30 @@ func TestFailedCall_EndsNoJobAndForgetsNoMember(t *testing.T) {
 func TestFailedCall_LetsNoProcessEscapeAKill(t *testing.T) {
 	forEachKind(t, func(r *rig, kind jobKind) {
 		eachFault(proctest.Size(11, 1), func(f fault) bool {
-			e, worker, daemon := r.startKind(kind, fmt.Sprintf("p%d%v", f.call, f.lasts))
-			happened := f.during(r.t, func() { r.Signal("s", syscall.SIGKILL) })
-			r.finish()
-			if worker.Alive() || !f.lasts && !daemon.Alive() {
-				r.t.Fatalf("%+v: worker alive %v, daemon alive %v, job %+v", f, worker.Alive(), daemon.Alive(), e.Job)
-			}
-			end(r.t, daemon)
-			return happened
-		})
-	})
-}
-
-func TestFailedCall_HidesNoVictimFromItsReport(t *testing.T) {
-	forEachKind(t, func(r *rig, kind jobKind) {
-		e, _, _ := r.startKind(kind, "p")
-		eachFault(1, func(f fault) bool {
-			e.Condemned = false
-			var got []Condemned
-			happened := f.during(r.t, func() { got = r.Condemn("s", func(string, time.Duration) bool { return true }) })
-			if len(got) != 1 {
-				r.t.Fatalf("%+v: condemned %v", f, got)
+			tree, worker := r.startKind(kind, fmt.Sprintf("p%d%v", f.call, f.lasts))
+			happened := f.during(r.t, func() { tree.KillOnce() })
+			if err := tree.KillAndWait(); err != nil || worker.Alive() {
+				r.t.Fatalf("%+v: worker alive %v, job %+v: %v", f, worker.Alive(), tree, err)
 			}
 			return happened
 		})
 	})
 }
 
-func TestFailedCall_SearchOverlooksNoOrphan(t *testing.T) {
-	self, err := Self()
-	must(t, err)
-	j := New(self, os.Geteuid())
-	held := createFile(t, t.TempDir()+"/held")
-	orphan := startSleep(t, j.Mark(nil), held)
-	eachFault(proctest.Size(61, 3), func(f fault) bool {
-		unaware := *j
-		var done, found, failed bool
-		happened := f.during(t, func() { _, done = unaware.Keepers() })
-		f.during(t, func() {
-			FindHolders([]Descriptor{{Suffix: held.Name(), Found: func(n Named) { found = n.Process == orphan }, Failed: func() { failed = true }}})
-		})
-		if done || !found && !failed {
-			t.Fatalf("%+v: the job is done: %v; the holder is found: %v", f, done, found)
+func TestFailedCall_HidesNoHolderIfItPasses(t *testing.T) {
+	holder, path := startHolder(t)
+	for f, happened := (fault{}), true; happened; f.call += proctest.Size(61, 3) {
+		var found []Process
+		happened = f.during(t, func() { found = holders(Descriptor{Suffix: path}) })
+		if !slices.Contains(found, holder) {
+			t.Fatalf("%+v: found %v, want %v", f, found, holder)
 		}
-		return happened
-	})
+	}
 }
 
 func TestFailedCall_CountsAsNoSignal(t *testing.T) {
 	eachFault(1, func(f fault) bool {
-		p := startSleep(t, nil)
+		p := startSleep(t)
 		var err error
 		happened := f.during(t, func() { err = p.Signal(syscall.SIGKILL) })
 		if err == nil {
@@ -305,45 +207,21 @@ func TestFailedCall_CountsAsNoSignal(t *testing.T) {
 }
 
 func TestFailedCall_StartsNoJobWithLessTracking(t *testing.T) {
-	inBothModes(t, func(r *rig) {
-		want, _ := r.start("exec sleep 1000")
-		command := r.of("s")[0].Root
-		r.Close()
-		r.t.Cleanup(func() {
-			end(r.t, command)
-			r.finish()
-		})
-		eachFault(1, func(f fault) bool {
-			j := New(r.self, os.Geteuid())
-			var why string
-			var err error
-			happened := f.during(r.t, func() {
-				if why, err = r.Add(j, []string{"other"}, 0, r.noCgroup); err == nil {
-					err = r.Started(j.ID, r.self, command.PID)
-				}
-			})
-			e := r.of("other")[0]
-			if isComplete := why == r.noCgroup && e.Root == command && slices.Equal(e.Streams, want.Streams); !isComplete && !IsTransient(err) {
-				r.t.Fatalf("%+v: %+v, without a cgroup for %q: %v", f, e.Job, why, err)
-			}
-			must(r.t, r.Drop(j.ID, r.self))
-			return happened
-		})
-	})
-}
-
-func TestFailedCall_LosesNoJobAtARestart(t *testing.T) {
-	r := newFallbackRig(t)
-	r.add(r.self, 0)
+	r, tree := newRig(t, true), &Tree{}
+	command := r.run(sleeper("child")+" & wait", nil)
+	child := r.process("child")
+	r.place(tree, Placement{Owner: r.self, UID: os.Geteuid()})
 	eachFault(1, func(f fault) bool {
-		var next *Registry
+		must(t, tree.Unplace())
+		*tree = Tree{}
 		var err error
-		happened := f.during(t, func() { next, err = Open(r.dir, r.log) })
-		if err == nil {
-			next.Close()
-			if !next.Has("s") {
-				t.Fatalf("%+v: the job is lost", f)
+		happened := f.during(t, func() {
+			if err = tree.Started(r.self, command.PID); err == nil {
+				err = tree.Place(Placement{ID: rand.Text(), Owner: r.self, UID: os.Geteuid(), Record: func() error { return nil }})
 			}
+		})
+		if isComplete := err == nil && tree.IsRootInside() && string(r.cgroupOf(child)) == tree.Cgroup; !isComplete && !IsTransient(err) {
+			t.Fatalf("%+v: %+v: %v", f, tree, err)
 		}
 		return happened
 	})

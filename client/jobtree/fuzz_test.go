@@ -3,8 +3,6 @@
 package jobtree
 
 import (
-	"bytes"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,14 +13,11 @@ import (
 	"lock_gulmd/proto/host"
 )
 
-// statAfterName is the rest of a stat file, of a process that has the parent 1 and the session 40, and has started at tick 777.
+// statAfterName is the rest of a stat file, of a process that has the parent 1, and has started at tick 777.
 const statAfterName = ") S 1 42 40 0 -1 4194560 1 0 0 0 0 0 0 0 20 0 1 0 777 8192 2 1 4096 8192 140000 0 0\n"
 
-// FuzzRecordAndProc takes its input as the record of a job, and as each text from /proc. It only decodes: a registry would act on the
-// processes and cgroups that the input names.
-func FuzzRecordAndProc(f *testing.F) {
-	f.Add(`{"id":"job","owner":{"pid":41,"started":5},"uid":1,"root":{"pid":42,"started":777},"cgroup":"/c/gulm-job-job","session":40,` +
-		`"streams":["pipe:[1]"],"known":[{"pid":43,"started":778}],"logins":["01"],"deadline":1000000000,"killed":true}`)
+// FuzzProc takes its input as each text from /proc.
+func FuzzProc(f *testing.F) {
 	f.Add("42 (a) b" + statAfterName)
 	f.Add("30 1 0:26 /a\\040b /sys/fs/cgroup rw shared:4 - cgroup2 cgroup2 rw\n31 1 8:1 / /\n")
 	f.Add("white\u00a0space\rthat is not escaped")
@@ -32,22 +27,9 @@ func FuzzRecordAndProc(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		proctest.Bound(t, len(text))
 		checkStatusFile(t, status, text)
-		checkRecordFile(t, []byte(text))
 		checkStatFile(t, text)
 		checkMountTable(t, text)
 	})
-}
-
-func checkRecordFile(t *testing.T, data []byte) {
-	r, ok := decodeRecord("job", data)
-	if !ok {
-		return
-	}
-	written, _ := json.Marshal(&r)
-	again, ok := decodeRecord("job", written)
-	if rewritten, _ := json.Marshal(&again); !ok || r.ID != "job" || !bytes.Equal(rewritten, written) {
-		t.Errorf("%s has become %s", written, rewritten)
-	}
 }
 
 // checkStatFile requires that no name, which any user can choose, changes another field.
@@ -55,7 +37,7 @@ func checkStatFile(t *testing.T, text string) {
 	if s, ok := parseStat(42, text); ok && !strings.Contains(text, "("+s.Name+")") {
 		t.Errorf("the name is %q", s.Name)
 	}
-	want := stat{Named: Named{Process{42, 777}, text}, parent: 1, session: 40, stack: "140000"}
+	want := stat{Named: Named{Process{42, 777}, text}, parent: 1}
 	if s, ok := parseStat(42, "42 ("+text+statAfterName); !ok || s != want {
 		t.Errorf("as a name it gives %+v, %v", s, ok)
 	}

@@ -31,15 +31,13 @@ type Named struct {
 // stat is what /proc/PID/stat says about a process.
 type stat struct {
 	Named
-	parent, session int
+	parent int
 	// exited: all its threads have exited, and it only waits to be reaped.
 	exited bool
+	// exiting: its main thread has begun to exit.
+	exiting bool
 	// stopped: a signal has stopped it.
 	stopped bool
-	// loading: exec has replaced its memory, and has not filled it yet.
-	loading bool
-	// stack is the address of its stack, which each exec draws at random.
-	stack string
 }
 
 func procPath(pid int, file string) string { return "/proc/" + strconv.Itoa(pid) + "/" + file }
@@ -91,52 +89,21 @@ func readStat(pid int) (stat, error) {
 }
 
 func parseStat(pid int, text string) (stat, bool) {
-	const name, state, parent, session, threads, started = 2, 3, 4, 6, 20, 22
-	const size, code, stack = 23, 26, 28
+	const name, state, parent, flags, threads, started = 2, 3, 4, 9, 20, 22
+	const exitingFlag = 0x4 // PF_EXITING
 	f := host.StatFields(text)
-	if len(f) <= stack {
+	if len(f) <= started {
 		return stat{}, false
 	}
 	s := stat{Named: Named{Process{PID: pid}, f[name]}}
 	s.parent, _ = strconv.Atoi(f[parent])
-	s.session, _ = strconv.Atoi(f[session])
 	s.Started, _ = strconv.ParseUint(f[started], 10, 64)
 	s.exited = f[state] == "X" || f[state] == "Z" && (f[threads] == "1" || f[threads] == "0")
 	s.stopped = f[state] == "T"
-	s.loading, s.stack = f[size] != "0" && f[code] == "0", f[stack]
+	bits, _ := strconv.ParseUint(f[flags], 10, 64)
+	s.exiting = bits&exitingFlag != 0
 	return s, true
 }
-
-// marks returns the job IDs in the environment of a process. known is false after a failed call, and if an exec may have hidden
-// some: the environment then reads as empty or cut short.
-func (s stat) marks() (ids []string, known bool) {
-	env, err := readProc(s.PID, "environ")
-	if len(env) == 0 { // without address space randomisation, nothing else shows an exec between open and read
-		env, err = readProc(s.PID, "environ")
-	}
-	if errors.Is(err, fs.ErrPermission) {
-		return nil, true
-	}
-	for entry := range strings.SplitSeq(env, "\x00") {
-		if value, is := strings.CutPrefix(entry, Variable+"="); is {
-			ids = append(ids, strings.Split(value, ":")...)
-		}
-	}
-	if unlessGone(err) != nil {
-		return ids, false
-	}
-	after, err := s.stat()
-	if err != nil {
-		return ids, errors.Is(err, errGone)
-	}
-	return ids, !showsAddresses() || !s.loading && after.stack == s.stack
-}
-
-// showsAddresses is false under gVisor, where every process seems to be loading.
-var showsAddresses = sync.OnceValue(func() bool {
-	self, _ := readStat(os.Getpid())
-	return !self.loading
-})
 
 // Self returns the calling process. It fails without a /proc of the caller's PID namespace; see also IsTransient.
 func Self() (Process, error) {
@@ -165,6 +132,12 @@ func (p Process) stat() (stat, error) {
 func (p Process) Alive() bool {
 	_, err := p.stat()
 	return !errors.Is(err, errGone)
+}
+
+// IsExiting reports whether the process is known to have begun its exit. It closes its files before it stops being Alive.
+func (p Process) IsExiting() bool {
+	s, err := p.stat()
+	return err == nil && s.exiting
 }
 
 // Signal sends a signal, unless the process has exited. After an error it has not been sent.
@@ -211,8 +184,8 @@ var listsChildren = sync.OnceValue(func() bool {
 	return err == nil
 })
 
-// children returns the PIDs of the children of a process, none if it has exited. After an error there may be more.
-func children(pid int) (all []int, failed error) {
+// Children returns the PIDs of the children of a process, none if it has exited. After an error there may be more.
+func Children(pid int) (all []int, failed error) {
 	if !listsChildren() {
 		all, failed = listNumbers("/proc")
 		all = slices.DeleteFunc(all, func(other int) bool {
@@ -299,7 +272,7 @@ func readChild(parent Process, pid int) (stat, error) {
 
 // translateChild returns the caller's PID for the child that has a PID in a namespace so many levels below.
 func translateChild(parent, depth, pid int) (int, error) {
-	all, failed := children(parent)
+	all, failed := Children(parent)
 	for _, child := range all {
 		pids, err := namespacePIDs(child)
 		if len(pids) > depth && pids[depth] == pid {
@@ -313,12 +286,6 @@ func translateChild(parent, depth, pid int) (int, error) {
 // deletedSuffix follows the name of an open file that was deleted.
 const deletedSuffix = " (deleted)"
 
-// linkOf returns the name of an open file, "" if there is none.
-func linkOf(pid, fd int) (string, error) {
-	link, err := os.Readlink(procPath(pid, "fd/"+strconv.Itoa(fd)))
-	return strings.TrimSuffix(link, deletedSuffix), unlessNameless(err)
-}
-
 // unlessNameless returns nil for the errors with which readlink says that a descriptor is closed, or has no name to show.
 func unlessNameless(err error) error {
 	if errors.Is(err, syscall.ENAMETOOLONG) {
@@ -327,39 +294,21 @@ func unlessNameless(err error) error {
 	return unlessGone(orGone(err))
 }
 
-// StreamID identifies an open file of a process; it is "" for /dev/null, for a closed one, and after a failed call.
+// StreamID identifies an open file of a process; it is "" for /dev/null, for a closed one, and after a failed call. It does not call
+// stat, which on a cluster file system could wait for the node daemon. So the null device is known by its name, which for a process
+// in a chroot has that directory in front.
 func StreamID(pid, fd int) string {
-	id, _ := streamID(pid, fd)
-	return id
-}
-
-// streamID does not call stat, which on a cluster file system could wait for the node daemon. So the null device is known by its
-// name, which for a process in a chroot has that directory in front.
-func streamID(pid, fd int) (string, error) {
-	link, err := linkOf(pid, fd)
+	link, _ := os.Readlink(procPath(pid, "fd/"+strconv.Itoa(fd))) // "" after an error
+	link = strings.TrimSuffix(link, deletedSuffix)
 	if link == "" || strings.HasSuffix(link, os.DevNull) {
-		return "", err
+		return ""
 	}
 	info, err := readProc(pid, "fdinfo/"+strconv.Itoa(fd))
-	if err != nil && !errors.Is(err, errGone) {
-		return "", err
+	if unlessGone(err) != nil {
+		return ""
 	}
 	if inode := host.ProcValue(info, "ino"); inode != "" { // since Linux 5.14; unlike the name, it survives a log rotation
-		return host.ProcValue(info, "mnt_id") + ":" + inode, nil
+		return host.ProcValue(info, "mnt_id") + ":" + inode
 	}
-	return link, nil
-}
-
-// hasOpen reports whether a process has a file open for which is returns true. After an error it may have one.
-func hasOpen(pid int, is func(fd int) (bool, error)) (bool, error) {
-	fds, err := listNumbers(procPath(pid, "fd"))
-	if err != nil {
-		return false, unlessGone(err)
-	}
-	for _, fd := range fds {
-		if has, err := is(fd); has || err != nil {
-			return has, err
-		}
-	}
-	return false, nil
+	return link
 }

@@ -1,102 +1,114 @@
 package jobtree
 
 import (
-	"fmt"
+	"crypto/rand"
+	"os"
 	"path/filepath"
 	"slices"
-	"sync"
-	"syscall"
+	"strings"
 	"testing"
-
-	"lock_gulmd/cmd/proctest"
 )
 
-func newFallbackRig(t *testing.T) *rig {
-	proctest.Need(t, "setsid")
-	r := &rig{t: t, work: t.TempDir(), noCgroup: "not wanted"}
-	var err error
-	r.self, err = Self()
-	must(t, err)
-	r.open(t.TempDir())
-	r.Close() // it would search by itself
-	return r
-}
-
-// startOrphans starts jobs that each have a command, and a second process that only its environment connects with them.
-func (r *rig) startOrphans(count int) (commands, orphans []Process) {
-	for i := range count {
-		command, orphan := fmt.Sprint("command", i), fmt.Sprint("orphan", i)
-		r.start("(" + sleeper(orphan) + " &); exec " + sleeper(command))
-		commands, orphans = append(commands, r.process(command)), append(orphans, r.process(orphan))
-	}
-	return commands, orphans
-}
-
-func awaitExit(t *testing.T, all []Process) {
+func createFile(t *testing.T, path string) *os.File {
 	t.Helper()
-	proctest.Eventually(t, func() string {
-		if slices.ContainsFunc(all, Process.Alive) {
-			return "a process is alive"
+	f, err := os.Create(path)
+	must(t, err)
+	t.Cleanup(func() { _ = f.Close() })
+	return f
+}
+
+// startHolder starts a child that has a new file open.
+func startHolder(t *testing.T) (child Process, path string) {
+	t.Helper()
+	f := createFile(t, filepath.Join(t.TempDir(), "held"+rand.Text()))
+	return startSleep(t, f), f.Name()
+}
+
+func holders(d Descriptor) (found []Process) {
+	d.Found = func(n Named) { found = append(found, n.Process) }
+	FindHolders([]Descriptor{d})
+	return found
+}
+
+func TestEachProcess_FindsThoseThatStartMeanwhile(t *testing.T) {
+	var late Process
+	found := false
+	eachProcess(func(s stat) bool {
+		if late == (Process{}) {
+			late = startSleep(t)
 		}
-		return ""
+		found = found || s.Process == late
+		return true
 	})
-}
-
-func TestSearch_OnceForAllJobs(t *testing.T) {
-	r := newFallbackRig(t)
-	commands, orphans := r.startOrphans(5)
-	before := Searches()
-	if got := r.Signal("s", 0); !slices.Equal(got, commands) || Searches() != before {
-		t.Errorf("known are %v after %d searches, want %v after none", got, Searches()-before, commands)
-	}
-	r.Search([]string{"s"})
-	r.Signal("s", syscall.SIGKILL)
-	awaitExit(t, slices.Concat(commands, orphans))
-	if got := Searches() - before; got != 1 {
-		t.Errorf("%d searches, want 1", got)
+	if !found {
+		t.Errorf("%v is not examined", late)
 	}
 }
 
-func TestSearch_IsSharedAndDelaysNoSignal(t *testing.T) {
-	r := newFallbackRig(t)
-	commands, orphans := r.startOrphans(5)
-	r.Search([]string{"s"})
-	for _, command := range commands {
-		_ = command.Signal(syscall.SIGKILL)
-	}
-	awaitExit(t, commands)
-
-	markSearch.running.Lock()
-	var looking sync.WaitGroup
-	for _, e := range r.of("s") {
-		looking.Go(func() { r.with(e, func() { e.look() }) }) // the first look after the command's exit searches
-	}
-	proctest.Eventually(t, func() string {
-		markSearch.mu.Lock()
-		defer markSearch.mu.Unlock()
-		if markSearch.next == nil || len(markSearch.next.queries) < len(commands) {
-			return "not all jobs wait for the same search"
+func TestEachProcess_RepeatsAFailureForSomeRounds(t *testing.T) {
+	for failures, want := range map[int]int{0: 1, rounds - 1: rounds, rounds: rounds} {
+		tries := 0
+		eachProcess(func(s stat) bool {
+			if s.PID == os.Getpid() {
+				tries++
+			}
+			return s.PID != os.Getpid() || tries > failures
+		})
+		if tries != want {
+			t.Errorf("%d failures: %d tries", failures, tries)
 		}
-		return ""
-	})
-	r.Signal("s", syscall.SIGKILL)
-	awaitExit(t, orphans)
-	markSearch.running.Unlock()
-	looking.Wait()
-	r.wantKeepers()
-}
-
-func TestTies_NeedsNoSearch(t *testing.T) {
-	r := newFallbackRig(t)
-	_, orphans := r.startOrphans(2)
-	stranger, _ := startHolder(t)
-	before := Searches()
-	if !r.ties(orphans[1]) || r.ties(stranger) || Searches() != before {
-		t.Errorf("tied: the orphan %v, a stranger %v; %d searches", r.ties(orphans[1]), r.ties(stranger), Searches()-before)
 	}
 }
 
-func TestFindHolders_OfSeveralDescriptorsInOneSearch(t *testing.T) {
+func TestFindHolders_AreYoungerOrOfTheUser(t *testing.T) {
+	child, path := startHolder(t)
+	for _, x := range []struct {
+		uid   int
+		since uint64
+		want  bool
+	}{
+		{os.Getuid(), child.Started + 1, true},
+		{os.Getuid() + 1, child.Started, true},
+		{os.Getuid() + 1, child.Started + 1, false},
+	} {
+		found := holders(Descriptor{Suffix: filepath.Base(path), UID: x.uid, Since: x.since})
+		if slices.Contains(found, child) != x.want {
+			t.Errorf("%+v: found %v", x, found)
+		}
+	}
+}
+
+// The node daemon has each descriptor open too, and kills the holders.
+func TestFindHolders_LeavesOutTheCallerAndNoOther(t *testing.T) {
+	wanted, similar := createFile(t, filepath.Join(t.TempDir(), "held")), createFile(t, filepath.Join(t.TempDir(), "held"))
+	child := startSleep(t, similar, wanted, similar)
+	var found []Process
+	FindHolders([]Descriptor{
+		{Suffix: wanted.Name(), Found: func(n Named) { found = append(found, n.Process) }},
+		{Suffix: "held", Found: func(Named) {}},
+	})
+	if !slices.Equal(found, []Process{child}) {
+		t.Errorf("holders %v, want %v", found, child)
+	}
+}
+
+func TestFindHolders_SkipsAFileWithoutAReadableName(t *testing.T) {
+	root, err := os.OpenRoot(t.TempDir())
+	must(t, err)
+	defer root.Close()
+	tooLong := filepath.Join(slices.Repeat([]string{strings.Repeat("x", 250)}, 17)...)
+	must(t, root.MkdirAll(tooLong, 0o700))
+	deep, err := root.Open(tooLong)
+	must(t, err)
+	defer deep.Close()
+	wanted := createFile(t, filepath.Join(t.TempDir(), "held"))
+	child := startSleep(t, deep, wanted)
+	if found := holders(Descriptor{Suffix: wanted.Name()}); !slices.Equal(found, []Process{child}) {
+		t.Errorf("holders %v, want %v", found, child)
+	}
+}
+
+func TestFindHolders_OfSeveralDescriptors(t *testing.T) {
 	first, firstPath := startHolder(t)
 	second, secondPath := startHolder(t)
 	found := map[string][]Process{}
@@ -105,24 +117,10 @@ func TestFindHolders_OfSeveralDescriptorsInOneSearch(t *testing.T) {
 	for _, suffix := range []string{firstPath, filepath.Base(secondPath), "/other" + firstPath} { // the shortest is neither first nor last
 		descriptors = append(descriptors, Descriptor{Suffix: suffix, Found: func(n Named) { found[suffix] = append(found[suffix], n.Process) }})
 	}
-	before := Searches()
 	FindHolders(descriptors)
 	for suffix := range want {
 		if !slices.Equal(found[suffix], want[suffix]) {
 			t.Errorf("%s: holders %v, want %v", suffix, found[suffix], want[suffix])
-		}
-	}
-	if got := Searches() - before; got != 1 {
-		t.Errorf("%d searches, want 1", got)
-	}
-}
-
-// A process that a search has found may fork and exit before the job looks at it.
-func TestSurvey_IsIncompleteIfAFoundProcessHasExited(t *testing.T) {
-	child, _ := startHolder(t)
-	for found, want := range map[Process]bool{child: true, {child.PID, child.Started - 1}: false} {
-		if _, missed := (&Job{}).survey(&marked{found: []Process{found}}); missed.some == want {
-			t.Errorf("%v: missed: %+v", found, missed)
 		}
 	}
 }

@@ -7,14 +7,22 @@ import (
 	"syscall"
 )
 
-// OpenCgroup opens the cgroup that the node daemon has made for a job of the calling process, and sets j.Cgroup. It fails
+// MountCgroups mounts the cgroup2 file system on a directory, which it creates. That takes no controller from cgroup v1.
+func MountCgroups(dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	return os.NewSyscallError("mount", syscall.Mount("cgroup2", dir, "cgroup2", syscall.MS_NOSUID|syscall.MS_NODEV|syscall.MS_NOEXEC, ""))
+}
+
+// OpenCgroup opens the cgroup that the node daemon has made for a job of owner, the calling process, and sets Cgroup. It fails
 // unless the caller can start a process there: containers often forbid clone3, or hide the cgroup.
-func (j *Job) OpenCgroup() (*os.File, error) {
-	home, err := cgroupOf(j.Owner)
+func (t *Tree) OpenCgroup(owner Process, id string) (*os.File, error) {
+	home, err := cgroupOf(owner)
 	if err != nil {
 		return nil, err
 	}
-	dir, err := os.Open(home.file(jobPrefix + j.ID))
+	dir, err := os.Open(home.file(jobPrefix + id))
 	if err != nil {
 		return nil, err
 	}
@@ -24,7 +32,7 @@ func (j *Job) OpenCgroup() (*os.File, error) {
 		_ = dir.Close()
 		return nil, fmt.Errorf("start a process in %s: %w", dir.Name(), err)
 	}
-	j.Cgroup = dir.Name()
+	t.Cgroup = dir.Name()
 	return dir, nil
 }
 

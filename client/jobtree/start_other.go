@@ -8,8 +8,11 @@ import (
 	"syscall"
 )
 
+// MountCgroups fails: only Linux has cgroups.
+func MountCgroups(string) error { return errors.ErrUnsupported }
+
 // OpenCgroup fails: only Linux has cgroups.
-func (*Job) OpenCgroup() (*os.File, error) { return nil, errors.ErrUnsupported }
+func (*Tree) OpenCgroup(Process, string) (*os.File, error) { return nil, errors.ErrUnsupported }
 
 // StartIn returns attr.
 func StartIn(_ *os.File, attr *syscall.SysProcAttr) *syscall.SysProcAttr { return attr }

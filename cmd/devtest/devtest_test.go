@@ -10,8 +10,10 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/devtest"
 	"lock_gulmd/cmd/proctest"
 )
@@ -146,5 +148,29 @@ func TestStart_ClustersAreSeparateAndRemoved(t *testing.T) {
 		if _, err := os.Stat(filepath.Dir(socket)); err == nil {
 			t.Errorf("the directory of %s is left", socket)
 		}
+	}
+}
+
+// A guard that is left finds no run directory, and so no proof that the lease lasts or that the function has returned.
+func TestStart_LeasedRunDoesNotEndTheTestProcess(t *testing.T) {
+	t.Parallel()
+	proctest.SharePriority(t)
+	var guard jobtree.Process
+	t.Run("cluster", func(t *testing.T) {
+		config := devtest.Start(t, devtest.Options{}).Node("n1").Config()
+		leased := client.WithLockspace("leased", client.JoinOptions{Policy: client.PolicyLease, Lease: time.Minute})
+		err := client.RunLocked(t.Context(), "a", func(ctx context.Context) error {
+			link, _ := os.Readlink(filepath.Join(filepath.Dir(config.Socket), "guard"))
+			if _, err := fmt.Sscanf(link, "%d-%d", &guard.PID, &guard.Started); err != nil || !guard.Alive() {
+				t.Errorf("no guard at %q: %v", link, err)
+			}
+			return client.Command(ctx, "true").Run()
+		}, client.WithConfig(config), leased)
+		if err != nil {
+			t.Error(err)
+		}
+	})
+	if guard.Alive() {
+		t.Errorf("the guard %v is left", guard)
 	}
 }

@@ -1,13 +1,9 @@
 #!/usr/bin/env node
 // Holds a cluster lock around part of a program for Node.js 26. The argument is the number of steps to work.
 import { spawn } from "node:child_process";
-import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-
-// This mark lets the node daemon find the children that this process leaves behind, even without cgroups.
-process.env.GULM_JOB = [process.env.GULM_JOB, `caller-${process.pid}-${randomUUID()}`].filter(Boolean).join(":");
 
 /**
  * Calls work under the lock. Throws if the lock is not granted, or is not valid at the end.

@@ -8,7 +8,6 @@ import contextlib
 import functools
 import inspect
 import os
-import secrets
 import select
 import socket
 import struct
@@ -34,13 +33,6 @@ class LockError(subprocess.CalledProcessError):
 
     def __str__(self) -> str:
         return str(self.stderr)
-
-
-def mark_children() -> None:
-    """Lets the node daemon find the children that this process leaves behind, even without cgroups."""
-    marks, own = os.environ.get("GULM_JOB", ""), f"caller-{os.getpid()}-"
-    if own not in marks:
-        os.environ["GULM_JOB"] = f"{marks}:{own}{secrets.token_hex(16)}".lstrip(":")
 
 
 class _Address(NamedTuple):
@@ -89,7 +81,6 @@ class _Coprocess:
 
     def __init__(self) -> None:
         command = ["gulm_tool", "run", "--coprocess", "--listen"]
-        mark_children()
         theirs, ours = os.pipe()
         try:
             self.tool = subprocess.Popen(command, stdin=theirs, stdout=subprocess.PIPE)
@@ -102,8 +93,7 @@ class _Coprocess:
             os.close(ours)
             raise
         finally:
-            os.close(theirs)
-        os.set_inheritable(ours, True)  # it stays open: a child that has it is no daemon
+            os.close(theirs)  # ours stays open, so that the coprocess ends with this process
         self.address = _Address(b"\0" + address, os.geteuid())
 
     @staticmethod

@@ -6,17 +6,10 @@
 gulm_lock() {
 	[[ ! -v GULM[1] ]] || return
 	gulm_answer=''
-	# The mark and the inherited pipe let the node daemon find the children that this script leaves behind, even without cgroups.
-	[[ ${GULM_JOB-} == *caller-$BASHPID-* ]] || GULM_JOB=${GULM_JOB:+$GULM_JOB:}caller-$BASHPID-$(</proc/sys/kernel/random/uuid)
-	export GULM_JOB
 	coproc GULM { exec gulm_tool run --coprocess --lock "$@"; }
 	gulm_process=$!
 	export GULM_TOKEN GULM_SLOT
-	if read -r -u "${GULM[0]-}" gulm_answer GULM_TOKEN GULM_SLOT; then
-		exec {gulm_pipe}<"/proc/self/fd/${GULM[1]}"
-	else
-		wait "$gulm_process"
-	fi
+	read -r -u "${GULM[0]-}" gulm_answer GULM_TOKEN GULM_SLOT || wait "$gulm_process"
 }
 
 # gulm_check fails unless the lock is valid. After a missed answer it always fails, since it would read an old one.
@@ -30,8 +23,6 @@ gulm_check() {
 # gulm_unlock fails if the lock was not valid any more.
 gulm_unlock() {
 	[[ -v GULM[1] ]] && echo release >&"${GULM[1]}"
-	[[ -v gulm_pipe ]] && exec {gulm_pipe}<&-
-	unset gulm_pipe
 	wait "$gulm_process"
 }
 

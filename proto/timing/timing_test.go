@@ -70,6 +70,20 @@ func TestLeaseRelease_LeavesTheMarginAfterTheKill(t *testing.T) {
 	}
 }
 
+func TestFunctionDeadlines_BetweenTheLossAndTheRelease(t *testing.T) {
+	for expiry := time.Millisecond; expiry < 24*time.Hour; expiry += expiry / 8 {
+		for lease := time.Millisecond; lease < 50*24*time.Hour; lease += lease / 8 {
+			term, kill := FunctionDeadlines(lease, expiry)
+			jobTerm, jobKill := JobDeadlines(lease, expiry)
+			release := LeaseRelease(lease, expiry)
+			isOrdered := LostSilence(expiry)+second < term && term < kill && jobTerm <= term && jobKill <= kill
+			if !isOrdered || release-kill < LeaseMargin/2 {
+				t.Fatalf("lease %v, expiry %v: SIGTERM after %v, SIGKILL after %v, release after %v", lease, expiry, term, kill, release)
+			}
+		}
+	}
+}
+
 func TestForNode_JeopardyFirstWithoutAllowedMisses(t *testing.T) {
 	if d, err := ForNode(time.Second, time.Second); err != nil || d.Jeopardy >= d.Lost || d.Lost > LostSilence(time.Second) {
 		t.Errorf("%+v, %v", d, err)

@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -36,8 +37,10 @@ type command struct {
 	preparing, starting sync.Once
 	// The fields down to mu are set during Start.
 	err error // why it must not start
-	// id is the node daemon's, "" if only this process tracks the job.
+	// id is the node daemon's.
 	id string
+	// self is this process, zero if /proc does not show it.
+	self jobtree.Process
 	// restore undoes the changes to cmd.
 	restore func()
 	// cgroup is open from prepare to started, nil for none.
@@ -45,15 +48,13 @@ type command struct {
 	// immortal: the caller wants nothing to happen when the context ends.
 	immortal bool
 	root     jobtree.Process
-	// rootUnknown: Start could not tell the node daemon about root.
-	rootUnknown bool
 	// spare keeps the end of the context from killing the job. It returns false if that is too late.
 	spare func() bool
 
 	mu sync.Mutex
-	// tree is nil if the command is not tracked.
-	tree *jobtree.Job
-	// done spares isDone a further search.
+	// tree is what this process can see of the job.
+	tree jobtree.Tree
+	// done spares isDone a further survey.
 	done bool
 
 	// inDoubt is Jobs.isDoubt at the first attempt to end the job.
@@ -108,37 +109,28 @@ func (c *command) Err() error {
 // prepare makes the job, and lets the command start in it.
 func (c *command) prepare() error {
 	cmd, l := c.cmd, c.jobs.lock
-	self, err := jobtree.Self()
-	if jobtree.IsTransient(err) {
-		return l.Wrap("start a command under lock", err)
-	}
-	if untracked := err != nil || !l.Held(); untracked && c.jobs.timeLeftMs() != 0 {
-		return l.Wrap("start a command under lock", gulmerr.New(gulmerr.ErrInvalid, "a maximum run time needs the lock, and a /proc that shows this process"))
-	}
+	err := c.Context.Err()
 	if err != nil {
-		c.jobs.session.Log.Warn("only the lock descriptor tracks the processes of a command", "err", err)
+		return err
 	}
-	if err != nil || c.Context.Err() != nil || !l.Held() {
-		c.inheritAnyway()
-		return nil
+	if !l.Held() {
+		return l.Wrap("start a command under lock", cmp.Or[error](l.Valid(), gulmerr.ErrNotHeld))
 	}
-	tree, err := c.jobs.newTree(self, cmd)
-	if err == nil {
-		err = c.register(tree)
+	if c.self, err = jobtree.Self(); !jobtree.IsTransient(err) {
+		err = c.register(err)
 	}
 	if err != nil {
 		return l.Wrap("start a command under lock", err)
-	}
-	if c.id == "" {
-		c.inheritAnyway()
 	}
 
-	attr, env := cmd.SysProcAttr, cmd.Env
-	c.tree, c.restore = tree, func() { cmd.SysProcAttr, cmd.Env = attr, env }
+	attr := cmd.SysProcAttr
+	c.restore = func() {
+		if cmd.SysProcAttr = attr; c.cgroup != nil {
+			_ = c.cgroup.Close()
+		}
+	}
 	if c.cgroup != nil {
 		cmd.SysProcAttr = jobtree.StartIn(c.cgroup, attr)
-	} else {
-		cmd.Env = tree.Mark(cmd.Environ())
 	}
 	if cmd.Cancel == nil { // Start would not call Done again
 		c.immortal = cmd.WaitDelay == 0
@@ -157,71 +149,57 @@ func (c *command) prepare() error {
 // later, or much later in a process that was stopped.
 func (c *command) admit() error {
 	err := c.jobs.checkLocks()
+	if own := c.jobs.lock.Valid(); own != nil { // only an enclosing lock may have been released
+		err = c.jobs.lock.Wrap("start a command under lock", own)
+	}
 	if err == nil {
 		return nil
 	}
-	if c.tree != nil {
-		c.restore()
-	}
-	if c.cgroup != nil {
-		_ = c.cgroup.Close()
-	}
+	c.restore()
 	c.jobs.drop(c.Context, c.id)
 	return err
 }
 
-// inheritAnyway passes on the descriptor despite WithCommandOnly: nothing else keeps the lock if this process is killed.
-func (c *command) inheritAnyway() {
-	if c.jobs.Only {
-		c.jobs.session.Family.Inherit(c.cmd)
-	}
-}
-
-// register tells the node daemon about the job, and opens its cgroup if it gets one that this process can use.
-func (c *command) register(tree *jobtree.Job) error {
-	req := &gulmv1.AddJobRequest{Streams: tree.Streams}
+// register tells the node daemon about the job, and opens its cgroup. If this process cannot start a command there, as in most
+// containers, the daemon moves it. unusable is a reason for that, nil for none.
+func (c *command) register(unusable error) error {
 	if jobtree.HasCgroup(c.cmd.SysProcAttr) {
-		req.NoCgroup = "the application has chosen one for the command"
+		return gulmerr.New(gulmerr.ErrInvalid, "a job gets a cgroup of its own: do not set SysProcAttr.UseCgroupFD")
 	}
-	for {
+	for req := (&gulmv1.AddJobRequest{}); ; {
+		if unusable != nil {
+			req.NoCgroup = unusable.Error()
+		}
 		reply, err := c.jobs.add(c.Context, req)
-		if err != nil || reply == nil {
+		if err != nil {
 			return err
 		}
-		c.id, tree.ID = reply.GetJob(), reply.GetJob()
+		c.id, c.tree.Only = reply.GetJob(), c.jobs.Only
 		c.jobs.registered.Store(true)
-		if reply.GetNoCgroup() != "" || req.GetNoCgroup() != "" {
+		if reply.GetNoCgroup() != "" || unusable != nil {
+			c.tree.FindCgroup(c.self, c.id)
 			return nil
 		}
-		if c.cgroup, err = tree.OpenCgroup(); err == nil {
+		if c.cgroup, unusable = c.tree.OpenCgroup(c.self, c.id); unusable == nil {
 			return nil
 		}
 		c.jobs.drop(c.Context, c.id)
-		c.id, req.NoCgroup = "", err.Error()
-		if jobtree.IsTransient(err) {
-			return err
+		if jobtree.IsTransient(unusable) {
+			return unusable
 		}
 	}
 }
 
 // started records the process. It has not been reaped yet, so its PID is its own.
 func (c *command) started() {
-	if c.tree == nil {
-		return
-	}
 	c.restore()
-	if c.cgroup != nil {
-		_ = c.cgroup.Close()
-	}
-	// Without its root, the job's daemons cannot be told from the command.
-	for jobtree.IsTransient(c.tree.Started(c.cmd.Process.Pid)) && c.Context.Err() == nil {
+	for jobtree.IsTransient(c.tree.Started(c.self, c.cmd.Process.Pid)) && c.Context.Err() == nil {
 		time.Sleep(jobPeriod)
 	}
 	c.root = c.tree.Root
-	if c.id != "" {
-		ctx, cancel := context.WithTimeout(c.Context, briefTimeout)
-		defer cancel()
-		c.rootUnknown = c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error { return c.tellRoot(ctx, daemon) }) != nil
+	if c.tellRoot(c.Context, briefTimeout) != nil { // nothing kills the command meanwhile
+		// Not awaited: Start must not wait for a restart of the node daemon.
+		go func() { _ = c.tellRoot(context.WithoutCancel(c.Context), killPatience) }()
 	}
 	grace := c.cmd.WaitDelay
 	c.spare = context.AfterFunc(c.Context, func() { c.reap(grace) })
@@ -231,57 +209,51 @@ func (c *command) started() {
 // hasExited reports whether the command is known to have exited. One that /proc has not shown runs until it has been waited for.
 func (c *command) hasExited() bool {
 	if c.root == (jobtree.Process{}) {
-		return errors.Is(c.cmd.Process.Signal(syscall.Signal(0)), os.ErrProcessDone)
+		return c.isReaped()
 	}
 	return !c.root.Alive()
 }
 
-// tellRoot tells the node daemon which process is the command. Until then every process of the job keeps the lock and is killed
-// with it, daemons included.
-func (c *command) tellRoot(ctx context.Context, daemon gulmv1.LocalServiceClient) error {
-	_, err := daemon.JobStarted(ctx, &gulmv1.JobStartedRequest{Job: c.id, Pid: uint32(c.cmd.Process.Pid)})
-	return err
+func (c *command) isReaped() bool {
+	return errors.Is(c.cmd.Process.Signal(syscall.Signal(0)), os.ErrProcessDone)
 }
 
-// askToEnd is Jobs.ask for a call that ends the job, and so must tell its processes from daemons.
-func (c *command) askToEnd(ctx context.Context, call func(gulmv1.LocalServiceClient) error) error {
+// tellRoot tells the node daemon which process is the command.
+func (c *command) tellRoot(ctx context.Context, patience time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
 	return c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
-		// The node daemon takes the command's present session for the job's, and would spare workers in an earlier one.
-		if c.rootUnknown && c.tree.RootInSession() {
-			_ = c.tellRoot(ctx, daemon) // the job must end in any case
+		if c.isReaped() { // its PID may be that of another child
+			return nil
 		}
-		return call(daemon)
+		_, err := daemon.JobStarted(ctx, &gulmv1.JobStartedRequest{Job: c.id, Pid: uint32(c.cmd.Process.Pid)})
+		return err
 	})
+}
+
+// askWithin is Jobs.ask for a call that the end of the command's context does not cancel.
+func (c *command) askWithin(patience time.Duration, call func(context.Context, gulmv1.LocalServiceClient) error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), patience)
+	defer cancel()
+	return c.jobs.ask(ctx, func(daemon gulmv1.LocalServiceClient) error { return call(ctx, daemon) })
 }
 
 // cancel is the default of exec.Cmd.Cancel.
 func (c *command) cancel() error {
-	if !c.kill() {
-		c.mu.Lock()
-		c.tree.Doom() // reap repeats the kill, when the command is no longer the parent of anything
-		c.mu.Unlock()
-	}
+	c.kill() // reap repeats it
 	return c.cmd.Process.Kill()
 }
 
-// doom comes before the caller's own Cancel. Without it a child in another session would count as a daemon once that has ended
-// the command.
+// doom comes before the caller's own Cancel, after which a child outside the cgroup would have no parent to be found by.
 func (c *command) doom() {
-	asked := false
-	if c.id != "" {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), killAnswer)
-		defer cancel()
-		// If the node daemon does not answer, this process still kills what it can.
-		asked = c.askToEnd(ctx, func(daemon gulmv1.LocalServiceClient) error {
-			_, err := daemon.DoomJob(ctx, &gulmv1.DoomJobRequest{Job: c.id, InDoubt: c.inDoubt()})
-			return err
-		}) == nil
-	}
+	err := c.askWithin(killAnswer, func(ctx context.Context, daemon gulmv1.LocalServiceClient) error {
+		_, err := daemon.DoomJob(ctx, &gulmv1.DoomJobRequest{Job: c.id, InDoubt: c.inDoubt()})
+		return err
+	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.tree.Doom()
-	if !asked {
-		c.announceAlone()
+	if s := c.tree.Survey(); err != nil {
+		c.announceAlone(s)
 	}
 }
 
@@ -305,24 +277,19 @@ func (c *command) reap(grace time.Duration) {
 		time.Sleep(jobPeriod)
 	}
 	close(c.reaped)
-	if c.id != "" {
-		c.askKill(killPatience)
-	}
+	c.askKill(killPatience)
 }
 
 // kill kills the processes of the job. It does not wait for their exit. It returns false if it is to be repeated.
 func (c *command) kill() bool {
-	asked := c.id != "" && c.askKill(killAnswer)
+	asked := c.askKill(killAnswer)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.tree == nil || asked && len(c.tree.Doomed) == 0 && !c.tree.AllDoomed { // the node daemon may have missed doom
-		return true
-	}
 	if !asked {
-		c.announceAlone()
+		c.announceAlone(c.tree.Survey())
 	}
-	_ = c.tree.Signal(syscall.SIGKILL) // repeated, also for children that were forked meanwhile
-	return c.tree.Signal(syscall.SIGKILL) == nil
+	c.tree.KillOnce() // twice, for children that were forked meanwhile; the node daemon may also have missed doom or the start
+	return c.tree.KillOnce().Err == nil
 }
 
 // askKill reports whether the node daemon kills the job, or has found it over.
@@ -330,9 +297,7 @@ func (c *command) askKill(patience time.Duration) bool {
 	if c.killed.Load() {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context), patience)
-	defer cancel()
-	err := c.askToEnd(ctx, func(daemon gulmv1.LocalServiceClient) error {
+	err := c.askWithin(patience, func(ctx context.Context, daemon gulmv1.LocalServiceClient) error {
 		_, err := daemon.KillJob(ctx, &gulmv1.KillJobRequest{Job: c.id, InDoubt: c.inDoubt(), Unreported: c.unreported.Load()})
 		return err
 	})
@@ -344,16 +309,8 @@ func (c *command) askKill(patience time.Duration) bool {
 
 // isDone reports whether no process of the job keeps the lock any more.
 func (c *command) isDone() bool {
-	_, done := c.keepers()
-	return done
-}
-
-// keepers is jobtree.Job.Keepers.
-func (c *command) keepers() (keepers []jobtree.Named, done bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.done {
-		keepers, c.done = c.tree.Keepers()
-	}
-	return keepers, c.done
+	c.done = c.done || c.hasExited() && c.tree.Survey().IsEmpty()
+	return c.done
 }

@@ -2,11 +2,13 @@ package job
 
 import (
 	"context"
-	"encoding/hex"
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -19,61 +21,54 @@ import (
 )
 
 func TestCommand_InheritsTheDescriptorUnlessTheDaemonTracksItAlone(t *testing.T) {
-	for _, x := range []struct {
-		only, local bool
-		files       int
-	}{{false, true, 1}, {false, false, 1}, {true, false, 1}, {true, true, 0}} {
-		s := (&fakeDaemon{}).session(t)
-		s.Local = x.local
-		ctx, j := Begin(t.Context(), s, &fakeLock{}, Terms{Only: x.only})
+	for only, files := range map[bool]int{false: 1, true: 0} {
+		ctx, j := Begin(t.Context(), (&fakeDaemon{}).session(t), &fakeLock{}, Terms{Only: only})
 		cmd := j.Command(ctx, "true")
 		checktest.Err(t, cmd.Run(), nil)
-		checktest.Equal(t, fmt.Sprintf("files for %+v", x), len(cmd.ExtraFiles), x.files)
+		checktest.Equal(t, fmt.Sprint("files with Only ", only), len(cmd.ExtraFiles), files)
 	}
 }
 
-func TestCommand_LeavesNoJobIfTheLockIsInDoubt(t *testing.T) {
-	for local, calls := range map[bool]string{true: "AddJob1 DropJob1", false: ""} {
-		d := &fakeDaemon{}
-		s := d.session(t)
-		s.Local = local
-		ctx, j := Begin(t.Context(), s, &fakeLock{err: live.ErrLost}, Terms{})
-		cmd := j.Command(ctx, "true")
-		checktest.Err(t, cmd.Run(), live.ErrLost)
-		checktest.Equal(t, "calls", d.called(), calls)
-		checktest.Equal(t, "variables", len(cmd.Env), 0)
-	}
-}
-
-func TestCommand_StartsOnlyIfItsMaxTimeIsEnforced(t *testing.T) {
+func TestCommand_StartsOnlyWithItsProtection(t *testing.T) {
+	const started, dropped = "AddJob1 JobStarted", "AddJob1 DropJob1"
 	for name, x := range map[string]struct {
-		old, direct, released bool
-		err                   error
-		calls                 string
+		old, unguarded, direct bool
+		lock                   fakeLock
+		terms                  Terms
+		err                    error
+		calls                  string
 	}{
-		"enforced":      {calls: "AddJob1 JobStarted"},
-		"released lock": {released: true, err: gulmerr.ErrInvalid},
-		"no daemon":     {direct: true, err: gulmerr.ErrInvalid},
-		"old daemon":    {old: true, err: gulmerr.ErrVersion, calls: "AddJob1 DropJob1"},
+		"plain":              {unguarded: true, calls: started},
+		"maximum run time":   {terms: Terms{MaxTime: time.Hour}, calls: started},
+		"lease":              {terms: Terms{Lease: time.Hour}, calls: started},
+		"lease, no guard":    {terms: Terms{Lease: time.Hour}, unguarded: true, err: gulmerr.ErrVersion, calls: dropped},
+		"old daemon":         {old: true, err: gulmerr.ErrVersion, calls: dropped},
+		"no daemon":          {direct: true, err: gulmerr.ErrInvalid},
+		"lock in doubt":      {lock: fakeLock{err: live.ErrLost}, err: live.ErrLost, calls: dropped},
+		"released meanwhile": {lock: fakeLock{err: gulmerr.ErrNotHeld}, err: gulmerr.ErrNotHeld, calls: dropped},
+		"released lock":      {lock: fakeLock{released: true}, err: gulmerr.ErrNotHeld},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := &fakeDaemon{old: x.old}
+			d := &fakeDaemon{old: x.old, unguarded: x.unguarded}
 			s := d.session(t)
 			s.Local = !x.direct
-			ctx, j := Begin(t.Context(), s, &fakeLock{released: x.released}, Terms{MaxTime: time.Hour})
-			checktest.Err(t, j.Command(ctx, "true").Run(), x.err)
+			ctx, j := Begin(t.Context(), s, &x.lock, x.terms)
+			cmd := j.Command(ctx, "true")
+			checktest.Err(t, cmd.Run(), x.err)
+			checktest.Equal(t, "started", cmd.Process != nil, x.err == nil)
 			checktest.Equal(t, "calls", d.called(), x.calls)
 		})
 	}
 }
 
 // The test runs again as process 1 of a PID namespace, with the /proc of the outer one.
-func TestCommand_MaxTimeNeedsProc(t *testing.T) {
+func TestCommand_IsLeftToTheDaemonWithoutProc(t *testing.T) {
 	if _, err := jobtree.Self(); err != nil {
-		for limit, want := range map[time.Duration]error{0: nil, time.Hour: gulmerr.ErrInvalid} {
-			ctx, j := Begin(t.Context(), (&fakeDaemon{}).session(t), &fakeLock{}, Terms{MaxTime: limit})
-			checktest.Err(t, j.Command(ctx, "true").Run(), want)
-		}
+		d := &fakeDaemon{}
+		ctx, j := Begin(t.Context(), d.session(t), &fakeLock{}, Terms{MaxTime: time.Hour})
+		checktest.Err(t, j.Command(ctx, "true").Run(), nil)
+		checktest.Equal(t, "calls", d.called(), "AddJob1 JobStarted")
+		checktest.Equal(t, "why the daemon must move it", d.jobs[0].GetNoCgroup(), err.Error())
 		return
 	}
 	var out strings.Builder
@@ -133,16 +128,37 @@ func TestJobs_OnlyADoubtStopsACommand(t *testing.T) {
 	}
 }
 
-// Without them this process would take a holder of the descriptor for a daemon, or kill what the command has left behind.
-func TestJobs_OwnViewHasTheTerms(t *testing.T) {
-	s := &Session{LoginID: []byte("login")}
-	_, j := Begin(t.Context(), s, &fakeLock{}, Terms{Only: true})
-	tree, err := j.newTree(jobtree.Process{}, &exec.Cmd{})
-	if err != nil {
-		t.Fatal(err)
+// The node daemon does not answer, and the caller's own Cancel ends the parent by which the child can be found.
+func TestCommand_KillsItsDescendantsAloneUnlessOnlyItCounts(t *testing.T) {
+	for _, x := range []struct{ only, ownCancel bool }{{false, false}, {false, true}, {true, false}} {
+		ctx, cancel := context.WithCancel(t.Context())
+		ctx, j := Begin(ctx, (&fakeDaemon{rejects: "KillJob"}).session(t), &fakeLock{}, Terms{Only: x.only})
+		cmd := j.Command(ctx, "sh", "-c", "exec 4<&0; { echo; read line <&4; echo alive; } & wait")
+		if x.ownCancel {
+			cmd.Cancel = func() error { return cmd.Process.Kill() }
+		}
+		input, output := newPipe(t), newPipe(t)
+		cmd.Stdin, cmd.Stdout = input.read, output.write
+		checktest.Err(t, errors.Join(cmd.Start(), output.write.Close()), nil)
+		_, err := output.read.Read(make([]byte, 1))
+		checktest.Err(t, err, nil)
+		cancel()
+		_ = cmd.Wait()
+		<-j.commands()[0].reaped
+		checktest.Err(t, input.write.Close(), nil)
+		said, _ := io.ReadAll(output.read)
+		checktest.Equal(t, fmt.Sprintf("the child survives with %+v", x), len(said) > 0, x.only)
 	}
-	checktest.Equal(t, "only the command", tree.Only, true)
-	checktest.Equal(t, "descriptor", tree.Descriptor, "/"+hex.EncodeToString(s.LoginID))
+}
+
+type pipe struct{ read, write *os.File }
+
+func newPipe(t *testing.T) pipe {
+	t.Helper()
+	read, write, err := os.Pipe()
+	checktest.Err(t, err, nil)
+	t.Cleanup(func() { _, _ = read.Close(), write.Close() })
+	return pipe{read, write}
 }
 
 // /proc may not show the command, as with the mount option hidepid and sudo.
@@ -179,4 +195,49 @@ func TestCheckUnlock_CoversTheLocksThatACommandKeeps(t *testing.T) {
 	_ = cmd.Wait()
 	checktest.Err(t, outer.CheckUnlock(outerLock), nil)
 	checktest.Err(t, inner.CheckUnlock(innerLock), nil)
+}
+
+// Nothing kills the command until Start has returned, and the node daemon does not know it yet.
+func TestCommand_LossEndsTheWaitForTheDaemon(t *testing.T) {
+	ctx, cancel := context.WithCancelCause(t.Context())
+	var first sync.Once
+	d := &fakeDaemon{onCall: func(asking context.Context, call string) error {
+		if call == "JobStarted" {
+			first.Do(func() {
+				cancel(live.ErrLost)
+				checktest.Err(t, asking.Err(), context.Canceled)
+			})
+		}
+		return nil
+	}}
+	ctx, j := Begin(ctx, d.session(t), &fakeLock{}, Terms{})
+	if err := j.Command(ctx, "sleep", "600").Run(); err == nil {
+		t.Error("the command was not killed")
+	}
+}
+
+// The PID may be that of another child by then, which the node daemon would take for the command.
+func TestCommand_IsNotReportedAfterItsWait(t *testing.T) {
+	d := &fakeDaemon{}
+	ctx, j := Begin(t.Context(), d.session(t), &fakeLock{}, Terms{})
+	checktest.Err(t, j.Command(ctx, "true").Run(), nil)
+	checktest.Err(t, j.commands()[0].tellRoot(ctx, time.Minute), nil)
+	checktest.Equal(t, "calls", d.called(), "AddJob1 JobStarted")
+}
+
+// The command has no cgroup, as in a development cluster, or in a container before the node daemon has moved it.
+func TestCheckUnlock_CoversAnOrphanOutsideACgroup(t *testing.T) {
+	s, l, input := (&fakeDaemon{}).session(t), &fakeLock{}, newPipe(t)
+	ctx, j := Begin(t.Context(), s, l, Terms{})
+	cmd := j.Command(ctx, "sh", "-c", "exec 4<&0; read line <&4 &")
+	cmd.Stdin = input.read
+	checktest.Err(t, cmd.Run(), nil)
+	checktest.Err(t, s.CheckUnlock(l), gulmerr.ErrBusy)
+	checktest.Err(t, input.write.Close(), nil)
+	proctest.Eventually(t, func() string {
+		if err := s.CheckUnlock(l); err != nil {
+			return err.Error()
+		}
+		return ""
+	})
 }

@@ -38,14 +38,16 @@ func (*fakeLock) Wrap(_ string, err error) error { return err }
 type fakeDaemon struct {
 	// old: it enforces no terms, like release 0.3.0.
 	old bool
+	// unguarded: it has no guard for a lease, like release 0.6.0.
+	unguarded bool
 	// tracksParent: it follows a request for the parent process.
 	tracksParent bool
 	// rejects is a call that fails with ErrPermission.
 	rejects string
+	// onCall is nil for none. Its error is the answer.
+	onCall func(ctx context.Context, call string) error
 
 	dir string
-	// prefix makes its job IDs unique, since a kill reaches every process that has the ID.
-	prefix string
 
 	mu    sync.Mutex
 	calls []string
@@ -56,7 +58,7 @@ func (d *fakeDaemon) familyPath(loginID []byte) string {
 	return filepath.Join(d.dir, FamilyDir, hex.EncodeToString(loginID))
 }
 
-func (d *fakeDaemon) answer(_ context.Context, method string, in, out any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) error {
+func (d *fakeDaemon) answer(ctx context.Context, method string, in, out any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	call := path.Base(method)
@@ -64,14 +66,17 @@ func (d *fakeDaemon) answer(_ context.Context, method string, in, out any, _ *gr
 	case *gulmv1.AddJobRequest:
 		d.jobs = append(d.jobs, req)
 		reply := out.(*gulmv1.AddJobReply)
-		reply.Job, reply.NoCgroup, reply.EnforcesTerms = fmt.Sprint(d.prefix, len(d.jobs)), "not wanted", !d.old
-		reply.TracksParent = d.tracksParent && req.GetParent()
+		reply.Job, reply.NoCgroup, reply.EnforcesTerms = fmt.Sprint(len(d.jobs)), "not wanted", !d.old
+		reply.TracksParent, reply.GuardsLeases = d.tracksParent && req.GetParent(), !d.unguarded
 		call += fmt.Sprint(len(d.jobs))
 	case *gulmv1.DropJobRequest:
-		call += strings.TrimPrefix(req.GetJob(), d.prefix)
+		call += req.GetJob()
 	}
 	if d.calls = append(d.calls, call); call == d.rejects {
 		return gulmerr.ErrPermission
+	}
+	if d.onCall != nil {
+		return d.onCall(ctx, call)
 	}
 	return nil
 }
@@ -85,8 +90,8 @@ func (d *fakeDaemon) called() string {
 // session returns one that the daemon has logged in.
 func (d *fakeDaemon) session(t *testing.T) *Session {
 	t.Helper()
-	d.dir, d.prefix = t.TempDir(), rand.Text()
-	s := &Session{LoginID: []byte("0123456789abcdef"), Local: true, Socket: filepath.Join(d.dir, "socket"), Log: slog.New(slog.DiscardHandler)}
+	d.dir = t.TempDir()
+	s := &Session{LoginID: []byte(rand.Text()), Local: true, Socket: filepath.Join(d.dir, "socket"), Log: slog.New(slog.DiscardHandler)}
 	s.Servers = route.New(&route.Config{Local: true, Socket: s.Socket, Log: s.Log, Intercept: d.answer, CallLimit: time.Minute})
 	s.Family = NewFamily(s.LoginID, s.Log)
 	checktest.Err(t, os.Mkdir(filepath.Join(d.dir, FamilyDir), 0o700), nil)

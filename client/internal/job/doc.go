@@ -9,7 +9,8 @@
 //
 // # Jobs
 //
-// This part ties the processes of a job to its lock: they keep it while they run, and are killed when it is in doubt.
+// This part ties the processes of a job to its lock: they keep it while they run, and are killed when it is in doubt. The node daemon
+// tracks them, so no command starts without it. Under a lease, the application is a job too while the function of a run works.
 //
 // # Process families
 //

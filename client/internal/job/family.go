@@ -77,8 +77,24 @@ func (m *Family) AnnounceExec(socket string) (err error) {
 	if m.beforeExec, err = os.Open(m.path(socket)); err != nil {
 		return err
 	}
-	return lockUntilExec(m.beforeExec.Fd())
+	return lockByte(m.beforeExec.Fd(), execByte)
 }
+
+// BeginFunction tells the node daemon and its guard that this process works under its locks until the file is closed. Like that of
+// AnnounceExec, the sign needs neither an answer nor write access.
+func (m *Family) BeginFunction(socket string) (*os.File, error) {
+	f, err := os.Open(m.path(socket))
+	if err != nil {
+		return nil, err
+	}
+	if err := lockByte(f.Fd(), functionByte); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// The bytes of the file that AnnounceExec and BeginFunction lock.
+const execByte, functionByte = 0, 1
 
 // Inherit passes the file to a command that is not started yet.
 func (m *Family) Inherit(cmd *exec.Cmd) {

@@ -9,9 +9,9 @@ import (
 // lockFamily locks an open file, together with all processes that inherit it.
 func lockFamily(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB) }
 
-// lockUntilExec sets a lock that belongs to this open file alone, and does not conflict with that of lockFamily.
-func lockUntilExec(fd uintptr) error {
-	return unix.FcntlFlock(fd, unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK})
+// lockByte sets a lock that belongs to this open file alone, and does not conflict with that of lockFamily.
+func lockByte(fd uintptr, at int64) error {
+	return unix.FcntlFlock(fd, unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: at, Len: 1})
 }
 
 // keepOpen lets a file stay open when this process becomes another program.

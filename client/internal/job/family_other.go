@@ -7,16 +7,16 @@ import (
 	"os"
 )
 
-// errNoDaemon: the node daemon needs Linux.
-var errNoDaemon = errors.New("the node daemon is supported on Linux only")
+// errNotLinux: the node daemon needs Linux.
+var errNotLinux = errors.New("the node daemon is supported on Linux only")
 
-func lockFamily(*os.File) error { return errNoDaemon }
+func lockFamily(*os.File) error { return errNotLinux }
 
-func lockUntilExec(uintptr) error { return errNoDaemon }
+func lockByte(uintptr, int64) error { return errNotLinux }
 
-func keepOpen(*os.File) error { return errNoDaemon }
+func keepOpen(*os.File) error { return errNotLinux }
 
 // LockAlone always fails.
-func LockAlone(*os.File) error { return errNoDaemon }
+func LockAlone(*os.File) error { return errNotLinux }
 
 func isOwnFolder(string) bool { return false }

@@ -2,11 +2,8 @@ package job
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
 	"maps"
-	"os"
-	"os/exec"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,7 +11,6 @@ import (
 
 	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/route"
-	"lock_gulmd/client/jobtree"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/transport"
@@ -93,20 +89,6 @@ func (j *Jobs) isDoubt(cause error) bool {
 	return err != nil && !errors.Is(err, live.ErrClosed)
 }
 
-// newTree returns this process's view of the job of a command.
-func (j *Jobs) newTree(self jobtree.Process, cmd *exec.Cmd) (*jobtree.Job, error) {
-	tree := jobtree.New(self, os.Geteuid())
-	tree.Only, tree.Descriptor = j.Only, "/"+hex.EncodeToString(j.session.LoginID)
-	var failed error
-	for _, stream := range []any{cmd.Stdin, cmd.Stdout, cmd.Stderr} { // the command may exit before anyone has seen them
-		f, _ := stream.(*os.File)
-		if raw, err := f.SyscallConn(); err == nil {
-			_ = raw.Control(func(fd uintptr) { failed = errors.Join(failed, tree.AddStream(self.PID, int(fd))) })
-		}
-	}
-	return tree, failed
-}
-
 // ask makes a call to the node daemon, and repeats it while the daemon is away. It needs neither a master nor the session.
 func (j *Jobs) ask(ctx context.Context, call func(gulmv1.LocalServiceClient) error) error {
 	n := j.session
@@ -126,8 +108,11 @@ func (j *Jobs) ask(ctx context.Context, call func(gulmv1.LocalServiceClient) err
 // describe adds the locks that a job keeps to its request, and the shortest of their leases.
 func (j *Jobs) describe(req *gulmv1.AddJobRequest) {
 	req.LoginId, req.CommandOnly, req.LeaseMs, req.OuterLoginIds = j.session.LoginID, j.Only, j.Lease.Milliseconds(), nil
-	req.Lockspace, req.Lock, req.MaxTimeMs = []byte(j.Lockspace), []byte(j.Lock), j.timeLeftMs()
-	req.Token = j.Token
+	req.Lockspace, req.Lock, req.Token = []byte(j.Lockspace), []byte(j.Lock), j.Token
+	if req.GetFunction() { // enclosing ones have said that themselves, and the maximum run time is for commands
+		return
+	}
+	req.MaxTimeMs = j.timeLeftMs()
 	for outer := j.outer; outer != nil; outer = outer.outer {
 		n := outer.session
 		if !n.Local || outer.Only && !j.Only {
@@ -145,52 +130,66 @@ func (j *Jobs) describe(req *gulmv1.AddJobRequest) {
 
 var errOldDaemon = gulmerr.New(gulmerr.ErrVersion, "the running node daemon is older than %s: upgrade gulm_noded", transport.OldestRelease)
 
-// add tells the node daemon about a job. The reply is nil if there is no daemon.
+// errNoDaemon rejects a job that nothing would track, or end before its lease does.
+var errNoDaemon = gulmerr.New(gulmerr.ErrInvalid, "a job needs the node daemon: run gulm_noded on this machine, and leave Config.Servers empty")
+
+var errUnguarded = gulmerr.New(gulmerr.ErrVersion, "the running node daemon is older than 0.7.0, and has no guard for a lease: restart gulm_noded")
+
+// add tells the node daemon about a job.
 func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest) (reply *gulmv1.AddJobReply, err error) {
 	n := j.session
-	why := "the application has no node daemon"
-	if n.Local {
-		n.awaitPrepared()
-		j.describe(req)
-		asking, cancel := context.WithTimeout(ctx, AnswerTimeout)
-		defer cancel()
-		addJob := func(daemon gulmv1.LocalServiceClient) (err error) {
-			reply, err = daemon.AddJob(asking, req)
-			return err
+	for kept := j; kept != nil; kept = kept.outer { // a command keeps the locks of enclosing runs too
+		if !kept.session.Local && !req.GetFunction() {
+			return nil, errNoDaemon
 		}
-		// The lock is idle meanwhile, and a new connection costs more than the call.
-		err = gulmerr.ErrUnavailable
-		if req.GetExec() || req.GetParent() {
-			err = n.askAttached(addJob)
-		}
-		if errors.Is(err, gulmerr.ErrUnavailable) {
-			err = j.ask(asking, addJob)
-		}
-		switch why = reply.GetNoCgroup(); {
-		case ctx.Err() != nil && err != nil:
-			return nil, context.Cause(ctx)
-		case asking.Err() != nil && err != nil:
-			return nil, gulmerr.New(gulmerr.ErrUnavailable, "no answer from the node daemon within %v", AnswerTimeout)
-		case err != nil:
-			return nil, err
-		case !reply.GetEnforcesTerms(), req.GetParent() && !reply.GetTracksParent(): // it has ignored a part of the request
-			j.drop(ctx, reply.GetJob())
-			return nil, errOldDaemon
-		}
-	} else if j.timeLeftMs() != 0 {
-		return nil, gulmerr.New(gulmerr.ErrInvalid, "a maximum run time needs a node daemon")
 	}
-	if why != "" {
-		n.Log.Warn("job has no cgroup, some of its processes may go unnoticed", "reason", jobtree.NoCgroup(why))
+	n.awaitPrepared()
+	j.describe(req)
+	asking, cancel := context.WithTimeout(ctx, AnswerTimeout)
+	defer cancel()
+	addJob := func(daemon gulmv1.LocalServiceClient) (err error) {
+		reply, err = daemon.AddJob(asking, req)
+		return err
 	}
-	return reply, nil
+	// The lock is idle meanwhile, and a new connection costs more than the call.
+	if err = n.askAttached(addJob); errors.Is(err, gulmerr.ErrUnavailable) {
+		err = j.ask(asking, addJob)
+	}
+	switch {
+	case ctx.Err() != nil && err != nil:
+		return nil, context.Cause(ctx)
+	case asking.Err() != nil && err != nil:
+		return nil, gulmerr.New(gulmerr.ErrUnavailable, "no answer from the node daemon within %v: %v", AnswerTimeout, err)
+	case err != nil:
+		return nil, err
+	case !reply.GetEnforcesTerms(), req.GetParent() && !reply.GetTracksParent(): // it has ignored a part of the request
+		err = errOldDaemon
+	case req.GetLeaseMs() != 0 && !reply.GetGuardsLeases():
+		err = errUnguarded
+	default:
+		return reply, nil
+	}
+	j.drop(ctx, reply.GetJob())
+	return nil, err
 }
 
-// drop tells the node daemon that the command of a job was not started. id is "" if the daemon does not know the job.
-func (j *Jobs) drop(ctx context.Context, id string) {
-	if id == "" {
-		return
+// AddFunction makes this process a job, so that the node daemon ends it before the lease does. That lasts until returned is called.
+func (j *Jobs) AddFunction(ctx context.Context) (returned func(), _ error) {
+	sign, err := j.session.Family.BeginFunction(j.session.Socket)
+	if err != nil {
+		return nil, err
 	}
+	if _, err = j.add(ctx, &gulmv1.AddJobRequest{Function: true}); err == nil {
+		err = j.lock.Valid() // the node daemon may have taken long
+	}
+	if err != nil {
+		return nil, errors.Join(err, sign.Close())
+	}
+	return func() { _ = sign.Close() }, nil
+}
+
+// drop tells the node daemon that the command of a job was not started.
+func (j *Jobs) drop(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), AnswerTimeout)
 	defer cancel()
 	err := j.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
@@ -202,41 +201,33 @@ func (j *Jobs) drop(ctx context.Context, id string) {
 	}
 }
 
-// Become makes this process a job, before it executes a command with the returned environment. undo is for when that fails.
-func (j *Jobs) Become(ctx context.Context, env []string) (_ []string, undo func(), err error) {
-	n := j.session
-	if !j.Only || !n.Local {
-		err = n.Family.KeepOverExec()
+// Become makes this process a job, before it executes a command. undo is for when that fails.
+func (j *Jobs) Become(ctx context.Context) (undo func(), err error) {
+	if !j.Only && j.session.Local {
+		err = j.session.Family.KeepOverExec()
 	}
 	if err := errors.Join(err, j.lock.Valid()); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	reply, err := j.add(ctx, &gulmv1.AddJobRequest{Exec: true})
 	if err != nil {
-		return nil, nil, j.lock.Wrap("start a command under lock", err)
+		return nil, j.lock.Wrap("start a command under lock", err)
 	}
 	undo = func() { j.drop(ctx, reply.GetJob()) }
-	if err := j.tellRegistered(reply); err != nil {
+	if err := j.tellRegistered(); err != nil {
 		undo()
-		return nil, nil, j.lock.Wrap("start a command under lock", err)
+		return nil, j.lock.Wrap("start a command under lock", err)
 	}
-	if reply.GetNoCgroup() != "" {
-		env = (&jobtree.Job{ID: reply.GetJob()}).Mark(env)
-	}
-	return env, undo, nil
+	return undo, nil
 }
 
 // AddParent implements client.HoldForParent. The logout or ReleaseParent undoes it.
 func (j *Jobs) AddParent(ctx context.Context) error {
-	if !j.session.Local {
-		return gulmerr.New(gulmerr.ErrInvalid, "only a node daemon can track the parent process")
-	}
-	reply, err := j.add(ctx, &gulmv1.AddJobRequest{Parent: true})
-	if err != nil {
+	if _, err := j.add(ctx, &gulmv1.AddJobRequest{Parent: true}); err != nil {
 		return err
 	}
 	j.registered.Store(true)
-	if err := j.tellRegistered(reply); err != nil {
+	if err := j.tellRegistered(); err != nil {
 		return err
 	}
 	return j.lock.Valid() // the node daemon may have taken long
@@ -298,26 +289,7 @@ func (j *Jobs) End(ctx context.Context, cancel func()) {
 			}
 		}
 	}
-	n := j.session
-	if !n.loggedOut.Load() {
-		j.await(ctx, slices.DeleteFunc(all, func(c *command) bool { return c.id != "" }), spared)
-	}
 	if j.registered.Load() && j.lock.Held() {
-		n.leaveToFamily()
-	}
-}
-
-// await waits for jobs that the node daemon does not know, since the logout would release their lock.
-func (j *Jobs) await(ctx context.Context, commands []*command, spared map[*command]bool) {
-	held := j.lock.Context()
-	for pause := (route.Pauses{Min: time.Millisecond, Max: killAnswer}); j.lock.Held(); pause.Wait(context.WithoutCancel(ctx)) {
-		if commands = slices.DeleteFunc(commands, (*command).isDone); len(commands) == 0 {
-			return
-		}
-		for _, c := range commands {
-			if !c.immortal && (spared[c] && (ctx.Err() != nil || held.Err() != nil) || !spared[c] && c.Context.Err() != nil && !c.root.Alive()) {
-				c.kill()
-			}
-		}
+		j.session.leaveToFamily()
 	}
 }

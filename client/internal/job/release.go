@@ -2,18 +2,16 @@ package job
 
 import (
 	"context"
+	"encoding/hex"
 	"os/exec"
-	"slices"
 	"time"
 
 	"lock_gulmd/client/internal/route"
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/gulmerr"
 )
 
 // This file keeps Unlock and Logout from releasing a lock beside processes that were started under it.
-
-// searchTimeout ends the wait for a search that finds no process but proves nothing, which happens on a busy host without cgroups.
-const searchTimeout = 10 * time.Second
 
 var errKept = gulmerr.New(gulmerr.ErrBusy, "processes of the job still run under the lock: wait for them, or return from the function of RunLocked")
 
@@ -32,23 +30,33 @@ func (s *Session) CheckLogout() error {
 	if j == nil || !j.lock.Held() {
 		return nil
 	}
-	began := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), searchTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), reapTimeout)
 	defer cancel()
-	pause := route.Pauses{Min: time.Millisecond, Max: killAnswer}
-	isOverdue := false
-	mayRun := func(c *command) bool {
-		isLate := time.Since(began) > reapTimeout // first, since the search takes time
-		keepers, done := c.keepers()
-		isOverdue = isLate && len(keepers) > 0
-		return !done
-	}
-	for slices.ContainsFunc(j.commands(), mayRun) {
-		if isOverdue || !pause.Wait(ctx) {
+	for pause := (route.Pauses{Min: time.Millisecond, Max: killAnswer}); j.hasProcesses(); {
+		if !pause.Wait(ctx) && j.hasProcesses() {
 			return errKept
 		}
 	}
 	return nil
+}
+
+// hasProcesses reports whether a process of a command may still run. A command that has not started in its cgroup can leave orphans
+// that only the lock descriptor shows.
+func (j *Jobs) hasProcesses() (has bool) {
+	var descriptors []jobtree.Descriptor
+	for _, c := range j.commands() {
+		if !c.isDone() {
+			return true
+		}
+		if c.cgroup == nil && !c.jobs.Only {
+			suffix := "/" + FamilyDir + "/" + hex.EncodeToString(c.jobs.session.LoginID)
+			descriptors = append(descriptors, jobtree.Descriptor{Suffix: suffix, Found: func(jobtree.Named) { has = true }})
+		}
+	}
+	if len(descriptors) > 0 {
+		jobtree.FindHolders(descriptors)
+	}
+	return has
 }
 
 // Inherit implements client.Node.Inherit.

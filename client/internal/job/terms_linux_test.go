@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/checktest"
+	"lock_gulmd/client/internal/live"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -43,7 +44,7 @@ func TestBecome_NeedsTheDaemon(t *testing.T) {
 	for _, only := range []bool{false, true} {
 		s := (&fakeDaemon{}).session(t)
 		_, j := Begin(t.Context(), &Session{Log: s.Log, Family: NewFamily(s.LoginID, s.Log)}, &fakeLock{}, Terms{Only: only})
-		_, _, err := j.Become(t.Context(), nil)
+		_, err := j.Become(t.Context())
 		checktest.Err(t, err, gulmerr.ErrInvalid)
 	}
 }
@@ -52,7 +53,7 @@ func TestBecome_RejectsADaemonThatEnforcesNoTerms(t *testing.T) {
 	for old, want := range map[bool]error{true: gulmerr.ErrVersion, false: nil} {
 		d := &fakeDaemon{old: old}
 		_, j := Begin(t.Context(), d.session(t), &fakeLock{}, Terms{})
-		_, undo, err := j.Become(t.Context(), nil)
+		undo, err := j.Become(t.Context())
 		checktest.Err(t, err, want)
 		if err == nil {
 			undo()
@@ -76,5 +77,26 @@ func TestAddParent_MakesTheLogoutWaitForTheJobs(t *testing.T) {
 		checktest.Err(t, j.AddParent(ctx), want)
 		j.End(t.Context(), func() {})
 		checktest.Equal(t, "the logout waits", s.awaited.Load(), tracks)
+	}
+}
+
+func TestAddFunction_NeedsAGuardAndAValidLock(t *testing.T) {
+	for _, x := range []struct {
+		unguarded  bool
+		valid, err error
+		calls      string
+	}{
+		{calls: "AddJob1"},
+		{unguarded: true, err: gulmerr.ErrVersion, calls: "AddJob1 DropJob1"},
+		{valid: live.ErrLost, err: live.ErrLost, calls: "AddJob1"},
+	} {
+		d := &fakeDaemon{unguarded: x.unguarded}
+		ctx, _ := Begin(t.Context(), &Session{Local: true}, &fakeLock{}, Terms{Lease: time.Second, MaxTime: time.Second})
+		ctx, j := Begin(ctx, d.session(t), &fakeLock{err: x.valid}, Terms{Lease: time.Minute, MaxTime: time.Hour})
+		checktest.Err(t, j.AddFunction(ctx), x.err)
+		checktest.Equal(t, "calls", d.called(), x.calls)
+		if req := d.jobs[0]; !req.GetFunction() || req.GetLeaseMs() != 60_000 || req.GetMaxTimeMs() != 0 || len(req.GetOuterLoginIds()) > 0 {
+			t.Errorf("the request has more or less than its own lease: %v", req)
+		}
 	}
 }

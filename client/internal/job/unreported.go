@@ -5,23 +5,19 @@ import (
 	"os"
 	"syscall"
 
+	"lock_gulmd/client/jobtree"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
 )
 
 // announceAlone comes before this process ends a job without an answer from the node daemon, which will find nothing left to
 // report. The caller holds mu.
-func (c *command) announceAlone() {
-	if !c.inDoubt() || c.unreported.Load() != nil {
-		return
-	}
-	if keepers, _ := c.tree.Keepers(); len(keepers) == 0 {
+func (c *command) announceAlone(s jobtree.Survey) {
+	if len(s.Members) == 0 || !c.inDoubt() || c.unreported.Load() != nil {
 		return
 	}
 	j, job := c.jobs, &gulmv1.AddJobRequest{}
-	if c.id != "" {
-		j.describe(job)
-	}
+	j.describe(job)
 	c.unreported.Store(job)
 	for killed := j; killed != nil && job.GetLeaseMs() != 0; killed = killed.outer {
 		killed.session.CancelHold()

@@ -20,33 +20,42 @@ import (
 func Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	j := job.From(ctx)
 	if j == nil {
-		return exec.CommandContext(ctx, name, args...)
+		cmd := exec.CommandContext(ctx, name, args...)
+		cmd.Err = errNoJob("Command")
+		return cmd
 	}
 	cmd := j.Command(ctx, name, args...)
 	cmd.Env = jobEnviron(ctx, cmd.Environ())
 	return cmd
 }
 
+// errNoJob rejects a context whose lock, if it has one, would not cover a process.
+func errNoJob(call string) error {
+	return fmt.Errorf("client: %s needs the context that RunLocked or Lead passes to its function, not that of a Lock: "+
+		"use that context, or exec.Command with Node.Inherit: %w", call, ErrInvalid)
+}
+
 // Exec replaces this program by a command, within a job of RunLocked.
 func Exec(ctx context.Context, name string, args ...string) error {
+	j, l := job.From(ctx), LockFrom(ctx)
+	if j == nil {
+		return errNoJob("Exec")
+	}
 	path, err := exec.LookPath(name)
 	if err != nil {
 		return err
 	}
-	env := os.Environ()
-	if j := job.From(ctx); j != nil {
-		l := LockFrom(ctx)
-		l.space.node.drainForExec(ctx)
-		var undo func()
-		if env, undo, err = j.Become(ctx, jobEnviron(ctx, env)); err != nil {
-			return err
-		}
-		defer undo()
-		l.space.node.cfg.flushLog()
-		if err := l.Valid(); err != nil { // the node daemon may have taken long
-			return err
-		}
+	l.space.node.drainForExec(ctx)
+	undo, err := j.Become(ctx)
+	if err != nil {
+		return err
 	}
+	defer undo()
+	l.space.node.cfg.flushLog()
+	if err := l.Valid(); err != nil { // the node daemon may have taken long
+		return err
+	}
+	env := jobEnviron(ctx, os.Environ())
 	return &fs.PathError{Op: "execute", Path: path, Err: job.ExecFile(path, append([]string{name}, args...), env)}
 }
 
@@ -59,7 +68,7 @@ func Exec(ctx context.Context, name string, args ...string) error {
 func HoldForParent(ctx context.Context) error {
 	j := job.From(ctx)
 	if j == nil {
-		return fmt.Errorf("client: HoldForParent needs the context of a job: %w", ErrInvalid)
+		return errNoJob("HoldForParent")
 	}
 	if err := j.AddParent(ctx); err != nil {
 		return LockFrom(ctx).wrap("hold lock", err)
@@ -108,7 +117,7 @@ func (a *admission) run(ctx context.Context, r *run, work func(context.Context) 
 	l, held, returned := a.lock, a.held, false
 	within, commands := job.Begin(ctx, l.space.node.jobs, jobLock{l}, job.Terms{
 		Lockspace: l.space.name, Lock: l.name, Token: l.Token(), Only: r.commandOnly, Lease: a.lease, MaxTime: r.maxTime,
-		OnRegistered: r.tellRegistered(l.space.node),
+		OnRegistered: r.tellRegistered,
 	})
 	running, cancel := context.WithCancelCause(withLock(r.withSlot(within, l), l))
 	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
@@ -134,6 +143,20 @@ func (a *admission) run(ctx context.Context, r *run, work func(context.Context) 
 		}
 	}()
 
+	if r.endsWithLease(a) {
+		end, err := commands.AddFunction(ctx)
+		if err != nil {
+			returned = true
+			_ = l.Unlock() // the function has not begun, so a minimum hold must not keep other hosts from it
+			return l.wrap("run under lock", err)
+		}
+		defer end()
+		function := work
+		work = func(ctx context.Context) error {
+			defer end() // at once: what follows may wait for the lock servers
+			return function(ctx)
+		}
+	}
 	err = r.held(ctx, l, work)(running)
 	returned = true
 	switch doubt := l.Valid(); {
@@ -144,6 +167,12 @@ func (a *admission) run(ctx context.Context, r *run, work func(context.Context) 
 	default:
 		return l.wrap("run under lock", fmt.Errorf("%w; the job ended with: %w", doubt, err))
 	}
+}
+
+// endsWithLease reports whether the node daemon must be able to end this process while the function of a run works. A supervised one
+// does no work, but makes another process the job.
+func (r *run) endsWithLease(a *admission) bool {
+	return a.lease != 0 && a.lock.space.node.cfg.local && r.supervisor == nil
 }
 
 // logoutOfRun logs out. With a node daemon the session ends also if no answer comes now. Unconfirmed calls are an error only if a write
@@ -219,7 +248,7 @@ func withVariable(env []string, name, value string) []string {
 // WithMaxTime limits how long the commands of a job may run, counted from the start of the first; see Command and Exec.
 func WithMaxTime(d time.Duration) RunOption { return func(r *run) { r.maxTime = d } }
 
-// Supervisor follows the start of a job, in order to end it if the node daemon does not. It is for "gulm_tool run", and no promised
+// Supervisor follows the start of a job. It is for "gulm_tool run", and no promised
 // part of this package. An error of a method ends the step that has called it.
 type Supervisor interface {
 	// LoggedIn is called after each login of RunLocked, before it asks for the lock.
@@ -241,12 +270,9 @@ func (r *run) tellLogin(n *Node) error {
 	return r.supervisor.LoggedIn(n)
 }
 
-func (r *run) tellRegistered(n *Node) func(RegisteredJob) error {
-	return func(job RegisteredJob) error {
-		if r.supervisor == nil {
-			return nil
-		}
-		job.Expiry = n.Expiry()
-		return r.supervisor.Registered(job)
+func (r *run) tellRegistered(job RegisteredJob) error {
+	if r.supervisor == nil {
+		return nil
 	}
+	return r.supervisor.Registered(job)
 }

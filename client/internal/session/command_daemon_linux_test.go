@@ -29,6 +29,8 @@ type jobDaemon struct {
 	// awaiting counts the logouts that wait for jobs.
 	awaiting atomic.Int32
 	config   Config
+	// unguarded: it has no guard for a lease, like release 0.6.0.
+	unguarded bool
 }
 
 func withJobDaemon(t *testing.T, test func(*testing.T, *jobDaemon)) {
@@ -41,8 +43,8 @@ func withJobDaemon(t *testing.T, test func(*testing.T, *jobDaemon)) {
 	})
 }
 
-func (d *jobDaemon) run(ctx context.Context, name string, job func(context.Context) error) error {
-	return RunLocked(ctx, name, job, WithConfig(d.config))
+func (d *jobDaemon) run(ctx context.Context, name string, job func(context.Context) error, options ...RunOption) error {
+	return RunLocked(ctx, name, job, append(options, WithConfig(d.config))...)
 }
 
 func (d *jobDaemon) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.LoginReply, error) {
@@ -62,7 +64,8 @@ func (d *jobDaemon) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gul
 }
 
 func (d *jobDaemon) AddJob(_ context.Context, req *gulmv1.AddJobRequest) (*gulmv1.AddJobReply, error) {
-	return &gulmv1.AddJobReply{Job: hex.EncodeToString(req.GetLoginId()), NoCgroup: "test", EnforcesTerms: true}, gulmerr.ToStatus(d.onAdd(req))
+	reply := &gulmv1.AddJobReply{Job: hex.EncodeToString(req.GetLoginId()), NoCgroup: "test", EnforcesTerms: true, GuardsLeases: !d.unguarded}
+	return reply, gulmerr.ToStatus(d.onAdd(req))
 }
 
 func (d *jobDaemon) JobStarted(_ context.Context, req *gulmv1.JobStartedRequest) (*gulmv1.JobStartedReply, error) {
@@ -121,12 +124,19 @@ func TestCommand_DaemonIsAskedToKill(t *testing.T) {
 	})
 }
 
-func TestExec_OnlyAsAJobWithAValidLock(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "no-program") // so that an exec returns
-	syscall.ForkLock.RLock()                         // a child with the open file would cause ETXTBSY
+// noProgram returns a file whose exec fails with ENOEXEC.
+func noProgram(t *testing.T) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "no-program")
+	syscall.ForkLock.RLock() // a child with the open file would cause ETXTBSY
 	err := os.WriteFile(path, []byte{0}, 0o700)
 	syscall.ForkLock.RUnlock()
 	wantErr(t, err, nil)
+	return path
+}
+
+func TestExec_OnlyAsAJobWithAValidLock(t *testing.T) {
+	path := noProgram(t)
 	for _, x := range []struct{ answer, end, want error }{
 		{want: syscall.ENOEXEC},
 		{answer: ErrLimit, want: ErrLimit},

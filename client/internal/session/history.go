@@ -19,9 +19,9 @@ func runOf(l *Lock) *gulmv1.Run {
 	return &gulmv1.Run{Lockspace: []byte(l.space.name), Lock: []byte(l.name), Token: l.Token()}
 }
 
-// noteGrant tells the node daemon of a grant. A supervised run is about to add a job, which does that too.
+// noteGrant tells the node daemon of a grant. A supervised or leased run is about to add a job, which does that too.
 func (r *run) noteGrant(ctx context.Context, l *Lock) {
-	if r.supervisor == nil {
+	if r.supervisor == nil && l.space.leaseLength() == 0 {
 		l.space.node.jobs.NoteRun(ctx, runOf(l))
 	}
 }

@@ -53,25 +53,6 @@ func TestRunLocked_FailureBeforeTheJobLeavesAnInheritedLock(t *testing.T) {
 	})
 }
 
-// A context that outlives the lock stands for one whose end a stopped process has not noticed yet.
-func TestCommand_DoesNotStartInDoubt(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
-		wantErr(t, runOn(t.Context(), c, "n1", func(ctx context.Context) error {
-			n := LockFrom(ctx).space.node
-			ctx = context.WithoutCancel(ctx)
-			c.with(func(f *faults) { f.mute = true })
-			regain := loseLocks(t, n)
-			wantErr(t, Command(ctx, "true").Run(), ErrLost)
-			regain()
-			wantErr(t, Command(ctx, "true").Run(), nil)
-			c.cut(ErrNodeExpired)
-			synctest.Wait()
-			wantErr(t, Command(ctx, "true").Run(), ErrNodeExpired)
-			return nil
-		}), ErrNodeExpired)
-	})
-}
-
 // outcomeOf calls f in a goroutine of its own, and returns the value of its panic.
 func outcomeOf(f func()) any {
 	outcome := make(chan any)

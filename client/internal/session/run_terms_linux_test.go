@@ -170,10 +170,10 @@ func TestRunLocked_ClusterLeaseReplacesOnlyTheDefaultPolicy(t *testing.T) {
 	})
 }
 
-func TestWithMaxTime_OnlyZeroIsNoLimit(t *testing.T) {
-	for limit, want := range map[time.Duration]error{-time.Second: ErrInvalid, 0: nil, time.Second: ErrInvalid} {
+func TestWithMaxTime_RejectsANegativeTime(t *testing.T) {
+	for limit, want := range map[time.Duration]error{-time.Second: ErrInvalid, 0: nil, time.Second: nil} {
 		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
-			wantErr(t, runOn(t.Context(), c, "n1", func(ctx context.Context) error { return Command(ctx, "true").Run() }, WithMaxTime(limit)), want)
+			wantErr(t, runOn(t.Context(), c, "n1", func(context.Context) error { return nil }, WithMaxTime(limit)), want)
 		})
 	}
 }

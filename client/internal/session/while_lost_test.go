@@ -91,7 +91,7 @@ func TestLost_ContextsEnd(t *testing.T) {
 			loseLocks(t, l.space.node)
 			synctest.Wait()
 			wantErr(t, context.Cause(ctx), ErrLost)
-			_, _, err := job.From(ctx).Become(ctx, nil)
+			_, err := job.From(ctx).Become(ctx)
 			wantErr(t, err, ErrLost)
 			return nil
 		}), ErrLost)

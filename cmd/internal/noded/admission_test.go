@@ -18,6 +18,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/daemon"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -119,7 +120,7 @@ func TestAdmission_NeedsARecord(t *testing.T) {
 		}
 		d.must(login())
 		needs(programs.RecordDir, login) // now for its session
-		needs(programs.JobDir, addJob)
+		needs(jobs.Dir, addJob)
 		d.must(addJob())
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service"
 )
@@ -15,7 +16,7 @@ import (
 // attemptPause is the time between two attempts to take over.
 const attemptPause = time.Second
 
-// takeOver runs the daemon. Nothing else ends leased jobs, so while there are any it does not give up: it kills them when their
+// takeOver runs the daemon. Without it only the guard ends leased jobs, so while there are any it does not give up: it kills them when their
 // time has come, and tries again meanwhile. It also waits for slow files if it has no other settings.
 func (o origin) takeOver(c choice, signals chan os.Signal, log *slog.Logger) error {
 	for logged := ""; ; {
@@ -27,7 +28,7 @@ func (o origin) takeOver(c choice, signals chan os.Signal, log *slog.Logger) err
 		if err == nil || loggedIn {
 			return err
 		}
-		p, unguarded := programs.Open(c.RunDir, nil, programsKernel{o.kernel}, log)
+		p, unguarded := programs.Open(c.RunDir, nil, programsKernel{o.kernel}, c.cgroups(), log)
 		if unguarded != nil {
 			return errors.Join(err, fmt.Errorf("leased jobs are not supervised: %w", unguarded))
 		}
@@ -137,7 +138,7 @@ func (o origin) guardAfterStop(log *slog.Logger) {
 		return
 	}
 	defer unlock()
-	if p, err := programs.Open(left.runDir, nil, programsKernel{o.kernel}, log); err == nil {
+	if p, err := programs.Open(left.runDir, nil, programsKernel{o.kernel}, jobs.CgroupsOff, log); err == nil {
 		if p.HasLostLocks() { // else a delay of the next process could get the node fenced
 			p.FinishKills(programs.KillTimeout)
 		}

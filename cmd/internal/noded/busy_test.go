@@ -76,42 +76,37 @@ func TestLease_EndsOnABusyHost(t *testing.T) {
 	proctest.Long(t)
 	const jobs, lease, expiry = 500, 30 * time.Second, 6 * time.Second
 	openUnrelatedFiles(t)
-	for name, subgroups := range map[string]string{"cgroup": "max", "fallback": "0"} {
-		t.Run(name, func(t *testing.T) {
-			cgroup := makeCgroup(t)
-			f := &farm{t: t, procs: map[string]*command{}, Cluster: testbed.NewAsShipped(t, localcluster.Config{
-				Name: "farm", Servers: []string{"lk1"}, Nodes: []string{"n1"},
-			})}
-			f.Must(os.WriteFile(filepath.Join(cgroup, "cgroup.max.descendants"), []byte(subgroups), 0))
-			server := f.StartServer("lk1")
-			f.start("n1", nil, "nice", append([]string{"-n", "-10"}, f.Machine("n1").NodeCommand().Args...)...) // as in its unit
-			f.awaitNode("n1")
-			defer func() { _ = os.WriteFile(filepath.Join(cgroup, "cgroup.kill"), []byte("1"), 0) }() // the cleanup waits for survivors
-			all, pids := f.startStubbornJobs(jobs, cgroup, lease)
+	cgroup := makeCgroup(t)
+	f := &farm{t: t, procs: map[string]*command{}, Cluster: testbed.NewAsShipped(t, localcluster.Config{
+		Name: "farm", Servers: []string{"lk1"}, Nodes: []string{"n1"},
+	})}
+	server := f.StartServer("lk1")
+	f.start("n1", nil, "nice", append([]string{"-n", "-10"}, f.Machine("n1").NodeCommand().Args...)...) // as in its unit
+	f.awaitNode("n1")
+	defer func() { _ = os.WriteFile(filepath.Join(cgroup, "cgroup.kill"), []byte("1"), 0) }() // the cleanup waits for survivors
+	all, pids := f.startStubbornJobs(jobs, cgroup, lease)
 
-			server.Signal(syscall.SIGSTOP)
-			var alive []int
-			f.eventually("the end of the lease", func() bool {
-				_, silence, _ := daemon.Silence(f.runDir("n1"))
-				if silence < timing.LeaseRelease(lease, expiry) {
-					return false
-				}
-				alive = slices.DeleteFunc(pids, func(pid int) bool { return !host.IsRunning(pid) })
-				return true
-			})
-			if len(alive) > 0 {
-				t.Fatalf("%d of %d jobs are alive when their locks can move", len(alive), jobs)
-			}
-			for _, job := range all {
-				job.ends(t)
-				if got := job.Log.String(); strings.Count(got, "gulm_noded: killing the job under lock") != 1 {
-					t.Fatalf("want one report of the kill, got %q", got)
-				}
-			}
-			f.eventually("a report of each kill", func() bool {
-				reports, _ := os.ReadDir(filepath.Join(f.runDir("n1"), programs.KilledDir))
-				return len(reports) == jobs
-			})
-		})
+	server.Signal(syscall.SIGSTOP)
+	var alive []int
+	f.eventually("the end of the lease", func() bool {
+		_, silence, _ := daemon.Silence(f.runDir("n1"))
+		if silence < timing.LeaseRelease(lease, expiry) {
+			return false
+		}
+		alive = slices.DeleteFunc(pids, func(pid int) bool { return !host.IsRunning(pid) })
+		return true
+	})
+	if len(alive) > 0 {
+		t.Fatalf("%d of %d jobs are alive when their locks can move", len(alive), jobs)
 	}
+	for _, job := range all {
+		job.ends(t)
+		if got := job.Log.String(); strings.Count(got, "gulm_noded: killing the job under lock") != 1 {
+			t.Fatalf("want one report of the kill, got %q", got)
+		}
+	}
+	f.eventually("a report of each kill", func() bool {
+		reports, _ := os.ReadDir(filepath.Join(f.runDir("n1"), programs.KilledDir))
+		return len(reports) == jobs
+	})
 }

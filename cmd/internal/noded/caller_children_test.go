@@ -79,19 +79,14 @@ func (f *farm) readsPID(c *command, word string) (pid int) {
 
 func TestExamples_ChildKeepsTheLockAfterSIGTERM(t *testing.T) {
 	f, cgroup := newRootFarm(t)
-	leaf := filepath.Join(cgroup, "leaf")
-	f.Must(os.Mkdir(leaf, 0o755))
-	f.Must(os.WriteFile(filepath.Join(leaf, "cgroup.max.descendants"), []byte("0"), 0))
-	for _, home := range []string{cgroup, leaf} {
-		for name, argv := range dyingCallers(t) {
-			t.Log(name, "in", home)
-			c := f.startIn(home, argv...)
-			child := f.readsPID(c, "child")
-			c.ends(t)
-			f.run("n2", "true", "--lock", "report", "--wait", "500ms").Exits(runcmd.ExitNotObtained)
-			f.Must(syscall.Kill(child, syscall.SIGKILL))
-			f.run("n2", "true", "--lock", "report").Exits(0)
-		}
+	for name, argv := range dyingCallers(t) {
+		t.Log(name)
+		c := f.startIn(cgroup, argv...)
+		child := f.readsPID(c, "child")
+		c.ends(t)
+		f.run("n2", "true", "--lock", "report", "--wait", "500ms").Exits(runcmd.ExitNotObtained)
+		f.Must(syscall.Kill(child, syscall.SIGKILL))
+		f.run("n2", "true", "--lock", "report").Exits(0)
 	}
 	f.wantNoJobs(cgroup)
 }

@@ -21,6 +21,9 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
+// lookPeriod is how often a node daemon compares the deadlines of its jobs with the clock.
+const lookPeriod = 100 * time.Millisecond
+
 // direct calls the services of n1's simulated node daemon without the client library, which repeats many of its checks.
 type direct struct {
 	*outage

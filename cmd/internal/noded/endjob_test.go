@@ -22,7 +22,7 @@ import (
 
 // askEndJob makes one call for the lock "job".
 func (f *farm) askEndJob(token uint64, dryRun bool) (*gulmv1.EndJobReply, error) {
-	req := &gulmv1.EndJobRequest{Lockspace: []byte("jobs"), Name: []byte("job"), Token: token, Operator: "alice", DryRun: dryRun}
+	req := &gulmv1.EndJobRequest{Lockspace: []byte("jobs"), Name: []byte("job"), Token: token, Operator: "alice", DryRun: dryRun, Now: f.endsNow}
 	reply, err := f.Admin("lk1").EndJob(f.t.Context(), req)
 	return reply, gulmerr.FromStatus(err)
 }

@@ -73,6 +73,7 @@ type farm struct {
 	t       testing.TB
 	procs   map[string]*command
 	nodeEnv []string // is added to the environment of node daemons
+	endsNow bool     // its operator gives end-job the flag --now
 }
 
 // command is a running command.
@@ -322,7 +323,7 @@ func program() {
 
 // runner is a local program that runs a job under the lock "job" until it is interrupted or reads a line,
 // and then lives on. With the argument "command" the job is a command of its own, with "lease"
-// the lock has one, and with "guarded" it sets Config.Lease and ignores its context.
+// the lock has one, and with "deaf" it ignores its context. With "guarded" it does that too, and sets Config.Lease.
 func runner() {
 	lines := make(chan string)
 	go func() {
@@ -346,7 +347,10 @@ func runner() {
 			sh.Stdin, sh.Stdout = os.Stdin, os.Stdout
 			return sh.Run()
 		}
-		if slices.Contains(os.Args, "guarded") {
+		if slices.Contains(os.Args, "exec") {
+			return client.Exec(ctx, "sh", "-c", "trap '' TERM; echo executed; read line")
+		}
+		if slices.Contains(os.Args, "guarded") || slices.Contains(os.Args, "deaf") {
 			<-lines
 		}
 		select {

@@ -198,6 +198,7 @@ func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 	if err != nil {
 		return nil, err
 	}
+	f.programs.AwaitPredecessors(ctx, r)
 	reply.Daemon, reply.Servers = f.node.Session(), nil
 	return reply, nil
 }
@@ -348,7 +349,7 @@ func (f *forwarder) admitSession(program grpc.ServerStream, first *transport.Fra
 	if message.GetMachine() != nil {
 		return nil, gulmerr.New(gulmerr.ErrPermission, "only the node daemon reports the log position of this machine")
 	}
-	return witnessed{program, f.programs.WitnessGrants(r, f.node.Machine().WitnessProgram(session))}, nil
+	return witnessed{program, f.programs.WitnessGrants(program.Context(), r, f.node.Machine().WitnessProgram(session))}, nil
 }
 
 // witnessed is the stream of a program's session, whose replies are recorded before the program can act on them.

@@ -7,37 +7,39 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/runcmd"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
 )
 
-// awaitGuard returns the living guard among the children of a process.
-func (f *farm) awaitGuard(parent int) (guard int) {
-	f.t.Helper()
-	f.eventually("a guard", func() bool {
-		all, _ := jobtree.Children(parent)
-		for _, guard = range all {
-			if name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", guard)); string(name) == "gulm_guard\n" && host.IsRunning(guard) {
-				return true
-			}
+// guards returns the living guards that the node daemon of n1 has started.
+func (f *farm) guards() (all []jobtree.Process) {
+	children, _ := jobtree.Children(f.procs["n1"].Process.Pid)
+	for _, pid := range children {
+		guard, err := proc.Find(pid, 0)
+		if name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid)); err == nil && string(name) == "gulm_guard\n" && host.IsRunning(pid) {
+			all = append(all, guard.InJob())
 		}
-		return false
-	})
-	return guard
+	}
+	return all
 }
 
-func (f *farm) killGuard(parent int) {
+// awaitGuard returns the guard of n1 once that is ready.
+func (f *farm) awaitGuard() (pid int) {
 	f.t.Helper()
-	guard := f.awaitGuard(parent)
-	f.Must(syscall.Kill(guard, syscall.SIGKILL))
-	f.eventually("the end of the guard", func() bool { return !host.IsRunning(guard) })
+	f.eventually("a guard", func() bool {
+		link, _ := os.Readlink(filepath.Join(f.runDir("n1"), "guard"))
+		pid, _ = strconv.Atoi(strings.Split(link, "-")[0])
+		return pid != 0 && host.IsRunning(pid)
+	})
+	return pid
 }
 
 func TestGuard_IsReplacedEachTime(t *testing.T) {
@@ -45,11 +47,16 @@ func TestGuard_IsReplacedEachTime(t *testing.T) {
 	const stubborn = `trap "" TERM; sleep 1000 >&- 2>&- & echo child $!; read x`
 	job, finished, c := f.run("n1", stubborn), f.run("n1", stubborn, "--lock", "finished"), f.lockedCaller("--lock", "caller")
 	survivors := map[string]int{"job": job.readsPID(t, "child"), "finished": finished.readsPID(t, "child"), "caller": c.startChild()}
-	for range 2 {
-		f.killGuard(job.Process.Pid)
-		f.killGuard(c.tool)
+	for _, s := range []syscall.Signal{syscall.SIGKILL, syscall.SIGSTOP, syscall.SIGKILL} {
+		guard := f.awaitGuard()
+		f.Must(syscall.Kill(guard, s))
+		f.eventually("the end of the guard", func() bool { return !host.IsRunning(guard) })
 	}
-	f.killGuard(finished.Process.Pid)
+	earlier := f.awaitGuard()
+	f.procs["n1"].End(syscall.SIGKILL)
+	f.startNode("n1")
+	f.eventually("the end of the earlier daemon's guard", func() bool { return !host.IsRunning(earlier) })
+	guard := f.awaitGuard()
 	finished.say(t, "")
 	finished.Exits(0)
 
@@ -61,6 +68,7 @@ func TestGuard_IsReplacedEachTime(t *testing.T) {
 			f.Must(syscall.Kill(pid, syscall.SIGKILL))
 		}
 	}
+	f.eventually("the exit of the guard", func() bool { return !host.IsRunning(guard) })
 }
 
 // runUnprivileged starts a leased job in a cgroup. Its gulm_tool can neither examine the processes of other users and groups, nor signal
@@ -77,23 +85,20 @@ func (f *farm) runUnprivileged(cgroup, hidepid, script string) *command {
 		"gulm_tool", "run", "--lockspace", "leased", "--lease", "13s", "--lock", "job", "--", "sh", "-c", script)
 }
 
-func TestGuard_KillsWhatItCannotExamine(t *testing.T) {
+func TestGuard_KillsWhatTheCallerCannotExamine(t *testing.T) {
 	const (
 		otherGroup = `setpriv --regid 1 --clear-groups sh -c 'echo child $$; exec sleep 1000'`
 		otherUser  = `setpriv --reuid 1 sh -c 'echo child $$; exec sleep 1000'`
 		daemon     = `(setsid bash -c 'for fd in /proc/$$/fd/*; do eval "exec ${fd##*/}>&-"; done; exec sleep 1000' &); `
 	)
-	for name, c := range map[string]struct{ subgroups, hidepid, script string }{
-		"hidden command":               {"0", "ptraceable", "exec " + otherGroup},
-		"hidden child":                 {"0", "ptraceable", otherGroup + " & wait"},
-		"hidden orphan":                {"0", "ptraceable", "(" + otherGroup + " &); read x"},
-		"another user beside a daemon": {"max", "off", daemon + otherUser + " & wait"},
-		"the same hidden":              {"max", "ptraceable", daemon + otherUser + " & wait"},
+	for name, c := range map[string]struct{ hidepid, script string }{
+		"hidden command":               {"ptraceable", "exec " + otherGroup},
+		"hidden orphan":                {"ptraceable", "(" + otherGroup + " &); read x"},
+		"another user beside a daemon": {"off", daemon + otherUser + " & wait"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cgroup := makeCgroup(t)
 			f := newServersWith(t, steadyExpiry, 1, "n1", "n2").startNodes()
-			f.Must(os.WriteFile(filepath.Join(cgroup, "cgroup.max.descendants"), []byte(c.subgroups), 0))
 			defer func() { _ = os.WriteFile(filepath.Join(cgroup, "cgroup.kill"), []byte("1"), 0) }() // the cleanup waits for survivors
 			child := f.runUnprivileged(cgroup, c.hidepid, `trap "" TERM; `+c.script).readsPID(t, "child")
 			f.procs["n1"].End(syscall.SIGKILL)
@@ -102,22 +107,6 @@ func TestGuard_KillsWhatItCannotExamine(t *testing.T) {
 				t.Error("the job is alive after its lock has moved")
 			}
 		})
-	}
-}
-
-func TestGuard_EndsWithTheSessionBesideADaemonThatItCannotExamine(t *testing.T) {
-	cgroup := makeCgroup(t)
-	f := newServersWith(t, steadyExpiry, 1, "n1").startNodes()
-	f.Must(os.WriteFile(filepath.Join(cgroup, "cgroup.max.descendants"), []byte("0"), 0))
-	defer func() { _ = os.WriteFile(filepath.Join(cgroup, "cgroup.kill"), []byte("1"), 0) }()
-	job := f.runUnprivileged(cgroup, "off", `setsid setpriv --regid 1 --clear-groups `+
-		`bash -c 'echo daemon $$; for fd in /proc/$$/fd/*; do eval "exec ${fd##*/}>&-"; done; exec sleep 1000' & read x`)
-	daemon, guard := job.readsPID(t, "daemon"), f.awaitGuard(job.Process.Pid)
-	job.say(t, "")
-	job.Exits(0)
-	f.eventually("the end of the guard", func() bool { return !host.IsRunning(guard) })
-	if !host.IsRunning(daemon) {
-		t.Error("the daemon was killed")
 	}
 }
 
@@ -151,18 +140,18 @@ func TestCoprocess_FailedReadReleasesNothing(t *testing.T) {
 	f.awaitFree()
 }
 
-func TestCoprocess_RefusesALeaseForTheInitOfAContainer(t *testing.T) {
+func TestGuard_KillsTheInitOfAContainer(t *testing.T) {
 	if out, err := exec.Command("unshare", "-pf", "--mount-proc", "true").CombinedOutput(); err != nil {
 		proctest.Missing(t, "a PID namespace: %v: %s", err, out)
 	}
-	f := newLeasesFarm(t, longLease)
-	const caller = `coproc C { exec gulm_tool run --coprocess --lock job; }; tool=$!; read -u ${C[0]} line && echo release >&${C[1]}; wait $tool`
-	inContainer := func(args ...string) *command {
-		return f.start("container", []string{f.socket("n1")}, "unshare", append([]string{"-pf", "--mount-proc"}, args...)...)
+	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 13")
+	const caller = `coproc C { exec gulm_tool run --coprocess --lock job; }; read -u ${C[0]} line && echo "$line"; read x`
+	container := f.start("container", []string{f.socket("n1")}, "unshare", "-pf", "--mount-proc", "bash", "-c", caller)
+	container.reads(t, "locked ")
+	init, err := jobtree.Children(container.Process.Pid)
+	f.Must(err)
+	f.procs["n1"].End(syscall.SIGKILL)
+	if f.awaitFree(); host.IsRunning(init[0]) {
+		t.Error("it is alive after its lock has moved")
 	}
-	p := inContainer("bash", "-c", caller)
-	if status := p.ends(t); status != runcmd.ExitFailed || !strings.Contains(said(p), "docker run --init") {
-		t.Errorf("exit status %d: %s", status, p.Log)
-	}
-	inContainer("timeout", "1h", "bash", "-c", caller).Exits(0)
 }

@@ -4,6 +4,7 @@ package noded
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,37 +30,57 @@ var daemonFaults = map[string]func(f *farm){
 	},
 }
 
+// leaseFaults let the leases of n1 run out, and leave only one of its node daemon and its guard to end the jobs.
+var leaseFaults = map[string]func(f *farm){
+	"daemon stopped": daemonFaults["stopped"],
+	"daemon killed":  daemonFaults["killed"],
+	"guard stopped":  func(f *farm) { f.loseGuardsInOutage(syscall.SIGSTOP) },
+	"guard killed":   func(f *farm) { f.loseGuardsInOutage(syscall.SIGKILL) },
+}
+
+// loseGuardsInOutage stops the lock server for longer than a lease of 13 s, and signals every guard of n1 meanwhile.
+func (f *farm) loseGuardsInOutage(s syscall.Signal) {
+	f.Kill("lk1")
+	for began := time.Now(); time.Since(began) < 13*time.Second; time.Sleep(20 * time.Millisecond) {
+		for _, guard := range f.guards() {
+			_ = guard.Signal(s) // it may have been replaced
+			f.t.Cleanup(func() { _ = guard.Signal(syscall.SIGKILL) })
+		}
+	}
+	f.StartServer("lk1")
+}
+
 // A process that has exited writes no more, so the next holder of the first lock to move looks for survivors of all jobs.
 func TestLease_EndsWithoutTheDaemon(t *testing.T) {
 	jobs := proctest.Size(6, 100)
-	// At full size the cases take turns: on two CPUs, the jobs of all six keep a daemon from answering within a command's time limit.
+	// At full size the cases take turns: on two CPUs, the jobs of all keep a daemon from answering within a command's time limit.
 	turns := make(chan struct{}, proctest.Size(6, 1))
-	for fault, breakDaemon := range daemonFaults {
-		for tracking, subgroups := range map[string]string{"cgroup": "max", "fallback": "0"} {
-			t.Run(fault+"/"+tracking, func(t *testing.T) {
-				cgroup := makeCgroup(t)
-				const lease = 13 * time.Second
-				f := newServersWith(t, steadyExpiry, 1, "n1", "n2").startNodes()
-				turns <- struct{}{}
-				defer func() { <-turns }()
-				f.Must(os.WriteFile(filepath.Join(cgroup, "cgroup.max.descendants"), []byte(subgroups), 0))
-				defer func() { _ = os.WriteFile(filepath.Join(cgroup, "cgroup.kill"), []byte("1"), 0) }() // the cleanup waits for survivors
-				all, pids := f.startStubbornJobs(jobs, cgroup, lease)
-				next := f.run("n2", "echo held", "--lockspace", "leased", "--lease", lease.String(), "--lock", "shard-0", "--verbose")
-				f.WaitLog(next.Command, "waiting")
+	faults := maps.Clone(leaseFaults)
+	faults["out of descriptors"] = daemonFaults["out of descriptors"]
+	for fault, harm := range faults {
+		t.Run(fault, func(t *testing.T) {
+			cgroup := makeCgroup(t)
+			const lease = 13 * time.Second
+			f := newServersWith(t, steadyExpiry, 1, "n1", "n2").startNodes()
+			turns <- struct{}{}
+			defer func() { <-turns }()
+			defer func() { _ = os.WriteFile(filepath.Join(cgroup, "cgroup.kill"), []byte("1"), 0) }() // the cleanup waits for survivors
+			all, pids := f.startStubbornJobs(jobs, cgroup, lease)
+			if guards := f.guards(); len(guards) != 1 {
+				t.Errorf("the node has the guards %v", guards)
+			}
 
-				breakDaemon(f)
-				next.reads(t, "held")
-				if alive := slices.DeleteFunc(pids, func(pid int) bool { return !host.IsRunning(pid) }); len(alive) > 0 {
-					t.Fatalf("%d of %d jobs are alive after their locks have moved", len(alive), jobs)
+			harm(f)
+			f.run("n2", "true", "--lockspace", "leased", "--lease", lease.String(), "--lock", "shard-0").Exits(0)
+			if alive := slices.DeleteFunc(pids, func(pid int) bool { return !host.IsRunning(pid) }); len(alive) > 0 {
+				t.Fatalf("%d of %d jobs are alive after their locks have moved", len(alive), jobs)
+			}
+			for _, job := range all {
+				if job.ends(t) == 0 || !strings.Contains(job.Log.String(), "killing the job under lock") {
+					t.Fatalf("%v: %s", job.ProcessState, job.Log)
 				}
-				for _, job := range all {
-					if job.ends(t) == 0 || !strings.Contains(job.Log.String(), "killing the job under lock") {
-						t.Fatalf("%v: %s", job.ProcessState, job.Log)
-					}
-				}
-			})
-		}
+			}
+		})
 	}
 }
 
@@ -77,7 +98,6 @@ func TestLease_EndsWithoutTheDaemonAndTheParent(t *testing.T) {
 	start("finished command", stubborn).Exits(0)
 	start("killed parent", stubborn+"wait").End(syscall.SIGKILL)
 	start("stopped parent", stubborn+"wait").Signal(syscall.SIGSTOP)
-	unguarded := start("killed guard", `trap "" TERM; echo child $$; exec sleep 1000`)
 	start("command only", `trap "" TERM; echo child $$; exec sleep 1000`, "--command-only")
 	for name, harm := range map[string]func(*shellCaller){
 		"caller":           func(*shellCaller) {},
@@ -90,7 +110,6 @@ func TestLease_EndsWithoutTheDaemonAndTheParent(t *testing.T) {
 		time.Sleep(time.Second) // children are found by polling
 		harm(c)
 	}
-	f.Must(syscall.Kill(f.otherChild(unguarded.Process.Pid, survivors["killed guard"]), syscall.SIGKILL))
 	daemon := f.run("n1", "sleep 1000 >&- 2>&- & echo daemon $!", "--lock", "daemon", "--command-only").readsPID(t, "daemon")
 	defer func() { _ = syscall.Kill(daemon, syscall.SIGKILL) }()
 
@@ -147,11 +166,11 @@ func TestGuard_KillIsReportedAndEndsTheHold(t *testing.T) {
 	f.awaitFree()
 }
 
-// Leased jobs outlast an upgrade and a rollback of their node daemon, and keep their guards.
-func TestGuard_BesideTheDaemonOfTheLatestRelease(t *testing.T) {
+// Jobs that the latest release has started keep their locks and deadlines through an upgrade of their node daemon.
+func TestGuard_TakesOverTheJobsOfTheLatestRelease(t *testing.T) {
 	proctest.Long(t)
-	old := filepath.Join(t.TempDir(), "gulm_noded")
-	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-o", old, "./cmd/gulm_noded")
+	old := t.TempDir()
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-o", old, "./cmd/gulm_noded", "./cmd/gulm_tool")
 	build.Dir = proctest.LatestRelease(t, "../../..").Source(t, t.TempDir())
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -162,19 +181,24 @@ func TestGuard_BesideTheDaemonOfTheLatestRelease(t *testing.T) {
 		f.start("n1", nil, binary, f.Machine("n1").NodeCommand().Args[1:]...)
 		f.awaitNode("n1")
 	}
-	const graceful = "trap 'exit 0' TERM; echo held; sleep 1000 & wait"
-	before := f.run("n1", graceful, "--lock", "before")
-	before.reads(t, "held")
-	restart(old)
-	f.run("n1", graceful, "--max-time", "2s").Exits(runcmd.ExitKilled)
-	during := f.run("n1", graceful, "--lock", "during")
-	during.reads(t, "held")
+	runOld := func(lock string, flags ...string) *command {
+		args := slices.Concat([]string{"run", "--lock", lock}, flags, []string{"--", "sh", "-c", "trap 'exit 0' TERM; echo held; sleep 1000 & wait"})
+		job := f.start(lock, []string{f.socket("n1")}, filepath.Join(old, "gulm_tool"), args...)
+		job.reads(t, "held")
+		return job
+	}
+	restart(filepath.Join(old, "gulm_noded"))
+	if p := f.run("n1", "true"); p.ends(t) != runcmd.ExitFailed || !strings.Contains(said(p), "restart") {
+		t.Errorf("a leased job starts without a guard: %v: %s", p.ProcessState, p.Log)
+	}
+	before, limited := runOld("job"), runOld("limited", "--max-time", "8s")
 	restart("gulm_noded")
-	during.silent(t, 14*time.Second)
-	restart(old)
-	before.silent(t, time.Second)
+	after := runOld("after")
+	before.silent(t, 14*time.Second)
+	limited.Exits(runcmd.ExitKilled)
+	f.wantTaken(t, "n2")
 
 	f.procs["n1"].Signal(syscall.SIGSTOP)
 	before.Exits(runcmd.ExitKilled)
-	during.Exits(runcmd.ExitKilled)
+	after.Exits(runcmd.ExitKilled)
 }

@@ -16,6 +16,7 @@ import (
 
 	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/dev/localcluster"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/cmd/internal/testbed"
@@ -291,7 +292,7 @@ func TestRestart_KillsTheJobOfADamagedRecord(t *testing.T) {
 	h.job = h.start("other", []string{h.socket("n1")}, "gulm_tool", "run", "--lock", "other", "--", "sh", "-c", "echo held; exec cat")
 	h.job.reads(t, "held")
 	h.daemon.End(syscall.SIGKILL)
-	h.Must(errors.Join(os.Remove(damaged[0]), os.Mkdir(damaged[0], 0o700), os.Mkdir(filepath.Join(h.runDir("n1"), programs.JobDir, "stray"), 0o700)))
+	h.Must(errors.Join(os.Remove(damaged[0]), os.Mkdir(damaged[0], 0o700), os.Mkdir(filepath.Join(h.runDir("n1"), jobs.Dir, "stray"), 0o700)))
 	h.startDaemon()
 	doomed.ends(t)
 	h.wantTakenOver("the other job", "")

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
@@ -26,6 +26,7 @@ var jobKinds = map[string]string{
 	"Go":         `exec env OPTIONS=plain jobapp bash writer`,
 	"sudo":       `exec sudo -n bash writer`,
 	"background": closedWriter + ` & wait`,
+	"daemon":     daemonWriter + `; until [ ! -e go ]; do sleep 0.2; done`,
 }
 
 // jobEnding is a way in which jobs end.
@@ -95,23 +96,20 @@ func (f *farm) wantNoJobs(dir string) {
 	f.t.Helper()
 	f.eventually("the jobs to be removed", func() bool {
 		cgroups, _ := filepath.Glob(filepath.Join(dir, "gulm-*"))
-		files, _ := filepath.Glob(filepath.Join(f.runDir("n1"), programs.JobDir, "*"))
+		files, _ := filepath.Glob(filepath.Join(f.runDir("n1"), jobs.Dir, "*"))
 		return len(cgroups)+len(files) == 0
 	})
 }
 
-// TestJob_Matrix: no kind of job writes after the next holder has started, however it is launched, tracked and ended.
+// TestJob_Matrix: no kind of job writes after the next holder has started, however it is launched and ended.
 func TestJob_Matrix(t *testing.T) {
 	proctest.Long(t)
 	proctest.Need(t, "python3")
 	proctest.Need(t, "sudo")
 	f, cgroup := newRootFarm(t)
-	homes := map[string]string{"cgroup": cgroup, "fallback": filepath.Join(cgroup, "leaf")}
-	f.Must(os.Mkdir(homes["fallback"], 0o755))
-	f.Must(os.WriteFile(filepath.Join(homes["fallback"], "cgroup.max.descendants"), []byte("0"), 0))
 	for _, ending := range jobEndings {
 		began := time.Now()
-		all := f.launchAll(ending, homes)
+		all := f.launchAll(ending, cgroup)
 		ending.do(f, all)
 		time.Sleep(time.Second) // for a lock that moves too early
 		for _, x := range all {
@@ -126,46 +124,31 @@ func TestJob_Matrix(t *testing.T) {
 		f.wantNoJobs(cgroup)
 		t.Logf("%s: %d jobs in %v", ending.name, len(all), time.Since(began))
 	}
-	f.WaitLog(f.procs["n1"].Command, "job has no cgroup")
 	f.noneFenced()
 }
 
 // launchAll starts the jobs for one ending, with their next holders.
-func (f *farm) launchAll(ending jobEnding, homes map[string]string) (all []*trial) {
+func (f *farm) launchAll(ending jobEnding, cgroup string) (all []*trial) {
 	for by := range strings.FieldsSeq(ending.launchers) {
 		for kind, script := range jobKinds {
 			if ending.name == "exit" {
 				script = "(" + script + ") & until [ -e exit ]; do sleep 0.2; done"
 			}
-			for tracking, home := range homes {
-				x := f.newTrial(fmt.Sprint(ending.name, " ", by, " ", kind, " ", tracking), ending.options)
-				x.cgroup = home
-				x.launch(by, script)
-				all = append(all, x)
-			}
+			x := f.newTrial(fmt.Sprint(ending.name, " ", by, " ", kind), ending.options)
+			x.cgroup = cgroup
+			x.launch(by, script)
+			all = append(all, x)
 		}
 	}
 	for _, x := range all {
 		x.queue()
 		member, err := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", x.writer))
 		f.Must(err)
-		if has := strings.Contains(string(member), "/gulm-job-"); has != (x.cgroup == homes["cgroup"]) {
+		if !strings.Contains(string(member), "/gulm-job-") {
 			f.t.Errorf("%s: the writer is in %s", x.name, member)
-		}
-		if strings.HasSuffix(x.name, "sudo fallback") { // sudo drops the descriptor and the environment
-			f.eventually("the node daemon to see the writer", func() bool { return f.isKnown(x.writer) })
 		}
 	}
 	return all
-}
-
-// isKnown reports whether the file of a job on n1 has a process.
-func (f *farm) isKnown(pid int) bool {
-	files, _ := filepath.Glob(filepath.Join(f.runDir("n1"), programs.JobDir, "*"))
-	return slices.ContainsFunc(files, func(path string) bool {
-		text, _ := os.ReadFile(path)
-		return strings.Contains(string(text), fmt.Sprintf(`"pid":%d,`, pid))
-	})
 }
 
 // TestJob_UnprivilegedApplication gets cgroups too, and returns to its own with its other children.
@@ -182,12 +165,9 @@ func TestJob_UnprivilegedApplication(t *testing.T) {
 	if text, err := os.ReadFile(filepath.Join(cgroup, "cgroup.procs")); len(strings.Fields(string(text))) != 2 {
 		t.Errorf("the application's cgroup has %q, %v; want it and its other child", text, err)
 	}
-	if log := f.procs["n1"].Log.String(); strings.Contains(log, "job has no cgroup") {
-		t.Error(log)
-	}
 }
 
-// TestJob_Nested: a job that a daemon of another job runs keeps its own lock only, and all cgroups go away.
+// TestJob_Nested: a job that a daemon of another job runs keeps both locks, and all cgroups go away.
 func TestJob_Nested(t *testing.T) {
 	proctest.Long(t)
 	proctest.Need(t, "setsid")
@@ -198,10 +178,11 @@ func TestJob_Nested(t *testing.T) {
 	inner.name = "outer"
 	inner.launch("run", `setsid -f bash -c "$(cat inner)"; `+untilWritten)
 	inner.queue()
-	inner.wantNotKept()
-	f.Must(os.Truncate(inner.path("disk"), 0))
+	outer := inner.next
 	inner.name = "inner"
 	inner.queue()
+	outer.silent(t, time.Second)
 	inner.wantKept()
+	outer.reads(t, "held")
 	f.wantNoJobs(cgroup)
 }

@@ -16,7 +16,7 @@ import (
 	"lock_gulmd/proto/host"
 )
 
-// detachAndSleep starts a daemon. That can write while setsid, its parent, still ties it to the job.
+// detachAndSleep starts a daemon, and waits until that has lost its parent.
 const detachAndSleep = daemonWriter + "; " + untilWritten + "; : >detached; exec sleep 1000"
 
 func (x *trial) isDetached() bool {
@@ -24,14 +24,14 @@ func (x *trial) isDetached() bool {
 	return err == nil
 }
 
-// TestJob_CancelDuringStartSparesADaemon: the context ends before the node daemon has learned which process is the command.
+// TestJob_CancelDuringStartKillsADaemon: the context ends before the node daemon has learned which process is the command.
 func TestJob_CancelDuringStartSparesADaemon(t *testing.T) {
 	proctest.Long(t)
 	f := newJobFarm(t)
 	x := f.newTrial("job", "")
 	defer x.stopWriter()
 
-	// Start connects twice: to add the job, and to name its process. The second connection hangs.
+	// The connection hangs on which Start names the process.
 	var untilHang atomic.Int32
 	cfg := client.Config{Socket: f.socketPath("n1")}
 	cfg.Dialer = func(ctx context.Context, _ string) (net.Conn, error) {
@@ -47,19 +47,19 @@ func TestJob_CancelDuringStartSparesADaemon(t *testing.T) {
 		ended <- client.RunLocked(ctx, x.name, func(ctx context.Context) error {
 			cmd := client.Command(ctx, "sh", "-c", detachAndSleep)
 			cmd.Dir = x.dir
-			untilHang.Store(2)
+			untilHang.Store(1)
 			return cmd.Run()
 		}, client.WithConfig(cfg))
 	}()
 
 	f.eventually("the writer to detach", x.isDetached)
-	f.eventually("the second connection", func() bool { return untilHang.Load() <= 0 })
+	f.eventually("that connection", func() bool { return untilHang.Load() <= 0 })
 	cancel()
 	if err := <-ended; err == nil {
 		t.Error("the command was not killed")
 	}
 	x.queue()
-	x.wantNotKept()
+	x.wantHandOver()
 }
 
 // TestJob_OwnCancelLeavesNoDaemon: only its parent ties the writer to the job, and the caller's Cancel ends that parent.
@@ -78,7 +78,7 @@ func TestJob_OwnCancelLeavesNoDaemon(t *testing.T) {
 	x.queue()
 	x.launcher.Signal(syscall.SIGINT)
 	x.launcher.reads(t, "ended")
-	x.wantNotKept()
+	x.wantHandOver()
 
 	x = f.newTrial("away", "graceful")
 	x.launch("Command", child)
@@ -109,10 +109,10 @@ func TestJob_ExplicitReleaseNeedsTheEndOfItsProcesses(t *testing.T) {
 		x = f.newTrial(release+" daemon", release)
 		x.launch("Command", daemonWriter+"; "+untilWritten)
 		x.queue()
-		if line, _ := x.launcher.reads(t, "ended"); strings.Contains(line, "still run") {
+		if line, _ := x.launcher.reads(t, "ended"); !strings.Contains(line, "still run") {
 			t.Errorf("%s beside a daemon: %s", release, line)
 		}
-		x.wantNotKept()
+		x.wantKept()
 	}
 	f.noneFenced()
 }

@@ -5,16 +5,13 @@ package noded
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
@@ -34,7 +31,7 @@ func (f *farm) onlyFile(node, dir string) string {
 // jobDeadline returns that of the one job of a node.
 func (f *farm) jobDeadline(node string) time.Duration {
 	f.t.Helper()
-	text, err := os.ReadFile(f.onlyFile(node, programs.JobDir))
+	text, err := os.ReadFile(f.onlyFile(node, jobs.Dir))
 	f.Must(err)
 	var job struct {
 		Deadline time.Duration `json:"deadline"`
@@ -90,52 +87,5 @@ func TestJob_DescriptorHolderOfAnotherUser(t *testing.T) {
 	f.eventually("the younger holder to be killed", func() bool { return !child.Running() })
 	if !service.Running() {
 		t.Error("the older holder was killed")
-	}
-}
-
-// newTerminal returns the master of a pseudo-terminal, and the path of its other end.
-func (f *farm) newTerminal() (master *os.File, path string) {
-	f.t.Helper()
-	fd, err := unix.Open("/dev/ptmx", unix.O_RDWR|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
-	f.Must(err)
-	master = os.NewFile(uintptr(fd), "ptmx")
-	f.t.Cleanup(func() { _ = master.Close() })
-	f.Must(unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0))
-	n, err := unix.IoctlGetUint32(fd, unix.TIOCGPTN)
-	f.Must(err)
-	return master, fmt.Sprint("/dev/pts/", n)
-}
-
-// TestJob_RunWarnsOnATerminal that the job has no cgroup. Cron would mail any other output.
-func TestJob_RunWarnsOnATerminal(t *testing.T) {
-	proctest.Long(t)
-	f, cgroup := newRootFarm(t)
-	leaf := filepath.Join(cgroup, "leaf")
-	f.Must(os.Mkdir(leaf, 0o755))
-	f.Must(os.WriteFile(filepath.Join(leaf, "cgroup.max.descendants"), []byte("0"), 0))
-	for name, c := range map[string]struct {
-		home, flag     string
-		terminal, want bool
-	}{
-		"terminal": {leaf, "", true, true},
-		"quiet":    {leaf, "--quiet", true, false},
-		"file":     {leaf, "", false, false},
-		"cgroup":   {cgroup, "", true, false},
-	} {
-		output, path := f.newTerminal()
-		if !c.terminal {
-			var err error
-			path = filepath.Join(t.TempDir(), "mail")
-			output, err = os.Create(path)
-			f.Must(err)
-			t.Cleanup(func() { _ = output.Close() })
-		}
-		// Each has its own lock: the previous one may not be released yet, and a terminal would show the wait.
-		const script = `echo $$ >"$0/cgroup.procs" && exec gulm_tool run --lock "$3" $1 -- echo held 2>"$2"`
-		f.start(name, []string{f.socket("n1")}, "sh", "-c", script, c.home, c.flag, path, name).reads(t, "held")
-		text, _ := io.ReadAll(output) // a terminal ends with EIO
-		if got := string(text); c.want != strings.Contains(got, "job has no cgroup") || !c.want && got != "" {
-			t.Errorf("%s: standard error has %q", name, got)
-		}
 	}
 }

@@ -4,6 +4,7 @@ package noded
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -21,6 +22,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/host"
@@ -128,7 +130,6 @@ type trial struct {
 	options string
 	// cgroup is where the job is launched, "" for that of the test.
 	cgroup string
-	env    []string
 
 	launcher, next *command
 	writer         int
@@ -172,7 +173,7 @@ func (x *trial) launch(by, script string) {
 	if by == "run" {
 		enter, args = enter+" && exec </dev/null >/dev/null 2>&1", x.runArgs()
 	}
-	env := append([]string{x.f.socket("n1"), "DIR=" + x.dir, "CGROUP=" + x.cgroup, "LOCK=" + x.name, "OPTIONS=" + x.options}, x.env...)
+	env := []string{x.f.socket("n1"), "DIR=" + x.dir, "CGROUP=" + x.cgroup, "LOCK=" + x.name, "OPTIONS=" + x.options}
 	x.launcher = x.f.start(x.name, env, "sh", slices.Concat([]string{"-c", enter + ` && exec "$@"`, "sh"}, args, []string{"sh", "-c", script})...)
 	x.t.Cleanup(x.stopWriter)
 }
@@ -243,10 +244,24 @@ const (
 	untilWritten = `until [ -s disk ]; do sleep 0.05; done`
 )
 
+// needCgroups is for a test whose node daemons must be able to give jobs their cgroups.
+func needCgroups(t *testing.T) {
+	t.Helper()
+	var tree jobtree.Tree
+	self, err := jobtree.Self()
+	if err == nil {
+		err = tree.Place(jobtree.Placement{ID: rand.Text(), Owner: self, UID: os.Geteuid(), Record: func() error { return nil }})
+	}
+	if err := errors.Join(err, tree.Unplace()); err != nil {
+		proctest.Missing(t, "a writable cgroup2: %v", err)
+	}
+}
+
 func newJobFarm(t *testing.T) *farm {
 	t.Helper()
 	proctest.Need(t, "bash")
 	proctest.Need(t, "setsid")
+	needCgroups(t)
 	return newFarm(t, 1, "n1", "n2")
 }
 
@@ -319,8 +334,8 @@ func TestJob_WhatDoesNotKeepTheLock(t *testing.T) {
 	f := newJobFarm(t)
 	var all []*trial
 	for i, c := range []struct{ by, options, script string }{
-		{"run", "", daemonWriter},
-		{"Command", "", daemonWriter},
+		{"run", "only", daemonWriter},
+		{"Command", "only", daemonWriter},
 		{"run", "only", "bash writer & :"},
 		{"Command", "only", "bash writer & :"},
 	} {
@@ -347,26 +362,15 @@ func TestJob_CancelWhileTheDaemonIsAway(t *testing.T) {
 	f.eventually("the writer to be killed", func() bool { return !host.IsRunning(x.writer) })
 }
 
-// TestJob_WithoutNodeDaemon: RunLocked waits for what a command leaves behind, and cancellation kills it.
-func TestJob_WithoutNodeDaemon(t *testing.T) {
-	proctest.Need(t, "bash")
+func TestJob_IsRejectedWithoutNodeDaemon(t *testing.T) {
 	f := newServers(t, 1, "n1", "n2")
+	app := f.start("jobapp", append(f.withoutDaemon(), "LOCK=job"), "jobapp", "true")
+	if line, _ := app.reads(t, "ended"); !strings.Contains(line, "needs the node daemon") {
+		t.Error(line)
+	}
 	f.startNode("n2")
 	f.awaitNode("n2")
-	for _, ending := range []string{"exit", "cancel"} {
-		x := f.newTrial(ending, "")
-		x.env = f.withoutDaemon()
-		x.launch("Command", closedWriter+" & "+untilWritten)
-		x.queue()
-		if ending == "exit" {
-			x.wantKept()
-		} else {
-			x.next.silent(t, 500*time.Millisecond)
-			x.launcher.Signal(syscall.SIGINT)
-			x.wantHandOver()
-		}
-		x.launcher.reads(t, "ended")
-	}
+	f.start("jobapp", []string{f.socket("n2"), "LOCK=job"}, "jobapp", "true").reads(t, "ended <nil>")
 	f.noneFenced()
 }
 

@@ -10,7 +10,9 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"lock_gulmd/client/daemon"
+	"lock_gulmd/client/jobtree"
 	kerneldlm "lock_gulmd/client/kernel"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/service"
@@ -18,7 +20,7 @@ import (
 
 // kernel is what the daemon asks the operating system. A simulated machine has another one.
 type kernel interface {
-	proc.Kernel
+	jobs.Kernel
 	// connect is daemon.Dial over the machine's network.
 	connect(ctx context.Context, cfg daemon.Config) (*daemon.Node, error)
 	// listen creates a socket of a daemon. The credentials tell which process is at the other end of a connection.
@@ -31,6 +33,8 @@ type kernel interface {
 	restarts() bool
 	// stopKind says why the daemon is asked to end.
 	stopKind() stopKind
+	// stoppingUnits returns a function that reports whether systemd is about to stop a process, with its unit.
+	stoppingUnits() func(pid int) bool
 }
 
 // programsKernel implements programs.Kernel.
@@ -42,6 +46,10 @@ func (k programsKernel) ShutsDown() bool { return k.stopKind() == stopForShutdow
 type linux struct{ proc.Linux }
 
 func newLinux() linux { return linux{proc.Linux{Proof: &kerneldlm.SilenceReader{}}} }
+
+func (linux) StartGuard(runDir string) (jobtree.Process, net.Conn, error) {
+	return jobs.StartGuard(runDir)
+}
 
 func (linux) connect(ctx context.Context, cfg daemon.Config) (*daemon.Node, error) {
 	return daemon.Dial(ctx, cfg)
@@ -62,5 +70,7 @@ func (linux) openDLM(s *Settings, showWaits func([]daemon.NodeWait), log *slog.L
 func (linux) watchStorage(ctx context.Context, cfg storageprobe.Config) { storageprobe.Watch(ctx, cfg) }
 
 func (linux) stopKind() stopKind { return askStopKind() }
+
+func (linux) stoppingUnits() func(int) bool { return askStoppingUnits() }
 
 func (linux) restarts() bool { return os.Getenv(service.NotifyEnv) != "" || service.BridgeFor() != 0 }

@@ -60,7 +60,7 @@ func simulatedKernel(t *testing.T) kernelUnderTest {
 	s.build(gulmtest.ClusterOptions{})
 	t.Cleanup(s.cluster.Close)
 	m := &machine{sim: s, ctx: t.Context(), name: "n1", runDir: s.dir, booted: time.Now(), processes: map[string]*simulated{}}
-	return kernelUnderTest{daemonKernel{m, t.Context()}, m.runDir, func(login string) (proc.Process, func()) {
+	return kernelUnderTest{daemonKernel{machine: m, alive: t.Context()}, m.runDir, func(login string) (proc.Process, func()) {
 		parent := m.start()
 		defer m.end(parent)
 		putFile(t, filepath.Join(m.runDir, programs.RecordDir, login), fmt.Appendf(nil, `{"pid": %d}`, parent.PID))
@@ -104,6 +104,7 @@ func (k kernelUnderTest) check(t *testing.T) {
 			_ = k.Signal(target, signal)
 		}
 
+		tree := &jobtree.Tree{Root: p.InJob()}
 		patience, want := 50*time.Millisecond, []jobtree.Process{p.InJob()}
 		if c.ends {
 			patience, want = time.Minute, nil
@@ -114,6 +115,9 @@ func (k kernelUnderTest) check(t *testing.T) {
 		cancel()
 		if alive, holders := k.IsAlive(p.InJob()), k.holders(login); ended != c.ends || alive == c.ends || !slices.Equal(holders, want) {
 			t.Errorf("%+v: ended: %v, alive: %v, holders of its descriptor: %v", c, ended, alive, holders)
+		}
+		if s := k.Survey(tree); !s.IsComplete || !slices.Equal(s.Processes(), want) {
+			t.Errorf("%+v: the survey of its tree is %+v", c, s)
 		}
 	}
 }

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/daemon"
-	"lock_gulmd/client/jobtree"
 	kerneldlm "lock_gulmd/client/kernel"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
 	"lock_gulmd/cmd/internal/serverconf"
@@ -77,6 +77,13 @@ func MainWith(protect func(*slog.Logger), args []string, stdout, stderr io.Write
 func start(protect func(*slog.Logger), simulatedBoot string, args []string, stdout, stderr io.Writer) int {
 	if len(args) == 1 && args[0] == storageprobe.Hook {
 		storageprobe.Serve()
+		return ExitOK
+	}
+	if len(args) == 2 && args[0] == jobs.GuardFlag {
+		protect(slog.New(slog.DiscardHandler)) // the daemon has logged what is missing
+		if jobs.ServeGuard(args[1], newLinux()) != nil {
+			return ExitFailed
+		}
 		return ExitOK
 	}
 	if len(args) == 1 && args[0] == serverconf.PackageHook {
@@ -259,7 +266,7 @@ type nodeDaemon struct {
 func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 	d := &nodeDaemon{settings: s, kernel: k, log: log, forwarder: newForwarder(s.SessionsPerUser, log)}
 	var err error
-	if d.programs, err = programs.Open(s.RunDir, d.forwarder, programsKernel{k}, log); err != nil { // first: it guards the leases
+	if d.programs, err = programs.Open(s.RunDir, d.forwarder, programsKernel{k}, s.cgroups(), log); err != nil { // first: it guards the leases
 		return nil, err
 	}
 	d.programs.Quota = d.forwarder.quota
@@ -273,11 +280,16 @@ func newDaemon(s *Settings, k kernel, log *slog.Logger) (*nodeDaemon, error) {
 		d.showFaults("kernel_dlm", "kernel_dlm: "+err.Error())
 	}
 	d.leftHolding = d.dlm == nil && kerneldlm.LeftHolding(s.RunDir)
-	if s.simulatedBoot != "" {
-		d.programs.NoCgroup = jobtree.CgroupsOff
-	}
 	d.forwarder.programs, d.forwarder.feedsIdle = d.programs, s.WatchdogFeedIdle && s.Watchdog != ""
 	return d, nil
+}
+
+// cgroups says what happens to a job that can get no cgroup.
+func (s *Settings) cgroups() jobs.Cgroups {
+	if s.Development || s.simulatedBoot != "" {
+		return jobs.CgroupsOptional
+	}
+	return jobs.CgroupsRequired
 }
 
 // config returns how the node logs in, without its certificate. Its probes test only what locks need: any user can

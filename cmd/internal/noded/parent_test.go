@@ -28,16 +28,6 @@ func (p *command) readsPID(t *testing.T, word string) (pid int) {
 	return pid
 }
 
-// otherChild returns the child that a process has besides one.
-func (f *farm) otherChild(parent, known int) int {
-	f.t.Helper()
-	all, err := jobtree.Children(parent)
-	if err != nil || len(all) != 2 {
-		f.t.Fatalf("children %v, %v", all, err)
-	}
-	return all[0] + all[1] - known
-}
-
 func TestParent_EndsAsItsCommand(t *testing.T) {
 	f := newLeasesFarm(t, longLease)
 	for script, want := range map[string]string{
@@ -107,7 +97,6 @@ func TestParent_KilledOrStoppedFreesNothing(t *testing.T) {
 	f := newLeasesFarm(t, longLease)
 	p := f.run("n1", "sleep 1000 >&- 2>&- & echo child $!; echo command $$; wait")
 	child, command := p.readsPID(t, "child"), p.readsPID(t, "command")
-	guard := f.otherChild(p.Process.Pid, command)
 	p.Signal(syscall.SIGSTOP)
 	f.wantTaken(t, "n2")
 	p.End(syscall.SIGKILL)
@@ -117,12 +106,8 @@ func TestParent_KilledOrStoppedFreesNothing(t *testing.T) {
 	waiter := f.run("n2", "echo held", "--verbose")
 	f.WaitLog(waiter.Command, "waiting")
 	waiter.End(syscall.SIGKILL)
-	if !host.IsRunning(guard) {
-		t.Error("the guard has left a running job")
-	}
 	f.Must(syscall.Kill(child, syscall.SIGKILL))
 	f.awaitFree()
-	f.eventually("the end of the guard", func() bool { return !host.IsRunning(guard) })
 	for line := range waiter.lines {
 		t.Errorf("the killed waiter has run: %s", line)
 	}
@@ -131,16 +116,16 @@ func TestParent_KilledOrStoppedFreesNothing(t *testing.T) {
 func TestParent_LeavesNothingBehind(t *testing.T) {
 	f := newLeasesFarm(t, longLease)
 	p := f.run("n1", "echo command $$; read x")
-	guard := f.otherChild(p.Process.Pid, p.readsPID(t, "command"))
+	p.reads(t, "command")
 	p.say(t, "")
 	p.Exits(0)
-	if err := syscall.Kill(guard, 0); err == nil {
-		t.Error("the guard is not reaped")
-	}
 	f.eventually("the removal of the kill mark", func() bool {
 		marks, err := os.ReadDir(filepath.Join(f.runDir("n1"), proc.MarkDir))
 		return err == nil && len(marks) == 0
 	})
+	guard := f.awaitGuard()
+	f.procs["n1"].End(syscall.SIGTERM)
+	f.eventually("the exit of the guard", func() bool { return !host.IsRunning(guard) })
 }
 
 // cron and ssh wait for the end of a command's output.

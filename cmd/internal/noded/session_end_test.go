@@ -99,7 +99,7 @@ func TestKilledAgent_FailsTheNodeUnlessItShutsDown(t *testing.T) {
 			d.t.Error("the heartbeats go on")
 		}
 		close(d.n1.shutdown)
-		if !(programsKernel{processKernel{daemonKernel{d.n1, d.n1.ctx}, &daemonRun{}}}).ShutsDown() {
+		if !(programsKernel{processKernel{daemonKernel{machine: d.n1, alive: d.n1.ctx}, &daemonRun{}}}).ShutsDown() {
 			d.t.Error("the watchers do not learn of the shutdown")
 		}
 	})
@@ -156,16 +156,16 @@ func TestKillPrograms_FailsUntilTheyAreGone(t *testing.T) {
 	})
 }
 
-func TestJob_OfAnEarlierSessionIsKilled(t *testing.T) {
+func TestJob_OfAnotherSessionIsKilled(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		present, earlier := d.withJob(0), d.newApplicant()
 		_, err := d.programs.Add(programs.Caller{Process: earlier.ID}, &gulmv1.LoginRequest{LoginId: earlier.loginID},
-			programs.DaemonSession{Number: d.forwarder.node.Session() - 1})
+			programs.DaemonSession{Number: d.forwarder.node.Session() + 1})
 		d.must(err)
 		_, err = d.addJob(earlier, 0)
 		d.must(err)
-		time.Sleep(2 * programs.GuardPeriod)
-		d.wantFate("the job of the earlier session", earlier.Sleeper, syscall.SIGKILL)
+		time.Sleep(2 * lookPeriod)
+		d.wantFate("the job of the other session", earlier.Sleeper, syscall.SIGKILL)
 		d.wantFate("the job of the present one", present.Sleeper, testbed.Spared)
 	})
 }

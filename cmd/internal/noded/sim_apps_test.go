@@ -120,6 +120,8 @@ type app struct {
 	direct, fails atomic.Bool
 	// awaitsKill: it writes under a lease, and does not watch it.
 	awaitsKill atomic.Bool
+	// inFunction: only the function of its run gives it a lease.
+	inFunction atomic.Bool
 	// straggles: it does not end when its machine shuts down.
 	straggles atomic.Bool
 	// mounted: it has got a journal.
@@ -238,7 +240,6 @@ func (w *room) write(u *app, l *client.Lock) {
 	w.granted(w.apps.disk, u, u.lock, l.Token(), nil)
 	if u.lock.space == leasedSpace {
 		u.awaitsKill.Store(true)
-		w.running.Go(func() { w.guardLease(u) })
 	}
 	<-u.ask.Done()
 	w.released(u)
@@ -272,7 +273,7 @@ func (u *app) login(ctx context.Context, onEnd client.ProgramEnd) (ok bool) {
 
 // askForKill has the node daemon end an application before its lease does.
 func (u *app) askForKill(cfg *client.Config) {
-	if !u.careful {
+	if !u.careful && !u.inFunction.Load() {
 		cfg.Lease = u.lock.options(u.room.lease).Lease
 	}
 }

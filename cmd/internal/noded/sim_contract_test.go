@@ -70,7 +70,7 @@ func newReplay(t *testing.T, isNew bool) *replay {
 	t.Cleanup(w.close)
 	m := &machine{sim: w.simulation, ctx: t.Context(), name: "n1"}
 	w.kernels.isNew = isNew
-	return &replay{system: system{w.kernels.newKernel(m), daemonKernel{m, m.ctx}}}
+	return &replay{system: system{w.kernels.newKernel(m), daemonKernel{machine: m, alive: m.ctx}}}
 }
 
 func (r *replay) do(words []string) string {

@@ -19,7 +19,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"lock_gulmd/client/daemon"
-	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/timing"
@@ -91,9 +90,7 @@ func (k processKernel) logIn(ctx context.Context, own daemon.Config) (*daemon.No
 
 func (k processKernel) listen(d *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error) {
 	k.mu.Lock()
-	if k.process.nodeDaemon != d { // a process has another one after a refused stop
-		k.process.nodeDaemon, d.programs.NoCgroup = d, jobtree.CgroupsOff
-	}
+	k.process.nodeDaemon = d // a process has another one after a refused stop
 	k.mu.Unlock()
 	if k.alive.Err() != nil {
 		return nil, nil, k.alive.Err()
@@ -104,6 +101,8 @@ func (k processKernel) listen(d *nodeDaemon, s *socket) (net.Listener, credentia
 	l, err := k.host.Listen(s.name)
 	return l, simCredentials{insecure.NewCredentials(), k.machine, s}, err
 }
+
+func (processKernel) stoppingUnits() func(int) bool { return func(int) bool { return false } }
 
 func (processKernel) restarts() bool { return true }
 
@@ -156,7 +155,7 @@ func (m *machine) runDaemon(ctx context.Context) (stopped bool) {
 	defer m.setDaemon(nil)
 	m.writeSettings()
 
-	o := origin{kernel: processKernel{daemonKernel{m, alive}, run}, flags: pflag.NewFlagSet("gulm_noded", pflag.ContinueOnError)}
+	o := origin{kernel: processKernel{daemonKernel{machine: m, alive: alive}, run}, flags: pflag.NewFlagSet("gulm_noded", pflag.ContinueOnError)}
 	addFlags(o.flags)
 	o.badFlags = settings.ParseFlags(o.flags, []string{"--config", m.configDir(), "--run-dir", m.linkedRunDir()})
 	c, log := o.choose(), m.sim.log.With("host", m.name)

@@ -37,9 +37,11 @@ func (w *room) endJobStep(s step) bool {
 	}
 	start(oneOf(s.rnd, w.nodes...), &nextToken)
 	holder.isOrderedToEnd.Store(true)
+	patience := upTo(s.rnd, 4000) // most jobs ignore SIGTERM, so the operator hastens the stop
 	w.running.Go(func() {
 		req := &gulmv1.EndJobRequest{Lockspace: []byte(l.space), Name: []byte(l.name), Token: token.Load(), Operator: "operator"}
 		for began, repeats := time.Now(), 0; repeats < 3 && time.Since(began) < time.Minute && timing.Sleep(w.ctx, 500*time.Millisecond); {
+			req.Now = time.Since(began) > patience
 			if w.endJob(req) && nextToken.Load() != 0 {
 				repeats++
 				w.hit("order repeated after the lock has moved")

@@ -89,7 +89,7 @@ var fixedSchedules = []struct {
 		{what: "cut off", node: "n2", at: "n2", lost: true, length: 40000 * ms, pause: 100 * ms},
 		{what: "server inspected", node: "n2", pause: 45000 * ms},
 	}}},
-	{"a lease ends while the daemon stays down", "killed by the guard", schedule{1, layout{lockServers: 1, leasesOnly: true, usualExpiry: true, lease: 30000 * ms}, []step{
+	{"a lease ends while the daemon stays down", "signal of the guard", schedule{1, layout{lockServers: 1, leasesOnly: true, usualExpiry: true, lease: 30000 * ms}, []step{
 		{what: "contested lease", node: "n1", patient: true, pause: 4000 * ms},
 		{what: "daemon down", node: "n1", length: 60000 * ms, pause: 45000 * ms},
 	}}},

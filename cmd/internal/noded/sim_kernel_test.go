@@ -38,6 +38,8 @@ type simulated struct {
 
 	// descriptorOf is the process whose lock descriptor it has: itself or its parent.
 	descriptorOf *simulated
+	// hasClosedDescriptor: only its parent connects it with a job.
+	hasClosedDescriptor bool
 	// onTerm handles SIGTERM, and is nil if that ends the process. onKill is called before a signal ends it.
 	onTerm, onKill func()
 	connections    int
@@ -144,6 +146,34 @@ type daemonKernel struct {
 	*machine
 	// alive ends with that process. Its goroutines outlive it, but must signal nothing.
 	alive context.Context
+	// ofGuard: it is that of a guard, whose calls do not fail with those of the daemon.
+	ofGuard bool
+}
+
+func (k daemonKernel) callFails() bool { return !k.ofGuard && k.machine.callFails() }
+
+// Survey follows descendants as Linux does without a cgroup.
+func (k daemonKernel) Survey(tree *jobtree.Tree) jobtree.Survey {
+	known := append([]jobtree.Process{tree.Root}, tree.Known...)
+	if !slices.ContainsFunc(known, func(p jobtree.Process) bool { return p.PID >= firstPID || p.PID == os.Getpid() }) {
+		return tree.Survey()
+	}
+	if k.callFails() {
+		return jobtree.Survey{Err: unix.EMFILE}
+	}
+	s := jobtree.Survey{IsComplete: true}
+	tree.Known = nil
+	for _, p := range k.running() { // parents come first
+		parent := locked(&k.mu, func() jobtree.Process { return p.descriptorOf.InJob() })
+		if !slices.Contains(known, p.InJob()) && (tree.IsAlone() || !s.Has(parent)) {
+			continue
+		}
+		s.Members = append(s.Members, jobtree.Named{Process: p.InJob(), Name: p.host.Name()})
+		if p.InJob() != tree.Root {
+			tree.Follow(p.InJob())
+		}
+	}
+	return s
 }
 
 func (k daemonKernel) Uptime() time.Duration { return k.sinceBoot(0)() }
@@ -181,10 +211,13 @@ func (k daemonKernel) Signal(id jobtree.Process, signal unix.Signal) error {
 	if k.callFails() {
 		return failedLooks().signal
 	}
+	if k.endGuard(id) {
+		return nil
+	}
 	if !k.exists(id) || k.alive.Err() != nil && !k.hasDamagedRecord(id.PID) {
 		return nil
 	}
-	if id.PID < firstPID {
+	if id.PID < firstPID && id.PID != os.Getpid() { // see becomeThisProcess
 		return id.Signal(signal)
 	}
 	p := k.byPID(id.PID)
@@ -193,6 +226,9 @@ func (k daemonKernel) Signal(id jobtree.Process, signal unix.Signal) error {
 	k.mu.Unlock()
 	k.sim.log.Info("signal", "process", p.host.Name(), "signal", signal)
 	k.sim.hit(unix.SignalName(signal))
+	if k.ofGuard {
+		k.sim.hit("signal of the guard")
+	}
 	if k.sim.onSignal != nil {
 		k.sim.onSignal(k.machine, p, signal)
 	}
@@ -224,8 +260,7 @@ func (k daemonKernel) Signal(id jobtree.Process, signal unix.Signal) error {
 func (k daemonKernel) FindHolders(descriptors []jobtree.Descriptor) {
 	timing.Sleep(k.alive, k.sim.searchTime)
 	for _, d := range descriptors {
-		if d.Failed != nil && k.callFails() {
-			d.Failed()
+		if k.callFails() {
 			continue
 		}
 		// A simulated process has no table of open files, so the record says whose descriptor is meant.
@@ -238,7 +273,7 @@ func (k daemonKernel) FindHolders(descriptors []jobtree.Descriptor) {
 			continue
 		}
 		for _, p := range k.running() {
-			if locked(&k.mu, func() bool { return p.descriptorOf.PID == pid }) {
+			if locked(&k.mu, func() bool { return p.descriptorOf.PID == pid && !p.hasClosedDescriptor }) {
 				d.Found(jobtree.Named{Process: p.InJob(), Name: p.host.Name()})
 			}
 		}

@@ -7,7 +7,7 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
-// leasePeriod is how often a guard, and the check of a former holder, look at a lease.
+// leasePeriod is how often the check of a former holder looks at a lease.
 const leasePeriod = 100 * ms
 
 // leaseRelease returns the silence after which the servers release the locks in leasedSpace.
@@ -62,25 +62,5 @@ func (w *room) checkStaysInvalid(u *app, leaseRuns func() bool) {
 			return
 		}
 		timing.Sleep(u.ask, leasePeriod)
-	}
-}
-
-// guardLease stands for the guard of "gulm_tool run", and has its deadlines. It leaves the kill to a node daemon that has no
-// defect, so that a fault of that one still shows.
-func (w *room) guardLease(u *app) {
-	m := u.machine
-	term, kill := timing.JobDeadlines(w.lease, w.expiry())
-	for timing.Sleep(u.ask, leasePeriod) {
-		if m.keptDown.Load() == 0 && !w.defects.haveHit(m.name, daemonDefects...) {
-			continue
-		}
-		_, silence, known := daemonKernel{machine: m}.Silence(m.runDir)
-		signalled := u.signalledAt.Load()
-		isPastGrace := signalled != nil && time.Since(*signalled) > kill-term+2*leasePeriod
-		if isPastGrace || known && silence > kill+2*leasePeriod {
-			w.hit("killed by the guard")
-			locked(&m.mu, func() func() { return u.onKill })()
-			m.end(u.simulated)
-		}
 	}
 }

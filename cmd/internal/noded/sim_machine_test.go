@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
@@ -70,6 +71,8 @@ type machine struct {
 	mu        sync.Mutex
 	processes map[string]*simulated // by host
 	daemon    *daemonRun            // nil while none runs
+	// guards has the function that ends each running guard.
+	guards map[jobtree.Process]context.CancelFunc
 	// kills has by pid when a daemon first signalled a program, for which it owes a report.
 	kills map[int]time.Time
 	// damaged has the names of the files that steps have damaged, with the pid of each record.
@@ -84,7 +87,7 @@ type machine struct {
 func (s *simulation) newMachine(ctx context.Context, boot *gulmtest.Boot) *machine {
 	m := &machine{
 		sim: s, boot: boot, ctx: ctx, name: boot.Node().Name, booted: time.Now(), processes: map[string]*simulated{}, shutdown: make(chan struct{}),
-		kills: map[int]time.Time{}, damaged: map[string]int{},
+		kills: map[int]time.Time{}, damaged: map[string]int{}, guards: map[jobtree.Process]context.CancelFunc{},
 	}
 	if last := s.machine(m.name); last != nil {
 		m.number = last.number + 1

@@ -62,7 +62,7 @@ func newRoom(s *simulation, l layout) *room {
 	w.plugFencing(&opt)
 	w.plugKernels(&opt)
 	s.downtime, s.retryPause = 200, 500*time.Millisecond // most of the CPU time goes into new connections
-	s.onSignal, opt.OnStore = w.noteSignal, s.cues.onStore
+	s.onSignal, s.needsGuard, opt.OnStore = w.noteSignal, w.needsGuard, s.cues.onStore
 	s.exitTime, s.searchTime = upTo(s.seed.Rand("exit"), 50), l.searchTime
 	if l.lastingCallers { // their jobs are judged by the real clock, by which a proof of life must never be old
 		s.clockAhead = 20 * 365 * 24 * time.Hour

@@ -92,14 +92,18 @@ func (w *room) checkKill(u *app, silence time.Duration) {
 	if !u.awaitsKill.Load() {
 		return
 	}
-	limit := w.lease
+	limit, grace := w.lease, w.lease/5
+	if u.inFunction.Load() {
+		term, kill := timing.FunctionDeadlines(w.lease, w.longestExpiry())
+		limit, grace = max(limit, kill+time.Second/2), kill-term
+	}
 	if isClosed(u.ended) { // only a search finds its child, which the margin covers
 		limit += timing.LeaseMargin
 	}
 	if silence > limit {
 		w.stuck("%s still runs, %v after the last heartbeat of its node", u.name, silence)
 	}
-	grace := w.lease/5 + w.layout.searchTime + 2*time.Second
+	grace += w.layout.searchTime + 2*time.Second
 	if at := u.signalledAt.Load(); at != nil && time.Since(*at) > grace {
 		w.stuck("%s still runs, %v after its first signal", u.name, time.Since(*at))
 	}

@@ -57,6 +57,8 @@ type simulation struct {
 	// exitTime is how long a process outlives SIGKILL, and searchTime how long a search of all processes takes.
 	exitTime, searchTime time.Duration
 	pids                 atomic.Int64
+	// needsGuard is false while the guard of a machine is to stay idle. It may be nil.
+	needsGuard func(*machine) bool
 	// onSignal is called when a node daemon signals a simulated process. It may be nil.
 	onSignal func(*machine, *simulated, unix.Signal)
 	// clockAhead is added to the time since each boot.

@@ -217,19 +217,11 @@ func TestFailedCall_AffectsNoJob(t *testing.T) {
 	for name, begin := range shortages() {
 		t.Run(name, func(t *testing.T) {
 			f := newJobFarm(t)
-			homes := map[string]string{"anywhere": ""}
-			if !testing.Short() {
-				homes = map[string]string{"cgroup": makeCgroup(t), "fallback": makeCgroup(t)}
-				f.Must(os.WriteFile(homes["fallback"]+"/cgroup.max.descendants", []byte("0"), 0))
-			}
 			var kept []*trial
 			for _, by := range []string{"run", "Command"} {
-				for tracking, home := range homes {
-					x := f.newTrial(by+" "+tracking, "")
-					x.cgroup = home
-					x.launch(by, closedWriter+" & until [ -e exit ]; do sleep 0.1; done")
-					kept = append(kept, x)
-				}
+				x := f.newTrial(by, "")
+				x.launch(by, closedWriter+" & until [ -e exit ]; do sleep 0.1; done")
+				kept = append(kept, x)
 			}
 			for _, x := range kept {
 				x.queue()

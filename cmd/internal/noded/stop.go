@@ -5,14 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/daemon"
+	"lock_gulmd/cmd/internal/noded/joblife"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 // unit is the name of the daemon's systemd unit.
@@ -26,8 +29,8 @@ const (
 	// askTimeout bounds a question to systemd, which is busy at a shutdown.
 	askTimeout = 10 * time.Second
 	// shutdownTimeout is how long programs may take to end when the machine shuts down. It is longer than
-	// the time that systemd gives other units, which ends them.
-	shutdownTimeout = 100 * time.Second
+	// an orderly stop, by this daemon or by systemd.
+	shutdownTimeout = timing.StopGrace + 10*time.Second
 	// lastReportsTimeout is how long reports may delay the logout of the node.
 	lastReportsTimeout = 2 * time.Second
 	// watchdogPeriod is how often systemd learns that the daemon works, well below WatchdogSec of its unit.
@@ -66,16 +69,37 @@ func askStopKind() stopKind {
 	if shutsDown() {
 		return stopForShutdown
 	}
-	jobs, err := service.Ask(askTimeout, "list-jobs", "--no-legend", "--plain")
-	if err != nil {
+	stopping, err := askStopJobs()
+	switch {
+	case err != nil:
 		return stopUnmanaged
-	}
-	for line := range strings.Lines(jobs) {
-		if f := strings.Fields(line); len(f) > 2 && f[1] == unit && f[2] == "stop" {
-			return stopByOperator
-		}
+	case slices.Contains(stopping, unit):
+		return stopByOperator
 	}
 	return stopForRestart // for a signal that systemd has not sent, it starts the daemon again as well
+}
+
+// askStopJobs returns the units that systemd stops, or is about to.
+func askStopJobs() (units []string, _ error) {
+	jobs, err := service.Ask(askTimeout, "list-jobs", "--no-legend", "--plain")
+	for line := range strings.Lines(jobs) {
+		if f := strings.Fields(line); len(f) > 2 && f[2] == "stop" {
+			units = append(units, f[1])
+		}
+	}
+	return units, err
+}
+
+// askStoppingUnits implements kernel.stoppingUnits. Slices do not count, since they only wait for their units. Without an answer no
+// unit does: a second SIGTERM does less harm than none.
+func askStoppingUnits() func(pid int) bool {
+	units, _ := askStopJobs()
+	units = slices.DeleteFunc(units, func(name string) bool { return name == unit || strings.HasSuffix(name, ".slice") })
+	return func(pid int) bool {
+		cgroups, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid)) // it may have exited
+		names := strings.FieldsFunc(string(cgroups), func(r rune) bool { return r == '/' || r == '\n' })
+		return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(units, name) })
+	}
 }
 
 // wait returns when the daemon may end, with the error that ends it, if any. While programs need it, it
@@ -110,6 +134,7 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 			if needed := d.neededBy(); needed != "" {
 				d.log.Warn("node daemon is still needed and exits after these applications", "reason", needed)
 				notify("STATUS=still needed by " + needed)
+				d.stopPrograms()
 			}
 		case <-alive.C:
 			notify("WATCHDOG=1")
@@ -117,6 +142,7 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 			if !stopping.IsZero() && d.stop == stopUnmanaged && os.Getenv(service.NotifyEnv) != "" && d.learnStop() {
 				return nil
 			}
+			d.stopPrograms()
 		case <-check:
 			if err := d.forwarder.node.Err(); err != nil {
 				notify(fmt.Sprintf("WATCHDOG_USEC=%d", stopWatchdog.Microseconds()))
@@ -134,6 +160,14 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 				return d.killPrograms()
 			}
 		}
+	}
+}
+
+// stopPrograms begins the orderly stop of the programs that a shutdown has left running, such as the jobs of cron: systemd would wait for
+// the daemon before it signals them. It leaves a unit that is being stopped to systemd, since a second SIGTERM can abort a cleanup.
+func (d *nodeDaemon) stopPrograms() {
+	if d.stop == stopForShutdown && len(d.programs.List()) > 0 {
+		d.programs.EndForShutdown(joblife.Stopping, d.kernel.stoppingUnits())
 	}
 }
 
@@ -163,11 +197,10 @@ func (d *nodeDaemon) replaceStop() {
 	d.stop = stopForRestart
 }
 
-// killPrograms ends the programs that a shutdown has left running: systemd would wait for the daemon
-// before it ends them. It returns an error if they do not end; then the node expires. Programs that leave their locks to the node
+// killPrograms ends the programs that have outlasted their stop. It returns an error if they do not end; then the node expires. Programs that leave their locks to the node
 // are neither killed nor awaited any longer.
 func (d *nodeDaemon) killPrograms() error {
-	d.programs.KillForShutdown()
+	d.programs.EndForShutdown(joblife.Killed, func(int) bool { return false })
 	neededBy := func() string { return d.neededWithout(func(*programs.Record) bool { return true }) }
 	for began := time.Now(); time.Since(began) < programs.KillTimeout; time.Sleep(stopPeriod) {
 		if neededBy() == "" {

@@ -5,6 +5,7 @@ package noded
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/service"
@@ -158,16 +160,23 @@ func TestStop_refusedWithoutServers(t *testing.T) {
 	}
 }
 
-// TestStop_shutdownWaitsForPrograms that have to release their locks.
+// TestStop_shutdownWaitsForPrograms that have to release their locks, and asks them to stop.
 func TestStop_shutdownWaitsForPrograms(t *testing.T) {
 	f, s, noded, a := managed(t)
+	job := f.run("n1", `trap 'echo asked' TERM; echo held; until read x; do :; done; echo cleaned`, "--lock", "cron")
+	job.reads(t, "held")
 	s.write("is-system-running", "stopping\n")
 	s.job("stop")
 	noded.Signal(syscall.SIGTERM)
 	s.awaits("WATCHDOG_USEC=60000000") // a busy systemd answers late
 	s.awaits("STATUS=still needed by a[")
-	a.say(t, "logout")
-	a.reads(t, "out")
+	job.reads(t, "asked")
+	if a.ends(t); fmt.Sprint(a.ProcessState) != "signal: terminated" {
+		t.Errorf("the application ends with %v", a.ProcessState)
+	}
+	job.silent(t, 2*watchdogPeriod)
+	job.say(t, "")
+	job.reads(t, "cleaned")
 	<-noded.Exited
 	if !strings.Contains(noded.Log.String(), "node logged out") {
 		t.Error("the node is not logged out")
@@ -207,7 +216,7 @@ func (ended) AskLogin(context.Context, *programs.Record) (*gulmv1.LoginReply, er
 
 // TestKillPrograms: a program that ignores a shutdown is killed.
 func TestKillPrograms(t *testing.T) {
-	p, err := programs.Open(t.TempDir(), ended{}, programsKernel{linux{}}, slog.New(slog.DiscardHandler))
+	p, err := programs.Open(t.TempDir(), ended{}, programsKernel{linux{}}, jobs.CgroupsOff, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}

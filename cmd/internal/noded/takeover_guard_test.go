@@ -23,6 +23,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/daemon"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
 	"lock_gulmd/cmd/internal/service"
@@ -107,7 +108,7 @@ func TestTakeOver_GivesUpWithoutLeases(t *testing.T) {
 			fenced := o.leave(&programs.Record{})
 			o.put("login", "obstacle", "")
 			if c.blocked {
-				o.must(os.Symlink("gone", filepath.Join(o.dir, programs.JobDir)))
+				o.must(os.Symlink("gone", filepath.Join(o.dir, jobs.Dir)))
 			}
 			s := &Settings{RunDir: o.dir, Development: true, Cluster: "c", Name: "n1", Servers: []string{server.Addr().String()}}
 			signals := make(chan os.Signal, 1)
@@ -128,7 +129,7 @@ func TestTakeOver_GuardsLeasesUntilItIsStopped(t *testing.T) {
 	t.Setenv(service.NotifyEnv, "")
 	withManualPasses(t, func(d *direct) {
 		a, signals := d.loggedIn(client.ReleaseLocks, 100_000*time.Hour), make(chan os.Signal, 1)
-		pass := d.programs.WitnessGrants(d.recordOf(a), func(*gulmv1.SessionReply) error { return nil })
+		pass := d.programs.WitnessGrants(a.ctx, d.recordOf(a), func(*gulmv1.SessionReply) error { return nil })
 		d.must(pass(&gulmv1.SessionReply{Events: []*gulmv1.Event{{}}})) // its lease begins
 		time.AfterFunc(5*attemptPause/2, func() {
 			if !a.ID.InJob().Alive() {
@@ -184,7 +185,7 @@ func TestPostStop_LeavesAloneWhatItCannotTakeOver(t *testing.T) {
 			o.t.Errorf("an empty run directory gets %v, %v", left, err)
 		}
 		s := o.leave(&programs.Record{})
-		o.must(os.Symlink("gone", filepath.Join(o.dir, programs.JobDir)))
+		o.must(os.Symlink("gone", filepath.Join(o.dir, jobs.Dir)))
 		if origin.guardAfterStop(slowKillLog(0)); s.Fate() != testbed.Spared {
 			o.t.Error("a program without a lease is killed")
 		}
@@ -223,10 +224,10 @@ func TestStart_GuardsLeasesAtOnceBesideAFIFO(t *testing.T) {
 	withOrphanedDir(t, func(o orphanedDir) {
 		leased, began := o.leave(&programs.Record{Lease: programs.LeaseDeadlines{Term: 1, Kill: 2}}), time.Now()
 		o.must(syscall.Mkfifo(filepath.Join(o.dir, programs.RecordDir, "01"), 0o600))
-		p, err := programs.Open(o.dir, nil, programsKernel{linux{}}, slowKillLog(programs.GuardPeriod/2))
+		p, err := programs.Open(o.dir, nil, programsKernel{linux{}}, jobs.CgroupsOff, slowKillLog(lookPeriod/2))
 		o.must(err)
 		p.Close()
-		if took, reports, got := time.Since(began), unsentKills(o.dir), leased.Fate(); took > programs.GuardPeriod || reports != 1 || got != syscall.SIGKILL {
+		if took, reports, got := time.Since(began), unsentKills(o.dir), leased.Fate(); took > lookPeriod || reports != 1 || got != syscall.SIGKILL {
 			o.t.Errorf("signal %d and %d reports at the exit after %v", got, reports, took)
 		}
 	})
@@ -285,8 +286,11 @@ func TestStart_KillsTheHoldersOfEveryDamagedRecord(t *testing.T) {
 			defer f.Close()
 			o.must(syscall.Flock(int(f.Fd()), syscall.LOCK_SH))
 			holder := testbed.StartSleeper(o.t, f)
-			p, err := programs.Open(o.dir, nil, programsKernel{linux{}}, slowKillLog(0))
+			o.must(f.Close())
+			p, err := programs.Open(o.dir, nil, programsKernel{linux{}}, jobs.CgroupsOff, slowKillLog(0))
 			o.must(err)
+			testbed.AwaitKernel(o.t, "the kill", func() bool { return c.want == testbed.Spared || !holder.ID.InJob().Alive() })
+			time.Sleep(time.Second)
 			p.Close()
 			left, _ := filepath.Glob(filepath.Join(o.dir, "*", "01"))
 			if got, kept := holder.Fate(), map[bool]int{true: 1}[c.want == testbed.Spared]; got != c.want || len(left) != 2*kept || len(p.List()) != kept {

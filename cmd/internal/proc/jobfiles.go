@@ -5,7 +5,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -20,7 +19,7 @@ const (
 
 func markPath(runDir, login string) string { return filepath.Join(runDir, MarkDir, login) }
 
-// CreateMark creates the kill mark of a session, for its user to read and set.
+// CreateMark creates the kill mark of a session, for its user to read.
 func CreateMark(runDir, login string, uid int) error {
 	f, err := os.OpenFile(markPath(runDir, login), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -37,7 +36,7 @@ func RemoveMark(runDir, login string) {
 	_ = os.Remove(markPath(runDir, login)) // without its session it means nothing
 }
 
-// SetMark is Mark.Set for the node daemon. It needs no file descriptor, and does nothing for a session without a mark.
+// SetMark must precede the first signal. It needs no file descriptor, and does nothing for a session without a mark.
 func SetMark(runDir, login string, reason gulmv1.KillReason) error {
 	if err := os.Truncate(markPath(runDir, login), int64(reason)); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -55,15 +54,9 @@ type Mark struct{ *os.File }
 
 // OpenMark opens the kill mark of a session. If it has none, the error wraps fs.ErrNotExist.
 func OpenMark(runDir, login string) (Mark, error) {
-	f, err := os.OpenFile(markPath(runDir, login), os.O_RDWR, 0)
-	if errors.Is(err, syscall.EROFS) { // a container's mount; it still shows the daemon's kills
-		f, err = os.Open(markPath(runDir, login))
-	}
+	f, err := os.Open(markPath(runDir, login))
 	return Mark{f}, err
 }
-
-// Set must precede the first signal.
-func (m Mark) Set(reason gulmv1.KillReason) error { return m.Truncate(int64(reason)) }
 
 // Reason returns why the job is being ended, 0 if it is not.
 func (m Mark) Reason() gulmv1.KillReason { return reasonOf(m.Stat()) }

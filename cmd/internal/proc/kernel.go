@@ -23,6 +23,8 @@ type Kernel interface {
 	AwaitEnd(ctx context.Context, p Process) (Exit, error)
 	// Signal sends a signal, unless the process has ended. It does not wait for the effect. After an error none was sent.
 	Signal(p jobtree.Process, signal unix.Signal) error
+	// Survey is Tree.Survey.
+	Survey(tree *jobtree.Tree) jobtree.Survey
 	// FindHolders is jobtree.FindHolders. It may take any time.
 	FindHolders(descriptors []jobtree.Descriptor)
 }
@@ -54,6 +56,9 @@ func (Linux) AwaitEnd(ctx context.Context, p Process) (Exit, error) { return p.A
 
 // Signal implements Kernel.
 func (Linux) Signal(p jobtree.Process, signal unix.Signal) error { return p.Signal(signal) }
+
+// Survey implements Kernel.
+func (Linux) Survey(tree *jobtree.Tree) jobtree.Survey { return tree.Survey() }
 
 // FindHolders implements Kernel.
 func (Linux) FindHolders(descriptors []jobtree.Descriptor) { jobtree.FindHolders(descriptors) }

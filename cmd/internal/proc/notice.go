@@ -23,8 +23,9 @@ const (
 )
 
 var (
-	writers        = semaphore.NewWeighted(maxWriters)
-	errUnsupported = errors.New("this kind of file is not written to")
+	// holders is for Hold, which must leave writers to the kills.
+	writers, holders = semaphore.NewWeighted(maxWriters), semaphore.NewWeighted(maxWriters)
+	errUnsupported   = errors.New("this kind of file is not written to")
 )
 
 // NoticeTarget is the standard error of some processes.
@@ -52,39 +53,78 @@ func NewNoticeSender() *NoticeSender {
 // Send begins to write a line, after which the processes may be killed. The channel is closed when the line is written, or the
 // write has blocked or failed. It is nil if nothing is left to do. failed may be called later, from another goroutine.
 func (n *NoticeSender) Send(to NoticeTarget, line string, failed func(error)) (settled <-chan struct{}) {
-	s, found := to.find()
-	if !found {
+	notice, err := n.open(to, writers)
+	if err != nil {
+		failed(err)
+	}
+	if notice == nil {
 		return nil
 	}
-	fail := func(err error) { failed(fmt.Errorf("%s: %w", s.link, err)) }
+	return notice.Write(notice.stream.Process, line, failed)
+}
+
+// Notice is a borrowed standard error, which takes one line.
+type Notice struct {
+	stream  stream
+	fd, uid int
+	// release frees its share of the descriptors.
+	release func()
+}
+
+// Hold borrows a standard error for a line that may be due when no process has it any more. Its reader gets no end of file until Write
+// or Close. The result is nil if that is not possible.
+func (n *NoticeSender) Hold(to NoticeTarget) *Notice {
+	notice, _ := n.open(to, holders)
+	return notice
+}
+
+// open returns nil without an error if there is nothing to write to.
+func (n *NoticeSender) open(to NoticeTarget, share *semaphore.Weighted) (*Notice, error) {
+	s, found := to.find()
+	if !found {
+		return nil, nil
+	}
 	weight := int64(writersPart*maxWriters/max(OpenFiles(), 1) + 1)
-	if !writers.TryAcquire(weight) {
-		fail(errors.New("too many writes are blocked"))
-		return nil
+	if !share.TryAcquire(weight) {
+		return nil, fmt.Errorf("%s: too many writes are blocked", s.link)
 	}
 	fd, err := s.borrow(to.UID, n.mounts)
 	if err != nil {
-		writers.Release(weight)
-		fail(err)
-		return nil
+		share.Release(weight)
+		return nil, fmt.Errorf("%s: %w", s.link, err)
 	}
-	if s.isSocket() { // at once, while the sender is alive
-		err = sendAs(fd, line+"\n", s.credential(to.UID))
+	return &Notice{s, fd, to.UID, func() { share.Release(weight) }}, nil
+}
+
+// Write is NoticeSender.Send in the name of a living process. It closes the notice.
+func (n *Notice) Write(sender jobtree.Process, line string, failed func(error)) (settled <-chan struct{}) {
+	var err error
+	if n.stream.isSocket() { // at once, while the sender is alive
+		err = sendAs(n.fd, line+"\n", stream{Process: sender}.credential(n.uid))
 	}
 	done := make(chan struct{})
 	settle := sync.OnceFunc(func() { close(done) })
-	go func() { // not awaited: the write and the close may block
-		defer writers.Release(weight)
-		defer unix.Close(fd)
+	go func() { // not awaited: the write may block
+		defer n.Close()
 		defer settle()
-		if !s.isSocket() {
-			err = writeTo(fd, line+"\n", settle)
+		if !n.stream.isSocket() {
+			err = writeTo(n.fd, line+"\n", settle)
 		}
 		if err != nil {
-			fail(err)
+			failed(fmt.Errorf("%s: %w", n.stream.link, err))
 		}
 	}()
 	return done
+}
+
+// Close gives the standard error back. It does nothing for nil.
+func (n *Notice) Close() {
+	if n != nil {
+		go func() { // not awaited: it may block
+			defer n.release()
+			_ = unix.Close(n.fd)
+		}()
+	}
 }
 
 // writeTo calls blocked before it waits for a reader. It uses no os.File, which could change the blocking mode that fd shares with

@@ -154,3 +154,26 @@ func TestSend_NotToASetuidFile(t *testing.T) {
 		t.Error("it was written to")
 	}
 }
+
+func TestHold_OutlastsTheProcessUntilWriteOrClose(t *testing.T) {
+	for writes, want := range map[bool]string{true: "after\n" + line + "\n", false: "after\n"} {
+		r, w, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		to, finish := start(t, w)
+		notice := NewNoticeSender().Hold(to)
+		if finish(); writes {
+			notice.Write(to.Processes[0], line, func(err error) { t.Error(err) })
+		} else {
+			notice.Close()
+		}
+		if got := string(must(io.ReadAll(r))); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+		if NewNoticeSender().Hold(to) != nil {
+			t.Error("the standard error of a process that has exited is held")
+		}
+	}
+}

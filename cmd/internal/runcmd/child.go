@@ -15,7 +15,6 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/daemon"
-	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/proc"
 )
 
@@ -30,8 +29,6 @@ type launcher struct {
 	*job
 	// parent is the socket to the parent, nil for none.
 	parent *os.File
-	// granted is not later than the start of the maximum run time.
-	granted time.Time
 }
 
 // newLauncher takes over what a parent has passed, so that the command inherits none of it.
@@ -44,7 +41,7 @@ func (j *job) newLauncher() *launcher {
 	}
 	_ = os.Unsetenv(parentVariable) // never fails
 	syscall.CloseOnExec(fd)
-	_ = SetName(filepath.Base(os.Args[0])) // only for display
+	_ = proc.SetName(filepath.Base(os.Args[0])) // only for display
 	l.parent, j.wait = os.NewFile(uintptr(fd), "parent"), max(j.wait-waited, 0)
 	return l
 }
@@ -54,14 +51,10 @@ func (l *launcher) needsParent() bool {
 	if l.parent != nil {
 		return false
 	}
-	return l.maxTime != 0 || l.expectsLease()
+	return l.maxTime != 0 || l.lease != 0 || proc.IsLeasesOnly(filepath.Dir(socketPath()))
 }
 
-// expectsLease reports whether the job is known to have a lease before its login.
-func (j *job) expectsLease() bool { return j.lease != 0 || proc.IsLeasesOnly(runDir()) }
-
-// runDir returns the directory of the node daemon's socket.
-func runDir() string { return filepath.Dir(cmp.Or(os.Getenv("GULM_SOCKET"), client.DefaultSocket)) }
+func socketPath() string { return cmp.Or(os.Getenv("GULM_SOCKET"), client.DefaultSocket) }
 
 // LoggedIn implements daemon.Supervisor.
 func (l *launcher) LoggedIn(n *daemon.Node) error {
@@ -75,7 +68,7 @@ func (l *launcher) LoggedIn(n *daemon.Node) error {
 	return nil
 }
 
-// Registered implements daemon.Supervisor. It returns when the parent has started the guard.
+// Registered implements daemon.Supervisor. It returns when the parent has opened the kill mark.
 func (l *launcher) Registered(job daemon.RegisteredJob) error {
 	if l.parent == nil {
 		return nil
@@ -85,12 +78,9 @@ func (l *launcher) Registered(job daemon.RegisteredJob) error {
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(syscall.SIGKILL), 0, 0, 0); err != nil {
 		return os.NewSyscallError("prctl", err)
 	}
-	terms, err := l.guardTerms(job, l.granted, (*jobtree.Job).Become)
-	if err != nil {
-		return err
-	}
 	refusal := ""
-	if err = json.NewEncoder(l.parent).Encode(terms); err == nil {
+	err := json.NewEncoder(l.parent).Encode(job)
+	if err == nil {
 		err = json.NewDecoder(l.parent).Decode(&refusal)
 	}
 	if err != nil {
@@ -100,30 +90,4 @@ func (l *launcher) Registered(job daemon.RegisteredJob) error {
 		return errors.New(refusal)
 	}
 	return nil
-}
-
-// guardTerms describes a job of this process as the node daemon sees it. setRoot makes a process its command.
-func (j *job) guardTerms(job daemon.RegisteredJob, granted time.Time, setRoot func(*jobtree.Job) error) (Terms, error) {
-	terms := Terms{RegisteredJob: job}
-	if j.maxTime != 0 {
-		terms.MaxTime = max(j.maxTime-time.Since(granted), 1)
-	}
-	if job.Lease == 0 {
-		return terms, nil
-	}
-	self, err := jobtree.Self()
-	if err == nil {
-		terms.Job = jobtree.New(self, os.Geteuid())
-		terms.Job.ID, terms.Job.Descriptor, terms.Job.Only = job.ID, job.Descriptor, j.commandOnly
-		err = setRoot(terms.Job)
-	}
-	if err == nil {
-		err = terms.Job.FindCgroup()
-	}
-	if err != nil {
-		// Not wrapped: ENOENT and the like would be taken for errors of the command.
-		return terms, fmt.Errorf("cannot track a job with a lease: %s", err.Error())
-	}
-	terms.Stderr = proc.Stderr(self)
-	return terms, nil
 }

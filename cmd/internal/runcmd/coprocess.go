@@ -87,10 +87,7 @@ func (j *job) serve(ctx context.Context, out io.Writer) error {
 }
 
 // abandon implements borrower.
-func (c *coprocess) abandon(guard *callerGuard) {
-	guard.leave()
-	os.Exit(ExitFailed)
-}
+func (c *coprocess) abandon() { os.Exit(ExitFailed) }
 
 // isRelease implements borrower.
 func (c *coprocess) isRelease(ctx context.Context, why error) bool {

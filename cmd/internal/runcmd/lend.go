@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os/signal"
 	"syscall"
-	"time"
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/daemon"
@@ -23,43 +22,48 @@ type borrower interface {
 	isRelease(ctx context.Context, why error) bool
 	// abandon leaves the lock to the node daemon, which keeps it until the caller and its children have exited. It does not return,
 	// since a logout would follow.
-	abandon(guard *callerGuard)
+	abandon()
 }
 
-// reusables are what one lock of a coprocess leaves to the next.
-type reusables struct {
-	sessions daemon.SessionPool
-	guards   spareGuards
+// lender is the daemon.Supervisor of one lock of a coprocess.
+type lender struct {
+	*job
+	killed killMark
 }
 
-// lend takes the lock for the calling process, and holds it until wanted ends. kept is nil in a coprocess for one lock.
-func (j *job) lend(wanted context.Context, process string, b borrower, kept *reusables) error {
-	guard := &callerGuard{job: j}
-	defer func() { guard.spare.Discard() }()
-	options := j.options(process+" coprocess", guard)
-	if kept != nil {
-		guard.spares, options = &kept.guards, append(options, client.RunOption(daemon.WithSessionPool(&kept.sessions)))
+// LoggedIn implements daemon.Supervisor.
+func (l *lender) LoggedIn(n *daemon.Node) error {
+	if l.mayWait() {
+		n.PrepareJob(true)
 	}
+	return nil
+}
+
+// Registered implements daemon.Supervisor.
+func (l *lender) Registered(job daemon.RegisteredJob) error { return l.killed.open(job) }
+
+// lend takes the lock for the calling process, and holds it until wanted ends. pool is nil in a coprocess for one lock.
+func (j *job) lend(wanted context.Context, process string, b borrower, pool *daemon.SessionPool) error {
+	l := &lender{job: j}
+	defer l.killed.close()
 	return client.RunLocked(wanted, j.lock, func(ctx context.Context) error {
-		guard.granted = time.Now()
 		unused := func(why error) error {
-			_ = guard.release()               // why says more
 			_ = client.LockFrom(ctx).Unlock() // the caller has not begun, so --min-hold must not keep other hosts from the work
 			return why
 		}
 		if err := b.begin(ctx); err != nil {
 			return unused(err)
 		}
-		guard.keep(wanted) // not ctx: a doubt releases nothing
+		<-wanted.Done() // not ctx: a doubt releases nothing
 		why := context.Cause(wanted)
-		if !b.isRelease(ctx, why) || guard.isTooLate() {
-			b.abandon(guard)
+		if !b.isRelease(ctx, why) || l.killed.isSet() {
+			b.abandon()
 		}
 		if errors.Is(why, errCancelled) {
 			return unused(why)
 		}
-		return guard.release()
-	}, options...)
+		return nil
+	}, append(j.options(process+" coprocess", l), client.RunOption(daemon.WithSessionPool(pool)))...)
 }
 
 // grantLine tells the caller of the lock of a job's context.

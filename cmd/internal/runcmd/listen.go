@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/timing"
@@ -37,8 +38,8 @@ type listener struct {
 	env    *tool.Env
 	caller caller
 	// process is the caller's name.
-	process string
-	kept    reusables
+	process  string
+	sessions daemon.SessionPool
 
 	// held has the *client.Lock of each loan that the caller has, by its ID.
 	held   sync.Map
@@ -110,7 +111,7 @@ func (l *listener) serve(ctx context.Context, socket *net.UnixListener) error {
 		}
 	}
 	l.open.Lock() // no loan begins any more
-	l.kept.sessions.Close()
+	l.sessions.Close()
 	if l.abandoned.Load() {
 		return errEndedWithLocks
 	}

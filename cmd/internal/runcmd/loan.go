@@ -49,7 +49,7 @@ func (n *loan) serve(flags string, requests *bufio.Scanner) {
 		n.wanted, n.end = context.WithCancelCause(n.running)
 		defer n.end(nil)
 		go n.read(requests) // until the connection is closed
-		err = j.explain(j.lend(n.wanted, n.process, n, &n.kept))
+		err = j.explain(j.lend(n.wanted, n.process, n, &n.sessions))
 	}
 	_ = sendLine(n.conn, resultLine(err)) // the caller need not wait for it
 }
@@ -123,14 +123,12 @@ func (n *loan) isRelease(_ context.Context, why error) bool {
 }
 
 // abandon implements borrower. The process must go on for the caller's other locks, so only this goroutine stops.
-func (n *loan) abandon(guard *callerGuard) {
+func (n *loan) abandon() {
 	n.abandoned.Store(true)
 	if n.running.Err() == nil {
 		_ = sendLine(n.conn, resultLine(errTooLate)) // the caller need not wait for it
 	}
 	_ = n.conn.Close()
-	guard.keep(n.running)
-	guard.leave()
 	n.open.RUnlock()
 	select {}
 }

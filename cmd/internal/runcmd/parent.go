@@ -1,8 +1,12 @@
 package runcmd
 
 import (
+	"context"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"os/signal"
 	"runtime"
@@ -12,21 +16,24 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 
-	"lock_gulmd/client/jobtree"
+	"lock_gulmd/client/daemon"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/tool"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// A job with a lease or a maximum run time needs a process that outlives its command: to start its guard, and to report that it was
+// A job with a lease or a maximum run time needs a process that outlives its command, to report that it was
 // killed. So gulm_tool stays as the parent. It executes its own command line again, and that child logs in and becomes the command
 // like any other job. The parent is no part of the job, and the node daemon never signals it.
 
 const (
 	// killedBy plus the number of a signal is the status that a shell shows for a process which that signal has ended.
 	killedBy = 128
-	// remainsPatience is how long the parent waits for the rest of a job that has got SIGKILL. That saves the guard a search, and all
-	// guards of a machine would search at once.
-	remainsPatience = 3 * time.Second
+	// releasePatience is how long the parent waits for the release of the lock if the node daemon hangs. That waits less itself.
+	releasePatience = 3 * time.Second
 	// firstRealtime and lastRealtime are the real-time signals that no C library reserves.
 	firstRealtime, lastRealtime = syscall.Signal(35), syscall.Signal(64)
 )
@@ -34,23 +41,17 @@ const (
 // parent is gulm_tool as the parent of a command.
 type parent struct {
 	child int
-	// line is the socket on which the child sends its terms.
+	// line is the socket on which the child describes its job.
 	line *os.File
-	// reaper is this process if all its descendants belong to the job, and zero otherwise.
-	reaper jobtree.Process
-	// guard is nil until the child has the lock.
-	guard *Guard
-	// spare is nil from then on, and for a job without a lease.
-	spare *Guard
+	// job is zero until the child has the lock.
+	job    daemon.RegisteredJob
+	killed killMark
 	// exits gets SIGCHLD, and passed the signals for the child.
 	exits, passed chan os.Signal
-	// revivals ticks once the job has a guard process.
-	revivals <-chan time.Time
 }
 
-// runAsParent runs this command line in a child, and ends as that does. waited is the part of --wait that is over. withSpare
-// starts the guard while the child waits.
-func runAsParent(waited time.Duration, withSpare bool) error {
+// runAsParent runs this command line in a child, and ends as that does. waited is the part of --wait that is over.
+func runAsParent(ctx context.Context, stderr io.Writer, waited time.Duration) error {
 	runtime.LockOSThread() // the child is killed when this thread exits
 	p := &parent{exits: make(chan os.Signal, 1), passed: make(chan os.Signal, lastRealtime)}
 	signal.Notify(p.exits, syscall.SIGCHLD)
@@ -58,16 +59,33 @@ func runAsParent(waited time.Duration, withSpare bool) error {
 	if err := p.start(waited); err != nil {
 		return failed(fmt.Errorf("cannot start a second process, which a job with a lease or --max-time needs: %w", err))
 	}
-	if withSpare {
-		p.spare = newSpare()
-	}
 	status := p.await()
-	p.spare.Discard()
-	killed := p.guard != nil && p.guard.Killed()
-	if p.revivals != nil {
-		p.dismissGuard(killed && status.Signal() == syscall.SIGKILL)
+	killed := p.killed.isSet()
+	if advice := p.awaitRelease(ctx); advice != "" {
+		fmt.Fprintln(stderr, "gulm_tool:", advice)
 	}
 	return endAs(status, killed)
+}
+
+// awaitRelease returns when the lock is free for other nodes, unless that takes long or other processes keep it. The result is the node
+// daemon's advice about those, "" for none.
+func (p *parent) awaitRelease(ctx context.Context) (advice string) {
+	login, _ := hex.DecodeString(p.job.Login) // the library has encoded it
+	if len(login) == 0 {
+		return ""
+	}
+	dial := func(ctx context.Context, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", socketPath())
+	}
+	conn, err := grpc.NewClient("passthrough:///node", grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		return ""
+	}
+	defer conn.Close()
+	ctx, cancel := context.WithTimeout(ctx, releasePatience)
+	defer cancel()
+	reply, _ := gulmv1.NewLocalServiceClient(conn).AwaitRelease(ctx, &gulmv1.AwaitReleaseRequest{LoginId: login}) // the release follows in any case
+	return reply.GetAdvice()
 }
 
 // passedSignals are those by which one process asks something of another. A signal that the caller ignores, as under nohup, must
@@ -84,11 +102,7 @@ func passedSignals() []os.Signal {
 }
 
 func (p *parent) start(waited time.Duration) error {
-	// Children from before the exec of gulm_tool, or their orphans, could not be told from the job's.
-	if older, err := jobtree.Children(os.Getpid()); err == nil && len(older) == 0 && unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == nil {
-		p.reaper, _ = jobtree.Self() // zero after an error
-	}
-	line, its, err := NewLine()
+	line, its, err := proc.NewLine()
 	if err != nil {
 		return err
 	}
@@ -99,7 +113,7 @@ func (p *parent) start(waited time.Duration) error {
 		return err
 	}
 	env := append(os.Environ(), fmt.Sprintf("%s=%d %d", parentVariable, its.Fd(), waited))
-	p.child, err = syscall.ForkExec(Binary, os.Args, &syscall.ProcAttr{
+	p.child, err = syscall.ForkExec(proc.Binary, os.Args, &syscall.ProcAttr{
 		Env: env, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL},
 	})
 	return err
@@ -107,19 +121,21 @@ func (p *parent) start(waited time.Duration) error {
 
 // await passes signals on until the child has exited. One goroutine signals and reaps, so no signal hits a reused PID.
 func (p *parent) await() syscall.WaitStatus {
-	registered := make(chan Terms, 1)
+	registered := make(chan daemon.RegisteredJob, 1)
 	go func() { // it ends at the child's exec or exit
-		var terms Terms
-		if json.NewDecoder(p.line).Decode(&terms) == nil {
-			registered <- terms
+		var job daemon.RegisteredJob
+		if json.NewDecoder(p.line).Decode(&job) == nil {
+			registered <- job
 		}
 	}()
 	for {
 		select {
-		case terms := <-registered:
-			p.startGuard(terms)
-		case <-p.revivals:
-			p.guard.Revive()
+		case p.job = <-registered:
+			refusal := ""
+			if err := p.killed.open(p.job); err != nil {
+				refusal = err.Error()
+			}
+			_ = json.NewEncoder(p.line).Encode(refusal) // the child may have been killed
 		case s := <-p.passed:
 			if s, ok := s.(syscall.Signal); ok {
 				_ = syscall.Kill(p.child, s) // a command under sudo may be out of reach
@@ -132,26 +148,7 @@ func (p *parent) await() syscall.WaitStatus {
 	}
 }
 
-// startGuard answers the child with the text of an error, "" for none.
-func (p *parent) startGuard(terms Terms) {
-	terms.Reaper = p.reaper
-	answer := ""
-	spare := p.spare
-	p.spare = nil
-	if terms.Lease == 0 && terms.MaxTime == 0 { // the login has shown that the expected lease does not apply
-		spare.Discard()
-	} else if started, err := Start(terms, spare); err == nil {
-		p.guard = started
-	} else {
-		answer = err.Error()
-	}
-	if p.guard != nil && terms.Lease != 0 {
-		p.revivals = time.Tick(RevivePeriod)
-	}
-	_ = json.NewEncoder(p.line).Encode(answer) // the child may have been killed
-}
-
-// reap reaps all children that have exited, and reports whether the command is among them.
+// reap reaps all children that have exited, as the init of a container must, and reports whether the command is among them.
 func (p *parent) reap() (command syscall.WaitStatus, exited bool) {
 	for {
 		var status syscall.WaitStatus
@@ -160,39 +157,8 @@ func (p *parent) reap() (command syscall.WaitStatus, exited bool) {
 			return command, exited
 		case pid == p.child:
 			command, exited = status, true
-		case p.guard != nil:
-			p.guard.Reaped(pid)
-		case p.spare != nil:
-			p.spare.Reaped(pid)
 		}
 	}
-}
-
-// dismissGuard stops the guard, unless the command may have left processes behind. dying says that those are being killed.
-func (p *parent) dismissGuard(dying bool) {
-	patience := time.After(remainsPatience)
-	for dying = dying && p.reaper != (jobtree.Process{}); !p.isJobOver(); p.reap() {
-		if !dying && p.guard.Leave() {
-			return
-		}
-		exits := p.exits
-		if !dying { // a guard that cannot start must not set the pace
-			exits = nil
-		}
-		select {
-		case <-exits:
-		case <-p.revivals:
-		case <-patience:
-			dying = false
-		}
-	}
-	p.guard.Stop()
-}
-
-func (p *parent) isJobOver() bool {
-	left, err := jobtree.Children(os.Getpid())
-	isOfJob := func(pid int) bool { return pid != p.guard.PID() }
-	return p.reaper != (jobtree.Process{}) && err == nil && !slices.ContainsFunc(left, isOfJob)
 }
 
 // endAs ends as the command has, except that a killed job never seems to have succeeded. systemd takes an end by SIGTERM for a success,

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -42,8 +41,8 @@ signals on, like timeout --foreground. Of all commands that are run under one lo
 time in the whole cluster. Needs gulm_noded on this machine, and neither settings nor a
 certificate: the global flags have no effect.
 
-The lock is released when the command and all its descendants have exited. A process that fully
-detaches itself, as a daemon does, does not keep the lock. With --command-only no descendant keeps
+The lock is released when the command and all its descendants have exited, also those that detach
+themselves, such as gpg-agent. With --command-only no descendant keeps it, and none is ended with
 it. A command that is stopped keeps it; "gulm_tool end-job LOCK" ends the job from any machine. If
 the node loses its session, gulm_noded kills all processes that keep the lock. It logs each run.
 
@@ -128,8 +127,6 @@ type job struct {
 	slots                 int
 	announce              string
 	hasSlots, hasAnnounce bool
-	// log is nil for none.
-	log *slog.Logger
 	// onWait is nil unless a wait for the lock is announced.
 	onWait func(why string)
 }
@@ -137,7 +134,7 @@ type job struct {
 // Command returns the subcommand.
 func Command(env *tool.Env) *cobra.Command {
 	var j job
-	listens, isGuard := false, false
+	listens := false
 	cmd := &cobra.Command{
 		Use:     "run [--lock NAME] -- COMMAND",
 		Example: "  gulm_tool run --lock backup -- rsync -a /data/ /backup",
@@ -148,12 +145,6 @@ func Command(env *tool.Env) *cobra.Command {
 		DisableFlagsInUseLine: true,
 		PersistentPreRunE:     checkGlobalFlags,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if isGuard {
-				if err := Run(); err != nil {
-					return failed(err)
-				}
-				return nil
-			}
 			if listens {
 				return listen(cmd, env, args)
 			}
@@ -169,8 +160,6 @@ func Command(env *tool.Env) *cobra.Command {
 	j.addFlags(flags)
 	flags.BoolVar(&j.coprocess, "coprocess", false, "hold the lock for the calling process instead of running a command")
 	flags.BoolVar(&listens, "listen", false, "with --coprocess: serve any number of locks on a socket")
-	flags.BoolVar(&isGuard, Flag, false, "be the guard of a job with a lease")
-	_ = flags.MarkHidden(Flag) // it exists
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return failed(flagError(cmd, err)) })
 	return cmd
 }
@@ -198,9 +187,6 @@ func (j *job) readFlags(flags *pflag.FlagSet, env *tool.Env) {
 	j.hasSlots, j.hasAnnounce = flags.Changed("slots"), flags.Changed("announce")
 	if mode, err := client.ParseMode(j.mode); err == nil && mode == client.NL && os.Getenv(parentVariable) == "" { // else the parent has
 		fmt.Fprintln(env.Stderr, "gulm_tool: warning: --mode NL excludes no one: the command runs even while another job holds the lock; use EX, or PR for a shared lock")
-	}
-	if !j.quiet {
-		j.log = trackingLog(env.Stderr)
 	}
 	// Not by default without a terminal: cron would mail the line after each run that has waited.
 	if j.verbose || !j.quiet && tool.IsTerminal(env.Stderr) {
@@ -277,13 +263,12 @@ func (j *job) run(ctx context.Context, env *tool.Env, args []string) error {
 			return j.explain(err)
 		}
 	}
-	return runAsParent(time.Since(began).Truncate(time.Second), j.mayWait() && j.expectsLease())
+	return runAsParent(ctx, tool.Verbatim(env.Stderr), time.Since(began).Truncate(time.Second))
 }
 
 // exec is run with checked arguments.
 func (l *launcher) exec(ctx context.Context, args []string) error {
 	return client.RunLocked(ctx, l.lock, func(ctx context.Context) error {
-		l.granted = time.Now()
 		err := client.Exec(ctx, args[0], args[1:]...)
 		_ = client.LockFrom(ctx).Unlock() // the command has not started, so --min-hold must not keep other hosts from it
 		return cannotRun(err)
@@ -328,7 +313,7 @@ func joinOptions(lease time.Duration) client.JoinOptions {
 func (j *job) options(process string, supervisor daemon.Supervisor) []client.RunOption {
 	mode, _ := client.ParseMode(j.mode) // check has tried that
 	options := []client.RunOption{
-		client.WithConfig(client.Config{Process: process, Log: j.log}), client.WithMode(mode), client.RunOption(daemon.WithSupervisor(supervisor)),
+		client.WithConfig(client.Config{Process: process}), client.WithMode(mode), client.RunOption(daemon.WithSupervisor(supervisor)),
 		client.WithLockspace(j.lockspace, joinOptions(j.lease)), client.WithMinHold(j.minHold), client.WithMaxTime(j.maxTime), client.WithOnWait(j.onWait),
 	}
 	if j.commandOnly {

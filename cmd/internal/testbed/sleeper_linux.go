@@ -1,15 +1,12 @@
 package testbed
 
 import (
-	"bytes"
-	"fmt"
 	"os"
 	"os/exec"
 	"syscall"
 	"testing"
 	"time"
 
-	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/proctest"
 )
@@ -57,31 +54,6 @@ func AwaitKernel(t *testing.T, what string, done func() bool) {
 		_ = syscall.Nanosleep(&pause, nil) // an interruption only shortens the patience
 	}
 	t.Fatalf("timed out waiting for %s", what)
-}
-
-// StartMarkedSleeper starts a sleeper that only its environment connects with a job. A shell runs setup before.
-func StartMarkedSleeper(t *testing.T, job, setup string) *Sleeper {
-	t.Helper()
-	mark := jobtree.Variable + "=" + job
-	s := &Sleeper{Cmd: exec.Command("sh", "-c", setup+"\nexec sleep 600")}
-	s.Cmd.Env, s.Cmd.SysProcAttr = append(os.Environ(), mark), &syscall.SysProcAttr{Setsid: true}
-	err := s.Cmd.Start()
-	if err == nil {
-		t.Cleanup(func() {
-			_ = s.Cmd.Process.Kill() // it may have ended
-			s.Fate()
-		})
-		s.ID, err = proc.Find(s.Cmd.Process.Pid, os.Getuid())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	AwaitKernel(t, "the exec", func() bool {
-		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", s.ID.PID))
-		env, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", s.ID.PID))
-		return string(name) == "sleep\n" && bytes.Contains(env, []byte(mark))
-	})
-	return s
 }
 
 // StartHolder starts a sleeper that has nothing of an application but its lock descriptor, which is the file at path.

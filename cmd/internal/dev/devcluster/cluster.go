@@ -198,7 +198,7 @@ func (c *Cluster) Variables(node string) []string {
 // Environ returns this process's environment with Variables instead of its own GULM_ variables. Processes that keep it are
 // killed when the cluster stops.
 func (c *Cluster) Environ(node string) []string {
-	return c.janitor.users.Mark(append(environWithout("GULM_"), c.Variables(node)...))
+	return slices.Concat(environWithout("GULM_"), c.Variables(node), []string{c.janitor.mark})
 }
 
 // daemonEnv keeps the settings of a real installation from the daemons, and the daemons from the caller's systemd unit.
@@ -229,7 +229,7 @@ func (c *Cluster) stop() (err error) {
 // logOut stops the daemons cleanly, so that the next start need not wait for their sessions to expire. Those that do not
 // stop in time are recovered then, as after a power cut.
 func (c *Cluster) logOut() {
-	_ = killUsers(c.Dir, c.janitor.users) // the janitor tries again, and reports it
+	_ = killUsers(c.Dir, c.janitor.mark) // the janitor tries again, and reports it
 	for _, daemon := range []func(*localcluster.Machine) *localcluster.Process{(*localcluster.Machine).Node, (*localcluster.Machine).Server} {
 		ctx, cancel := context.WithTimeout(context.Background(), stopLimit)
 		var stopping sync.WaitGroup

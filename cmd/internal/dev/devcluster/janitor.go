@@ -2,6 +2,7 @@ package devcluster
 
 import (
 	"bytes"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -9,12 +10,15 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/noded"
+	"lock_gulmd/cmd/internal/proc"
 )
 
 const (
@@ -29,14 +33,14 @@ type janitor struct {
 	cmd    *exec.Cmd
 	stdin  io.WriteCloser
 	stderr bytes.Buffer
-	// users are the processes that have the environment of Cluster.Environ.
-	users jobtree.Job
+	// mark is the entry of Cluster.Environ by which it finds the processes that were started for the cluster.
+	mark string
 }
 
 func startJanitor(dir *directory) (*janitor, error) {
-	j := &janitor{users: jobtree.Job{ID: jobtree.New(jobtree.Process{}, 0).ID, UID: os.Getuid()}}
+	j := &janitor{mark: "_GULM_DEV_" + rand.Text() + "=1"}
 	j.cmd = &exec.Cmd{
-		Path: "/proc/self/exe", Args: []string{janitorName, dir.path, strconv.FormatBool(dir.temporary), j.users.ID}, Env: daemonEnv(), Dir: "/",
+		Path: "/proc/self/exe", Args: []string{janitorName, dir.path, strconv.FormatBool(dir.temporary), j.mark}, Env: daemonEnv(), Dir: "/",
 		Stderr: &j.stderr, ExtraFiles: []*os.File{dir.lock}, SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	var err error
@@ -59,7 +63,7 @@ func (j *janitor) stop() error {
 	return nil
 }
 
-// janitorMain takes the directory, whether it is temporary, and the ID of janitor.users. Input means that the owner is alive, and
+// janitorMain takes the directory, whether it is temporary, and janitor.mark. Input means that the owner is alive, and
 // removes a temporary directory itself.
 func janitorMain(args []string) int {
 	if len(args) != 3 {
@@ -68,7 +72,7 @@ func janitorMain(args []string) int {
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP) // a service manager signals all processes
 	dir, temporary := args[0], args[1] == "true"
 	said, _ := io.Copy(io.Discard, os.Stdin)
-	err := killUsers(dir, jobtree.Job{ID: args[2], UID: os.Getuid()})
+	err := killUsers(dir, args[2])
 	if said == 0 && temporary {
 		_ = syscall.Close(lockFile)
 		err = errors.Join(err, removeWhenUnused(dir))
@@ -80,8 +84,8 @@ func janitorMain(args []string) int {
 	return 0
 }
 
-// killUsers kills the jobs of all nodes, and the other processes that were started for the cluster.
-func killUsers(dir string, users jobtree.Job) error {
+// killUsers kills the guards and jobs of all nodes, and the other processes that were started for the cluster.
+func killUsers(dir, mark string) error {
 	machines, err := os.ReadDir(filepath.Join(dir, "run"))
 	if errors.Is(err, os.ErrNotExist) { // the start was interrupted, or a command has removed it
 		err = nil
@@ -89,5 +93,27 @@ func killUsers(dir string, users jobtree.Job) error {
 	for _, m := range machines {
 		err = errors.Join(err, noded.KillJobs(filepath.Join(dir, "run", m.Name())))
 	}
-	return errors.Join(err, users.Kill())
+	const rounds = 10 // for processes that fork during a search
+	for range rounds {
+		users := jobtree.Tree{Known: findMarked(mark)}
+		if len(users.Known) == 0 {
+			break
+		}
+		err = errors.Join(err, users.KillAndWait())
+	}
+	return err
+}
+
+// findMarked returns the processes that have an entry in their environment.
+func findMarked(entry string) (all []jobtree.Process) {
+	files, _ := filepath.Glob("/proc/[0-9]*/environ") // the pattern is valid
+	for _, file := range files {
+		pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(file)))
+		p, err := proc.Find(pid, 0)
+		env, _ := os.ReadFile(file) // that of another user is closed
+		if err == nil && slices.Contains(strings.Split(string(env), "\x00"), entry) {
+			all = append(all, p.InJob())
+		}
+	}
+	return all
 }

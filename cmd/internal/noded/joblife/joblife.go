@@ -204,11 +204,12 @@ func (j Job) demand(m Moment) demand {
 	if j.KillAt != 0 && m.Now >= j.KillAt {
 		d.raise(Order{j.KillFor, Killed})
 	}
+	d.Reason = cmp.Or(d.Reason, j.Reason) // its cause may have passed
 	return d
 }
 
-// IsEnding reports whether anything asks for the end of the job, or has done so.
-func (j Job) IsEnding(m Moment) bool { return j.Phase != Running || j.demand(m).Order != Order{} }
+// IsOverdue reports whether the clocks alone ask for a signal.
+func (m Moment) IsOverdue() bool { return Job{}.demand(m).Phase != Running }
 
 // IsDue reports whether a Look could change the job or signal it, if no search has found anything. A survey costs system calls, and this does not.
 func (j Job) IsDue(m Moment) bool {
@@ -225,16 +226,18 @@ func (j Job) IsDue(m Moment) bool {
 func (l Look) apply(j Job) (Job, Actions) {
 	d := j.demand(l.Moment)
 	next := max(j.Phase, d.Phase)
+	// The lock descriptor is the session's, and an application ends its commands one by one.
+	isForSession := d.Reason != 0 && d.Reason != LockLost
 	switch {
 	case l.Left == Nothing:
-		return j, Actions{Search: next != Running}
+		return j, Actions{Search: next != Running && isForSession}
 	case l.Left == Unknown && next != Killed:
 		return j, Actions{}
 	case next == Stopping && (l.Left == Rest || l.IsWarnedByOther):
 		next = Warned
 	}
 
-	actions := Actions{Announce: j.announcement(d.Reason, next), Signal: signal(j.Phase, next, l.Found), Search: next != j.Phase}
+	actions := Actions{Announce: j.announcement(d.Reason, next), Signal: signal(j.Phase, next, l.Found), Search: next != j.Phase && isForSession}
 	if j.Phase != Killed {
 		j.Reason = cmp.Or(j.Reason, d.Reason)
 	}

@@ -1,42 +1,41 @@
 package programs
 
 import (
-	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/cmd/internal/noded/jobs"
 )
 
-func openEmpty(t *testing.T) *Programs {
-	p, err := Open(t.TempDir(), nil, realKernel{}, slog.New(slog.DiscardHandler))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return p
-}
-
-// The guard runs during the long waits, so only the short one may come after it.
+// The deadlines are kept during the long wait, so only the short one may come after that.
 func TestClose_WaitsOnceForASlowKill(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	withManualPasses(t, func(d *direct) {
 		const lastWatcher = 3 * time.Second
-		p := openEmpty(t)
-		p.inBackground(func() { time.Sleep(time.Minute) })
+		a := d.withJob(shortLease)
+		d.heir(a)
+		d.open(d.kernel)
+		defer d.blockSearches()()
+		p := d.programs
 		p.watchers.Go(func() { <-p.Context().Done(); time.Sleep(lastWatcher) })
-		takes := func(step func()) time.Duration { began := time.Now(); step(); return time.Since(began) }
-		if got := takes(p.StopWatching); got != lastWatcher+ExitPatience {
-			t.Errorf("StopWatching took %v", got)
+		time.AfterFunc(time.Second, func() { d.kernel.mu.Lock(); defer d.kernel.mu.Unlock(); d.kernel.silence = killAt })
+		if got := takes(p.StopWatching); got != lastWatcher {
+			d.t.Errorf("StopWatching took %v", got)
 		}
-		if got := takes(p.Close); got != stopPeriod {
-			t.Errorf("Close took %v", got)
+		d.wantFate("meanwhile, the job", a.Sleeper, kill)
+		if got := takes(p.Close); got != ExitPatience {
+			d.t.Errorf("Close took %v", got)
 		}
-		time.Sleep(time.Minute)
 	})
 }
 
-// The bubble fails if the guard is left running.
-func TestCancel_StopsTheWatchersAndTheGuard(t *testing.T) {
+// The bubble fails if a goroutine is left running.
+func TestCancel_StopsAllGoroutines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := openEmpty(t)
+		p, err := Open(t.TempDir(), nil, realKernel{}, jobs.CgroupsOff, quiet)
+		if err != nil {
+			t.Fatal(err)
+		}
 		if p.Cancel(); p.Context().Err() == nil {
 			t.Error("the watchers go on")
 		}

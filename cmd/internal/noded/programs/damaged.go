@@ -3,13 +3,15 @@ package programs
 import (
 	"bytes"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/joblife"
+	"lock_gulmd/cmd/internal/noded/jobs"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/host"
 )
 
@@ -28,33 +30,37 @@ func remakeDir(path string, mode os.FileMode) error {
 // killUnrecorded kills the programs and jobs whose record is damaged or gone: their leases are unknown, and the daemon cannot keep
 // their sessions. It knows them by the file in FamilyDir, which exists only while the record does.
 func (p *Programs) killUnrecorded(families []os.DirEntry) {
-	var all []*Record
+	var all []string
 	for _, f := range families {
-		if lost := (&Record{LoginID: f.Name(), Name: "unknown"}); p.byID[lost.LoginID] == nil {
-			p.Log.Error("record of an application is damaged", "file", filepath.Join(p.dir, RecordDir, lost.LoginID),
+		if login := f.Name(); p.byID[login] == nil {
+			p.Log.Error("record of an application is damaged", "file", filepath.Join(p.dir, RecordDir, login),
 				"remedy", "to release its locks, reboot this machine")
-			all = append(all, lost)
+			all = append(all, login)
 		}
 	}
-	if len(all) > 0 {
-		_ = host.ReplaceFile(filepath.Join(p.dir, unrecordedFile), p.nodeSession()) // else only the log tells of it
+	if len(all) == 0 {
+		return
 	}
-	decide := func(k *killing) {
-		if !k.recallProcess(k.r) {
-			k.r.killFailed.Store(true)
-		}
-		k.order(killOrder{reason: recordDamaged, signal: unix.SIGKILL})
+	_ = host.ReplaceFile(filepath.Join(p.dir, unrecordedFile), p.nodeSession()) // else only the log tells of it
+	for _, login := range all {
+		p.addRunning(jobs.Claim{Logins: []string{login}, UID: p.ownerOf(login)}, jobs.Holders)
+		p.jobs.Order(login, joblife.Order{Reason: joblife.RecordDamaged, Phase: joblife.Killed})
 	}
-	if !p.killPersistently(all, decide, ExitPatience) { // the login waits for this
-		p.inBackground(func() { p.killPersistently(all, decide, math.MaxInt64) })
-		return // the files stay for the next process
+	p.FinishKills(ExitPatience) // the login waits for this
+	for _, login := range all {
+		p.watchers.Go(func() { p.forgetUnrecorded(login) })
 	}
-	for _, lost := range all {
-		_ = os.Remove(p.waitingFile(lost)) // most programs have none
-		p.removeProcessLink(lost)
-		for _, folder := range []string{FamilyDir, RecordDir} {
-			_ = os.RemoveAll(filepath.Join(p.dir, folder, lost.LoginID)) // else the next process repeats this
-		}
+}
+
+// forgetUnrecorded removes the files of a lost record when its processes are gone. Until then they lead the next process to them.
+func (p *Programs) forgetUnrecorded(login string) {
+	if !p.awaitFamily(&Record{LoginID: login}, func([]jobtree.Named) bool { return true }) {
+		return
+	}
+	p.jobs.Forget(login)
+	proc.RemoveMark(p.dir, login)
+	for _, folder := range []string{FamilyDir, RecordDir} {
+		_ = os.RemoveAll(filepath.Join(p.dir, folder, login)) // else the next process repeats this
 	}
 }
 
@@ -72,49 +78,11 @@ func (p *Programs) HasLostRecord() bool {
 	return err == nil && bytes.Equal(session, p.nodeSession())
 }
 
-// processLink is a symbolic link whose target names the process of a program with a lease, until its logout. If the record is
-// damaged, nothing else leads to a program that has closed its lock descriptor.
-func (p *Programs) processLink(r *Record) string {
-	return filepath.Join(p.dir, JobDir, ".process-"+r.LoginID)
-}
-
-const processFormat = "%d-%d"
-
-func (p *Programs) makeProcessLink(r *Record) error {
-	if r.Lease.Kill == 0 {
-		return nil
-	}
-	p.removeProcessLink(r) // an attempt that has failed may have left one
-	return os.Symlink(fmt.Sprintf(processFormat, r.PID, r.Started), p.processLink(r))
-}
-
-func (p *Programs) removeProcessLink(r *Record) {
-	_ = os.Remove(p.processLink(r)) // most programs have none
-}
-
-// recallProcess makes the program of a lost record a holder of its lock descriptor, unless it has noted its logout.
-// It returns false if it is to be repeated.
-func (p *Programs) recallProcess(lost *Record) bool {
-	target, linkErr := os.Readlink(p.processLink(lost)) // without a link the search finds what it can
-	note, err := p.readNote(lost)
-	if err != nil || jobtree.IsTransient(linkErr) {
-		return false
-	}
-	var process jobtree.Process
-	if _, err := fmt.Sscanf(target, processFormat, &process.PID, &process.Started); err == nil && note == "" {
-		p.addHolder(lost, process, 0)
-	}
-	return true
-}
-
-// userOf returns the user of a program. Without a record that is the owner of its file in FamilyDir, or else nobody.
-func (p *Programs) userOf(r *Record) int {
-	if r.PID != 0 {
-		return r.UID
-	}
+// ownerOf returns the user of a program without a record: the owner of its file in FamilyDir, or else nobody.
+func (p *Programs) ownerOf(login string) int {
 	const nobody = 65534
 	var file unix.Stat_t
-	if unix.Lstat(filepath.Join(p.dir, FamilyDir, r.LoginID), &file) != nil {
+	if unix.Lstat(filepath.Join(p.dir, FamilyDir, login), &file) != nil {
 		return nobody
 	}
 	return int(file.Uid)

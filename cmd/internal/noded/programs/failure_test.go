@@ -5,19 +5,13 @@ package programs
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"os"
-	"slices"
-	"sync"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"lock_gulmd/client"
-	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/joblife"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
@@ -25,26 +19,15 @@ import (
 	"lock_gulmd/proto/gulmerr"
 )
 
-// failingKernel lets the first attempts of each call fail. Its signals reach no process.
-type failingKernel struct {
-	realKernel
+// slowEndKernel fails at first to wait for a process, and then waits for ended.
+type slowEndKernel struct {
+	*machine
 	ended chan struct{}
-
-	mu       sync.Mutex
-	attempts map[string]int
-	sent     []unix.Signal
 }
 
-func (k *failingKernel) fails(call string) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.attempts[call]++
-	return k.attempts[call] <= 3
-}
-
-func (k *failingKernel) AwaitEnd(ctx context.Context, _ proc.Process) (proc.Exit, error) {
+func (k slowEndKernel) AwaitEnd(ctx context.Context, _ proc.Process) (proc.Exit, error) {
 	if k.fails("wait") {
-		return "", unix.EMFILE
+		return "", syscall.EMFILE
 	}
 	select {
 	case <-k.ended:
@@ -54,53 +37,23 @@ func (k *failingKernel) AwaitEnd(ctx context.Context, _ proc.Process) (proc.Exit
 	}
 }
 
-func (k *failingKernel) Signal(_ jobtree.Process, signal unix.Signal) error {
-	if k.fails(unix.SignalName(signal)) {
-		return unix.EMFILE
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.sent = append(k.sent, signal)
-	return nil
-}
-
-func (k *failingKernel) FindHolders(descriptors []jobtree.Descriptor) {
-	if len(descriptors) == 0 || !k.fails("search") {
-		jobtree.FindHolders(descriptors)
-		return
-	}
-	for _, d := range descriptors {
-		d.Failed()
-	}
-}
-
-func (k *failingKernel) wantSent(t *testing.T, want ...unix.Signal) {
-	t.Helper()
-	time.Sleep(5 * time.Second)
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if got := slices.Compact(k.sent); !slices.Equal(got, want) {
-		t.Errorf("sent %v, want %v", k.sent, want)
-	}
-}
-
-func withFailingKernel(t *testing.T, test func(*direct, *failingKernel)) {
-	t.Helper()
-	dir := proctest.MemoryDir(t)
-	writeProof(t, dir)
-	synctest.Test(t, func(t *testing.T) {
-		d, k := &direct{t: t, log: slog.New(slog.DiscardHandler)}, &failingKernel{ended: make(chan struct{}), attempts: map[string]int{}}
-		p, err := Open(dir, willingServers{}, k, d.log)
-		d.must(err)
-		defer p.Close()
-		p.stopGuard() // it would repeat what has failed
-		d.programs, d.local = p, Service{Programs: p}
+// withFailingKernel lets the first attempts of each call fail.
+func withFailingKernel(t *testing.T, test func(*direct, slowEndKernel)) {
+	withManualPasses(t, func(d *direct) {
+		k := slowEndKernel{d.kernel, make(chan struct{})}
+		k.failures, k.isDeaf = 3, true
+		d.open(k)
 		test(d, k)
 	})
 }
 
+func (d *direct) shutDown(phase joblife.Phase) {
+	d.programs.EndForShutdown(phase, func(int) bool { return false })
+	time.Sleep(5 * time.Second)
+}
+
 func TestFailedWait_EndsNoSessionAndIsRepeated(t *testing.T) {
-	withFailingKernel(t, func(d *direct, k *failingKernel) {
+	withFailingKernel(t, func(d *direct, k slowEndKernel) {
 		a := d.loggedIn(client.ReleaseLocks, 0)
 		time.Sleep(time.Minute)
 		if d.programs.Find(a.loginID) == nil {
@@ -114,33 +67,26 @@ func TestFailedWait_EndsNoSessionAndIsRepeated(t *testing.T) {
 	})
 }
 
-func TestFailedSIGTERM_IsRepeated(t *testing.T) {
-	withFailingKernel(t, func(d *direct, k *failingKernel) {
-		d.loggedIn(client.ReleaseLocks, 0)
-		d.programs.kill(d.programs.List(), func(k *killing) { k.order(killOrder{reason: maxTimeOver, signal: unix.SIGTERM, program: true}) })
-		k.wantSent(d.t, unix.SIGTERM, unix.SIGCONT)
-		if len(k.sent) != 2 {
-			d.t.Errorf("sent %v, want each once", k.sent)
-		}
-	})
-}
-
-func TestFailedSIGKILL_IsRepeated(t *testing.T) {
-	withFailingKernel(t, func(d *direct, k *failingKernel) {
-		d.loggedIn(client.ReleaseLocks, 0)
-		d.programs.KillForShutdown()
-		k.wantSent(d.t, unix.SIGKILL)
-	})
+func TestFailedSignal_IsRepeated(t *testing.T) {
+	for phase, want := range map[joblife.Phase][]syscall.Signal{joblife.Stopping: {term, cont}, joblife.Warned: {term, cont}, joblife.Killed: {kill}} {
+		withFailingKernel(t, func(d *direct, _ slowEndKernel) {
+			a := d.loggedIn(client.ReleaseLocks, 0)
+			d.shutDown(phase)
+			d.wantSent("the program", a.Sleeper, want...)
+		})
+	}
 }
 
 func TestFailedSearch_IsRepeated(t *testing.T) {
-	withFailingKernel(t, func(d *direct, k *failingKernel) {
-		a := d.loggedIn(client.ReleaseLocks, 0)
-		d.heir(a)
-		a.Fate()
-		d.programs.KillForShutdown()
-		k.wantSent(d.t, unix.SIGKILL)
-	})
+	for phase, want := range map[joblife.Phase][]syscall.Signal{joblife.Warned: {term, cont}, joblife.Killed: {kill}} {
+		withFailingKernel(t, func(d *direct, _ slowEndKernel) {
+			a := d.loggedIn(client.ReleaseLocks, 0)
+			heir := d.heir(a)
+			a.Fate()
+			d.shutDown(phase)
+			d.wantSent("the holder", heir, want...)
+		})
+	}
 }
 
 func TestDamagedRecord_LeasedApplicationIsKilledWithoutItsDescriptor(t *testing.T) {
@@ -148,12 +94,10 @@ func TestDamagedRecord_LeasedApplicationIsKilledWithoutItsDescriptor(t *testing.
 		withManualPasses(t, func(d *direct) {
 			a := d.loggedIn(client.ReleaseLocks, time.Minute)
 			if loggedOut {
-				d.programs.loggedOut(d.programs.Find(a.loginID))
+				d.logOut(a)
 			}
 			d.must(os.Truncate(d.fileOf(a, RecordDir), 10))
-			next, err := Open(d.programs.dir, nil, realKernel{}, d.log)
-			d.must(err)
-			next.Close()
+			d.restart()
 			d.wantFate("the application", a.Sleeper, want)
 		})
 	}
@@ -163,51 +107,11 @@ func TestDamagedRecord_LeasedApplicationIsKilledWithoutItsDescriptor(t *testing.
 func TestDamagedRecord_IsRememberedAcrossRestarts(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		a := d.loggedIn(client.ReleaseLocks, time.Minute)
-		hasLostRecord := func() bool {
-			next, err := Open(d.programs.dir, nil, realKernel{}, d.log)
-			d.must(err)
-			defer next.Close()
-			return next.HasLostRecord()
-		}
+		hasLostRecord := func() bool { d.restart(); return d.programs.HasLostRecord() }
 		before := hasLostRecord()
 		d.must(os.Truncate(d.fileOf(a, RecordDir), 10))
 		if first, second := hasLostRecord(), hasLostRecord(); before || !first || !second {
 			d.t.Errorf("a lost record is reported before the damage: %v, after it: %v, and after a restart: %v", before, first, second)
-		}
-	})
-}
-
-// The passes of the guard repeat the order during the grace period.
-func TestFailedSearch_IsRepeatedForSIGTERM(t *testing.T) {
-	withFailingKernel(t, func(d *direct, k *failingKernel) {
-		a := d.loggedIn(client.ReleaseLocks, 0)
-		heir, r := d.heir(a), d.recordOf(a)
-		for range 10 {
-			d.programs.kill([]*Record{r}, func(k *killing) { k.order(killOrder{reason: maxTimeOver, signal: unix.SIGTERM, program: true}) })
-			time.Sleep(time.Second)
-		}
-		r.killing.Lock()
-		defer r.killing.Unlock()
-		if !r.warning.got[heir.ID.InJob()] || k.attempts["search"] != 4 {
-			d.t.Errorf("SIGTERM for %v after %d searches, want it for %v after the first that succeeds", r.warning.got, k.attempts["search"], heir.ID)
-		}
-	})
-}
-
-func TestFailedSearch_ForAJobDoesNotCount(t *testing.T) {
-	withManualPasses(t, func(d *direct) {
-		a := d.loggedIn(client.ReleaseLocks, 0)
-		d.expectCommand(a, 0)
-		p, r := d.programs, d.recordOf(a)
-		search := func() {
-			p.claimSearch(r, true, false)
-			p.searchRemains([]*killing{{Programs: p, r: r}})
-		}
-		if proctest.WithoutDescriptors(d.t, search); p.wasSearched(r) {
-			d.t.Error("a failed search counts")
-		}
-		if search(); !p.wasSearched(r) {
-			d.t.Error("a complete search does not count")
 		}
 	})
 }
@@ -224,21 +128,6 @@ func TestFailedRecord_LetsTheCallerTryAgain(t *testing.T) {
 				d.t.Errorf("%s: %v", name, err)
 			}
 			d.must(call())
-		}
-	})
-}
-
-func TestDamagedRecord_FailedReadIsRepeated(t *testing.T) {
-	withManualPasses(t, func(d *direct) {
-		a := d.loggedIn(client.ReleaseLocks, time.Minute)
-		p, lost := d.programs, &Record{LoginID: d.recordOf(a).LoginID}
-		d.must(os.WriteFile(d.fileOf(a, FamilyDir), []byte("no note"), 0))
-		var done bool
-		if proctest.WithoutDescriptors(d.t, func() { done = p.recallProcess(lost) }); done || len(p.holders(lost)) > 0 {
-			d.t.Errorf("after a failed read: done %v, holders %v", done, p.holders(lost))
-		}
-		if !p.recallProcess(lost) || len(p.holders(lost)) != 1 {
-			d.t.Errorf("afterwards: holders %v", p.holders(lost))
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -97,7 +98,7 @@ func (p *Programs) noteResult(r *Record, told *gulmv1.Run) {
 	p.noteRun(r, told)
 }
 
-// finishRun logs the run of a session that releases its lock and continues. The caller holds r.killing, and saves the record.
+// finishRun logs the run of a session that releases its lock and continues. The caller holds r.ordering, and saves the record.
 func (p *Programs) finishRun(r *Record) {
 	p.mu.Lock()
 	over := r.History.Run
@@ -170,7 +171,7 @@ func (p *Programs) resultOf(r *Record, x run) (result, reason string) {
 	case x.Result == gulmv1.RunResult_RUN_RESULT_SKIPPED:
 		return "skipped", x.Reason
 	case r.Ending.Reason != 0:
-		return "killed", killReasons[r.Ending.Reason].text
+		return "killed", jobs.Why[r.Ending.Reason]
 	case x.Result == gulmv1.RunResult_RUN_RESULT_FAILED:
 		return "failed", x.Reason
 	case x.Result == gulmv1.RunResult_RUN_RESULT_RELEASED:

@@ -8,21 +8,15 @@ import (
 	"strings"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/noded/joblife"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// idleKernel is that of this machine.
-type idleKernel struct{ proc.Linux }
-
-func (idleKernel) ShutsDown() bool { return false }
-
 func TestHistory_ALateOrderSparesTheNextRunOfASession(t *testing.T) {
 	var log bytes.Buffer
-	p, err := Open(t.TempDir(), nil, idleKernel{}, slog.New(slog.NewTextHandler(&log, nil)))
+	p, err := Open(t.TempDir(), nil, realKernel{}, jobs.CgroupsOff, slog.New(slog.NewTextHandler(&log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +25,7 @@ func TestHistory_ALateOrderSparesTheNextRunOfASession(t *testing.T) {
 	r.LoginID, r.Session, r.Job = "id", 7, gulmv1.JobWait_JOB_WAIT_LIMITED
 	p.byID[r.LoginID] = r
 	order := func(token uint64) {
-		p.giveOrder(r, token, endOrder{Reason: byOperator})
+		p.giveOrder(r, token, endOrder{Order: joblife.Order{Reason: joblife.ByOperator}})
 		p.FinishKills(KillTimeout)
 	}
 
@@ -62,22 +56,17 @@ func TestHistory_ALateOrderSparesTheNextRunOfASession(t *testing.T) {
 
 // A coprocess unlocks after ReleaseJob, and Ctrl-Z can come in between.
 func TestEndJob_ContinuesACoprocessThatOwesItsUnlock(t *testing.T) {
-	withFailingKernel(t, func(d *direct, k *failingKernel) {
-		p, r := d.programs, d.recordOf(d.loggedIn(client.ReleaseLocks, 0))
-		repeatOrder := func() {
-			for range 5 {
-				p.giveOrder(r, 10, endOrder{Reason: byOperator})
-			}
-		}
+	withManualPasses(t, func(d *direct) {
+		a := d.loggedIn(client.ReleaseLocks, 0)
+		p, r := d.programs, d.recordOf(a)
 		p.noteResult(r, &gulmv1.Run{Lock: []byte("first"), Token: 10})
 		d.must(errorOf(p.releaseJob(r)))
-		repeatOrder()
-		k.wantSent(d.t, unix.SIGCONT)
+		p.obeyOperator(r, &gulmv1.EndOrder{Token: 10})
+		d.wantSent("after its release, the coprocess", a.Sleeper, cont)
 
-		k.sent = nil
 		p.noteResult(r, &gulmv1.Run{Lock: []byte("second"), Token: 11})
-		repeatOrder()
-		k.wantSent(d.t)
+		p.obeyOperator(r, &gulmv1.EndOrder{Token: 10})
+		d.wantSent("in its next run, the coprocess", a.Sleeper, cont)
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -39,23 +38,6 @@ func (p *Programs) setHold(r *Record, h minHold) error {
 		return p.recordError("the minimum hold time", err)
 	}
 	return nil
-}
-
-// dropHolds ends the holds of a job that is about to be killed, and those of the jobs that run inside it. It returns the records,
-// which the caller must save.
-func (p *Programs) dropHolds(job jobtree.Condemned) (changed []*Record) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, r := range p.byID {
-		if r.Hold.For == 0 {
-			continue
-		}
-		nested := slices.Contains(job.Keepers, r.process().InJob()) && !r.LoggedOut
-		if nested || slices.Contains(job.Logins, r.LoginID) {
-			r.Hold, changed = minHold{}, append(changed, r)
-		}
-	}
-	return changed
 }
 
 // holdLeft returns how long the locks of a program must still stay held.

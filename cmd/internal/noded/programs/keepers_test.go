@@ -1,7 +1,6 @@
 package programs
 
 import (
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/jobs"
 )
 
 // heirsKernel has the processes first and first+1, which hold every descriptor. With 0 it has none.
@@ -37,7 +37,7 @@ func (k *heirsKernel) FindHolders(descriptors []jobtree.Descriptor) {
 func TestKeepers_NameThoseWithOnlyTheDescriptor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		k, r := &heirsKernel{}, newRecord()
-		p, err := Open(t.TempDir(), willingServers{}, k, slog.New(slog.DiscardHandler))
+		p, err := Open(t.TempDir(), willingServers{}, k, jobs.CgroupsOff, quiet)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,11 +9,16 @@ import (
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 )
 
 const (
 	// maxJobs is how many unfinished jobs a user may have. A session that has none can still start one.
 	maxJobs = 4096
+	// maxLeased is how many claims with a lease a node may have, besides the reserve of admitLeased, and marginPerJob how much of the
+	// margin between SIGKILL and the end of a lease each of them needs.
+	maxLeased    = 1000
+	marginPerJob = time.Millisecond
 	// Beyond the limit of leases there is a reserve of a tenth of it, whose second half is only for root. Other users get one of
 	// these leases if they have less than a hundredth of the limit, and root if it has less than the reserve.
 	reservePart, fewPart = 10, 100
@@ -41,7 +46,7 @@ func (p *Programs) admitLeased(user jobtree.User, expiry time.Duration) (done fu
 	}
 	p.admitting.Lock()
 	byUser, count := p.countLeased()
-	if count < leasesFor(user, byUser[user], min(p.leasedLimit, int(killMargin(expiry)/marginPerJob))) {
+	if count < leasesFor(user, byUser[user], min(p.leasedLimit, int((expiry-timing.LostSilence(expiry))/marginPerJob))) {
 		return p.admitting.Unlock, nil
 	}
 	p.admitting.Unlock()
@@ -58,12 +63,6 @@ func (p *Programs) countLeased() (byUser map[jobtree.User]int, count int) {
 	byUser = map[jobtree.User]int{}
 	for user, has := range p.jobs.Usage() {
 		byUser[user], count = has.Leased, count+has.Leased
-	}
-	for _, r := range p.List() {
-		if r.Lease.Kill != 0 {
-			byUser[r.user()]++
-			count++
-		}
 	}
 	return byUser, count
 }

@@ -4,30 +4,30 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/joblife"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
 
-// takeLeases adds records of leased applications until their user is refused.
+// takeLeases adds claims of leased applications until their user is refused.
 func (d *direct) takeLeases(user jobtree.User) (count int) {
-	p := d.programs
 	for ; ; count++ {
-		done, err := p.admitLeased(user, nodeSession.Expiry)
+		done, err := d.programs.admitLeased(user, nodeSession.Expiry)
 		if errors.Is(err, gulmerr.ErrLimit) {
 			return count
 		}
 		d.must(err)
-		p.mu.Lock()
-		p.byID[fmt.Sprint(user, count)] = &Record{UID: user.UID, Lockspaces: []string{user.Lockspace}, Lease: LeaseDeadlines{Kill: time.Hour}}
-		p.mu.Unlock()
+		d.programs.addRunning(jobs.Claim{
+			Logins: []string{fmt.Sprint(user, count)}, UID: user.UID, ConfinedTo: user.Lockspace, Terms: joblife.Terms{Kill: time.Hour},
+		}, jobs.Program)
 		done()
 	}
 }
@@ -61,7 +61,7 @@ func TestLeases_OfOneUserLockNobodyOut(t *testing.T) {
 func TestLease_DoesNotBeginWhileTheSilenceIsUnknown(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		d.withJob(time.Minute)
-		d.must(os.Remove(filepath.Join(d.programs.dir, "proof")))
+		d.kernel.session = 0
 		if _, err := d.addJob(d.loggedIn(client.ReleaseLocks, 0), time.Minute); !errors.Is(err, gulmerr.ErrUnavailable) {
 			d.t.Errorf("got %v", err)
 		}
@@ -102,6 +102,38 @@ func TestEnclosing_EndsWithItsCall(t *testing.T) {
 		cancel()
 		if _, err := d.local.Enclosing(ctx, req); !errors.Is(err, context.Canceled) {
 			d.t.Errorf("got %v", err)
+		}
+	})
+}
+
+func TestLease_LimitsJobsAndApplications(t *testing.T) {
+	withManualPasses(t, func(d *direct) {
+		d.programs.leasedLimit = 2
+		leased := &gulmv1.Program{LeaseMs: time.Minute.Milliseconds()}
+		program, job := d.leasedHolder(time.Minute), d.loggedIn(client.ReleaseLocks, 0)
+		id, err := d.addJob(job, time.Minute)
+		d.must(err)
+
+		waiting := d.loggedIn(client.ReleaseLocks, 0)
+		for _, err := range []error{errorOf(d.addJob(waiting, time.Minute)), d.tryLogin(d.newApplicant(), leased), errorOf(d.addJob(program, 0))} {
+			if !errors.Is(err, gulmerr.ErrLimit) || !strings.Contains(err.Error(), "2 jobs and applications with a lease") {
+				d.t.Errorf("beyond the limit: %v", err)
+			}
+		}
+		d.must(d.tryLogin(program, leased)) // a repetition
+		d.withJob(0)
+		d.must(errorOf(d.local.DropJob(job.ctx, &gulmv1.DropJobRequest{Job: id})))
+		d.must(errorOf(d.addJob(waiting, time.Minute)))
+
+		d.programs.leasedLimit = maxLeased
+		for expiry, admitted := range map[time.Duration]bool{12 * time.Millisecond: false, 18 * time.Millisecond: true} {
+			done, err := d.programs.admitLeased(jobtree.User{}, expiry)
+			if err == nil {
+				done()
+			}
+			if (err == nil) != admitted {
+				d.t.Errorf("a third one with an expiry time of %v: %v", expiry, err)
+			}
 		}
 	})
 }

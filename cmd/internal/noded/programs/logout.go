@@ -3,19 +3,12 @@ package programs
 import (
 	"context"
 	"encoding/hex"
-	"os"
-	"path/filepath"
 
-	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/host"
 )
 
 const (
-	// logoutNote is what a program writes into its file in FamilyDir if its logout gets no answer; see protocol.md.
-	logoutNote = "logged out\n"
-	// noHoldNote also cancels the minimum hold.
-	noHoldNote = "logged out without hold\n"
 	// maxAbandoned is many more than the logins that can be on their way while one of them is delayed.
 	maxAbandoned = 4096
 	LoginIDBytes = 16
@@ -54,25 +47,8 @@ func (p *Programs) awaitLogout(ctx context.Context, r *Record) error {
 
 // noteOf returns the logout that a program has noted, "" for none. One that cannot be read releases nothing, and delays no kill.
 func (p *Programs) noteOf(r *Record) string {
-	note, _ := p.readNote(r)
+	note, _ := jobs.ReadNote(p.dir, r.LoginID)
 	return note
-}
-
-// readNote is noteOf with an error if another attempt may find a note.
-func (p *Programs) readNote(r *Record) (string, error) {
-	path := filepath.Join(p.dir, FamilyDir, r.LoginID)
-	var content []byte
-	info, err := os.Stat(path)
-	if err == nil && info.Size() > 0 { // the usual case takes one system call
-		content, err = host.ReadFile(path, host.MaxLine)
-	}
-	if jobtree.IsTransient(err) {
-		return "", err
-	}
-	if note := string(content); note == logoutNote || note == noHoldNote {
-		return note, nil
-	}
-	return "", nil
 }
 
 // obeyNote logs a program out if it has noted that, and reports whether it has.
@@ -80,10 +56,10 @@ func (p *Programs) obeyNote(r *Record, note string) bool {
 	if note == "" {
 		return false
 	}
-	if note == noHoldNote {
+	if note == jobs.NoHoldNote {
 		_ = p.setHold(r, minHold{}) // it fails if the logout has arrived after all
 	}
-	p.jobs.ReleaseParent(r.LoginID)
+	p.jobs.Release(r.LoginID, true)
 	p.logOutAfterJobs(r)
 	return true
 }

@@ -5,22 +5,28 @@ import (
 	"testing"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/jobs"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
+
+// logOut returns at once, since no watcher completes it.
+func (d *direct) logOut(a *applicant) {
+	_, _ = d.programs.Logout(a.ctx, &gulmv1.LogoutRequest{LoginId: a.loginID, Session: 1, AfterJobs: true})
+}
+
+func (d *direct) writeNote(a *applicant, note string) {
+	d.must(os.WriteFile(d.fileOf(a, FamilyDir), []byte(note), 0o600))
+}
 
 // The caller of a coprocess runs on after its release, and would otherwise keep the lock until it exits.
 func TestLogoutNote_ReleasesTheCallerOfACoprocess(t *testing.T) {
-	for note, keeps := range map[string]bool{"": true, "logged": true, logoutNote: false} {
+	for note, keeps := range map[string]bool{"": true, "logged": true, jobs.LogoutNote: false} {
 		withManualPasses(t, func(d *direct) {
-			a := d.loggedIn(client.ReleaseLocks, 0)
-			r := d.programs.Find(a.loginID)
-			j := jobtree.New(a.ID.InJob(), r.UID)
-			j.OfParent = true
-			d.must(errorOf(d.programs.jobs.Add(j, []string{r.LoginID}, 0, "test")))
-			d.must(os.WriteFile(d.fileOf(a, FamilyDir), []byte(note), 0o600))
-			d.programs.Inspect()
-			if got := d.programs.jobs.HasParent(r.LoginID); got != keeps {
-				d.t.Errorf("after the note %q the caller keeps the lock: %v", note, got)
+			_, child := d.withChild()
+			a := d.coprocess(child, 0)
+			d.writeNote(a, note)
+			if d.programs.Inspect(); d.isKept(a) != keeps {
+				d.t.Errorf("after the note %q the caller keeps the lock: %v", note, !keeps)
 			}
 		})
 	}

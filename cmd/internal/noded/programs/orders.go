@@ -1,61 +1,75 @@
 package programs
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/joblife"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // maxEnding is the limit of SessionRequest.ending.
 const maxEnding = 1024
 
-// endOrder is the decision to end the job of a session, together with its program. It is in the record, so the guard of this or the
-// next process carries it out. It also ends the minimum hold. The session ends like any other, when its last process has exited.
+// endOrder is the decision to end the job of a session, together with its program. It is in the record, so the next process carries it
+// out too. It also ends the minimum hold. The session ends like any other, when its last process has exited.
 type endOrder struct {
-	// Reason is byOperator or stayedStopped, and At the time since boot from which the job was due.
-	Reason   gulmv1.KillReason `json:"reason"`
-	At       time.Duration     `json:"at"`
-	Operator string            `json:"operator,omitempty"`
+	// Its Reason is ByOperator or StayedStopped. Release 0.6.0 has stored no Phase.
+	joblife.Order
+	// At is the time since boot from which the job was due.
+	At       time.Duration `json:"at"`
+	Operator string        `json:"operator,omitempty"`
 }
 
 // EndJob takes an order of the master. It does not wait. An order that is ignored stays out of Ending, so the operator learns of that.
 func (p *Programs) EndJob(order *gulmv1.EndOrder) {
-	p.inBackground(func() {
+	go func() { // not awaited: the master repeats an order that is not recorded
 		for _, r := range p.List() {
 			// The death of a program with another OnEnd would fence the node, or release nothing.
-			mayEnd := r.Job != 0 && r.OnEnd == client.ReleaseLocks
-			if mayEnd && p.Session(r) == order.GetSession() && !p.isOfEarlierSession(r) {
-				p.giveOrder(r, order.GetToken(), endOrder{Reason: byOperator, At: p.kernel.Uptime(), Operator: order.GetOperator()})
+			if mayEnd := r.Job != 0 && r.OnEnd == client.ReleaseLocks; mayEnd && p.Session(r) == order.GetSession() {
+				p.obeyOperator(r, order)
 			}
 		}
-	})
+	}()
 }
 
-// giveOrder begins to end the run that has a token, unless the session has gone on to another. The first order stays, so a repetition
-// does not restart the grace period.
+func (p *Programs) obeyOperator(r *Record, order *gulmv1.EndOrder) {
+	how := joblife.Order{Reason: joblife.ByOperator, Phase: joblife.Stopping}
+	if order.GetNow() || p.isStopped(r) { // a stopped job is hardly the one that needs its time
+		how.Phase = joblife.Warned
+	}
+	if !p.isOfEarlierSession(r) {
+		p.giveOrder(r, order.GetToken(), endOrder{Order: how, At: p.kernel.Uptime(), Operator: order.GetOperator()})
+	}
+}
+
+// giveOrder begins to end the run that has a token, unless the session has gone on to another. A later order can only hasten the first.
 func (p *Programs) giveOrder(r *Record, token uint64, order endOrder) {
-	r.killing.Lock() // a release comes either before this or too late
+	r.ordering.Lock() // a release comes either before this or too late
+	defer r.ordering.Unlock()
 	mayOweUnlock := false
 	err := p.update(r, func() {
 		mayOweUnlock = r.History.Run == nil && r.History.hasReleased(token)
-		if r.Order.Reason == 0 && p.byID[r.LoginID] == r && !r.History.hasReleased(token) {
-			r.Order = order
-			r.History.noteToken(token, order.At)
-			p.ending.Store(r.Session, true)
+		if p.byID[r.LoginID] != r || r.History.hasReleased(token) {
+			return
 		}
+		r.Order = cmp.Or(r.Order, order)
+		r.Order.Phase = max(r.Order.Phase, order.Phase)
+		r.History.noteToken(token, order.At)
+		p.ending.Store(r.Session, true)
 	})
-	r.killing.Unlock()
 	if mayOweUnlock { // the job is over, but a coprocess that was stopped just then still has the lock
 		_ = p.kernel.Signal(r.process().InJob(), unix.SIGCONT) // the operator's command repeats the order
 	}
 	if err != nil {
 		p.Log.Warn("order to end a job is not recorded: a restart would cancel it", "process", r, "err", err)
 	}
-	p.startKill([]*Record{r}, func(k *killing) { k.obeyOrder(p.kernel.Uptime()) })
+	p.obeyOrder(r)
 }
 
 // Ending returns the sessions whose jobs are being ended for an order.
@@ -75,12 +89,61 @@ func (p *Programs) orderOf(r *Record) endOrder {
 	return r.Order
 }
 
-// obeyOrder signals the processes of a session that has an order. now is the time since boot.
-func (k *killing) obeyOrder(now time.Duration) {
-	order := k.orderOf(k.r)
-	if order.Reason == byOperator {
-		k.endGracefully(killOrder{reason: byOperator, program: true}, order.At, now)
-	} else if order.Reason != 0 { // it has nothing to clean up, and the SIGCONT that goes with SIGTERM could let its command start
-		k.order(killOrder{reason: order.Reason, signal: unix.SIGKILL, program: true})
+// obeyOrder passes the order of a session to its jobs, if it has one.
+func (p *Programs) obeyOrder(r *Record) {
+	if order := p.orderOf(r).Order; order.Reason != 0 {
+		order.Phase = cmp.Or(order.Phase, joblife.Warned)
+		p.endProgram(r, order)
+	}
+}
+
+// endProgram gives an order to the jobs of a session, after it has made a job of the program.
+func (p *Programs) endProgram(r *Record, order joblife.Order) {
+	switch {
+	case p.isAtWork(r) && !p.jobs.Covers(r.LoginID):
+		p.addRunning(p.claimOf(r), jobs.Program)
+	case !p.jobs.Has(r.LoginID) && p.isInherited(r):
+		p.addRunning(p.claimOf(r), jobs.Holders)
+	}
+	p.jobs.Order(r.LoginID, order)
+}
+
+// isAtWork reports whether a program itself may still use its locks.
+func (p *Programs) isAtWork(r *Record) bool {
+	p.mu.Lock()
+	loggedIn := p.byID[r.LoginID] == r && !r.LoggedOut
+	p.mu.Unlock()
+	return loggedIn && p.noteOf(r) == "" && p.kernel.IsAlive(r.process().InJob())
+}
+
+// EndForShutdown brings the programs to a phase whose locks are released at their end, except those that isSpared names.
+func (p *Programs) EndForShutdown(phase joblife.Phase, isSpared func(pid int) bool) {
+	for _, r := range p.List() {
+		if r.OnEnd == client.ReleaseLocks && !r.due.Load() && !isSpared(r.PID) {
+			r.ordering.Lock()
+			p.endProgram(r, joblife.Order{Reason: joblife.ShuttingDown, Phase: phase})
+			r.ordering.Unlock()
+		}
+	}
+}
+
+// KillAllJobs is for the end of the node's session: others may have its locks, and nothing else tells a command. The library tells
+// a program, which so keeps the deadlines of its lease.
+func (p *Programs) KillAllJobs() {
+	p.jobs.OrderAll(joblife.Order{Reason: joblife.SessionOver, Phase: joblife.Killed}, func(c *jobs.Claim) bool { return !c.OfProgram })
+}
+
+// HasLostLocks reports whether the node's silence has outlasted a lease, or a job is of an earlier session.
+func (p *Programs) HasLostLocks() bool { return p.jobs.IsKillDue() }
+
+// HasLeases reports whether a process runs that must be ended before its lease is.
+func (p *Programs) HasLeases() bool { return p.jobs.HasWork((*jobs.Claim).IsLeased) }
+
+// KillLeased is for a process that exits and expects no successor. It leaves functions to their contexts, and then to the guard.
+func (p *Programs) KillLeased() {
+	defer p.FinishKills(KillTimeout)
+	match := func(c *jobs.Claim) bool { return c.IsLeased() && !c.Patient }
+	for began := time.Now(); p.jobs.HasWork(match) && time.Since(began) < KillTimeout; time.Sleep(stopPeriod) {
+		p.jobs.OrderAll(joblife.Order{Reason: joblife.Unsupervised, Phase: joblife.Killed}, match)
 	}
 }

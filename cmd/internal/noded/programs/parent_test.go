@@ -1,63 +1,82 @@
 package programs
 
 import (
-	"context"
-	"os"
+	"encoding/hex"
+	"fmt"
+	"syscall"
 	"testing"
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/joblife"
+	"lock_gulmd/cmd/internal/noded/jobs"
+	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// coprocess logs in an applicant that holds its lock for its parent.
-func (d *direct) coprocess() (*applicant, *Record) {
+// coprocess logs in a process that holds its lock for its parent.
+func (d *direct) coprocess(s *testbed.Sleeper, lease time.Duration) *applicant {
 	d.t.Helper()
-	a := d.loggedIn(client.ReleaseLocks, 0)
-	r := d.recordOf(a)
-	j := jobtree.New(a.ID.InJob(), r.UID)
-	j.OfParent = true
-	d.must(errorOf(d.programs.jobs.Add(j, []string{r.LoginID}, 0, "test")))
-	return a, r
+	a := d.applicantOf(s)
+	d.must(d.tryLogin(a, &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(client.ReleaseLocks)}))
+	d.must(errorOf(d.ask(a, &gulmv1.AddJobRequest{Parent: true, LeaseMs: lease.Milliseconds()})))
+	return a
+}
+
+// isKept reports whether a process of a job keeps the locks of an applicant.
+func (d *direct) isKept(a *applicant) bool {
+	_, done := d.programs.jobs.Keepers(hex.EncodeToString(a.loginID))
+	return !done
 }
 
 func TestParent_IsReleasedByItsNoteBeforeAKill(t *testing.T) {
-	for note, keeps := range map[string]bool{"": true, logoutNote: false} {
-		withManualPasses(t, func(d *direct) {
-			a, r := d.coprocess()
-			d.must(os.WriteFile(d.fileOf(a, FamilyDir), []byte(note), 0o600))
-			d.programs.kill([]*Record{r}, func(k *killing) {
-				if got := k.jobs.HasParent(r.LoginID); got != keeps {
-					d.t.Errorf("after the note %q a kill covers the parent: %v", note, got)
-				}
+	for name, end := range map[string]func(*direct){
+		"its lease": func(d *direct) { d.guard(killAt, false) }, "an order": func(d *direct) { d.programs.KillAllJobs() },
+	} {
+		for note, want := range map[string][]syscall.Signal{"": {kill}, jobs.LogoutNote: nil} {
+			withManualPasses(t, func(d *direct) {
+				parent, child := d.withChild()
+				d.writeNote(d.coprocess(child, shortLease), note)
+				end(d)
+				d.wantSent(fmt.Sprintf("%s after the note %q: the parent", name, note), parent, want...)
+				d.wantSent(fmt.Sprintf("%s after the note %q: the coprocess", name, note), child, want...)
 			})
-		})
+		}
 	}
 }
 
 func TestParent_IsReleasedOnlyByTheLogoutOfItsCoprocess(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
-		a, r := d.coprocess()
+		_, child := d.withChild()
+		a, other := d.coprocess(child, 0), d.coprocess(child, 0)
 		for _, from := range []*applicant{d.newApplicant(), a} {
-			ctx, cancel := context.WithTimeout(from.ctx, time.Second)
-			_, err := d.programs.Logout(ctx, &gulmv1.LogoutRequest{LoginId: a.loginID, Session: r.Session}) // no watcher completes it
-			cancel()
-			if keeps := d.programs.jobs.HasParent(r.LoginID); keeps == (from == a) {
-				d.t.Errorf("own logout: %v; the parent keeps the lock: %v (%v)", from == a, keeps, err)
+			_, err := d.programs.Logout(from.ctx, &gulmv1.LogoutRequest{LoginId: a.loginID, Session: 1})
+			if keeps := d.isKept(a); keeps == (from == a) || !d.isKept(other) {
+				d.t.Errorf("own logout: %v; the parent keeps the lock: %v, and its other one: %v (%v)", from == a, keeps, d.isKept(other), err)
 			}
 		}
 	})
 }
 
-func TestParent_MakesItsCoprocessSubjectToTheLease(t *testing.T) {
-	lease := newLeaseDeadlines(time.Minute, nodeSession.Expiry)
-	for parent, want := range map[bool]ExecTerms{true: {Job: "job", Lease: lease}, false: {}} {
+// The parent may have died of it, and left children at work.
+func TestParent_IsNotReleasedAfterSIGTERM(t *testing.T) {
+	for name, warn := range map[string]func(*direct, *applicant){
+		"for its lease": func(d *direct, _ *applicant) { d.guard(time.Minute-2*time.Second, false) },
+		"by the guard": func(d *direct, a *applicant) {
+			d.must(proc.SetMark(d.dir, d.recordOf(a).LoginID, joblife.Unsupervised))
+		},
+	} {
 		withManualPasses(t, func(d *direct) {
-			r := d.recordOf(d.loggedIn(client.ReleaseLocks, 0))
-			d.must(d.programs.setTerms(r, "job", lease, &gulmv1.AddJobRequest{Parent: parent}))
-			if got := d.programs.termsOf(r).Exec; got.Job != want.Job || got.Lease != want.Lease {
-				d.t.Errorf("for the parent: %v; the terms are %+v, want %+v", parent, got, want)
+			d.kernel.isDeaf = true
+			_, child := d.withChild()
+			a := d.coprocess(child, time.Minute)
+			warn(d, a)
+			reply, err := d.programs.releaseJob(d.recordOf(a))
+			d.must(err)
+			_, _ = d.programs.Logout(a.ctx, &gulmv1.LogoutRequest{LoginId: a.loginID, Session: 1}) // no watcher completes it
+			if !reply.GetEnding() || !d.isKept(a) || !d.recordOf(a).AfterJobs {
+				d.t.Errorf("%s: %v; the lock is kept: %v; the logout waits: %v", name, reply, d.isKept(a), d.recordOf(a).AfterJobs)
 			}
 		})
 	}

@@ -15,6 +15,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -25,7 +26,7 @@ import (
 const (
 	RecordDir = "programs"
 	// FamilyDir has a file for each program that the program and its children keep locked.
-	FamilyDir = "families"
+	FamilyDir = jobs.FamilyDir
 )
 
 // DaemonSession is the session of the node daemon, with its expiry time.
@@ -50,7 +51,7 @@ type Servers interface {
 
 // Kernel is what this package asks the operating system.
 type Kernel interface {
-	proc.Kernel
+	jobs.Kernel
 	// ShutsDown reports whether the machine is shutting down.
 	ShutsDown() bool
 }
@@ -61,10 +62,8 @@ type Programs struct {
 	servers Servers
 	kernel  Kernel
 	Log     *slog.Logger
-	jobs    *jobtree.Registry
+	jobs    *jobs.Table
 	killed  *killReports
-	// NoCgroup says why no job gets a cgroup, "" if they do.
-	NoCgroup string
 	// LeasesOnly is true in a cluster without fencing. It is set before Restore.
 	LeasesOnly bool
 	// Quota counts the sessions, and learns of refusals. It may be replaced before Restore.
@@ -73,21 +72,19 @@ type Programs struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	watchers sync.WaitGroup
-	// stopGuard returns when guardLeases has ended.
-	stopGuard func()
-	// stopped: StopWatching has been called.
+	// stopped: Close has been called.
 	stopped atomic.Bool
 	// jobLimit and leasedLimit are maxJobs and maxLeased, except in tests.
 	jobLimit, leasedLimit int
 	// admitting is held from the check of leasedLimit until the newcomer counts.
 	admitting sync.Mutex
-	// background counts the goroutines of inBackground.
-	background atomic.Int32
+	// lingering counts the finished programs whose locks other processes keep.
+	lingering atomic.Int32
 
 	// ending has the sessions whose records have an Order. Heartbeats read it, and must not wait for mu.
 	ending sync.Map
 
-	mu   recordsMutex
+	mu   sync.Mutex
 	byID map[string]*Record
 	// failed are programs that have ended although their end means the failure of the node.
 	failed []string
@@ -97,7 +94,7 @@ type Programs struct {
 
 // Open reads the records in a run directory, and guards their leases from now on. A caller that wants no more than that passes
 // nil for s.
-func Open(dir string, s Servers, k Kernel, log *slog.Logger) (*Programs, error) {
+func Open(dir string, s Servers, k Kernel, cgroups jobs.Cgroups, log *slog.Logger) (*Programs, error) {
 	p := &Programs{dir: dir, servers: s, kernel: k, Log: log, jobLimit: maxJobs, leasedLimit: maxLeased, byID: map[string]*Record{}}
 	p.Quota = proc.NewQuota(0, proc.OpenFiles)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
@@ -110,18 +107,23 @@ func Open(dir string, s Servers, k Kernel, log *slog.Logger) (*Programs, error) 
 	if err := p.load(); err != nil {
 		return nil, err
 	}
-	if err := remakeDir(filepath.Join(dir, JobDir), 0o700); err != nil {
+	if err := remakeDir(filepath.Join(dir, jobs.Dir), 0o700); err != nil {
 		return nil, err
 	}
 	families, err := os.ReadDir(filepath.Join(dir, FamilyDir))
 	if err != nil {
 		return nil, err
 	}
-	if p.jobs, err = jobtree.Open(filepath.Join(dir, JobDir), log); err != nil {
+	// Announce runs in other goroutines from now on, and does not use p.jobs.
+	p.jobs, err = jobs.Open(jobs.Config{RunDir: dir, Kernel: k, Log: log, Cgroups: cgroups, Recall: p.recall, Announce: p.noteKill})
+	if err != nil {
 		return nil, err
 	}
-	p.guardAll() // at once: this process may not live long
-	p.stopGuard = p.startGuard()
+	for _, r := range p.List() {
+		p.repairClaims(r)
+		p.obeyOrder(r)
+	}
+	p.jobs.Enforce()
 	p.killUnrecorded(families)
 	return p, nil
 }
@@ -136,17 +138,25 @@ func (p *Programs) Add(c Caller, req *gulmv1.LoginRequest, daemon DaemonSession)
 		}
 		defer done()
 	}
+	r, isNew, err := p.addRecord(c, req, daemon)
+	if isNew && r.Lease.Kill != 0 {
+		err = p.beginWaiting(r)
+	}
+	return r, err
+}
+
+func (p *Programs) addRecord(c Caller, req *gulmv1.LoginRequest, daemon DaemonSession) (_ *Record, isNew bool, _ error) {
 	id := hex.EncodeToString(req.GetLoginId())
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r := p.byID[id]; r != nil {
 		if r.process() != c.Process {
-			return nil, gulmerr.New(gulmerr.ErrPermission, "this session belongs to %v", r)
+			return nil, false, gulmerr.New(gulmerr.ErrPermission, "this session belongs to %v", r)
 		}
-		return r, nil
+		return r, false, nil
 	}
 	if slices.Contains(p.abandoned, id) {
-		return nil, ErrLoggedOut
+		return nil, false, ErrLoggedOut
 	}
 	r := newRecord()
 	r.LoginID, r.PID, r.UID, r.Started, r.Name = id, c.PID, c.UID, c.Started, req.GetProcess()
@@ -161,19 +171,15 @@ func (p *Programs) Add(c Caller, req *gulmv1.LoginRequest, daemon DaemonSession)
 	if err == nil {
 		err = p.share(r, FamilyDir)
 	}
-	if err == nil {
-		err = p.makeProcessLink(r)
-	}
 	if err != nil {
 		for _, folder := range []string{FamilyDir, RecordDir} {
 			_ = os.Remove(filepath.Join(p.dir, folder, id)) // it may not exist
 		}
-		return nil, p.recordError("the application", err)
+		return nil, false, p.recordError("the application", err)
 	}
-	p.beginWaiting(r)
 	p.byID[id] = r
 	p.watch(r)
-	return r, nil
+	return r, true, nil
 }
 
 // makeFamily creates the file that the program and its children keep locked.
@@ -192,7 +198,13 @@ func (p *Programs) makeFamily(r *Record) error {
 
 // forget removes a program whose session has ended.
 func (p *Programs) forget(r *Record) {
-	p.jobs.Clean(r.LoginID)
+	select {
+	case <-r.gone: // a new login may have its ID
+		return
+	default:
+	}
+	p.jobs.Release(r.LoginID, false) // a login that was rejected has had no logout
+	p.jobs.Forget(r.LoginID)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.byID[r.LoginID] != r {
@@ -200,10 +212,11 @@ func (p *Programs) forget(r *Record) {
 	}
 	delete(p.byID, r.LoginID)
 	p.ending.Delete(r.Session)
-	_ = p.endWaiting(r) // without the record its file means nothing
 	proc.RemoveMark(p.dir, r.LoginID)
 	p.unshare(r)
-	p.removeProcessLink(r)
+	r.stderr.Close()
+	r.stderr = nil
+	close(r.gone)
 	r.forgotten()
 	r.saving.Lock()
 	defer r.saving.Unlock()
@@ -269,10 +282,10 @@ func (p *Programs) Pause(d time.Duration) bool { return timing.Sleep(p.ctx, d) }
 // Context returns a context that ends with Cancel or StopWatching.
 func (p *Programs) Context() context.Context { return p.ctx }
 
-// Cancel tells the watchers to stop, and stops the guard of leases.
+// Cancel tells the watchers to stop, and leaves the deadlines of jobs to the guard.
 func (p *Programs) Cancel() {
 	p.cancelWatchers()
-	p.stopGuard()
+	p.jobs.Close()
 }
 
 func (p *Programs) cancelWatchers() {
@@ -281,21 +294,19 @@ func (p *Programs) cancelWatchers() {
 	p.cancel() // no watcher is started from now on
 }
 
-// StopWatching ends all work but the guard of leases: a search can make its waits longer than the margin between SIGKILL and
-// the end of a lease. The programs go on.
+// StopWatching ends all work but that for the deadlines of jobs: a search can make its waits longer than the margin between SIGKILL
+// and the end of a lease. The programs go on.
 func (p *Programs) StopWatching() {
-	if p.stopped.Swap(true) {
-		return
-	}
 	p.cancelWatchers()
 	p.watchers.Wait()
-	p.FinishKills(ExitPatience)
-	p.jobs.Close()
 }
 
-// Close stops watching, and then the guard of leases, whose last kills get a moment to be recorded.
+// Close stops watching, and then leaves the deadlines to the guard. Signals that are due are still sent.
 func (p *Programs) Close() {
 	p.StopWatching()
-	p.stopGuard()
+	if !p.stopped.Swap(true) {
+		p.FinishKills(ExitPatience) // first, so that the deadlines are kept during a search
+	}
+	p.jobs.Close()
 	p.FinishKills(stopPeriod)
 }

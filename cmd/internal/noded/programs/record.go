@@ -37,9 +37,11 @@ type Record struct {
 	// Lockspaces are the only ones that it may join; none for all.
 	Lockspaces []string `json:"lockspaces,omitempty"`
 	// Daemon is the session of the node daemon on which this one depends. Lease has the silences of it
-	// after which the program is ended; see guardLeases.
+	// after which the program itself is ended.
 	Daemon uint64         `json:"daemon"`
 	Lease  LeaseDeadlines `json:"lease"`
+	// InFunction: that lease is for the function of a run; see jobs.Claim.Patient.
+	InFunction bool `json:"in_function,omitempty"`
 	// LoggedOut: the program has asked for its logout, so its session ends although it runs.
 	LoggedOut bool `json:"logged_out,omitempty"`
 	// AfterJobs: that logout waits for its jobs.
@@ -53,6 +55,8 @@ type Record struct {
 	Ending ending   `json:"ending,omitzero"`
 	// Order is zero unless its job is to be ended now.
 	Order endOrder `json:"order,omitzero"`
+	// Advised: its standard error has been told which processes keep its lock.
+	Advised bool `json:"advised,omitempty"`
 	// History has its run, for the log.
 	History history `json:"history,omitzero"`
 
@@ -69,14 +73,13 @@ type Record struct {
 	forgotten context.CancelFunc
 	// saving is held while its file is written or removed. It is taken after Programs.mu.
 	saving sync.Mutex
-	// killing is held while a kill is announced, so that no signal overtakes that. It is taken before Programs.mu.
-	killing sync.Mutex
-	// judged counts the passes that hold killing or wait for it.
-	judged atomic.Int32
-	// killFailed: a search or SIGKILL has failed since killPersistently last looked.
-	killFailed atomic.Bool
-	warning    warning
-	remains    remains
+	// ordering is held while an order is recorded, or a job is added or released. It is taken before Programs.mu.
+	ordering sync.Mutex
+	// gone is closed when it has been removed.
+	gone chan struct{}
+	// stderr is that of its command, for Advised; nil if the daemon does not hold it. hasParent: one waits for the line instead.
+	stderr    *proc.Notice
+	hasParent bool
 	// due: its watcher has decided to end its session. It is set before finished, and never cleared.
 	due atomic.Bool
 	// abandoned: it has ended without a logout, and its session is left to the end of the node's.
@@ -92,7 +95,7 @@ type Record struct {
 }
 
 func newRecord() *Record {
-	return &Record{calling: make(chan struct{}, 1), unconfirmed: make(chan error)}
+	return &Record{calling: make(chan struct{}, 1), unconfirmed: make(chan error), gone: make(chan struct{})}
 }
 
 // beginCall waits until no other call to the servers is under way for the program. endCall ends the call.

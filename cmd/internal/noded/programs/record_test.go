@@ -3,7 +3,6 @@ package programs
 import (
 	"encoding/binary"
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -40,9 +40,9 @@ func TestForget_LeavesNoFileAndSparesANewLogin(t *testing.T) {
 			if left, _ := filepath.Glob(filepath.Join(d.programs.dir, "*", "*"+r.LoginID)); len(left) > 0 {
 				d.t.Errorf("lease %v: %q are left", lease, left)
 			}
-			d.must(d.tryLogin(a, nil))
-			if d.programs.forget(r); d.recordOf(a) == nil {
-				d.t.Error("the record of a new login is removed with the old one")
+			d.must(d.tryLogin(a, &gulmv1.Program{LeaseMs: time.Minute.Milliseconds()}))
+			if d.programs.forget(r); d.recordOf(a) == nil || !d.programs.jobs.Has(r.LoginID) {
+				d.t.Error("the record or the claim of a new login is removed with the old one")
 			}
 		}
 	})
@@ -50,8 +50,8 @@ func TestForget_LeavesNoFileAndSparesANewLogin(t *testing.T) {
 
 // TestPrograms_FullRunDirectory: a program that cannot be recorded is told why, and can log in when there is space again.
 func TestPrograms_FullRunDirectory(t *testing.T) {
-	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
-	p, err := Open(dir, nil, realKernel{}, log)
+	dir := t.TempDir()
+	p, err := Open(dir, nil, realKernel{}, jobs.CgroupsOff, quiet)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,12 +82,12 @@ func putFile(t *testing.T, elements ...string) {
 }
 
 // The daemon writes only to streams that this user could write to.
-func TestUserOf_TrustsTheRecordAndThenTheFile(t *testing.T) {
+func TestOwnerOf_TrustsTheFile(t *testing.T) {
 	dir := t.TempDir()
 	putFile(t, dir, FamilyDir, "01")
-	for r, want := range map[*Record]int{{LoginID: "01", PID: 5, UID: 77}: 77, {LoginID: "01"}: os.Geteuid(), {LoginID: "02"}: 65534} {
-		if got := (&Programs{dir: dir}).userOf(r); got != want {
-			t.Errorf("%s with PID %d: user %d, want %d", r.LoginID, r.PID, got, want)
+	for login, want := range map[string]int{"01": os.Geteuid(), "02": 65534} {
+		if got := (&Programs{dir: dir}).ownerOf(login); got != want {
+			t.Errorf("%s: user %d, want %d", login, got, want)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestOpen_FailsIfTheRecordsCannotBeListed(t *testing.T) {
 		t.Fatal(err)
 	}
 	lowered := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: usual.Max})
-	_, opened := Open(dir, nil, realKernel{}, slog.New(slog.DiscardHandler))
+	_, opened := Open(dir, nil, realKernel{}, jobs.CgroupsOff, quiet)
 	if err := errors.Join(lowered, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &usual)); err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/joblife"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/text"
@@ -29,6 +30,7 @@ const (
 	// maxKillReports bounds these reports, and maxKillText each of their texts. An outage kills all leased jobs together.
 	maxKillReports = maxLeased
 	maxKillText    = 255
+	reportPatience = time.Second
 )
 
 // killedJob is a job that was killed. Texts that are not known are empty.
@@ -166,6 +168,21 @@ func (k *killReports) forget(r killReport) {
 	defer k.mu.Unlock()
 	k.pending = slices.DeleteFunc(k.pending, r.isSame)
 	_ = os.Remove(k.path(r.ID)) // else the servers ignore the repetition
+}
+
+// awaitTimeoutReport lets the operator who has ended a job find the report of its SIGKILL as soon as the lock is free. It waits for
+// at most reportPatience.
+func (p *Programs) awaitTimeoutReport(r *Record) {
+	isPending := func() bool {
+		p.killed.mu.Lock()
+		defer p.killed.mu.Unlock()
+		return slices.ContainsFunc(p.killed.pending, func(report killReport) bool { return report.Reason == joblife.StopTimedOut })
+	}
+	for began := time.Now(); p.orderOf(r).Reason != 0 && isPending() && time.Since(began) < reportPatience; {
+		if !p.Pause(time.Millisecond) {
+			return
+		}
+	}
 }
 
 // DeliverKills sends the reports of killed jobs until Cancel.

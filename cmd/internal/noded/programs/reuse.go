@@ -3,6 +3,7 @@ package programs
 import (
 	"context"
 
+	"lock_gulmd/cmd/internal/noded/jobs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -18,9 +19,6 @@ func (s Service) PrepareJob(ctx context.Context, req *gulmv1.PrepareJobRequest) 
 }
 
 func (p *Programs) reserveCgroup(ctx context.Context, r *Record, parent bool) error {
-	if p.NoCgroup != "" || p.jobs.HasReserved(r.LoginID) {
-		return nil
-	}
 	if err := r.beginCall(ctx); err != nil { // the end of the session removes the cgroup, so it must not come in between
 		return err
 	}
@@ -28,11 +26,11 @@ func (p *Programs) reserveCgroup(ctx context.Context, r *Record, parent bool) er
 	if r.over {
 		return ErrLoggedOut
 	}
-	j, err := newJob(r, &gulmv1.AddJobRequest{Parent: parent, Exec: !parent})
-	if err == nil {
-		err = p.jobs.Reserve(j, r.LoginID)
+	job := jobs.Request{Claim: p.claimOf(r), Kind: jobs.Exec}
+	if parent {
+		job.Kind = jobs.Parent
 	}
-	if err != nil {
+	if err := p.jobs.Reserve(job); err != nil {
 		return jobError(err)
 	}
 	return nil
@@ -45,20 +43,15 @@ func (s Service) ReleaseJob(ctx context.Context, req *gulmv1.ReleaseJobRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if p.jobs.HasParentInCgroup(r.LoginID) {
-		_ = p.reserveCgroup(ctx, r, true) // else the parent is moved back, and again for its next lock
-	}
 	return p.releaseJob(r)
 }
 
 func (p *Programs) releaseJob(r *Record) (*gulmv1.ReleaseJobReply, error) {
-	// A kill is either announced before the release, or finds neither the job nor its terms.
-	r.killing.Lock()
-	defer r.killing.Unlock()
-	if p.endingOf(r).Reason != 0 || p.orderOf(r).Reason != 0 {
+	r.ordering.Lock()
+	defer r.ordering.Unlock()
+	if p.endingOf(r).Reason != 0 || p.orderOf(r).Reason != 0 || !p.jobs.Release(r.LoginID, false) {
 		return &gulmv1.ReleaseJobReply{Ending: true}, nil
 	}
-	p.jobs.ReleaseParent(r.LoginID)
 	if p.jobs.Has(r.LoginID) || p.holdLeft(r) > 0 {
 		return &gulmv1.ReleaseJobReply{}, nil
 	}

@@ -1,7 +1,6 @@
 package programs
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -9,17 +8,15 @@ import (
 	"time"
 
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/joblife"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
 )
 
-const (
-	// JobDir in the run directory has the jobs of the programs.
-	JobDir = "jobs"
-	// maxJobText bounds the texts of a request.
-	maxJobText = 4096
-)
+// maxJobText bounds the texts of a request.
+const maxJobText = 4096
 
 // Service has the calls of gulmv1.LocalServiceServer that concern jobs.
 type Service struct {
@@ -31,13 +28,13 @@ type Service struct {
 func (s Service) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*gulmv1.AddJobReply, error) {
 	p := s.Programs
 	r, err := s.Programs.Own(ctx, req.GetLoginId())
-	switch streams := req.GetStreams(); {
+	switch {
 	case err != nil:
 		return nil, err
 	case p.hasLoggedOut(r):
 		return nil, ErrLoggedOut
-	case len(streams) > 3 || slices.ContainsFunc(streams, func(id string) bool { return id == "" || len(id) > maxJobText }):
-		return nil, gulmerr.New(gulmerr.ErrInvalid, "streams: want up to 3, of 1 to %d bytes each", maxJobText)
+	case req.GetFunction() && req.GetLeaseMs() == 0:
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "function needs lease_ms")
 	case req.GetLeaseMs() < 0 || req.GetLeaseMs() > 1<<32:
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "lease_ms is %d, which is negative or too large", req.GetLeaseMs())
 	case !mayName(ctx, req.GetLockspace()):
@@ -57,42 +54,12 @@ func (s Service) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*gulmv1
 			logins = append(logins, outer.LoginID)
 		}
 	}
-	j, err := newJob(r, req)
+	job := p.requestFor(r, logins, req)
+	added, err := p.addJob(ctx, r, job, req.GetToken())
 	if err != nil {
-		return nil, jobError(err)
+		return nil, err
 	}
-	lease := newLeaseDeadlines(time.Duration(req.GetLeaseMs())*time.Millisecond, p.servers.Expiry())
-	deadline := cmp.Or(lease.Kill, p.leaseOf(r).Kill) // the lease of an application ends all its jobs
-	if deadline != 0 {
-		done, err := p.admitLeased(r.user(), p.servers.Expiry())
-		if err != nil {
-			return nil, err
-		}
-		defer done()
-	}
-	noCgroup, err := p.jobs.Add(j, logins, deadline, cmp.Or(p.NoCgroup, text.Clip(req.GetNoCgroup(), maxJobText)))
-	if err == nil {
-		err = p.setTerms(r, j.ID, lease, req)
-	}
-	if err != nil {
-		_ = p.dropJob(j.ID, j.Owner) // it may not have been added
-		return nil, p.recordError("the job", err)
-	}
-	return &gulmv1.AddJobReply{Job: j.ID, NoCgroup: noCgroup, EnforcesTerms: true, TracksParent: j.OfParent}, nil
-}
-
-// newJob returns the job that a program asks for.
-func newJob(r *Record, req *gulmv1.AddJobRequest) (*jobtree.Job, error) {
-	j := jobtree.New(r.process().InJob(), r.UID)
-	j.Streams, j.Descriptor, j.ConfinedTo = req.GetStreams(), r.descriptor(), r.user().Lockspace
-	if req.GetParent() {
-		return j, j.AdoptParent()
-	}
-	j.Only = req.GetCommandOnly()
-	if req.GetExec() {
-		return j, j.Become()
-	}
-	return j, nil
+	return &gulmv1.AddJobReply{Job: added.ID, NoCgroup: added.NoCgroup, EnforcesTerms: true, TracksParent: job.Kind == jobs.Parent, GuardsLeases: true}, nil
 }
 
 // JobStarted implements gulmv1.LocalServiceServer.
@@ -105,22 +72,24 @@ func (s Service) JobStarted(ctx context.Context, req *gulmv1.JobStartedRequest) 
 // DoomJob implements gulmv1.LocalServiceServer.
 func (s Service) DoomJob(ctx context.Context, req *gulmv1.DoomJobRequest) (*gulmv1.DoomJobReply, error) {
 	return &gulmv1.DoomJobReply{}, forOwner(ctx, func(owner jobtree.Process) error {
+		var order joblife.Order
 		if req.GetInDoubt() {
-			s.Programs.announceDoubt(req.GetJob(), owner)
+			order.Reason = joblife.LockLost
 		}
-		return s.Programs.jobs.Doom(req.GetJob(), owner)
+		return s.Programs.jobs.Act(req.GetJob(), owner, order)
 	})
 }
 
 // KillJob implements gulmv1.LocalServiceServer.
 func (s Service) KillJob(ctx context.Context, req *gulmv1.KillJobRequest) (*gulmv1.KillJobReply, error) {
 	return &gulmv1.KillJobReply{}, forOwner(ctx, func(owner jobtree.Process) error {
+		order := joblife.Order{Phase: joblife.Killed}
 		if job := req.GetUnreported(); job != nil {
 			defer s.reportLate(ctx, req.GetJob(), owner, job)
 		} else if req.GetInDoubt() {
-			s.Programs.announceDoubt(req.GetJob(), owner)
+			order.Reason = joblife.LockLost
 		}
-		return s.Programs.jobs.Kill(req.GetJob(), owner)
+		return s.Programs.jobs.Act(req.GetJob(), owner, order)
 	})
 }
 
@@ -137,7 +106,7 @@ func (s Service) reportLate(ctx context.Context, id string, owner jobtree.Proces
 		return
 	}
 	lockspace, lock := text.Clip(string(job.GetLockspace()), maxKillText), text.Clip(string(job.GetLock()), maxKillText)
-	p.report(killedJob{Key: id, Lockspace: lockspace, Lock: lock, Process: process, Reason: lockInDoubt})
+	p.report(killedJob{Key: id, Lockspace: lockspace, Lock: lock, Process: process, Reason: joblife.LockLost})
 }
 
 // DropJob implements gulmv1.LocalServiceServer.
@@ -165,22 +134,18 @@ func (s Service) Enclosing(ctx context.Context, req *gulmv1.EnclosingRequest) (*
 		return nil, err
 	}
 	p, reply := s.Programs, &gulmv1.EnclosingReply{}
-	if err := p.servers.Pace(ctx, 1); err != nil { // it examines all jobs, and a kill waits while its job is examined
+	if err := p.servers.Pace(ctx, 1); err != nil { // it goes through all jobs
 		return nil, err
 	}
-	for _, r := range p.List() {
-		if err := ctx.Err(); err != nil {
-			return nil, err
-		}
-		if r == own {
-			continue
-		}
-		tied, err := p.jobs.Ties(r.LoginID, own.process().InJob())
-		if err != nil {
-			return nil, jobError(err)
-		}
-		if tied {
-			reply.Sessions = append(reply.Sessions, p.Session(r))
+	logins, err := p.jobs.Enclosing(own.process().InJob())
+	if err != nil {
+		return nil, jobError(err)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, login := range logins {
+		if r := p.byID[login]; r != nil && r != own {
+			reply.Sessions = append(reply.Sessions, r.Session)
 		}
 	}
 	return reply, nil

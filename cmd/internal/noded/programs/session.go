@@ -63,8 +63,7 @@ func (p *Programs) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulm
 		return nil, err
 	}
 	p.noteResult(r, req.GetRun())
-	p.jobs.ReleaseParent(r.LoginID)
-	if req.GetAfterJobs() && p.deferLogout(r) {
+	if inTime := p.jobs.Release(r.LoginID, req.GetAfterJobs()); (req.GetAfterJobs() || !inTime) && p.deferLogout(r) {
 		return &gulmv1.LogoutReply{}, nil
 	}
 	p.loggedOut(r)
@@ -152,7 +151,6 @@ func (p *Programs) loggedOut(r *Record) {
 		return
 	}
 	r.LoggedOut = true
-	p.removeProcessLink(r)
 	if err := p.save(r); err != nil {
 		p.Log.Warn("logout of an application is not recorded", "process", r, "err", err)
 	}

@@ -4,14 +4,12 @@ import (
 	"context"
 	"maps"
 	"math"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/cmd/internal/noded/joblife"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/host"
 )
@@ -50,13 +48,8 @@ func hasStoppedParent(r *Record) bool {
 // isBeforeExec reports whether a program has promised to do no work before it executes a command, and has not done that yet. It shows
 // both by a lock on its family file that the exec releases. After an error the command counts as started.
 func (p *Programs) isBeforeExec(r *Record) bool {
-	f, err := os.Open(filepath.Join(p.dir, FamilyDir, r.LoginID))
-	if err != nil {
-		return false
-	}
-	defer f.Close()
-	lock := unix.Flock_t{Type: unix.F_WRLCK}
-	return unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK
+	is, _ := jobs.IsLocked(p.dir, r.LoginID, jobs.ExecByte)
+	return is
 }
 
 // Stalls kills the runs that have a lock and stay stopped before their command has started. Such a run enforces neither its wait nor
@@ -84,7 +77,8 @@ func (s *Stalls) End(ctx context.Context, stopped []uint64) (next time.Duration)
 		if left := since + p.servers.Expiry() - now; left > 0 {
 			s.since[r], next = since, min(next, left)
 		} else if p.isStopped(r) && p.isBeforeExec(r) { // the answer may have taken long
-			p.giveOrder(r, token, endOrder{Reason: stayedStopped, At: since})
+			// It has nothing to clean up, and the SIGCONT that goes with SIGTERM could let its command start.
+			p.giveOrder(r, token, endOrder{Order: joblife.Order{Reason: joblife.StayedStopped, Phase: joblife.Killed}, At: since})
 		}
 	}
 	return next

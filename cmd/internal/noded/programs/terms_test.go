@@ -15,10 +15,12 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/timing"
 )
 
 // onSocketOf returns the context of an applicant's call on the socket of a lockspace.
@@ -77,7 +79,7 @@ func TestDropJob_EndsOnlyTheLeaseOfTheCallersJob(t *testing.T) {
 		}
 		d.must(drop(a, d.expectCommand(a, 0)))
 		holder := d.heir(a)
-		d.guard(d.recordOf(a), time.Hour, false)
+		d.guard(time.Hour, false)
 		d.wantFate("a holder of the job's descriptor", holder, syscall.SIGKILL)
 	})
 }
@@ -150,114 +152,77 @@ func TestMaxTime_IsTheShortestOfASession(t *testing.T) {
 			ms      int64
 			overdue bool
 		}{{math.MaxInt64, false}, {1000, true}, {math.MaxInt64, true}} {
-			d.must(errorOf(d.local.AddJob(a.ctx, &gulmv1.AddJobRequest{LoginId: a.loginID, NoCgroup: "test", MaxTimeMs: c.ms})))
-			if got := d.programs.termsOf(d.recordOf(a)).isOverdue(host.SinceBoot() + time.Hour); got != c.overdue {
+			d.must(errorOf(d.ask(a, &gulmv1.AddJobRequest{MaxTimeMs: c.ms})))
+			if got := d.programs.termsOf(d.recordOf(a)).Until <= d.kernel.Uptime()+time.Hour; got != c.overdue {
 				d.t.Errorf("an hour after a job with %d ms, the session is overdue: %v", c.ms, got)
 			}
 		}
 	})
 }
 
-func TestMaxTime_EndsWhatIsLeftOfAJob(t *testing.T) {
-	for name, leave := range map[string]func(*direct, *applicant) *testbed.Sleeper{
-		"a command of an application that goes on": func(d *direct, a *applicant) *testbed.Sleeper { return d.knownCommand(a, 0) },
-		"a holder of the descriptor": func(d *direct, a *applicant) *testbed.Sleeper {
-			defer a.Fate()
-			return d.heir(a)
-		},
-		"a command whose job record is lost": func(d *direct, a *applicant) *testbed.Sleeper {
-			job, err := d.addJob(a, 0)
-			d.must(errors.Join(err, d.programs.jobs.Drop(job, a.ID.InJob())))
-			return a.Sleeper
-		},
-	} {
+// Any child of an application has the lock descriptor until its exec.
+func TestMaxTime_EndsACommandAndThenWhatItsApplicationLeaves(t *testing.T) {
+	for name, leave := range map[string]func(*direct, *applicant){"exit": func(_ *direct, a *applicant) { a.Fate() }, "logout": (*direct).logOut} {
 		withManualPasses(t, func(d *direct) {
-			a := d.loggedIn(client.ReleaseLocks, 0)
-			r, left := d.recordOf(a), leave(d, a)
-			d.must(d.programs.update(r, func() { r.Terms.Until, r.Terms.Exec.Launcher = host.SinceBoot(), "" }))
-			d.programs.guardAll()
-			d.programs.FinishKills(KillTimeout)
-			d.wantFate(name, left, syscall.SIGTERM)
+			a, command, start := d.withCommand(0, &gulmv1.AddJobRequest{MaxTimeMs: 1000})
+			holder := d.heir(a)
+			start()
+			d.passAfter(time.Second)
+			d.wantSent("the command", command, term, cont)
+			d.awaitExit(command)
+			d.passAfter(time.Hour)
+			d.wantSent("while the application goes on, a holder", holder)
+			leave(d, a)
+			d.passAfter(time.Minute)
+			d.wantFate("after its "+name+", the holder", holder, kill)
+			d.wantSent("the application", a.Sleeper)
 		})
 	}
 }
 
-func TestMaxTime_WarnsAHolderThatIsFoundAfterTheCommandHasExited(t *testing.T) {
-	withManualPasses(t, func(d *direct) {
-		a := d.loggedIn(client.ReleaseLocks, 0)
-		r, command, holder := d.recordOf(a), d.knownCommand(a, 0), d.heir(a)
-		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
-		unblock := d.blockSearches()
-		d.programs.startKill([]*Record{r}, func(k *killing) { k.guardMaxTime(1) })
-		d.awaitRealExit("the command", command)
-		unblock()
-		d.programs.FinishKills(KillTimeout)
-		d.wantFate("the holder", holder, syscall.SIGTERM)
-		d.wantFate("the application", a.Sleeper, testbed.Spared)
-	})
-}
-
-func TestMaxTime_WaitsBrieflyForTheExec(t *testing.T) {
-	withManualPasses(t, func(d *direct) {
-		for name, c := range map[string]struct {
-			before func(*applicant, *Record)
-			late   time.Duration
-			want   syscall.Signal
-		}{
-			"before the exec":    {func(*applicant, *Record) {}, execPatience - 1, testbed.Spared},
-			"an exec that hangs": {func(*applicant, *Record) {}, execPatience, syscall.SIGTERM},
-			"after the exec":     {func(_ *applicant, r *Record) { r.Terms.Exec.Launcher = "/gulm_tool" }, 0, syscall.SIGTERM},
-			"after the exit":     {func(a *applicant, _ *Record) { a.Fate() }, 0, syscall.SIGTERM},
-		} {
-			a := d.withJob(0)
-			r, holder := d.recordOf(a), d.heir(a)
-			d.must(d.programs.update(r, func() { r.Terms.Until = 1; c.before(a, r) }))
-			d.guardMaxTime(r, 1+c.late)
-			d.wantFate(name+": a holder", holder, c.want)
+func TestDamagedJobFile_LosesNoDeadline(t *testing.T) {
+	for name, req := range map[string]*gulmv1.AddJobRequest{
+		"lease": {Exec: true, LeaseMs: shortLease.Milliseconds()}, "maximum run time": {Exec: true, MaxTimeMs: 60_000},
+	} {
+		for _, hasExited := range []bool{false, true} {
+			withManualPasses(t, func(d *direct) {
+				a := d.loggedIn(client.ReleaseLocks, 0)
+				job, err := d.ask(a, req)
+				d.must(errors.Join(err, os.Truncate(filepath.Join(d.dir, jobs.Dir, job), 20)))
+				left := []*testbed.Sleeper{d.heir(a), a.Sleeper}
+				if hasExited {
+					left = left[:1]
+					a.Fate()
+				}
+				d.restart()
+				d.wantSent("before the deadline, a holder", left[0])
+				time.Sleep(time.Minute)
+				d.guard(termAt, false)
+				for _, s := range left {
+					d.wantFate(fmt.Sprintf("%s, command has exited: %v: a process", name, hasExited), s, term)
+				}
+			})
 		}
-	})
+	}
 }
 
-func TestMaxTime_GraceBeginsNoEarlierThanItsEnd(t *testing.T) {
-	withManualPasses(t, func(d *direct) {
-		for after, want := range map[time.Duration]syscall.Signal{endGrace - 1: testbed.Spared, endGrace: syscall.SIGKILL} {
-			a := d.withJob(0)
-			r, until := d.recordOf(a), host.SinceBoot()+time.Hour
-			d.condemn(r, lockInDoubt)
-			d.must(d.programs.update(r, func() { r.Terms.Until = until }))
-			d.guardMaxTime(r, until+after)
-			d.wantFate("after "+after.String()+", the job", a.Sleeper, want)
-		}
-	})
-}
-
+// The grace period is whole even if the job is long overdue, or its end was announced for another reason.
 func TestMaxTime_KillsAfterTheGrace(t *testing.T) {
-	withManualPasses(t, func(d *direct) {
-		for after, want := range map[time.Duration]syscall.Signal{endGrace - 1: testbed.Spared, endGrace: syscall.SIGKILL} {
-			a := d.withJob(0)
-			r := d.programs.Find(a.loginID)
-			d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
-			d.condemn(r, maxTimeOver) // as if it had ignored SIGTERM
-			d.guardMaxTime(r, d.programs.endingOf(r).At+after)
-			d.wantFate(after.String(), a.Sleeper, want)
-		}
-		late := d.withJob(0)
-		r := d.programs.Find(late.loginID)
-		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
-		d.guardMaxTime(r, host.SinceBoot())
-		d.wantFate("a job that is long overdue", late.Sleeper, syscall.SIGTERM)
-	})
-}
-
-func TestMaxTime_SparesAnApplicationThatGoesOn(t *testing.T) {
-	withManualPasses(t, func(d *direct) {
-		a := d.loggedIn(client.ReleaseLocks, 0)
-		child, r := d.heir(a), d.programs.Find(a.loginID)
-		d.must(d.programs.update(r, func() { r.Terms.Until = 1 }))
-		d.guardMaxTime(r, host.SinceBoot()+time.Hour)
-		d.wantFate("its child", child, testbed.Spared)
-		d.wantFate("the application", a.Sleeper, testbed.Spared)
-	})
+	for _, late := range []time.Duration{0, time.Hour} {
+		withManualPasses(t, func(d *direct) {
+			d.kernel.isDeaf = true
+			a := d.loggedIn(client.ReleaseLocks, 0)
+			job, err := d.ask(a, &gulmv1.AddJobRequest{Exec: true, MaxTimeMs: time.Hour.Milliseconds()})
+			d.must(errors.Join(err, errorOf(d.local.DoomJob(a.ctx, &gulmv1.DoomJobRequest{Job: job, InDoubt: true}))))
+			d.passAfter(time.Hour - 1)
+			d.wantSent("before its time, the job", a.Sleeper)
+			d.passAfter(1 + late)
+			d.passAfter(timing.EndGrace - 1)
+			d.wantSent("in the grace period, the job", a.Sleeper, term, cont)
+			d.passAfter(1)
+			d.wantSent("after it, the job", a.Sleeper, term, cont, kill)
+		})
+	}
 }
 
 func TestMayName(t *testing.T) {
@@ -266,15 +231,6 @@ func TestMayName(t *testing.T) {
 		if got := mayName(ctx, []byte(lockspace)); got != want {
 			t.Errorf("%q: %v", lockspace, got)
 		}
-	}
-}
-
-func TestNewJob_KnowsWhatTellsAChildFromADaemon(t *testing.T) {
-	r := newRecord()
-	r.LoginID = "ab"
-	j, err := newJob(r, &gulmv1.AddJobRequest{Streams: []string{"12:34"}})
-	if err != nil || len(j.Streams) != 1 || j.Streams[0] != "12:34" || j.Descriptor != r.descriptor() {
-		t.Errorf("%+v, %v", j, err)
 	}
 }
 

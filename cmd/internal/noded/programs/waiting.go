@@ -1,49 +1,40 @@
 package programs
 
 import (
-	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
+	"context"
 	"slices"
 
+	"lock_gulmd/cmd/internal/noded/jobs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// waitingFile exists from the login of a program with a lease until just before it learns of its first grant. Meanwhile the lease
-// does not apply.
-func (p *Programs) waitingFile(r *Record) string {
-	return filepath.Join(p.dir, JobDir, ".waiting-"+r.LoginID)
-}
-
-// beginWaiting is for a new record.
-func (p *Programs) beginWaiting(r *Record) {
-	if r.Lease.Kill != 0 {
-		_ = os.WriteFile(p.waitingFile(r), nil, 0o600) // else the lease applies at once
-	}
-}
-
-func (p *Programs) isWaiting(r *Record) bool {
-	_, err := os.Lstat(p.waitingFile(r))
-	return err == nil
-}
-
-func (p *Programs) endWaiting(r *Record) error {
-	if r.Lease.Kill == 0 {
-		return nil
-	}
-	if err := os.Remove(p.waitingFile(r)); !errors.Is(err, fs.ErrNotExist) {
-		return err
+// beginWaiting makes a job of a program that has logged in with a lease. The lease applies from just before it learns of its first grant.
+func (p *Programs) beginWaiting(r *Record) error {
+	job := jobs.Request{Claim: p.claimOf(r), Kind: jobs.Program}
+	job.Waiting = true
+	if _, err := p.addClaim(r, job); err != nil {
+		p.forget(r)
+		return p.recordError("the application", err)
 	}
 	return nil
 }
 
+func (p *Programs) endWaiting(ctx context.Context, r *Record) error {
+	id, err := p.jobs.Grant(r.LoginID)
+	if err != nil || id == "" {
+		return err
+	}
+	return p.confirmGuard(ctx, id)
+}
+
 // WitnessGrants extends the function that sees each message of one stream before the program does.
-func (p *Programs) WitnessGrants(r *Record, note func(*gulmv1.SessionReply) error) func(*gulmv1.SessionReply) error {
-	waiting := r.Lease.Kill != 0
+func (p *Programs) WitnessGrants(ctx context.Context, r *Record, note func(*gulmv1.SessionReply) error) func(*gulmv1.SessionReply) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	waiting := r.Lease.Kill != 0 && !r.InFunction
 	return func(message *gulmv1.SessionReply) error {
 		if waiting && mayGrant(message) {
-			if err := p.endWaiting(r); err != nil {
+			if err := p.endWaiting(ctx, r); err != nil {
 				return err
 			}
 			waiting = false

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -71,7 +73,7 @@ func (p *Programs) awaitExit(ctx context.Context, r *Record) (note string, ended
 		release()
 		if err == nil {
 			p.noteExit(r, exit)
-			note, err = p.readNote(r)
+			note, err = jobs.ReadNote(p.dir, r.LoginID)
 		}
 		if err == nil || ctx.Err() != nil {
 			return note, ctx.Err() == nil
@@ -86,11 +88,16 @@ func (p *Programs) awaitExit(ctx context.Context, r *Record) (note string, ended
 // end ends the session of a program that has ended or logged out, however long the servers are away. They take its minimum hold
 // over with that, so that the hold survives a failure of this node.
 func (p *Programs) end(r *Record) {
+	p.mu.Lock()
+	r.stderr.Close() // its reader must not wait for the servers
+	r.stderr = nil
+	p.mu.Unlock()
 	p.reportGuardsKill(r)
 	r.due.Store(true)
 	r.finished.Store(p.hasHold(r))
 	// The record is saved only if it stays for a while, since the next holder waits for the logout.
 	saveHistory := p.closeHistory(r)
+	p.awaitTimeoutReport(r)
 	keepsHold := false
 	defer func() {
 		if keepsHold {
@@ -109,7 +116,7 @@ func (p *Programs) end(r *Record) {
 		saveHistory()
 		if !keepsHold && r.IsOnlyHeld() && rejectsHold(err) {
 			keepsHold = true
-			p.jobs.Clean(r.LoginID) // a reserved cgroup would stay for the whole hold
+			p.jobs.Forget(r.LoginID) // a reserved cgroup would stay for the whole hold
 			p.showHold(r, time.Now().Add(p.holdLeft(r)).UnixMilli())
 		}
 		select {
@@ -145,6 +152,22 @@ func (p *Programs) endAgent(r *Record) {
 	default:
 		p.fail(r)
 	}
+}
+
+// nodeSilence has the results of client.Silence.
+type nodeSilence struct {
+	session uint64
+	// lasts is the longest duration unless known.
+	lasts time.Duration
+	known bool
+}
+
+func (p *Programs) readSilence() nodeSilence {
+	session, silence, known := p.kernel.Silence(p.dir)
+	if !known {
+		silence = math.MaxInt64
+	}
+	return nodeSilence{session, silence, known}
 }
 
 // isOfEarlierSession reports whether a program is known to depend on a session that the node daemon no longer has.

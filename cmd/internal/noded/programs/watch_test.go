@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
@@ -21,7 +22,7 @@ import (
 
 // endingKernel is a kernel on which every process ends in a moment.
 type endingKernel struct {
-	proc.Linux
+	realKernel
 	shutsDown bool
 }
 
@@ -38,7 +39,7 @@ func TestShutdown_KilledAgentFailsNoMachine(t *testing.T) {
 	for shutsDown, fails := range map[bool]bool{false: true, true: false} {
 		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
-			p, err := Open(dir, willingServers{}, endingKernel{shutsDown: shutsDown}, slog.New(slog.DiscardHandler))
+			p, err := Open(dir, willingServers{}, endingKernel{shutsDown: shutsDown}, jobs.CgroupsOff, quiet)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -87,8 +88,8 @@ func TestAwaitExpiry_OnlyAfterARecordedFailure(t *testing.T) {
 	} {
 		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
-			d := &direct{t: t, log: slog.New(slog.DiscardHandler)}
-			first, err := Open(dir, willingServers{}, endingKernel{shutsDown: c.endedAtShutdown}, d.log)
+			d := &direct{t: t}
+			first, err := Open(dir, willingServers{}, endingKernel{shutsDown: c.endedAtShutdown}, jobs.CgroupsOff, quiet)
 			d.must(err)
 			agent := &gulmv1.LoginRequest{LoginId: make([]byte, 16), Process: "agent", Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(client.FenceNode)}}
 			r, err := first.Add(Caller{Process: proc.Process{UID: os.Getuid()}}, agent, DaemonSession{})
@@ -98,7 +99,7 @@ func TestAwaitExpiry_OnlyAfterARecordedFailure(t *testing.T) {
 			first.Close()
 
 			var log strings.Builder
-			next, err := Open(dir, willingServers{}, c.next, slog.New(slog.NewTextHandler(&log, nil)))
+			next, err := Open(dir, willingServers{}, c.next, jobs.CgroupsOff, slog.New(slog.NewTextHandler(&log, nil)))
 			d.must(err)
 			defer next.Close()
 			began := time.Now()
@@ -124,13 +125,13 @@ func TestFailure_NotOfASessionThatIsKnownToBeOver(t *testing.T) {
 	for _, known := range []bool{false, true} {
 		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
-			p, err := Open(dir, willingServers{}, laterSessionKernel{known: known}, slog.New(slog.DiscardHandler))
+			p, err := Open(dir, willingServers{}, laterSessionKernel{known: known}, jobs.CgroupsOff, quiet)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer p.Close()
 			p.mu.Lock()
-			p.byID["01"] = &Record{LoginID: "01", Session: 1, Daemon: 2, OnEnd: client.FenceNode, FailsAfter: time.Hour, calling: make(chan struct{}, 1)}
+			p.byID["01"] = &Record{LoginID: "01", Session: 1, Daemon: 2, OnEnd: client.FenceNode, FailsAfter: time.Hour, calling: make(chan struct{}, 1), gone: make(chan struct{})}
 			p.mu.Unlock()
 			began := time.Now()
 			if p.AwaitExpiry(t.Context(), 0, 0); time.Since(began) > 0 {
@@ -157,8 +158,8 @@ func TestFailure_NotAfterALogoutThatArrivesLate(t *testing.T) {
 	for _, logsOut := range []bool{false, true} {
 		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
-			d := &direct{t: t, log: slog.New(slog.DiscardHandler)}
-			p, err := Open(dir, willingServers{}, slowSystemd{}, d.log)
+			d := &direct{t: t}
+			p, err := Open(dir, willingServers{}, slowSystemd{}, jobs.CgroupsOff, quiet)
 			d.must(err)
 			defer p.Close()
 			agent := &gulmv1.LoginRequest{LoginId: make([]byte, 16), Process: "agent", Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(client.FenceNode)}}
@@ -200,13 +201,13 @@ func TestSession_EndsOnlyIfTheWorkHasEnded(t *testing.T) {
 	} {
 		dir := proctest.MemoryDir(t)
 		synctest.Test(t, func(t *testing.T) {
-			p, err := Open(dir, willingServers{}, answeringKernel{endingKernel{shutsDown: c.shutsDown}, c.err}, slog.New(slog.DiscardHandler))
+			p, err := Open(dir, willingServers{}, answeringKernel{endingKernel{shutsDown: c.shutsDown}, c.err}, jobs.CgroupsOff, quiet)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer p.Close()
 			p.mu.Lock()
-			p.byID["01"] = &Record{LoginID: "01", Session: 1, OnEnd: c.onEnd, calling: make(chan struct{}, 1)}
+			p.byID["01"] = &Record{LoginID: "01", Session: 1, OnEnd: c.onEnd, calling: make(chan struct{}, 1), gone: make(chan struct{})}
 			p.mu.Unlock()
 			p.Restore()
 			synctest.Wait()

@@ -166,7 +166,6 @@ func (p *Programs) logRun(r *Record, x run) {
 func (p *Programs) resultOf(r *Record, x run) (result, reason string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	holdsForParent := r.Terms.Exec.Job != "" && r.Terms.Exec.Launcher == ""
 	switch {
 	case x.Result == gulmv1.RunResult_RUN_RESULT_SKIPPED:
 		return "skipped", x.Reason
@@ -176,7 +175,7 @@ func (p *Programs) resultOf(r *Record, x run) (result, reason string) {
 		return "failed", x.Reason
 	case x.Result == gulmv1.RunResult_RUN_RESULT_RELEASED:
 		return "released", ""
-	case holdsForParent: // the status of a coprocess says nothing about the work
+	case r.Terms.Exec.isForParent(): // the status of a coprocess says nothing about the work
 		return "unknown", ""
 	}
 	return cmp.Or(string(r.exit), "unknown"), ""

@@ -102,8 +102,11 @@ func (r *Record) advice(keepers []jobtree.Named) string {
 	if len(keepers) > 1 {
 		who = fmt.Sprintf("%s[%d] and %d more keep", text.EscapeLine(keepers[0].Name), keepers[0].PID, len(keepers)-1)
 	}
-	return fmt.Sprintf("the job under lock %s in lockspace %q has finished, but %s the lock: let the job end what it starts, "+
-		"or use --command-only if that is to run on without the lock", names.QuoteJob(string(r.Terms.Lock)), r.Terms.Lockspace, who)
+	remedy := "let the job end what it starts, or use --command-only if that is to run on without the lock"
+	if r.Terms.Exec.isForParent() {
+		remedy = "its coprocess has exited without a release, so all processes of the program must exit"
+	}
+	return fmt.Sprintf("the job under lock %s in lockspace %q has finished, but %s the lock: %s", names.QuoteJob(string(r.Terms.Lock)), r.Terms.Lockspace, who, remedy)
 }
 
 // findHolders searches for the processes that have the lock descriptor of a program, and returns them by PID.

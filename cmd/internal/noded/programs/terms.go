@@ -54,6 +54,8 @@ type ExecTerms struct {
 	Launcher string `json:"launcher,omitempty"`
 }
 
+func (t ExecTerms) isForParent() bool { return t.Job != "" && t.Launcher == "" }
+
 // claimOf returns the claim that the record of a session describes for the program itself.
 func (p *Programs) claimOf(r *Record) jobs.Claim {
 	p.mu.Lock()

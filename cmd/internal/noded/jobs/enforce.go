@@ -15,7 +15,7 @@ import (
 const (
 	// daemonPatience is how long after SIGTERM is due the guard leaves it to the node daemon.
 	daemonPatience = 500 * time.Millisecond
-	// blockedPatience is how long the end of a lease waits for a survey.
+	// blockedPatience is how long the end of a lease waits for an action that has begun earlier.
 	blockedPatience = time.Second
 )
 
@@ -108,16 +108,18 @@ func (t *Table) due() (due []*job) {
 	return due
 }
 
-// killBlindly ends a leased job whose survey blocks.
+// killBlindly ends a leased job whose action is blocked in a survey, or by its files.
 func (t *Table) killBlindly(j *job, at clocks) {
 	for _, c := range t.claimsOf(j) {
 		isGivenUp := t.isGivenUp(c)
 		t.mu.Lock()
-		m, tree, isReleased := t.moment(&c.Claim, at), j.outline, c.isShared() && isGivenUp
+		m, tree, last, isReleased := t.moment(&c.Claim, at), j.outline, j.last, c.isShared() && isGivenUp
 		t.mu.Unlock()
 		if m.Kill != 0 && m.Silence >= m.Kill && !isReleased {
 			tree.KillCgroup()
-			_ = t.Kernel.Signal(tree.Root, syscall.SIGKILL) // the action repeats it if it continues
+			for _, member := range append(last.Processes(), tree.Root) {
+				_ = t.Kernel.Signal(member, syscall.SIGKILL) // the action repeats it if it continues
+			}
 			return
 		}
 	}

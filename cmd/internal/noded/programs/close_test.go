@@ -19,11 +19,11 @@ func TestClose_WaitsOnceForASlowKill(t *testing.T) {
 		p := d.programs
 		p.watchers.Go(func() { <-p.Context().Done(); time.Sleep(lastWatcher) })
 		time.AfterFunc(time.Second, func() { d.kernel.mu.Lock(); defer d.kernel.mu.Unlock(); d.kernel.silence = killAt })
-		if got := takes(p.StopWatching); got != lastWatcher {
+		if got := takes(p.StopWatching); got != lastWatcher+ExitPatience {
 			d.t.Errorf("StopWatching took %v", got)
 		}
 		d.wantFate("meanwhile, the job", a.Sleeper, kill)
-		if got := takes(p.Close); got != ExitPatience {
+		if got := takes(p.Close); got != stopPeriod {
 			d.t.Errorf("Close took %v", got)
 		}
 	})

@@ -37,12 +37,12 @@ var endsHold = []joblife.Reason{joblife.LeaseExpiring, joblife.SessionOver, jobl
 // noteKill is jobs.Config.Announce.
 func (p *Programs) noteKill(kill jobs.Kill) (report func()) {
 	changed, reports := p.noteKillInMemory(kill)
-	for r := range changed {
-		if err := p.update(r, func() {}); err != nil {
-			p.Log.Warn("kill of a job is not recorded: after a restart it would keep its minimum hold", "process", r, "err", err)
+	return func() { // a program may have a thousand records, which must not delay its signal
+		for r := range changed {
+			if err := p.update(r, func() {}); err != nil {
+				p.Log.Warn("kill of a job is not recorded: after a restart it would keep its minimum hold", "process", r, "err", err)
+			}
 		}
-	}
-	return func() {
 		if !kill.IsRepetition {
 			for _, job := range reports {
 				p.report(job)

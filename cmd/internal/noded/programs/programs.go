@@ -72,7 +72,7 @@ type Programs struct {
 	ctx      context.Context
 	cancel   context.CancelFunc
 	watchers sync.WaitGroup
-	// stopped: Close has been called.
+	// stopped: StopWatching has been called.
 	stopped atomic.Bool
 	// jobLimit and leasedLimit are maxJobs and maxLeased, except in tests.
 	jobLimit, leasedLimit int
@@ -297,16 +297,17 @@ func (p *Programs) cancelWatchers() {
 // StopWatching ends all work but that for the deadlines of jobs: a search can make its waits longer than the margin between SIGKILL
 // and the end of a lease. The programs go on.
 func (p *Programs) StopWatching() {
+	if p.stopped.Swap(true) {
+		return
+	}
 	p.cancelWatchers()
 	p.watchers.Wait()
+	p.FinishKills(ExitPatience)
 }
 
-// Close stops watching, and then leaves the deadlines to the guard. Signals that are due are still sent.
+// Close stops watching, and then leaves the deadlines to the guard. The last kills get a moment to be recorded.
 func (p *Programs) Close() {
 	p.StopWatching()
-	if !p.stopped.Swap(true) {
-		p.FinishKills(ExitPatience) // first, so that the deadlines are kept during a search
-	}
 	p.jobs.Close()
 	p.FinishKills(stopPeriod)
 }

@@ -33,14 +33,15 @@ func (s *Server) writeFirstConfiguration(ctx context.Context) {
 		if has {
 			return
 		}
-		if !s.master.Serving() {
+		t := s.master.Current()
+		if t == nil {
 			continue
 		}
 
 		first := s.configuration.now()
 		err := s.checkReadable(first)
 		if err == nil {
-			err = s.propose(ctx, first, state.Configuration{Version: 1})
+			err = s.propose(ctx, t, first, state.Configuration{Version: 1})
 		}
 		if err != nil && ctx.Err() == nil {
 			if err.Error() != logged {
@@ -54,8 +55,12 @@ func (s *Server) writeFirstConfiguration(ctx context.Context) {
 
 // configure makes another configuration the present one, at an operator's request.
 func (s *Server) configure(ctx context.Context, p rpc.Proposal) (uint64, []ccs.Change, error) {
+	t := s.master.Current()
+	if t == nil {
+		return 0, nil, gulmerr.NotMaster("", "")
+	}
 	// A master that was replaced without knowing it might know an old version.
-	if err := s.master.Verify(ctx); err != nil {
+	if err := t.Verify(ctx); err != nil {
 		return 0, nil, err
 	}
 	s.configuration.follow(ctx, true)
@@ -111,7 +116,7 @@ func (s *Server) configure(ctx context.Context, p rpc.Proposal) (uint64, []ccs.C
 	}
 
 	next := state.Configuration{Version: newest + 1, Operator: p.Operator, Comment: p.Comment, Removed: removed}
-	if err := s.propose(ctx, wanted, next); err != nil {
+	if err := s.propose(ctx, t, wanted, next); err != nil {
 		return 0, nil, err
 	}
 	after := wanted.Warnings()
@@ -146,7 +151,7 @@ func wrongBase(base, present uint64) error {
 }
 
 // propose commits a configuration as the given version. It returns when this server uses it.
-func (s *Server) propose(ctx context.Context, config *ccs.Config, next state.Configuration) error {
+func (s *Server) propose(ctx context.Context, t *master.Term, config *ccs.Config, next state.Configuration) error {
 	// A majority of the servers has the key of the newest version already, if that is in use here.
 	source := config.Source()
 	key, inUse := source.Key, s.configuration.current.Load().number
@@ -170,14 +175,14 @@ func (s *Server) propose(ctx context.Context, config *ccs.Config, next state.Con
 	if _, err := datadir.ParseVersion(&next, key, config.Source().Dir); err != nil {
 		return gulmerr.New(gulmerr.ErrInvalid, "%v", err)
 	}
-	if err := s.master.UnpinBelow(ctx, config.Expiry()); err != nil {
+	if err := t.UnpinBelow(ctx, config.Expiry()); err != nil {
 		return err
 	}
-	if err := s.master.Unpin(ctx, next.Removed...); err != nil {
+	if err := t.Unpin(ctx, next.Removed...); err != nil {
 		return err
 	}
-	result, err := s.master.Do(ctx, state.Configure{
-		Term: s.master.Term(), Configuration: next, Limits: master.LimitsOf(config), ClusterLease: uint32(config.Lock.ClusterLease.Milliseconds()),
+	result, err := t.Do(ctx, state.Configure{
+		Term: t.Number, Configuration: next, Limits: master.LimitsOf(config), ClusterLease: uint32(config.Lock.ClusterLease.Milliseconds()),
 	})
 	if err != nil {
 		return err

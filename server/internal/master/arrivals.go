@@ -28,26 +28,19 @@ const (
 // ended.
 type Claim = arrival.Claim
 
-// Awaited returns how long a node still has to come back after a start of the whole cluster
-// before it is fenced, false if it is not awaited or this server does not serve. Call it in
-// the View that n is from.
-func (m *Master) Awaited(s *state.State, n *member.Node) (time.Duration, bool) {
-	return m.AwaitedIn(s)(n)
-}
-
-// AwaitedIn returns Awaited for any number of nodes of one View. It looks at the waiting requests at most once.
-func (m *Master) AwaitedIn(s *state.State) func(*member.Node) (time.Duration, bool) {
-	t := m.serving.Load()
+// AwaitedIn returns a function that says how long a node still has to come back after a start of the whole cluster before it
+// is fenced, false if it is not awaited. Call both in the View that s is from. They look at the waiting requests at most once.
+func (t *term) AwaitedIn(s *state.State) func(*member.Node) (time.Duration, bool) {
 	awaited := sync.OnceValue(func() map[string]bool { return t.arrivals.Awaited(s) })
 	return func(n *member.Node) (time.Duration, bool) {
-		if t == nil || !n.Awaited || !awaited()[n.Name] {
+		if !n.Awaited || !awaited()[n.Name] {
 			return 0, false
 		}
 		isBack := t.arrivals.HasRebooted(member.NodeID{Node: n.Name, Incarnation: n.Incarnation})
 		if isBack || !s.Doubt().Open() && isIdle(s, n) { // no fence is coming
 			return 0, false
 		}
-		return m.left(s, s.ReturnBy()), true
+		return t.TimeLeft(s, s.ReturnBy()), true
 	}
 }
 
@@ -58,45 +51,10 @@ func isIdle(s *state.State, n *member.Node) bool {
 	return n.State == member.LoggedIn && !others && s.Members().FirstSession(n.Name, failsNode) == nil
 }
 
-// Claim returns the newest attempt to log in as a node that its present incarnation is in the
-// way of, false if there was none lately or this server does not serve.
-func (m *Master) Claim(node string) (Claim, bool) {
-	t := m.serving.Load()
-	if t == nil {
-		return Claim{}, false
-	}
-	return t.arrivals.ClaimOf(node)
-}
-
-// Replaces returns the incarnation that a login may replace because the machine has booted
-// since, 0 if there is none: then the login waits for the fence. req.Replaces names the
-// incarnation, the login comes from the same machine, and the incarnation has lost its locks by
-// its own clock. There is none unless RebootProves. address is where the login comes from.
-func (m *Master) Replaces(req member.LoginRequest, address string) uint64 {
-	if t := m.serving.Load(); t != nil {
-		return t.arrivals.Replaces(req, address)
-	}
-	return 0
-}
-
-// RebootProves reports whether the next boot of a node would end its present incarnation. Call it in the View that s is from.
-func (m *Master) RebootProves(s *state.State, node string) bool {
-	t := m.serving.Load()
-	return t != nil && t.arrivals.WhyNoProofFor(s, node) == ""
-}
-
-// NoteCall records that a call has come from a boot of a node, whether or not it is accepted. The caller may speak for that node.
-func (m *Master) NoteCall(node, bootID string) {
-	if t := m.serving.Load(); t != nil {
-		t.arrivals.NoteCall(node, bootID)
-	}
-}
-
 // NoteKind records that a node's machine is virtual, if the hardware of a login says so and the state takes it for physical. Errors as for Do.
-func (m *Master) NoteKind(ctx context.Context, node, hardware string) error {
-	t, err := m.master()
-	if err != nil || !slices.Contains(strings.Fields(hardware), names.VirtualMachine) {
-		return err
+func (t *term) NoteKind(ctx context.Context, node, hardware string) error {
+	if !slices.Contains(strings.Fields(hardware), names.VirtualMachine) {
+		return nil
 	}
 	var found []member.Outlet
 	t.View(func(s *state.State) {
@@ -104,9 +62,10 @@ func (m *Master) NoteKind(ctx context.Context, node, hardware string) error {
 			found = append(found, member.FoundVirtual.Outlet(n.Incarnation, time.Now().UnixMilli()))
 		}
 	})
-	if len(found) > 0 {
-		_, err = t.Do(ctx, state.FenceSeen{Term: t.Number, Node: node, Outlets: found})
+	if len(found) == 0 {
+		return nil
 	}
+	_, err := t.Do(ctx, state.FenceSeen{Term: t.Number, Node: node, Outlets: found})
 	return err
 }
 

@@ -36,8 +36,8 @@ func (t *term) writeClock(ctx context.Context) error {
 	return nil
 }
 
-// left returns how much time is left until a deadline of the state.
-func (m *Master) left(s *state.State, until int64) time.Duration {
+// TimeLeft returns the time until a deadline of the state. A server that does not serve counts from the clock in the log.
+func (m *Master) TimeLeft(s *state.State, until int64) time.Duration {
 	if t := m.serving.Load(); t != nil {
 		return t.TimeLeft(s, until)
 	}

@@ -13,7 +13,7 @@ import (
 func TestCommit_OutcomeIsUnknownIfTheTermEndsFirst(t *testing.T) {
 	onRig(t, 3, func(r *rig) {
 		time.AfterFunc(rigtest.Latency/2, r.cancel)
-		_, err := r.m.Do(r.T.Context(), state.ContinueRelease{})
+		_, err := r.m.Current().Do(r.T.Context(), state.ContinueRelease{})
 		r.Want("unknown", errors.Is(err, gulmerr.ErrUnavailable), true)
 	})
 }
@@ -27,8 +27,9 @@ func TestOffer_ThatIsGivenUpBlocksNoHandover(t *testing.T) {
 
 func TestServers_LogoutIsNotJudgedBetweenTwoTerms(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
+		taken := r.m.Current()
 		logOut := func() error {
-			return r.m.LogOutServer(r.Ctx, r.Term.Server, func([]string) error { return gulmerr.ErrLastQuorum })
+			return taken.LogOutServer(r.Ctx, r.Term.Server, func([]string) error { return gulmerr.ErrLastQuorum })
 		}
 		r.Want("judged during a term", errors.Is(logOut(), gulmerr.ErrLastQuorum), true)
 		r.m.serving.Store(nil)

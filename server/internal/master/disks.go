@@ -45,15 +45,11 @@ func (t *term) foundCluster() error {
 // ReplaceDisk lets the empty disk in that a server shows now, in place of its old one, which
 // is refused from then on. generation must be that of the disk which the operator was shown.
 // This master, or a later one, does the rest. A disk that a master has let in by itself meanwhile is no error.
-func (m *Master) ReplaceDisk(ctx context.Context, server, generation, operator string) error {
-	t, err := m.master()
-	if err != nil {
-		return err
-	}
+func (t *term) ReplaceDisk(ctx context.Context, server, generation, operator string) error {
 	disk := state.Disk{Server: server, Generation: generation}
-	err = t.arranger.LetIn(ctx, state.Replacement{Disk: disk, Operator: operator})
+	err := t.arranger.LetIn(ctx, state.Replacement{Disk: disk, Operator: operator})
 	if errors.Is(err, gulmerr.ErrWrongState) {
-		m.cfg.Machine.View(func(s *state.State) {
+		t.View(func(s *state.State) {
 			if slices.Contains(s.Disks().Admitted, disk) {
 				err = nil
 			}
@@ -62,16 +58,8 @@ func (m *Master) ReplaceDisk(ctx context.Context, server, generation, operator s
 	return err
 }
 
-// ServerSteps says what is still to be done until the lock servers are as the configuration and the
-// operators want them, and what that waits for, one sentence each.
-func (m *Master) ServerSteps() (texts []string) {
-	for _, w := range m.ServerChanges() {
-		texts = append(texts, w.GetText())
-	}
-	return texts
-}
-
-// ServerChanges returns the same steps as records without a kind.
+// ServerChanges says what is still to be done until the lock servers are as the configuration and the
+// operators want them, and what that waits for. The records have no kind.
 func (m *Master) ServerChanges() []*gulmv1.Wait {
 	var a *voters.Arranger
 	if t := m.serving.Load(); t != nil {

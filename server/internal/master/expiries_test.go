@@ -20,9 +20,9 @@ func TestHeartbeat_NeedsAMajority(t *testing.T) {
 			if deposed {
 				r.Depose()
 			}
-			r.m.Alive("n1", number, 1)
+			r.term.Alive("n1", number, 1)
 			r.Loop(r.expiry.Acknowledge)
-			r.Want("verified", r.m.Verify(r.Within(time.Second)) == nil, !deposed)
+			r.Want("verified", r.m.Current().Verify(r.Within(time.Second)) == nil, !deposed)
 			synctest.Wait()
 			r.Want("acknowledged", rigtest.First(outbox.Take()).Beat == 1, !deposed)
 		})
@@ -33,11 +33,11 @@ func TestHeartbeat_NeedsAConfirmationThatBeganLater(t *testing.T) {
 	onRig(t, 3, func(r *rig) {
 		number := r.Holder("n1")
 		outbox := r.m.cfg.Hub.Attach(number, outbox.Message{})
-		r.m.Alive("n1", number, 1)
+		r.term.Alive("n1", number, 1)
 		confirmed := r.Beats.AwaitConfirmation()
 		r.Loop(r.expiry.Acknowledge)
 		synctest.Wait()
-		r.m.Alive("n1", number, 2)
+		r.term.Alive("n1", number, 2)
 		<-confirmed
 		synctest.Wait()
 		r.Want("after the first confirmation", rigtest.First(outbox.Take()).Beat, uint64(1))
@@ -51,8 +51,8 @@ func TestExpiry_NotWhileTheQueueIsFull(t *testing.T) {
 		r.maxQueued = 1
 		r.Elect()
 		g := rigtest.Group(r.Holder("n1"), 2, 3)
-		r.Must(r.m.Submit(r.Ctx, "n1", g))
-		blocked := r.Loop(func(context.Context) error { return r.m.Submit(r.Within(2*rigtest.Expiry), "n1", g) })
+		r.Must(r.term.Submit(r.Ctx, "n1", g))
+		blocked := r.Loop(func(context.Context) error { return r.term.Submit(r.Within(2*rigtest.Expiry), "n1", g) })
 		r.watch(2 * rigtest.Expiry)
 		if err := <-blocked; err == nil {
 			t.Error("the queue was not full")
@@ -89,9 +89,9 @@ func TestExpiry_AwaitedNodeHasTimeAfterAStart(t *testing.T) {
 func TestForceExpire_NextBootWaitsUntilTheLocksAreLost(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.Holder("n1")
-		r.Must(r.m.ForceExpire(r.Ctx, "n1", "alice", "test"))
+		r.Must(r.term.ForceExpire(r.Ctx, "n1", "alice", "test"))
 		r.WantWait("the login", timing.LostSilence(rigtest.Expiry), func() {
-			r.Await("the login", func() bool { return r.m.Replaces(r.Reboot("n1"), "") != 0 })
+			r.Await("the login", func() bool { return r.arrivals.Replaces(r.Reboot("n1"), "") != 0 })
 		})
 	})
 }

@@ -45,20 +45,16 @@ func (m *Master) hasLeftLocks(n *member.Node) (has bool) {
 // releases the locks that wait for the operator as well (retained.PolicyManual), or else the orphans and withdrawn
 // locks of an absent node. While a doubt is open it accounts for a node that is not logged in. Errors as for Do, and ErrUnknownNode,
 // ErrNotPending.
-func (m *Master) Acknowledge(ctx context.Context, node string, incarnation uint64, operator string) error {
-	t, err := m.master()
-	if err != nil {
-		return err
-	}
-	n, known := m.reader.Node(node)
+func (t *term) Acknowledge(ctx context.Context, node string, incarnation uint64, operator string) error {
+	n, known := t.Node(node)
 	unaccounted, awaited := false, false
-	m.cfg.Machine.View(func(s *state.State) { unaccounted, awaited = m.Unaccounted(s, node), s.NeedsOperator(node) })
+	t.View(func(s *state.State) { unaccounted, awaited = t.doubt.WaitsFor(s, node), s.NeedsOperator(node) })
 	if !known && !unaccounted {
 		return gulmerr.New(gulmerr.ErrUnknownNode, "node %s has never logged in", node)
 	}
 	if incarnation == 0 {
 		incarnation = n.Incarnation
-		if n.State != member.Expired && (awaited || n.Fence.State != member.FenceNone) && !m.hasLeftLocks(&n) {
+		if n.State != member.Expired && (awaited || n.Fence.State != member.FenceNone) && !t.m.hasLeftLocks(&n) {
 			incarnation = n.Fence.Incarnation // fenced or rebooted, and its locks wait for the operator
 		}
 	}
@@ -70,7 +66,7 @@ func (m *Master) Acknowledge(ctx context.Context, node string, incarnation uint6
 		err = tenure.Refused(result.Reason, "node %s, which is %v", node, n.State)
 	}
 	if err == nil {
-		m.cfg.Log.Info("fence acknowledged", "server", m.cfg.Server, "node", node, "incarnation", incarnation, "operator", operator)
+		t.m.cfg.Log.Info("fence acknowledged", "server", t.m.cfg.Server, "node", node, "incarnation", incarnation, "operator", operator)
 	}
 	return err
 }
@@ -86,21 +82,7 @@ func (m *Master) LoginBlockedFor(s *state.State, n *member.Node) (time.Duration,
 		wait, _ := m.devices.SettleTime(n)
 		return wait, true
 	}
-	return m.left(s, n.Ledger.BlockedUntil), true
-}
-
-// PowerOnSettlesIn returns how long the fence of a node still waits for an earlier on, 0 if it does not. Call it
-// in the View that n is from.
-func (m *Master) PowerOnSettlesIn(s *state.State, n *member.Node) time.Duration {
-	return m.left(s, n.Ledger.PowerOn.Settles())
-}
-
-// manualCommand returns the command that records a fence by hand, with the power-on that it has left undone.
-func (m *Master) manualCommand(node string, f member.ManualFence) state.FenceManual {
-	if t := m.serving.Load(); t != nil {
-		return t.fencing.ManualCommand(node, f)
-	}
-	return state.FenceManual{Node: node, ManualFence: f}
+	return m.TimeLeft(s, n.Ledger.BlockedUntil), true
 }
 
 // Refine returns a plan with the kinds that this server has learnt from the metadata of its agents.
@@ -111,17 +93,6 @@ func (m *Master) Assess(plan fence.Plan, n *member.Node) fence.Plan { return m.d
 
 // Judge returns a plan with what the servers know about the machine of a node; see fence.Method.IsVoid.
 func (m *Master) Judge(plan fence.Plan, n *member.Node) fence.Plan { return m.devices.Judge(plan, n) }
-
-// Rehearse tests the fence devices of a node, or with "" of all nodes that are logged
-// in, and returns their answers, by node. Errors: ErrNotMaster, ErrUnknownNode,
-// ErrUnavailable if this server cannot test devices.
-func (m *Master) Rehearse(ctx context.Context, node string) ([]Rehearsal, error) {
-	t, err := m.master()
-	if err != nil {
-		return nil, err
-	}
-	return t.fencing.RehearseNow(ctx, node)
-}
 
 // OutletAnswer is what a server reports about an outlet.
 type OutletAnswer = fencing.Answer
@@ -137,45 +108,30 @@ func (m *Master) RehearseFor(ctx context.Context, master string, l member.NodeID
 	return m.devices.RehearseFor(ctx, master, l, o)
 }
 
-// FenceAccess is what the rehearsals of all servers have shown for one node.
-type FenceAccess = fencing.Access
-
-// FenceAccess returns that for the nodes that are logged in; nothing unless this server is the master.
-func (m *Master) FenceAccess() []FenceAccess {
-	if t := m.serving.Load(); t != nil {
-		return t.fencing.Access()
-	}
-	return nil
-}
-
 // NoteManual records a fence that an operator ran by hand in the ledger. Errors as for
 // Do, and ErrUnknownNode.
-func (m *Master) NoteManual(ctx context.Context, node string, f member.ManualFence) error {
-	result, err := m.Do(ctx, m.manualCommand(node, f))
+func (t *Term) NoteManual(ctx context.Context, node string, f member.ManualFence) error {
+	result, err := t.Do(ctx, t.fencing.ManualCommand(node, f))
 	if err == nil {
 		err = tenure.Refused(result.Reason, "node %s", node)
 	}
 	if err == nil {
-		m.cfg.Log.Info("fence by hand", "server", m.cfg.Server, "node", node, "operator", f.Operator, "fenced", f.Fenced, "by", f.By)
+		t.m.cfg.Log.Info("fence by hand", "server", t.m.cfg.Server, "node", node, "operator", f.Operator, "fenced", f.Fenced, "by", f.By)
 	}
 	return err
 }
 
 // deliver reports whether the present master has recorded the end of an attempt.
 func (m *Master) deliver(ctx context.Context, x Report) bool {
-	if m.Serving() {
-		return m.Record(ctx, x) == nil
+	if t := m.serving.Load(); t != nil {
+		return t.Record(ctx, x) == nil
 	}
 	return m.cfg.Report != nil && m.cfg.Report(ctx, x) == nil
 }
 
 // Record commits the end of an attempt that an earlier master began. Errors as for Do, and
 // ErrNotPending if the attempt still counts as running, or is not known.
-func (m *Master) Record(ctx context.Context, x Report) error {
-	t, err := m.master()
-	if err != nil {
-		return err
-	}
+func (t *term) Record(ctx context.Context, x Report) error {
 	result, err := t.Do(ctx, state.FenceReported{Term: t.Number, NodeID: x.NodeID, Attempt: x.Attempt})
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ func TestRehearsal_OnlyMessagesContradictAnOutlet(t *testing.T) {
 		"buffered message": func(r *rig, machine string, number uint64) { r.Beats.Received(machine, number, 1) },
 		"heartbeat": func(r *rig, machine string, number uint64) {
 			for range 4 {
-				r.m.Alive(machine, number, 1)
+				r.term.Alive(machine, number, 1)
 				time.Sleep(r.LookPeriod())
 			}
 		},
@@ -41,7 +41,7 @@ func TestRehearsal_OnlyMessagesContradictAnOutlet(t *testing.T) {
 				time.Sleep(time.Second)
 				r.watch(0)
 			})
-			answers, err := r.m.Rehearse(r.Ctx, machine)
+			answers, err := r.fencing.RehearseNow(r.Ctx, machine)
 			r.Must(err)
 			r.Want(name+": outlet is another machine's", r.m.Trust(machine, answers[0].Outlet) == fence.TrustWrong, name == "heartbeat")
 		})
@@ -54,7 +54,7 @@ func TestAbsent_NodeLogsOutBesideAServerThatCannot(t *testing.T) {
 			machine := r.Standbys[0]
 			r.Enter(machine)
 			number := r.Login(machine)
-			r.Want("rehearsed", rigtest.Succeeds(r.m.Rehearse(r.Ctx, machine)), true)
+			r.Want("rehearsed", rigtest.Succeeds(r.fencing.RehearseNow(r.Ctx, machine)), true)
 			r.Stop(machine)
 			r.Apply(state.Logout{Session: number})
 			if returns {
@@ -76,8 +76,8 @@ func TestFence_AcknowledgementNamesTheIncarnationAndStopsTheAgent(t *testing.T) 
 		r.Power.Set("n1", fencetest.Behaviour{Hang: true})
 		r.Loop(r.fencing.FenceExpired)
 		r.Await("the agent", func() bool { return len(rigtest.First(r.m.reader.Node("n1")).Fence.Attempts) > 0 })
-		r.Want("another incarnation is accepted", r.m.Acknowledge(r.Ctx, "n1", 2, "alice") == nil, false)
-		r.Must(r.m.Acknowledge(r.Ctx, "n1", 1, "alice"))
+		r.Want("another incarnation is accepted", r.term.Acknowledge(r.Ctx, "n1", 2, "alice") == nil, false)
+		r.Must(r.term.Acknowledge(r.Ctx, "n1", 1, "alice"))
 		r.Await("the end of the agent", func() bool { return r.Power.Calls()[0].Done })
 	})
 }
@@ -112,7 +112,7 @@ func TestNoteManual_DelaysThePowerOnAfterALateOff(t *testing.T) {
 		onRig(t, 1, func(r *rig) {
 			r.Fail("n1")
 			off := member.Attempt{Method: "power", Device: "switch", Agent: "fence_sim off", Late: late}
-			r.Must(r.m.NoteManual(r.Ctx, "n1", member.ManualFence{Operator: "alice", Attempts: []member.Attempt{off}}))
+			r.Must(r.m.Current().NoteManual(r.Ctx, "n1", member.ManualFence{Operator: "alice", Attempts: []member.Attempt{off}}))
 			r.Want("the power-on waits", r.Record("n1").Ledger.PowerOn.NotBefore > r.Clock(), late)
 		})
 	}

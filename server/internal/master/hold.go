@@ -13,13 +13,9 @@ import (
 // maxHold keeps the end of a minimum hold, in milliseconds, far from an overflow.
 const maxHold = int64(100 * 365 * 24 * time.Hour / time.Millisecond)
 
-// AddHold makes a logout retain the locks of a finished job for so many milliseconds. Errors: ErrNotMaster, ErrInvalid if the
+// AddHold makes a logout retain the locks of a finished job for so many milliseconds. Errors: ErrInvalid if the
 // session can have no hold, ErrMaxSessions, ErrNodeShare, ErrMaxLocks. After those the session must last until the hold ends.
-func (m *Master) AddHold(c *state.Logout, ms int64) error {
-	t, err := m.master()
-	if err != nil {
-		return err
-	}
+func (t *term) AddHold(c *state.Logout, ms int64) error {
 	holds, why, leavesMore := 0, reason.None, false
 	t.View(func(s *state.State) {
 		holds, _ = s.Holds()
@@ -39,9 +35,6 @@ func (m *Master) AddHold(c *state.Logout, ms int64) error {
 	c.HoldUntil = c.Clock + 1 + min(ms, maxHold) // the clock is rounded down, and the hold must not end early
 	return nil
 }
-
-// HoldLeft returns the rest of a minimum hold that the state keeps.
-func (m *Master) HoldLeft(s *state.State, until int64) time.Duration { return m.left(s, until) }
 
 // endHolds ends the minimum holds whose time is over.
 func (t *term) endHolds(ctx context.Context) error {

@@ -22,7 +22,7 @@ func TestHold_LeavesTheReserveToOthers(t *testing.T) {
 			logout := state.Logout{Session: r.Login(node)}
 			space := r.commitRequests(logout.Session, state.Request{Seq: 1, Op: state.OpJoin, Name: []byte("app")})[0].Number
 			r.commitRequests(logout.Session, state.Request{Seq: 2, Op: state.OpLock, Lock: 1, Lockspace: space, Name: []byte("a"), Mode: lock.PR})
-			err := r.m.AddHold(&logout, time.Hour.Milliseconds())
+			err := r.term.AddHold(&logout, time.Hour.Milliseconds())
 			r.Apply(logout)
 			return err
 		}
@@ -38,7 +38,7 @@ func TestHold_CountsFromTheLogoutAndEndsWithOneEntry(t *testing.T) {
 	const hold = time.Minute
 	onRig(t, 1, func(r *rig) {
 		logout := state.Logout{Session: r.holderOfOne(retained.PolicyFence, 0)}
-		add := func() error { return r.m.AddHold(&logout, hold.Milliseconds()) }
+		add := func() error { return r.term.AddHold(&logout, hold.Milliseconds()) }
 		r.Config.Lock.MaxSessions = 1
 
 		var entries atomic.Int32
@@ -61,7 +61,7 @@ func TestHold_ReplacesNoOrphan(t *testing.T) {
 		logout := state.Logout{Session: r.Login("n1")}
 		space := r.commitRequests(logout.Session, state.Request{Seq: 1, Op: state.OpJoin, Name: []byte("app")})[0].Number
 		r.commitRequests(logout.Session, state.Request{Seq: 2, Op: state.OpLock, Lock: 1, Lockspace: space, Name: []byte("a"), Mode: lock.EX, Flags: lock.Persistent})
-		r.Want("rejected", errors.Is(r.m.AddHold(&logout, 1), gulmerr.ErrInvalid), true)
+		r.Want("rejected", errors.Is(r.term.AddHold(&logout, 1), gulmerr.ErrInvalid), true)
 	})
 }
 
@@ -72,7 +72,7 @@ func TestHold_DoesNotEndEarlyByRounding(t *testing.T) {
 		r.Config.Lock.ClusterLease = time.Minute
 		for range 4 { // each begins at another fraction of a millisecond
 			time.Sleep(time.Millisecond / 4)
-			r.Must(r.m.AddHold(&logout, hold.Milliseconds()))
+			r.Must(r.term.AddHold(&logout, hold.Milliseconds()))
 			time.Sleep(hold - time.Microsecond)
 			r.Want("over just before its end", logout.HoldUntil <= r.Term.Clock(), false)
 			time.Sleep(time.Millisecond + time.Microsecond)

@@ -13,9 +13,9 @@ func TestDoubt_LastsAnExpiryFromTheEndOfTheTakeover(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.Apply(state.OpenDoubt{Term: r.Number + 1})
 		for _, node := range []string{"n1", "n2", "n3", "n4"} {
-			r.Want("unaccounted for", r.m.Unaccounted(r.State(), node), true)
-			r.Must(r.m.Acknowledge(r.Ctx, node, 0, "alice"))
-			r.Want("unaccounted for after an acknowledgement", r.m.Unaccounted(r.State(), node), false)
+			r.Want("unaccounted for", r.doubt.WaitsFor(r.State(), node), true)
+			r.Must(r.term.Acknowledge(r.Ctx, node, 0, "alice"))
+			r.Want("unaccounted for after an acknowledgement", r.doubt.WaitsFor(r.State(), node), false)
 		}
 		r.State().Doubt().Opened = r.Number
 		r.NewTerm()

@@ -19,7 +19,6 @@ import (
 	"lock_gulmd/server/internal/metrics"
 	"lock_gulmd/server/internal/outbox"
 	"lock_gulmd/server/internal/replica"
-	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/reason"
 )
 
@@ -228,22 +227,6 @@ func (m *Master) AwaitTakeover(ctx context.Context, since time.Time) {
 	}
 }
 
-// Term returns the term that this master serves, 0 if it does not.
-func (m *Master) Term() uint64 {
-	if t := m.serving.Load(); t != nil {
-		return t.Number
-	}
-	return 0
-}
-
-// TermContext returns a context that ends with the term that this master serves, and false if it does not.
-func (m *Master) TermContext() (context.Context, bool) {
-	if t := m.serving.Load(); t != nil {
-		return t.Ctx, true
-	}
-	return nil, false
-}
-
 // Disagreement says which servers' states differ and who must answer, if this server
 // therefore does not serve yet; otherwise "".
 func (m *Master) Disagreement() string {
@@ -270,10 +253,13 @@ var roleNames = [...]string{"pending", "arbitrating", "standby", "master"}
 // String returns the word for people.
 func (r Role) String() string { return roleNames[r] }
 
-// Role derives the server's role from the log's status. A standby can take over at once.
-func (m *Master) Role(s replica.Status) Role {
+// Role derives the server's role from the log's status.
+func (m *Master) Role(s replica.Status) Role { return RoleOf(m.Current(), s) }
+
+// RoleOf returns the role of a server whose Current returned t. A standby can take over at once.
+func RoleOf(t *Term, s replica.Status) Role {
 	switch {
-	case m.Serving():
+	case t != nil:
 		return Serving
 	case s.Arbitrating():
 		return Arbitrating
@@ -282,86 +268,6 @@ func (m *Master) Role(s replica.Status) Role {
 	default:
 		return Pending
 	}
-}
-
-// master returns the serving term or ErrNotMaster.
-func (m *Master) master() (*term, error) {
-	if t := m.serving.Load(); t != nil {
-		return t, nil
-	}
-	return nil, gulmerr.NotMaster("", "")
-}
-
-// Do commits one command and returns its result. A refusal by the state is in
-// the result. Errors: ErrNotMaster (not applied), ErrUnavailable (unknown whether
-// applied), ErrLimit (too many commands in flight), ctx's error (not applied). Once the
-// command is in the log, Do waits for its result or the end of the term, even if ctx has ended.
-func (m *Master) Do(ctx context.Context, c state.Command) (state.Result, error) {
-	t, err := m.master()
-	if err != nil {
-		return state.Result{}, err
-	}
-	select {
-	case m.calls <- struct{}{}:
-		defer func() { <-m.calls }()
-	case <-ctx.Done():
-		return state.Result{}, ctx.Err()
-	}
-	return t.Do(ctx, c)
-}
-
-// Submit hands requests of a session of node to the next log entries, in turns with
-// other nodes and sessions; their replies come through the Hub. It waits while too many
-// requests are queued. Errors: ErrNotMaster, ErrLevel, ctx's error.
-func (m *Master) Submit(ctx context.Context, node string, g state.Group) error {
-	t, err := m.master()
-	if err != nil {
-		return err
-	}
-	t.Beats.EnterQueue(g.Session)
-	defer t.Beats.LeaveQueue(g.Session)
-	if err := m.checkLevel(g); err != nil {
-		return err
-	}
-	return t.batches.Submit(ctx, node, g)
-}
-
-// Alive records a sign of life of a node's session. A heartbeat, with a number other than 0, is
-// acknowledged through the Hub once a majority has confirmed that this server is the
-// master.
-func (m *Master) Alive(node string, sessionNumber, beat uint64) {
-	if t := m.serving.Load(); t != nil {
-		if silent := t.Beats.Received(node, sessionNumber, beat); beat != 0 {
-			t.expiry.CountLate(sessionNumber, silent)
-		}
-	}
-}
-
-// Verify returns nil when a majority has confirmed, after the call began, that
-// this server is the master. Calls share confirmations, so any number of them costs
-// little. Errors: ErrNotMaster, ctx's error.
-func (m *Master) Verify(ctx context.Context) error {
-	t, err := m.master()
-	if err != nil {
-		return err
-	}
-	select {
-	case <-t.Beats.AwaitConfirmation():
-		return nil
-	case <-t.Ctx.Done():
-		return gulmerr.NotMaster("", "")
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// LastAlive returns when a session was last heard of, false if this server does
-// not serve or does not know it.
-func (m *Master) LastAlive(sessionNumber uint64) (time.Time, bool) {
-	if t := m.serving.Load(); t != nil {
-		return t.Beats.LastHeard(sessionNumber)
-	}
-	return time.Time{}, false
 }
 
 // Refused returns the error of a command that the state refused, nil if it was

@@ -35,28 +35,10 @@ type FailedConnection = expiry.FailedConnection
 // says.
 type SilentPeer = expiry.SilentPeer
 
-// Forwarded records that a session has a new stream, which a lock server forwards to this one, "" if it comes directly.
-func (m *Master) Forwarded(session uint64, server string) {
-	if t := m.serving.Load(); t != nil {
-		t.Beats.SetForwarder(session, server)
-	}
-}
-
-// ForwardedBy returns the lock server that forwards the stream of an attached session, "" for none.
-func (m *Master) ForwardedBy(session uint64) string {
-	t := m.serving.Load()
-	if t == nil {
-		return ""
-	}
-	return t.Beats.Forwarder(session)
-}
-
 // LoggedIn records the first sign of life of a new session.
-func (m *Master) LoggedIn(node string, session uint64) {
-	if t := m.serving.Load(); t != nil {
-		t.Beats.Received(node, session, 0)
-		t.doubt.NoteLogin()
-	}
+func (t *term) LoggedIn(node string, session uint64) {
+	t.Beats.Received(node, session, 0)
+	t.doubt.NoteLogin()
 }
 
 // Number returns what the configuration says about the number of a node.
@@ -71,52 +53,4 @@ func LimitsOf(c *ccs.Config) state.Limits {
 		Locks: uint64(lock.MaxLocks), Resources: uint64(lock.MaxResources), Lockspaces: uint64(lock.MaxLockspaces),
 		Sessions: uint64(lock.MaxSessions), InFlight: uint64(lock.MaxRequestsInFlight),
 	}
-}
-
-// FailingProbes returns how many probes fail of each session that has any; nothing if this server does not
-// serve.
-func (m *Master) FailingProbes() map[uint64]int {
-	t := m.serving.Load()
-	if t == nil {
-		return nil
-	}
-	return t.expiry.FailingProbes()
-}
-
-// UnusedLocks returns how many locks the nodes keep that no caller uses; 0 if this server does not serve.
-func (m *Master) UnusedLocks() (all uint64) {
-	t := m.serving.Load()
-	if t == nil {
-		return 0
-	}
-	return t.expiry.UnusedLocks()
-}
-
-// Reported records what a session has said with its heartbeat. When a probe begins to fail and when it succeeds again is
-// logged once.
-func (m *Master) Reported(session uint64, now SessionReport) {
-	if t := m.serving.Load(); t != nil {
-		t.expiry.Reported(session, now)
-	}
-}
-
-// LastReport returns what a session reported last, for reading only; nothing if this server does not serve.
-func (m *Master) LastReport(session uint64) SessionReport {
-	if t := m.serving.Load(); t != nil {
-		return t.expiry.LastReport(session)
-	}
-	return SessionReport{}
-}
-
-// NoteSkip records that a run was skipped because a session had its lock. That is forgotten with the session, or with the term.
-func (m *Master) NoteSkip(holder uint64) {
-	if t := m.serving.Load(); t != nil {
-		t.expiry.NoteSkip(holder)
-	}
-}
-
-// CausedSkip reports whether NoteSkip was called for a session.
-func (m *Master) CausedSkip(holder uint64) bool {
-	t := m.serving.Load()
-	return t != nil && t.expiry.CausedSkip(holder)
 }

@@ -12,7 +12,7 @@ func TestS5_NewSessionOfARefusedNodeIsNotAcknowledged(t *testing.T) {
 		r.Holder("n1")
 		r.Must(r.doubt.MarkAhead(state.Machine{Node: "n1"}, 0))
 		inFlight := r.Apply(state.Login{LoginRequest: r.Request("n1", "boot")}).Login.Number
-		r.m.LoggedIn("n1", inFlight)
+		r.term.LoggedIn("n1", inFlight)
 		r.Want("the refused node", r.GetsAcks(inFlight), false)
 		r.Want("another node", r.GetsAcks(r.Login("n2")), true)
 	})
@@ -23,9 +23,9 @@ func TestLogin_EndsTheRefusalOfAFencedIncarnation(t *testing.T) {
 		r.Holder("n1")
 		r.Must(r.doubt.MarkAhead(state.Machine{Node: "n1"}, 0))
 		r.Expire("n1")
-		r.Acknowledge("n1")
+		r.Rig.Acknowledge("n1")
 		next := r.Apply(state.Login{LoginRequest: r.Request("n1", "next boot")}).Login.Number
-		r.m.LoggedIn("n1", next)
+		r.term.LoggedIn("n1", next)
 		r.Want("acknowledged", r.GetsAcks(next), true)
 	})
 }

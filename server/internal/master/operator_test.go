@@ -21,11 +21,13 @@ import (
 
 func TestOperator_SuccessMeansCommitted(t *testing.T) {
 	for name, call := range map[string]func(*rig) error{
-		"pause":       func(r *rig) error { return r.m.PauseFencing(r.Ctx, "alice", "test") },
-		"acknowledge": func(r *rig) error { return r.m.Acknowledge(r.Ctx, "n1", 0, "alice") },
-		"expire":      func(r *rig) error { return r.m.ForceExpire(r.Ctx, "n2", "alice", "test") },
-		"hold":        func(r *rig) error { return r.m.HoldUpgrade(r.Ctx, "alice") },
-		"manual":      func(r *rig) error { return r.m.NoteManual(r.Ctx, "n1", member.ManualFence{Operator: "alice"}) },
+		"pause":       func(r *rig) error { return r.term.PauseFencing(r.Ctx, "alice", "test") },
+		"acknowledge": func(r *rig) error { return r.term.Acknowledge(r.Ctx, "n1", 0, "alice") },
+		"expire":      func(r *rig) error { return r.term.ForceExpire(r.Ctx, "n2", "alice", "test") },
+		"hold":        func(r *rig) error { return r.term.HoldUpgrade(r.Ctx, "alice") },
+		"manual": func(r *rig) error {
+			return r.m.Current().NoteManual(r.Ctx, "n1", member.ManualFence{Operator: "alice"})
+		},
 	} {
 		for _, master := range []string{"current", "deposed", "replaced"} {
 			onRig(t, 1, func(r *rig) {
@@ -89,10 +91,10 @@ func TestAcknowledge_FindsTheIncarnationThatLeftTheLocks(t *testing.T) {
 		},
 	} {
 		onRig(t, 1, func(r *rig) {
-			r.Want("unknown node", errors.Is(r.m.Acknowledge(r.Ctx, "n1", 0, "alice"), gulmerr.ErrUnknownNode), true)
+			r.Want("unknown node", errors.Is(r.term.Acknowledge(r.Ctx, "n1", 0, "alice"), gulmerr.ErrUnknownNode), true)
 			leave(r)
 			r.Want(name+": locks before", r.State().RetainedBy("n1", retained.Acknowledgeable), uint64(1))
-			r.Must(r.m.Acknowledge(r.Ctx, "n1", 0, "alice"))
+			r.Must(r.term.Acknowledge(r.Ctx, "n1", 0, "alice"))
 			r.Want(name+": locks afterwards", r.State().RetainedBy("n1", retained.Acknowledgeable), uint64(0))
 		})
 	}
@@ -108,7 +110,7 @@ func TestPause_IsAnnouncedToNodesWithAWatchdog(t *testing.T) {
 		onRig(t, 1, func(r *rig) {
 			outbox := r.m.cfg.Hub.Attach(r.Holder("n1"), outbox.Message{})
 			change(&r.State().Members().Sessions()[0])
-			r.Must(r.m.PauseFencing(r.Ctx, "alice", "test"))
+			r.Must(r.term.PauseFencing(r.Ctx, "alice", "test"))
 			r.Want(name+": asked for a heartbeat", rigtest.First(outbox.Take()).BeatWanted, name != "none")
 		})
 	}
@@ -122,7 +124,7 @@ func TestRehearse_AsksEveryStandby(t *testing.T) {
 			asked = append(asked, server)
 			return OutletAnswer{Sighting: fence.Sighting{Power: fence.PowerOn}}, nil
 		})
-		r.Want("rehearsed", rigtest.Succeeds(r.m.Rehearse(r.Ctx, "n1")), true)
+		r.Want("rehearsed", rigtest.Succeeds(r.fencing.RehearseNow(r.Ctx, "n1")), true)
 		r.Want("asked", asked, r.Standbys)
 	})
 }

@@ -13,10 +13,9 @@ import (
 const unpinLimit = time.Second
 
 // Unpin drops the pins of some nodes. Errors as for Do, and ErrWatchdogPinned.
-func (m *Master) Unpin(ctx context.Context, nodes ...string) error {
-	t, err := m.master()
-	if err != nil || len(nodes) == 0 {
-		return err
+func (t *term) Unpin(ctx context.Context, nodes ...string) error {
+	if len(nodes) == 0 {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, unpinLimit+2*t.Rounds.Worst())
 	defer cancel()
@@ -27,10 +26,9 @@ func (m *Master) Unpin(ctx context.Context, nodes ...string) error {
 func (m *Master) NoteHeedsPin(session uint64, heeds bool) { m.heeds.Note(session, heeds) }
 
 // UnpinBelow drops the pins that would keep nodes from learning a longer expiry time. Errors as for Unpin.
-func (m *Master) UnpinBelow(ctx context.Context, expiry time.Duration) error {
-	t, err := m.master()
-	if err != nil || expiry <= t.Settings.Expiry {
-		return err
+func (t *term) UnpinBelow(ctx context.Context, expiry time.Duration) error {
+	if expiry <= t.Settings.Expiry {
+		return nil
 	}
 	var nodes []string
 	t.View(func(s *state.State) {

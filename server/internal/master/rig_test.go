@@ -23,7 +23,7 @@ type rig struct {
 func newRig(base *rigtest.Rig) *rig {
 	r := &rig{Rig: base}
 	base.Subject.NewTerm = r.newMaster
-	base.Subject.LoggedIn = func(node string, session uint64) { r.m.LoggedIn(node, session) }
+	base.Subject.LoggedIn = func(node string, session uint64) { r.term.LoggedIn(node, session) }
 	base.Subject.Pulse = func(ctx context.Context) { _ = r.expiry.WatchStalls(ctx) }
 	base.Subject.TakeOver = func() {
 		r.Must(r.takeover())

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/master/voters"
@@ -110,12 +111,12 @@ func (t *term) ownEntry() state.ServerEntered {
 }
 
 // Entering returns the command that records the start of a server, as it asked for it.
-func (m *Master) Entering(c state.ServerEntered, address string) state.ServerEntered {
-	if cluster := m.cfg.Cluster(); !cluster.Lock.FenceServers || !cluster.IsServer(c.Server) {
-		return state.ServerEntered{Server: c.Server, Follows: m.reader.Follows(c.Server)}
+func (t *term) Entering(c state.ServerEntered, address string) state.ServerEntered {
+	if cluster := t.m.cfg.Cluster(); !cluster.Lock.FenceServers || !cluster.IsServer(c.Server) {
+		return state.ServerEntered{Server: c.Server, Follows: t.Follows(c.Server)}
 	}
-	c.Number, c.Follows = m.Number(c.Server), m.reader.Follows(c.Server)
-	c.Replaces = m.Replaces(c.Login(), address)
+	c.Number, c.Follows = t.m.Number(c.Server), t.Follows(c.Server)
+	c.Replaces = t.arrivals.Replaces(c.Login(), address)
 	return c
 }
 
@@ -134,23 +135,23 @@ func (m *Master) Spare(away []string) int {
 // LogOutServer commits that a lock server has logged out. If the others have no quorum without
 // it, mayLoseQuorum decides, whose error is returned; it gets the servers that are catching up, which
 // do not count. Errors as for Do.
-func (m *Master) LogOutServer(ctx context.Context, server string, mayLoseQuorum func(catchingUp []string) error) error {
-	if err := m.lasting.Departure.Begin(ctx); err != nil {
+func (t *Term) LogOutServer(ctx context.Context, server string, mayLoseQuorum func(catchingUp []string) error) error {
+	if err := t.Departure.Begin(ctx); err != nil {
 		return err
 	}
-	defer m.lasting.Departure.End()
+	defer t.Departure.End()
 	// The end of a term releases Departure early. Only the next takeover shows whether that logout is committed.
-	if _, err := m.master(); err != nil {
-		return err
+	if !t.Serves() {
+		return gulmerr.NotMaster("", "")
 	}
-	applied, _ := m.cfg.Machine.Digest()
-	catchingUp := slices.DeleteFunc(voters.CatchingUp(m.reader, m.cfg.Server, applied), func(s string) bool { return s == server })
-	if !m.reader.ConfirmQuorumWithout(ctx, server, catchingUp...) {
+	applied, _ := t.m.cfg.Machine.Digest()
+	catchingUp := slices.DeleteFunc(voters.CatchingUp(t.m.reader, t.m.cfg.Server, applied), func(s string) bool { return s == server })
+	if !t.ConfirmQuorumWithout(ctx, server, catchingUp...) {
 		if err := mayLoseQuorum(catchingUp); err != nil {
 			return err
 		}
 	}
-	_, err := m.Do(ctx, state.ServerLeft{Server: server})
+	_, err := t.Do(ctx, state.ServerLeft{Server: server})
 	return err
 }
 

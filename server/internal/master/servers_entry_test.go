@@ -34,10 +34,10 @@ func TestServerEntry_TakeoverFollowsFenceServers(t *testing.T) {
 func TestServerEntry_MasterCompletesThatOfAStandby(t *testing.T) {
 	onRig(t, 3, func(r *rig) {
 		asked := state.ServerEntered{Server: r.Standbys[0], BootID: "boot"}
-		r.Want("without fence_servers", r.m.Entering(asked, ""), state.ServerEntered{Server: asked.Server, Follows: true})
+		r.Want("without fence_servers", r.term.Entering(asked, ""), state.ServerEntered{Server: asked.Server, Follows: true})
 		r.Config.Lock.FenceServers = true
 		want := asked
 		want.Number, want.Follows = r.m.Number(asked.Server), true
-		r.Want("with it", r.m.Entering(asked, ""), want)
+		r.Want("with it", r.term.Entering(asked, ""), want)
 	})
 }

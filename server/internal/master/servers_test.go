@@ -16,7 +16,7 @@ import (
 
 func TestServers_LogoutNeedsAQuorumWithoutTheServer(t *testing.T) {
 	rigtest.Departures(t, newRig, func(r *rig, l member.NodeID, may bool) {
-		r.Want("logs out", r.m.LogOutServer(r.Ctx, l.Node, func([]string) error { return gulmerr.ErrLastQuorum }) == nil, may)
+		r.Want("logs out", r.m.Current().LogOutServer(r.Ctx, l.Node, func([]string) error { return gulmerr.ErrLastQuorum }) == nil, may)
 	})
 }
 
@@ -24,7 +24,7 @@ func TestServers_LogoutWaitsForAnotherDeparture(t *testing.T) {
 	onRig(t, 3, func(r *rig) {
 		l := r.Fail(r.Standbys[0])
 		r.WantOneAtATime(func(ctx context.Context) error {
-			return r.m.LogOutServer(ctx, l.Node, func([]string) error { return nil })
+			return r.m.Current().LogOutServer(ctx, l.Node, func([]string) error { return nil })
 		})
 	})
 }
@@ -80,7 +80,7 @@ func TestReboot_ServerReplacesItsIncarnationLikeANode(t *testing.T) {
 			entry := r.ownEntry()
 			r.Want("the master replaces", entry.Replaces, want)
 			entry.Replaces = 1
-			r.Want("a standby replaces", r.m.Entering(entry, "").Replaces, want)
+			r.Want("a standby replaces", r.term.Entering(entry, "").Replaces, want)
 			time.Sleep(rigtest.Expiry)
 		}
 		r.m.cfg.Container = true

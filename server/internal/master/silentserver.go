@@ -20,10 +20,9 @@ const (
 // LogOutSilentServer precedes the logout of a session. It ends the session of the lock server on the same machine unless that
 // server answers now, because its silence would get the machine fenced during a clean shutdown. A lock server holds no locks, and one
 // that was only slow logs in again by itself. isDaemon says that the session is a node daemon's. Errors as for Do.
-func (m *Master) LogOutSilentServer(ctx context.Context, x *member.Session, isDaemon bool) error {
-	t, err := m.master()
-	if err != nil || x.Program.Daemon != 0 || x.Node == m.cfg.Server {
-		return err
+func (t *term) LogOutSilentServer(ctx context.Context, x *member.Session, isDaemon bool) error {
+	if x.Program.Daemon != 0 || x.Node == t.m.cfg.Server {
+		return nil
 	}
 	began := time.Now()
 	if !t.mayLogOutServer(x.Node, isDaemon) {

@@ -48,7 +48,7 @@ func TestSilentServer_WhoMayLogItOut(t *testing.T) {
 		besideSilentServer(t, func(r *rig, x *member.Session, serverIsIn func() bool) {
 			committed = nil
 			tt.change(r, x)
-			r.Must(r.m.LogOutSilentServer(r.Ctx, x, tt.isDaemon))
+			r.Must(r.term.LogOutSilentServer(r.Ctx, x, tt.isDaemon))
 			r.Want(name+": the server is logged in", serverIsIn(), !tt.may)
 			if committed != nil {
 				<-committed
@@ -62,9 +62,9 @@ func TestSilentServer_DelaysALogoutOnlyBriefly(t *testing.T) {
 	for expiry, want := range map[time.Duration]time.Duration{time.Hour: answerLimit, time.Second: time.Second / answerParts} {
 		besideSilentServer(t, func(r *rig, x *member.Session, serverIsIn func() bool) {
 			r.Settings.Expiry = expiry
-			r.Want("an abandoned call succeeds", r.m.LogOutSilentServer(r.Within(want/2), x, true) == nil, false)
+			r.Want("an abandoned call succeeds", r.term.LogOutSilentServer(r.Within(want/2), x, true) == nil, false)
 			r.Want("logged in after it", serverIsIn(), true)
-			r.Must(r.m.LogOutSilentServer(r.Within(want*3/2), x, true))
+			r.Must(r.term.LogOutSilentServer(r.Within(want*3/2), x, true))
 			r.Want("logged in", serverIsIn(), false)
 		})
 	}

@@ -5,32 +5,37 @@ import (
 	"testing"
 
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/internal/master/rigtest"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
 )
 
-// A call may arrive just after the term has ended.
-func TestStandby_IgnoresWhatOnlyAMasterRecords(t *testing.T) {
+// A handler can outlast the term that it has taken, while its server goes on leading.
+func TestCurrent_TermThatHasEndedCommitsNothing(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
-		number := r.Holder("n1")
+		g, taken := rigtest.Group(r.Holder("n1"), 2, 3), r.m.Current()
+		r.Loop(r.expiry.Acknowledge)
 		for _, serves := range []bool{true, false} {
 			if !serves {
 				r.m.serving.Store(nil)
+				r.cancel()
 			}
-			r.m.LoggedIn("n1", number)
-			r.m.Forwarded(number, "lk2")
-			r.m.Reported(number, SessionReport{Troubles: []Trouble{{Probe: "disk"}}, Unused: 3})
-			r.Want("forwarded", r.m.ForwardedBy(number) == "lk2", serves)
-			r.Want("has a failing probe", r.m.FailingProbes()[number] == 1, serves)
-			r.Want("has unused locks", r.m.UnusedLocks() == 3, serves)
+			ctx, before := r.T.Context(), r.State().Index()
+			r.Want("has a term", r.m.Current() != nil, serves)
+			r.Want("serves", taken.Serves(), serves)
 			r.Want("misses nodes", r.m.missesNodes(), false)
+			_, committed := taken.Do(ctx, state.ContinueRelease{})
 			for call, err := range map[string]error{
-				"fence by hand": r.m.NoteManual(r.Ctx, "n1", member.ManualFence{Operator: "alice"}),
-				"silent server": r.m.LogOutSilentServer(r.Ctx, &member.Session{Node: "n1"}, true),
-				"minimum hold":  r.m.AddHold(&state.Logout{}, 1),
+				"command":       committed,
+				"requests":      taken.Submit(ctx, "n1", g),
+				"confirmation":  taken.Verify(ctx),
+				"fence by hand": taken.NoteManual(ctx, "n1", member.ManualFence{Operator: "alice"}),
+				"hold":          taken.HoldUpgrade(ctx, "alice"),
 			} {
+				r.Want(call+": succeeds", err == nil, serves)
 				r.Want(call+": not the master", errors.Is(err, gulmerr.ErrNotMaster), !serves)
 			}
+			r.Want("the log grows", r.State().Index() > before, serves)
 		}
 	})
 }

@@ -190,6 +190,9 @@ func (t *term) commit(ctx context.Context, c state.Command) (state.Result, uint6
 	if err := ctx.Err(); err != nil {
 		return state.Result{}, 0, err
 	}
+	if t.Ctx.Err() != nil { // a handler can outlast its term, and this server may lead again by now
+		return state.Result{}, 0, gulmerr.NotMaster("", "")
+	}
 	began := time.Now()
 	f, err := t.batches.Write(ctx, c)
 	if errors.Is(err, codec.ErrLevel) {

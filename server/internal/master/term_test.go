@@ -69,7 +69,7 @@ func TestTerm_FailedBatchEndsItAndItsStreams(t *testing.T) {
 				r.Stop(r.m.cfg.Server)
 			}
 			r.Want("the stream is open at first", rigtest.Succeeds(outbox.Take()), true)
-			r.Must(r.m.Submit(r.Ctx, "n1", g))
+			r.Must(r.term.Submit(r.Ctx, "n1", g))
 			time.Sleep(rigtest.Expiry / 2)
 			r.Want("serves", r.m.Serving(), false)
 			r.Want("the stream is open", rigtest.Succeeds(outbox.Take()), false)

@@ -132,23 +132,16 @@ func (t *term) raiseTo(ctx context.Context, level uint32, release, operator stri
 }
 
 // RaiseAt returns which level all lock servers know that is higher than the cluster's, and when
-// it is put in force unless an operator holds it back; 0 if there is none, or this server does
-// not serve.
-func (m *Master) RaiseAt() (level uint32, at time.Time) {
-	if t := m.serving.Load(); t != nil {
-		if next := t.raising.Load(); next != nil {
-			return next.level, next.at
-		}
+// it is put in force unless an operator holds it back; 0 if there is none.
+func (t *term) RaiseAt() (level uint32, at time.Time) {
+	if next := t.raising.Load(); next != nil {
+		return next.level, next.at
 	}
 	return 0, time.Time{}
 }
 
 // HoldUpgrade keeps this master and later ones from raising the cluster's level unasked.
-func (m *Master) HoldUpgrade(ctx context.Context, operator string) error {
-	t, err := m.master()
-	if err != nil {
-		return err
-	}
+func (t *term) HoldUpgrade(ctx context.Context, operator string) error {
 	result, err := t.Do(ctx, state.HoldLevel{Term: t.Number, Operator: operator})
 	if err == nil {
 		err = tenure.Refused(result.Reason, "hold by %s", operator)
@@ -162,14 +155,10 @@ func (m *Master) HoldUpgrade(ctx context.Context, operator string) error {
 // FinishUpgrade raises the cluster's level to the highest one that a lock server knows, which must
 // be the one that the operator was shown. The error names the servers that are older. Without an
 // upgrade it ends a hold.
-func (m *Master) FinishUpgrade(ctx context.Context, shown uint32, operator string) error {
-	t, err := m.master()
-	if err != nil {
-		return err
-	}
-	level, release, err := m.NextLevel()
+func (t *term) FinishUpgrade(ctx context.Context, shown uint32, operator string) error {
+	level, release, err := t.m.NextLevel()
 	held := false
-	m.cfg.Machine.View(func(s *state.State) { held = s.Upgrade().Held != "" })
+	t.View(func(s *state.State) { held = s.Upgrade().Held != "" })
 	switch {
 	case level == 0 && shown == 0 && held:
 		result, err := t.Do(ctx, state.HoldLevel{Term: t.Number})
@@ -178,7 +167,7 @@ func (m *Master) FinishUpgrade(ctx context.Context, shown uint32, operator strin
 		}
 		return tenure.Refused(result.Reason, "end the hold")
 	case level == 0:
-		return gulmerr.New(gulmerr.ErrWrongState, "there is no upgrade to finish: no lock server supports more than level %d, which the cluster has", m.cfg.Machine.ClusterLevel())
+		return gulmerr.New(gulmerr.ErrWrongState, "there is no upgrade to finish: no lock server supports more than level %d, which the cluster has", t.m.cfg.Machine.ClusterLevel())
 	case err != nil:
 		return err
 	case level != shown:

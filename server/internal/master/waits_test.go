@@ -48,7 +48,7 @@ func (u *lockUser) request(name string, options lock.WaitOptions) state.Request 
 
 func (u *lockUser) submit(name string, options lock.WaitOptions) {
 	u.T.Helper()
-	u.Must(u.m.Submit(u.Ctx, u.node, state.Group{Session: u.session, Requests: []state.Request{u.request(name, options)}}))
+	u.Must(u.term.Submit(u.Ctx, u.node, state.Group{Session: u.session, Requests: []state.Request{u.request(name, options)}}))
 }
 
 // watched returns how many requests with an owner or a timeout wait.
@@ -179,7 +179,7 @@ func TestSubmit_QueuesWithoutWaitingByDefault(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		number := r.Holder("n1")
 		for seq := 2; seq < 10; seq++ {
-			r.Must(r.m.Submit(r.Within(time.Second), "n1", rigtest.Group(number, seq, seq+1)))
+			r.Must(r.term.Submit(r.Within(time.Second), "n1", rigtest.Group(number, seq, seq+1)))
 		}
 	})
 }

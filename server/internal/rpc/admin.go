@@ -63,7 +63,11 @@ func (e *Edge) ForceExpire(ctx context.Context, req *gulmv1.ForceExpireRequest) 
 	if err := e.checkNode(req.GetNode()); err != nil {
 		return nil, err
 	}
-	if err := e.cfg.Master.ForceExpire(ctx, req.GetNode(), who, req.GetReason()); err != nil {
+	t, err := e.term()
+	if err != nil {
+		return nil, err
+	}
+	if err := t.ForceExpire(ctx, req.GetNode(), who, req.GetReason()); err != nil {
 		return nil, err
 	}
 	return &gulmv1.ForceExpireReply{}, nil
@@ -78,7 +82,11 @@ func (e *Edge) AcknowledgeFence(ctx context.Context, req *gulmv1.AcknowledgeFenc
 	if err := e.checkNode(req.GetNode()); err != nil {
 		return nil, err
 	}
-	if err := e.cfg.Master.Acknowledge(ctx, req.GetNode(), req.GetIncarnation(), who); err != nil {
+	t, err := e.term()
+	if err != nil {
+		return nil, err
+	}
+	if err := t.Acknowledge(ctx, req.GetNode(), req.GetIncarnation(), who); err != nil {
 		return nil, err
 	}
 	return &gulmv1.AcknowledgeFenceReply{}, nil

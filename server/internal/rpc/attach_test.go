@@ -21,7 +21,7 @@ import (
 const lostIndex = 1 << 20
 
 // openDoubt makes everything after the present log index count as lost.
-func (r *rig) openDoubt() { r.commit(state.OpenDoubt{Term: r.cfg.Master.Term() + 1000}) }
+func (r *rig) openDoubt() { r.commit(state.OpenDoubt{Term: r.serving.Number + 1000}) }
 
 // seen returns the report of a machine that has seen the log of the present term up to an index.
 func (r *rig) seen(index uint64) *gulmv1.MachineSeen {
@@ -30,7 +30,7 @@ func (r *rig) seen(index uint64) *gulmv1.MachineSeen {
 	return &gulmv1.MachineSeen{Positions: []*gulmv1.LogPosition{p}}
 }
 
-func (r *rig) ahead() []string { return r.cfg.Master.Ahead(r.snapshot()) }
+func (r *rig) ahead() []string { return r.serving.Doubt.Ahead(r.snapshot()) }
 
 // Each call is judged by the position of its machine, and only the machine's own certificate can report it.
 func TestCalls_JudgeTheMachine(t *testing.T) {
@@ -110,7 +110,7 @@ func TestReplies_HaveThePositionOfTheirEntry(t *testing.T) {
 				t.Errorf("%s at %v (%v), want %v", try, out.GetPosition(), err, want)
 			}
 		}
-		_, err = r.position(r.cfg.Master.Term() - 1)
+		_, err = r.position(r.serving.Number - 1)
 		r.wantErr("checked in an earlier term", err, gulmerr.ErrNotMaster)
 	})
 }
@@ -140,7 +140,7 @@ func TestAttach_RepeatsMissedGrant(t *testing.T) {
 
 func TestAttach_RejectedAfterExpiryOrNewerTerm(t *testing.T) {
 	withRig(t, func(_ *testing.T, r *rig) {
-		n1, n2, term := r.login(loginOf("n1", 1)), r.login(loginOf("n2", 1)), r.cfg.Master.Term()
+		n1, n2, term := r.login(loginOf("n1", 1)), r.login(loginOf("n2", 1)), r.serving.Number
 		r.commit(state.Expire{Term: term, NodeID: member.NodeID{Node: "n1", Incarnation: 1}, Seen: lostIndex})
 		_, err := r.talk("n1", n1)
 		r.wantErr("expired node", err, gulmerr.ErrNodeExpired)
@@ -204,7 +204,7 @@ func TestAttach_ClearsOnlyWithTheLoginID(t *testing.T) {
 			own.LoginId = loginOf("n1", x.id).GetLoginId()
 			err := r.Session(&script[gulmv1.SessionReply]{ctx: r.as("node/n1"), in: []*gulmv1.SessionRequest{{Attach: own, Beat: 1, Machine: r.seen(1)}}})
 			r.wantErr("attach", err, x.want)
-			if waits := r.cfg.Master.Unaccounted(r.snapshot(), "n1"); waits != (x.want != nil) {
+			if waits := r.serving.Doubt.WaitsFor(r.snapshot(), "n1"); waits != (x.want != nil) {
 				t.Errorf("login ID %d: the doubt waits for the node: %v", x.id, waits)
 			}
 		}
@@ -230,7 +230,7 @@ func TestSend_ReplyWithoutAnIndexHasTheNewest(t *testing.T) {
 		ctx, cancel := context.WithTimeoutCause(t.Context(), time.Millisecond, io.EOF)
 		defer cancel()
 		stream := &script[gulmv1.SessionReply]{ctx: ctx}
-		r.must(r.send(ctx, stream, box))
+		r.must(r.send(ctx, r.serving, stream, box))
 		if len(stream.sent) != 1 || stream.sent[0].GetNewestIndex() != r.snapshot().Index() {
 			t.Errorf("%v at index %d", stream.sent, r.snapshot().Index())
 		}
@@ -255,18 +255,18 @@ func TestWaitForGrants_NextDoubtEndsTheStream(t *testing.T) {
 		withRig(t, func(t *testing.T, r *rig) {
 			time.Sleep(2 * r.cfg.Cluster().Expiry()) // no doubt ends earlier in a term
 			a := r.login(loginOf("n1", 1))
-			a.SeenTerm = r.cfg.Master.Term()
+			a.SeenTerm = r.serving.Number
 			found := state.FoundAhead{Term: a.GetSeenTerm(), Machine: state.Machine{Node: "added"}}
 			r.commit(found)
 			stream := &slowStream{meanwhile: func() {
-				over := r.cfg.Master.DoubtOver()
+				over := r.serving.Doubt.Ended()
 				r.commit(state.FenceAcknowledged{Term: found.Term, NodeID: member.NodeID{Node: "added"}, Operator: "op"})
 				<-over
 				if again {
 					r.commit(found)
 				}
 			}}
-			_, err := r.waitForGrants(r.as("node/n1"), stream, r.cfg.Hub.Attach(a.GetSession(), outbox.Message{Beat: 1}), a)
+			_, err := r.waitForGrants(r.as("node/n1"), r.serving, stream, r.cfg.Hub.Attach(a.GetSession(), outbox.Message{Beat: 1}), a)
 			r.wantErr("after the first doubt", err, want)
 		})
 	}

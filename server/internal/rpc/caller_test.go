@@ -35,14 +35,15 @@ func TestAdmitLogin_OtherServerRejectsOnlyAMachineThatHasNotRun(t *testing.T) {
 		} {
 			req := loginOf(x.node, 1)
 			req.Machine, req.TakesOver = x.machine, x.takesOver
-			r.wantErr(req.String(), r.admitLogin(r.as("node/"+x.node), req), x.want)
+			_, err := r.admitLogin(r.as("node/"+x.node), req)
+			r.wantErr(req.String(), err, x.want)
 		}
 	})
 }
 
 func TestLogin_MachineThatIsAheadCannotHideItsPosition(t *testing.T) {
 	withRig(t, func(_ *testing.T, r *rig) {
-		r.commit(state.FoundAhead{Term: r.cfg.Master.Term(), Machine: state.Machine{Node: "added"}})
+		r.commit(state.FoundAhead{Term: r.serving.Number, Machine: state.Machine{Node: "added"}})
 		_, err := r.Login(r.as("node/added"), loginOf("added", 1))
 		r.wantErr("login", err, gulmerr.ErrNotFenced)
 	})
@@ -53,7 +54,7 @@ func TestLogin_RecordsTheJobAndTheEndOfAWithdrawal(t *testing.T) {
 		req := loginOf("n1", 1)
 		req.Job = gulmv1.JobWait(member.JobWaitLimited)
 		number := r.login(req).GetSession()
-		r.commit(state.PauseFencing{Term: r.cfg.Master.Term(), Operator: "op"})
+		r.commit(state.PauseFencing{Term: r.serving.Number, Operator: "op"})
 		req.WatchdogUse = gulmv1.WatchdogUse(member.WatchdogPausing)
 		reply, err := r.Login(r.as("node/n1"), req)
 		r.must(err)

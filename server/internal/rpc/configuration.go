@@ -28,8 +28,8 @@ type Proposal struct {
 // Configuration returns a version of the configuration, and which there are.
 func (e *Edge) Configuration(ctx context.Context, req *gulmv1.ConfigurationRequest) (*gulmv1.ConfigurationReply, error) {
 	// A master that was replaced without knowing it might return an old version. Others are asked if there is no master.
-	if e.cfg.Master.Serving() {
-		if err := e.cfg.Master.Verify(ctx); err != nil {
+	if t := e.cfg.Master.Current(); t != nil {
+		if err := t.Verify(ctx); err != nil {
 			return nil, err
 		}
 	}

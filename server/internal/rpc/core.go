@@ -3,6 +3,7 @@ package rpc
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -52,8 +53,8 @@ func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.L
 // Login starts a session of a configured node.
 func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.LoginReply, error) {
 	version, _ := e.cfg.Configured() // before the node is looked for: it may be removed meanwhile
-	term := e.cfg.Master.Term()
-	if err := e.admitLogin(ctx, req); err != nil {
+	t, err := e.admitLogin(ctx, req)
+	if err != nil {
 		return nil, err
 	}
 
@@ -72,29 +73,29 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	login.Hardware, login.Replaces = req.GetHardware(), req.GetReplaces()
 	login.MayPredateFence = e.mayPredateFence(req.GetNode(), req.GetReplaces())
 	login.Number = e.cfg.Master.Number(req.GetNode())
-	if err := e.setProgram(ctx, req, &login.LoginRequest); err != nil {
+	if err := e.setProgram(ctx, t, req, &login.LoginRequest); err != nil {
 		return nil, err
 	}
 	if err := e.checkLeasesOnly(&login.Program); err != nil {
 		return nil, err
 	}
-	login.Replaces = e.cfg.Master.Replaces(login.LoginRequest, callerAddress(ctx))
+	login.Replaces = t.Arrivals.Replaces(login.LoginRequest, callerAddress(ctx))
 
 	earlier := e.nodeState(req.GetNode())
-	result, err := e.commitLogin(ctx, req, login)
+	result, err := e.commitLogin(ctx, t, req, login)
 	if err != nil {
 		return nil, err
 	}
 	e.reportReboot(req.GetNode(), earlier, result)
 	if result.Reason != reason.None {
-		return nil, e.refuseLogin(req.GetNode(), result.Reason)
+		return nil, e.refuseLogin(t, req.GetNode(), result.Reason)
 	}
 
-	e.cfg.Master.LoggedIn(req.GetNode(), result.Login.Number)
-	if err := e.cfg.Master.NoteKind(ctx, req.GetNode(), req.GetHardware()); err != nil {
+	t.LoggedIn(req.GetNode(), result.Login.Number)
+	if err := t.NoteKind(ctx, req.GetNode(), req.GetHardware()); err != nil {
 		return nil, err
 	}
-	position, err := e.position(term)
+	position, err := e.position(t.Number)
 	if err != nil {
 		return nil, err
 	}
@@ -114,23 +115,27 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	}, nil
 }
 
-// admitLogin returns why a login must not be committed. The master also judges a machine that the configuration lacks: the
-// entry that added it may be lost.
-func (e *Edge) admitLogin(ctx context.Context, req *gulmv1.LoginRequest) error {
+// admitLogin returns the term that has checked a login, or why it must not be committed. The master also judges a machine that the
+// configuration lacks: the entry that added it may be lost.
+func (e *Edge) admitLogin(ctx context.Context, req *gulmv1.LoginRequest) (*master.Term, error) {
 	if err := checkDaemonLogin(req); err != nil {
-		return err
+		return nil, err
 	}
 	rejected := e.checkLogin(ctx, req)
-	hasRun := len(req.GetMachine().GetPositions()) > 0 || req.GetMachine().GetUnknown() || req.GetTakesOver()
 	ours := req.GetCluster() == e.cfg.Cluster().Name && speaksFor(ctx, req.GetNode())
-	if rejected != nil && (!ours || !hasRun && !e.cfg.Master.Serving()) {
-		return rejected
+	if rejected != nil && !ours {
+		return nil, rejected
 	}
-	if err := e.mayServe(); err != nil {
-		return cmp.Or(rejected, err)
+	t, err := e.termForNodes()
+	hasRun := len(req.GetMachine().GetPositions()) > 0 || req.GetMachine().GetUnknown() || req.GetTakesOver()
+	switch {
+	case hasRun && errors.Is(err, gulmerr.ErrNotMaster):
+		return nil, err
+	case err != nil:
+		return nil, cmp.Or(rejected, err)
 	}
-	e.cfg.Master.NoteCall(req.GetNode(), req.GetBootId())
-	return cmp.Or(e.cfg.Master.CheckLogin(ctx, req), rejected)
+	t.Arrivals.NoteCall(req.GetNode(), req.GetBootId())
+	return t, cmp.Or(t.Doubt.CheckLogin(ctx, req), rejected)
 }
 
 // programsOf describes the programs of a node daemon.
@@ -147,19 +152,16 @@ func (e *Edge) programsOf(daemon uint64) (all []string) {
 // setProgram adds the local program of a node daemon to its login, if it is one. The daemon proves
 // that its session is its own. The program's locks are lost when the daemon has been silent for as long as
 // the daemon was told, also if the configuration has changed.
-func (e *Edge) setProgram(ctx context.Context, req *gulmv1.LoginRequest, login *member.LoginRequest) error {
+func (e *Edge) setProgram(ctx context.Context, t *master.Term, req *gulmv1.LoginRequest, login *member.LoginRequest) error {
 	p := req.GetProgram()
 	if p == nil {
 		return nil
-	}
-	if e.cfg.Master.Term() == 0 {
-		return e.notMaster()
 	}
 	var daemon member.Session
 	var err error
 	e.cfg.Machine.View(func(s *state.State) { daemon, err = e.session(ctx, s, p.GetDaemon(), p.GetDaemonLoginId()) })
 	if err != nil {
-		return e.confirmed(ctx, err)
+		return confirmed(ctx, t, err)
 	}
 	login.Expiry = daemon.Expiry
 	login.Program = member.Program{
@@ -191,10 +193,10 @@ func (e *Edge) checkLogin(ctx context.Context, req *gulmv1.LoginRequest) error {
 // the master knows for certain, so other servers return nil.
 func (e *Edge) checkNode(name string) error {
 	_, known := e.cfg.Cluster().Node(name)
-	if !known && e.cfg.Master.Serving() {
+	if t := e.cfg.Master.Current(); !known && t != nil {
 		e.cfg.Machine.View(func(s *state.State) {
 			_, known = s.Members().Node(name)
-			known = known || slices.Contains(e.cfg.Master.Ahead(s), name)
+			known = known || slices.Contains(t.Doubt.Ahead(s), name)
 		})
 		if !known {
 			return e.unknownNode(name)
@@ -219,25 +221,25 @@ func clip(s string) string {
 
 // Logout ends a session. It is no error if the session has ended already.
 func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {
-	term := e.cfg.Master.Term()
-	if !e.cfg.Master.Serving() {
-		return nil, e.notMaster()
+	t, err := e.term()
+	if err != nil {
+		return nil, err
 	}
-	if err := e.returnNode(ctx, req.GetSession(), req.GetLoginId()); err != nil {
+	if err := e.returnNode(ctx, t, req.GetSession(), req.GetLoginId()); err != nil {
 		return nil, err
 	}
 	found, gone, err := e.ownSession(ctx, req.GetSession(), req.GetLoginId())
 	if err != nil {
-		return nil, e.confirmed(ctx, err)
+		return nil, confirmed(ctx, t, err)
 	}
-	node := cmp.Or(found.Node, req.GetNode())
+	node, term := cmp.Or(found.Node, req.GetNode()), t.Number
 	if !speaksFor(ctx, node) {
 		term = 0 // no position for a machine that was not checked
-	} else if err := e.cfg.Master.CheckLogout(ctx, node, req.GetMachine()); err != nil {
+	} else if err := t.Doubt.CheckLogout(ctx, node, req.GetMachine()); err != nil {
 		return nil, err
 	}
 	if gone {
-		if err := e.confirmed(ctx, nil); err != nil {
+		if err := confirmed(ctx, t, nil); err != nil {
 			return nil, err
 		}
 		return e.loggedOut(term, req)
@@ -247,15 +249,15 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 	logout.BarsLogin = req.GetLoginUnanswered()
 	logout.StaysArmed = req.GetStaysArmed() && e.pinnedWatchdog(found.Node) > 0 // there is no pin below the level of the field
 	if req.GetHoldMs() > 0 {
-		if err := e.cfg.Master.AddHold(&logout, req.GetHoldMs()); err != nil {
+		if err := t.AddHold(&logout, req.GetHoldMs()); err != nil {
 			return nil, err
 		}
 	}
 	// First, because a repeated logout does not find the session's node any more.
-	if err := e.cfg.Master.LogOutSilentServer(ctx, &found, req.GetShutdown()); err != nil {
+	if err := t.LogOutSilentServer(ctx, &found, req.GetShutdown()); err != nil {
 		return nil, err
 	}
-	result, err := e.doUnpinned(ctx, found.Node, logout)
+	result, err := doUnpinned(ctx, t, found.Node, logout)
 	if err != nil {
 		return nil, err
 	}
@@ -315,12 +317,15 @@ func (e *Edge) Nodes(_ context.Context, req *gulmv1.NodesRequest) (*gulmv1.Nodes
 
 // Watch sends all nodes, then every one that changes.
 func (e *Edge) Watch(_ *gulmv1.WatchRequest, stream grpc.ServerStreamingServer[gulmv1.WatchReply]) error {
-	term := e.cfg.Master.Term()
+	t, err := e.term()
+	if err != nil {
+		return err
+	}
 	var watcher *outbox.Watcher
 	var index uint64
 	e.cfg.Machine.View(func(s *state.State) { watcher, index = e.cfg.Hub.Watch(), s.Index() })
 	defer e.cfg.Hub.Unwatch(watcher)
-	if term == 0 || e.cfg.Master.Term() != term {
+	if !t.Serves() {
 		return e.notMaster()
 	}
 

@@ -16,7 +16,7 @@ import (
 
 func TestCertificates_OfDepartedHostsAreDropped(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
-		_, err := r.cfg.Master.Do(t.Context(), state.Login{LoginRequest: member.LoginRequest{Node: "web", BootID: "a", LoginID: member.LoginID{1}}})
+		_, err := r.serving.Do(t.Context(), state.Login{LoginRequest: member.LoginRequest{Node: "web", BootID: "a", LoginID: member.LoginID{1}}})
 		r.must(err)
 		for id, kept := range map[identity.ID]bool{
 			{Role: identity.Node, Name: "n1"}: true, {Role: identity.Node, Name: "web"}: true, {Role: identity.Admin, Name: "alice"}: true,

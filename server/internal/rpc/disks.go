@@ -15,8 +15,9 @@ import (
 // ReplaceServer lets in the empty disk that a server shows, or only returns it.
 func (e *Edge) ReplaceServer(ctx context.Context, req *gulmv1.ReplaceServerRequest) (*gulmv1.ReplaceServerReply, error) {
 	server := req.GetServer()
-	if !e.cfg.Master.Serving() {
-		return nil, e.notMaster()
+	t, err := e.term()
+	if err != nil {
+		return nil, err
 	}
 	if !e.cfg.Cluster().IsServer(server) {
 		return nil, gulmerr.New(gulmerr.ErrUnknownNode, "%q is not a lock server of cluster %q%s", clip(server), e.cfg.Cluster().Name, e.cfg.Cluster().DidYouMean(server))
@@ -43,7 +44,7 @@ func (e *Edge) ReplaceServer(ctx context.Context, req *gulmv1.ReplaceServerReque
 	if err != nil {
 		return nil, err
 	}
-	return reply, e.cfg.Master.ReplaceDisk(ctx, server, disk.Generation, who)
+	return reply, t.ReplaceDisk(ctx, server, disk.Generation, who)
 }
 
 // isAdmitted reports whether a disk is admitted, although the master may not have taken all steps for it yet.

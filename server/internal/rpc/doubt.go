@@ -19,7 +19,7 @@ type sessionStream = grpc.BidiStreamingServer[gulmv1.SessionRequest, gulmv1.Sess
 
 // checkMachine lets the master judge the log positions in a message on the stream that a begins. It returns nil for a caller
 // that cannot speak for a node, which the attach rejects anyway.
-func (e *Edge) checkMachine(ctx context.Context, a *gulmv1.Attach, message *gulmv1.SessionRequest) error {
+func (e *Edge) checkMachine(ctx context.Context, t *master.Term, a *gulmv1.Attach, message *gulmv1.SessionRequest) error {
 	var own member.Session
 	bootID := message.GetMachine().GetBootId()
 	e.cfg.Machine.View(func(s *state.State) {
@@ -35,8 +35,8 @@ func (e *Edge) checkMachine(ctx context.Context, a *gulmv1.Attach, message *gulm
 	if own.Flags.Has(member.Server) || !speaksFor(ctx, a.GetNode()) {
 		return nil
 	}
-	e.cfg.Master.NoteCall(a.GetNode(), bootID)
-	return e.cfg.Master.CheckStream(ctx, own, a, message)
+	t.Arrivals.NoteCall(a.GetNode(), bootID)
+	return t.Doubt.CheckStream(ctx, own, a, message)
 }
 
 // speaksFor reports whether the caller may be a node of this name, which the configuration may lack.
@@ -56,14 +56,14 @@ func (e *Edge) position(term uint64) (p *gulmv1.LogPosition, err error) {
 
 // waitForGrants acknowledges the heartbeats of a session until no doubt is open. Then it attaches the
 // session again, as far as it has seen the log, and returns the new outbox.
-func (e *Edge) waitForGrants(ctx context.Context, stream sessionStream, box *outbox.Outbox, a *gulmv1.Attach) (*outbox.Outbox, error) {
+func (e *Edge) waitForGrants(ctx context.Context, t *master.Term, stream sessionStream, box *outbox.Outbox, a *gulmv1.Attach) (*outbox.Outbox, error) {
 	again := &gulmv1.Attach{Session: a.GetSession(), LoginId: a.GetLoginId(), Node: a.GetNode(), SeenTerm: a.GetSeenTerm(), SeenIndex: a.GetSeenIndex()}
-	for over := e.cfg.Master.DoubtOver(); ; {
+	for over := t.Doubt.Ended(); ; {
 		select {
 		case <-ctx.Done():
 			return nil, streamEnd(ctx)
 		case <-over:
-			next, attached, err := e.attach(ctx, a.GetSeenTerm(), again)
+			next, attached, err := e.attach(ctx, t, again)
 			if err != nil {
 				return nil, err
 			}

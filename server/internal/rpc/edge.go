@@ -282,6 +282,14 @@ func (e *Edge) status(method string, err error) error {
 	return st
 }
 
+// term returns the term that this server serves, or ErrNotMaster.
+func (e *Edge) term() (*master.Term, error) {
+	if t := e.cfg.Master.Current(); t != nil {
+		return t, nil
+	}
+	return nil, e.notMaster()
+}
+
 // notMaster returns ErrNotMaster with the address of the master, or of the one that is about to take over,
 // if it is known.
 func (e *Edge) notMaster() error {

@@ -47,15 +47,17 @@ func (e *Edge) EndJob(ctx context.Context, req *gulmv1.EndJobRequest) (*gulmv1.E
 		return nil, err
 	case req.GetToken() == 0 && !req.GetDryRun():
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "the holder's token is required")
-	case !e.cfg.Master.Serving():
-		return nil, e.notMaster()
 	}
-	h, err := e.chooseHolder(req, e.jobHolders(req))
+	t, err := e.term()
 	if err != nil {
-		return nil, e.confirmed(ctx, err)
+		return nil, err
+	}
+	h, err := e.chooseHolder(req, e.jobHolders(t, req))
+	if err != nil {
+		return nil, confirmed(ctx, t, err)
 	}
 	// The event must not claim an order that cannot be sent. The caller repeats it.
-	isReachable := e.cfg.Master.LastReport(h.daemon).EndsJobs && e.cfg.Hub.IsAttached(h.daemon)
+	isReachable := t.Expiry.LastReport(h.daemon).EndsJobs && e.cfg.Hub.IsAttached(h.daemon)
 	if req.GetSession() != 0 && !h.GetEnding() {
 		e.cfg.Hub.AskForBeat(h.daemon) // the caller waits for the confirmation
 	}
@@ -63,18 +65,18 @@ func (e *Edge) EndJob(ctx context.Context, req *gulmv1.EndJobRequest) (*gulmv1.E
 		return h.EndJobReply, nil
 	}
 
-	if err := e.recordEnd(ctx, string(req.GetLockspace()), h, who); err != nil {
+	if err := recordEnd(ctx, t, string(req.GetLockspace()), h, who); err != nil {
 		return nil, err
 	}
 	if h.endHold == nil {
 		e.cfg.Hub.EndJob(h.daemon, &gulmv1.EndOrder{Session: h.GetSession(), Token: h.GetToken(), Operator: text.Clip(who, status.MaxText), Now: req.GetNow()})
 		return h.EndJobReply, nil
 	}
-	return h.EndJobReply, e.endHold(ctx, hold{h.GetNode(), h.endHold})
+	return h.EndJobReply, endHold(ctx, t, hold{h.GetNode(), h.endHold})
 }
 
 // recordEnd commits the event before the act. The same operator causes one event for one grant, however often the call is repeated.
-func (e *Edge) recordEnd(ctx context.Context, lockspace string, h *jobHolder, who string) error {
+func recordEnd(ctx context.Context, t *master.Term, lockspace string, h *jobHolder, who string) error {
 	id := fnv.New64a()
 	fmt.Fprintln(id, h.GetSession(), h.GetToken(), who)
 	words := fmt.Sprintf("ordered by %s; token %d", status.Printable(who), h.GetToken())
@@ -83,7 +85,7 @@ func (e *Edge) recordEnd(ctx context.Context, lockspace string, h *jobHolder, wh
 	} else {
 		words += "; process " + h.GetProcess()
 	}
-	result, err := e.cfg.Master.Do(ctx, state.ReportKill{
+	result, err := t.Do(ctx, state.ReportKill{
 		NodeID: h.id, Report: id.Sum64(), Lockspace: lockspace, Lock: h.lock, By: state.ByOperator, Text: words,
 	})
 	if err != nil {
@@ -146,7 +148,7 @@ func (e *Edge) chooseHolder(req *gulmv1.EndJobRequest, all []*jobHolder) (*jobHo
 }
 
 // jobHolders returns the holders of a lock and of its slots.
-func (e *Edge) jobHolders(req *gulmv1.EndJobRequest) (all []*jobHolder) {
+func (e *Edge) jobHolders(t *master.Term, req *gulmv1.EndJobRequest) (all []*jobHolder) {
 	e.cfg.Machine.View(func(s *state.State) {
 		for sp := range s.Locks().Spaces(0) {
 			if sp.Name != string(req.GetLockspace()) {
@@ -154,7 +156,7 @@ func (e *Edge) jobHolders(req *gulmv1.EndJobRequest) (all []*jobHolder) {
 			}
 			for _, name := range names.Slots(string(req.GetName()), names.MaxSlots) {
 				for _, held := range s.Locks().HoldingsOf(sp.Number, []byte(name)) {
-					all = append(all, e.jobHolder(s, held))
+					all = append(all, holderOf(t, s, held))
 				}
 			}
 		}
@@ -162,10 +164,10 @@ func (e *Edge) jobHolders(req *gulmv1.EndJobRequest) (all []*jobHolder) {
 	return all
 }
 
-func (e *Edge) jobHolder(s *state.State, held lock.Holding) *jobHolder {
+func holderOf(t *master.Term, s *state.State, held lock.Holding) *jobHolder {
 	session := uint64(held.Session)
 	x, _ := s.Members().Session(session)
-	report := e.cfg.Master.LastReport(x.Program.Daemon)
+	report := t.Expiry.LastReport(x.Program.Daemon)
 	h := &jobHolder{
 		EndJobReply: &gulmv1.EndJobReply{Process: status.ProcessOf(&x), Session: session, Token: held.Token},
 		id:          member.NodeID{Node: x.Node, Incarnation: x.Incarnation}, lock: string(held.Name), daemon: x.Program.Daemon,
@@ -178,7 +180,7 @@ func (e *Edge) jobHolder(s *state.State, held lock.Holding) *jobHolder {
 		h.Process = "a process that has ended"
 	}
 
-	hold, notFinished := e.holdOf(s, session, held.Entry)
+	hold, notFinished := holdOf(t, s, session, held.Entry)
 	switch whyNot := status.WhyNoJob(&x); {
 	case x.Expired, held.Entry != nil && !isHold(held.Entry):
 		h.refusal = gulmerr.New(gulmerr.ErrWrongState, "node %s has failed or left the lock behind, so it is retained", h.GetNode())

@@ -40,8 +40,12 @@ func (e *Edge) ReportFence(ctx context.Context, req *gulmv1.ReportFenceRequest) 
 	if err := e.checkMember(ctx, req.GetServer()); err != nil {
 		return nil, err
 	}
+	t, err := e.term()
+	if err != nil {
+		return nil, err
+	}
 	id := member.NodeID{Node: req.GetNode(), Incarnation: req.GetIncarnation()}
-	return &gulmv1.ReportFenceReply{}, e.cfg.Master.Record(ctx, master.Report{NodeID: id, Attempt: attemptFromWire(req.GetAttempt())})
+	return &gulmv1.ReportFenceReply{}, t.Record(ctx, master.Report{NodeID: id, Attempt: attemptFromWire(req.GetAttempt())})
 }
 
 // AttemptToWire converts an attempt for a message.
@@ -54,7 +58,11 @@ func (e *Edge) RehearseFence(ctx context.Context, req *gulmv1.RehearseFenceReque
 			return nil, err
 		}
 	}
-	answers, err := e.cfg.Master.Rehearse(ctx, req.GetNode())
+	t, err := e.term()
+	if err != nil {
+		return nil, err
+	}
+	answers, err := t.Fencing.RehearseNow(ctx, req.GetNode())
 	if err != nil {
 		return nil, err
 	}
@@ -118,7 +126,11 @@ func (e *Edge) RecordFence(ctx context.Context, req *gulmv1.RecordFenceRequest) 
 	for _, a := range f.GetAttempts() {
 		m.Attempts = append(m.Attempts, attemptFromWire(a))
 	}
-	if err := e.cfg.Master.NoteManual(ctx, req.GetNode(), m); err != nil {
+	t, err := e.term()
+	if err != nil {
+		return nil, err
+	}
+	if err := t.NoteManual(ctx, req.GetNode(), m); err != nil {
 		return nil, err
 	}
 	return &gulmv1.RecordFenceReply{}, nil

@@ -47,25 +47,26 @@ func (e *Edge) EndHold(ctx context.Context, req *gulmv1.EndHoldRequest) (*gulmv1
 	if _, err := operator(ctx, req.GetOperator()); err != nil {
 		return nil, err
 	}
-	if !e.cfg.Master.Serving() {
-		return nil, e.notMaster()
+	t, err := e.term()
+	if err != nil {
+		return nil, err
 	}
-	holds, kept := e.findHolds(req)
+	holds, kept := e.findHolds(t, req)
 	for began := time.Now(); len(kept) > 0 && time.Since(began) < holdPatience && ctx.Err() == nil; {
 		time.Sleep(holdPeriod)
-		holds, kept = e.findHolds(req)
+		holds, kept = e.findHolds(t, req)
 	}
 	switch {
 	case len(holds) > 0:
 	case len(kept) > 0:
-		return nil, e.confirmed(ctx, gulmerr.New(gulmerr.ErrInUse, "%s is not released: %s", heldLock(req), strings.Join(kept, "; ")))
+		return nil, confirmed(ctx, t, gulmerr.New(gulmerr.ErrInUse, "%s is not released: %s", heldLock(req), strings.Join(kept, "; ")))
 	default:
-		return nil, e.confirmed(ctx, gulmerr.New(gulmerr.ErrNotPending, "%s is not held", heldLock(req)))
+		return nil, confirmed(ctx, t, gulmerr.New(gulmerr.ErrNotPending, "%s is not held", heldLock(req)))
 	}
 
 	reply := &gulmv1.EndHoldReply{Kept: kept}
 	for _, h := range holds {
-		if err := e.endHold(ctx, h); err != nil {
+		if err := endHold(ctx, t, h); err != nil {
 			return nil, err
 		}
 		reply.Nodes = append(reply.Nodes, h.node)
@@ -74,9 +75,9 @@ func (e *Edge) EndHold(ctx context.Context, req *gulmv1.EndHoldRequest) (*gulmv1
 }
 
 // endHold ends a hold, wherever it is by now: a node daemon can hand its session's hold to the servers at any time.
-func (e *Edge) endHold(ctx context.Context, h hold) error {
+func endHold(ctx context.Context, t *master.Term, h hold) error {
 	for _, command := range h.end {
-		result, err := e.cfg.Master.Do(ctx, command)
+		result, err := t.Do(ctx, command)
 		if err != nil {
 			return err
 		}
@@ -88,10 +89,10 @@ func (e *Edge) endHold(ctx context.Context, h hold) error {
 }
 
 // findHolds returns the minimum holds on a lock and its slots, and why each other holder keeps it.
-func (e *Edge) findHolds(req *gulmv1.EndHoldRequest) (holds []hold, kept []string) {
+func (e *Edge) findHolds(t *master.Term, req *gulmv1.EndHoldRequest) (holds []hold, kept []string) {
 	e.cfg.Machine.View(func(s *state.State) {
 		add := func(session lock.Session, entry *retained.Entry) {
-			if h, why := e.holdOf(s, uint64(session), entry); why == "" {
+			if h, why := holdOf(t, s, uint64(session), entry); why == "" {
 				holds = append(holds, h)
 			} else if len(kept) < lock.MaxConflicts {
 				kept = append(kept, why)
@@ -110,14 +111,14 @@ func (e *Edge) findHolds(req *gulmv1.EndHoldRequest) (holds []hold, kept []strin
 
 // holdOf returns the minimum hold of a holder, or why it has none that can be ended. A node daemon's report cannot be
 // outdated: a job that has finished never runs again in that session.
-func (e *Edge) holdOf(s *state.State, session uint64, entry *retained.Entry) (h hold, why string) {
+func holdOf(t *master.Term, s *state.State, session uint64, entry *retained.Entry) (h hold, why string) {
 	onServers := state.EndHolds{Term: s.Term(), Session: session}
 	switch x, _ := s.Members().Session(session); {
 	case isHold(entry):
 		return hold{entry.Node, []state.Command{onServers}}, ""
 	case entry != nil:
 		return h, "node " + entry.Node + " has failed or left it behind, so it is retained"
-	case e.cfg.Master.LastReport(x.Program.Daemon).Keepers[session].HoldUntilMs == 0:
+	case t.Expiry.LastReport(x.Program.Daemon).Keepers[session].HoldUntilMs == 0:
 		return h, fmt.Sprintf("%s on node %s is running, or its node has not reported its end", x.Process, x.Node)
 	case x.Program.OnEnd == member.KeepLocks:
 		return h, fmt.Sprintf("%s on node %s may leave its locks to a successor", x.Process, x.Node)

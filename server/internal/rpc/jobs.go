@@ -26,17 +26,17 @@ func jobWait(req *gulmv1.LoginRequest) member.JobWait {
 // ReportKill records that a job was killed on the caller's node. It cuts what is too long: a report that was rejected for its
 // content would block the node's later ones.
 func (e *Edge) ReportKill(ctx context.Context, req *gulmv1.ReportKillRequest) (*gulmv1.ReportKillReply, error) {
-	if !e.cfg.Master.Serving() {
-		return nil, e.notMaster()
+	t, err := e.term()
+	if err != nil {
+		return nil, err
 	}
 	var daemon member.Session
-	var err error
 	e.cfg.Machine.View(func(s *state.State) { daemon, err = e.session(ctx, s, req.GetSession(), req.GetLoginId()) })
 	if err != nil {
-		return nil, e.confirmed(ctx, err)
+		return nil, confirmed(ctx, t, err)
 	}
 
-	result, err := e.cfg.Master.Do(ctx, state.ReportKill{
+	result, err := t.Do(ctx, state.ReportKill{
 		NodeID: member.NodeID{Node: daemon.Node, Incarnation: daemon.Incarnation}, Report: req.GetId(),
 		Lockspace: text.Clip(string(req.GetLockspace()), member.MaxLockspaceName), Lock: text.Clip(string(req.GetLock()), lock.MaxName),
 		By: metrics.KillReasonOf(req.GetReason()).Name, Text: killText(req),

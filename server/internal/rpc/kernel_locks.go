@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/rpc/status"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
@@ -123,8 +124,8 @@ type kernelMembers struct {
 	failed map[string]bool
 }
 
-// kernelMembers returns the members of one lockspace of the kernel's DLM, or of all.
-func (e *Edge) kernelMembers(s *state.State, lockspace string) kernelMembers {
+// kernelMembers returns the members of one lockspace of the kernel's DLM, or of all. Without a term it has only their names.
+func (e *Edge) kernelMembers(t *master.Term, s *state.State, lockspace string) kernelMembers {
 	m := kernelMembers{names: map[uint32]string{}, sessions: map[uint64]string{}, failed: map[string]bool{}}
 	for sp := range s.Locks().Spaces(0) {
 		v := s.Views().View(sp.Number)
@@ -137,7 +138,10 @@ func (e *Edge) kernelMembers(s *state.State, lockspace string) kernelMembers {
 				continue
 			}
 			m.names[x.Number] = x.Node
-			heard, known := e.cfg.Master.LastAlive(x.Session)
+			if t == nil {
+				continue
+			}
+			heard, known := t.Beats.LastHeard(x.Session)
 			switch silent := time.Since(heard); {
 			case x.Standing == view.Expired || x.Standing == view.Fenced:
 				m.failed[x.Node] = x.Standing == view.Expired
@@ -159,8 +163,9 @@ func (m *kernelMembers) miss(x *view.Member, why string) {
 
 // addKernelLocks adds what the node daemons answer to the question for locks of the kernels' DLM.
 func (w *lockLister) addKernelLocks(ctx context.Context) {
-	m := w.edge.kernelMembers(w.state, w.req.GetLockspace())
-	if len(m.names) > 0 && !w.edge.cfg.Master.Serving() {
+	t := w.edge.cfg.Master.Current()
+	m := w.edge.kernelMembers(t, w.state, w.req.GetLockspace())
+	if len(m.names) > 0 && t == nil {
 		w.reply.Missing = []string{"only the master asks for locks of the kernels' DLM"}
 		return
 	}

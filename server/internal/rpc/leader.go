@@ -9,6 +9,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/outbox"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
@@ -41,31 +42,30 @@ func (l leaderService) Watch(stream leaderStream) error {
 		return gulmerr.New(gulmerr.ErrInvalid, "the name of a lock has 1 to %d bytes, and that of a lockspace 1 to %d", lock.MaxName, lock.MaxLockspaceName)
 	}
 	e.cfg.Master.AwaitTakeover(stream.Context(), time.Time{})
-	if err := e.mayServe(); err != nil {
+	t, err := e.termForNodes()
+	if err != nil {
 		return err
-	}
-	term, serves := e.cfg.Master.TermContext()
-	if !serves {
-		return e.notMaster()
 	}
 
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	defer context.AfterFunc(term, func() { cancel(e.notMaster()) })()
+	defer context.AfterFunc(t.Ctx, func() { cancel(e.notMaster()) })()
 	defer context.AfterFunc(e.closing, func() { cancel(gulmerr.ErrShuttingDown) })()
 	election, leave := e.cfg.Hub.Elections().Follow(string(first.GetLockspace()), string(first.GetName()), e.cfg.Machine.View)
 	defer leave()
 	answered := make(chan struct{})
-	e.readers.Go(func() { cancel(e.answerFollower(ctx, stream, election, answered, cancel)) })
+	e.readers.Go(func() { cancel(e.answerFollower(ctx, t, stream, election, answered, cancel)) })
 	return e.sendLeaders(ctx, stream, election, answered)
 }
 
 // answerFollower sends a value to answered for each question, beginning with the one that has been read, once the election has a
 // leader that was current after it. A deposed master therefore answers none. A follower that stops asking could rely on no further
 // reply, so it is cut off before those fill the buffers on its way.
-func (e *Edge) answerFollower(ctx context.Context, stream leaderStream, election *outbox.Election, answered chan<- struct{}, cutOff func(error)) error {
+func (e *Edge) answerFollower(
+	ctx context.Context, t *master.Term, stream leaderStream, election *outbox.Election, answered chan<- struct{}, cutOff func(error),
+) error {
 	for {
-		if err := e.cfg.Master.Verify(ctx); err != nil {
+		if err := t.Verify(ctx); err != nil {
 			return err
 		}
 		e.cfg.Machine.View(election.Refresh)

@@ -38,24 +38,24 @@ func (e *Edge) Session(stream sessionStream) error {
 		return err
 	}
 	e.cfg.Master.AwaitTakeover(stream.Context(), time.Time{})
-	if err := e.mayServe(); err != nil {
+	t, err := e.termForNodes()
+	if err != nil {
 		return err
 	}
-	term := e.cfg.Master.Term()
-	if err := e.checkMachine(stream.Context(), attach, first); err != nil {
+	if err := e.checkMachine(stream.Context(), t, attach, first); err != nil {
 		return err
 	}
-	if err := e.returnNode(stream.Context(), attach.GetSession(), attach.GetLoginId()); err != nil {
+	if err := e.returnNode(stream.Context(), t, attach.GetSession(), attach.GetLoginId()); err != nil {
 		return err
 	}
-	box, attached, err := e.attach(stream.Context(), term, attach)
+	box, attached, err := e.attach(stream.Context(), t, attach)
 	if err != nil {
 		e.endEarlierRelease(stream.Context(), attach, err)
 		return err
 	}
 	defer func() { e.cfg.Hub.Detach(box) }()
 	attached.ForwardedBy = forwardedBy(stream.Context())
-	e.cfg.Master.Forwarded(attach.GetSession(), attached.GetForwardedBy())
+	t.Beats.SetForwarder(attach.GetSession(), attached.GetForwardedBy())
 	if err := stream.Send(&gulmv1.SessionReply{Attached: attached}); err != nil {
 		return err
 	}
@@ -65,9 +65,9 @@ func (e *Edge) Session(stream sessionStream) error {
 	// stream that it reads; Close waits for it.
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	e.readers.Go(func() { cancel(e.read(ctx, stream, first, attach, attached.GetDoubt())) })
+	e.readers.Go(func() { cancel(e.read(ctx, t, stream, first, attach, attached.GetDoubt())) })
 	if attached.GetDoubt() {
-		granting, err := e.waitForGrants(ctx, stream, box, attach)
+		granting, err := e.waitForGrants(ctx, t, stream, box, attach)
 		if granting == nil { // also without an error, if the session has closed its stream
 			return err
 		}
@@ -77,25 +77,22 @@ func (e *Edge) Session(stream sessionStream) error {
 			return err
 		}
 	}
-	err = e.send(ctx, stream, box)
+	err = e.send(ctx, t, stream, box)
 	e.model.NoteStreamEnd(attach.GetNode(), err)
 	return err
 }
 
 // attach checks who wants the session and gives it an outbox that begins with what changed since it last saw anything.
-// While a doubt is open it begins with nothing. term is the one in which the machine was checked. Attach.Node is the
+// While a doubt is open it begins with nothing. t is the term in which the machine was checked. Attach.Node is the
 // session's node afterwards.
-func (e *Edge) attach(ctx context.Context, term uint64, a *gulmv1.Attach) (*outbox.Outbox, *gulmv1.Attached, error) {
-	if term == 0 {
-		return nil, nil, e.notMaster()
-	}
+func (e *Edge) attach(ctx context.Context, t *master.Term, a *gulmv1.Attach) (*outbox.Outbox, *gulmv1.Attached, error) {
 	var (
 		box      *outbox.Outbox
-		attached = &gulmv1.Attached{Term: term, Ordered: true}
+		attached = &gulmv1.Attached{Term: t.Number, Ordered: true}
 		err      error
 	)
 	e.cfg.Machine.View(func(s *state.State) {
-		if s.Term() != term { // a newer one has begun, which this server has not noticed yet
+		if s.Term() != t.Number { // a newer one has begun, which this server has not noticed yet
 			err = gulmerr.NotMaster("", "")
 			return
 		}
@@ -128,9 +125,9 @@ func (e *Edge) attach(ctx context.Context, term uint64, a *gulmv1.Attach) (*outb
 		box = e.cfg.Hub.Attach(found.Number, Missed(s, a, attached))
 	})
 	if err != nil {
-		return nil, nil, e.confirmed(ctx, err)
+		return nil, nil, confirmed(ctx, t, err)
 	}
-	if e.cfg.Master.Term() != term {
+	if !t.Serves() {
 		e.cfg.Hub.Detach(box) // the term ended in between, and with it what would close the outbox
 		return nil, nil, e.notMaster()
 	}
@@ -178,8 +175,8 @@ func (e *Edge) sendSettled(stream sessionStream, number uint64) error {
 
 // confirmed returns err if this server still is the master: to a session it says
 // for good that it is over, and a deposed master may not know better.
-func (e *Edge) confirmed(ctx context.Context, err error) error {
-	if verifyErr := e.cfg.Master.Verify(ctx); verifyErr != nil {
+func confirmed(ctx context.Context, t *master.Term, err error) error {
+	if verifyErr := t.Verify(ctx); verifyErr != nil {
 		return verifyErr
 	}
 	return err
@@ -204,17 +201,17 @@ func (e *Edge) session(ctx context.Context, s *state.State, number uint64, login
 }
 
 // read hands the session's requests on until the stream ends. inDoubt says that it began during a doubt.
-func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.SessionRequest, a *gulmv1.Attach, inDoubt bool) error {
+func (e *Edge) read(ctx context.Context, t *master.Term, stream sessionStream, first *gulmv1.SessionRequest, a *gulmv1.Attach, inDoubt bool) error {
 	number, confirmed := a.GetSession(), a.GetConfirmed()
 	for message := first; ; {
 		if inDoubt && message.GetBeat() != 0 {
-			if err := e.checkMachine(ctx, a, message); err != nil {
+			if err := e.checkMachine(ctx, t, a, message); err != nil {
 				return err
 			}
 		}
-		e.cfg.Master.Alive(a.GetNode(), number, message.GetBeat())
+		t.Alive(a.GetNode(), number, message.GetBeat())
 		if message.GetBeat() != 0 || message.UnusedLocks != nil {
-			e.cfg.Master.Reported(number, reportFromWire(message))
+			t.Expiry.Reported(number, reportFromWire(message))
 		}
 		if message.GetBeat() != 0 && first.GetPrograms() != nil {
 			e.model.NoteHeartbeat(a.GetNode(), callerAddress(ctx))
@@ -228,7 +225,7 @@ func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.Ses
 		if len(message.GetRequests()) > 0 || message.GetConfirmed() > confirmed {
 			confirmed = max(confirmed, message.GetConfirmed())
 			group := state.Group{Session: number, Confirmed: confirmed, Requests: RequestsFromWire(message.GetRequests())}
-			if err := e.cfg.Master.Submit(ctx, a.GetNode(), group); err != nil {
+			if err := t.Submit(ctx, a.GetNode(), group); err != nil {
 				return err
 			}
 		}
@@ -240,11 +237,11 @@ func (e *Edge) read(ctx context.Context, stream sessionStream, first *gulmv1.Ses
 }
 
 // send sends what the outbox holds until it is closed or the reader gave up.
-func (e *Edge) send(ctx context.Context, stream sessionStream, box *outbox.Outbox) error {
+func (e *Edge) send(ctx context.Context, t *master.Term, stream sessionStream, box *outbox.Outbox) error {
 	var told *ccs.Config // whose servers the session knows
 	var toldMoves uint64
 	var blockers []lock.Holder
-	defer func() { e.noteSkip(blockers) }()
+	defer func() { noteSkip(t, blockers) }()
 	for {
 		select {
 		case <-ctx.Done():

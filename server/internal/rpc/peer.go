@@ -36,7 +36,11 @@ func (e *Edge) Enter(ctx context.Context, req *gulmv1.EnterRequest) (*gulmv1.Ent
 		return nil, err
 	}
 
-	e.cfg.Master.NoteCall(req.GetServer(), req.GetBootId())
+	t, err := e.term()
+	if err != nil {
+		return nil, err
+	}
+	t.Arrivals.NoteCall(req.GetServer(), req.GetBootId())
 	earlier := e.nodeState(req.GetServer())
 	entered := state.ServerEntered{
 		Server: req.GetServer(), BootID: req.GetBootId(), Replaces: req.GetReplaces(), Hardware: req.GetHardware(),
@@ -45,7 +49,7 @@ func (e *Edge) Enter(ctx context.Context, req *gulmv1.EnterRequest) (*gulmv1.Ent
 	if req.GetContainer() {
 		entered.Flags |= member.Container
 	}
-	result, err := e.cfg.Master.Do(ctx, e.cfg.Master.Entering(entered, callerAddress(ctx)))
+	result, err := t.Do(ctx, t.Entering(entered, callerAddress(ctx)))
 	if err != nil {
 		return nil, err
 	}
@@ -53,12 +57,12 @@ func (e *Edge) Enter(ctx context.Context, req *gulmv1.EnterRequest) (*gulmv1.Ent
 		e.reportReboot(req.GetServer(), earlier, result)
 	}
 	if result.Reason != reason.None {
-		return nil, e.refuseLogin(req.GetServer(), result.Reason)
+		return nil, e.refuseLogin(t, req.GetServer(), result.Reason)
 	}
 
 	if result.Login.Number != 0 {
-		e.cfg.Master.Alive(req.GetServer(), result.Login.Number, 0)
-		if err := e.cfg.Master.NoteKind(ctx, req.GetServer(), req.GetHardware()); err != nil {
+		t.Alive(req.GetServer(), result.Login.Number, 0)
+		if err := t.NoteKind(ctx, req.GetServer(), req.GetHardware()); err != nil {
 			return nil, err
 		}
 	}
@@ -107,10 +111,11 @@ func (e *Edge) checkServer(ctx context.Context, name string) error {
 // nodes are logged in that would be left without quorum, unless force is set; ErrNotMaster
 // and the other errors of Do.
 func (e *Edge) LetGo(ctx context.Context, server string, force bool) error {
-	if !e.cfg.Master.Serving() {
-		return e.notMaster()
+	t, err := e.term()
+	if err != nil {
+		return err
 	}
-	err := e.cfg.Master.LogOutServer(ctx, server, func(catchingUp []string) error {
+	err = t.LogOutServer(ctx, server, func(catchingUp []string) error {
 		err := e.nodesInTheWay(server)
 		if err != nil && len(catchingUp) > 0 {
 			err = waitForOthers(server, catchingUp)

@@ -7,36 +7,37 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/names"
+	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"
 )
 
 // doUnpinned commits a login or logout. If the pin of the node's watchdog forbids it, it drops the pin and tries once more. Errors as for
-// master.Master.Unpin.
-func (e *Edge) doUnpinned(ctx context.Context, node string, c state.Command) (state.Result, error) {
-	result, err := e.cfg.Master.Do(ctx, c)
+// master.Term.Unpin.
+func doUnpinned(ctx context.Context, t *master.Term, node string, c state.Command) (state.Result, error) {
+	result, err := t.Do(ctx, c)
 	if err != nil || result.Reason != reason.WatchdogPinned {
 		return result, err
 	}
-	if err := e.cfg.Master.Unpin(ctx, node); errors.Is(err, gulmerr.ErrWatchdogPinned) {
+	if err := t.Unpin(ctx, node); errors.Is(err, gulmerr.ErrWatchdogPinned) {
 		return result, gulmerr.New(gulmerr.ErrWatchdogPinned, "node %s must keep its watchdog while it uses locks: %v", node, err)
 	} else if err != nil {
 		return result, err
 	}
-	return e.cfg.Master.Do(ctx, c)
+	return t.Do(ctx, c)
 }
 
 // commitLogin is doUnpinned for a login. It first drops a pin that would keep the process from joining a lockspace. If that fails the login
 // goes on: a machine that only reports its log position needs no watchdog.
-func (e *Edge) commitLogin(ctx context.Context, req *gulmv1.LoginRequest, login state.Login) (state.Result, error) {
+func (e *Edge) commitLogin(ctx context.Context, t *master.Term, req *gulmv1.LoginRequest, login state.Login) (state.Result, error) {
 	inTheWay := false
 	planned := names.DecodeWatchdog(req.GetPlannedWatchdogMs())
 	e.cfg.Machine.View(func(s *state.State) { inTheWay = isPinInTheWay(s, &login.LoginRequest, planned) })
 	if inTheWay {
-		_ = e.cfg.Master.Unpin(ctx, login.Node)
+		_ = t.Unpin(ctx, login.Node)
 	}
-	result, err := e.doUnpinned(ctx, login.Node, login)
+	result, err := doUnpinned(ctx, t, login.Node, login)
 	if err == nil && result.Reason == reason.None && login.Program.Daemon == 0 {
 		e.cfg.Master.NoteHeedsPin(result.Login.Number, planned.IsSet())
 	}

@@ -11,6 +11,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/internal/machine"
+	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/rpc/status"
 	"lock_gulmd/server/internal/state"
@@ -36,13 +37,19 @@ type Recovery struct {
 // savedPart is the size of one message with a part of a saved state.
 const savedPart = 1 << 18
 
-// mayServe returns ErrNoQuorum while this is the master of a recovered cluster without a majority of the
+// termForNodes is term, but returns ErrNoQuorum while this is the master of a recovered cluster without a majority of the
 // lock servers: another one may serve the nodes.
-func (e *Edge) mayServe() error {
-	if e.cfg.Master.Incomplete() {
-		return gulmerr.New(gulmerr.ErrNoQuorum, "the cluster was recovered from one server and waits for a majority of the lock servers")
+func (e *Edge) termForNodes() (*master.Term, error) {
+	t, err := e.term()
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	incomplete := false
+	e.cfg.Machine.View(func(s *state.State) { incomplete = t.Doubt.IsIncomplete(s) })
+	if incomplete {
+		return nil, gulmerr.New(gulmerr.ErrNoQuorum, "the cluster was recovered from one server and waits for a majority of the lock servers")
+	}
+	return t, nil
 }
 
 // SaveState streams everything that this server knows about nodes, locks and the configuration, or only a key.

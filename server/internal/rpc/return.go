@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
 )
@@ -27,7 +28,7 @@ func isRevocable(s *state.State, node string) bool {
 
 // returnNode ends the revocable expiry of the caller's node. A program cannot do that: it is its node daemon that has to
 // send heartbeats. The caller checks the session afterwards, whatever the outcome.
-func (e *Edge) returnNode(ctx context.Context, number uint64, loginID []byte) error {
+func (e *Edge) returnNode(ctx context.Context, t *master.Term, number uint64, loginID []byte) error {
 	var x member.Session
 	var err error
 	may := false
@@ -41,5 +42,5 @@ func (e *Edge) returnNode(ctx context.Context, number uint64, loginID []byte) er
 	if err := checkName(ctx, x.Node); err != nil {
 		return err
 	}
-	return e.cfg.Master.Return(ctx, &x)
+	return t.Expiry.Return(ctx, &x)
 }

@@ -25,7 +25,7 @@ func (r *rig) silenceLeasedOn(hardware string) (daemon, program *gulmv1.Attach) 
 	req.Program.OnEnd = gulmv1.ProgramEnd(member.ReleaseLocks)
 	program = r.login(req)
 	r.ask(program, state.Request{Op: state.OpJoin, Name: []byte("app"), Policy: retained.PolicyLease, Lease: 60_000})
-	r.commit(state.Expire{Term: r.cfg.Master.Term(), NodeID: member.NodeID{Node: "web", Incarnation: 1}, Seen: lostIndex, Revocable: true})
+	r.commit(state.Expire{Term: r.serving.Number, NodeID: member.NodeID{Node: "web", Incarnation: 1}, Seen: lostIndex, Revocable: true})
 	return daemon, program
 }
 
@@ -63,7 +63,7 @@ func TestReturn_IsNotTriedDuringADoubt(t *testing.T) {
 		daemon, _ := r.silenceLeased()
 		r.openDoubt()
 		before := r.snapshot().Index()
-		r.must(r.returnNode(r.as("node/web"), daemon.GetSession(), daemon.GetLoginId()))
+		r.must(r.returnNode(r.as("node/web"), r.serving, daemon.GetSession(), daemon.GetLoginId()))
 		if after := r.snapshot().Index(); after != before {
 			t.Errorf("the log has grown from %d to %d", before, after)
 		}
@@ -74,7 +74,7 @@ func TestLogin_OfAnotherBootIsToldWhatItWaitsFor(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		r.silenceLeased()
 		r.login(loginOf("n1", 1))
-		r.commit(state.Expire{Term: r.cfg.Master.Term(), NodeID: member.NodeID{Node: "n1", Incarnation: 1}, Seen: lostIndex})
+		r.commit(state.Expire{Term: r.serving.Number, NodeID: member.NodeID{Node: "n1", Incarnation: 1}, Seen: lostIndex})
 		for node, want := range map[string]string{"web": "it may log in after", "n1": "not fenced yet"} {
 			req := loginOf(node, 2)
 			req.BootId = "other"

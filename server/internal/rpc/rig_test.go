@@ -36,8 +36,9 @@ import (
 // rig is the Edge of a single lock server, lk1. lk2 is a node like n1 and n2, and web has no fence device.
 type rig struct {
 	*Edge
-	t  *testing.T
-	ca *identity.Authority
+	serving *master.Term
+	t       *testing.T
+	ca      *identity.Authority
 
 	mu  sync.Mutex
 	own *identity.Credentials
@@ -93,6 +94,7 @@ func withRig(t *testing.T, test func(*testing.T, *rig)) {
 				t.Fatal("no master")
 			}
 		}
+		r.serving = lead.Current()
 		synctest.Wait()
 		test(t, r)
 	})
@@ -156,7 +158,7 @@ func (r *rig) as(name string) context.Context {
 
 func (r *rig) commit(c state.Command) state.Result {
 	r.t.Helper()
-	result, err := r.cfg.Master.Do(r.t.Context(), c)
+	result, err := r.serving.Do(r.t.Context(), c)
 	r.must(errors.Join(err, master.Refused(result.Reason, "%T", c)))
 	return result
 }

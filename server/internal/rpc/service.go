@@ -10,6 +10,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/internal/master"
+	"lock_gulmd/server/internal/rpc/status"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
@@ -57,7 +58,7 @@ func (e *Edge) wrongNumber(node string, known *member.Node) error {
 
 // loginRefused returns the error for a refused login. It names the incarnation that blocks
 // the login, so that the node can prove its end by a reboot.
-func (e *Edge) loginRefused(node string, why reason.Reason) error {
+func (e *Edge) loginRefused(t *master.Term, node string, why reason.Reason) error {
 	var err *gulmerr.Error
 	n := e.nodeState(node)
 
@@ -73,10 +74,10 @@ func (e *Edge) loginRefused(node string, why reason.Reason) error {
 			err = gulmerr.New(gulmerr.ErrNotFenced, "node %s: its earlier incarnation is expired; it may log in after the %s", node, text)
 			break
 		}
-		err = gulmerr.New(gulmerr.ErrNotFenced, "node %s: its earlier incarnation is expired and not fenced yet%s", node, e.model.ConflictText(node))
+		err = gulmerr.New(gulmerr.ErrNotFenced, "node %s: its earlier incarnation is expired and not fenced yet%s", node, status.ConflictText(t, node))
 	case reason.StaleIncarnation:
 		err = gulmerr.New(gulmerr.ErrStaleIncarnation,
-			"node %s is logged in with another boot id: that incarnation must log out, or %s, first%s", node, e.model.FailureText(node), e.model.ConflictText(node))
+			"node %s is logged in with another boot id: that incarnation must log out, or %s, first%s", node, e.model.FailureText(node), status.ConflictText(t, node))
 	case reason.NodeNumber:
 		return e.wrongNumber(node, &n)
 	case reason.FenceLied:
@@ -154,7 +155,11 @@ func (e *Edge) PauseFencing(ctx context.Context, req *gulmv1.PauseFencingRequest
 	if strings.TrimSpace(req.GetReason()) == "" {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "a reason is required: it is recorded")
 	}
-	return &gulmv1.PauseFencingReply{}, e.cfg.Master.PauseFencing(ctx, who, req.GetReason())
+	t, err := e.term()
+	if err != nil {
+		return nil, err
+	}
+	return &gulmv1.PauseFencingReply{}, t.PauseFencing(ctx, who, req.GetReason())
 }
 
 // ResumeFencing ends a pause.
@@ -163,5 +168,9 @@ func (e *Edge) ResumeFencing(ctx context.Context, req *gulmv1.ResumeFencingReque
 	if err != nil {
 		return nil, err
 	}
-	return &gulmv1.ResumeFencingReply{}, e.cfg.Master.ResumeFencing(ctx, who)
+	t, err := e.term()
+	if err != nil {
+		return nil, err
+	}
+	return &gulmv1.ResumeFencingReply{}, t.ResumeFencing(ctx, who)
 }

@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
 )
@@ -22,8 +23,8 @@ func stillBlockedBy(before []lock.Holder, replies []state.Reply) []lock.Holder {
 }
 
 // noteSkip takes the result of stillBlockedBy at the end of a stream.
-func (e *Edge) noteSkip(holders []lock.Holder) {
+func noteSkip(t *master.Term, holders []lock.Holder) {
 	for _, h := range holders {
-		e.cfg.Master.NoteSkip(uint64(h.Session))
+		t.Expiry.NoteSkip(uint64(h.Session))
 	}
 }

@@ -52,7 +52,7 @@ func TestSession_AcrossTheEndOfADoubt(t *testing.T) {
 			time.Sleep(2 * r.cfg.Cluster().Expiry()) // no doubt ends earlier in a term
 			a := r.login(loginOf("n1", 1))
 			r.hold(a)
-			found := state.FoundAhead{Term: r.cfg.Master.Term(), Machine: state.Machine{Node: "added"}}
+			found := state.FoundAhead{Term: r.serving.Number, Machine: state.Machine{Node: "added"}}
 			r.commit(found)
 
 			ctx, cancel := context.WithTimeout(r.as("node/n1"), r.cfg.Cluster().Expiry()/2)
@@ -62,7 +62,7 @@ func TestSession_AcrossTheEndOfADoubt(t *testing.T) {
 					return io.ErrClosedPipe
 				}
 				if isBeat(m) {
-					over := r.cfg.Master.DoubtOver()
+					over := r.serving.Doubt.Ended()
 					r.commit(state.FenceAcknowledged{Term: found.Term, NodeID: member.NodeID{Node: "added"}, Operator: "op"})
 					if <-over; x.nextDoubt {
 						r.commit(found)
@@ -101,11 +101,11 @@ func TestSend_OnlyAnAcknowledgementTellsOfThePause(t *testing.T) {
 			ctx, cancel := context.WithTimeoutCause(t.Context(), time.Millisecond, io.EOF)
 			defer cancel()
 			stream := &script[gulmv1.SessionReply]{ctx: ctx}
-			r.must(r.send(ctx, stream, box))
+			r.must(r.send(ctx, r.serving, stream, box))
 			return stream.sent[0].GetWatchdogsPaused()
 		}
 		before := tells(outbox.Message{Beat: 1})
-		r.commit(state.PauseFencing{Term: r.cfg.Master.Term(), Operator: "op"})
+		r.commit(state.PauseFencing{Term: r.serving.Number, Operator: "op"})
 		if during, other := tells(outbox.Message{Beat: 2}), tells(outbox.Message{Index: 1}); before || !during || other {
 			t.Errorf("before the pause: %v, during it: %v, without a heartbeat: %v", before, during, other)
 		}

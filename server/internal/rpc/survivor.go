@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/state/reason"
 )
 
@@ -26,10 +27,10 @@ func (e *Edge) mayPredateFence(node string, replaces uint64) bool {
 }
 
 // refuseLogin is loginRefused for a login that may have been sent before the node's fence.
-func (e *Edge) refuseLogin(node string, why reason.Reason) error {
+func (e *Edge) refuseLogin(t *master.Term, node string, why reason.Reason) error {
 	n := e.nodeState(node)
 	if why != reason.FenceLied || n.Fence.Lied {
-		return e.loginRefused(node, why)
+		return e.loginRefused(t, node, why)
 	}
 	err := gulmerr.New(gulmerr.ErrNotFenced, "node %s: its power was reported as cut, and this login may be older than that: repeat it", node)
 	err.Meta = map[string]string{gulmerr.MetaIncarnation: strconv.FormatUint(afterFence(n.Incarnation), 10)}

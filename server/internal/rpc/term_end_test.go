@@ -36,7 +36,7 @@ func (c askedContext) Value(key any) any {
 
 func TestAttach_TermEndsMeanwhile(t *testing.T) {
 	withRig(t, func(_ *testing.T, r *rig) {
-		ctx, a, term := r.as("node/n1"), r.login(loginOf("n1", 1)), r.cfg.Master.Term()
+		ctx, a, term := r.as("node/n1"), r.login(loginOf("n1", 1)), r.serving
 		_, _, err := r.attach(ctx, term, a)
 		r.must(err)
 		synctest.Wait()

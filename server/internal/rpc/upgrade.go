@@ -10,8 +10,9 @@ import (
 
 // Upgrade returns the programs of the lock servers and how far an upgrade is.
 func (e *Edge) Upgrade(context.Context, *gulmv1.UpgradeRequest) (*gulmv1.UpgradeReply, error) {
-	if !e.cfg.Master.Serving() {
-		return nil, e.notMaster()
+	t, err := e.term()
+	if err != nil {
+		return nil, err
 	}
 	reply := &gulmv1.UpgradeReply{RaiseInMs: -1}
 	e.cfg.Machine.View(func(s *state.State) {
@@ -26,7 +27,7 @@ func (e *Edge) Upgrade(context.Context, *gulmv1.UpgradeRequest) (*gulmv1.Upgrade
 	if err != nil {
 		reply.Obstacle = err.Error()
 	}
-	if level, at := e.cfg.Master.RaiseAt(); level != 0 && reply.GetHeldBy() == "" {
+	if level, at := t.RaiseAt(); level != 0 && reply.GetHeldBy() == "" {
 		reply.RaiseInMs = max(0, time.Until(at).Milliseconds())
 	}
 	return reply, nil
@@ -38,7 +39,11 @@ func (e *Edge) HoldUpgrade(ctx context.Context, req *gulmv1.HoldUpgradeRequest) 
 	if err != nil {
 		return nil, err
 	}
-	return &gulmv1.HoldUpgradeReply{}, e.cfg.Master.HoldUpgrade(ctx, who)
+	t, err := e.term()
+	if err != nil {
+		return nil, err
+	}
+	return &gulmv1.HoldUpgradeReply{}, t.HoldUpgrade(ctx, who)
 }
 
 // FinishUpgrade makes the cluster use what its lock servers know.
@@ -47,5 +52,9 @@ func (e *Edge) FinishUpgrade(ctx context.Context, req *gulmv1.FinishUpgradeReque
 	if err != nil {
 		return nil, err
 	}
-	return &gulmv1.FinishUpgradeReply{}, e.cfg.Master.FinishUpgrade(ctx, req.GetLevel(), who)
+	t, err := e.term()
+	if err != nil {
+		return nil, err
+	}
+	return &gulmv1.FinishUpgradeReply{}, t.FinishUpgrade(ctx, req.GetLevel(), who)
 }

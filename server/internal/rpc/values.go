@@ -20,7 +20,11 @@ func (e *Edge) DropValues(ctx context.Context, req *gulmv1.DropValuesRequest) (*
 	if len(name) == 0 || len(name) > lock.MaxLockspaceName {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "the name of a lockspace has 1 to %d bytes, not %d", lock.MaxLockspaceName, len(name))
 	}
-	result, err := e.cfg.Master.Do(ctx, state.DropValues{Lockspace: name})
+	t, err := e.term()
+	if err != nil {
+		return nil, err
+	}
+	result, err := t.Do(ctx, state.DropValues{Lockspace: name})
 	switch {
 	case err != nil:
 		return nil, err

@@ -7,6 +7,7 @@ import (
 
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server/internal/master"
+	"lock_gulmd/server/internal/state"
 )
 
 // gauge describes one metric that is read for each scrape.
@@ -115,9 +116,9 @@ func (m *Monitor) readState() *[]prometheus.Metric {
 		}
 	}
 	m.nodes = r.nodes
-	if m.cfg.Master.Serving() {
-		r.readProbes(m.cfg.Master.FailingProbes())
-		r.readJobs(m.hasFinished)
+	if t := m.cfg.Master.Current(); t != nil {
+		r.readProbes(t.Expiry.FailingProbes())
+		r.readJobs(func(j *state.Job) bool { return hasFinished(t, j) })
 	}
 	return &r.out
 }

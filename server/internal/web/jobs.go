@@ -1,6 +1,7 @@
 package web
 
 import (
+	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
 )
@@ -53,6 +54,6 @@ func (r *reader) readJobs(hasFinished func(*state.Job) bool) {
 }
 
 // hasFinished reports whether only a minimum hold keeps the lock of a job. Node daemons tell only the master.
-func (m *Monitor) hasFinished(j *state.Job) bool {
-	return m.cfg.Master.LastReport(j.Daemon).Keepers[j.Session].HoldUntilMs != 0
+func hasFinished(t *master.Term, j *state.Job) bool {
+	return t.Expiry.LastReport(j.Daemon).Keepers[j.Session].HoldUntilMs != 0
 }

@@ -29,9 +29,9 @@ type Scope struct {
 
 // Status returns this server's view of itself and the cluster.
 func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
-	s := m.cfg.Replica.Status()
+	s, t := m.cfg.Replica.Status(), m.cfg.Master.Current()
 	reply := &gulmv1.StatusReply{
-		Cluster: m.cfg.Cluster().Name, Server: m.cfg.Server, Role: RoleToWire(m.cfg.Master.Role(s)), Term: s.Term, Master: s.Leader,
+		Cluster: m.cfg.Cluster().Name, Server: m.cfg.Server, Role: RoleToWire(master.RoleOf(t, s)), Term: s.Term, Master: s.Leader,
 		Quorate: s.Quorate, Quorum: m.quorum(s), CommitIndex: s.CommitIndex, AppliedIndex: s.AppliedIndex,
 		UptimeMs: time.Since(m.started).Milliseconds(), Version: m.cfg.Version, Durability: m.cfg.Cluster().Lock.Durability,
 		Refusals: m.cfg.Refusals(), Level: m.cfg.Level(), ClusterId: s.Cluster, KeyId: m.cfg.KeyID(), DataLost: s.DataLost,
@@ -54,9 +54,9 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 		reply.Ranges, reply.RangeWaiters, reply.RangeFiles = uint64(ranges.Ranges), uint64(ranges.Waiting), uint64(ranges.Files)
 		reply.Sessions, reply.Digest = services(st), st.Digest()
 		reply.Servers = m.serverStatus(s, st.ServersLeft())
-		reply.Breaker, reply.FaultyFences = m.breaker(st.Breaker()), m.faultyFences(st)
-		if text := m.cfg.Master.WaitingForDoubt(st); text != "" {
-			reply.InDoubt, reply.Waits = true, []*gulmv1.Wait{diagnosis.KindDoubt.Wait(text, 0)}
+		reply.Breaker, reply.FaultyFences = breaker(t, st.Breaker()), m.faultyFences(st)
+		if t != nil && st.Doubt().Open() {
+			reply.InDoubt, reply.Waits = true, []*gulmv1.Wait{diagnosis.KindDoubt.Wait(t.Doubt.Describe(st), 0)}
 		}
 	})
 
@@ -67,10 +67,11 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 		reply.Revocations = m.cfg.Revocations()
 	}
 
-	reply.UnusedLocks = min(m.cfg.Master.UnusedLocks(), reply.GetLocks()) // the nodes may have unlocked some since
+	if t != nil {
+		reply.UnusedLocks = min(t.Expiry.UnusedLocks(), reply.GetLocks()) // the nodes may have unlocked some since
+	}
 	if !scope.Brief {
-		m.addCluster(reply)
-		m.addFenceAccess(reply)
+		m.addCluster(t, reply)
 	}
 	for _, w := range m.serverWaits(s) {
 		if !scope.Brief || w.GetServer() == m.cfg.Server {
@@ -87,38 +88,45 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 }
 
 // addCluster adds nodes and lockspaces to a status, and what they wait for.
-func (m *Model) addCluster(reply *gulmv1.StatusReply) {
-	spaces, journals := m.viewSpaces(), m.JournalSpaces()
+func (m *Model) addCluster(t *master.Term, reply *gulmv1.StatusReply) {
+	spaces, journals := m.viewSpaces(t), m.JournalSpaces()
 	reply.KernelLockspaces, reply.DirtyJournals = ofKernels(spaces), dirtyJournals(journals)
-	reply.Nodes = m.Nodes()
+	reply.Nodes = m.nodes(t)
 	reply.PendingFences = pendingFences(reply.GetNodes())
 	reply.Counters = m.cfg.Master.Counters()
-	orReboot := func(node string) (text string) {
-		m.cfg.Machine.View(func(st *state.State) { text = m.orReboot(st, node) })
+	advise := func(node string) (text string) {
+		m.cfg.Machine.View(func(st *state.State) { text = orReboot(t, st, node) })
 		return text
+	}
+	var idle, returns, network, reported []*gulmv1.Wait
+	if t != nil {
+		idle, returns = m.idleHolders(t, reply.GetNodes()), m.waitForReturns(t)
+		network = slices.Concat(t.Expiry.LastNetworkWaits(), m.waitForNames(t))
+		reported = slices.Concat(m.markSpectators(t, m.waitsOfNodes(t, reply.GetNodes())), m.compareStorage(t))
 	}
 	reply.Waits = slices.Concat(
 		reply.GetWaits(),
 		waitForResume(reply.GetBreaker()),
-		waitForFailed(reply.GetNodes(), orReboot),
+		waitForFailed(reply.GetNodes(), advise),
 		waitForLocks(reply.GetWaiters()+reply.GetRangeWaiters()),
-		m.idleHolders(reply.GetNodes()),
+		idle,
 		m.waitForLeft(),
-		m.waitForReturns(),
+		returns,
 		m.waitForLogins(),
 		m.waitForPower(reply.GetServers()),
 		m.ineffectiveFences(reply.GetNodes()),
 		m.defects(),
 		waitForJournals(journals),
 		waitForMembers(spaces),
-		m.cfg.Master.NetworkWaits(),
-		m.waitForNames(),
+		network,
 		m.reachedLimits(),
-		m.markSpectators(m.waitsOfNodes(reply.GetNodes())),
-		m.compareStorage(),
+		reported,
 		m.waitForWatchdogs(),
 		m.guestsWithoutProof(),
 	)
+	if t != nil {
+		addFenceAccess(t, reply)
+	}
 }
 
 // quorum returns the majority of the servers that have a vote, or of the configured ones before there is a log.
@@ -179,12 +187,15 @@ func (m *Model) serverStatus(s replica.Status, left []string) []*gulmv1.ServerSt
 	return out
 }
 
-func (m *Model) breaker(b state.Breaker) *gulmv1.Breaker {
-	missing, loggedIn := m.cfg.Master.Missing()
-	return &gulmv1.Breaker{
-		Paused: b.Paused, Reason: b.Reason, Operator: b.Operator, SinceMs: b.Since, Overridden: b.Overridden, Trips: b.Trips,
-		Resumes: b.Resumes, Missing: uint32(len(missing)), MissingNodes: missing, LoggedIn: uint32(loggedIn),
+func breaker(t *master.Term, b state.Breaker) *gulmv1.Breaker {
+	out := &gulmv1.Breaker{
+		Paused: b.Paused, Reason: b.Reason, Operator: b.Operator, SinceMs: b.Since, Overridden: b.Overridden, Trips: b.Trips, Resumes: b.Resumes,
 	}
+	if t != nil {
+		missing, loggedIn := t.Expiry.LastCensus()
+		out.Missing, out.MissingNodes, out.LoggedIn = uint32(len(missing)), missing, uint32(loggedIn)
+	}
+	return out
 }
 
 // waitForResume describes a pause of automatic fencing.

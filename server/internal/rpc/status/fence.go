@@ -15,11 +15,15 @@ import (
 
 // Ledgers returns the fence ledger of a node, or those of all for "". A node that has never logged in has none.
 func (m *Model) Ledgers(node string) (out []*gulmv1.FenceLedger) {
+	t := m.cfg.Master.Current()
 	m.cfg.Machine.View(func(s *state.State) {
-		timeLeft := m.cfg.Master.AwaitedIn(s)
+		timeLeft := func(*member.Node) (time.Duration, bool) { return 0, false }
+		if t != nil {
+			timeLeft = t.AwaitedIn(s)
+		}
 		for _, n := range s.Members().Nodes() {
 			if node == "" || node == n.Name {
-				out = append(out, m.ledgerToWire(s, &n, timeLeft))
+				out = append(out, m.ledgerToWire(t, s, &n, timeLeft))
 			}
 		}
 	})
@@ -27,7 +31,7 @@ func (m *Model) Ledgers(node string) (out []*gulmv1.FenceLedger) {
 }
 
 // ledgerToWire returns the fence ledger of a node, and what its fence waits for.
-func (m *Model) ledgerToWire(s *state.State, n *member.Node, timeLeft func(*member.Node) (time.Duration, bool)) *gulmv1.FenceLedger {
+func (m *Model) ledgerToWire(t *master.Term, s *state.State, n *member.Node, timeLeft func(*member.Node) (time.Duration, bool)) *gulmv1.FenceLedger {
 	l := &n.Ledger
 	out := &gulmv1.FenceLedger{Node: n.Name, State: gulmv1.NodeState(n.State), Held: l.Held, HeldForMs: -1}
 	if n.Fence.State != member.FenceNone {
@@ -64,14 +68,14 @@ func (m *Model) ledgerToWire(s *state.State, n *member.Node, timeLeft func(*memb
 		out.AgeMs = max(0, time.Now().UnixMilli()-n.Fence.Wanted)
 	}
 
-	out.WaitsFor = waitsFor(n, s.Breaker().Paused, m.needed(n.Name, master.ServersAway(s)), held, m.orReboot(s, n.Name))
+	out.WaitsFor = waitsFor(n, s.Breaker().Paused, m.needed(t, n.Name, master.ServersAway(s)), held, orReboot(t, s, n.Name))
 	if s.NeedsOperator(n.Name) && (n.State != member.Expired || !s.NeedsAgents(n.Name)) {
 		out.WaitsFor = blockedText(n.Name, retained.Operator)
 	}
 	if left, awaited := timeLeft(n); awaited {
 		out.WaitsFor = awaitedText(s, n.Name, left)
 	}
-	if text := m.waitsForLease(s, n); text != "" {
+	if text := waitsForLease(t, s, n); text != "" {
 		out.WaitsFor, out.AwaitsLease = text, true
 	}
 	return out

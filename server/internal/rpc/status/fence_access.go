@@ -7,6 +7,7 @@ import (
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/internal/master"
 )
 
 // accessStates are the states of a device for a server, from best to worst.
@@ -19,12 +20,12 @@ var accessByPower = map[fence.Power]string{
 }
 
 // addFenceAccess adds to each server what its rehearsals have shown, and a record for each node that too few can fence.
-func (m *Model) addFenceAccess(reply *gulmv1.StatusReply) {
+func addFenceAccess(t *master.Term, reply *gulmv1.StatusReply) {
 	servers := map[string]*gulmv1.ServerStatus{}
 	for _, s := range reply.GetServers() {
 		servers[s.GetName()] = s
 	}
-	for _, node := range m.cfg.Master.FenceAccess() {
+	for _, node := range t.Fencing.Access() {
 		for _, a := range node.Answers {
 			if s := servers[a.Server]; s != nil {
 				mergeAccess(deviceOf(s, a.Device), cmp.Or(accessByPower[a.Power], diagnosis.DeviceUnknown), node.Node, a.Reason)

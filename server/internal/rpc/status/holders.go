@@ -10,6 +10,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
@@ -30,11 +31,11 @@ type idleHolder struct {
 }
 
 // idleHolders describes such programs if others want their locks. Those of a failed node wait for its fence instead.
-func (m *Model) idleHolders(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
+func (m *Model) idleHolders(t *master.Term, nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
 	idle := map[lock.Session]idleHolder{}
 	for _, n := range nodes {
 		for _, s := range n.GetSessions() {
-			h := idleHolder{s, m.leftFor(s)}
+			h := idleHolder{s, leftFor(t, s)}
 			if (h.GetStopped() || h.left > 0) && n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN {
 				idle[lock.Session(s.GetSession())] = h
 			}
@@ -47,7 +48,7 @@ func (m *Model) idleHolders(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
 		awaited := s.Locks().Awaited(func(session lock.Session) bool { return idle[session].Session != nil })
 		for _, session := range slices.Sorted(maps.Keys(idle)) {
 			held, isAwaited := awaited[session]
-			if !isAwaited && idle[session].left > 0 && m.cfg.Master.CausedSkip(uint64(session)) {
+			if !isAwaited && idle[session].left > 0 && t.Expiry.CausedSkip(uint64(session)) {
 				held.Lockspace, held.Name, _ = s.Locks().FirstHeld(session)
 				held.Token = s.Locks().FirstToken(session, 1)
 			}
@@ -61,11 +62,11 @@ func (m *Model) idleHolders(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
 }
 
 // leftFor returns idleHolder.left.
-func (m *Model) leftFor(s *gulmv1.Session) time.Duration {
+func leftFor(t *master.Term, s *gulmv1.Session) time.Duration {
 	if s.GetKeepers().GetCount() == 0 {
 		return 0
 	}
-	keepers := m.cfg.Master.LastReport(s.GetProgram().GetDaemon()).Keepers[s.GetSession()]
+	keepers := t.Expiry.LastReport(s.GetProgram().GetDaemon()).Keepers[s.GetSession()]
 	if age := time.Since(keepers.Since); keepers.Count > 0 && age >= leftoverLimit {
 		return age
 	}

@@ -26,10 +26,10 @@ type storageUser struct {
 const legsPatience = 10 * time.Second
 
 // storageUsers returns the members of a kernel lockspace that have not failed.
-func (m *Model) storageUsers(lockspace string, v *view.View) (users []storageUser) {
+func storageUsers(t *master.Term, lockspace string, v *view.View) (users []storageUser) {
 	for _, x := range v.Members {
 		if x.Standing == view.Present {
-			report := m.cfg.Master.LastReport(x.Session)
+			report := t.Expiry.LastReport(x.Session)
 			journal, _ := names.UnmarkJournal(int(x.Journal) - 1)
 			users = append(users, storageUser{report.Storage[lockspace], x.Node, report.Uses[lockspace], journal})
 		}
@@ -38,13 +38,13 @@ func (m *Model) storageUsers(lockspace string, v *view.View) (users []storageUse
 }
 
 // compareStorage reports the members that lack a journal or a leg which another member uses.
-func (m *Model) compareStorage() (out []*gulmv1.Wait) {
+func (m *Model) compareStorage(t *master.Term) (out []*gulmv1.Wait) {
 	var lockspaces []string
 	var users [][]storageUser
 	m.cfg.Machine.View(func(s *state.State) {
 		for _, v := range s.Views().All() {
 			name := s.Locks().Space(v.Lockspace).Name
-			lockspaces, users = append(lockspaces, name), append(users, m.storageUsers(name, &v))
+			lockspaces, users = append(lockspaces, name), append(users, storageUsers(t, name, &v))
 		}
 	})
 	// Members that differ are compared in pairs, which must not hold up the log.

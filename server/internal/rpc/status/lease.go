@@ -7,13 +7,14 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
 )
 
 // addLeases adds the leases of a node: of an expired one those that have not ended.
-func (m *Model) addLeases(s *state.State, n *member.Node, out *gulmv1.Node) {
+func addLeases(t *master.Term, s *state.State, n *member.Node, out *gulmv1.Node) {
 	expired := n.State == member.Expired
 	leases := s.LeasesJoined(n.Name)
 	if expired {
@@ -25,8 +26,8 @@ func (m *Model) addLeases(s *state.State, n *member.Node, out *gulmv1.Node) {
 			held -= s.Locks().UnshownIn(lock.Session(x.Number), l.Lockspace)
 		}
 		w := &gulmv1.Lease{Lockspace: text.Valid(s.Locks().Space(l.Lockspace).Name), TimeMs: int64(l.Time), LeftMs: -1, Locks: uint64(held)}
-		if left, ok := m.cfg.Master.LeaseLeft(s, n, l); ok && expired {
-			w.LeftMs = left.Milliseconds()
+		if expired {
+			w.LeftMs = leaseLeft(t, s, n, l)
 		}
 		out.Leases = append(out.Leases, w)
 	}
@@ -60,7 +61,7 @@ func leaseText(node string, leftMs int64) string {
 
 // waitsForLease describes the lease that an expired node waits for instead of a fence, ""
 // for any other node.
-func (m *Model) waitsForLease(s *state.State, n *member.Node) string {
+func waitsForLease(t *master.Term, s *state.State, n *member.Node) string {
 	if n.State != member.Expired || !s.Unfenced(n.Name) {
 		return ""
 	}
@@ -70,25 +71,26 @@ func (m *Model) waitsForLease(s *state.State, n *member.Node) string {
 			last = l
 		}
 	}
-	return leaseText(n.Name, m.leaseLeft(s, n, last))
+	return leaseText(n.Name, leaseLeft(t, s, n, last))
 }
 
 // leaseLeft returns the rest of a lease in milliseconds, -1 if it is unknown.
-func (m *Model) leaseLeft(s *state.State, n *member.Node, l state.Lease) int64 {
-	if left, ok := m.cfg.Master.LeaseLeft(s, n, l); ok {
-		return left.Milliseconds()
+func leaseLeft(t *master.Term, s *state.State, n *member.Node, l state.Lease) int64 {
+	if t == nil {
+		return -1
 	}
-	return -1
+	return t.LeaseLeft(s, n, l).Milliseconds()
 }
 
 // LeaseInTheWay describes the lease that blocks the login of a node, and what else ends the wait. It is "" if no lease does.
 func (m *Model) LeaseInTheWay(node string) (text string) {
+	t := m.cfg.Master.Current()
 	m.cfg.Machine.View(func(s *state.State) {
 		if n, known := s.Members().Node(node); known {
-			text = m.waitsForLease(s, &n)
+			text = waitsForLease(t, s, &n)
 		}
 		if text != "" {
-			text += m.orReboot(s, node)
+			text += orReboot(t, s, node)
 		}
 	})
 	return text
@@ -105,5 +107,5 @@ func (m *Model) HeldForLease(s *state.State, session uint64, lockspace uint32) s
 	if !n.Fence.Revocable {
 		return ""
 	}
-	return leaseText(n.Name, m.leaseLeft(s, &n, state.Lease{Lockspace: lockspace, Time: s.Locks().Space(lockspace).Lease}))
+	return leaseText(n.Name, leaseLeft(m.cfg.Master.Current(), s, &n, state.Lease{Lockspace: lockspace, Time: s.Locks().Space(lockspace).Lease}))
 }

@@ -12,12 +12,14 @@ import (
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
+	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/view"
 )
 
 // Lockspaces returns all lockspaces by name.
 func (m *Model) Lockspaces() []*gulmv1.LockspaceInfo {
+	t := m.cfg.Master.Current()
 	var out []*gulmv1.LockspaceInfo
 	m.cfg.Machine.View(func(s *state.State) {
 		for sp := range s.Locks().Spaces(0) {
@@ -33,7 +35,7 @@ func (m *Model) Lockspaces() []*gulmv1.LockspaceInfo {
 			slices.Sort(info.Nodes)
 			info.Nodes = slices.Compact(info.Nodes)
 			if v := s.Views().View(sp.Number); v != nil {
-				m.addView(s, info, v)
+				addView(t, s, info, v)
 			}
 			out = append(out, info)
 		}
@@ -43,32 +45,35 @@ func (m *Model) Lockspaces() []*gulmv1.LockspaceInfo {
 }
 
 // viewSpaces returns the lockspaces with views, without the sessions in them.
-func (m *Model) viewSpaces() []*gulmv1.LockspaceInfo {
+func (m *Model) viewSpaces(t *master.Term) []*gulmv1.LockspaceInfo {
 	var out []*gulmv1.LockspaceInfo
 	m.cfg.Machine.View(func(s *state.State) {
 		for i := range s.Views().All() {
 			v := &s.Views().All()[i]
 			sp := s.Locks().Space(v.Lockspace)
 			info := &gulmv1.LockspaceInfo{Lockspace: text.Valid(sp.Name), Policy: gulmv1.Policy(sp.Policy)}
-			m.addView(s, info, v)
+			addView(t, s, info, v)
 			out = append(out, info)
 		}
 	})
 	return out
 }
 
-func (m *Model) addView(s *state.State, info *gulmv1.LockspaceInfo, v *view.View) {
+func addView(t *master.Term, s *state.State, info *gulmv1.LockspaceInfo, v *view.View) {
 	info.View = &gulmv1.ViewInfo{
 		Number: v.Number, Phase: gulmv1.ViewPhase(v.Phase), AgeMs: max(0, time.Now().UnixMilli()-v.Since),
 		Members: MembersToWire(v.Members), Gone: MembersToWire(v.Gone), WaitsFor: viewWaits(s, v),
 	}
+	if t == nil {
+		return // the members report the rest to the master
+	}
 	for i, x := range v.Members {
-		if m.isSpectator(info.GetLockspace(), x) {
+		if isSpectator(t, info.GetLockspace(), x) {
 			info.View.Members[i].Journal = 0 // with central locks it has told its slot
 		}
 	}
-	uncompared := unknownLegs(m.storageUsers(info.GetLockspace(), v))
-	info.UsedFor = diagnosis.MarkUnknownLegs(m.usedFor(info.GetLockspace(), v), uncompared)
+	uncompared := unknownLegs(storageUsers(t, info.GetLockspace(), v))
+	info.UsedFor = diagnosis.MarkUnknownLegs(usedFor(t, info.GetLockspace(), v), uncompared)
 }
 
 // ofKernels returns the lockspaces of the kernels' DLM, by name.
@@ -82,9 +87,9 @@ func ofKernels(spaces []*gulmv1.LockspaceInfo) []*gulmv1.LockspaceInfo {
 }
 
 // usedFor returns for what the members use a lockspace of the kernel, as the first one says that knows it.
-func (m *Model) usedFor(lockspace string, v *view.View) string {
+func usedFor(t *master.Term, lockspace string, v *view.View) string {
 	for i := range v.Members {
-		if use := m.cfg.Master.LastReport(v.Members[i].Session).Uses[lockspace]; use != "" {
+		if use := t.Expiry.LastReport(v.Members[i].Session).Uses[lockspace]; use != "" {
 			use, _ = names.CutSpectator(use)
 			return use
 		}

@@ -74,54 +74,29 @@ type Hub interface {
 	Attached(session uint64) bool
 }
 
-// Master has the queries of master.Master for what is not in the state.
+// Master has the queries of master.Master that every server can answer. What only the master knows is in its term. A query takes that
+// once and passes it down; it is nil on any other server.
 type Master interface {
+	Current() *master.Term
 	leadership
-	heartbeats
-	failures
 	fencing
 }
 
 // leadership says whether this server grants locks, and why not.
 type leadership interface {
-	Role(replica.Status) master.Role
 	Serving() bool
 	Disagreement() string
 	MissingServers() []string
 	ServerChanges() []*gulmv1.Wait
-	WaitingForDoubt(*state.State) string
-	Unaccounted(s *state.State, node string) bool
-	Ahead(*state.State) []string
 	Counters() map[string]uint64
-}
-
-// heartbeats has what the sessions have sent last.
-type heartbeats interface {
-	LastAlive(session uint64) (time.Time, bool)
-	LastReport(session uint64) master.SessionReport
-	CausedSkip(holder uint64) bool
-	ForwardedBy(session uint64) string
-	UnusedLocks() uint64
-	NetworkWaits() []*gulmv1.Wait
-}
-
-// failures knows the nodes that are missing or coming back, and how long their locks are still kept.
-type failures interface {
-	Missing() (missing []string, loggedIn int)
-	AwaitedIn(*state.State) func(*member.Node) (time.Duration, bool)
-	Claim(node string) (master.Claim, bool)
-	RebootProves(s *state.State, node string) bool
-	LeaseLeft(*state.State, *member.Node, state.Lease) (time.Duration, bool)
-	HoldLeft(s *state.State, until int64) time.Duration
+	TimeLeft(s *state.State, until int64) time.Duration
 }
 
 // fencing knows what delays a fence, or the login after it.
 type fencing interface {
-	FenceAccess() []master.FenceAccess
 	Refine(fence.Plan) fence.Plan
 	Judge(fence.Plan, *member.Node) fence.Plan
 	QuorumWithout(node string, away []string) bool
-	PowerOnSettlesIn(*state.State, *member.Node) time.Duration
 	LoginBlockedFor(*state.State, *member.Node) (time.Duration, bool)
 }
 

@@ -12,8 +12,8 @@ import (
 )
 
 // ConflictText says, as the end of a sentence, whether two machines use a node's name.
-func (m *Model) ConflictText(node string) string {
-	c, _ := m.cfg.Master.Claim(node)
+func ConflictText(t *master.Term, node string) string {
+	c, _ := t.Arrivals.ClaimOf(node)
 	return conflictTexts[c.Conflict]
 }
 
@@ -33,10 +33,10 @@ var conflictTexts = [...]string{
 }
 
 // waitForNames lists the logins that are refused because two machines use one name, or may.
-func (m *Model) waitForNames() (out []*gulmv1.Wait) {
+func (m *Model) waitForNames(t *master.Term) (out []*gulmv1.Wait) {
 	for _, n := range m.cfg.Cluster().Nodes {
-		c, refused := m.cfg.Master.Claim(n.Name)
-		if !refused || c.Conflict == master.NoConflict || m.hasGivenUpName(n.Name) {
+		c, refused := t.Arrivals.ClaimOf(n.Name)
+		if !refused || c.Conflict == master.NoConflict || m.hasGivenUpName(t, n.Name) {
 			continue
 		}
 		if c.Conflict == master.PossibleConflict && m.needsNoFence(n.Name) {
@@ -55,10 +55,10 @@ func (m *Model) needsNoFence(node string) (unfenced bool) {
 }
 
 // hasGivenUpName reports whether the earlier boot of a node is fenced, or is about to be in a recovery, where new hardware is usual.
-func (m *Model) hasGivenUpName(node string) (gone bool) {
+func (m *Model) hasGivenUpName(t *master.Term, node string) (gone bool) {
 	m.cfg.Machine.View(func(s *state.State) {
 		n, _ := s.Members().Node(node)
-		gone = n.State == member.Fenced || n.State == member.Expired && m.cfg.Master.Unaccounted(s, node)
+		gone = n.State == member.Fenced || n.State == member.Expired && t.Doubt.WaitsFor(s, node)
 	})
 	return gone
 }

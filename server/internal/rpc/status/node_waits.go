@@ -19,12 +19,12 @@ const (
 
 // waitsOfNodes returns what the nodes that are logged in have reported last. The name is that of the session's
 // login, so no node can speak for another. Applications behind a node daemon may belong to any user, and do not count.
-func (m *Model) waitsOfNodes(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
+func (m *Model) waitsOfNodes(t *master.Term, nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
 	for _, n := range nodes {
 		var reported []master.NodeWait
 		for _, s := range n.GetSessions() {
 			if n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN && s.GetProgram() == nil {
-				reported = append(reported, m.cfg.Master.LastReport(s.GetSession()).Waits...)
+				reported = append(reported, t.Expiry.LastReport(s.GetSession()).Waits...)
 			}
 		}
 		reported = slices.DeleteFunc(reported, func(w master.NodeWait) bool { return m.isOwnDelay(n, w) })

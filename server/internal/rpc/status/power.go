@@ -25,7 +25,7 @@ func (m *Model) waitForPower(servers []*gulmv1.ServerStatus) (out []*gulmv1.Wait
 			case n.PowerOnDue():
 				out = append(out, waitForPowerOn(&n))
 			case n.State == member.Expired:
-				if left := m.cfg.Master.PowerOnSettlesIn(s, &n); left > 0 {
+				if left := m.cfg.Master.TimeLeft(s, n.Ledger.PowerOn.Settles()); left > 0 {
 					text := fmt.Sprintf("fence of node %s starts in at most %v: until then an earlier power-on could undo it", n.Name, left.Round(time.Second))
 					out = append(out, nodeWait(diagnosis.KindPowerOnLate, n.Name, text, sinceMillis(n.Fence.Wanted)))
 				}

@@ -28,13 +28,13 @@ func (m *Model) EntryWaits(s *state.State, number uint32) string {
 	case entry.Until == 0:
 		return "its turn, since many locks are being released"
 	case entry.Until == retained.Hold:
-		return fmt.Sprintf("the minimum hold of a finished job, %v left", m.cfg.Master.HoldLeft(s, entry.HoldUntil).Round(time.Second))
+		return fmt.Sprintf("the minimum hold of a finished job, %v left", m.cfg.Master.TimeLeft(s, entry.HoldUntil).Round(time.Second))
 	case entry.Until&retained.Journal != 0:
 		p, _ := s.Journals().Space(entry.Lockspace)
 		dirty := s.Journals().Dirty(&p)
 		return fmt.Sprintf("journal %d of node %s: %s", entry.JID, entry.Node, journalWaits(&p, entry.JID, &dirty[entry.JID]))
 	case (entry.Until&retained.Fence != 0 || n.Fence.Revocable) && lease > 0:
-		return leaseText(entry.Node, m.leaseLeft(s, &n, state.Lease{Lockspace: entry.Lockspace, Time: lease}))
+		return leaseText(entry.Node, leaseLeft(m.cfg.Master.Current(), s, &n, state.Lease{Lockspace: entry.Lockspace, Time: lease}))
 	case entry.Until&retained.Blocked != 0:
 		return blockedText(entry.Node, entry.Until)
 	case entry.Until&retained.View != 0:

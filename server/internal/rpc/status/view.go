@@ -22,7 +22,9 @@ import (
 
 // Nodes returns every node of the configuration, and those that only the state
 // still knows, by name.
-func (m *Model) Nodes() []*gulmv1.Node {
+func (m *Model) Nodes() []*gulmv1.Node { return m.nodes(m.cfg.Master.Current()) }
+
+func (m *Model) nodes(t *master.Term) []*gulmv1.Node {
 	var out []*gulmv1.Node
 	m.cfg.Machine.View(func(s *state.State) {
 		sessions := map[string][]*member.Session{}
@@ -31,16 +33,19 @@ func (m *Model) Nodes() []*gulmv1.Node {
 			sessions[x.Node] = append(sessions[x.Node], x)
 		}
 		for _, c := range m.cfg.Cluster().Nodes {
-			out = append(out, m.nodeToWire(s, c.Name, sessions[c.Name]))
+			out = append(out, m.nodeToWire(t, s, c.Name, sessions[c.Name]))
 		}
 		for _, n := range s.Members().Nodes() {
 			if _, configured := m.cfg.Cluster().Node(n.Name); !configured {
-				out = append(out, m.nodeToWire(s, n.Name, sessions[n.Name]))
+				out = append(out, m.nodeToWire(t, s, n.Name, sessions[n.Name]))
 			}
 		}
-		for _, name := range m.cfg.Master.Ahead(s) {
+		if t == nil {
+			return
+		}
+		for _, name := range t.Doubt.Ahead(s) {
 			if !slices.ContainsFunc(out, func(n *gulmv1.Node) bool { return n.GetName() == name }) {
-				out = append(out, m.nodeToWire(s, name, nil))
+				out = append(out, m.nodeToWire(t, s, name, nil))
 			}
 		}
 	})
@@ -51,22 +56,22 @@ func (m *Model) Nodes() []*gulmv1.Node {
 // Node returns one node and the log index at which it was so.
 func (m *Model) Node(name string) (n *gulmv1.Node, index uint64) {
 	m.cfg.Machine.View(func(s *state.State) {
-		n, index = m.nodeToWire(s, name, slices.Collect(s.Members().SessionsOf(name))), s.Index()
+		n, index = m.nodeToWire(m.cfg.Master.Current(), s, name, slices.Collect(s.Members().SessionsOf(name))), s.Index()
 	})
 	return n, index
 }
 
 // nodeToWire returns what the state and the master know of a node with these sessions.
-func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Session) *gulmv1.Node {
+func (m *Model) nodeToWire(t *master.Term, s *state.State, name string, sessions []*member.Session) *gulmv1.Node {
 	out := &gulmv1.Node{Name: name, LastBeatMs: -1, Server: m.cfg.Cluster().IsServer(name)}
 	out.CertificateEndsMs = m.cfg.CertificateEnds(identity.ID{Cluster: m.cfg.Cluster().Name, Role: identity.Node, Name: name})
 	if c, ok := m.cfg.Cluster().Node(name); ok {
 		out.Address, out.MovedTo = c.Address(), m.movedTo(c)
 	}
-	out.Unaccounted = m.cfg.Master.Unaccounted(s, name) || !s.Doubt().Open() && s.MayHoldManual(name)
+	out.Unaccounted = (t != nil && t.Doubt.WaitsFor(s, name)) || (!s.Doubt().Open() && s.MayHoldManual(name))
 	m.addWatchdog(s, out)
 	fences := s.ClusterLease() == 0 && !m.cfg.Cluster().LeasesOnly() // the state may have lost its first configuration
-	out.AheadOfLog = fences && slices.Contains(m.cfg.Master.Ahead(s), name)
+	out.AheadOfLog = fences && t != nil && slices.Contains(t.Doubt.Ahead(s), name)
 	n, known := s.Members().Node(name)
 	if n.State == member.Expired || out.GetAheadOfLog() {
 		_, planned := m.cfg.Cluster().FencePlan(name)
@@ -87,12 +92,12 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 	if n.Fence.State != member.FenceNone {
 		out.Fence = fenceToWire(&n)
 	}
-	m.addLeases(s, &n, out)
+	addLeases(t, s, &n, out)
 	if n.State != member.LoggedIn {
 		out.Locks = s.RetainedBy(name, retained.Acknowledgeable)
 	}
 	if n.State == member.Expired {
-		out.NeededForQuorum = m.needed(name, master.ServersAway(s))
+		out.NeededForQuorum = m.needed(t, name, master.ServersAway(s))
 	}
 	proves := master.WatchdogProves(s, s.Guard(member.NodeID{Node: name, Incarnation: n.Incarnation}))
 	retainedFor := map[uint64]int{}
@@ -108,29 +113,37 @@ func (m *Model) nodeToWire(s *state.State, name string, sessions []*member.Sessi
 			WatchdogMs: x.Watchdog.Encode(), ExpiryMs: x.Expiry, LastBeatMs: -1,
 			Unimportant: x.Flags.Has(member.Unimportant), Locked: x.Flags.Has(member.Locked), Container: x.Flags.Has(member.Container),
 			Server: x.Flags.Has(member.Server), SinceMs: x.Since, Program: programToWire(&x.Program),
-			Stopped: slices.Contains(m.cfg.Master.LastReport(x.Program.Daemon).Stopped, x.Number),
-			Keepers: keepersToWire(x.Number, m.cfg.Master.LastReport(x.Program.Daemon).Keepers),
 		}
 		if !proves || out.GetAheadOfLog() {
 			w.WatchdogMs = 0 // fence_node would rely on it
 		}
-		if at, ok := m.cfg.Master.LastAlive(x.Number); ok && n.State == member.LoggedIn {
-			w.LastBeatMs = time.Since(at).Milliseconds()
-			if !w.Server || len(sessions) == 1 { // beside a node, its silence is not the machine's
-				out.LastBeatMs = max(out.LastBeatMs, w.LastBeatMs)
-			}
-		}
-		if w.Attached {
-			w.ForwardedBy = m.cfg.Master.ForwardedBy(x.Number)
-		}
-		w.Troubles = troublesToWire(m.cfg.Master.LastReport(x.Number).Troubles, time.Now())
-		out.OldGfs2 = out.GetOldGfs2() || m.cfg.Master.LastReport(x.Number).OldGFS2
-		if x.Program.Daemon == 0 && n.State == member.LoggedIn {
-			m.addConnectionTest(out, m.cfg.Master.LastReport(x.Number))
+		if t != nil {
+			m.addReports(t, out, w, len(sessions) == 1)
 		}
 		out.Sessions = append(out.Sessions, w)
 	}
 	return out
+}
+
+// addReports adds what the master has heard of a session to it and to its node. isOnly says that the node has no other session.
+func (m *Model) addReports(t *master.Term, n *gulmv1.Node, w *gulmv1.Session, isOnly bool) {
+	own, daemon := t.Expiry.LastReport(w.GetSession()), t.Expiry.LastReport(w.GetProgram().GetDaemon())
+	loggedIn := n.GetState() == gulmv1.NodeState_NODE_STATE_LOGGED_IN
+	w.Stopped, w.Keepers = slices.Contains(daemon.Stopped, w.GetSession()), keepersToWire(w.GetSession(), daemon.Keepers)
+	if at, ok := t.Beats.LastHeard(w.GetSession()); ok && loggedIn {
+		w.LastBeatMs = time.Since(at).Milliseconds()
+		if !w.Server || isOnly { // beside a node, its silence is not the machine's
+			n.LastBeatMs = max(n.LastBeatMs, w.LastBeatMs)
+		}
+	}
+	if w.Attached {
+		w.ForwardedBy = t.Beats.Forwarder(w.GetSession())
+	}
+	w.Troubles = troublesToWire(own.Troubles, time.Now())
+	n.OldGfs2 = n.GetOldGfs2() || own.OldGFS2
+	if w.GetProgram() == nil && loggedIn {
+		m.addConnectionTest(n, own)
+	}
 }
 
 // loginMayBeLost reports whether nothing is known of a node since entries may have been lost. One with a fence method is fenced then.
@@ -162,13 +175,13 @@ func fenceToWire(n *member.Node) *gulmv1.Fence {
 
 // needed reports, on the master, whether the quorum needs a node's lock server, so
 // that the node is not fenced. away are master.ServersAway.
-func (m *Model) needed(node string, away []string) bool {
-	return m.cfg.Master.Serving() && !m.cfg.Master.QuorumWithout(node, away)
+func (m *Model) needed(t *master.Term, node string, away []string) bool {
+	return t != nil && !m.cfg.Master.QuorumWithout(node, away)
 }
 
 // orReboot names the reboot of an expired node among the ways to end its fence, if that is a proof.
-func (m *Model) orReboot(s *state.State, node string) string {
-	if !m.cfg.Master.RebootProves(s, node) {
+func orReboot(t *master.Term, s *state.State, node string) string {
+	if t == nil || t.Arrivals.WhyNoProofFor(s, node) != "" {
 		return ""
 	}
 	return "; or reboot " + node
@@ -178,9 +191,9 @@ func (m *Model) orReboot(s *state.State, node string) string {
 const neededText = "without this machine the lock servers have no quorum, so it is not fenced: start another server"
 
 // waitForReturns describes the nodes that have not come back since the whole cluster started.
-func (m *Model) waitForReturns() (out []*gulmv1.Wait) {
+func (m *Model) waitForReturns(t *master.Term) (out []*gulmv1.Wait) {
 	m.cfg.Machine.View(func(s *state.State) {
-		timeLeft := m.cfg.Master.AwaitedIn(s)
+		timeLeft := t.AwaitedIn(s)
 		for _, n := range s.Members().Nodes() {
 			if left, awaited := timeLeft(&n); awaited {
 				out = append(out, nodeWait(diagnosis.KindNotReturned, n.Name, awaitedText(s, n.Name, left), 0))
@@ -281,7 +294,7 @@ func (m *Model) Members(req *gulmv1.NodesRequest) *gulmv1.NodesReply {
 	}
 	slices.Sort(wanted)
 
-	reply := &gulmv1.NodesReply{}
+	reply, t := &gulmv1.NodesReply{}, m.cfg.Master.Current()
 	m.cfg.Machine.View(func(s *state.State) {
 		var space lock.SpaceState
 		for sp := range s.Locks().Spaces(0) {
@@ -303,7 +316,7 @@ func (m *Model) Members(req *gulmv1.NodesRequest) *gulmv1.NodesReply {
 			if wanted == nil {
 				byNode[name] = slices.Collect(s.Members().SessionsOf(name))
 			}
-			reply.Nodes = append(reply.Nodes, m.nodeToWire(s, name, byNode[name]))
+			reply.Nodes = append(reply.Nodes, m.nodeToWire(t, s, name, byNode[name]))
 		}
 	})
 	return reply

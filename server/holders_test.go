@@ -159,7 +159,7 @@ func TestEndJob_PassesNowOnAndTellsOfItsOwnKill(t *testing.T) {
 
 				w.KillServer(w.Master())
 				_, err := w.admin(w.AwaitMaster(time.Minute)).EndJob(t.Context(), req)
-				if err = gulmerr.FromStatus(err); !errors.Is(err, gulmerr.ErrNotPending) || (gulmerr.Meta(err, diagnosis.MetaKilled) != "") != c.killed {
+				if err = gulmerr.FromStatus(err); !errors.Is(err, gulmerr.ErrNotPending) || (gulmerr.Meta(err, gulmerr.MetaKilled) != "") != c.killed {
 					t.Errorf("%#v", err)
 				}
 			})

@@ -9,7 +9,6 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/diagnosis"
 )
 
 // Each moment from the admission of a disk to its vote has the same answer, and the next lost disk is replaced again.
@@ -21,7 +20,7 @@ func TestReplace_RepetitionChangesNothing(t *testing.T) {
 		admitted := func(server string) string {
 			t.Helper()
 			_, err := admin.ReplaceServer(t.Context(), &gulmv1.ReplaceServerRequest{Server: server})
-			generation := gulmerr.Meta(gulmerr.FromStatus(err), diagnosis.MetaAdmittedDisk)
+			generation := gulmerr.Meta(gulmerr.FromStatus(err), gulmerr.MetaAdmittedDisk)
 			if generation != "" && strings.Contains(err.Error(), "data directory") {
 				t.Errorf("advice for a healthy server: %v", err)
 			}

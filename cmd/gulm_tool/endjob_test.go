@@ -10,7 +10,6 @@ import (
 
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/diagnosis"
 )
 
 func TestEndJob(t *testing.T) {
@@ -37,7 +36,7 @@ func stubbornJob(t *testing.T, lasts time.Duration) *tooltest.Cluster {
 			if found.IsZero() {
 				found = time.Now()
 			} else if time.Since(found) >= lasts {
-				s.Refuse = map[string]error{method: &gulmerr.Error{Sentinel: gulmerr.ErrNotPending, Meta: map[string]string{diagnosis.MetaKilled: "true"}}}
+				s.Refuse = map[string]error{method: &gulmerr.Error{Sentinel: gulmerr.ErrNotPending, Meta: map[string]string{gulmerr.MetaKilled: "true"}}}
 			}
 		}
 	})

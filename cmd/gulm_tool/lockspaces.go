@@ -25,8 +25,8 @@ list, the phase of the membership change, and which members have not stopped yet
 lists its members.
 
 With --json, prints one object with the key lockspaces. Each entry has lockspace, policy, nodes,
-used_for, kept_values and view. A view has number, phase, age_ms, members, gone (node, number,
-incarnation, joined, jid, state, confirmed) and waits_for.`,
+used_for, kept_values, legs_unknown and view. A view has number, phase, age_ms, members, gone
+(node, number, incarnation, joined, jid, state, confirmed) and waits_for.`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return lockspaces(cmd.Context(), env, strings.Join(args, ""))

@@ -12,7 +12,6 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/diagnosis"
 )
 
 // serverSubcommands has a builder for each command below "server".
@@ -46,7 +45,7 @@ progress. If it already runs on an admitted disk, the command succeeds and chang
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			err := replaceServer(cmd.Context(), env, args[0], yes)
-			if generation := gulmerr.Meta(err, diagnosis.MetaAdmittedDisk); generation != "" {
+			if generation := gulmerr.Meta(err, gulmerr.MetaAdmittedDisk); generation != "" {
 				return printAdmitted(env, args[0], generation)
 			}
 			return err

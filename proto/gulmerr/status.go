@@ -30,6 +30,11 @@ const (
 	// MetaCatchingUp names the lock servers that are catching up, with an ErrLastQuorum that ends when
 	// they have.
 	MetaCatchingUp = "catching_up"
+	// MetaAdmittedDisk is the generation of the admitted disk that a server runs on, with the ErrWrongState of a
+	// ReplaceServer that has nothing to replace.
+	MetaAdmittedDisk = "admitted_disk"
+	// MetaKilled is set in the ErrNotPending of EndJob if the holder with that token is gone because it got SIGKILL after an order.
+	MetaKilled = "killed"
 )
 
 // Error is a sentinel with details: a message for people and data for programs. It

@@ -7,9 +7,6 @@ import (
 	"lock_gulmd/proto/text"
 )
 
-// MetaKilled is set in the ErrNotPending of EndJob if the holder with that token is gone because it got SIGKILL after an order.
-const MetaKilled = "killed"
-
 // EndJobCommand returns the command that ends the holder of a job's lock. The token keeps it from ending a later holder.
 func EndJobCommand(lockspace, lock string, token uint64) string {
 	return fmt.Sprintf("gulm_tool end-job --lockspace %s --token %d %s", text.ShellWord(lockspace), token, text.Operands(lock))

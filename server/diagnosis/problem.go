@@ -225,10 +225,6 @@ func (c *Cluster) warnings(now time.Time) (all []finding) {
 	return all
 }
 
-// MetaAdmittedDisk is a key of gulmerr.Meta. The ErrWrongState of ReplaceServer has it if there is nothing to replace, with the
-// generation of the admitted disk that the server runs on.
-const MetaAdmittedDisk = "admitted_disk"
-
 // CAName is the CertificateEnd.ID of the CA.
 const CAName = "ca"
 

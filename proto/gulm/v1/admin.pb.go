@@ -3725,7 +3725,7 @@ func (x *FoundClusterRequest) GetOperator() string {
 
 type FoundClusterReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// If not empty, nothing was founded: servers with empty data folders have belonged to
+	// If not empty, nothing was founded: servers with empty data directories have belonged to
 	// this cluster. An operator who gives up its data repeats the call with its name.
 	Former        string   `protobuf:"bytes,1,opt,name=former,proto3" json:"former,omitempty"`
 	FormerServers []string `protobuf:"bytes,2,rep,name=former_servers,json=formerServers,proto3" json:"former_servers,omitempty"`
@@ -5084,7 +5084,9 @@ type LockspaceInfo struct {
 	// answering server.
 	UsedFor string `protobuf:"bytes,5,opt,name=used_for,json=usedFor,proto3" json:"used_for,omitempty"`
 	// Of a lockspace with keep_values: its resources, which stay after their last lock. Only in LockspacesReply.
-	KeptValues    *uint64 `protobuf:"varint,6,opt,name=kept_values,json=keptValues,proto3,oneof" json:"kept_values,omitempty"`
+	KeptValues *uint64 `protobuf:"varint,6,opt,name=kept_values,json=keptValues,proto3,oneof" json:"kept_values,omitempty"`
+	// Of an MD array: the members that tell no legs, so that theirs cannot be compared.
+	LegsUnknown   []string `protobuf:"bytes,7,rep,name=legs_unknown,json=legsUnknown,proto3" json:"legs_unknown,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5159,6 +5161,13 @@ func (x *LockspaceInfo) GetKeptValues() uint64 {
 		return *x.KeptValues
 	}
 	return 0
+}
+
+func (x *LockspaceInfo) GetLegsUnknown() []string {
+	if x != nil {
+		return x.LegsUnknown
+	}
+	return nil
 }
 
 // ViewInfo is the newest view of a lockspace; see ViewEvent.
@@ -5940,7 +5949,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x0fLockspacesReply\x126\n" +
 	"\n" +
 	"lockspaces\x18\x01 \x03(\v2\x16.gulm.v1.LockspaceInfoR\n" +
-	"lockspaces\"\xe4\x01\n" +
+	"lockspaces\"\x87\x02\n" +
 	"\rLockspaceInfo\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12'\n" +
 	"\x06policy\x18\x02 \x01(\x0e2\x0f.gulm.v1.PolicyR\x06policy\x12\x14\n" +
@@ -5948,7 +5957,8 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\x04view\x18\x04 \x01(\v2\x11.gulm.v1.ViewInfoR\x04view\x12\x19\n" +
 	"\bused_for\x18\x05 \x01(\tR\ausedFor\x12$\n" +
 	"\vkept_values\x18\x06 \x01(\x04H\x00R\n" +
-	"keptValues\x88\x01\x01B\x0e\n" +
+	"keptValues\x88\x01\x01\x12!\n" +
+	"\flegs_unknown\x18\a \x03(\tR\vlegsUnknownB\x0e\n" +
 	"\f_kept_values\"\xd8\x01\n" +
 	"\bViewInfo\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12(\n" +

@@ -1743,6 +1743,8 @@ type Node struct {
 	DaemonDeparture Departure `protobuf:"varint,273,opt,name=daemon_departure,json=daemonDeparture,proto3,enum=gulm.v1.Departure" json:"daemon_departure,omitempty"`
 	// It needs no fence, and has not logged in since log entries may have been lost. So it may be running although it is not logged in.
 	LoginMayBeLost bool `protobuf:"varint,274,opt,name=login_may_be_lost,json=loginMayBeLost,proto3" json:"login_may_be_lost,omitempty"`
+	// Of an expired node: its fence devices that may report it as off while it runs on another host.
+	OneHostDevices []string `protobuf:"bytes,280,rep,name=one_host_devices,json=oneHostDevices,proto3" json:"one_host_devices,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2020,6 +2022,13 @@ func (x *Node) GetLoginMayBeLost() bool {
 		return x.LoginMayBeLost
 	}
 	return false
+}
+
+func (x *Node) GetOneHostDevices() []string {
+	if x != nil {
+		return x.OneHostDevices
+	}
+	return nil
 }
 
 // Lease is the time-to-live of a node's locks in a lockspace under POLICY_LEASE.
@@ -2752,7 +2761,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x06tokens\x18\x14 \x03(\v2\x1f.gulm.v1.NodesReply.TokensEntryR\x06tokens\x1a9\n" +
 	"\vTokensEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x87\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xb2\n" +
 	"\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
@@ -2793,7 +2802,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x14connections_untested\x18\x8f\x02 \x01(\bR\x13connectionsUntested\x12\x1a\n" +
 	"\bmoved_to\x18\x90\x02 \x01(\tR\amovedTo\x12>\n" +
 	"\x10daemon_departure\x18\x91\x02 \x01(\x0e2\x12.gulm.v1.DepartureR\x0fdaemonDeparture\x12*\n" +
-	"\x11login_may_be_lost\x18\x92\x02 \x01(\bR\x0eloginMayBeLost\"m\n" +
+	"\x11login_may_be_lost\x18\x92\x02 \x01(\bR\x0eloginMayBeLost\x12)\n" +
+	"\x10one_host_devices\x18\x98\x02 \x03(\tR\x0eoneHostDevices\"m\n" +
 	"\x05Lease\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12\x17\n" +
 	"\atime_ms\x18\x02 \x01(\x03R\x06timeMs\x12\x17\n" +

@@ -7,7 +7,6 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
 )
@@ -58,7 +57,7 @@ func (e *Edge) isAdmitted(disk state.Disk) (is bool) {
 
 func admittedAlready(server, generation string) error {
 	err := gulmerr.New(gulmerr.ErrWrongState, "server %s %v", server, replica.ErrAdmitted)
-	err.Meta = map[string]string{diagnosis.MetaAdmittedDisk: generation}
+	err.Meta = map[string]string{gulmerr.MetaAdmittedDisk: generation}
 	return err
 }
 

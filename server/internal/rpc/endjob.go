@@ -11,7 +11,6 @@ import (
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
-	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/metrics"
 	"lock_gulmd/server/internal/rpc/status"
@@ -118,7 +117,7 @@ func (e *Edge) chooseHolder(req *gulmv1.EndJobRequest, all []*jobHolder) (*jobHo
 		if i < 0 {
 			gone := gulmerr.New(gulmerr.ErrNotPending, "%s has no holder with token %d", heldLock(req), token)
 			if neededKill(e.cfg.Machine.EventsAfter(0), token) {
-				gone.Meta = map[string]string{diagnosis.MetaKilled: "true"}
+				gone.Meta = map[string]string{gulmerr.MetaKilled: "true"}
 			}
 			return nil, gone
 		}

@@ -150,7 +150,7 @@ func (e *jobEnd) await(ctx context.Context, explain func()) error {
 		reply, err := e.call(ctx, !orders)
 		switch {
 		case errors.Is(err, gulmerr.ErrNotPending):
-			e.killed = gulmerr.Meta(err, diagnosis.MetaKilled) != ""
+			e.killed = gulmerr.Meta(err, gulmerr.MetaKilled) != ""
 			return nil
 		case err == nil:
 			last = reply

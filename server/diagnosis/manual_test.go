@@ -130,7 +130,7 @@ func describeNotices(t *testing.T) string {
 		Servers: []*gulmv1.ServerStatus{
 			{Name: "SERVER", Reachable: true, FenceDevices: []*gulmv1.DeviceAccess{device(DeviceUnreachable), device(DeviceUnknown)}},
 		},
-		KernelLockspaces:      []*gulmv1.LockspaceInfo{{UsedFor: MarkUnknownLegs("MD md0", []string{"NODES"})}},
+		KernelLockspaces:      []*gulmv1.LockspaceInfo{{UsedFor: "MD md0", LegsUnknown: []string{"NODES"}}},
 		KilledJobNodes:        []string{"NODES"},
 		ConfigurationWarnings: []string{"TEXT"},
 	}

@@ -118,3 +118,12 @@ func (c *Cluster) configurationWarnings() (all []Notice) {
 	}
 	return all
 }
+
+// nodesWithUnknownLegs returns the nodes that tell no legs of any array, sorted.
+func (c *Cluster) nodesWithUnknownLegs() (nodes []string) {
+	for _, space := range c.Serving.GetKernelLockspaces() {
+		nodes = append(nodes, space.GetLegsUnknown()...)
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}

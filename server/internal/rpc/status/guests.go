@@ -25,3 +25,15 @@ func (m *Model) guestsWithoutProof() (out []*gulmv1.Wait) {
 	}
 	return out
 }
+
+// oneHostDevices returns the fence devices that may report a node as off while it runs on another host.
+func (m *Model) oneHostDevices(node string) (devices []string) {
+	for _, method := range m.cfg.Master.Refine(m.cfg.Cluster().MethodsPlan(node)).Methods {
+		for _, step := range method.Steps {
+			if step.MayMissGuest() {
+				devices = append(devices, step.Device)
+			}
+		}
+	}
+	return devices
+}

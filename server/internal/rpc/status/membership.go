@@ -72,8 +72,7 @@ func addView(t *master.Term, s *state.State, info *gulmv1.LockspaceInfo, v *view
 			info.View.Members[i].Journal = 0 // with central locks it has told its slot
 		}
 	}
-	uncompared := unknownLegs(storageUsers(t, info.GetLockspace(), v))
-	info.UsedFor = diagnosis.MarkUnknownLegs(usedFor(t, info.GetLockspace(), v), uncompared)
+	info.UsedFor, info.LegsUnknown = usedFor(t, info.GetLockspace(), v), unknownLegs(storageUsers(t, info.GetLockspace(), v))
 }
 
 // ofKernels returns the lockspaces of the kernels' DLM, by name.

@@ -98,6 +98,7 @@ func (m *Model) nodeToWire(t *master.Term, s *state.State, name string, sessions
 	}
 	if n.State == member.Expired {
 		out.NeededForQuorum = m.needed(t, name, master.ServersAway(s))
+		out.OneHostDevices = m.oneHostDevices(name)
 	}
 	proves := master.WatchdogProves(s, s.Guard(member.NodeID{Node: name, Incarnation: n.Incarnation}))
 	retainedFor := map[uint64]int{}

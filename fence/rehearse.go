@@ -95,7 +95,7 @@ func (rd *round) rehearseStep(ctx context.Context, method string, s Step) Sighti
 		}
 		return untested("fence_command cannot be run without fencing")
 	case s.needsWatchdog() && rd.plan.WatchdogWithdrawn:
-		return untested("the node has withdrawn its watchdog for a pause of fencing")
+		return untested("the node has suspended its watchdog for a pause of fencing")
 	case s.needsWatchdog() && rd.plan.LoggedIn && rd.plan.Watchdog <= 0:
 		return faulty("the node has reported no armed watchdog that proves a fence: set watchdog, without watchdog_feed_idle, in its gulm_noded.toml, and see the log of gulm_noded")
 	}

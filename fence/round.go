@@ -102,7 +102,7 @@ func (rd *round) refuseUnfit(method string, s Step) (Attempt, bool) {
 		return rd.notRun(method, s, OutcomeRefused, text+": "+remedy), true
 	case s.hasOutlet() && rd.hooks.trust(s.Outlet()) == TrustWrong:
 		return rd.notRun(method, s, OutcomeNotBelieved, fmt.Sprintf(
-			"outlet %v reported off while node %s lived, so it is another machine's, or not the node's only feed: correct fence.ccs or the cabling, then rehearse",
+			"outlet %v reported off while node %s lived, so it is another machine's, or not the node's only feed: correct fence.ccs or the cabling, then test the devices",
 			s.Outlet(), rd.plan.Node)), true
 	}
 	return Attempt{}, false

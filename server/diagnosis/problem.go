@@ -309,7 +309,6 @@ func sentence(text string) string {
 	if text == "" {
 		return ""
 	}
-	text = strings.ReplaceAll(text, "data folder", "data directory") // as in documented log messages
 	first, size := utf8.DecodeRuneInString(text)
 	return string(unicode.ToUpper(first)) + strings.TrimRight(text[size:], ".") + "."
 }

@@ -217,7 +217,7 @@ func (n promiser) withdrawInherited(ctx context.Context, known *gulmv1.KnownWatc
 func (n promiser) withdrawWatchdog(ctx context.Context, use gulmv1.WatchdogUse) error {
 	recorded, err := n.keepPromise(ctx, promise{use: use})
 	if err == nil && !recorded {
-		return errors.New("the lock servers have not recorded the withdrawal of the watchdog")
+		return errors.New("the lock servers have not recorded the suspension of the watchdog")
 	}
 	return err
 }

@@ -45,7 +45,7 @@ func (c caller) checkDirect() error {
 		return nil
 	}
 	return usage("--coprocess shares its standard input with its parent %s[%d], which looks like a wrapper: "+
-		"let the program that does the work start the coprocess directly, with a pipe (in a shell, use exec)", text.EscapeLine(c.name()), c)
+		"let the process that does the work start the coprocess directly, with a pipe (in a shell, use exec)", text.EscapeLine(c.name()), c)
 }
 
 // becomeJob makes the process the job of a granted lock.

@@ -14,7 +14,7 @@ var KillReasons = map[gulmv1.KillReason]KillReason{
 	gulmv1.KillReason_KILL_REASON_SHUTDOWN:       {"shutdown", "its machine was shutting down"},
 	gulmv1.KillReason_KILL_REASON_NO_DAEMON:      {"no_daemon", "no node daemon was left to supervise its lease"},
 	gulmv1.KillReason_KILL_REASON_DAMAGED_RECORD: {"damaged_record", "its record in the run directory was damaged"},
-	gulmv1.KillReason_KILL_REASON_LOCK_IN_DOUBT:  {"lock_in_doubt", "its lock was in doubt"},
+	gulmv1.KillReason_KILL_REASON_LOCK_IN_DOUBT:  {"lock_in_doubt", "its lock was lost"},
 	gulmv1.KillReason_KILL_REASON_OPERATOR:       {"operator", "an operator ended it"},
 	gulmv1.KillReason_KILL_REASON_STOPPED:        {"stopped", "it had its lock, but stayed stopped before its command started"},
 	gulmv1.KillReason_KILL_REASON_STOP_TIMEOUT:   {"stop_timeout", "it was asked to stop, and did not exit in time"},

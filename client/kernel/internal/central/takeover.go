@@ -245,7 +245,7 @@ func (s *Space) recall(t *told) *kernelLock {
 		return k
 	}
 	if t.queue == isGranted && t.granted == noMode && t.internal&isUserLock != 0 { // its program may still rely on it
-		s.log.Error("kernel lets no program unlock this lock, it stays held until the lockspace is released", "resource", k.name, "pid", t.pid)
+		s.log.Error("kernel lets no application unlock this lock, it stays held until the lockspace is released", "resource", k.name, "pid", t.pid)
 	}
 	k.noted = s.former[t.sent]
 	k.mode = t.heldMode(k.noted)

@@ -152,7 +152,7 @@ func (f *Fencing) runMethods(ctx context.Context, log *slog.Logger, l member.Nod
 			proof.Power = true
 		}
 		if err == nil && m.Name == method && m.UsesWatchdog() && !f.watchdogStillProves(l) {
-			err = errors.New("log entries may have been lost during the wait, so the watchdog may have been withdrawn")
+			err = errors.New("log entries may have been lost during the wait, so the watchdog may have been suspended")
 		}
 	}
 	if defers {

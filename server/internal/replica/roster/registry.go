@@ -241,7 +241,7 @@ func newDiskText(r handshake.Roster, server string) string {
 	if r.Disks[server] == "" {
 		return fmt.Sprintf("server %s is new to the cluster: the master admits it automatically if the configuration of the cluster names it, else run gulm_tool server replace %s", server, text.Operands(server))
 	}
-	return fmt.Sprintf("server %s has an empty data folder, which does not belong to the cluster: if its disk is not mounted, mount it and restart the server; "+
+	return fmt.Sprintf("server %s has an empty data directory, which does not belong to the cluster: if its disk is not mounted, mount it and restart the server; "+
 		"if the data is lost, run gulm_tool server replace %s, or gulm_tool recover --from NAME if a majority of the disks is lost", server, text.Operands(server))
 }
 

@@ -284,7 +284,7 @@ func TestAhead_AdviceOffersTheAcknowledgementAfterAReboot(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.loseAndElect()
 		r.Apply(state.FoundAhead{Term: r.Number, Machine: state.Machine{Node: "n1"}})
-		if text := r.Describe(r.State()); !strings.Contains(text, "reboot it or power it off; if the wait remains after that and no other copy of the machine runs, run gulm_tool ack n1") {
+		if text := r.Awaited(r.State()).String(); !strings.Contains(text, "reboot it or power it off; if the wait remains after that and no other copy of the machine runs, run gulm_tool ack n1") {
 			t.Error(text)
 		}
 	})

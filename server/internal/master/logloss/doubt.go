@@ -10,6 +10,7 @@ import (
 
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
@@ -161,21 +162,21 @@ func (t *Doubt) look(ctx context.Context, d *state.Doubt) error {
 // nothingLost returns why a doubt can end, "" if it cannot yet. Unless all Logs are known it lasts for
 // one expiry at least: a node that hears of an earlier master only has given up its locks by then.
 func (t *Doubt) nothingLost(d *state.Doubt) string {
-	ahead, waits := false, false
-	t.View(func(s *state.State) {
-		ahead, waits = len(t.Ahead(s)) > 0, t.IsIncomplete(s) || len(t.unaccounted(s)) > 0
-	})
+	var l diagnosis.LogLoss
+	t.View(func(s *state.State) { l = t.Awaited(s) })
+	leasesOnly := t.Cluster().LeasesOnly()
 	switch {
-	case !ahead && t.allLogsShown(d):
+	case len(l.Ahead) == 0 && t.allLogsShown(d):
 		return "the missing lock servers have no later entries"
-	case time.Since(t.waitsSince) <= t.LongestExpiry():
-		return ""
-	case t.Cluster().LeasesOnly():
-		return t.leasesOver()
-	case waits:
-		return ""
+	case l.Incomplete, l.Left >= 0:
+	case leasesOnly && len(l.Unreported) == 0:
+		return "every machine has reported"
+	case leasesOnly && l.LeaseLeft == 0:
+		return "the cluster's lease has passed"
+	case !leasesOnly && len(l.Ahead)+len(l.Nodes) == 0:
+		return "every node is accounted for"
 	}
-	return "every node is accounted for"
+	return ""
 }
 
 // allLogsShown reports whether this server opened the doubt, and every server that was absent has

@@ -1,9 +1,7 @@
 package logloss
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"lock_gulmd/proto/timing"
@@ -67,20 +65,6 @@ func (t *Doubt) leasesLeft() time.Duration {
 	return max(t.leasesFrom+timing.LeaseRelease(t.Cluster().Lock.ClusterLease, 0)+t.LookPeriod()-now, 0)
 }
 
-// leasesOver is nothingLost for a leases-only cluster.
-func (t *Doubt) leasesOver() (why string) {
-	t.View(func(s *state.State) {
-		switch {
-		case t.IsIncomplete(s):
-		case len(t.unreported(s)) == 0:
-			why = "every machine has reported"
-		case t.leasesLeft() == 0:
-			why = "the cluster's lease has passed"
-		}
-	})
-	return why
-}
-
 // unreported names the machines that may still run a job under a lost lock. Those that only match a pattern cannot be counted.
 func (t *Doubt) unreported(s *state.State) []string {
 	names := append(t.unaccounted(s), t.Cluster().Unfenced...)
@@ -98,17 +82,4 @@ func (t *Doubt) speaksForJobs(s *state.State, n *member.Node) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return s.Members().FirstSession(n.Name, func(x *member.Session) bool { return t.nodeDaemons[x.Number] }) != nil
-}
-
-// waitingForLeases ends the sentence of Describe. It is "" unless the doubt waits for the cluster's lease.
-func (t *Doubt) waitingForLeases(s *state.State) string {
-	if !t.Cluster().LeasesOnly() {
-		return ""
-	}
-	names := t.unreported(s)
-	if len(names) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("; the jobs of %s are unknown, so grants resume automatically when the cluster's lease has passed, in %v",
-		strings.Join(names, ", "), t.leasesLeft().Round(time.Second))
 }

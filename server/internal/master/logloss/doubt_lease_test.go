@@ -68,9 +68,9 @@ func TestLeasesOnly_RecoveryNeedsAMajorityDespiteAllReports(t *testing.T) {
 		r.useLeasesOnly()
 		r.openDoubt("n1", "n2", "n3", "n4")
 		r.MakeIncomplete()
-		r.Want("at once", r.leasesOver(), "")
+		r.Want("at once", r.nothingLost(r.current()), "")
 		time.Sleep(rigtest.Expiry + time.Second)
-		r.Want("an expiry time after the majority", r.leasesOver(), "every machine has reported")
+		r.Want("an expiry time after the majority", r.nothingLost(r.current()), "every machine has reported")
 	})
 }
 

@@ -42,10 +42,10 @@ func TestDoubt_WaitsForAllNodesAndARecoveredMajority(t *testing.T) {
 		r.noteServers()
 		time.Sleep(2 * rigtest.Expiry)
 		r.Want("with one server of three", ends(), false)
-		r.Want("asks for servers", strings.Contains(r.Describe(r.State()), "start the others"), true)
+		r.Want("asks for servers", strings.Contains(r.Awaited(r.State()).String(), "start the others"), true)
 		r.Replica.SetServers([]replica.Peer{self})
 		r.noteServers()
-		r.Want("asks for servers with a majority", strings.Contains(r.Describe(r.State()), "start the others"), false)
+		r.Want("asks for servers with a majority", strings.Contains(r.Awaited(r.State()).String(), "start the others"), false)
 		r.WantWait("the rest of the doubt", rigtest.Expiry, func() { r.Await("its end", ends) })
 	})
 }

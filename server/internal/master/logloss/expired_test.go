@@ -9,6 +9,7 @@ import (
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/master/rigtest"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
@@ -125,7 +126,7 @@ func TestExpired_MachinesWithoutFenceMethodsDelayNoOtherFence(t *testing.T) {
 	})
 }
 
-func TestDescribe_OffersOnlyWhatEndsTheWait(t *testing.T) {
+func TestAwaited_OffersOnlyWhatEndsTheWait(t *testing.T) {
 	for name, x := range map[string]struct {
 		paused, recovered bool
 		want              string
@@ -142,7 +143,7 @@ func TestDescribe_OffersOnlyWhatEndsTheWait(t *testing.T) {
 			}
 			s := r.State()
 			s.Doubt().Former = x.recovered
-			if text := r.Describe(s); !strings.Contains(text+";", x.want) {
+			if text := r.Awaited(s).String(); !strings.Contains(text+";", x.want) {
 				t.Errorf("%s: %s", name, text)
 			}
 		})
@@ -150,7 +151,7 @@ func TestDescribe_OffersOnlyWhatEndsTheWait(t *testing.T) {
 }
 
 // An acknowledgement of a machine that runs lets its locks move, so it is no advice while the master fences that machine.
-func TestDescribe_OffersNoAcknowledgementBesideAFence(t *testing.T) {
+func TestAwaited_OffersNoAcknowledgementBesideAFence(t *testing.T) {
 	for name, x := range map[string]struct {
 		node               string
 		policy             retained.Policy
@@ -166,7 +167,7 @@ func TestDescribe_OffersNoAcknowledgementBesideAFence(t *testing.T) {
 			r.openDoubt(slices.DeleteFunc([]string{"n1", "n2", "n3", "n4"}, func(node string) bool { return node == x.node })...)
 			s := r.State()
 			s.Doubt().Former = x.recovered
-			text := r.Describe(s)
+			text := r.Awaited(s).String()
 			if !strings.Contains(text, "node "+x.node) || strings.Contains(text, "gulm_tool ack "+x.node) != x.offered {
 				t.Errorf("%s: %s", name, text)
 			}
@@ -174,16 +175,37 @@ func TestDescribe_OffersNoAcknowledgementBesideAFence(t *testing.T) {
 	}
 }
 
-func TestDescribe_OffersTheAcknowledgementOfAMachineThatWasNotLoggedIn(t *testing.T) {
+func TestAwaited_OffersTheAcknowledgementOfAMachineThatWasNotLoggedIn(t *testing.T) {
 	onRig(t, 1, func(r *rig) {
 		r.openDoubt("n2", "n3", "n4")
-		if text := r.Describe(r.State()); !strings.Contains(text, "if n1 is off: gulm_tool ack n1") {
+		if text := r.Awaited(r.State()).String(); !strings.Contains(text, "if n1 is off: gulm_tool ack n1") {
 			t.Error(text)
 		}
 	})
 }
 
-func TestDescribe_ReliesOnNoRebootThatIsNotTrusted(t *testing.T) {
+// endWithoutFence returns what the status says about a node that cannot be fenced, without the remedies.
+func (r *rig) endWithoutFence(s *state.State, node string) string {
+	a := r.awaitedNode(s, node)
+	a.Fenceable = false
+	_, end, _ := strings.Cut(diagnosis.LogLoss{Nodes: []diagnosis.AwaitedNode{a}}.String(), "so the wait lasts until it ")
+	end, _, _ = strings.Cut(end, "; to fence ")
+	end, _, _ = strings.Cut(end, "; if "+node+" is off")
+	return end
+}
+
+// Its report would be ignored.
+func TestAwaited_OffersNoReportOfANodeThatIsBeingFenced(t *testing.T) {
+	onRig(t, 1, func(r *rig) {
+		r.expiredUnder("n1", retained.PolicyFence)
+		r.openDoubt("n2", "n3", "n4")
+		if text := r.Awaited(r.State()).String(); !strings.HasSuffix(text, "; waits until node n1 is fenced") {
+			t.Error(text)
+		}
+	})
+}
+
+func TestAwaited_ReliesOnNoRebootThatIsNotTrusted(t *testing.T) {
 	const switchOff = `; if cloud1 has rebooted, it cannot report, since trust_reboot is "no": switch off the machine and every copy of it`
 	for _, x := range []struct {
 		trusted, recovered bool
@@ -209,13 +231,16 @@ func TestDescribe_ReliesOnNoRebootThatIsNotTrusted(t *testing.T) {
 	}
 }
 
-func TestDescribe_WarnsBeforeOneOfSeveralLockServersIsSwitchedOff(t *testing.T) {
+func TestAwaited_WarnsBeforeOneOfSeveralLockServersIsSwitchedOff(t *testing.T) {
 	onRig(t, 3, func(r *rig) {
-		r.Want("a warning", strings.HasSuffix(r.whatToSwitchOff(r.Server), "have a quorum without it"), true)
+		r.Settings.TrustReboot = false
+		r.Fail(r.Server)
+		r.openDoubt()
+		r.Want("a warning", strings.HasSuffix(r.endWithoutFence(r.State(), r.Server), "have a quorum without it"), true)
 	})
 }
 
-func TestDescribe_ReliesOnNoRebootThatCannotBeProved(t *testing.T) {
+func TestAwaited_ReliesOnNoRebootThatCannotBeProved(t *testing.T) {
 	const want = "is acknowledged, or its lease has ended; if cloud1 has rebooted, it cannot report, " +
 		"since it has used a container or its hardware is unknown: switch off the machine and every copy of it"
 	for name, change := range map[string]func(*member.LoginRequest){

@@ -2,7 +2,6 @@ package logloss
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"lock_gulmd/server/internal/master/tenure"
@@ -39,19 +38,6 @@ func (t *Doubt) excuseSilence() {
 	if incomplete {
 		t.Beats.RestartTimers()
 	}
-}
-
-// waitingForMajority is Describe for an incomplete cluster.
-func (t *Doubt) waitingForMajority(s *state.State) string {
-	t.mu.Lock()
-	since := t.majority
-	t.mu.Unlock()
-	if since.IsZero() {
-		return "the cluster was recovered from one server, so no node is served before a majority of the lock servers has joined; " +
-			"start the others with empty data directories"
-	}
-	left := tenure.LongestExpiry(t.Cluster(), s) - time.Since(since)
-	return fmt.Sprintf("the recovered cluster has a majority of the lock servers, and continues in %v, when no node relies on the old one", max(left, 0).Round(time.Second))
 }
 
 // spareServers ends the fences of lock servers that have come to take part since the recovery, and have found

@@ -222,17 +222,18 @@ func (t *Doubt) expireForgotten(ctx context.Context) error {
 		if t.pause.Note(s.Breaker()); !t.mayFenceAnother(s) {
 			return
 		}
-		for _, node := range t.unaccounted(s) {
+		for _, a := range t.Awaited(s).Nodes {
+			node := a.Name
 			n, _ := s.Members().Node(node)
 			_, refused := t.refusalOf(node)
 			switch {
-			case refused || n.Ledger.Held || t.IsAhead(s, node):
+			case refused || n.Ledger.Held:
 			case t.mayRequireFence(s, node) && t.hasListened(s):
 				unfenced = verdictOn(s, node, positionUnknown)
 				return
-			case n.State == member.Expired:
-			case n.State != member.LoggedIn || t.lacksDaemon(s, node):
-				if !t.canFence(s, node) {
+			case a.Expired:
+			case !a.LoggedIn || t.lacksDaemon(s, node):
+				if !a.Fenceable {
 					continue // an expiry would only reject the login that ends the wait
 				}
 				absent = verdictOn(s, node, notReturned)

@@ -56,7 +56,7 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 		reply.Servers = m.serverStatus(s, st.ServersLeft())
 		reply.Breaker, reply.FaultyFences = breaker(t, st.Breaker()), m.faultyFences(st)
 		if t != nil && st.Doubt().Open() {
-			reply.InDoubt, reply.Waits = true, []*gulmv1.Wait{diagnosis.KindDoubt.Wait(t.Doubt.Describe(st), 0)}
+			reply.InDoubt, reply.Waits = true, []*gulmv1.Wait{diagnosis.KindDoubt.Wait(t.Doubt.Awaited(st).String(), 0)}
 		}
 	})
 

@@ -216,3 +216,18 @@ func (c *Cluster) Spare() int {
 	}
 	return max(0, len(c.Answers)-len(c.Missing())-len(c.Impaired())-c.Quorum())
 }
+
+// Disagreement names the lock servers that have the master's state, those that have another, and those that do not tell.
+type Disagreement struct{ Same, Different, Silent []string }
+
+// String says which servers a decision waits for.
+func (d Disagreement) String() string {
+	said := "state of " + strings.Join(d.Same, ", ")
+	if len(d.Different) > 0 {
+		said += " differs from that of " + strings.Join(d.Different, ", ")
+	}
+	if len(d.Silent) > 0 {
+		said += "; " + strings.Join(d.Silent, ", ") + ` must answer, or be replaced with "gulm_tool server replace NAME"`
+	}
+	return said
+}

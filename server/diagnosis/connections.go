@@ -1,7 +1,9 @@
 package diagnosis
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -54,4 +56,43 @@ func (c *Cluster) untestedNodes() (names []string) {
 		}
 	}
 	return names
+}
+
+// SilentPath is the addresses on which the node To does not answer From. For is 0 while it answers on another one.
+type SilentPath struct {
+	From, To  string
+	Addresses []string
+	For       time.Duration
+}
+
+// String describes one direction.
+func (p SilentPath) String() string {
+	said := fmt.Sprintf("node %s does not answer node %s on %s", p.To, p.From, strings.Join(p.Addresses, ", "))
+	if p.For == 0 {
+		return said + ", but on another address"
+	}
+	return fmt.Sprintf("%s for %v", said, p.For.Round(time.Second))
+}
+
+// And describes both directions, of which one may have no addresses.
+func (p SilentPath) And(back SilentPath) string {
+	switch {
+	case p.Addresses == nil:
+		return back.String()
+	case back.Addresses == nil:
+		return p.String()
+	case p.For > 0 && back.For > 0:
+		return fmt.Sprintf("nodes %s and %s do not reach each other on %s and %s for %v", p.From, p.To,
+			strings.Join(back.Addresses, ", "), strings.Join(p.Addresses, ", "), min(p.For, back.For).Round(time.Second))
+	}
+	return p.String() + "; " + back.String()
+}
+
+// SilentAddress returns the record of an address on which a lock server does not answer nodes, although it does on another.
+func SilentAddress(address string, nodes []string) *gulmv1.Wait {
+	names := strings.Join(nodes[:min(len(nodes), maxNames)], ", ")
+	if more := len(nodes) - maxNames; more > 0 {
+		names += fmt.Sprintf(" and %d more", more)
+	}
+	return KindPathDown.Wait(fmt.Sprintf("network: the lock server at %s does not answer %s, but on another address", address, names), 0)
 }

@@ -153,7 +153,7 @@ func Kinds() []Kind { return slices.Sorted(maps.Keys(rules)) }
 // Level returns the level with which a problem of this kind begins.
 func (k Kind) Level() Level { return rules[k.known()].level }
 
-// Wait returns a record of this kind. The caller adds the node, lockspace or server that it concerns.
+// Wait returns a record of this kind with a given text. Lock servers use Fact.Wait.
 func (k Kind) Wait(text string, age time.Duration) *gulmv1.Wait {
 	return &gulmv1.Wait{Kind: string(k), Text: text, AgeMs: max(0, age.Milliseconds())}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/text"
 )
 
@@ -40,6 +41,9 @@ type AwaitedNode struct {
 	// Server: it is a lock server. SoleServer: no master would be left to accept an acknowledgement while it is off.
 	Server, SoleServer bool
 }
+
+// Wait returns its record.
+func (l LogLoss) Wait() *gulmv1.Wait { return KindDoubt.Wait(l.String(), 0) }
 
 // String says what is waited for, and until when.
 func (l LogLoss) String() string {

@@ -76,7 +76,7 @@ func (c *Cluster) noMaster() finding {
 		f := finding{kind: KindNoCluster, values: []string{"{servers}", list(empty, "and")}}
 		records := ofKind(c.Waits(), KindEmptyDirectory)
 		f.details = distinct(records)
-		hasOtherCause := func(w *gulmv1.Wait) bool { return w.GetStep() != stepAnswer }
+		hasOtherCause := func(w *gulmv1.Wait) bool { return w.GetStep() != StepAnswer }
 		if !lost && len(empty) == answering && !slices.ContainsFunc(records, hasOtherCause) {
 			remedy = "start the other lock servers, or correct their addresses, so that the cluster bootstraps"
 			f.details = append(f.details, "To correct an address, edit nodes.ccs in the operator's directory, run gulm_tool cert bundle, and join each machine again")
@@ -157,7 +157,7 @@ func (c *Cluster) missingServers() []finding {
 		f.details = append(f.details, servers(others)+" running, but not taking part")
 	}
 	for _, name := range slices.Concat(down, stopped) {
-		if c.hasStep(stepAdd, name) { // old servers that a recovery has left out could form a second cluster
+		if c.hasStep(StepAdd, name) { // old servers that a recovery has left out could form a second cluster
 			f.details = append(f.details, "Start "+name+" only with an empty data directory",
 				fmt.Sprintf(`If it is new, run "ssh root@%s gulm_tool join - <%[1]s.bundle" in the operator's directory instead`, name))
 		}
@@ -240,10 +240,12 @@ func (c *Cluster) unknownServers() (all []finding) {
 
 // Values of gulmv1.Wait.Step.
 const (
-	stepAdd         = "add"
-	stepReplaceDisk = "replace_disk"
-	stepAnswer      = "answer"
-	stepCatchUp     = "catch_up"
+	StepAdd         = "add"
+	StepReplaceDisk = "replace_disk"
+	StepAnswer      = "answer"
+	StepCatchUp     = "catch_up"
+	StepRemove      = "remove"
+	StepMove        = "move"
 )
 
 // hasStep reports whether the master's change of the lock servers has this step.
@@ -256,5 +258,5 @@ func (c *Cluster) hasStep(step, server string) bool {
 // isAdmitting reports whether the master is taking in a server with an empty data directory.
 func (c *Cluster) isAdmitting(name string) bool {
 	// The server still reports its empty directory until the first entries have arrived.
-	return c.hasStep(stepAdd, name) || c.hasStep(stepReplaceDisk, name) || c.hasStep(stepCatchUp, name) && len(c.Refusals()) == 0
+	return c.hasStep(StepAdd, name) || c.hasStep(StepReplaceDisk, name) || c.hasStep(StepCatchUp, name) && len(c.Refusals()) == 0
 }

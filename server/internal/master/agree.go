@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
 )
@@ -69,20 +69,13 @@ func compareStates(servers []replica.PeerStatus, from uint64, digestAt func(inde
 // agreed reports whether a majority has this server's state.
 func (c *comparison) agreed() bool { return len(c.same) >= c.majority }
 
-// String says which servers a decision waits for.
-func (c *comparison) String() string {
-	var names []string
+// disagreement names the servers that a decision waits for.
+func (c *comparison) disagreement() *diagnosis.Disagreement {
+	d := &diagnosis.Disagreement{Same: c.same, Silent: c.silent}
 	for _, p := range c.differ {
-		names = append(names, p.Name)
+		d.Different = append(d.Different, p.Name)
 	}
-	text := fmt.Sprintf("state of %s", strings.Join(c.same, ", "))
-	if len(names) > 0 {
-		text += fmt.Sprintf(" differs from that of %s", strings.Join(names, ", "))
-	}
-	if len(c.silent) > 0 {
-		text += fmt.Sprintf("; %s must answer, or be replaced with \"gulm_tool server replace NAME\"", strings.Join(c.silent, ", "))
-	}
-	return text
+	return d
 }
 
 func (t *term) compareStates(from uint64) comparison {
@@ -112,9 +105,9 @@ func (t *term) awaitAgreement(from uint64) error {
 			return errDisagreement
 		}
 
-		if text := c.String(); len(c.differ) > 0 && text != logged {
+		if text := c.disagreement().String(); len(c.differ) > 0 && text != logged {
 			logged = text
-			t.m.disagreement.Store(&text)
+			t.m.disagreement.Store(c.disagreement())
 			t.Log.Error("states of the servers differ, nothing is granted", "reason", text)
 		}
 		if !timing.Sleep(t.Ctx, pause) {

@@ -40,8 +40,8 @@ func TestCompareStates(t *testing.T) {
 	} {
 		self := replica.PeerStatus{Name: "lk1", Voter: true, Self: true}
 		c := compareStates(append([]replica.PeerStatus{self}, test.peers...), 7, digestAt)
-		if c.agreed() != test.agreed || c.outvoted != test.outvoted || !strings.Contains(c.String(), test.text) {
-			t.Errorf("%s: agreed %v, outvoted %v, %q", test.name, c.agreed(), c.outvoted, c.String())
+		if c.agreed() != test.agreed || c.outvoted != test.outvoted || !strings.Contains(c.disagreement().String(), test.text) {
+			t.Errorf("%s: agreed %v, outvoted %v, %q", test.name, c.agreed(), c.outvoted, c.disagreement().String())
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/machine"
 	"lock_gulmd/server/internal/master/fencing"
 	"lock_gulmd/server/internal/master/pinning"
@@ -104,7 +105,7 @@ type Master struct {
 	served time.Time
 
 	// disagreement says why a new master does not serve yet, nil for no reason.
-	disagreement atomic.Pointer[string]
+	disagreement atomic.Pointer[diagnosis.Disagreement]
 	requests     requestCounts // only measure uses it
 	// awaitElected and leads ask the replica.
 	awaitElected func(ctx context.Context, since time.Time)
@@ -228,13 +229,8 @@ func (m *Master) AwaitTakeover(ctx context.Context, since time.Time) {
 }
 
 // Disagreement says which servers' states differ and who must answer, if this server
-// therefore does not serve yet; otherwise "".
-func (m *Master) Disagreement() string {
-	if text := m.disagreement.Load(); text != nil {
-		return *text
-	}
-	return ""
-}
+// therefore does not serve yet; otherwise nil.
+func (m *Master) Disagreement() *diagnosis.Disagreement { return m.disagreement.Load() }
 
 // Role is the part that a server plays at the moment.
 type Role int

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/master/heartbeat"
@@ -106,7 +105,8 @@ func (e *Expiry) findCut(sp viewSpace, expiry time.Duration) (c cut) {
 			if there.Addresses == nil && back.Addresses == nil {
 				continue
 			}
-			c.paths = append(c.paths, describePath(a, b, there, back))
+			path := diagnosis.SilentPath{From: a.Node, To: b.Node, Addresses: there.Addresses, For: there.Silent}
+			c.paths = append(c.paths, path.And(diagnosis.SilentPath{From: b.Node, To: a.Node, Addresses: back.Addresses, For: back.Silent}))
 			pair := [2]uint32{a.Number, b.Number}
 			silent := min(there.Silent, back.Silent)
 			if sp.changing {
@@ -126,27 +126,6 @@ func (e *Expiry) findCut(sp viewSpace, expiry time.Duration) (c cut) {
 	return c
 }
 
-// describePath says for operators what does not answer between two members.
-func describePath(a, b *view.Member, there, back SilentPeer) string {
-	one := func(from, to *view.Member, p SilentPeer) string {
-		text := fmt.Sprintf("node %s does not answer node %s on %s", to.Node, from.Node, strings.Join(p.Addresses, ", "))
-		if p.Silent == 0 {
-			return text + ", but on another address"
-		}
-		return fmt.Sprintf("%s for %v", text, p.Silent.Round(time.Second))
-	}
-	switch {
-	case there.Addresses == nil:
-		return one(b, a, back)
-	case back.Addresses == nil:
-		return one(a, b, there)
-	case there.Silent > 0 && back.Silent > 0:
-		return fmt.Sprintf("nodes %s and %s do not reach each other on %s and %s for %v", a.Node, b.Node,
-			strings.Join(back.Addresses, ", "), strings.Join(there.Addresses, ", "), min(there.Silent, back.Silent).Round(time.Second))
-	}
-	return one(a, b, there) + "; " + one(b, a, back)
-}
-
 // describeServers says on which addresses lock servers do not answer nodes, although they do on others.
 func (e *Expiry) describeServers(l *look) (out []*gulmv1.Wait) {
 	nodes := map[string][]string{} // by address
@@ -156,19 +135,10 @@ func (e *Expiry) describeServers(l *look) (out []*gulmv1.Wait) {
 		}
 	}
 	for _, address := range slices.Sorted(maps.Keys(nodes)) {
-		silent := slices.Compact(slices.Sorted(slices.Values(nodes[address])))
-		names := strings.Join(silent[:min(len(silent), maxNames)], ", ")
-		if more := len(silent) - maxNames; more > 0 {
-			names += fmt.Sprintf(" and %d more", more)
-		}
-		what := fmt.Sprintf("network: the lock server at %s does not answer %s, but on another address", address, names)
-		out = append(out, diagnosis.KindPathDown.Wait(what, 0))
+		out = append(out, diagnosis.SilentAddress(address, slices.Compact(slices.Sorted(slices.Values(nodes[address])))))
 	}
 	return out
 }
-
-// maxNames is how many nodes a sentence names.
-const maxNames = 5
 
 // verdict is what follows from a cut.
 type verdict struct {
@@ -200,7 +170,7 @@ func (e *Expiry) addUnreachable(l *look) {
 			v.since = time.Now()
 		}
 		if other := e.fencedWith(l, v.group); other != "" && v.why == "" {
-			v.why = "; no node is fenced, since node " + other + " is assigning journals and would have to be fenced, too: repair the network"
+			v.why = diagnosis.AssignsJournals.Of(other)
 			v.since = time.Now() // the first heartbeats of a restarted daemon do not say it yet
 		}
 		verdicts[sp.name] = v
@@ -212,9 +182,8 @@ func (e *Expiry) addUnreachable(l *look) {
 			e.Log.Warn("members of a kernel lockspace do not reach each other", "lockspace", sp.name, "reason", reason)
 		}
 		for i := range c.paths {
-			w := v.kind.Wait(fmt.Sprintf("network of lockspace %q: %s%s", sp.name, c.paths[i], v.why), c.longest)
-			w.Lockspace = text.Valid(sp.name)
-			waits = append(waits, w)
+			f := diagnosis.Fact{Kind: v.kind, Cause: diagnosis.LockspaceNetwork, Lockspace: sp.name, Age: c.longest, Report: c.paths[i] + v.why}
+			waits = append(waits, f.Wait())
 		}
 		if len(l.suspects) == 0 && v.why == "" && e.isSettled(&v, &c, sp.members, expiry) {
 			e.suspectGroup(l, sp, &v, &c)
@@ -235,7 +204,7 @@ func (l *look) judge(members []view.Member, c *cut, missing time.Duration) (v ve
 	v.reached = !c.broken
 	for i := range members {
 		if slices.ContainsFunc(l.of(members[i].Node), func(x heartbeat.Watched) bool { return x.Number == members[i].Session && x.Silent > missing }) {
-			v.why = "; node " + members[i].Node + " is silent to the lock servers, too"
+			v.why = diagnosis.SilentToServers.Of(members[i].Node)
 			v.kind = diagnosis.KindMemberSilent
 			return v
 		}
@@ -243,9 +212,9 @@ func (l *look) judge(members []view.Member, c *cut, missing time.Duration) (v ve
 	group, ok := view.Separate(numbersOf(members), c.doubtful)
 	switch {
 	case !ok:
-		v.why = "; no node is fenced, since more than half of the members would have to be: repair the network, or expire nodes with gulm_tool expire NODE --reason TEXT"
+		v.why = diagnosis.Fact{Cause: diagnosis.TooManyToFence}.String()
 	case len(group) > 0 && !c.awaited:
-		v.why = "; no node is fenced, since the kernel's DLM does not need the network now"
+		v.why = diagnosis.Fact{Cause: diagnosis.NetworkUnused}.String()
 	}
 	switch {
 	case v.reached:

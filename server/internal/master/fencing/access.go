@@ -1,13 +1,12 @@
 package fencing
 
 import (
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
 )
@@ -99,9 +98,9 @@ func (f *Fencing) exposure(node string) string {
 	case len(unable) == 0, len(others) > 1:
 		return ""
 	case len(others) == 0:
-		return fmt.Sprintf("no lock server can fence node %s: %s cannot reach its devices", node, strings.Join(unable, ", "))
+		return diagnosis.Fact{Cause: diagnosis.NoFencer, Node: node, Names: unable}.String()
 	}
-	return fmt.Sprintf("only lock server %s is left to fence node %s: %s cannot reach its devices", others[0], node, strings.Join(unable, ", "))
+	return diagnosis.Fact{Cause: diagnosis.OneFencer, Node: node, Server: others[0], Names: unable}.String()
 }
 
 // ServerAnswer is what an outlet has answered to one server. Power is "unknown" if the server could not be asked.

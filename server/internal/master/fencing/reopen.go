@@ -6,7 +6,7 @@ import (
 	"log/slog"
 
 	"lock_gulmd/fence"
-	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
 )
@@ -44,14 +44,14 @@ func (f *Fencing) accessCut(node string, o fence.Outlet) (cut bool, why string) 
 				switch {
 				case !known.Cut || known.Device != o.Device || known.Print != o.Print:
 				case n.Name != node:
-					why = "it is also that of node " + n.Name + ", which is cut off: correct nodes.ccs"
+					why = diagnosis.CutForOtherNode.Of(n.Name)
 				default:
 					cut = true
 					rebootProves := n.IsPhysical() && f.arrivals.WhyNoProof(n.Fence.Hardware) == ""
 					if n.CutOff() && !(n.Fence.Rebooted && rebootProves) {
-						why = "confirm with gulm_tool ack " + text.Operands(node) + " that nothing of its failed incarnation can still write"
+						why = diagnosis.CutUntilAck.Of(node)
 						if rebootProves {
-							why = "reboot the machine, or " + why
+							why = diagnosis.CutUntilReboot.Of(node)
 						}
 					}
 				}

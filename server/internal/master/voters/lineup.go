@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/master/tenure"
 	"lock_gulmd/server/internal/replica"
 	"lock_gulmd/server/internal/state"
@@ -181,37 +182,21 @@ func (l *lineup) unwanted() []string {
 	return slices.DeleteFunc(slices.Compact(names), func(s string) bool { return l.wants(s) || s == l.self })
 }
 
-// describe says what is still to be done, for operators.
-func (l *lineup) describe(s step) string {
+// describe returns what the status reports about a step.
+func (l *lineup) describe(s step) diagnosis.Fact {
+	f := diagnosis.Fact{Kind: diagnosis.KindServerChange, Cause: diagnosis.ServerToAdd, Step: diagnosis.StepAdd, StepServer: s.server}
 	switch s.kind {
 	case handOver:
-		return fmt.Sprintf("another master: server %s is to be removed", s.server)
-	case giveVote:
-		if l.peer(s.server).LastContact < 0 { // only the master knows more
-			return fmt.Sprintf("server %s to catch up: it gets its vote then", s.server)
-		}
-		return fmt.Sprintf("server %s to catch up: it has %d of %d entries on its new disk, and gets its vote then", s.server, l.peer(s.server).MatchIndex, l.committed)
-	case replaceDisk:
-		operator := s.disk.Operator
-		if operator == "" {
-			operator = "the master itself"
-		}
-		return fmt.Sprintf("new disk of server %s, admitted by %s", s.server, operator)
+		f.Step, f.Cause = diagnosis.StepRemove, diagnosis.MasterToRemove
 	case remove:
-		return fmt.Sprintf("server %s to be removed", s.server)
-	}
-	return fmt.Sprintf("server %s to be added", s.server)
-}
-
-// word returns the step as gulmv1.Wait.Step names it.
-func (s step) word() string {
-	switch s.kind {
-	case handOver, remove:
-		return "remove"
-	case giveVote:
-		return "catch_up"
+		f.Step, f.Cause = diagnosis.StepRemove, diagnosis.ServerToRemove
 	case replaceDisk:
-		return "replace_disk"
+		f.Step, f.Cause, f.Operator = diagnosis.StepReplaceDisk, diagnosis.DiskToReplace, s.disk.Operator
+	case giveVote:
+		f.Step, f.Cause = diagnosis.StepCatchUp, diagnosis.ServerToCatchUp
+		if p := l.peer(s.server); p.LastContact >= 0 { // only the master knows more
+			f.Cause, f.Count, f.Limit = diagnosis.ServerCatchingUp, p.MatchIndex, l.committed
+		}
 	}
-	return "add"
+	return f
 }

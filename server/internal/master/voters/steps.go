@@ -57,13 +57,12 @@ func DescribeSteps(r tenure.Reader, self string, t *Arranger) []*gulmv1.Wait {
 	l := lineupOf(r, self)
 	var out []*gulmv1.Wait
 	for _, s := range l.steps() {
-		text := l.describe(s)
+		f := l.describe(s)
 		if t != nil {
-			if why, ok := t.stepWaits.Load(s.server); ok && why != "" {
-				text += ": " + why.(string)
-			}
+			why, _ := t.stepWaits.Load(s.server)
+			f.Report, _ = why.(string)
 		}
-		out = append(out, &gulmv1.Wait{Text: text, Step: s.word(), StepServer: s.server})
+		out = append(out, f.Wait())
 	}
 	return out
 }

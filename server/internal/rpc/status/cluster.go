@@ -1,7 +1,6 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -12,12 +11,6 @@ import (
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
 )
-
-// mereAlarms are the kinds for which nothing waits.
-var mereAlarms = []diagnosis.Kind{
-	diagnosis.KindFenceNoReboot, diagnosis.KindSharedOutlet, diagnosis.KindFencePretends, diagnosis.KindLogDropped, diagnosis.KindNodeLog,
-	diagnosis.KindServerSettings, diagnosis.KindNodeSettings, diagnosis.KindFenceNotRedundant,
-}
 
 // Scope says what a status leaves out.
 type Scope struct {
@@ -56,7 +49,7 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 		reply.Servers = m.serverStatus(s, st.ServersLeft())
 		reply.Breaker, reply.FaultyFences = breaker(t, st.Breaker()), m.faultyFences(st)
 		if t != nil && st.Doubt().Open() {
-			reply.InDoubt, reply.Waits = true, []*gulmv1.Wait{diagnosis.KindDoubt.Wait(t.Doubt.Awaited(st).String(), 0)}
+			reply.InDoubt, reply.Waits = true, []*gulmv1.Wait{t.Doubt.Awaited(st).Wait()}
 		}
 	})
 
@@ -79,11 +72,7 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 		}
 	}
 	reply.OutageMs = m.outages.byTerm()
-	for _, w := range reply.GetWaits() {
-		if !slices.Contains(mereAlarms, diagnosis.Kind(w.GetKind())) {
-			reply.WaitingFor = append(reply.WaitingFor, w.GetText())
-		}
-	}
+	reply.WaitingFor = diagnosis.WaitingFor(reply.GetWaits())
 	return reply
 }
 
@@ -94,9 +83,9 @@ func (m *Model) addCluster(t *master.Term, reply *gulmv1.StatusReply) {
 	reply.Nodes = m.nodes(t)
 	reply.PendingFences = pendingFences(reply.GetNodes())
 	reply.Counters = m.cfg.Master.Counters()
-	advise := func(node string) (text string) {
-		m.cfg.Machine.View(func(st *state.State) { text = orReboot(t, st, node) })
-		return text
+	proves := func(node string) (yes bool) {
+		m.cfg.Machine.View(func(st *state.State) { yes = rebootProves(t, st, node) })
+		return yes
 	}
 	var idle, returns, network, reported []*gulmv1.Wait
 	if t != nil {
@@ -106,9 +95,7 @@ func (m *Model) addCluster(t *master.Term, reply *gulmv1.StatusReply) {
 	}
 	reply.Waits = slices.Concat(
 		reply.GetWaits(),
-		waitForResume(reply.GetBreaker()),
-		waitForFailed(reply.GetNodes(), advise),
-		waitForLocks(reply.GetWaiters()+reply.GetRangeWaiters()),
+		diagnosis.LockWaits(reply, proves),
 		idle,
 		m.waitForLeft(),
 		returns,
@@ -116,8 +103,8 @@ func (m *Model) addCluster(t *master.Term, reply *gulmv1.StatusReply) {
 		m.waitForPower(reply.GetServers()),
 		m.ineffectiveFences(reply.GetNodes()),
 		m.defects(),
-		waitForJournals(journals),
-		waitForMembers(spaces),
+		diagnosis.JournalWaits(journals),
+		diagnosis.MemberWaits(spaces),
 		network,
 		m.reachedLimits(),
 		reported,
@@ -196,20 +183,6 @@ func breaker(t *master.Term, b state.Breaker) *gulmv1.Breaker {
 		out.Missing, out.MissingNodes, out.LoggedIn = uint32(len(missing)), missing, uint32(loggedIn)
 	}
 	return out
-}
-
-// waitForResume describes a pause of automatic fencing.
-func waitForResume(b *gulmv1.Breaker) []*gulmv1.Wait {
-	if !b.GetPaused() {
-		return nil
-	}
-	who := ""
-	if b.GetOperator() != "" {
-		who = " by " + b.GetOperator()
-	}
-	text := fmt.Sprintf("automatic fencing is PAUSED%s: %s; %d of %d nodes are missing; their locks stay held; "+
-		"gulm_tool fence resume ends the pause", who, b.GetReason(), b.GetMissing(), b.GetLoggedIn())
-	return []*gulmv1.Wait{diagnosis.KindPaused.Wait(text, sinceMillis(b.GetSinceMs()))}
 }
 
 // services counts the sessions, without those of the lock servers themselves.

@@ -1,8 +1,6 @@
 package status
 
 import (
-	"fmt"
-	"strings"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -15,14 +13,11 @@ import (
 // to catch up before they count, one sentence each.
 func waitForServers(s replica.Status, now time.Time) (out []*gulmv1.Wait) {
 	if len(s.Awaited) > 0 && !s.AwaitedUntil.IsZero() {
-		text := fmt.Sprintf("an answer of lock server %s, for another %v: its vote is missing, and the disks of the others may have forgotten locks; after that a master is elected without it",
-			strings.Join(s.Awaited, ", "), max(s.AwaitedUntil.Sub(now), 0).Round(time.Second))
-		out = append(out, diagnosis.KindElectionDelayed.Wait(text, 0))
+		out = append(out, diagnosis.Fact{Kind: diagnosis.KindElectionDelayed, Names: s.Awaited, Time: max(s.AwaitedUntil.Sub(now), 0)}.Wait())
 	}
 	for _, p := range s.Peers {
 		if p.Doubtful && p.LastContact < master.ContactLimit { // one that has fallen silent is down
-			text := fmt.Sprintf("lock server %s to catch up: its disk may have lost log entries", p.Name)
-			out = append(out, serverWait(diagnosis.KindCatchingUp, p.Name, text))
+			out = append(out, diagnosis.Fact{Kind: diagnosis.KindCatchingUp, Server: p.Name}.Wait())
 		}
 	}
 	return out

@@ -1,16 +1,14 @@
 package status
 
 import (
-	"fmt"
 	"time"
 
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/text"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
-	"lock_gulmd/server/internal/state/retained"
 )
 
 // Ledgers returns the fence ledger of a node, or those of all for "". A node that has never logged in has none.
@@ -66,14 +64,18 @@ func (m *Model) ledgerToWire(t *master.Term, s *state.State, n *member.Node, tim
 	}
 	if n.State == member.Expired {
 		out.AgeMs = max(0, time.Now().UnixMilli()-n.Fence.Wanted)
+		out.WaitsFor = diagnosis.PendingFence{
+			Fence: fenceToWire(n), Paused: s.Breaker().Paused, NeededForQuorum: m.needed(t, n.Name, master.ServersAway(s)), RebootProves: rebootProves(t, s, n.Name),
+		}.WaitsFor()
 	}
-
-	out.WaitsFor = waitsFor(n, s.Breaker().Paused, m.needed(t, n.Name, master.ServersAway(s)), held, orReboot(t, s, n.Name))
+	if n.State == member.Fenced && l.Held {
+		out.WaitsFor = diagnosis.Fact{Kind: diagnosis.KindLoginDelayed, Node: n.Name, Time: held}.String()
+	}
 	if s.NeedsOperator(n.Name) && (n.State != member.Expired || !s.NeedsAgents(n.Name)) {
-		out.WaitsFor = blockedText(n.Name, retained.Operator)
+		out.WaitsFor = diagnosis.AwaitsOperator.Of(n.Name)
 	}
 	if left, awaited := timeLeft(n); awaited {
-		out.WaitsFor = awaitedText(s, n.Name, left)
+		out.WaitsFor = notReturned(s, n.Name, left).String()
 	}
 	if text := waitsForLease(t, s, n); text != "" {
 		out.WaitsFor, out.AwaitsLease = text, true
@@ -120,37 +122,6 @@ func (m *Model) faultyFences(s *state.State) (nodes []string) {
 		}
 	}
 	return nodes
-}
-
-// manualText says what a fence waits for whose last method is an operator.
-func manualText(node string) string {
-	return "an operator: switch the machine off, then gulm_tool ack " + text.Operands(node)
-}
-
-// waitsFor returns what a pending fence or a blocked login waits for, "" if there is none.
-func waitsFor(n *member.Node, paused, needed bool, held time.Duration, orReboot string) string {
-	switch {
-	case n.State == member.Fenced && n.Ledger.Held:
-		return fmt.Sprintf("settle time: an abandoned fence attempt may still cut the node off; it may log in after about %v and a check of its devices",
-			held.Round(time.Second))
-	case n.State != member.Expired:
-		return ""
-	case paused && n.Fence.Operator == "":
-		return "automatic fencing is paused: gulm_tool fence resume"
-	case needed:
-		return neededText + orReboot + "; or gulm_tool ack " + text.Operands(n.Name)
-	case len(n.Fence.Attempts) == 0:
-		return "the first attempt"
-	}
-
-	a := n.Fence.Attempts[len(n.Fence.Attempts)-1]
-	if a.Open {
-		return fmt.Sprintf("%s/%s %s, which runs", a.Method, a.Device, a.Agent)
-	}
-	if a.Outcome == string(fence.OutcomeOperator) {
-		return manualText(n.Name) + orReboot
-	}
-	return fmt.Sprintf("the next attempt, after %s/%s %s: %s%s; or gulm_tool ack %s", a.Method, a.Device, a.Agent, a.Outcome, orReboot, text.Operands(n.Name))
 }
 
 func outletToWire(o *member.Outlet) *gulmv1.FenceOutlet {

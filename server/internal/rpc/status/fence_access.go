@@ -33,7 +33,7 @@ func addFenceAccess(t *master.Term, reply *gulmv1.StatusReply) {
 		}
 		// A faulty device is an alarm already. The record names no node, so that one missing route makes one problem.
 		if node.Alarm != "" && !slices.Contains(reply.GetFaultyFences(), node.Node) {
-			reply.Waits = append(reply.Waits, diagnosis.KindFenceNotRedundant.Wait(node.Alarm, 0))
+			reply.Waits = append(reply.Waits, diagnosis.Fact{Kind: diagnosis.KindFenceNotRedundant, Report: node.Alarm}.Wait())
 		}
 	}
 }

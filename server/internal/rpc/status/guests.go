@@ -1,7 +1,6 @@
 package status
 
 import (
-	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/state"
@@ -20,7 +19,7 @@ func (m *Model) guestsWithoutProof() (out []*gulmv1.Wait) {
 	})
 	for _, node := range guests {
 		if m.cfg.Master.Refine(m.cfg.Cluster().MethodsPlan(node)).NeedsPhysical() {
-			out = append(out, nodeWait(diagnosis.KindFenceNoProof, node, "node "+node+": "+fence.MayBePaused, 0))
+			out = append(out, diagnosis.Fact{Kind: diagnosis.KindFenceNoProof, Node: node}.Wait())
 		}
 	}
 	return out

@@ -76,21 +76,19 @@ func leftFor(t *master.Term, s *gulmv1.Session) time.Duration {
 // describe returns the record of a holder. Unless a request waits for its lock, a run was skipped.
 func (h idleHolder) describe(x *member.Session, lockspace string, held lock.Holding, isAwaited bool) *gulmv1.Wait {
 	job, _ := names.SplitJob(string(held.Name))
-	who, what := fmt.Sprintf("process %s of node %s", ProcessOf(x), x.Node), fmt.Sprintf("lock %q in lockspace %s", job, Printable(lockspace))
-	kept := fmt.Sprintf("%s has finished, but %s is kept by %s", who, what, diagnosis.NameKeepers(h.GetKeepers()))
-	var w *gulmv1.Wait
-	switch {
-	case !isAwaited:
-		w = nodeWait(diagnosis.KindHolderLeftover, x.Node, kept+"; another run was skipped", h.left)
-	case h.GetStopped():
-		w = nodeWait(diagnosis.KindHolderStopped, x.Node, who+" is stopped, and has "+what, 0)
-	default:
-		w = nodeWait(diagnosis.KindHolderLeftover, x.Node, kept+"; another run waits", h.left)
+	f := diagnosis.Fact{
+		Kind: diagnosis.KindHolderLeftover, Cause: diagnosis.RunWaits, Node: x.Node, Lockspace: lockspace, Age: h.left,
+		Process: ProcessOf(x), Lock: job, Keepers: h.GetKeepers(),
+	}
+	if !isAwaited {
+		f.Cause = diagnosis.RunSkipped
+	} else if h.GetStopped() {
+		f.Kind, f.Cause, f.Age = diagnosis.KindHolderStopped, "", 0
 	}
 	if WhyNoJob(x) == "" && utf8.ValidString(job) {
-		w.Job, w.Token = job, held.Token
+		f.Token = held.Token
 	}
-	return inLockspace(lockspace, w)
+	return f.Wait()
 }
 
 // ProcessOf names the process of a session, for display.

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"fmt"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -64,41 +63,17 @@ func journalToWire(p *journal.Space, jid int, dirty *journal.Dirty, now int64) *
 	return out
 }
 
-// isDirty reports whether a journal must be replayed, or is being replayed.
-func isDirty(j *gulmv1.JournalInfo) bool {
-	return j.GetState() == gulmv1.JournalState_JOURNAL_STATE_DIRTY || j.GetState() == gulmv1.JournalState_JOURNAL_STATE_RECOVERING
-}
-
 // dirtyJournals returns the dirty journals of the lockspaces that have any.
 func dirtyJournals(all []*gulmv1.JournalSpace) (out []*gulmv1.JournalSpace) {
 	for _, sp := range all {
 		dirty := &gulmv1.JournalSpace{Lockspace: sp.GetLockspace(), Policy: sp.GetPolicy()}
 		for _, j := range sp.GetJournals() {
-			if isDirty(j) {
+			if diagnosis.IsDirty(j) {
 				dirty.Journals = append(dirty.Journals, j)
 			}
 		}
 		if len(dirty.GetJournals()) > 0 {
 			out = append(out, dirty)
-		}
-	}
-	return out
-}
-
-// waitForJournals names what waits for journals, one sentence each.
-func waitForJournals(all []*gulmv1.JournalSpace) (out []*gulmv1.Wait) {
-	for _, sp := range all {
-		for _, j := range sp.GetJournals() {
-			if isDirty(j) {
-				what := fmt.Sprintf("journal %d of node %s in lockspace %q: %s", j.GetJid(), j.GetNode(), sp.GetLockspace(), j.GetWaitsFor())
-				out = append(out, inLockspace(sp.GetLockspace(), nodeWait(diagnosis.KindJournal, j.GetNode(), what, Millis(j.GetAgeMs()))))
-			}
-		}
-		for _, m := range sp.GetMounts() {
-			if m.GetState() == gulmv1.MountState_MOUNT_STATE_WAITING {
-				what := fmt.Sprintf("mount of lockspace %q on node %s: %s", sp.GetLockspace(), m.GetNode(), m.GetWaitsFor())
-				out = append(out, inLockspace(sp.GetLockspace(), nodeWait(diagnosis.KindMount, m.GetNode(), what, Millis(m.GetAgeMs()))))
-			}
 		}
 	}
 	return out

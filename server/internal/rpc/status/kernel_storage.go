@@ -1,8 +1,6 @@
 package status
 
 import (
-	"fmt"
-	"math/bits"
 	"slices"
 	"strings"
 	"time"
@@ -49,8 +47,9 @@ func (m *Model) compareStorage(t *master.Term) (out []*gulmv1.Wait) {
 	})
 	// Members that differ are compared in pairs, which must not hold up the log.
 	for i, name := range lockspaces {
-		for _, w := range slices.Concat(unknownJournals(users[i]), differingLegs(users[i])) {
-			out = append(out, inLockspace(name, w))
+		for _, f := range slices.Concat(unknownJournals(users[i]), differingLegs(users[i])) {
+			f.Lockspace = name
+			out = append(out, f.Wait())
 		}
 	}
 	return out
@@ -67,7 +66,7 @@ func unknownLegs(members []storageUser) (nodes []string) {
 	return nodes
 }
 
-func unknownJournals(members []storageUser) (out []*gulmv1.Wait) {
+func unknownJournals(members []storageUser) (out []*diagnosis.Fact) {
 	for _, u := range members {
 		if u.Journals == 0 {
 			continue
@@ -76,8 +75,7 @@ func unknownJournals(members []storageUser) (out []*gulmv1.Wait) {
 			// A mount that is about to fail for lack of a journal tells a number too.
 			isMounted := strings.HasPrefix(other.use, "GFS2 ")
 			if isMounted && other.journal >= int(u.Journals) {
-				what := fmt.Sprintf("node %s uses journal %d, which was added after node %s had mounted", other.node, other.journal, u.node)
-				out = append(out, nodeWait(diagnosis.KindJournalUnknown, u.node, what, 0))
+				out = append(out, &diagnosis.Fact{Kind: diagnosis.KindJournalUnknown, Node: u.node, Names: []string{other.node}, Count: uint64(other.journal)})
 			}
 		}
 	}
@@ -103,8 +101,8 @@ func (u *storageUser) missingLegs(members []storageUser) (legs uint64, age time.
 
 // differingLegs returns one record for all members that lack the same legs. A problem shows only its first few records, and these must
 // not hide the other side of a split.
-func differingLegs(members []storageUser) (out []*gulmv1.Wait) {
-	byLegs := map[uint64]*gulmv1.Wait{}
+func differingLegs(members []storageUser) (out []*diagnosis.Fact) {
+	byLegs := map[uint64]*diagnosis.Fact{}
 	var read uint64
 	for _, u := range members {
 		read |= u.LegsInSync
@@ -114,21 +112,12 @@ func differingLegs(members []storageUser) (out []*gulmv1.Wait) {
 			continue
 		}
 		legs, age := u.missingLegs(members)
-		if w := byLegs[legs]; w != nil {
-			w.Text, w.AgeMs = w.GetText()+", "+u.node, max(w.GetAgeMs(), age.Milliseconds())
+		if f := byLegs[legs]; f != nil {
+			f.Names, f.Age = append(f.Names, u.node), max(f.Age, age)
 		} else if legs != 0 {
-			byLegs[legs] = diagnosis.KindLegsDiffer.Wait(fmt.Sprintf("%s lacks %s on %s", u.use, nameLegs(legs), u.node), age)
+			byLegs[legs] = &diagnosis.Fact{Kind: diagnosis.KindLegsDiffer, Device: u.use, Legs: legs, Names: []string{u.node}, Age: age}
 			out = append(out, byLegs[legs])
 		}
 	}
 	return out
-}
-
-// nameLegs returns "leg 1 and leg 3".
-func nameLegs(legs uint64) string {
-	var all []string
-	for ; legs != 0; legs &= legs - 1 {
-		all = append(all, fmt.Sprint("leg ", bits.TrailingZeros64(legs)))
-	}
-	return strings.Join(all, " and ")
 }

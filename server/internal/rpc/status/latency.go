@@ -1,7 +1,6 @@
 package status
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -40,7 +39,7 @@ func (s *slowness) waits(latencies map[string]replica.Latency, limit time.Durati
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now, episodes := time.Now(), map[slowPart]episode{}
-	note := func(part slowPart, latency time.Duration, what string) {
+	note := func(part slowPart, latency time.Duration) {
 		e, open := s.episodes[part]
 		switch {
 		case latency > limit && !open:
@@ -52,14 +51,12 @@ func (s *slowness) waits(latencies map[string]replica.Latency, limit time.Durati
 		}
 		episodes[part] = e
 		if e.isReported() {
-			text := fmt.Sprintf("%s lock server %s takes %s; the expiry time allows %s",
-				what, part.server, diagnosis.LatencyText(e.latency), diagnosis.LatencyText(limit))
-			out = append(out, serverWait(part.kind, part.server, text))
+			out = append(out, diagnosis.Fact{Kind: part.kind, Server: part.server, Latency: e.latency, MaxLatency: limit}.Wait())
 		}
 	}
 	for _, server := range slices.Sorted(maps.Keys(latencies)) {
-		note(slowPart{diagnosis.KindDiskSlow, server}, latencies[server].Disk, "a sync on")
-		note(slowPart{diagnosis.KindNetworkSlow, server}, latencies[server].Network, "a round trip from the master to")
+		note(slowPart{diagnosis.KindDiskSlow, server}, latencies[server].Disk)
+		note(slowPart{diagnosis.KindNetworkSlow, server}, latencies[server].Network)
 	}
 	s.episodes = episodes
 	return out

@@ -1,9 +1,6 @@
 package status
 
 import (
-	"fmt"
-	"time"
-
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
@@ -33,32 +30,6 @@ func addLeases(t *master.Term, s *state.State, n *member.Node, out *gulmv1.Node)
 	}
 }
 
-// waitForLeases describes the leases of an expired node that have not ended.
-func waitForLeases(n *gulmv1.Node) (out []*gulmv1.Wait) {
-	if n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED {
-		return nil
-	}
-	for _, l := range n.GetLeases() {
-		what := fmt.Sprintf("%d locks retained", l.GetLocks())
-		if l.GetLocks() == 0 {
-			what = "the login of the node is blocked"
-		}
-		text := fmt.Sprintf("%s in lockspace %q; %s; no fence", leaseText(n.GetName(), l.GetLeftMs()), l.GetLockspace(), what)
-		out = append(out, inLockspace(l.GetLockspace(), nodeWait(diagnosis.KindLease, n.GetName(), text, 0)))
-	}
-	return out
-}
-
-// leaseText describes the wait for the end of a lease; leftMs is -1 if the time is unknown. gulm_tool recognizes its first words.
-func leaseText(node string, leftMs int64) string {
-	text := "lease of node " + node + " to end"
-	if leftMs < 0 {
-		return text
-	}
-	left := time.Duration(leftMs) * time.Millisecond
-	return fmt.Sprintf("%s, %v left", text, left.Round(100*time.Millisecond))
-}
-
 // waitsForLease describes the lease that an expired node waits for instead of a fence, ""
 // for any other node.
 func waitsForLease(t *master.Term, s *state.State, n *member.Node) string {
@@ -71,7 +42,7 @@ func waitsForLease(t *master.Term, s *state.State, n *member.Node) string {
 			last = l
 		}
 	}
-	return leaseText(n.Name, leaseLeft(t, s, n, last))
+	return diagnosis.LeaseEnd(n.Name, leaseLeft(t, s, n, last))
 }
 
 // leaseLeft returns the rest of a lease in milliseconds, -1 if it is unknown.
@@ -89,8 +60,8 @@ func (m *Model) LeaseInTheWay(node string) (text string) {
 		if n, known := s.Members().Node(node); known {
 			text = waitsForLease(t, s, &n)
 		}
-		if text != "" {
-			text += orReboot(t, s, node)
+		if text != "" && rebootProves(t, s, node) {
+			text += diagnosis.OrReboot.Of(node)
 		}
 	})
 	return text
@@ -107,5 +78,5 @@ func (m *Model) HeldForLease(s *state.State, session uint64, lockspace uint32) s
 	if !n.Fence.Revocable {
 		return ""
 	}
-	return leaseText(n.Name, leaseLeft(m.cfg.Master.Current(), s, &n, state.Lease{Lockspace: lockspace, Time: s.Locks().Space(lockspace).Lease}))
+	return diagnosis.LeaseEnd(n.Name, leaseLeft(m.cfg.Master.Current(), s, &n, state.Lease{Lockspace: lockspace, Time: s.Locks().Space(lockspace).Lease}))
 }

@@ -2,7 +2,6 @@ package status
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -16,15 +15,7 @@ import (
 
 // reachedLimits describes the limits of cluster.ccs because of which requests are rejected now.
 func (m *Model) reachedLimits() (out []*gulmv1.Wait) {
-	m.cfg.Machine.View(func(s *state.State) {
-		scarce := scarceLimits(s)
-		for i := range scarce {
-			out = append(out, scarce[i].reached(s)...)
-		}
-		for i := range scarce {
-			out = append(out, scarce[i].refusals(s)...)
-		}
-	})
+	m.cfg.Machine.View(func(s *state.State) { out = diagnosis.LimitWaits(scarceLimits(s)) })
 	return out
 }
 
@@ -41,8 +32,8 @@ type rejections struct {
 }
 
 type rejection struct {
-	at   time.Time
-	text string
+	at  time.Time
+	err error
 }
 
 func (r *rejections) noteConnection() {
@@ -61,7 +52,7 @@ func (r *rejections) noteStreamEnd(node string, err error) {
 	if r.streams == nil {
 		r.streams = map[string]rejection{}
 	}
-	r.streams[node] = rejection{time.Now(), fmt.Sprintf("a stream of node %s was ended within the last minute: %v", node, err)}
+	r.streams[node] = rejection{time.Now(), err}
 }
 
 // waits describes the recent rejections of a server, and forgets the others.
@@ -69,12 +60,11 @@ func (r *rejections) waits(server string) (out []*gulmv1.Wait) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if time.Since(r.connection) < rejectionTime {
-		text := "lock server " + server + " has rejected connections or calls for a limit within the last minute"
-		out = append(out, serverWait(diagnosis.KindConnectionLimit, server, text))
+		out = append(out, diagnosis.Fact{Kind: diagnosis.KindConnectionLimit, Server: server}.Wait())
 	}
 	maps.DeleteFunc(r.streams, func(_ string, x rejection) bool { return time.Since(x.at) >= rejectionTime })
 	for _, node := range slices.Sorted(maps.Keys(r.streams)) {
-		out = append(out, nodeWait(diagnosis.KindQueueLimit, node, r.streams[node].text, 0))
+		out = append(out, diagnosis.Fact{Kind: diagnosis.KindQueueLimit, Node: node, Report: r.streams[node].err.Error()}.Wait())
 	}
 	return out
 }

@@ -1,9 +1,7 @@
 package status
 
 import (
-	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -107,59 +105,27 @@ func viewWaits(s *state.State, v *view.View) []string {
 		switch {
 		case !m.Awaited():
 		case m.Standing == view.Expired:
-			out = append(out, "fence of node "+m.Node+fenceProgress(s, m.Node))
+			out = append(out, fenceProgress(s, m.Node).String())
 		case v.Phase == view.Stopping:
-			out = append(out, "node "+m.Node+", which has not stopped yet")
+			out = append(out, diagnosis.MemberToStop.Of(m.Node))
 		case v.Phase == view.Listing:
-			out = append(out, "node "+m.Node+", which has not taken the new list of members yet")
+			out = append(out, diagnosis.MemberToList.Of(m.Node))
 		default:
-			out = append(out, "node "+m.Node+", which has not recovered yet")
+			out = append(out, diagnosis.MemberToRecover.Of(m.Node))
 		}
 	}
 	return out
 }
 
-// fenceProgress says how far a pending fence has come: " (fence_ipmilan, round 2)". It is empty before the first attempt.
-func fenceProgress(s *state.State, node string) string {
+// fenceProgress says how far the pending fence of a member has come.
+func fenceProgress(s *state.State, node string) diagnosis.Fact {
 	n, _ := s.Members().Node(node)
-	attempts := n.Fence.Attempts
-	if len(attempts) == 0 {
-		return ""
+	if len(n.Fence.Attempts) == 0 {
+		return diagnosis.Fact{Cause: diagnosis.MemberToFence, Node: node}
 	}
-	last := &attempts[len(attempts)-1]
+	last := &n.Fence.Attempts[len(n.Fence.Attempts)-1]
 	if last.Outcome == string(fence.OutcomeOperator) {
-		return " (" + manualText(node) + ")"
+		return diagnosis.Fact{Cause: diagnosis.MemberToSwitchOff, Node: node}
 	}
-	return fmt.Sprintf(" (%s, round %d)", last.Agent, n.Fence.Rounds)
-}
-
-// waitForMembers names the members for which views wait, one sentence each.
-func waitForMembers(spaces []*gulmv1.LockspaceInfo) (out []*gulmv1.Wait) {
-	for _, sp := range spaces {
-		name := strconv.Quote(sp.GetLockspace())
-		if use := sp.GetUsedFor(); use != "" {
-			name += " (" + use + ")"
-		}
-		for _, what := range slices.Concat(sp.GetView().GetWaitsFor(), waitingChanges(sp.GetView())) {
-			what = fmt.Sprintf("change of the members of lockspace %s: %s", name, what)
-			out = append(out, inLockspace(sp.GetLockspace(), diagnosis.KindMembers.Wait(what, Millis(sp.GetView().GetAgeMs()))))
-		}
-	}
-	return out
-}
-
-// waitingChanges names the joins and leaves that wait for a view that is starting, one text each.
-func waitingChanges(v *gulmv1.ViewInfo) (out []string) {
-	if v.GetPhase() != gulmv1.ViewPhase_VIEW_PHASE_STARTING {
-		return nil
-	}
-	for _, m := range v.GetMembers() {
-		switch m.GetStanding() {
-		case gulmv1.ViewStanding_VIEW_STANDING_JOINING:
-			out = append(out, "node "+m.GetNode()+" joins when all members have recovered")
-		case gulmv1.ViewStanding_VIEW_STANDING_LEAVING:
-			out = append(out, "node "+m.GetNode()+" leaves when all members have recovered")
-		}
-	}
-	return out
+	return diagnosis.Fact{Cause: diagnosis.MemberBeingFenced, Node: node, Device: last.Agent, Count: uint64(n.Fence.Rounds)}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/view"
@@ -34,7 +35,7 @@ func TestViewWaits_NamesWaitingJoinsAndLeaves(t *testing.T) {
 		view.Starting: {prefix + "node n2 leaves when all members have recovered", prefix + "node n3 joins when all members have recovered"},
 	} {
 		var got []string
-		for _, w := range waitForMembers([]*gulmv1.LockspaceInfo{{Lockspace: "fs", View: &gulmv1.ViewInfo{Phase: gulmv1.ViewPhase(phase), Members: members}}}) {
+		for _, w := range diagnosis.MemberWaits([]*gulmv1.LockspaceInfo{{Lockspace: "fs", View: &gulmv1.ViewInfo{Phase: gulmv1.ViewPhase(phase), Members: members}}}) {
 			got = append(got, w.GetText())
 		}
 		if !slices.Equal(got, want) {

@@ -8,6 +8,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/proto/logqueue"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/config"
 	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/replica"
@@ -85,7 +86,7 @@ type Master interface {
 // leadership says whether this server grants locks, and why not.
 type leadership interface {
 	Serving() bool
-	Disagreement() string
+	Disagreement() *diagnosis.Disagreement
 	MissingServers() []string
 	ServerChanges() []*gulmv1.Wait
 	Counters() map[string]uint64

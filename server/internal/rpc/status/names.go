@@ -1,9 +1,6 @@
 package status
 
 import (
-	"cmp"
-	"fmt"
-
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/master"
@@ -14,23 +11,13 @@ import (
 // ConflictText says, as the end of a sentence, whether two machines use a node's name.
 func ConflictText(t *master.Term, node string) string {
 	c, _ := t.Arrivals.ClaimOf(node)
-	return conflictTexts[c.Conflict]
+	return conflictCauses[c.Conflict].Of(node)
 }
 
 // FailureText says what an incarnation that does not log out must do before the next one can log in.
-func (m *Model) FailureText(node string) string {
-	if m.needsNoFence(node) {
-		return "expire with its leases"
-	}
-	return "expire and be fenced"
-}
+func (m *Model) FailureText(node string) string { return diagnosis.HowToFail(m.needsNoFence(node)) }
 
-// conflictTexts are the ends of sentences about a refused login.
-var conflictTexts = [...]string{
-	master.NoConflict:       "",
-	master.PossibleConflict: "; it is not known to be a reboot of the same machine, so two machines may use this name",
-	master.TwoMachines:      "; two machines use this name: rename one of them",
-}
+var conflictCauses = [...]diagnosis.Cause{master.PossibleConflict: diagnosis.MayBeTwoMachines, master.TwoMachines: diagnosis.TwoMachines}
 
 // waitForNames lists the logins that are refused because two machines use one name, or may.
 func (m *Model) waitForNames(t *master.Term) (out []*gulmv1.Wait) {
@@ -42,9 +29,9 @@ func (m *Model) waitForNames(t *master.Term) (out []*gulmv1.Wait) {
 		if c.Conflict == master.PossibleConflict && m.needsNoFence(n.Name) {
 			continue // most likely a reboot. It waits for the end of a lease, which has its own record
 		}
-		text := fmt.Sprintf("login of node %s from %s (boot id %s): another boot of the node must log out, or %s, first%s",
-			n.Name, cmp.Or(c.Address, "an unknown address"), c.BootID, m.FailureText(n.Name), conflictTexts[c.Conflict])
-		out = append(out, nodeWait(diagnosis.KindNameConflict, n.Name, text, 0))
+		out = append(out, diagnosis.Fact{
+			Kind: diagnosis.KindNameConflict, Cause: conflictCauses[c.Conflict], Node: n.Name, Address: c.Address, BootID: c.BootID, Unfenced: m.needsNoFence(n.Name),
+		}.Wait())
 	}
 	return out
 }

@@ -1,7 +1,6 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -33,12 +32,11 @@ func (m *Model) waitsOfNodes(t *master.Term, nodes []*gulmv1.Node) (out []*gulmv
 			limit = 1
 		}
 		for _, w := range reported[:min(len(reported), limit)] {
-			where := ""
+			f := diagnosis.Fact{Kind: w.Kind, Cause: diagnosis.NodeReports, Node: n.GetName(), Lockspace: w.Lockspace, Age: time.Since(w.Since), Report: w.Text}
 			if w.Lockspace != "" {
-				where = fmt.Sprintf(" for lockspace %q", w.Lockspace)
+				f.Cause = diagnosis.NodeReportsFor
 			}
-			what := fmt.Sprintf("node %s reports%s: %s", n.GetName(), where, w.Text)
-			out = append(out, inLockspace(w.Lockspace, nodeWait(w.Kind, n.GetName(), what, time.Since(w.Since))))
+			out = append(out, f.Wait())
 		}
 	}
 	return out

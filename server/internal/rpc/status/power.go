@@ -1,9 +1,7 @@
 package status
 
 import (
-	"fmt"
 	"slices"
-	"time"
 
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -26,14 +24,12 @@ func (m *Model) waitForPower(servers []*gulmv1.ServerStatus) (out []*gulmv1.Wait
 				out = append(out, waitForPowerOn(&n))
 			case n.State == member.Expired:
 				if left := m.cfg.Master.TimeLeft(s, n.Ledger.PowerOn.Settles()); left > 0 {
-					text := fmt.Sprintf("fence of node %s starts in at most %v: until then an earlier power-on could undo it", n.Name, left.Round(time.Second))
-					out = append(out, nodeWait(diagnosis.KindPowerOnLate, n.Name, text, sinceMillis(n.Fence.Wanted)))
+					out = append(out, diagnosis.Fact{Kind: diagnosis.KindPowerOnLate, Node: n.Name, Time: left, Age: sinceMillis(n.Fence.Wanted)}.Wait())
 				}
 			case n.State == member.Fenced && !answers(n.Name):
 				plan, _ := cluster.FencePlan(n.Name)
 				if o, off := leftOff(&n, m.cfg.Master.Refine(plan), cluster.IsServer(n.Name)); off {
-					text := fmt.Sprintf("machine of node %s is off since its fence: outlet %v was switched off, and the lock servers do not switch it on", n.Name, o)
-					out = append(out, nodeWait(diagnosis.KindMachineOff, n.Name, text, sinceMillis(n.Fence.Settled)))
+					out = append(out, diagnosis.Fact{Kind: diagnosis.KindMachineOff, Node: n.Name, Device: o.String(), Age: sinceMillis(n.Fence.Settled)}.Wait())
 				}
 			}
 		}
@@ -43,21 +39,19 @@ func (m *Model) waitForPower(servers []*gulmv1.ServerStatus) (out []*gulmv1.Wait
 
 // waitForPowerOn describes a power-on that is due.
 func waitForPowerOn(n *member.Node) *gulmv1.Wait {
-	p := &n.Ledger.PowerOn
-	kind, text := diagnosis.KindPowerOn, "power-on of node "+n.Name+": a fence may have switched it off, and the master switches it on"
+	f := diagnosis.Fact{Kind: diagnosis.KindPowerOn, Node: n.Name, Report: n.Ledger.PowerOn.Failure}
 	switch {
-	case p.Failure != "" && n.State == member.LoggedIn:
-		kind, text = diagnosis.KindFeedOff, "power-on of node "+n.Name+" fails and is retried: "+p.Failure
-	case p.Failure != "":
-		kind, text = diagnosis.KindPowerOnFailed, "power-on of node "+n.Name+" fails and is retried: "+p.Failure
+	case f.Report != "" && n.State == member.LoggedIn:
+		f.Kind = diagnosis.KindFeedOff
+	case f.Report != "":
+		f.Kind = diagnosis.KindPowerOnFailed
 	case n.Ledger.Held:
-		text += " after the settle time"
+		f.Cause = diagnosis.AfterSettleTime
 	}
-	age := time.Duration(0)
 	if n.State == member.Fenced {
-		age = sinceMillis(n.Fence.Settled)
+		f.Age = sinceMillis(n.Fence.Settled)
 	}
-	return nodeWait(kind, n.Name, text, age)
+	return f.Wait()
 }
 
 // leftOff returns an outlet that has reported off, or has carried out an off and not answered, since it last switched a

@@ -1,14 +1,11 @@
 package status
 
 import (
-	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
-	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/journal"
@@ -26,23 +23,24 @@ func (m *Model) EntryWaits(s *state.State, number uint32) string {
 	lease := s.Locks().Space(entry.Lockspace).Lease
 	switch {
 	case entry.Until == 0:
-		return "its turn, since many locks are being released"
+		return diagnosis.AwaitsTurn.Of(entry.Node)
 	case entry.Until == retained.Hold:
-		return fmt.Sprintf("the minimum hold of a finished job, %v left", m.cfg.Master.TimeLeft(s, entry.HoldUntil).Round(time.Second))
+		return diagnosis.Fact{Cause: diagnosis.AwaitsHold, Time: m.cfg.Master.TimeLeft(s, entry.HoldUntil)}.String()
 	case entry.Until&retained.Journal != 0:
 		p, _ := s.Journals().Space(entry.Lockspace)
 		dirty := s.Journals().Dirty(&p)
-		return fmt.Sprintf("journal %d of node %s: %s", entry.JID, entry.Node, journalWaits(&p, entry.JID, &dirty[entry.JID]))
+		why := journalWaits(&p, entry.JID, &dirty[entry.JID])
+		return diagnosis.Fact{Cause: diagnosis.AwaitsJournal, Node: entry.Node, Count: uint64(entry.JID), Report: why}.String()
 	case (entry.Until&retained.Fence != 0 || n.Fence.Revocable) && lease > 0:
-		return leaseText(entry.Node, leaseLeft(m.cfg.Master.Current(), s, &n, state.Lease{Lockspace: entry.Lockspace, Time: lease}))
+		return diagnosis.LeaseEnd(entry.Node, leaseLeft(m.cfg.Master.Current(), s, &n, state.Lease{Lockspace: entry.Lockspace, Time: lease}))
 	case entry.Until&retained.Blocked != 0:
 		return blockedText(entry.Node, entry.Until)
 	case entry.Until&retained.View != 0:
-		return "all members of the lockspace to stop: " + strings.Join(viewWaits(s, s.Views().View(entry.Lockspace)), "; ")
+		return diagnosis.Fact{Cause: diagnosis.AwaitsMembers, Report: strings.Join(viewWaits(s, s.Views().View(entry.Lockspace)), "; ")}.String()
 	case isAbsent(&n):
-		return leftText(entry.Node, entry.Until)
+		return whyLeft(entry.Until).Of(entry.Node)
 	case entry.Until&retained.Drop != 0:
-		return "replay or drop of what node " + entry.Node + " gave up"
+		return diagnosis.AwaitsDrop.Of(entry.Node)
 	}
 	return ""
 }
@@ -50,13 +48,12 @@ func (m *Model) EntryWaits(s *state.State, number uint32) string {
 // isAbsent reports whether a node has no sessions.
 func isAbsent(n *member.Node) bool { return n.State == member.LoggedOut || n.State == member.Fenced }
 
-// leftText says what the orphans or the withdrawn locks of an absent node wait for.
-func leftText(node string, until retained.Condition) string {
-	content := "replay or drop of what node " + node + " gave up"
+// whyLeft says what the orphans or the withdrawn locks of an absent node wait for.
+func whyLeft(until retained.Condition) diagnosis.Cause {
 	if until&retained.Adoption != 0 {
-		content = "return of node " + node + ", which has logged out and left locks"
+		return diagnosis.AwaitsAdoption
 	}
-	return fmt.Sprintf("%s (if it is permanently off: gulm_tool ack %s)", content, text.Operands(node))
+	return diagnosis.AwaitsAbsent
 }
 
 // waitForLeft describes the absent nodes with orphans or withdrawn locks. Nothing notices if their machines die.
@@ -65,7 +62,7 @@ func (m *Model) waitForLeft() (out []*gulmv1.Wait) {
 		for _, n := range s.Members().Nodes() {
 			for _, until := range []retained.Condition{retained.Adoption, retained.Drop} {
 				if isAbsent(&n) && s.RetainedBy(n.Name, until) > 0 {
-					out = append(out, nodeWait(diagnosis.KindLeftLocks, n.Name, leftText(n.Name, until), sinceMillis(n.Since)))
+					out = append(out, diagnosis.Fact{Kind: diagnosis.KindLeftLocks, Cause: whyLeft(until), Node: n.Name, Age: sinceMillis(n.Since)}.Wait())
 				}
 			}
 		}
@@ -76,10 +73,10 @@ func (m *Model) waitForLeft() (out []*gulmv1.Wait) {
 // blockedText says what must happen before a node that may still write counts as gone.
 func blockedText(node string, until retained.Condition) string {
 	if until&retained.Boot != 0 {
-		return fmt.Sprintf("boot of the machine of node %s, which shut down with applications that relied on their locks (if it is permanently off: gulm_tool ack %s)", node, text.Operands(node))
+		return diagnosis.AwaitsBoot.Of(node)
 	}
 	if until&retained.Operator != 0 {
-		return fmt.Sprintf("acknowledgement of node %s by an operator (gulm_tool ack %s)", node, text.Operands(node))
+		return diagnosis.AwaitsOperator.Of(node)
 	}
 	return names.HeldForFence(node)
 }
@@ -91,20 +88,20 @@ func journalWaits(p *journal.Space, jid int, dirty *journal.Dirty) string {
 	case j.Mounter != 0 || !dirty.Is():
 		return ""
 	case dirty.Blocked && dirty.Replayer:
-		return blockedText(dirty.By, dirty.Until) + ", which was replaying it"
+		return blockedText(dirty.By, dirty.Until) + diagnosis.WasReplaying.Of(dirty.By)
 	case dirty.Blocked:
 		return blockedText(dirty.By, dirty.Until)
 	}
 	if m, ok := p.Mount(j.Replayer); ok {
-		return "recovery by node " + m.Node
+		return diagnosis.ReplayedBy.Of(m.Node)
 	}
 	if i := slices.IndexFunc(p.Mounts, func(m journal.Mount) bool { return m.State == journal.First }); i >= 0 {
-		return "first mounter, node " + p.Mounts[i].Node
+		return diagnosis.ReplayedAtMount.Of(p.Mounts[i].Node)
 	}
 	if len(j.Failed) > 0 {
-		return "another node to mount: all mounted nodes failed to replay it: " + j.Error
+		return diagnosis.Fact{Cause: diagnosis.ReplayFailed, Report: j.Error}.String()
 	}
-	return "a node to mount"
+	return diagnosis.Fact{Cause: diagnosis.NoMount}.String()
 }
 
 // mountWaits says what a mount waits for, "" if nothing.
@@ -113,15 +110,15 @@ func mountWaits(p *journal.Space, m *journal.Mount, dirty []journal.Dirty) strin
 		return ""
 	}
 	if i := slices.IndexFunc(p.Mounts, func(m journal.Mount) bool { return m.State == journal.First }); i >= 0 {
-		return fmt.Sprintf("node %s, the first mounter, to replay all journals", p.Mounts[i].Node)
+		return diagnosis.FirstMounter.Of(p.Mounts[i].Node)
 	}
 	for jid := range p.Journals {
 		if text := journalWaits(p, jid, &dirty[jid]); text != "" {
-			return fmt.Sprintf("journal %d: %s", jid, text)
+			return diagnosis.Fact{Cause: diagnosis.DirtyJournal, Count: uint64(jid), Report: text}.String()
 		}
 	}
 	if m.Spectator {
-		return "a first mounter"
+		return diagnosis.NoFirstMounter.Of(m.Node)
 	}
-	return "a journal"
+	return diagnosis.NoFreeJournal.Of(m.Node)
 }

@@ -2,9 +2,7 @@ package status
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -38,11 +36,11 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 	var out []*gulmv1.Wait
 	switch disagreement := m.cfg.Master.Disagreement(); {
 	case !s.Quorate:
-		out = append(out, diagnosis.KindQuorum.Wait("quorum: this server is part of no majority; requests wait, nothing is expired or fenced", 0))
-	case disagreement != "":
-		out = append(out, diagnosis.KindStatesDiffer.Wait("a majority of the lock servers with the same state: "+disagreement, 0))
+		out = append(out, diagnosis.Fact{Kind: diagnosis.KindQuorum}.Wait())
+	case disagreement != nil:
+		out = append(out, diagnosis.Fact{Kind: diagnosis.KindStatesDiffer, Report: disagreement.String()}.Wait())
 	case s.Leading && !m.cfg.Master.Serving():
-		out = append(out, diagnosis.KindTakeover.Wait("lock server "+s.Server+" to take over as master", 0))
+		out = append(out, diagnosis.Fact{Kind: diagnosis.KindTakeover, Names: []string{s.Server}}.Wait())
 	}
 	out = append(out, waitForServers(s, time.Now())...)
 	out = append(out, waitForSpace(s)...)
@@ -64,36 +62,32 @@ func (m *Model) serverWaits(s replica.Status) []*gulmv1.Wait {
 	byBlame := func(a, b replica.PeerStatus) int { return blame(b) - blame(a) }
 	for _, p := range slices.SortedStableFunc(slices.Values(s.Peers), byBlame) {
 		if from := cutOff[p.Name]; len(from) > 0 {
-			text := fmt.Sprintf("the client port or the Raft port of lock server %s: %s cannot connect to it", p.Name, strings.Join(from, ", "))
-			w := serverWait(diagnosis.KindClientPort, p.Name, text)
+			w := diagnosis.Fact{Kind: diagnosis.KindClientPort, Server: p.Name, Names: from}.Wait()
 			hearsay[w] = !p.Self && !slices.Contains(from, s.Server)
 			out = append(out, w)
 		}
 	}
 	for _, wait := range s.Waits {
-		w := serverWait(diagnosis.KindEmptyDirectory, s.Server, wait.Text)
+		w := diagnosis.Fact{Kind: diagnosis.KindEmptyDirectory, Server: s.Server, Report: wait.Text}.Wait()
 		if wait.Awaited != "" {
-			w.Step, w.StepServer = "answer", wait.Awaited
+			w.Step, w.StepServer = diagnosis.StepAnswer, wait.Awaited
 		}
 		out = append(out, w)
 	}
 	for _, text := range s.BrokenPaths {
-		out = append(out, serverWait(diagnosis.KindPathDown, s.Server, text))
+		out = append(out, diagnosis.Fact{Kind: diagnosis.KindPathDown, Server: s.Server, Report: text}.Wait())
 	}
-	for _, w := range m.cfg.Master.ServerChanges() {
-		w.Kind = string(diagnosis.KindServerChange)
-		out = append(out, w)
-	}
+	out = append(out, m.cfg.Master.ServerChanges()...)
 	out = append(out, m.waitForMoves()...)
 	out = append(out, m.rejections.waits(s.Server)...)
 	for _, q := range m.cfg.LogQueues {
 		if warning := q.Warning(); warning != "" {
-			out = append(out, serverWait(diagnosis.KindLogDropped, s.Server, "lock server "+s.Server+" reports: "+warning))
+			out = append(out, diagnosis.Fact{Kind: diagnosis.KindLogDropped, Server: s.Server, Report: warning}.Wait())
 		}
 	}
 	if m.cfg.Faults != nil {
 		for _, fault := range m.cfg.Faults() {
-			out = append(out, serverWait(diagnosis.KindServerSettings, s.Server, "lock server "+s.Server+" reports: "+Printable(fault)))
+			out = append(out, diagnosis.Fact{Kind: diagnosis.KindServerSettings, Server: s.Server, Report: Printable(fault)}.Wait())
 		}
 	}
 	m.history.setAges(out)
@@ -183,51 +177,31 @@ func (h *waitHistory) stalls(s replica.Status, logSize, logLimit uint64) (out []
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now, standing := time.Now(), map[standstill]time.Time{}
-	note := func(x standstill, limit time.Duration, text string) {
+	note := func(f diagnosis.Fact, value uint64, limit time.Duration) {
+		x := standstill{f.Kind, f.Server, value}
 		since, known := h.standing[x]
 		if !known {
 			since = now
 		}
-		if standing[x] = since; now.Sub(since) >= limit {
-			w := x.kind.Wait(text, now.Sub(since))
-			w.Server = x.server
-			out = append(out, w)
+		standing[x], f.Age = since, now.Sub(since)
+		if f.Age >= limit {
+			out = append(out, f.Wait())
 		}
 	}
 	if s.Leading && s.InFlight > 0 {
-		note(standstill{diagnosis.KindCommitStalled, "", s.AppliedIndex}, commitLimit,
-			fmt.Sprintf("commit: master %s has %d commands in flight, and commits none", s.Server, s.InFlight))
+		note(diagnosis.Fact{Kind: diagnosis.KindCommitStalled, Names: []string{s.Server}, Count: uint64(s.InFlight)}, s.AppliedIndex, commitLimit)
 	}
 	for _, p := range s.Peers {
 		answers := p.LastContact >= 0 && p.LastContact < master.ContactLimit
 		if s.Leading && !p.Self && p.Voter && answers && p.MatchIndex < s.CommitIndex && !p.Doubtful && !p.Space.Full() {
-			note(standstill{diagnosis.KindLagging, p.Name, p.MatchIndex}, lagLimit,
-				fmt.Sprintf("lock server %s to replicate the log: it stays at %d of %d", p.Name, p.MatchIndex, s.CommitIndex))
+			note(diagnosis.Fact{Kind: diagnosis.KindLagging, Server: p.Name, Count: p.MatchIndex, Limit: s.CommitIndex}, p.MatchIndex, lagLimit)
 		}
 	}
 	if logSize > logLimit {
-		note(standstill{diagnosis.KindLogSize, s.Server, 0}, oversizeLimit,
-			fmt.Sprintf("a snapshot on lock server %s: its log has %d MiB, the limit is %d MiB", s.Server, logSize>>20, logLimit>>20))
+		note(diagnosis.Fact{Kind: diagnosis.KindLogSize, Server: s.Server, Count: logSize, Limit: logLimit}, 0, oversizeLimit)
 	}
 	h.standing = standing
 	return out
-}
-
-func serverWait(kind diagnosis.Kind, server, text string) *gulmv1.Wait {
-	w := kind.Wait(text, 0)
-	w.Server = server
-	return w
-}
-
-func nodeWait(kind diagnosis.Kind, node, text string, age time.Duration) *gulmv1.Wait {
-	w := kind.Wait(text, age)
-	w.Node = node
-	return w
-}
-
-func inLockspace(name string, w *gulmv1.Wait) *gulmv1.Wait {
-	w.Lockspace = name
-	return w
 }
 
 // sinceMillis returns the time since a stamp of the state, 0 for none.
@@ -246,12 +220,10 @@ func (m *Model) waitForMoves() (out []*gulmv1.Wait) {
 	}
 	for _, s := range m.cfg.Cluster().Servers() {
 		if address, _ := m.cfg.Addresses.Core(s); address != s.CoreAddr {
-			text := fmt.Sprintf("move of server %s: it runs at %s, and is configured at %s", s.Name, address, s.CoreAddr)
-			out = append(out, serverWait(diagnosis.KindServerAddress, s.Name, text))
+			out = append(out, diagnosis.Fact{Kind: diagnosis.KindServerAddress, Server: s.Name, Address: address, Configured: s.CoreAddr}.Wait())
 		} else if slices.Contains(moving, replica.Peer{Name: s.Name, RaftAddr: s.RaftAddr}) {
-			w := diagnosis.KindServerChange.Wait(fmt.Sprintf("server %s at its new address %s: restart it there", s.Name, s.RaftAddr), 0)
-			w.Step, w.StepServer = "move", s.Name
-			out = append(out, w)
+			f := diagnosis.Fact{Kind: diagnosis.KindServerChange, Cause: diagnosis.ServerToMove, Step: diagnosis.StepMove, StepServer: s.Name, Configured: s.RaftAddr}
+			out = append(out, f.Wait())
 		}
 	}
 	return out

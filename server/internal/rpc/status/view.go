@@ -1,17 +1,14 @@
 package status
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/state"
@@ -180,16 +177,10 @@ func (m *Model) needed(t *master.Term, node string, away []string) bool {
 	return t != nil && !m.cfg.Master.QuorumWithout(node, away)
 }
 
-// orReboot names the reboot of an expired node among the ways to end its fence, if that is a proof.
-func orReboot(t *master.Term, s *state.State, node string) string {
-	if t == nil || t.Arrivals.WhyNoProofFor(s, node) != "" {
-		return ""
-	}
-	return "; or reboot " + node
+// rebootProves reports whether the reboot of an expired node would end its fence.
+func rebootProves(t *master.Term, s *state.State, node string) bool {
+	return t != nil && t.Arrivals.WhyNoProofFor(s, node) == ""
 }
-
-// neededText says why a node is not fenced.
-const neededText = "without this machine the lock servers have no quorum, so it is not fenced: start another server"
 
 // waitForReturns describes the nodes that have not come back since the whole cluster started.
 func (m *Model) waitForReturns(t *master.Term) (out []*gulmv1.Wait) {
@@ -197,20 +188,20 @@ func (m *Model) waitForReturns(t *master.Term) (out []*gulmv1.Wait) {
 		timeLeft := t.AwaitedIn(s)
 		for _, n := range s.Members().Nodes() {
 			if left, awaited := timeLeft(&n); awaited {
-				out = append(out, nodeWait(diagnosis.KindNotReturned, n.Name, awaitedText(s, n.Name, left), 0))
+				out = append(out, notReturned(s, n.Name, left).Wait())
 			}
 		}
 	})
 	return out
 }
 
-// awaitedText says why a silent node is not fenced after a start of the whole cluster.
-func awaitedText(s *state.State, node string, left time.Duration) string {
-	text := fmt.Sprintf("node %s has not come back since the whole cluster started: it is fenced in %v", node, left.Round(time.Second))
-	if s.Doubt().Open() { // no request reaches the state
-		return text
+// notReturned says why a silent node is not fenced after a start of the whole cluster.
+func notReturned(s *state.State, node string, left time.Duration) diagnosis.Fact {
+	f := diagnosis.Fact{Kind: diagnosis.KindNotReturned, Node: node, Time: left}
+	if !s.Doubt().Open() { // else no request reaches the state
+		f.Cause = diagnosis.UnlessWanted
 	}
-	return text + ", or as soon as a request waits for its locks"
+	return f
 }
 
 // waitForLogins describes the fenced nodes that cannot log in yet.
@@ -218,9 +209,7 @@ func (m *Model) waitForLogins() (out []*gulmv1.Wait) {
 	m.cfg.Machine.View(func(s *state.State) {
 		for _, n := range s.Members().Nodes() {
 			if left, blocked := m.cfg.Master.LoginBlockedFor(s, &n); blocked {
-				text := fmt.Sprintf("settle time of node %s: it is fenced, but an abandoned fence attempt may still cut it off; "+
-					"it may log in after about %v and a check of its fence devices", n.Name, left.Round(time.Second))
-				out = append(out, nodeWait(diagnosis.KindLoginDelayed, n.Name, text, sinceMillis(n.Fence.Settled)))
+				out = append(out, diagnosis.Fact{Kind: diagnosis.KindLoginDelayed, Node: n.Name, Time: left, Age: sinceMillis(n.Fence.Settled)}.Wait())
 			}
 		}
 	})
@@ -236,55 +225,10 @@ func (m *Model) ineffectiveFences(nodes []*gulmv1.Node) (out []*gulmv1.Wait) {
 			return x.Kind == state.FenceLied && x.Node == n.GetName() && x.Incarnation == n.GetIncarnation()
 		}
 		if n.GetState() == gulmv1.NodeState_NODE_STATE_FENCED && n.GetFence().GetPower() && slices.ContainsFunc(events(), lied) {
-			text := "reboot of node " + n.GetName() + ": it cannot log in with the boot id that it had before its fence"
-			out = append(out, nodeWait(diagnosis.KindFenceIneffective, n.GetName(), text, 0))
+			out = append(out, diagnosis.Fact{Kind: diagnosis.KindFenceIneffective, Node: n.GetName()}.Wait())
 		}
 	}
 	return out
-}
-
-// waitForFailed describes what must happen before the locks of failed nodes are released.
-func waitForFailed(nodes []*gulmv1.Node, orReboot func(string) string) (out []*gulmv1.Wait) {
-	for _, n := range nodes {
-		if n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED || n.GetNoAgents() {
-			continue
-		}
-		f := n.GetFence()
-		content := fmt.Sprintf("fence of node %s (incarnation %d, %d locks retained): round %d", n.GetName(), n.GetIncarnation(), n.GetLocks(), f.GetRounds())
-		if k := len(f.GetAttempts()); k > 0 {
-			a := f.GetAttempts()[k-1]
-			if a.GetOutcome() == string(fence.OutcomeOperator) {
-				out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), content+", waits for "+manualText(n.GetName())+orReboot(n.GetName()), sinceMillis(f.GetWantedMs())))
-				continue
-			}
-			content += fmt.Sprintf(", last attempt %s/%s: %s (see gulm_tool fence show %s)", a.GetMethod(), a.GetDevice(), a.GetOutcome(), text.Operands(n.GetName()))
-		}
-		if n.GetNeededForQuorum() {
-			content += "; " + neededText
-		}
-		content += orReboot(n.GetName()) + "; or gulm_tool ack " + text.Operands(n.GetName())
-		out = append(out, nodeWait(diagnosis.KindFence, n.GetName(), content, sinceMillis(f.GetWantedMs())))
-	}
-	for _, n := range nodes {
-		out = append(out, waitForLeases(n)...)
-	}
-	for _, n := range nodes {
-		if n.GetAwaitsOperator() {
-			out = append(out, nodeWait(diagnosis.KindOperator, n.GetName(), blockedText(n.GetName(), retained.Operator), 0))
-		}
-		if n.GetAwaitsBoot() > 0 {
-			out = append(out, nodeWait(diagnosis.KindBoot, n.GetName(), blockedText(n.GetName(), retained.Boot), 0))
-		}
-	}
-	return out
-}
-
-// waitForLocks describes ordinary contention.
-func waitForLocks(waiters uint64) []*gulmv1.Wait {
-	if waiters == 0 {
-		return nil
-	}
-	return []*gulmv1.Wait{diagnosis.KindContention.Wait(fmt.Sprintf("locks: %d requests wait, see gulm_tool locks --contended", waiters), 0)}
 }
 
 // Members lists the sessions that have joined the requested lockspace, and their nodes.

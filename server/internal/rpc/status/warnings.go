@@ -1,7 +1,6 @@
 package status
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -20,7 +19,7 @@ func WarningsToWire(all []ccs.Fault, limit int) (out []string) {
 		out = append(out, w.String())
 	}
 	if more := len(all) - limit; more > 0 {
-		out = append(out, fmt.Sprintf("and %d more; lock_gulmd --check lists all that a directory has", more))
+		out = append(out, diagnosis.Fact{Cause: diagnosis.MoreWarnings, Count: uint64(more)}.String())
 	}
 	return out
 }
@@ -49,12 +48,11 @@ func (m *Model) defects() (out []*gulmv1.Wait) {
 		}
 	}
 	for _, kind := range slices.Sorted(maps.Keys(texts)) {
-		named := texts[kind]
-		if more := len(named) - maxNamed; more > 0 {
-			named = append(named[:maxNamed], fmt.Sprintf("and %d more; lock_gulmd --check lists all that a directory has", more))
+		for _, text := range texts[kind][:min(len(texts[kind]), maxNamed)] {
+			out = append(out, diagnosis.Fact{Kind: kind, Report: text}.Wait())
 		}
-		for _, text := range named {
-			out = append(out, kind.Wait(text, 0))
+		if more := len(texts[kind]) - maxNamed; more > 0 {
+			out = append(out, diagnosis.Fact{Kind: kind, Cause: diagnosis.MoreWarnings, Count: uint64(more)}.Wait())
 		}
 	}
 	return out

@@ -1,9 +1,7 @@
 package status
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 
 	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -28,7 +26,7 @@ func guards(s *state.State) map[string]member.Guard {
 // waitForWatchdogs lists the nodes with a fence method that waits for a watchdog which is fed while the node daemon is
 // idle, and proves nothing at present. It adds those of waitForPause and waitForUnpin.
 func (m *Model) waitForWatchdogs() (out []*gulmv1.Wait) {
-	cluster, missing := m.cfg.Cluster(), strings.Join(m.cfg.Master.MissingServers(), ", ")
+	cluster, missing := m.cfg.Cluster(), m.cfg.Master.MissingServers()
 	m.cfg.Machine.View(func(s *state.State) {
 		all := guards(s)
 		for _, n := range s.Members().Nodes() {
@@ -43,8 +41,7 @@ func (m *Model) waitForWatchdogs() (out []*gulmv1.Wait) {
 				continue
 			}
 			if plan, _ := cluster.FencePlan(n.Name); slices.ContainsFunc(plan.Methods, fence.Method.UsesWatchdog) {
-				text := fmt.Sprintf("watchdog of node %s proves nothing, since it has watchdog_feed_idle and %s", n.Name, whyUnguarded(g))
-				out = append(out, nodeWait(diagnosis.KindNodeWatchdog, n.Name, text, 0))
+				out = append(out, whyUnguarded(n.Name, g).Wait())
 			}
 		}
 	})
@@ -53,47 +50,44 @@ func (m *Model) waitForWatchdogs() (out []*gulmv1.Wait) {
 
 // waitForPause describes a node whose watchdog does not follow the start or the end of an operator's pause; nil for any other.
 // missing names the lock servers that keep pins from being dropped.
-func waitForPause(s *state.State, n *member.Node, missing string) *gulmv1.Wait {
+func waitForPause(s *state.State, n *member.Node, missing []string) *gulmv1.Wait {
 	watchdog := watchdogState(s, n.Name)
 	shouldWithdraw := s.Breaker().Paused && s.Breaker().Operator != "" && n.State == member.LoggedIn
 	needsNoFence := n.State == member.Expired && !s.NeedsAgents(n.Name)
 	switch {
 	case watchdog == gulmv1.WatchdogState_WATCHDOG_STATE_NONE, needsNoFence:
-	case shouldWithdraw && n.Pin.IsSet() && missing != "":
-		text := fmt.Sprintf("the watchdog of node %s is still armed, since unpinning it needs every lock server: start or remove %s", n.Name, missing)
-		return nodeWait(diagnosis.KindWatchdogArmed, n.Name, text, 0)
+	case shouldWithdraw && n.Pin.IsSet() && len(missing) > 0:
+		return diagnosis.Fact{Kind: diagnosis.KindWatchdogArmed, Cause: diagnosis.StillPinned, Node: n.Name, Names: missing}.Wait()
 	case shouldWithdraw && watchdog != gulmv1.WatchdogState_WATCHDOG_STATE_WITHDRAWN:
-		text := fmt.Sprintf("the watchdog of node %s is still armed: the node does not reach the master", n.Name)
-		return nodeWait(diagnosis.KindWatchdogArmed, n.Name, text, 0)
+		return diagnosis.Fact{Kind: diagnosis.KindWatchdogArmed, Cause: diagnosis.OutOfReach, Node: n.Name}.Wait()
 	case !shouldWithdraw && watchdog != gulmv1.WatchdogState_WATCHDOG_STATE_ARMED:
-		text := fmt.Sprintf("node %s may still feed its watchdog, so waiting for that proves nothing", n.Name)
-		return nodeWait(diagnosis.KindWatchdogWithdrawn, n.Name, text, 0)
+		return diagnosis.Fact{Kind: diagnosis.KindWatchdogWithdrawn, Node: n.Name}.Wait()
 	}
 	return nil
 }
 
 // waitForUnpin describes a node whose processes cannot join a lockspace until its pin is dropped; nil for any other.
-func waitForUnpin(s *state.State, n *member.Node, missing string) *gulmv1.Wait {
-	if missing == "" || !s.IsUncovered(n.Name) || s.Members().FirstSession(n.Name, (*member.Session).IsLiveClient) == nil {
+func waitForUnpin(s *state.State, n *member.Node, missing []string) *gulmv1.Wait {
+	if len(missing) == 0 || !s.IsUncovered(n.Name) || s.Members().FirstSession(n.Name, (*member.Session).IsLiveClient) == nil {
 		return nil
 	}
-	text := fmt.Sprintf("node %s can join no lockspace without a watchdog of at most %v, and unpinning that needs every lock server: start or remove %s",
-		n.Name, Millis(names.WatchdogTimeout(n.Pin.Timeout)), missing)
-	return nodeWait(diagnosis.KindWatchdogPinned, n.Name, text, 0)
+	return diagnosis.Fact{Kind: diagnosis.KindWatchdogPinned, Node: n.Name, Time: Millis(names.WatchdogTimeout(n.Pin.Timeout)), Names: missing}.Wait()
 }
 
-// whyUnguarded returns the end of the sentence of waitForWatchdogs.
-func whyUnguarded(g member.Guard) string {
+// whyUnguarded says why a watchdog that is fed while the node daemon is idle proves nothing.
+func whyUnguarded(node string, g member.Guard) diagnosis.Fact {
+	f := diagnosis.Fact{Kind: diagnosis.KindNodeWatchdog, Node: node}
 	switch x := g.Unguarded; {
 	case x == nil && g.UnseenOrphans:
-		return "an application that logged in without the node daemon has left locks to the node; adopt or purge them"
+		f.Cause = diagnosis.IdleWithOrphans
 	case x == nil:
-		return "log entries may be lost"
+		f.Cause = diagnosis.IdleAfterLogLoss
 	case x.Flags.Has(member.Server):
-		return "a lock server runs there; unset it"
+		f.Cause = diagnosis.IdleBesideServer
 	default:
-		return fmt.Sprintf("%s (session %d) is logged in without the node daemon; unset it", Printable(x.Process), x.Number)
+		f.Cause, f.Process, f.Count = diagnosis.IdleBesideLogin, Printable(x.Process), x.Number
 	}
+	return f
 }
 
 // addWatchdog adds to a node what resets its machine, and whether anything else can fence it.

@@ -16,7 +16,7 @@ func (k Key) Value() any { return reflect.ValueOf(k.To).Elem().Interface() }
 // scratch returns a new variable of the key's type.
 func (k Key) scratch() any { return reflect.New(reflect.TypeOf(k.To).Elem()).Interface() }
 
-// parse stores the value of a flag, a variable or the file. The error begins with the value, and has the remedy.
+// parse stores the value of a flag, a variable, the file or a default. The error begins with the value, and has the remedy.
 func parse(to, value any) (err error) {
 	text := fmt.Sprint(value)
 	switch to := to.(type) {
@@ -61,6 +61,9 @@ func parseNumber(text string) (int, error) {
 
 // parseList takes commas and white space in a text as separators.
 func parseList(value any) (list []string, err error) {
+	if texts, ok := value.([]string); ok {
+		value = strings.Join(texts, ",")
+	}
 	items, isArray := value.([]any)
 	if !isArray {
 		items = []any{value}

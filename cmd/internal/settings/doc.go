@@ -1,5 +1,6 @@
 // Package settings reads the settings of a daemon from flags, environment variables and a TOML file, in this order of
-// precedence, and collects what is wrong with them.
+// precedence, and collects what is wrong with them. Viper chooses among those and the default. go-toml reads the file for it, since
+// viper accepts unknown keys and knows no line numbers.
 //
 // A value that cannot be decoded is [Fatal], and nothing is used in its place. Package service has the rule for a restart.
 //

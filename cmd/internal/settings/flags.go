@@ -1,10 +1,6 @@
 package settings
 
-import (
-	"os"
-
-	"github.com/spf13/pflag"
-)
+import "github.com/spf13/pflag"
 
 // ParseFlags is flags.Parse. After an error it still sets the flags that are correct, since they may say where the daemon's
 // previous process ran, or that this one is only to check its settings.
@@ -27,9 +23,8 @@ func ParseFlags(flags *pflag.FlagSet, args []string) error {
 
 // Outside returns the value that a flag or variable gives to a key for text, "" if neither does.
 func Outside(flags *pflag.FlagSet, name string) string {
-	k := Key{Name: name}
-	if flags.Changed(k.Flag()) {
-		return flags.Lookup(k.Flag()).Value.String()
+	if v := resolver(flags, Key{Name: name}); v.IsSet(name) {
+		return v.GetString(name)
 	}
-	return os.Getenv(k.Env())
+	return ""
 }

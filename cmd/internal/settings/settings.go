@@ -34,12 +34,12 @@ func (k Key) Flag() string { return strings.ReplaceAll(k.Name, "_", "-") }
 // Env returns the name of the key's environment variable.
 func (k Key) Env() string { return "GULM_" + strings.ToUpper(k.Name) }
 
-// fromFlag returns the text of the key's flag as the file would have it: only in a flag does a bare number mean seconds.
-func (k Key) fromFlag(text string) string {
+// fromFlag returns the value of the key's flag as the file would have it: only in a flag does a bare number mean seconds.
+func (k Key) fromFlag(value any) any {
 	if _, ok := k.To.(*time.Duration); ok {
-		return DurationWithUnit(text)
+		return DurationWithUnit(fmt.Sprint(value))
 	}
-	return text
+	return value
 }
 
 // AddFlags adds a flag for each key. The keys must have their defaults.
@@ -78,35 +78,45 @@ func (l *Loader) Load(flags *pflag.FlagSet, keys []Key) {
 		l.Add(Fatal, "%v", err)
 	}
 
-	outside := viper.New()
+	for _, k := range keys {
+		if why := l.NotInFile[k.Name]; file.values[k.Name] != nil && why != "" {
+			l.Add(Fatal, "%s: %s cannot be set here, %s%s", l.Path, k.Name, why, atLine(file.lines[k.Name]))
+			delete(file.values, k.Name)
+		}
+	}
+
+	v := resolver(flags, keys...)
+	_ = v.MergeConfigMap(file.values) // never fails
+	for _, k := range keys {
+		v.SetDefault(k.Name, k.Value())
+		value := v.Get(k.Name)
+		// Viper does not tell where a value comes from.
+		switch {
+		case flags.Changed(k.Flag()):
+			l.sources[k.Name], value = "--"+k.Flag(), k.fromFlag(value)
+		case flags.Lookup(k.Flag()) != nil && os.Getenv(k.Env()) != "":
+			l.sources[k.Name] = k.Env()
+		case v.InConfig(k.Name):
+			l.sources[k.Name], l.lines[k.Name] = l.Path, file.lines[k.Name]
+		}
+		if l.Source(k.Name) != l.Path {
+			l.checkOverridden(k, file.values[k.Name], file.lines[k.Name])
+		}
+		l.set(l.Source(k.Name), k, value, l.lines[k.Name])
+	}
+}
+
+// resolver returns a viper that knows the flag and the variable of each key. A key without a flag has no variable either.
+func resolver(flags *pflag.FlagSet, keys ...Key) *viper.Viper {
+	v := viper.New()
 	for _, k := range keys {
 		if flag := flags.Lookup(k.Flag()); flag != nil {
 			// Both fail only without a name or a flag.
-			_ = outside.BindEnv(k.Name, k.Env())
-			_ = outside.BindPFlag(k.Name, flag)
-		}
-		value, line := file.values[k.Name], file.lines[k.Name]
-		if why := l.NotInFile[k.Name]; value != nil && why != "" {
-			l.Add(Fatal, "%s: %s cannot be set here, %s%s", l.Path, k.Name, why, atLine(line))
-			value = nil
-		}
-		switch {
-		case outside.IsSet(k.Name):
-			l.sources[k.Name] = k.Env()
-			given := fmt.Sprint(outside.Get(k.Name))
-			if list, ok := outside.Get(k.Name).([]string); ok {
-				given = strings.Join(list, ",")
-			}
-			if flags.Changed(k.Flag()) {
-				l.sources[k.Name], given = "--"+k.Flag(), k.fromFlag(given)
-			}
-			l.checkOverridden(k, value, line)
-			l.set(l.sources[k.Name], k, given, 0)
-		case value != nil:
-			l.sources[k.Name], l.lines[k.Name] = l.Path, line
-			l.set(l.Path, k, value, line)
+			_ = v.BindEnv(k.Name, k.Env())
+			_ = v.BindPFlag(k.Name, flag)
 		}
 	}
+	return v
 }
 
 // LoadTable fills in the keys from one table of the array with the given name.

@@ -48,7 +48,7 @@ object per event and line.`,
 func listEvents(ctx context.Context, env *tool.Env, hosts []string) error {
 	ctx, cancel := env.Limit(ctx)
 	defer cancel()
-	all := []*gulmv1.ClusterEvent{}
+	var all []*gulmv1.ClusterEvent
 	server, serving, err := askEvents(ctx, env, hosts, &gulmv1.EventsRequest{}, func(events []*gulmv1.ClusterEvent) error {
 		all = append(all, events...)
 		return nil
@@ -57,11 +57,7 @@ func listEvents(ctx context.Context, env *tool.Env, hosts []string) error {
 		return fmt.Errorf("list events: %w", err)
 	}
 	if env.JSON {
-		out := eventsJSON{Server: server, Events: []eventJSON{}}
-		for _, e := range all {
-			out.Events = append(out.Events, wireJSON(e))
-		}
-		return env.PrintJSON(out)
+		return env.PrintJSON(eventsJSON{Server: server, Events: wireList(all)})
 	}
 
 	for _, e := range all {

@@ -70,7 +70,7 @@ func found(ctx context.Context, env *tool.Env, without []string, former string) 
 	}
 
 	if env.JSON {
-		return env.PrintJSON(foundedJSON{true, append([]string{}, without...)})
+		return env.PrintJSON(foundedJSON{true, without})
 	}
 	_, err = fmt.Fprintln(env.Stdout, "the cluster is bootstrapped; gulm_tool status shows its master")
 	return err

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"maps"
 	"time"
 
 	"lock_gulmd/cmd/internal/tool"
@@ -144,14 +143,14 @@ func (v *view) json() statusJSON {
 	b := v.Best
 	out := statusJSON{
 		Cluster: b.GetCluster(), State: v.service(), Problems: v.problems, Quorate: v.Serving != nil, Master: v.Serving.GetServer(), View: b.GetServer(), Quorum: b.GetQuorum(),
-		Disagreements: append([]string{}, v.Contradictions...), WaitingFor: append([]string{}, v.waitingFor()...),
-		Servers: []serverJSON{}, Nodes: wireList(b.GetNodes()), PendingFences: wireList(b.GetPendingFences()),
-		FaultyFences: append([]string{}, b.GetFaultyFences()...), EndingCertificates: []string{}, KernelLockspaces: wireList(b.GetKernelLockspaces()),
-		Notices: v.Notices(), Breaker: wireJSON(b.GetBreaker()), Counters: countersToJSON(b.GetCounters()),
+		Disagreements: v.Contradictions, WaitingFor: v.waitingFor(),
+		Nodes: wireList(b.GetNodes()), PendingFences: wireList(b.GetPendingFences()),
+		FaultyFences: b.GetFaultyFences(), KernelLockspaces: wireList(b.GetKernelLockspaces()),
+		Notices: v.Notices(), Breaker: wireJSON(b.GetBreaker()), Counters: b.GetCounters(),
 		Locks: b.GetLocks(), Unused: b.GetUnusedLocks(), Waiters: b.GetWaiters(), Resources: b.GetResources(), Lockspaces: b.GetLockspaces(), Sessions: b.GetSessions(),
 		Ranges: b.GetRanges(), RangeWaiters: b.GetRangeWaiters(), RangeFiles: b.GetRangeFiles(), Waits: wireList(v.Waits()),
 		InDoubt: b.GetInDoubt(), DirtyJournals: wireList(b.GetDirtyJournals()), ClusterLeaseMs: b.GetClusterLeaseMs(),
-		KilledJobNodes: append([]string{}, b.GetKilledJobNodes()...),
+		KilledJobNodes: b.GetKilledJobNodes(),
 	}
 
 	for _, e := range v.EndingCertificates(time.Now()) {
@@ -167,8 +166,7 @@ func (v *view) serverToJSON(a *diagnosis.Answer) serverJSON {
 	known := v.Reported(a.Name)
 	out := serverJSON{
 		Name: a.Name, Address: a.Address, LastContactMs: -1, LoggedOut: known.GetLoggedOut(), NoVote: known.GetNoVote(),
-		DifferingFiles: []string{}, ConfigurationWarnings: []string{}, Refusals: []string{}, FenceDevices: wireList(known.GetFenceDevices()),
-		RefusalReasons: map[string]string{},
+		FenceDevices: wireList(known.GetFenceDevices()),
 	}
 	disk, network := v.Latency(a)
 	out.DiskLatencyUs, out.NetworkLatencyUs = disk.Microseconds(), network.Microseconds()
@@ -194,20 +192,13 @@ func (v *view) serverToJSON(a *diagnosis.Answer) serverJSON {
 	out.Level = s.GetLevel()
 	out.Durability = s.GetDurability()
 	out.CertificateEndsMs = s.GetCertificateEndsMs()
-	out.Configuration, out.DifferingFiles = s.GetConfiguration(), append(out.DifferingFiles, s.GetDifferingFiles()...)
-	out.ConfigurationWarnings = append(out.ConfigurationWarnings, s.GetConfigurationWarnings()...)
+	out.Configuration, out.DifferingFiles = s.GetConfiguration(), s.GetDifferingFiles()
+	out.ConfigurationWarnings = s.GetConfigurationWarnings()
 	out.ClusterID = s.GetClusterId()
 	out.DataLost = s.GetDataLost()
 	out.KeyID = s.GetKeyId()
-	out.Refusals = append(out.Refusals, s.GetRefusals()...)
-	maps.Copy(out.RefusalReasons, s.GetRefusalReasons())
+	out.Refusals = s.GetRefusals()
+	out.RefusalReasons = s.GetRefusalReasons()
 	out.Revocations = optionalWireJSON(s.GetRevocations())
 	return out
-}
-
-func countersToJSON(counters map[string]uint64) map[string]uint64 {
-	if counters == nil {
-		return map[string]uint64{}
-	}
-	return counters
 }

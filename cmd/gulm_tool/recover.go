@@ -121,7 +121,7 @@ func (r *recovery) run(ctx context.Context, env *tool.Env) error {
 	}
 
 	if env.JSON {
-		return env.PrintJSON(recoveredJSON{server.Name, append([]string{}, reply.GetFenced()...)})
+		return env.PrintJSON(recoveredJSON{server.Name, reply.GetFenced()})
 	}
 	fenced := slices.DeleteFunc(reply.GetFenced(), func(node string) bool { return r.plan != nil && slices.Contains(r.plan.Absent, node) })
 	_, err = fmt.Fprintf(env.Stdout, "lock server %s starts a new cluster%s\ngulm_tool status shows what it waits for\n",

@@ -169,7 +169,7 @@ func (r *recovery) prepareDirectory(env *tool.Env, c *tool.Cluster, s tool.Serve
 		}
 	}
 	if env.JSON {
-		return env.PrintJSON(recoveredJSON{s.Name, []string{}})
+		return env.PrintJSON(recoveredJSON{s.Name, nil})
 	}
 	if err := bundles.Print(env.Stdout); err != nil {
 		return err

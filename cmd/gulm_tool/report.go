@@ -54,7 +54,7 @@ An existing file is not overwritten. With --json, prints one object with the key
 			}
 
 			if env.JSON {
-				return env.PrintJSON(reportJSON{file, append([]string{}, failed...)})
+				return env.PrintJSON(reportJSON{file, failed})
 			}
 			for _, what := range failed {
 				fmt.Fprintf(env.Stderr, "warning: not complete: %s\n", what)

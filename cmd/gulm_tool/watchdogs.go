@@ -45,8 +45,7 @@ func hasWithdrawn(n *gulmv1.Node) bool {
 }
 
 func summarizePause(paused bool, nodes []*gulmv1.Node) pausedJSON {
-	names := func(which func(*gulmv1.Node) bool) []string {
-		all := []string{}
+	names := func(which func(*gulmv1.Node) bool) (all []string) {
 		for _, n := range nodes {
 			if which(n) {
 				all = append(all, n.GetName())

@@ -8,10 +8,10 @@
 package main
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/hex"
-	"encoding/json"
-	"fmt"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"regexp"
 	"strconv"
 	"strings"
@@ -34,7 +34,7 @@ func optionalWireJSON[M proto.Message](message M) *wireObject[M] {
 	return &wireObject[M]{message}
 }
 
-// wireList returns the objects for some messages. It is never nil, which would be printed as null.
+// wireList returns the objects for some messages.
 func wireList[M proto.Message](messages []M) []wireObject[M] {
 	out := make([]wireObject[M], len(messages))
 	for i, m := range messages {
@@ -46,23 +46,17 @@ func wireList[M proto.Message](messages []M) []wireObject[M] {
 // Message returns the message, from which a schema can be derived with Keys.
 func (o wireObject[M]) Message() protoreflect.Message { return o.message.ProtoReflect() }
 
-// MarshalJSON writes the keys in the order of the fields.
-func (o wireObject[M]) MarshalJSON() ([]byte, error) {
-	var text bytes.Buffer
-	encoder := json.NewEncoder(&text)
-	encoder.SetEscapeHTML(false) // that is for the caller's encoder to decide
-	text.WriteByte('{')
-	for i, key := range wireKeys(o.Message().Descriptor()) {
-		if i > 0 {
-			text.WriteByte(',')
-		}
-		fmt.Fprintf(&text, "%q:", key.Name)
-		if err := encoder.Encode(key.Value(o.Message())); err != nil {
-			return nil, fmt.Errorf("key %s: %w", key.Name, err)
+// MarshalJSONTo writes the keys in the order of the fields.
+func (o wireObject[M]) MarshalJSONTo(out *jsontext.Encoder) error {
+	if err := out.WriteToken(jsontext.BeginObject); err != nil {
+		return err
+	}
+	for _, key := range wireKeys(o.Message().Descriptor()) {
+		if err := cmp.Or(out.WriteToken(jsontext.String(key.Name)), json.MarshalEncode(out, key.Value(o.Message()))); err != nil {
+			return err
 		}
 	}
-	text.WriteByte('}')
-	return text.Bytes(), nil
+	return out.WriteToken(jsontext.EndObject)
 }
 
 // wireKey is one key of an object.

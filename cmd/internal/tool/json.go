@@ -1,9 +1,11 @@
 package tool
 
 import (
+	"bufio"
 	"bytes"
-	"cmp"
-	"encoding/json"
+	jsonv1 "encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"io"
 	"strconv"
 
@@ -17,164 +19,97 @@ const (
 	longDigits = 16
 )
 
-// PrintJSON writes v to Stdout as one indented JSON object. Whole numbers above 2^53 become strings, since many
-// programs would round them.
+// PrintJSON writes v to Stdout as one indented JSON object. A nil list or map is an empty one. Whole numbers above 2^53 become
+// strings, since many programs would round them.
 func (e *Env) PrintJSON(v any) error { return writeJSON(Verbatim(e.Stdout), v, true) }
 
 // PrintJSONLine is PrintJSON without indentation: one object on a line of its own.
 func (e *Env) PrintJSONLine(v any) error { return writeJSON(Verbatim(e.Stdout), v, false) }
 
 // PrintJSONList is PrintJSON for an object whose first field is a long list. That list is empty in v, and item returns its elements
-// one at a time, so that the whole text is never in memory.
+// one at a time, so that they are never all in memory.
 func (e *Env) PrintJSONList(v any, count int, item func(i int) any) error {
-	if count == 0 {
-		return e.PrintJSON(v)
-	}
-	f := newJSONFormatter(Verbatim(e.Stdout), true)
-	object := bytes.Clone(f.encode(v))
-	inside := bytes.Index(object, []byte("[]")) + 1
-	f.format(object[:inside])
-	for i := 0; i < count && f.err == nil; i++ {
-		if i > 0 {
-			f.format([]byte(","))
+	return e.PrintJSON(withList{v, count, item})
+}
+
+type withList struct {
+	object any
+	count  int
+	item   func(i int) any
+}
+
+// MarshalJSONTo copies the tokens of the object, and inserts the elements.
+func (l withList) MarshalJSONTo(out *jsontext.Encoder) error {
+	object, err := json.Marshal(l.object, jsonOptions())
+	in := jsontext.NewDecoder(bytes.NewBuffer(object))
+	for next := 0; err == nil && in.PeekKind() != jsontext.KindInvalid; {
+		token, _ := in.ReadToken() // PeekKind has seen it
+		for err = out.WriteToken(token); err == nil && token.Kind() == '[' && next < l.count; next++ {
+			err = json.MarshalEncode(out, l.item(next))
 		}
-		f.format(f.encode(item(i)))
 	}
-	f.format(object[inside:])
-	return f.finish()
+	return err
+}
+
+// jsonOptions are those of the released output, which has sorted maps, and in which omitempty leaves out false and 0.
+func jsonOptions() json.Options {
+	return json.JoinOptions(jsonv1.DefaultOptionsV1(), json.FormatNilSliceAsNull(false), json.FormatNilMapAsNull(false), jsontext.EscapeForHTML(false))
 }
 
 func writeJSON(w io.Writer, v any, indent bool) error {
-	f := newJSONFormatter(w, indent)
-	f.format(f.encode(v))
-	return f.finish()
+	options := []json.Options{jsonOptions()}
+	if indent {
+		options = append(options, jsontext.WithIndent("  "))
+	}
+	buffer := bufio.NewWriterSize(w, outputChunk)
+	if err := json.MarshalEncode(jsontext.NewEncoder(portableJSON{buffer}, options...), v); err != nil {
+		return err
+	}
+	return buffer.Flush()
 }
 
-// jsonFormatter indents JSON, escapes unprintable characters and quotes long numbers in one pass: a list of locks has tens of
-// megabytes, and json.Indent alone takes longer than encoding them.
-type jsonFormatter struct {
-	out    io.Writer
-	indent bool
-	depth  int
-	// buffer has what is formatted and not yet written.
-	buffer []byte
-	// encoder writes to encoded.
-	encoder *json.Encoder
-	encoded bytes.Buffer
-	// err is the first error. Nothing is written after it.
-	err error
-}
+// portableJSON escapes unprintable characters and quotes long numbers, for which jsontext has no option. An encoder writes only
+// whole tokens to it.
+type portableJSON struct{ out io.Writer }
 
-func newJSONFormatter(out io.Writer, indent bool) *jsonFormatter {
-	f := &jsonFormatter{out: out, indent: indent}
-	f.encoder = json.NewEncoder(&f.encoded)
-	f.encoder.SetEscapeHTML(false)
-	return f
-}
-
-// encode returns v as compact JSON, which is valid until the next call.
-func (f *jsonFormatter) encode(v any) []byte {
-	f.encoded.Reset()
-	f.err = cmp.Or(f.err, f.encoder.Encode(v))
-	return bytes.TrimSuffix(f.encoded.Bytes(), []byte("\n"))
-}
-
-// format takes whole tokens of what encode has returned.
-func (f *jsonFormatter) format(compact []byte) {
-	for len(compact) > 0 {
-		compact = compact[f.token(compact):]
-		if len(f.buffer) >= outputChunk {
-			f.flush()
+func (w portableJSON) Write(tokens []byte) (int, error) {
+	var changed []byte
+	copied, plain := 0, true
+	for i := 0; i < len(tokens); i++ {
+		switch c := tokens[i]; {
+		case c == ' ':
+		case c == '"':
+			for i++; tokens[i] != '"'; i++ {
+				if tokens[i] == '\\' {
+					i++
+				} else if tokens[i] > '~' {
+					plain = false
+				}
+			}
+		case c == '-', '0' <= c && c <= '9':
+			start := i
+			for i+1 < len(tokens) && !endsNumber(tokens[i+1]) {
+				i++
+			}
+			if word := tokens[start : i+1]; isRounded(word) {
+				changed, copied = strconv.AppendQuote(append(changed, tokens[copied:start]...), string(word)), i+1
+			}
 		}
 	}
-}
-
-func (f *jsonFormatter) flush() {
-	if f.err == nil {
-		_, f.err = f.out.Write(f.buffer)
+	all := tokens
+	if copied > 0 {
+		all = append(changed, tokens[copied:]...)
 	}
-	f.buffer = f.buffer[:0]
-}
-
-// finish ends the last line, and returns the first error.
-func (f *jsonFormatter) finish() error {
-	f.buffer = append(f.buffer, '\n')
-	f.flush()
-	return f.err
-}
-
-// token formats the first token, and returns its length.
-func (f *jsonFormatter) token(rest []byte) int {
-	switch c := rest[0]; c {
-	case '"':
-		return f.quoted(rest)
-	case '{', '[':
-		if len(rest) > 1 && (rest[1] == '}' || rest[1] == ']') {
-			f.buffer = append(f.buffer, c, rest[1])
-			return 2
-		}
-		f.buffer = append(f.buffer, c)
-		f.newLine(1)
-	case '}', ']':
-		f.newLine(-1)
-		f.buffer = append(f.buffer, c)
-	case ',':
-		f.buffer = append(f.buffer, c)
-		f.newLine(0)
-	case ':':
-		if f.buffer = append(f.buffer, c); f.indent {
-			f.buffer = append(f.buffer, ' ')
-		}
-	default:
-		return f.literal(rest)
-	}
-	return 1
-}
-
-func (f *jsonFormatter) newLine(deeper int) {
-	if !f.indent {
-		return
-	}
-	f.depth += deeper
-	f.buffer = append(f.buffer, '\n')
-	for range f.depth {
-		f.buffer = append(f.buffer, ' ', ' ')
-	}
-}
-
-// quoted is token for a string.
-func (f *jsonFormatter) quoted(rest []byte) int {
-	end, plain := 1, true
-	for ; rest[end] != '"'; end++ {
-		if rest[end] == '\\' {
-			end++
-		} else if rest[end] > '~' {
-			plain = false
-		}
-	}
-	word := rest[:end+1]
 	if !plain {
-		word = text.EscapeJSON(word)
+		all = text.EscapeJSON(all)
 	}
-	f.buffer = append(f.buffer, word...)
-	return end + 1
+	_, err := w.out.Write(all)
+	return len(tokens), err
 }
 
-// literal is token for a number, true, false or null.
-func (f *jsonFormatter) literal(rest []byte) int {
-	end := 1
-	for end < len(rest) && rest[end] != ',' && rest[end] != '}' && rest[end] != ']' {
-		end++
-	}
-	if word := rest[:end]; isRounded(word) {
-		f.buffer = append(append(append(f.buffer, '"'), word...), '"')
-	} else {
-		f.buffer = append(f.buffer, word...)
-	}
-	return end
-}
+func endsNumber(c byte) bool { return c == ',' || c == '\n' || c == '}' || c == ']' }
 
-// isRounded reports whether a literal is a whole number that a float64 may not hold.
+// isRounded reports whether a number is a whole one that a float64 may not hold.
 func isRounded(word []byte) bool {
 	if len(word) < longDigits || bytes.ContainsAny(word, ".eE") {
 		return false

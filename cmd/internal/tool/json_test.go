@@ -10,7 +10,7 @@ import (
 	"lock_gulmd/proto/text"
 )
 
-// TestWriteJSON_MatchesTheLibrary: apart from long numbers, the one pass gives what json.Encoder and text.EscapeJSON do.
+// TestWriteJSON_MatchesTheLibrary: apart from long numbers and nil lists, it gives what json.Encoder and text.EscapeJSON do.
 func TestWriteJSON_MatchesTheLibrary(t *testing.T) {
 	words := []string{"", `\`, `"`, `\"`, `a\\`, "{[,:]}", "<&>", "größe", "\x7f", "\x1b\u202e\u0085\U000e0041", "\xff", " 99999999999999999"}
 	long := make([]any, outputChunk/10)
@@ -33,6 +33,19 @@ func TestWriteJSON_MatchesTheLibrary(t *testing.T) {
 				t.Errorf("%v: got %.300s\nwant %.300s", err, &got, &want)
 			}
 		}
+	}
+}
+
+func TestPrintJSON_NilIsEmptyAndLongNumbersAreText(t *testing.T) {
+	var got strings.Builder
+	err := (&Env{Stdout: &got}).PrintJSONLine([]any{
+		[]string(nil), map[string]int(nil), (*int)(nil),
+		[]int64{1 << 53, 1<<53 + 1, -1 << 53, -1<<53 - 1},
+		map[string]uint64{"a": 1 << 53, "b": 1<<64 - 1},
+	})
+	want := `[[],{},null,[9007199254740992,"9007199254740993",-9007199254740992,"-9007199254740993"],{"a":9007199254740992,"b":"18446744073709551615"}]`
+	if err != nil || got.String() != want+"\n" {
+		t.Errorf("%v: got %swant %s", err, &got, want)
 	}
 }
 
@@ -71,7 +84,7 @@ func TestLongOutput_ReportsAFailedWrite(t *testing.T) {
 	for name, write := range map[string]func(*Env) error{
 		"json": func(e *Env) error { return e.PrintJSON(lines) },
 		"list": func(e *Env) error {
-			return e.PrintJSONList(map[string][]int{"lines": {}}, len(lines), func(i int) any { return lines[i] })
+			return e.PrintJSONList(map[string][]string{"lines": nil}, len(lines), func(i int) any { return lines[i] })
 		},
 		"text": func(e *Env) error {
 			w, flush := Buffered(e.Stdout)

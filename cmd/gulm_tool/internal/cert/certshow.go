@@ -68,7 +68,7 @@ func (r *certResult) warn(w io.Writer) {
 func (r *certResult) print(env *tool.Env) error {
 	r.warn(env.Stderr)
 	if env.JSON {
-		return env.PrintJSON(JSON{append([]certJSON{}, r.certs...), r.bundles, r.unchanged})
+		return env.PrintJSON(JSON{r.certs, r.bundles, r.unchanged})
 	}
 	if len(r.certs)+len(r.bundles) == 0 {
 		fmt.Fprintln(env.Stdout, r.none)

@@ -264,7 +264,7 @@ func printConfiguration(env *tool.Env, reply *gulmv1.ConfigurationReply) error {
 
 func printHistory(env *tool.Env, history []*gulmv1.ConfigurationVersion) error {
 	if env.JSON {
-		list := []versionJSON{}
+		var list []versionJSON
 		for _, v := range history {
 			list = append(list, versionToJSON(v))
 		}

@@ -267,7 +267,7 @@ type changeJSON struct {
 }
 
 func changesToJSON(reply *gulmv1.ConfigureReply, applied bool) ChangesJSON {
-	out := ChangesJSON{Version: reply.GetVersion(), Applied: applied, Changes: []changeJSON{}, Warnings: append([]string{}, reply.GetWarnings()...)}
+	out := ChangesJSON{Version: reply.GetVersion(), Applied: applied, Warnings: reply.GetWarnings()}
 	for _, x := range reply.GetChanges() {
 		out.Changes = append(out.Changes, changeJSON{x.GetKey(), x.GetBefore(), x.GetAfter(), x.GetEffect(), x.GetRefusal()})
 	}

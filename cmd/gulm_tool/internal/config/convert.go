@@ -70,7 +70,7 @@ func convert(ctx context.Context, env *tool.Env, lookup resolver, file, dir stri
 
 func printConverted(env *tool.Env, file, dir string, notes []string, complete bool) error {
 	if env.JSON {
-		return env.PrintJSON(ConvertedJSON{dir, append([]string{}, notes...)})
+		return env.PrintJSON(ConvertedJSON{dir, notes})
 	}
 	for _, note := range notes {
 		if _, err := fmt.Fprintf(env.Stdout, "%s\n", tool.Line(note)); err != nil {

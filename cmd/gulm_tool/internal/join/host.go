@@ -160,7 +160,7 @@ func (h *localHost) startServices(t *transaction, systemctl string, units []stri
 		}
 	}
 	if h.image {
-		return []string{}, nil
+		return nil, nil
 	}
 	started := slices.DeleteFunc(slices.Clone(units), func(unit string) bool { return run("is-active", unit) == nil })
 	if err := t.do(func() error { return run(append([]string{"start", "--no-block"}, units...)...) }); err != nil {

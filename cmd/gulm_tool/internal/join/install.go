@@ -49,7 +49,7 @@ func (h *localHost) join(b *bundle.Bundle) (*JSON, error) {
 }
 
 func (p *plan) apply(t *transaction) (*JSON, error) {
-	result := &JSON{Cluster: p.bundle.Cluster, Machine: p.bundle.Machine, Installed: []string{}, Enabled: []string{}, Started: []string{}}
+	result := &JSON{Cluster: p.bundle.Cluster, Machine: p.bundle.Machine}
 	result.renewed = p.renews()
 	if err := t.mkdir(p.path(ccs.DefaultDir)); err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func (p *plan) apply(t *transaction) (*JSON, error) {
 			fmt.Fprintf(p.warnings, "warning: %v\n", err)
 		}
 	}
-	result.written, result.Files = t.written, append([]string{}, t.written...)
+	result.written, result.Files = t.written, t.written
 	for _, path := range result.restricted {
 		if !slices.Contains(result.Files, path) {
 			result.Files = append(result.Files, path)

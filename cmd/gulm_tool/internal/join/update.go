@@ -208,7 +208,6 @@ func (p *plan) installMark(t *transaction, r *role) error {
 // reportItems warns of local edits and of the daemons' findings, and adds to a result what is left to do.
 func (p *plan) reportItems(result *JSON) {
 	p.forgetPredecessor()
-	result.Kept, result.Restart = []string{}, []string{}
 	for _, it := range p.items {
 		switch {
 		case it.action == guess:

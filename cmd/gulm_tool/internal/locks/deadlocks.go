@@ -35,8 +35,7 @@ type deadlockJSON struct {
 	Lock    uint64 `json:"lock"`
 }
 
-func deadlocksToJSON(deadlocks []*gulmv1.Deadlock) []deadlockJSON {
-	out := []deadlockJSON{}
+func deadlocksToJSON(deadlocks []*gulmv1.Deadlock) (out []deadlockJSON) {
 	for _, d := range deadlocks {
 		out = append(out, deadlockJSON{d.GetText(), d.GetNode(), d.GetSession(), d.GetLock()})
 	}

@@ -69,7 +69,7 @@ func endHold(ctx context.Context, env *tool.Env, lockspace, name string) error {
 		return fmt.Errorf("end hold: %w", err)
 	}
 	if env.JSON {
-		return env.PrintJSON(EndHoldJSON{append([]string{}, reply.GetNodes()...), append([]string{}, reply.GetKept()...)})
+		return env.PrintJSON(EndHoldJSON{reply.GetNodes(), reply.GetKept()})
 	}
 	text := fmt.Sprintf("ended the minimum hold of %s on lock %q\n", tool.Line(strings.Join(reply.GetNodes(), ", ")), name)
 	if kept := reply.GetKept(); len(kept) > 0 {

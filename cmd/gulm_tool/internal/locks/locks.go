@@ -428,9 +428,9 @@ type lockJSON struct {
 
 func (l *List) printJSON(env *tool.Env) error {
 	rest := JSON{
-		Resources: []resourceJSON{}, RangeFiles: rangesToJSON(l.files), Truncated: l.truncated, LeftOut: l.leftOut,
+		RangeFiles: rangesToJSON(l.files), Truncated: l.truncated, LeftOut: l.leftOut,
 		Deadlocks: deadlocksToJSON(l.deadlocks), MoreDeadlocks: l.moreDeadlocks,
-		Missing: append([]string{}, l.missing...),
+		Missing: l.missing,
 	}
 	return env.PrintJSONList(rest, len(l.Resources), func(i int) any { return l.resourceToJSON(l.Resources[i]) })
 }
@@ -452,7 +452,7 @@ func lockToJSON(index lockIndex, l *gulmv1.Lock, s *gulmv1.Session) lockJSON {
 	out := lockJSON{
 		ID: lockID(l), Node: l.GetNode(), Session: l.GetSession(), Lock: l.GetLock(), Queue: tool.Queue(l.GetQueue()),
 		Granted: tool.Mode(l.GetGranted()), Requested: tool.Mode(l.GetRequested()), Token: l.GetToken(), AgeMs: l.GetAgeMs(),
-		Retained: l.GetRetained(), BlockedBy: []string{}, MoreBlockers: l.GetMoreBlockers(), HeldFor: l.GetHeldFor(),
+		Retained: l.GetRetained(), MoreBlockers: l.GetMoreBlockers(), HeldFor: l.GetHeldFor(),
 		Owner: l.GetOwner(), TimeoutMs: l.GetTimeoutMs(), Cached: l.GetCached(),
 		Process: s.GetProcess(), Program: ProgramToJSON(s), PID: l.GetPid(), NeedsRoom: l.GetNeedsRoom(),
 	}

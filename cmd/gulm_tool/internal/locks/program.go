@@ -61,7 +61,7 @@ func ProgramToJSON(s *gulmv1.Session) *ProgramJSON {
 		return nil
 	}
 	out := &ProgramJSON{PID: p.GetPid(), User: p.GetUser(), OnEnd: OnEnd(p), Stopped: s.GetStopped(), KeeperCount: s.GetKeepers().GetCount()}
-	out.Daemon, out.Lockspaces = p.GetDaemon(), append([]string{}, p.GetLockspaces()...)
+	out.Daemon, out.Lockspaces = p.GetDaemon(), p.GetLockspaces()
 	out.HoldUntilMs = s.GetKeepers().GetHoldUntilMs()
 	for _, k := range s.GetKeepers().GetProcesses() {
 		out.Keepers = append(out.Keepers, KeeperJSON{k.GetPid(), string(k.GetName())})

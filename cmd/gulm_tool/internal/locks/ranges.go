@@ -142,11 +142,10 @@ type blockingRangeJSON struct {
 	Retained bool   `json:"retained"`
 }
 
-func rangesToJSON(files []*gulmv1.RangeFile) []rangeFileJSON {
-	out := []rangeFileJSON{}
+func rangesToJSON(files []*gulmv1.RangeFile) (out []rangeFileJSON) {
 	for _, f := range files {
 		x := rangeFileJSON{
-			f.GetLockspace(), nameToJSON(f.GetName()), f.GetFlock(), []rangeJSON{}, f.GetTruncated(), policyToJSON(f),
+			f.GetLockspace(), nameToJSON(f.GetName()), f.GetFlock(), nil, f.GetTruncated(), policyToJSON(f),
 		}
 		for _, r := range f.GetRanges() {
 			x.Ranges = append(x.Ranges, rangeToJSON(r))
@@ -160,7 +159,7 @@ func rangeToJSON(r *gulmv1.RangeLock) rangeJSON {
 	out := rangeJSON{
 		Owner: rangeOwner(r.GetNode(), r.GetSession(), r.GetOwner()), Start: strconv.FormatUint(r.GetStart(), 10),
 		End: strconv.FormatUint(r.GetEnd(), 10), Kind: rangeKind(r.GetMode()), State: rangeState(r.GetWaiting()), Token: r.GetToken(),
-		AgeMs: r.GetAgeMs(), Retained: r.GetRetained(), HeldFor: r.GetHeldFor(), BlockedBy: []blockingRangeJSON{}, MoreBlockers: r.GetMoreBlockers(),
+		AgeMs: r.GetAgeMs(), Retained: r.GetRetained(), HeldFor: r.GetHeldFor(), MoreBlockers: r.GetMoreBlockers(),
 		Lock: r.GetLock(), TimeoutMs: r.GetTimeoutMs(),
 	}
 	for _, b := range r.GetBlockers() {

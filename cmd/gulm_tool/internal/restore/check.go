@@ -65,8 +65,8 @@ func Check(r io.Reader, keys [][]byte) (*Contents, error) {
 	counts := st.Locks().Counts()
 	locks, _ := st.Locks().Shown()
 	c := &Contents{
-		ClusterID: b.ClusterID, Index: st.Index(), Level: st.Level(), Nodes: append([]string{}, b.Nodes...),
-		Lockspaces: counts.Lockspaces, Locks: locks, Servers: []ServerJSON{}, Unreadable: []string{}, Warnings: []string{},
+		ClusterID: b.ClusterID, Index: st.Index(), Level: st.Level(), Nodes: b.Nodes,
+		Lockspaces: counts.Lockspaces, Locks: locks,
 	}
 	if len(b.Versions) == 0 {
 		c.Warnings = append(c.Warnings, "the backup is of an earlier release and lacks the configuration, so a restore takes that of the directory")

@@ -85,7 +85,7 @@ func timeoutsToJSON(s *gulmv1.TimeoutsReply, list []*explanation) JSON {
 }
 
 func termsToJSON(terms []term) []termJSON {
-	out := []termJSON{}
+	var out []termJSON
 	for _, t := range terms {
 		out = append(out, termJSON{t.Key, toMs(t.best), toMs(t.usual), toMs(t.worst), t.Settings, t.Text})
 	}

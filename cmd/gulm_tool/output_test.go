@@ -3,6 +3,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"regexp"
 	"strings"
@@ -11,12 +12,13 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
+	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
 )
 
-// TestPages_showRealStatus compares the first page of the manual with a real run in a pipe, apart from numbers and alignment.
+// TestPages_showRealStatus compares the first page of the manual with a real run, folded as on a terminal, apart from numbers and alignment.
 func TestPages_showRealStatus(t *testing.T) {
 	h := newDevHost(t, "tmp")
 	page, err := os.ReadFile("../../deploy/docs/development.md")
@@ -26,7 +28,9 @@ func TestPages_showRealStatus(t *testing.T) {
 	_, want, _ := strings.Cut(string(page), "```text\n")
 	want, _, _ = strings.Cut(want, "```")
 	h.env = append(h.env, "COLUMNS=")
-	got := h.run(0, "All is well", "--", "gulm_tool", "status")
+	var folded strings.Builder
+	fmt.Fprint(tool.NewScreen(tool.Page{Writer: &folded}), h.run(0, "A single lock server has no redundancy.", "--", "gulm_tool", "status"))
+	got := folded.String()
 
 	varying := regexp.MustCompile(` *\d[\d.]*( m?s\b)? *| +`)
 	if varying.ReplaceAllString(got, " ") != varying.ReplaceAllString(want, " ") || regexp.MustCompile(`.{81}`).MatchString(got) {

@@ -24,7 +24,7 @@ func FuzzHostAndOutput(f *testing.F) {
 		checkHostArgument(t, text)
 
 		var out strings.Builder
-		s := &Screen{out: &out, width: 30, coloured: true}
+		s := &Screen{out: &out, width: 30, folds: true, coloured: true}
 		if _, err := s.Write([]byte(text)); err != nil || blanks.Replace(out.String()) != blanks.Replace(s.printable(text)) {
 			t.Errorf("it is folded to %q, %v", out.String(), err)
 		}

@@ -117,6 +117,11 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer, build func(*
 	env.addFlags(root)
 	complete(root)
 	root.SetFlagErrorFunc(UnknownFlag)
+	help := root.HelpFunc()
+	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		screen.folds = true // help is no message, and is often read through a pager
+		help(cmd, args)
+	})
 
 	// Not nil, for which cobra would take the arguments of the process.
 	root.SetArgs(append([]string{}, args...))

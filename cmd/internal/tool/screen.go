@@ -31,11 +31,12 @@ const (
 	Yellow Colour = "33"
 )
 
-// Screen writes text for people: it folds lines at spaces to the width of the terminal, or to $COLUMNS or 80 columns
-// if there is none. Only a terminal gets colours, unless $NO_COLOR is set.
+// Screen writes text for people: it folds lines at spaces to the width of the terminal. Anywhere else a message stays one line,
+// for grep and the journal, and tables are fitted to $COLUMNS or 80 columns. Only a terminal gets colours, unless $NO_COLOR is set.
 type Screen struct {
 	out      io.Writer
 	width    int
+	folds    bool
 	coloured bool
 	terminal bool
 	// column is where the next character goes.
@@ -43,6 +44,9 @@ type Screen struct {
 	// failed is the error of a write. A command whose output is lost has not done its job.
 	failed error
 }
+
+// Page is a writer whose lines a Screen folds as on a terminal, for the output that the manual shows.
+type Page struct{ io.Writer }
 
 // IsTerminal reports whether a stream of Env goes to a terminal.
 func IsTerminal(w io.Writer) bool {
@@ -53,12 +57,13 @@ func IsTerminal(w io.Writer) bool {
 // NewScreen returns a screen that writes to out.
 func NewScreen(out io.Writer) *Screen {
 	s := &Screen{out: out, width: usualWidth}
+	_, s.folds = out.(Page)
 	if n, err := strconv.Atoi(os.Getenv("COLUMNS")); err == nil && n > 0 {
 		s.width = max(n, leastWidth)
 	}
 	if file, ok := out.(*os.File); ok {
 		if size, err := unix.IoctlGetWinsize(int(file.Fd()), unix.TIOCGWINSZ); err == nil {
-			s.terminal = true
+			s.terminal, s.folds = true, true
 			s.coloured = os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 			if size.Col > 0 {
 				s.width = max(int(size.Col), leastWidth)
@@ -74,7 +79,7 @@ func (s *Screen) Write(text []byte) (int, error) {
 	folded.Grow(len(text))
 	for line := range strings.Lines(s.printable(string(text))) {
 		body, ended := strings.CutSuffix(line, "\n")
-		if end := s.column + columns(body); end <= s.width {
+		if end := s.column + columns(body); !s.folds || end <= s.width {
 			folded.WriteString(body)
 			s.column = end
 		} else {

@@ -1,9 +1,12 @@
 package tool
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/spf13/cobra"
 )
 
 func TestScreen_foldsLines(t *testing.T) {
@@ -19,7 +22,7 @@ func TestScreen_foldsLines(t *testing.T) {
 	} {
 		t.Setenv("COLUMNS", "40")
 		var out strings.Builder
-		if n, err := fmt.Fprint(NewScreen(&out), c.text); err != nil || n != len(c.text) {
+		if n, err := fmt.Fprint(NewScreen(Page{&out}), c.text); err != nil || n != len(c.text) {
 			t.Errorf("%s: %d, %v", name, n, err)
 		}
 		if out.String() != c.want {
@@ -28,11 +31,29 @@ func TestScreen_foldsLines(t *testing.T) {
 	}
 }
 
+func TestMain_messageInAPipeIsOneLine(t *testing.T) {
+	t.Setenv("COLUMNS", "40")
+	long := strings.Repeat("word ", 30) + "end"
+	build := func(env *Env) *cobra.Command {
+		return &cobra.Command{Use: "x", Long: long, RunE: func(*cobra.Command, []string) error {
+			fmt.Fprintln(env.Stdout, long)
+			return errors.New(long)
+		}}
+	}
+	var out, errs, help strings.Builder
+	if Main(nil, nil, &out, &errs, build); out.String() != long+"\n" || errs.String() != "x: "+long+"\n" {
+		t.Errorf("output %q, errors %q", &out, &errs)
+	}
+	if Main([]string{"--help"}, nil, &help, &errs, build); !strings.Contains(help.String(), "word\n") {
+		t.Errorf("help is not folded: %q", &help)
+	}
+}
+
 // TestScreen_parts: a line may be written in parts, such as a question and the answer to it.
 func TestScreen_parts(t *testing.T) {
 	t.Setenv("COLUMNS", "40")
 	var out strings.Builder
-	s := NewScreen(&out)
+	s := NewScreen(Page{&out})
 	for _, part := range []string{"one line that is ", "written in several ", "parts", "\n", "next\n"} {
 		fmt.Fprint(s, part)
 	}

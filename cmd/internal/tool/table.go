@@ -3,7 +3,6 @@ package tool
 import (
 	"bytes"
 	"io"
-	"math"
 	"slices"
 	"strings"
 )
@@ -40,7 +39,7 @@ func Table(w io.Writer, indent string, rows [][]string, spare ...string) error {
 		}
 	}
 	unfolded := *s
-	unfolded.width = math.MaxInt
+	unfolded.folds = false
 	return Fields(&unfolded, indent, rows)
 }
 

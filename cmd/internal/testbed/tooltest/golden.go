@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/goldentest"
 )
 
@@ -23,10 +24,10 @@ type Result struct {
 	Stdout, Stderr string
 }
 
-// Run calls a command's Main with stdin as its input.
+// Run calls a command's Main with stdin as its input. Its lines are folded as on a terminal.
 func Run(main func([]string, io.Reader, io.Writer, io.Writer) int, stdin string, args ...string) Result {
 	var stdout, stderr bytes.Buffer
-	code := main(args, strings.NewReader(stdin), &stdout, &stderr)
+	code := main(args, strings.NewReader(stdin), tool.Page{Writer: &stdout}, tool.Page{Writer: &stderr})
 	return Result{args, code, stdout.String(), stderr.String()}
 }
 

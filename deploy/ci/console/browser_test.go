@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -223,6 +224,17 @@ func (b *browser) says(selector string, patterns ...string) {
 	b.t.Helper()
 	for _, pattern := range patterns {
 		b.await(fmt.Sprintf("new RegExp(%q).test(%s)", pattern, textOf(selector)))
+	}
+}
+
+// has fails the test unless the text of an element matches each regular expression now.
+func (b *browser) has(selector string, patterns ...string) {
+	b.t.Helper()
+	shown := b.text(selector)
+	for _, pattern := range patterns {
+		if !regexp.MustCompile(pattern).MatchString(shown) {
+			b.t.Errorf("%s does not show %q: %s", selector, pattern, shown)
+		}
 	}
 }
 

@@ -13,7 +13,7 @@ func TestOutages_AreMeasuredFromTheLastMaster(t *testing.T) {
 		for _, look := range []struct {
 			after time.Duration
 			term  uint64
-		}{{time.Minute, 4}, {time.Hour, 4}, {25 * time.Second, 7}, {time.Second, 7}, {time.Second, 8}} {
+		}{{time.Minute, 4}, {time.Second, 4}, {25 * time.Second, 7}, {time.Second, 7}, {time.Second, 8}} {
 			time.Sleep(look.after)
 			o.noteMaster(look.term)
 		}
@@ -27,4 +27,21 @@ func TestOutages_AreMeasuredFromTheLastMaster(t *testing.T) {
 			t.Errorf("the oldest terms are kept: %v", got)
 		}
 	})
+}
+
+func TestOutages_MasterCountsAfterAFreezeOnlyIfItLasts(t *testing.T) {
+	for looks, want := range map[int]int64{2: 23_000, 10: 1000} {
+		synctest.Test(t, func(t *testing.T) {
+			var o outages
+			o.noteMaster(4)
+			time.Sleep(21 * time.Second)
+			for range looks {
+				o.noteMaster(4)
+				time.Sleep(time.Second)
+			}
+			if o.noteMaster(5); o.byTerm()[5] != want {
+				t.Errorf("after %d looks: %v, want %d", looks, o.byTerm(), want)
+			}
+		})
+	}
 }

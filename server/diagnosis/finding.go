@@ -133,6 +133,12 @@ func (c *Cluster) addWaits(derived []finding, now time.Time) []finding {
 		if rules[k.kind].level == Well || k.kind == KindNodeStorage { // the method storage covers those
 			continue
 		}
+		switch { // a machine may have rebooted by itself, whatever its outlet has last reported
+		case k.kind == KindMachineOff && c.serverRuns(k.node):
+			continue
+		case k.kind == KindPowerOnFailed && c.serverRuns(k.node):
+			k.kind = KindFeedOff
+		}
 		if i := slices.IndexFunc(derived, func(f finding) bool { return f.node == k.node && slices.Contains(rules[f.kind].explains, k.kind) }); i >= 0 {
 			if k.kind == all[i].kind {
 				all[i].age = max(all[i].age, age)

@@ -38,9 +38,7 @@ func moveWithoutMaster(names string) []Step {
 // hasMoved reports whether a machine needs another address in the configuration. A lock server that answers, if only to the master,
 // has a usable one. A node that has logged out may be in the middle of a planned move.
 func (c *Cluster) hasMoved(n *gulmv1.Node) bool {
-	answers := slices.ContainsFunc(c.Answers, func(a Answer) bool { return a.Name == n.GetName() && a.Status != nil })
-	answers = answers || c.Serving != nil && c.Reported(n.GetName()).GetReachable()
-	return n.GetMovedTo() != "" && !answers && (c.Serving == nil || n.GetServer() || isLoggedIn(n))
+	return n.GetMovedTo() != "" && !c.serverRuns(n.GetName()) && (c.Serving == nil || n.GetServer() || isLoggedIn(n))
 }
 
 // movedServers returns the lock servers that cannot listen, since their machines have other addresses.

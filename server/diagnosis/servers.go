@@ -177,6 +177,12 @@ func (c *Cluster) missingServers() []finding {
 	return append(off, f)
 }
 
+// serverRuns reports whether a machine has a lock server that answers, if only to the master.
+func (c *Cluster) serverRuns(name string) bool {
+	answers := slices.ContainsFunc(c.Answers, func(a Answer) bool { return a.Name == name && a.Status != nil })
+	return answers || c.Serving != nil && c.Reported(name).GetReachable()
+}
+
 // hasOutlivedServer reports whether the node on a lock server's machine was heard well after that server, at the configured address.
 func (c *Cluster) hasOutlivedServer(name string) bool {
 	silence := c.Reported(name).GetLastContactMs()

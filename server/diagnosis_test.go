@@ -280,7 +280,7 @@ func TestNodeWaits_kindsAreKnown(t *testing.T) {
 	for _, kind := range []daemon.WaitKind{
 		daemon.WaitKernelLockspace, daemon.WaitRecovery, daemon.WaitDLM, daemon.WaitRestart, daemon.WaitWithdrawn, daemon.WaitFcntl, daemon.WaitWatchdog,
 		daemon.WaitLimit, daemon.WaitStorage, daemon.WaitStorageUnknown, daemon.WaitRunDirectory, daemon.WaitDescriptors, daemon.WaitUserLimit,
-		daemon.WaitDLMFilter, daemon.WaitCannotReplay,
+		daemon.WaitDLMFilter, daemon.WaitCannotReplay, daemon.WaitSocket,
 	} {
 		if got := diagnosis.FromNode(string(kind)); string(got) != string(kind) {
 			t.Errorf("%s is shown as %s", kind, got)

@@ -64,6 +64,7 @@ const (
 	WaitRestart            = session.WaitRestart
 	WaitRunDirectory       = session.WaitRunDirectory
 	WaitSettings           = session.WaitSettings
+	WaitSocket             = session.WaitSocket
 	WaitStorage            = session.WaitStorage
 	WaitStorageUnknown     = session.WaitStorageUnknown
 	WaitUserLimit          = session.WaitUserLimit

@@ -99,6 +99,7 @@ const (
 	KindNodeStorage        Kind = "node_storage"
 	KindNodeStorageUnknown Kind = "node_storage_unknown"
 	KindNodeRunDirectory   Kind = "node_run_directory"
+	KindNodeSocket         Kind = "node_socket"
 	KindNodeDLMFilter      Kind = "node_dlm_filter"
 	KindNodeDescriptors    Kind = "node_descriptors"
 	KindNodeUserLimit      Kind = "node_user_limit"

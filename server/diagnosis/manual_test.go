@@ -56,7 +56,7 @@ var topics = []struct{ heading, link, kinds string }{
 		"max_locks max_resources max_lockspaces max_sessions share_of_limit lock_reserve node_limit queue_limit connection_limit",
 	},
 	{"Dropped log lines", "metrics.md#blocked-logs", "log_dropped node_log_dropped"},
-	{"Other problems", "troubleshooting.md#other-symptoms", "probe node_run_directory node_descriptors node_user_limit node_other unknown"},
+	{"Other problems", "troubleshooting.md#other-symptoms", "probe node_run_directory node_socket node_descriptors node_user_limit node_other unknown"},
 }
 
 // placeholders makes the texts of a rule read like the output for one machine.

@@ -37,6 +37,8 @@ const (
 	WaitStorageUnknown WaitKind = "node_storage_unknown"
 	// WaitRunDirectory: the node daemon cannot write to its run directory, so applications cannot log in.
 	WaitRunDirectory WaitKind = "node_run_directory"
+	// WaitSocket: a socket of the node daemon has been deleted.
+	WaitSocket WaitKind = "node_socket"
 	// WaitDescriptors: the node daemon cannot open files.
 	WaitDescriptors WaitKind = "node_descriptors"
 	// WaitUserLimit: the node daemon refuses sessions, connections or calls of a local user who has too many.

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
 )
@@ -148,7 +149,7 @@ func TestDaemon_ServersAway(t *testing.T) {
 	f.noneFenced()
 }
 
-// TestSocket_Deleted: programs that are connected go on, and a new one says what is missing.
+// TestSocket_Deleted: programs that are connected go on, and a new one and the status say what is missing. A restart creates the socket.
 func TestSocket_Deleted(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")
 	a, b := f.pair()
@@ -160,9 +161,18 @@ func TestSocket_Deleted(t *testing.T) {
 	if _, err := client.Dial(ctx, client.Config{Socket: f.socketPath("n1")}); err == nil || !strings.Contains(err.Error(), f.socketPath("n1")) {
 		t.Errorf("a new program learns: %v", err)
 	}
+	f.awaitProblem(daemon.WaitSocket, nodeSocket)
 	b.silent(t, time.Second)
 	a.End(syscall.SIGKILL)
 	b.reads(t, "held")
+
+	f.procs["n1"].End(syscall.SIGKILL)
+	f.startNode("n1")
+	f.eventually("the socket", func() bool {
+		_, err := os.Stat(f.socketPath("n1"))
+		return err == nil
+	})
+	f.awaitProblem(daemon.WaitSocket, "")
 	f.noneFenced()
 }
 

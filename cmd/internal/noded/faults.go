@@ -14,8 +14,10 @@ type faultList struct {
 	kernel []daemon.NodeWait
 	// storage has the results of the storage probe.
 	storage []daemon.NodeWait
-	// room is empty unless the run directory is full, or the daemon is out of file descriptors.
+	// room is empty unless the run directory is full, a socket is gone, or the daemon is out of file descriptors.
 	room []daemon.NodeWait
+	// sockets are the paths of those that the daemon has created.
+	sockets []string
 	// refusals name the users who have reached a limit.
 	refusals []daemon.NodeWait
 	// lostRecord is empty unless the record of an application was damaged.

@@ -60,6 +60,7 @@ func (linux) listen(d *nodeDaemon, s *socket) (net.Listener, credentials.Transpo
 	if err != nil {
 		return nil, nil, err
 	}
+	d.expectSocket(s)
 	return d.forwarder.quota.Listener(l, s.lockspaces.ConfinedTo()), peerCredentials{insecure.NewCredentials(), s}, nil
 }
 

@@ -3,11 +3,14 @@ package noded
 import (
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/daemon"
+	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/timing"
 )
@@ -21,12 +24,15 @@ const (
 	roomPeriod = 2 * time.Second
 )
 
-// watchRoom reports a run directory in which no job could start, and a lack of file descriptors, until the daemon ends. It does not
-// wait for a job to fail, and writes nothing, which could take the last block from a job.
+// watchRoom reports a run directory in which no job could start, a deleted socket, and a lack of file descriptors, until the daemon
+// ends. It does not wait for a job to fail, and writes nothing, which could take the last block from a job.
 func (d *nodeDaemon) watchRoom() {
 	var since time.Time // zero while there is room
 	for more := true; more; more = timing.Sleep(d.programs.Context(), roomPeriod) {
 		kind, err := findLack(d.settings.RunDir)
+		if err == nil {
+			kind, err = daemon.WaitSocket, d.checkSockets()
+		}
 		if err == nil {
 			since = time.Time{}
 			d.showRoom(nil)
@@ -39,6 +45,29 @@ func (d *nodeDaemon) watchRoom() {
 		}
 		d.showRoom([]daemon.NodeWait{{Kind: kind, Text: text, Since: since}})
 	}
+}
+
+// expectSocket makes watchRoom check a socket that has been created.
+func (d *nodeDaemon) expectSocket(s *socket) {
+	d.faults.mu.Lock()
+	defer d.faults.mu.Unlock()
+	d.faults.sockets = append(d.faults.sockets, filepath.Join(d.settings.RunDir, s.name))
+	if lockspace := s.lockspaces.ConfinedTo(); lockspace != "" {
+		d.faults.sockets = append(d.faults.sockets, filepath.Join(d.settings.RunDir, programs.LockspaceDir(lockspace), lockspaceSocket))
+	}
+}
+
+// checkSockets returns an error if one of them is gone.
+func (d *nodeDaemon) checkSockets() error {
+	d.faults.mu.Lock()
+	paths := d.faults.sockets
+	d.faults.mu.Unlock()
+	for _, path := range paths {
+		if _, err := os.Lstat(path); errors.Is(err, os.ErrNotExist) {
+			return fmt.Errorf("socket %s has been deleted", path)
+		}
+	}
+	return nil
 }
 
 // findLack returns no error if a job could start.

@@ -70,6 +70,7 @@ var causes = map[diagnosis.Kind][]string{
 	diagnosis.KindServerAddress:     nil,
 	diagnosis.KindServerSettings:    nil,
 	diagnosis.KindNodeRunDirectory:  {"system calls fail"},
+	diagnosis.KindNodeSocket:        nil,
 	diagnosis.KindNodeDLMFilter:     nil,
 	diagnosis.KindNodeDescriptors:   nil,
 	diagnosis.KindNodeUserLimit:     nil,

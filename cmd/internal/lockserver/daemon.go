@@ -390,8 +390,9 @@ func explainListen(key string, err error) error {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return fmt.Errorf("%w: is lock_gulmd running already? Otherwise choose another port in nodes.ccs or %s", err, key)
 	case addressMissing(err):
-		return fmt.Errorf("%w: this machine does not have the address yet; if it never will, correct nodes.ccs in the operator's directory, "+
-			"run gulm_tool cert bundle, join the machines again and restart this server, or set %s; "+
+		return fmt.Errorf("%w: this machine does not have the address yet; if it never will, run gulm_tool server move NAME ADDRESS in the "+
+			"operator's directory (before the bootstrap, correct nodes.ccs there and run gulm_tool cert bundle), "+
+			"join the machines again and restart this server, or set %s; "+
 			"behind 1:1 NAT, follow \"Lock servers behind NAT\" in networking.md", err, key)
 	}
 	return err

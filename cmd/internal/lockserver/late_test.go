@@ -108,6 +108,16 @@ func TestLate_Interface(t *testing.T) {
 	}
 }
 
+// Edited files alone do not move a server of a running cluster, even one with an empty data directory.
+func TestLate_AdviceForAnotherAddress(t *testing.T) {
+	said := explainListen("core_listen", syscall.EADDRNOTAVAIL).Error()
+	for _, want := range []string{"gulm_tool server move", "before the bootstrap, correct nodes.ccs"} {
+		if !strings.Contains(said, want) {
+			t.Errorf("the advice lacks %q: %s", want, said)
+		}
+	}
+}
+
 // TestLate_PortInUse: the port of the server is in use for a moment, by an earlier process that
 // still stops, or by a connection to elsewhere.
 func TestLate_PortInUse(t *testing.T) {

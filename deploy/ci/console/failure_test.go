@@ -75,3 +75,18 @@ func TestConsole_ShowsAFencedLockServer(t *testing.T) {
 	}
 	b.pictures("fenced-server")
 }
+
+func TestConsole_ShowsTheRoleOfALockServer(t *testing.T) {
+	c, b := startCluster(t, patient), openBrowser(t)
+	master, _ := c.roles(b)
+	b.search(master)
+	b.click("#found a", master)
+	b.says("#detail-title", master)
+	b.has("#detail", `Lock server: master, up for \d`)
+	b.lacks("#detail", "logged out")
+	b.key("Escape", "")
+	b.click("#nodes a", "n1")
+	b.says("#detail-title", "n1")
+	b.has("#detail", `logged in for \d`)
+	b.lacks("#detail", "Lock server:")
+}

@@ -12,6 +12,8 @@ import (
 // NodePanel is all about one node.
 type NodePanel struct {
 	Node
+	// OnlyServer: it is a lock server and nothing else, so Node says nothing about it.
+	OnlyServer  bool      `json:"only_server"`
 	Address     string    `json:"address"`
 	Incarnation uint64    `json:"incarnation"`
 	Jobs        []NodeJob `json:"jobs"`
@@ -49,7 +51,7 @@ func (c *Config) nodePanel(ctx context.Context, p *Picture, name string) *NodePa
 	}
 	out := &NodePanel{
 		Node: s.node(n), Address: n.GetAddress(), Incarnation: n.GetIncarnation(), Jobs: []NodeJob{}, Programs: []Program{}, Tries: []Event{},
-		Commands: []string{"gulm_tool nodeinfo " + text.Operands(name), "gulm_tool locks --node " + text.ShellWord(name)},
+		OnlyServer: isNoNode(n), Commands: []string{"gulm_tool nodeinfo " + text.Operands(name), "gulm_tool locks --node " + text.ShellWord(name)},
 	}
 	isJob := map[uint64]bool{}
 	for _, r := range p.Jobs.folded.Resources {

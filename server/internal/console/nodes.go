@@ -50,7 +50,7 @@ type Census struct {
 func nodes(s *scene) ([]Node, Census) {
 	out, census := []Node{}, Census{ByState: map[string]int{}}
 	for _, n := range s.best.GetNodes() {
-		if isOnlyServer(n) && !diagnosis.IsAbsent(n) && n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED {
+		if isNoNode(n) {
 			continue
 		}
 		x := s.node(n)
@@ -86,6 +86,11 @@ func (s *scene) node(n *gulmv1.Node) Node {
 	}
 	x.Note = strings.TrimPrefix(strings.Join(append([]string{x.Note}, diagnosis.NodeNotes(n)...), ", "), ", ")
 	return x
+}
+
+// isNoNode reports whether a machine is a lock server that has no state as a node.
+func isNoNode(n *gulmv1.Node) bool {
+	return isOnlyServer(n) && !diagnosis.IsAbsent(n) && n.GetState() != gulmv1.NodeState_NODE_STATE_EXPIRED
 }
 
 func isOnlyServer(n *gulmv1.Node) bool {

@@ -26,12 +26,14 @@ function lock(l, jobs) {
     command(l.command)];
 }
 
-function node(n) {
+function node(n, server) {
   const job = j => add('li', {'data-key': j.id}, link(j), ` in ${j.lockspace} `, doing(j));
   const program = x => add('li', {'data-key': x.session}, x.process, ': ', joined(count(x.locks, 'lock'), lasting(x.since_ms)), small(x.note, 'bad'));
   return [
     title(n.name), quiet(joined(n.address, n.incarnation && 'incarnation ' + n.incarnation)),
-    add('p', {class: 'state'}, joined([nodeState(n), ' ', lasting(n.since_ms)], n.note, !n.locks && n.unknown ? 'its locks are unknown' : count(n.locks, 'lock'))),
+    server ? add('p', {class: 'state'}, 'Lock server: ', joined(server.state, server.note, server.up_since_ms && ['up ', lasting(server.up_since_ms)])) : null,
+    n.only_server ? null : add('p', {class: 'state'}, server && 'Node: ',
+      joined([nodeState(n), n.since_ms ? ' ' : '', lasting(n.since_ms)], n.note, !n.locks && n.unknown ? 'its locks are unknown' : count(n.locks, 'lock'))),
     n.fence ? [add('h3', {}, 'Latest failure'), add('p', {}, n.fence), add('ul', {}, n.tries.map(t => moment(t.at_ms, t.bad, t.text)))] : null,
     list('panel.jobs', n.jobs, k => count(k, 'job'), job),
     list('panel.programs', n.programs, k => count(k, n.jobs.length ? 'other application' : 'application'), program),
@@ -40,7 +42,7 @@ function node(n) {
     n.commands.map(command)];
 }
 
-export const panel = a => a.lock ? lock(a.lock, a.jobs) : a.node ? node(a.node) : [title('Not found'), add('p', {}, 'There is no such node or lock.')];
+export const panel = a => a.lock ? lock(a.lock, a.jobs) : a.node ? node(a.node, a.servers.find(s => s.name === a.node.name)) : [title('Not found'), add('p', {}, 'There is no such node or lock.')];
 
 export function found({found: {hits, partial}}) {
   return [

@@ -68,6 +68,9 @@ type follower struct {
 	answers int
 }
 
+// longestLimitPause bounds the pause of a follower that a limit rejects. Thousands may be beyond it, and each attempt is a connection.
+const longestLimitPause = 30 * time.Second
+
 var errSilentMaster = gulmerr.New(ErrUnavailable, "the master does not answer")
 
 // run follows on one stream after the other, until ctx ends or an error is final.
@@ -87,12 +90,14 @@ func (f *follower) run(ctx context.Context, cfg Config) error {
 
 	servers, waits := route.New(cfg.route()), route.NewWaitLog(cfg.route(), "watch leader")
 	r, pause := route.Route{}, route.Pauses{Min: cfg.PauseMin, Max: cfg.PauseMax}
+	limited := route.Pauses{Min: cfg.PauseMin, Max: max(cfg.PauseMax, longestLimitPause)}
 	for {
 		before := f.answers
 		err := f.attempt(ctx, servers, &r, cfg.CallLimit)
 		if f.answers > before {
 			r.Timeouts, r.Redirects, waits = 0, 0, route.NewWaitLog(cfg.route(), "watch leader")
 			pause.Reset()
+			limited.Reset()
 		}
 		if !errors.Is(err, ErrLimit) && !route.IsTemporary(err) {
 			return err
@@ -100,7 +105,11 @@ func (f *follower) run(ctx context.Context, cfg Config) error {
 		if ctx.Err() == nil {
 			waits.Report(err)
 		}
-		if !r.Redirected && !pause.Wait(ctx) || ctx.Err() != nil {
+		next := &pause
+		if errors.Is(err, ErrLimit) {
+			next = &limited
+		}
+		if !r.Redirected && !next.Wait(ctx) || ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 	}

@@ -6,9 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -310,5 +312,44 @@ func TestStandbys_AreToldFromOtherWaiters(t *testing.T) {
 		if counts[true] != 2 || counts[false] != 1 {
 			t.Errorf("%d standbys and %d other waiters, want 2 and 1", counts[true], counts[false])
 		}
+	})
+}
+
+func TestWatchLeader_AsksRarelyBeyondTheLimit(t *testing.T) {
+	const share, perConnection = 8192, 64 // of watches, for one caller
+	inCluster(t, func(t *testing.T, c *gulmtest.Cluster) {
+		master := c.Config.Servers()[slices.Index(c.Config.Lock.Servers, c.Master())].CoreAddr
+		others, leave := context.WithCancel(t.Context())
+		defer leave()
+		for range share / perConnection {
+			conn, err := transport.NewClient(master, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(c.Dialer("desk")))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			for range perConnection {
+				if _, err := gulmv1.NewLeaderServiceClient(conn).Watch(others); err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(200 * time.Millisecond) // calls have a rate limit too
+		}
+
+		var dials atomic.Int64
+		f := startFollower(t, bystander(t, c, func(cfg *session.Config) {
+			cfg.Dialer = func(ctx context.Context, address string) (net.Conn, error) {
+				if address == master {
+					dials.Add(1)
+				}
+				return c.Dialer("desk")(ctx, address)
+			}
+		}))
+		defer f.stop()
+		f.knows(t, time.Minute, unsure)
+		if n := dials.Load(); n > 15 {
+			t.Errorf("%d attempts in a minute", n)
+		}
+		leave()
+		f.knows(t, 31*time.Second, noLeader)
 	})
 }

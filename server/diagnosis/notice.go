@@ -58,7 +58,7 @@ func (c *Cluster) Notices() []Notice {
 		all = append(all, Notice{noticeUntested, text, names})
 	}
 	if names := c.Best.GetKilledJobNodes(); len(names) > 0 {
-		text := "In the last hour, jobs were killed or lost their locks on " + list(names, "and") + ": gulm_tool events names them."
+		text := "In the last hour, jobs were killed or lost their locks on " + list(names, "and") + ": the console and gulm_tool events name them."
 		all = append(all, Notice{noticeJobKilled, text, names})
 	}
 	if names := c.oldGFS2Nodes(); len(names) > 0 {

@@ -45,6 +45,8 @@ func TestKinds_haveRules(t *testing.T) {
 		switch {
 		case (p.Level == diagnosis.Well) != (kind == diagnosis.KindContention):
 			t.Errorf("%s has the level %s", kind, p.Level.Word())
+		case regexp.MustCompile(`^[a-z]`).MatchString(p.Title) && kind != diagnosis.KindNodeFcntl:
+			t.Errorf("%s begins in lower case: %s", kind, p.Title)
 		case p.Level >= diagnosis.Warning && p.Remedy == "":
 			t.Errorf("%s has no remedy", kind)
 		case p.Level == diagnosis.Handled && !slices.Contains(endsAtDeadline, kind):

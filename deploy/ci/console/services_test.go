@@ -35,7 +35,7 @@ func TestConsole_ShowsJobsAndLeaders(t *testing.T) {
 	b.pictures("leader")
 	b.checkLooks(t, "leader")
 	c.run(b.text("#detail li .command code"))
-	b.says("#detail", "Held by 1 job n2 leads .* announces 10.0.0.2:80", "No job waits", "The job on n1 was killed")
+	b.says("#detail", "Held by 1 job n2 leads .* announces 10.0.0.2:80", "No job waits", "The job on n1 was ended")
 }
 
 // Only the master hears that a holder is stopped, and has the clock of a minimum hold.

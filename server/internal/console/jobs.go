@@ -21,10 +21,11 @@ const (
 
 // Jobs has the jobs and services.
 type Jobs struct {
-	// Locks are those for which a job runs or waits: first those with trouble, then the oldest.
+	// Locks are those that a job holds or waits for: first those with trouble, last the mere minimum holds, and otherwise the oldest.
 	Locks []JobLock `json:"locks"`
-	// Running, Waiting and MayRun count jobs. The last may still be running, on a node that has failed or is silent.
+	// Running, Stopped, Waiting and MayRun count jobs. The last may still be running, on a node that has failed or is silent.
 	Running int `json:"running"`
+	Stopped int `json:"stopped"`
 	Waiting int `json:"waiting"`
 	MayRun  int `json:"may_run"`
 	// Killed are the jobs that were killed or have lost their locks, the newest first.
@@ -49,6 +50,8 @@ type JobLock struct {
 
 	oldest  int64
 	trouble bool
+	// active: not all its jobs have finished.
+	active bool
 }
 
 // Ending is the event of a job that was killed or has lost its lock. Its Name is empty if the event has none.
@@ -63,31 +66,30 @@ func (s *scene) drawJobs(resources []*gulmv1.Resource, events []*gulmv1.ClusterE
 	out := Jobs{Locks: []JobLock{}, Killed: s.endings(events, killedJobsAge), KilledFromMs: jobEventsFrom(events), folded: diagnosis.FoldJobs(resources)}
 	for _, r := range out.folded.Resources {
 		row := JobLock{Name: nameOf(r, nil), Holders: []Claim{}, oldest: s.now}
-		finished := 0
 		for _, l := range r.GetLocks() {
 			doing := diagnosis.StateOfJob(l, s.sessions[l.GetSession()])
+			row.active = row.active || doing != diagnosis.JobFinished
 			switch {
 			case doing == diagnosis.JobWaiting:
 				out.Waiting++
 				row.wait(l)
 				continue
-			case doing == diagnosis.JobFinished:
-				finished++
+			case doing == diagnosis.JobFinished: // it has a row, since its hold makes other runs skip
 			case doing == diagnosis.JobRetained || diagnosis.IsSilent(s.nodes[l.GetNode()]):
 				out.MayRun++
+			case s.sessions[l.GetSession()].GetStopped():
+				out.Stopped++
 			default:
 				out.Running++
 			}
 			row.hold(s.jobClaim(out.folded, l))
 		}
-		if finished < len(r.GetLocks()) {
-			slices.SortStableFunc(row.Holders, func(a, b Claim) int { return troubleFirst(a.Trouble, b.Trouble) })
-			row.Holders = row.Holders[:min(row.Held, maxRowHolders)]
-			out.Locks = append(out.Locks, row)
-		}
+		slices.SortStableFunc(row.Holders, func(a, b Claim) int { return trueFirst(a.Trouble, b.Trouble) })
+		row.Holders = row.Holders[:min(row.Held, maxRowHolders)]
+		out.Locks = append(out.Locks, row)
 	}
 	slices.SortFunc(out.Locks, func(a, b JobLock) int {
-		return cmp.Or(troubleFirst(a.trouble, b.trouble), cmp.Compare(a.oldest, b.oldest), a.compare(b.Name))
+		return cmp.Or(trueFirst(a.trouble, b.trouble), trueFirst(a.active, b.active), cmp.Compare(a.oldest, b.oldest), a.compare(b.Name))
 	})
 
 	var unknown []string
@@ -113,7 +115,7 @@ func (j *JobLock) hold(c Claim) {
 	j.oldest, j.trouble = min(j.oldest, c.SinceMs), j.trouble || c.Trouble
 }
 
-func troubleFirst(a, b bool) int {
+func trueFirst(a, b bool) int {
 	switch {
 	case a == b:
 		return 0
@@ -142,7 +144,7 @@ func (s *scene) jobClaim(folded diagnosis.Folded, l *gulmv1.Lock) Claim {
 	case diagnosis.IsSilent(s.nodes[l.GetNode()]):
 		c.Doing, c.Note, c.Trouble = "may still run", "its node is silent", true
 	case session.GetStopped():
-		c.Doing, c.Trouble = "is stopped", true
+		c.Doing, c.Note, c.Trouble = "is stopped", "this process, or one that it has started", true
 	case session.GetKeepers().GetCount() > 0:
 		c.Doing, c.Note, c.Trouble = "has exited", "its child processes keep the lock", true
 	case isStandby(l) || c.Value != "":
@@ -175,6 +177,9 @@ func (s *scene) endings(events []*gulmv1.ClusterEvent, within time.Duration) []E
 		verb := endingVerbs[e.GetKind()]
 		if verb == "" || s.now-e.GetStampMs() >= within.Milliseconds() || s.mayStillRun(e) {
 			continue
+		}
+		if e.GetBy() == state.ByOperator { // it may have exited by itself, or have had only its minimum hold
+			verb = "was ended"
 		}
 		x := Ending{Node: e.GetNode(), AtMs: e.GetStampMs(), Text: strings.TrimSuffix(verb+": "+e.GetText(), ": ")}
 		if e.GetLock() != "" {

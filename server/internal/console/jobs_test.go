@@ -10,7 +10,7 @@ import (
 	"lock_gulmd/server/internal/state"
 )
 
-func TestJobs_TroubleComesFirstAndFinishedOnesAreLeftOut(t *testing.T) {
+func TestJobs_TroubleComesFirstAndFinishedOnesLast(t *testing.T) {
 	var all []*gulmv1.Resource
 	for i := range uint64(4) {
 		r := held("jobs", fmt.Sprint("job", i))
@@ -24,7 +24,7 @@ func TestJobs_TroubleComesFirstAndFinishedOnesAreLeftOut(t *testing.T) {
 	for _, j := range ask(t, sources(status, all...), "").Jobs.Locks {
 		got = append(got, j.Lock+" "+j.Holders[0].Doing)
 	}
-	if want := []string{"job1 is stopped", "job3 runs", "job2 runs"}; !slices.Equal(got, want) {
+	if want := []string{"job1 is stopped", "job3 runs", "job2 runs", "job0 has finished"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

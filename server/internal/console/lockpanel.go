@@ -42,6 +42,8 @@ type Claim struct {
 	ID      string `json:"id"`
 	Node    string `json:"node"`
 	Process string `json:"process"`
+	// User is set for a job in its panel.
+	User string `json:"user,omitempty"`
 	// Doing is a verb, as in "runs" or "wants EX". SinceMs is when it got the lock or began to wait, 0 if that is not known.
 	Doing   string `json:"doing"`
 	SinceMs int64  `json:"since_ms"`
@@ -78,7 +80,7 @@ func (c *Config) lockPanel(p *Picture, name Name) *LockPanel {
 		switch {
 		case out.Job:
 			claim = s.jobClaim(folded, l)
-			claim.End = s.endCommand(name, l)
+			claim.End, claim.User = s.endCommand(name, l), s.sessions[l.GetSession()].GetProgram().GetUser()
 			out.add(l.GetQueue() != gulmv1.Queue_QUEUE_GRANTED, claim)
 		case l.GetQueue() == gulmv1.Queue_QUEUE_GRANTED:
 			out.add(false, s.holding(claim, l, l.GetGranted()))

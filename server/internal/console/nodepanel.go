@@ -3,7 +3,9 @@ package console
 import (
 	"context"
 	"slices"
+	"strings"
 
+	"lock_gulmd/fence"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/server/diagnosis"
@@ -97,7 +99,7 @@ func (c *Config) locksOf(ctx context.Context, processes map[uint64]string) (hits
 	if len(processes) == 0 {
 		return []Hit{}, false
 	}
-	hits, partial = c.collect(ctx, func(_ []byte, sessions []uint64) (note string, ok bool) {
+	hits, partial = c.collect(ctx, func(_ string, _ []byte, sessions []uint64) (note string, ok bool) {
 		for _, session := range sessions {
 			if note, ok = processes[session]; ok {
 				break
@@ -115,6 +117,7 @@ func (n *NodePanel) addFence(f *gulmv1.Fence) {
 		if outcome != "ok" {
 			outcome = diagnosis.Said(a)
 		}
-		n.Tries = append(n.Tries, Event{AtMs: a.GetStartMs(), Text: a.GetMethod() + "/" + a.GetDevice() + ": " + outcome, Bad: outcome != "ok" && !a.GetRunning()})
+		step := strings.TrimSpace(a.GetMethod() + "/" + a.GetDevice() + " " + fence.ActionOf(a.GetAgent()))
+		n.Tries = append(n.Tries, Event{AtMs: a.GetStartMs(), Text: step + ": " + outcome, Bad: outcome != "ok" && !a.GetRunning()})
 	}
 }

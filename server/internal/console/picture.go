@@ -135,7 +135,11 @@ func (c *Config) Draw(ctx context.Context) *Picture {
 	p.Incidents = newestFirst(incidents(best, c.Fences(p.NowMs-hour.Milliseconds()), p.events), outages(cluster, p))
 	p.took = time.Since(began)
 	for i := range p.Problems {
-		if problem := &p.Problems[i]; problem.Node != "" {
+		problem := &p.Problems[i]
+		if problem.Kind == diagnosis.KindNoQuorum && p.Unknown != "" { // the other side may grant locks
+			problem.Title = c.Server + " has no quorum: " + problem.Remedy + "."
+		}
+		if problem.Node != "" {
 			problem.Effect = addWaiting(problem.Effect, p.Waits.behind(problem.Node))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -39,6 +40,7 @@ const (
 	prefix
 	part
 	byProcess
+	byLockspace
 	noMatch
 )
 
@@ -59,11 +61,17 @@ func (q query) rank(name string) rank {
 	return noMatch
 }
 
-// find returns the nodes, jobs and locks whose names contain a text in any case, and the jobs and nodes with such a process.
+// find returns the nodes, jobs and locks whose names contain a text in any case, the jobs and nodes with such a process or
+// announced value, and the locks in the lockspace of that name.
 func (c *Config) find(ctx context.Context, p *Picture, wanted string) *Found {
+	if raw, err := strconv.Unquote(wanted); err == nil && newName("", raw).Lock == wanted { // as the page shows it
+		wanted = raw
+	}
 	q := query{wanted, strings.ToLower(wanted)}
 	lower := []byte(q.lower)
-	hits, partial := c.collect(ctx, func(name []byte, _ []uint64) (string, bool) { return "", bytes.Contains(bytes.ToLower(name), lower) })
+	hits, partial := c.collect(ctx, func(lockspace string, name []byte, _ []uint64) (string, bool) {
+		return "", bytes.Contains(bytes.ToLower(name), lower) || strings.EqualFold(lockspace, wanted)
+	})
 	resources, files := c.Named("", []byte(wanted), p.NowMs) // the walk may have ended before it came to them
 	for _, r := range resources {
 		hits = append(hits, Hit{Name: jobName(r.GetLockspace(), r.GetName())})
@@ -82,17 +90,27 @@ func (c *Config) find(ctx context.Context, p *Picture, wanted string) *Found {
 	}
 	for i := range hits {
 		hits[i].rank = q.rank(hits[i].raw)
+		if strings.EqualFold(hits[i].Lockspace, wanted) {
+			hits[i].rank = min(hits[i].rank, byLockspace)
+		}
 	}
 	hits = slices.DeleteFunc(hits, func(h Hit) bool { return h.rank == noMatch })
 	return &Found{Hits: sorted(append(hits, q.processes(p)...)), Partial: partial}
 }
 
-// processes returns the jobs whose process matches, and the nodes of other such processes.
+// processes returns the jobs whose process or announced value matches, and the nodes of other such processes.
 func (q query) processes(p *Picture) (hits []Hit) {
 	jobOf := map[uint64]*gulmv1.Resource{}
 	for _, r := range p.Jobs.folded.Resources {
 		for _, l := range r.GetLocks() {
 			jobOf[l.GetSession()] = r
+			if value := l.GetAnnounced(); q.rank(value) != noMatch {
+				verb := "announces "
+				if l.GetQueue() != gulmv1.Queue_QUEUE_GRANTED {
+					verb = "will announce "
+				}
+				hits = append(hits, Hit{Name: nameOf(r, nil), Note: verb + value, rank: byProcess})
+			}
 		}
 	}
 	for _, n := range p.scene.best.GetNodes() {
@@ -111,12 +129,12 @@ func (q query) processes(p *Picture) (hits []Hit) {
 }
 
 // collect walks over the lock table, and returns the resources and files that match. It ends early with ctx or at maxCollected, and says so.
-func (c *Config) collect(ctx context.Context, match func(name []byte, sessions []uint64) (note string, ok bool)) (hits []Hit, partial bool) {
+func (c *Config) collect(ctx context.Context, match func(lockspace string, name []byte, sessions []uint64) (note string, ok bool)) (hits []Hit, partial bool) {
 	c.Walk(func(lockspace string, name []byte, sessions []uint64) bool {
 		if partial = len(hits) == maxCollected || ctx.Err() != nil; partial {
 			return false
 		}
-		if note, ok := match(name, sessions); ok {
+		if note, ok := match(lockspace, name, sessions); ok {
 			hits = append(hits, Hit{Name: jobName(lockspace, name), Note: note})
 		}
 		return true

@@ -5,13 +5,14 @@ import {$, add, show} from './dom.js';
 import {hour} from './hour.js';
 import {found, panel, title} from './panel.js';
 import {clock, copy, count, drawFrom} from './parts.js';
-import {close, follow, open, panelOf, place, request, restore, turnTo, watch} from './place.js';
+import {close, follow, open, panelOf, place, request, restore, showQuery, turnTo, watch} from './place.js';
 import {drawSituation, drawTab, mark, problemsOf, whyOld} from './situation.js';
 import {jobs, nodes, servers} from './tables.js';
 import {waits} from './waits.js';
 
-// In milliseconds: the pause between requests, for how long after its request an answer is current, and when a request is given up.
-const PAUSE = 2000, CURRENT = 8000, TIMEOUT = 15000;
+// In milliseconds: the pause between requests, how long a server that runs takes at most (drawTimeout and walkTimeout in serve.go),
+// for how long after its request an answer is current, and when a request is given up.
+const PAUSE = 1000, PATIENCE = 3000, CURRENT = 8000, TIMEOUT = 15000;
 
 // --- asking -------------------------------------------------------------------------------------------------
 
@@ -22,18 +23,23 @@ const elapsed = then => Math.max(...stamp().map((now, i) => now - then[i]));
 let last = {answer: null, asked: stamp()}; // and the query and panel that it is for
 let failure = null; // why no request has succeeded since
 let asking = null; // aborts the present request
+let unanswered = null; // when the first request since the last result was sent
 let pause;
 
 const NO_ANSWER = {why: 'does not answer', said: ''}, ASLEEP = {why: 'has not been asked lately', said: 'The browser has suspended this page.'};
 
 // silence says why the last answer is not current, null if it is.
-const silence = () => failure ?? (elapsed(last.asked) > CURRENT ? NO_ANSWER : null);
+function silence() {
+  const overdue = unanswered && elapsed(unanswered) > PATIENCE;
+  return failure ?? (overdue || elapsed(last.asked) > CURRENT ? NO_ANSWER : null);
+}
 
 async function ask() {
   clearTimeout(pause);
   asking?.abort();
   const mine = asking = new AbortController(), timeout = setTimeout(() => mine.abort(), TIMEOUT);
   const sent = {asked: stamp(), query: place.query, panel: place.panel}, wanted = request();
+  unanswered ??= sent.asked;
   let answer, refusal;
   try {
     const reply = await fetch('console/state' + (wanted && '?' + wanted), {signal: mine.signal});
@@ -45,6 +51,7 @@ async function ask() {
   clearTimeout(timeout);
   if (mine !== asking) return; // the reader has moved on
 
+  unanswered = null;
   pause = setTimeout(ask, PAUSE);
   failure = answer ? null : refusal ?? NO_ANSWER;
   if (answer) {
@@ -111,15 +118,17 @@ function search() {
   clearTimeout(typing);
   if (place.query === $('query').value.trim() && last.query === place.query) return null;
   place.query = $('query').value.trim();
+  showQuery();
   turnTo('found', 0);
   return moved();
 }
 
-async function turn(button) {
+// turn shows another part of a list from its beginning. A reader with a keyboard must still see the focused button.
+async function turn(button, byKeyboard) {
   const list = button.closest('.paged, .cause');
   turnTo(button.dataset.list, Number(button.dataset.from));
   await ask();
-  list.querySelector('li, tr')?.scrollIntoView({block: 'nearest'});
+  (byKeyboard ? button : list.querySelector('li, tr'))?.scrollIntoView({block: 'nearest'});
 }
 
 document.addEventListener('click', event => {
@@ -127,7 +136,7 @@ document.addEventListener('click', event => {
   const plain = !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey);
   if (target.matches('#detail, #close')) $('detail').close();
   if (target.matches('.copy')) copy(target, draw);
-  if (target.matches('[data-list][aria-disabled=false]')) turn(target);
+  if (target.matches('[data-list][aria-disabled=false]')) turn(target, event.detail === 0);
   if (target.matches('.skip')) {
     event.preventDefault();
     $('situation').focus();

@@ -13,6 +13,10 @@ function list(name, items, heading, draw, tag = 'ul') {
 
 const hit = h => add('li', {'data-key': h.panel}, link(h), small([h.lockspace || 'node', h.note].filter(Boolean).join(', ')));
 
+const pastRuns = () => [
+  quiet('The console has no record of runs that have finished or were skipped. Each node logs its own:'),
+  command("journalctl -u gulm_noded -g 'run has ended'")];
+
 function lock(l, jobs) {
   const unit = l.job ? 'job' : 'request';
   const step = c => add('li', {'data-key': c.panel}, c.node ? [nodeLink(c.node), ' holds '] : null, link(c), ' ', joined(c.note, lasting(c.since_ms)));
@@ -21,9 +25,10 @@ function lock(l, jobs) {
     l.job && l.chain.length < 2 ? null : list('chain', l.chain, () => 'Why it is not released', step, 'ol'),
     list('panel.held', l.held, n => `Held by ${count(n, l.job ? 'job' : 'holder')}`, claim) ?? add('h3', {}, 'No known holder'),
     list('panel.queue', l.queue, n => count(n, unit + ' waits', unit + 's wait'), claim) ?? add('h3', {}, `No ${unit} waits`),
-    list('panel.history', l.history, () => 'Killed or lost', e => moment(e.at_ms, false, 'The job on ', nodeLink(e.node), ' ', e.text)),
+    list('panel.history', l.history, () => 'Killed, ended or lost', e => moment(e.at_ms, false, 'The job on ', nodeLink(e.node), ' ', e.text)),
     l.job ? droppedJobs(jobs, 0) : null,
-    command(l.command)];
+    command(l.command),
+    l.job ? pastRuns() : null];
 }
 
 function node(n, server) {
@@ -46,6 +51,6 @@ export const panel = a => a.lock ? lock(a.lock, a.jobs) : a.node ? node(a.node, 
 
 export function found({found: {hits, partial}}) {
   return [
-    hits.length ? paged('found', add('ul', {}, hits.map(hit))) : partial ? null : add('p', {}, 'No job, lock, node or process has that name.'),
+    hits.length ? paged('found', add('ul', {}, hits.map(hit))) : partial ? null : [add('p', {}, 'No job, lock, node or process has that name now.'), pastRuns()],
     partial ? quiet('The search has not looked at all locks. It always finds a whole name.') : null];
 }

@@ -89,7 +89,7 @@ export function doing(c) {
   return [
     add('span', {class: c.trouble ? 'poor' : undefined}, c.doing), slots, c.since_ms && (c.trouble || c.note) ? ', has held the lock ' : ' ', lasting(c.since_ms),
     c.value ? add('p', {class: 'value'}, c.doing === 'stands by' ? 'will announce ' : 'announces ', add('code', {}, c.value)) : null,
-    small([c.process, c.note].filter(Boolean).join('; '))];
+    small([c.process, c.user && 'user ' + c.user, c.note].filter(Boolean).join('; '))];
 }
 
 export const claim = c => add('li', {'data-key': c.id}, nodeLink(c.node), ' ', doing(c), c.end ? [small('To end it:'), command(c.end)] : null);

@@ -1,9 +1,9 @@
-// The reader's place. The address has the open panel, so that it can be passed on, and Back closes it. The rest is kept with the
-// tab, for a reload or a return.
+// The reader's place. The address has the search and the open panel, so that it can be passed on, and Back closes the panel. The
+// rest is kept with the tab, for a reload or a return.
 
 import {$, identity} from './dom.js';
 
-const fresh = {query: '', opened: [], lists: {}, spots: {}};
+const fresh = {opened: [], lists: {}, spots: {}};
 const returned = ['reload', 'back_forward'].includes(performance.getEntriesByType('navigation')[0]?.type);
 
 // A browser may forbid storage. The place then lasts as long as the page.
@@ -17,7 +17,14 @@ function stored(use) {
 
 // place has the text of the search, the IDs of open incidents, and by panel ('' for the page below) the first item of each cut
 // list, and the spot: scroll position and focus.
-export const place = {...fresh, ...(returned ? stored(s => JSON.parse(s.getItem('place'))) : null), panel: panelOf(location.hash)};
+export const place = {
+  ...fresh, ...(returned ? stored(s => JSON.parse(s.getItem('place'))) : null),
+  query: new URLSearchParams(location.search).get('q') ?? '', panel: panelOf(location.hash)};
+
+// showQuery puts the text of the search into the address.
+export function showQuery() {
+  history.replaceState(history.state, '', location.pathname + (place.query && '?' + new URLSearchParams({q: place.query})) + location.hash);
+}
 
 export function panelOf(hash) {
   return /^#(node|lock)\//.test(hash) ? hash.slice(1) : '';
@@ -84,7 +91,7 @@ export function close() {
   const depth = history.state?.depth;
   remember();
   if (depth) history.go(-depth);
-  else history.replaceState(null, '', location.pathname);
+  else history.replaceState(null, '', location.pathname + location.search);
   place.panel = '';
   unrestored.add('');
 }
@@ -93,6 +100,7 @@ export function close() {
 export function watch(moved) {
   history.scrollRestoration = 'manual'; // the browser would do it before there is content
   addEventListener('popstate', () => {
+    showQuery(); // the entry may be older than the search
     if (panelOf(location.hash) === place.panel) return;
     remember();
     arrive();

@@ -18,13 +18,14 @@ function jobRow(j) {
 }
 
 export function jobs({jobs: j, now_ms: now}) {
-  const counts = joined(count(j.running, 'job runs', 'jobs run'), j.waiting && count(j.waiting, 'waits', 'wait'), j.may_run && `${number(j.may_run)} may still run`);
+  const counts = joined(count(j.running, 'job runs', 'jobs run'), j.stopped && count(j.stopped, 'is stopped', 'are stopped'),
+    j.waiting && count(j.waiting, 'waits', 'wait'), j.may_run && `${number(j.may_run)} may still run`);
   const ending = e => moment(e.at_ms, false, e.panel ? [link(e), ` in ${e.lockspace}`] : 'A job', ' on ', nodeLink(e.node), ' ', e.text);
   return [
     j.locks.length ? quiet(counts, '. Open a job to see who waits for it, and how to end it.') : j.unknown ? null : quiet('No job is running.'),
     j.unknown ? add('p', {class: 'poor'}, `Jobs on ${j.unknown} may still be running.`) : null,
     j.locks.length ? paged('jobs', table(['Job', 'Held by', 'Waiting'], j.locks.map(jobRow))) : null,
-    j.killed.length ? [add('h3', {}, 'Killed or lost in the last 24 hours'), paged('killed', add('ul', {}, j.killed.map(ending)))] : null,
+    j.killed.length ? [add('h3', {}, 'Killed, ended or lost in the last 24 hours'), paged('killed', add('ul', {}, j.killed.map(ending)))] : null,
     droppedJobs(j, now - DAY)];
 }
 

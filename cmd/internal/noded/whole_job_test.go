@@ -18,7 +18,6 @@ import (
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/host"
-	"lock_gulmd/server/diagnosis"
 )
 
 // detachedWorker leaves a process that has no session, stream, descriptor, variable or parent of its job.
@@ -129,7 +128,7 @@ func TestEndJob_NowHastensAnOrderAndTellsOfTheKill(t *testing.T) {
 		_, err = f.askEndJob(token, false)
 		return errors.Is(err, gulmerr.ErrNotPending)
 	})
-	if answer, _ := errors.AsType[*gulmerr.Error](err); answer.Meta[diagnosis.MetaKilled] == "" {
+	if answer, _ := errors.AsType[*gulmerr.Error](err); answer.Meta[gulmerr.MetaKilled] == "" {
 		t.Errorf("the operator is not told of the kill: %v", err)
 	}
 	job.ends(t)

@@ -5,6 +5,7 @@ package console
 import (
 	"fmt"
 	"testing"
+	"time"
 )
 
 // isUnknown waits until the headline, the tab and its icon say that the state is unknown.
@@ -93,7 +94,7 @@ func TestConsole_ShowsElectionsAndOutages(t *testing.T) {
 	c.kill(standbys[1])
 	b.says("#situation", "No locks are granted", `Nodes unknown`)
 	b.says("#hour li", "There is no master")
-	b.redraws()
+	time.Sleep(3 * time.Second) // the least length of the outage
 	c.restart(master)
 	c.restart(standbys[1])
 	b.isWell()

@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"lock_gulmd/client/internal/checktest"
 	"lock_gulmd/client/internal/live"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -92,8 +94,20 @@ func TestAddFunction_NeedsAGuardAndAValidLock(t *testing.T) {
 	} {
 		d := &fakeDaemon{unguarded: x.unguarded}
 		ctx, _ := Begin(t.Context(), &Session{Local: true}, &fakeLock{}, Terms{Lease: time.Second, MaxTime: time.Second})
-		ctx, j := Begin(ctx, d.session(t), &fakeLock{err: x.valid}, Terms{Lease: time.Minute, MaxTime: time.Hour})
-		checktest.Err(t, j.AddFunction(ctx), x.err)
+		s := d.session(t)
+		ctx, j := Begin(ctx, s, &fakeLock{err: x.valid}, Terms{Lease: time.Minute, MaxTime: time.Hour})
+		isInFunction := func() bool {
+			lock := unix.Flock_t{Type: unix.F_WRLCK, Start: functionByte, Len: 1}
+			checktest.Err(t, unix.FcntlFlock(s.Family.File().Fd(), unix.F_OFD_GETLK, &lock), nil)
+			return lock.Type != unix.F_UNLCK
+		}
+		returned, err := j.AddFunction(ctx)
+		checktest.Err(t, err, x.err)
+		checktest.Equal(t, "in its function", isInFunction(), err == nil)
+		if err == nil {
+			returned()
+			checktest.Equal(t, "in its function after the return", isInFunction(), false)
+		}
 		checktest.Equal(t, "calls", d.called(), x.calls)
 		if req := d.jobs[0]; !req.GetFunction() || req.GetLeaseMs() != 60_000 || req.GetMaxTimeMs() != 0 || len(req.GetOuterLoginIds()) > 0 {
 			t.Errorf("the request has more or less than its own lease: %v", req)

@@ -65,7 +65,7 @@ func TestAbsent_NodeLogsOutBesideAServerThatCannot(t *testing.T) {
 			r.Loop(r.fencing.FenceExpired)
 			time.Sleep(time.Second)
 			r.Want("state", r.StateOf(machine), member.Fenced)
-			r.Want("is powered on", r.Record(machine).PowerOnDue(), returns)
+			r.Want("is powered on", r.Rig.Record(machine).PowerOnDue(), returns)
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/fence"
+	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/internal/master/fencing"
 	"lock_gulmd/server/internal/master/rigtest"
 	"lock_gulmd/server/internal/state"
@@ -58,7 +59,7 @@ func TestCanFence_CountsOnlyMethodsThatAreRun(t *testing.T) {
 			r.Apply(state.OpenDoubt{Term: r.Number + 1})
 			time.Sleep(2*rigtest.Expiry + time.Second)
 			r.Want(name, r.actions(func() error { return r.expireForgotten(r.Ctx) }), x.want)
-			text := r.waitingForNodes(r.State(), []string{"n1"})
+			text := diagnosis.LogLoss{Nodes: []diagnosis.AwaitedNode{r.awaitedNode(r.State(), "n1")}}.String()
 			r.Want(name+": "+text, !strings.Contains(text, "node n1 cannot be fenced now"), x.canFence)
 		})
 	}

@@ -113,7 +113,7 @@ func TestNoteManual_DelaysThePowerOnAfterALateOff(t *testing.T) {
 			r.Fail("n1")
 			off := member.Attempt{Method: "power", Device: "switch", Agent: "fence_sim off", Late: late}
 			r.Must(r.m.Current().NoteManual(r.Ctx, "n1", member.ManualFence{Operator: "alice", Attempts: []member.Attempt{off}}))
-			r.Want("the power-on waits", r.Record("n1").Ledger.PowerOn.NotBefore > r.Clock(), late)
+			r.Want("the power-on waits", r.Rig.Record("n1").Ledger.PowerOn.NotBefore > r.Clock(), late)
 		})
 	}
 }

@@ -259,7 +259,11 @@ func checkLockOptions(t *testing.T, cfg client.Config) {
 				if name == "AdoptOrphan" && errors.Is(err, client.ErrNotHeld) { // the servers have looked for one
 					err = nil
 				}
-				checkCell(t, name+" in lockspace "+kind, call, row.honouredBy, err)
+				honouredBy := row.honouredBy
+				if kind == "write-back" {
+					honouredBy = strings.TrimSuffix(honouredBy, ranges)
+				}
+				checkCell(t, name+" in lockspace "+kind, call, honouredBy, err)
 			}
 		}
 		if err := x.space.LeaveForce(t.Context()); err != nil {

@@ -62,7 +62,7 @@ func (n *Node) NewRangeOwner() RangeOwner { return RangeOwner(n.engine().NewRang
 // have waited longer. See JoinOptions.FairRanges for the alternative.
 //
 // The options are WithTimeout and NoVictim; others are ErrInvalid. r.Owner is the same owner as
-// that of WithOwner: a deadlock over locks and ranges is detected, too.
+// that of WithOwner: a deadlock over locks and ranges is detected, too. In a lockspace with Cache.OnGiveBack, every request is ErrInvalid.
 //
 // Errors: ErrDeadlock (EDEADLK) if the owner would wait for itself, at once or, behind hundreds of ranges, within seconds;
 // ErrTimedOut; ErrLimit; ErrInvalid; ErrNoLockspace if the lockspace was left; what ended the session; ctx's.

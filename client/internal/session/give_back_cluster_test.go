@@ -179,3 +179,20 @@ func TestGiveBack_OutlastsTheContextOfLogout(t *testing.T) {
 		}
 	})
 }
+
+func TestGiveBack_RejectsRanges(t *testing.T) {
+	for cache, want := range map[*session.Cache]error{{}: nil, new(page).options().Cache: session.ErrInvalid} {
+		withPair(t, oneServer, session.JoinOptions{Cache: cache}, func(t *testing.T, p pair) {
+			check := func(_ uint64, err error) {
+				t.Helper()
+				if !errors.Is(err, want) {
+					t.Errorf("got %v, want %v", err, want)
+				}
+			}
+			check(p.own.RangeLock(t.Context(), "f", at(0, 9, session.RangeWrite)))
+			check(p.own.TryRangeLock(t.Context(), "f", at(10, 19, session.RangeRead)))
+			check(p.own.Flock(t.Context(), "f", 1, session.RangeWrite))
+			check(p.own.TryFlock(t.Context(), "g", 1, session.RangeRead))
+		})
+	}
+}

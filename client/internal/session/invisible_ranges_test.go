@@ -112,9 +112,9 @@ func (c *caller) lockRange(ctx context.Context, file string, r session.Range, tr
 	var err error
 	c.outside(func() {
 		if try {
-			_, err = c.ls.TryRangeLock(ctx, file, r)
+			_, err = c.files.TryRangeLock(ctx, file, r)
 		} else {
-			_, err = c.ls.RangeLock(ctx, file, r)
+			_, err = c.files.RangeLock(ctx, file, r)
 		}
 	})
 	c.note("%s -> %v", c.name, err)
@@ -141,7 +141,7 @@ func (c *caller) unlockRange(ctx context.Context, file string, r session.Range) 
 	c.note("%s unlock range %v of %s", c.name, r, file)
 	c.eachByte(file, r, func(b *heldByte) { b.sure = 0 })
 	var err error
-	c.outside(func() { err = c.ls.RangeUnlock(ctx, file, r) })
+	c.outside(func() { err = c.files.RangeUnlock(ctx, file, r) })
 	c.note("%s -> %v", c.name, err)
 	at := c.now()
 	if isCancelled(err) {
@@ -161,7 +161,7 @@ func (c *caller) testRange(file string, r session.Range) {
 	c.askedAt = len(c.history)
 	var found []session.RangeConflict
 	var err error
-	c.outside(func() { found, err = c.ls.RangeTest(c.t.Context(), file, r) })
+	c.outside(func() { found, err = c.files.RangeTest(c.t.Context(), file, r) })
 	c.note("%s -> %v, %v", c.name, found, err)
 	if _, maybe := c.rangeConflict(file, r, began); err != nil || len(found) > 0 && !maybe {
 		c.fail("range: %s finds %v, which no owner has: %v", c.name, found, err)
@@ -185,8 +185,8 @@ func (c *caller) closeRanges() {
 		var found []session.RangeConflict
 		var err error
 		c.outside(func() {
-			found, err = c.ls.RangeTest(c.t.Context(), file, session.Range{Owner: 99, End: fileBytes - 1, Kind: session.RangeWrite})
-			err = errors.Join(err, c.ls.RangeClose(c.t.Context(), file, c.owner))
+			found, err = c.files.RangeTest(c.t.Context(), file, session.Range{Owner: 99, End: fileBytes - 1, Kind: session.RangeWrite})
+			err = errors.Join(err, c.files.RangeClose(c.t.Context(), file, c.owner))
 		})
 		for _, f := range found {
 			for at := f.Start; at <= f.End && f.Owner == c.owner && f.Node == c.name[:2]; at++ {

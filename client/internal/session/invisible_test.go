@@ -103,6 +103,8 @@ type caller struct {
 	name string
 	node int
 	ls   *session.Lockspace
+	// files is the lockspace for ranges: ls, unless an OnGiveBack rules them out there.
+	files *session.Lockspace
 	// cancel ends the call that runs, nil if there is none.
 	cancel context.CancelFunc
 	lockCaller
@@ -128,8 +130,16 @@ func newProgram(t *testing.T, c *gulmtest.Cluster, seed *gulmtest.Seed, v varian
 		ls, err := u.node.Join(t.Context(), "program", options)
 		u.must(err)
 		p.spaces = append(p.spaces, ls)
+		files := ls
+		if v.writesBack {
+			if options.Cache != nil {
+				options.Cache = v.cache
+			}
+			files, err = u.node.Join(t.Context(), "files", options)
+			u.must(err)
+		}
 		for i := range 3 - node {
-			p.callers = append(p.callers, &caller{program: p, name: fmt.Sprint(name, "/", i), node: node, ls: ls})
+			p.callers = append(p.callers, &caller{program: p, name: fmt.Sprint(name, "/", i), node: node, ls: ls, files: files})
 			p.callers[len(p.callers)-1].owner = session.RangeOwner(i + 1)
 		}
 	}
@@ -314,14 +324,14 @@ func (p *program) checkLimit(rnd *rand.Rand) {
 			}
 		}
 		for ; err == nil && held <= programLimit; held++ {
-			_, err = ls.TryRangeLock(ctx, fmt.Sprint(held%files), session.Range{Owner: 1, Start: 2 * held, End: 2 * held, Kind: session.RangeRead})
+			_, err = p.callers[0].files.TryRangeLock(ctx, fmt.Sprint(held%files), session.Range{Owner: 1, Start: 2 * held, End: 2 * held, Kind: session.RangeRead})
 		}
 	})
 	// The reserve is for other nodes, and those may keep a few locks and files.
 	if least := uint64(programLimit - programLimit/32 - 10); !errors.Is(err, session.ErrLimit) || held < least {
 		p.fail("limit: range %d in %d files with max_locks = %d: %v", held, files, programLimit, err)
 	}
-	p.outside(func() { err = ls.RangeCloseAll(ctx, 1) })
+	p.outside(func() { err = p.callers[0].files.RangeCloseAll(ctx, 1) })
 	if err != nil {
 		p.fail("close: %v", err)
 	}

@@ -137,6 +137,9 @@ func (ls *Lockspace) FlockTest(ctx context.Context, name string, owner RangeOwne
 // rangeFlock marks the requests of flock.
 const rangeFlock = Flag(gulmv1.RangeFlag_RANGE_FLAG_FLOCK)
 
+// errRangeWritesBack rejects a range that would leave the node without OnGiveBack, whose arguments cannot describe one.
+var errRangeWritesBack = gulmerr.New(ErrInvalid, "Cache.OnGiveBack is not called for byte ranges and Flock: use a lockspace without it for them")
+
 // wrapRange adds the operation and the range to an error.
 func (ls *Lockspace) wrapRange(operation, name string, r Range, err error) error {
 	return fmt.Errorf("%s range %v of %q in lockspace %q: %w", operation, r, name, ls.name, err)

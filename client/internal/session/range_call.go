@@ -38,6 +38,9 @@ type rangeCall struct {
 
 // rangeLock takes a byte range, and waits as long as ctx allows.
 func (ls *Lockspace) rangeLock(ctx context.Context, name string, r Range, flags Flag, options ...Option) (uint64, error) {
+	if ls.cache.writesBack() {
+		return 0, ls.wrapRange("lock", name, r, errRangeWritesBack)
+	}
 	ask := gather(options)
 	ctx, cancel := ask.limit(ctx)
 	defer cancel()

@@ -54,7 +54,9 @@ func TestGuide(t *testing.T) {
 	must(err)
 	lock, err := space.Lock(ctx, "page", client.EX)
 	must(err)
-	must(withHeader(ctx, space, func() error {
+	files, err := node.Join(ctx, "files", client.JoinOptions{})
+	must(err)
+	must(withHeader(ctx, files, func() error {
 		return writeAll(lock, []string{"a", "b"}, func(_ context.Context, record string) error { written += record; return nil })
 	}))
 	must(errors.Join(lock.Unlock(), node.Logout(ctx)))

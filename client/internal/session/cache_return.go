@@ -289,6 +289,17 @@ func (n *Node) giveCacheBack() {
 	}
 }
 
+// awaitsGiveBack flushes the locks that callers have unlocked or weakened since giveCacheBack, and reports whether any OnGiveBack has yet
+// to return. The node's lock is held.
+func (n *Node) awaitsGiveBack() bool {
+	for _, l := range n.locks {
+		if l.in != nil && l.owed != NL {
+			l.space.cache.flush(l)
+		}
+	}
+	return n.err == nil && n.callbacks.giveBacksDue > 0
+}
+
 // shedCaches gives back all locks and files that are not used, since the servers hold too many, and reports whether the node has a cache.
 func (n *Node) shedCaches() (some bool) {
 	n.mu.Lock()

@@ -50,21 +50,36 @@ func (n *Node) logout(ctx context.Context, minimum time.Duration, send func(cont
 	}
 
 	n.giveCacheBack()
-	n.drain(ctx, minimum, n.beginLeaving)
-	n.mu.Lock()
-	missing, writesBack := n.unconfirmed(), n.err == nil && n.callbacks.giveBacksDue > 0
-	n.mu.Unlock()
-	if !writesBack {
+	if n.drainForLogout(ctx, minimum) {
 		defer close(done)
 		return n.finishLogout(ctx, minimum, send)
 	}
+	n.mu.Lock()
+	missing := n.unconfirmed()
+	n.mu.Unlock()
 	go func() { // it ends with the session
 		defer close(done)
 		ctx := context.WithoutCancel(ctx)
-		n.drain(ctx, minimum, n.beginLeaving)
+		n.drainForLogout(ctx, minimum)
 		_, _ = n.finishLogout(ctx, minimum, send) // the caller has had an error
 	}()
 	return missing, errWritesBack
+}
+
+// drainForLogout is drain, also for the calls that other goroutines make meanwhile. It reports false if ctx ends before OnGiveBack.
+func (n *Node) drainForLogout(ctx context.Context, minimum time.Duration) bool {
+	began := time.Now()
+	for {
+		n.drain(ctx, minimum, n.beginLeaving)
+		late := ctx.Err() != nil && time.Since(began) >= logoutMinimum
+		n.mu.Lock()
+		again := n.awaitsGiveBack()
+		n.mu.Unlock()
+		if !again || late {
+			return !again
+		}
+		n.beginLeaving() // or new locks could make calls due for ever
+	}
 }
 
 // errWritesBack is the result of a Logout whose context has ended before OnGiveBack.

@@ -237,3 +237,16 @@ func TestLogout_SessionEndsMeanwhile(t *testing.T) {
 		}
 	})
 }
+
+func TestLogout_GivesBackWhatIsTakenMeanwhile(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		given := make(chan string, 2)
+		ls := joinCached(t, c, &Cache{OnGiveBack: func(name string, _, _ Mode) { time.Sleep(time.Second); given <- name }})
+		wantErr(t, mustLock(t, ls, "a", EX).Unlock(), nil)
+		loggedOut := later(func() error { return ls.node.Logout(t.Context()) })
+		synctest.Wait()
+		wantErr(t, mustLock(t, ls, "b", EX).Unlock(), nil)
+		wantErr(t, <-loggedOut, nil)
+		wantEqual(t, "calls of OnGiveBack", len(given), 2)
+	})
+}

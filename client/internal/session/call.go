@@ -159,6 +159,8 @@ func (l *Lock) checkReady(isLock bool) (busy <-chan struct{}, err error) {
 	switch {
 	case l.space.node.err != nil:
 		return nil, l.space.node.err
+	case l.space.node.drained:
+		return nil, ErrClosed
 	case isLock && l.space.phase != spaceJoined:
 		return nil, ErrNoLockspace
 	case !isLock && (!l.isHeld() || l.isKept()):

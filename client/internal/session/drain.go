@@ -63,8 +63,8 @@ func (n *Node) unconfirmed() unconfirmed {
 }
 
 // drain waits until no request needs a reply, for as long as Logout documents. It calls beforeReplies before each wait for replies.
-// The end of ctx does not end it before minimum has passed.
-func (n *Node) drain(ctx context.Context, minimum time.Duration, beforeReplies func()) {
+// The end of ctx does not end it before minimum has passed. It reports false if it has given up.
+func (n *Node) drain(ctx context.Context, minimum time.Duration, beforeReplies func()) bool {
 	if n.outlastsLogout() {
 		minimum = logoutMinimum
 	}
@@ -74,7 +74,7 @@ func (n *Node) drain(ctx context.Context, minimum time.Duration, beforeReplies f
 	for patience.Err() == nil {
 		progress, bounded := n.drainState()
 		if progress == nil {
-			return
+			return true
 		}
 		var timeout <-chan time.Time
 		if bounded {
@@ -86,7 +86,7 @@ func (n *Node) drain(ctx context.Context, minimum time.Duration, beforeReplies f
 				left = min(left, n.live.UntilJeopardy())
 			}
 			if left <= 0 {
-				return
+				return false
 			}
 			beforeReplies()
 			timeout = time.After(left)
@@ -98,6 +98,7 @@ func (n *Node) drain(ctx context.Context, minimum time.Duration, beforeReplies f
 		case <-n.ended:
 		}
 	}
+	return false
 }
 
 // outlastsLogout reports whether the loss of an unconfirmed call could still matter after the logout.

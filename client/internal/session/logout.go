@@ -70,10 +70,12 @@ func (n *Node) logout(ctx context.Context, minimum time.Duration, send func(cont
 func (n *Node) drainForLogout(ctx context.Context, minimum time.Duration) bool {
 	began := time.Now()
 	for {
-		n.drain(ctx, minimum, n.beginLeaving)
+		complete := n.drain(ctx, minimum, n.beginLeaving)
 		late := ctx.Err() != nil && time.Since(began) >= logoutMinimum
 		n.mu.Lock()
-		again := n.awaitsGiveBack()
+		newRequests := complete && n.err == nil && n.pipe.HasUnconfirmed()
+		again := n.awaitsGiveBack() || newRequests && !late
+		n.drained = !again && !n.mayInherit() // returnInherited still waits for calls
 		n.mu.Unlock()
 		if !again || late {
 			return !again

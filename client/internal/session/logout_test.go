@@ -250,3 +250,16 @@ func TestLogout_GivesBackWhatIsTakenMeanwhile(t *testing.T) {
 		wantEqual(t, "calls of OnGiveBack", len(given), 2)
 	})
 }
+
+// A logout that has ended its wait accepts no call that it would have to wait for.
+func TestLogout_RejectsCallsAfterItsWait(t *testing.T) {
+	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
+		ls := joinCached(t, c, &Cache{OnGiveBack: func(string, Mode, Mode) {}})
+		before, l := mustLock(t, ls, "a", EX), mustLock(t, ls, "b", EX)
+		wantErr(t, before.Unlock(), nil)
+		wantEqual(t, "drained", ls.node.drainForLogout(t.Context(), logoutMinimum), true)
+		wantErr(t, l.Weaken(PR, nil), ErrClosed)
+		wantErr(t, l.Unlock(), ErrClosed)
+		wantErr(t, ls.node.Logout(t.Context()), nil)
+	})
+}

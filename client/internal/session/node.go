@@ -68,6 +68,8 @@ type Node struct {
 	leaving chan struct{}
 	// firstLogout is nil until Logout is called, and is closed when that logout has ended.
 	firstLogout atomic.Pointer[chan struct{}]
+	// drained: a logout has stopped waiting for earlier calls, so no lock may change any more. The node's lock protects it.
+	drained bool
 	// dropped is set once, before ended is closed.
 	dropped unconfirmed
 

@@ -68,6 +68,8 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 	switch {
 	case n.err != nil:
 		return nil, n.err
+	case n.drained:
+		return nil, ErrClosed
 	case l.isKept():
 		return nil, ErrNotHeld
 	case l.call != nil && !l.call.abandoned:

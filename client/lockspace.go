@@ -31,7 +31,7 @@ type Cache struct {
 	// OnGiveBack, if not nil, is called before the node gives up a mode in which a caller has had a lock of the lockspace, however that was
 	// taken: write or forget what was kept under it. held is that mode, left the one that the node keeps, NL for none. So it follows Unlock and
 	// weakenings, and precedes a conversion that may lose the mode. A caller may be using the lock meanwhile, in a weaker mode or in Convert.
-	// Unmount and Logout call it for all locks, also those that are still held. Byte ranges and Flock have no such call, so they
+	// Unmount, Logout and Exec call it for all locks, also those that are still held. Byte ranges and Flock have no such call, so they
 	// are ErrInvalid in this lockspace: join another one for them.
 	//
 	// The goroutine of JoinOptions.OnBlocking makes the calls. They delay Leave, Unmount, Logout, other requests for the resource, and

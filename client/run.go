@@ -27,6 +27,9 @@ func Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 // Exec replaces this program by a command, within a job of RunLocked. The command and all its descendants keep
 // the lock until they have exited, and are killed if the session ends before. It finds the token as with Command. Exec returns
 // only if that fails, which it does in the same cases as Command.
+//
+// Exec first calls Cache.OnGiveBack for all locks of the session, also those that stay held, and waits for earlier calls as Logout does.
+// It fails with ErrUnavailable rather than lose a write: if OnGiveBack has not returned, or a value block is not confirmed.
 func Exec(ctx context.Context, name string, args ...string) error {
 	return session.Exec(ctx, name, args...)
 }

@@ -14,6 +14,7 @@ import (
 
 	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/route"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // Command is exec.CommandContext for a job of RunLocked.
@@ -55,6 +56,9 @@ func Exec(ctx context.Context, name string, args ...string) error {
 	if err := l.Valid(); err != nil { // the node daemon may have taken long
 		return err
 	}
+	if err := l.space.node.checkWritten(); err != nil {
+		return err
+	}
 	env := jobEnviron(ctx, os.Environ())
 	return &fs.PathError{Op: "execute", Path: path, Err: job.ExecFile(path, append([]string{name}, args...), env)}
 }
@@ -94,13 +98,24 @@ func (n *Node) KeepOverExec() error {
 // drainForExec lets earlier calls take effect: the session outlives this program, but its stream does not.
 func (n *Node) drainForExec(ctx context.Context) {
 	n.shedCaches()
+	n.giveCacheBack()
 	n.drain(ctx, logoutMinimum, func() {})
 	n.mu.Lock()
-	names := n.unconfirmed().names
+	missing := n.unconfirmed()
 	n.mu.Unlock()
-	if names != "" {
-		n.log.Warn("executing the command although earlier calls are not confirmed", "reason", names)
+	if missing.names != "" && !missing.writes { // see checkWritten
+		n.log.Warn("executing the command although earlier calls are not confirmed", "reason", missing.names)
 	}
+}
+
+// checkWritten fails if an exec would lose a value block, or what OnGiveBack has yet to write.
+func (n *Node) checkWritten() error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.awaitsGiveBack() && !n.unconfirmed().writes {
+		return nil
+	}
+	return gulmerr.New(ErrUnavailable, "command not executed, since a write could be lost; not confirmed: %s", n.unconfirmed().names)
 }
 
 // jobLock is a lock as a job.Lock.

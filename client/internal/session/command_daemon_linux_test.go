@@ -179,3 +179,38 @@ func TestFamily_IsLockedWhileTheProgramRuns(t *testing.T) {
 		}), nil)
 	})
 }
+
+// ENOEXEC shows that Exec has come as far as the system call.
+func TestExec_LosesNoWrite(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "binary")
+	wantErr(t, os.WriteFile(path, []byte{0}, 0o700), nil)
+	for name, test := range map[string]struct {
+		unanswered, writes bool
+		want               error
+	}{
+		"confirmed write":    {writes: true, want: syscall.ENOEXEC},
+		"unconfirmed unlock": {unanswered: true, want: syscall.ENOEXEC},
+		"unconfirmed write":  {unanswered: true, writes: true, want: ErrUnavailable},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withJobDaemon(t, func(t *testing.T, d *jobDaemon) {
+				given := make(chan string, 8)
+				cache := &Cache{OnGiveBack: func(name string, _, _ Mode) { time.Sleep(time.Second); given <- name }}
+				wantErr(t, d.run(t.Context(), "job", func(ctx context.Context) error {
+					plain, err := LockFrom(ctx).space.node.Join(ctx, "plain", JoinOptions{})
+					wantErr(t, err, nil)
+					l := mustLock(t, plain, "version", EX)
+					if test.writes {
+						l.SetValue([]byte("new"))
+					}
+					d.cluster.with(func(f *faults) { f.holdReplies = test.unanswered })
+					wantErr(t, l.Unlock(), nil)
+					wantErr(t, Exec(ctx, path), test.want)
+					wantEqual(t, "calls of OnGiveBack for the job's lock", len(given), 1)
+					d.cluster.with(func(f *faults) { f.holdReplies = false })
+					return nil
+				}, WithLockspace("pages", JoinOptions{Cache: cache})), nil)
+			})
+		})
+	}
+}

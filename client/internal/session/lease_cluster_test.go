@@ -121,7 +121,12 @@ func TestLease_WhatHasNoLockStaysInvalidUntilLeave(t *testing.T) {
 				u.must(n.Valid())
 
 				u.outlast(c, beyondLease)
-				_, err := ls.RangeLock(u.t.Context(), "f", at(20, 29, session.RangeWrite))
+				var err error
+				if name == "cached data" { // its lockspace has no ranges
+					_, err = ls.Lock(u.t.Context(), "another", session.EX)
+				} else {
+					_, err = ls.RangeLock(u.t.Context(), "f", at(20, 29, session.RangeWrite))
+				}
 				wantIs(u.t, err, session.ErrLeaseExpired)
 				wantIs(u.t, n.Valid(), session.ErrLeaseExpired)
 

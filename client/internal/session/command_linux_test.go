@@ -66,8 +66,8 @@ func TestCommand_DoesNotStartInDoubt(t *testing.T) {
 	})
 }
 
-func TestWithMaxTime_NegativeIsNoLimit(t *testing.T) {
-	for limit, want := range map[time.Duration]int64{-time.Second: 0, time.Second: 1000} {
+func TestWithMaxTime_ZeroIsNoLimit(t *testing.T) {
+	for limit, want := range map[time.Duration]int64{0: 0, time.Second: 1000} {
 		withJobDaemon(t, func(t *testing.T, d *jobDaemon) {
 			d.onAdd = func(req *gulmv1.AddJobRequest) error {
 				wantEqual(t, "milliseconds", req.GetMaxTimeMs(), want)

@@ -12,10 +12,9 @@ import (
 
 // This file words what the other fields of a status or of a fence ledger say.
 
-const (
-	byOperator      Cause = "an operator: switch the machine off, then gulm_tool ack {node_in_shell}"
-	neededForQuorum       = "without this machine the lock servers have no quorum, so it is not fenced: start another server"
-)
+const byOperator Cause = "an operator: switch the machine off, then gulm_tool ack {node_in_shell}"
+
+const neededForQuorum = "without this machine the lock servers have no quorum, so it is not fenced: start another server"
 
 // WaitingFor returns StatusReply.waiting_for: the texts of the records, without mere alarms.
 func WaitingFor(all []*gulmv1.Wait) (texts []string) {

@@ -12,7 +12,7 @@ import (
 )
 
 // Term is a term whose takeover is done. A handler takes it once, so that all its checks and commands belong to one term.
-// The term can end at any time. Its parts then answer with what they knew last, and it commits nothing.
+// The term can end at any time. Its parts then answer with what they knew last, and it commits nothing once the next term has begun.
 type Term struct {
 	*term
 	Arrivals *arrival.Arrivals

@@ -28,7 +28,7 @@ func (t *Doubt) Awaited(s *state.State) diagnosis.LogLoss {
 		l.Unreported, l.LeaseLeft = t.unreported(s), t.leasesLeft()
 	}
 	for _, node := range t.unaccounted(s) {
-		if !slices.Contains(l.Ahead, node) {
+		if _, isAhead := slices.BinarySearch(l.Ahead, node); !isAhead {
 			l.Nodes = append(l.Nodes, t.awaitedNode(s, node))
 		}
 	}

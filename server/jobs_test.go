@@ -127,7 +127,8 @@ func TestJobs_OnlyRunningOnesCountAndKeepTheirAge(t *testing.T) {
 				if w.Server(standby) == nil {
 					continue
 				}
-				if _, page := w.get(standby, "/console/state"); !strings.Contains(page, `"hung"`) || strings.Contains(page, `"name":"finished"`) {
+				_, page := w.get(standby, "/console/state")
+				if !strings.Contains(page, `"hung"`) || !strings.Contains(page, `"process":"raw[1]","doing":"has finished"`) || !strings.Contains(page, `"running":2,`) {
 					t.Errorf("console of %s: %s", standby, page)
 				}
 			}

@@ -121,6 +121,9 @@ func TestPlace_CreatesNothingThatIsNotRecorded(t *testing.T) {
 }
 
 func TestPlace_GivesAnotherUserACgroupUntilItsLastJob(t *testing.T) {
+	if os.Geteuid() != 0 {
+		proctest.Missing(t, "root, to give a cgroup to another user")
+	}
 	const nobody = 65534
 	r, owner, first, second := newRig(t, true), startSleep(t), &Tree{}, &Tree{}
 	r.place(first, Placement{Owner: owner, UID: nobody, StartsInside: true})

@@ -138,7 +138,7 @@ func TestDev_IgnoresItsSurroundings(t *testing.T) {
 		"GULM_SESSIONS_PER_USER=0", "GULM_TOKEN=99", "SERVICE_RESULT=success")
 	h.run(0, "All is well", "--servers", "3", "--nodes", "2", "--", "sh", "-ec", `
 test -z "$GULM_TOKEN$GULM_LOG_STORE"
-test "$(gulm_tool run -- cat /proc/self/cgroup)" = "$(cat /proc/self/cgroup)"
+case $(gulm_tool run -- cat /proc/self/cgroup) in "$(cat /proc/self/cgroup)"*) ;; *) exit 1 ;; esac # a job stays within the caller's cgroup
 gulm_tool fence rehearse
 gulm_tool status --check`)
 	h.expectClean()

@@ -24,7 +24,7 @@ import (
 
 const long = `Starts a lock server and a node daemon on loopback addresses, for development and tests. It needs
 no root, no configuration and no other binary, and several can run at once. It ignores /etc/gulm
-and inherited GULM_ variables, and uses no kernel DLM, watchdog or cgroup.
+and inherited GULM_ variables. It uses no kernel DLM or watchdog, and needs no cgroup.
 
 With a command, it runs the command on node n1, with this binary in its PATH. When the command
 exits, the cluster and all processes that the command has left are killed. Without a command, it

@@ -105,7 +105,7 @@ func (d *duels) run(ctx context.Context) (err error) {
 	}
 	defer func() { err = errors.Join(err, done()) }()
 
-	// The daemon in this binary is that of a development cluster, which saves a job the move into its cgroup.
+	// The daemon in this binary is that of a development cluster, which would also run a job that gets no cgroup.
 	daemon, err := exec.LookPath(localcluster.NodeBinary)
 	if err != nil {
 		return err

@@ -66,7 +66,7 @@ func (l LogLoss) String() string {
 	case len(l.Ahead) > 0:
 		said += fmt.Sprintf("; node %s has seen lost entries and must be reset: unless it is fenced automatically, "+
 			"reboot it or power it off; if the wait remains after that and no other copy of the machine runs, run gulm_tool ack %s",
-			strings.Join(l.Ahead, ", "), operand(l.Ahead))
+			strings.Join(l.Ahead, ", "), text.Operands(onlyName(l.Ahead)))
 	case len(l.Nodes) == 0:
 		return said + fmt.Sprintf("; all nodes are accounted for, it ends in %v", left)
 	}
@@ -134,20 +134,20 @@ func (l *LogLoss) remedies() (said string) {
 		}
 	}
 	if len(loggedIn) > 0 {
-		said += fmt.Sprintf("; to fence %s at once: gulm_tool expire --reason TEXT %s", strings.Join(loggedIn, ", "), operand(loggedIn))
+		said += fmt.Sprintf("; to fence %s at once: gulm_tool expire --reason TEXT %s", strings.Join(loggedIn, ", "), text.Operands(onlyName(loggedIn)))
 	}
 	if len(others) > 0 {
-		said += fmt.Sprintf("; if %s is off: gulm_tool ack %s", strings.Join(others, ", "), operand(others))
+		said += fmt.Sprintf("; if %s is off: gulm_tool ack %s", strings.Join(others, ", "), text.Operands(onlyName(others)))
 	}
 	return said
 }
 
-// operand returns the last argument of a command that takes one of the nodes: a placeholder if there are several.
-func operand(nodes []string) string {
+// onlyName returns the last argument of a command that takes one of the nodes: a placeholder if there are several.
+func onlyName(nodes []string) string {
 	if len(nodes) > 1 {
 		return "NAME"
 	}
-	return text.Operands(nodes[0])
+	return nodes[0]
 }
 
 func ack(node string) string { return "gulm_tool ack " + text.Operands(node) }

@@ -4,7 +4,12 @@
 declare -A number
 
 # ssh [root@]MACHINE COMMAND...
-ssh() { nsenter --target "$(<"$dir/power/${1#root@}")" --mount --uts --net --pid --root env -i -C /root PATH="$system_path" bash -c "${*:2}"; }
+ssh() (
+	init=$(<"$dir/power/${1#root@}")
+	# Like a real login, it is in a cgroup of the machine. The node daemon rejects a job whose cgroup it cannot see.
+	[[ -z $cgroups ]] || echo "$BASHPID" >"${cgroups%/*}$(sed -n 's/^0:://p' "/proc/$init/cgroup")/cgroup.procs" || exit
+	exec nsenter --target "$init" --mount --uts --net --pid --cgroup --root env -i -C /root PATH="$system_path" bash -c "${*:2}"
+)
 
 # new_disk NAME gives a machine this one's root with the packages' files, and keeps all changes apart. Its hardware is new too.
 new_disk() {

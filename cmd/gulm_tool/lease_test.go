@@ -2,7 +2,7 @@ package main
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/v2"
 	"errors"
 	"strings"
 	"testing"
@@ -26,7 +26,7 @@ func TestLease_fence(t *testing.T) {
 		t.Errorf("fence list says %q, %v", out.String(), err)
 	}
 	n := &gulmv1.Node{Leases: []*gulmv1.Lease{{Lockspace: "app", TimeMs: 30_000, LeftMs: 12_000, Locks: 2}}}
-	got, err := json.Marshal(any(wireJSON(n))) // staticcheck does not know its MarshalJSONTo yet
+	got, err := json.Marshal(wireJSON(n))
 	if err != nil || !bytes.Contains(got, []byte(`"leases":[{"lockspace":"app","time_ms":30000,"left_ms":12000,"locks":2}]`)) {
 		t.Errorf("for programs it is %s, %v", got, err)
 	}

@@ -2,6 +2,7 @@ package text
 
 import (
 	"strings"
+	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -16,7 +17,8 @@ func Clip(s string, limit int) string {
 	return strings.ToValidUTF8(s[:min(len(s), limit)], "")
 }
 
-// Repair makes all texts of a message valid, also those of the messages in it.
+// Repair makes all texts of a message valid, also those of the messages in it. It does not write to valid ones, which concurrent
+// replies may share.
 func Repair(m proto.Message) { repair(m.ProtoReflect()) }
 
 func repair(m protoreflect.Message) {
@@ -29,11 +31,11 @@ func repair(m protoreflect.Message) {
 			for i := range list.Len() {
 				if isMessage {
 					repair(list.Get(i).Message())
-				} else {
+				} else if !utf8.ValidString(list.Get(i).String()) {
 					list.Set(i, protoreflect.ValueOfString(Valid(list.Get(i).String())))
 				}
 			}
-		case isText:
+		case isText && !utf8.ValidString(value.String()):
 			m.Set(field, protoreflect.ValueOfString(Valid(value.String())))
 		case isMessage:
 			repair(value.Message())

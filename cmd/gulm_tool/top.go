@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/cmd/gulm_tool/internal/locks"
-	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
@@ -60,7 +60,7 @@ status --json".`,
 			return tool.Live(ctx, env.Stdout, interval, func(w io.Writer) error { return drawTop(ctx, env, w) })
 		},
 	}
-	settings.DurationVar(cmd.Flags(), &interval, "interval", interval, "refresh interval `D`")
+	duration.Var(cmd.Flags(), &interval, "interval", interval, "refresh interval `D`")
 	return cmd
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
@@ -64,7 +64,7 @@ func LeaderCommand(env *tool.Env) *cobra.Command {
 		RunE:    func(cmd *cobra.Command, args []string) error { return q.run(cmd, env, args[0]) },
 	}
 	cmd.Flags().StringVar(&q.lockspace, "lockspace", client.DefaultLockspace, "lockspace `L` of the lock")
-	settings.DurationVar(cmd.Flags(), &q.lease, "lease", 0, "has no effect")
+	duration.Var(cmd.Flags(), &q.lease, "lease", 0, "has no effect")
 	_ = cmd.Flags().MarkHidden("lease") // it exists
 	cmd.Flags().BoolVar(&q.watch, "watch", false, "print each change until interrupted")
 	return cmd

@@ -15,7 +15,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/client/daemon"
-	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
@@ -168,11 +168,11 @@ func Command(env *tool.Env) *cobra.Command {
 func (j *job) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&j.lock, "lock", "", "`NAME` of the lock (default: the command's name)")
 	flags.StringVar(&j.mode, "mode", client.EX.String(), "`MODE` of the lock: EX (exclusive) or PR (shared)")
-	settings.DurationVar(flags, &j.wait, "wait", 0, "wait at most `D` for the lock, 0 to fail immediately (default: no limit)")
+	duration.Var(flags, &j.wait, "wait", 0, "wait at most `D` for the lock, 0 to fail immediately (default: no limit)")
 	flags.StringVar(&j.lockspace, "lockspace", client.DefaultLockspace, "lockspace `L` of the lock")
-	settings.DurationVar(flags, &j.lease, "lease", 0, "use a lease of `D` instead of fencing; needs --lockspace")
-	settings.DurationVar(flags, &j.minHold, "min-hold", 0, "keep the lock until at least `D` after the command has started")
-	settings.DurationVar(flags, &j.maxTime, "max-time", 0, "terminate the job `D` after the command has started (default: no limit)")
+	duration.Var(flags, &j.lease, "lease", 0, "use a lease of `D` instead of fencing; needs --lockspace")
+	duration.Var(flags, &j.minHold, "min-hold", 0, "keep the lock until at least `D` after the command has started")
+	duration.Var(flags, &j.maxTime, "max-time", 0, "terminate the job `D` after the command has started (default: no limit)")
 	flags.IntVarP(&j.conflictStatus, "conflict-exit-code", "E", ExitNotObtained, "exit status `N` if another job has the lock")
 	flags.BoolVar(&j.quiet, "quiet", false, "print nothing if another job has the lock")
 	flags.BoolVar(&j.verbose, "verbose", false, "name the holder before waiting, also without a terminal")

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"lock_gulmd/cmd/internal/duration"
 )
 
 // Value returns what the key points to.
@@ -32,7 +34,7 @@ func parse(to, value any) (err error) {
 			*to, err = parseNumber(text)
 		}
 	case *time.Duration:
-		if *to, err = ParseDuration(text); err != nil {
+		if *to, err = duration.Parse(text); err != nil {
 			err = errors.New(`is not a duration: write a number with its unit in quotes, as in "30s" or "1.5s"`)
 		}
 	case *[]string:

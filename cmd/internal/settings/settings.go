@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"lock_gulmd/cmd/internal/duration"
+
 	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
 )
@@ -37,7 +39,7 @@ func (k Key) Env() string { return "GULM_" + strings.ToUpper(k.Name) }
 // fromFlag returns the value of the key's flag as the file would have it: only in a flag does a bare number mean seconds.
 func (k Key) fromFlag(value any) any {
 	if _, ok := k.To.(*time.Duration); ok {
-		return DurationWithUnit(fmt.Sprint(value))
+		return duration.WithUnit(fmt.Sprint(value))
 	}
 	return value
 }

@@ -19,7 +19,6 @@ import (
 	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
-	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/transport"
 )
 
@@ -99,7 +98,7 @@ func (c *Cluster) Ask(ctx context.Context, s Server, call func(context.Context, 
 // been typed or stored in another encoding than UTF-8.
 func repairRequest(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, call grpc.UnaryInvoker, options ...grpc.CallOption) error {
 	if m, ok := req.(proto.Message); ok {
-		text.Repair(m)
+		transport.RepairTexts(m)
 	}
 	return call(ctx, method, req, reply, conn, options...)
 }

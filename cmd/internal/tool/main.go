@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -161,7 +161,7 @@ func (e *Env) addFlags(root *cobra.Command) {
 	flags.StringVar(&e.Config, "config", "", "directory `DIR` with cluster.ccs, nodes.ccs and fence.ccs (default $GULM_CONFIG, else the current one if it is an operator's directory, else /etc/gulm)")
 	flags.StringSliceVar(&e.Hosts, "server", nil, "lock server to contact first, as `HOST[:PORT]`; repeatable (default: from the configuration)")
 	flags.BoolVar(&e.JSON, "json", false, "print JSON instead of text")
-	settings.DurationVar(flags, &e.Timeout, "timeout", DefaultTimeout, "timeout `D` for the whole command")
+	duration.Var(flags, &e.Timeout, "timeout", DefaultTimeout, "timeout `D` for the whole command")
 	flags.StringVar(&e.Cert, "tls-cert", os.Getenv(EnvCert), "PEM `FILE` with your certificate ($"+EnvCert+")")
 	flags.StringVar(&e.Key, "tls-key", os.Getenv(EnvKey), "PEM `FILE` with its private key ($"+EnvKey+")")
 	flags.StringVar(&e.CA, "tls-ca", os.Getenv(EnvCA), "PEM `FILE` with the cluster's CA ($"+EnvCA+")")

@@ -15,7 +15,6 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
-	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/transport"
 )
 
@@ -177,7 +176,7 @@ func (e *Edge) unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, h
 	reply, err := handler(ctx, req)
 	e.auditCall(ctx, info.FullMethod, req, err)
 	if m, ok := reply.(proto.Message); ok && err == nil {
-		text.Repair(m)
+		transport.RepairTexts(m)
 	}
 	return reply, e.status(info.FullMethod, err)
 }
@@ -231,7 +230,7 @@ type authorized struct {
 // SendMsg sends one message.
 func (a *authorized) SendMsg(m any) error {
 	if message, ok := m.(proto.Message); ok && a.repairs {
-		text.Repair(message)
+		transport.RepairTexts(message)
 	}
 	return a.ServerStream.SendMsg(m)
 }

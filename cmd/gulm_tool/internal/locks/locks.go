@@ -19,7 +19,7 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
-	"lock_gulmd/proto/text"
+	"lock_gulmd/proto/transport"
 	"lock_gulmd/server/diagnosis"
 )
 
@@ -113,7 +113,7 @@ func showLocks(ctx context.Context, env *tool.Env, req *gulmv1.LocksRequest) err
 	}
 	ctx, cancel := env.Limit(ctx)
 	defer cancel()
-	text.Repair(req)
+	transport.RepairTexts(req)
 
 	var list *List
 	err = c.Master(ctx, tool.Call{Again: true, Standby: true, Do: func(ctx context.Context, conn *grpc.ClientConn) (err error) {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/tool"
 )
 
@@ -44,7 +44,7 @@ runs.`,
 	where.addFlags(cmd)
 	cmd.Flags().StringVar(&fault, "fault", fault, "with --local: how the master fails: kill, stop (like a network partition) or shutdown")
 	cmd.Flags().IntVar(&tries, "tries", tries, "with --local: `NUMBER` of failovers")
-	settings.DurationVar(cmd.Flags(), &length, "time", length, "without --local: duration `D` of the measurement")
+	duration.Var(cmd.Flags(), &length, "time", length, "without --local: duration `D` of the measurement")
 	return cmd
 }
 
@@ -81,7 +81,7 @@ belongs to a different node, and the master's CPU usage is measured too.`,
 	}
 	where.addFlags(cmd)
 	cmd.Flags().IntVar(&count, "sessions", count, "`NUMBER` of idle sessions")
-	settings.DurationVar(cmd.Flags(), &length, "time", length, "duration `D` of each of three measurements")
+	duration.Var(cmd.Flags(), &length, "time", length, "duration `D` of each of three measurements")
 	return cmd
 }
 

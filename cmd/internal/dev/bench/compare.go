@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/tool"
 )
 
@@ -179,7 +179,7 @@ func compareCommand(env *tool.Env, extras Extras) *cobra.Command {
 		},
 	}
 	cmd.Flags().IntVar(&s.rounds, "rounds", s.rounds, "`NUMBER` of rounds per service and workload")
-	settings.DurationVar(cmd.Flags(), &s.slice, "time", s.slice, "duration `D` of a round")
+	duration.Var(cmd.Flags(), &s.slice, "time", s.slice, "duration `D` of a round")
 	cmd.Flags().IntVar(&failovers, "failovers", failovers, "also measure `NUMBER` failovers per service and kind of fault")
 	cmd.Flags().StringSliceVar(&timed.chosen, "only", nil, "measure only these `ROWS`, separated by commas: "+strings.Join(duelNames, ", "))
 	cmd.Flags().IntVar(&timed.scale, "scale", timed.scale, "`FACTOR` for the watchers, names, jobs and locks of those rows")

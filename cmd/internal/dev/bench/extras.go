@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/host"
@@ -47,7 +47,7 @@ one JSON object per call, with its request, result and times. Verify it with "gu
 			return recordTo(cmd.Context(), env, dir, args[0], length)
 		},
 	}
-	settings.DurationVar(cmd.Flags(), &length, "time", length, "duration `D` of the recording")
+	duration.Var(cmd.Flags(), &length, "time", length, "duration `D` of the recording")
 	cmd.Flags().StringVar(&dir, "dir", dir, "directory `DIR` for the servers' data (default: the temporary directory)")
 	return cmd
 }
@@ -102,7 +102,7 @@ linearizable.`,
 			return check(env.Stdout, args[0], picture, extras.Judge)
 		},
 	}
-	settings.DurationVar(cmd.Flags(), &length, "time", length, "without FILE: duration `D` of the recording")
+	duration.Var(cmd.Flags(), &length, "time", length, "without FILE: duration `D` of the recording")
 	cmd.Flags().StringVar(&picture, "picture", picture, "write an HTML visualisation of the history to `FILE`")
 	return cmd
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
+	"lock_gulmd/cmd/internal/duration"
 	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/internal/noded"
-	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/fence/agents"
 )
@@ -124,7 +124,7 @@ func workCommand(env *tool.Env, w work) *cobra.Command {
 	}
 	where.addFlags(cmd)
 	flags := cmd.Flags()
-	settings.DurationVar(flags, &length, "time", length, "duration `D` of the measurement")
+	duration.Var(flags, &length, "time", length, "duration `D` of the measurement")
 	flags.IntVar(&w.Callers, "callers", w.Callers, "`NUMBER` of concurrent callers")
 	flags.IntVar(&w.Sessions, "sessions", w.Sessions, "`NUMBER` of sessions that the callers share")
 	flags.IntVar(&w.Names, "names", w.Names, "`NUMBER` of locks that all callers use; 0: each has its own")

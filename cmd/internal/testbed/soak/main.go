@@ -19,9 +19,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spf13/pflag"
+	"lock_gulmd/cmd/internal/duration"
 
-	"lock_gulmd/cmd/internal/settings"
+	"github.com/spf13/pflag"
 )
 
 // Names under which the binary is started for its other roles.
@@ -73,7 +73,7 @@ func Main(args []string) int {
 
 func parseOptions(args []string, help io.Writer) (o options, err error) {
 	flags := pflag.NewFlagSet("soak.sh", pflag.ContinueOnError)
-	settings.DurationVar(flags, &o.length, "time", 3*time.Minute, "how long new faults are started; a run lasts at least until each kind has occurred twice")
+	duration.Var(flags, &o.length, "time", 3*time.Minute, "how long new faults are started; a run lasts at least until each kind has occurred twice")
 	flags.Uint64Var(&o.seed, "seed", rand.Uint64N(1e9), "seed of the faults and the workload")
 	flags.Lookup("seed").DefValue = "random"
 	flags.StringVar(&o.faults, "faults", "default", "comma-separated kinds of faults, \"default\", \"partial\" or \"all\"")

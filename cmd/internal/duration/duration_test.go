@@ -1,7 +1,6 @@
-package settings
+package duration
 
 import (
-	"bytes"
 	"errors"
 	"io/fs"
 	"math"
@@ -43,8 +42,8 @@ func TestFlag_values(t *testing.T) {
 func TestVar_helpShowsOnlyRealDefaults(t *testing.T) {
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
 	var wait, timeout time.Duration
-	DurationVar(flags, &wait, "wait", 0, "")
-	DurationVar(flags, &timeout, "timeout", time.Second, "")
+	Var(flags, &wait, "wait", 0, "")
+	Var(flags, &timeout, "timeout", time.Second, "")
 	if help := flags.FlagUsages(); strings.Count(help, "default") != 1 || !strings.Contains(help, "(default 1s)") || timeout != time.Second {
 		t.Errorf("timeout %v, help:\n%s", timeout, help)
 	}
@@ -57,8 +56,8 @@ func TestVar_isUsedByEveryCommand(t *testing.T) {
 			return err
 		}
 		source, err := os.ReadFile(path)
-		if plain.Match(bytes.ReplaceAll(source, []byte("settings.DurationVar("), nil)) {
-			t.Errorf("%s defines a duration flag without settings.DurationVar", path)
+		if plain.Match(source) {
+			t.Errorf("%s defines a duration flag without duration.Var", path)
 		}
 		return err
 	})

@@ -1,4 +1,4 @@
-package settings
+package duration
 
 import (
 	"math/big"
@@ -22,12 +22,12 @@ func FuzzParse(f *testing.F) {
 	part := regexp.MustCompile(`([0-9.]+)([^0-9.]+)`)
 	f.Fuzz(func(t *testing.T, text string) {
 		proctest.Bound(t, len(text))
-		text = DurationWithUnit(text)
-		d, err := ParseDuration(text)
+		text = WithUnit(text)
+		d, err := Parse(text)
 		if err != nil {
 			return
 		}
-		if again, err := ParseDuration(d.String()); err != nil || again != d {
+		if again, err := Parse(d.String()); err != nil || again != d {
 			t.Errorf("%v has become %v, %v", d, again, err)
 		}
 		if d != 0 && (d < 0) != strings.HasPrefix(text, "-") {

@@ -1,4 +1,5 @@
-package settings
+// Package duration reads the durations of flags and settings.
+package duration
 
 import (
 	"errors"
@@ -16,8 +17,8 @@ var (
 	errLong = errors.New("too long: write at most 106751d, as in 10, 1.5s, 5m or 1d12h")
 )
 
-// ParseDuration is time.ParseDuration with the further unit d, which is 24 hours. Each number but 0 needs a unit.
-func ParseDuration(text string) (time.Duration, error) {
+// Parse is time.ParseDuration with the further unit d, which is 24 hours. Each number but 0 needs a unit.
+func Parse(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
@@ -71,17 +72,17 @@ func isNumber(text string) bool {
 	return digits != "" && strings.Trim(digits, "0123456789") == ""
 }
 
-// DurationWithUnit returns the value of a flag in the form for Parse: a bare number means seconds, as for flock(1).
-func DurationWithUnit(text string) string {
+// WithUnit returns the value of a flag in the form for Parse: a bare number means seconds, as for flock(1).
+func WithUnit(text string) string {
 	if isNumber(unsigned(text)) {
 		return text + "s"
 	}
 	return text
 }
 
-// DurationVar defines a duration flag, like flags.DurationVar. The flag also accepts days and a bare number of seconds.
+// Var defines a duration flag, like flags.DurationVar. The flag also accepts days and a bare number of seconds.
 // The command checks the range, and so the sign.
-func DurationVar(flags *pflag.FlagSet, to *time.Duration, name string, byDefault time.Duration, usage string) {
+func Var(flags *pflag.FlagSet, to *time.Duration, name string, byDefault time.Duration, usage string) {
 	*to = byDefault
 	flag := flags.VarPF((*value)(to), name, "", usage)
 	if byDefault == 0 {
@@ -96,7 +97,7 @@ func (v *value) Type() string   { return "duration" }
 func (v *value) String() string { return time.Duration(*v).String() }
 
 func (v *value) Set(text string) error {
-	d, err := ParseDuration(DurationWithUnit(text))
+	d, err := Parse(WithUnit(text))
 	if err == nil {
 		*v = value(d)
 	}

@@ -168,14 +168,14 @@ type JoinOptions struct {
 	// Exclusive fails with ErrExists if the lockspace exists, Existing with ErrNoLockspace if it does
 	// not. Both together are ErrInvalid.
 	Exclusive, Existing bool
-	// KeepValues keeps value blocks of resources without a lock. Only the session that creates the lockspace decides that. Join cannot tell
-	// what it has chosen, and succeeds also if the lockspace exists without the option: so set it in every program, or use Exclusive.
+	// KeepValues keeps value blocks of resources without a lock. The session that creates the lockspace decides that, and Join fails
+	// with ErrPolicy if the lockspace exists without the option: so set it in every program.
 	// Once the lock servers may have lost log entries, blocks that were never written have ValueNotValid.
 	KeepValues bool
 	// FairRanges grants byte ranges first come, first served: a free range is not granted either while an
 	// earlier request that conflicts waits. Without it only held ranges conflict, as on Linux, and readers
 	// may keep a writer waiting. It counts only between owners that hold nothing. As with KeepValues, the session that creates
-	// the lockspace decides, and Join reports no difference. With a Cache, set it in every session: no file is delegated then.
+	// the lockspace decides, or Join fails. With a Cache, set it in every session: no file is delegated then.
 	FairRanges bool
 	// ValueLen is the length of value blocks in bytes, 1 to 255. 0 means that of the lockspace, 32 for a
 	// new one.

@@ -682,7 +682,10 @@ type LoginRequest struct {
 	// Set if the session runs one job under the first lock that it requests. For monitoring only.
 	Job JobWait `protobuf:"varint,190,opt,name=job,proto3,enum=gulm.v1.JobWait" json:"job,omitempty"`
 	// With `job`, for the node daemon: the first lock that the session will request.
-	Run           *Run `protobuf:"bytes,270,opt,name=run,proto3" json:"run,omitempty"`
+	Run *Run `protobuf:"bytes,270,opt,name=run,proto3" json:"run,omitempty"`
+	// The session's first requests: OP_JOIN, and perhaps OP_LOCK in that lockspace. Their seq and lockspace are implied. They share the
+	// log entry of the login if the servers can do that; see LoginReply.first. The node daemon may add FLAG_NOQUEUE.
+	First         []*Request `protobuf:"bytes,271,rep,name=first,proto3" json:"first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -846,6 +849,13 @@ func (x *LoginRequest) GetJob() JobWait {
 func (x *LoginRequest) GetRun() *Run {
 	if x != nil {
 		return x.Run
+	}
+	return nil
+}
+
+func (x *LoginRequest) GetFirst() []*Request {
+	if x != nil {
+		return x.First
 	}
 	return nil
 }
@@ -1059,7 +1069,10 @@ type LoginReply struct {
 	// Set in a leases-only cluster: the longest lease that a lockspace may have, and the one that gulm_tool run requests.
 	ClusterLeaseMs int64 `protobuf:"varint,160,opt,name=cluster_lease_ms,json=clusterLeaseMs,proto3" json:"cluster_lease_ms,omitempty"`
 	// The login is not later in the log than this.
-	Position      *LogPosition `protobuf:"bytes,170,opt,name=position,proto3" json:"position,omitempty"`
+	Position *LogPosition `protobuf:"bytes,170,opt,name=position,proto3" json:"position,omitempty"`
+	// The replies to LoginRequest.first, up to the first refusal. Without any, the session sends those requests on its stream. A repeated
+	// login reports a granted lock as OUTCOME_QUEUED, since only the stream can tell whether that grant still counts.
+	First         []*Reply `protobuf:"bytes,271,rep,name=first,proto3" json:"first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1181,6 +1194,13 @@ func (x *LoginReply) GetClusterLeaseMs() int64 {
 func (x *LoginReply) GetPosition() *LogPosition {
 	if x != nil {
 		return x.Position
+	}
+	return nil
+}
+
+func (x *LoginReply) GetFirst() []*Reply {
+	if x != nil {
+		return x.First
 	}
 	return nil
 }
@@ -2643,7 +2663,7 @@ var File_gulm_v1_core_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
-	"\x12gulm/v1/core.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"i\n" +
+	"\x12gulm/v1/core.proto\x12\agulm.v1\x1a\x12gulm/v1/lock.proto\x1a\x13gulm/v1/types.proto\"i\n" +
 	"\rLocateRequest\x12\x12\n" +
 	"\x04lost\x18\x01 \x01(\bR\x04lost\x12#\n" +
 	"\rown_addresses\x18\x02 \x03(\fR\fownAddresses\x12\x1f\n" +
@@ -2659,7 +2679,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x0ecannot_forward\x18\a \x01(\bR\rcannotForward\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x14 \x01(\tR\tclusterId\x12\x15\n" +
-	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\x91\x05\n" +
+	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\xba\x05\n" +
 	"\fLoginRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -2681,7 +2701,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"takes_over\x18\x1a \x01(\bR\ttakesOver\x12/\n" +
 	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\x12#\n" +
 	"\x03job\x18\xbe\x01 \x01(\x0e2\x10.gulm.v1.JobWaitR\x03job\x12\x1f\n" +
-	"\x03run\x18\x8e\x02 \x01(\v2\f.gulm.v1.RunR\x03run\"\x95\x01\n" +
+	"\x03run\x18\x8e\x02 \x01(\v2\f.gulm.v1.RunR\x03run\x12'\n" +
+	"\x05first\x18\x8f\x02 \x03(\v2\x10.gulm.v1.RequestR\x05first\"\x95\x01\n" +
 	"\rKnownWatchdog\x12\x1f\n" +
 	"\vwatchdog_ms\x18\x01 \x01(\x03R\n" +
 	"watchdogMs\x12&\n" +
@@ -2700,7 +2721,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"lockspaces\x18\x06 \x03(\tR\n" +
 	"lockspaces\x12\x19\n" +
 	"\blease_ms\x18\a \x01(\x03R\aleaseMs\x12)\n" +
-	"\x10login_unanswered\x18\b \x01(\bR\x0floginUnanswered\"\xde\x03\n" +
+	"\x10login_unanswered\x18\b \x01(\bR\x0floginUnanswered\"\x85\x04\n" +
 	"\n" +
 	"LoginReply\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12 \n" +
@@ -2717,7 +2738,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\n" +
 	"no_orphans\x18\v \x01(\bR\tnoOrphans\x12)\n" +
 	"\x10cluster_lease_ms\x18\xa0\x01 \x01(\x03R\x0eclusterLeaseMs\x121\n" +
-	"\bposition\x18\xaa\x01 \x01(\v2\x14.gulm.v1.LogPositionR\bposition\"\xe2\x02\n" +
+	"\bposition\x18\xaa\x01 \x01(\v2\x14.gulm.v1.LogPositionR\bposition\x12%\n" +
+	"\x05first\x18\x8f\x02 \x03(\v2\x0e.gulm.v1.ReplyR\x05first\"\xe2\x02\n" +
 	"\rLogoutRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x1a\n" +
@@ -2962,11 +2984,13 @@ var file_gulm_v1_core_proto_goTypes = []any{
 	(*ServerAddress)(nil),     // 28: gulm.v1.ServerAddress
 	(*MachineSeen)(nil),       // 29: gulm.v1.MachineSeen
 	(*Run)(nil),               // 30: gulm.v1.Run
-	(*LogPosition)(nil),       // 31: gulm.v1.LogPosition
-	(NodeState)(0),            // 32: gulm.v1.NodeState
-	(*FailedConnection)(nil),  // 33: gulm.v1.FailedConnection
-	(*ProbeTrouble)(nil),      // 34: gulm.v1.ProbeTrouble
-	(*Keepers)(nil),           // 35: gulm.v1.Keepers
+	(*Request)(nil),           // 31: gulm.v1.Request
+	(*LogPosition)(nil),       // 32: gulm.v1.LogPosition
+	(*Reply)(nil),             // 33: gulm.v1.Reply
+	(NodeState)(0),            // 34: gulm.v1.NodeState
+	(*FailedConnection)(nil),  // 35: gulm.v1.FailedConnection
+	(*ProbeTrouble)(nil),      // 36: gulm.v1.ProbeTrouble
+	(*Keepers)(nil),           // 37: gulm.v1.Keepers
 }
 var file_gulm_v1_core_proto_depIdxs = []int32{
 	27, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
@@ -2977,48 +3001,50 @@ var file_gulm_v1_core_proto_depIdxs = []int32{
 	29, // 5: gulm.v1.LoginRequest.machine:type_name -> gulm.v1.MachineSeen
 	0,  // 6: gulm.v1.LoginRequest.job:type_name -> gulm.v1.JobWait
 	30, // 7: gulm.v1.LoginRequest.run:type_name -> gulm.v1.Run
-	1,  // 8: gulm.v1.KnownWatchdog.use:type_name -> gulm.v1.WatchdogUse
-	2,  // 9: gulm.v1.Program.on_end:type_name -> gulm.v1.ProgramEnd
-	28, // 10: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
-	10, // 11: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
-	31, // 12: gulm.v1.LoginReply.position:type_name -> gulm.v1.LogPosition
-	29, // 13: gulm.v1.LogoutRequest.machine:type_name -> gulm.v1.MachineSeen
-	30, // 14: gulm.v1.LogoutRequest.run:type_name -> gulm.v1.Run
-	31, // 15: gulm.v1.LogoutReply.position:type_name -> gulm.v1.LogPosition
-	3,  // 16: gulm.v1.ReportKillRequest.reason:type_name -> gulm.v1.KillReason
-	19, // 17: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
-	26, // 18: gulm.v1.NodesReply.tokens:type_name -> gulm.v1.NodesReply.TokensEntry
-	32, // 19: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
-	21, // 20: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
-	22, // 21: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
-	20, // 22: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
-	5,  // 23: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
-	4,  // 24: gulm.v1.Node.watchdog:type_name -> gulm.v1.WatchdogState
-	33, // 25: gulm.v1.Node.failed_connections:type_name -> gulm.v1.FailedConnection
-	5,  // 26: gulm.v1.Node.daemon_departure:type_name -> gulm.v1.Departure
-	34, // 27: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
-	11, // 28: gulm.v1.Session.program:type_name -> gulm.v1.Program
-	35, // 29: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
-	6,  // 30: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
-	23, // 31: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
-	19, // 32: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
-	7,  // 33: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
-	9,  // 34: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
-	13, // 35: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
-	17, // 36: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
-	24, // 37: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
-	15, // 38: gulm.v1.CoreService.ReportKill:input_type -> gulm.v1.ReportKillRequest
-	8,  // 39: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
-	12, // 40: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
-	14, // 41: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
-	18, // 42: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
-	25, // 43: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
-	16, // 44: gulm.v1.CoreService.ReportKill:output_type -> gulm.v1.ReportKillReply
-	39, // [39:45] is the sub-list for method output_type
-	33, // [33:39] is the sub-list for method input_type
-	33, // [33:33] is the sub-list for extension type_name
-	33, // [33:33] is the sub-list for extension extendee
-	0,  // [0:33] is the sub-list for field type_name
+	31, // 8: gulm.v1.LoginRequest.first:type_name -> gulm.v1.Request
+	1,  // 9: gulm.v1.KnownWatchdog.use:type_name -> gulm.v1.WatchdogUse
+	2,  // 10: gulm.v1.Program.on_end:type_name -> gulm.v1.ProgramEnd
+	28, // 11: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
+	10, // 12: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
+	32, // 13: gulm.v1.LoginReply.position:type_name -> gulm.v1.LogPosition
+	33, // 14: gulm.v1.LoginReply.first:type_name -> gulm.v1.Reply
+	29, // 15: gulm.v1.LogoutRequest.machine:type_name -> gulm.v1.MachineSeen
+	30, // 16: gulm.v1.LogoutRequest.run:type_name -> gulm.v1.Run
+	32, // 17: gulm.v1.LogoutReply.position:type_name -> gulm.v1.LogPosition
+	3,  // 18: gulm.v1.ReportKillRequest.reason:type_name -> gulm.v1.KillReason
+	19, // 19: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
+	26, // 20: gulm.v1.NodesReply.tokens:type_name -> gulm.v1.NodesReply.TokensEntry
+	34, // 21: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
+	21, // 22: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
+	22, // 23: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
+	20, // 24: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
+	5,  // 25: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
+	4,  // 26: gulm.v1.Node.watchdog:type_name -> gulm.v1.WatchdogState
+	35, // 27: gulm.v1.Node.failed_connections:type_name -> gulm.v1.FailedConnection
+	5,  // 28: gulm.v1.Node.daemon_departure:type_name -> gulm.v1.Departure
+	36, // 29: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
+	11, // 30: gulm.v1.Session.program:type_name -> gulm.v1.Program
+	37, // 31: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
+	6,  // 32: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
+	23, // 33: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
+	19, // 34: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
+	7,  // 35: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
+	9,  // 36: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
+	13, // 37: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
+	17, // 38: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
+	24, // 39: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
+	15, // 40: gulm.v1.CoreService.ReportKill:input_type -> gulm.v1.ReportKillRequest
+	8,  // 41: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
+	12, // 42: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
+	14, // 43: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
+	18, // 44: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
+	25, // 45: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
+	16, // 46: gulm.v1.CoreService.ReportKill:output_type -> gulm.v1.ReportKillReply
+	41, // [41:47] is the sub-list for method output_type
+	35, // [35:41] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_core_proto_init() }
@@ -3026,6 +3052,7 @@ func file_gulm_v1_core_proto_init() {
 	if File_gulm_v1_core_proto != nil {
 		return
 	}
+	file_gulm_v1_lock_proto_init()
 	file_gulm_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

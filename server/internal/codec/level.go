@@ -9,7 +9,7 @@ import (
 )
 
 // newest is the level of the newest command, field or setting.
-const newest = 6
+const newest = 7
 
 // Oldest is the lowest level at which a master serves, and OldestRelease the first release that has it.
 // Entries and snapshots of lower levels are still read.

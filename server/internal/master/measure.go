@@ -66,6 +66,11 @@ func (m *Master) measure(a *machine.Applied) {
 		m.cfg.Metrics.LockWait.WithLabelValues(result).Observe(float64(w.Time) / 1000)
 	}
 
+	if login, ok := a.Command.(state.Login); ok {
+		for i := range a.Result.Replies {
+			m.requests.count(m.cfg.Metrics, login.First[i].Op, &a.Result.Replies[i].Reply)
+		}
+	}
 	b, ok := a.Command.(*state.Batch)
 	if !ok {
 		return

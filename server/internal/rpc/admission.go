@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/tap"
 
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/transport"
 )
@@ -24,9 +25,10 @@ import (
 const (
 	// maxConnections bounds the memory of connections; a process on a node has one.
 	maxConnections = 1 << 14
-	// callRate and callBurst limit the calls of one node. A program makes about four in
-	// its life; requests for locks are no calls.
+	// callRate and callBurst limit the calls of one node. Requests on the stream of a session are no calls.
 	callRate, callBurst = 500, 5000
+	// sessionCallRate replaces callRate for the calls that begin and end sessions, which are counted apart: each lock of a script has one.
+	sessionCallRate = 5000
 	// maxRefusedCalls is how many calls of a connection are refused before it is closed:
 	// refusing costs time too.
 	maxRefusedCalls = 100
@@ -56,8 +58,8 @@ type Limiter struct {
 	watches   int
 	watchesOf map[string]int // by caller
 	byNode    map[string]int
-	calls     map[string]*rate.Limiter // by node; a missing one counts as unused
-	refusals  map[string]*refusal      // by cause
+	calls     map[callKind]*rate.Limiter // a missing one counts as unused
+	refusals  map[string]*refusal        // by cause
 	// handshakes says when the latest refused handshake of an address was logged.
 	handshakes map[string]time.Time
 }
@@ -77,7 +79,7 @@ func NewLimiter(files int, identify func(credentials.AuthInfo) string, log *slog
 	l := &Limiter{
 		total: total, unidentified: total / 4, perAddress: total / 8, perNode: total / 2,
 		identify: identify, log: log, refused: refused,
-		open: map[*conn]struct{}{}, watchesOf: map[string]int{}, byNode: map[string]int{}, calls: map[string]*rate.Limiter{},
+		open: map[*conn]struct{}{}, watchesOf: map[string]int{}, byNode: map[string]int{}, calls: map[callKind]*rate.Limiter{},
 		refusals: map[string]*refusal{}, handshakes: map[string]time.Time{},
 	}
 	l.strangers = transport.NewLobby[*conn](l.unidentified, l.perAddress)
@@ -321,34 +323,49 @@ func (t *countedTransport) Clone() credentials.TransportCredentials {
 
 // Call admits a call before anything is done for it, as a tap.ServerInHandle. A node that
 // makes too many is refused with ErrUnavailable, and its connection is closed if it goes on.
-func (l *Limiter) Call(ctx context.Context, _ *tap.Info) (context.Context, error) {
+func (l *Limiter) Call(ctx context.Context, call *tap.Info) (context.Context, error) {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
 		return ctx, nil
 	}
-	node := l.owner(p.AuthInfo, p.Addr)
-	if l.allowCall(node) {
+	node, perSecond := l.owner(p.AuthInfo, p.Addr), rateOf(call)
+	if l.allowCall(node, perSecond) {
 		return ctx, nil
 	}
 
 	if a, ok := p.Addr.(address); ok && a.conn.refused.Add(1) > maxRefusedCalls {
 		_ = a.conn.Close()
 	}
-	return ctx, gulmerr.ToStatus(gulmerr.New(gulmerr.ErrUnavailable, "%s makes more than %d calls per second: retry later", node, callRate))
+	return ctx, gulmerr.ToStatus(gulmerr.New(gulmerr.ErrUnavailable, "%s makes more than %d calls per second: retry later", node, perSecond))
 }
 
-func (l *Limiter) allowCall(node string) bool {
+// rateOf returns how many calls of a kind a node may make in a second.
+func rateOf(call *tap.Info) int {
+	switch call.FullMethodName {
+	case gulmv1.CoreService_Login_FullMethodName, gulmv1.CoreService_Logout_FullMethodName, gulmv1.LockService_Session_FullMethodName:
+		return sessionCallRate
+	}
+	return callRate
+}
+
+// callKind names the calls that share a limit.
+type callKind struct {
+	node      string
+	perSecond int
+}
+
+func (l *Limiter) allowCall(node string, perSecond int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	calls := l.calls[node]
+	calls := l.calls[callKind{node, perSecond}]
 	if calls == nil {
-		maps.DeleteFunc(l.calls, func(_ string, other *rate.Limiter) bool { return other.Tokens() >= callBurst })
-		calls = rate.NewLimiter(callRate, callBurst)
-		l.calls[node] = calls
+		maps.DeleteFunc(l.calls, func(_ callKind, other *rate.Limiter) bool { return other.Tokens() >= callBurst })
+		calls = rate.NewLimiter(rate.Limit(perSecond), callBurst)
+		l.calls[callKind{node, perSecond}] = calls
 	}
 	if calls.Allow() {
 		return true
 	}
-	l.logRefusal("too many calls of one node", callRate, node)
+	l.logRefusal("too many calls of one node", perSecond, node)
 	return false
 }

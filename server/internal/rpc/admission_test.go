@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/tap"
 )
 
 // addr is a remote address.
@@ -182,18 +183,18 @@ func TestLimiter_CallFloodIsCutOff(t *testing.T) {
 
 		admitted := 0
 		for range 20000 {
-			if _, err := l.Call(flood, nil); err == nil {
+			if _, err := l.Call(flood, &tap.Info{}); err == nil {
 				admitted++
 			}
 		}
 		if admitted != callBurst || !flooder.Conn.(*fakeConn).closed {
 			t.Errorf("%d calls admitted, want %d; connection closed: %v", admitted, callBurst, flooder.Conn.(*fakeConn).closed)
 		}
-		if _, err := l.Call(quiet, nil); err != nil {
+		if _, err := l.Call(quiet, &tap.Info{}); err != nil {
 			t.Errorf("another node's call: %v", err)
 		}
 		time.Sleep(time.Second)
-		if _, err := l.Call(flood, nil); err != nil {
+		if _, err := l.Call(flood, &tap.Info{}); err != nil {
 			t.Errorf("a second later: %v", err)
 		}
 		if !strings.Contains(log.String(), "node/n1") {
@@ -205,11 +206,11 @@ func TestLimiter_CallFloodIsCutOff(t *testing.T) {
 func TestLimiter_ForgetsNodesThatHaveStoppedCalling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := testLimiter(1024)
-		l.allowCall("gone")
+		l.allowCall("gone", callRate)
 		time.Sleep(time.Second)
-		l.allowCall("busy")
-		l.allowCall("new")
-		if len(l.calls) != 2 || l.calls["gone"] != nil {
+		l.allowCall("busy", callRate)
+		l.allowCall("new", callRate)
+		if len(l.calls) != 2 || l.calls[callKind{"gone", callRate}] != nil {
 			t.Errorf("%v", l.calls)
 		}
 	})

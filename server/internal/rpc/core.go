@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"google.golang.org/grpc"
@@ -79,6 +80,9 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	if err := e.checkLeasesOnly(&login.Program); err != nil {
 		return nil, err
 	}
+	if login.First, err = e.firstRequests(req); err != nil {
+		return nil, err
+	}
 	login.Replaces = t.Arrivals.Replaces(login.LoginRequest, callerAddress(ctx))
 
 	earlier := e.nodeState(req.GetNode())
@@ -95,11 +99,12 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 	if err := t.NoteKind(ctx, req.GetNode(), req.GetHardware()); err != nil {
 		return nil, err
 	}
+	first := e.firstReplies(&login, &result)
 	position, err := e.position(t.Number)
 	if err != nil {
 		return nil, err
 	}
-	e.log.Info("node logged in", "server", e.cfg.Server, "node", req.GetNode(), "incarnation", result.Login.Incarnation,
+	e.log.Log(ctx, levelOf(&result.Login), "node logged in", "server", e.cfg.Server, "node", req.GetNode(), "incarnation", result.Login.Incarnation,
 		"session", result.Login.Number, "process", req.GetProcess())
 	return &gulmv1.LoginReply{
 		Session: result.Login.Number, Incarnation: result.Login.Incarnation,
@@ -111,8 +116,16 @@ func (e *Edge) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.Log
 			Withdrawal: result.Login.Withdrawal, PinnedMs: e.pinnedWatchdog(req.GetNode()),
 		},
 		NoOrphans: login.WatchdogUse == member.WatchdogFeedIdle && e.hasNoOrphans(req.GetNode()),
-		Position:  position,
+		Position:  position, First: first,
 	}, nil
+}
+
+// levelOf keeps jobs out of the log: a program may take a thousand locks a second, and its node daemon logs each run.
+func levelOf(x *member.Session) slog.Level {
+	if x.Program.Daemon != 0 && x.Job != member.JobWaitUnknown {
+		return slog.LevelDebug
+	}
+	return slog.LevelInfo
 }
 
 // admitLogin returns the term that has checked a login, or why it must not be committed. The master also judges a machine that the
@@ -270,7 +283,7 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 			return nil, err
 		}
 	}
-	e.log.Info("node logged out", "server", e.cfg.Server, "node", found.Node, "incarnation", found.Incarnation, "session", found.Number)
+	e.log.Log(ctx, levelOf(&found), "node logged out", "server", e.cfg.Server, "node", found.Node, "incarnation", found.Incarnation, "session", found.Number)
 	return e.loggedOut(term, req)
 }
 

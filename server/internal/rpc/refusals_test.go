@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/tap"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/internal/statetest"
@@ -43,7 +44,7 @@ func TestRefusal_KeepsNoMemory(t *testing.T) {
 		"calls": func(t *testing.T, l *Limiter) func(int) bool {
 			ctx := peer.NewContext(t.Context(), &peer.Peer{Addr: connect(l, "10.0.0.1:1", 1)[0].RemoteAddr(), AuthInfo: info("node/n1")})
 			refused := func(int) bool {
-				_, err := l.Call(ctx, nil)
+				_, err := l.Call(ctx, &tap.Info{})
 				return err != nil
 			}
 			for i := range callBurst {

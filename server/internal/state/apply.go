@@ -264,6 +264,7 @@ func (s *State) login(c Login, index uint64, stamp int64) Result {
 	if session.Incarnation != before.Incarnation && !c.Flags.Has(member.Server) {
 		s.note(Event{Kind: NodeLoggedIn, NodeID: member.NodeID{Node: c.Node, Incarnation: session.Incarnation}})
 	}
+	isNew := s.findNumbers(session.Number) == nil
 	s.openSession(&session, index)
 	if c.TakesOver {
 		s.findNumbers(session.Number).skip()
@@ -271,6 +272,9 @@ func (s *State) login(c Login, index uint64, stamp int64) Result {
 	}
 	s.updateOrphans(&before, &c.LoginRequest, &session)
 	s.noteBoot(&before, &c.LoginRequest)
+	if isNew && !c.TakesOver {
+		s.applyFirst(session.Number, c.First, &result)
+	}
 	result.Login, result.Node = session, session.Node
 	return result
 }

@@ -177,6 +177,11 @@ func (c *chooser) varyLogin(s *state.State, l *state.Login) {
 			l.Program = member.Program{Daemon: first.Number, PID: 7, User: "app", OnEnd: member.ProgramEnd(pick(3))}
 		}
 	}
+	if s.Level() >= state.FirstLevel {
+		l.First = []state.Request{
+			{Op: state.OpJoin, Name: []byte("jobs")}, {Op: state.OpLock, Lock: 1, Name: []byte("r0"), Mode: lock.EX},
+		}[:pick(3)]
+	}
 }
 
 func (c *chooser) varyRequest(s *state.State, session uint64, r *state.Request) {

@@ -76,6 +76,8 @@ type Login struct {
 	BarsLogin bool
 	// MayPredateFence: the request may have been sent before the node's fence, so it does not show that the machine has survived that.
 	MayPredateFence bool
+	// First are the first requests of a new session: a join, and perhaps a request in that lockspace. Their Seq and Lockspace are implied.
+	First []Request
 }
 
 // Fields lists the command.
@@ -86,6 +88,8 @@ func (l *Login) Fields(c *record.Coder) {
 	c.Since(6)
 	record.Bool(c, 32, &l.BarsLogin)
 	record.Bool(c, 47, &l.MayPredateFence)
+	c.Since(FirstLevel)
+	record.List(c, 48, &l.First)
 }
 
 // Logout ends a session; its locks are released.

@@ -95,7 +95,7 @@ type JoinRequest struct {
 	// the lockspace, or DefaultValueLen for a new one.
 	ValueLen uint8
 	// KeepValues and FairRanges are as in SpaceState. The session that creates the
-	// lockspace decides them.
+	// lockspace decides them, and from optionLevel on a later one cannot ask for more.
 	KeepValues, FairRanges bool
 	// Share, if not 0, is the number of lockspaces from which on a user has much. Below UserLevel it refuses a new lockspace
 	// if the session's node has as many for itself.
@@ -118,7 +118,7 @@ func (t *Table) ownSpaces(s Session) uint64 {
 // Join makes a session a member of the lockspace of that name, which is made if
 // it does not exist: Joined with its number. Joining twice gives the same
 // answer. Refused with Invalid, NoSession, Policy (another policy, time-to-live or
-// length of value blocks), Lease, Exists, NoLockspace, MaxLockspaces or NodeShare.
+// length of value blocks, or a missing option), Lease, Exists, NoLockspace, MaxLockspaces or NodeShare.
 func (t *Table) Join(s Session, req JoinRequest) Reply {
 	if invariants {
 		defer t.mustHold()
@@ -157,7 +157,7 @@ func (t *Table) Join(s Session, req JoinRequest) Reply {
 		}})
 	}
 	sp := &t.spaces[i]
-	if sp.Policy != req.Policy || req.ValueLen != 0 && int(req.ValueLen) != sp.valueBytes() {
+	if sp.Policy != req.Policy || req.ValueLen != 0 && int(req.ValueLen) != sp.valueBytes() || t.level >= optionLevel && sp.lacks(&req) {
 		return refuse(reason.Policy)
 	}
 	if at, ok := slices.BinarySearch(sp.Members, s); !ok {
@@ -169,6 +169,13 @@ func (t *Table) Join(s Session, req JoinRequest) Reply {
 		sp.Generation++
 	}
 	return Reply{Outcome: Joined, Number: sp.Number}
+}
+
+// optionLevel is the level from which a join is refused that relies on an option which its lockspace lacks.
+const optionLevel = 7
+
+func (s *SpaceState) lacks(req *JoinRequest) bool {
+	return req.KeepValues && !s.KeepValues || req.FairRanges && !s.FairRanges
 }
 
 // checkLease refuses a join of the lockspace at place i, or with -1 of a new one, whose

@@ -9,25 +9,23 @@ import "lock_gulmd/client/internal/session"
 
 // Types of package session.
 type (
-	Config        = session.Config
-	Flag          = session.Flag
-	JoinOptions   = session.JoinOptions
-	KernelDLM     = session.KernelDLM
-	Lock          = session.Lock
-	Lockspace     = session.Lockspace
-	Mode          = session.Mode
-	Node          = session.Node
-	NodeWait      = session.NodeWait
-	Option        = session.Option
-	Probe         = session.Probe
-	RegisteredJob = session.RegisteredJob
-	SessionPool   = session.SessionPool
-	SilentPeer    = session.SilentPeer
-	Status        = session.Status
-	Supervisor    = session.Supervisor
-	View          = session.View
-	WaitKind      = session.WaitKind
-	Watchdog      = session.Watchdog
+	Config      = session.Config
+	Flag        = session.Flag
+	JoinOptions = session.JoinOptions
+	KernelDLM   = session.KernelDLM
+	Lock        = session.Lock
+	Lockspace   = session.Lockspace
+	Mode        = session.Mode
+	Machine     = session.Machine
+	Node        = session.Node
+	NodeWait    = session.NodeWait
+	Option      = session.Option
+	Probe       = session.Probe
+	SilentPeer  = session.SilentPeer
+	Status      = session.Status
+	View        = session.View
+	WaitKind    = session.WaitKind
+	Watchdog    = session.Watchdog
 )
 
 // Constants of package session.
@@ -84,15 +82,12 @@ var (
 
 // Functions of package session.
 var (
-	Dial            = session.Dial
-	HasLogin        = session.HasLogin
-	HoldForParent   = session.HoldForParent
-	LogPosition     = session.LogPosition
-	RoundTripProbe  = session.RoundTripProbe
-	Silence         = session.Silence
-	TLSIdentity     = session.TLSIdentity
-	WithNumber      = session.WithNumber
-	WithSessionPool = session.WithSessionPool
-	WithSupervisor  = session.WithSupervisor
-	WithTimeout     = session.WithTimeout
+	Dial           = session.Dial
+	HasLogin       = session.HasLogin
+	LogPosition    = session.LogPosition
+	RoundTripProbe = session.RoundTripProbe
+	Silence        = session.Silence
+	TLSIdentity    = session.TLSIdentity
+	WithNumber     = session.WithNumber
+	WithTimeout    = session.WithTimeout
 )

@@ -19,7 +19,7 @@ import (
 	"lock_gulmd/cmd/gulm_tool/internal/locks"
 	"lock_gulmd/cmd/gulm_tool/internal/timeouts"
 	"lock_gulmd/cmd/internal/dev/devcluster"
-	"lock_gulmd/cmd/internal/runcmd"
+	"lock_gulmd/cmd/internal/jobcmd"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/server"
 )
@@ -45,7 +45,7 @@ func Main(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	ignoreCase()
 	if isRun(args) {
 		return tool.Main(args, stdin, stdout, stderr, func(env *tool.Env) *cobra.Command {
-			return rootWith(env, []section{{"Other", builders{runcmd.Command}}})
+			return rootWith(env, []section{{"Other", builders{jobcmd.RunCommand}}})
 		})
 	}
 	return tool.Main(args, stdin, stdout, stderr, rootCommand)
@@ -72,7 +72,7 @@ func sections() []section {
 		{"Fencing", builders{fenceCommand, expireCommand, ackCommand}},
 		{"Configuration", builders{config.Command, nodeCommand, cert.Command, config.ConvertCommand}},
 		{"Lock Server", builders{serverCommand, shutdownCommand, upgradeCommand, foundCommand, stateCommand, recoverCommand}},
-		{"Locking", builders{runcmd.Command, runcmd.LeaderCommand, locks.EndJobCommand, locks.EndHoldCommand, locks.DropValuesCommand, runcmd.CTDBCommand}},
+		{"Locking", builders{jobcmd.RunCommand, jobcmd.LeaderCommand, locks.EndJobCommand, locks.EndHoldCommand, locks.DropValuesCommand, jobcmd.CTDBCommand}},
 		{"Other", builders{dev.Command, demoCommand, getstatsCommand, versionCommand}},
 	}
 }

@@ -8,6 +8,10 @@ import (
 const (
 	// separator follows the job's name. No argument of a command can contain it.
 	separator = "\x00gulm "
+	// JobsLockspace has the locks of jobs that name no other.
+	JobsLockspace = "jobs"
+	// TokenVariable and SlotVariable are in the environment of a command under a lock.
+	TokenVariable, SlotVariable = "GULM_TOKEN", "GULM_SLOT"
 	// MaxJobName is the longest name of a job from which others are derived, in bytes.
 	MaxJobName = 190
 	// MaxSlots is how many slots a job can have. A waiting job has a request for each.

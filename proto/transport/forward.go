@@ -134,6 +134,19 @@ func (f *Forwarder) Close() {
 	f.running.Wait()
 }
 
+// Open returns a shared connection to a target for one call, and the context for that. The call counts until ctx ends.
+func (f *Forwarder) Open(ctx context.Context, target string) (context.Context, *grpc.ClientConn, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	c := &call{cancel}
+	l, err := f.acquire(target, c)
+	if err != nil {
+		cancel(nil)
+		return nil, nil, err
+	}
+	context.AfterFunc(ctx, func() { f.release(l, c) })
+	return ctx, l.conn, nil
+}
+
 // Call makes one call to a target over a shared connection.
 func (f *Forwarder) Call(ctx context.Context, target string, do func(context.Context, *grpc.ClientConn) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)

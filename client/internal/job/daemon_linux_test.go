@@ -20,6 +20,7 @@ import (
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 )
 
 // fakeLock is a lock whose Valid returns err.
@@ -40,8 +41,6 @@ type fakeDaemon struct {
 	old bool
 	// unguarded: it has no guard for a lease, like release 0.6.0.
 	unguarded bool
-	// tracksParent: it follows a request for the parent process.
-	tracksParent bool
 	// rejects is a call that fails with ErrPermission.
 	rejects string
 	// onCall is nil for none. Its error is the answer.
@@ -55,7 +54,7 @@ type fakeDaemon struct {
 }
 
 func (d *fakeDaemon) familyPath(loginID []byte) string {
-	return filepath.Join(d.dir, FamilyDir, hex.EncodeToString(loginID))
+	return filepath.Join(d.dir, names.FamilyDir, hex.EncodeToString(loginID))
 }
 
 func (d *fakeDaemon) answer(ctx context.Context, method string, in, out any, _ *grpc.ClientConn, _ grpc.UnaryInvoker, _ ...grpc.CallOption) error {
@@ -67,7 +66,7 @@ func (d *fakeDaemon) answer(ctx context.Context, method string, in, out any, _ *
 		d.jobs = append(d.jobs, req)
 		reply := out.(*gulmv1.AddJobReply)
 		reply.Job, reply.NoCgroup, reply.EnforcesTerms = fmt.Sprint(len(d.jobs)), "not wanted", !d.old
-		reply.TracksParent, reply.GuardsLeases = d.tracksParent && req.GetParent(), !d.unguarded
+		reply.GuardsLeases = !d.unguarded
 		call += fmt.Sprint(len(d.jobs))
 	case *gulmv1.DropJobRequest:
 		call += req.GetJob()
@@ -94,7 +93,7 @@ func (d *fakeDaemon) session(t *testing.T) *Session {
 	s := &Session{LoginID: []byte(rand.Text()), Local: true, Socket: filepath.Join(d.dir, "socket"), Log: slog.New(slog.DiscardHandler)}
 	s.Servers = route.New(&route.Config{Local: true, Socket: s.Socket, Log: s.Log, Intercept: d.answer, CallLimit: time.Minute})
 	s.Family = NewFamily(s.LoginID, s.Log)
-	checktest.Err(t, os.Mkdir(filepath.Join(d.dir, FamilyDir), 0o700), nil)
+	checktest.Err(t, os.Mkdir(filepath.Join(d.dir, names.FamilyDir), 0o700), nil)
 	checktest.Err(t, os.WriteFile(d.familyPath(s.LoginID), nil, 0o600), nil)
 	checktest.Err(t, s.Family.Open(s.Socket), nil)
 	t.Cleanup(func() { _ = s.Family.File().Close() })

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 )
 
 // Family is a logged-in process together with those that have inherited its file.
@@ -21,8 +22,6 @@ type Family struct {
 	loginDir string
 	// ofDaemon: the node daemon watches file.
 	ofDaemon bool
-	// beforeExec is the file of AnnounceExec. The field keeps it from the garbage collector, which would close it.
-	beforeExec *os.File
 }
 
 // NewFamily returns the family of a login. It has no file before Open or ShowLogin.
@@ -30,11 +29,6 @@ func NewFamily(loginID []byte, log *slog.Logger) *Family { return &Family{log: l
 
 // File returns the file that child processes inherit, nil for none.
 func (m *Family) File() *os.File { return m.file }
-
-// FamilyDir is the folder beside the socket with a file for each program that has logged in through
-// the node daemon. The program keeps its file locked, and so does each process that inherits the open
-// file. The locks of a program that ends without Logout are released when no process has it open.
-const FamilyDir = "families"
 
 // Open opens and locks the file of this program. Processes inherit it only by Inherit and KeepOverExec.
 func (m *Family) Open(socket string) error {
@@ -51,14 +45,14 @@ func (m *Family) Open(socket string) error {
 }
 
 func (m *Family) path(socket string) string {
-	return filepath.Join(filepath.Dir(socket), FamilyDir, hex.EncodeToString(m.loginID))
+	return filepath.Join(filepath.Dir(socket), names.FamilyDir, hex.EncodeToString(m.loginID))
 }
 
 // NoteLogout leaves a logout in the file, as protocol.md describes. Without the file, the daemon knows no such login.
 func (m *Family) NoteLogout(socket string, cancelsHold bool) error {
-	note := "logged out\n"
+	note := names.LogoutNote
 	if cancelsHold {
-		note = "logged out without hold\n"
+		note = names.NoHoldNote
 	}
 	f, err := os.OpenFile(m.path(socket), os.O_WRONLY, 0)
 	if errors.Is(err, os.ErrNotExist) {
@@ -71,30 +65,18 @@ func (m *Family) NoteLogout(socket string, cancelsHold bool) error {
 	return errors.Join(err, f.Close())
 }
 
-// AnnounceExec tells the node daemon that this process does no work under its locks until it has executed another program. The sign is
-// a lock on a descriptor that the exec closes. So it ends at that very moment, survives a restart of the daemon, and needs no write access.
-func (m *Family) AnnounceExec(socket string) (err error) {
-	if m.beforeExec, err = os.Open(m.path(socket)); err != nil {
-		return err
-	}
-	return lockByte(m.beforeExec.Fd(), execByte)
-}
-
-// BeginFunction tells the node daemon and its guard that this process works under its locks until the file is closed. Like that of
-// AnnounceExec, the sign needs neither an answer nor write access.
+// BeginFunction tells the node daemon and its guard that this process works under its locks until the file is closed. The sign is a
+// lock on one byte, so it survives a restart of the daemon, and needs neither an answer nor write access.
 func (m *Family) BeginFunction(socket string) (*os.File, error) {
 	f, err := os.Open(m.path(socket))
 	if err != nil {
 		return nil, err
 	}
-	if err := lockByte(f.Fd(), functionByte); err != nil {
+	if err := lockByte(f.Fd(), names.FunctionByte); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
 }
-
-// The bytes of the file that AnnounceExec and BeginFunction lock.
-const execByte, functionByte = 0, 1
 
 // Inherit passes the file to a command that is not started yet.
 func (m *Family) Inherit(cmd *exec.Cmd) {

@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/timing"
 	"lock_gulmd/proto/transport"
 )
 
@@ -143,9 +144,8 @@ func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest) (reply *gulmv
 			return nil, errNoDaemon
 		}
 	}
-	n.awaitPrepared()
 	j.describe(req)
-	asking, cancel := context.WithTimeout(ctx, AnswerTimeout)
+	asking, cancel := context.WithTimeout(ctx, timing.JobAnswer)
 	defer cancel()
 	addJob := func(daemon gulmv1.LocalServiceClient) (err error) {
 		reply, err = daemon.AddJob(asking, req)
@@ -159,10 +159,10 @@ func (j *Jobs) add(ctx context.Context, req *gulmv1.AddJobRequest) (reply *gulmv
 	case ctx.Err() != nil && err != nil:
 		return nil, context.Cause(ctx)
 	case asking.Err() != nil && err != nil:
-		return nil, gulmerr.New(gulmerr.ErrUnavailable, "no answer from the node daemon within %v: %v", AnswerTimeout, err)
+		return nil, gulmerr.New(gulmerr.ErrUnavailable, "no answer from the node daemon within %v: %v", timing.JobAnswer, err)
 	case err != nil:
 		return nil, err
-	case !reply.GetEnforcesTerms(), req.GetParent() && !reply.GetTracksParent(): // it has ignored a part of the request
+	case !reply.GetEnforcesTerms(): // it has ignored a part of the request
 		err = errOldDaemon
 	case req.GetLeaseMs() != 0 && !reply.GetGuardsLeases():
 		err = errUnguarded
@@ -190,7 +190,7 @@ func (j *Jobs) AddFunction(ctx context.Context) (returned func(), _ error) {
 
 // drop tells the node daemon that the command of a job was not started.
 func (j *Jobs) drop(ctx context.Context, id string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), AnswerTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timing.JobAnswer)
 	defer cancel()
 	err := j.ask(ctx, func(daemon gulmv1.LocalServiceClient) error {
 		_, err := daemon.DropJob(ctx, &gulmv1.DropJobRequest{Job: id})
@@ -213,24 +213,7 @@ func (j *Jobs) Become(ctx context.Context) (undo func(), err error) {
 	if err != nil {
 		return nil, j.lock.Wrap("start a command under lock", err)
 	}
-	undo = func() { j.drop(ctx, reply.GetJob()) }
-	if err := j.tellRegistered(); err != nil {
-		undo()
-		return nil, j.lock.Wrap("start a command under lock", err)
-	}
-	return undo, nil
-}
-
-// AddParent implements client.HoldForParent. The logout or ReleaseParent undoes it.
-func (j *Jobs) AddParent(ctx context.Context) error {
-	if _, err := j.add(ctx, &gulmv1.AddJobRequest{Parent: true}); err != nil {
-		return err
-	}
-	j.registered.Store(true)
-	if err := j.tellRegistered(); err != nil {
-		return err
-	}
-	return j.lock.Valid() // the node daemon may have taken long
+	return func() { j.drop(ctx, reply.GetJob()) }, nil
 }
 
 // remember adds a command that has started, also to the enclosing jobs whose locks it keeps.

@@ -9,6 +9,7 @@ import (
 	"lock_gulmd/client/internal/route"
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 )
 
 // This file keeps Unlock and Logout from releasing a lock beside processes that were started under it.
@@ -49,7 +50,7 @@ func (j *Jobs) hasProcesses() (has bool) {
 			return true
 		}
 		if c.cgroup == nil && !c.jobs.Only {
-			suffix := "/" + FamilyDir + "/" + hex.EncodeToString(c.jobs.session.LoginID)
+			suffix := "/" + names.FamilyDir + "/" + hex.EncodeToString(c.jobs.session.LoginID)
 			descriptors = append(descriptors, jobtree.Descriptor{Suffix: suffix, Found: func(jobtree.Named) { has = true }})
 		}
 	}

@@ -3,6 +3,7 @@ package job
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -11,10 +12,6 @@ import (
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
-
-// AnswerTimeout is how long the node daemon and the lock servers have to answer, however short the wait for the lock is. It
-// covers an election, or a restart of the daemon.
-const AnswerTimeout = 5 * time.Second
 
 // briefTimeout bounds calls without whose answer the job can go on.
 const briefTimeout = 2 * time.Second
@@ -40,8 +37,6 @@ type Session struct {
 	cancelsHold atomic.Bool
 	// loggedOut tells Logout from Close, which releases nothing.
 	loggedOut atomic.Bool
-	// prepared is nil before Prepare, and is closed when its call has ended.
-	prepared atomic.Pointer[chan struct{}]
 	// result is that of its run, for the logout.
 	result atomic.Pointer[gulmv1.Run]
 }
@@ -82,4 +77,22 @@ func (s *Session) SetHold(ctx context.Context, d time.Duration) error {
 		return err
 	})
 	return err
+}
+
+// IsEnclosedBy reports whether the node daemon knows that one of the holders is a job to which this process belongs.
+func (s *Session) IsEnclosedBy(ctx context.Context, holders []*gulmv1.Holder) bool {
+	if !s.Local || !slices.ContainsFunc(holders, func(h *gulmv1.Holder) bool { return h.GetNode() == s.Node }) {
+		return false
+	}
+	var reply *gulmv1.EnclosingReply
+	_, err := s.Servers.WithMaster(ctx, "list enclosing jobs", func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+		reply, err = gulmv1.NewLocalServiceClient(conn).Enclosing(ctx, &gulmv1.EnclosingRequest{LoginId: s.LoginID})
+		return err
+	})
+	return err == nil && slices.ContainsFunc(holders, func(h *gulmv1.Holder) bool { return slices.Contains(reply.GetSessions(), h.GetSession()) })
+}
+
+// askAttached makes one attempt at a call to the node daemon, on the connection that the session has.
+func (s *Session) askAttached(call func(gulmv1.LocalServiceClient) error) error {
+	return s.Servers.CallAttached(func(conn *grpc.ClientConn) error { return call(gulmv1.NewLocalServiceClient(conn)) })
 }

@@ -13,8 +13,6 @@ type Terms struct {
 	Only bool
 	// Lease is that of the lockspace, and MaxTime is client.WithMaxTime. Each is 0 for none.
 	Lease, MaxTime time.Duration
-	// OnRegistered is nil for none. Its error keeps the job from starting.
-	OnRegistered func(Registered) error
 }
 
 // timeLeftMs returns the shortest rest of the maximum run times of these and the enclosing jobs: at least 1, or 0 if none has one.

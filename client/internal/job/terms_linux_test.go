@@ -12,6 +12,7 @@ import (
 	"lock_gulmd/client/internal/live"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 )
 
 func TestJobs_ShortestMaxTimeCounts(t *testing.T) {
@@ -64,24 +65,6 @@ func TestBecome_RejectsADaemonThatEnforcesNoTerms(t *testing.T) {
 	}
 }
 
-// A daemon of release 0.4.0 ignores the request for the parent, and waits for a command.
-func TestAddParent_NeedsADaemonThatTracksIt(t *testing.T) {
-	d := &fakeDaemon{}
-	ctx, j := Begin(t.Context(), d.session(t), &fakeLock{}, Terms{})
-	checktest.Err(t, j.AddParent(ctx), gulmerr.ErrVersion)
-	checktest.Equal(t, "calls", d.called(), "AddJob1 DropJob1")
-}
-
-func TestAddParent_MakesTheLogoutWaitForTheJobs(t *testing.T) {
-	for tracks, want := range map[bool]error{true: nil, false: gulmerr.ErrVersion} {
-		s := (&fakeDaemon{tracksParent: tracks}).session(t)
-		ctx, j := Begin(t.Context(), s, &fakeLock{}, Terms{})
-		checktest.Err(t, j.AddParent(ctx), want)
-		j.End(t.Context(), func() {})
-		checktest.Equal(t, "the logout waits", s.awaited.Load(), tracks)
-	}
-}
-
 func TestAddFunction_NeedsAGuardAndAValidLock(t *testing.T) {
 	for _, x := range []struct {
 		unguarded  bool
@@ -97,7 +80,7 @@ func TestAddFunction_NeedsAGuardAndAValidLock(t *testing.T) {
 		s := d.session(t)
 		ctx, j := Begin(ctx, s, &fakeLock{err: x.valid}, Terms{Lease: time.Minute, MaxTime: time.Hour})
 		isInFunction := func() bool {
-			lock := unix.Flock_t{Type: unix.F_WRLCK, Start: functionByte, Len: 1}
+			lock := unix.Flock_t{Type: unix.F_WRLCK, Start: names.FunctionByte, Len: 1}
 			checktest.Err(t, unix.FcntlFlock(s.Family.File().Fd(), unix.F_OFD_GETLK, &lock), nil)
 			return lock.Type != unix.F_UNLCK
 		}

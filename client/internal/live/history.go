@@ -122,6 +122,21 @@ func longestSilence(dir string, earlier, later time.Duration) time.Duration {
 	return math.MaxInt64
 }
 
+// Proven returns when the newest acknowledged heartbeat of the node daemon with this run directory was sent, as time since the machine
+// was started. It is 0 if that is not known.
+func Proven(runDir string) time.Duration {
+	p, _ := readProofIn(runDir)
+	return p.sent
+}
+
+// LongestSilence is longestSilence from a result of Proven until now.
+func LongestSilence(runDir string, proven time.Duration) time.Duration {
+	if now := Proven(runDir); now != proven || now == 0 {
+		return longestSilence(runDir, proven, now)
+	}
+	return 0
+}
+
 // Silences returns how many silences have ended in which the locks were lost. It has counted one before Check returns nil again.
 func (l *Liveness) Silences() uint64 { return l.silences.Load() }
 

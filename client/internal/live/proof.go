@@ -111,11 +111,18 @@ func (r *ProofReader) age() (time.Duration, bool) {
 
 // Silence implements client.Silence.
 func Silence(runDir string) (session uint64, silence time.Duration, known bool) {
-	f, err := os.Open(filepath.Join(runDir, ProofFile))
-	if err != nil {
+	p, ok := readProofIn(runDir)
+	if !ok {
 		return 0, 0, false
 	}
+	return p.session, SinceBoot() - p.sent, true
+}
+
+func readProofIn(runDir string) (proof, bool) {
+	f, err := os.Open(filepath.Join(runDir, ProofFile))
+	if err != nil {
+		return proof{}, false
+	}
 	defer f.Close()
-	p, ok := readProof(f)
-	return p.session, SinceBoot() - p.sent, ok
+	return readProof(f)
 }

@@ -14,6 +14,7 @@ import (
 
 	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/route"
+	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -60,28 +61,8 @@ func Exec(ctx context.Context, name string, args ...string) error {
 		return err
 	}
 	env := jobEnviron(ctx, os.Environ())
-	return &fs.PathError{Op: "execute", Path: path, Err: job.ExecFile(path, append([]string{name}, args...), env)}
+	return &fs.PathError{Op: "execute", Path: path, Err: jobtree.ExecFile(path, append([]string{name}, args...), env)}
 }
-
-// HoldForParent lets the parent process work under the lock of a job of RunLocked, as "gulm_tool run --coprocess" does. Until the
-// job returns, the node daemon treats the parent and its descendants like a command of Exec: it kills them at the end of a lease,
-// of WithMaxTime or of the session, and they keep the lock if this process is killed.
-//
-// Errors: ErrInvalid outside a job, without a node daemon, or if the parent belongs to another user, cgroup or PID namespace;
-// gulmerr.ErrVersion if the node daemon is too old; those of Lock.Valid.
-func HoldForParent(ctx context.Context) error {
-	j := job.From(ctx)
-	if j == nil {
-		return errNoJob("HoldForParent")
-	}
-	if err := j.AddParent(ctx); err != nil {
-		return LockFrom(ctx).wrap("hold lock", err)
-	}
-	return nil
-}
-
-// PrepareJob begins what Exec, or with parent HoldForParent, can do before the grant. It is for Supervisor.LoggedIn.
-func (n *Node) PrepareJob(parent bool) { n.jobs.Prepare(parent) }
 
 // Inherit prepares a command that is not started yet: if this program ends or logs out, its locks stay held until the process of the
 // command has ended, and all processes that it leaves behind.
@@ -131,8 +112,7 @@ func (l jobLock) Wrap(operation string, err error) error { return l.wrap(operati
 func (a *admission) run(ctx context.Context, r *run, work func(context.Context) error) (err error) {
 	l, held, returned := a.lock, a.held, false
 	within, commands := job.Begin(ctx, l.space.node.jobs, jobLock{l}, job.Terms{
-		Lockspace: l.space.name, Lock: l.name, Token: l.Token(), Only: r.commandOnly, Lease: a.lease, MaxTime: r.maxTime,
-		OnRegistered: r.tellRegistered,
+		Lockspace: l.space.name, Lock: l.name, Token: l.Token(), Only: r.commandOnly, Lease: a.lease, MaxTime: r.MaxTime,
 	})
 	running, cancel := context.WithCancelCause(withLock(r.withSlot(within, l), l))
 	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
@@ -141,14 +121,7 @@ func (a *admission) run(ctx context.Context, r *run, work func(context.Context) 
 		if held.Err() != nil { // job may have noticed that before its context did
 			cancel(context.Cause(held))
 		}
-		reusable := false
-		if returned && err == nil {
-			reusable, err = r.releaseParent(ctx, commands)
-		}
 		commands.End(ctx, func() { cancel(nil) })
-		if reusable && r.returnToPool(ctx, l) {
-			return
-		}
 		noteEnd(l, returned, err)
 		if !returned && l.space.node.leaveToOnEnd(ctx) {
 			return
@@ -158,7 +131,7 @@ func (a *admission) run(ctx context.Context, r *run, work func(context.Context) 
 		}
 	}()
 
-	if r.endsWithLease(a) {
+	if a.lease != 0 && l.space.node.cfg.local { // the node daemon must be able to end this process while the function works
 		end, err := commands.AddFunction(ctx)
 		if err != nil {
 			returned = true
@@ -182,12 +155,6 @@ func (a *admission) run(ctx context.Context, r *run, work func(context.Context) 
 	default:
 		return l.wrap("run under lock", fmt.Errorf("%w; the job ended with: %w", doubt, err))
 	}
-}
-
-// endsWithLease reports whether the node daemon must be able to end this process while the function of a run works. A supervised one
-// does no work, but makes another process the job.
-func (r *run) endsWithLease(a *admission) bool {
-	return a.lease != 0 && a.lock.space.node.cfg.local && r.supervisor == nil
 }
 
 // logoutOfRun logs out. With a node daemon the session ends also if no answer comes now. Unconfirmed calls are an error only if a write
@@ -261,33 +228,4 @@ func withVariable(env []string, name, value string) []string {
 }
 
 // WithMaxTime limits how long the commands of a job may run, counted from the start of the first; see Command and Exec.
-func WithMaxTime(d time.Duration) RunOption { return func(r *run) { r.maxTime = d } }
-
-// Supervisor follows the start of a job. It is for "gulm_tool run", and no promised
-// part of this package. An error of a method ends the step that has called it.
-type Supervisor interface {
-	// LoggedIn is called after each login of RunLocked, before it asks for the lock.
-	LoggedIn(*Node) error
-	// Registered is called by Exec and HoldForParent when the node daemon has recorded the job, in their goroutine.
-	Registered(RegisteredJob) error
-}
-
-// RegisteredJob is a job as the node daemon has recorded it.
-type RegisteredJob = job.Registered
-
-// WithSupervisor sets the Supervisor of a job.
-func WithSupervisor(s Supervisor) RunOption { return func(r *run) { r.supervisor = s } }
-
-func (r *run) tellLogin(n *Node) error {
-	if r.supervisor == nil {
-		return nil
-	}
-	return r.supervisor.LoggedIn(n)
-}
-
-func (r *run) tellRegistered(job RegisteredJob) error {
-	if r.supervisor == nil {
-		return nil
-	}
-	return r.supervisor.Registered(job)
-}
+func WithMaxTime(d time.Duration) RunOption { return func(r *run) { r.MaxTime = d } }

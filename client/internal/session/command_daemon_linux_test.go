@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/job"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 )
 
 // jobDaemon is a node daemon that only records what it is told of jobs.
@@ -37,7 +37,7 @@ func withJobDaemon(t *testing.T, test func(*testing.T, *jobDaemon)) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		d := &jobDaemon{fakeServer: c.servers[c.master], dir: t.TempDir(), onAdd: func(*gulmv1.AddJobRequest) error { return nil }}
 		proveLife(t, d.dir)
-		wantErr(t, os.Mkdir(filepath.Join(d.dir, job.FamilyDir), 0o700), nil)
+		wantErr(t, os.Mkdir(filepath.Join(d.dir, names.FamilyDir), 0o700), nil)
 		d.config = Config{Socket: filepath.Join(d.dir, "node.sock"), Dialer: serveVariant(t, d), SinceBoot: func() time.Duration { return time.Minute }}
 		test(t, d)
 	})
@@ -53,7 +53,7 @@ func (d *jobDaemon) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv
 		return nil, err
 	}
 	reply.Daemon, reply.Servers = 1, nil
-	return reply, os.WriteFile(filepath.Join(d.dir, job.FamilyDir, hex.EncodeToString(req.GetLoginId())), nil, 0o600)
+	return reply, os.WriteFile(filepath.Join(d.dir, names.FamilyDir, hex.EncodeToString(req.GetLoginId())), nil, 0o600)
 }
 
 func (d *jobDaemon) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {

@@ -3,6 +3,8 @@ package session
 import (
 	"testing"
 	"testing/synctest"
+
+	"lock_gulmd/proto/names"
 )
 
 // The next process may log out only one that has exited, and whose work has ended with it.
@@ -29,7 +31,7 @@ func TestFormer_OnlyAnExitedProcessIsLoggedOut(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
-			t.Setenv(socketVariable, t.TempDir()+"/node.sock")
+			t.Setenv(names.SocketVariable, t.TempDir()+"/node.sock")
 			bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 				start := func(configure func(*Config)) *Node {
 					cfg, _ := guarded(c)
@@ -51,7 +53,7 @@ func TestFormer_OnlyAnExitedProcessIsLoggedOut(t *testing.T) {
 
 func TestFormer_ARunningProcessLogsOutOneThatExitsLater(t *testing.T) {
 	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
-	t.Setenv(socketVariable, t.TempDir()+"/node.sock")
+	t.Setenv(names.SocketVariable, t.TempDir()+"/node.sock")
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		start := func() *Node {
 			cfg, _ := guarded(c)

@@ -6,18 +6,18 @@ import (
 )
 
 // WithMinHold keeps the lock until at least d after the job has started, however the job ends.
-func WithMinHold(d time.Duration) RunOption { return func(r *run) { r.minHold = max(d, 0) } }
+func WithMinHold(d time.Duration) RunOption { return func(r *run) { r.MinHold = max(d, 0) } }
 
 // held returns job with the minimum hold time around it. ctx is that of RunLocked.
 func (r *run) held(ctx context.Context, l *Lock, job func(context.Context) error) func(context.Context) error {
-	if r.minHold == 0 {
+	if r.MinHold == 0 {
 		return job
 	}
 	return func(running context.Context) error {
 		if l.space.node.cfg.local {
 			defer l.dropUnusedHold()
 		} else {
-			defer l.awaitHold(ctx, time.NewTimer(r.minHold))
+			defer l.awaitHold(ctx, time.NewTimer(r.MinHold))
 		}
 		return job(running)
 	}
@@ -28,12 +28,12 @@ func (r *run) setHold(ctx context.Context, l *Lock) error {
 	if !r.daemonHolds(l) {
 		return nil
 	}
-	asking, cancel := r.answerContext(ctx)
+	asking, cancel := r.AnswerContext(ctx)
 	defer cancel()
-	return l.space.node.jobs.SetHold(asking, r.minHold)
+	return l.space.node.jobs.SetHold(asking, r.MinHold)
 }
 
-func (r *run) daemonHolds(l *Lock) bool { return r.minHold != 0 && l.space.node.cfg.local }
+func (r *run) daemonHolds(l *Lock) bool { return r.MinHold != 0 && l.space.node.cfg.local }
 
 // awaitHold is the hold of a process without a node daemon.
 func (l *Lock) awaitHold(ctx context.Context, over *time.Timer) {

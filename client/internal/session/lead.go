@@ -13,7 +13,7 @@ import (
 // Lead takes part in the election of this name, and calls lead when this process becomes the leader.
 func Lead(ctx context.Context, name string, lead func(ctx context.Context, token uint64) error, options ...RunOption) error {
 	r := newRun(options)
-	r.config.stands, r.config.job = true, gulmv1.JobWait_JOB_WAIT_UNLIMITED
+	r.Stands = true
 	for {
 		a, err := r.stand(ctx, name)
 		if err != nil {
@@ -38,7 +38,7 @@ const limitPause = time.Second
 func (r *run) stand(ctx context.Context, name string) (*admission, error) {
 	for first := true; ; first = false {
 		a, err := r.lock(ctx, name)
-		if !errors.Is(err, ErrLimit) || r.wait >= 0 {
+		if !errors.Is(err, ErrLimit) || r.Wait >= 0 {
 			return a, err
 		}
 		if first && r.config.Log != nil {
@@ -59,7 +59,7 @@ func (a *admission) wasInDoubt() bool {
 }
 
 // WithAnnounce tells a value of 1 to 512 bytes, such as an address, to the callers of WatchLeader.
-func WithAnnounce(value string) RunOption { return func(r *run) { r.announced = &value } }
+func WithAnnounce(value string) RunOption { return func(r *run) { r.Announced = &value } }
 
 // election is the lock under which the session of a job announces a value.
 type election struct {

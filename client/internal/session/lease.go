@@ -2,10 +2,10 @@ package session
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"lock_gulmd/client/internal/job"
+	"lock_gulmd/client/joblock"
 	"lock_gulmd/proto/timing"
 )
 
@@ -13,7 +13,7 @@ import (
 // the locks to others in log entries that they have lost since.
 
 // ErrLeaseExpired means that the node was out of touch for the whole lease of a lockspace under PolicyLease.
-var ErrLeaseExpired = errors.New("the lease has run out: no lock server has answered in time")
+var ErrLeaseExpired = joblock.ErrLeaseExpired
 
 // leaseState is the lease of a Lockspace. The node's lock protects it.
 type leaseState struct {

@@ -13,13 +13,11 @@ import (
 	"lock_gulmd/client/internal/live"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 )
 
 // DefaultSocket is where the node daemon listens.
-const DefaultSocket = "/run/gulm/node.sock"
-
-// socketVariable is the environment variable with the path of another socket.
-const socketVariable = "GULM_SOCKET"
+const DefaultSocket = names.DefaultSocket
 
 // ProgramEnd says what the end of a program means for its locks, if it has not logged out.
 type ProgramEnd int
@@ -35,7 +33,7 @@ const (
 func (c *Config) useDaemon() {
 	c.local = true
 	if c.Socket == "" {
-		c.Socket = os.Getenv(socketVariable)
+		c.Socket = os.Getenv(names.SocketVariable)
 	}
 	if c.Socket == "" {
 		c.Socket = DefaultSocket

@@ -138,12 +138,16 @@ func (n *Node) startJoin(ctx context.Context, name string, opts JoinOptions) (ls
 		}
 		n.running.Go(func() { ls.cache.run(n.ctx) })
 	}
-	n.pipe.Push(&stream.Request{HasSlot: slot.use(), Done: ls.handleJoinReply, Msg: &gulmv1.Request{
-		Op: gulmv1.Op_OP_JOIN, Name: []byte(name), Policy: gulmv1.Policy(opts.Policy),
-		Flags: opts.flags(), ValueLen: uint32(opts.ValueLen),
-		LeaseMs: uint32((opts.Lease + time.Millisecond - 1) / time.Millisecond),
-	}})
+	n.pipe.Push(&stream.Request{HasSlot: slot.use(), Done: ls.handleJoinReply, Msg: opts.request(name)})
 	return ls, ls.answered, nil
+}
+
+// request returns the request to join.
+func (o *JoinOptions) request(name string) *gulmv1.Request {
+	return &gulmv1.Request{
+		Op: gulmv1.Op_OP_JOIN, Name: []byte(name), Policy: gulmv1.Policy(o.Policy), Flags: o.flags(), ValueLen: uint32(o.ValueLen),
+		LeaseMs: uint32((o.Lease + time.Millisecond - 1) / time.Millisecond),
+	}
 }
 
 // flags returns the bits of JoinFlag.

@@ -2,9 +2,11 @@ package session
 
 import (
 	"fmt"
+	"time"
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -71,4 +73,18 @@ func (m *Machine) CallAttached(call func(*grpc.ClientConn) error) error {
 // ConnectDirect is Connect for calls that the server itself is to answer, even if it is not the master.
 func (m *Machine) ConnectDirect(addr string) (*grpc.ClientConn, error) {
 	return m.node.servers.Connect(route.Way{Addr: addr, Forwards: false})
+}
+
+// Proven returns the present proof of life, for LongestSilence.
+func (m *Machine) Proven() time.Duration { return live.Proven(m.node.cfg.RunDir) }
+
+// LongestSilence returns the longest silence in which the node has lost its locks since a result of Proven, also under an earlier
+// process. One that still lasts does not count.
+func (m *Machine) LongestSilence(proven time.Duration) time.Duration {
+	return live.LongestSilence(m.node.cfg.RunDir, proven)
+}
+
+// Allow returns a timeout for so many answers of the master in a row: limit, or twice their measured time if that is longer.
+func (m *Machine) Allow(limit time.Duration, answers int) time.Duration {
+	return m.node.servers.Allow(limit, answers)
 }

@@ -229,7 +229,7 @@ func (n *Node) login(ctx context.Context) (master route.Link, reply *gulmv1.Logi
 func (n *Node) loginRequest() *gulmv1.LoginRequest {
 	if n.cfg.local {
 		return &gulmv1.LoginRequest{
-			LoginId: n.loginID, Process: n.cfg.Process, Locked: n.cfg.Locked, Job: n.cfg.job, Run: n.cfg.run,
+			LoginId: n.loginID, Process: n.cfg.Process, Locked: n.cfg.Locked, Job: n.cfg.job, Run: n.cfg.run, First: n.cfg.first,
 			Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(n.cfg.OnEnd), LeaseMs: n.cfg.Lease.Milliseconds()},
 		}
 	}
@@ -279,6 +279,7 @@ func (n *Node) start(ctx context.Context, master route.Link, reply *gulmv1.Login
 		inFlight = min(inFlight, int(most))
 	}
 	n.pipe = stream.NewPipeline(inFlight, n.cfg.BatchLimit)
+	firstUsed := n.pipe.SetFirst(reply.GetFirst())
 	n.live = live.New(d, n.reportState)
 	if err := n.machine.openProof(reply); err != nil {
 		master.Release()
@@ -294,7 +295,13 @@ func (n *Node) start(ctx context.Context, master route.Link, reply *gulmv1.Login
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.running.Go(func() { n.live.Run(n.ctx) })
-	n.running.Go(func() { n.stream.Run(n.ctx, master) })
+	n.running.Go(func() {
+		select {
+		case <-firstUsed:
+		case <-n.ctx.Done():
+		}
+		n.stream.Run(n.ctx, master)
+	})
 	n.running.Go(func() { n.servers.ShowRenewed(n.ctx) })
 	n.running.Go(func() { n.servers.WatchPaths(n.ctx) })
 	n.running.Go(func() { n.family.WatchFormer(n.ctx, n.Expiry()/4, n.logOutLogin) })

@@ -109,6 +109,8 @@ type Config struct {
 	election election
 	// run names the lock of that session for the node daemon.
 	run *gulmv1.Run
+	// first is LoginRequest.first.
+	first []*gulmv1.Request
 	// simulated: the program has set BootID, so it does not stand for the machine on which it runs.
 	simulated bool
 	// replaceable: the next process on this machine may log this one out after it has ended.

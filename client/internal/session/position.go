@@ -9,6 +9,7 @@ import (
 	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/logpos"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
 )
 
 // LogPosition returns the newest position in the lock servers' log that a process of a node has seen in one boot of this machine.
@@ -55,7 +56,7 @@ func (c *Config) positionDirs() []string {
 	case c.simulated && c.Socket == "":
 		return nil
 	}
-	dirs := []string{filepath.Dir(cmp.Or(c.Socket, os.Getenv(socketVariable), DefaultSocket))}
+	dirs := []string{filepath.Dir(cmp.Or(c.Socket, os.Getenv(names.SocketVariable), DefaultSocket))}
 	if c.simulated {
 		return dirs
 	}

@@ -15,6 +15,7 @@ import (
 	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/logpos"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
 )
 
 // unknownPosition is what LogPosition returns for that.
@@ -132,7 +133,7 @@ func TestLogPosition_IsThatOfOneNodeAndBoot(t *testing.T) {
 func TestDial_PrivateDirectoryIfTheRunDirectoryIsNotWritable(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	wantErr(t, os.WriteFile(file, nil, 0o600), nil)
-	t.Setenv(socketVariable, filepath.Join(file, "node.sock"))
+	t.Setenv(names.SocketVariable, filepath.Join(file, "node.sock"))
 	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		cfg := c.config("n1")

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/client/joblock"
 )
 
 // withGrantedRun takes the lock of RunLocked, and leaves the start of the job to the test.
@@ -14,7 +16,7 @@ func withGrantedRun(t *testing.T, test func(t *testing.T, c *fakeCluster, n *Nod
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		l := mustLock(t, joinSpace(t, dialNode(t, c, "n1")), "a", EX)
 		test(t, c, l.space.node, func(ctx context.Context) error {
-			admitted, err := (&run{wait: -1}).admit(ctx, l)
+			admitted, err := (&run{Terms: joblock.Terms{Wait: -1}}).admit(ctx, l)
 			if err != nil {
 				return err
 			}
@@ -44,7 +46,7 @@ func TestRunLocked_FailureBeforeTheJobLeavesAnInheritedLock(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		l := s.hold(EX)
 		loseLocks(t, s.ls.node)
-		_, err := (&run{wait: -1}).admit(shortly(t, time.Second), l)
+		_, err := (&run{Terms: joblock.Terms{Wait: -1}}).admit(shortly(t, time.Second), l)
 		wantErr(t, err, ErrLost)
 		n := s.ls.node
 		n.mu.Lock()

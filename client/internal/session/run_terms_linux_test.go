@@ -9,8 +9,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/job"
+	"lock_gulmd/client/joblock"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
 )
 
 func emptyJob(context.Context) error { return nil }
@@ -89,7 +90,7 @@ func TestRunLocked_ReaderBehindAWriterLearnsTheHolder(t *testing.T) {
 			})
 			return runOn(t.Context(), c, "n3", emptyJob, WithMode(PR), WithWait(0))
 		}, WithMode(PR))
-		if taken := (*job.TakenError)(nil); !errors.As(err, &taken) || len(taken.Holders) != 1 {
+		if taken := (*joblock.TakenError)(nil); !errors.As(err, &taken) || len(taken.Holders) != 1 {
 			t.Errorf("%v, want one holder", err)
 		}
 		wantErr(t, <-writer, nil)
@@ -100,7 +101,7 @@ func TestRunLocked_ReaderBehindAWriterLearnsTheHolder(t *testing.T) {
 func TestRunLocked_LoginMayTakeTheWholeWait(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		c.with(func(f *faults) { f.login = ErrNoQuorum })
-		time.AfterFunc(2*job.AnswerTimeout, func() { c.with(func(f *faults) { f.login = nil }) })
+		time.AfterFunc(2*timing.JobAnswer, func() { c.with(func(f *faults) { f.login = nil }) })
 		wantErr(t, runOn(t.Context(), c, "n1", emptyJob, WithWait(time.Minute)), nil)
 	})
 }
@@ -141,7 +142,7 @@ func TestRunLocked_HoldBeginsAgainAfterADoubt(t *testing.T) {
 			l := mustLock(t, joinSpace(t, n), "a", EX)
 			synctest.Wait()
 			n.cfg.local = true // it keeps its own heartbeats
-			admitted, err := (&run{wait: -1, minHold: time.Hour}).admit(t.Context(), l)
+			admitted, err := (&run{Terms: joblock.Terms{Wait: -1, MinHold: time.Hour}}).admit(t.Context(), l)
 			wantErr(t, err, nil)
 			wantErr(t, admitted.held.Err(), nil)
 			wantEqual(t, "holds", d.holds.Load(), 2)
@@ -153,7 +154,7 @@ func TestRunLocked_JobDoesNotStartWithoutItsLock(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		l := s.hold(EX)
 		wantErr(t, l.Unlock(), nil)
-		_, err := (&run{wait: -1}).admit(t.Context(), l)
+		_, err := (&run{Terms: joblock.Terms{Wait: -1}}).admit(t.Context(), l)
 		wantErr(t, err, ErrNotHeld)
 	})
 }

@@ -225,11 +225,6 @@ func TestRunLocked_ChecksSlotsAndAnnouncements(t *testing.T) {
 		if err := session.Lead(t.Context(), "a", nil, n1, two); !errors.Is(err, session.ErrInvalid) {
 			t.Errorf("Lead with slots: %v", err)
 		}
-		for _, err := range []error{session.HoldForParent(t.Context()), session.RunLocked(t.Context(), "a", session.HoldForParent, n1)} {
-			if !errors.Is(err, session.ErrInvalid) {
-				t.Errorf("HoldForParent without a job or a node daemon: %v", err)
-			}
-		}
 	})
 }
 

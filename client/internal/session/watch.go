@@ -14,6 +14,7 @@ import (
 
 	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/route"
+	"lock_gulmd/client/joblock"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -34,11 +35,11 @@ func WatchLeader(ctx context.Context, name string, options ...RunOption) iter.Se
 		if err := r.checkFollower(); err != nil {
 			return err
 		}
-		return (&follower{lockspace: r.lockspace, name: name, report: report}).run(ctx, r.config)
+		return (&follower{lockspace: r.Lockspace, name: name, report: report}).run(ctx, r.config)
 	}
 	return func(yield func(Leader, error) bool) {
 		var last Leader
-		err := job.FollowLeader(ctx, observe, job.AnswerTimeout, func(l job.Leader) bool {
+		err := job.FollowLeader(ctx, observe, timing.JobAnswer, func(l job.Leader) bool {
 			last = Leader(l)
 			return yield(last, nil)
 		})
@@ -46,14 +47,14 @@ func WatchLeader(ctx context.Context, name string, options ...RunOption) iter.Se
 			return
 		}
 		last.Unsure = true
-		yield(last, fmt.Errorf("watch leader of %q in lockspace %q: %w", name, r.lockspace, err))
+		yield(last, fmt.Errorf("watch leader of %q in lockspace %q: %w", name, r.Lockspace, err))
 	}
 }
 
 // checkFollower rejects the options that are about taking a lock.
 func (r *run) checkFollower() error {
 	rest, plain := *r, *newRun(nil)
-	rest.config, rest.lockspace = plain.config, plain.lockspace
+	rest.config, rest.Lockspace = plain.config, plain.Lockspace
 	if !reflect.DeepEqual(rest, plain) {
 		return gulmerr.New(ErrInvalid, "a follower takes no lock: pass only WithConfig, and WithLockspace with empty JoinOptions")
 	}
@@ -75,7 +76,7 @@ var errSilentMaster = gulmerr.New(ErrUnavailable, "the master does not answer")
 
 // run follows on one stream after the other, until ctx ends or an error is final.
 func (f *follower) run(ctx context.Context, cfg Config) error {
-	if err := checkDerivable(f.name); err != nil {
+	if err := joblock.CheckDerivable(f.name); err != nil {
 		return err
 	}
 	cfg.follows = true

@@ -50,6 +50,9 @@ type Pipeline struct {
 	valuesLost uint64
 	// LostTokens is Attached.lost_tokens of the newest stream.
 	LostTokens uint64
+	// first are the replies of SetFirst that have no request yet. firstUsed is closed when there are none.
+	first     []*gulmv1.Reply
+	firstUsed chan struct{}
 	// slots bounds the requests of callers.
 	slots chan struct{}
 	// wake tells the writer that there is something to send.
@@ -102,6 +105,10 @@ func (p *Pipeline) ResumedAfter(t time.Time) bool { return p.resumed.After(t) }
 // Push queues a request and wakes the writer.
 func (p *Pipeline) Push(r *Request) {
 	p.Settled.noteRequest(r.Msg)
+	if len(p.first) > 0 {
+		p.answerFirst(r)
+		return
+	}
 	p.queue = append(p.queue, r)
 	p.WakeWriter()
 }

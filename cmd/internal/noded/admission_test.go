@@ -22,6 +22,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/programs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/transport"
 )
 
@@ -113,7 +114,7 @@ func TestAdmission_NeedsARecord(t *testing.T) {
 		}
 		login := func() error { return d.tryLogin(a, nil) }
 		addJob := func() error { return errorOf(d.addJob(a, 0)) }
-		for _, dir := range []string{programs.RecordDir, programs.FamilyDir} {
+		for _, dir := range []string{programs.RecordDir, names.FamilyDir} {
 			if needs(dir, login); a.session != 0 {
 				d.t.Errorf("it has a session without a file in %s", dir)
 			}

@@ -19,6 +19,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
 )
 
 // lookPeriod is how often a node daemon compares the deadlines of its jobs with the clock.
@@ -123,7 +124,7 @@ func (d *direct) fileOf(a *applicant, dir string) string {
 // heir starts a process that has nothing of an applicant but its lock descriptor.
 func (d *direct) heir(a *applicant) *testbed.Sleeper {
 	d.t.Helper()
-	return testbed.StartHolder(d.t, d.fileOf(a, programs.FamilyDir))
+	return testbed.StartHolder(d.t, d.fileOf(a, names.FamilyDir))
 }
 
 // wantSession checks whether the lock server still has the session of an applicant after some heartbeats.

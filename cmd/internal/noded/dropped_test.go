@@ -21,10 +21,10 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/servertest"
 )
@@ -108,7 +108,7 @@ func (r *resident) wantSessions(want int) {
 
 // eraseNotes has the effect of a run directory that the process cannot write to, or of a node daemon that reads no notes.
 func (r *resident) eraseNotes() {
-	files, _ := filepath.Glob(filepath.Join(r.machine("n1").runDir, programs.FamilyDir, "*"))
+	files, _ := filepath.Glob(filepath.Join(r.machine("n1").runDir, names.FamilyDir, "*"))
 	for _, file := range files {
 		_ = os.Truncate(file, 0)
 	}

@@ -25,9 +25,9 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
+	"lock_gulmd/cmd/internal/jobcmd"
 	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/internal/noded/programs"
-	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/proctest"
@@ -62,7 +62,7 @@ func (m tuned) Run() int {
 // toolCommand is gulm_tool as far as it needs a node daemon.
 func toolCommand(env *tool.Env) *cobra.Command {
 	root := &cobra.Command{Use: "gulm_tool"}
-	root.AddCommand(runcmd.Command(env), runcmd.LeaderCommand(env), runcmd.CTDBCommand(env))
+	root.AddCommand(jobcmd.RunCommand(env), jobcmd.LeaderCommand(env), jobcmd.CTDBCommand(env))
 	return root
 }
 

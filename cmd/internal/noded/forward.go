@@ -2,8 +2,8 @@ package noded
 
 import (
 	"context"
-	"encoding/hex"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -44,7 +44,10 @@ type forwarder struct {
 	// calls forwards them to the server with the daemon's own stream.
 	calls *transport.Forwarder
 	relay relay
-	pacer pacer
+	// pacer limits the calls of local users, and sessionPacer those that the servers count apart.
+	pacer, sessionPacer pacer
+	// countsApart: the servers are known to do that, since they have the level for the first requests of a login.
+	countsApart atomic.Bool
 	// besideHeartbeats is full during a call on their connection. Several calls would be joined into a large packet.
 	besideHeartbeats chan struct{}
 
@@ -54,6 +57,7 @@ type forwarder struct {
 func newForwarder(share int, log *slog.Logger) *forwarder {
 	f := &forwarder{share: share, quota: proc.NewQuota(share, proc.OpenFiles), log: log, besideHeartbeats: make(chan struct{}, 1)}
 	f.pacer.bucket = rate.NewLimiter(userCallRate, userCallBurst)
+	f.sessionPacer.bucket = rate.NewLimiter(userSessionRate, userCallBurst)
 	f.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.Machine().Connect(addr) })
 	f.relay.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.Machine().ConnectDirect(addr) })
 	return f
@@ -102,23 +106,12 @@ func (f *forwarder) connectAhead(addr string) {
 // inspectPrograms obeys the notes of programs, and tells the servers which ones are stopped, and ends the runs that stay stopped before
 // their command.
 func (f *forwarder) inspectPrograms(ctx context.Context) {
-	stalls := programs.Stalls{Programs: f.programs, Tokens: f.tokensOf}
+	stalls := programs.Stalls{Programs: f.programs}
 	for pause := stoppedPeriod; timing.Sleep(ctx, pause); {
-		stopped := f.programs.Inspect()
-		f.node.Machine().ShowStopped(stopped)
+		f.node.Machine().ShowStopped(f.programs.Inspect())
 		pause = max(stoppedPeriod, time.Duration(len(f.programs.List()))*pausePerProgram)
-		pause = min(pause, stalls.End(ctx, stopped))
+		pause = min(pause, stalls.End())
 	}
-}
-
-// tokensOf implements programs.Stalls.Tokens.
-func (f *forwarder) tokensOf(ctx context.Context, sessions []uint64) (tokens map[uint64]uint64, err error) {
-	err = f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
-		reply, err := core.Nodes(ctx, &gulmv1.NodesRequest{Node: f.node.Name(), TokensOf: sessions})
-		tokens = reply.GetTokens()
-		return err
-	})
-	return tokens, err
 }
 
 // masterInTime is master for a call.
@@ -173,94 +166,6 @@ func (f *forwarder) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gul
 	return reply, err
 }
 
-// Login logs a program in. The daemon vouches for it and adds what the program need not know.
-func (f *forwarder) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gulmv1.LoginReply, error) {
-	c, err := programs.CallerOf(ctx)
-	if err != nil {
-		return nil, gulmerr.New(gulmerr.ErrPermission, "%v", err)
-	}
-	if len(req.GetLoginId()) != programs.LoginIDBytes {
-		return nil, gulmerr.New(gulmerr.ErrInvalid, "login_id has %d bytes, want 16", len(req.GetLoginId()))
-	}
-	if err := f.Pace(ctx, 2); err != nil { // also for the logout, which must not wait
-		return nil, err
-	}
-	// A record can be removed only with a master, so those of an outage would use up the user's share.
-	if _, err := f.masterInTime(ctx); err != nil {
-		return nil, err
-	}
-	r, err := f.addProgram(c, req)
-	if err != nil {
-		return nil, err
-	}
-
-	reply, err := f.programs.LogIn(ctx, r, f.checkAdmission)
-	if err != nil {
-		return nil, err
-	}
-	f.programs.AwaitPredecessors(ctx, r)
-	reply.Daemon, reply.Servers = f.node.Session(), nil
-	return reply, nil
-}
-
-// addProgram records a program, unless it is new and its user may have no more.
-func (f *forwarder) addProgram(c programs.Caller, req *gulmv1.LoginRequest) (*programs.Record, error) {
-	if f.programs.Find(req.GetLoginId()) == nil {
-		if f.programs.Count(c.User()) >= f.share {
-			f.quota.NoteRefusal(c.User(), proc.Sessions, 0)
-			return nil, gulmerr.New(gulmerr.ErrLimit, "user %s has %d applications logged in on this node, no more are allowed (sessions_per_user)", userName(c.UID), f.share)
-		}
-		release, err := f.quota.Take(c.InQuota(), proc.Sessions)
-		if err != nil {
-			return nil, err
-		}
-		defer release() // from then on its watcher counts it
-	}
-	return f.programs.Add(c, req, programs.DaemonSession{Number: f.node.Session(), Expiry: f.node.Expiry()})
-}
-
-// AskLogin implements programs.Servers.
-func (f *forwarder) AskLogin(ctx context.Context, r *programs.Record) (reply *gulmv1.LoginReply, err error) {
-	id, err := hex.DecodeString(r.LoginID)
-	if err != nil {
-		return nil, err
-	}
-	req := f.node.Machine().ProgramLogin(&gulmv1.LoginRequest{
-		LoginId: id, Process: r.Name, Job: r.Job, Program: &gulmv1.Program{
-			Pid: uint32(r.PID), User: userName(r.UID), OnEnd: gulmv1.ProgramEnd(r.OnEnd), Lockspaces: r.Lockspaces,
-			LoginUnanswered: r.LoginUnanswered(),
-		},
-	})
-	err = f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) (err error) {
-		reply, err = core.Login(ctx, req)
-		return err
-	})
-	return reply, err
-}
-
-// AskLogout implements programs.Servers.
-func (f *forwarder) AskLogout(ctx context.Context, r *programs.Record, session uint64, ended bool) error {
-	id, err := hex.DecodeString(r.LoginID)
-	if err != nil {
-		return err
-	}
-	noteOrphans := f.node.Machine().WitnessLogout()
-	return f.callSmall(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
-		reply, err := core.Logout(ctx, &gulmv1.LogoutRequest{
-			Session: session, LoginId: id, Ended: ended, Node: f.node.Name(), HoldMs: f.programs.HoldForServers(r), LoginUnanswered: r.LoginUnanswered(),
-		})
-		if err != nil {
-			return err
-		}
-		return noteOrphans(reply.GetNoOrphans())
-	})
-}
-
-// Logout implements gulmv1.CoreServiceServer.
-func (f *forwarder) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.LogoutReply, error) {
-	return f.programs.Logout(ctx, req)
-}
-
 // Expiry implements programs.Servers.
 func (f *forwarder) Expiry() time.Duration { return f.node.Expiry() }
 
@@ -313,19 +218,44 @@ func (f *forwarder) forward(method string, admit admission) grpc.StreamHandler {
 		if err != nil {
 			return err
 		}
-		// In this order, or streams would gather while there is no master, and reach the next one all at once.
-		if _, err := f.master(program.Context()); err != nil {
+		addr, err := f.masterForStream(program.Context(), method)
+		if err != nil {
 			return err
-		}
-		if err := f.Pace(program.Context(), 1); err != nil {
-			return err
-		}
-		addr := f.node.Master()
-		if addr == "" {
-			return errNoMaster
 		}
 		return f.calls.Stream(program.Context(), addr, method, program, first)
 	}
+}
+
+// masterForStream waits until the caller may open a stream to a master, and returns the master's address.
+func (f *forwarder) masterForStream(ctx context.Context, method string) (string, error) {
+	// In this order, or streams would gather while there is no master, and reach the next one all at once.
+	if _, err := f.master(ctx); err != nil {
+		return "", err
+	}
+	pace := f.Pace
+	if method == gulmv1.LockService_Session_FullMethodName {
+		pace = f.paceSession
+	}
+	if err := pace(ctx, 1); err != nil {
+		return "", err
+	}
+	if addr := f.node.Master(); addr != "" {
+		return addr, nil
+	}
+	return "", errNoMaster
+}
+
+// Attach implements lines.Servers.
+func (f *forwarder) Attach(ctx context.Context) (gulmv1.LockService_SessionClient, error) {
+	addr, err := f.masterForStream(ctx, gulmv1.LockService_Session_FullMethodName)
+	if err != nil {
+		return nil, err
+	}
+	ctx, conn, err := f.calls.Open(ctx, addr)
+	if err != nil {
+		return nil, gulmerr.New(gulmerr.ErrUnavailable, "%v", err)
+	}
+	return gulmv1.NewLockServiceClient(conn).Session(ctx)
 }
 
 // admitSession lets only the process that has logged in use its session.

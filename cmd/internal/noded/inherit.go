@@ -14,10 +14,10 @@ import (
 
 	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/identity"
+	"lock_gulmd/proto/names"
 )
 
 // recordDirOf returns the directory for the last good settings. It is not in the run directory, which containers mount: it has a
@@ -57,7 +57,7 @@ func findPredecessor(runDir string) *predecessor {
 // leftIn returns nil if a run directory has no sessions.
 func leftIn(runDir string) *predecessor {
 	p := loadPredecessor(runDir)
-	families, err := os.ReadDir(filepath.Join(runDir, programs.FamilyDir))
+	families, err := os.ReadDir(filepath.Join(runDir, names.FamilyDir))
 	if jobtree.IsTransient(err) {
 		p.unread = err
 	}

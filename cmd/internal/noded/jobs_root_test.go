@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/noded/jobs"
-	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/names"
 )
 
 // onlyFile returns the path of the one file in a directory of a node daemon.
@@ -78,7 +78,7 @@ func TestJob_DescriptorHolderOfAnotherUser(t *testing.T) {
 	x.launcher.reads(t, "ended <nil>")
 	child := holder("child")
 	for _, c := range []*command{service, child} {
-		fmt.Fprintln(c.stdin, f.onlyFile("n1", programs.FamilyDir))
+		fmt.Fprintln(c.stdin, f.onlyFile("n1", names.FamilyDir))
 		c.reads(t, "open")
 	}
 	f.procs["n1"].Signal(syscall.SIGSTOP)

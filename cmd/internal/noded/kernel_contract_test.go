@@ -22,6 +22,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/testbed"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -44,7 +45,7 @@ func TestKernel_Contract(t *testing.T) {
 func realKernel(t *testing.T) kernelUnderTest {
 	dir := t.TempDir()
 	return kernelUnderTest{proc.Linux{}, dir, func(login string) (proc.Process, func()) {
-		path := filepath.Join(dir, programs.FamilyDir, login)
+		path := filepath.Join(dir, names.FamilyDir, login)
 		putFile(t, path, nil)
 		p := testbed.StartHolder(t, path).ID
 		return p, func() {
@@ -124,7 +125,7 @@ func (k kernelUnderTest) check(t *testing.T) {
 
 func (k kernelUnderTest) holders(login string) (all []jobtree.Process) {
 	found := func(holder jobtree.Named) { all = append(all, holder.Process) }
-	k.FindHolders([]jobtree.Descriptor{{Suffix: "/" + programs.FamilyDir + "/" + login, Found: found}})
+	k.FindHolders([]jobtree.Descriptor{{Suffix: "/" + names.FamilyDir + "/" + login, Found: found}})
 	return all
 }
 

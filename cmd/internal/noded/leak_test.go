@@ -146,7 +146,7 @@ func TestLogin_RejectedForALimitBarsItsDelayedAttempt(t *testing.T) {
 	for _, unanswered := range []bool{true, false} {
 		withLimit(t, "max_sessions = 1", func(d *direct) {
 			first, a := d.loggedIn(client.ReleaseLocks, 0), d.newApplicant()
-			record, err := d.forwarder.addProgram(programs.Caller{Process: a.ID}, &gulmv1.LoginRequest{LoginId: a.loginID})
+			record, err := d.forwarder.addProgram(programs.Caller{Process: a.ID}, &gulmv1.LoginRequest{LoginId: a.loginID}, programs.Request{})
 			d.must(err)
 			if unanswered {
 				d.restart()
@@ -156,7 +156,7 @@ func TestLogin_RejectedForALimitBarsItsDelayedAttempt(t *testing.T) {
 			}
 			d.must(d.logOut(first))
 
-			_, err = d.forwarder.AskLogin(d.t.Context(), record)
+			_, err = d.forwarder.AskLogin(d.t.Context(), record, nil)
 			if errors.Is(gulmerr.FromStatus(err), gulmerr.ErrNoSession) != unanswered || (err == nil) == unanswered {
 				d.t.Errorf("an attempt was unanswered: %v; a later one ends with %v", unanswered, err)
 			}

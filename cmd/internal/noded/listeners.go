@@ -1,8 +1,11 @@
 package noded
 
 import (
+	"context"
 	"sync"
 	"time"
+
+	"lock_gulmd/cmd/internal/noded/lines"
 
 	"google.golang.org/grpc"
 )
@@ -16,6 +19,10 @@ type listeners struct {
 	running *sync.WaitGroup
 	// failed has room for one error of each socket.
 	failed chan error
+	lines  *lines.Server
+	// ctx ends the connections.
+	ctx    context.Context
+	cancel context.CancelFunc
 
 	mu      sync.Mutex
 	servers []*grpc.Server
@@ -26,7 +33,9 @@ type listeners struct {
 // again: processes that exit at once would keep the node logged in, but would end no session and show no fault.
 func (d *nodeDaemon) listen(running *sync.WaitGroup) *listeners {
 	sockets := d.settings.sockets()
-	all := &listeners{d: d, running: running, failed: make(chan error, len(sockets))}
+	all := &listeners{d: d, running: running, failed: make(chan error, len(sockets)), lines: lines.New(d.forwarder.node, d.forwarder, d.programs)}
+	all.ctx, all.cancel = context.WithCancel(context.Background())
+	running.Go(all.lines.WithdrawUnresumed)
 	for _, s := range sockets {
 		err := all.add(s)
 		if err != nil && !d.settings.inherits {
@@ -64,7 +73,7 @@ func (all *listeners) add(s *socket) error {
 	if s.unresolved != nil {
 		all.running.Go(func() { all.d.awaitAccounts(s) })
 	}
-	server := s.server(all.d, creds)
+	server := s.server(all.d, sharedSocket{creds, all})
 	all.servers = append(all.servers, server)
 	all.running.Go(func() {
 		if err := server.Serve(l); err != nil {
@@ -79,6 +88,8 @@ func (all *listeners) stop() {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.stopped = true
+	all.lines.Stop() // first, or the end of a connection would withdraw its request
+	all.cancel()
 	for _, server := range all.servers {
 		server.Stop()
 	}

@@ -22,6 +22,7 @@ import (
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
 )
@@ -83,7 +84,7 @@ func TestLogoutNote_CountsBeforeAndAtTheExit(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		for _, exits := range []bool{false, true} {
 			a := d.loggedIn(client.FenceNode, 0)
-			d.must(os.WriteFile(d.fileOf(a, programs.FamilyDir), []byte("logged out\n"), 0))
+			d.must(os.WriteFile(d.fileOf(a, names.FamilyDir), []byte("logged out\n"), 0))
 			if exits {
 				d.n1.end(a.sim)
 			}

@@ -374,7 +374,6 @@ const lastReplies = 100 * time.Millisecond
 // serve serves the sockets until the daemon is to end.
 func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	node := d.forwarder.node
-	d.programs.LeasesOnly = node.ClusterLease() > 0
 	d.programs.Restore()
 	d.showLostRecord()
 	var running sync.WaitGroup

@@ -16,6 +16,9 @@ import (
 // (rpc.Limiter): the rest is for the daemon's own session, without which the node expires.
 const userCallRate, userCallBurst = 350, 3500
 
+// userSessionRate is userCallRate for the calls that begin and end sessions. A job makes two of them, or three if it waits.
+const userSessionRate = 3500
+
 // pacer is the token bucket for the calls of local users.
 type pacer struct {
 	bucket *rate.Limiter
@@ -33,16 +36,28 @@ func (p *pacer) wait(ctx context.Context, user jobtree.User, calls int) error {
 		err = p.bucket.WaitN(ctx, calls)
 	}
 	if err != nil {
-		return gulmerr.New(gulmerr.ErrUnavailable, "node daemon relays at most %d calls per second: retry later", userCallRate)
+		return gulmerr.New(gulmerr.ErrUnavailable, "node daemon relays at most %.0f calls per second: retry later", p.bucket.Limit())
 	}
 	return nil
 }
 
 // Pace returns when the caller may cause so many calls to the servers.
 func (f *forwarder) Pace(ctx context.Context, calls int) error {
+	return f.pacer.waitForCaller(ctx, calls)
+}
+
+// paceSession is Pace for calls that begin and end sessions.
+func (f *forwarder) paceSession(ctx context.Context, calls int) error {
+	if f.countsApart.Load() {
+		return f.sessionPacer.waitForCaller(ctx, calls)
+	}
+	return f.Pace(ctx, calls)
+}
+
+func (p *pacer) waitForCaller(ctx context.Context, calls int) error {
 	c, err := programs.CallerOf(ctx)
 	if err != nil {
 		return gulmerr.New(gulmerr.ErrPermission, "%v", err)
 	}
-	return f.pacer.wait(ctx, c.User(), calls)
+	return p.wait(ctx, c.User(), calls)
 }

@@ -6,16 +6,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
-	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/names"
 )
 
 // readsPID returns the number after a word in the output.
@@ -120,7 +118,7 @@ func TestParent_LeavesNothingBehind(t *testing.T) {
 	p.say(t, "")
 	p.Exits(0)
 	f.eventually("the removal of the kill mark", func() bool {
-		marks, err := os.ReadDir(filepath.Join(f.runDir("n1"), proc.MarkDir))
+		marks, err := os.ReadDir(filepath.Join(f.runDir("n1"), names.MarkDir))
 		return err == nil && len(marks) == 0
 	})
 	guard := f.awaitGuard()
@@ -139,30 +137,13 @@ func TestParent_GuardKeepsNoPipeOpen(t *testing.T) {
 	f.Must(syscall.Kill(child, syscall.SIGKILL))
 }
 
-// The node daemon may have failed to record that the cluster has leases only.
-func TestParent_ForALeaseThatTheLoginShows(t *testing.T) {
+// Only the node daemon knows that the cluster has leases only.
+func TestParent_ForTheLeaseOfTheCluster(t *testing.T) {
 	f := newLeasesFarm(t, longLease)
-	if !proc.IsLeasesOnly(f.runDir("n1")) {
-		t.Error("each run logs in twice")
-	}
-	proc.SetLeasesOnly(f.runDir("n1"), false)
 	p := f.run("n1", "echo parent $PPID", "--wait", "0", "--min-hold", "1h")
 	if got := p.readsPID(t, "parent"); got != p.Process.Pid {
 		t.Errorf("the parent is %d, want %d", got, p.Process.Pid)
 	}
-	p.Exits(0)
-}
-
-// Such a job gets no kill mark, and keeps no guard.
-func TestParent_ForALeaseThatTheLoginDenies(t *testing.T) {
-	f := newFarm(t, 1, "n1")
-	proc.SetLeasesOnly(f.runDir("n1"), true)
-	p := f.run("n1", "echo job $$; read line")
-	job := p.readsPID(t, "job")
-	if children, err := jobtree.Children(p.Process.Pid); err != nil || !slices.Equal(children, []int{job}) {
-		t.Errorf("the parent has the children %v, want only %d: %v", children, job, err)
-	}
-	fmt.Fprintln(p.stdin)
 	p.Exits(0)
 }
 

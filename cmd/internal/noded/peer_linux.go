@@ -11,6 +11,7 @@ import (
 
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/proto/host"
 )
 
 // peerCredentials asks the kernel who connects to a socket.
@@ -22,7 +23,7 @@ type peerCredentials struct {
 // ServerHandshake implements credentials.TransportCredentials.
 func (p peerCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	c := programs.Caller{CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity}, Lockspaces: p.socket.lockspaces}
-	peer, err := proc.PeerOf(conn.(syscall.Conn))
+	peer, err := host.PeerOf(conn.(syscall.Conn))
 	if err != nil {
 		return nil, nil, err
 	}

@@ -18,6 +18,7 @@ import (
 	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
 )
 
 func TestSession_LastsAsLongAsItsProgram(t *testing.T) {
@@ -80,7 +81,7 @@ func TestSession_OutlastsTheJobOfAnInnerSession(t *testing.T) {
 func TestSession_StaysWhileItsDescriptorCannotBeChecked(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		a := d.loggedIn(client.ReleaseLocks, 0)
-		path := d.fileOf(a, programs.FamilyDir)
+		path := d.fileOf(a, names.FamilyDir)
 		d.must(errors.Join(os.Remove(path), os.Symlink(path, path)))
 		d.n1.end(a.sim)
 		d.wantSession("while the file cannot be opened", a, true)
@@ -160,7 +161,7 @@ func TestJob_OfAnotherSessionIsKilled(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		present, earlier := d.withJob(0), d.newApplicant()
 		_, err := d.programs.Add(programs.Caller{Process: earlier.ID}, &gulmv1.LoginRequest{LoginId: earlier.loginID},
-			programs.DaemonSession{Number: d.forwarder.node.Session() + 1})
+			programs.Request{}, programs.DaemonSession{Number: d.forwarder.node.Session() + 1})
 		d.must(err)
 		_, err = d.addJob(earlier, 0)
 		d.must(err)

@@ -232,12 +232,14 @@ func (w *room) granted(disk *gulmtest.Disk, u *app, l lockName, token uint64, le
 func (w *room) released(u *app) { w.apps.disk.Released(u.machine.holder(u.name), u.lock.String()) }
 
 // write relies on the lock of a program until that is to stop.
-func (w *room) write(u *app, l *client.Lock) {
+func (w *room) write(u *app, l *client.Lock) { w.writeWith(u, l.Token()) }
+
+func (w *room) writeWith(u *app, token uint64) {
 	g := grant{u.machine.name, u.began, time.Now()}
 	w.checkHold(u)
 	w.checkAcknowledged(u)
 	w.noteHold(u, u.minHold)
-	w.granted(w.apps.disk, u, u.lock, l.Token(), nil)
+	w.granted(w.apps.disk, u, u.lock, token, nil)
 	if u.lock.space == leasedSpace {
 		u.awaitsKill.Store(true)
 	}

@@ -20,7 +20,7 @@ var shrinks = flag.Bool("shrink", true, "shrink a schedule of TestSimulation_any
 func TestSimulation_anySteps(t *testing.T) {
 	campaign, pairs := gulmtest.NewCampaign(t), &gulmtest.Sometimes{}
 	if *schedules >= 200 { // a few schedules do not deal every card
-		campaign.Expect("entries lost", "fenced by the servers", "locks of a dead machine moved", "slot taken", "leader seen",
+		campaign.Expect("entries lost", "fenced by the servers", "locks of a dead machine moved", "slot taken", "script granted", "leader seen",
 			"SIGKILL", "signal of the guard", "reset by the watchdog", "defect left", "holder told", "spare server stopped", "job with a free lock",
 			"step on a cue", "repair on a cue", "deadlock broken", "nodes watched", "watchdog suspended", "cluster grown")
 		for _, c := range deck {

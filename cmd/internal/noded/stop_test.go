@@ -210,7 +210,7 @@ func TestWatchdog(t *testing.T) {
 // ended is for programs without a session.
 type ended struct{ programs.Servers }
 
-func (ended) AskLogin(context.Context, *programs.Record) (*gulmv1.LoginReply, error) {
+func (ended) AskLogin(context.Context, *programs.Record, *gulmv1.LoginRequest) (*gulmv1.LoginReply, error) {
 	return nil, gulmerr.ToStatus(gulmerr.ErrPermission)
 }
 
@@ -229,7 +229,7 @@ func TestKillPrograms(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := p.Add(programs.Caller{Process: found}, &gulmv1.LoginRequest{LoginId: []byte{1}, Process: "sleep"}, programs.DaemonSession{}); err != nil {
+	if _, err := p.Add(programs.Caller{Process: found}, &gulmv1.LoginRequest{LoginId: []byte{1}, Process: "sleep"}, programs.Request{}, programs.DaemonSession{}); err != nil {
 		t.Fatal(err)
 	}
 	d := &nodeDaemon{programs: p, log: p.Log, stop: stopForShutdown}

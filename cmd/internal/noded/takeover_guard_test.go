@@ -29,6 +29,7 @@ import (
 	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
 )
 
 // orphanedDir is the run directory of a daemon that has crashed. It has no proof of life, so all leases are over.
@@ -65,7 +66,7 @@ func (o orphanedDir) leave(r *programs.Record) *testbed.Sleeper {
 	data, err := json.Marshal(r)
 	o.must(err)
 	o.put(programs.RecordDir, r.LoginID, string(data))
-	o.put(programs.FamilyDir, r.LoginID, "")
+	o.put(names.FamilyDir, r.LoginID, "")
 	return s
 }
 
@@ -280,8 +281,8 @@ func TestStart_KillsTheHoldersOfEveryDamagedRecord(t *testing.T) {
 	} {
 		withOrphanedDir(t, func(o orphanedDir) {
 			o.put(programs.RecordDir, "01", c.content)
-			o.put(programs.FamilyDir, "01", "")
-			f, err := os.Open(filepath.Join(o.dir, programs.FamilyDir, "01"))
+			o.put(names.FamilyDir, "01", "")
+			f, err := os.Open(filepath.Join(o.dir, names.FamilyDir, "01"))
 			o.must(err)
 			defer f.Close()
 			o.must(syscall.Flock(int(f.Fd()), syscall.LOCK_SH))

@@ -13,6 +13,7 @@ import (
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 )
 
 const (
@@ -57,7 +58,7 @@ func (l listener) Accept() (net.Conn, error) {
 
 // connect returns nil for a connection that is to be closed at once.
 func (l *Ledger) connect(inner *net.UnixConn, lockspace string) *conn {
-	from, err := PeerOf(inner)
+	from, err := host.PeerOf(inner)
 	if err != nil {
 		return nil
 	}
@@ -114,6 +115,12 @@ func (c *conn) LocalAddr() net.Addr { return address{c.UnixConn.LocalAddr(), c.r
 type address struct {
 	net.Addr
 	refusal error
+}
+
+// RefusalOf returns the answer to all requests on a connection, nil if it was admitted.
+func RefusalOf(c net.Conn) error {
+	a, _ := c.LocalAddr().(address)
+	return a.refusal
 }
 
 // Admit counts a call of a process until it ends, or returns the status that refuses it. It is for a tap.ServerInHandle, since an

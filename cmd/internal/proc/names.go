@@ -9,8 +9,8 @@ import (
 // retryPeriod is how long a user without a name is not looked up again. Users of containers never have one.
 const retryPeriod = time.Minute
 
-// names has a knownName for each UID.
-var names sync.Map
+// userNames has a knownName for each UID.
+var userNames sync.Map
 
 type knownName struct {
 	name string
@@ -20,7 +20,7 @@ type knownName struct {
 
 // UserName returns the name of a user, or its number. It remembers the answer.
 func UserName(uid int) string {
-	stored, _ := names.Load(uid)
+	stored, _ := userNames.Load(uid)
 	known, ok := stored.(knownName)
 	if ok && (known.retry.IsZero() || time.Now().Before(known.retry)) {
 		return known.name
@@ -29,6 +29,6 @@ func UserName(uid int) string {
 	if user, err := Users.Find("/", known.name); err == nil {
 		known = knownName{name: user.Name}
 	}
-	names.Store(uid, known)
+	userNames.Store(uid, known)
 	return known.name
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -92,4 +93,10 @@ func (p Process) InJob() jobtree.Process { return jobtree.Process{PID: p.PID, St
 func (p Process) Binary() string {
 	path, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", p.PID))
 	return path
+}
+
+// Name returns the name that ps shows, "" if it is not known.
+func (p Process) Name() string {
+	name, _ := host.ReadFile(fmt.Sprintf("/proc/%d/comm", p.PID), host.MaxLine) // only for display
+	return strings.TrimSuffix(string(name), "\n")
 }

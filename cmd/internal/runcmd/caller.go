@@ -12,9 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
-	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/cmd/internal/line"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
@@ -44,23 +43,8 @@ func (c caller) checkDirect() error {
 	if !c.isWrapper() {
 		return nil
 	}
-	return usage("--coprocess shares its standard input with its parent %s[%d], which looks like a wrapper: "+
+	return line.Usage("--coprocess shares its standard input with its parent %s[%d], which looks like a wrapper: "+
 		"let the process that does the work start the coprocess directly, with a pipe (in a shell, use exec)", text.EscapeLine(c.name()), c)
-}
-
-// becomeJob makes the process the job of a granted lock.
-func (c caller) becomeJob(ctx context.Context) error {
-	if c.hasExited() {
-		return errCallerExited
-	}
-	// A call that is given up could reach the node daemon after the logout, and leave the caller a job.
-	if err := daemon.HoldForParent(context.WithoutCancel(ctx)); err != nil {
-		return err
-	}
-	if c.hasExited() { // the node daemon may have seen another parent
-		return errCallerExited
-	}
-	return nil
 }
 
 func (c caller) hasExited() bool { return os.Getppid() != int(c) }
@@ -73,14 +57,6 @@ func (c caller) awaitExit(ctx context.Context) bool {
 		}
 	}
 	return true
-}
-
-// sleepUntilExit is awaitExit without its cost while the process lives.
-func (c caller) sleepUntilExit(ctx context.Context) bool {
-	if p, err := proc.Find(int(c), 0); err == nil && !c.hasExited() {
-		_ = p.AwaitEnd(ctx) // awaitExit makes up for a failure
-	}
-	return c.awaitExit(ctx)
 }
 
 // isLiving reports whether the process is known to continue. The kernel closes the pipes of a dying process before its children get

@@ -1,32 +1,24 @@
 package runcmd
 
 import (
-	"context"
-	"encoding/hex"
-	"encoding/json"
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"os/signal"
 	"runtime"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 	"unsafe"
 
-	"golang.org/x/sys/unix"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
+	"lock_gulmd/cmd/internal/line"
+	"lock_gulmd/proto/host"
 
-	"lock_gulmd/client/daemon"
-	"lock_gulmd/cmd/internal/proc"
-	"lock_gulmd/cmd/internal/tool"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"golang.org/x/sys/unix"
 )
 
 // A job with a lease or a maximum run time needs a process that outlives its command, to report that it was
-// killed. So gulm_tool stays as the parent. It executes its own command line again, and that child logs in and becomes the command
+// killed. So this program stays as the parent. It executes its own command line again, and that child asks for the lock and becomes the command
 // like any other job. The parent is no part of the job, and the node daemon never signals it.
 
 const (
@@ -38,54 +30,50 @@ const (
 	firstRealtime, lastRealtime = syscall.Signal(35), syscall.Signal(64)
 )
 
-// parent is gulm_tool as the parent of a command.
+// parent is this program as the parent of a command.
 type parent struct {
 	child int
-	// line is the socket on which the child describes its job.
+	// line is the socket on which the child names its job.
 	line *os.File
-	// job is zero until the child has the lock.
-	job    daemon.RegisteredJob
-	killed killMark
 	// exits gets SIGCHLD, and passed the signals for the child.
 	exits, passed chan os.Signal
 }
 
-// runAsParent runs this command line in a child, and ends as that does. waited is the part of --wait that is over.
-func runAsParent(ctx context.Context, stderr io.Writer, waited time.Duration) error {
+// runAsParent runs this command line in a child, and ends as that does.
+func (j *Job) runAsParent() error {
 	runtime.LockOSThread() // the child is killed when this thread exits
 	p := &parent{exits: make(chan os.Signal, 1), passed: make(chan os.Signal, lastRealtime)}
 	signal.Notify(p.exits, syscall.SIGCHLD)
 	signal.Notify(p.passed, passedSignals()...)
-	if err := p.start(waited); err != nil {
-		return failed(fmt.Errorf("cannot start a second process, which a job with a lease or --max-time needs: %w", err))
+	if err := p.start(); err != nil {
+		return fmt.Errorf("cannot start a second process, which a job with a lease or --max-time needs: %w", err)
 	}
 	status := p.await()
-	killed := p.killed.isSet()
-	if advice := p.awaitRelease(ctx); advice != "" {
-		fmt.Fprintln(stderr, "gulm_tool:", advice)
+	id, killed := p.job()
+	if id != "" { // the next run must not find the lock still held
+		answer, _ := j.daemon.Ask(releasePatience, line.Await, id) // the release follows in any case
+		if advice, isKept := strings.CutPrefix(answer, line.Kept+" "); isKept {
+			j.say(advice)
+		}
 	}
 	return endAs(status, killed)
 }
 
-// awaitRelease returns when the lock is free for other nodes, unless that takes long or other processes keep it. The result is the node
-// daemon's advice about those, "" for none.
-func (p *parent) awaitRelease(ctx context.Context) (advice string) {
-	login, _ := hex.DecodeString(p.job.Login) // the library has encoded it
-	if len(login) == 0 {
-		return ""
+// job returns what the child has sent before its command: the ID of its grant, "" for none, and whether its kill mark is set by now.
+func (p *parent) job() (id string, killed bool) {
+	const idBytes, descriptorBytes = 64, 4
+	data, control := make([]byte, idBytes), make([]byte, unix.CmsgSpace(descriptorBytes))
+	n, controlled, _, _, err := unix.Recvmsg(int(p.line.Fd()), data, control, unix.MSG_DONTWAIT)
+	if err != nil || n == 0 {
+		return "", false
 	}
-	dial := func(ctx context.Context, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", socketPath())
+	var mark unix.Stat_t
+	if messages, _ := unix.ParseSocketControlMessage(control[:controlled]); len(messages) > 0 {
+		if fds, _ := unix.ParseUnixRights(&messages[0]); len(fds) > 0 && unix.Fstat(fds[0], &mark) == nil {
+			return string(data[:n]), mark.Size != 0
+		}
 	}
-	conn, err := grpc.NewClient("passthrough:///node", grpc.WithContextDialer(dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		return ""
-	}
-	defer conn.Close()
-	ctx, cancel := context.WithTimeout(ctx, releasePatience)
-	defer cancel()
-	reply, _ := gulmv1.NewLocalServiceClient(conn).AwaitRelease(ctx, &gulmv1.AwaitReleaseRequest{LoginId: login}) // the release follows in any case
-	return reply.GetAdvice()
+	return string(data[:n]), true // a job that may have been killed must not seem to have succeeded
 }
 
 // passedSignals are those by which one process asks something of another. A signal that the caller ignores, as under nohup, must
@@ -101,19 +89,19 @@ func passedSignals() []os.Signal {
 	return slices.DeleteFunc(all, signal.Ignored)
 }
 
-func (p *parent) start(waited time.Duration) error {
-	line, its, err := proc.NewLine()
+func (p *parent) start() error {
+	own, its, err := host.NewLine()
 	if err != nil {
 		return err
 	}
 	defer its.Close()
-	p.line = line
+	p.line = own
 	// It keeps its number, since the command is to inherit all descriptors of the caller under theirs.
 	if _, err := unix.FcntlInt(its.Fd(), unix.F_SETFD, 0); err != nil {
 		return err
 	}
-	env := append(os.Environ(), fmt.Sprintf("%s=%d %d", parentVariable, its.Fd(), waited))
-	p.child, err = syscall.ForkExec(proc.Binary, os.Args, &syscall.ProcAttr{
+	env := append(os.Environ(), fmt.Sprintf("%s=%d", parentVariable, its.Fd()))
+	p.child, err = syscall.ForkExec(host.Binary, os.Args, &syscall.ProcAttr{
 		Env: env, Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL},
 	})
 	return err
@@ -121,21 +109,8 @@ func (p *parent) start(waited time.Duration) error {
 
 // await passes signals on until the child has exited. One goroutine signals and reaps, so no signal hits a reused PID.
 func (p *parent) await() syscall.WaitStatus {
-	registered := make(chan daemon.RegisteredJob, 1)
-	go func() { // it ends at the child's exec or exit
-		var job daemon.RegisteredJob
-		if json.NewDecoder(p.line).Decode(&job) == nil {
-			registered <- job
-		}
-	}()
 	for {
 		select {
-		case p.job = <-registered:
-			refusal := ""
-			if err := p.killed.open(p.job); err != nil {
-				refusal = err.Error()
-			}
-			_ = json.NewEncoder(p.line).Encode(refusal) // the child may have been killed
 		case s := <-p.passed:
 			if s, ok := s.(syscall.Signal); ok {
 				_ = syscall.Kill(p.child, s) // a command under sudo may be out of reach
@@ -174,7 +149,7 @@ func endAs(command syscall.WaitStatus, killed bool) error {
 	case status == 0:
 		return nil
 	}
-	return &tool.StatusError{Status: status, Err: fmt.Errorf("the job has ended with status %d", status), Silent: true}
+	return &line.Failure{Status: status, Reason: fmt.Sprintf("the job has ended with status %d", status), IsSilent: true}
 }
 
 // raise ends this process by a signal, without a core file. A shell stops its script only for a child that SIGINT has ended.

@@ -298,95 +298,6 @@ func (x *EnclosingReply) GetSessions() []uint64 {
 	return nil
 }
 
-type AwaitReleaseRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	LoginId       []byte                 `protobuf:"bytes,1,opt,name=login_id,json=loginId,proto3" json:"login_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *AwaitReleaseRequest) Reset() {
-	*x = AwaitReleaseRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *AwaitReleaseRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*AwaitReleaseRequest) ProtoMessage() {}
-
-func (x *AwaitReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use AwaitReleaseRequest.ProtoReflect.Descriptor instead.
-func (*AwaitReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *AwaitReleaseRequest) GetLoginId() []byte {
-	if x != nil {
-		return x.LoginId
-	}
-	return nil
-}
-
-type AwaitReleaseReply struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// A line for the job's standard error if processes keep the lock, and else empty.
-	Advice        string `protobuf:"bytes,1,opt,name=advice,proto3" json:"advice,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *AwaitReleaseReply) Reset() {
-	*x = AwaitReleaseReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *AwaitReleaseReply) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*AwaitReleaseReply) ProtoMessage() {}
-
-func (x *AwaitReleaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use AwaitReleaseReply.ProtoReflect.Descriptor instead.
-func (*AwaitReleaseReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *AwaitReleaseReply) GetAdvice() string {
-	if x != nil {
-		return x.Advice
-	}
-	return ""
-}
-
 type PrepareJobRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	LoginId []byte                 `protobuf:"bytes,1,opt,name=login_id,json=loginId,proto3" json:"login_id,omitempty"`
@@ -398,7 +309,7 @@ type PrepareJobRequest struct {
 
 func (x *PrepareJobRequest) Reset() {
 	*x = PrepareJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	mi := &file_gulm_v1_local_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -410,7 +321,7 @@ func (x *PrepareJobRequest) String() string {
 func (*PrepareJobRequest) ProtoMessage() {}
 
 func (x *PrepareJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[8]
+	mi := &file_gulm_v1_local_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -423,7 +334,7 @@ func (x *PrepareJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareJobRequest.ProtoReflect.Descriptor instead.
 func (*PrepareJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PrepareJobRequest) GetLoginId() []byte {
@@ -448,7 +359,7 @@ type PrepareJobReply struct {
 
 func (x *PrepareJobReply) Reset() {
 	*x = PrepareJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	mi := &file_gulm_v1_local_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -460,7 +371,7 @@ func (x *PrepareJobReply) String() string {
 func (*PrepareJobReply) ProtoMessage() {}
 
 func (x *PrepareJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[9]
+	mi := &file_gulm_v1_local_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -473,7 +384,7 @@ func (x *PrepareJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareJobReply.ProtoReflect.Descriptor instead.
 func (*PrepareJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{7}
 }
 
 type ReleaseJobRequest struct {
@@ -485,7 +396,7 @@ type ReleaseJobRequest struct {
 
 func (x *ReleaseJobRequest) Reset() {
 	*x = ReleaseJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	mi := &file_gulm_v1_local_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -497,7 +408,7 @@ func (x *ReleaseJobRequest) String() string {
 func (*ReleaseJobRequest) ProtoMessage() {}
 
 func (x *ReleaseJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[10]
+	mi := &file_gulm_v1_local_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -510,7 +421,7 @@ func (x *ReleaseJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseJobRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReleaseJobRequest) GetLoginId() []byte {
@@ -532,7 +443,7 @@ type ReleaseJobReply struct {
 
 func (x *ReleaseJobReply) Reset() {
 	*x = ReleaseJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	mi := &file_gulm_v1_local_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -544,7 +455,7 @@ func (x *ReleaseJobReply) String() string {
 func (*ReleaseJobReply) ProtoMessage() {}
 
 func (x *ReleaseJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[11]
+	mi := &file_gulm_v1_local_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -557,7 +468,7 @@ func (x *ReleaseJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseJobReply.ProtoReflect.Descriptor instead.
 func (*ReleaseJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReleaseJobReply) GetReusable() bool {
@@ -584,7 +495,7 @@ type NoteRunRequest struct {
 
 func (x *NoteRunRequest) Reset() {
 	*x = NoteRunRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[12]
+	mi := &file_gulm_v1_local_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -596,7 +507,7 @@ func (x *NoteRunRequest) String() string {
 func (*NoteRunRequest) ProtoMessage() {}
 
 func (x *NoteRunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[12]
+	mi := &file_gulm_v1_local_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -609,7 +520,7 @@ func (x *NoteRunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRunRequest.ProtoReflect.Descriptor instead.
 func (*NoteRunRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *NoteRunRequest) GetLoginId() []byte {
@@ -634,7 +545,7 @@ type NoteRunReply struct {
 
 func (x *NoteRunReply) Reset() {
 	*x = NoteRunReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[13]
+	mi := &file_gulm_v1_local_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -646,7 +557,7 @@ func (x *NoteRunReply) String() string {
 func (*NoteRunReply) ProtoMessage() {}
 
 func (x *NoteRunReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[13]
+	mi := &file_gulm_v1_local_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -659,7 +570,7 @@ func (x *NoteRunReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteRunReply.ProtoReflect.Descriptor instead.
 func (*NoteRunReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{11}
 }
 
 type AddJobRequest struct {
@@ -699,7 +610,7 @@ type AddJobRequest struct {
 
 func (x *AddJobRequest) Reset() {
 	*x = AddJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[14]
+	mi := &file_gulm_v1_local_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -711,7 +622,7 @@ func (x *AddJobRequest) String() string {
 func (*AddJobRequest) ProtoMessage() {}
 
 func (x *AddJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[14]
+	mi := &file_gulm_v1_local_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -724,7 +635,7 @@ func (x *AddJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddJobRequest.ProtoReflect.Descriptor instead.
 func (*AddJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AddJobRequest) GetLoginId() []byte {
@@ -835,7 +746,7 @@ type AddJobReply struct {
 
 func (x *AddJobReply) Reset() {
 	*x = AddJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[15]
+	mi := &file_gulm_v1_local_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -847,7 +758,7 @@ func (x *AddJobReply) String() string {
 func (*AddJobReply) ProtoMessage() {}
 
 func (x *AddJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[15]
+	mi := &file_gulm_v1_local_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -860,7 +771,7 @@ func (x *AddJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddJobReply.ProtoReflect.Descriptor instead.
 func (*AddJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AddJobReply) GetJob() string {
@@ -909,7 +820,7 @@ type JobStartedRequest struct {
 
 func (x *JobStartedRequest) Reset() {
 	*x = JobStartedRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[16]
+	mi := &file_gulm_v1_local_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -921,7 +832,7 @@ func (x *JobStartedRequest) String() string {
 func (*JobStartedRequest) ProtoMessage() {}
 
 func (x *JobStartedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[16]
+	mi := &file_gulm_v1_local_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -934,7 +845,7 @@ func (x *JobStartedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStartedRequest.ProtoReflect.Descriptor instead.
 func (*JobStartedRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JobStartedRequest) GetJob() string {
@@ -959,7 +870,7 @@ type JobStartedReply struct {
 
 func (x *JobStartedReply) Reset() {
 	*x = JobStartedReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[17]
+	mi := &file_gulm_v1_local_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -971,7 +882,7 @@ func (x *JobStartedReply) String() string {
 func (*JobStartedReply) ProtoMessage() {}
 
 func (x *JobStartedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[17]
+	mi := &file_gulm_v1_local_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -984,7 +895,7 @@ func (x *JobStartedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobStartedReply.ProtoReflect.Descriptor instead.
 func (*JobStartedReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{17}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{15}
 }
 
 type DoomJobRequest struct {
@@ -998,7 +909,7 @@ type DoomJobRequest struct {
 
 func (x *DoomJobRequest) Reset() {
 	*x = DoomJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[18]
+	mi := &file_gulm_v1_local_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1010,7 +921,7 @@ func (x *DoomJobRequest) String() string {
 func (*DoomJobRequest) ProtoMessage() {}
 
 func (x *DoomJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[18]
+	mi := &file_gulm_v1_local_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1023,7 +934,7 @@ func (x *DoomJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomJobRequest.ProtoReflect.Descriptor instead.
 func (*DoomJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{18}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DoomJobRequest) GetJob() string {
@@ -1048,7 +959,7 @@ type DoomJobReply struct {
 
 func (x *DoomJobReply) Reset() {
 	*x = DoomJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[19]
+	mi := &file_gulm_v1_local_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1060,7 +971,7 @@ func (x *DoomJobReply) String() string {
 func (*DoomJobReply) ProtoMessage() {}
 
 func (x *DoomJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[19]
+	mi := &file_gulm_v1_local_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1073,7 +984,7 @@ func (x *DoomJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoomJobReply.ProtoReflect.Descriptor instead.
 func (*DoomJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{19}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{17}
 }
 
 type KillJobRequest struct {
@@ -1090,7 +1001,7 @@ type KillJobRequest struct {
 
 func (x *KillJobRequest) Reset() {
 	*x = KillJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[20]
+	mi := &file_gulm_v1_local_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1013,7 @@ func (x *KillJobRequest) String() string {
 func (*KillJobRequest) ProtoMessage() {}
 
 func (x *KillJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[20]
+	mi := &file_gulm_v1_local_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1026,7 @@ func (x *KillJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillJobRequest.ProtoReflect.Descriptor instead.
 func (*KillJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{20}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *KillJobRequest) GetJob() string {
@@ -1147,7 +1058,7 @@ type KillJobReply struct {
 
 func (x *KillJobReply) Reset() {
 	*x = KillJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[21]
+	mi := &file_gulm_v1_local_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1159,7 +1070,7 @@ func (x *KillJobReply) String() string {
 func (*KillJobReply) ProtoMessage() {}
 
 func (x *KillJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[21]
+	mi := &file_gulm_v1_local_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1172,7 +1083,7 @@ func (x *KillJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KillJobReply.ProtoReflect.Descriptor instead.
 func (*KillJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{21}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{19}
 }
 
 type DropJobRequest struct {
@@ -1184,7 +1095,7 @@ type DropJobRequest struct {
 
 func (x *DropJobRequest) Reset() {
 	*x = DropJobRequest{}
-	mi := &file_gulm_v1_local_proto_msgTypes[22]
+	mi := &file_gulm_v1_local_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1196,7 +1107,7 @@ func (x *DropJobRequest) String() string {
 func (*DropJobRequest) ProtoMessage() {}
 
 func (x *DropJobRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[22]
+	mi := &file_gulm_v1_local_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1209,7 +1120,7 @@ func (x *DropJobRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropJobRequest.ProtoReflect.Descriptor instead.
 func (*DropJobRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{22}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DropJobRequest) GetJob() string {
@@ -1227,7 +1138,7 @@ type DropJobReply struct {
 
 func (x *DropJobReply) Reset() {
 	*x = DropJobReply{}
-	mi := &file_gulm_v1_local_proto_msgTypes[23]
+	mi := &file_gulm_v1_local_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1239,7 +1150,7 @@ func (x *DropJobReply) String() string {
 func (*DropJobReply) ProtoMessage() {}
 
 func (x *DropJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_local_proto_msgTypes[23]
+	mi := &file_gulm_v1_local_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1252,7 +1163,7 @@ func (x *DropJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropJobReply.ProtoReflect.Descriptor instead.
 func (*DropJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_local_proto_rawDescGZIP(), []int{23}
+	return file_gulm_v1_local_proto_rawDescGZIP(), []int{21}
 }
 
 var File_gulm_v1_local_proto protoreflect.FileDescriptor
@@ -1272,11 +1183,7 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\x10EnclosingRequest\x12\x19\n" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\",\n" +
 	"\x0eEnclosingReply\x12\x1a\n" +
-	"\bsessions\x18\x01 \x03(\x04R\bsessions\"0\n" +
-	"\x13AwaitReleaseRequest\x12\x19\n" +
-	"\blogin_id\x18\x01 \x01(\fR\aloginId\"+\n" +
-	"\x11AwaitReleaseReply\x12\x16\n" +
-	"\x06advice\x18\x01 \x01(\tR\x06advice\"F\n" +
+	"\bsessions\x18\x01 \x03(\x04R\bsessions\"F\n" +
 	"\x11PrepareJobRequest\x12\x19\n" +
 	"\blogin_id\x18\x01 \x01(\fR\aloginId\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\bR\x06parent\"\x11\n" +
@@ -1328,12 +1235,11 @@ const file_gulm_v1_local_proto_rawDesc = "" +
 	"\fKillJobReply\"\"\n" +
 	"\x0eDropJobRequest\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\"\x0e\n" +
-	"\fDropJobReply2\xf6\x05\n" +
+	"\fDropJobReply2\xac\x05\n" +
 	"\fLocalService\x120\n" +
 	"\x04Hold\x12\x14.gulm.v1.HoldRequest\x1a\x12.gulm.v1.HoldReply\x12?\n" +
 	"\tEnclosing\x12\x19.gulm.v1.EnclosingRequest\x1a\x17.gulm.v1.EnclosingReply\x129\n" +
-	"\aNoteRun\x12\x17.gulm.v1.NoteRunRequest\x1a\x15.gulm.v1.NoteRunReply\x12H\n" +
-	"\fAwaitRelease\x12\x1c.gulm.v1.AwaitReleaseRequest\x1a\x1a.gulm.v1.AwaitReleaseReply\x12B\n" +
+	"\aNoteRun\x12\x17.gulm.v1.NoteRunRequest\x1a\x15.gulm.v1.NoteRunReply\x12B\n" +
 	"\n" +
 	"PrepareJob\x12\x1a.gulm.v1.PrepareJobRequest\x1a\x18.gulm.v1.PrepareJobReply\x12B\n" +
 	"\n" +
@@ -1358,63 +1264,59 @@ func file_gulm_v1_local_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_local_proto_rawDescData
 }
 
-var file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_gulm_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_gulm_v1_local_proto_goTypes = []any{
-	(*ServersRequest)(nil),      // 0: gulm.v1.ServersRequest
-	(*ServersReply)(nil),        // 1: gulm.v1.ServersReply
-	(*HoldRequest)(nil),         // 2: gulm.v1.HoldRequest
-	(*HoldReply)(nil),           // 3: gulm.v1.HoldReply
-	(*EnclosingRequest)(nil),    // 4: gulm.v1.EnclosingRequest
-	(*EnclosingReply)(nil),      // 5: gulm.v1.EnclosingReply
-	(*AwaitReleaseRequest)(nil), // 6: gulm.v1.AwaitReleaseRequest
-	(*AwaitReleaseReply)(nil),   // 7: gulm.v1.AwaitReleaseReply
-	(*PrepareJobRequest)(nil),   // 8: gulm.v1.PrepareJobRequest
-	(*PrepareJobReply)(nil),     // 9: gulm.v1.PrepareJobReply
-	(*ReleaseJobRequest)(nil),   // 10: gulm.v1.ReleaseJobRequest
-	(*ReleaseJobReply)(nil),     // 11: gulm.v1.ReleaseJobReply
-	(*NoteRunRequest)(nil),      // 12: gulm.v1.NoteRunRequest
-	(*NoteRunReply)(nil),        // 13: gulm.v1.NoteRunReply
-	(*AddJobRequest)(nil),       // 14: gulm.v1.AddJobRequest
-	(*AddJobReply)(nil),         // 15: gulm.v1.AddJobReply
-	(*JobStartedRequest)(nil),   // 16: gulm.v1.JobStartedRequest
-	(*JobStartedReply)(nil),     // 17: gulm.v1.JobStartedReply
-	(*DoomJobRequest)(nil),      // 18: gulm.v1.DoomJobRequest
-	(*DoomJobReply)(nil),        // 19: gulm.v1.DoomJobReply
-	(*KillJobRequest)(nil),      // 20: gulm.v1.KillJobRequest
-	(*KillJobReply)(nil),        // 21: gulm.v1.KillJobReply
-	(*DropJobRequest)(nil),      // 22: gulm.v1.DropJobRequest
-	(*DropJobReply)(nil),        // 23: gulm.v1.DropJobReply
-	(*Run)(nil),                 // 24: gulm.v1.Run
+	(*ServersRequest)(nil),    // 0: gulm.v1.ServersRequest
+	(*ServersReply)(nil),      // 1: gulm.v1.ServersReply
+	(*HoldRequest)(nil),       // 2: gulm.v1.HoldRequest
+	(*HoldReply)(nil),         // 3: gulm.v1.HoldReply
+	(*EnclosingRequest)(nil),  // 4: gulm.v1.EnclosingRequest
+	(*EnclosingReply)(nil),    // 5: gulm.v1.EnclosingReply
+	(*PrepareJobRequest)(nil), // 6: gulm.v1.PrepareJobRequest
+	(*PrepareJobReply)(nil),   // 7: gulm.v1.PrepareJobReply
+	(*ReleaseJobRequest)(nil), // 8: gulm.v1.ReleaseJobRequest
+	(*ReleaseJobReply)(nil),   // 9: gulm.v1.ReleaseJobReply
+	(*NoteRunRequest)(nil),    // 10: gulm.v1.NoteRunRequest
+	(*NoteRunReply)(nil),      // 11: gulm.v1.NoteRunReply
+	(*AddJobRequest)(nil),     // 12: gulm.v1.AddJobRequest
+	(*AddJobReply)(nil),       // 13: gulm.v1.AddJobReply
+	(*JobStartedRequest)(nil), // 14: gulm.v1.JobStartedRequest
+	(*JobStartedReply)(nil),   // 15: gulm.v1.JobStartedReply
+	(*DoomJobRequest)(nil),    // 16: gulm.v1.DoomJobRequest
+	(*DoomJobReply)(nil),      // 17: gulm.v1.DoomJobReply
+	(*KillJobRequest)(nil),    // 18: gulm.v1.KillJobRequest
+	(*KillJobReply)(nil),      // 19: gulm.v1.KillJobReply
+	(*DropJobRequest)(nil),    // 20: gulm.v1.DropJobRequest
+	(*DropJobReply)(nil),      // 21: gulm.v1.DropJobReply
+	(*Run)(nil),               // 22: gulm.v1.Run
 }
 var file_gulm_v1_local_proto_depIdxs = []int32{
-	24, // 0: gulm.v1.NoteRunRequest.run:type_name -> gulm.v1.Run
-	14, // 1: gulm.v1.KillJobRequest.unreported:type_name -> gulm.v1.AddJobRequest
+	22, // 0: gulm.v1.NoteRunRequest.run:type_name -> gulm.v1.Run
+	12, // 1: gulm.v1.KillJobRequest.unreported:type_name -> gulm.v1.AddJobRequest
 	2,  // 2: gulm.v1.LocalService.Hold:input_type -> gulm.v1.HoldRequest
 	4,  // 3: gulm.v1.LocalService.Enclosing:input_type -> gulm.v1.EnclosingRequest
-	12, // 4: gulm.v1.LocalService.NoteRun:input_type -> gulm.v1.NoteRunRequest
-	6,  // 5: gulm.v1.LocalService.AwaitRelease:input_type -> gulm.v1.AwaitReleaseRequest
-	8,  // 6: gulm.v1.LocalService.PrepareJob:input_type -> gulm.v1.PrepareJobRequest
-	10, // 7: gulm.v1.LocalService.ReleaseJob:input_type -> gulm.v1.ReleaseJobRequest
-	14, // 8: gulm.v1.LocalService.AddJob:input_type -> gulm.v1.AddJobRequest
-	16, // 9: gulm.v1.LocalService.JobStarted:input_type -> gulm.v1.JobStartedRequest
-	18, // 10: gulm.v1.LocalService.DoomJob:input_type -> gulm.v1.DoomJobRequest
-	20, // 11: gulm.v1.LocalService.KillJob:input_type -> gulm.v1.KillJobRequest
-	22, // 12: gulm.v1.LocalService.DropJob:input_type -> gulm.v1.DropJobRequest
-	0,  // 13: gulm.v1.LocalService.Servers:input_type -> gulm.v1.ServersRequest
-	3,  // 14: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
-	5,  // 15: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
-	13, // 16: gulm.v1.LocalService.NoteRun:output_type -> gulm.v1.NoteRunReply
-	7,  // 17: gulm.v1.LocalService.AwaitRelease:output_type -> gulm.v1.AwaitReleaseReply
-	9,  // 18: gulm.v1.LocalService.PrepareJob:output_type -> gulm.v1.PrepareJobReply
-	11, // 19: gulm.v1.LocalService.ReleaseJob:output_type -> gulm.v1.ReleaseJobReply
-	15, // 20: gulm.v1.LocalService.AddJob:output_type -> gulm.v1.AddJobReply
-	17, // 21: gulm.v1.LocalService.JobStarted:output_type -> gulm.v1.JobStartedReply
-	19, // 22: gulm.v1.LocalService.DoomJob:output_type -> gulm.v1.DoomJobReply
-	21, // 23: gulm.v1.LocalService.KillJob:output_type -> gulm.v1.KillJobReply
-	23, // 24: gulm.v1.LocalService.DropJob:output_type -> gulm.v1.DropJobReply
-	1,  // 25: gulm.v1.LocalService.Servers:output_type -> gulm.v1.ServersReply
-	14, // [14:26] is the sub-list for method output_type
-	2,  // [2:14] is the sub-list for method input_type
+	10, // 4: gulm.v1.LocalService.NoteRun:input_type -> gulm.v1.NoteRunRequest
+	6,  // 5: gulm.v1.LocalService.PrepareJob:input_type -> gulm.v1.PrepareJobRequest
+	8,  // 6: gulm.v1.LocalService.ReleaseJob:input_type -> gulm.v1.ReleaseJobRequest
+	12, // 7: gulm.v1.LocalService.AddJob:input_type -> gulm.v1.AddJobRequest
+	14, // 8: gulm.v1.LocalService.JobStarted:input_type -> gulm.v1.JobStartedRequest
+	16, // 9: gulm.v1.LocalService.DoomJob:input_type -> gulm.v1.DoomJobRequest
+	18, // 10: gulm.v1.LocalService.KillJob:input_type -> gulm.v1.KillJobRequest
+	20, // 11: gulm.v1.LocalService.DropJob:input_type -> gulm.v1.DropJobRequest
+	0,  // 12: gulm.v1.LocalService.Servers:input_type -> gulm.v1.ServersRequest
+	3,  // 13: gulm.v1.LocalService.Hold:output_type -> gulm.v1.HoldReply
+	5,  // 14: gulm.v1.LocalService.Enclosing:output_type -> gulm.v1.EnclosingReply
+	11, // 15: gulm.v1.LocalService.NoteRun:output_type -> gulm.v1.NoteRunReply
+	7,  // 16: gulm.v1.LocalService.PrepareJob:output_type -> gulm.v1.PrepareJobReply
+	9,  // 17: gulm.v1.LocalService.ReleaseJob:output_type -> gulm.v1.ReleaseJobReply
+	13, // 18: gulm.v1.LocalService.AddJob:output_type -> gulm.v1.AddJobReply
+	15, // 19: gulm.v1.LocalService.JobStarted:output_type -> gulm.v1.JobStartedReply
+	17, // 20: gulm.v1.LocalService.DoomJob:output_type -> gulm.v1.DoomJobReply
+	19, // 21: gulm.v1.LocalService.KillJob:output_type -> gulm.v1.KillJobReply
+	21, // 22: gulm.v1.LocalService.DropJob:output_type -> gulm.v1.DropJobReply
+	1,  // 23: gulm.v1.LocalService.Servers:output_type -> gulm.v1.ServersReply
+	13, // [13:24] is the sub-list for method output_type
+	2,  // [2:13] is the sub-list for method input_type
 	2,  // [2:2] is the sub-list for extension type_name
 	2,  // [2:2] is the sub-list for extension extendee
 	0,  // [0:2] is the sub-list for field type_name
@@ -1432,7 +1334,7 @@ func file_gulm_v1_local_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_local_proto_rawDesc), len(file_gulm_v1_local_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   24,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

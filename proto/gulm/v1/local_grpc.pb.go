@@ -21,18 +21,17 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	LocalService_Hold_FullMethodName         = "/gulm.v1.LocalService/Hold"
-	LocalService_Enclosing_FullMethodName    = "/gulm.v1.LocalService/Enclosing"
-	LocalService_NoteRun_FullMethodName      = "/gulm.v1.LocalService/NoteRun"
-	LocalService_AwaitRelease_FullMethodName = "/gulm.v1.LocalService/AwaitRelease"
-	LocalService_PrepareJob_FullMethodName   = "/gulm.v1.LocalService/PrepareJob"
-	LocalService_ReleaseJob_FullMethodName   = "/gulm.v1.LocalService/ReleaseJob"
-	LocalService_AddJob_FullMethodName       = "/gulm.v1.LocalService/AddJob"
-	LocalService_JobStarted_FullMethodName   = "/gulm.v1.LocalService/JobStarted"
-	LocalService_DoomJob_FullMethodName      = "/gulm.v1.LocalService/DoomJob"
-	LocalService_KillJob_FullMethodName      = "/gulm.v1.LocalService/KillJob"
-	LocalService_DropJob_FullMethodName      = "/gulm.v1.LocalService/DropJob"
-	LocalService_Servers_FullMethodName      = "/gulm.v1.LocalService/Servers"
+	LocalService_Hold_FullMethodName       = "/gulm.v1.LocalService/Hold"
+	LocalService_Enclosing_FullMethodName  = "/gulm.v1.LocalService/Enclosing"
+	LocalService_NoteRun_FullMethodName    = "/gulm.v1.LocalService/NoteRun"
+	LocalService_PrepareJob_FullMethodName = "/gulm.v1.LocalService/PrepareJob"
+	LocalService_ReleaseJob_FullMethodName = "/gulm.v1.LocalService/ReleaseJob"
+	LocalService_AddJob_FullMethodName     = "/gulm.v1.LocalService/AddJob"
+	LocalService_JobStarted_FullMethodName = "/gulm.v1.LocalService/JobStarted"
+	LocalService_DoomJob_FullMethodName    = "/gulm.v1.LocalService/DoomJob"
+	LocalService_KillJob_FullMethodName    = "/gulm.v1.LocalService/KillJob"
+	LocalService_DropJob_FullMethodName    = "/gulm.v1.LocalService/DropJob"
+	LocalService_Servers_FullMethodName    = "/gulm.v1.LocalService/Servers"
 )
 
 // LocalServiceClient is the client API for LocalService service.
@@ -50,14 +49,8 @@ type LocalServiceClient interface {
 	Enclosing(ctx context.Context, in *EnclosingRequest, opts ...grpc.CallOption) (*EnclosingReply, error)
 	// NoteRun tells of the grant of a run, which AddJob does too.
 	NoteRun(ctx context.Context, in *NoteRunRequest, opts ...grpc.CallOption) (*NoteRunReply, error)
-	// AwaitRelease is for the parent of a command that has exited. It returns when the command's session has ended, when other processes
-	// keep it, or after two seconds. It is accepted from the user who has logged in.
-	AwaitRelease(ctx context.Context, in *AwaitReleaseRequest, opts ...grpc.CallOption) (*AwaitReleaseReply, error)
-	// PrepareJob moves the caller, or its parent, into the cgroup that AddJob would make, so that AddJob need not wait for the kernel. It
-	// adds no job, and only speed depends on it. The cgroup is removed with the session at the latest.
+	// These two are UNIMPLEMENTED from release 0.7.0 on. Only speed has depended on them.
 	PrepareJob(ctx context.Context, in *PrepareJobRequest, opts ...grpc.CallOption) (*PrepareJobReply, error)
-	// ReleaseJob does to a job with `parent` what a logout does, but keeps the session for another lock. The caller unlocks afterwards.
-	// After an error, or without `reusable`, it logs out instead.
 	ReleaseJob(ctx context.Context, in *ReleaseJobRequest, opts ...grpc.CallOption) (*ReleaseJobReply, error)
 	// AddJob announces a command that the caller is about to start or to become. If the caller exits, or logs out with
 	// after_jobs, its session lasts until the command and its descendants have exited. Errors: LIMIT; INVALID, also if the job can get
@@ -109,16 +102,6 @@ func (c *localServiceClient) NoteRun(ctx context.Context, in *NoteRunRequest, op
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(NoteRunReply)
 	err := c.cc.Invoke(ctx, LocalService_NoteRun_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
-func (c *localServiceClient) AwaitRelease(ctx context.Context, in *AwaitReleaseRequest, opts ...grpc.CallOption) (*AwaitReleaseReply, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(AwaitReleaseReply)
-	err := c.cc.Invoke(ctx, LocalService_AwaitRelease_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -220,14 +203,8 @@ type LocalServiceServer interface {
 	Enclosing(context.Context, *EnclosingRequest) (*EnclosingReply, error)
 	// NoteRun tells of the grant of a run, which AddJob does too.
 	NoteRun(context.Context, *NoteRunRequest) (*NoteRunReply, error)
-	// AwaitRelease is for the parent of a command that has exited. It returns when the command's session has ended, when other processes
-	// keep it, or after two seconds. It is accepted from the user who has logged in.
-	AwaitRelease(context.Context, *AwaitReleaseRequest) (*AwaitReleaseReply, error)
-	// PrepareJob moves the caller, or its parent, into the cgroup that AddJob would make, so that AddJob need not wait for the kernel. It
-	// adds no job, and only speed depends on it. The cgroup is removed with the session at the latest.
+	// These two are UNIMPLEMENTED from release 0.7.0 on. Only speed has depended on them.
 	PrepareJob(context.Context, *PrepareJobRequest) (*PrepareJobReply, error)
-	// ReleaseJob does to a job with `parent` what a logout does, but keeps the session for another lock. The caller unlocks afterwards.
-	// After an error, or without `reusable`, it logs out instead.
 	ReleaseJob(context.Context, *ReleaseJobRequest) (*ReleaseJobReply, error)
 	// AddJob announces a command that the caller is about to start or to become. If the caller exits, or logs out with
 	// after_jobs, its session lasts until the command and its descendants have exited. Errors: LIMIT; INVALID, also if the job can get
@@ -263,9 +240,6 @@ func (UnimplementedLocalServiceServer) Enclosing(context.Context, *EnclosingRequ
 }
 func (UnimplementedLocalServiceServer) NoteRun(context.Context, *NoteRunRequest) (*NoteRunReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method NoteRun not implemented")
-}
-func (UnimplementedLocalServiceServer) AwaitRelease(context.Context, *AwaitReleaseRequest) (*AwaitReleaseReply, error) {
-	return nil, status.Error(codes.Unimplemented, "method AwaitRelease not implemented")
 }
 func (UnimplementedLocalServiceServer) PrepareJob(context.Context, *PrepareJobRequest) (*PrepareJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method PrepareJob not implemented")
@@ -362,24 +336,6 @@ func _LocalService_NoteRun_Handler(srv interface{}, ctx context.Context, dec fun
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(LocalServiceServer).NoteRun(ctx, req.(*NoteRunRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
-func _LocalService_AwaitRelease_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(AwaitReleaseRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(LocalServiceServer).AwaitRelease(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: LocalService_AwaitRelease_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(LocalServiceServer).AwaitRelease(ctx, req.(*AwaitReleaseRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -546,10 +502,6 @@ var LocalService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "NoteRun",
 			Handler:    _LocalService_NoteRun_Handler,
-		},
-		{
-			MethodName: "AwaitRelease",
-			Handler:    _LocalService_AwaitRelease_Handler,
 		},
 		{
 			MethodName: "PrepareJob",

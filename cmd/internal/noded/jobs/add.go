@@ -40,11 +40,16 @@ const (
 	Exec
 	// Parent: it is the owner's parent, with all its descendants, since it may hand the work to older ones.
 	Parent
+	// Caller is Parent for the owner itself.
+	Caller
 	// Program: it is the owner, which works under the lock itself. It gets no cgroup, since a move can take 20 ms.
 	Program
 	// Holders: there is none, and the job has only the processes with the lock descriptor.
 	Holders
 )
+
+// lends reports whether the job is a script, which runs before it has the lock and continues after a release.
+func (k Kind) lends() bool { return k == Parent || k == Caller }
 
 // Request asks for a claim, whose ID is ignored.
 type Request struct {
@@ -71,7 +76,7 @@ func newID() string {
 
 // Add records a claim before the work begins. If it has a lease, ConfirmGuard must follow.
 func (t *Table) Add(req Request) (added Added, err error) {
-	req.ID, req.OfParent, req.OfProgram = newID(), req.Kind == Parent, req.Kind == Program
+	req.ID, req.OfParent, req.OfProgram = newID(), req.Kind.lends(), req.Kind == Program
 	req.Moved, req.Left = req.Kind == MovedChild, req.Kind == Holders
 	j, err := t.lockJobFor(&req)
 	if err != nil {
@@ -97,7 +102,7 @@ func (t *Table) Add(req Request) (added Added, err error) {
 
 // lockJobFor returns the job that a request means, with job.mu locked. It can change the request's ID.
 func (t *Table) lockJobFor(req *Request) (_ *job, err error) {
-	tree := jobtree.Tree{Only: req.Only && req.Kind != Parent}
+	tree := jobtree.Tree{Only: req.Only && !req.Kind.lends()}
 	switch req.Kind {
 	case Exec:
 		err = tree.Become(req.Owner)
@@ -108,7 +113,7 @@ func (t *Table) lockJobFor(req *Request) (_ *job, err error) {
 		t.mu.Unlock()
 	case Parent:
 		tree.Root, err = jobtree.ParentOf(req.Owner, req.UID)
-	case Program:
+	case Caller, Program:
 		tree.Root = req.Owner
 	}
 	if err != nil {
@@ -140,8 +145,12 @@ func (t *Table) provideCgroup(j *job, req *Request) (noCgroup string, _ error) {
 		return "this process creates no cgroups", nil
 	}
 	var unsaved error
+	owner := req.Owner
+	if req.Kind == Caller { // it must not borrow the cgroup of its unit, whose later processes would count as its own
+		owner = jobtree.Process{}
+	}
 	err := t.place(j, jobtree.Placement{
-		ID: j.id, Owner: req.Owner, UID: req.UID,
+		ID: j.id, Owner: owner, UID: req.UID,
 		StartsInside: req.Kind == Child, StartsOutside: req.Kind == MovedChild, Record: func() error {
 			unsaved = t.save(j)
 			return unsaved
@@ -179,7 +188,7 @@ func (t *Table) place(j *job, p jobtree.Placement) error {
 	return err
 }
 
-// Reserve moves the command of a later Exec or Parent into its cgroup now, since the kernel can take 20 ms for that. The session gets no
+// Reserve moves the command of a later Exec, Parent or Caller into its cgroup now, since the kernel can take 20 ms for that. The session gets no
 // claim, so nothing is killed or waited for. The reservation lasts until Forget, with which its calls must not overlap.
 func (t *Table) Reserve(req Request) error {
 	login := req.Logins[0]
@@ -189,7 +198,7 @@ func (t *Table) Reserve(req Request) error {
 	if isNeedless {
 		return nil
 	}
-	req.ID, req.OfParent = newID(), req.Kind == Parent
+	req.ID, req.OfParent = newID(), req.Kind.lends()
 	j, err := t.lockJobFor(&req)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/joblife"
 	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/names"
 )
 
 // Claim ties a job to sessions: its processes keep their locks, and are ended at their deadlines.
@@ -25,7 +26,7 @@ type Claim struct {
 	Owner      jobtree.Process `json:"owner"`
 	UID        int             `json:"uid"`
 	ConfinedTo string          `json:"confined_to,omitempty"`
-	// OfParent: the job is the owner's parent. OfProgram: it is the owner itself. Either continues without the lock after a release.
+	// OfParent: its kind is Parent or Caller. OfProgram: it is Program. Either continues without the lock after a release.
 	OfParent  bool `json:"of_parent,omitempty"`
 	OfProgram bool `json:"of_program,omitempty"`
 	// Moved: the command starts outside the job's cgroup.
@@ -62,12 +63,8 @@ func sharedID(tree *jobtree.Tree) string {
 	return id
 }
 
-// FamilyDir in the run directory has a file for each session. The program and its children keep that locked, through the lock
-// descriptor.
-const FamilyDir = "families"
-
 // Descriptor returns how the path of a session's lock descriptor ends.
-func Descriptor(login string) string { return "/" + FamilyDir + "/" + login }
+func Descriptor(login string) string { return "/" + names.FamilyDir + "/" + login }
 
 // IsInherited reports whether a process has the lock descriptor of a session open. Unknown counts as yes.
 func IsInherited(runDir, login string) bool {
@@ -79,36 +76,21 @@ func IsInherited(runDir, login string) bool {
 	return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil
 }
 
-// The bytes of its file in FamilyDir that a program locks.
-const (
-	// ExecByte: it does no work before it has executed a command.
-	ExecByte = 0
-	// functionByte: the function of its run has not returned.
-	functionByte = 1
-)
-
-// IsLocked reports whether a program has locked a byte of its file in FamilyDir.
-func IsLocked(runDir, login string, at int64) (bool, error) {
+// isInFunction reports whether a program has locked names.FunctionByte of its file.
+func isInFunction(runDir, login string) (bool, error) {
 	f, err := os.Open(runDir + Descriptor(login))
 	if err != nil {
 		return false, err
 	}
 	defer f.Close()
-	lock := unix.Flock_t{Type: unix.F_WRLCK, Start: at, Len: 1}
+	lock := unix.Flock_t{Type: unix.F_WRLCK, Start: names.FunctionByte, Len: 1}
 	err = unix.FcntlFlock(f.Fd(), unix.F_OFD_GETLK, &lock)
 	return err == nil && lock.Type != unix.F_UNLCK, err
 }
 
-// What a program writes into its file in FamilyDir if its logout gets no answer; see protocol.md.
-const (
-	LogoutNote = "logged out\n"
-	// NoHoldNote also cancels the minimum hold.
-	NoHoldNote = "logged out without hold\n"
-)
-
 // ReadNote returns the logout that a program has noted, "" for none. After an error another attempt may find one.
 func ReadNote(runDir, login string) (string, error) {
-	path := filepath.Join(runDir, FamilyDir, login)
+	path := filepath.Join(runDir, names.FamilyDir, login)
 	var content []byte
 	info, err := os.Stat(path)
 	if err == nil && info.Size() > 0 { // the usual case takes one system call
@@ -117,7 +99,7 @@ func ReadNote(runDir, login string) (string, error) {
 	if jobtree.IsTransient(err) {
 		return "", err
 	}
-	if note := string(content); note == LogoutNote || note == NoHoldNote {
+	if note := string(content); note == names.LogoutNote || note == names.NoHoldNote {
 		return note, nil
 	}
 	return "", nil

@@ -14,6 +14,7 @@ import (
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/joblife"
 	"lock_gulmd/cmd/internal/testbed"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
 
@@ -125,7 +126,7 @@ func TestGuard_ObeysNotesAndReleases(t *testing.T) {
 		end  func(r *rig, id string, owner jobtree.Process)
 		want []syscall.Signal
 	}{
-		"a note":             {Program, note(LogoutNote), nil},
+		"a note":             {Program, note(names.LogoutNote), nil},
 		"an incomplete note": {Program, note("logged"), []syscall.Signal{kill}},
 		"a logout":           {Program, func(r *rig, _ string, _ jobtree.Process) { r.table.Release("s", true) }, nil},
 		"a failed exec":      {Exec, func(r *rig, id string, owner jobtree.Process) { r.must(r.table.Drop(id, owner)) }, nil},

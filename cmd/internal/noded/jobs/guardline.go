@@ -14,6 +14,7 @@ import (
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/proto/host"
 )
 
 // GuardFlag, followed by the run directory, must make the binary call ServeGuard and exit.
@@ -138,7 +139,7 @@ func (g *guardLine) hangUp() {
 // StartGuard is Kernel.StartGuard for this binary. The guard has a session of its own, and ConfirmGuard gives it a cgroup. So it continues
 // when the daemon's are stopped, frozen or killed.
 func StartGuard(runDir string) (jobtree.Process, net.Conn, error) {
-	own, its, err := proc.NewLine()
+	own, its, err := host.NewLine()
 	if err != nil {
 		return jobtree.Process{}, nil, err
 	}
@@ -149,7 +150,7 @@ func StartGuard(runDir string) (jobtree.Process, net.Conn, error) {
 		return jobtree.Process{}, nil, err
 	}
 	cmd := &exec.Cmd{
-		Path: proc.Binary, Args: []string{os.Args[0], GuardFlag, runDir}, Env: []string{"GOMAXPROCS=2"}, Dir: "/", Stdin: its,
+		Path: host.Binary, Args: []string{os.Args[0], GuardFlag, runDir}, Env: []string{"GOMAXPROCS=2"}, Dir: "/", Stdin: its,
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
 	if err := cmd.Start(); err != nil {
@@ -166,6 +167,6 @@ func StartGuard(runDir string) (jobtree.Process, net.Conn, error) {
 // ServeGuard is the process of StartGuard.
 func ServeGuard(runDir string, k Kernel) error {
 	signal.Ignore(syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGPIPE) // a shutdown signals all processes
-	_ = proc.SetName(guardName)                                                     // only for display
+	_ = host.SetName(guardName)                                                     // only for display
 	return Guard(context.Background(), runDir, k, os.Stdin)
 }

@@ -81,8 +81,8 @@ func (t *Table) isGivenUp(c *claim) bool {
 	if note, _ := ReadNote(t.RunDir, login); note != "" || !isOfFunction {
 		return note != ""
 	}
-	isInFunction, err := IsLocked(t.RunDir, login, functionByte)
-	return err == nil && !isInFunction && !owner.IsExiting() && t.Kernel.IsAlive(owner) // in this order: an exit unlocks it too
+	works, err := isInFunction(t.RunDir, login)
+	return err == nil && !works && !owner.IsExiting() && t.Kernel.IsAlive(owner) // in this order: an exit unlocks it too
 }
 
 func (t *Table) claimsOf(j *job) (all []*claim) {

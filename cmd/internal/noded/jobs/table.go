@@ -282,16 +282,18 @@ func (t *Table) MayBeStopped(login string) (all []jobtree.Process) {
 // Enclosing returns the sessions that cannot end before a process has exited. A program that can release its lock while its
 // children run does not enclose them.
 func (t *Table) Enclosing(p jobtree.Process) (logins []string, _ error) {
-	lineage, err := jobtree.LineageOf(p)
-	if err != nil {
-		return nil, err
-	}
+	lineage := sync.OnceValues(func() (jobtree.Lineage, error) { return jobtree.LineageOf(p) }) // most often no command runs
 	for _, j := range t.all() {
 		t.mu.Lock()
 		c, tree := j.claims[j.id], j.outline
 		tree.Known = j.last.Processes()
 		t.mu.Unlock()
-		if c != nil && tree.Includes(lineage) {
+		if c == nil {
+			continue
+		}
+		if lineage, err := lineage(); err != nil {
+			return nil, err
+		} else if tree.Includes(lineage) {
 			logins = append(logins, c.Logins...)
 		}
 	}

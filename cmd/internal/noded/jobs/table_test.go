@@ -21,6 +21,7 @@ import (
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
+	"lock_gulmd/proto/names"
 )
 
 const term, cont, kill = syscall.SIGTERM, syscall.SIGCONT, syscall.SIGKILL
@@ -88,7 +89,7 @@ func withRig(t *testing.T, test func(*rig)) {
 	dir := proctest.MemoryDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t, dir: dir, boot: time.Now().Add(-time.Hour), sent: map[jobtree.Process][]syscall.Signal{}}
-		for _, folder := range []string{Dir, FamilyDir, proc.MarkDir} {
+		for _, folder := range []string{Dir, names.FamilyDir, names.MarkDir} {
 			r.must(os.Mkdir(filepath.Join(dir, folder), 0o700))
 		}
 		r.must(r.restart())

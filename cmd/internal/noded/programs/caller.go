@@ -54,6 +54,11 @@ func CallerOf(ctx context.Context) (Caller, error) {
 	return Caller{}, errors.New("the caller's process is not known")
 }
 
+// WithCaller returns the context for a request that has not come as a call.
+func WithCaller(ctx context.Context, c Caller) context.Context {
+	return peer.NewContext(ctx, &peer.Peer{AuthInfo: c})
+}
+
 // Own returns the program that a login ID belongs to, if it is the caller.
 func (p *Programs) Own(ctx context.Context, loginID []byte) (*Record, error) {
 	c, err := CallerOf(ctx)

@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/host"
+	"lock_gulmd/proto/names"
 )
 
 // remakeDir creates one of the daemon's directories, or repairs its type and permissions.
@@ -28,7 +29,7 @@ func remakeDir(path string, mode os.FileMode) error {
 }
 
 // killUnrecorded kills the programs and jobs whose record is damaged or gone: their leases are unknown, and the daemon cannot keep
-// their sessions. It knows them by the file in FamilyDir, which exists only while the record does.
+// their sessions. It knows them by the file in names.FamilyDir, which exists only while the record does.
 func (p *Programs) killUnrecorded(families []os.DirEntry) {
 	var all []string
 	for _, f := range families {
@@ -59,7 +60,7 @@ func (p *Programs) forgetUnrecorded(login string) {
 	}
 	p.jobs.Forget(login)
 	proc.RemoveMark(p.dir, login)
-	for _, folder := range []string{FamilyDir, RecordDir} {
+	for _, folder := range []string{names.FamilyDir, RecordDir} {
 		_ = os.RemoveAll(filepath.Join(p.dir, folder, login)) // else the next process repeats this
 	}
 }
@@ -78,11 +79,11 @@ func (p *Programs) HasLostRecord() bool {
 	return err == nil && bytes.Equal(session, p.nodeSession())
 }
 
-// ownerOf returns the user of a program without a record: the owner of its file in FamilyDir, or else nobody.
+// ownerOf returns the user of a program without a record: the owner of its file in names.FamilyDir, or else nobody.
 func (p *Programs) ownerOf(login string) int {
 	const nobody = 65534
 	var file unix.Stat_t
-	if unix.Lstat(filepath.Join(p.dir, FamilyDir, login), &file) != nil {
+	if unix.Lstat(filepath.Join(p.dir, names.FamilyDir, login), &file) != nil {
 		return nobody
 	}
 	return int(file.Uid)

@@ -28,6 +28,7 @@ import (
 	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
 )
 
 // direct has the programs of a node that is logged in.
@@ -121,7 +122,7 @@ func (m *machine) StartGuard(string) (jobtree.Process, net.Conn, error) {
 // willingServers accept every call.
 type willingServers struct{}
 
-func (willingServers) AskLogin(_ context.Context, r *Record) (*gulmv1.LoginReply, error) {
+func (willingServers) AskLogin(_ context.Context, r *Record, _ *gulmv1.LoginRequest) (*gulmv1.LoginReply, error) {
 	return &gulmv1.LoginReply{Session: uint64(r.PID)}, nil
 }
 
@@ -216,11 +217,11 @@ func (d *direct) applicantOf(s *testbed.Sleeper) *applicant {
 func (d *direct) recordOf(a *applicant) *Record { return d.programs.Find(a.loginID) }
 
 func (d *direct) tryLogin(a *applicant, program *gulmv1.Program) error {
-	r, err := d.programs.Add(Caller{Process: a.ID}, &gulmv1.LoginRequest{LoginId: a.loginID, Process: "app", Program: program}, nodeSession)
+	r, err := d.programs.Add(Caller{Process: a.ID}, &gulmv1.LoginRequest{LoginId: a.loginID, Process: "app", Program: program}, Request{}, nodeSession)
 	if err != nil {
 		return err
 	}
-	return errorOf(d.programs.LogIn(a.ctx, r, func() error { return nil }))
+	return errorOf(d.programs.LogIn(a.ctx, r, nil, func() error { return nil }))
 }
 
 func (d *direct) fileOf(a *applicant, dir string) string {
@@ -331,5 +332,5 @@ func (d *direct) withJob(lease time.Duration) *applicant {
 // heir starts a process that has nothing of an applicant but its lock descriptor.
 func (d *direct) heir(a *applicant) *testbed.Sleeper {
 	d.t.Helper()
-	return testbed.StartHolder(d.t, d.fileOf(a, FamilyDir))
+	return testbed.StartHolder(d.t, d.fileOf(a, names.FamilyDir))
 }

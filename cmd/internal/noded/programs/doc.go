@@ -4,7 +4,7 @@
 // locks. All that this depends on is in the run directory, from which the daemon's next process continues.
 //
 //	programs.go, record.go, damaged.go   the programs and their records
-//	caller.go, service.go, reuse.go      who calls, and the calls about jobs
+//	caller.go, service.go, requests.go   who calls, the calls about jobs, and the locks that the daemon takes itself
 //	session.go, logout.go                logins, logouts, and logouts that have got no answer
 //	watch.go, keepers.go, hold.go        when a session ends
 //	returned.go                          callers that wait for that

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"lock_gulmd/client/joblock"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -15,15 +16,10 @@ import (
 	"lock_gulmd/proto/text"
 )
 
-// maxRunReason bounds the explanation of a result.
-const maxRunReason = 512
-
-// history has the runs of a session, which come one at a time. Each gets one line in the log when it is over.
+// history has the run of a session, which gets one line in the log when it is over.
 type history struct {
-	// Run is nil between two runs.
+	// Run is nil for none.
 	Run *run `json:"run,omitempty"`
-	// Released is the token of the newest run that is over although the session continues, 0 for none.
-	Released uint64 `json:"released,omitempty"`
 	// Closed: the session is about to end, and has had its line.
 	Closed bool `json:"closed,omitempty"`
 }
@@ -41,14 +37,14 @@ type run struct {
 
 // note takes what a program says about its run, which may be nil. now is the time since boot.
 func (h *history) note(told *gulmv1.Run, now time.Duration) {
-	if told == nil || h.Closed || h.hasReleased(told.GetToken()) {
+	if told == nil || h.Closed {
 		return
 	}
 	clip := func(name []byte) []byte { return name[:min(len(name), maxKillText)] }
 	next := &run{
 		Lockspace: clip(told.GetLockspace()), Lock: clip(told.GetLock()), Token: told.GetToken(),
 		Since:  now - time.Duration(min(max(told.GetWaitedMs(), 0), now.Milliseconds()))*time.Millisecond,
-		Result: told.GetResult(), Reason: text.Clip(told.GetReason(), maxRunReason),
+		Result: told.GetResult(), Reason: text.Clip(told.GetReason(), joblock.MaxReason),
 	}
 	if known := h.Run; known != nil && known.Token != 0 { // a conversion gives another token
 		next.Token, next.Since = known.Token, known.Since
@@ -65,10 +61,7 @@ func (p *Programs) noteRun(r *Record, told *gulmv1.Run) {
 	r.History.note(told, p.kernel.Uptime())
 }
 
-// hasReleased reports whether a grant belongs to an earlier run. Tokens grow with each grant in the cluster.
-func (h *history) hasReleased(token uint64) bool { return token != 0 && token <= h.Released }
-
-// noteToken takes a grant of which a stopped program could not tell.
+// noteToken takes a grant of which the program has not told.
 func (h *history) noteToken(token uint64, since time.Duration) {
 	if h.Run != nil && h.Run.Token == 0 {
 		granted := *h.Run
@@ -96,21 +89,6 @@ func (p *Programs) noteResult(r *Record, told *gulmv1.Run) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.noteRun(r, told)
-}
-
-// finishRun logs the run of a session that releases its lock and continues. The caller holds r.ordering, and saves the record.
-func (p *Programs) finishRun(r *Record) {
-	p.mu.Lock()
-	over := r.History.Run
-	if over != nil {
-		r.History = history{Released: max(r.History.Released, over.Token)}
-	}
-	p.mu.Unlock()
-	if over != nil {
-		released := *over
-		released.Result = gulmv1.RunResult_RUN_RESULT_RELEASED
-		p.logRun(r, released)
-	}
 }
 
 func (p *Programs) noteExit(r *Record, exit proc.Exit) {
@@ -175,7 +153,7 @@ func (p *Programs) resultOf(r *Record, x run) (result, reason string) {
 		return "failed", x.Reason
 	case x.Result == gulmv1.RunResult_RUN_RESULT_RELEASED:
 		return "released", ""
-	case r.Terms.Exec.isForParent(): // the status of a coprocess says nothing about the work
+	case r.Terms.Exec.isForParent(): // a script has not released its lock, and the status of its coprocess says nothing about the work
 		return "unknown", ""
 	}
 	return cmp.Or(string(r.exit), "unknown"), ""

@@ -104,7 +104,7 @@ func (r *Record) advice(keepers []jobtree.Named) string {
 	}
 	remedy := "let the job end what it starts, or use --command-only if that is to run on without the lock"
 	if r.Terms.Exec.isForParent() {
-		remedy = "its coprocess has exited without a release, so all processes of the program must exit"
+		remedy = "it was not released, so all processes of the program must exit"
 	}
 	return fmt.Sprintf("the job under lock %s in lockspace %q has finished, but %s the lock: %s", names.QuoteJob(string(r.Terms.Lock)), r.Terms.Lockspace, who, remedy)
 }

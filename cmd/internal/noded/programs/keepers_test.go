@@ -13,6 +13,7 @@ import (
 
 	"lock_gulmd/client/jobtree"
 	"lock_gulmd/cmd/internal/noded/jobs"
+	"lock_gulmd/proto/names"
 )
 
 // heirsKernel has the processes first and first+1, which hold every descriptor. With 0 it has none.
@@ -43,7 +44,7 @@ func TestKeepers_NameThoseWithOnlyTheDescriptor(t *testing.T) {
 		}
 		defer p.Close()
 		r.LoginID = "login"
-		descriptor, err := os.Create(filepath.Join(p.dir, FamilyDir, r.LoginID))
+		descriptor, err := os.Create(filepath.Join(p.dir, names.FamilyDir, r.LoginID))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,6 +14,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
 
@@ -55,7 +56,7 @@ func TestKill_SparesAProgramThatNoLongerUsesItsLocks(t *testing.T) {
 		"a logout":           {(*direct).logOut, spared},
 		"its session's end":  {func(d *direct, a *applicant) { d.programs.forget(d.recordOf(a)) }, spared},
 		"an exit":            {func(_ *direct, a *applicant) { a.Fate() }, spared},
-		"a note":             {func(d *direct, a *applicant) { d.writeNote(a, jobs.LogoutNote) }, spared},
+		"a note":             {func(d *direct, a *applicant) { d.writeNote(a, names.LogoutNote) }, spared},
 		"an incomplete note": {func(d *direct, a *applicant) { d.writeNote(a, "logged") }, kill},
 	} {
 		withManualPasses(t, func(d *direct) {
@@ -163,7 +164,7 @@ func TestKill_ReachesWhatAnEarlierSearchHasFound(t *testing.T) {
 func TestKill_RestsBetweenSearchesThatFindNothing(t *testing.T) {
 	withManualPasses(t, func(d *direct) {
 		a := d.withJob(0)
-		own, err := os.Open(d.fileOf(a, FamilyDir))
+		own, err := os.Open(d.fileOf(a, names.FamilyDir))
 		d.must(err)
 		defer own.Close()
 		d.must(syscall.Flock(int(own.Fd()), syscall.LOCK_SH))

@@ -17,6 +17,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/jobs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
 
@@ -182,7 +183,7 @@ func TestLease_NeedsAGuard(t *testing.T) {
 
 // beginFunction locks the byte of the family file that shows a function at work.
 func (d *direct) beginFunction(a *applicant) (returned func() error) {
-	f, err := os.Open(d.fileOf(a, FamilyDir))
+	f, err := os.Open(d.fileOf(a, names.FamilyDir))
 	d.must(err)
 	d.t.Cleanup(func() { _ = f.Close() })
 	d.must(unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_RDLCK, Start: 1, Len: 1}))

@@ -6,7 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"lock_gulmd/cmd/internal/proc"
+	"lock_gulmd/proto/names"
 )
 
 // LockspaceDir returns the name of the directory, in the run directory, that a container mounts to use the socket of one lockspace. It has
@@ -14,7 +14,7 @@ import (
 func LockspaceDir(lockspace string) string { return "lockspace-" + lockspace + ".d" }
 
 // SharedDirs are the directories with a file for each program, which the program opens.
-var SharedDirs = []string{FamilyDir, proc.MarkDir}
+var SharedDirs = []string{names.FamilyDir, names.MarkDir}
 
 // sharedPath returns where the LockspaceDir of a program has its file of one of SharedDirs, "" if its socket is node.sock.
 func (p *Programs) sharedPath(r *Record, folder string) string {

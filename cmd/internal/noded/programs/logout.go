@@ -6,6 +6,7 @@ import (
 
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 )
 
 const (
@@ -56,7 +57,7 @@ func (p *Programs) obeyNote(r *Record, note string) bool {
 	if note == "" {
 		return false
 	}
-	if note == jobs.NoHoldNote {
+	if note == names.NoHoldNote {
 		_ = p.setHold(r, minHold{}) // it fails if the logout has arrived after all
 	}
 	p.jobs.Release(r.LoginID, true)

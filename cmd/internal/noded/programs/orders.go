@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/joblife"
 	"lock_gulmd/cmd/internal/noded/jobs"
@@ -48,14 +46,12 @@ func (p *Programs) obeyOperator(r *Record, order *gulmv1.EndOrder) {
 	}
 }
 
-// giveOrder begins to end the run that has a token, unless the session has gone on to another. A later order can only hasten the first.
+// giveOrder begins to end the run that has a token. A later order can only hasten the first.
 func (p *Programs) giveOrder(r *Record, token uint64, order endOrder) {
 	r.ordering.Lock() // a release comes either before this or too late
 	defer r.ordering.Unlock()
-	mayOweUnlock := false
 	err := p.update(r, func() {
-		mayOweUnlock = r.History.Run == nil && r.History.hasReleased(token)
-		if p.byID[r.LoginID] != r || r.History.hasReleased(token) {
+		if p.byID[r.LoginID] != r {
 			return
 		}
 		r.Order = cmp.Or(r.Order, order)
@@ -63,9 +59,6 @@ func (p *Programs) giveOrder(r *Record, token uint64, order endOrder) {
 		r.History.noteToken(token, order.At)
 		p.ending.Store(r.Session, true)
 	})
-	if mayOweUnlock { // the job is over, but a coprocess that was stopped just then still has the lock
-		_ = p.kernel.Signal(r.process().InJob(), unix.SIGCONT) // the operator's command repeats the order
-	}
 	if err != nil {
 		p.Log.Warn("order to end a job is not recorded: a restart would cancel it", "process", r, "err", err)
 	}
@@ -100,7 +93,7 @@ func (p *Programs) obeyOrder(r *Record) {
 // endProgram gives an order to the jobs of a session, after it has made a job of the program.
 func (p *Programs) endProgram(r *Record, order joblife.Order) {
 	switch {
-	case p.isAtWork(r) && !p.jobs.Covers(r.LoginID):
+	case p.IsAtWork(r) && !p.jobs.Covers(r.LoginID):
 		p.addRunning(p.claimOf(r), jobs.Program)
 	case !p.jobs.Has(r.LoginID) && p.isInherited(r):
 		p.addRunning(p.claimOf(r), jobs.Holders)
@@ -108,8 +101,8 @@ func (p *Programs) endProgram(r *Record, order joblife.Order) {
 	p.jobs.Order(r.LoginID, order)
 }
 
-// isAtWork reports whether a program itself may still use its locks.
-func (p *Programs) isAtWork(r *Record) bool {
+// IsAtWork reports whether a program itself may still use its locks.
+func (p *Programs) IsAtWork(r *Record) bool {
 	p.mu.Lock()
 	loggedIn := p.byID[r.LoginID] == r && !r.LoggedOut
 	p.mu.Unlock()

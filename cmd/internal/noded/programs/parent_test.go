@@ -2,6 +2,7 @@ package programs
 
 import (
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"syscall"
 	"testing"
@@ -9,10 +10,10 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/joblife"
-	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
 )
 
 // coprocess logs in a process that holds its lock for its parent.
@@ -34,7 +35,7 @@ func TestParent_IsReleasedByItsNoteBeforeAKill(t *testing.T) {
 	for name, end := range map[string]func(*direct){
 		"its lease": func(d *direct) { d.guard(killAt, false) }, "an order": func(d *direct) { d.programs.KillAllJobs() },
 	} {
-		for note, want := range map[string][]syscall.Signal{"": {kill}, jobs.LogoutNote: nil} {
+		for note, want := range map[string][]syscall.Signal{"": {kill}, names.LogoutNote: nil} {
 			withManualPasses(t, func(d *direct) {
 				parent, child := d.withChild()
 				d.writeNote(d.coprocess(child, shortLease), note)
@@ -72,11 +73,10 @@ func TestParent_IsNotReleasedAfterSIGTERM(t *testing.T) {
 			_, child := d.withChild()
 			a := d.coprocess(child, time.Minute)
 			warn(d, a)
-			reply, err := d.programs.releaseJob(d.recordOf(a))
-			d.must(err)
+			err := d.programs.Release(a.ctx, d.recordOf(a), false, "")
 			_, _ = d.programs.Logout(a.ctx, &gulmv1.LogoutRequest{LoginId: a.loginID, Session: 1}) // no watcher completes it
-			if !reply.GetEnding() || !d.isKept(a) || !d.recordOf(a).AfterJobs {
-				d.t.Errorf("%s: %v; the lock is kept: %v; the logout waits: %v", name, reply, d.isKept(a), d.recordOf(a).AfterJobs)
+			if !errors.Is(err, errTooLate) || !d.isKept(a) || !d.recordOf(a).AfterJobs {
+				d.t.Errorf("%s: %v; the lock is kept: %v; the logout waits: %v", name, err, d.isKept(a), d.recordOf(a).AfterJobs)
 			}
 		})
 	}

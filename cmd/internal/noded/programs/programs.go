@@ -19,15 +19,12 @@ import (
 	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
 
-// Folders in the run folder.
-const (
-	RecordDir = "programs"
-	// FamilyDir has a file for each program that the program and its children keep locked.
-	FamilyDir = jobs.FamilyDir
-)
+// RecordDir, in the run directory, has the records.
+const RecordDir = "programs"
 
 // DaemonSession is the session of the node daemon, with its expiry time.
 type DaemonSession struct {
@@ -37,8 +34,9 @@ type DaemonSession struct {
 
 // Servers is what programs need of the node daemon's session.
 type Servers interface {
-	// AskLogin asks the master for the session of a program. A repetition gets the same one.
-	AskLogin(ctx context.Context, r *Record) (*gulmv1.LoginReply, error)
+	// AskLogin asks the master for the session of a program. A repetition gets the same one. Of more, which may be nil, it passes
+	// on First and TakesOver.
+	AskLogin(ctx context.Context, r *Record, more *gulmv1.LoginRequest) (*gulmv1.LoginReply, error)
 	// AskLogout asks the master to end that session. ended says that the program has not logged out.
 	AskLogout(ctx context.Context, r *Record, session uint64, ended bool) error
 	// ShowKeepers says which processes keep the locks of finished programs.
@@ -64,8 +62,6 @@ type Programs struct {
 	Log     *slog.Logger
 	jobs    *jobs.Table
 	killed  *killReports
-	// LeasesOnly is true in a cluster without fencing. It is set before Restore.
-	LeasesOnly bool
 	// Quota counts the sessions, and learns of refusals. It may be replaced before Restore.
 	Quota *proc.Ledger
 
@@ -98,7 +94,7 @@ func Open(dir string, s Servers, k Kernel, cgroups jobs.Cgroups, log *slog.Logge
 	p := &Programs{dir: dir, servers: s, kernel: k, Log: log, jobLimit: maxJobs, leasedLimit: maxLeased, byID: map[string]*Record{}}
 	p.Quota = proc.NewQuota(0, proc.OpenFiles)
 	p.ctx, p.cancel = context.WithCancel(context.Background())
-	for _, folder := range []string{RecordDir, FamilyDir} {
+	for _, folder := range []string{RecordDir, names.FamilyDir} {
 		if err := remakeDir(filepath.Join(dir, folder), 0o755); err != nil {
 			return nil, err
 		}
@@ -110,7 +106,7 @@ func Open(dir string, s Servers, k Kernel, cgroups jobs.Cgroups, log *slog.Logge
 	if err := remakeDir(filepath.Join(dir, jobs.Dir), 0o700); err != nil {
 		return nil, err
 	}
-	families, err := os.ReadDir(filepath.Join(dir, FamilyDir))
+	families, err := os.ReadDir(filepath.Join(dir, names.FamilyDir))
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +125,7 @@ func Open(dir string, s Servers, k Kernel, cgroups jobs.Cgroups, log *slog.Logge
 }
 
 // Add records a program that is about to log in, and watches it. A repeated login finds its record.
-func (p *Programs) Add(c Caller, req *gulmv1.LoginRequest, daemon DaemonSession) (*Record, error) {
+func (p *Programs) Add(c Caller, req *gulmv1.LoginRequest, asked Request, daemon DaemonSession) (*Record, error) {
 	p.jobs.ExpectJob()
 	if req.GetProgram().GetLeaseMs() != 0 && p.Find(req.GetLoginId()) == nil {
 		done, err := p.admitLeased(c.User(), daemon.Expiry)
@@ -138,14 +134,14 @@ func (p *Programs) Add(c Caller, req *gulmv1.LoginRequest, daemon DaemonSession)
 		}
 		defer done()
 	}
-	r, isNew, err := p.addRecord(c, req, daemon)
+	r, isNew, err := p.addRecord(c, req, asked, daemon)
 	if isNew && r.Lease.Kill != 0 {
 		err = p.beginWaiting(r)
 	}
 	return r, err
 }
 
-func (p *Programs) addRecord(c Caller, req *gulmv1.LoginRequest, daemon DaemonSession) (_ *Record, isNew bool, _ error) {
+func (p *Programs) addRecord(c Caller, req *gulmv1.LoginRequest, asked Request, daemon DaemonSession) (_ *Record, isNew bool, _ error) {
 	id := hex.EncodeToString(req.GetLoginId())
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -160,7 +156,7 @@ func (p *Programs) addRecord(c Caller, req *gulmv1.LoginRequest, daemon DaemonSe
 	}
 	r := newRecord()
 	r.LoginID, r.PID, r.UID, r.Started, r.Name = id, c.PID, c.UID, c.Started, req.GetProcess()
-	r.Job = req.GetJob()
+	r.Job, r.Request = req.GetJob(), asked
 	r.OnEnd, r.Lockspaces = client.ProgramEnd(req.GetProgram().GetOnEnd()), c.Lockspaces
 	p.noteRun(r, req.GetRun())
 	r.Daemon, r.Lease = daemon.Number, newLeaseDeadlines(time.Duration(req.GetProgram().GetLeaseMs())*time.Millisecond, daemon.Expiry)
@@ -169,10 +165,10 @@ func (p *Programs) addRecord(c Caller, req *gulmv1.LoginRequest, daemon DaemonSe
 		err = p.makeFamily(r)
 	}
 	if err == nil {
-		err = p.share(r, FamilyDir)
+		err = p.share(r, names.FamilyDir)
 	}
 	if err != nil {
-		for _, folder := range []string{FamilyDir, RecordDir} {
+		for _, folder := range []string{names.FamilyDir, RecordDir} {
 			_ = os.Remove(filepath.Join(p.dir, folder, id)) // it may not exist
 		}
 		return nil, false, p.recordError("the application", err)
@@ -184,7 +180,7 @@ func (p *Programs) addRecord(c Caller, req *gulmv1.LoginRequest, daemon DaemonSe
 
 // makeFamily creates the file that the program and its children keep locked.
 func (p *Programs) makeFamily(r *Record) error {
-	path := filepath.Join(p.dir, FamilyDir, r.LoginID)
+	path := filepath.Join(p.dir, names.FamilyDir, r.LoginID)
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
@@ -203,6 +199,9 @@ func (p *Programs) forget(r *Record) {
 		return
 	default:
 	}
+	r.ordering.Lock()
+	r.isForgotten = true
+	r.ordering.Unlock()
 	p.jobs.Release(r.LoginID, false) // a login that was rejected has had no logout
 	p.jobs.Forget(r.LoginID)
 	p.mu.Lock()
@@ -220,7 +219,7 @@ func (p *Programs) forget(r *Record) {
 	r.forgotten()
 	r.saving.Lock()
 	defer r.saving.Unlock()
-	for _, folder := range []string{FamilyDir, RecordDir} { // in this order; see killUnrecorded
+	for _, folder := range []string{names.FamilyDir, RecordDir} { // in this order; see killUnrecorded
 		if err := os.Remove(filepath.Join(p.dir, folder, r.LoginID)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			p.Log.Warn("record of an ended application is not removed", "err", err)
 		}

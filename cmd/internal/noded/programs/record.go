@@ -57,8 +57,14 @@ type Record struct {
 	Order endOrder `json:"order,omitzero"`
 	// Advised: its standard error has been told which processes keep its lock.
 	Advised bool `json:"advised,omitempty"`
+	// Request and Grant are zero unless the daemon takes its lock.
+	Request Request `json:"request,omitzero"`
+	Grant   Grant   `json:"grant,omitzero"`
 	// History has its run, for the log.
 	History history `json:"history,omitzero"`
+
+	// Unstarted is true from the grant for a command until the exec, which closes the connection of its request.
+	Unstarted atomic.Bool `json:"-"`
 
 	// calling is full during calls to the servers, so that no login is sent after the logout.
 	calling chan struct{}
@@ -75,6 +81,8 @@ type Record struct {
 	saving sync.Mutex
 	// ordering is held while an order is recorded, or a job is added or released. It is taken before Programs.mu.
 	ordering sync.Mutex
+	// isForgotten: it may get no job any more. ordering protects it.
+	isForgotten bool
 	// gone is closed when it has been removed.
 	gone chan struct{}
 	// stderr is that of its command, for Advised; nil if the daemon does not hold it. hasParent: one waits for the line instead.
@@ -120,9 +128,10 @@ func (r *Record) process() proc.Process {
 	return proc.Process{PID: r.PID, UID: r.UID, Started: r.Started}
 }
 
-func (r *Record) caller() Caller { return Caller{Process: r.process(), Lockspaces: r.Lockspaces} }
+// Caller returns the program as it has logged in.
+func (r *Record) Caller() Caller { return Caller{Process: r.process(), Lockspaces: r.Lockspaces} }
 
-func (r *Record) user() jobtree.User { return r.caller().User() }
+func (r *Record) user() jobtree.User { return r.Caller().User() }
 
 // String returns the name and the process ID of the program.
 func (r *Record) String() string { return fmt.Sprintf("%s[%d]", r.Name, r.PID) }

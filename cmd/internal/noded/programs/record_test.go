@@ -15,6 +15,7 @@ import (
 	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 )
 
 func TestAbandon_KeepsTheNewestWellFormedIDs(t *testing.T) {
@@ -61,7 +62,7 @@ func TestPrograms_FullRunDirectory(t *testing.T) {
 	}
 	add := func() error {
 		c := Caller{Process: proc.Process{PID: os.Getpid(), UID: os.Getuid()}}
-		_, err := p.Add(c, &gulmv1.LoginRequest{LoginId: []byte{1}}, DaemonSession{})
+		_, err := p.Add(c, &gulmv1.LoginRequest{LoginId: []byte{1}}, Request{}, DaemonSession{})
 		return err
 	}
 	if err := add(); !errors.Is(err, gulmerr.ErrLimit) || !strings.Contains(err.Error(), dir) {
@@ -84,7 +85,7 @@ func putFile(t *testing.T, elements ...string) {
 // The daemon writes only to streams that this user could write to.
 func TestOwnerOf_TrustsTheFile(t *testing.T) {
 	dir := t.TempDir()
-	putFile(t, dir, FamilyDir, "01")
+	putFile(t, dir, names.FamilyDir, "01")
 	for login, want := range map[string]int{"01": os.Geteuid(), "02": 65534} {
 		if got := (&Programs{dir: dir}).ownerOf(login); got != want {
 			t.Errorf("%s: user %d, want %d", login, got, want)

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/names"
 )
 
@@ -46,7 +44,7 @@ func (p *Programs) AwaitPredecessors(ctx context.Context, next *Record) {
 	ctx, cancel := context.WithTimeout(ctx, releasePatience)
 	defer cancel()
 	for _, r := range p.holdersBefore(next) {
-		if r.OnEnd == client.ReleaseLocks && !p.isAtWork(r) {
+		if r.OnEnd == client.ReleaseLocks && !p.IsAtWork(r) {
 			p.awaitRelease(ctx, r, func() bool { return len(r.keepers) > 0 })
 		}
 	}
@@ -67,17 +65,9 @@ func (p *Programs) holdersBefore(next *Record) (all []*Record) {
 	return all
 }
 
-// AwaitRelease implements gulmv1.LocalServiceServer.
-func (s Service) AwaitRelease(ctx context.Context, req *gulmv1.AwaitReleaseRequest) (*gulmv1.AwaitReleaseReply, error) {
-	p, reply := s.Programs, &gulmv1.AwaitReleaseReply{}
-	c, err := CallerOf(ctx)
-	r := p.Find(req.GetLoginId())
-	switch {
-	case r == nil:
-		return reply, nil
-	case err != nil || c.User() != r.user():
-		return nil, gulmerr.New(gulmerr.ErrPermission, "this session belongs to another user")
-	}
+// AwaitRelease is for the parent of a command that has exited. It returns when the command's session has ended, or after a moment. If
+// other processes keep the lock, the result is a line about them for the job's standard error.
+func (p *Programs) AwaitRelease(ctx context.Context, r *Record) (advice string) {
 	p.mu.Lock()
 	r.hasParent = !r.Advised
 	p.mu.Unlock()
@@ -85,9 +75,9 @@ func (s Service) AwaitRelease(ctx context.Context, req *gulmv1.AwaitReleaseReque
 	defer cancel()
 	p.awaitRelease(ctx, r, func() bool {
 		if r.Advised && r.hasParent {
-			reply.Advice = r.advice(r.keepers)
+			advice = r.advice(r.keepers)
 		}
 		return r.Advised
 	})
-	return reply, nil
+	return advice
 }

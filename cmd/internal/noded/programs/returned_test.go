@@ -1,7 +1,6 @@
 package programs
 
 import (
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -9,7 +8,6 @@ import (
 	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/gulmerr"
 )
 
 func takes(step func()) time.Duration {
@@ -75,16 +73,12 @@ func TestAwaitRelease_EndsWithTheSessionOrWithWhatKeepsIt(t *testing.T) {
 		withManualPasses(t, func(d *direct) {
 			a := d.loggedIn(client.ReleaseLocks, 0)
 			d.must(errorOf(d.ask(a, &gulmv1.AddJobRequest{Lock: []byte("a")})))
-			r, req := d.recordOf(a), &gulmv1.AwaitReleaseRequest{LoginId: a.loginID}
-			if _, err := d.local.AwaitRelease(a.onSocketOf("web"), req); !errors.Is(err, gulmerr.ErrPermission) {
-				d.t.Errorf("for another user: %v", err)
-			}
+			r := d.recordOf(a)
 			time.AfterFunc(later-1, func() { c.event(d.programs, r) })
 			began := time.Now()
-			reply, err := d.local.AwaitRelease(d.newApplicant().ctx, req)
-			took, advice := time.Since(began).Round(time.Millisecond), reply.GetAdvice()
-			if err != nil || took != c.want || !strings.Contains(advice, c.advice) || (advice == "") != (c.advice == "") {
-				d.t.Errorf("%s: after %v: %q, %v", name, took, advice, err)
+			advice := d.programs.AwaitRelease(d.t.Context(), r)
+			if took := time.Since(began).Round(time.Millisecond); took != c.want || !strings.Contains(advice, c.advice) || (advice == "") != (c.advice == "") {
+				d.t.Errorf("%s: after %v: %q", name, took, advice)
 			}
 		})
 	}

@@ -55,7 +55,7 @@ func (s Service) AddJob(ctx context.Context, req *gulmv1.AddJobRequest) (*gulmv1
 		}
 	}
 	job := p.requestFor(r, logins, req)
-	added, err := p.addJob(ctx, r, job, req.GetToken())
+	added, err := p.addJob(ctx, r, job, req.GetToken(), func() {})
 	if err != nil {
 		return nil, err
 	}
@@ -133,10 +133,15 @@ func (s Service) Enclosing(ctx context.Context, req *gulmv1.EnclosingRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	p, reply := s.Programs, &gulmv1.EnclosingReply{}
-	if err := p.servers.Pace(ctx, 1); err != nil { // it goes through all jobs
+	if err := s.Programs.servers.Pace(ctx, 1); err != nil { // it goes through all jobs
 		return nil, err
 	}
+	sessions, err := s.Programs.Enclosing(own)
+	return &gulmv1.EnclosingReply{Sessions: sessions}, err
+}
+
+// Enclosing returns the sessions of other programs that cannot end before this one has exited.
+func (p *Programs) Enclosing(own *Record) (sessions []uint64, _ error) {
 	logins, err := p.jobs.Enclosing(own.process().InJob())
 	if err != nil {
 		return nil, jobError(err)
@@ -145,8 +150,8 @@ func (s Service) Enclosing(ctx context.Context, req *gulmv1.EnclosingRequest) (*
 	defer p.mu.Unlock()
 	for _, login := range logins {
 		if r := p.byID[login]; r != nil && r != own {
-			reply.Sessions = append(reply.Sessions, r.Session)
+			sessions = append(sessions, r.Session)
 		}
 	}
-	return reply, nil
+	return sessions, nil
 }

@@ -11,7 +11,7 @@ import (
 )
 
 // LogIn gets the session of a program that has been added. admit may still hold a first login back when the servers have answered.
-func (p *Programs) LogIn(ctx context.Context, r *Record, admit func() error) (*gulmv1.LoginReply, error) {
+func (p *Programs) LogIn(ctx context.Context, r *Record, more *gulmv1.LoginRequest, admit func() error) (*gulmv1.LoginReply, error) {
 	if err := r.beginCall(ctx); err != nil {
 		return nil, err
 	}
@@ -19,7 +19,7 @@ func (p *Programs) LogIn(ctx context.Context, r *Record, admit func() error) (*g
 	if r.over || p.hasLoggedOut(r) {
 		return nil, ErrLoggedOut
 	}
-	reply, err := p.askLogin(context.WithoutCancel(ctx), r) // a call that ended with the program's would be unanswered
+	reply, err := p.askLogin(context.WithoutCancel(ctx), r, more) // a call that ended with the program's would be unanswered
 	if err != nil {
 		if r.Session == 0 && isFinal(err) {
 			r.over = true
@@ -33,11 +33,11 @@ func (p *Programs) LogIn(ctx context.Context, r *Record, admit func() error) (*g
 			return nil, err
 		}
 	}
-	return reply, p.loggedIn(r, reply.GetSession())
+	return reply, p.loggedIn(r, reply)
 }
 
-func (p *Programs) askLogin(ctx context.Context, r *Record) (*gulmv1.LoginReply, error) {
-	reply, err := p.servers.AskLogin(ctx, r)
+func (p *Programs) askLogin(ctx context.Context, r *Record, more *gulmv1.LoginRequest) (*gulmv1.LoginReply, error) {
+	reply, err := p.servers.AskLogin(ctx, r, more)
 	if err != nil && !isFinal(err) {
 		r.unanswered = true
 	}
@@ -91,7 +91,7 @@ func (p *Programs) EndSession(ctx context.Context, r *Record) error {
 func (p *Programs) logout(ctx context.Context, r *Record, ended bool) error {
 	session := r.Session
 	if session == 0 { // the servers may have logged it in without an answer
-		reply, err := p.askLogin(ctx, r)
+		reply, err := p.askLogin(ctx, r, nil)
 		if err != nil {
 			if isFinal(err) {
 				return nil
@@ -132,11 +132,14 @@ func (p *Programs) endBeforeLogout(ctx context.Context, r *Record) error {
 	return p.EndSession(ctx, r)
 }
 
-// loggedIn records the session of a program.
-func (p *Programs) loggedIn(r *Record, session uint64) error {
+// loggedIn records the session of a program, and the grant that an application learns of with that.
+func (p *Programs) loggedIn(r *Record, reply *gulmv1.LoginReply) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	r.Session = session
+	r.Session = reply.GetSession()
+	if first := reply.GetFirst(); len(first) > 1 && first[1].GetToken() != 0 && r.Request.ID == "" {
+		r.History.noteToken(first[1].GetToken(), p.kernel.Uptime())
+	}
 	if err := p.save(r); err != nil {
 		return p.recordError("the session", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
 
@@ -88,7 +89,7 @@ func (p *Programs) recall(c *jobs.Claim) bool {
 // repairClaims gives the deadlines in a record to a job, if the file of that is damaged or was never written.
 func (p *Programs) repairClaims(r *Record) {
 	if c := p.claimOf(r); c.Terms != (joblife.Terms{}) && !p.jobs.Covers(r.LoginID) {
-		if p.isAtWork(r) {
+		if p.IsAtWork(r) {
 			p.addRunning(c, jobs.Program)
 		} else if !p.jobs.Has(r.LoginID) {
 			p.addRunning(c, jobs.Holders)
@@ -128,12 +129,16 @@ func (p *Programs) requestFor(r *Record, logins []string, req *gulmv1.AddJobRequ
 	return job
 }
 
-// addJob records a job. It returns when the work may begin.
-func (p *Programs) addJob(ctx context.Context, r *Record, job jobs.Request, token uint64) (added jobs.Added, err error) {
+// addJob records a job, with what also changes in the record. It returns when the work may begin.
+func (p *Programs) addJob(ctx context.Context, r *Record, job jobs.Request, token uint64, also func()) (added jobs.Added, err error) {
 	r.ordering.Lock()
+	if r.isForgotten {
+		r.ordering.Unlock()
+		return added, ErrLoggedOut
+	}
 	added, err = p.addClaim(r, job)
 	if err == nil {
-		err = p.setTerms(r, added.ID, job, token)
+		err = p.setTerms(r, added.ID, job, token, also)
 	}
 	if err == nil {
 		p.obeyOrder(r) // it may have come between the grant and the job
@@ -170,13 +175,13 @@ func (p *Programs) addClaim(r *Record, job jobs.Request) (jobs.Added, error) {
 }
 
 func (p *Programs) createMark(r *Record) error {
-	if err := remakeDir(filepath.Join(p.dir, proc.MarkDir), 0o755); err != nil {
+	if err := remakeDir(filepath.Join(p.dir, names.MarkDir), 0o755); err != nil {
 		return err
 	}
 	if err := proc.CreateMark(p.dir, r.LoginID, r.UID); err != nil {
 		return err
 	}
-	return p.share(r, proc.MarkDir)
+	return p.share(r, names.MarkDir)
 }
 
 func (p *Programs) confirmGuard(ctx context.Context, id string) error {
@@ -187,15 +192,15 @@ func (p *Programs) confirmGuard(ctx context.Context, id string) error {
 }
 
 // setTerms records the terms of a job that has been added. After an error the job must be dropped.
-func (p *Programs) setTerms(r *Record, id string, job jobs.Request, token uint64) error {
+func (p *Programs) setTerms(r *Record, id string, job jobs.Request, token uint64, also func()) error {
 	lease := LeaseDeadlines{job.Term, job.Kill}
 	var exec ExecTerms
 	var stderr *proc.Notice
 	switch job.Kind {
-	case jobs.Parent:
+	case jobs.Parent, jobs.Caller:
 		exec = ExecTerms{Job: id, Lease: lease, Stderr: job.Stderr}
 	case jobs.Exec:
-		exec = ExecTerms{Job: id, Lease: lease, Stderr: job.Stderr, Launcher: r.process().Binary()}
+		exec = ExecTerms{Job: id, Lease: lease, Stderr: job.Stderr, Launcher: cmp.Or(r.process().Binary(), "unknown")}
 		if job.Terms == (joblife.Terms{}) && !job.Only && job.Stderr != "" { // else gulm_tool stays as the parent, or no line is due
 			stderr = proc.NewNoticeSender().Hold(proc.NoticeTarget{Processes: []jobtree.Process{job.Owner}, Stream: job.Stderr, UID: r.UID})
 		}
@@ -203,7 +208,7 @@ func (p *Programs) setTerms(r *Record, id string, job jobs.Request, token uint64
 	return p.update(r, func() {
 		r.Terms = JobTerms{Lockspace: job.Lockspace, Lock: job.Lock, Until: cmp.Or(job.Until, r.Terms.Until), Exec: cmp.Or(exec, r.Terms.Exec)}
 		r.History.note(&gulmv1.Run{Lockspace: job.Lockspace, Lock: job.Lock, Token: token}, p.kernel.Uptime())
-		if job.Patient {
+		if also(); job.Patient {
 			r.Lease, r.InFunction = lease, true
 		}
 		if p.byID[r.LoginID] == r {

@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/joblife"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/testbed"
+	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
 
@@ -31,9 +32,9 @@ func (d *direct) writeOld(login string, owner, root *testbed.Sleeper, isLeased b
 	}
 	process := func(s *testbed.Sleeper) string { return fmt.Sprintf(`{"pid":%d,"started":%d}`, s.ID.PID, s.ID.Started) }
 	for path, text := range map[string]string{
-		RecordDir + "/" + login: fmt.Sprintf(oldRecord, login, owner.ID.PID, owner.ID.UID, owner.ID.Started, client.ReleaseLocks, until, id, lease, inRecord),
-		jobs.Dir + "/" + id:     fmt.Sprintf(oldJob, id, process(owner), owner.ID.UID, process(root), login, inJob),
-		FamilyDir + "/" + login: "",
+		RecordDir + "/" + login:       fmt.Sprintf(oldRecord, login, owner.ID.PID, owner.ID.UID, owner.ID.Started, client.ReleaseLocks, until, id, lease, inRecord),
+		jobs.Dir + "/" + id:           fmt.Sprintf(oldJob, id, process(owner), owner.ID.UID, process(root), login, inJob),
+		names.FamilyDir + "/" + login: "",
 	} {
 		d.must(os.WriteFile(filepath.Join(d.dir, path), []byte(text), 0o600))
 	}

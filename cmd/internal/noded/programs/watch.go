@@ -9,7 +9,6 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/jobs"
-	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
@@ -23,7 +22,6 @@ const maxHoldPause = time.Minute
 // Restore takes over the programs of the process that ran before.
 func (p *Programs) Restore() {
 	p.readSilence() // the kernel keeps the file open from now on
-	proc.SetLeasesOnly(p.dir, p.LeasesOnly)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range p.byID {
@@ -68,7 +66,7 @@ func (p *Programs) watch(r *Record) {
 // awaitExit returns what a program has noted before its end, or false if ctx ends first.
 func (p *Programs) awaitExit(ctx context.Context, r *Record) (note string, ended bool) {
 	for try := 0; ; try++ {
-		release := p.Quota.CountSession(r.caller().InQuota()) // the wait takes a descriptor
+		release := p.Quota.CountSession(r.Caller().InQuota()) // the wait takes a descriptor
 		exit, err := p.kernel.AwaitEnd(ctx, r.process())
 		release()
 		if err == nil {

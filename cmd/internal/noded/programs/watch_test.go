@@ -45,9 +45,9 @@ func TestShutdown_KilledAgentFailsNoMachine(t *testing.T) {
 			}
 			defer p.Close()
 			agent := &gulmv1.LoginRequest{LoginId: make([]byte, 16), Process: "agent", Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(client.FenceNode)}}
-			r, err := p.Add(Caller{Process: proc.Process{UID: os.Getuid()}}, agent, DaemonSession{})
+			r, err := p.Add(Caller{Process: proc.Process{UID: os.Getuid()}}, agent, Request{}, DaemonSession{})
 			if err == nil {
-				err = p.loggedIn(r, 1)
+				err = p.loggedIn(r, &gulmv1.LoginReply{Session: 1})
 			}
 			if err != nil {
 				t.Fatal(err)
@@ -92,9 +92,9 @@ func TestAwaitExpiry_OnlyAfterARecordedFailure(t *testing.T) {
 			first, err := Open(dir, willingServers{}, endingKernel{shutsDown: c.endedAtShutdown}, jobs.CgroupsOff, quiet)
 			d.must(err)
 			agent := &gulmv1.LoginRequest{LoginId: make([]byte, 16), Process: "agent", Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(client.FenceNode)}}
-			r, err := first.Add(Caller{Process: proc.Process{UID: os.Getuid()}}, agent, DaemonSession{})
+			r, err := first.Add(Caller{Process: proc.Process{UID: os.Getuid()}}, agent, Request{}, DaemonSession{})
 			d.must(err)
-			d.must(first.loggedIn(r, 1))
+			d.must(first.loggedIn(r, &gulmv1.LoginReply{Session: 1}))
 			time.Sleep(time.Second)
 			first.Close()
 
@@ -163,7 +163,7 @@ func TestFailure_NotAfterALogoutThatArrivesLate(t *testing.T) {
 			d.must(err)
 			defer p.Close()
 			agent := &gulmv1.LoginRequest{LoginId: make([]byte, 16), Process: "agent", Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(client.FenceNode)}}
-			r, err := p.Add(Caller{Process: proc.Process{UID: os.Getuid()}}, agent, DaemonSession{})
+			r, err := p.Add(Caller{Process: proc.Process{UID: os.Getuid()}}, agent, Request{}, DaemonSession{})
 			d.must(err)
 			d.must(p.loggedIn(r, 1))
 			if time.Sleep(time.Second / 2); logsOut {

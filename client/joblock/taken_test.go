@@ -1,4 +1,4 @@
-package job
+package joblock
 
 import (
 	"maps"
@@ -9,7 +9,7 @@ import (
 
 func TestProcesses_NamesTheFirstRemainingProcess(t *testing.T) {
 	left := &gulmv1.Keepers{Count: 2, Processes: []*gulmv1.Keeper{{Pid: 9, Name: []byte("gpg\nagent")}, {Pid: 10, Name: []byte("cat")}}}
-	got := Processes(&gulmv1.NodesReply{Nodes: []*gulmv1.Node{{Sessions: []*gulmv1.Session{
+	got := processes(&gulmv1.NodesReply{Nodes: []*gulmv1.Node{{Sessions: []*gulmv1.Session{
 		{Session: 1, Process: "sh"},
 		{Session: 2, Process: "sh", Keepers: &gulmv1.Keepers{HoldUntilMs: 1}},
 		{Session: 3, Process: "sh", Keepers: left},

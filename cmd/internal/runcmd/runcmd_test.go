@@ -2,7 +2,6 @@ package runcmd
 
 import (
 	"context"
-	"errors"
 	"io"
 	"os"
 	"os/signal"
@@ -11,9 +10,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"lock_gulmd/client"
-	"lock_gulmd/cmd/internal/tool"
 )
 
 // The command is missing, so valid flags get as far as that, and no node daemon is asked.
@@ -26,40 +22,23 @@ func TestRun_ChecksItsLimitsFirst(t *testing.T) {
 		"-E -1":                    ExitFailed,
 		"-E 256":                   ExitFailed,
 	} {
-		cmd := Command(&tool.Env{Stdout: io.Discard, Stderr: io.Discard})
-		if err := cmd.ParseFlags(strings.Fields(flags)); err != nil {
-			t.Fatalf("%s: %v", flags, err)
-		}
-		err := cmd.RunE(cmd, []string{filepath.Join(t.TempDir(), "missing")})
-		if status, ok := errors.AsType[*tool.StatusError](err); !ok || status.Status != want {
-			t.Errorf("%s: %v, want the status %d", flags, err, want)
+		args := append(strings.Fields(flags), filepath.Join(t.TempDir(), "missing"))
+		if status := Main(args, io.Discard, io.Discard); status != want {
+			t.Errorf("%s: the status is %d, want %d", flags, status, want)
 		}
 	}
 }
 
 func TestCoprocess_RejectsWhatNeedsACommand(t *testing.T) {
 	t.Setenv("GULM_SOCKET", filepath.Join(t.TempDir(), "node.sock"))
+	defer signal.Reset()
 	for flags, want := range map[string]string{
 		"": "needs --lock", "--lock a true": "takes no command", "--lock a -E 0": "-E 0", "--lock a --command-only": "--command-only",
-		"--lock a --slots 0": "want 1 to 100",
+		"--lock a --listen": "nor other flags", "-n": "--wait 0",
 	} {
-		cmd := Command(&tool.Env{Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: io.Discard})
-		if err := cmd.ParseFlags(strings.Fields("--coprocess " + flags)); err != nil {
-			t.Fatalf("%s: %v", flags, err)
-		}
-		cmd.SetContext(t.Context())
-		if err := cmd.RunE(cmd, cmd.Flags().Args()); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q", flags, err, want)
-		}
-	}
-}
-
-func TestCoprocess_BeginsOnlyForATrackedCaller(t *testing.T) {
-	defer signal.Reset()
-	for parent, want := range map[caller]error{-1: errCallerExited, caller(os.Getppid()): client.ErrInvalid} {
-		var out strings.Builder
-		if err := (&coprocess{caller: parent, out: &out}).begin(t.Context()); !errors.Is(err, want) || out.Len() > 0 {
-			t.Errorf("caller %d: %v, %q", parent, err, &out)
+		var said strings.Builder
+		if status := Main(strings.Fields("--coprocess "+flags), io.Discard, &said); status != ExitFailed || !strings.Contains(said.String(), want) {
+			t.Errorf("%s: %d, %q, want %q", flags, status, &said, want)
 		}
 	}
 }

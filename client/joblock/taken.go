@@ -1,26 +1,18 @@
-package job
+package joblock
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
-
-	"google.golang.org/grpc"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
 )
 
-const (
-	// ExplainTimeout bounds the questions about a lock that is not free. They only improve the error.
-	ExplainTimeout = 2 * time.Second
-	// maxNamedHolders keeps the error short if many readers hold the lock.
-	maxNamedHolders = 3
-)
+// maxNamedHolders keeps the error short if many readers hold the lock.
+const maxNamedHolders = 3
 
 // TakenError says that the lock of a job is not free, and who has it.
 type TakenError struct {
@@ -47,9 +39,9 @@ func (e *TakenError) Is(target error) bool {
 	return target == ErrHolderFailed && len(e.Failed) > 0 || target == gulmerr.ErrUnavailable && e.Unsure
 }
 
-// Describe sets Processes and Failed. members is nil if they are not known.
-func (e *TakenError) Describe(members *gulmv1.NodesReply, leasesOnly bool) {
-	e.Processes, e.Failed = Processes(members), map[uint64]bool{}
+// describe sets Processes and Failed. members is nil if they are not known.
+func (e *TakenError) describe(members *gulmv1.NodesReply, leasesOnly bool) {
+	e.Processes, e.Failed = processes(members), map[uint64]bool{}
 	for _, h := range e.Holders {
 		if h.GetRetained() && !leasesOnly {
 			e.Failed[h.GetSession()] = true
@@ -92,8 +84,8 @@ func (e *TakenError) Error() string {
 	return e.What + ": " + strings.Join(names, ", ")
 }
 
-// Processes describes the processes of some nodes by session, each in one line.
-func Processes(reply *gulmv1.NodesReply) map[uint64]string {
+// processes describes the processes of some nodes by session, each in one line.
+func processes(reply *gulmv1.NodesReply) map[uint64]string {
 	processes := map[uint64]string{}
 	for _, node := range reply.GetNodes() {
 		for _, s := range node.GetSessions() {
@@ -113,17 +105,4 @@ func Processes(reply *gulmv1.NodesReply) map[uint64]string {
 		}
 	}
 	return processes
-}
-
-// IsEnclosedBy reports whether the node daemon knows that one of the holders is a job to which this process belongs.
-func (s *Session) IsEnclosedBy(ctx context.Context, holders []*gulmv1.Holder) bool {
-	if !s.Local || !slices.ContainsFunc(holders, func(h *gulmv1.Holder) bool { return h.GetNode() == s.Node }) {
-		return false
-	}
-	var reply *gulmv1.EnclosingReply
-	_, err := s.Servers.WithMaster(ctx, "list enclosing jobs", func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		reply, err = gulmv1.NewLocalServiceClient(conn).Enclosing(ctx, &gulmv1.EnclosingRequest{LoginId: s.LoginID})
-		return err
-	})
-	return err == nil && slices.ContainsFunc(holders, func(h *gulmv1.Holder) bool { return slices.Contains(reply.GetSessions(), h.GetSession()) })
 }

@@ -1,4 +1,4 @@
-package runcmd
+package jobcmd
 
 import (
 	"cmp"
@@ -16,6 +16,7 @@ import (
 
 	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/duration"
+	"lock_gulmd/cmd/internal/line"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
@@ -147,9 +148,9 @@ func explainWatch(err error, throughDaemon bool) error {
 		return tool.Usage("%v", err)
 	case !throughDaemon:
 	case errors.Is(err, gulmerr.ErrUnavailable):
-		return &tool.Advised{Err: err, Advice: daemonAdvice + ". On a host without a node daemon, name a lock server with --server HOST"}
+		return &tool.Advised{Err: err, Advice: line.DaemonAdvice + ". On a host without a node daemon, name a lock server with --server HOST"}
 	case errors.Is(err, gulmerr.ErrPermission):
-		return &tool.Advised{Err: err, Advice: socketAdvice}
+		return &tool.Advised{Err: err, Advice: line.SocketAdvice}
 	}
 	return err
 }
@@ -162,12 +163,12 @@ func (h waitHandler) WithAttrs([]slog.Attr) slog.Handler             { return h 
 func (h waitHandler) WithGroup(string) slog.Handler                  { return h }
 
 func (h waitHandler) Handle(_ context.Context, r slog.Record) error {
-	line := r.Message
+	message := r.Message
 	for a := range r.Attrs {
 		if a.Key == "err" {
-			line += ": " + a.Value.String()
+			message += ": " + a.Value.String()
 		}
 	}
-	_, err := fmt.Fprintln(h.stderr, "warning:", text.EscapeLine(line))
+	_, err := fmt.Fprintln(h.stderr, "warning:", text.EscapeLine(message))
 	return err
 }

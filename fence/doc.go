@@ -16,8 +16,6 @@
 // Runner needs Linux: it kills process groups and asks the kernel to end agents
 // whose parent has died.
 //
-// # Raw states
-//
-// This part tells "off" from "unknown" for fence agents that report both as off. It reads the
+// rawstate.go tells "off" from "unknown" for fence agents that report both as off. It reads the
 // device's own reply in the debug messages of the agent, so it needs no further request and switches nothing.
 package fence

@@ -1,5 +1,5 @@
 // Package master does the work of the master. It is the only part of the server that makes decisions by the clock.
-// This package runs the terms; the packages below internal expire, fence and batch during one of them.
+// This package runs the terms; the packages below it expire, fence and batch during one of them.
 //
 // A term begins when raft makes this server its leader. The takeover waits until
 // the state holds everything that was ever committed, commits the new term, and

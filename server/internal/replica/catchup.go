@@ -21,7 +21,14 @@ var (
 )
 
 // catchUp passes a leader's entries and snapshots to raft, and handles what raft gets wrong once a follower's log
-// begins at a snapshot. DESIGN.md lists the cases.
+// begins at a snapshot. By itself, raft would:
+//
+//   - reject repeated entries right behind the snapshot, and get snapshots without end (skipCompacted);
+//   - remove newer, acknowledged entries for a snapshot that arrives late, as after a pause;
+//   - wait without a deadline, unable to vote, for a leader that hangs during the transfer (receive);
+//   - answer no heartbeat during a slow transfer (heartbeat).
+//
+// If the leader's log parts from this one within the snapshot, the server stops and keeps its files.
 type catchUp struct {
 	r *Replica
 	// raft lets raft answer a request.

@@ -1,7 +1,7 @@
 // Package replica keeps one deterministic machine identical on all servers of a
 // cluster. It drives hashicorp/raft and puts guards around it, since the newest
 // release of that library has open faults which were reproduced: see DESIGN.md
-// for each fault, its guard and the test that fails without it.
+// for each fault and its guard.
 //
 // Commands and snapshots are opaque bytes here. The caller of Open supplies the
 // machine, the folder and the way to reach the other servers, proposes commands

@@ -11,7 +11,7 @@ import (
 )
 
 // This file keeps the delegations of a lockspace. change.go runs their state machines, and local.go grants locks under
-// them. DESIGN.md has the protocol.
+// them. client/kernel/DESIGN.md has the protocol.
 
 const (
 	// firstDelegation is the lock number of the delegation of the first range. The kernel never gets so far.

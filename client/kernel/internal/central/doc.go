@@ -10,14 +10,12 @@
 // one: the controller of the DLM then stops and starts this kernel alone, and the lists are compared. Users of the file system on this
 // machine wait meanwhile, those on other machines do not.
 //
-// That is why the master speaks version 3.1 of the protocol, which has no acknowledgements of its own. With 3.2 the kernel would not
-// have to tell its locks. But the daemon would have to write each message to a file before it acknowledges it, with the numbers of both
-// sides for each member, and with the requests that the lock servers have not answered. Nothing would show that such a file is wrong,
-// while a list of the kernel is always right.
+// That is why the master speaks version 3.1 of the protocol, which has no acknowledgements of its own. client/kernel/DESIGN.md says
+// why version 3.2 was rejected.
 //
 // # The shrinker
 //
-// This part makes the kernel release unused locks when the lock servers have too many, and reports the requests that wait for that.
+// [Shrinker] makes the kernel release unused locks when the lock servers have too many, and reports the requests that wait for that.
 //
 // GFS2 and OCFS2 keep two to four locks for each cached inode until the inode is evicted. The only interface for that is
 // /proc/sys/vm/drop_caches. A write to it returns when the node daemon has answered the unlocks, and cannot be interrupted. A thread

@@ -8,6 +8,9 @@ import (
 // The kernel begins with a lookup for a resource that it does not know, and sends no cancel before that has a reply. If a recovery finds
 // such a cancel, it ends the lock and keeps the resource without a manager; the next request for it panics the kernel. So a lookup that
 // gets no result before a recovery gets the manager's number, after which the kernel ends the lock or sends a plain request.
+//
+// A lookup that was lost with a killed process cannot be answered: only debugfs has its number, and a reply to a guessed number would
+// end another lock's wait.
 
 // refer answers a lookup with the manager's number.
 func (l *link) refer(space, lock uint32) {

@@ -16,6 +16,10 @@ import (
 
 // present says which locks of the kernel the lock servers may have, in a file that the next process reads. It has a byte for each
 // number that the kernel may give a lock, and most of it takes no room.
+//
+// It has a delegation from before its request until after its unlock, and a lock from before its report, but no local lock. So a local
+// lock gets a number only when the servers have answered the unlock of the number's previous owner. Otherwise the next process would
+// take the servers' lock for it.
 type present struct {
 	file *os.File
 	// grants has a writeGrant for each number. It counts only while file says writes and numbered.

@@ -12,6 +12,12 @@ import (
 )
 
 // This file converts exclusive delegations to shared ones when another node wants to read.
+// It first calls the kernel back for its cached locks, and reports only the inodes that still have a stronger mode or a value block.
+// Meanwhile the range's requests are parked, and the note says that a return has begun, so the next process reports all locks.
+//
+// A value block of zeros counts as unwritten, since GFS2 writes one with each down-conversion. So does that of OCFS2's own inode lock,
+// which only repeats the checkpointed inode: OCFS2 writes it whenever it leaves EX, so otherwise no inode could be shared. Readers then
+// see zeros. OCFS2 would trust an older block, so none may survive; see canRecover.
 
 const (
 	// yieldLimit bounds the wait for the kernel. GFS2 keeps a lock that it has just got for up to 200 ms.

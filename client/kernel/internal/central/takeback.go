@@ -9,6 +9,8 @@ import (
 )
 
 // This file makes locks of the servers local again, when no other node has a lock on their inodes.
+// The servers answer a conversion of the delegation with an offer: they cover those inodes, and list their locks and value blocks. The
+// daemon unlocks the ones that have not changed since, converts again, and keeps them as local.
 
 const (
 	// maxRefreshes is how many offers in a row may leave a reused inode excluded.

@@ -11,7 +11,7 @@ import (
 )
 
 // takeover is what a Space knows while it takes the kernel's locks over from an earlier process, or from itself after a lost connection.
-// DESIGN.md lists what the kernel does to requests that are under way then. The Space's mu guards it.
+// client/kernel/DESIGN.md lists what the kernel does to requests that are under way then. The Space's mu guards it.
 type takeover struct {
 	// former are the locks that an earlier process has left, until the kernel has told its locks. nil if there was none.
 	former map[uint32]presence

@@ -8,7 +8,13 @@ import (
 )
 
 // The kernel completes a down-conversion without a reply, so the value block that it writes can be lost with a master. This file
-// notes what the next master needs to recover it. DESIGN.md has the rules.
+// notes what the next master needs to recover it.
+//
+// A recovery tells the buffer of the lock's user, the flags of its newest request, and the number of the newest grant that has read
+// the block. So the master numbers those grants, and notes each one of PW or EX before it sends it. If a lock is told with the noted
+// number and a weaker mode, the next master repeats the down-conversion, and the servers write only if they still have PW or EX. With
+// another number, the grant has not reached the kernel. A write that is uncertain makes the block invalid, and so does one that may be
+// older than a lost log entry.
 
 // writeFlags say what a down-conversion from PW or EX does with the value block.
 const writeFlags = session.Value | session.SpoilValue

@@ -9,6 +9,10 @@ import (
 // A GFS2 reads the list of journals only when it mounts, so it cannot replay one that gfs2_jadd has added since. It ignores the
 // request, and stays blocked. Sysfs does not show that list, but the kernel's log tells two things about it: the first mount of a
 // file system looks at every journal, and a request for a known journal is followed at once by an attempt.
+//
+// No other source works. A write to lock_module/recover starts the recovery of a known journal, which belongs to a healthy node.
+// recover_done has the last journal of a first mount only until the next replay. In debugfs, other nodes' journals look like any unread
+// inode. A read of the journal index on the disk can wait for an array that waits for this daemon.
 
 // journalNote is what the kernel's log has said about the journals of one mount. It outlasts the log.
 type journalNote struct {

@@ -14,6 +14,8 @@ import (
 
 // This file has the protocol of libdlmcontrol, which dlm_tool uses: one request and its reply for each connection, as C structures of
 // a 64-bit machine.
+//
+// The tool trusts its server. It overruns its stack if an error takes the place of the list of nodes in a status.
 
 const (
 	queryMagic, queryVersion = 0xd13cd13c, 0x10001

@@ -35,7 +35,7 @@ type kind struct {
 // snapshotKind is the one kind during which nodes get faults too.
 const snapshotKind = "lagging-standby"
 
-// kinds is the table of all faults. DESIGN.md says what those that are not in the default set find.
+// kinds is the table of all faults. fence-power-cut is not in the default set, because its recovery takes minutes.
 var kinds = append([]kind{
 	{"kill-job", true, onApp, (*fault).killJob, "SIGKILL for a job, or for its shell alone"},
 	{"kill-app", true, onApp, (*fault).killApp, "SIGKILL for an application behind the node daemon"},

@@ -14,6 +14,7 @@ import (
 
 // A virtual machine that seems to have rebooted may be a copy, beside a first instance that is cut off. That is ruled out only
 // if the whole cluster has lost its power: every lock server that answers has booted, and no machine is heard from an earlier boot.
+// Machines that stay away cannot be asked, and waiting for them would block a cluster in which one stays off.
 
 // boots is what a term knows about the boots of the machines.
 type boots struct {

@@ -10,6 +10,7 @@ import (
 
 // Heartbeats are not in the log, but each node's last command is (member.Node.Seen). A node whose last command follows the start of the
 // whole cluster has come back, whichever master has heard it.
+// The rule errs only towards waiting: a server that has restored a snapshot knows only that the start was not after it.
 
 // FindHeard ends the wait for the nodes that earlier masters have heard. The takeover calls it with the state before the term, unless
 // the term begins with another start. startIndex is a log index that is not before the start.

@@ -10,6 +10,7 @@ import (
 )
 
 // The off of an outlet that has never reported on proves nothing, so a node that loses its power before then needs an operator.
+// Such outlets are therefore asked at once. Withholding locks until they answer would let a dead device keep a sound node out.
 
 // unseenRetry is the first pause after such an outlet has not answered. A BMC may lock an account whose logins fail more often.
 const unseenRetry = 30 * time.Second

@@ -130,7 +130,8 @@ func (p *Pins) wanted(s *state.State, n *member.Node, voters int) (want member.P
 	return want
 }
 
-// change makes the pins of some nodes count, or drops them. The caller holds changing.
+// change makes the pins of some nodes count, or drops them. Both wait until every server has stored the mark, because an entry that
+// only a deposed master has can come back. For the same reason a master settles only its own marks. The caller holds changing.
 func (p *Pins) change(ctx context.Context, nodes []string, count bool) error {
 	if len(nodes) == 0 {
 		return nil

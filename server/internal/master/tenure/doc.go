@@ -3,6 +3,4 @@
 //
 // Its rule: a part reaches the cluster only through [Source], [Leader] and what its own constructor takes. So no part
 // depends on the master, and each can be tested without one.
-//
-// unstarted.go has the reason for not starting a fence agent that the master records and the diagnosis recognizes.
 package tenure

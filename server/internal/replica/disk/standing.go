@@ -19,6 +19,9 @@ import (
 // OpenStanding compares the disk with the mark of the server's last start. Where the
 // disk is older it is doubtful, and term and vote are raised to what the mark knows, so
 // that the server never votes twice in one term.
+//
+// A killed process leaves a trusted disk, unless the kill falls into the first writes of a start, the
+// installation of a snapshot, the creation of a WAL file or the middle of one write.
 func OpenStanding(cfg Config, d *Disk, id *Identity) (*election.Standing, error) {
 	now, err := d.ReadMark()
 	if err != nil {

@@ -15,6 +15,10 @@ const aheadMost = 64
 // ahead sends entries to the followers while this leader writes them, so that all disks work at the same time. raft sends
 // an entry when the leader has written it: then it gets the answer that has come meanwhile. Only then the
 // follower counts, so what is committed is on a majority of the disks as ever.
+//
+// A follower may thus have an entry that its leader has not written. That is safe, because a leader that fails before the write never
+// leads that term again. The answer may be older than raft's request, so it proves only what the follower has, not who leads. Only
+// commands are sent like this, since a doubtful leader may replace its no-op.
 type ahead struct {
 	send func(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error
 	// committed returns the commit index.

@@ -31,6 +31,8 @@ type Standing struct {
 	// Newcomer is set while a new disk may have only the beginning of the log. Its newest list of servers may then give a vote to
 	// an earlier disk of this server, even the only vote. Nor does it know whom that disk would have refused. So it takes
 	// part in no election.
+	// It gets its vote only afterwards, so no election needs it. The exceptions are a founder that was down from the bootstrap until
+	// the roster changed, and a disk that forgets only that it has caught up.
 	Newcomer atomic.Bool
 
 	// Room goes with each answer. A server whose disk is full counts for no majority.

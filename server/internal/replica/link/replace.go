@@ -100,6 +100,9 @@ func (s *Layer) sockets(before map[*net.TCPConn]socket) (all []socket) {
 
 // replace gives an unanswered connection up once a new one has overtaken it. Until then it may only be slow, or be the last one
 // that a firewall passes.
+//
+// The price is that a short outage restarts the transfer of a snapshot. A dead path is found too late to prevent a failover if all its
+// connections wait for replies to acknowledged requests, and before Linux 5.4, whose TCP_INFO shows a lost route like a full window.
 func (s *Layer) replace(lost socket) {
 	if lost.path != "" {
 		s.mu.Lock()

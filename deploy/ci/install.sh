@@ -62,7 +62,7 @@ step "go install"
 cd "$dir"
 go install "$module/cmd/...@$version"
 check "installed binaries" "$(cd gulm.git/cmd && dirname -- */main.go)" "$(ls "$GOBIN")"
-for binary in lock_gulmd gulm_noded gulm_tool gulm_bench fence_ack_manual; do
+for binary in lock_gulmd gulm_noded gulm_tool gulm_run gulm_bench fence_ack_manual; do
 	check "version" "$binary $version" "$("$binary" --version)"
 done
 check "version" "fence_node $version" "$(fence_node -V)"

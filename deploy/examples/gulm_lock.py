@@ -7,19 +7,23 @@ import asyncio
 import contextlib
 import functools
 import inspect
+import math
 import os
+import re
 import select
 import socket
-import struct
 import subprocess
 import sys
 import threading
 import time
 import urllib.parse
+from collections.abc import Callable, Generator
 from types import TracebackType
-from typing import Any, Callable, NamedTuple
+from typing import Any, NamedTuple, Optional, TypeVar
 
-CHECK_TIMEOUT, RELEASE_TIMEOUT = 5, 15  # seconds; only a gulm_tool that is stopped takes that long
+CHECK_TIMEOUT, ANSWER_TIMEOUT = 5, 10  # seconds; both cover a restart of the node daemon
+_NO_ANSWER = "no answer from the node daemon"
+_SECONDS = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "m": 60, "h": 3600, "d": 86400}
 
 
 class Lock(NamedTuple):
@@ -35,210 +39,147 @@ class LockError(subprocess.CalledProcessError):
         return str(self.stderr)
 
 
-class _Address(NamedTuple):
-    name: bytes
-    uid: int
-
-    def connect(self) -> socket.socket:
-        connection = socket.socket(socket.AF_UNIX)
-        try:
-            connection.settimeout(None)  # the program may have set a default
-            connection.connect(self.name)
-            _, uid, _ = struct.unpack("iII", connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
-            if uid != self.uid:  # anyone can take the address of a process that has exited
-                raise ConnectionRefusedError
-        except BaseException:
-            connection.close()
-            raise
-        return connection
+# The steps of a request serve both threads and tasks. Each yields a connection that is to become readable, if any, and a timeout.
+_T = TypeVar("_T")
+_Steps = Generator[tuple[Optional[socket.socket], float], None, _T]
 
 
-def _send(connection: socket.socket, *words: str) -> None:
-    connection.sendall(" ".join(urllib.parse.quote(os.fsencode(word)) for word in words).encode() + b"\n", socket.MSG_NOSIGNAL)
+def _run(steps: _Steps[_T]) -> _T:
+    with contextlib.closing(steps):
+        while True:
+            try:
+                connection, timeout = next(steps)
+            except StopIteration as end:
+                return end.value  # type: ignore[no-any-return]
+            readable = select.poll()
+            if connection:
+                readable.register(connection, select.POLLIN)
+            readable.poll(timeout * 1000)
 
 
-def _check(name: str, address: _Address, lock_id: str) -> None:
-    try:
-        with address.connect() as connection, connection.makefile("rb") as answers:
-            connection.settimeout(CHECK_TIMEOUT)
-            _send(connection, "check", lock_id)
-            answer = answers.readline().decode().strip()
-    except socket.timeout:
-        raise TimeoutError(f"lock {name}: gulm_tool does not answer") from None
-    except ConnectionError:
-        answer = ""
-    if not answer and os.geteuid() not in (0, address.uid):
-        raise PermissionError(f"lock {name}: only root and the user who has taken it can check it")
-    if answer != "valid":
-        raise OSError(f"lock {name}: {answer or 'gulm_tool has exited'}")
+async def _run_async(steps: _Steps[_T]) -> _T:
+    loop = asyncio.get_running_loop()
+    with contextlib.closing(steps):
+        while True:
+            try:
+                connection, timeout = next(steps)
+            except StopIteration as end:
+                return end.value  # type: ignore[no-any-return]
+            woken = asyncio.Event()
+            timer = loop.call_later(timeout, woken.set)  # asyncio.wait_for can swallow a cancellation
+            if connection:
+                loop.add_reader(connection, woken.set)
+            try:
+                await woken.wait()
+            finally:
+                timer.cancel()
+                if connection:
+                    loop.remove_reader(connection)
 
 
-class _Coprocess:
-    """The gulm_tool that serves all locks of this process, and exits with it."""
-
-    running: dict[tuple[int, int, str], _Coprocess] = {}
-    starting = threading.RLock()
-
-    def __init__(self) -> None:
-        command = ["gulm_tool", "run", "--coprocess", "--listen"]
-        theirs, ours = os.pipe()
-        try:
-            self.tool = subprocess.Popen(command, stdin=theirs, stdout=subprocess.PIPE)
-            assert self.tool.stdout
-            with self.tool.stdout as output:
-                address = output.readline().partition(b"@")[2].strip()
-            if not address:
-                raise LockError(self.tool.wait(), command, None, "gulm_tool has exited at its start: its standard error has the reason")
-        except BaseException:
-            os.close(ours)
-            raise
-        finally:
-            os.close(theirs)  # ours stays open, so that the coprocess ends with this process
-        self.address = _Address(b"\0" + address, os.geteuid())
-
-    @staticmethod
-    def key() -> tuple[int, int, str]:
-        return os.getpid(), os.geteuid(), os.environ.get("GULM_SOCKET", "")
-
-    @classmethod
-    def get(cls, dead: _Coprocess | None = None) -> _Coprocess:
-        with cls.starting:
-            key = cls.key()
-            if cls.running.get(key) in (None, dead):
-                cls.running[key] = cls()
-            return cls.running[key]
+def _answer(connection: socket.socket, deadline: float) -> _Steps[str]:
+    """Returns "" if the connection ends or the deadline comes first."""
+    unread = b""
+    while (left := deadline - time.monotonic()) > 0:
+        yield connection, min(left, 60)
+        with contextlib.suppress(BlockingIOError):
+            if not (data := connection.recv(65536)):
+                break
+            if data[0] == 0:  # the first frame of HTTP/2
+                return "failed 125 the running node daemon is older than 0.7.0: restart it (systemctl restart gulm_noded)"
+            *lines, unread = (unread + data).split(b"\n")
+            for line in map(bytes.decode, lines):
+                if not line.startswith("waiting "):
+                    return line
+                print(line, file=sys.stderr)
+    return ""
 
 
-# A child must not inherit the mutex from a thread that it does not have.
-os.register_at_fork(before=_Coprocess.starting.acquire, after_in_parent=_Coprocess.starting.release, after_in_child=_Coprocess.starting.release)
+def _ask(path: str, patience: float, *words: str) -> _Steps[str]:
+    """Sends a request on one connection after the other, until it is answered. So no answer can be that to an earlier request."""
+    request = " ".join(urllib.parse.quote(os.fsencode(word)) for word in words).encode() + b"\n"
+    deadline, pause = time.monotonic() + patience, 0.005
+    while True:
+        with socket.socket(socket.AF_UNIX) as connection:
+            connection.setblocking(False)
+            try:
+                connection.connect(path)
+                with contextlib.suppress(ConnectionError):  # a daemon that rejects the connection has answered already
+                    connection.sendall(request, socket.MSG_NOSIGNAL)
+                if answer := (yield from _answer(connection, deadline)):
+                    return answer
+            except PermissionError:
+                return f"failed 125 this user may not use {path}: add it to the group of the socket"
+            except (ConnectionError, FileNotFoundError, BlockingIOError):
+                if not any(os.path.exists(os.path.join(os.path.dirname(path), trace)) for trace in ("proof", "login")):
+                    return f"failed 125 no node daemon listens at {path}, and none was started there (systemctl start gulm_noded)"
+        if time.monotonic() >= deadline:
+            return f"failed 125 {_NO_ANSWER}"
+        yield None, pause
+        pause = min(2 * pause, 0.2)
+
+
+def _check(path: str, name: str, grant: str) -> None:
+    if (answer := _run(_ask(path, CHECK_TIMEOUT, "check", grant))) != "valid":
+        raise OSError(f"lock {name}: {answer}")
 
 
 class _Request:
-    """One lock, with a connection of its own. Its user waits until that is readable, and then calls receive."""
+    """One lock. It needs a connection only while it waits for an answer."""
 
     def __init__(self, name: str, flags: tuple[str, ...]) -> None:
         self.name, self.flags, self.owner = name, ["--lock", name, *flags], os.getpid()
-        self.connection: socket.socket | None = None
-        self.dead: _Coprocess | None = None
-        self.unread = b""
-        self.lock: Lock | None = None
-        self.result = ""  # the last answer
+        self.path = os.path.abspath(os.environ.get("GULM_SOCKET") or "/run/gulm/node.sock")
+        self.id, self.grant = os.urandom(16).hex(), ""
 
-    def send(self) -> None:
-        self.coprocess = _Coprocess.get(self.dead)
-        try:
-            self.connection = self.coprocess.address.connect()
-            _send(self.connection, "lock", *self.flags)
-        except ConnectionError:
-            self.send_again()
+    def patience(self) -> float:
+        """A daemon that works ends a limited wait itself."""
+        waits = re.findall(r"\0--wait[\0=]([^\0]*)", "\0".join(self.flags))
+        parts = re.findall(r"(\d*\.?\d+)([a-z]*)", waits[-1]) if waits else [(math.inf, "")]
+        return ANSWER_TIMEOUT + sum(float(number) * _SECONDS.get(unit, 1) for number, unit in parts)
 
-    def send_again(self) -> None:
-        """Replaces a coprocess that has exited before it has read the request."""
-        self.close()
-        if self.dead:
-            self.result = f"failed 125 lock {self.name}: gulm_tool exits at once"
-        else:
-            self.dead = self.coprocess
-            self.send()
+    def take(self) -> _Steps[Lock]:
+        answer = yield from _ask(self.path, self.patience(), "lock", "--id", self.id, *self.flags)
+        if not answer.startswith("locked "):
+            raise self.failure(answer)
+        _, token, slot, self.grant = answer.split()
+        return Lock(int(token), int(slot), functools.partial(_check, self.path, self.name, self.grant))
 
-    def fileno(self) -> int:
-        assert self.connection
-        return self.connection.fileno()
+    def cancel(self, error: BaseException) -> _Steps[None]:
+        """Withdraws the request, and gives up a grant that is on its way."""
+        if not isinstance(error, LockError) or _NO_ANSWER in str(error):
+            yield from _ask(self.path, 0.25 if isinstance(error, LockError) else ANSWER_TIMEOUT, "cancel", self.id)
 
-    def receive(self, ending: bool) -> None:
-        assert self.connection
-        try:
-            data = self.connection.recv(65536, socket.MSG_DONTWAIT)
-        except ConnectionResetError:
-            if not ending:
-                return self.send_again()
-            data = b""
-        *lines, self.unread = (self.unread + data).split(b"\n")
-        for line in map(bytes.decode, lines):
-            if line.startswith("locked "):
-                _, token, slot, lock_id = line.split()
-                self.lock = Lock(int(token), int(slot), functools.partial(_check, self.name, self.coprocess.address, lock_id))
-            else:
-                self.result = line
-        if not data and not self.result:
-            stays = ", so the lock stays until this program and its children have exited" if self.lock else " before the grant"
-            self.result = f"failed 125 lock {self.name}: gulm_tool has exited{stays}"
-
-    def end(self, word: str) -> None:
-        if self.result:
+    def release(self, error: BaseException | None) -> _Steps[None]:
+        if os.getpid() != self.owner:  # a forked child
             return
-        if not self.connection or os.getpid() != self.owner:  # a forked child shares the connection
-            self.result = "released"
-            return
-        with contextlib.suppress(ConnectionError):  # receive tells why
-            _send(self.connection, word)
+        failed = error is not None and not (isinstance(error, SystemExit) and not error.code)
+        request = ["release", self.grant, repr(error)[:200].encode(errors="replace").decode() if failed else ""]
+        answer = yield from _ask(self.path, 0.25, *request)
+        if answer.endswith(_NO_ANSWER):  # the note releases the lock without the daemon, so that a lease does not end this program
+            with contextlib.suppress(OSError), open(os.path.join(os.path.dirname(self.path), "families", self.grant), "r+") as note:
+                note.write("logged out\n")
+            answer = yield from _ask(self.path, ANSWER_TIMEOUT, *request)
+        if error is None and answer != "released":
+            raise self.failure(answer)
 
-    def time_out(self) -> None:
-        self.result = f"failed 125 lock {self.name}: gulm_tool does not confirm the release"
-
-    def close(self) -> None:
-        if self.connection:
-            self.connection.close()
-        self.connection = None
-
-    def failure(self) -> LockError:
-        _, status, reason = self.result.split(" ", 2)
-        return LockError(int(status), ["gulm_tool", "run", "--coprocess", *self.flags], None, reason)
-
-
-def _wait(request: _Request, ending: bool) -> None:
-    readable = select.poll()
-    readable.register(request, select.POLLIN)
-    if readable.poll(RELEASE_TIMEOUT * 1000 if ending else None):
-        request.receive(ending)
-    else:
-        request.time_out()
-
-
-async def _wait_async(request: _Request, ending: bool) -> None:
-    loop, woken, descriptor = asyncio.get_running_loop(), asyncio.Event(), request.fileno()
-    loop.add_reader(descriptor, woken.set)
-    timer = loop.call_later(RELEASE_TIMEOUT, woken.set)  # asyncio.wait_for can swallow a cancellation
-    try:
-        await woken.wait()
-    finally:
-        timer.cancel()
-        loop.remove_reader(descriptor)
-    try:
-        request.receive(ending)
-    except BlockingIOError:
-        if ending:
-            request.time_out()
-
-
-def _end(request: _Request, word: str) -> None:
-    with contextlib.closing(request):
-        request.end(word)
-        while not request.result:
-            _wait(request, ending=True)
-
-
-async def _end_async(request: _Request, word: str) -> None:
-    with contextlib.closing(request):
-        request.end(word)
-        while not request.result:
-            await _wait_async(request, ending=True)
+    def failure(self, answer: str) -> LockError:
+        failed = re.fullmatch(r"failed (\d+) (.*)", answer)
+        return LockError(int(failed[1]) if failed else 125, ["lock", *self.flags], None, failed[2] if failed else answer)
 
 
 class gulm_lock:
     """A lock for `with` and `async with`. Flags are those of gulm_tool run. Threads and tasks exclude each other, and can share one object."""
 
-    # It uses no generator: the garbage collector, and the end of an event loop or of the program, would close that and release the lock.
+    # It is no generator: the garbage collector, and the end of an event loop or of the program, would close that and release the lock.
 
     def __init__(self, name: str, *flags: str) -> None:
         self._name, self._flags = name, flags
         self._holds: dict[object, list[_Request]] = {}  # by thread or task
 
-    def _enter(self, user: object, request: _Request) -> Lock:
-        if not request.lock:
-            raise request.failure()
+    def _enter(self, user: object, request: _Request, lock: Lock) -> Lock:
         self._holds.setdefault(user, []).append(request)
-        return request.lock
+        return lock
 
     def _leave(self, user: object) -> _Request:
         if user not in self._holds:  # another thread or task has entered for it
@@ -253,38 +194,24 @@ class gulm_lock:
     def __enter__(self) -> Lock:
         request = _Request(self._name, self._flags)
         try:
-            request.send()
-            while not request.lock and not request.result:
-                _wait(request, ending=False)
-            return self._enter(threading.get_ident(), request)
-        except BaseException:
-            _end(request, "cancel")  # that also gives up a grant which is on its way
+            return self._enter(threading.get_ident(), request, _run(request.take()))
+        except BaseException as error:
+            _run(request.cancel(error))
             raise
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        request = self._leave(threading.get_ident())
-        _end(request, "release")
-        if kind is None and request.result != "released":
-            raise request.failure()
+        _run(self._leave(threading.get_ident()).release(error))
 
     async def __aenter__(self) -> Lock:
-        if _Coprocess.key() not in _Coprocess.running:
-            await asyncio.to_thread(_Coprocess.get)
         request = _Request(self._name, self._flags)
         try:
-            request.send()
-            while not request.lock and not request.result:
-                await _wait_async(request, ending=False)
-            return self._enter(asyncio.current_task(), request)
-        except BaseException:
-            await _end_async(request, "cancel")
+            return self._enter(asyncio.current_task(), request, await _run_async(request.take()))
+        except BaseException as error:
+            await _run_async(request.cancel(error))
             raise
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        request = self._leave(asyncio.current_task())
-        await _end_async(request, "release")
-        if kind is None and request.result != "released":
-            raise request.failure()
+        await _run_async(self._leave(asyncio.current_task()).release(error))
 
     def __call__(self, function: Callable[..., Any]) -> Callable[..., Any]:
         """Decorates a function, so that it runs under the lock."""

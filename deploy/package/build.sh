@@ -83,7 +83,7 @@ while read -ra pages; do
 done <<-'PAGES'
 	lock-gulmd lock_gulmd.8 *.5 gulm-fence_*.8
 	gulm-noded gulm_noded.8
-	gulm-tools gulm_tool*.8 gulm_bench*.8 fence_node.8
+	gulm-tools gulm_tool*.8 gulm_run.8 gulm_bench*.8 fence_node.8
 PAGES
 
 (cd deploy/package/nfpm && go build -o "$FILES/package" .)

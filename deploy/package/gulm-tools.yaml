@@ -10,10 +10,12 @@ license: none chosen yet
 changelog: changelog.yaml
 description: |-
   tools of the cluster lock manager
-  gulm_tool shows and controls the lock servers, and runs commands under a lock;
+  gulm_tool shows and controls the lock servers, and runs commands under a lock,
+  as the small gulm_run does;
   fence_node fences machines by hand, and gulm_bench measures a cluster.
 contents:
   - {src: bin/gulm_tool, dst: /usr/bin/gulm_tool}
+  - {src: bin/gulm_run, dst: /usr/bin/gulm_run}
   - {src: bin/gulm_bench, dst: /usr/bin/gulm_bench}
   - {src: bin/fence_node, dst: /usr/sbin/fence_node}
   - {src: documents/*, dst: /usr/share/doc/gulm-tools}

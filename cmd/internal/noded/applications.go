@@ -67,6 +67,9 @@ func (f *forwarder) addProgram(c programs.Caller, req *gulmv1.LoginRequest, aske
 
 // LogIn implements lines.Servers.
 func (f *forwarder) LogIn(ctx context.Context, r *programs.Record, req *gulmv1.LoginRequest) (*gulmv1.LoginReply, error) {
+	if r.Daemon != f.node.Session() { // its deadlines count from the proof of life of that one
+		return nil, gulmerr.New(gulmerr.ErrNoSession, "the login has begun in an earlier session of the node daemon")
+	}
 	f.programs.AwaitPredecessors(ctx, r)
 	for _, first := range req.GetFirst() {
 		f.completeFirst(r, first)

@@ -120,8 +120,8 @@ func TestCoprocess_ReleasedCallerReturnsToItsCgroup(t *testing.T) {
 	c.say(t, "")
 	c.reads(t, "both are released")
 	f.wantNoJobs(cgroup)
-	if text, err := os.ReadFile(filepath.Join(cgroup, "cgroup.procs")); len(strings.Fields(string(text))) != 3 || !host.IsRunning(worker) {
-		t.Errorf("the caller's cgroup has %q, %v; want it, its worker and its idle coprocess", text, err)
+	if text, err := os.ReadFile(filepath.Join(cgroup, "cgroup.procs")); len(strings.Fields(string(text))) != 2 || !host.IsRunning(worker) {
+		t.Errorf("the caller's cgroup has %q, %v; want it and its worker", text, err)
 	}
 }
 

@@ -28,6 +28,7 @@ import (
 	"lock_gulmd/cmd/internal/jobcmd"
 	"lock_gulmd/cmd/internal/lockserver"
 	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/internal/testbed"
 	"lock_gulmd/cmd/internal/tool"
 	"lock_gulmd/cmd/proctest"
@@ -46,6 +47,7 @@ func TestMain(m *testing.M) {
 		},
 		"program":   program,
 		"gulm_tool": func() { os.Exit(tool.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr, toolCommand)) },
+		"gulm_run":  func() { os.Exit(runcmd.Main(os.Args[1:], os.Stdout, os.Stderr)) },
 		"runner":    runner,
 		"jobapp":    jobApp,
 	})

@@ -37,10 +37,25 @@ func helperCommand(t testing.TB, script string) []string {
 	return []string{"env", "PYTHONPATH=" + absolute(t, "../../../deploy/examples"), proctest.Need(t, python), "-Bc", helperPrelude + script}
 }
 
+// oldHelperCommand is helperCommand with the helper of release 0.6.0, which starts a listening coprocess.
+func oldHelperCommand(t testing.TB, script string) []string {
+	argv := helperCommand(t, script)
+	argv[1] = "PYTHONPATH=" + absolute(t, "testdata/0.6.0")
+	return argv
+}
+
 // startHelper starts a script with the Python helper on n1.
-func (f *farm) startHelper(script string) *command {
-	argv := helperCommand(f.t, script)
-	return f.start("caller", []string{f.socket("n1")}, argv[0], argv[1:]...)
+func (f *farm) startHelper(script string) *command { return f.startOnN1(helperCommand(f.t, script)) }
+
+func (f *farm) startOldHelper(script string) *command {
+	return f.startOnN1(oldHelperCommand(f.t, script))
+}
+
+// withBothHelpers runs a test with each of these two.
+func withBothHelpers(t *testing.T, test func(t *testing.T, start func(*farm, string) *command)) {
+	for name, start := range map[string]func(*farm, string) *command{"present": (*farm).startHelper, "0.6.0": (*farm).startOldHelper} {
+		t.Run(name, func(t *testing.T) { test(t, start) })
+	}
 }
 
 func (f *farm) awaitNoCoprocessSession() {
@@ -74,13 +89,14 @@ async def both():
 asyncio.run(both())
 assert len(tokens) == 60 and tokens == sorted(set(tokens)), tokens
 children = [pid for path in glob.glob("/proc/self/task/*/children") for pid in open(path).read().split()]
-assert children == [str(tool())], children
+assert not children, children
 `).Exits(0)
 }
 
 func TestHelper_ThreadsAndWorkersCheck(t *testing.T) {
-	f := newFarm(t, 1, "n1")
-	f.startHelper(`
+	withBothHelpers(t, func(t *testing.T, start func(*farm, string) *command) {
+		f := newFarm(t, 1, "n1")
+		start(f, `
 pools = [multiprocessing.get_context(kind).Pool(2) for kind in ("fork", "spawn")]
 with gulm_lock("job") as lock, concurrent.futures.ThreadPoolExecutor(4) as threads:
     for check in [threads.submit(lock.check) for _ in range(200)]:
@@ -91,11 +107,13 @@ with gulm_lock("job"):
     for pool in pools:
         assert "has been released" in fails(pool.apply, lock.check)
 `).Exits(0)
+	})
 }
 
 func TestHelper_EachLockHasItsOwnFlags(t *testing.T) {
-	f := newFarm(t, 1, "n1", "n2")
-	c := f.startHelper(`
+	withBothHelpers(t, func(t *testing.T, start func(*farm, string) *command) {
+		f := newFarm(t, 1, "n1", "n2")
+		c := start(f, `
 use("job", "--max-time", "3s")
 for lease in "10m", "11m", "10m":
     use("job", "--lockspace", "web", "--lease", lease)
@@ -114,19 +132,21 @@ with gulm_lock("job") as lock, gulm_lock("job", "--lockspace", "other"), gulm_lo
     input()
 say("released")
 input()`)
-	c.reads(t, "holds")
-	f.wantTaken(t, "n2")
-	f.run("n2", "true", "--lock", "a b%\n", "--wait", "0").Exits(runcmd.ExitNotObtained)
-	c.say(t, "")
-	c.reads(t, "released")
-	f.awaitFree()
-	f.run("n2", "true", "--lock", "held", "--wait", "0").Exits(runcmd.ExitNotObtained)
+		c.reads(t, "holds")
+		f.wantTaken(t, "n2")
+		f.run("n2", "true", "--lock", "a b%\n", "--wait", "0").Exits(runcmd.ExitNotObtained)
+		c.say(t, "")
+		c.reads(t, "released")
+		f.awaitFree()
+		f.run("n2", "true", "--lock", "held", "--wait", "0").Exits(runcmd.ExitNotObtained)
+	})
 }
 
 // The cancellations come at growing delays, until some are later than the grant. A lock that one left would stay for its minimum hold.
 func TestHelper_CancelledWaitLeavesNoLock(t *testing.T) {
-	f := newFarm(t, 1, "n1")
-	f.startHelper(`
+	withBothHelpers(t, func(t *testing.T, start func(*farm, string) *command) {
+		f := newFarm(t, 1, "n1")
+		start(f, `
 async def wait(name, entered):
     async with gulm_lock(name, "--min-hold", "1h"):
         entered.append(name)
@@ -163,12 +183,14 @@ with gulm_lock("interrupted"):
         pass
 use("interrupted")
 `).Exits(0)
+	})
 }
 
 func TestHelper_ForkedChildReleasesNothing(t *testing.T) {
-	f := newFarm(t, 1, "n1")
-	f.startHelper(`
-address = helper._Coprocess.get().address
+	withBothHelpers(t, func(t *testing.T, start func(*farm, string) *command) {
+		f := newFarm(t, 1, "n1")
+		start(f, `
+address = hasattr(helper, "_Coprocess") and helper._Coprocess.get().address
 with gulm_lock("job") as lock:
     if child := os.fork():
         assert os.waitpid(child, 0)[1] == 0
@@ -177,15 +199,17 @@ if not child:
     lock.check()
     assert "124" in fails(use, "job", "--wait", "0")
     use("own")
+if not child and address:
     with address.connect() as parents:
         parents.sendall(b"lock --lock stolen\n")
         assert b"failed 125 only the parent" in parents.recv(200)
 `).Exits(0)
+	})
 }
 
 func TestListen_OnlyAReleaseReleases(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")
-	c := f.startHelper(`
+	c := f.startOldHelper(`
 say("child", subprocess.Popen(["sleep", "1000"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).pid)
 say("tool", tool())
 use("job")
@@ -220,10 +244,9 @@ use("loop", "--wait", "0")
 
 at_exit = gulm_lock("job")
 at_exit.__enter__()
-say("child", subprocess.Popen(["sleep", "1000"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).pid)
-say("tool", tool())`)
-	child, tool := f.readsPID(c, "child"), f.readsPID(c, "tool")
-	f.eventually("the exit of the coprocess", func() bool { return !host.IsRunning(tool) })
+say("child", subprocess.Popen(["sleep", "1000"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL).pid)`)
+	child := f.readsPID(c, "child")
+	c.Exits(0)
 	f.wantTaken(t, "n2")
 	f.Must(syscall.Kill(child, syscall.SIGKILL))
 	f.awaitFree()
@@ -255,10 +278,10 @@ async def wait():
         pass
 async def main():
     with gulm_lock("job"):
-        usual, helper.RELEASE_TIMEOUT = helper.RELEASE_TIMEOUT, 0.01
+        usual, helper.ANSWER_TIMEOUT = helper.ANSWER_TIMEOUT, 0.01
         waiting = asyncio.create_task(wait())
         await asyncio.sleep(0.5)
-        helper.RELEASE_TIMEOUT = usual
+        helper.ANSWER_TIMEOUT = usual
     await waiting
 socket.setdefaulttimeout(0.01)
 asyncio.run(main())
@@ -274,7 +297,7 @@ func TestHelper_MinimumHoldKeepsNoCgroup(t *testing.T) {
 
 func TestHelper_ReplacesAKilledCoprocess(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")
-	c := f.startHelper(`
+	c := f.startOldHelper(`
 use("idle")
 os.kill(tool(), signal.SIGKILL)
 def lose():
@@ -295,7 +318,7 @@ input()`)
 
 func TestHelper_IdleCoprocessHasNoSession(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2")
-	c := f.startHelper(`
+	c := f.startOldHelper(`
 while True:
     with gulm_lock("job"):
         say("holds", tool())
@@ -318,51 +341,55 @@ while True:
 }
 
 func TestHelper_ReleaseAfterSIGTERMKeepsOnlyThatLock(t *testing.T) {
-	f := newFarm(t, 1, "n1", "n2")
-	c := f.startHelper(`
+	withBothHelpers(t, func(t *testing.T, start func(*farm, string) *command) {
+		f := newFarm(t, 1, "n1", "n2")
+		c := start(f, `
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 def overstay():
     with gulm_lock("job", "--max-time", "100ms"):
         signal.sigwait([signal.SIGTERM])
 use("job")
 with gulm_lock("other") as other:
-    assert "kill of the calling process has begun" in fails(overstay)
+    assert "kill of the program has begun" in fails(overstay)
     other.check()
 say("refused")
 input()`)
-	c.reads(t, "refused")
-	f.run("n2", "true", "--lock", "other").Exits(0)
-	f.awaitFree()
-	if host.IsRunning(c.Process.Pid) {
-		t.Error("the lock has moved before the caller was killed")
-	}
+		c.reads(t, "refused")
+		f.run("n2", "true", "--lock", "other").Exits(0)
+		f.awaitFree()
+		if host.IsRunning(c.Process.Pid) {
+			t.Error("the lock has moved before the caller was killed")
+		}
+	})
 }
 
 func TestHelper_LeaseEndsOnlyACallerThatHasALock(t *testing.T) {
-	f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 6")
-	idle := f.startHelper(`
+	withBothHelpers(t, func(t *testing.T, start func(*farm, string) *command) {
+		f := newLeasesFarm(t, steadyExpiry+" cluster_lease = 6")
+		idle := start(f, `
 use("job")
 say("idle")
 input()
 use("job")`)
-	holder := f.startHelper(`
+		holder := start(f, `
 pool = multiprocessing.get_context("fork").Pool(1, signal.signal, (signal.SIGTERM, signal.SIG_IGN))
 say("worker", pool.apply(os.getpid))
 use("held")
 with gulm_lock("held"):
     say("holds")
     input()`)
-	worker := f.readsPID(holder, "worker")
-	idle.reads(t, "idle")
-	holder.reads(t, "holds")
-	f.procs["n1"].End(syscall.SIGKILL)
-	f.run("n2", "true", "--lock", "held").Exits(0)
-	if host.IsRunning(worker) || host.IsRunning(holder.Process.Pid) {
-		t.Error("the caller or its older worker runs after the lock has moved")
-	}
-	f.startNode("n1")
-	idle.say(t, "")
-	idle.Exits(0)
+		worker := f.readsPID(holder, "worker")
+		idle.reads(t, "idle")
+		holder.reads(t, "holds")
+		f.procs["n1"].End(syscall.SIGKILL)
+		f.run("n2", "true", "--lock", "held").Exits(0)
+		if host.IsRunning(worker) || host.IsRunning(holder.Process.Pid) {
+			t.Error("the caller or its older worker runs after the lock has moved")
+		}
+		f.startNode("n1")
+		idle.say(t, "")
+		idle.Exits(0)
+	})
 }
 
 func TestRun_WaitsInItsCgroup(t *testing.T) {

@@ -28,7 +28,7 @@ func (s sharedSocket) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthI
 	// gRPC's Stop waits for handshakes, so a caller that sends nothing would delay a restart until the node is fenced.
 	c := &peeked{Conn: conn, first: make([]byte, 1), keep: context.AfterFunc(s.all.ctx, func() { _ = conn.Close() })}
 	if _, err := io.ReadFull(conn, c.first); err != nil {
-		c.keep()
+		_ = c.Close()
 		return nil, nil, err
 	}
 	caller, isKnown := who.(programs.Caller)

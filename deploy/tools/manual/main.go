@@ -21,6 +21,7 @@ var programs = []program{
 	{"lock_gulmd", "cluster lock server"},
 	{"gulm_noded", "node daemon of the cluster lock manager"},
 	{"gulm_tool", "query and control the lock servers"},
+	{"gulm_run", "run a command under a cluster lock"},
 	{"gulm_bench", "benchmark the lock servers"},
 	{"fence_node", "fence a node manually"},
 	{"fence_ack_manual", "confirm manually that a node is fenced"},

@@ -189,7 +189,7 @@ func (q *request) logIn(ctx, login context.Context) (*session, error) {
 	switch {
 	case q.record == nil:
 		req.First = q.terms.First(q.joinRequest(), true)
-	case q.terms.Wait == 0, q.record.Daemon != q.node.Session(): // it has no place to keep
+	case q.terms.Wait == 0: // it has no place to keep
 		return nil, errStartOver
 	}
 	var reply *gulmv1.LoginReply

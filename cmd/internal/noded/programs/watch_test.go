@@ -165,7 +165,7 @@ func TestFailure_NotAfterALogoutThatArrivesLate(t *testing.T) {
 			agent := &gulmv1.LoginRequest{LoginId: make([]byte, 16), Process: "agent", Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(client.FenceNode)}}
 			r, err := p.Add(Caller{Process: proc.Process{UID: os.Getuid()}}, agent, Request{}, DaemonSession{})
 			d.must(err)
-			d.must(p.loggedIn(r, 1))
+			d.must(p.loggedIn(r, &gulmv1.LoginReply{Session: 1}))
 			if time.Sleep(time.Second / 2); logsOut {
 				p.loggedOut(r)
 			}

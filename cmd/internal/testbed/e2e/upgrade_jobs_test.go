@@ -20,7 +20,7 @@ func TestUpgrade_jobs(t *testing.T) {
 		f.launch(name, f.older)
 	}
 	f.Master()
-	daemon, released := f.StartNode("fs01"), f.Binaries["gulm_noded"]
+	daemon, released, releasedTool := f.StartNode("fs01"), f.Binaries["gulm_noded"], f.Binaries["gulm_tool"]
 	old := map[string]*proctest.Command{
 		"--lock plain": startJob(f.Cluster, "fs01", "--lock plain", "exec sleep 1000"),
 		"--lock leased --lockspace leased --lease 5m": startJob(f.Cluster, "fs01", "--lock leased --lockspace leased --lease 5m", "exec sleep 1000"),
@@ -67,9 +67,16 @@ func TestUpgrade_jobs(t *testing.T) {
 		daemon = f.StartNode("fs01")
 		wantExcluded()
 	}
+	refused := proctest.Start(t, f.Machine("fs01").Command("gulm_tool", "run", "true"))
+	if refused.Exits(125); !strings.Contains(refused.Log.String(), "systemctl restart gulm_noded") {
+		t.Errorf("a new tool says to an old daemon: %s", refused.Log)
+	}
 	replaceDaemon(binary(t, "gulm_noded"))
 	endJob("plain")
 	old["--lock later"] = startJob(f.Cluster, "fs01", "--lock later", "exec sleep 1000")
+	f.Binaries["gulm_tool"] = releasedTool
+	old["--lock older"] = startJob(f.Cluster, "fs01", "--lock older", "exec sleep 1000")
+	f.Binaries["gulm_tool"] = binary(t, "gulm_tool")
 	replaceDaemon(released)
 	endJob("second")
 	replaceDaemon(binary(t, "gulm_noded"))

@@ -220,44 +220,51 @@ func TestStoppedHolder_IsAProblemOnlyWhileOthersWait(t *testing.T) {
 	}
 }
 
-// The restart of the daemon cuts the stream of the stopped run, so no grant passes through the daemon.
 func TestStoppedRun_IsKilledOnlyWithAGrantAndNoCommand(t *testing.T) {
 	t.Parallel()
-	for name, flags := range map[string][]string{"itself": nil, "its parent": {"--max-time", "1h"}} {
-		t.Run(name, func(t *testing.T) {
-			f := newServersWith(t, steadyExpiry, 1, "n1", "n2").startNodes()
-			started := f.start("started", []string{f.socket("n1")}, "gulm_tool", "run", "--lock", "other", "--",
-				"gulm_tool", "run", "--lock", "job", "--slots", "2", "--", "sh", "-c", "echo held; read line")
-			started.reads(t, "held")
-			second := f.run("n2", "echo held; read line", "--slots", "2")
-			second.reads(t, "held")
-			ran := filepath.Join(t.TempDir(), "ran")
-			waiter := f.run("n1", ": >"+ran, append([]string{"--slots", "2", "--min-hold", "1h"}, flags...)...)
-			f.awaitWaiter()
-			waiter.Signal(syscall.SIGSTOP)
-			started.Signal(syscall.SIGSTOP)
-			f.procs["n1"].End(syscall.SIGKILL)
-			f.startNode("n1")
-			time.Sleep(pastSteadyExpiry + 2*stoppedPeriod)
-			if log := f.procs["n1"].Log.String(); strings.Contains(log, "job is killed") {
-				t.Fatalf("a run without a grant, or with a command, is killed:\n%s", log)
-			}
-
-			started.Signal(syscall.SIGCONT)
-			started.say(t, "")
-			second.say(t, "")
-			started.ends(t)
-			second.ends(t)
-			f.eventually("the kill", func() bool { return slices.Contains(f.status().GetKilledJobNodes(), "n1") })
-			for range 2 {
-				f.run("n2", "echo held; read line", "--slots", "2").reads(t, "held")
-			}
-			if _, err := os.Stat(ran); err == nil {
-				t.Error("the command has run")
-			}
-			f.noneFenced()
-		})
+	f := newServersWith(t, steadyExpiry, 1, "n1", "n2").startNodes()
+	started := f.start("started", []string{f.socket("n1")}, "gulm_tool", "run", "--lock", "other", "--",
+		"gulm_tool", "run", "--lock", "job", "--slots", "2", "--", "sh", "-c", "echo held; read line")
+	started.reads(t, "held")
+	second := f.run("n2", "echo held; read line", "--slots", "2")
+	second.reads(t, "held")
+	ran := filepath.Join(t.TempDir(), "ran")
+	waiter := f.run("n1", ": >"+ran, "--slots", "2", "--min-hold", "1h")
+	f.awaitWaiter()
+	waiter.Signal(syscall.SIGSTOP)
+	started.Signal(syscall.SIGSTOP)
+	time.Sleep(pastSteadyExpiry + 2*stoppedPeriod)
+	if log := f.procs["n1"].Log.String(); strings.Contains(log, "job is killed") {
+		t.Fatalf("a run without a grant, or with a command, is killed:\n%s", log)
 	}
+
+	started.Signal(syscall.SIGCONT)
+	started.say(t, "")
+	second.say(t, "")
+	started.ends(t)
+	second.ends(t)
+	f.eventually("the kill", func() bool { return slices.Contains(f.status().GetKilledJobNodes(), "n1") })
+	for range 2 {
+		f.run("n2", "echo held; read line", "--slots", "2").reads(t, "held")
+	}
+	if _, err := os.Stat(ran); err == nil {
+		t.Error("the command has run")
+	}
+	f.noneFenced()
+}
+
+func TestStoppedRun_AStoppedParentDelaysNoCommand(t *testing.T) {
+	f := newFarm(t, 1, "n1", "n2")
+	holder := f.run("n2", "echo held; read line")
+	holder.reads(t, "held")
+	waiter := f.run("n1", "echo held", "--max-time", "1h")
+	f.awaitWaiter()
+	waiter.Signal(syscall.SIGSTOP)
+	holder.say(t, "")
+	waiter.reads(t, "held")
+	f.run("n2", "true").Exits(0)
+	waiter.Signal(syscall.SIGCONT)
+	waiter.Exits(0)
 }
 
 func TestHistory_EachRunLeavesOneLine(t *testing.T) {

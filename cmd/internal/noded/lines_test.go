@@ -190,7 +190,7 @@ func TestLines_AWaiterThatDoesNotResumeIsWithdrawn(t *testing.T) {
 	f.restartNode("n1")
 	holder.say(t, "")
 	resuming.reads(t, "holds")
-	f.wantRunLine("n1", 1, "result=skipped", "not resumed")
+	f.WaitLog(f.procs["n1"].Command, `result=skipped reason="not resumed`)
 }
 
 func TestLines_AHungDaemonFailsChecksAndLimitedWaits(t *testing.T) {

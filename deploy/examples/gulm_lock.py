@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import asyncio
+import atexit
 import contextlib
 import functools
 import inspect
@@ -95,24 +96,51 @@ def _answer(connection: socket.socket, deadline: float) -> _Steps[str]:
     return ""
 
 
-def _ask(path: str, patience: float, *words: str) -> _Steps[str]:
-    """Sends a request on one connection after the other, until it is answered. So no answer can be that to an earlier request."""
-    request = " ".join(urllib.parse.quote(os.fsencode(word)) for word in words).encode() + b"\n"
-    deadline, pause = time.monotonic() + patience, 0.005
-    while True:
-        with socket.socket(socket.AF_UNIX) as connection:
+# A few connections that owe no answer, since a new one costs more than a request. The daemon knows who has opened each.
+_idle: dict[tuple[str, int, int], list[socket.socket]] = {}
+
+
+def _ask_once(path: str, request: bytes, deadline: float) -> _Steps[str]:
+    idle = _idle.setdefault((path, os.getpid(), os.geteuid()), [])
+    try:
+        connection, is_new = idle.pop(), False
+    except IndexError:
+        connection, is_new = socket.socket(socket.AF_UNIX), True
+    answer = ""
+    try:
+        if is_new:
             connection.setblocking(False)
-            try:
-                connection.connect(path)
-                with contextlib.suppress(ConnectionError):  # a daemon that rejects the connection has answered already
-                    connection.sendall(request, socket.MSG_NOSIGNAL)
-                if answer := (yield from _answer(connection, deadline)):
-                    return answer
-            except PermissionError:
-                return f"failed 125 this user may not use {path}: add it to the group of the socket"
-            except (ConnectionError, FileNotFoundError, BlockingIOError):
-                if not any(os.path.exists(os.path.join(os.path.dirname(path), trace)) for trace in ("proof", "login")):
-                    return f"failed 125 no node daemon listens at {path}, and none was started there (systemctl start gulm_noded)"
+            connection.connect(path)
+        with contextlib.suppress(ConnectionError):  # a daemon that rejects the connection has answered already
+            connection.sendall(request, socket.MSG_NOSIGNAL)
+        answer = yield from _answer(connection, deadline)
+    finally:
+        if answer.startswith(("locked", "valid", "released")) and len(idle) < 4:
+            idle.append(connection)
+        else:
+            connection.close()  # so its answer, if it comes, is not taken for that to a later request
+    return answer
+
+
+@atexit.register
+def _close_idle() -> None:
+    for connection in [each for idle in _idle.values() for each in idle]:
+        connection.close()
+
+
+def _ask(path: str, patience: float, *words: str) -> _Steps[str]:
+    """Sends a request on one connection after the other, until it is answered."""
+    request = " ".join(urllib.parse.quote(os.fsencode(word)) for word in words).encode() + b"\n"
+    deadline, pause = time.monotonic() + patience, 0.001
+    while True:
+        try:
+            if answer := (yield from _ask_once(path, request, deadline)):
+                return answer
+        except PermissionError:
+            return f"failed 125 this user may not use {path}: add it to the group of the socket"
+        except (ConnectionError, FileNotFoundError, BlockingIOError):
+            if not any(os.path.exists(os.path.join(os.path.dirname(path), trace)) for trace in ("proof", "login")):
+                return f"failed 125 no node daemon listens at {path}, and none was started there (systemctl start gulm_noded)"
         if time.monotonic() >= deadline:
             return f"failed 125 {_NO_ANSWER}"
         yield None, pause
@@ -125,7 +153,7 @@ def _check(path: str, name: str, grant: str) -> None:
 
 
 class _Request:
-    """One lock. It needs a connection only while it waits for an answer."""
+    """One lock."""
 
     def __init__(self, name: str, flags: tuple[str, ...]) -> None:
         self.name, self.flags, self.owner = name, ["--lock", name, *flags], os.getpid()

@@ -137,7 +137,10 @@ func (p *Programs) loggedIn(r *Record, reply *gulmv1.LoginReply) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	r.Session = reply.GetSession()
-	if first := reply.GetFirst(); len(first) > 1 && first[1].GetToken() != 0 && r.Request.ID == "" {
+	if first := reply.GetFirst(); len(first) > 1 && first[1].GetToken() != 0 {
+		if r.Request.ID != "" { // Begin saves it before its program learns anything
+			return nil
+		}
 		r.History.noteToken(first[1].GetToken(), p.kernel.Uptime())
 	}
 	if err := p.save(r); err != nil {

@@ -9,6 +9,9 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/text"
@@ -16,8 +19,10 @@ import (
 )
 
 const (
-	// pathPeriod is the mean time between two tests of all addresses. 300 nodes then cost each server ten handshakes a second.
+	// pathPeriod is the mean time between two tests of all addresses, unless a server of a large cluster asks for a longer one.
 	pathPeriod = 30 * time.Second
+	// periodKey names that time in the header of an answer to Locate.
+	periodKey = "gulm-test-period"
 	// pathRetry is the pause before an address that has failed is tested again. A short session ends before its first test.
 	pathRetry = 5 * time.Second
 	// testAnswers is how many round trips a new connection and its first answer take.
@@ -42,6 +47,8 @@ type pathTest struct {
 	// server has answered the newest one. It is empty after an error.
 	server string
 	err    error
+	// period is what that server has asked for, 0 if nothing.
+	period time.Duration
 	// first, previous and newest are when the failures in a row began. previous is zero until the second.
 	first, previous, newest time.Time
 }
@@ -59,18 +66,28 @@ func (l *Locator) WatchPaths(ctx context.Context) {
 	var allDue time.Time
 	for pause := pathRetry + rand.N(pathRetry); timing.Sleep(ctx, pause); {
 		all := !time.Now().Before(allDue)
-		if all {
-			allDue = time.Now().Add(pathPeriod*2/3 + rand.N(pathPeriod*2/3)) // nodes that booted together drift apart
-		}
 		tests = l.testPaths(ctx, tests, all)
 		if ctx.Err() != nil {
 			return
+		}
+		if all {
+			period := tests.period()
+			allDue = time.Now().Add(period*2/3 + rand.N(period*2/3)) // nodes that booted together drift apart
 		}
 		pause = time.Until(allDue)
 		if l.publish(tests) {
 			pause = pathRetry
 		}
 	}
+}
+
+// period returns the mean time between two tests of all addresses.
+func (tests pathTests) period() time.Duration {
+	period := pathPeriod
+	for _, t := range tests {
+		period = max(period, t.period)
+	}
+	return period
 }
 
 // testPaths tests all known addresses, or only those that did not answer before.
@@ -103,10 +120,17 @@ func (l *Locator) testPaths(ctx context.Context, before pathTests, all bool) pat
 
 func (l *Locator) testPath(ctx context.Context, path string, request *gulmv1.LocateRequest, before pathTest) pathTest {
 	began := time.Now()
-	a := l.ask(ctx, path, request)
+	var header metadata.MD
+	conn, err := l.Connect(Way{Addr: path}, grpc.WithDefaultCallOptions(grpc.Header(&header)))
+	a := located{err: err}
+	if err == nil {
+		defer conn.Close()
+		a = l.askOn(ctx, conn, path, request)
+	}
 	switch {
 	case a.err == nil:
-		return pathTest{server: a.reply.GetServer()}
+		period, _ := time.ParseDuration(strings.Join(header.Get(periodKey), "")) // 0 from an older server
+		return pathTest{server: a.reply.GetServer(), period: period}
 	case before.err == nil:
 		return pathTest{err: a.err, first: began, newest: began}
 	}

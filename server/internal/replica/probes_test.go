@@ -5,6 +5,7 @@ package replica
 import (
 	"context"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -31,6 +32,33 @@ func TestProbes_ComeSoonerWhenANodeMissesTheLeader(t *testing.T) {
 			time.Sleep(succession.ProbePeriod)
 			if n := probes[standby.name].Load(); (n > 2) != isAsked {
 				t.Errorf("a node has asked: %v; %d probes in one period", isAsked, n)
+			}
+		}
+	})
+}
+
+func TestProbes_AreRareOnlyWhileAllSucceed(t *testing.T) {
+	var probes atomic.Int32
+	var closed atomic.Bool
+	count := func(cfg *Config) {
+		cfg.ProbeClientPort = func(context.Context, string) error {
+			if probes.Add(1); closed.Load() {
+				return syscall.ECONNREFUSED
+			}
+			return nil
+		}
+	}
+	withLeader(t, 2, count, func(t *testing.T, _ *cluster, _ *member) {
+		for _, c := range []struct {
+			closed bool
+			rounds int32
+		}{{false, 10}, {true, 20}, {false, 10}} {
+			closed.Store(c.closed)
+			time.Sleep(10 * succession.ProbePeriod)
+			probes.Store(0)
+			time.Sleep(time.Minute)
+			if rounds := probes.Load() / 2; rounds < c.rounds-1 || (!c.closed && rounds > c.rounds+1) {
+				t.Errorf("the ports are closed: %v; %d rounds in a minute, want %d", c.closed, rounds, c.rounds)
 			}
 		}
 	})

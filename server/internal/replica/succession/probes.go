@@ -17,6 +17,9 @@ const (
 	// ProbePeriod is the time between two rounds of probes, and urgentPeriod the same while a decision may depend on them.
 	ProbePeriod  = 3 * time.Second
 	urgentPeriod = 500 * time.Millisecond
+	// calmPeriod is that time while nothing is amiss, since the handshakes are much of what idle servers do. A fault that harms a
+	// node makes a round urgent. Any other is unknown for that long, also to the choice of a successor.
+	calmPeriod = 2 * ProbePeriod
 	// probeLimit is how long a probe may take on a fast network, or down to half of it with a short expiry time.
 	probeLimit = time.Second
 	// probeShare keeps urgent rounds from taking more than that share of the time. If all probes are slow, this server may be
@@ -129,10 +132,22 @@ func (pr *Probes) probeOthers() {
 		isQuiet := leader != "" && pr.leaders.sinceTurn() >= urgentPeriod
 		age := time.Since(last.began).Round(reachPoll) // or jitter would cost a whole poll
 		isDueEarly := age >= period && urgent && isQuiet
-		if age >= ProbePeriod || isDueEarly {
+		isCalm := age < calmPeriod && !urgent && leader != ""
+		isDue := age >= ProbePeriod && !(isCalm && pr.isSteady(last))
+		if isDue || isDueEarly {
 			pr.probeRound(leader, term)
 		}
 	}
+}
+
+// isSteady reports whether no probe of the running process of any other server has failed lately.
+func (pr *Probes) isSteady(r round) bool {
+	for _, peer := range pr.Others() {
+		if r.paths[peer.Name].Path != (election.Path{Client: election.Steady}) {
+			return false
+		}
+	}
+	return true
 }
 
 // presentLeader returns the leader and its term if this server leads or hears one, and zero values otherwise.

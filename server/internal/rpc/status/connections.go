@@ -6,10 +6,17 @@ import (
 	"sync"
 	"time"
 
+	"lock_gulmd/ccs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/replica"
 )
+
+// ConnectionPeriod returns the mean time between a node's connection tests. All nodes together cost a server one handshake a second at most.
+func ConnectionPeriod(cluster *ccs.Config) time.Duration {
+	const leastSeconds = 30
+	return time.Duration(max(len(cluster.Nodes), leastSeconds)) * time.Second
+}
 
 // steadiness knows since when the master has been in contact with each lock server. A node cannot tell a firewall from a server
 // that is down, and the master can. The zero value is ready.

@@ -11,8 +11,8 @@ import (
 	"lock_gulmd/proto/transport"
 )
 
-// sightingLife is for how long the call of a daemon counts. One that runs calls each lock server more often.
-const sightingLife = 90 * time.Second
+// sightingPeriods is for how many of ConnectionPeriod the call of a daemon counts. One that runs calls each lock server more often.
+const sightingPeriods = 3
 
 // sighting is where a node daemon or a lock server has called from, and which addresses its machine had.
 type sighting struct {
@@ -72,7 +72,7 @@ func (m *Model) movedTo(n *ccs.Node) string {
 	x, found := m.sightings.newest[n.Name]
 	beat := m.sightings.heartbeats[n.Name]
 	m.sightings.mu.Unlock()
-	if !found || time.Since(x.at) > sightingLife || x.configured != n.Address() || !x.showsMove(n) {
+	if !found || time.Since(x.at) > sightingPeriods*ConnectionPeriod(m.cfg.Cluster()) || x.configured != n.Address() || !x.showsMove(n) {
 		return ""
 	}
 	if time.Since(beat.at) < m.cfg.Cluster().Expiry() && !slices.Contains(x.own, beat.from) {

@@ -64,6 +64,22 @@ func TestMovedTo_NeedsACurrentCallOfTheOriginal(t *testing.T) {
 	}
 }
 
+func TestMovedTo_LastsUntilTheNextTestOfALargeCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const moved = "192.0.2.44"
+		cluster := clusterWithNodeAt(t, "192.0.2.1")
+		n, _ := cluster.Node("fs1")
+		cluster.Nodes = append(cluster.Nodes, make([]ccs.Node, 298)...)
+		m := &Model{cfg: Config{Cluster: func() *ccs.Config { return cluster }}}
+		m.NoteAddresses("fs1", moved, [][]byte{netip.MustParseAddr(moved).AsSlice()})
+		for _, want := range []string{moved, moved, ""} {
+			if time.Sleep(400 * time.Second); m.movedTo(n) != want {
+				t.Errorf("got %q, want %q", m.movedTo(n), want)
+			}
+		}
+	})
+}
+
 func clusterWithNodeAt(t *testing.T, address string) *ccs.Config {
 	t.Helper()
 	c, err := ccs.Parse(ccs.Source{

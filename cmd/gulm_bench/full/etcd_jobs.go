@@ -13,6 +13,7 @@ import (
 
 // etcdJobs is etcd as a bench.JobService. An election and "etcdctl lock" of one name share a queue: both wait for the earlier keys below it.
 type etcdJobs struct {
+	*etcd
 	master string
 	// candidates share this connection, as those of lock_gulmd share that of their node daemon.
 	client *clientv3.Client
@@ -24,11 +25,11 @@ func (e *etcd) Jobs(ctx context.Context) (bench.JobService, func() error, error)
 	if err != nil {
 		return nil, nil, err
 	}
-	c, err := connectEtcd(master)
+	c, err := e.connect(master)
 	if err != nil {
 		return nil, nil, err
 	}
-	return etcdJobs{master, c}, c.Close, nil
+	return etcdJobs{e, master, c}, c.Close, nil
 }
 
 // Lead implements bench.JobService.
@@ -45,7 +46,7 @@ func (j etcdJobs) Lead(ctx context.Context, name, value string, lead func()) err
 
 // Watch implements bench.JobService.
 func (j etcdJobs) Watch(ctx context.Context, name string, _ int, saw func(value string)) error {
-	c, err := connectEtcd(j.master)
+	c, err := j.connect(j.master)
 	if err != nil {
 		return err
 	}
@@ -66,7 +67,8 @@ func (j etcdJobs) Watch(ctx context.Context, name string, _ int, saw func(value 
 
 // Job implements bench.JobService.
 func (j etcdJobs) Job(ctx context.Context, name string, _ int, argv ...string) *exec.Cmd {
-	return exec.CommandContext(ctx, "etcdctl", append([]string{"--endpoints", j.master, "lock", name, "--"}, argv...)...)
+	args := []string{"--endpoints", "https://" + j.master, "--cert", j.cert, "--key", j.key, "--cacert", j.cert, "lock", name, "--"}
+	return exec.CommandContext(ctx, "etcdctl", append(args, argv...)...)
 }
 
 // Waiting implements bench.JobService.
@@ -81,8 +83,11 @@ func (j etcdJobs) Waiting(ctx context.Context, name string) (int, error) {
 // Python implements bench.JobService with etcd's HTTP gateway, on one connection and one lease.
 func (j etcdJobs) Python(ctx context.Context, script string) *exec.Cmd {
 	const pair = `
-import base64, http.client, json, sys
-etcd = http.client.HTTPConnection(sys.argv[1])
+import base64, http.client, json, ssl, sys
+master, cert, key = sys.argv[1:]
+tls = ssl.create_default_context(cafile=cert)
+tls.load_cert_chain(cert, key)
+etcd = http.client.HTTPSConnection(master, context=tls)
 def call(path, **body):
     etcd.request("POST", "/v3/" + path, json.dumps(body))
     response = etcd.getresponse()
@@ -94,5 +99,5 @@ lease = call("lease/grant", TTL=600)["ID"]
 def pair(name):
     call("lock/unlock", key=call("lock/lock", name=base64.b64encode(name.encode()).decode(), lease=lease)["key"])
 `
-	return exec.CommandContext(ctx, "python3", "-c", pair+script, j.master)
+	return exec.CommandContext(ctx, "python3", "-c", pair+script, j.master, j.cert, j.key)
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"os"
 	"os/exec"
@@ -22,7 +23,7 @@ import (
 // TestMain is a part of a local cluster when it is started as one.
 func TestMain(m *testing.M) {
 	fence.Supervise()
-	if name := filepath.Base(os.Args[0]); name == localcluster.ServerBinary || name == localcluster.AgentBinary {
+	if name := filepath.Base(os.Args[0]); name == localcluster.AgentBinary {
 		main()
 	}
 	os.Exit(m.Run())
@@ -61,6 +62,7 @@ func TestRivals(t *testing.T) {
 		t.Run(name+" excludes", func(t *testing.T) { testExcludes(t, rival) })
 	}
 	t.Run("Redis syncs", func(t *testing.T) { testRedisSyncs(t, rivals["redlock"].(redlock)) })
+	t.Run("etcd wants a certificate", func(t *testing.T) { testMutualTLS(t, rivals["etcd"].(*etcd)) })
 	t.Run("compare", func(t *testing.T) { testCompare(t, running) })
 	t.Run("etcd fails over", func(t *testing.T) { testFailover(t, rivals["etcd"].(bench.Failover)) })
 }
@@ -113,12 +115,22 @@ func testRedisSyncs(t *testing.T, r redlock) {
 	}
 }
 
-// testCompare: only confirmed unlocks are set against a rival, and Redlock has no figure for a queue.
+func testMutualTLS(t *testing.T, e *etcd) {
+	for config, isAdmitted := range map[*tls.Config]bool{e.tls: true, {RootCAs: e.tls.RootCAs}: false, nil: false} {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*probeLimit)
+		if _, err := (&etcd{tls: config}).probe(ctx, e.addresses()[0]); (err == nil) != isAdmitted {
+			t.Errorf("with TLS: %v; want to be admitted: %v; got %v", config != nil, isAdmitted, err)
+		}
+		cancel()
+	}
+}
+
+// testCompare: each kind of unlock is set against the rivals, and Redlock has no figure for a queue.
 func testCompare(t *testing.T, running bench.Extras) {
 	root, err := filepath.Abs("../../..")
 	must(t, err)
 	bin := t.TempDir()
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", root, "-o", bin, "./cmd/gulm_tool", "./cmd/gulm_noded").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-C", root, "-o", bin, "./cmd/...").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
@@ -130,21 +142,22 @@ func testCompare(t *testing.T, running bench.Extras) {
 	}
 	var rows []bench.Row
 	must(t, json.Unmarshal(out.Bytes(), &rows))
-	var compared, timed []string
-	if idle := rows[len(rows)-1]; !strings.HasSuffix(idle.Measured, "% of a core") || len(idle.Rivals) != len(running.Rivals) {
-		t.Errorf("the last row is not the idle cost of all services: %+v", idle)
+	if idle := rows[0]; !strings.HasSuffix(idle.Measured, "% of a core") || len(idle.Rivals) != len(running.Rivals) {
+		t.Errorf("the first row is not the idle cost of all services: %+v", idle)
 	}
-	for _, row := range rows[:len(rows)-1] {
-		if row.Ratio != nil {
-			if timed = append(timed, strings.Fields(row.Work)[0]); row.Ratio.Median <= 0 || (row.Rivals["etcd"] == "") != strings.HasPrefix(row.Work, "locks") {
-				t.Errorf("%+v", row)
-			}
-			continue
-		}
-		if !strings.HasSuffix(row.Work, "UnlockWait") {
+	var compared, timed []string
+	for _, row := range rows[1:] {
+		if row.Ratio == nil {
 			if row.Rival != "-" || len(row.Rivals) > 0 || strings.Contains(row.Measured+row.Target, " x") {
 				t.Errorf("a feature is compared with a rival: %+v", row)
 			}
+			continue
+		}
+		if row.Ratio.Median <= 0 || (row.Rivals["etcd"] == "") != strings.HasPrefix(row.Work, "locks") {
+			t.Errorf("%+v", row)
+		}
+		if len(row.Services) == 0 {
+			timed = append(timed, strings.Fields(row.Work)[0])
 			continue
 		}
 		var names []string
@@ -154,13 +167,16 @@ func testCompare(t *testing.T, running bench.Extras) {
 				t.Errorf("%s: %+v", row.Work, f)
 			}
 		}
+		if strings.HasSuffix(row.Work, "UnlockWait") != strings.HasSuffix(names[0], "UnlockWait") {
+			t.Errorf("%s has the figure of %s", row.Work, names[0])
+		}
 		compared = append(compared, strings.Join(names[1:], " "))
 	}
-	if got, want := strings.Join(timed, " "), "leader change change lock hand-off locks"; got != want {
+	if got, want := strings.Join(timed, " "), "gulm_run gulm_tool gulm_run hand-off Python, Python, leader change change locks"; got != want {
 		t.Errorf("the rows of times begin with %s, want %s", got, want)
 	}
-	const all = "etcd ZooKeeper Redlock, "
-	if got, want := strings.Join(compared, ", "), all+all+all+"etcd ZooKeeper"; got != want {
+	want := strings.Repeat("etcd ZooKeeper Redlock, ", 6) + "etcd ZooKeeper, etcd ZooKeeper"
+	if got := strings.Join(compared, ", "); got != want {
 		t.Errorf("compared with %s, want %s", got, want)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -39,20 +38,20 @@ type Failover interface {
 // rivalNames are the keys of Extras.Rivals, in the order of the table's columns.
 var rivalNames = []string{"etcd", "zookeeper", "redlock"}
 
-// contests are the workloads in which all services do the same: every unlock is confirmed, and callers that share a
-// session never share a lock. Targets are multiples of the fastest rival's rate.
+// contests are the workloads in which all services do the same: callers that share a session never share a lock.
+// Targets are multiples of the fastest rival's rate, with confirmed unlocks.
 var contests = []struct {
 	work string
 	Load
 	target string
 }{
-	{"pairs, 1 caller, UnlockWait", Load{Callers: 1, Sessions: 1}, "1.1 x"},
-	{"pairs, 16 callers, UnlockWait", Load{Callers: 16, Sessions: 16}, "1.5 x"},
-	{"pairs, 256 callers, UnlockWait", Load{Callers: 256, Sessions: 16}, "8 x"},
-	{"hand-offs, 16 callers in 16 sessions, UnlockWait", Load{Callers: 16, Sessions: 16, Names: 1}, "2 x"},
+	{"pairs, 1 caller", Load{Callers: 1, Sessions: 1}, "0.8 x"},
+	{"pairs, 16 callers", Load{Callers: 16, Sessions: 16}, "1.5 x"},
+	{"pairs, 256 callers", Load{Callers: 256, Sessions: 16}, "5 x"},
+	{"hand-offs, 16 callers in 16 sessions", Load{Callers: 16, Sessions: 16, Names: 1}, "1.6 x"},
 }
 
-// runContests measures them, side by side with the rivals.
+// runContests measures them with both kinds of unlock, side by side with the rivals.
 func (s *suite) runContests(ctx context.Context) error {
 	for _, rival := range s.rivals {
 		warmUp := contest{Load: Load{Callers: 256, Sessions: 16}, services: []Service{rival}, rounds: 1, slice: time.Duration(s.rounds) * s.slice}
@@ -64,43 +63,47 @@ func (s *suite) runContests(ctx context.Context) error {
 		}
 	}
 	for _, c := range contests {
-		result, err := contest{Load: c.Load, services: s.contenders(c.Load), rounds: s.rounds, slice: s.slice}.run(ctx)
+		services := []Service{s.service(options{wait: true}), s.service(options{})}
+		for _, rival := range s.rivals {
+			if c.Names == 0 || rival.Queues() {
+				services = append(services, rival)
+			}
+		}
+		result, err := contest{Load: c.Load, services: services, rounds: s.rounds, slice: s.slice}.run(ctx)
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.work, err)
 		}
-		s.add(s.contestRow(c.work, c.target, result.Services))
+		confirmed, unconfirmed, rivals := result.Services[0], result.Services[1], result.Services[2:]
+		s.add(s.contestRow(c.work+", UnlockWait", c.target, confirmed, rivals))
+		s.add(s.contestRow(c.work+", Unlock", "-", unconfirmed, rivals))
 	}
 	return nil
 }
 
-// contenders returns lock_gulmd and the rivals that can do the work.
-func (s *suite) contenders(load Load) []Service {
-	services := []Service{s.service(options{wait: true})}
-	for _, rival := range s.rivals {
-		if load.Names == 0 || rival.Queues() {
-			services = append(services, rival)
-		}
-	}
-	return services
-}
-
-// contestRow sets lock_gulmd's figure, the first, against that of the rival over which it has the smallest lead.
-func (s *suite) contestRow(work, target string, figures []Figure) Row {
-	row := Row{Work: work, Target: target, Measured: rate(figures[0]), Rival: "-", Services: figures}
+// contestRow sets lock_gulmd's figure against those of the rivals.
+func (s *suite) contestRow(work, target string, own Figure, rivals []Figure) Row {
+	own.Ratio = nil // it is that of UnlockWait to Unlock
+	row := Row{Work: work, Target: target, Measured: rate(own), Rival: "-", Services: []Figure{own}}
 	for _, rival := range s.rivals {
 		s.setRival(&row, rival.Name(), "has no queue") // unless it has a figure
 	}
-	var least *Ratio
-	for _, f := range figures[1:] {
-		s.setRival(&row, f.Service, rate(f))
-		if least == nil || f.Ratio != nil && f.Ratio.Median < least.Median {
-			least = f.Ratio
-		}
-	}
-	if least != nil {
-		row.Measured = least.String() + ": " + row.Measured
+	for _, f := range rivals {
+		f.Ratio = compare(own.rates, f.rates)
+		row.Services = append(row.Services, f)
+		s.setLead(&row, f.Service, rate(f), f.Ratio)
 	}
 	return row
+}
+
+// setLead enters what a rival did, and how many times as fast lock_gulmd was. The row keeps the smallest lead.
+func (s *suite) setLead(row *Row, name, text string, lead *Ratio) {
+	if len(s.rivals) > 1 {
+		text += "; " + lead.String()
+	}
+	s.setRival(row, name, text)
+	if row.Ratio == nil || (lead != nil && lead.Median < row.Ratio.Median) {
+		row.Ratio = lead
+	}
 }
 
 // setRival enters what a rival did.
@@ -115,48 +118,44 @@ func (s *suite) setRival(row *Row, name, text string) {
 }
 
 const compareLong = `Runs three lock servers and three servers of each SERVICE on this host, all syncing to disk, and gives
-them the same workloads in alternating rounds. Without an argument it runs all of these:
+them the same work in alternating rounds. Without an argument it runs all that the rows can use:
 
-  etcd       concurrency.Mutex; needs etcd in $PATH
+  etcd       concurrency.Mutex, with mutual TLS; needs etcd in $PATH
   zookeeper  the lock recipe; needs Debian's package zookeeper
   redlock    redsync with appendfsync always; needs redis-server in $PATH
 
-Every caller waits for its unlock, and has its own session up to 16. Rates are medians of the rounds.
-A ratio divides lock_gulmd's rate by the fastest other service's, round by round: the median, with
-the minimum and maximum in brackets. Asynchronous unlock and local hand-off have rows of their own,
-without a ratio. The ratio of the idle servers' CPU time is to etcd's, and lower is better. Failover
-is compared with etcd only, whose client then retries after 100 ms.
+lock_gulmd runs as installed, with mutual TLS and node daemons, and its binaries must be in $PATH.
+A ratio divides the fastest other service's time by lock_gulmd's, round by round, so higher is better:
+the median, with the minimum and maximum in brackets. --only selects among these rows, also by the
+part before the slash:
 
-With etcd, further rows compare times, so lower is better. They use mutual TLS, and take the
-binaries gulm_tool, gulm_noded and etcd from $PATH. --only selects among them, and --scale multiplies
-their inputs:
+  idle            the CPU time of idle servers
+  job/run         "gulm_run -- true", to "etcdctl lock"; needs etcdctl in $PATH
+  job/tool        the same with "gulm_tool run"
+  job/lease       the same with gulm_run and a lease
+  handoff         from one job of gulm_run to the next
+  python/pause    a lock every 100 ms, to etcd over HTTP; needs deploy/examples in $PYTHONPATH
+  python/loop     the same without a pause
+  leader/vacancy  from a candidate's start until a watcher sees it lead, to etcd's Observe
+  leader/change   from a resignation until the watchers see the successor
+  listing         "gulm_tool locks --json", to its table
+  pairs           the library's locks, with UnlockWait and with Unlock
 
-  leader   until the last watcher sees a new leader, to etcd's Observe
-  python   a lock and unlock, to etcd over HTTP; needs deploy/examples in $PYTHONPATH
-  handoff  from one job to the next, to "etcdctl lock"; needs etcdctl in $PATH
-  listing  "gulm_tool locks --json", to its table`
+The rows job, handoff, python and leader, and failover, are compared with etcd alone.`
 
 func compareCommand(env *tool.Env, extras Extras) *cobra.Command {
-	s := suite{extent: usualExtent, place: place{env: env, local: true}}
-	failovers, timed := 0, duels{suite: &s, scale: 1}
+	s, failovers := newSuite(env), 0
+	var only []string
 	cmd := &cobra.Command{
 		Use: "compare [SERVICE...]", Short: "Compare the lock servers with etcd, ZooKeeper and Redlock", Long: compareLong,
 		Example: "  gulm_bench compare etcd redlock --rounds 10", Args: cobra.OnlyValidArgs, ValidArgs: rivalNames,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			if s.rounds < 1 || s.slice <= 0 || timed.scale < 1 || failovers < 0 {
+			if s.rounds < 1 || s.slice <= 0 || s.scale < 1 || failovers < 0 {
 				return tool.Usage("--rounds, --time and --scale must be positive, and --failovers not negative")
 			}
-			parts := []func(context.Context) error{s.runContests, s.runFeatures, timed.run, s.runIdle, s.runOutages}
-			switch {
-			case cmd.Flags().Changed("only"):
-				if err := checkOnly(timed.chosen, names); err != nil {
-					return err
-				}
-				names, parts = []string{duelRival}, []func(context.Context) error{timed.run}
-			case len(names) == 0:
-				names, timed.chosen = rivalNames, duelNames
-			case slices.Contains(names, duelRival):
-				timed.chosen = duelNames
+			chosen, names, err := choose(only, names)
+			if err != nil {
+				return err
 			}
 			var rivals []StartRival
 			for i, name := range names {
@@ -168,11 +167,11 @@ func compareCommand(env *tool.Env, extras Extras) *cobra.Command {
 			if extras.Rivals == nil {
 				return errNoExtras
 			}
-			if err := timed.check(cmd.Context()); err != nil {
+			if s.binaries, err = findPrograms(cmd.Context(), chosen); err != nil {
 				return err
 			}
 			s.kills, s.others = failovers, failovers
-			if err := s.run(cmd.Context(), rivals, parts...); err != nil {
+			if err := s.run(cmd.Context(), rivals, (&duels{suite: s, chosen: chosen}).run, s.runOutages); err != nil {
 				return err
 			}
 			return show(env, s.rows, s.print)
@@ -181,9 +180,8 @@ func compareCommand(env *tool.Env, extras Extras) *cobra.Command {
 	cmd.Flags().IntVar(&s.rounds, "rounds", s.rounds, "`NUMBER` of rounds per service and workload")
 	duration.Var(cmd.Flags(), &s.slice, "time", s.slice, "duration `D` of a round")
 	cmd.Flags().IntVar(&failovers, "failovers", failovers, "also measure `NUMBER` failovers per service and kind of fault")
-	cmd.Flags().StringSliceVar(&timed.chosen, "only", nil, "measure only these `ROWS`, separated by commas: "+strings.Join(duelNames, ", "))
-	cmd.Flags().IntVar(&timed.scale, "scale", timed.scale, "`FACTOR` for the watchers, names, jobs and locks of those rows")
-	cmd.MarkFlagsMutuallyExclusive("only", "failovers")
+	cmd.Flags().StringSliceVar(&only, "only", nil, "measure only these `ROWS`, separated by commas")
+	cmd.Flags().IntVar(&s.scale, "scale", s.scale, "`FACTOR` for the nodes, jobs, locks and watchers of all rows but pairs")
 	cmd.Flags().StringVar(&s.dir, "dir", "", "directory `DIR` for the servers' data (default: the temporary directory)")
 	return cmd
 }

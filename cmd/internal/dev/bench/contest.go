@@ -50,6 +50,7 @@ type Figure struct {
 	Ratio *Ratio `json:"ratio,omitempty"`
 
 	times *histogram
+	rates []float64 // of the slices
 }
 
 // Ratio is how many times as many pairs one service did as another: the median of all slices, the
@@ -93,7 +94,7 @@ func (c contest) run(ctx context.Context) (result *Result, err error) {
 	result = &Result{Work: c.work, Callers: c.Callers, Sessions: c.Sessions, Seconds: (time.Duration(c.rounds) * c.slice).Seconds()}
 	for i, service := range c.services {
 		f := newFigure(service.Name(), &sums[i])
-		f.MedianPerSecond = median(rates[i])
+		f.MedianPerSecond, f.rates = median(rates[i]), rates[i]
 		if i > 0 {
 			f.Ratio = compare(rates[0], rates[i])
 		}

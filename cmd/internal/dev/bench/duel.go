@@ -5,32 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"slices"
 	"strings"
 	"time"
 
 	"lock_gulmd/cmd/internal/dev/localcluster"
-	"lock_gulmd/cmd/internal/tool"
 )
-
-// The duels time what surrounds the locks, on the path of an installed cluster. Each has two sides, and lower is better.
-
-// duelNames are the values of --only, in the order of the table's rows.
-var duelNames = []string{"leader", "python", "handoff", "listing"}
-
-// duelRival is the one of rivalNames that is a JobRival.
-const duelRival = "etcd"
-
-// checkOnly checks the value of --only beside the named services.
-func checkOnly(rows, services []string) error {
-	if len(rows) == 0 || slices.ContainsFunc(rows, func(row string) bool { return !slices.Contains(duelNames, row) }) {
-		return tool.Usage("--only %q: want some of %s", strings.Join(rows, ","), strings.Join(duelNames, ", "))
-	}
-	if slices.ContainsFunc(services, func(name string) bool { return name != duelRival }) {
-		return tool.Usage("the rows of --only are compared with %s alone", duelRival)
-	}
-	return nil
-}
 
 // roundLimit ends a side that hangs.
 const roundLimit = 5 * time.Minute
@@ -58,12 +37,10 @@ type JobRival interface {
 // side measures one round, and returns its time in milliseconds.
 type side func(ctx context.Context) (float64, error)
 
-// duels runs the chosen ones of duelNames.
+// duels runs comparisons. Most have two sides, lock_gulmd and the JobRival.
 type duels struct {
 	*suite
-	chosen []string
-	// scale multiplies the inputs.
-	scale int
+	chosen []comparison
 
 	own   installedJobs
 	other JobService
@@ -71,82 +48,49 @@ type duels struct {
 	otherName string
 }
 
-// check returns what the duels lack on this host, so that a long run does not fail near its end.
-func (d *duels) check(ctx context.Context) error {
-	if len(d.chosen) == 0 {
-		return nil
-	}
-	for _, program := range []string{toolBinary, localcluster.NodeBinary} {
-		if _, err := exec.LookPath(program); err != nil {
-			return &tool.Advised{Err: err, Advice: "go build -o DIR/ ./cmd/..., and add DIR to $PATH"}
+// run adds the rows.
+func (d *duels) run(ctx context.Context) (err error) {
+	d.own = installedJobs{d.servers, []string{runBinary}}
+	for _, rival := range d.rivals {
+		if jobs, ok := rival.(JobRival); ok {
+			var done func() error
+			if d.other, done, err = jobs.Jobs(ctx); err != nil {
+				return err
+			}
+			defer func() { err = errors.Join(err, done()) }()
+			d.otherName = rival.Name()
 		}
 	}
-	if _, err := exec.LookPath("etcdctl"); err != nil && slices.Contains(d.chosen, "handoff") {
-		return &tool.Advised{Err: err, Advice: "install the package etcd-client"}
-	}
-	if !slices.Contains(d.chosen, "python") {
-		return nil
-	}
-	if _, err := output(exec.CommandContext(ctx, "python3", "-B", "-c", "import gulm_lock")); err != nil {
-		return &tool.Advised{Err: err, Advice: "install python3, and add the directory deploy/examples to $PYTHONPATH"}
+	for _, c := range d.chosen {
+		if err := c.run(d, ctx); err != nil {
+			return fmt.Errorf("%s: %w", c.name, err)
+		}
 	}
 	return nil
 }
 
-// run starts lock servers with TLS and node daemons, and adds the rows.
-func (d *duels) run(ctx context.Context) (err error) {
-	at := slices.IndexFunc(d.rivals, func(r Rival) bool { _, ok := r.(JobRival); return ok })
-	if at < 0 {
-		return nil
-	}
-	other, done, err := d.rivals[at].(JobRival).Jobs(ctx)
-	if err != nil {
+// pairs measures the library.
+func (d *duels) pairs(ctx context.Context) error {
+	if err := d.runContests(ctx); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, done()) }()
-
-	// The daemon in this binary is that of a development cluster, which would also run a job that gets no cgroup.
-	daemon, err := exec.LookPath(localcluster.NodeBinary)
-	if err != nil {
-		return err
-	}
-	servers, err := startServers(ctx, d.dir, localcluster.Config{
-		Nodes: localcluster.Names("n", localNodes), TLS: true, Binaries: map[string]string{localcluster.NodeBinary: daemon},
-	})
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, servers.Close()) }()
-	if err := servers.startDaemons(ctx); err != nil {
-		return err
-	}
-
-	d.own, d.other, d.otherName = installedJobs{servers}, other, d.rivals[at].Name()
-	parts := map[string]func(context.Context) error{"leader": d.leaders, "python": d.python, "handoff": d.handOffs, "listing": d.listing}
-	for _, name := range duelNames {
-		if !slices.Contains(d.chosen, name) {
-			continue
-		}
-		if err := parts[name](ctx); err != nil {
-			return err
-		}
-	}
-	return nil
+	return d.runFeatures(ctx)
 }
 
 // against adds the row of a duel with the rival.
 func (d *duels) against(ctx context.Context, work, target string, sideOf func(JobService) side) error {
-	row, theirs, err := duelRow(ctx, work, target, d.rounds, sideOf(d.own), sideOf(d.other))
+	ours, theirs, err := alternate(ctx, d.rounds, sideOf(d.own), sideOf(d.other))
 	if err != nil {
 		return err
 	}
-	d.setRival(&row, d.otherName, theirs)
+	row := Row{Work: work, Target: target, Measured: inUnits(median(ours)), Rival: "-", Ratio: compare(theirs, ours)}
+	d.setRival(&row, d.otherName, inUnits(median(theirs)))
 	d.add(row)
 	return nil
 }
 
-// duelRow lets two sides take turns. It returns the row with the ratio of the first to the second, and the median time of the second.
-func duelRow(ctx context.Context, work, target string, rounds int, first, second side) (row Row, theirs string, err error) {
+// alternate lets two sides take turns, and returns the times of each.
+func alternate(ctx context.Context, rounds int, first, second side) (ofFirst, ofSecond []float64, err error) {
 	var times [2][]float64
 	for range rounds {
 		for i, measure := range [...]side{first, second} {
@@ -154,14 +98,12 @@ func duelRow(ctx context.Context, work, target string, rounds int, first, second
 			ms, err := measure(round)
 			cancel()
 			if err != nil {
-				return Row{}, "", fmt.Errorf("%s: %w", work, err)
+				return nil, nil, err
 			}
 			times[i] = append(times[i], ms)
 		}
 	}
-	ratio := compare(times[0], times[1])
-	row = Row{Work: work, Target: "at most " + target + " x", Measured: ratio.String() + ": " + inUnits(median(times[0])), Rival: "-", Ratio: ratio}
-	return row, inUnits(median(times[1])), nil
+	return times[0], times[1], nil
 }
 
 // output runs a command and returns what it has printed. An error has the last line of its standard error.

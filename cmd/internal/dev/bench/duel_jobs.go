@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,12 +18,11 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 )
 
-// toolBinary runs jobs and lists locks.
-const toolBinary = "gulm_tool"
-
 // The inputs at scale 1.
 const (
-	pythonPairs = 40
+	startedJobs = 20
+	pausedPairs = 10
+	loopedPairs = 100
 	waitingJobs = 8
 	listedLocks = 20_000
 )
@@ -30,15 +30,18 @@ const (
 const (
 	// jobTime is long enough for each job to be set up. One that ends at once would hide that cost.
 	jobTime = 70 * time.Millisecond
+	// pythonPause is the work of a program between two locks.
+	pythonPause = 100 * time.Millisecond
 	// listedResources is how many resources a lock server lists at most. Further locks share them.
 	listedResources = 100_000
 )
 
-// pythonLoop prints the median milliseconds of some pairs.
+// pythonLoop prints the median milliseconds of some pairs, with a pause of some seconds before each.
 const pythonLoop = `
 import statistics, time
 times = []
 for i in range(%d):
+    time.sleep(%g)
     began = time.perf_counter()
     pair("row" + str(i))
     times.append(time.perf_counter() - began)
@@ -47,24 +50,48 @@ print(1000 * statistics.median(times))
 
 func countOf(n int, noun string) string { return tool.Count(uint64(n), noun) }
 
-// python measures a lock and unlock from a Python program.
-func (d *duels) python(ctx context.Context) error {
-	pairs := pythonPairs * d.scale
-	return d.against(ctx, "lock and unlock from Python, "+countOf(pairs, "name"), "1.25", func(service JobService) side {
-		return func(ctx context.Context) (float64, error) {
-			printed, err := output(service.Python(ctx, fmt.Sprintf(pythonLoop, pairs)))
-			if err != nil {
-				return 0, err
+// pythonLocks returns the comparison of a lock and unlock from a Python program.
+func pythonLocks(target string, pairs int, pause time.Duration) func(*duels, context.Context) error {
+	return func(d *duels, ctx context.Context) error {
+		work := fmt.Sprintf("Python, %s, %d ms between them", countOf(pairs*d.scale, "lock"), pause.Milliseconds())
+		return d.against(ctx, work, target, func(service JobService) side {
+			return func(ctx context.Context) (float64, error) {
+				printed, err := output(service.Python(ctx, fmt.Sprintf(pythonLoop, pairs*d.scale, pause.Seconds())))
+				if err != nil {
+					return 0, err
+				}
+				return strconv.ParseFloat(strings.TrimSpace(printed), 64)
 			}
-			return strconv.ParseFloat(strings.TrimSpace(printed), 64)
-		}
-	})
+		})
+	}
+}
+
+// starts returns the comparison of a job that does nothing, from the start of a launcher to its exit.
+func starts(target string, launcher ...string) func(*duels, context.Context) error {
+	return func(all *duels, ctx context.Context) error {
+		d, jobs := *all, startedJobs*all.scale
+		d.own.launcher = launcher
+		return d.against(ctx, strings.Join(launcher, " ")+" -- true, "+countOf(jobs, "job"), target, func(service JobService) side {
+			return func(ctx context.Context) (float64, error) {
+				times := make([]float64, jobs)
+				for i := range times {
+					job := service.Job(ctx, "job"+strconv.Itoa(i), 0, "true")
+					began := time.Now()
+					if _, err := output(job); err != nil {
+						return 0, err
+					}
+					times[i] = milliseconds(time.Since(began))
+				}
+				return median(times), nil
+			}
+		})
+	}
 }
 
 // handOffs measures the time that a lock spends between two jobs.
 func (d *duels) handOffs(ctx context.Context) error {
 	jobs := waitingJobs * d.scale
-	return d.against(ctx, fmt.Sprintf("hand-off between %d jobs of %s", jobs, inUnits(milliseconds(jobTime))), "2", func(service JobService) side {
+	return d.against(ctx, fmt.Sprintf("hand-off between %d jobs of %s", jobs, inUnits(milliseconds(jobTime))), "2 x", func(service JobService) side {
 		return func(ctx context.Context) (float64, error) { return d.drainQueue(ctx, service, jobs) }
 	})
 }
@@ -116,12 +143,14 @@ func (d *duels) listing(ctx context.Context) (err error) {
 	if err := checkListed(path, count); err != nil {
 		return err
 	}
-	row, table, err := duelRow(ctx, "locks --json, to the table, "+thousands(float64(count))+" locks", "2", d.rounds, asJSON, d.own.list(path))
+	ofJSON, ofTable, err := alternate(ctx, d.rounds, asJSON, d.own.list(path))
 	if err != nil {
 		return err
 	}
-	row.Measured += "; the table " + table
-	d.add(row)
+	d.add(Row{
+		Work: "locks --json, to the table, " + countOf(count, "lock"), Target: "0.5 x", Rival: "-",
+		Measured: inUnits(median(ofJSON)) + "; the table " + inUnits(median(ofTable)), Ratio: compare(ofTable, ofJSON),
+	})
 	return nil
 }
 
@@ -150,7 +179,11 @@ func checkListed(path string, want int) error {
 }
 
 // installedJobs is lock_gulmd as a JobService, through its node daemons.
-type installedJobs struct{ *localServers }
+type installedJobs struct {
+	*localServers
+	// launcher is how the command line of a job begins.
+	launcher []string
+}
 
 // Lead implements JobService.
 func (j installedJobs) Lead(ctx context.Context, name, value string, lead func()) error {
@@ -180,7 +213,7 @@ func (j installedJobs) command(ctx context.Context, i int, program string, args 
 
 // Job implements JobService.
 func (j installedJobs) Job(ctx context.Context, name string, number int, argv ...string) *exec.Cmd {
-	return j.command(ctx, number, toolBinary, append([]string{"run", "--lock", name, "--"}, argv...)...)
+	return j.command(ctx, number, j.launcher[0], slices.Concat(j.launcher[1:], []string{"--lock", name, "--"}, argv)...)
 }
 
 // Waiting implements JobService. Only one lock is contended at a time.
@@ -197,7 +230,7 @@ def pair(name):
     with gulm_lock(name) as lock:
         lock.check()
 `
-	return j.command(ctx, 0, "python3", "-B", "-c", pair+script)
+	return j.command(ctx, 0, python, "-B", "-c", pair+script)
 }
 
 // list returns the side that writes all locks to a file.

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -19,36 +20,33 @@ const (
 	vacanciesPerRound, changesPerRound = 3, 7
 )
 
-// leaders measures how long the last watcher takes to see a new leader.
-func (d *duels) leaders(ctx context.Context) error {
-	for i, c := range []struct {
-		work            string
-		watchers, bytes int
-		round           func(*duels, context.Context, *election) (float64, error)
-	}{
-		{"leader after a vacancy", d.scale, smallValueBytes, (*duels).vacancies},
-		{"change of leader", d.scale, min(largeValueBytes*d.scale, maxValueBytes), (*duels).changes},
-		{"change of leader", 100 * d.scale, smallValueBytes, (*duels).changes},
-	} {
-		watching, stop := context.WithCancel(ctx)
-		all, watching := errgroup.WithContext(watching)
-		work := fmt.Sprintf("%s, %d bytes, seen by %s", c.work, c.bytes, countOf(c.watchers, "watcher"))
-		err := d.against(watching, work, "2", func(service JobService) side {
-			e := &election{JobService: service, name: "election" + strconv.Itoa(i), watchers: c.watchers, bytes: c.bytes, all: all, ctx: watching}
-			e.watch()
-			return func(ctx context.Context) (float64, error) { return c.round(d, ctx, e) }
-		})
-		cause := context.Cause(watching) // of a watcher or a candidate that has failed
-		stop()
-		_ = all.Wait() // the others only report that they were stopped
-		if cause != nil {
-			return fmt.Errorf("%s: %w", work, cause)
-		}
-		if err != nil {
-			return err
-		}
+// vacancy measures how long the last watcher takes to see the only candidate lead.
+func (d *duels) vacancy(ctx context.Context) error {
+	return d.leader(ctx, "leader after a vacancy", d.scale, smallValueBytes, d.vacancies)
+}
+
+// change measures how long the last watcher takes to see a successor: with a large value, and with many watchers.
+func (d *duels) change(ctx context.Context) error {
+	if err := d.leader(ctx, "change of leader", d.scale, min(largeValueBytes*d.scale, maxValueBytes), d.changes); err != nil {
+		return err
 	}
-	return nil
+	return d.leader(ctx, "change of leader", 100*d.scale, smallValueBytes, d.changes)
+}
+
+// leader adds the row of an election.
+func (d *duels) leader(ctx context.Context, work string, watchers, bytes int, round func(context.Context, *election) (float64, error)) error {
+	watching, stop := context.WithCancel(ctx)
+	all, watching := errgroup.WithContext(watching)
+	work = fmt.Sprintf("%s, %d bytes, seen by %s", work, bytes, countOf(watchers, "watcher"))
+	err := d.against(watching, work, "1 x", func(service JobService) side {
+		e := &election{JobService: service, name: "election" + strconv.Itoa(len(d.rows)), watchers: watchers, bytes: bytes, all: all, ctx: watching}
+		e.watch()
+		return func(ctx context.Context) (float64, error) { return round(ctx, e) }
+	})
+	cause := context.Cause(watching) // of a watcher or a candidate that has failed
+	stop()
+	_ = all.Wait() // the others only report that they were stopped
+	return cmp.Or(cause, err)
 }
 
 // vacancies times the way from the start of the only candidate.

@@ -2,34 +2,45 @@ package bench
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"time"
-)
 
-// idleWork names the row of runIdle.
-const idleWork = "three idle servers: CPU"
+	"lock_gulmd/client"
+)
 
 // cpuClock returns the CPU time that some processes have used so far.
 type cpuClock func() (time.Duration, error)
 
-// runIdle measures what the servers of all services cost without a session. The ratio is to etcd, which does the same work.
-func (s *suite) runIdle(ctx context.Context) error {
+// runIdle measures what the servers of all services cost while each node only keeps a session.
+func (s *suite) runIdle(ctx context.Context) (err error) {
+	nodes, daemons := len(s.servers.Nodes), len(s.servers.daemons)
+	own, err := open(ctx, &gulm{config: func(i int) client.Config { return s.servers.login(daemons + i) }}, nodes-daemons)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, own.close(ctx)) }()
 	clocks := []cpuClock{s.servers.ServersCPU}
 	for _, rival := range s.rivals {
+		theirs, openErr := open(ctx, rival, nodes)
+		if openErr != nil {
+			return openErr
+		}
+		defer func() { err = errors.Join(err, theirs.close(ctx)) }()
 		clocks = append(clocks, rival.ServersCPU)
 	}
-	const slices = 3 // servers do some of their work only every few seconds
-	percents, err := measureIdle(ctx, clocks, s.rounds, slices*s.slice)
+
+	const slices = 3 // by default that is the time between two probes of the lock servers
+	percents, err := measureIdle(ctx, clocks, 1+s.rounds, slices*s.slice)
 	if err != nil {
-		return fmt.Errorf("%s: %w", idleWork, err)
+		return err
+	}
+	for i := range percents {
+		percents[i] = percents[i][1:] // the first round has the work that follows a start
 	}
 	ofCore := func(rounds []float64) string { return digits(median(rounds)) + " % of a core" }
-	row := Row{Work: idleWork, Target: "at most 1 x etcd", Measured: ofCore(percents[0]), Rival: "-"}
+	row := Row{Work: "CPU time of three idle servers, " + countOf(nodes, "node"), Target: "0.8 x etcd", Measured: ofCore(percents[0]), Rival: "-"}
 	for i, rival := range s.rivals {
-		s.setRival(&row, rival.Name(), ofCore(percents[i+1]))
-		if ratio := compare(percents[0], percents[i+1]); ratio != nil && rival.Name() == "etcd" {
-			row.Measured = ratio.String() + ": " + row.Measured
-		}
+		s.setLead(&row, rival.Name(), ofCore(percents[i+1]), compare(percents[i+1], percents[0]))
 	}
 	s.add(row)
 	return nil

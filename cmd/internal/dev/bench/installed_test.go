@@ -11,7 +11,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -24,16 +23,20 @@ import (
 func TestSuite_measuresTheInstalledPath(t *testing.T) {
 	proctest.Long(t)
 	proctest.SharePriority(t)
-	s := suite{extent: shortExtent, place: place{env: &tool.Env{Stderr: io.Discard}, local: true, dir: t.TempDir()}}
-	if err := s.run(t.Context(), nil, s.runInstalled); err != nil {
+	s := newSuite(&tool.Env{Stderr: io.Discard})
+	s.extent, s.dir = shortExtent, t.TempDir()
+	if err := s.run(t.Context(), nil, s.runOutages, s.runContests, s.runFeatures); err != nil {
 		t.Fatal(err)
 	}
-	if want := len(contests) + len(features) + len(s.faults()); len(s.rows) != want {
+	if login := s.service(options{}).config(0); login.Socket == "" || !s.servers.TLS {
+		t.Errorf("the login is %+v; TLS: %v", login, s.servers.TLS)
+	}
+	if want := 2*len(contests) + len(features) + len(s.faults()); len(s.rows) != want {
 		t.Errorf("%d rows, want %d", len(s.rows), want)
 	}
-	figure := regexp.MustCompile(`/s, p50 .* x .* the direct rate$|^median .*, longest of 1 `)
+	figure := regexp.MustCompile(`/s, p50 |^median .*, longest of 1 `)
 	for _, row := range s.rows {
-		if !strings.HasSuffix(row.Work, installedPath) || !figure.MatchString(row.Measured) {
+		if !figure.MatchString(row.Measured) {
 			t.Errorf("%s: %s", row.Work, row.Measured)
 		}
 	}

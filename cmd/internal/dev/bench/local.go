@@ -20,6 +20,8 @@ type localServers struct {
 	*localcluster.Cluster
 	// inMemory has the run directories of the node daemons, "" if they are beside the data.
 	inMemory string
+	// daemons are the nodes whose daemons run.
+	daemons []string
 }
 
 // Fault is a way in which a lock server fails.
@@ -62,6 +64,30 @@ func startServers(ctx context.Context, dir string, cfg localcluster.Config) (*lo
 // login returns the settings with which a process logs in as the node with index i.
 func (s *localServers) login(i int) client.Config {
 	return s.Machine(s.Nodes[i%len(s.Nodes)]).ClientConfig()
+}
+
+// startDaemons starts the node daemons of the first nodes, and waits until they serve.
+func (s *localServers) startDaemons(ctx context.Context) error {
+	// An installed daemon has its run directory on a tmpfs. On ext4 each record that it replaces would be written to the servers' disk.
+	s.inMemory, _ = os.MkdirTemp("/dev/shm", "lock_gulmd-bench-") // else the measurement includes those writes
+	s.daemons = s.Nodes[:min(len(s.Nodes), localNodes)]
+	for _, name := range s.daemons {
+		if s.inMemory != "" {
+			s.Machine(name).RunDir = filepath.Join(s.inMemory, name)
+		}
+		if _, err := s.Machine(name).StartNode(); err != nil {
+			return err
+		}
+		if err := s.Machine(name).WaitNode(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// daemonLogin is login through a node daemon.
+func (s *localServers) daemonLogin(i int) client.Config {
+	return client.Config{Socket: s.Machine(s.daemons[i%len(s.daemons)]).Socket()}
 }
 
 // Fail makes a server fail.

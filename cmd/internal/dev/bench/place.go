@@ -19,6 +19,9 @@ type place struct {
 	// local starts servers for the command, with data below dir.
 	local bool
 	dir   string
+	// installed gives those servers mutual TLS and node daemons. binaries replace the parts that this binary has, by name.
+	installed bool
+	binaries  map[string]string
 	// node is the node to log in as without its node daemon.
 	node string
 
@@ -48,7 +51,8 @@ func (p *place) use(ctx context.Context, nodes int, do func(context.Context) err
 	case p.local && p.node != "":
 		return tool.Usage("--local and --node are mutually exclusive")
 	case p.local:
-		if p.servers, err = startServers(ctx, p.dir, localcluster.Config{Nodes: localcluster.Names("n", nodes)}); err != nil {
+		cfg := localcluster.Config{Nodes: localcluster.Names("n", nodes), TLS: p.installed, Binaries: p.binaries}
+		if p.servers, err = startServers(ctx, p.dir, cfg); err != nil {
 			return err
 		}
 		defer func() {
@@ -57,6 +61,12 @@ func (p *place) use(ctx context.Context, nodes int, do func(context.Context) err
 			}
 		}()
 		p.login = p.servers.login
+		if p.installed {
+			p.login = p.servers.daemonLogin
+			if err := p.servers.startDaemons(ctx); err != nil {
+				return err
+			}
+		}
 	case p.node != "":
 		cfg, err := p.direct()
 		if err != nil {
@@ -92,10 +102,10 @@ func (p *place) direct() (client.Config, error) {
 // service returns lock_gulmd as the callers of a load use it.
 func (p *place) service(how options) *gulm {
 	g := &gulm{config: p.login, wait: how.wait, ranges: how.ranges}
-	if p.local {
-		g.network = &network{}
-	} else {
+	if !p.local {
 		g.join.Policy, g.join.Lease = client.PolicyLease, leaseTime // no machine is fenced for a measurement
+	} else if !p.installed {
+		g.network = &network{}
 	}
 	if how.cache {
 		g.join.Cache = &client.Cache{}

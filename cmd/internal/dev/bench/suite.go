@@ -39,7 +39,7 @@ type Row struct {
 	Rivals map[string]string `json:"rivals,omitempty"`
 	// Services are the figures of a compared workload, lock_gulmd's first.
 	Services []Figure `json:"services,omitempty"`
-	// Ratio is that of a row of times, where lower is better.
+	// Ratio is the fastest other service's time divided by lock_gulmd's.
 	Ratio *Ratio `json:"ratio,omitempty"`
 }
 
@@ -47,24 +47,28 @@ type Row struct {
 type suite struct {
 	extent
 	place
+	// scale multiplies the inputs.
+	scale  int
 	rivals []Rival
 	rows   []Row
 }
 
-// workload is a load, and how its callers use their locks.
-type workload struct {
+// newSuite returns one whose callers reach the lock servers as in an installed cluster.
+func newSuite(env *tool.Env) *suite {
+	return &suite{extent: usualExtent, place: place{env: env, local: true, installed: true}, scale: 1}
+}
+
+// features are the workloads that have no counterpart in other services.
+var features = []struct {
 	work string
 	Load
 	how options
-}
-
-// features are workloads with asynchronous unlock or local hand-off. No rival has either, so they are not compared.
-var features = []workload{
-	{"pairs, 1 caller", Load{Callers: 1, Sessions: 1}, options{}},
-	{"pairs, 16 callers", Load{Callers: 16, Sessions: 1}, options{}},
-	{"pairs, 256 callers", Load{Callers: 256, Sessions: 1}, options{}},
-	{"hand-offs, 16 callers in 3 sessions", Load{Callers: 16, Sessions: 3, Names: 1}, options{cache: true}},
-	{"hand-offs, 16 callers in 16 sessions", Load{Callers: 16, Sessions: 16, Names: 1}, options{}},
+}{
+	{"pairs, 16 callers in one session, Unlock", Load{Callers: 16, Sessions: 1}, options{}},
+	{"pairs, 256 callers in one session, Unlock", Load{Callers: 256, Sessions: 1}, options{}},
+	{"hand-offs, 16 callers in 3 sessions, cached", Load{Callers: 16, Sessions: 3, Names: 1}, options{cache: true}},
+	{"pairs, 1 caller, cached", Load{Callers: 1, Sessions: 1}, options{cache: true}},
+	{"byte-range pairs, 1 caller, cached", Load{Callers: 1, Sessions: 1}, options{cache: true, ranges: true}},
 }
 
 // runFeatures measures them.
@@ -74,11 +78,7 @@ func (s *suite) runFeatures(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", c.work, err)
 		}
-		note := " (asynchronous unlock)"
-		if c.how.cache {
-			note = " (local hand-off)"
-		}
-		s.add(Row{Work: c.work, Target: "-", Measured: rate(result.Services[0]) + note, Rival: "-"})
+		s.add(Row{Work: c.work, Target: "-", Measured: rate(result.Services[0]), Rival: "-"})
 	}
 	return nil
 }
@@ -86,25 +86,6 @@ func (s *suite) runFeatures(ctx context.Context) error {
 // rate formats the speed of a service.
 func rate(f Figure) string {
 	return fmt.Sprintf("%s/s, p50 %s, p99 %s", thousands(f.MedianPerSecond), inUnits(f.P50), inUnits(f.P99))
-}
-
-// runOwn measures what has no counterpart.
-func (s *suite) runOwn(ctx context.Context) error {
-	for _, w := range []struct {
-		work, target string
-		how          options
-	}{
-		{"cached pairs, 1 caller", "5,000,000/s, 0 messages", options{cache: true}},
-		{"fcntl lock and unlock, 1 caller", "100,000/s", options{cache: true, ranges: true}},
-	} {
-		result, err := contest{Load: Load{Callers: 1, Sessions: 1}, services: []Service{s.service(w.how)}, rounds: s.rounds, slice: s.slice}.run(ctx)
-		if err != nil {
-			return fmt.Errorf("%s: %w", w.work, err)
-		}
-		f := result.Services[0]
-		s.add(Row{Work: w.work, Target: w.target, Measured: rate(f) + ", " + messages(f.Messages) + " messages a pair", Rival: "-"})
-	}
-	return nil
 }
 
 // faultSeries is a way in which masters fail, and how often.
@@ -151,9 +132,9 @@ func spread(o *Outages) string {
 	return fmt.Sprintf("median %s, longest of %d %s", inUnits(o.Median), len(o.Each), inUnits(o.Longest))
 }
 
-// runCrowds measures idle sessions and held locks, each with servers of their own.
+// runCrowds measures idle sessions and held locks, each with servers of their own and with direct logins.
 func (s *suite) runCrowds(ctx context.Context) error {
-	where := s.place
+	where := place{env: s.env, local: true, dir: s.dir}
 	err := where.use(ctx, s.sessions, func(ctx context.Context) error {
 		c, err := measureCrowd(ctx, where.service(options{}), where.servers, s.sessions, 2*s.slice)
 		if err == nil {
@@ -168,7 +149,6 @@ func (s *suite) runCrowds(ctx context.Context) error {
 		return fmt.Errorf("idle sessions: %w", err)
 	}
 
-	where = s.place
 	err = where.use(ctx, localNodes, func(ctx context.Context) error {
 		h, err := measureHeld(ctx, where.service(options{}), where.servers, s.locks)
 		if err != nil {
@@ -185,15 +165,18 @@ func (s *suite) runCrowds(ctx context.Context) error {
 	return nil
 }
 
-// add adds a row, and shows it to who waits for the table.
+// add adds a row with its ratio in front, and shows it to who waits for the table.
 func (s *suite) add(r Row) {
+	if r.Ratio != nil {
+		r.Measured = r.Ratio.String() + ": " + r.Measured
+	}
 	s.rows = append(s.rows, r)
 	fmt.Fprintf(s.env.Stderr, "%s: %s\n", r.Work, r.Measured)
 }
 
 // run starts the lock servers and those of the rivals, and calls the parts.
 func (s *suite) run(ctx context.Context, rivals []StartRival, parts ...func(context.Context) error) error {
-	return s.use(ctx, localNodes, func(ctx context.Context) (err error) {
+	return s.use(ctx, localNodes*s.scale, func(ctx context.Context) (err error) {
 		for _, start := range rivals {
 			rival, startErr := start(ctx, s.dir)
 			if startErr != nil {
@@ -234,13 +217,12 @@ func (s *suite) print(w io.Writer) error {
 }
 
 func suiteCommand(env *tool.Env, extras Extras) *cobra.Command {
-	s := suite{extent: usualExtent, place: place{env: env, local: true}}
-	short := false
+	s, short := newSuite(env), false
 	cmd := &cobra.Command{
 		Use: "suite", Short: "Run the standard benchmarks and print a Markdown table", Example: "  gulm_bench suite >table.md",
 		Long: `Runs the standard benchmarks against lock servers on this host and prints a Markdown table. It takes
-about ten minutes; keep the host otherwise idle. Clients connect directly and without TLS, except in
-the last rows: those use gulm_noded and mutual TLS, like an installed cluster. The binary built from
+about ten minutes; keep the host otherwise idle. Clients use gulm_noded and mutual TLS, like an
+installed cluster; only the idle sessions and held locks log in directly. The binary built from
 cmd/gulm_bench/full also measures etcd, as "gulm_bench compare" does.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -251,13 +233,10 @@ cmd/gulm_bench/full also measures etcd, as "gulm_bench compare" does.`,
 			if etcd := extras.Rivals["etcd"]; etcd != nil {
 				rivals = append(rivals, etcd)
 			}
-			if err := s.run(cmd.Context(), rivals, s.runOutages, s.runContests, s.runFeatures, s.runOwn); err != nil {
+			if err := s.run(cmd.Context(), rivals, s.runOutages, s.runContests, s.runFeatures); err != nil {
 				return err
 			}
 			if err := s.runCrowds(cmd.Context()); err != nil {
-				return err
-			}
-			if err := s.use(cmd.Context(), localNodes, s.runInstalled); err != nil {
 				return err
 			}
 			return show(env, s.rows, s.print)

@@ -3,9 +3,6 @@
 package e2e
 
 import (
-	"context"
-	"fmt"
-	"net"
 	"os/exec"
 	"slices"
 	"testing"
@@ -113,36 +110,5 @@ func BenchmarkJob_Parent(b *testing.B) {
 		ms := medianMillis(run(), run("--max-time", "1h"), run("--lockspace", "leased", "--lease", "1h"))
 		b.ReportMetric(ms[1]/ms[0], "max-time-ratio")
 		b.ReportMetric(ms[2]/ms[0], "lease-ratio")
-	}
-}
-
-// BenchmarkJob_Start compares "gulm_tool run" with "etcdctl lock", each against three servers. Run it with -benchtime 1x.
-func BenchmarkJob_Start(b *testing.B) {
-	servers := localcluster.Names("lk", 3)
-	c := jobCluster(b, []string{"n1"}, 1)
-	b.Setenv("GULM_SOCKET", c.Machine("n1").Socket())
-	url := func(server, port int) string {
-		host, _, _ := net.SplitHostPort(c.Addresses()[server])
-		return fmt.Sprintf("http://%s:%d", host, port)
-	}
-	const clientPort, peerPort = 22379, 22380
-	for i, name := range servers {
-		_, err := c.Start("etcd-"+name, exec.Command("etcd", "--name", name, "--data-dir", c.Path("etcd-"+name),
-			"--listen-client-urls", url(i, clientPort), "--advertise-client-urls", url(i, clientPort),
-			"--listen-peer-urls", url(i, peerPort), "--initial-advertise-peer-urls", url(i, peerPort),
-			"--initial-cluster", fmt.Sprintf("lk1=%s,lk2=%s,lk3=%s", url(0, peerPort), url(1, peerPort), url(2, peerPort))))
-		c.Must(err)
-	}
-	endpoint := "--endpoints=" + url(0, clientPort)
-	c.Must(c.Wait(b.Context(), "etcd", func(ctx context.Context) error {
-		return exec.CommandContext(ctx, "etcdctl", endpoint, "endpoint", "health").Run()
-	}))
-	for b.Loop() {
-		ms := medianMillis(
-			func() time.Duration { return timeCommand(b, 0, binary(b, "gulm_tool"), "run", "--", "true") },
-			func() time.Duration { return timeCommand(b, 0, "etcdctl", endpoint, "lock", "true", "true") },
-		)
-		b.ReportMetric(ms[0], "ms/run")
-		b.ReportMetric(ms[0]/ms[1], "ratio")
 	}
 }

@@ -153,7 +153,7 @@ func testCompare(t *testing.T, running bench.Extras) {
 			}
 			continue
 		}
-		if row.Ratio.Median <= 0 || (row.Rivals["etcd"] == "") != strings.HasPrefix(row.Work, "locks") {
+		if row.Ratio.Median <= 0 || row.Rivals["etcd"] == "" {
 			t.Errorf("%+v", row)
 		}
 		if len(row.Services) == 0 {
@@ -172,7 +172,7 @@ func testCompare(t *testing.T, running bench.Extras) {
 		}
 		compared = append(compared, strings.Join(names[1:], " "))
 	}
-	if got, want := strings.Join(timed, " "), "gulm_run gulm_tool gulm_run hand-off Python, Python, leader change change locks"; got != want {
+	if got, want := strings.Join(timed, " "), "gulm_run gulm_tool gulm_run hand-off Python, Python, leader change change"; got != want {
 		t.Errorf("the rows of times begin with %s, want %s", got, want)
 	}
 	want := strings.Repeat("etcd ZooKeeper Redlock, ", 6) + "etcd ZooKeeper, etcd ZooKeeper"

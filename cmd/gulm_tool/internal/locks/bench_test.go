@@ -11,7 +11,7 @@ import (
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// BenchmarkPrint formats a received list, for profiles. "gulm_bench compare --only listing" times the whole command.
+// BenchmarkPrint formats a received list, for profiles.
 func BenchmarkPrint(b *testing.B) {
 	for _, count := range []int{20_000, 200_000} {
 		list := &List{sessions: map[uint64]*gulmv1.Session{1: {Process: "app", Program: &gulmv1.Program{Pid: 7, User: "root"}}}}

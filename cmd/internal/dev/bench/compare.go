@@ -138,7 +138,6 @@ part before the slash:
   python/loop     the same without a pause
   leader/vacancy  from a candidate's start until a watcher sees it lead, to etcd's Observe
   leader/change   from a resignation until the watchers see the successor
-  listing         "gulm_tool locks --json", to its table
   pairs           the library's locks, with UnlockWait and with Unlock
 
 The rows job, handoff, python and leader, and failover, are compared with etcd alone.`

@@ -65,7 +65,7 @@ func TestDuel_SidesTakeTurns(t *testing.T) {
 	if err != nil || d.rows[0].Measured != "2 x [0.5..4]: 3 ms" || d.rows[0].Rival != "6 ms" || !slices.Equal(order, []float64{1, 4, 20, 10, 3, 6}) {
 		t.Errorf("%+v in the order %v: %v", d.rows, order, err)
 	}
-	if _, _, err := alternate(t.Context(), 2, sideWith(1, 1), sideWith(1)); !errors.Is(err, io.EOF) {
+	if err := d.against(t.Context(), "work", "2 x", func(JobService) side { return sideWith(1) }); !errors.Is(err, io.EOF) {
 		t.Errorf("a side fails in the second round: %v", err)
 	}
 }
@@ -74,7 +74,7 @@ func TestCompare_ChecksItsFlagsBeforeItStarts(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	for line, want := range map[string]string{
 		"--only leaders": "no row", "--only=": "no row", "--only leader/": "no row", "redlock --only leader": "etcd alone", "--scale 0": "must be positive",
-		"etcd --only leader,listing --scale 10": "add its directory to $PATH",
+		"etcd --only leader,job --scale 10": "add its directory to $PATH",
 	} {
 		var errs strings.Builder
 		code := Main(strings.Fields("compare "+line), nil, io.Discard, &errs, Extras{Rivals: map[string]StartRival{}})
@@ -92,7 +92,7 @@ func TestChoose_RowsAndServices(t *testing.T) {
 		{[]string{"python", "job/lease", "idle"}, nil, "idle job/lease python/pause python/loop: etcd"},
 		{[]string{"pairs", "handoff"}, nil, "handoff pairs: etcd zookeeper redlock"},
 		{[]string{"pairs"}, []string{"zookeeper"}, "pairs: zookeeper"},
-		{nil, []string{"redlock"}, "idle listing pairs: redlock"},
+		{nil, []string{"redlock"}, "idle pairs: redlock"},
 	} {
 		chosen, services, err := choose(c.only, c.named)
 		var rows []string

@@ -77,42 +77,32 @@ func (d *duels) pairs(ctx context.Context) error {
 	return d.runFeatures(ctx)
 }
 
-// against adds the row of a duel with the rival.
+// against lets lock_gulmd and the rival take turns, and adds the row.
 func (d *duels) against(ctx context.Context, work, target string, sideOf func(JobService) side) error {
-	ours, theirs, err := alternate(ctx, d.rounds, sideOf(d.own), sideOf(d.other))
-	if err != nil {
-		return err
+	sides := [...]side{sideOf(d.own), sideOf(d.other)}
+	var times [len(sides)][]float64
+	for range d.rounds {
+		for i, measure := range sides {
+			round, cancel := context.WithTimeout(ctx, roundLimit)
+			ms, err := measure(round)
+			cancel()
+			if err != nil {
+				return err
+			}
+			times[i] = append(times[i], ms)
+		}
 	}
+	ours, theirs := times[0], times[1]
 	row := Row{Work: work, Target: target, Measured: inUnits(median(ours)), Rival: "-", Ratio: compare(theirs, ours)}
 	d.setRival(&row, d.otherName, inUnits(median(theirs)))
 	d.add(row)
 	return nil
 }
 
-// alternate lets two sides take turns, and returns the times of each.
-func alternate(ctx context.Context, rounds int, first, second side) (ofFirst, ofSecond []float64, err error) {
-	var times [2][]float64
-	for range rounds {
-		for i, measure := range [...]side{first, second} {
-			round, cancel := context.WithTimeout(ctx, roundLimit)
-			ms, err := measure(round)
-			cancel()
-			if err != nil {
-				return nil, nil, err
-			}
-			times[i] = append(times[i], ms)
-		}
-	}
-	return times[0], times[1], nil
-}
-
 // output runs a command and returns what it has printed. An error has the last line of its standard error.
 func output(cmd *exec.Cmd) (string, error) {
 	var out, errs strings.Builder
-	if cmd.Stdout == nil {
-		cmd.Stdout = &out
-	}
-	cmd.Stderr = &errs
+	cmd.Stdout, cmd.Stderr = &out, &errs
 	if err := cmd.Run(); err != nil {
 		return "", fmt.Errorf("%s: %w: %s", cmd.Args[0], err, localcluster.LastLine(errs.String()))
 	}

@@ -2,7 +2,6 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -24,7 +23,6 @@ const (
 	pausedPairs = 10
 	loopedPairs = 100
 	waitingJobs = 8
-	listedLocks = 20_000
 )
 
 const (
@@ -32,8 +30,6 @@ const (
 	jobTime = 70 * time.Millisecond
 	// pythonPause is the work of a program between two locks.
 	pythonPause = 100 * time.Millisecond
-	// listedResources is how many resources a lock server lists at most. Further locks share them.
-	listedResources = 100_000
 )
 
 // pythonLoop prints the median milliseconds of some pairs, with a pause of some seconds before each.
@@ -119,65 +115,6 @@ func (d *duels) drainQueue(ctx context.Context, service JobService, jobs int) (f
 	return milliseconds(time.Since(began)/time.Duration(jobs) - jobTime), err
 }
 
-// listing measures "gulm_tool locks --json" against the same list as a table.
-func (d *duels) listing(ctx context.Context) (err error) {
-	count := listedLocks * d.scale
-	space, err := (&gulm{config: d.own.daemonLogin}).login(ctx, 0)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, (&gulmSession{space: space}).Close(ctx)) }()
-	err = parallel(count, 256, func(i int) error {
-		_, err := space.Lock(ctx, "lock"+strconv.Itoa(i%listedResources), client.PR)
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("take the locks to list: %w", err)
-	}
-
-	path := d.own.Path("listing")
-	asJSON := d.own.list(path, "--json")
-	if _, err := asJSON(ctx); err != nil {
-		return err
-	}
-	if err := checkListed(path, count); err != nil {
-		return err
-	}
-	ofJSON, ofTable, err := alternate(ctx, d.rounds, asJSON, d.own.list(path))
-	if err != nil {
-		return err
-	}
-	d.add(Row{
-		Work: "locks --json, to the table, " + countOf(count, "lock"), Target: "0.5 x", Rival: "-",
-		Measured: inUnits(median(ofJSON)) + "; the table " + inUnits(median(ofTable)), Ratio: compare(ofTable, ofJSON),
-	})
-	return nil
-}
-
-// checkListed returns an error unless a file of "gulm_tool locks --json" has so many locks.
-func checkListed(path string, want int) error {
-	content, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	var list struct {
-		Resources []struct {
-			Locks []struct{} `json:"locks"`
-		} `json:"resources"`
-	}
-	if err := json.Unmarshal(content, &list); err != nil {
-		return err
-	}
-	listed := 0
-	for _, r := range list.Resources {
-		listed += len(r.Locks)
-	}
-	if listed != want {
-		return fmt.Errorf("%s lists %d of %d locks", toolBinary, listed, want)
-	}
-	return nil
-}
-
 // installedJobs is lock_gulmd as a JobService, through its node daemons.
 type installedJobs struct {
 	*localServers
@@ -231,20 +168,4 @@ def pair(name):
         lock.check()
 `
 	return j.command(ctx, 0, python, "-B", "-c", pair+script)
-}
-
-// list returns the side that writes all locks to a file.
-func (j installedJobs) list(path string, flags ...string) side {
-	return func(ctx context.Context) (float64, error) {
-		file, err := os.Create(path)
-		if err != nil {
-			return 0, err
-		}
-		args := append(j.ToolArgs(), "--timeout", roundLimit.String(), "locks", "--limit", "0")
-		cmd := exec.CommandContext(ctx, toolBinary, append(args, flags...)...)
-		cmd.Stdout = file
-		began := time.Now()
-		_, err = output(cmd)
-		return milliseconds(time.Since(began)), errors.Join(err, file.Close())
-	}
 }

@@ -38,7 +38,6 @@ var comparisons = []comparison{
 	{"python/loop", pythonLocks("1.2 x", loopedPairs, 0), []string{duelRival, python, toolBinary}},
 	{"leader/vacancy", (*duels).vacancy, []string{duelRival}},
 	{"leader/change", (*duels).change, []string{duelRival}},
-	{"listing", (*duels).listing, []string{toolBinary}},
 	{"pairs", (*duels).pairs, nil},
 }
 

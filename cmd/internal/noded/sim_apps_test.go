@@ -122,6 +122,8 @@ type app struct {
 	awaitsKill atomic.Bool
 	// inFunction: only the function of its run gives it a lease.
 	inFunction atomic.Bool
+	// isScript: the node daemon takes its lock.
+	isScript atomic.Bool
 	// straggles: it does not end when its machine shuts down.
 	straggles atomic.Bool
 	// mounted: it has got a journal.

@@ -66,7 +66,7 @@ func (w *room) useSlot(u *app) {
 // serve is an application that checks its lock. At its grant, it has each earlier one checked that still runs. Only with a lease can there be
 // one, and only if that holds on.
 func (r *recipes) serve(w *room, u *app) {
-	u.lock, u.careful = lockName{leasedSpace, oneOf(u.rnd, "x", "y", "z")}, true
+	u.lock, u.careful, u.leased = lockName{leasedSpace, oneOf(u.rnd, "x", "y", "z")}, true, true
 	_ = client.RunLocked(u.ask, u.lock.name, func(ctx context.Context) error { // it fails if its machine does
 		r.mu.Lock()
 		for earlier, lock := range r.served {
@@ -97,6 +97,7 @@ func (m *machine) lineClient(p *simulated) *line.Client {
 // script has the node daemon take its lock, and writes until it is done or killed. In the recipe with slots it shares them with the library.
 func (r *recipes) script(w *room, u *app) {
 	u.minHold = oneOf(u.rnd, 0, time.Second)
+	u.isScript.Store(true)
 	slots := map[bool]int{true: deckSlots, false: 1}[w.recipe == "slots"]
 	flags := []string{"--lock", u.lock.name, "--lockspace", u.lock.space, "--slots", fmt.Sprint(slots), "--min-hold", u.minHold.String()}
 	if lease := u.lock.options(w.lease).Lease; lease != 0 {

@@ -57,6 +57,7 @@ func (w *room) noteSignal(m *machine, p *simulated, signal unix.Signal) {
 	}
 	for _, u := range w.appsThat(func(u *app) bool { return u.simulated == owner && u.lock.name != callerLock && !isDamaged }) {
 		switch {
+		case u.isScript.Load(): // like a command, it is killed whenever its node's session ends
 		case !u.leased && u.lock.space != longSpace:
 			w.stuck("%s gets %v, although it has no lease", u.name, signal)
 		case longAt.Before(u.began) && m.stops.Load() == 0:

@@ -29,6 +29,7 @@ var links = map[string]string{
 	"cmd/fence_watchdog":   "",
 	"cmd/fence_ack_manual": "grpc settings",
 	"cmd/fence_node":       "grpc settings",
+	"cmd/gulm_run":         "",
 	"cmd/gulm_noded":       "grpc settings node",
 	"cmd/lock_gulmd":       "grpc settings server",
 	"cmd/gulm_tool":        "grpc settings server node development", // dev and demo run both daemons

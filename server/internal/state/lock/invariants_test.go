@@ -10,7 +10,7 @@ import (
 )
 
 // reading are the exported methods of a table that change no lock.
-var reading = strings.Fields(`SetLevel Begin Callbacks Changed Check Clone Compare Counters Counts Deadlocks Digest EarlyCallbacks Ended Explain Full HasPersistent Held HeldByEntry Holders FirstHeld HeldIn IsElsewhere IsNull
+var reading = strings.Fields(`SetLevel Begin Callbacks Changed Check Clone Counters Counts Deadlocks Digest EarlyCallbacks Ended Explain Full HasPersistent Held HeldByEntry Holders FirstHeld HeldIn IsNull
 	Joined Open Pressure Query Ranges DeadlocksWithin Resource ResourcesIn Sessions Settled SetLimits SetSuccessor Space SpaceOf Spaces TakeEvents TakeWaitEnds Unacknowledged Waits WaitsInLine Walk WalkBlockers
 	WalkHeld WalkInWay Named WalkNamed WalkQueued WalkWaits Watch Watched
 	Shown Granted UnshownIn WalkOwned Exclusive HoldingsOf FirstToken IsElected Awaited

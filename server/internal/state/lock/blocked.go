@@ -3,7 +3,6 @@ package lock
 import (
 	"cmp"
 	"math"
-	"slices"
 
 	"lock_gulmd/server/internal/state/byterange"
 	"lock_gulmd/server/internal/state/reason"
@@ -151,8 +150,6 @@ type View struct {
 	// Waits are the queued requests with what blocks them, in the order of the queues. Their
 	// names are empty.
 	Waits []Wait
-	// More is how many Waits are left out.
-	More int
 }
 
 // WalkWaits is Walk with the waits, at most so many for each request. contended leaves out the resources
@@ -179,15 +176,15 @@ func (t *Table) WalkWaits(most int, contended bool, yield func(*View) bool) {
 func (t *Table) viewOf(resource uint32, most int, v *View) *View {
 	t.resourceState(resource, &v.ResourceState)
 	t.addDelegations(resource, &v.ResourceState)
-	v.Waits, v.More = t.waitsOn(resource, most, v.Waits[:0])
+	v.Waits = t.waitsOn(resource, most, v.Waits[:0])
 	return v
 }
 
-// waitsOn appends the waits on one resource, and returns how many it left out.
-func (t *Table) waitsOn(resource uint32, most int, waits []Wait) (all []Wait, more int) {
+// waitsOn appends the waits on one resource, at most so many for each request.
+func (t *Table) waitsOn(resource uint32, most int, waits []Wait) []Wait {
 	at := t.resources.Get(resource).contention
 	if at == 0 {
-		return waits, 0
+		return waits
 	}
 	q := t.contentions.Get(at)
 	var inWay holdersInWay
@@ -195,23 +192,19 @@ func (t *Table) waitsOn(resource uint32, most int, waits []Wait) (all []Wait, mo
 		for slot := head; slot != 0; slot = t.locks.Get(slot).next {
 			l := t.locks.Get(slot)
 			holders := inWay.of(t, l).slots
-			if rest := len(holders) - 1 - most; rest > 0 { // one may be the request itself
-				holders, more = holders[:most+1], more+rest
-				if t.blocksRequest(l, l, l.requested) && !slices.Contains(holders, slot) {
-					more--
-				}
+			if len(holders)-1 > most { // one may be the request itself
+				holders = holders[:most+1]
 			}
 			listed := 0
 			t.eachBlocker(slot, holders, func(by uint32, behind bool) {
 				if listed++; listed > most {
-					more++
 					return
 				}
 				waits = append(waits, Wait{Waiter: t.claimOf(t.locks.Get(slot)), By: t.claimOf(t.locks.Get(by)), Behind: behind})
 			})
 		}
 	}
-	return waits, more
+	return waits
 }
 
 // WalkBlockers calls yield for each queued request, also for a byte range, and each lock, range

@@ -35,8 +35,8 @@ func TestWalk_ManyHoldersAndWaiters(t *testing.T) {
 		t.Errorf("%d pairs, %d calls of WalkInWay", pairs, inWay)
 	}
 	x.WalkWaits(3, true, func(v *View) bool {
-		if len(v.Waits) != 3*(n+1) || len(v.Waits)+v.More != pairs {
-			t.Errorf("%d waits and %d more, of %d", len(v.Waits), v.More, pairs)
+		if len(v.Waits) != 3*(n+1) {
+			t.Errorf("%d waits of %d", len(v.Waits), pairs)
 		}
 		return true
 	})

@@ -24,10 +24,6 @@ const (
 	TwoMachines = arrival.TwoMachines
 )
 
-// Claim is an attempt to log in with the name of a node whose earlier incarnation has not
-// ended.
-type Claim = arrival.Claim
-
 // AwaitedIn returns a function that says how long a node still has to come back after a start of the whole cluster before it
 // is fenced, false if it is not awaited. Call both in the View that s is from. They look at the waiting requests at most once.
 func (t *term) AwaitedIn(s *state.State) func(*member.Node) (time.Duration, bool) {

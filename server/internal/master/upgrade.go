@@ -25,9 +25,8 @@ const (
 // raising is the level that all lock servers know, and when it is put in force unless an
 // operator holds it back.
 type raising struct {
-	level   uint32
-	release string
-	at      time.Time
+	level uint32
+	at    time.Time
 }
 
 // commonLevel returns the highest level that all lock servers know, and the version of one that
@@ -95,7 +94,7 @@ func (t *term) raiseLevel(ctx context.Context) error {
 	for timing.SleepToPoll(ctx, upgradePeriod) {
 		level, release := commonLevel(t.m.cfg.Replica.Status().Peers)
 		if level != next.level {
-			next = raising{level, release, time.Now().Add(raiseDelay)}
+			next = raising{level, time.Now().Add(raiseDelay)}
 			if t.founded {
 				next.at, t.founded = time.Now(), false
 			}

@@ -5,7 +5,6 @@ import (
 
 	"lock_gulmd/server/internal/replica/disk"
 	"lock_gulmd/server/internal/replica/guard"
-	"lock_gulmd/server/internal/replica/link"
 	"lock_gulmd/server/internal/replica/succession"
 )
 
@@ -36,6 +35,4 @@ var (
 	ErrDamaged = disk.ErrDamaged
 	// ErrRemoved: this server was taken out of the cluster, and its disk is refused for good.
 	ErrRemoved = disk.ErrRemoved
-	// ErrRefused: a peer and this server do not accept each other.
-	ErrRefused = link.ErrRefused
 )

@@ -79,9 +79,6 @@ func (s *State) Configuration() Configuration {
 // Configurations returns the versions that are kept, the oldest first, for reading only.
 func (s *State) Configurations() []Configuration { return s.configs }
 
-// ForgetConfigurations drops all versions, as in the backups of earlier releases.
-func (s *State) ForgetConfigurations() { s.configs = nil }
-
 // RestoreConfiguration replaces the present version, or adds a later one. It is no command, and only precedes Recover.
 // Versions are kept without gaps, so the earlier ones go if v does not follow them.
 func (s *State) RestoreConfiguration(v Configuration) {

@@ -62,10 +62,10 @@ func TestWatchdog(t *testing.T) {
 			t.Fatal(why)
 		}
 	}
-	if timeout, expiry := r.Watchdog(NodeID{"n", 1}); timeout != 10_000 || expiry != 9000 {
-		t.Errorf("timeout %d, expiry %d", timeout, expiry)
+	if g := r.Guard(NodeID{"n", 1}); g.Timeout != 10_000 || g.Expiry != 9000 {
+		t.Errorf("timeout %d, expiry %d", g.Timeout, g.Expiry)
 	}
-	if timeout, expiry := r.Watchdog(NodeID{"n", 2}); timeout != 0 || expiry != 0 {
-		t.Errorf("another life: timeout %d, expiry %d", timeout, expiry)
+	if g := r.Guard(NodeID{"n", 2}); g.Timeout != 0 || g.Expiry != 0 {
+		t.Errorf("another life: timeout %d, expiry %d", g.Timeout, g.Expiry)
 	}
 }

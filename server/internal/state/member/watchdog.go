@@ -154,9 +154,3 @@ func (r *Registry) Guard(l NodeID) Guard {
 	}
 	return GuardOf(sessions)
 }
-
-// Watchdog returns Timeout and Expiry of the incarnation's Guard.
-func (r *Registry) Watchdog(l NodeID) (timeout, expiry int64) {
-	g := r.Guard(l)
-	return g.Timeout, g.Expiry
-}

@@ -37,9 +37,6 @@ func (x *Index) partOf(h uint32) int { return int(h*0x9e3779b1>>(32-partBits)) &
 
 func (p *part) mask() uint32 { return uint32(len(p.slots) - 1) }
 
-// Used returns how many slots are in the index.
-func (x *Index) Used() int { return x.used }
-
 // Next returns the slot of the next record that may have the hash h, 0 if there is none, and where to go on. A look-up
 // begins at i = h.
 func (x *Index) Next(h, i uint32) (slot, next uint32) {

@@ -185,9 +185,7 @@ type Config struct {
 type hooks struct {
 	fastPath     bool                           // hand raft's heartbeat handler to the transport
 	noStallWatch bool                           // do not time store calls
-	noPoison     bool                           // let store errors pass and forget them
 	noTailCap    bool                           // accept any MaxInFlight
-	noCRC        bool                           // accept damaged commands
 	noVerify     bool                           // start from a damaged snapshot or log
 	noHello      bool                           // accept any peer
 	noDoubt      bool                           // trust every disk
@@ -269,7 +267,7 @@ func (c Config) forLink() link.Config {
 
 // forGuard returns the settings of the guard around the stores.
 func (c Config) forGuard() guard.Config {
-	g := guard.Config{StallLimit: c.StoreStallLimit, Synced: c.Synced, Dir: c.Dir, Log: c.Log, NoPoison: c.hooks.noPoison}
+	g := guard.Config{StallLimit: c.StoreStallLimit, Synced: c.Synced, Dir: c.Dir, Log: c.Log}
 	if c.hooks.noStallWatch {
 		g.StallLimit = 0
 	}

@@ -92,7 +92,7 @@ func TestMark_ProvesOnlyADiskThatForgotNothing(t *testing.T) {
 				t.Fatalf("a new disk is doubtful: %s", s.Doubt())
 			}
 			g := guard.New(m.cfg.forGuard(), nil)
-			log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: d.Log, NoCRC: false}, Standing: s, End: d.End, Begin: func(*raft.Log) {}, Removed: func(uint64) {}}
+			log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: d.Log}, Standing: s, End: d.End, Begin: func(*raft.Log) {}, Removed: func(uint64) {}}
 			stable := &election.MarkedStable{Stable: &guard.Stable{Guard: g, Inner: d.Stable}, Standing: s}
 			for i := range uint64(10) {
 				must(t, log.StoreLog(&raft.Log{Index: i + 1, Term: 4, Type: raft.LogNoop}))

@@ -45,7 +45,6 @@ type Image interface {
 // fsm stands between raft and the machine.
 type fsm struct {
 	machine Machine
-	noCRC   bool
 	failed  func() bool
 	fail    func(error)
 	stop    <-chan struct{} // closed when Close begins
@@ -59,7 +58,7 @@ var _ raft.FSM = (*fsm)(nil)
 
 // newFSM returns the fsm of a replica that is about to start from its newest snapshot.
 func newFSM(r *Replica, m Machine) *fsm {
-	f := &fsm{machine: m, noCRC: r.cfg.hooks.noCRC, failed: r.hasFailed, fail: r.Fail, stop: r.stop}
+	f := &fsm{machine: m, failed: r.hasFailed, fail: r.Fail, stop: r.stop}
 	_, restored, _ := r.disk.NewestSnapshot() // disk.OpenStanding has read it already
 	f.applied.Store(restored.Index)
 	return f
@@ -78,9 +77,6 @@ func (f *fsm) Apply(l *raft.Log) any {
 	}
 
 	command, err := storage.Unseal(l.Data)
-	if err != nil && f.noCRC && len(l.Data) >= storage.EnvelopeLen {
-		command, err = l.Data[storage.EnvelopeLen:], nil
-	}
 	if err != nil {
 		err = fmt.Errorf("entry %d of term %d is not applied: %w", l.Index, l.Term, err)
 		f.fail(err)

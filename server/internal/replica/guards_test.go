@@ -214,7 +214,7 @@ func TestGuardDiskErrorPoisons(t *testing.T) {
 		// The disk works again, but the store must not be used before a restart.
 		logs[m.name].err.Store(nil)
 		g := m.r.guard
-		store := &guard.Log{Guard: g, Inner: logs[m.name], NoCRC: false}
+		store := &guard.Log{Guard: g, Inner: logs[m.name]}
 		if err := store.StoreLogs(nil); !errors.Is(err, ErrPoisoned) {
 			t.Errorf("a poisoned store answered %v", err)
 		}

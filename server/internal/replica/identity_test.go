@@ -233,20 +233,22 @@ func sameFiles(a, b *Memory) bool {
 }
 
 func TestGuardFlippedCommandIsNeverApplied(t *testing.T) {
-	for _, guarded := range []bool{true, false} {
+	for _, isDamaged := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
 			fatal := make(chan error, 1)
 			m := &tape{}
-			f := &fsm{machine: m, noCRC: !guarded, failed: func() bool { return len(fatal) > 0 }, fail: func(err error) { fatal <- err }}
+			f := &fsm{machine: m, failed: func() bool { return len(fatal) > 0 }, fail: func(err error) { fatal <- err }}
 			data := storage.Seal([]byte("grant alpha"))
-			data[len(data)-1] ^= 0x10
+			if isDamaged {
+				data[len(data)-1] ^= 0x10
+			}
 			f.Apply(&raft.Log{Index: 7, Term: 2, Data: data})
 			f.Apply(&raft.Log{Index: 8, Term: 2, Data: storage.Seal([]byte("next"))})
-			if guarded && (len(m.got()) != 0 || len(fatal) != 1) {
+			if isDamaged && (len(m.got()) != 0 || len(fatal) != 1) {
 				t.Errorf("a damaged command: applied %q, fatal %d", m.got(), len(fatal))
 			}
-			if !guarded && len(m.got()) != 2 {
-				t.Errorf("without the guard %q were applied", m.got())
+			if !isDamaged && len(m.got()) != 2 {
+				t.Errorf("of two intact commands, %q were applied", m.got())
 			}
 		})
 	}

@@ -84,7 +84,7 @@ func TestKilled_DuringAnElection(t *testing.T) {
 		}
 		s, d := m.start(t)
 		g, k := guard.New(m.cfg.forGuard(), nil), &killer{1000}
-		log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: killedLog{d.Log, k}, NoCRC: false}, Standing: s, End: d.End, Begin: func(*raft.Log) {}, Removed: func(uint64) {}}
+		log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: killedLog{d.Log, k}}, Standing: s, End: d.End, Begin: func(*raft.Log) {}, Removed: func(uint64) {}}
 		stable := &storage.OrderedVotes{StableStore: &election.MarkedStable{Stable: &guard.Stable{Guard: g, Inner: killedStable{d.Stable, k}}, Standing: s}}
 		must(t, follow(log, stable, 4, "lk2", 1, 0))
 
@@ -158,7 +158,7 @@ func TestMark_KeepsItsEndWhenATruncationFails(t *testing.T) {
 	m := &markedDisk{mem: NewMemory(), cfg: Config{Cluster: "alpha", Server: "lk1", Dir: "data", Servers: make([]Peer, 3)}.withDefaults()}
 	s, d := m.start(t)
 	g := guard.New(m.cfg.forGuard(), func(error) {})
-	log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: d.Log, NoCRC: false}, Standing: s, End: d.End, Begin: func(*raft.Log) {}, Removed: func(uint64) { g.Poison(errors.New("disk failed")) }}
+	log := &election.MarkedLog{Log: &guard.Log{Guard: g, Inner: d.Log}, Standing: s, End: d.End, Begin: func(*raft.Log) {}, Removed: func(uint64) { g.Poison(errors.New("disk failed")) }}
 	must(t, follow(log, d.Stable, 4, "lk2", 1, 0))
 	g.Running.Store(true)
 	g.ReleaseParked()

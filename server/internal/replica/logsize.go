@@ -81,7 +81,7 @@ func (r *Replica) trimLog(limit uint64) bool {
 		return false
 	}
 
-	log := &guard.Log{Guard: r.guard, Inner: r.disk.Log, NoCRC: r.cfg.hooks.noCRC}
+	log := &guard.Log{Guard: r.guard, Inner: r.disk.Log}
 	return log.DeleteRange(first, end) == nil && w.DiskSize() <= int64(limit)
 }
 

@@ -171,7 +171,7 @@ func openOnDisk(cfg Config, m Machine, d *disk.Disk, rl *link.RaftLogger) (*Repl
 func (r *Replica) startRaft(rl *link.RaftLogger) error {
 	conf := r.raftConfig(rl)
 	stable := &election.MarkedStable{Stable: &guard.Stable{Guard: r.guard, Inner: r.disk.Stable}, Standing: r.standing}
-	guarded := &guard.Log{Guard: r.guard, Inner: r.disk.Log, NoCRC: r.cfg.hooks.noCRC}
+	guarded := &guard.Log{Guard: r.guard, Inner: r.disk.Log}
 	bare := &election.MarkedLog{Log: guarded, Standing: r.standing, End: r.disk.End, Begin: func(*raft.Log) {}, Removed: r.checkRemoved}
 	snaps := raft.SnapshotStore(&storage.SnapStore{Inner: r.disk.Snaps})
 	if r.cfg.hooks.noVerify {

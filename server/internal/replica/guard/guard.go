@@ -29,7 +29,6 @@ const HungAfter = 10 * time.Second
 // remain leader.
 type Guard struct {
 	limit    time.Duration
-	noPoison bool
 	fail     func(error)   // called once, by the first fault
 	Running  atomic.Bool   // raft runs: a fault may no longer be reported by Open
 	released chan struct{} // closed by Close: parked calls return
@@ -51,13 +50,12 @@ type Config struct {
 	Synced     func(time.Duration) // when set, it is called with the duration of each write to the log
 	Dir        string              // for log lines
 	Log        *slog.Logger
-	NoPoison   bool // for tests: let errors pass and forget them
 }
 
 // New returns a guard that calls fail for its first fault while raft runs.
 func New(cfg Config, fail func(error)) *Guard {
 	return &Guard{
-		limit: cfg.StallLimit, noPoison: cfg.NoPoison, fail: fail, released: make(chan struct{}), log: cfg.Log,
+		limit: cfg.StallLimit, fail: fail, released: make(chan struct{}), log: cfg.Log,
 		synced: cfg.Synced, Writing: func([]*raft.Log) {}, dir: cfg.Dir, Room: &Room{},
 	}
 }
@@ -72,9 +70,6 @@ func (g *Guard) Poisoned() error {
 
 // Poison makes all later calls fail with ErrPoisoned. Only the first cause counts.
 func (g *Guard) Poison(cause error) {
-	if g.noPoison {
-		return
-	}
 	err := fmt.Errorf("%w: %w", ErrPoisoned, cause)
 	if g.err.CompareAndSwap(nil, &err) && g.Running.Load() {
 		g.fail(fmt.Errorf("disk of this server cannot be trusted any more: %w", cause))
@@ -166,7 +161,6 @@ func (g *Guard) parkCaller() bool {
 type Log struct {
 	Guard *Guard
 	Inner storage.Log
-	NoCRC bool
 }
 
 var (
@@ -196,9 +190,6 @@ func (s *Log) GetLog(index uint64, l *raft.Log) error {
 		if err := s.Inner.GetLog(index, l); err != nil {
 			return err
 		}
-		if s.NoCRC {
-			return nil
-		}
 		return storage.CheckEntry(l)
 	})
 	if s.Guard.Poisoned() != nil && s.Guard.parkCaller() {
@@ -215,7 +206,7 @@ func (s *Log) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}) }
 // without blaming this server's disk.
 func (s *Log) StoreLogs(logs []*raft.Log) error {
 	for _, l := range logs {
-		if err := storage.CheckEntry(l); err != nil && !s.NoCRC {
+		if err := storage.CheckEntry(l); err != nil {
 			return fmt.Errorf("not written to the log: %w", err)
 		}
 	}

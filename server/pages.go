@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -98,13 +97,7 @@ func (p *peers) status(ctx context.Context, name, address string, brief bool) (*
 	}
 
 	// gRPC only says that there is no connection, not why.
-	dial := p.opt.Dial
-	if dial == nil {
-		dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", address)
-		}
-	}
-	tried, failed := dial(ctx, address)
+	tried, failed := p.dial(ctx, address)
 	if failed != nil {
 		return nil, failed
 	}

@@ -166,19 +166,13 @@ func (f *Forwarder) Call(ctx context.Context, target string, do func(context.Con
 // Stream forwards a stream to a target until one side ends it. ctx is that of the caller's stream, perhaps with
 // metadata for the target. first was read from the stream already, nil for none.
 func (f *Forwarder) Stream(ctx context.Context, target, method string, caller grpc.ServerStream, first *Frame) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	c := &call{cancel}
-	l, err := f.acquire(target, c)
-	if err != nil {
-		return err
-	}
-	defer f.release(l, c)
-	stream, err := l.conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method, grpc.ForceCodecV2(Codec()))
-	if err == nil {
-		err = f.relay(caller, stream, first)
-	}
-	return causeOfCut(ctx, err)
+	return f.Call(ctx, target, func(ctx context.Context, conn *grpc.ClientConn) error {
+		stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method, grpc.ForceCodecV2(Codec()))
+		if err != nil {
+			return err
+		}
+		return f.relay(caller, stream, first)
+	})
 }
 
 // causeOfCut returns why a call was cut, or else err.

@@ -62,13 +62,5 @@ func checkAdmin(env *tool.Env, operation string) error {
 
 // read makes a call on the master, or on another lock server if there is none.
 func read(ctx context.Context, env *tool.Env, do func(context.Context, gulmv1.AdminServiceClient) error) error {
-	c, err := env.Cluster()
-	if err != nil {
-		return err
-	}
-	ctx, cancel := env.Limit(ctx)
-	defer cancel()
-	return c.Master(ctx, tool.Call{Again: true, Standby: true, Do: func(ctx context.Context, conn *grpc.ClientConn) error {
-		return do(ctx, gulmv1.NewAdminServiceClient(conn))
-	}})
+	return callMasterAs(ctx, env, tool.Call{Again: true, Standby: true}, do)
 }

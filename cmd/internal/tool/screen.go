@@ -38,7 +38,6 @@ type Screen struct {
 	width    int
 	folds    bool
 	coloured bool
-	terminal bool
 	// column is where the next character goes.
 	column int
 	// failed is the error of a write. A command whose output is lost has not done its job.
@@ -47,12 +46,6 @@ type Screen struct {
 
 // Page is a writer whose lines a Screen folds as on a terminal, for the output that the manual shows.
 type Page struct{ io.Writer }
-
-// IsTerminal reports whether a stream of Env goes to a terminal.
-func IsTerminal(w io.Writer) bool {
-	s, ok := w.(*Screen)
-	return ok && s.terminal
-}
 
 // NewScreen returns a screen that writes to out.
 func NewScreen(out io.Writer) *Screen {
@@ -63,7 +56,7 @@ func NewScreen(out io.Writer) *Screen {
 	}
 	if file, ok := out.(*os.File); ok {
 		if size, err := unix.IoctlGetWinsize(int(file.Fd()), unix.TIOCGWINSZ); err == nil {
-			s.terminal, s.folds = true, true
+			s.folds = true
 			s.coloured = os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 			if size.Col > 0 {
 				s.width = max(int(size.Col), leastWidth)

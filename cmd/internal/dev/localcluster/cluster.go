@@ -70,8 +70,8 @@ type Config struct {
 	TLS bool
 	// Binaries has paths by binary name. A binary that is missing here is looked for in bin/, then in PATH.
 	Binaries map[string]string
-	// ServerArgs are added to the arguments of every lock server, NodeArgs to those of every node daemon.
-	ServerArgs, NodeArgs []string
+	// ServerArgs are added to the arguments of every lock server.
+	ServerArgs []string
 	// Env is added to the environment of every command that Machine.Command returns.
 	Env []string
 }

@@ -97,7 +97,7 @@ func (m *Machine) NodeCommand(args ...string) *exec.Cmd {
 		"--config", m.c.ConfigDir(), "--cluster", m.c.Name, "--name", m.Name, "--group", "", "--run-dir", m.RunDir,
 		"--servers", strings.Join(m.c.Addresses(), ","), "--kernel-dlm=false",
 	}
-	return m.Command(NodeBinary, slices.Concat(own, m.c.securityArgs(identity.Node, m.Name), m.c.NodeArgs, args)...)
+	return m.Command(NodeBinary, slices.Concat(own, m.c.securityArgs(identity.Node, m.Name), args)...)
 }
 
 // StartServer starts the lock server, or starts it again on its data. The process has the machine's name.

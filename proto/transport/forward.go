@@ -168,10 +168,10 @@ func (f *Forwarder) Call(ctx context.Context, target string, do func(context.Con
 func (f *Forwarder) Stream(ctx context.Context, target, method string, caller grpc.ServerStream, first *Frame) error {
 	return f.Call(ctx, target, func(ctx context.Context, conn *grpc.ClientConn) error {
 		stream, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method, grpc.ForceCodecV2(Codec()))
-		if err != nil {
-			return err
+		if err == nil {
+			err = f.relay(caller, stream, first)
 		}
-		return f.relay(caller, stream, first)
+		return causeOfCut(ctx, err)
 	})
 }
 

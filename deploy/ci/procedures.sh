@@ -9,6 +9,7 @@
 # directories with the binaries of this tree and of the last release, which are built otherwise.
 #
 # The stories of jobs.md, reboot and sleep boot real systemd with the shipped units, and need cgroup2, D-Bus and Debian's cron.
+# The story unit needs redis-tools, and the package redis-server unpacked in /usr/local/share/redis-server, as .ci/run does.
 # LOGS names a directory that receives each story's logs.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -29,6 +30,8 @@ source=$PWD system_path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:
 . deploy/ci/procedures/systemd.sh
 # shellcheck source=procedures/jobs.sh
 . deploy/ci/procedures/jobs.sh
+# shellcheck source=procedures/unit.sh
+. deploy/ci/procedures/unit.sh
 # shellcheck source=procedures/scripts.sh
 . deploy/ci/procedures/scripts.sh
 # shellcheck source=procedures/rented.sh

@@ -27,6 +27,7 @@ contents:
   - {src: ../gulm-run-dir.service, dst: /lib/systemd/system/sysinit.target.wants/gulm-run-dir.service, type: symlink}
   - {src: deploy/package/systemd/gulm-no-sleep.service, dst: /lib/systemd/system/gulm-no-sleep.service}
   - {src: ../gulm-no-sleep.service, dst: /lib/systemd/system/sleep.target.requires/gulm-no-sleep.service, type: symlink}
+  - {src: deploy/package/systemd/gulm-lock@.service, dst: /lib/systemd/system/gulm-lock@.service}
   - {src: deploy/package/systemd/run-gulm.conf, dst: /lib/systemd/system/run-gulm.mount.d/gulm.conf}
   - {src: deploy/package/systemd/cluster-md@.service, dst: /lib/systemd/system/cluster-md@.service}
   - {src: deploy/package/systemd/blk-availability.conf, dst: /lib/systemd/system/blk-availability.service.d/gulm.conf}

@@ -100,6 +100,7 @@ const (
 	KindNodeStorageUnknown Kind = "node_storage_unknown"
 	KindNodeRunDirectory   Kind = "node_run_directory"
 	KindNodeSocket         Kind = "node_socket"
+	KindNodeUnit           Kind = "node_unit"
 	KindNodeDLMFilter      Kind = "node_dlm_filter"
 	KindNodeDescriptors    Kind = "node_descriptors"
 	KindNodeUserLimit      Kind = "node_user_limit"

@@ -45,6 +45,7 @@ var topics = []struct{ heading, link, kinds string }{
 	{"Certificates", "certificates.md", "certificate revocations_differ"},
 	{"Faulty settings", "nodes.md#restart-with-faulty-files", "server_settings node_settings"},
 	{"Stopped and remaining processes", "jobs.md#end-a-job", "holder_stopped holder_leftover"},
+	{"Services", "jobs.md#run-a-service-on-one-host", "node_unit"},
 	{"Journals", "troubleshooting.md#gulmjournalnotreplayed", "journal_replay journal_not_replayed journal only_spectators"},
 	{"Added journals", "filesystems.md#add-a-journal", "journal_unknown node_cannot_replay"},
 	{"Mirrors", "volumes.md#nodes-that-use-different-legs", "legs_differ"},

@@ -21,6 +21,8 @@ type Options struct {
 
 	Lock, Mode, Lockspace, Announce string
 	Wait, Lease, MinHold, MaxTime   time.Duration
+	// Unit is the systemd service that the lock is to cover.
+	Unit string
 	// ConflictStatus is the exit status for a lock that is not free.
 	ConflictStatus              int
 	Slots                       int
@@ -54,6 +56,7 @@ func NewOptions() *Options {
 	flags.BoolVar(&o.CommandOnly, "command-only", false, "only the command keeps the lock, not its descendants (like flock -o)")
 	flags.IntVar(&o.Slots, "slots", 1, "let up to `N` jobs have the lock at a time, at most 100")
 	flags.StringVar(&o.Announce, "announce", "", "tell `VALUE`, such as an address, to the watchers of the lock")
+	flags.StringVar(&o.Unit, "unit", "", "run the systemd service `NAME` instead of a command")
 	return o
 }
 
@@ -103,6 +106,10 @@ func (o *Options) Check() error {
 		return Usage("--max-time %v is negative", o.MaxTime)
 	case o.ConflictStatus < 0 || o.ConflictStatus > 255:
 		return Usage("--conflict-exit-code %d: want 0 to 255", o.ConflictStatus)
+	case o.Has("unit") && o.Unit == "":
+		return Usage("--unit is empty")
+	case o.Has("unit") && (o.CommandOnly || o.MaxTime != 0):
+		return Usage("--unit cannot be combined with --command-only or --max-time: the unit can have RuntimeMaxSec=")
 	case o.Lease < 0:
 		return Usage("--lease %v is negative", o.Lease)
 	case o.Lease > 0 && o.Lockspace == names.JobsLockspace:
@@ -123,6 +130,8 @@ func (o *Options) CheckWithoutCommand(what string) error {
 		return Usage("%s cannot be combined with -E 0: its status 0 means that it has held the lock", what)
 	case o.CommandOnly:
 		return Usage("%s cannot be combined with --command-only", what)
+	case o.Has("unit"):
+		return Usage("%s cannot be combined with --unit", what)
 	}
 	return nil
 }

@@ -24,6 +24,7 @@ import (
 	nodelogin "lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/serverconf"
 	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/cmd/internal/version"
 	"lock_gulmd/fence"
@@ -505,7 +506,7 @@ func (d *daemon) exitStatus(err error) int {
 
 // notify sends a state to systemd.
 func (d *daemon) notify(state string) {
-	if err := service.Notify(state); err != nil {
+	if err := systemd.Notify(state); err != nil {
 		d.log.Warn("cannot notify systemd", "state", state, "err", err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/proto/timing"
 )
 
@@ -156,7 +157,7 @@ func TestStop(t *testing.T) {
 
 func TestNotify(t *testing.T) {
 	t.Setenv(service.NotifyEnv, "")
-	if err := service.Notify("READY=1"); err != nil {
+	if err := systemd.Notify("READY=1"); err != nil {
 		t.Errorf("without a socket: %v", err)
 	}
 	path := filepath.Join(t.TempDir(), "s")
@@ -166,7 +167,7 @@ func TestNotify(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Setenv(service.NotifyEnv, name)
-		if err := service.Notify("READY=1"); err != nil {
+		if err := systemd.Notify("READY=1"); err != nil {
 			t.Error(err)
 		}
 		buf := make([]byte, 64)
@@ -176,7 +177,7 @@ func TestNotify(t *testing.T) {
 		}
 		_ = conn.Close()
 	}
-	if err := service.Notify("READY=1"); err == nil {
+	if err := systemd.Notify("READY=1"); err == nil {
 		t.Error("a socket without a reader: no error")
 	}
 }

@@ -18,6 +18,8 @@ type faultList struct {
 	room []daemon.NodeWait
 	// sockets are the paths of those that the daemon has created.
 	sockets []string
+	// units are those that their locks do not protect.
+	units []daemon.NodeWait
 	// refusals name the users who have reached a limit.
 	refusals []daemon.NodeWait
 	// lostRecord is empty unless the record of an application was damaged.
@@ -65,7 +67,7 @@ func (f *faultList) publish(node *daemon.Node) {
 	if node == nil {
 		return
 	}
-	all := slices.Concat(f.storage, f.room, f.lostRecord, f.kernel, f.refusals)
+	all := slices.Concat(f.storage, f.room, f.lostRecord, f.units, f.kernel, f.refusals)
 	for _, part := range slices.Sorted(maps.Keys(f.byPart)) {
 		for _, text := range f.byPart[part] {
 			all = append(all, daemon.NodeWait{Kind: daemon.WaitSettings, Text: text})

@@ -381,6 +381,7 @@ func (d *nodeDaemon) serve(signals <-chan os.Signal) error {
 	running.Go(func() { d.forwarder.inspectPrograms(d.programs.Context()) })
 	running.Go(d.watchStorage)
 	running.Go(d.watchRoom)
+	running.Go(d.watchUnits)
 	running.Go(d.watchRefusals)
 	running.Go(func() { d.programs.DeliverKills(d.forwarder.sendKill) })
 

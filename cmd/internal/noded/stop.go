@@ -14,6 +14,7 @@ import (
 	"lock_gulmd/cmd/internal/noded/joblife"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service"
+	"lock_gulmd/cmd/internal/systemd"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
@@ -42,7 +43,7 @@ const (
 
 // notify sends a state such as READY=1 to systemd, if it runs the daemon. Without an answer there is
 // nothing to do: systemd starts the daemon again.
-func notify(state string) { _ = service.Notify(state) }
+func notify(state string) { _ = systemd.Notify(state) }
 
 // stopKind says why the daemon is asked to end.
 type stopKind int
@@ -148,6 +149,7 @@ func (d *nodeDaemon) wait(signals <-chan os.Signal, failed <-chan error) error {
 				notify(fmt.Sprintf("WATCHDOG_USEC=%d", stopWatchdog.Microseconds()))
 				d.programs.KillAllJobs()
 				d.forwarder.callDuring(func() { d.programs.FinishKills(programs.KillTimeout) })
+				d.programs.StopUnits()
 				return fmt.Errorf("session of the node is over: %w", err)
 			}
 			if stopping.IsZero() {

@@ -41,6 +41,11 @@ finds its slot, 1 to N, in $GULM_SLOT. A run without the flag uses slot 1.
 With --announce VALUE, "gulm_tool leader LOCK" prints that value on any node while the job has the
 lock. Such a run raises no alert by waiting.
 
+With --unit NAME there is no command: this tool starts that systemd service, stops it at SIGTERM,
+and exits when it is inactive, with 1 if it has failed. The lock, which has the service's name by
+default, is held until the service has no process and no queued job, even if this tool is killed.
+It needs root, and a lock without a lease. "systemctl enable --now gulm-lock@NAME" uses it.
+
 With --coprocess there is no command: the lock belongs to the calling process, which gulm_noded
 treats as the job. Once it has the lock, this tool prints "locked TOKEN SLOT". It answers each input
 line "check" with "valid" or "invalid REASON". It releases the lock at the line "release", or at

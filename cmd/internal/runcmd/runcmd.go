@@ -15,6 +15,8 @@ import (
 
 // Exit statuses of the tool itself, as timeout and env have them. Others are those of the command.
 const (
+	// ExitUnitFailed: the service of --unit has failed.
+	ExitUnitFailed = 1
 	// ExitNotObtained: the lock servers have said that the lock is not free, at the end of --wait. -E replaces it.
 	ExitNotObtained = line.StatusNotObtained
 	// ExitFailed: the command was not started for another reason.
@@ -58,6 +60,8 @@ func (j *Job) Run(ctx context.Context, args []string) error {
 		return j.listen(ctx, args)
 	case j.coprocess:
 		return j.serve(ctx, args)
+	case j.Has("unit"):
+		return j.runUnit(ctx, args)
 	case len(args) == 0:
 		return line.Usage("missing command, as in gulm_tool run --lock backup -- COMMAND")
 	}

@@ -2,35 +2,19 @@ package service
 
 import (
 	"context"
-	"net"
 	"os"
 	"os/exec"
 	"strings"
 	"time"
+
+	"lock_gulmd/cmd/internal/systemd"
 )
 
 // NotifyEnv names the socket on which systemd expects the state of a service.
-const NotifyEnv = "NOTIFY_SOCKET"
+const NotifyEnv = systemd.NotifyEnv
 
 // ResultEnv says, to a command of ExecStopPost= alone, how the service has ended.
 const ResultEnv = "SERVICE_RESULT"
-
-// Notify sends a state such as READY=1 to systemd. It does nothing and returns nil if
-// systemd does not expect it.
-func Notify(state string) error {
-	name := os.Getenv(NotifyEnv)
-	if name == "" {
-		return nil
-	}
-
-	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: name, Net: "unixgram"})
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	_, err = conn.Write([]byte(state))
-	return err
-}
 
 // Ask returns what a command of systemctl prints within a time, also if the command fails.
 func Ask(limit time.Duration, args ...string) (string, error) {

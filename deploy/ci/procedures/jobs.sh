@@ -61,7 +61,7 @@ install_jobs() {
 	local job
 	for job in worker report digest; do install "$source/deploy/ci/procedures/writer" "$dir/$1/root/usr/local/bin/$job"; done
 	touch "$dir"/power/{worker,report,digest}.disk "$dir/power/$1.mail"
-	install_block "$1" jobs.md 'Run a service on one host' 1
+	install_block "$1" jobs.md 'Run a service under a lease' 1
 	install_block "$1" jobs.md 'Run a cron job on one host' 1 's/^([0-9*]+ ){5}/@reboot /'
 	install_block "$1" jobs.md 'With a systemd timer' 1 s/report/digest/g
 	install_block "$1" jobs.md 'With a systemd timer' 2 s/report/digest/g
@@ -118,7 +118,7 @@ invocations() {
 
 start_worker() {
 	local host
-	for host in "${hosts[@]}"; do ssh "$host" "$(blocks "$source/deploy/docs/jobs.md" 'Run a service on one host' 2)"; done
+	for host in "${hosts[@]}"; do ssh "$host" "$(blocks "$source/deploy/docs/jobs.md" 'Run a service under a lease' 2)"; done
 	one_worker
 }
 

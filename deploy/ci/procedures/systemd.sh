@@ -20,7 +20,7 @@ install_systemd() {
 	mkdir -p "$1"/etc/systemd/system/lock_gulmd.service.d "$1"/var/log/journal "$1"/power
 	systemd-id128 new >"$1/etc/machine-id"
 	printf '[Journal]\nReadKMsg=no\nAudit=\n' >"$1/etc/systemd/journald.conf"
-	cp "$source"/deploy/package/systemd/{lock_gulmd,gulm_noded,gulm-logins,gulm-run-dir,gulm-no-sleep}.service "$1/lib/systemd/system/"
+	cp "$source"/deploy/package/systemd/{lock_gulmd,gulm_noded,gulm-logins,gulm-run-dir,gulm-no-sleep,gulm-lock@}.service "$1/lib/systemd/system/"
 	# The lock server's sandbox mounts a new /proc, which would show the real kernel's boot ID.
 	printf '[Service]\nBindReadOnlyPaths=/run/boot_id:/proc/sys/kernel/random/boot_id\n' >"$1/etc/systemd/system/lock_gulmd.service.d/boot-id.conf"
 	ln -sf /power/bin/gulm_tool "$1/usr/bin/"
@@ -50,6 +50,7 @@ systemd_machine() {
 		until [[ $(<"$dir/power/$2") == off ]]; do sleep 0.2; done
 		echo 1 >"$cgroup/cgroup.kill"
 		soon 30 grep -x 'populated 0' "$cgroup/cgroup.events"
+		ip -n "$1" -4 address flush dev eth0 secondary # the network namespace outlasts the machine
 		echo off >"$dir/power/$2.is"
 	done
 }

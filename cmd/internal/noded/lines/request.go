@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/cmd/internal/line"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/systemd"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
@@ -55,6 +56,9 @@ func (c *connection) newRequest(sent string, flags []string) (*request, error) {
 	}}
 	if !o.Has("id") {
 		q.asked.ID = rand.Text()
+	}
+	if o.Has("unit") {
+		q.asked.Unit = systemd.Service(o.Unit)
 	}
 	if o.Has("wait") {
 		q.terms.Wait = o.Wait
@@ -101,6 +105,8 @@ func (q *request) take(ctx context.Context) error {
 			return q.programs.ConfirmJob(ctx, q.record)
 		}
 		q.terms.Began = time.Now().Add(-q.programs.Waited(q.record))
+	} else if err := q.admitUnit(ctx); err != nil {
+		return err
 	}
 	for {
 		err := q.attempt(ctx)
@@ -219,6 +225,7 @@ func (q *request) grantLine() string {
 // explain gives an error its lock, its exit status and its remedy.
 func (q *request) explain(err error) error {
 	f := &line.Failure{Status: line.StatusFailed, Reason: q.terms.Wrap(err).Error()}
+	f.Advice = line.AsFailure(err).Advice
 	switch {
 	case errors.Is(err, joblock.ErrHolderFailed): // no other host runs the job either
 		f.Advice = "gulm_tool status shows what the lock waits for"

@@ -8,6 +8,7 @@
 //	session.go   its requests to the lock servers
 //	stream.go    how those get there
 //	held.go      checks and releases
+//	unit.go      who may ask for a systemd unit
 package lines
 
 import (

@@ -7,6 +7,7 @@
 //	caller.go, service.go, requests.go   who calls, the calls about jobs, and the locks that the daemon takes itself
 //	session.go, logout.go                logins, logouts, and logouts that have got no answer
 //	watch.go, keepers.go, hold.go        when a session ends
+//	units.go                             systemd units that keep a session
 //	returned.go                          callers that wait for that
 //	terms.go, waiting.go, limits.go      the claims and deadlines of its jobs
 //	orders.go, stopped.go                ends that an operator or the daemon orders

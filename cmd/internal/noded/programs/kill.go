@@ -69,6 +69,9 @@ func (p *Programs) noteKillInMemory(kill jobs.Kill) (changed map[*Record]bool, r
 		}
 		process := fmt.Sprintf("application[%d]", c.Owner.PID)
 		if r := p.byID[c.Logins[0]]; r != nil {
+			if r.Request.Unit != "" && kill.Reason == joblife.StopTimedOut { // the unit is not killed, and its stop continues
+				continue
+			}
 			process = r.String()
 		}
 		reports = append(reports, killedJob{Key: c.ID, Lockspace: string(c.Lockspace), Lock: string(c.Lock), Process: process, Reason: kill.Reason})

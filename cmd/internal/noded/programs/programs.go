@@ -79,6 +79,8 @@ type Programs struct {
 
 	// ending has the sessions whose records have an Order. Heartbeats read it, and must not wait for mu.
 	ending sync.Map
+	// askedUnits has the time since boot of the newest request for each systemd.Unit.
+	askedUnits sync.Map
 
 	mu   sync.Mutex
 	byID map[string]*Record
@@ -121,6 +123,7 @@ func Open(dir string, s Servers, k Kernel, cgroups jobs.Cgroups, log *slog.Logge
 	}
 	p.jobs.Enforce()
 	p.killUnrecorded(families)
+	p.watchers.Go(p.stopInheritedUnits)
 	return p, nil
 }
 

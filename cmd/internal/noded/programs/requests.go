@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/cmd/internal/noded/jobs"
+	"lock_gulmd/cmd/internal/systemd"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
 )
@@ -18,6 +19,8 @@ type Request struct {
 	// ID is the program's name for it, and Line what it has sent.
 	ID   string `json:"id"`
 	Line string `json:"line"`
+	// Unit is "" unless the program runs one under the lock.
+	Unit systemd.Unit `json:"unit,omitempty"`
 }
 
 // Grant is what that program may have been told.

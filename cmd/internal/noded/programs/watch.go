@@ -86,6 +86,9 @@ func (p *Programs) awaitExit(ctx context.Context, r *Record) (note string, ended
 // end ends the session of a program that has ended or logged out, however long the servers are away. They take its minimum hold
 // over with that, so that the hold survives a failure of this node.
 func (p *Programs) end(r *Record) {
+	if !p.outwaitUnit(r) {
+		return
+	}
 	p.mu.Lock()
 	r.stderr.Close() // its reader must not wait for the servers
 	r.stderr = nil

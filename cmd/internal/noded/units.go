@@ -1,0 +1,33 @@
+package noded
+
+import (
+	"slices"
+	"time"
+
+	"lock_gulmd/client/daemon"
+)
+
+const (
+	// waitUnit: a unit of "gulm_tool run --unit" runs without its lock, or could.
+	waitUnit = "node_unit"
+	// unitsPeriod is how often that is checked.
+	unitsPeriod = 5 * time.Second
+)
+
+// watchUnits reports such units until the daemon ends. It stops none, since an operator may have started it on purpose.
+func (d *nodeDaemon) watchUnits() {
+	var shown []daemon.NodeWait
+	for d.programs.Pause(unitsPeriod) {
+		var waits []daemon.NodeWait
+		for _, fault := range d.programs.UnitFaults() {
+			wait := daemon.NodeWait{Kind: waitUnit, Text: fault.Error()}
+			if waits = append(waits, wait); !slices.Contains(shown, wait) {
+				d.log.Error("unit is not protected by its lock", "err", fault)
+			}
+		}
+		if !slices.Equal(waits, shown) {
+			shown = waits
+			d.replace(&d.faults.units, waits)
+		}
+	}
+}

@@ -109,7 +109,9 @@ func TestUnit_KeepsTheLockUntilItsLastHookHasEnded(t *testing.T) {
 			rival := n.startWithRival()
 			end(n)
 			n.await("app", "SubState", "stop-post")
-			n.does("restart", unit)
+			n.await(unit, "SubState", "running")
+			rival.silent(t, unitPatience)
+			n.kill(unit)
 			rival.silent(t, unitPatience)
 			n.finishStop()
 			rival.reads(t, "held")
@@ -162,7 +164,7 @@ func TestUnit_IsStoppedWhenTheNodeLosesItsSession(t *testing.T) {
 	f, n := newUnitNode(t, "")
 	n.does("start", template)
 	n.await("app", "SubState", "running")
-	n.install(unit, "[Service]\nExecStart=false\n") // no next process helps
+	n.install(unit+".d/z.conf", "[Service]\nRestart=no\nExecStopPost=\n") // no next process helps
 	_, err := f.Admin("lk1").ForceExpire(t.Context(), &gulmv1.ForceExpireRequest{Node: "n1", Reason: "test"})
 	f.Must(err)
 	n.await("app", "SubState", "stop-post")
@@ -213,6 +215,7 @@ func TestUnit_ExitStatusAndRejections(t *testing.T) {
 		"part.service":     "[Unit]\nPartOf=whole.service\nAfter=wanted.service\n[Service]\nExecStart=sleep infinity\n",
 		"wants.target":     "[Unit]\nWants=wanted.service\n",
 		"locks.service":    works + "ExecStart=" + n.tool + " run -- true\nExecStart=true\n",
+		"early.service":    works + "[Unit]\nBefore=network.target\n",
 		"stubborn.service": works + "[Unit]\nRefuseManualStop=yes\n",
 	} {
 		n.f.Must(os.WriteFile(filepath.Join(n.dir, "units", name), []byte(text), 0o600))
@@ -232,6 +235,7 @@ func TestUnit_ExitStatusAndRejections(t *testing.T) {
 		{"wanted", "125", "WantedBy=wants.target"},
 		{"whole", "125", "PartOf= it: part.service"},
 		{"locks", "125", "takes a lock itself"},
+		{"early", "125", "stops only after network.target"},
 		{"stubborn", "125", "RefuseManualStop="},
 		{"works --lockspace other --lease 30s", "125", "cannot have a lease"},
 		{"works --command-only", "125", "cannot be combined"},

@@ -17,6 +17,8 @@ var starters = []string{"TriggeredBy", "WantedBy", "RequiredBy", "BoundBy", "Uph
 var (
 	commands  = []string{"ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost", "ExecStop", "ExecStopPost"}
 	takesLock = regexp.MustCompile(`\b(gulm_tool run|gulm_run)\b`)
+	// early matches what a shutdown stops only after the template, which waits for its service.
+	early = regexp.MustCompile(`(^| )((sysinit|basic|network(-pre|-online)?|(local|remote)-fs(-pre)?)\.target|gulm_noded\.service)( |$)`)
 )
 
 // CheckMachine returns a *line.Failure unless Show proves something about the units that a process starts.
@@ -48,6 +50,8 @@ func (s State) Check(isLocked bool) error {
 		return reject("on all hosts, run systemctl disable "+name, "%s is enabled, so a boot would start it without its lock", u)
 	case p["CanStop"] != "yes":
 		return reject("remove RefuseManualStop= from it", "%s cannot be stopped", u)
+	case early.MatchString(p["Before"]):
+		return reject("remove that from its Before=", "%s would block a shutdown: it stops only after %s", u, strings.TrimSpace(early.FindString(p["Before"])))
 	}
 	for _, property := range starters {
 		if p[property] != "" {

@@ -52,7 +52,8 @@ redis() {
 write_numbers() {
 	local n=0
 	while sleep 0.1; do
-		if [[ $(redis rpush numbers $((++n)) 2>&1) =~ ^[0-9]+$ ]]; then echo "$n" >>"$dir/power/confirmed"; fi
+		n=$((n + 1))
+		if [[ $(redis rpush numbers "$n" 2>&1) =~ ^[0-9]+$ ]]; then echo "$n" >>"$dir/power/confirmed"; fi
 	done
 }
 
@@ -86,7 +87,7 @@ has_moved_from() {
 forgive_losses() { : >"$dir/power/confirmed"; }
 
 story_unit() { # Debian's Redis with a mount and an address through planned moves, crashes, a fence and reboots
-	local host before
+	local host before line
 	job_cluster fencing
 	mkdir "$dir/power/redis"
 	touch "$dir"/power/{owners,confirmed}
@@ -98,8 +99,9 @@ story_unit() { # Debian's Redis with a mount and an address through planned move
 	! ssh vm1 systemctl start gulm-lock@redis-server || die "the template has started"
 	eventually shows 'systemctl disable redis-server' journal vm1 --unit gulm-lock@redis-server
 	ssh vm1 systemctl stop gulm-lock@redis-server
-	for before in 1 2; do
-		for host in "${hosts[@]}"; do ssh "$host" "$(blocks "$source/deploy/docs/jobs.md" 'Run a service on one host' 1 | sed -n "${before}p")"; done
+	shows 'only root can use --unit' ssh vm1 setpriv --reuid gulm --regid gulm --clear-groups gulm_tool run --unit redis-server
+	for line in 1 2; do
+		for host in "${hosts[@]}"; do ssh "$host" "$(blocks "$source/deploy/docs/jobs.md" 'Run a service on one host' 1 | sed -n "${line}p")"; done
 	done
 	one_redis
 

@@ -59,12 +59,11 @@ write_numbers() {
 
 has_confirmed_since() { (($(wc -l <"$dir/power/confirmed") > $1 + 3)); }
 
-# one_redis [STANDBYS] waits until one host serves and the others wait for it. It sets active and standbys.
+# one_redis [STANDBYS] waits until one host serves and the others wait for it. It sets active.
 one_redis() {
 	eventually prints "${1-2}" count '  waiting' gulm_tool locks redis-server
 	eventually has_confirmed_since "$(wc -l <"$dir/power/confirmed")"
 	active=$(owners | xargs)
-	read -ra standbys <<<"${hosts[*]/$active/}"
 	check "times at which two hosts had the mount or the address" "" "$(grep ' vm' "$dir/power/owners")"
 	has_mount "$active" || die "$active serves without the mount"
 	check "the leader" "$active" "$(ssh "$active" gulm_tool leader redis-server)"
@@ -83,11 +82,8 @@ has_moved_from() {
 	one_redis "${@:2}"
 }
 
-# forgive_losses follows a crash, since Redis does not sync its writes by default.
-forgive_losses() { : >"$dir/power/confirmed"; }
-
 story_unit() { # Debian's Redis with a mount and an address through planned moves, crashes, a fence and reboots
-	local host before line
+	local host before line limit=/etc/systemd/system/redis-server.service.d/limit.conf
 	job_cluster fencing
 	mkdir "$dir/power/redis"
 	touch "$dir"/power/{owners,confirmed}
@@ -153,10 +149,12 @@ story_unit() { # Debian's Redis with a mount and an address through planned move
 	check "host of Redis" "$before" "$active"
 
 	step "Redis fails for good on $active"
+	# A busy machine might restart it too slowly for the default limit.
+	ssh "$active" "printf '[Unit]\nStartLimitIntervalSec=10min\n' >$limit; systemctl daemon-reload"
 	ssh "$active" 'echo nonsense >>/etc/redis/redis.conf; systemctl kill --kill-who main --signal KILL redis-server'
 	has_moved_from "$active"
 	eventually shows 'gulm-lock@redis-server.service: Main process exited, code=exited, status=1/' journal "$before"
-	ssh "$before" "sed -i '\$d' /etc/redis/redis.conf"
+	ssh "$before" "sed -i '\$d' /etc/redis/redis.conf; rm $limit; systemctl daemon-reload; systemctl reset-failed"
 
 	step "$active is cut off, and fenced"
 	host=$active
@@ -168,7 +166,8 @@ story_unit() { # Debian's Redis with a mount and an address through planned move
 	one_redis
 
 	step "all hosts reboot at once"
-	forgive_losses
+	: >"$dir/power/confirmed" # the crashes have lost some, since Redis does not sync its writes by default
+	: >"$dir/power/switched"
 	one_redis
 	for host in "${hosts[@]}"; do ssh "$host" systemctl start --no-block --job-mode replace-irreversibly poweroff.target; done
 	for host in "${hosts[@]}"; do soon 90 has_shut_down "$host"; done
@@ -177,5 +176,6 @@ story_unit() { # Debian's Redis with a mount and an address through planned move
 	all_is_well
 	one_redis
 	nothing_is_lost
+	check "fenced machines" "" "$(fenced)"
 	step "owners: $(grep . "$dir/power/owners" | xargs)"
 }

@@ -2,11 +2,11 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,28 +17,27 @@ import (
 	"lock_gulmd/cmd/internal/tool"
 )
 
-// toolBinary runs jobs and lists locks.
-const toolBinary = "gulm_tool"
-
 // The inputs at scale 1.
 const (
-	pythonPairs = 40
+	startedJobs = 20
+	pausedPairs = 10
+	loopedPairs = 100
 	waitingJobs = 8
-	listedLocks = 20_000
 )
 
 const (
 	// jobTime is long enough for each job to be set up. One that ends at once would hide that cost.
 	jobTime = 70 * time.Millisecond
-	// listedResources is how many resources a lock server lists at most. Further locks share them.
-	listedResources = 100_000
+	// pythonPause is the work of a program between two locks.
+	pythonPause = 100 * time.Millisecond
 )
 
-// pythonLoop prints the median milliseconds of some pairs.
+// pythonLoop prints the median milliseconds of some pairs, with a pause of some seconds before each.
 const pythonLoop = `
 import statistics, time
 times = []
 for i in range(%d):
+    time.sleep(%g)
     began = time.perf_counter()
     pair("row" + str(i))
     times.append(time.perf_counter() - began)
@@ -47,24 +46,48 @@ print(1000 * statistics.median(times))
 
 func countOf(n int, noun string) string { return tool.Count(uint64(n), noun) }
 
-// python measures a lock and unlock from a Python program.
-func (d *duels) python(ctx context.Context) error {
-	pairs := pythonPairs * d.scale
-	return d.against(ctx, "lock and unlock from Python, "+countOf(pairs, "name"), "1.25", func(service JobService) side {
-		return func(ctx context.Context) (float64, error) {
-			printed, err := output(service.Python(ctx, fmt.Sprintf(pythonLoop, pairs)))
-			if err != nil {
-				return 0, err
+// pythonLocks returns the comparison of a lock and unlock from a Python program.
+func pythonLocks(target string, pairs int, pause time.Duration) func(*duels, context.Context) error {
+	return func(d *duels, ctx context.Context) error {
+		work := fmt.Sprintf("Python, %s, %d ms between them", countOf(pairs*d.scale, "lock"), pause.Milliseconds())
+		return d.against(ctx, work, target, func(service JobService) side {
+			return func(ctx context.Context) (float64, error) {
+				printed, err := output(service.Python(ctx, fmt.Sprintf(pythonLoop, pairs*d.scale, pause.Seconds())))
+				if err != nil {
+					return 0, err
+				}
+				return strconv.ParseFloat(strings.TrimSpace(printed), 64)
 			}
-			return strconv.ParseFloat(strings.TrimSpace(printed), 64)
-		}
-	})
+		})
+	}
+}
+
+// starts returns the comparison of a job that does nothing, from the start of a launcher to its exit.
+func starts(target string, launcher ...string) func(*duels, context.Context) error {
+	return func(all *duels, ctx context.Context) error {
+		d, jobs := *all, startedJobs*all.scale
+		d.own.launcher = launcher
+		return d.against(ctx, strings.Join(launcher, " ")+" -- true, "+countOf(jobs, "job"), target, func(service JobService) side {
+			return func(ctx context.Context) (float64, error) {
+				times := make([]float64, jobs)
+				for i := range times {
+					job := service.Job(ctx, "job"+strconv.Itoa(i), 0, "true")
+					began := time.Now()
+					if _, err := output(job); err != nil {
+						return 0, err
+					}
+					times[i] = milliseconds(time.Since(began))
+				}
+				return median(times), nil
+			}
+		})
+	}
 }
 
 // handOffs measures the time that a lock spends between two jobs.
 func (d *duels) handOffs(ctx context.Context) error {
 	jobs := waitingJobs * d.scale
-	return d.against(ctx, fmt.Sprintf("hand-off between %d jobs of %s", jobs, inUnits(milliseconds(jobTime))), "2", func(service JobService) side {
+	return d.against(ctx, fmt.Sprintf("hand-off between %d jobs of %s", jobs, inUnits(milliseconds(jobTime))), "2 x", func(service JobService) side {
 		return func(ctx context.Context) (float64, error) { return d.drainQueue(ctx, service, jobs) }
 	})
 }
@@ -92,65 +115,12 @@ func (d *duels) drainQueue(ctx context.Context, service JobService, jobs int) (f
 	return milliseconds(time.Since(began)/time.Duration(jobs) - jobTime), err
 }
 
-// listing measures "gulm_tool locks --json" against the same list as a table.
-func (d *duels) listing(ctx context.Context) (err error) {
-	count := listedLocks * d.scale
-	space, err := (&gulm{config: d.own.daemonLogin}).login(ctx, 0)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, (&gulmSession{space: space}).Close(ctx)) }()
-	err = parallel(count, 256, func(i int) error {
-		_, err := space.Lock(ctx, "lock"+strconv.Itoa(i%listedResources), client.PR)
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("take the locks to list: %w", err)
-	}
-
-	path := d.own.Path("listing")
-	asJSON := d.own.list(path, "--json")
-	if _, err := asJSON(ctx); err != nil {
-		return err
-	}
-	if err := checkListed(path, count); err != nil {
-		return err
-	}
-	row, table, err := duelRow(ctx, "locks --json, to the table, "+thousands(float64(count))+" locks", "2", d.rounds, asJSON, d.own.list(path))
-	if err != nil {
-		return err
-	}
-	row.Measured += "; the table " + table
-	d.add(row)
-	return nil
-}
-
-// checkListed returns an error unless a file of "gulm_tool locks --json" has so many locks.
-func checkListed(path string, want int) error {
-	content, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	var list struct {
-		Resources []struct {
-			Locks []struct{} `json:"locks"`
-		} `json:"resources"`
-	}
-	if err := json.Unmarshal(content, &list); err != nil {
-		return err
-	}
-	listed := 0
-	for _, r := range list.Resources {
-		listed += len(r.Locks)
-	}
-	if listed != want {
-		return fmt.Errorf("%s lists %d of %d locks", toolBinary, listed, want)
-	}
-	return nil
-}
-
 // installedJobs is lock_gulmd as a JobService, through its node daemons.
-type installedJobs struct{ *localServers }
+type installedJobs struct {
+	*localServers
+	// launcher is how the command line of a job begins.
+	launcher []string
+}
 
 // Lead implements JobService.
 func (j installedJobs) Lead(ctx context.Context, name, value string, lead func()) error {
@@ -180,7 +150,7 @@ func (j installedJobs) command(ctx context.Context, i int, program string, args 
 
 // Job implements JobService.
 func (j installedJobs) Job(ctx context.Context, name string, number int, argv ...string) *exec.Cmd {
-	return j.command(ctx, number, toolBinary, append([]string{"run", "--lock", name, "--"}, argv...)...)
+	return j.command(ctx, number, j.launcher[0], slices.Concat(j.launcher[1:], []string{"--lock", name, "--"}, argv)...)
 }
 
 // Waiting implements JobService. Only one lock is contended at a time.
@@ -197,21 +167,5 @@ def pair(name):
     with gulm_lock(name) as lock:
         lock.check()
 `
-	return j.command(ctx, 0, "python3", "-B", "-c", pair+script)
-}
-
-// list returns the side that writes all locks to a file.
-func (j installedJobs) list(path string, flags ...string) side {
-	return func(ctx context.Context) (float64, error) {
-		file, err := os.Create(path)
-		if err != nil {
-			return 0, err
-		}
-		args := append(j.ToolArgs(), "--timeout", roundLimit.String(), "locks", "--limit", "0")
-		cmd := exec.CommandContext(ctx, toolBinary, append(args, flags...)...)
-		cmd.Stdout = file
-		began := time.Now()
-		_, err = output(cmd)
-		return milliseconds(time.Since(began)), errors.Join(err, file.Close())
-	}
+	return j.command(ctx, 0, python, "-B", "-c", pair+script)
 }

@@ -221,7 +221,6 @@ func TestStoppedHolder_IsAProblemOnlyWhileOthersWait(t *testing.T) {
 }
 
 func TestStoppedRun_IsKilledOnlyWithAGrantAndNoCommand(t *testing.T) {
-	t.Parallel()
 	f := newServersWith(t, steadyExpiry, 1, "n1", "n2").startNodes()
 	started := f.start("started", []string{f.socket("n1")}, "gulm_tool", "run", "--lock", "other", "--",
 		"gulm_tool", "run", "--lock", "job", "--slots", "2", "--", "sh", "-c", "echo held; read line")

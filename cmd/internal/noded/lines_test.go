@@ -101,7 +101,11 @@ func TestLines_ARequestIsResumedByItsID(t *testing.T) {
 	c.say(t, "reconnect")
 	c.asks(t, "lock --id a --lock job", granted)
 	c.asks(t, "lock --id a --lock other", "failed 125 lock \"other\" in lockspace \"jobs\": this process has another request")
-	f.startHelper(speaker).asks(t, "lock --id a --lock job --wait 0", "failed 124")
+	other := f.startHelper(speaker)
+	other.asks(t, "lock --id a --lock job --wait 0", "failed 124")
+	other.say(t, "lock --id a --lock job")
+	other.asks(t, "cancel b", "error a request waits")
+	other.asks(t, "cancel a", "failed 125")
 	c.asks(t, "cancel a", "released")
 	f.run("n1", "true", "--wait", "0").Exits(0)
 }
@@ -117,6 +121,26 @@ func TestLines_CallersThatNeitherReadNorWriteHarmNoOther(t *testing.T) {
 	f.run("n1", "true").Exits(0)
 	f.Must(f.procs["n1"].Process.Signal(syscall.SIGTERM))
 	f.procs["n1"].Exits(0)
+}
+
+func TestLines_AUserWithTooManyConnectionsCanStillRelease(t *testing.T) {
+	f := newFarm(t, 1, "n1")
+	defer f.limitFiles(256)()
+	f.startHelper(`
+import resource
+resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+def ask(request):
+    kept.append(socket.socket(socket.AF_UNIX))
+    kept[-1].connect(os.environ["GULM_SOCKET"])
+    kept[-1].sendall(request.encode() + b"\n")
+    return kept[-1].recv(500).decode()
+kept = []
+grant = ask("lock --lock job").split()[3]
+while "needs --lock" in (answer := ask("lock")):
+    pass
+assert answer.startswith("failed 125") and "connections" in answer, answer
+assert (ask("check " + grant), ask("release " + grant)) == ("valid\n", "released\n")
+`).Exits(0)
 }
 
 func TestLines_AConfinedSocketHasOnlyItsLockspace(t *testing.T) {

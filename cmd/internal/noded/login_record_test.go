@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"slices"
 	"sync"
 	"syscall"
 	"testing"
@@ -163,14 +164,15 @@ func TestKillReports_AreSentWhileServingAndAtAShutdown(t *testing.T) {
 			}
 			job := &gulmv1.AddJobRequest{Lockspace: []byte("jobs"), Lock: []byte("backup")}
 			_, _ = d.local.KillJob(d.newApplicant().ctx, &gulmv1.KillJobRequest{Job: "gone", Unreported: job})
-			if unsentKills(d.n1.runDir) != 1 {
-				d.t.Fatal("the kill has no report")
-			}
 			if shutdown {
+				if unsentKills(d.n1.runDir) != 1 { // a daemon that serves may have sent it already
+					d.t.Fatal("the kill has no report")
+				}
 				close(d.n1.shutdown)
 			}
 			time.Sleep(time.Second)
-			if unsentKills(d.n1.runDir) > 0 {
+			status, err := d.cluster.Status("lk1")
+			if d.must(err); unsentKills(d.n1.runDir) > 0 || !slices.Contains(status.GetKilledJobNodes(), "n1") {
 				d.t.Errorf("shutdown: %v: the report is not sent", shutdown)
 			}
 		})

@@ -98,7 +98,7 @@ func (q *request) take(ctx context.Context) error {
 			return gulmerr.New(gulmerr.ErrInvalid, "this process has another request with --id %s", q.asked.ID)
 		}
 		if q.isRepeated = !q.programs.IsWaiting(q.record); q.isRepeated {
-			return q.programs.ConfirmJob(ctx, q.record)
+			return cmp.Or(q.awaitValid(ctx, q.programs.GrantOf(q.record)), q.programs.ConfirmJob(ctx, q.record))
 		}
 		q.terms.Began = time.Now().Add(-q.programs.Waited(q.record))
 	}
@@ -152,12 +152,7 @@ func (q *request) attempt(ctx context.Context) error {
 		return err
 	}
 	s.granted.Lease = q.lease()
-	for err = q.validity(q.record, s.granted); errors.Is(err, client.ErrLost); err = q.validity(q.record, s.granted) {
-		if !timing.Sleep(beginning, validPeriod) {
-			return fmt.Errorf("%w: %w", context.Cause(beginning), err)
-		}
-	}
-	if err != nil {
+	if err := q.awaitValid(beginning, s.granted); err != nil {
 		return err
 	}
 	beginning, cancel = context.WithTimeout(ctx, timing.JobAnswer)
@@ -166,6 +161,19 @@ func (q *request) attempt(ctx context.Context) error {
 		Lockspace: []byte(q.terms.Lockspace), Lock: []byte(q.terms.Names()[s.granted.Slot-1]), Token: s.granted.Token,
 		CommandOnly: q.options.CommandOnly, LeaseMs: q.lease().Milliseconds(), MaxTimeMs: ceilMs(q.terms.MaxTime),
 	})
+}
+
+// awaitValid returns the validity of a grant once the node's locks are not lost.
+func (q *request) awaitValid(ctx context.Context, g programs.Grant) error {
+	for {
+		err := q.validity(q.record, g)
+		if !errors.Is(err, client.ErrLost) {
+			return err
+		}
+		if !timing.Sleep(ctx, validPeriod) {
+			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
+		}
+	}
 }
 
 func ceilMs(d time.Duration) int64 { return d.Milliseconds() + min(int64(d%time.Millisecond), 1) }

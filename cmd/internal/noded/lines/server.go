@@ -140,8 +140,9 @@ func (s *Server) WithdrawUnresumed() {
 // connection is that of one caller, whose requests are answered in order.
 type connection struct {
 	*Server
-	conn   net.Conn
-	caller programs.Caller
+	conn    net.Conn
+	caller  programs.Caller
+	refusal error
 	// requests is closed when no more can come.
 	requests chan received
 	// held is the newest lock that was granted on it, nil for none.
@@ -154,16 +155,13 @@ type received struct {
 	err  error
 }
 
-// Serve answers the requests on a connection until that is closed. With a refusal it answers only that.
+// Serve answers the requests on a connection until that is closed. A refusal is the answer to each request for a lock. The
+// others are still served, since a user at a limit must be able to release what it has.
 func (s *Server) Serve(conn net.Conn, caller programs.Caller, refusal error) {
-	c := &connection{Server: s, conn: conn, caller: caller, requests: make(chan received)}
+	c := &connection{Server: s, conn: conn, caller: caller, refusal: refusal, requests: make(chan received)}
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	defer conn.Close()
-	if refusal != nil {
-		_ = c.say(line.Result(refusal)) // it is closed in any case
-		return
-	}
 	ctx, cancel := context.WithCancel(programs.WithCaller(s.ctx, caller))
 	defer cancel()
 	reading.Go(func() { c.read(ctx) })
@@ -235,7 +233,7 @@ func (c *connection) answer(ctx context.Context, request received) error {
 // lock serves a request for a lock, and meanwhile listens for its withdrawal.
 func (c *connection) lock(ctx context.Context, text string, flags []string) error {
 	q, err := c.newRequest(text, flags)
-	if err != nil {
+	if err = cmp.Or(c.refusal, err); err != nil {
 		return c.say(line.Result(err))
 	}
 	ctx, done := c.takeTurn(ctx, requestKey{c.caller.Process, q.asked.ID})
@@ -249,8 +247,9 @@ func (c *connection) lock(ctx context.Context, text string, flags []string) erro
 		case err := <-taken:
 			return c.tell(ctx, q, err)
 		case request, isOpen := <-requests:
-			if !isOpen || request.text == line.Release || request.text == line.Cancel ||
-				c.say(line.Answer(line.Error, "a request waits on this connection: want cancel")) != nil {
+			word, id, _ := strings.Cut(request.text, " ")
+			withdraws := (word == line.Release || word == line.Cancel) && (id == "" || id == line.Join(q.asked.ID))
+			if !isOpen || withdraws || c.say(line.Answer(line.Error, "a request waits on this connection: want cancel")) != nil {
 				withdraw(errCancelled)
 				requests = nil
 			}
@@ -260,6 +259,9 @@ func (c *connection) lock(ctx context.Context, text string, flags []string) erro
 
 // tell answers a request for a lock. A grant that the caller cannot have learned of is given up.
 func (c *connection) tell(ctx context.Context, q *request, err error) error {
+	if err != nil && q.isRepeated { // a failure would say that it has no lock, so it is to ask again
+		return err
+	}
 	if err != nil {
 		return c.say(line.Result(q.explain(err)))
 	}

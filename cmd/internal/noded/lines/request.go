@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/cmd/internal/line"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/systemd"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/text"
@@ -56,6 +57,9 @@ func (c *connection) newRequest(sent string, flags []string) (*request, error) {
 	if !o.Has("id") {
 		q.asked.ID = rand.Text()
 	}
+	if o.Has("unit") {
+		q.asked.Unit = systemd.Service(o.Unit)
+	}
 	if o.Has("wait") {
 		q.terms.Wait = o.Wait
 	}
@@ -98,9 +102,11 @@ func (q *request) take(ctx context.Context) error {
 			return gulmerr.New(gulmerr.ErrInvalid, "this process has another request with --id %s", q.asked.ID)
 		}
 		if q.isRepeated = !q.programs.IsWaiting(q.record); q.isRepeated {
-			return q.programs.ConfirmJob(ctx, q.record)
+			return cmp.Or(q.awaitValid(ctx, q.programs.GrantOf(q.record)), q.programs.ConfirmJob(ctx, q.record))
 		}
 		q.terms.Began = time.Now().Add(-q.programs.Waited(q.record))
+	} else if err := q.admitUnit(ctx); err != nil {
+		return err
 	}
 	for {
 		err := q.attempt(ctx)
@@ -152,12 +158,7 @@ func (q *request) attempt(ctx context.Context) error {
 		return err
 	}
 	s.granted.Lease = q.lease()
-	for err = q.validity(q.record, s.granted); errors.Is(err, client.ErrLost); err = q.validity(q.record, s.granted) {
-		if !timing.Sleep(beginning, validPeriod) {
-			return fmt.Errorf("%w: %w", context.Cause(beginning), err)
-		}
-	}
-	if err != nil {
+	if err := q.awaitValid(beginning, s.granted); err != nil {
 		return err
 	}
 	beginning, cancel = context.WithTimeout(ctx, timing.JobAnswer)
@@ -166,6 +167,19 @@ func (q *request) attempt(ctx context.Context) error {
 		Lockspace: []byte(q.terms.Lockspace), Lock: []byte(q.terms.Names()[s.granted.Slot-1]), Token: s.granted.Token,
 		CommandOnly: q.options.CommandOnly, LeaseMs: q.lease().Milliseconds(), MaxTimeMs: ceilMs(q.terms.MaxTime),
 	})
+}
+
+// awaitValid returns the validity of a grant once the node's locks are not lost.
+func (q *request) awaitValid(ctx context.Context, g programs.Grant) error {
+	for {
+		err := q.validity(q.record, g)
+		if !errors.Is(err, client.ErrLost) {
+			return err
+		}
+		if !timing.Sleep(ctx, validPeriod) {
+			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
+		}
+	}
 }
 
 func ceilMs(d time.Duration) int64 { return d.Milliseconds() + min(int64(d%time.Millisecond), 1) }
@@ -219,6 +233,7 @@ func (q *request) grantLine() string {
 // explain gives an error its lock, its exit status and its remedy.
 func (q *request) explain(err error) error {
 	f := &line.Failure{Status: line.StatusFailed, Reason: q.terms.Wrap(err).Error()}
+	f.Advice = line.AsFailure(err).Advice
 	switch {
 	case errors.Is(err, joblock.ErrHolderFailed): // no other host runs the job either
 		f.Advice = "gulm_tool status shows what the lock waits for"

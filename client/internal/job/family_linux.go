@@ -20,9 +20,6 @@ func keepOpen(f *os.File) error {
 	return err
 }
 
-// LockAlone locks an open file if no other process has it locked.
-func LockAlone(f *os.File) error { return unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
-
 // isOwnFolder reports whether path is a folder that only this user can write to.
 func isOwnFolder(path string) bool {
 	var st unix.Stat_t

@@ -16,7 +16,4 @@ func lockByte(uintptr, int64) error { return errNotLinux }
 
 func keepOpen(*os.File) error { return errNotLinux }
 
-// LockAlone always fails.
-func LockAlone(*os.File) error { return errNotLinux }
-
 func isOwnFolder(string) bool { return false }

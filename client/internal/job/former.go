@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"lock_gulmd/client/internal/logpos"
 )
 
 // A process that logs in by itself leaves a file with its login ID as the name, and keeps it locked.
@@ -142,7 +144,7 @@ func (m *Family) LogOutFormer(ctx context.Context, logOut NoteLogout) {
 		if err != nil {
 			continue
 		}
-		if LockAlone(f) == nil {
+		if logpos.LockAlone(f) == nil {
 			err := logOut(ctx, id)
 			m.log.Info("logged out a former process of this node that had ended", "err", err)
 			if err == nil {

@@ -14,7 +14,6 @@ import (
 	"strings"
 	"syscall"
 
-	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/live"
 	"lock_gulmd/proto/host"
 )
@@ -132,7 +131,7 @@ func create(dir string, first entry) (*os.File, string, error) {
 	}
 	_, _ = f.Write(first.encode()) // in a full directory it stays empty
 	path := filepath.Join(dir, strings.TrimPrefix(filepath.Base(f.Name()), newFile)+fmt.Sprint("-", os.Getpid()))
-	if err = errors.Join(job.LockAlone(f), f.Chmod(0o644)); err == nil {
+	if err = errors.Join(LockAlone(f), f.Chmod(0o644)); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
@@ -148,7 +147,7 @@ func reuse(ended string) (*os.File, string, error) {
 		return nil, "", err
 	}
 	path := filepath.Join(filepath.Dir(ended), fmt.Sprint(rand.Uint64(), "-", os.Getpid()))
-	if err = job.LockAlone(f); err == nil {
+	if err = LockAlone(f); err == nil {
 		err = os.Rename(ended, path)
 	}
 	if err != nil {
@@ -181,5 +180,5 @@ func hasEnded(path string) bool {
 		return false
 	}
 	defer f.Close()
-	return job.LockAlone(f) == nil
+	return LockAlone(f) == nil
 }

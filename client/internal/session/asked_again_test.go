@@ -24,7 +24,7 @@ func (s *script) eventFor(number uint64, text string) {
 	e := &gulmv1.Event{}
 	wantErr(s.t, prototext.Unmarshal([]byte(text), e), nil)
 	e.Lock = number
-	wantErr(s.t, streamSession{s.ls.node}.Handle(&gulmv1.SessionReply{Events: []*gulmv1.Event{e}}, "script"), nil)
+	wantErr(s.t, s.ls.node.core.Stream.Session.Handle(&gulmv1.SessionReply{Events: []*gulmv1.Event{e}}, "script"), nil)
 	synctest.Wait()
 }
 
@@ -39,10 +39,10 @@ func TestWithdrawnAtExpiry_LockAndRangeGoOnWaiting(t *testing.T) {
 		withScript(t, func(t *testing.T, s *script) {
 			taken := later(func() error { return take(t.Context(), s.ls) })
 			s.accept("replies {seq: 2 outcome: OUTCOME_QUEUED}")
-			s.eventFor(s.ls.node.lastLock, withdrawnAtExpiry)
+			s.eventFor(s.ls.node.core.Numbers.Last, withdrawnAtExpiry)
 			s.wantSent(again)
 			s.accept("replies {seq: 3 outcome: OUTCOME_UNLOCKED} replies {seq: 4 outcome: OUTCOME_QUEUED}")
-			wantOnlyAfter(t, taken, func() { s.eventFor(s.ls.node.lastLock, grantedWithToken) })
+			wantOnlyAfter(t, taken, func() { s.eventFor(s.ls.node.core.Numbers.Last, grantedWithToken) })
 			wantEqual(t, "places in queues", len(s.ls.queued), 0)
 		})
 	}

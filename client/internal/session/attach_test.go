@@ -35,7 +35,7 @@ func (s *script) attach(text string, want error) *gulmv1.Attach {
 	server := &attachingServer{}
 	wantErr(s.t, prototext.Unmarshal([]byte(text), &server.attached), nil)
 	server.attached.ExpiryMs = s.ls.node.Expiry().Milliseconds()
-	session := streamSession{s.ls.node}
+	session := s.ls.node.core.Stream.Session
 	first, err := stream.Handshake(server, session, "script")
 	if err == nil {
 		err = session.Resume(first.GetAttached())
@@ -51,7 +51,7 @@ func TestAttach_RejectsAServerBefore050(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		for expiryMs, want := range map[int64]error{0: gulmerr.ErrVersion, 1000: nil} {
 			server := &attachingServer{attached: gulmv1.Attached{Term: 1, Applied: 1, ExpiryMs: expiryMs}}
-			_, err := stream.Handshake(server, streamSession{s.ls.node}, "script")
+			_, err := stream.Handshake(server, s.ls.node.core.Stream.Session, "script")
 			wantErr(t, err, want)
 		}
 	})

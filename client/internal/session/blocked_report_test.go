@@ -7,6 +7,9 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"lock_gulmd/client/internal/core"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 func TestConnect_ShowsABlockedConnectionUntilItOpens(t *testing.T) {
@@ -29,10 +32,22 @@ func TestConnect_ShowsABlockedConnectionUntilItOpens(t *testing.T) {
 		defer conn.Close()
 		conn.Connect()
 		time.Sleep(3 * time.Second)
-		wantEqual(t, "the wait", n.machine.blockedConnection().Text, "it cannot open a second connection to "+c.addr(0))
+		wantEqual(t, "the wait", blockedWait(n), "it cannot open a second connection to "+c.addr(0))
 
 		blocked.Store(false)
 		time.Sleep(time.Minute)
-		wantEqual(t, "the wait after the repair", n.machine.blockedConnection().Text, "")
+		wantEqual(t, "the wait after the repair", blockedWait(n), "")
 	})
+}
+
+// blockedWait returns what the next heartbeat says about a second connection.
+func blockedWait(n *Node) string {
+	beat := &gulmv1.SessionRequest{}
+	(*field[core.Tap](n.core, "tap")).Beat(beat, time.Now())
+	for _, w := range beat.GetWaits() {
+		if w.GetKind() == "node_connections" {
+			return w.GetText()
+		}
+	}
+	return ""
 }

@@ -126,7 +126,7 @@ func (n *Node) bypassCallback() {
 		}
 		return c.held != NL
 	})
-	go n.runCallbacks(n.ctx, q.giveBacks)
+	go n.runCallbacks(n.core.Context(), q.giveBacks)
 }
 
 // runCallbacks makes the calls in a queue until ctx ends. The results are passed on also then.
@@ -138,16 +138,16 @@ func (n *Node) runCallbacks(ctx context.Context, q *callbackQueue) {
 		stopped := ctx.Err() != nil
 		var c callback
 		var doubtEnds <-chan struct{}
-		n.mu.Lock()
+		n.core.Mu.Lock()
 		// The liveness learns of the session's end before the locks do. Until then that counts as a doubt.
-		if n.err == nil && n.live.Check() != nil {
-			c, doubtEnds = q.popInDoubt(), n.live.DoubtEnds()
+		if n.core.Cause() == nil && n.core.Live.Check() != nil {
+			c, doubtEnds = q.popInDoubt(), n.core.Live.DoubtEnds()
 		} else {
 			c = q.pop()
 		}
-		l, ended := c.lock, n.err
+		l, ended := c.lock, n.core.Cause()
 		if l != nil && ended == nil {
-			ended = l.space.leaseError()
+			ended = l.space.core.LeaseError()
 		}
 		q.inOther = l != nil && c.held == NL
 		wanted, blocks := NL, false
@@ -156,7 +156,7 @@ func (n *Node) runCallbacks(ctx context.Context, q *callbackQueue) {
 			l = l.user() // another caller may have it by now
 		}
 		flushes := c.held != NL && ended == nil && l.in != nil
-		n.mu.Unlock()
+		n.core.Mu.Unlock()
 
 		switch {
 		case c.done != nil:
@@ -242,8 +242,8 @@ func (l *Lock) Blocking() <-chan Mode { return BlockingAs[Mode](l) }
 // for first; the result for another type stays empty.
 func BlockingAs[M ~uint8](l *Lock) <-chan M {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if l.isKept() {
 		return nil // that stays empty
 	}

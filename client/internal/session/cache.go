@@ -151,9 +151,9 @@ func (c *cache) take(ctx context.Context, name string, mode Mode, mayWait bool) 
 		return nil, nil // the request fails as without a cache
 	}
 	n := c.space.node
-	n.mu.Lock()
+	n.core.Mu.Lock()
 	l, wait := c.find(name, mode, mayWait)
-	n.mu.Unlock()
+	n.core.Mu.Unlock()
 	if wait != nil {
 		l = c.await(ctx, name, wait)
 	}
@@ -162,7 +162,7 @@ func (c *cache) take(ctx context.Context, name string, mode Mode, mayWait bool) 
 	}
 
 	// The node may have been stopped: what it holds counts once a master has confirmed that it is alive.
-	if err := c.space.awaitValid(ctx); err != nil {
+	if err := c.space.core.AwaitValid(ctx); err != nil {
 		_ = l.Unlock() // fails only when the session is over
 		if errors.Is(err, ErrLeaseExpired) {
 			return nil, nil
@@ -175,7 +175,7 @@ func (c *cache) take(ctx context.Context, name string, mode Mode, mayWait bool) 
 // find takes an unused lock, or waits for one that another caller of the node has or has requested.
 func (c *cache) find(name string, mode Mode, mayWait bool) (*Lock, *localWait) {
 	in := c.names[name]
-	if in == nil || c.space.node.err != nil || c.space.phase != spaceJoined {
+	if in == nil || c.space.node.core.Cause() != nil || !c.space.core.IsJoined() {
 		return nil, nil
 	}
 	for i := len(in.unused) - 1; i >= 0; i-- {
@@ -212,12 +212,12 @@ func (c *cache) await(ctx context.Context, name string, w *localWait) *Lock {
 		return l
 	case <-ctx.Done():
 	case <-limit.C:
-	case <-c.space.node.ended:
+	case <-c.space.node.core.Ended():
 	}
 
 	n := c.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	select {
 	case l := <-w.ready:
 		return l
@@ -242,13 +242,13 @@ func (c *cache) run(ctx context.Context) {
 			return
 		}
 		n := c.space.node
-		n.mu.Lock()
-		if n.err != nil || c.space.phase == spaceLeft {
-			n.mu.Unlock()
+		n.core.Mu.Lock()
+		if n.core.Cause() != nil || c.space.core.IsLeft() {
+			n.core.Mu.Unlock()
 			return
 		}
 		next := c.settle(time.Now())
-		n.mu.Unlock()
+		n.core.Mu.Unlock()
 		timer.Reset(time.Until(next))
 	}
 }
@@ -259,7 +259,7 @@ func (l *Lock) Reused() bool { return l.reused }
 
 // unusedLocks returns how many locks no caller uses.
 func (n *Node) unusedLocks() (all uint64) {
-	for _, ls := range n.spaces {
+	for ls := range n.lockspaces {
 		if ls.cache != nil {
 			all += uint64(ls.cache.unused)
 		}

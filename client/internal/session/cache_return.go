@@ -59,7 +59,7 @@ func (c *cache) answer(l *claim) {
 		c.giveBack(l, l.callerMode())
 	case l.wanted != NL && !l.toldInUse:
 		l.toldInUse, l.final = true, true
-		c.space.node.pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number}})
+		c.space.node.core.Pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number}})
 	}
 }
 
@@ -70,7 +70,7 @@ func (c *cache) revokeInUse(l *claim, done func(*gulmv1.Reply, error)) bool {
 		return false
 	}
 	l.toldInUse = false
-	c.space.node.pipe.Push(&stream.Request{Done: done, Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number, Flags: uint32(cached)}})
+	c.space.node.core.Pipe.Push(&stream.Request{Done: done, Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number, Flags: uint32(cached)}})
 	return true
 }
 
@@ -104,10 +104,10 @@ func (c *cache) giveBack(l *claim, left Mode) {
 // afterGiveBack gives a lock back when its OnGiveBack has returned. If that was dropped, the lock is gone and nothing is sent.
 func (c *cache) afterGiveBack(l *claim, left Mode) {
 	n := c.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	n.callbacks.giveBacksDue--
-	n.noteProgress()
+	n.core.NoteProgress()
 	if l.awaitsWrite = l.writing; !l.awaitsWrite {
 		c.endReturning(l, left)
 	}
@@ -135,7 +135,7 @@ func (c *cache) endReturning(l *claim, left Mode) {
 		close(l.returned)
 		l.returned = nil
 	}
-	if c.space.node.err == nil {
+	if c.space.node.core.Cause() == nil {
 		c.finishGiveBack(l, left)
 	}
 }
@@ -224,14 +224,14 @@ func (c *cache) prepareWeakening(l *claim, flags Flag) Mode {
 // lock asks just before it. Without an answer the block counts as not valid.
 func (c *cache) askValueStatus(l *claim, conversion *call) {
 	n := c.space.node
-	n.lastLock++
-	ask := &gulmv1.Request{Op: gulmv1.Op_OP_LOCK, Lock: n.lastLock, Lockspace: c.space.number, Name: []byte(l.name), Flags: uint32(Value | Expedite)}
-	n.pipe.Push(&stream.Request{Msg: ask, Done: func(reply *gulmv1.Reply, _ error) {
+	number := n.core.Numbers.Next()
+	ask := &gulmv1.Request{Op: gulmv1.Op_OP_LOCK, Lock: number, Lockspace: c.space.core.Number(), Name: []byte(l.name), Flags: uint32(Value | Expedite)}
+	n.core.Pipe.Push(&stream.Request{Msg: ask, Done: func(reply *gulmv1.Reply, _ error) {
 		if reply.GetOutcome() == gulmv1.Outcome_OUTCOME_GRANTED && l.call == conversion {
 			l.state.ValueStatus(lockstate.Status(reply.GetStatus()))
 		}
 	}})
-	n.pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: n.lastLock, Flags: uint32(forceUnlock)}})
+	n.core.Pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: number, Flags: uint32(forceUnlock)}})
 }
 
 // forget drops a lock that is not used, and that the servers end by themselves.
@@ -277,9 +277,9 @@ func (c *cache) flushAll() <-chan struct{} {
 
 // giveCacheBack is for the end of the session.
 func (n *Node) giveCacheBack() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.err != nil {
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if n.core.Cause() != nil {
 		return
 	}
 	for _, l := range n.locks {
@@ -297,14 +297,14 @@ func (n *Node) awaitsGiveBack() bool {
 			l.space.cache.flush(l)
 		}
 	}
-	return n.err == nil && n.callbacks.giveBacksDue > 0
+	return n.core.Cause() == nil && n.callbacks.giveBacksDue > 0
 }
 
 // shedCaches gives back all locks and files that are not used, since the servers hold too many, and reports whether the node has a cache.
 func (n *Node) shedCaches() (some bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, ls := range n.spaces {
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	for ls := range n.lockspaces {
 		ls.cache.giveAllBack()
 		ls.delegations.giveBack(false)
 		some = some || ls.cache != nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -43,16 +44,6 @@ func newCall(op gulmv1.Op, mode Mode) *call {
 // isLock reports whether the call is for a new lock, and not for a conversion.
 func (c *call) isLock() bool { return c.op == gulmv1.Op_OP_LOCK }
 
-// isClosed reports whether a channel on which nothing is sent is closed.
-func isClosed(ch <-chan struct{}) bool {
-	select {
-	case <-ch:
-		return true
-	default:
-		return false
-	}
-}
-
 // request sends a LOCK or CONVERT request, and waits until it is granted or refused, or ctx
 // ends.
 func (l *Lock) request(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) error {
@@ -72,9 +63,9 @@ func (l *Lock) begin(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) (*
 		return nil, gulmerr.New(ErrInvalid, "%v is not a mode", mode)
 	}
 	if c := l.space.cache; c.writesBack() && op == gulmv1.Op_OP_CONVERT { // only once: startCall may wait for that OnGiveBack
-		l.space.node.mu.Lock()
+		l.space.node.core.Mu.Lock()
 		c.owe(l.claim)
-		l.space.node.mu.Unlock()
+		l.space.node.core.Mu.Unlock()
 	}
 	for {
 		c, busy, err := l.startCall(ctx, op, mode, ask)
@@ -93,17 +84,17 @@ func (l *Lock) begin(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) (*
 // returns nil and what is closed when that has ended.
 func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) (c *call, busy <-chan struct{}, err error) {
 	n := l.space.node
-	slot, err := n.takeSlot(ctx)
+	slot, err := n.core.TakeSlot(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	defer slot.releaseUnused()
+	defer slot.ReleaseUnused()
 	c = newCall(op, mode)
 	if c.passesOn, c.tellsWait = ask.passesOn, ask.tellsWait; !c.passesOn {
 		c.unwanted = ctx.Done()
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 
 	if busy, err := l.checkReady(c.isLock()); busy != nil || err != nil {
 		return nil, busy, err
@@ -129,7 +120,7 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 	}
 	if c.isLock() {
 		l.add()
-		msg.Lockspace, msg.Name = l.space.number, []byte(l.name)
+		msg.Lockspace, msg.Name = l.space.core.Number(), []byte(l.name)
 		msg.Announce = n.cfg.announcement(l.space.name, l.name, mode)
 		if l.entersCache(ask) {
 			l.space.cache.begin(l.claim, ask)
@@ -147,9 +138,9 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 	if ask.flags&Persistent != 0 {
 		n.usesPersistent = true
 	}
-	c.req = &stream.Request{Msg: msg, Of: l.claim, Droppable: !c.passesOn, HasSlot: slot.use(), Done: l.handleReply}
+	c.req = &stream.Request{Msg: msg, Of: l.claim, Droppable: !c.passesOn, HasSlot: slot.Use(), Done: l.handleReply}
 	l.call = c
-	n.pipe.Push(c.req)
+	n.core.Pipe.Push(c.req)
 	return c, nil, nil
 }
 
@@ -157,15 +148,15 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 // being withdrawn, or why the call cannot start.
 func (l *Lock) checkReady(isLock bool) (busy <-chan struct{}, err error) {
 	switch {
-	case l.space.node.err != nil:
-		return nil, l.space.node.err
+	case l.space.node.core.Cause() != nil:
+		return nil, l.space.node.core.Cause()
 	case l.space.node.drained:
 		return nil, ErrClosed
-	case isLock && l.space.phase != spaceJoined:
+	case isLock && !l.space.core.IsJoined():
 		return nil, ErrNoLockspace
 	case !isLock && (!l.isHeld() || l.isKept()):
 		return nil, ErrNotHeld
-	case l.space.leaseError() != nil:
+	case l.space.core.LeaseError() != nil:
 		return nil, ErrLeaseExpired
 	}
 
@@ -192,8 +183,7 @@ func (l *Lock) checkReady(isLock bool) (busy <-chan struct{}, err error) {
 func (l *Lock) add() {
 	n := l.space.node
 	if l.number == 0 {
-		n.lastLock++
-		l.number = n.lastLock
+		l.number = n.core.Numbers.Next()
 	}
 	n.locks[l.number] = l.claim
 	l.space.locks++
@@ -210,7 +200,7 @@ func (l *Lock) awaitCall(ctx context.Context, c *call) error {
 		if err = c.err; c.abandoned { // see abandonUnwanted
 			err = l.leaveCall(c, context.Cause(ctx))
 		}
-	case <-l.space.node.leaving:
+	case <-l.space.node.core.Leaving():
 		err = l.leaveCall(c, ErrClosed)
 	case <-ctx.Done():
 		err = l.leaveCall(c, context.Cause(ctx))
@@ -221,7 +211,7 @@ func (l *Lock) awaitCall(ctx context.Context, c *call) error {
 
 	// If this process was stopped, the grant may be older than the failure of the node. It
 	// counts once a master has confirmed that the incarnation is alive.
-	err = l.space.awaitValid(ctx)
+	err = l.space.core.AwaitValid(ctx)
 	switch {
 	case err == nil:
 	case c.isLock():
@@ -235,8 +225,8 @@ func (l *Lock) awaitCall(ctx context.Context, c *call) error {
 // withhold is for a conversion that was granted, but fails for its caller with err.
 func (l *Lock) withhold(c *call, err error) error {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if l.isKept() {
 		return err
 	}
@@ -249,9 +239,9 @@ func (l *Lock) withhold(c *call, err error) error {
 // an inherited lock. The channel is closed when the servers have answered.
 func (l *Lock) giveUp() <-chan struct{} {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.err != nil || !l.isHeld() || l.call != nil || l.isKept() {
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if n.core.Cause() != nil || !l.isHeld() || l.call != nil || l.isKept() {
 		gone := make(chan struct{})
 		close(gone)
 		return gone
@@ -272,23 +262,20 @@ func (l *claim) releaseUnused() <-chan struct{} {
 	return answered
 }
 
-// verdictLimit is how long a conversion whose context has ended waits to learn whether it has cost the lock its mode.
-const verdictLimit = 100 * time.Millisecond
-
 // awaitVerdict withdraws a queued conversion that may have cost the lock its mode, and waits briefly for the answer. Few have, but without the answer
 // the lock counts as demoted, which ends the work under its context.
 func (l *claim) awaitVerdict(c *call) {
 	n := l.space.node
-	n.mu.Lock()
+	n.core.Mu.Lock()
 	inDoubt := l.call == c && l.state.Queued() && l.state.Relied() != l.state.Used()
 	if inDoubt {
 		l.withdraw()
 	}
-	n.mu.Unlock()
+	n.core.Mu.Unlock()
 	if inDoubt {
 		select {
 		case <-c.ended:
-		case <-time.After(verdictLimit):
+		case <-time.After(core.VerdictLimit):
 		}
 	}
 }
@@ -297,8 +284,8 @@ func (l *claim) awaitVerdict(c *call) {
 func (l *claim) leaveCall(c *call, why error) error {
 	l.awaitVerdict(c)
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if l.call == c {
 		l.abandon()
 		l.publish()
@@ -311,7 +298,7 @@ func (l *claim) leaveCall(c *call, why error) error {
 
 // abandonUnwanted abandons the call if its context has ended, so that what follows a cancel does not depend on when that caller wakes up.
 func (l *claim) abandonUnwanted() {
-	if isClosed(l.call.unwanted) {
+	if core.IsClosed(l.call.unwanted) {
 		l.abandon()
 	}
 }
@@ -336,7 +323,7 @@ func (l *claim) withdraw() { l.follow(l.state.Cancel(l.retract()), nil) }
 
 // retract takes the call's request back if the servers cannot know it.
 func (l *claim) retract() bool {
-	return l.state.MayRetract() && l.space.node.pipe.RemoveUnsent(l.call.req)
+	return l.state.MayRetract() && l.space.node.core.Pipe.RemoveUnsent(l.call.req)
 }
 
 func (l *claim) cancelRequest() *stream.Request {
@@ -355,7 +342,7 @@ func (l *claim) handleReply(reply *gulmv1.Reply, err error) {
 	out := l.state.Reply(reply)
 	switch {
 	case out.Result == lockstate.Failed:
-		err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED)
+		err = core.CheckOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED)
 	case out.Result == lockstate.Granted && l.call.flags&DelegateInodes != 0:
 		l.readInodeTerms(reply)
 	}
@@ -375,7 +362,7 @@ func (l *claim) handleEvent(e *gulmv1.Event) {
 	case lockstate.Blocks:
 		l.addBlocked(Mode(e.GetMode()))
 	case lockstate.Failed:
-		l.follow(out, denialError(e))
+		l.follow(out, core.DenialError(e))
 	default:
 		l.raiseToken(out)
 		l.follow(out, nil)
@@ -387,9 +374,9 @@ func (l *claim) follow(out lockstate.Output, failure error) {
 	n, c := l.space.node, l.call
 	switch out.Send {
 	case lockstate.SendCancel:
-		n.pipe.Push(l.cancelRequest())
+		n.core.Pipe.Push(l.cancelRequest())
 	case lockstate.SendAcknowledge:
-		n.acknowledgeEnd(l.number)
+		n.core.AcknowledgeEnd(l.number)
 	case lockstate.SendRelease:
 		l.space.abandoned++ // the call counts until failCall, and this until its reply
 		l.releaseUnused()
@@ -403,7 +390,7 @@ func (l *claim) follow(out lockstate.Output, failure error) {
 		}
 		l.warnOfForgotten()
 	case lockstate.OldToken:
-		n.log.Error("grant is ignored: its fencing token is not new", "lockspace", l.space.name, "resource", l.name)
+		n.core.Log.Error("grant is ignored: its fencing token is not new", "lockspace", l.space.name, "resource", l.name)
 	case lockstate.Granted:
 		l.grantCall(c, out)
 	case lockstate.Failed:
@@ -413,11 +400,6 @@ func (l *claim) follow(out lockstate.Output, failure error) {
 	case lockstate.OtherMode:
 		l.failCall(c, gulmerr.New(ErrBusy, "an earlier process has requested %v", l.mode()))
 	}
-}
-
-// acknowledgeEnd lets the servers forget how a queued request ended.
-func (n *Node) acknowledgeEnd(number uint64) {
-	n.pipe.Push(&stream.Request{Droppable: true, Msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: number}})
 }
 
 // grantCall ends a call with success.

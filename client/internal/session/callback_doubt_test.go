@@ -66,7 +66,7 @@ func (d *doubter) want(name string) <-chan error {
 func (d *doubter) expire() {
 	d.c.with(func(f *faults) { f.attach = ErrNodeExpired }) // a node in doubt may be between two streams
 	d.c.cut(ErrNodeExpired)
-	<-d.ls.node.ended
+	<-d.ls.node.core.Ended()
 	synctest.Wait()
 }
 

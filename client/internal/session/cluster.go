@@ -82,7 +82,7 @@ func (ls *Lockspace) Members(ctx context.Context) ([]NodeInfo, error) {
 }
 
 func (n *Node) listNodes(ctx context.Context, req *gulmv1.NodesRequest) (list []NodeInfo, err error) {
-	err = n.askMaster(ctx, "list nodes", func(ctx context.Context, conn *grpc.ClientConn) error {
+	err = n.core.AskMaster(ctx, "list nodes", func(ctx context.Context, conn *grpc.ClientConn) error {
 		reply, err := gulmv1.NewCoreServiceClient(conn).Nodes(ctx, req)
 		list = nil
 		for _, node := range reply.GetNodes() {
@@ -93,37 +93,15 @@ func (n *Node) listNodes(ctx context.Context, req *gulmv1.NodesRequest) (list []
 	return list, err
 }
 
-// askMembers returns all that the servers say about some members, nil if no master answers.
-func (ls *Lockspace) askMembers(ctx context.Context, what string, sessions ...uint64) (reply *gulmv1.NodesReply) {
-	_ = ls.node.askMaster(ctx, what, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
-		reply, err = gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{Lockspace: []byte(ls.name), Sessions: sessions})
-		return err
-	})
-	return reply
-}
-
-// askMaster makes a call that only reads, on the session's connection if that works.
-func (n *Node) askMaster(ctx context.Context, what string, ask func(context.Context, *grpc.ClientConn) error) error {
-	if conn := n.stream.Conn(); conn != nil { // a new connection takes long while the machine is busy
-		limited, cancel := context.WithTimeout(ctx, n.servers.Allow(n.cfg.CallLimit, 1))
-		defer cancel()
-		if ask(limited, conn) == nil {
-			return nil
-		}
-	}
-	_, err := n.servers.WithMaster(ctx, what, ask)
-	return err
-}
-
 // WatchNodes returns all nodes of the cluster, and then each that changes, until ctx or the session ends: the last error says why.
 func (n *Node) WatchNodes(ctx context.Context) iter.Seq2[NodeInfo, error] {
 	return func(yield func(NodeInfo, error) bool) {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
-		defer context.AfterFunc(n.ctx, func() { cancel(n.Err()) })()
+		defer context.AfterFunc(n.core.Context(), func() { cancel(n.Err()) })()
 
 		r, pause := route.Route{Next: route.Way{Addr: n.Master(), Forwards: true}}, route.Pauses{Min: n.cfg.PauseMin, Max: n.cfg.PauseMax}
-		search := n.servers.NewSearch()
+		search := n.core.Servers.NewSearch()
 		defer search.Reset()
 		for {
 			link, err := search.Choose(ctx, &r)
@@ -139,7 +117,7 @@ func (n *Node) WatchNodes(ctx context.Context) iter.Seq2[NodeInfo, error] {
 				if errors.Is(err, errStopped) {
 					return
 				}
-				n.servers.AfterFailure(&r, w, err)
+				n.core.Servers.AfterFailure(&r, w, err)
 			}
 			if ctx.Err() == nil && (route.IsTemporary(err) || errors.Is(err, ErrLimit)) && pause.Wait(ctx) {
 				continue
@@ -158,7 +136,7 @@ var errStopped = errors.New("the caller needs no more nodes")
 
 // watchOn passes on the nodes that a server sends until its stream ends, or handle returns false.
 func (n *Node) watchOn(ctx context.Context, w route.Way, handle func(NodeInfo) bool) error {
-	conn, err := n.servers.Connect(w)
+	conn, err := n.core.Servers.Connect(w)
 	if err != nil {
 		return err
 	}
@@ -187,14 +165,14 @@ func (n *Node) watchOn(ctx context.Context, w route.Way, handle func(NodeInfo) b
 }
 
 // Servers returns the addresses of the lock servers that the node knows: those of Config.Servers, and those that servers have named.
-func (n *Node) Servers() []string { return n.servers.Known() }
+func (n *Node) Servers() []string { return n.core.Servers.Known() }
 
 // Cluster returns the name of the cluster.
-func (n *Node) Cluster() string { return n.cfg.Cluster }
+func (n *Node) Cluster() string { return n.core.Config().Cluster }
 
 // FenceStops reports whether every fence method of this node stops the machine.
 func (n *Node) FenceStops(ctx context.Context) (stops bool, err error) {
-	err = n.askMaster(ctx, "ask for the fence methods", func(ctx context.Context, conn *grpc.ClientConn) error {
+	err = n.core.AskMaster(ctx, "ask for the fence methods", func(ctx context.Context, conn *grpc.ClientConn) error {
 		reply, err := gulmv1.NewCoreServiceClient(conn).Nodes(ctx, &gulmv1.NodesRequest{FenceOf: n.Name()})
 		stops = reply.GetFenceStops()
 		return err

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/job"
-	"lock_gulmd/client/internal/route"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -92,26 +92,26 @@ func (n *Node) Inherit(cmd *exec.Cmd) {
 // KeepOverExec prepares for syscall.Exec: the program that replaces this one keeps the locks, and so do its children, until all have
 // ended.
 func (n *Node) KeepOverExec() error {
-	return n.family.KeepOverExec()
+	return n.jobs.Family.KeepOverExec()
 }
 
 // drainForExec lets earlier calls take effect: the session outlives this program, but its stream does not.
 func (n *Node) drainForExec(ctx context.Context) {
 	n.shedCaches()
 	n.giveCacheBack()
-	n.drain(ctx, logoutMinimum, func() {})
-	n.mu.Lock()
+	n.drain(ctx, core.LogoutMinimum, func() {})
+	n.core.Mu.Lock()
 	missing := n.unconfirmed()
-	n.mu.Unlock()
+	n.core.Mu.Unlock()
 	if missing.names != "" && !missing.writes { // see checkWritten
-		n.log.Warn("executing the command although earlier calls are not confirmed", "reason", missing.names)
+		n.core.Log.Warn("executing the command although earlier calls are not confirmed", "reason", missing.names)
 	}
 }
 
 // checkWritten fails if an exec would lose a value block, or what OnGiveBack has yet to write.
 func (n *Node) checkWritten() error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if !n.awaitsGiveBack() && !n.unconfirmed().writes {
 		return nil
 	}
@@ -193,16 +193,16 @@ func (r *run) endsWithLease(a *admission) bool {
 // logoutOfRun logs out. With a node daemon the session ends also if no answer comes now. Unconfirmed calls are an error only if a write
 // may be lost, since the caller may repeat a job that has failed.
 func (n *Node) logoutOfRun(ctx context.Context) error {
-	minimum, send := logoutMinimum, n.sendLogout
+	minimum, why := core.LogoutMinimum, core.Finished
 	if n.cfg.local {
-		minimum, send = job.LogoutGrace, n.dropBriefly
+		minimum, why = job.LogoutGrace, core.Brief
 	}
 	if !n.returnInherited(ctx, minimum, 0) {
 		return n.logOutLater(ctx)
 	}
-	lost, err := n.logout(ctx, minimum, send)
+	lost, err := n.logout(ctx, minimum, why)
 	if err != nil && n.cfg.local {
-		n.log.Warn("node daemon has not confirmed the logout yet", "err", err)
+		n.core.Log.Warn("node daemon has not confirmed the logout yet", "err", err)
 		n.cfg.flushLog()
 		err = nil
 	}
@@ -216,9 +216,9 @@ func (n *Node) logoutOfRun(ctx context.Context) error {
 // cannot do that, and may go on for long. The goroutine ends with the session; if the process exits first, KeepLocks applies.
 func (n *Node) logOutLater(ctx context.Context) error {
 	ctx = context.WithoutCancel(ctx)
-	n.mu.Lock()
+	n.core.Mu.Lock()
 	missing := n.unconfirmed()
-	n.mu.Unlock()
+	n.core.Mu.Unlock()
 	go func() { _ = n.logoutOfRun(ctx) }() // Config.Log gets its failures
 	if !missing.writes {
 		return nil
@@ -226,19 +226,10 @@ func (n *Node) logOutLater(ctx context.Context) error {
 	return missing.addTo(nil)
 }
 
-// dropBriefly waits only as long as a working cluster needs.
-func (n *Node) dropBriefly(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, n.servers.Allow(logoutMinimum, 2))
-	defer cancel()
-	ctx, stop := route.WithMinimum(ctx, n.grace())
-	defer stop()
-	return n.localLogout().Send(ctx)
-}
-
 // briefIfLocal limits a logout that would be completed anyway.
 func (n *Node) briefIfLocal(ctx context.Context) (context.Context, context.CancelFunc) {
 	if n.cfg.local {
-		return context.WithTimeout(ctx, logoutMinimum)
+		return context.WithTimeout(ctx, core.LogoutMinimum)
 	}
 	return context.WithCancel(ctx)
 }

@@ -1,10 +1,9 @@
 package session
 
 import (
-	"errors"
-
 	"google.golang.org/protobuf/proto"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -22,7 +21,7 @@ type grantMessage interface {
 // declines undoes a grant from before a loss of entries, and reports whether it did. The entry with the grant may have been replaced by the lost
 // ones before it was committed. Then others have had the lock since, with greater tokens, and may have failed with it.
 func (l *claim) declines(grant grantMessage) bool {
-	pipe, c := &l.space.node.pipe, l.call
+	pipe, c := &l.space.node.core.Pipe, l.call
 	if c == nil || pipe.LostTokens == 0 || grant.GetToken() > pipe.LostTokens {
 		return false
 	}
@@ -49,7 +48,7 @@ func (l *claim) declines(grant grantMessage) bool {
 // those of the lost entries and below all later ones.
 func (l *claim) raiseToken(out lockstate.Output) {
 	if out.Result == lockstate.Granted {
-		l.state.Confirm(l.space.node.pipe.LostTokens)
+		l.state.Confirm(l.space.node.core.Pipe.LostTokens)
 	}
 }
 
@@ -79,20 +78,15 @@ func (l *claim) requestAgain() *stream.Request {
 // errWithdrawn ends a call for a range that has to be repeated.
 var errWithdrawn = gulmerr.New(ErrUnavailable, "the request was withdrawn while this node was cut off from the lock servers")
 
-// isWithdrawal reports whether an event denies a request only because the node was expired.
-func isWithdrawal(e *gulmv1.Event) bool {
-	return e.GetKind() == gulmv1.EventKind_EVENT_KIND_DENIED && errors.Is(gulmerr.FromReason(e.GetReason()), ErrUnavailable)
-}
-
 // asksAgain repeats the request of the call if the event withdraws it, and reports whether it did.
 func (l *claim) asksAgain(e *gulmv1.Event) bool {
-	if !isWithdrawal(e) || !l.state.Repeat(lockstate.Mode(e.GetMode())) {
+	if !core.IsWithdrawal(e) || !l.state.Repeat(lockstate.Mode(e.GetMode())) {
 		return false
 	}
 	n := l.space.node
 	if l.call.isLock() {
-		n.acknowledgeEnd(l.number)
+		n.core.AcknowledgeEnd(l.number)
 	}
-	n.pipe.Push(l.requestAgain())
+	n.core.Pipe.Push(l.requestAgain())
 	return true
 }

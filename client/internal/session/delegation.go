@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -53,7 +54,7 @@ func (ls *Lockspace) delegationLock(name string, f *file) *Lock {
 func (d *delegations) find(name string, releases bool) (f *file, asked <-chan struct{}, ask bool) {
 	f = d.files[name]
 	switch {
-	case f == nil && (releases || d.off || len(d.files) >= d.most || len(ranges.Delegation(name)) > maxName):
+	case f == nil && (releases || d.off || len(d.files) >= d.most || len(ranges.Delegation(name)) > core.MaxName):
 		return nil, nil, false
 	case f == nil:
 		f = &file{space: d.space, name: name, held: map[RangeOwner]ranges.List{}}
@@ -78,8 +79,8 @@ func (d *delegations) find(name string, releases bool) (f *file, asked <-chan st
 //
 // Errors: ErrNoLockspace; ctx's, after which the request goes on; what ended the session.
 func (ls *KernelSpace) ReleaseEarlier(ctx context.Context) error {
-	msg := &gulmv1.Request{Op: gulmv1.Op_OP_PURGE, Flags: uint32(cached), Lock: ls.node.firstLock}
-	_, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, func(*stream.Request) { ls.delegations.most = ls.cacheSize() })
+	msg := &gulmv1.Request{Op: gulmv1.Op_OP_PURGE, Flags: uint32(cached), Lock: ls.node.core.Numbers.First}
+	_, err := ls.core.Ask(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, func(*stream.Request) { ls.delegations.most = ls.cacheSize() })
 	if err != nil {
 		return fmt.Errorf("release what an earlier process had in lockspace %q: %w", ls.name, err)
 	}
@@ -96,12 +97,12 @@ func (ls *Lockspace) cacheSize() int {
 
 // lockForRanges is lockForRequest for a request about the byte ranges of a file. If the file is delegated to this node it
 // returns that, and the request must not be sent.
-func (ls *Lockspace) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*slot, *file, error) {
+func (ls *Lockspace) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*core.Slot, *file, error) {
 	name, flags := string(msg.GetName()), Flag(msg.GetFlags())
 	releases := releasesRanges(msg)
-	lock := ls.lockForRequest
+	lock := ls.core.LockForRequest
 	if releases {
-		lock = ls.lockForRelease
+		lock = ls.core.LockForRelease
 	}
 	for {
 		slot, err := lock(ctx)
@@ -116,7 +117,7 @@ func (ls *Lockspace) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*s
 		if asked == nil {
 			return slot, f, nil
 		}
-		slot.unlock()
+		slot.Unlock()
 		if ask {
 			f.request(ctx)
 			continue
@@ -132,7 +133,7 @@ func (ls *Lockspace) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*s
 // RangeLockLocal takes a free range in a file that is delegated to this node (see Cache), and never blocks. If it returns false it has
 // changed nothing, and RangeLock or TryRangeLock decides. It is for a caller that would otherwise need a goroutine for each call.
 func (ls *KernelSpace) RangeLockLocal(name string, r Range) bool {
-	return ls.node.live.Check() == nil && ls.checkLease() == nil && ls.serveLocally(gulmv1.Op_OP_RANGE_LOCK, name, r, func(f *file) bool {
+	return ls.node.core.Live.Check() == nil && ls.core.CheckLease() == nil && ls.serveLocally(gulmv1.Op_OP_RANGE_LOCK, name, r, func(f *file) bool {
 		if !f.isFree(r) {
 			return false
 		}
@@ -153,9 +154,9 @@ func (ls *KernelSpace) RangeUnlockLocal(name string, r Range) bool {
 // serveLocally returns the result of serve, or false if the request is not one that this node may serve at once.
 func (ls *KernelSpace) serveLocally(op gulmv1.Op, name string, r Range, serve func(*file) bool) bool {
 	msg, err := rangeMessage(op, name, r, 0)
-	ls.node.mu.Lock()
-	defer ls.node.mu.Unlock()
-	if err != nil || ls.checkJoined() != nil {
+	ls.node.core.Mu.Lock()
+	defer ls.node.core.Mu.Unlock()
+	if err != nil || ls.core.CheckJoined() != nil {
 		return false
 	}
 	f, _, _ := ls.delegations.find(name, true)
@@ -173,12 +174,12 @@ func (f *file) request(ctx context.Context) {
 	}
 
 	n := ls.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	close(f.asked)
 	f.asked = nil
 	switch {
-	case n.err != nil || held && !l.isHeld():
+	case n.core.Cause() != nil || held && !l.isHeld():
 	case err == nil && !l.blocks:
 		f.lock, f.round = l.claim, ls.delegations.round
 		ls.delegations.room = room
@@ -200,7 +201,7 @@ func (ls *Lockspace) askAboutRange(ctx context.Context, name string) (room int, 
 	if err != nil {
 		return 0, err
 	}
-	reply, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
+	reply, err := ls.core.Ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
 	return roomOf(reply.GetNumber()), err
 }
 
@@ -233,9 +234,9 @@ func (f *file) giveBackThen(done func()) {
 
 	left, refused := 1, false
 	told := func(reply *gulmv1.Reply, err error) {
-		if err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED); err != nil {
-			if refused = true; n.err == nil {
-				n.log.Error("servers have not taken a byte range: the file stays with this node", "resource", f.name, "err", err)
+		if err = core.CheckOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED); err != nil {
+			if refused = true; n.core.Cause() == nil {
+				n.core.Log.Error("servers have not taken a byte range: the file stays with this node", "resource", f.name, "err", err)
 			}
 		}
 		if left--; left > 0 {
@@ -249,10 +250,10 @@ func (f *file) giveBackThen(done func()) {
 	for owner, held := range f.held {
 		for _, s := range held {
 			msg, _ := rangeMessage(gulmv1.Op_OP_RANGE_LOCK, f.name, rangeOf(owner, s), noQueue)
-			msg.Lockspace = ls.number
+			msg.Lockspace = ls.core.Number()
 			left++
 			entry := ls.beginRange(msg)
-			n.pipe.Push(&stream.Request{Msg: msg, Done: func(reply *gulmv1.Reply, err error) {
+			n.core.Pipe.Push(&stream.Request{Msg: msg, Done: func(reply *gulmv1.Reply, err error) {
 				ls.book.Applied(entry) // after a rejection the delegation protects the range
 				ls.book.Accept(entry)
 				ls.endRange(entry)
@@ -296,8 +297,8 @@ func (ls *Lockspace) recall(ctx context.Context, name string, flags Flag) (*Lock
 // shareFile notes that others use a file.
 func (ls *Lockspace) shareFile(name string) {
 	n := ls.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if f := ls.delegations.files[name]; f != nil {
 		f.next = time.Now().Add(sharedTime)
 	}
@@ -309,8 +310,8 @@ func isDelegated(err error) bool { return errors.Is(err, gulmerr.ErrInUse) }
 // delegates returns the session to which a file is delegated as a conflict with all of its ranges.
 func (ls *Lockspace) delegates(ctx context.Context, name string) ([]RangeConflict, error) {
 	msg := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(ranges.Delegation(name)), Mode: gulmv1.Mode(CW)}
-	reply, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
-	if err != nil && reply.GetReason() != reasonTryFailed {
+	reply, err := ls.core.Ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
+	if err != nil && reply.GetReason() != core.ReasonTryFailed {
 		return nil, err
 	}
 	var found []RangeConflict
@@ -326,8 +327,8 @@ func (ls *Lockspace) delegates(ctx context.Context, name string) ([]RangeConflic
 // them, if a name is wanted.
 func (ls *KernelSpace) ServedRanges(wanted func(name string) bool) (found []*gulmv1.RangeFile) {
 	n := ls.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	for name, f := range ls.delegations.files {
 		if f.lock == nil || f.spans == 0 || !wanted(name) {
 			continue
@@ -336,7 +337,7 @@ func (ls *KernelSpace) ServedRanges(wanted func(name string) bool) (found []*gul
 		for owner, held := range f.held {
 			for _, s := range held {
 				file.Ranges = append(file.Ranges, &gulmv1.RangeLock{
-					Node: n.cfg.Node, Session: n.session, Owner: uint64(owner), Start: s.Start, End: s.End,
+					Node: n.core.Config().Node, Session: n.core.Number(), Owner: uint64(owner), Start: s.Start, End: s.End,
 					Mode: rangeOf(owner, s).Kind.mode(), Token: f.lock.state.Token(), AgeMs: -1,
 				})
 			}
@@ -384,7 +385,7 @@ func (ls *Lockspace) askForRanges(
 		return nil, err
 	case f != nil:
 		local(f)
-		slot.unlock()
+		slot.Unlock()
 		return nil, nil
 	case name == "":
 		for _, f := range ls.delegations.files {
@@ -394,7 +395,7 @@ func (ls *Lockspace) askForRanges(
 		}
 	}
 	if releasesRanges(msg) {
-		return awaitAnswer(ctx, ls.submitRelease(slot, msg, onSuccess))
+		return core.AwaitAnswer(ctx, ls.submitRelease(slot, msg, onSuccess))
 	}
-	return awaitAnswer(ctx, ls.submit(slot, msg, want, onSuccess))
+	return core.AwaitAnswer(ctx, ls.core.Submit(slot, msg, want, onSuccess))
 }

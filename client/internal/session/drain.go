@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/route"
 	"lock_gulmd/client/internal/stream"
 )
@@ -45,7 +46,7 @@ func (n *Node) unconfirmed() unconfirmed {
 	if writes {
 		names = append(names, "unlocks that wait for OnGiveBack")
 	}
-	for r := range n.pipe.NeedingReply {
+	for r := range n.core.Pipe.NeedingReply {
 		writes = writes || stream.AboutLock(r.Msg.GetOp()) && Flag(r.Msg.GetFlags())&Value != 0
 		if count++; count > namedRequests {
 			continue
@@ -66,7 +67,7 @@ func (n *Node) unconfirmed() unconfirmed {
 // The end of ctx does not end it before minimum has passed. It reports false if it has given up.
 func (n *Node) drain(ctx context.Context, minimum time.Duration, beforeReplies func()) bool {
 	if n.outlastsLogout() {
-		minimum = logoutMinimum
+		minimum = core.LogoutMinimum
 	}
 	patience, cancel := route.WithMinimum(ctx, minimum)
 	defer cancel()
@@ -81,10 +82,7 @@ func (n *Node) drain(ctx context.Context, minimum time.Duration, beforeReplies f
 			if limit.IsZero() {
 				limit = time.Now().Add(drainTime(ctx))
 			}
-			left := time.Until(limit)
-			if !n.cfg.local { // the rest of the expiry time is for the logout, which may work although the stream does not
-				left = min(left, n.live.UntilJeopardy())
-			}
+			left := n.login.LimitDrain(time.Until(limit))
 			if left <= 0 {
 				return false
 			}
@@ -95,7 +93,7 @@ func (n *Node) drain(ctx context.Context, minimum time.Duration, beforeReplies f
 		case <-progress:
 		case <-timeout:
 		case <-patience.Done():
-		case <-n.ended:
+		case <-n.core.Ended():
 		}
 	}
 	return false
@@ -103,15 +101,15 @@ func (n *Node) drain(ctx context.Context, minimum time.Duration, beforeReplies f
 
 // outlastsLogout reports whether the loss of an unconfirmed call could still matter after the logout.
 func (n *Node) outlastsLogout() bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	return n.usesPersistent || n.unconfirmed().writes
 }
 
 // drainTime leaves half of the caller's time for the logout.
 func drainTime(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
-		return min(drainLimit, max(logoutMinimum, time.Until(deadline)/2))
+		return min(drainLimit, max(core.LogoutMinimum, time.Until(deadline)/2))
 	}
 	return drainLimit
 }
@@ -119,42 +117,26 @@ func drainTime(ctx context.Context) time.Duration {
 // drainState returns what is closed when it is worth asking again, nil if there is nothing to wait for. The wait is not bounded while a logout
 // would release a lock that still protects something: data that OnGiveBack writes, or the work of an earlier process with KeepLocks.
 func (n *Node) drainState() (progress <-chan struct{}, bounded bool) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	protects, abandoned := n.callbacks.giveBacksDue > 0, n.hasAbandoned()
 	if protects {
 		n.bypassCallback()
 	}
-	protects = protects || abandoned && n.cfg.OnEnd == KeepLocks && !n.isLeaving()
-	waits := protects || abandoned || n.pipe.HasUnconfirmed() || n.undoesRanges()
-	if n.err != nil || !waits {
+	protects = protects || abandoned && n.cfg.OnEnd == KeepLocks && !n.core.IsLeaving()
+	waits := protects || abandoned || n.core.Pipe.HasUnconfirmed() || n.undoesRanges()
+	if n.core.Cause() != nil || !waits {
 		return nil, false
 	}
-	return n.nextProgress(), !protects
-}
-
-// nextProgress returns what noteProgress closes. The node's lock is held.
-func (n *Node) nextProgress() <-chan struct{} {
-	if n.progress == nil {
-		n.progress = make(chan struct{})
-	}
-	return n.progress
+	return n.core.NextProgress(), !protects
 }
 
 // hasAbandoned reports whether a lock or request that no caller has is still being given back. The node's lock is held.
 func (n *Node) hasAbandoned() bool {
-	for _, ls := range n.spaces {
+	for ls := range n.lockspaces {
 		if ls.abandoned > 0 {
 			return true
 		}
 	}
 	return false
-}
-
-// noteProgress wakes the callers of drain and returnInherited. The node's lock is held.
-func (n *Node) noteProgress() {
-	if n.progress != nil {
-		close(n.progress)
-		n.progress = nil
-	}
 }

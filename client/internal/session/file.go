@@ -132,7 +132,7 @@ func (f *file) isFree(r Range) bool {
 
 // changed grants what has become free. While the locks are in doubt the requests wait on, and so go to the servers.
 func (f *file) changed() {
-	for at := 0; at < len(f.waiting) && f.space.node.live.Check() == nil; at++ {
+	for at := 0; at < len(f.waiting) && f.space.node.core.Live.Check() == nil; at++ {
 		if c := f.waiting[at]; f.isFree(c.wanted) {
 			f.waiting = slices.Delete(f.waiting, at, at+1)
 			c.leaveFile()
@@ -176,7 +176,7 @@ func (f *file) conflicts(r Range) (found []RangeConflict) {
 	for owner, held := range f.held {
 		for _, s := range held {
 			if owner != r.Owner && want.Conflicts(s) {
-				found = append(found, RangeConflict{Range: rangeOf(owner, s), Node: n.cfg.Node, Session: n.session})
+				found = append(found, RangeConflict{Range: rangeOf(owner, s), Node: n.core.Config().Node, Session: n.core.Number()})
 			}
 		}
 	}
@@ -199,9 +199,9 @@ func (c *rangeCall) leaveFile() {
 // tellServers leaves the file to the servers if the request still waits in it.
 func (c *rangeCall) tellServers() {
 	n := c.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.err == nil && c.file != nil {
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if n.core.Cause() == nil && c.file != nil {
 		c.file.giveBack()
 	}
 }

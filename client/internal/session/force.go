@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -19,7 +20,7 @@ func (ls *Lockspace) LeaveForce(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("leave lockspace %q: %w", ls.name, err)
 	}
-	return ls.awaitLeave(ctx, answered)
+	return ls.core.AwaitLeave(ctx, answered)
 }
 
 // startLeaveForce removes all locks of the lockspace and queues the request to leave. It returns
@@ -27,9 +28,9 @@ func (ls *Lockspace) LeaveForce(ctx context.Context) error {
 // the node's lock.
 func (ls *Lockspace) startLeaveForce() (answered <-chan struct{}, ends []context.CancelCauseFunc, err error) {
 	n := ls.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if err := ls.checkJoined(); err != nil {
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if err := ls.core.CheckJoined(); err != nil {
 		return nil, nil, err
 	}
 	if ls.mount != nil {
@@ -37,7 +38,7 @@ func (ls *Lockspace) startLeaveForce() (answered <-chan struct{}, ends []context
 	}
 	ls.delegations.giveBack(true)
 	ends = ls.removeLocks(nil, ErrNoLockspace)
-	return ls.pushLeave(gulmv1.LeaveFlag_LEAVE_FLAG_FORCE), ends, nil
+	return ls.core.PushLeave(gulmv1.LeaveFlag_LEAVE_FLAG_FORCE), ends, nil
 }
 
 // removeLocks removes the lockspace's locks on names that match a mask: the next request ends
@@ -80,22 +81,22 @@ func (ls *Lockspace) removeLocks(mask []byte, err error) (ends []context.CancelC
 // Purge releases the orphans that an earlier session has left to this node (see Persistent), in all lockspaces, or those of all sessions
 // with 0.
 func (n *Node) Purge(ctx context.Context, session uint64) (int, error) {
-	slot, err := n.takeSlot(ctx)
+	slot, err := n.core.TakeSlot(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("purge orphans: %w", err)
 	}
-	defer slot.releaseUnused()
+	defer slot.ReleaseUnused()
 
-	n.mu.Lock()
-	if n.err != nil {
-		defer n.mu.Unlock()
-		return 0, fmt.Errorf("purge orphans: %w", n.err)
+	n.core.Mu.Lock()
+	if n.core.Cause() != nil {
+		defer n.core.Mu.Unlock()
+		return 0, fmt.Errorf("purge orphans: %w", n.core.Cause())
 	}
-	r := &stream.Request{HasSlot: slot.use(), Msg: &gulmv1.Request{Op: gulmv1.Op_OP_PURGE, Lock: session}}
-	answered := n.submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, nil)
-	n.mu.Unlock()
+	r := &stream.Request{HasSlot: slot.Use(), Msg: &gulmv1.Request{Op: gulmv1.Op_OP_PURGE, Lock: session}}
+	answered := n.core.Submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, nil)
+	n.core.Mu.Unlock()
 
-	reply, err := awaitAnswer(ctx, answered)
+	reply, err := core.AwaitAnswer(ctx, answered)
 	if err != nil {
 		return 0, fmt.Errorf("purge orphans: %w", err)
 	}

@@ -9,7 +9,7 @@ import (
 func TestFormer_OnlyAnExitedProcessIsLoggedOut(t *testing.T) {
 	exits := func(t *testing.T, n *Node) {
 		wantErr(t, n.Close(), nil)
-		_ = n.family.File().Close() // it may have none
+		_ = n.jobs.Family.File().Close() // it may have none
 	}
 	plain := func(*Config) {}
 	for name, x := range map[string]struct {
@@ -29,7 +29,7 @@ func TestFormer_OnlyAnExitedProcessIsLoggedOut(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
-			t.Setenv(socketVariable, t.TempDir()+"/node.sock")
+			t.Setenv("GULM_SOCKET", t.TempDir()+"/node.sock")
 			bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 				start := func(configure func(*Config)) *Node {
 					cfg, _ := guarded(c)
@@ -51,7 +51,7 @@ func TestFormer_OnlyAnExitedProcessIsLoggedOut(t *testing.T) {
 
 func TestFormer_ARunningProcessLogsOutOneThatExitsLater(t *testing.T) {
 	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
-	t.Setenv(socketVariable, t.TempDir()+"/node.sock")
+	t.Setenv("GULM_SOCKET", t.TempDir()+"/node.sock")
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		start := func() *Node {
 			cfg, _ := guarded(c)
@@ -66,7 +66,7 @@ func TestFormer_ARunningProcessLogsOutOneThatExitsLater(t *testing.T) {
 		wantEqual(t, "logouts while both run", c.logouts, 0)
 
 		wantErr(t, first.Close(), nil)
-		wantErr(t, first.family.File().Close(), nil)
+		wantErr(t, first.jobs.Family.File().Close(), nil)
 		synctest.Sleep(second.Expiry() / 2)
 		wantEqual(t, "logouts after the exit", c.logouts, 1)
 	})

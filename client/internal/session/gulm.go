@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -63,8 +64,8 @@ type gulmHolder struct {
 // Gulm returns the lockspace for programs that were written for GULM; always the same one.
 func (ls *Lockspace) Gulm() *Gulm {
 	n := ls.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if ls.gulm == nil {
 		ls.gulm = &Gulm{space: ls, locks: map[gulmHolder]*Lock{}, busy: map[gulmHolder]*gulmCall{}}
 	}
@@ -92,18 +93,18 @@ func (g *Gulm) State(ctx context.Context, key string, sub uint64, state Mode, fl
 // lock converts the holder's lock to a mode, or takes one if the holder has none.
 func (g *Gulm) lock(ctx context.Context, holder gulmHolder, mode Mode, ask terms) (*Lock, error) {
 	n, own := g.space.node, &gulmCall{ctx.Done()}
-	n.mu.Lock()
+	n.core.Mu.Lock()
 	if g.busy[holder] != nil {
-		n.mu.Unlock()
+		n.core.Mu.Unlock()
 		return nil, fmt.Errorf("lock %q in lockspace %q: %w", holder.key, g.space.name, ErrBusy)
 	}
 	g.busy[holder] = own
 	l := g.locks[holder]
 	held := l != nil && l.isHeld()
-	n.mu.Unlock()
+	n.core.Mu.Unlock()
 	defer func() {
-		n.mu.Lock()
-		defer n.mu.Unlock()
+		n.core.Mu.Lock()
+		defer n.core.Mu.Unlock()
 		delete(g.busy, holder)
 	}()
 
@@ -141,10 +142,10 @@ func (l *claim) dropHolder() {
 // waits in State or Hold, or ErrNotHeld.
 func (g *Gulm) find(operation string, holder gulmHolder) (*Lock, error) {
 	n := g.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	err := ErrNotHeld
-	if c := g.busy[holder]; c != nil && !isClosed(c.unwanted) {
+	if c := g.busy[holder]; c != nil && !core.IsClosed(c.unwanted) {
 		err = ErrBusy
 	} else if l := g.lockOf(&holder); l != nil {
 		return l, nil
@@ -167,8 +168,8 @@ func (g *Gulm) Unlock(key string, sub uint64, value []byte) error {
 // Sub returns the sub-id of a lock that Gulm.State returned, 0 for other locks.
 func (l *Lock) Sub() uint64 {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if l.holder == nil {
 		return 0
 	}
@@ -201,9 +202,9 @@ func (g *Gulm) Sync(ctx context.Context, key string, sub uint64, value []byte) e
 		return err
 	}
 	n := g.space.node
-	n.mu.Lock()
+	n.core.Mu.Lock()
 	writes := l.callerMode() == EX && g.holdsBlock(key)
-	n.mu.Unlock()
+	n.core.Mu.Unlock()
 	if !writes {
 		return fmt.Errorf("sync %q in lockspace %q: %w", key, g.space.name, ErrNotHeld)
 	}
@@ -284,14 +285,14 @@ type GulmHolder struct {
 func (g *Gulm) Query(ctx context.Context, key string, sub uint64, state Mode) (found []GulmHolder, more bool, err error) {
 	msg := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(key), Mode: gulmv1.Mode(state)}
 	n := g.space.node
-	n.mu.Lock()
+	n.core.Mu.Lock()
 	if own := g.locks[gulmHolder{key: key, sub: sub}]; own != nil {
 		msg.Lock = own.number
 	}
-	n.mu.Unlock()
+	n.core.Mu.Unlock()
 
-	reply, err := g.space.ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
-	if err != nil && reply.GetReason() != reasonTryFailed {
+	reply, err := g.space.core.Ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
+	if err != nil && reply.GetReason() != core.ReasonTryFailed {
 		return nil, false, fmt.Errorf("query %q in lockspace %q: %w", key, g.space.name, err)
 	}
 	for _, h := range reply.GetHolders() {
@@ -305,7 +306,7 @@ func (g *Gulm) Query(ctx context.Context, key string, sub uint64, state Mode) (f
 // DropExpired releases the retained locks of a node, or of all nodes with "", on keys that match a mask, and returns how many there were.
 func (g *Gulm) DropExpired(ctx context.Context, node string, mask []byte) (int, error) {
 	msg := &gulmv1.Request{Op: gulmv1.Op_OP_DROP, Node: []byte(node), Name: slices.Clone(mask)}
-	reply, err := g.space.ask(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, nil)
+	reply, err := g.space.core.Ask(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, nil)
 	if err != nil {
 		return 0, fmt.Errorf("drop retained locks on %q in lockspace %q: %w", mask, g.space.name, err)
 	}
@@ -325,7 +326,7 @@ func (g *Gulm) Withdraw(ctx context.Context, mask []byte) (int, error) {
 	}
 	var reply *gulmv1.Reply
 	if err == nil {
-		reply, err = awaitAnswer(ctx, answered)
+		reply, err = core.AwaitAnswer(ctx, answered)
 	}
 	if err != nil {
 		return 0, fmt.Errorf("withdraw from %q in lockspace %q: %w", mask, g.space.name, err)
@@ -337,11 +338,11 @@ func (g *Gulm) Withdraw(ctx context.Context, mask []byte) (int, error) {
 // no other request in between: a lock that this process does not know must not stay held. It
 // returns the channel of the answer, and what ends the contexts of the locks, to be called without
 // the node's lock.
-func (g *Gulm) startWithdraw(mask []byte) (answered <-chan answer, ends []context.CancelCauseFunc, err error) {
+func (g *Gulm) startWithdraw(mask []byte) (answered <-chan core.Answer, ends []context.CancelCauseFunc, err error) {
 	ls, n := g.space, g.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if err := ls.checkJoined(); err != nil {
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if err := ls.core.CheckJoined(); err != nil {
 		return nil, nil, err
 	}
 	if ls.mount != nil {
@@ -350,8 +351,8 @@ func (g *Gulm) startWithdraw(mask []byte) (answered <-chan answer, ends []contex
 
 	ls.delegations.giveBack(true)
 	ends = ls.removeLocks(mask, ErrUnlocked)
-	r := &stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW, Lockspace: ls.number, Name: slices.Clone(mask)}}
-	answered = n.submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, func(err error) {
+	r := &stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW, Lockspace: ls.core.Number(), Name: slices.Clone(mask)}}
+	answered = n.core.Submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, func(err error) {
 		if err == nil {
 			ls.book.Forget(func(name string) bool { return matches(mask, name) })
 			ls.endCallsBefore(r, func(c *rangeCall) bool { return matches(mask, c.name) })

@@ -250,18 +250,18 @@ func TestGulmWithdraw_SendsWhatItEnds(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		ls := joinSpace(t, dialNode(t, c, "n1"))
 		l := mustLock(t, ls, "a", EX)
-		ls.node.mu.Lock()
+		ls.node.core.Mu.Lock()
 		ls.mount = &Mount{}
-		ls.node.mu.Unlock()
+		ls.node.core.Mu.Unlock()
 		_, err := ls.Gulm().Withdraw(t.Context(), []byte("a"))
 		wantErr(t, err, ErrInUse)
 		if err := l.Valid(); err != nil {
 			t.Fatal(err)
 		}
 
-		ls.node.mu.Lock()
+		ls.node.core.Mu.Lock()
 		ls.mount = nil
-		ls.node.mu.Unlock()
+		ls.node.core.Mu.Unlock()
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		if _, err := ls.Gulm().Withdraw(ended, []byte("a")); err == nil {

@@ -34,7 +34,7 @@ func TestProbe_TroubleInHeartbeats(t *testing.T) {
 				first = time.Now()
 			}
 		}
-		time.Sleep(n.live.Beat + 10*time.Millisecond)
+		time.Sleep(n.core.Live.Beat + 10*time.Millisecond)
 		troubles := c.newestTroubles()
 		if len(troubles) != 1 || troubles[0].GetProbe() != "start a process" || troubles[0].GetError() != errBroken.Error() {
 			t.Fatalf("troubles: %v", troubles)
@@ -52,8 +52,8 @@ func TestProbe_TroubleInHeartbeats(t *testing.T) {
 		// The heartbeats stop at the announced time, within the pause between two attempts.
 		end := first.Add(time.Duration(failing+stops) * time.Millisecond)
 		time.Sleep(time.Until(end.Add(2*time.Second + 10*time.Millisecond)))
-		if age := time.Since(c.newestBeat()); age < n.live.Beat/2 || n.health.Failure() == nil {
-			t.Errorf("the newest beat came %v ago, stopped by: %v", age, n.health.Failure())
+		if age := time.Since(c.newestBeat()); age < n.core.Live.Beat/2 || n.core.Health.Failure() == nil {
+			t.Errorf("the newest beat came %v ago, stopped by: %v", age, n.core.Health.Failure())
 		}
 		b.broken.Store(false)
 		time.Sleep(5 * time.Second)

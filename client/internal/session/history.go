@@ -21,7 +21,7 @@ func runOf(l *Lock) *gulmv1.Run {
 
 // noteGrant tells the node daemon of a grant. A supervised or leased run is about to add a job, which does that too.
 func (r *run) noteGrant(ctx context.Context, l *Lock) {
-	if r.supervisor == nil && l.space.leaseLength() == 0 {
+	if r.supervisor == nil && l.space.core.Lease() == 0 {
 		l.space.node.jobs.NoteRun(ctx, runOf(l))
 	}
 }
@@ -69,6 +69,6 @@ func noteEnd(l *Lock, returned bool, err error) {
 // lock and stays stopped until then.
 func (n *Node) AnnounceExec() {
 	if n.cfg.local {
-		_ = n.family.AnnounceExec(n.cfg.Socket) // else it keeps its lock while it is stopped, like any other holder
+		_ = n.jobs.Family.AnnounceExec(n.cfg.Socket) // else it keeps its lock while it is stopped, like any other holder
 	}
 }

@@ -44,7 +44,7 @@ func (l *Lock) awaitHold(ctx context.Context, over *time.Timer) {
 	select {
 	case <-over.C:
 	case <-ctx.Done():
-	case <-l.space.node.ended:
+	case <-l.space.node.core.Ended():
 	}
 }
 

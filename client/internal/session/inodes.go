@@ -3,6 +3,7 @@ package session
 import (
 	"slices"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -41,24 +42,24 @@ func (t *InodeTerms) Offer() []ranges.Offered { return ranges.ParseOffer([]byte(
 func (t *InodeTerms) Admit(reports int, flags Flag, done func(room int, err error)) {
 	l := t.of
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	answer := func(reply *gulmv1.Reply, err error) {
-		room, err := int(reply.GetNumber()), checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_NOTED)
+		room, err := int(reply.GetNumber()), core.CheckOutcome(reply, err, gulmv1.Outcome_OUTCOME_NOTED)
 		n.callbacks.push(callback{lock: l.user(), done: func() { done(room, err) }})
 	}
-	if err := l.space.checkJoined(); err != nil {
+	if err := l.space.core.CheckJoined(); err != nil {
 		answer(nil, err)
 		return
 	}
-	n.pipe.Push(&stream.Request{Done: answer, Msg: &gulmv1.Request{Op: gulmv1.Op_OP_ADMIT, Lock: l.number, Owner: uint64(reports), Flags: uint32(flags)}})
+	n.core.Pipe.Push(&stream.Request{Done: answer, Msg: &gulmv1.Request{Op: gulmv1.Op_OP_ADMIT, Lock: l.number, Owner: uint64(reports), Flags: uint32(flags)}})
 }
 
 // InodeTerms returns the conditions of the newest grant with DelegateInodes, for reading only. They are nil before the first one.
 func (l *Lock) InodeTerms() *InodeTerms {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	return l.inodes
 }
 
@@ -90,10 +91,10 @@ type InodeLock struct {
 // calls done with the result. After an error the delegation is the lock's only protection.
 func (ls *KernelSpace) Report(x InodeLock, done func(error)) *Lock {
 	n := ls.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	l := ls.newClaim(x.Name)
-	if err := ls.checkJoined(); err != nil {
+	if err := ls.core.CheckJoined(); err != nil {
 		l.state.End()
 		n.callbacks.push(callback{lock: l, done: func() { done(err) }})
 		return l
@@ -113,15 +114,15 @@ func (ls *KernelSpace) Report(x InodeLock, done func(error)) *Lock {
 		flags |= SpoilValue
 	}
 	r := &stream.Request{Msg: &gulmv1.Request{
-		Op: gulmv1.Op_OP_LOCK, Lock: x.Number, Lockspace: ls.number, Name: []byte(x.Name), Mode: gulmv1.Mode(x.Mode), Flags: uint32(flags), Value: value,
+		Op: gulmv1.Op_OP_LOCK, Lock: x.Number, Lockspace: ls.core.Number(), Name: []byte(x.Name), Mode: gulmv1.Mode(x.Mode), Flags: uint32(flags), Value: value,
 	}}
 	r.Done = func(reply *gulmv1.Reply, err error) {
 		if err != nil || reply.GetOutcome() != gulmv1.Outcome_OUTCOME_NOTED {
-			err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED)
+			err = core.CheckOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED)
 		}
 		l.state.Confirm(reply.GetToken())
 		n.callbacks.push(callback{lock: l, done: func() { done(err) }})
 	}
-	n.pipe.Push(r)
+	n.core.Pipe.Push(r)
 	return l
 }

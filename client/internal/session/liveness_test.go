@@ -201,7 +201,7 @@ func TestNode_ExpiredWhileCutOff(t *testing.T) {
 			<-n.Lost()
 			wantErr(t, l.Valid(), ErrLost)
 			c.start(c.addr(0))
-			<-n.ended
+			<-n.core.Ended()
 			wantErr(t, l.Valid(), end)
 			wantErr(t, context.Cause(l.Context()), end)
 			var kinds []EventKind

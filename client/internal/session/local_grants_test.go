@@ -65,9 +65,9 @@ func TestDelegation_LocalRangesExclude(t *testing.T) {
 func TestDelegation_EndsOnlyWhenTheServersHaveItsRanges(t *testing.T) {
 	for reply, next := range map[string]string{"outcome: OUTCOME_GRANTED": "UNLOCK", `reason: "LIMIT"`: ""} {
 		withDelegatedFile(t, func(t *testing.T, s *script) {
-			s.ls.node.mu.Lock()
+			s.ls.node.core.Mu.Lock()
 			s.ls.delegations.giveBack(true)
-			s.ls.node.mu.Unlock()
+			s.ls.node.core.Mu.Unlock()
 			s.wantSent("RANGE_LOCK EX")
 			wantEqual(t, "still served", s.ls.Kernel().RangeLockLocal("f", Range{Owner: 2, Kind: RangeRead}), false)
 			s.accept("replies {seq: 4 " + reply + "}")
@@ -82,7 +82,7 @@ func TestDelegation_NoneAfterATakeover(t *testing.T) {
 		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 			n := dialNode(t, c, "n1")
 			synctest.Wait()
-			n.firstLock = uint64(firstLock)
+			n.core.Numbers.First = uint64(firstLock)
 			ls, err := n.Join(t.Context(), "gfs01", JoinOptions{Cache: &Cache{}})
 			wantErr(t, err, nil)
 			c.with(func(f *faults) { f.deaf = true })

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync/atomic"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -172,8 +173,8 @@ func (ls *Lockspace) newLock(name string, ask terms) (*Lock, error) {
 	if ask.holder != nil {
 		l.ownExtras().holder = ask.holder
 	}
-	if len(name) < 1 || len(name) > maxName {
-		return l, gulmerr.New(ErrInvalid, "name has %d bytes, 1 to %d", len(name), maxName)
+	if len(name) < 1 || len(name) > core.MaxName {
+		return l, gulmerr.New(ErrInvalid, "name has %d bytes, 1 to %d", len(name), core.MaxName)
 	}
 	return l, nil
 }
@@ -238,8 +239,8 @@ func (l *Lock) Lockspace() *Lockspace { return l.space }
 // session.
 func (l *Lock) Mode() Mode {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if l.isKept() {
 		return NL
 	}
@@ -249,8 +250,8 @@ func (l *Lock) Mode() Mode {
 // Token returns the number of the newest grant.
 func (l *Lock) Token() uint64 {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if l.isKept() {
 		return l.lastToken
 	}
@@ -260,10 +261,10 @@ func (l *Lock) Token() uint64 {
 // Valid returns nil if the lock is held at this moment, ErrLost if that is in doubt, ErrNotHeld after Unlock, ErrDemoted after a failed
 // conversion that has cost it its mode, ErrLeaseExpired after a doubt that has outlasted its lease, or what ended the session.
 func (l *Lock) Valid() error {
-	if err := l.space.node.live.Check(); err != nil {
+	if err := l.space.node.core.Live.Check(); err != nil {
 		return err
 	}
-	expired := l.space.checkLease() // first, since a concurrent Unlock can end that state
+	expired := l.space.core.CheckLease() // first, since a concurrent Unlock can end that state
 	switch held := l.held.v.Load(); {
 	case held == notHeld:
 		return ErrNotHeld
@@ -277,13 +278,13 @@ func (l *Lock) Valid() error {
 // demoted (ErrDemoted), or when the session ends (its error).
 func (l *Lock) Context() context.Context {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	_, alive := n.live.Current()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	_, alive := n.core.Live.Current()
 	switch {
 	case l.isKept():
 		return endedContext(alive, ErrUnlocked)
-	case l.isHeld() && l.space.leaseError() != nil:
+	case l.isHeld() && l.space.core.LeaseError() != nil:
 		return endedContext(alive, ErrLeaseExpired)
 	case l.state.Demoted():
 		return endedContext(alive, ErrDemoted)

@@ -100,11 +100,11 @@ func orderByName(entries []SetEntry) ([]int, error) {
 // granted. It returns an error if one has ended meanwhile, as by Gulm.Withdraw.
 func (ls *Lockspace) completeSet(locks []*Lock) error {
 	n := ls.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	for _, l := range locks {
 		if !l.isHeld() {
-			return l.wrap("lock", cmp.Or(n.err, ErrUnlocked))
+			return l.wrap("lock", cmp.Or(n.core.Cause(), ErrUnlocked))
 		}
 	}
 	for _, l := range locks {

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/client/internal/core"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -67,8 +68,8 @@ func wantNothing(t *testing.T, c *fakeCluster, ls *Lockspace, others int) {
 	if got := c.left(); got != others || c.ended() != 0 {
 		t.Fatalf("servers have %d locks, want %d; %d denials are not acknowledged", got, others, c.ended())
 	}
-	ls.node.mu.Lock()
-	defer ls.node.mu.Unlock()
+	ls.node.core.Mu.Lock()
+	defer ls.node.core.Mu.Unlock()
 	if ls.locks != 0 || ls.abandoned != 0 {
 		t.Fatalf("library counts %d locks and %d withdrawn ones", ls.locks, ls.abandoned)
 	}
@@ -172,7 +173,7 @@ func TestLockSet_RefusesBadArguments(t *testing.T) {
 		for what, entries := range map[string][]SetEntry{
 			"twice":     setOf(EX, "a", "b", "a"),
 			"no name":   setOf(EX, "a", ""),
-			"long name": setOf(EX, "a", strings.Repeat("x", maxName+1)),
+			"long name": setOf(EX, "a", strings.Repeat("x", core.MaxName+1)),
 			"mode":      setOf(EX+1, "a"),
 		} {
 			if _, err := ls.LockSet(t.Context(), entries); err == nil {

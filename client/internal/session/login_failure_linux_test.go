@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/live"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -31,7 +32,7 @@ func TestDial_WaitsOnlyForADaemonThatHasBeenStarted(t *testing.T) {
 	}{
 		{dials, "other", fs.ErrNotExist, false},
 		{dials, live.ProofFile, fs.ErrNotExist, true},
-		{dials, loginFile, fs.ErrNotExist, true},
+		{dials, job.LoginFile, fs.ErrNotExist, true},
 		{leads, "other", fs.ErrNotExist, true},
 		{leads, "other", fs.ErrPermission, false},
 	} {
@@ -136,8 +137,8 @@ func TestLoginFile_IsReplacedIfDamagedButNotIfUnreadable(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		cfg := c.config("n1")
 		cfg.RunDir = t.TempDir()
-		path := filepath.Join(cfg.RunDir, loginFile)
-		wantErr(t, os.Symlink(loginFile, path), nil)
+		path := filepath.Join(cfg.RunDir, job.LoginFile)
+		wantErr(t, os.Symlink(job.LoginFile, path), nil)
 		_, err := Dial(t.Context(), cfg)
 		wantErr(t, err, syscall.ELOOP)
 
@@ -145,7 +146,7 @@ func TestLoginFile_IsReplacedIfDamagedButNotIfUnreadable(t *testing.T) {
 		n := dialWithConfig(t, cfg)
 		kept, err := os.ReadFile(path)
 		wantErr(t, err, nil)
-		wantEqual(t, "login ID", string(kept), string(n.loginID))
+		wantEqual(t, "login ID", string(kept), string(n.core.LoginID))
 	})
 }
 
@@ -227,7 +228,7 @@ func TestProbe_FailureWhileConnectingSendsNoAttach(t *testing.T) {
 
 func stopHeartbeats(n *Node) {
 	synctest.Wait()
-	n.health.Start(n.ctx, &n.running, []live.Probe{{Name: "disk", Run: func(context.Context) error { return errBroken }, Every: time.Hour, Limit: time.Hour}})
+	n.core.Health.Start(n.core.Context(), &n.core.Running, []live.Probe{{Name: "disk", Run: func(context.Context) error { return errBroken }, Every: time.Hour, Limit: time.Hour}})
 	synctest.Wait()
 }
 

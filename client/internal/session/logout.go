@@ -5,16 +5,12 @@ import (
 	"errors"
 	"time"
 
-	"google.golang.org/grpc"
-
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/job"
+	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/route"
-	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 )
-
-// logoutMinimum is how long Logout waits at least for each of its two steps, even if its context has ended.
-const logoutMinimum = 2 * time.Second
 
 // ErrNotConfirmed is the result of a Logout that has ended the session before the servers had confirmed all earlier calls.
 var ErrNotConfirmed = errors.New("lock servers have not confirmed earlier calls")
@@ -30,12 +26,12 @@ func (n *Node) LogoutDeferred(ctx context.Context, byPanic bool) error {
 	if err := n.jobs.CheckLogout(); err != nil && n.Err() == nil {
 		return err
 	}
-	lost, err := n.logout(ctx, logoutMinimum, n.sendLogout)
+	lost, err := n.logout(ctx, core.LogoutMinimum, core.Finished)
 	return lost.addTo(err)
 }
 
-// logout is Logout, with send to tell the servers, and with another least time for a wait. The error is only about the logout itself.
-func (n *Node) logout(ctx context.Context, minimum time.Duration, send func(context.Context) error) (unconfirmed, error) {
+// logout is Logout, for a reason and with another least time for a wait. The error is only about the logout itself.
+func (n *Node) logout(ctx context.Context, minimum time.Duration, why core.Ending) (unconfirmed, error) {
 	defer n.cfg.flushLog()
 	leaveReplay(ctx)
 	done := make(chan struct{})
@@ -52,16 +48,16 @@ func (n *Node) logout(ctx context.Context, minimum time.Duration, send func(cont
 	n.giveCacheBack()
 	if n.drainForLogout(ctx, minimum) {
 		defer close(done)
-		return n.finishLogout(ctx, minimum, send)
+		return n.finishLogout(ctx, minimum, why)
 	}
-	n.mu.Lock()
+	n.core.Mu.Lock()
 	missing := n.unconfirmed()
-	n.mu.Unlock()
+	n.core.Mu.Unlock()
 	go func() { // it ends with the session
 		defer close(done)
 		ctx := context.WithoutCancel(ctx)
 		n.drainForLogout(ctx, minimum)
-		_, _ = n.finishLogout(ctx, minimum, send) // the caller has had an error
+		_, _ = n.finishLogout(ctx, minimum, why) // the caller has had an error
 	}()
 	return missing, errWritesBack
 }
@@ -71,12 +67,12 @@ func (n *Node) drainForLogout(ctx context.Context, minimum time.Duration) bool {
 	began := time.Now()
 	for {
 		complete := n.drain(ctx, minimum, n.beginLeaving)
-		late := ctx.Err() != nil && time.Since(began) >= logoutMinimum
-		n.mu.Lock()
-		newRequests := complete && n.err == nil && n.pipe.HasUnconfirmed()
+		late := ctx.Err() != nil && time.Since(began) >= core.LogoutMinimum
+		n.core.Mu.Lock()
+		newRequests := complete && n.core.Cause() == nil && n.core.Pipe.HasUnconfirmed()
 		again := n.awaitsGiveBack() || newRequests && !late
 		n.drained = !again && !n.mayInherit() // returnInherited still waits for calls
-		n.mu.Unlock()
+		n.core.Mu.Unlock()
 		if !again || late {
 			return !again
 		}
@@ -88,16 +84,16 @@ func (n *Node) drainForLogout(ctx context.Context, minimum time.Duration) bool {
 var errWritesBack = gulmerr.New(ErrUnavailable, "not logged out until OnGiveBack has returned: an exit before that counts as a crash")
 
 // finishLogout ends the session, when earlier calls have had their time.
-func (n *Node) finishLogout(ctx context.Context, minimum time.Duration, send func(context.Context) error) (unconfirmed, error) {
+func (n *Node) finishLogout(ctx context.Context, minimum time.Duration, why core.Ending) (unconfirmed, error) {
 	if !n.returnInherited(ctx, minimum, drainTime(ctx)) {
-		n.log.Warn("not logged out: a request that was given up may hold an inherited lock; locks stay held until this process exits")
+		n.core.Log.Warn("not logged out: a request that was given up may hold an inherited lock; locks stay held until this process exits")
 		n.closeSession()
 		return n.dropped, errInherited
 	}
 	n.jobs.NoteLogout()
-	err := n.end(StateClosed, ErrClosed)
+	err := n.core.End(live.StateClosed, ErrClosed)
 	if n.dropped.names != "" { // the result of a deferred Logout is seldom read
-		n.log.Warn("session ends although earlier calls are not confirmed", "reason", n.dropped.names)
+		n.core.Log.Warn("session ends although earlier calls are not confirmed", "reason", n.dropped.names)
 	}
 	if err != nil {
 		n.stop()
@@ -105,12 +101,11 @@ func (n *Node) finishLogout(ctx context.Context, minimum time.Duration, send fun
 		return n.dropped, err
 	}
 	n.replays.Wait() // they write to the file system
-	err = send(ctx)
-	n.machine.guard.End(err == nil)
+	err = n.login.Logout(ctx, why)
 	n.stop()
 	if err == nil {
-		n.machine.forgetLogin(true)
-		n.log.Info("node logged out")
+		n.login.LoggedOut()
+		n.core.Log.Info("node logged out")
 	}
 	return n.dropped, err
 }
@@ -128,17 +123,17 @@ func (n *Node) beginTaking() (done func()) {
 	if !n.mayInherit() {
 		return func() {}
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.isLeaving() { // the call sends nothing, and its repetitions must not hold the logout up
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if n.core.IsLeaving() { // the call sends nothing, and its repetitions must not hold the logout up
 		return func() {}
 	}
 	n.taking++
 	return func() {
-		n.mu.Lock()
-		defer n.mu.Unlock()
+		n.core.Mu.Lock()
+		defer n.core.Mu.Unlock()
 		n.taking--
-		n.noteProgress()
+		n.core.NoteProgress()
 	}
 }
 
@@ -156,15 +151,15 @@ func (n *Node) returnInherited(ctx context.Context, minimum, limit time.Duration
 		timeout = time.After(limit)
 	}
 	for {
-		n.mu.Lock()
-		returned, progress := n.err != nil || n.taking == 0 && !n.hasAbandoned(), n.nextProgress()
-		n.mu.Unlock()
+		n.core.Mu.Lock()
+		returned, progress := n.core.Cause() != nil || n.taking == 0 && !n.hasAbandoned(), n.core.NextProgress()
+		n.core.Mu.Unlock()
 		if returned {
 			return true
 		}
 		select {
 		case <-progress:
-		case <-n.ended:
+		case <-n.core.Ended():
 		case <-timeout:
 			return false
 		case <-ctx.Done():
@@ -179,20 +174,20 @@ func (n *Node) leaveToOnEnd(ctx context.Context) bool {
 	if n.cfg.OnEnd == ReleaseLocks || n.firstLogout.Load() != nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), logoutMinimum)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), core.LogoutMinimum)
 	defer cancel()
-	n.drain(ctx, logoutMinimum, func() {}) // what was unlocked before the crash is released
-	n.log.Warn("not logged out after a panic: locks stay held until this process exits")
+	n.drain(ctx, core.LogoutMinimum, func() {}) // what was unlocked before the crash is released
+	n.core.Log.Warn("not logged out after a panic: locks stay held until this process exits")
 	n.closeSession()
 	return true
 }
 
 // awaitFirstLogout is a further Logout. It must not stop the node under the first one, and its caller may exit when it returns.
 func (n *Node) awaitFirstLogout(ctx context.Context) error {
-	n.mu.Lock()
-	n.noteProgress() // the caller may be a callback, behind which OnGiveBack waits
-	n.mu.Unlock()
-	ctx, cancel := route.WithMinimum(ctx, logoutMinimum)
+	n.core.Mu.Lock()
+	n.core.NoteProgress() // the caller may be a callback, behind which OnGiveBack waits
+	n.core.Mu.Unlock()
+	ctx, cancel := route.WithMinimum(ctx, core.LogoutMinimum)
 	defer cancel()
 	select {
 	case <-*n.firstLogout.Load():
@@ -204,107 +199,15 @@ func (n *Node) awaitFirstLogout(ctx context.Context) error {
 
 // beginLeaving ends the calls that wait for locks, and the recoveries, which may take a while to stop.
 func (n *Node) beginLeaving() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.isLeaving() {
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if n.core.IsLeaving() {
 		return
 	}
-	close(n.leaving)
-	for _, ls := range n.spaces {
+	n.core.BeginLeaving()
+	for ls := range n.lockspaces {
 		if ls.mount != nil {
 			ls.mount.cancel(ErrClosed)
 		}
 	}
-}
-
-func (n *Node) isLeaving() bool {
-	select {
-	case <-n.leaving:
-		return true
-	default:
-		return false
-	}
-}
-
-// sendLogout tells the servers that the session has ended.
-func (n *Node) sendLogout(ctx context.Context) error { return n.sendLogoutFor(ctx, n.cfg.RunDir != "") }
-
-// sendLogoutFor is sendLogout. With shutdown, the programs of a node daemon that leave their locks to the node do not prevent it.
-func (n *Node) sendLogoutFor(ctx context.Context, shutdown bool) error {
-	if n.cfg.local { // it continues in the background, so slow servers need not delay the caller
-		ctx, cancel := route.WithMinimum(ctx, logoutMinimum)
-		defer cancel()
-		return n.localLogout().Send(ctx)
-	}
-	ctx, cancel := route.WithMinimum(ctx, n.servers.Allow(logoutMinimum, 2))
-	defer cancel()
-	req := &gulmv1.LogoutRequest{Session: n.session, LoginId: n.loginID, Shutdown: shutdown}
-	send := func() error {
-		_, err := n.servers.WithMaster(ctx, "log out node "+n.cfg.Node, func(ctx context.Context, conn *grpc.ClientConn) error {
-			_, err := gulmv1.NewCoreServiceClient(conn).Logout(ctx, req)
-			return err
-		})
-		return err
-	}
-	err := send()
-	if errors.Is(err, gulmerr.ErrWatchdogPinned) && n.cfg.ShutsDown != nil && n.cfg.ShutsDown() && n.machine.guard.Armed() {
-		n.machine.guard.End(false) // it would stay armed without a logout too, and the machine would be fenced
-		req.StaysArmed = true
-		return send()
-	}
-	return err
-}
-
-// localLogout returns the logout of a program of the node daemon, whose login may have failed.
-func (n *Node) localLogout() job.Logout {
-	cancelsHold := n.jobs != nil && n.jobs.CancelsHold()
-	return job.Logout{
-		Daemon:      n.servers,
-		Request:     &gulmv1.LogoutRequest{Session: n.session, LoginId: n.loginID, AfterJobs: n.jobs != nil && n.jobs.Awaited(), Run: n.jobs.Result()},
-		CancelsHold: cancelsHold,
-		HasDaemon:   func() bool { return hasDaemon(n.cfg.Socket) },
-		OnDelay:     func() { n.noteLogout(cancelsHold) },
-	}
-}
-
-// noteLogout covers a process that exits, executes a command or is stopped before its logout has arrived.
-func (n *Node) noteLogout(cancelsHold bool) {
-	if err := n.family.NoteLogout(n.cfg.Socket, cancelsHold); err != nil {
-		n.log.Warn("logout is lost if this process exits before the node daemon answers", "err", err)
-	}
-}
-
-// grace is how long a call whose context has ended still waits for the node daemon. Where a lost logout costs a fence, it covers a
-// restart of the daemon.
-func (n *Node) grace() time.Duration {
-	if n.cfg.OnEnd == FenceNode {
-		return logoutMinimum
-	}
-	return job.LogoutGrace
-}
-
-// dropExpired frees the node daemon's record of a session if the servers have ended that.
-func (n *Node) dropExpired() {
-	if !n.cfg.local || n.State() != StateExpired {
-		return
-	}
-	logout := n.localLogout()
-	logout.Request.AfterJobs = true // the daemon needs the record to kill them
-	logout.SendWithin(n.grace())
-}
-
-// logOutLogin logs out of the session with a login ID, if there is one. A login with the same ID finds
-// it, or starts one that ends at once. It is for a process without a node daemon.
-func (n *Node) logOutLogin(ctx context.Context, id []byte) error {
-	_, err := n.servers.WithMaster(ctx, "log out", func(ctx context.Context, conn *grpc.ClientConn) error {
-		core := gulmv1.NewCoreServiceClient(conn)
-		req := n.loginRequest()
-		req.LoginId = id
-		reply, err := core.Login(ctx, req)
-		if err == nil {
-			_, err = core.Logout(ctx, &gulmv1.LogoutRequest{Session: reply.GetSession(), LoginId: id})
-		}
-		return err
-	})
-	return err
 }

@@ -10,6 +10,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"lock_gulmd/client/internal/core"
+	"lock_gulmd/client/internal/job"
 )
 
 // The stream does not work, and the logout does.
@@ -23,7 +26,7 @@ func TestLogout_WaitNeverCostsTheLogout(t *testing.T) {
 		"patient caller":  {timeout: time.Hour, want: drainLimit},
 		"cache":           {timeout: time.Hour, want: drainLimit, cache: &Cache{OnGiveBack: func(string, Mode, Mode) {}}},
 		"deadline":        {timeout: 8 * time.Second, want: 4 * time.Second},
-		"ended context":   {want: logoutMinimum},
+		"ended context":   {want: core.LogoutMinimum},
 		"about to expire": {timeout: time.Hour, want: 3 * time.Second, silent: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -49,14 +52,17 @@ func TestLogout_WaitNeverCostsTheLogout(t *testing.T) {
 // Only a logout that cannot continue in the background gets more time for slow lock servers.
 func TestLogout_AfterSlowAnswers(t *testing.T) {
 	const latency = time.Second
-	for local, want := range map[bool]time.Duration{true: logoutMinimum, false: 4 * latency} {
+	for local, want := range map[bool]time.Duration{true: core.LogoutMinimum, false: 4 * latency} {
 		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 			n := dialNode(t, c, "n1")
 			c.stop(c.addr(0))
 			synctest.Wait()
-			n.cfg.local, n.cfg.Socket = local, filepath.Join(t.TempDir(), "gone", "node.sock")
+			if local {
+				n.core.Config().Socket = filepath.Join(t.TempDir(), "gone", "node.sock")
+				n.login = job.NewLogin(n.core, n.cfg.application())
+			}
 			for range 3 {
-				n.servers.NoteLatency(latency)
+				n.core.Servers.NoteLatency(latency)
 			}
 			began := time.Now()
 			wantErr(t, n.Logout(shortly(t, 0)), context.DeadlineExceeded)
@@ -72,7 +78,7 @@ func TestLogout_DoesNotWaitForBlockedCalls(t *testing.T) {
 		n := dialNode(t, c, "n1")
 		ls := joinSpace(t, n)
 		c.with(func(f *faults) { f.deaf = true })
-		n.startRoundTrip()
+		n.core.StartRoundTrip()
 		locked := later(func() error { _, err := ls.Lock(t.Context(), "r", EX); return err })
 		began := time.Now()
 		wantErr(t, n.Logout(t.Context()), nil)
@@ -185,10 +191,10 @@ func TestLogout_StopsReplaysWhileItWaits(t *testing.T) {
 			return ctx.Err()
 		}})
 		wantErr(c.tb, err, nil)
-		ls.node.mu.Lock()
+		ls.node.core.Mu.Lock()
 		m.grant(0, false)
 		m.startReplay(Recovery{JID: 1})
-		ls.node.mu.Unlock()
+		ls.node.core.Mu.Unlock()
 		synctest.Wait()
 	})
 }
@@ -257,7 +263,7 @@ func TestLogout_RejectsCallsAfterItsWait(t *testing.T) {
 		ls := joinCached(t, c, &Cache{OnGiveBack: func(string, Mode, Mode) {}})
 		before, l := mustLock(t, ls, "a", EX), mustLock(t, ls, "b", EX)
 		wantErr(t, before.Unlock(), nil)
-		wantEqual(t, "drained", ls.node.drainForLogout(t.Context(), logoutMinimum), true)
+		wantEqual(t, "drained", ls.node.drainForLogout(t.Context(), core.LogoutMinimum), true)
 		wantErr(t, l.Weaken(PR, nil), ErrClosed)
 		wantErr(t, l.Unlock(), ErrClosed)
 		wantErr(t, ls.node.Logout(t.Context()), nil)

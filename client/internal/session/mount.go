@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -69,7 +70,7 @@ type Mount struct {
 // Mount mounts the file system of the lockspace, and waits as long as ctx allows: until the first mounter has replayed all journals, and
 // the nodes that had the file system mounted before are fenced.
 func (ls *Lockspace) Mount(ctx context.Context, opts MountOptions) (*Mount, error) {
-	if err := ls.node.family.HideLogin(); err != nil {
+	if err := ls.node.jobs.Family.HideLogin(); err != nil {
 		return nil, err
 	}
 	m, err := ls.startMount(ctx, opts)
@@ -87,7 +88,7 @@ func (ls *Lockspace) Mount(ctx context.Context, opts MountOptions) (*Mount, erro
 	if err := m.awaitValid(ctx); err != nil {
 		return nil, fmt.Errorf("mount %q: %w", ls.name, err)
 	}
-	ls.node.log.Info("mounted", "lockspace", ls.name, "jid", m.jid, "first", m.First())
+	ls.node.core.Log.Info("mounted", "lockspace", ls.name, "jid", m.jid, "first", m.First())
 	return m, nil
 }
 
@@ -95,20 +96,20 @@ func (ls *Lockspace) Mount(ctx context.Context, opts MountOptions) (*Mount, erro
 // doubt: the first mounter replays journals at once.
 func (m *Mount) awaitValid(ctx context.Context) error {
 	n := m.space.node
-	n.mu.Lock()
+	n.core.Mu.Lock()
 	err := m.err
-	n.mu.Unlock()
+	n.core.Mu.Unlock()
 	if err != nil {
 		return err
 	}
-	if err = n.live.Wait(ctx); err == nil {
+	if err = n.core.Live.Wait(ctx); err == nil {
 		return nil
 	}
 
 	m.cancelReplays()
 	m.replays.Wait()
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if m.phase == mountHeld {
 		m.giveUp()
 	}
@@ -120,27 +121,27 @@ func (ls *Lockspace) startMount(ctx context.Context, opts MountOptions) (*Mount,
 	if opts.Journals < 0 || !opts.Spectator && (opts.Journals == 0 || opts.OnRecover == nil) {
 		return nil, gulmerr.New(ErrInvalid, "Journals and OnRecover are required, except for spectators")
 	}
-	slot, err := ls.lockForRequest(ctx)
+	slot, err := ls.core.LockForRequest(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer slot.unlock()
+	defer slot.Unlock()
 	if ls.mount != nil {
 		return nil, ErrMounted
 	}
 
 	n := ls.node
 	m := &Mount{space: ls, opts: opts, jid: -1, answered: make(chan struct{}), recovering: map[int]bool{}}
-	m.ctx, m.cancel = context.WithCancelCause(n.ctx)
+	m.ctx, m.cancel = context.WithCancelCause(n.core.Context())
 	flags := gulmv1.MountFlag_MOUNT_FLAG_NONE
 	if opts.Spectator {
 		flags = gulmv1.MountFlag_MOUNT_FLAG_SPECTATOR
 	}
-	m.req = &stream.Request{Droppable: true, HasSlot: slot.use(), Done: m.handleReply, Msg: &gulmv1.Request{
-		Op: gulmv1.Op_OP_MOUNT, Lockspace: ls.number, Flags: uint32(flags), Journals: uint32(opts.Journals),
+	m.req = &stream.Request{Droppable: true, HasSlot: slot.Use(), Done: m.handleReply, Msg: &gulmv1.Request{
+		Op: gulmv1.Op_OP_MOUNT, Lockspace: ls.core.Number(), Flags: uint32(flags), Journals: uint32(opts.Journals),
 	}}
 	ls.mount = m
-	n.pipe.Push(m.req)
+	n.core.Pipe.Push(m.req)
 	return m, nil
 }
 
@@ -151,7 +152,7 @@ func (m *Mount) handleReply(reply *gulmv1.Reply, err error) {
 	case err == nil && reply.GetOutcome() == gulmv1.Outcome_OUTCOME_QUEUED:
 		m.queued = true
 	default:
-		if err = checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_MOUNTED); err != nil {
+		if err = core.CheckOutcome(reply, err, gulmv1.Outcome_OUTCOME_MOUNTED); err != nil {
 			if errors.Is(err, gulmerr.ErrNotProtected) {
 				err = fmt.Errorf("%w: %w", err, gulmerr.New(ErrInvalid, "set Config.OnEnd to FenceNode"))
 			}
@@ -188,8 +189,8 @@ func (m *Mount) remove(err error) {
 // refused already.
 func (m *Mount) abandon() bool {
 	n := m.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if m.phase != mountRequested {
 		return false
 	}
@@ -199,25 +200,19 @@ func (m *Mount) abandon() bool {
 
 // giveUp ends a mount that no caller has had.
 func (m *Mount) giveUp() {
-	if pipe := &m.space.node.pipe; m.phase == mountHeld || !pipe.RemoveUnsent(m.req) {
-		pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNMOUNT, Lockspace: m.space.number}})
+	if pipe := &m.space.node.core.Pipe; m.phase == mountHeld || !pipe.RemoveUnsent(m.req) {
+		pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNMOUNT, Lockspace: m.space.core.Number()}})
 	}
 	m.remove(gulmerr.ErrCanceled)
 }
 
-// handleJournalEvent takes an event of a mount. Unless the mount is queued, MOUNTED is a repetition, or about an earlier mount.
-func (n *Node) handleJournalEvent(e *gulmv1.JournalEvent) {
-	for _, ls := range n.spaces {
-		m := ls.mount
-		if m == nil || ls.number != e.GetLockspace() {
-			continue
-		}
-		switch {
-		case e.GetKind() == gulmv1.JournalEventKind_JOURNAL_EVENT_KIND_MOUNTED && m.phase == mountRequested && m.queued:
-			m.grant(int(e.GetJid()), e.GetFirst())
-		case e.GetKind() == gulmv1.JournalEventKind_JOURNAL_EVENT_KIND_RECOVER && m.phase == mountHeld:
-			m.startReplay(Recovery{JID: int(e.GetJid()), Node: e.GetNode(), Incarnation: e.GetIncarnation()})
-		}
+// handleEvent takes an event of the mount. Unless the mount is queued, MOUNTED is a repetition, or about an earlier mount.
+func (m *Mount) handleEvent(e *gulmv1.JournalEvent) {
+	switch {
+	case e.GetKind() == gulmv1.JournalEventKind_JOURNAL_EVENT_KIND_MOUNTED && m.phase == mountRequested && m.queued:
+		m.grant(int(e.GetJid()), e.GetFirst())
+	case e.GetKind() == gulmv1.JournalEventKind_JOURNAL_EVENT_KIND_RECOVER && m.phase == mountHeld:
+		m.startReplay(Recovery{JID: int(e.GetJid()), Node: e.GetNode(), Incarnation: e.GetIncarnation()})
 	}
 }
 
@@ -258,14 +253,14 @@ func leaveReplay(ctx context.Context) bool {
 // meanwhile, it calls OnRecover again.
 func (m *Mount) replay(ctx context.Context, r Recovery) {
 	n := m.space.node
-	log := n.log.With("lockspace", m.space.name, "jid", r.JID, "failed", r.Node, "incarnation", r.Incarnation)
+	log := n.core.Log.With("lockspace", m.space.name, "jid", r.JID, "failed", r.Node, "incarnation", r.Incarnation)
 	for {
-		if n.live.Wait(ctx) != nil {
+		if n.core.Live.Wait(ctx) != nil {
 			return
 		}
 
 		log.Info("journal recovery begins")
-		_, alive := n.live.Current()
+		_, alive := n.core.Live.Current()
 		running, cancel := context.WithCancelCause(ctx)
 		stop := context.AfterFunc(alive, func() { cancel(context.Cause(alive)) })
 		err := m.opts.OnRecover(running, r)
@@ -327,18 +322,18 @@ func (m *Mount) Unmount(ctx context.Context) error {
 func (m *Mount) flushAndUnmount(ctx context.Context) error {
 	n := m.space.node
 	var flushed <-chan struct{}
-	n.mu.Lock()
+	n.core.Mu.Lock()
 	if m.space.cache.writesBack() && m.phase == mountHeld && m.endsBy == 0 {
 		flushed = m.space.cache.flushAll()
 	}
-	n.mu.Unlock()
+	n.core.Mu.Unlock()
 	if flushed == nil {
 		return m.unmount(ctx)
 	}
 	return goOn(ctx, func() error {
 		select {
 		case <-flushed:
-		case <-n.ended:
+		case <-n.core.Ended():
 		}
 		return m.unmount(ctx)
 	})
@@ -347,13 +342,13 @@ func (m *Mount) flushAndUnmount(ctx context.Context) error {
 // unmount sends the request, unless a withdrawal has begun: then the journal is dirty.
 func (m *Mount) unmount(ctx context.Context) error {
 	n := m.space.node
-	n.mu.Lock()
+	n.core.Mu.Lock()
 	if m.endsBy == gulmv1.Op_OP_WITHDRAW {
-		n.mu.Unlock()
+		n.core.Mu.Unlock()
 		return ErrNotMounted
 	}
 	m.endsBy = gulmv1.Op_OP_UNMOUNT
-	n.mu.Unlock()
+	n.core.Mu.Unlock()
 	return m.ask(ctx, &gulmv1.Request{Op: gulmv1.Op_OP_UNMOUNT}, m.handleEnd)
 }
 
@@ -370,7 +365,7 @@ func (m *Mount) Withdraw(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("withdraw from %q: %w", m.space.name, err)
 	}
-	m.space.node.log.Warn("withdrawn", "lockspace", m.space.name, "jid", m.jid)
+	m.space.node.core.Log.Warn("withdrawn", "lockspace", m.space.name, "jid", m.jid)
 	return nil
 }
 
@@ -378,17 +373,17 @@ func (m *Mount) Withdraw(ctx context.Context) error {
 // The caller ends their contexts.
 func (m *Mount) startWithdraw() (ends []context.CancelCauseFunc, err error) {
 	ls, n := m.space, m.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.err != nil || m.phase != mountHeld || m.endsBy == gulmv1.Op_OP_UNMOUNT {
-		return nil, cmp.Or(n.err, ErrNotMounted)
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if n.core.Cause() != nil || m.phase != mountHeld || m.endsBy == gulmv1.Op_OP_UNMOUNT {
+		return nil, cmp.Or(n.core.Cause(), ErrNotMounted)
 	}
 	if m.endsBy == gulmv1.Op_OP_WITHDRAW {
 		return nil, nil
 	}
 	m.endsBy = gulmv1.Op_OP_WITHDRAW
 	m.cancel(ErrNotMounted) // before a replay can fail for the end of its locks, and report that
-	ls.phase, ls.answered = spaceLeaving, make(chan struct{})
+	ls.core.BeginWithdrawal()
 	return ls.removeLocks(nil, ErrNoLockspace), nil
 }
 
@@ -396,17 +391,12 @@ func (m *Mount) startWithdraw() (ends []context.CancelCauseFunc, err error) {
 func (m *Mount) withdraw(ctx context.Context) error {
 	err := m.ask(ctx, &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW}, func(err error) {
 		m.handleEnd(err)
-		m.space.remove(ErrNoLockspace)
+		m.space.core.Remove(ErrNoLockspace)
 	})
 	if errors.Is(err, ErrNoLockspace) { // the request of an earlier call has ended it
 		return ErrNotMounted
 	}
 	return err
-}
-
-// isWithdrawing reports whether Withdraw has begun and has no answer yet. The node's lock is held.
-func (ls *Lockspace) isWithdrawing() bool {
-	return ls.mount != nil && ls.mount.endsBy == gulmv1.Op_OP_WITHDRAW
 }
 
 // handleEnd takes the answer to UNMOUNT or WITHDRAW.
@@ -419,8 +409,8 @@ func (m *Mount) handleEnd(error) {
 // cancelReplays ends the contexts of OnRecover. No replay starts after it.
 func (m *Mount) cancelReplays() {
 	n := m.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	m.cancel(ErrNotMounted)
 }
 
@@ -461,18 +451,18 @@ func goOn(ctx context.Context, work func() error) error {
 // error of the answer first, the node's lock held.
 func (m *Mount) ask(ctx context.Context, msg *gulmv1.Request, onAnswer func(error)) error {
 	n := m.space.node
-	n.mu.Lock()
-	if n.err != nil || m.phase != mountHeld {
-		defer n.mu.Unlock()
-		if n.err != nil {
-			return n.err
+	n.core.Mu.Lock()
+	if n.core.Cause() != nil || m.phase != mountHeld {
+		defer n.core.Mu.Unlock()
+		if n.core.Cause() != nil {
+			return n.core.Cause()
 		}
 		return ErrNotMounted
 	}
-	msg.Lockspace = m.space.number
-	answered := n.submit(&stream.Request{Msg: msg}, gulmv1.Outcome_OUTCOME_NOTED, onAnswer)
-	n.mu.Unlock()
-	_, err := awaitAnswer(ctx, answered)
+	msg.Lockspace = m.space.core.Number()
+	answered := n.core.Submit(&stream.Request{Msg: msg}, gulmv1.Outcome_OUTCOME_NOTED, onAnswer)
+	n.core.Mu.Unlock()
+	_, err := core.AwaitAnswer(ctx, answered)
 	return err
 }
 
@@ -482,8 +472,8 @@ func (m *Mount) JID() int { return m.jid }
 // First reports whether this is the first mounter, who still has to replay all journals and to call OthersMayMount.
 func (m *Mount) First() bool {
 	n := m.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	return m.first
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/route"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -62,7 +63,10 @@ func TestConfig_Defaults(t *testing.T) {
 	if err != nil {
 		proctest.Missing(t, "the boot ID: %v", err)
 	}
-	if cfg.BootID != boot || cfg.Container == nil || len(cfg.Process) != maxProcess || cfg.MaxInFlight != DefaultMaxInFlight {
+	m, err := machine.Open(cfg.daemon(), cfg.process(), cfg.Log)
+	wantErr(t, err, nil)
+	defer m.EndLogin()
+	if p := field[machine.Process](m, "process"); p.BootID != boot || p.Container == nil || len(cfg.Process) != maxProcess || cfg.MaxInFlight != DefaultMaxInFlight {
 		t.Fatalf("defaults are %+v", cfg)
 	}
 }
@@ -202,11 +206,11 @@ func TestDial_AbandonedLogin(t *testing.T) {
 func TestDial_LearnsOnlyLoopbackInPlainText(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		n := dialNode(t, c, "n1")
-		n.servers.Learn(&gulmv1.ServerAddress{Address: "10.0.0.1:40040"}, &gulmv1.ServerAddress{Address: "127.0.0.7:40040"})
-		if known := n.servers.Known(); len(known) != 2 || known[1] != "127.0.0.7:40040" {
+		n.core.Servers.Learn(&gulmv1.ServerAddress{Address: "10.0.0.1:40040"}, &gulmv1.ServerAddress{Address: "127.0.0.7:40040"})
+		if known := n.core.Servers.Known(); len(known) != 2 || known[1] != "127.0.0.7:40040" {
 			t.Fatalf("knows %v", known)
 		}
-		if _, err := n.servers.Connect(route.Way{Addr: "10.0.0.1:40040"}); !errors.Is(err, ErrInvalid) {
+		if _, err := n.core.Servers.Connect(route.Way{Addr: "10.0.0.1:40040"}); !errors.Is(err, ErrInvalid) {
 			t.Fatalf("connects in plain text: %v", err)
 		}
 		c.cut(gulmerr.NotMaster("lk9", "10.0.0.1:40040"))

@@ -13,9 +13,12 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"lock_gulmd/client/internal/core"
+	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/route"
 	"lock_gulmd/client/internal/watchdog"
+	"lock_gulmd/client/machine"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/logqueue"
@@ -109,12 +112,6 @@ type Config struct {
 	election election
 	// run names the lock of that session for the node daemon.
 	run *gulmv1.Run
-	// simulated: the program has set BootID, so it does not stand for the machine on which it runs.
-	simulated bool
-	// replaceable: the next process on this machine may log this one out after it has ended.
-	replaceable bool
-	// hardware is what Machine stands for, as the servers compare it.
-	hardware string
 
 	// armWatchdog is set by tests; see watchdog.Config.
 	armWatchdog func(path string, timeout time.Duration) (watchdog.Device, time.Duration, error)
@@ -145,11 +142,6 @@ func (c Config) withDefaults() (Config, error) {
 		c.Process = filepath.Base(os.Args[0])
 	}
 	c.Process = text.Clip(c.Process, maxProcess)
-	if !c.local && !c.follows {
-		if err := c.describeMachine(); err != nil {
-			return c, err
-		}
-	}
 
 	if c.SinceBoot == nil {
 		c.SinceBoot = live.SinceBoot
@@ -163,7 +155,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Dialer == nil {
 		c.Dialer = dialTCP
 		if c.local {
-			c.Dialer = dialUnix
+			c.Dialer = job.DialUnix
 		}
 	}
 	c.MaxInFlight = cmp.Or(c.MaxInFlight, DefaultMaxInFlight)
@@ -173,7 +165,6 @@ func (c Config) withDefaults() (Config, error) {
 	c.PauseMax = cmp.Or(c.PauseMax, max(DefaultPauseMax, c.PauseMin))
 	c.ProbeLimit = cmp.Or(c.ProbeLimit, DefaultProbeLimit)
 	c.CallLimit = cmp.Or(c.CallLimit, DefaultCallLimit)
-	c.Watchdog.Timeout = cmp.Or(c.Watchdog.Timeout, DefaultWatchdogTimeout)
 	c.Servers = slices.Clone(c.Servers)
 	c.TLS = route.WithServerCheck(c.TLS, c.Cluster)
 
@@ -190,31 +181,35 @@ func (c Config) withDefaults() (Config, error) {
 	return c, c.check()
 }
 
-// describeMachine sets what identifies the machine in a direct login.
-func (c *Config) describeMachine() (err error) {
-	if c.simulated = c.BootID != ""; !c.simulated {
-		c.replaceable = c.RunDir == "" && c.OnEnd == ReleaseLocks && c.Watchdog.Path == ""
-		if c.BootID, err = host.BootID(); err != nil {
-			return fmt.Errorf("client: cannot read the kernel's boot ID; set Config.BootID: %w", err)
-		}
-	}
-	c.hardware = host.DescribeHardware(c.Machine, c.simulated)
-	if c.Container == nil {
-		c.Container = new(host.InContainer())
-	}
-	return nil
-}
-
 // logFlushLimit bounds the wait for Config.Log in calls after which the process may exit.
 const logFlushLimit = 250 * time.Millisecond
 
 func (c *Config) flushLog() { c.ownLogQueue.Flush(logFlushLimit) }
 
-// route returns the settings for finding the master.
-func (c *Config) route() *route.Config {
-	return &route.Config{
+// core returns the settings for the session, and for finding its master.
+func (c *Config) core() core.Config {
+	return core.Config{MaxInFlight: c.MaxInFlight, BatchLimit: c.BatchLimit, Config: route.Config{
 		Cluster: c.Cluster, Node: c.Node, Servers: c.Servers, Local: c.local, Socket: c.Socket, RunDir: c.RunDir, TLS: c.TLS, Dialer: c.Dialer, Log: c.Log,
 		PauseMin: c.PauseMin, PauseMax: c.PauseMax, ProbeLimit: c.ProbeLimit, CallLimit: c.CallLimit, Explicit: c.explicit,
+	}}
+}
+
+// route returns the settings for finding the master.
+func (c *Config) route() *route.Config { return new(c.core().Config) }
+
+// application returns the settings for a login through the node daemon.
+func (c *Config) application() job.Application {
+	return job.Application{SinceBoot: c.SinceBoot, AwaitsDaemon: c.stands, Request: &gulmv1.LoginRequest{
+		Process: c.Process, Locked: c.Locked, Job: c.job, Run: c.run,
+		Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(c.OnEnd), LeaseMs: c.Lease.Milliseconds()},
+	}}
+}
+
+// process returns the settings for a direct login.
+func (c *Config) process() machine.Process {
+	return machine.Process{
+		Name: c.Process, Unimportant: c.Unimportant, Locked: c.Locked, ReleasesLocks: c.OnEnd == ReleaseLocks, Job: c.job,
+		BootID: c.BootID, Machine: c.Machine, Container: c.Container, SinceBoot: c.SinceBoot,
 	}
 }
 
@@ -249,7 +244,7 @@ func (c Config) check() error {
 	case c.PauseMin < 0 || c.PauseMax < c.PauseMin || c.ProbeLimit < 0 || c.CallLimit < 0:
 		return invalid("pauses and limits must not be negative, and PauseMin not above PauseMax")
 	}
-	if err := c.Watchdog.check(); err != nil {
+	if err := c.Watchdog.Check(); err != nil {
 		return err
 	}
 

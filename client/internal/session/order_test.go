@@ -41,7 +41,7 @@ func withScript(t *testing.T, test func(t *testing.T, s *script)) {
 // resume begins another stream.
 func (s *script) resume(applied uint64) {
 	synctest.Wait()
-	wantErr(s.t, streamSession{s.ls.node}.Resume(&gulmv1.Attached{Term: 1, Applied: applied, SeenIndex: s.ls.node.seen.Index}), nil)
+	wantErr(s.t, s.ls.node.core.Stream.Session.Resume(&gulmv1.Attached{Term: 1, Applied: applied, SeenIndex: seenIndex(s.ls.node)}), nil)
 }
 
 // receive passes a message in text format, and returns the error that ends the stream. Events are for ownNumber.
@@ -54,7 +54,7 @@ func (s *script) receive(text string) error {
 	for _, e := range m.GetEvents() {
 		e.Lock = ownNumber
 	}
-	return streamSession{s.ls.node}.Handle(m, "script")
+	return s.ls.node.core.Stream.Session.Handle(m, "script")
 }
 
 func (s *script) accept(text string) {
@@ -85,7 +85,7 @@ func TestResume_EventsWaitForRepeatedReplies(t *testing.T) {
 			s.resume(3)
 			s.accept(grantsEX + "index: 4")
 			pending(t, s.results)
-			if seen := s.ls.node.seen.Index; seen != 2 {
+			if seen := seenIndex(s.ls.node); seen != 2 {
 				t.Fatalf("would resume after index %d", seen)
 			}
 		}

@@ -3,10 +3,10 @@
 package session
 
 import (
-	"strings"
 	"testing"
 	"testing/synctest"
 
+	"lock_gulmd/client/internal/logpos"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -19,17 +19,9 @@ func TestMachineSeen_HasNoHardwareOfAContainer(t *testing.T) {
 			n, err := Dial(t.Context(), cfg)
 			wantErr(t, err, nil)
 			defer n.Close()
-			attach := streamSession{n}.Attach()
+			attach := n.core.Stream.Session.Attach()
 			wantEqual(t, "without hardware", attach.GetMachine().GetHardware() == "", container)
 		})
-	}
-}
-
-func TestPositionDirs_SimulatedMachineUsesNoneOfTheHost(t *testing.T) {
-	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
-	for socket, want := range map[string]string{"": "", "/simulated/node.sock": "/simulated"} {
-		cfg := Config{simulated: true, Socket: socket}
-		wantEqual(t, "directories", strings.Join(cfg.positionDirs(), " "), want)
 	}
 }
 
@@ -42,7 +34,7 @@ func TestPosition_StaysUnknownUntilAnIndex(t *testing.T) {
 		wantEqual(t, "after it", positionIn(dir), [2]uint64{2, 5})
 
 		s.attach("term: 2 applied: 1", nil)
-		s.ls.node.machine.record.Close()
+		(*field[*logpos.Record](s.ls.node.Machine(), "record")).Close()
 		wantErr(t, s.receive("index: 6"), ErrClosed)
 	})
 }
@@ -60,9 +52,10 @@ func TestAttach_ForgetsWhatWasForAnotherMaster(t *testing.T) {
 
 		n := s.ls.node
 		synctest.Wait()
-		n.driver.kernelLocks = []*gulmv1.KernelLocks{{}}
+		answers := field[[]*gulmv1.KernelLocks](n.Machine().Kernel(), "answers")
+		*answers = []*gulmv1.KernelLocks{{}}
 		s.attach(second, nil)
-		wantEqual(t, "parts of an answer to the former stream", len(n.driver.kernelLocks), 0)
+		wantEqual(t, "parts of an answer to the former stream", len(*answers), 0)
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/logpos"
+	"lock_gulmd/client/machine"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -56,7 +57,7 @@ func TestStream_NoResultWithoutItsPosition(t *testing.T) {
 	withRecord(t, func(t *testing.T, s *script, dir string) {
 		wantErr(t, s.hold(PR).StartConvert(t.Context(), EX), nil)
 		wantEqual(t, "recorded", positionIn(dir), [2]uint64{1, 2})
-		s.ls.node.machine.record.Close()
+		(*field[*logpos.Record](s.ls.node.Machine(), "record")).Close()
 		wantErr(t, s.receive("replies {seq: 3 outcome: OUTCOME_GRANTED mode: MODE_EX token: 2} index: 3"), ErrClosed)
 		pending(t, s.results)
 	})
@@ -66,7 +67,7 @@ func TestStream_NoResultWithoutItsPosition(t *testing.T) {
 func TestAttach_IsRepeatedAfterALateResult(t *testing.T) {
 	withRecord(t, func(t *testing.T, s *script, dir string) {
 		synctest.Wait()
-		session := streamSession{s.ls.node}
+		session := s.ls.node.core.Stream.Session
 		session.Attach()
 		wantErr(t, s.ls.node.Machine().WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 1}, Index: 9}), nil)
 		wantErr(t, session.Resume(&gulmv1.Attached{Term: 2, Applied: 1}), ErrUnavailable)
@@ -78,7 +79,7 @@ func TestAttach_IsRepeatedAfterALateResult(t *testing.T) {
 
 func TestPosition_IsSentWithAttachAndDuringADoubt(t *testing.T) {
 	withRecord(t, func(t *testing.T, s *script, _ string) {
-		session := streamSession{s.ls.node}
+		session := s.ls.node.core.Stream.Session
 		beat := func() *gulmv1.SessionRequest {
 			m := &gulmv1.SessionRequest{Beat: 1}
 			session.Fill(m, time.Now())
@@ -121,7 +122,7 @@ func TestLogPosition_IsThatOfOneNodeAndBoot(t *testing.T) {
 		wantErr(t, err, nil)
 		mustLock(t, joinSpace(t, n), "r", EX)
 		wantErr(t, n.Close(), nil)
-		wantEqual(t, "position", positionIn(dir), [2]uint64{fakeTerm, n.seen.Index})
+		wantEqual(t, "position", positionIn(dir), [2]uint64{fakeTerm, seenIndex(n)})
 		for _, other := range [][3]string{{"beta", "n1", "boot-n1"}, {fakeClusterName, "n2", "boot-n1"}, {fakeClusterName, "n1", "next"}} {
 			term, index := LogPosition(dir, other[0], other[1], other[2])
 			wantEqual(t, "position of another", [2]uint64{term, index}, [2]uint64{})
@@ -132,7 +133,7 @@ func TestLogPosition_IsThatOfOneNodeAndBoot(t *testing.T) {
 func TestDial_PrivateDirectoryIfTheRunDirectoryIsNotWritable(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	wantErr(t, os.WriteFile(file, nil, 0o600), nil)
-	t.Setenv(socketVariable, filepath.Join(file, "node.sock"))
+	t.Setenv("GULM_SOCKET", filepath.Join(file, "node.sock"))
 	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		cfg := c.config("n1")
@@ -141,8 +142,9 @@ func TestDial_PrivateDirectoryIfTheRunDirectoryIsNotWritable(t *testing.T) {
 		wantErr(t, err, nil)
 		joinSpace(t, n)
 		wantErr(t, n.Logout(t.Context()), nil)
-		own := job.LoginDir(fakeClusterName, "n1", n.cfg.BootID)
-		wantEqual(t, "term", logpos.Newest(logpos.Dir(own, fakeClusterName, "n1", n.cfg.BootID)).Term, fakeTerm)
+		boot := field[machine.Process](n.Machine().Machine, "process").BootID
+		own := job.LoginDir(fakeClusterName, "n1", boot)
+		wantEqual(t, "term", logpos.Newest(logpos.Dir(own, fakeClusterName, "n1", boot)).Term, fakeTerm)
 	})
 }
 
@@ -170,7 +172,7 @@ func TestWatchdog_RepeatedLoginIsRecorded(t *testing.T) {
 
 func TestPosition_StaysDuringADoubt(t *testing.T) {
 	withRecord(t, func(t *testing.T, s *script, _ string) {
-		session := streamSession{s.ls.node}
+		session := s.ls.node.core.Stream.Session
 		s.hold(EX)
 		synctest.Wait()
 		wantErr(t, s.ls.node.Machine().WitnessProgram(7)(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Term: 1}, Index: 9}), nil)

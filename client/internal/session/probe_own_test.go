@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -13,7 +14,7 @@ func TestRoundTrip_FailsOnlyIfTheServersWork(t *testing.T) {
 		change func(*fakeCluster, *stream.Pipeline)
 		want   error
 	}{
-		"working":   {func(*fakeCluster, *stream.Pipeline) {}, errNoAnswer},
+		"working":   {func(*fakeCluster, *stream.Pipeline) {}, core.ErrNoAnswer},
 		"no quorum": {func(c *fakeCluster, _ *stream.Pipeline) { c.with(func(f *faults) { f.mute = true }) }, nil},
 		"paused":    {func(_ *fakeCluster, p *stream.Pipeline) { p.SetPaused(true) }, nil},
 		"resumed":   {func(_ *fakeCluster, p *stream.Pipeline) { p.SetPaused(true); p.SetPaused(false) }, nil},
@@ -23,11 +24,11 @@ func TestRoundTrip_FailsOnlyIfTheServersWork(t *testing.T) {
 				n := dialNode(t, c, "n1")
 				time.Sleep(time.Second)
 				c.with(func(f *faults) { f.deaf = true })
-				result := later(func() error { return n.checkRoundTrip(shortly(t, c.expiry)) })
+				result := later(func() error { return n.core.CheckRoundTrip(shortly(t, c.expiry)) })
 				time.Sleep(time.Second)
-				n.mu.Lock()
-				x.change(c, &n.pipe)
-				n.mu.Unlock()
+				n.core.Mu.Lock()
+				x.change(c, &n.core.Pipe)
+				n.core.Mu.Unlock()
 				wantErr(t, <-result, x.want)
 			})
 		})
@@ -41,15 +42,15 @@ func TestRoundTrip_BacklogIsNoFailure(t *testing.T) {
 		time.Sleep(time.Second)
 		c.with(func(f *faults) { f.deaf = true })
 		earlier := &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL}
-		n.mu.Lock()
-		n.pipe.Push(&stream.Request{Msg: earlier})
-		n.mu.Unlock()
-		result := later(func() error { return n.checkRoundTrip(shortly(t, c.expiry)) })
+		n.core.Mu.Lock()
+		n.core.Pipe.Push(&stream.Request{Msg: earlier})
+		n.core.Mu.Unlock()
+		result := later(func() error { return n.core.CheckRoundTrip(shortly(t, c.expiry)) })
 		time.Sleep(time.Second)
-		n.mu.Lock()
-		n.pipe.HandleReply(&gulmv1.Reply{Seq: earlier.GetSeq()})
-		n.mu.Unlock()
+		n.core.Mu.Lock()
+		n.core.Pipe.HandleReply(&gulmv1.Reply{Seq: earlier.GetSeq()})
+		n.core.Mu.Unlock()
 		wantErr(t, <-result, nil)
-		wantErr(t, n.checkRoundTrip(shortly(t, c.expiry)), errNoAnswer)
+		wantErr(t, n.core.CheckRoundTrip(shortly(t, c.expiry)), core.ErrNoAnswer)
 	})
 }

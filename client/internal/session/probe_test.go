@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/live"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -197,7 +198,7 @@ func TestProbe_RoundTrip(t *testing.T) {
 		// node is not expired, they go on after a while.
 		c.with(func(f *faults) { f.deaf = true })
 		<-n.Lost()
-		wantErr(t, n.Trouble(), errNoAnswer)
+		wantErr(t, n.Trouble(), core.ErrNoAnswer)
 		newest := c.newestBeat()
 		if lateBy := time.Since(newest); lateBy >= c.expiry {
 			t.Fatalf("lost %v after the newest beat", lateBy)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"lock_gulmd/client/internal/core"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/ranges"
@@ -73,10 +74,10 @@ type RangeConflict struct {
 
 // NewRangeOwner returns a new owner, for an open file.
 func (n *Node) NewRangeOwner() RangeOwner {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.lastOwner++
-	return ofNode | RangeOwner(n.lastOwner)
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	n.owners++
+	return ofNode | RangeOwner(max(n.core.Numbers.First, 1)-1+n.owners) // above those of an earlier process
 }
 
 // RangeLock takes a byte range of the file of this name, 1 to 255 bytes, and waits for it as fcntl(F_SETLKW) does.
@@ -102,7 +103,7 @@ func (ls *Lockspace) RangeTest(ctx context.Context, name string, r Range) ([]Ran
 // RangeClose unlocks all ranges of an owner in a file, as the kernel does when a process closes it.
 func (ls *Lockspace) RangeClose(ctx context.Context, name string, owner RangeOwner) error {
 	if name == "" {
-		return gulmerr.New(ErrInvalid, "close ranges in lockspace %q: a name has 1 to %d bytes", ls.name, maxName)
+		return gulmerr.New(ErrInvalid, "close ranges in lockspace %q: a name has 1 to %d bytes", ls.name, core.MaxName)
 	}
 	return ls.rangeClose(ctx, name, owner)
 }
@@ -149,8 +150,8 @@ func (ls *Lockspace) wrapRange(operation, name string, r Range, err error) error
 func rangeMessage(op gulmv1.Op, name string, r Range, flags Flag) (*gulmv1.Request, error) {
 	hasKind := op == gulmv1.Op_OP_RANGE_LOCK || op == gulmv1.Op_OP_RANGE_TEST
 	switch {
-	case len(name) > maxName || name == "" && op != gulmv1.Op_OP_RANGE_CLOSE:
-		return nil, gulmerr.New(ErrInvalid, "name has %d bytes, must be 1 to %d", len(name), maxName)
+	case len(name) > core.MaxName || name == "" && op != gulmv1.Op_OP_RANGE_CLOSE:
+		return nil, gulmerr.New(ErrInvalid, "name has %d bytes, must be 1 to %d", len(name), core.MaxName)
 	case r.Start > r.End || r.End > MaxOffset:
 		return nil, gulmerr.New(ErrInvalid, "start and end must be 0 to %d, and start not greater than end", uint64(MaxOffset))
 	case hasKind && r.Kind != RangeRead && r.Kind != RangeWrite:
@@ -192,7 +193,7 @@ func (ls *Lockspace) rangeTest(ctx context.Context, name string, r Range, flags 
 		}
 	}
 	if err == nil {
-		err = ls.node.live.Wait(ctx) // the answer may be that of this node
+		err = ls.node.core.Live.Wait(ctx) // the answer may be that of this node
 	}
 	if err != nil {
 		return nil, ls.wrapRange("test", name, r, err)
@@ -214,7 +215,7 @@ func (ls *Lockspace) fetchConflicts(ctx context.Context, name string, r Range, f
 		switch {
 		case err == nil:
 			return found, nil
-		case reply.GetReason() != reasonTryFailed:
+		case reply.GetReason() != core.ReasonTryFailed:
 			return nil, err
 		}
 		for _, c := range reply.GetConflicts() {
@@ -231,9 +232,6 @@ func (ls *Lockspace) fetchConflicts(ctx context.Context, name string, r Range, f
 		}
 	}
 }
-
-// reasonTryFailed answers RANGE_TEST and QUERY if there are conflicts.
-const reasonTryFailed = "TRY_FAILED"
 
 func conflictFromWire(c *gulmv1.RangeConflict) RangeConflict {
 	kind := RangeWrite

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/rangebook"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -87,9 +88,9 @@ func (ls *Lockspace) startRangeCall(ctx context.Context, name string, r Range, f
 		return nil, err
 	}
 	slot, f, err := ls.lockForRanges(ctx, msg)
-	for f != nil && ls.node.live.Check() != nil && f.isFree(r) { // a local grant is final, so the wait comes first
-		slot.unlock()
-		if err := ls.node.live.Wait(ctx); err != nil {
+	for f != nil && ls.node.core.Live.Check() != nil && f.isFree(r) { // a local grant is final, so the wait comes first
+		slot.Unlock()
+		if err := ls.node.core.Live.Wait(ctx); err != nil {
 			return nil, err
 		}
 		slot, f, err = ls.lockForRanges(ctx, msg)
@@ -97,8 +98,8 @@ func (ls *Lockspace) startRangeCall(ctx context.Context, name string, r Range, f
 	if err != nil {
 		return nil, err
 	}
-	defer slot.unlock()
-	if err := ls.leaseError(); err != nil {
+	defer slot.Unlock()
+	if err := ls.core.LeaseError(); err != nil {
 		return nil, err
 	}
 	if f != nil && f.lock == nil { // its lease has just been found expired
@@ -106,16 +107,15 @@ func (ls *Lockspace) startRangeCall(ctx context.Context, name string, r Range, f
 	}
 
 	n := ls.node
-	n.lastLock++
-	msg.Lock, msg.Lockspace = n.lastLock, ls.number
-	c := &rangeCall{space: ls, number: n.lastLock, name: name, wanted: r, flags: Flag(msg.GetFlags()), ended: make(chan struct{})}
+	msg.Lock, msg.Lockspace = n.core.Numbers.Next(), ls.core.Number()
+	c := &rangeCall{space: ls, number: msg.GetLock(), name: name, wanted: r, flags: Flag(msg.GetFlags()), ended: make(chan struct{})}
 	c.req = &stream.Request{Msg: msg, Done: c.handleReply}
 	n.ranges[c.number] = c
 	if f != nil {
 		f.start(c)
 		return c, nil
 	}
-	c.req.HasSlot = slot.use()
+	c.req.HasSlot = slot.Use()
 	c.send()
 	return c, nil
 }
@@ -123,7 +123,7 @@ func (ls *Lockspace) startRangeCall(ctx context.Context, name string, r Range, f
 // send queues the request for the servers.
 func (c *rangeCall) send() {
 	c.entry = c.space.beginRange(c.req.Msg)
-	c.space.node.pipe.Push(c.req)
+	c.space.node.core.Pipe.Push(c.req)
 }
 
 // await waits for the end of the call, and withdraws the request if ctx ends first. After an error a grant is undone, whenever it comes.
@@ -140,7 +140,7 @@ func (c *rangeCall) await(ctx context.Context) error {
 		return err
 	}
 	if err == nil {
-		err = c.space.awaitValid(ctx) // as in Lock.awaitCall
+		err = c.space.core.AwaitValid(ctx) // as in Lock.awaitCall
 	}
 	return c.leave(err)
 }
@@ -150,16 +150,16 @@ func (c *rangeCall) await(ctx context.Context) error {
 func (c *rangeCall) awaitVerdict(ctx context.Context) error {
 	var limit <-chan time.Time
 	if !rangebook.IsPatient(ctx) && c.canUndo() {
-		limit = time.After(verdictLimit)
+		limit = time.After(core.VerdictLimit)
 	}
 	defer time.AfterFunc(overdueLimit, c.warnOverdue).Stop()
-	_, alive := c.space.node.live.Current()
+	_, alive := c.space.node.core.Live.Current()
 	select {
 	case <-c.ended:
 	case <-alive.Done():
 	case <-limit:
 	}
-	switch ended := isClosed(c.ended); {
+	switch ended := core.IsClosed(c.ended); {
 	case ended && !errors.Is(c.err, gulmerr.ErrCanceled):
 		return c.err
 	case !ended && alive.Err() != nil:
@@ -171,28 +171,28 @@ func (c *rangeCall) awaitVerdict(ctx context.Context) error {
 // canUndo reports whether the owner could get back exactly what it had before a grant.
 func (c *rangeCall) canUndo() bool {
 	n := c.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	return c.entry != nil && n.knowsAllRanges() && !c.space.book.Downgrades(c.entry)
 }
 
 // knowsAllRanges is false for a node daemon that has taken its session over. An undo could release a range of the earlier process.
-func (n *Node) knowsAllRanges() bool { return n.firstLock == 0 }
+func (n *Node) knowsAllRanges() bool { return !n.core.TookOver() }
 
 // leave records that the caller returns with err, and completes that error.
 func (c *rangeCall) leave(err error) error {
 	ls := c.space
-	ls.node.mu.Lock()
-	defer ls.node.mu.Unlock()
+	ls.node.core.Mu.Lock()
+	defer ls.node.core.Mu.Unlock()
 	c.entry.Abandoned = err != nil
 	if c.entry.Abandoned && c.err == nil && ls.book.Downgrades(c.entry) {
 		err = fmt.Errorf("%w; %w", err, ErrDemoted)
 	}
-	if isClosed(c.ended) {
+	if core.IsClosed(c.ended) {
 		c.settle()
 	}
-	if err == nil && (ls.isWithdrawing() || ls.phase == spaceLeft) { // while the grant waited for a heartbeat
-		return cmp.Or(ls.node.err, error(ErrNoLockspace))
+	if err == nil && (ls.core.IsWithdrawing() || ls.core.IsLeft()) { // while the grant waited for a heartbeat
+		return cmp.Or(ls.node.core.Cause(), error(ErrNoLockspace))
 	}
 	return err
 }
@@ -221,8 +221,8 @@ func (ls *Lockspace) beginRange(msg *gulmv1.Request) *rangebook.Request {
 // endRange closes a request in the book, and undoes the grants that no caller wants any more.
 func (ls *Lockspace) endRange(r *rangebook.Request) {
 	undo := ls.book.End(r)
-	ls.node.noteProgress()
-	if ls.node.err != nil || ls.phase == spaceLeft {
+	ls.node.core.NoteProgress()
+	if ls.node.core.Cause() != nil || ls.core.IsLeft() {
 		return
 	}
 	for _, r := range undo {
@@ -232,7 +232,7 @@ func (ls *Lockspace) endRange(r *rangebook.Request) {
 
 // undoesRanges reports whether a failed call may still have a range. The node's lock is held.
 func (n *Node) undoesRanges() bool {
-	for _, ls := range n.spaces {
+	for ls := range n.lockspaces {
 		if ls.book.IsUndoing() {
 			return true
 		}
@@ -253,27 +253,27 @@ func (ls *Lockspace) sendUndo(r *rangebook.Request) {
 		flags |= rangeFlock
 	}
 	msg, _ := rangeMessage(op, r.File.Name, rangeOf(RangeOwner(r.Owner), r.Span), flags) // it is part of a valid one
-	msg.Lockspace = ls.number
-	ls.node.submit(&stream.Request{Msg: msg}, want, func(err error) {
+	msg.Lockspace = ls.core.Number()
+	ls.node.core.Submit(&stream.Request{Msg: msg}, want, func(err error) {
 		if err == nil {
 			ls.book.Applied(r)
 			ls.endRange(r)
 			return
 		}
 		time.AfterFunc(undoPause, func() {
-			ls.node.mu.Lock()
-			defer ls.node.mu.Unlock()
+			ls.node.core.Mu.Lock()
+			defer ls.node.core.Mu.Unlock()
 			ls.endRange(r)
 		})
 	})
 }
 
 // submitRelease is submit for a request that unlocks or closes.
-func (ls *Lockspace) submitRelease(slot *slot, msg *gulmv1.Request, onSuccess func(*stream.Request)) <-chan answer {
-	defer slot.unlock()
-	msg.Lockspace = ls.number
-	r, entry := &stream.Request{HasSlot: slot.use(), Msg: msg}, ls.beginRange(msg)
-	return ls.node.submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, func(err error) {
+func (ls *Lockspace) submitRelease(slot *core.Slot, msg *gulmv1.Request, onSuccess func(*stream.Request)) <-chan core.Answer {
+	defer slot.Unlock()
+	msg.Lockspace = ls.core.Number()
+	r, entry := &stream.Request{HasSlot: slot.Use(), Msg: msg}, ls.beginRange(msg)
+	return ls.node.core.Submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, func(err error) {
 		defer ls.endRange(entry)
 		if err != nil {
 			return
@@ -288,16 +288,16 @@ func (ls *Lockspace) submitRelease(slot *slot, msg *gulmv1.Request, onSuccess fu
 // withdraw removes the request if it was not sent, or asks the servers to withdraw it.
 func (c *rangeCall) withdraw() {
 	n := c.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	switch {
 	case n.ranges[c.number] != c:
 	case c.file != nil:
 		c.file.withdraw(c)
-	case n.pipe.RemoveUnsent(c.req):
+	case n.core.Pipe.RemoveUnsent(c.req):
 		c.end(0, gulmerr.ErrCanceled)
 	case c.flags&noQueue == 0:
-		n.pipe.Push(&stream.Request{
+		n.core.Pipe.Push(&stream.Request{
 			Msg:  &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: c.number},
 			Done: func(reply *gulmv1.Reply, _ error) { c.handleCancelReply(reply) },
 		})
@@ -306,13 +306,13 @@ func (c *rangeCall) withdraw() {
 
 // handleReply takes the reply to the request. After QUEUED an event follows.
 func (c *rangeCall) handleReply(reply *gulmv1.Reply, err error) {
-	if c.flags&rangeFlock != 0 && !isClosed(c.ended) {
+	if c.flags&rangeFlock != 0 && !core.IsClosed(c.ended) {
 		c.space.book.DropOtherKind(c.entry)
 	}
 	if err == nil && reply.GetOutcome() == gulmv1.Outcome_OUTCOME_QUEUED {
 		return
 	}
-	c.end(reply.GetToken(), checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED))
+	c.end(reply.GetToken(), core.CheckOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED))
 }
 
 // handleCancelReply takes the reply to CANCEL: the request was withdrawn, or granted before. After
@@ -332,10 +332,10 @@ func (c *rangeCall) handleEvent(e *gulmv1.Event) {
 	case gulmv1.EventKind_EVENT_KIND_GRANTED:
 		c.endAcknowledged(e.GetToken(), nil)
 	case gulmv1.EventKind_EVENT_KIND_DENIED:
-		if isWithdrawal(e) {
+		if core.IsWithdrawal(e) {
 			c.endAcknowledged(0, errWithdrawn)
 		} else {
-			c.endAcknowledged(0, denialError(e))
+			c.endAcknowledged(0, core.DenialError(e))
 		}
 	}
 }
@@ -344,7 +344,7 @@ func (c *rangeCall) handleEvent(e *gulmv1.Event) {
 // that is acknowledged.
 func (c *rangeCall) endAcknowledged(token uint64, err error) {
 	if c.end(token, err) {
-		c.space.node.acknowledgeEnd(c.number)
+		c.space.node.core.AcknowledgeEnd(c.number)
 	}
 }
 
@@ -355,12 +355,12 @@ func (c *rangeCall) end(token uint64, err error) bool {
 		return false
 	}
 	delete(n.ranges, c.number)
-	if err == nil && c.space.isWithdrawing() { // the range is about to move to another node
+	if err == nil && c.space.core.IsWithdrawing() { // the range is about to move to another node
 		token, err = 0, ErrNoLockspace
 	}
 	c.token, c.err = token, err
 	if c.entry != nil && err == nil {
-		c.token = max(token, n.pipe.LostTokens) // see claim.raiseToken
+		c.token = max(token, n.core.Pipe.LostTokens) // see claim.raiseToken
 		c.space.book.Applied(c.entry)
 	}
 	if c.isAbandoned() {

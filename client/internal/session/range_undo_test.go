@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/rangebook"
 )
 
@@ -77,7 +78,7 @@ func TestPatientRange_WaitsForTheAnswer(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		ctx := rangebook.Patient(shortly(t, time.Millisecond))
 		taken := later(func() error { _, err := s.ls.TryRangeLock(ctx, "f", Range{Owner: 1, Kind: RangeRead}); return err })
-		time.Sleep(2 * verdictLimit)
+		time.Sleep(2 * core.VerdictLimit)
 		wantOnlyAfter(t, taken, func() { s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED token: 1}") })
 	})
 }
@@ -85,7 +86,7 @@ func TestPatientRange_WaitsForTheAnswer(t *testing.T) {
 func TestFlock_ReplyAfterTheEndOfItsCallIsIgnored(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		taken := later(func() error { _, err := s.ls.Flock(t.Context(), "f", 1, RangeWrite); return err })
-		s.eventFor(s.ls.node.lastLock, `kind: EVENT_KIND_DENIED reason: "DEADLOCK"`)
+		s.eventFor(s.ls.node.core.Numbers.Last, `kind: EVENT_KIND_DENIED reason: "DEADLOCK"`)
 		s.accept("replies {seq: 2 outcome: OUTCOME_QUEUED}")
 		wantErr(t, <-taken, ErrDeadlock)
 	})

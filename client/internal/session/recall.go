@@ -18,8 +18,8 @@ import (
 // outstanding. It keeps its token then.
 func (ls *KernelSpace) Recall(number uint64, name string, held, wanted Mode, flags Flag) *Lock {
 	n := ls.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	l := ls.newClaim(name)
 	ls.forget(number)
 	l.number = number
@@ -31,7 +31,7 @@ func (ls *KernelSpace) Recall(number uint64, name string, held, wanted Mode, fla
 	c := newCall(gulmv1.Op_OP_CONVERT, wanted)
 	c.flags, c.passesOn = flags, true
 	l.call = c
-	if token, ok := n.pipe.Settled.Take(ls.number, number, name, gulmv1.Mode(held)); ok && wanted == held && flags == 0 && n.err == nil {
+	if token, ok := n.core.Pipe.Settled.Take(ls.core.Number(), number, name, gulmv1.Mode(held)); ok && wanted == held && flags == 0 && n.core.Cause() == nil {
 		l.follow(l.state.Settled(token), nil)
 		return l
 	}
@@ -39,9 +39,9 @@ func (ls *KernelSpace) Recall(number uint64, name string, held, wanted Mode, fla
 	msg := &gulmv1.Request{Op: c.op, Lock: number, Mode: gulmv1.Mode(wanted), Flags: uint32(flags)}
 	c.req = &stream.Request{Msg: msg, Done: l.handleRecallReply}
 	if cancelFirst {
-		n.pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: number}})
+		n.core.Pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: number}})
 	}
-	n.pipe.Push(c.req)
+	n.core.Pipe.Push(c.req)
 	return l
 }
 
@@ -52,7 +52,7 @@ func (l *claim) handleRecallReply(reply *gulmv1.Reply, err error) {
 	if !l.isHeld() {
 		return // another Recall or Release has the number
 	}
-	for _, wanted := range l.space.node.pipe.Unclaimed.Take(l.number) {
+	for _, wanted := range l.space.node.core.Pipe.Unclaimed.Take(l.number) {
 		if reply.GetOutcome() != gulmv1.Outcome_OUTCOME_GRANTED {
 			l.addBlocked(Mode(wanted))
 		}
@@ -76,21 +76,21 @@ func (ls *KernelSpace) forget(number uint64) {
 // Recalled says that Recall has been called for all locks of earlier processes in this lockspace that are still in use. It
 // frees the list of them that the servers have sent.
 func (ls *KernelSpace) Recalled() {
-	ls.node.mu.Lock()
-	defer ls.node.mu.Unlock()
-	ls.node.pipe.Settled.DropSpace(ls.number)
+	ls.node.core.Mu.Lock()
+	defer ls.node.core.Mu.Unlock()
+	ls.node.core.Pipe.Settled.DropSpace(ls.core.Number())
 }
 
 // Release ends a lock, or a request for one, that an earlier process has left; see Recall. Its value block becomes not valid if
 // that process could have written it. The number is free when the channel is closed.
 func (ls *KernelSpace) Release(number uint64) <-chan struct{} {
 	n := ls.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	ls.forget(number)
 	released := make(chan struct{})
-	n.pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: number}})
-	n.pipe.Push(&stream.Request{
+	n.core.Pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: number}})
+	n.core.Pipe.Push(&stream.Request{
 		Msg:  &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: number, Flags: uint32(Value | SpoilValue)},
 		Done: func(*gulmv1.Reply, error) { close(released) },
 	})
@@ -105,22 +105,18 @@ func (ls *KernelSpace) Release(number uint64) <-chan struct{} {
 // It does not wait; all later requests reach the servers after it. It has no effect on a lock that waits or does not exist.
 func (ls *KernelSpace) WriteBack(number uint64, mode Mode, flags Flag, value []byte, term uint64) {
 	n := ls.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.pipe.Settled.Has(ls.number, number, gulmv1.Mode(mode)) {
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if n.core.Pipe.Settled.Has(ls.core.Number(), number, gulmv1.Mode(mode)) {
 		return // the conversion was not lost
 	}
-	if flags&Value != 0 && term < n.pipe.ValuesLost() { // see Pipeline.SpoilLostWrites
+	if flags&Value != 0 && term < n.core.Pipe.ValuesLost() { // see Pipeline.SpoilLostWrites
 		flags |= SpoilValue
 	}
-	n.pipe.Push(&stream.Request{FirstTerm: term, Msg: &gulmv1.Request{
+	n.core.Pipe.Push(&stream.Request{FirstTerm: term, Msg: &gulmv1.Request{
 		Op: gulmv1.Op_OP_CONVERT, Lock: number, Mode: gulmv1.Mode(mode), Flags: uint32(flags & unlockFlags), Value: slices.Clone(value),
 	}})
 }
 
 // Term is for the node daemon, which keeps it for WriteBack. It returns the Raft term of the newest master that the node has reached.
-func (ls *KernelSpace) Term() uint64 {
-	ls.node.mu.Lock()
-	defer ls.node.mu.Unlock()
-	return ls.node.seen.Term
-}
+func (ls *KernelSpace) Term() uint64 { return ls.node.core.Term() }

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -154,18 +153,4 @@ func TestRemember_TakeoverWithinGrace(t *testing.T) {
 			_ = n.Close()
 		}
 	})
-}
-
-// The lock server on the same machine must not take the node for idle between two sessions of the daemon.
-func TestHasLogin_UntilALogout(t *testing.T) {
-	n := &Node{cfg: Config{RunDir: t.TempDir()}, loginID: make([]byte, loginIDBytes), family: &job.Family{}}
-	n.machine.node = n
-	for _, loggedOut := range []bool{false, true} {
-		if err := n.machine.keepLogin(); err != nil || n.machine.takesOver.Load() {
-			t.Fatalf("takes over: %v, %v", n.machine.takesOver.Load(), err)
-		}
-		if n.machine.forgetLogin(loggedOut); HasLogin(n.cfg.RunDir) == loggedOut {
-			t.Errorf("logged out: %v, and HasLogin says the opposite", loggedOut)
-		}
-	}
 }

@@ -197,7 +197,7 @@ func TestReplay_RepeatedWithdrawalFindsNoMount(t *testing.T) {
 func TestReplay_AgainIfItNoticesTheLossFirst(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		r := s.mount()
-		live := s.ls.node.live
+		live := s.ls.node.core.Live
 		r.opts.OnRecover = func(context.Context, Recovery) error {
 			r.opts.OnRecover = func(context.Context, Recovery) error { return nil }
 			live.AddSuspend(time.Hour)

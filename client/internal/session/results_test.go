@@ -17,7 +17,7 @@ func (s *script) wantSent(want string) {
 	s.t.Helper()
 	synctest.Wait()
 	var sent []string
-	p := &s.ls.node.pipe
+	p := &s.ls.node.core.Pipe
 	for _, r := range p.Pending()[:p.Numbered()-p.Confirmed()] {
 		text := strings.TrimPrefix(r.Msg.GetOp().String(), "OP_")
 		if mode := Mode(r.Msg.GetMode()); mode != NL {
@@ -123,7 +123,7 @@ func TestDeclinedGrant_LeavesAKeptLockToTheNode(t *testing.T) {
 		s.attach("term: 2 applied: 2 seen_index: 1 ordered: true lost_tokens: 10", nil)
 		s.accept("replies {seq: 2 outcome: OUTCOME_GRANTED mode: MODE_EX token: 10} index: 2")
 		pending(t, s.results)
-		if undo := n.pipe.Pending()[0].Msg; undo.GetOp() != gulmv1.Op_OP_UNLOCK || Flag(undo.GetFlags()) != AdoptOrphan {
+		if undo := n.core.Pipe.Pending()[0].Msg; undo.GetOp() != gulmv1.Op_OP_UNLOCK || Flag(undo.GetFlags()) != AdoptOrphan {
 			t.Errorf("the grant is undone by %v", undo)
 		}
 		s.accept("replies {seq: 3 outcome: OUTCOME_UNLOCKED} replies {seq: 4 outcome: OUTCOME_GRANTED mode: MODE_EX token: 11} index: 3")

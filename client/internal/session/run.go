@@ -248,7 +248,7 @@ type admission struct {
 // admit does all that can take time between the grant and the job, and returns while the lock is valid. After an error the lock is
 // given up.
 func (r *run) admit(ctx context.Context, l *Lock) (*admission, error) {
-	lease := l.space.leaseLength()
+	lease := l.space.core.Lease()
 	r.noteGrant(ctx, l)
 	held, err := r.prepare(ctx, l)
 	if err == nil {
@@ -273,7 +273,7 @@ func (r *run) prepare(ctx context.Context, l *Lock) (context.Context, error) {
 func (r *run) awaitValid(ctx context.Context, l *Lock) (context.Context, error) {
 	for {
 		waiting, cancel := r.answerContext(ctx)
-		err := l.space.node.live.Wait(waiting)
+		err := l.space.node.core.Live.Wait(waiting)
 		cancel()
 		if err != nil {
 			return nil, l.wrap("lock", err)
@@ -310,7 +310,7 @@ func (r *run) extendForLatency(ctx, login context.Context, n *Node) (context.Con
 		return context.WithCancel(ctx)
 	}
 	deadline, _ := login.Deadline()
-	return context.WithDeadlineCause(ctx, deadline.Add(n.servers.Allow(0, 2)), r.noAnswer())
+	return context.WithDeadlineCause(ctx, deadline.Add(n.core.Servers.Allow(0, 2)), r.noAnswer())
 }
 
 // noAnswer is the error of a step that the node daemon or the lock servers have not answered in time.
@@ -328,8 +328,8 @@ func (e noAnswer) Is(target error) bool {
 // joinOptions puts the lease of a leases-only cluster in the place of the default policy, which such a cluster rejects.
 func (r *run) joinOptions(n *Node) JoinOptions {
 	join := r.join
-	if n.lease > 0 && join.Policy == PolicyFence && join.Lease == 0 {
-		join.Policy, join.Lease = PolicyLease, n.lease
+	if n.core.ClusterLease() > 0 && join.Policy == PolicyFence && join.Lease == 0 {
+		join.Policy, join.Lease = PolicyLease, n.core.ClusterLease()
 	}
 	return join
 }
@@ -343,12 +343,12 @@ func (r *run) joinOn(ctx context.Context, n *Node) (*Lockspace, error) {
 	if errors.Is(err, gulmerr.ErrLease) && r.join.Policy == PolicyLease && r.join.Lease < n.Expiry() {
 		return nil, fmt.Errorf("%w: the lease must be at least %v, the expiry time of the cluster", err, n.Expiry())
 	}
-	if n.lease > 0 && errors.Is(err, gulmerr.ErrLease) {
-		return nil, fmt.Errorf("%w: the lease must be at most %v, the cluster_lease of this cluster, and exactly that in lockspace %q", err, n.lease, DefaultLockspace)
+	if n.core.ClusterLease() > 0 && errors.Is(err, gulmerr.ErrLease) {
+		return nil, fmt.Errorf("%w: the lease must be at most %v, the cluster_lease of this cluster, and exactly that in lockspace %q", err, n.core.ClusterLease(), DefaultLockspace)
 	}
-	if n.lease > 0 && errors.Is(err, gulmerr.ErrNoFence) {
-		rejected := gulmerr.New(gulmerr.ErrNoFence, "%v: the cluster has leases only, of up to %v", err, n.lease)
-		rejected.Meta = map[string]string{gulmerr.MetaClusterLease: n.lease.String()}
+	if n.core.ClusterLease() > 0 && errors.Is(err, gulmerr.ErrNoFence) {
+		rejected := gulmerr.New(gulmerr.ErrNoFence, "%v: the cluster has leases only, of up to %v", err, n.core.ClusterLease())
+		rejected.Meta = map[string]string{gulmerr.MetaClusterLease: n.core.ClusterLease().String()}
 		return nil, rejected
 	}
 	return space, err
@@ -405,7 +405,7 @@ func tryLock(ctx context.Context, space *Lockspace, name string, mode Mode, show
 	if !errors.Is(err, ErrTryFailed) {
 		return l, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, space.node.servers.Allow(job.ExplainTimeout, 2))
+	ctx, cancel := context.WithTimeout(ctx, space.node.core.Servers.Allow(job.ExplainTimeout, 2))
 	defer cancel()
 	holders := holdersAgainst(ctx, space, name, mode)
 	if len(holders) == 0 && mode != EX { // it queues behind a request that may wait for any holder
@@ -428,9 +428,9 @@ func takenError(ctx context.Context, space *Lockspace, what string, holders []*g
 		for _, h := range taken.Holders {
 			sessions = append(sessions, h.GetSession())
 		}
-		members := space.askMembers(ctx, "list processes", sessions...)
-		taken.Describe(members, space.node.lease > 0)
-		taken.Unsure = members == nil && space.node.lease > 0
+		members := space.core.AskMembers(ctx, "list processes", sessions...)
+		taken.Describe(members, space.node.core.ClusterLease() > 0)
+		taken.Unsure = members == nil && space.node.core.ClusterLease() > 0
 	}
 	return taken
 }
@@ -444,6 +444,6 @@ func holdersAgainst(ctx context.Context, space *Lockspace, name string, mode Mod
 // queryHolders returns the holders whose mode conflicts with the given one. If there are any, the error is ErrTryFailed.
 func queryHolders(ctx context.Context, space *Lockspace, name string, mode Mode) ([]*gulmv1.Holder, error) {
 	query := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(name), Mode: gulmv1.Mode(mode)}
-	reply, err := space.ask(ctx, query, gulmv1.Outcome_OUTCOME_GRANTED, nil)
+	reply, err := space.core.Ask(ctx, query, gulmv1.Outcome_OUTCOME_GRANTED, nil)
 	return reply.GetHolders(), err
 }

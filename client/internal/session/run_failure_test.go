@@ -47,9 +47,9 @@ func TestRunLocked_FailureBeforeTheJobLeavesAnInheritedLock(t *testing.T) {
 		_, err := (&run{wait: -1}).admit(shortly(t, time.Second), l)
 		wantErr(t, err, ErrLost)
 		n := s.ls.node
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		wantEqual(t, "flags of the unlock", Flag(n.pipe.Pending()[len(n.pipe.Pending())-1].Msg.GetFlags()), AdoptOrphan)
+		n.core.Mu.Lock()
+		defer n.core.Mu.Unlock()
+		wantEqual(t, "flags of the unlock", Flag(n.core.Pipe.Pending()[len(n.core.Pipe.Pending())-1].Msg.GetFlags()), AdoptOrphan)
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/job"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -20,10 +21,13 @@ func TestLead_ResignsByGivingItsLockUp(t *testing.T) {
 		first func(ctx context.Context, l *Lock, cancel func())
 		terms int
 	}{
-		"unlock":   {func(_ context.Context, l *Lock, _ func()) { _ = l.Unlock() }, 1},
-		"logout":   {func(ctx context.Context, l *Lock, _ func()) { _ = l.space.node.Logout(ctx) }, 1},
-		"suspend":  {func(_ context.Context, l *Lock, _ func()) { l.space.node.live.AddSuspend(time.Hour) }, 2},
-		"shutdown": {func(_ context.Context, l *Lock, cancel func()) { l.space.node.live.AddSuspend(time.Hour); cancel() }, 1},
+		"unlock":  {func(_ context.Context, l *Lock, _ func()) { _ = l.Unlock() }, 1},
+		"logout":  {func(ctx context.Context, l *Lock, _ func()) { _ = l.space.node.Logout(ctx) }, 1},
+		"suspend": {func(_ context.Context, l *Lock, _ func()) { l.space.node.core.Live.AddSuspend(time.Hour) }, 2},
+		"shutdown": {func(_ context.Context, l *Lock, cancel func()) {
+			l.space.node.core.Live.AddSuspend(time.Hour)
+			cancel()
+		}, 1},
 	} {
 		bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 			ctx, cancel := context.WithCancel(t.Context())
@@ -159,14 +163,16 @@ func TestRunLocked_JobDoesNotStartWithoutItsLock(t *testing.T) {
 }
 
 func TestRunLocked_ClusterLeaseReplacesOnlyTheDefaultPolicy(t *testing.T) {
+	n := &Node{core: &core.Session{}}
+	*field[time.Duration](n.core, "clusterLease") = time.Minute
 	for _, x := range []struct {
 		given JoinOptions
 		want  time.Duration
 	}{{JoinOptions{}, time.Minute}, {JoinOptions{Lease: time.Second}, time.Second}, {JoinOptions{Policy: PolicyLease}, 0}} {
-		wantEqual(t, "lease", (&run{join: x.given}).joinOptions(&Node{lease: time.Minute}).Lease, x.want)
+		wantEqual(t, "lease", (&run{join: x.given}).joinOptions(n).Lease, x.want)
 	}
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
-		wantEqual(t, "lease in a cluster that fences", joinSpace(t, dialNode(t, c, "n1")).leaseLength(), 0)
+		wantEqual(t, "lease in a cluster that fences", joinSpace(t, dialNode(t, c, "n1")).core.Lease(), 0)
 	})
 }
 

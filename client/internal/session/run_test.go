@@ -138,7 +138,7 @@ func TestJobs_UnknownLeaseIsTheShortest(t *testing.T) {
 			wantErr(t, err, nil)
 			ls, err := dialNode(t, c, "second"+given.String()).Join(t.Context(), "leased", JoinOptions{Policy: PolicyLease, Lease: given})
 			wantErr(t, err, nil)
-			wantEqual(t, "lease", ls.leaseLength(), want)
+			wantEqual(t, "lease", ls.core.Lease(), want)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/job"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -152,13 +153,13 @@ func TestLocalLogout_ContinuesOnlyIfItHasNoAnswer(t *testing.T) {
 		withHookedDaemon(t, func(t *testing.T, d *hookedDaemon) {
 			began := time.Now()
 			d.onLogout = func(ctx context.Context, call int32) error {
-				if time.Since(began) < logoutMinimum {
+				if time.Since(began) < core.LogoutMinimum {
 					return x.first(ctx, call)
 				}
 				return nil
 			}
 			n := dialWithConfig(t, d.config)
-			path := n.family.File().Name()
+			path := n.jobs.Family.File().Name()
 			wantErr(t, n.Logout(shortly(t, 0)), x.want)
 			time.Sleep(time.Minute)
 			note, err := os.ReadFile(path)
@@ -208,9 +209,9 @@ func TestRunLocked_WaitForAnUnlockAfterItsContext(t *testing.T) {
 		want           time.Duration
 	}{
 		"plain":          {want: job.LogoutGrace},
-		"without daemon": {direct: true, want: logoutMinimum},
-		"persistent":     {lock: Persistent, want: logoutMinimum},
-		"writes":         {writes: true, want: logoutMinimum},
+		"without daemon": {direct: true, want: core.LogoutMinimum},
+		"persistent":     {lock: Persistent, want: core.LogoutMinimum},
+		"writes":         {writes: true, want: core.LogoutMinimum},
 	} {
 		withHookedDaemon(t, func(t *testing.T, d *hookedDaemon) {
 			if x.direct {
@@ -336,7 +337,7 @@ func TestDrain_WaitsForAGrantThatBeatItsCancel(t *testing.T) {
 		s.accept("replies {seq: 2 outcome: OUTCOME_QUEUED} replies {seq: 3 outcome: OUTCOME_GRANTED mode: MODE_EX}")
 		drained := later(func() error { s.ls.node.drainForExec(t.Context()); return nil })
 		pending(t, drained)
-		s.eventFor(s.ls.node.lastLock, grantedWithToken)
+		s.eventFor(s.ls.node.core.Numbers.Last, grantedWithToken)
 		wantOnlyAfter(t, drained, func() { s.accept("replies {seq: 4 outcome: OUTCOME_UNLOCKED}") })
 	})
 }
@@ -365,7 +366,7 @@ func TestGiveUp_OfAnEndedLockNeedsNoAnswer(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		l := s.hold(EX)
 		wantErr(t, l.Unlock(), nil)
-		wantEqual(t, "has ended", isClosed(l.giveUp()), true)
+		wantEqual(t, "has ended", core.IsClosed(l.giveUp()), true)
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -54,7 +55,7 @@ func TestRecall_IgnoresReplacedMaster(t *testing.T) {
 		ls := start()
 		l, err := ls.Lock(t.Context(), "r", EX, WithNumber(FirstOwnNumber))
 		wantErr(t, err, nil)
-		listed := &gulmv1.HeldLock{Lock: FirstOwnNumber, Lockspace: ls.number, Name: []byte("r"), Mode: gulmv1.Mode(EX), Token: l.Token()}
+		listed := &gulmv1.HeldLock{Lock: FirstOwnNumber, Lockspace: ls.core.Number(), Name: []byte("r"), Mode: gulmv1.Mode(EX), Token: l.Token()}
 		wantErr(t, l.UnlockWait(t.Context()), nil)
 		wantErr(t, ls.node.Close(), nil)
 
@@ -81,14 +82,14 @@ func TestSettledLocks_AreDropped(t *testing.T) {
 	}{
 		"not in time":        {func(*Node) { time.Sleep(stream.SettledLifetime) }, true},
 		"after a long time":  {func(*Node) { time.Sleep(stream.SettledLifetime + time.Second) }, false},
-		"in a doubt":         {func(n *Node) { n.pipe.Settled.Note(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Doubt: true}}) }, false},
+		"in a doubt":         {func(n *Node) { n.core.Pipe.Settled.Note(&gulmv1.SessionReply{Attached: &gulmv1.Attached{Doubt: true}}) }, false},
 		"not for a view":     {pushing(gulmv1.Op_OP_CONFIRM_VIEW, 1), true},
 		"with a withdrawal":  {pushing(gulmv1.Op_OP_WITHDRAW, 1), false},
 		"not with any other": {pushing(gulmv1.Op_OP_WITHDRAW, 2), true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			n := &Node{}
-			s := &n.pipe.Settled
+			n := &Node{core: &core.Session{}}
+			s := &n.core.Pipe.Settled
 			s.Note(&gulmv1.SessionReply{Settled: []*gulmv1.HeldLock{{Lock: FirstOwnNumber, Lockspace: 1, Name: []byte("r")}}})
 			s.Note(&gulmv1.SessionReply{Beat: 1})
 			x.after(n)
@@ -101,5 +102,5 @@ func TestSettledLocks_AreDropped(t *testing.T) {
 }
 
 func pushing(op gulmv1.Op, space uint32) func(*Node) {
-	return func(n *Node) { n.pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: op, Lockspace: space}}) }
+	return func(n *Node) { n.core.Pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: op, Lockspace: space}}) }
 }

@@ -61,7 +61,7 @@ func trySlots(ctx context.Context, space *Lockspace, names []string, shown bool)
 			return l, err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, space.node.servers.Allow(job.ExplainTimeout, 1))
+	ctx, cancel := context.WithTimeout(ctx, space.node.core.Servers.Allow(job.ExplainTimeout, 1))
 	defer cancel()
 	return nil, lockError(space.name, names[0], takenError(ctx, space, "no slot is free", holders, shown))
 }

@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -40,8 +41,8 @@ func (l *Lock) Weaken(mode Mode, done func(), flags ...Flag) error {
 
 func (l *Lock) weaken(mode Mode, flags Flag, done func()) error {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	switch busy, err := l.checkReady(false); {
 	case err != nil:
 		return err
@@ -89,14 +90,14 @@ func (l *Lock) weaken(mode Mode, flags Flag, done func()) error {
 // pushWeaken queues a conversion to the lock's new mode. It is granted at once, unless its value is too long.
 func (l *Lock) pushWeaken(w lockstate.Write, done func()) {
 	msg := &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: l.number, Mode: gulmv1.Mode(l.mode()), Flags: w.Flags, Value: w.Value}
-	l.space.node.pipe.Push(&stream.Request{Of: l.claim, Msg: msg, Done: l.weakened(done)})
+	l.space.node.core.Pipe.Push(&stream.Request{Of: l.claim, Msg: msg, Done: l.weakened(done)})
 }
 
 // weakened returns what takes the reply to such a conversion.
 func (l *Lock) weakened(done func()) func(*gulmv1.Reply, error) {
 	n := l.space.node
 	return func(reply *gulmv1.Reply, err error) {
-		if err := checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED); err != nil {
+		if err := core.CheckOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED); err != nil {
 			if reply.GetReason() == reasonInvalid {
 				l.warnOfLength()
 			}
@@ -118,10 +119,10 @@ const Unused = cached
 // InUse says that a lock with Unused is needed now.
 func (l *Lock) InUse() {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.err == nil && l.isHeld() {
-		n.pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number}})
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if n.core.Cause() == nil && l.isHeld() {
+		n.core.Pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number}})
 	}
 }
 
@@ -130,7 +131,7 @@ func (l *Lock) StartUnlock(flags ...Flag) error {
 	err := l.checkResults()
 	if err == nil {
 		err = l.unlock(union(flags), false, func(reply *gulmv1.Reply, err error) {
-			ended := &call{err: checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_UNLOCKED)}
+			ended := &call{err: core.CheckOutcome(reply, err, gulmv1.Outcome_OUTCOME_UNLOCKED)}
 			l.space.node.callbacks.push(callback{lock: l, result: ended})
 		})
 	}
@@ -143,8 +144,8 @@ func (l *Lock) StartUnlock(flags ...Flag) error {
 // Cancel withdraws the request that StartLock or StartConvert has started.
 func (l *Lock) Cancel() error {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if l.call == nil || !l.call.passesOn || l.isKept() {
 		return l.wrap("cancel", ErrNotHeld)
 	}

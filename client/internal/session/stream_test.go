@@ -126,7 +126,7 @@ func TestStream_RedirectLoop(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *fakeCluster) {
 		n := dialNode(t, c, "n1")
 		tries := 0
-		l := n.servers.NewSearch()
+		l := n.core.Servers.NewSearch()
 		defer l.Reset()
 		at := route.Route{Next: route.Way{Addr: c.addr(0)}}
 		for i := range 8 {
@@ -247,7 +247,7 @@ func TestStream_BlockingBeforeGrant(t *testing.T) {
 		got := lockLater(t, ls, "r", PR)
 		c.mu.Lock()
 		c.send(c.sessions[n.Session()], &gulmv1.Event{
-			Lock: n.lastLock, Kind: gulmv1.EventKind_EVENT_KIND_BLOCKING, Mode: gulmv1.Mode_MODE_EX,
+			Lock: n.core.Numbers.Last, Kind: gulmv1.EventKind_EVENT_KIND_BLOCKING, Mode: gulmv1.Mode_MODE_EX,
 		})
 		c.mu.Unlock()
 		synctest.Wait()

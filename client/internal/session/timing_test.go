@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/client/internal/core"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -26,12 +27,12 @@ func TestTiming_Beats(t *testing.T) {
 		}
 		for _, gap := range gaps {
 			// The test checks every 10 ms, and the fake's network is not instant.
-			if gap < n.live.Beat-50*time.Millisecond || gap > n.live.Beat+50*time.Millisecond {
-				t.Errorf("beats are %v apart, want %v", gap, n.live.Beat)
+			if gap < n.core.Live.Beat-50*time.Millisecond || gap > n.core.Live.Beat+50*time.Millisecond {
+				t.Errorf("beats are %v apart, want %v", gap, n.core.Live.Beat)
 			}
 		}
-		if n.live.Beat != 2*2*time.Second/3 {
-			t.Errorf("a beat every %v", n.live.Beat)
+		if n.core.Live.Beat != 2*2*time.Second/3 {
+			t.Errorf("a beat every %v", n.core.Live.Beat)
 		}
 	})
 }
@@ -40,7 +41,7 @@ func TestExpiry_IsRaisedOnlyWithAPositionThatShowsItsLoss(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		n := dialNode(t, c, "n1")
 		synctest.Wait()
-		s, before, beat := streamSession{n}, n.Expiry(), n.live.Beat
+		s, before, beat := n.core.Stream.Session, n.Expiry(), n.core.Live.Beat
 		for _, step := range []struct {
 			told  time.Duration
 			doubt bool
@@ -54,7 +55,7 @@ func TestExpiry_IsRaisedOnlyWithAPositionThatShowsItsLoss(t *testing.T) {
 		} {
 			wantErr(t, s.Resume(&gulmv1.Attached{Term: fakeTerm, Ordered: true, Doubt: step.doubt, ExpiryMs: step.told.Milliseconds()}), nil)
 			wantErr(t, s.Handle(&gulmv1.SessionReply{Index: step.index}, "script"), nil)
-			if d := n.live.Deadlines(); n.Expiry() != step.want || d.Jeopardy != step.want/2 || d.Beat != beat {
+			if d := n.core.Live.Deadlines(); n.Expiry() != step.want || d.Jeopardy != step.want/2 || d.Beat != beat {
 				t.Errorf("%+v: %v, %+v", step, n.Expiry(), d)
 			}
 		}
@@ -66,15 +67,18 @@ func TestExpiry_AFailedProbeOutlastsARaisedOne(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		cfg := c.config("n1")
 		failing := RoundTripProbe()
-		failing.Run = func(context.Context, *Node) error { return errNoAnswer }
+		failing.Run = func(context.Context, *Node) error { return core.ErrNoAnswer }
 		cfg.Probes = []Probe{failing}
 		n, err := Dial(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer n.Close()
-		n.raiseExpiry(5 * time.Minute)
-		for n.health.Failure() == nil {
+		synctest.Wait()
+		*field[time.Duration](n.core, "toldExpiry") = 5 * time.Minute
+		wantErr(t, n.core.Stream.Session.Handle(&gulmv1.SessionReply{Index: seenIndex(n)}, "script"), nil)
+		wantEqual(t, "expiry time", n.Expiry(), 5*time.Minute)
+		for n.core.Health.Failure() == nil {
 			time.Sleep(time.Second)
 		}
 		newest := c.newestBeat()

@@ -29,7 +29,7 @@ func (l *claim) warnOfLength() {
 // is still rolling back.
 func (l *claim) warnOfForgotten() {
 	n := l.space.node
-	if losses := n.live.Losses(); losses != n.forgottenAt {
+	if losses := n.core.Live.Losses(); losses != n.forgottenAt {
 		n.forgotten, n.forgottenAt = nil, losses
 		for _, o := range n.locks {
 			n.forgotten = append(n.forgotten, o)
@@ -51,19 +51,15 @@ func (l *claim) warnOfForgotten() {
 const overdueLimit = time.Second
 
 func (c *rangeCall) warnOverdue() {
-	c.space.node.log.Warn("range lock outlasts its context: it waits until a lock server confirms the cancel, or the node's locks are lost",
+	c.space.node.core.Log.Warn("range lock outlasts its context: it waits until a lock server confirms the cancel, or the node's locks are lost",
 		"lockspace", c.space.name, "resource", c.name)
 }
 
-// warnOfClose is for a Close without Logout. The node daemon does that on purpose, for its next process.
+// warnOfClose is for a Close without Logout.
 func (n *Node) warnOfClose() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	switch {
-	case n.err != nil || len(n.spaces) == 0 || n.cfg.RunDir != "":
-	case n.cfg.local:
-		n.cfg.mistakes.Warn("close releases nothing: locks stay held until this process exits, even after an unlock without a reply", "remedy", "call Logout instead of Close")
-	default:
-		n.cfg.mistakes.Warn("close releases nothing: the lock servers treat it as a crash, and may expire this node", "remedy", "call Logout instead of Close")
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if warning := n.login.CloseWarning(); warning != "" && len(n.core.Spaces()) > 0 { // there are none after the end
+		n.cfg.mistakes.Warn(warning, "remedy", "call Logout instead of Close")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -154,31 +155,6 @@ type Event struct {
 	Missed int
 }
 
-// KernelDLM says how the DLM of a node's kernel shares its locks.
-type KernelDLM int32
-
-const (
-	// DLMOverTCP: with those of the other nodes, over one network.
-	DLMOverTCP = KernelDLM(gulmv1.KernelDLM_KERNEL_DLM_TCP)
-	// DLMOverSCTP: with those of the other nodes, over several networks.
-	DLMOverSCTP = KernelDLM(gulmv1.KernelDLM_KERNEL_DLM_SCTP)
-	// DLMOfServers: with the lock servers.
-	DLMOfServers = KernelDLM(gulmv1.KernelDLM_KERNEL_DLM_SERVERS)
-)
-
-// String returns the protocol, or "lock servers".
-func (d KernelDLM) String() string {
-	switch d {
-	case DLMOverTCP:
-		return "TCP"
-	case DLMOverSCTP:
-		return "SCTP"
-	case DLMOfServers:
-		return "lock servers"
-	}
-	return fmt.Sprintf("KernelDLM(%d)", int32(d))
-}
-
 // Errors of this library.
 var (
 	ErrLost     = live.ErrLost
@@ -216,3 +192,6 @@ var (
 	ErrUnknownNode      = gulmerr.ErrUnknownNode
 	ErrWrongCluster     = gulmerr.ErrWrongCluster
 )
+
+// ErrLeaseExpired means that the node was out of touch for the whole lease of a lockspace under PolicyLease.
+var ErrLeaseExpired = core.ErrLeaseExpired

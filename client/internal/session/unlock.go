@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -28,7 +29,7 @@ func (l *Lock) Unlock(flags ...Flag) error {
 func (l *Lock) UnlockWait(ctx context.Context, flags ...Flag) error {
 	answered := make(chan error, 1)
 	err := l.unlock(union(flags), true, func(reply *gulmv1.Reply, err error) {
-		answered <- checkOutcome(reply, err, gulmv1.Outcome_OUTCOME_UNLOCKED)
+		answered <- core.CheckOutcome(reply, err, gulmv1.Outcome_OUTCOME_UNLOCKED)
 	})
 	if err == nil {
 		select {
@@ -60,14 +61,14 @@ func (l *Lock) unlock(flags Flag, awaited bool, done func(*gulmv1.Reply, error))
 // called without the node's lock, or nil if there is no context.
 func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, error)) (context.CancelCauseFunc, error) {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if l.call != nil {
 		l.abandonUnwanted()
 	}
 	switch {
-	case n.err != nil:
-		return nil, n.err
+	case n.core.Cause() != nil:
+		return nil, n.core.Cause()
 	case n.drained:
 		return nil, ErrClosed
 	case l.isKept():
@@ -136,7 +137,7 @@ func (l *claim) pushWrite(msg *gulmv1.Request, flags Flag, value []byte, done fu
 			}
 		}
 	}
-	l.space.node.pipe.Push(r)
+	l.space.node.core.Pipe.Push(r)
 }
 
 // reasonInvalid is the reason that refuses an UNLOCK for its value.

@@ -41,8 +41,8 @@ func (s Status) String() string {
 // Status returns the status of the newest grant.
 func (l *Lock) Status() Status {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if l.user() != l {
 		return 0
 	}
@@ -55,8 +55,8 @@ func (l *Lock) Status() Status {
 // Value returns a copy of the resource's value block as this lock has read or written it last, nil if it has done neither.
 func (l *Lock) Value() []byte {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if l.user() != l || l.holder != nil && !l.gulmHasValue() {
 		return nil
 	}
@@ -66,8 +66,8 @@ func (l *Lock) Value() []byte {
 // SetValue sets what the next unlock or conversion that can write the value block writes to it.
 func (l *Lock) SetValue(value []byte) {
 	n := l.space.node
-	n.mu.Lock()
-	defer n.mu.Unlock()
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
 	if !l.isKept() {
 		l.state.SetValue(value)
 	}

@@ -30,9 +30,9 @@ func TestEnterViews_OnceButAgainAfterAFailure(t *testing.T) {
 func TestEnterViews_LateFailureEndsNoLaterMembership(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		first := s.enterViews(shortly(t, time.Millisecond))
-		s.ls.node.mu.Lock()
-		s.ls.Kernel().endMembership(View{Phase: ViewLeft}) // as a rejection does, before its caller wakes up
-		s.ls.node.mu.Unlock()
+		s.ls.node.core.Mu.Lock()
+		fieldOf(s.ls.views, "membership").SetZero() // as a rejection does, before its caller wakes up
+		s.ls.node.core.Mu.Unlock()
 		second := s.enterViews(t.Context())
 		wantErr(t, <-first, context.DeadlineExceeded)
 		wantOnlyAfter(t, second, func() { s.accept("replies {seq: 2 outcome: OUTCOME_NOTED} replies {seq: 3 outcome: OUTCOME_NOTED}") })

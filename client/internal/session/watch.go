@@ -81,7 +81,7 @@ func (f *follower) run(ctx context.Context, cfg Config) error {
 	cfg.follows = true
 	cfg, err := cfg.withDefaults()
 	if err == nil && cfg.local {
-		err = checkDaemon(ctx, &cfg)
+		err = job.CheckDaemon(ctx, cfg.route())
 	}
 	if err != nil {
 		return err

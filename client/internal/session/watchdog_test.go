@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/watchdog"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -193,7 +194,7 @@ func TestWatchdog_Lost(t *testing.T) {
 func TestWatchdog_UnconfirmedEnd(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *fakeCluster, *Node){
 		"close":   func(_ *testing.T, _ *fakeCluster, n *Node) { _ = n.Close() },
-		"expired": func(_ *testing.T, c *fakeCluster, n *Node) { c.expireNode("n1"); <-n.ended },
+		"expired": func(_ *testing.T, c *fakeCluster, n *Node) { c.expireNode("n1"); <-n.core.Ended() },
 		"logout without servers": func(t *testing.T, c *fakeCluster, n *Node) {
 			c.stop(c.addr(0))
 			if n.Logout(shortly(t, 3*time.Second)) == nil {
@@ -307,9 +308,11 @@ func TestWatchdog_LongerTimeoutIsAnnouncedFirst(t *testing.T) {
 			return &fakeDog{}, timeout, nil
 		}
 		var err error
-		n.machine.guard, err = n.cfg.openGuard()
+		login := n.Machine()
+		login.Machine, err = machine.Open(n.cfg.daemon(), n.cfg.process(), n.core.Log)
 		wantErr(t, err, nil)
-		wantErr(t, n.machine.startWatchdog(t.Context(), &gulmv1.KnownWatchdog{WatchdogMs: 2000}), nil)
+		*field[*gulmv1.KnownWatchdog](login, "known") = &gulmv1.KnownWatchdog{WatchdogMs: 2000}
+		wantErr(t, login.Ready(t.Context()), nil)
 		wantEqual(t, "known when it is armed", known, 2*time.Minute)
 	})
 }

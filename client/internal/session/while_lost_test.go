@@ -16,9 +16,9 @@ import (
 func loseLocks(t *testing.T, n *Node) (regain func()) {
 	t.Helper()
 	synctest.Wait()
-	n.live.AddSuspend(time.Hour)
+	n.core.Live.AddSuspend(time.Hour)
 	wantErr(t, n.Valid(), ErrLost)
-	return func() { n.live.Acknowledge(n.live.NextBeat()) }
+	return func() { n.core.Live.Acknowledge(n.core.Live.NextBeat()) }
 }
 
 // wantOnlyAfter checks that a call succeeds, but not before release is called.
@@ -135,7 +135,7 @@ func TestProbe_FailureEndsTheStreamAtOnce(t *testing.T) {
 			if !stopped {
 				p.Bound = time.Hour
 			}
-			n.health.Start(n.ctx, &n.running, []live.Probe{p})
+			n.core.Health.Start(n.core.Context(), &n.core.Running, []live.Probe{p})
 			synctest.Wait()
 			wantEqual(t, "in jeopardy", n.State() == StateJeopardy, stopped)
 			wantEqual(t, "without a stream", n.Master() == "", stopped)

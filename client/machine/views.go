@@ -1,10 +1,11 @@
-package session
+package machine
 
 import (
 	"context"
 	"errors"
 	"fmt"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -65,6 +66,17 @@ type ViewMember struct {
 // NoJournal is the journal of a member without one.
 const NoJournal = -1
 
+// Views is the part of a process in the views of one lockspace.
+type Views struct {
+	core  *core.Session
+	space *core.Space
+	// membership is nil unless the process takes part. The session's mutex protects it.
+	membership *membership
+}
+
+// NewViews returns the views of a lockspace, of which the process is no member yet.
+func NewViews(space *core.Space) *Views { return &Views{core: space.Session(), space: space} }
+
 // membership is a process's part in the views of a lockspace. The node's lock protects it.
 type membership struct {
 	onView func(View)
@@ -93,62 +105,61 @@ type membership struct {
 // Errors: ErrInUse if another process of the node is a member, or this one, or what an earlier incarnation left is
 // still being recovered (try again); gulmerr.ErrNoProof if the policy of
 // the lockspace is not PolicyFence; ErrClosed; ctx's, after which the session may be a member: repeat the call.
-func (ls *KernelSpace) EnterViews(ctx context.Context, onView func(View)) error {
-	slot, err := ls.lockForRequest(ctx)
+func (vs *Views) EnterViews(ctx context.Context, onView func(View)) error {
+	slot, err := vs.space.LockForRequest(ctx)
 	if err != nil {
-		return fmt.Errorf("become a member of %q: %w", ls.name, err)
+		return fmt.Errorf("become a member of %q: %w", vs.space.Name(), err)
 	}
-	if ls.membership != nil {
-		slot.unlock()
-		return gulmerr.New(ErrInUse, "this process is a member of %q already", ls.name)
+	if vs.membership != nil {
+		slot.Unlock()
+		return gulmerr.New(gulmerr.ErrInUse, "this process is a member of %q already", vs.space.Name())
 	}
 	m := &membership{
 		onView: onView, wake: make(chan struct{}, 1), left: make(chan struct{}), resumed: make(chan struct{}, 1), missed: make(chan struct{}, 1),
 	}
-	ls.membership = m
-	answered := m.enter(ls, &stream.Request{HasSlot: slot.use()}, gulmv1.ViewFlag_VIEW_FLAG_NONE)
-	slot.unlock()
+	vs.membership = m
+	answered := m.enter(vs, &stream.Request{HasSlot: slot.Use()}, gulmv1.ViewFlag_VIEW_FLAG_NONE)
+	slot.Unlock()
 
-	if _, err := awaitAnswer(ctx, answered); err != nil {
-		ls.node.mu.Lock()
-		defer ls.node.mu.Unlock()
-		if ls.membership == m {
-			ls.membership = nil
+	if _, err := core.AwaitAnswer(ctx, answered); err != nil {
+		vs.core.Mu.Lock()
+		defer vs.core.Mu.Unlock()
+		if vs.membership == m {
+			vs.membership = nil
 		}
-		return fmt.Errorf("become a member of %q: %w", ls.name, err)
+		return fmt.Errorf("become a member of %q: %w", vs.space.Name(), err)
 	}
-	go m.run(ls) // onView may wait for all others in Logout
+	go m.run(vs) // onView may wait for all others in Logout
 	return nil
 }
 
 // enter queues a request that makes the session a member unless it is one. A leave that the former process began can end at any
 // time, so the reply decides whether the membership continues. The node's lock is held.
-func (m *membership) enter(ls *KernelSpace, r *stream.Request, flags gulmv1.ViewFlag) <-chan answer {
+func (m *membership) enter(vs *Views, r *stream.Request, flags gulmv1.ViewFlag) <-chan core.Answer {
 	m.entering++
-	r.Msg = &gulmv1.Request{Op: gulmv1.Op_OP_ENTER_VIEW, Lockspace: ls.number, Flags: uint32(flags)}
-	return ls.node.submit(r, gulmv1.Outcome_OUTCOME_NOTED, func(err error) {
+	r.Msg = &gulmv1.Request{Op: gulmv1.Op_OP_ENTER_VIEW, Lockspace: vs.space.Number(), Flags: uint32(flags)}
+	return vs.core.Submit(r, gulmv1.Outcome_OUTCOME_NOTED, func(err error) {
 		m.entering--
-		if errors.Is(err, ErrInUse) {
-			ls.handleLeft(View{Phase: ViewLeft})
+		if errors.Is(err, gulmerr.ErrInUse) {
+			vs.handleLeft(View{Phase: ViewLeft})
 		}
 	})
 }
 
 // run calls onView until the membership or the session ends.
-func (m *membership) run(ls *KernelSpace) {
-	n := ls.node
+func (m *membership) run(vs *Views) {
 	for {
 		select {
 		case <-m.wake:
 		case <-m.missed:
-			m.askAgain(ls)
-		case <-n.ctx.Done():
+			m.askAgain(vs)
+		case <-vs.core.Context().Done():
 			return
 		}
-		n.mu.Lock()
+		vs.core.Mu.Lock()
 		v := m.newest
 		m.newest = nil
-		n.mu.Unlock()
+		vs.core.Mu.Unlock()
 		if v == nil {
 			continue
 		}
@@ -159,19 +170,21 @@ func (m *membership) run(ls *KernelSpace) {
 	}
 }
 
-// resume is called when a stream begins.
-func (m *membership) resume() {
-	timing.WakeUp(m.resumed)
-	timing.WakeUp(m.missed)
+// Resume is called when a stream begins. The mutex is held.
+func (vs *Views) Resume() {
+	if m := vs.membership; m != nil {
+		timing.WakeUp(m.resumed)
+		timing.WakeUp(m.missed)
+	}
 }
 
 // askAgain requests the present phase if none has arrived. A new stream repeats only views that have changed, and the EnterViews of
 // a process that continues a session changes nothing.
-func (m *membership) askAgain(ls *KernelSpace) {
-	ls.node.mu.Lock()
-	defer ls.node.mu.Unlock()
-	if !m.told && !m.leaving && ls.checkJoined() == nil { // after a leave, the request would begin another membership
-		m.enter(ls, &stream.Request{Droppable: true}, gulmv1.ViewFlag_VIEW_FLAG_NONE)
+func (m *membership) askAgain(vs *Views) {
+	vs.core.Mu.Lock()
+	defer vs.core.Mu.Unlock()
+	if !m.told && !m.leaving && vs.space.CheckJoined() == nil { // after a leave, the request would begin another membership
+		m.enter(vs, &stream.Request{Droppable: true}, gulmv1.ViewFlag_VIEW_FLAG_NONE)
 	}
 }
 
@@ -181,35 +194,31 @@ func (m *membership) tell(v View) {
 	timing.WakeUp(m.wake)
 }
 
-// handleViewEvent takes an event of a view.
-func (d *Driver) handleViewEvent(e *gulmv1.ViewEvent) {
-	for _, space := range d.spaces {
-		ls := space.Kernel()
-		if ls.membership == nil || ls.number != e.GetLockspace() {
-			continue
-		}
-		v := View{Number: e.GetNumber(), Phase: ViewPhase(e.GetPhase()), Members: viewMembers(e.GetMembers()), Gone: viewMembers(e.GetGone())}
-		if v.Phase == ViewLeft {
-			ls.handleLeft(v)
-			return
-		}
-		if !ls.membership.leaving {
-			ls.membership.tell(v)
-		}
+// Handle takes an event of the lockspace's views. The mutex is held.
+func (vs *Views) Handle(e *gulmv1.ViewEvent) {
+	if vs.membership == nil {
+		return
+	}
+	v := View{Number: e.GetNumber(), Phase: ViewPhase(e.GetPhase()), Members: viewMembers(e.GetMembers()), Gone: viewMembers(e.GetGone())}
+	switch {
+	case v.Phase == ViewLeft:
+		vs.handleLeft(v)
+	case !vs.membership.leaving:
+		vs.membership.tell(v)
 	}
 }
 
 // handleLeft takes the news that the session is no member, unless a request is about to make it one again.
-func (ls *KernelSpace) handleLeft(last View) {
-	if m := ls.membership; m != nil && m.entering == 0 {
-		ls.endMembership(last)
+func (vs *Views) handleLeft(last View) {
+	if m := vs.membership; m != nil && m.entering == 0 {
+		vs.endMembership(last)
 	}
 }
 
 // endMembership notes that the process is no member any more.
-func (ls *KernelSpace) endMembership(last View) {
-	if m := ls.membership; m != nil {
-		ls.membership = nil
+func (vs *Views) endMembership(last View) {
+	if m := vs.membership; m != nil {
+		vs.membership = nil
 		m.tell(last)
 		close(m.left)
 	}
@@ -231,59 +240,58 @@ func viewMembers(in []*gulmv1.ViewMember) []ViewMember {
 // older view or phase has no effect. journal is the number of the member's journal, if it has one, else
 // NoJournal. It waits for a master until ctx ends. Errors: ErrNoLockspace if this process is no member;
 // ErrInvalid; ctx's; what ended the session.
-func (ls *KernelSpace) ConfirmView(ctx context.Context, v View, journal int) error {
+func (vs *Views) ConfirmView(ctx context.Context, v View, journal int) error {
 	msg := &gulmv1.Request{Op: gulmv1.Op_OP_CONFIRM_VIEW, View: v.Number, Phase: gulmv1.ViewPhase(v.Phase)}
 	if journal != NoJournal {
 		msg.Jid, msg.Flags = uint32(journal), uint32(gulmv1.ViewFlag_VIEW_FLAG_JOURNAL)
 	}
-	if _, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_NOTED, nil); err != nil {
-		return fmt.Errorf("confirm view %d of %q: %w", v.Number, ls.name, err)
+	if _, err := vs.space.Ask(ctx, msg, gulmv1.Outcome_OUTCOME_NOTED, nil); err != nil {
+		return fmt.Errorf("confirm view %d of %q: %w", v.Number, vs.space.Name(), err)
 	}
 	return nil
 }
 
 // RenewViews lets all members stop and start as for a change of the members. Errors: ErrNoLockspace if this process is no
 // member, or leaves; ctx's; what ended the session.
-func (ls *KernelSpace) RenewViews(ctx context.Context) error {
-	if err := ls.renewViews(ctx); err != nil {
-		return fmt.Errorf("renew the view of %q: %w", ls.name, err)
+func (vs *Views) RenewViews(ctx context.Context) error {
+	if err := vs.renewViews(ctx); err != nil {
+		return fmt.Errorf("renew the view of %q: %w", vs.space.Name(), err)
 	}
 	return nil
 }
 
-func (ls *KernelSpace) renewViews(ctx context.Context) error {
-	slot, err := ls.lockForRequest(ctx)
+func (vs *Views) renewViews(ctx context.Context) error {
+	slot, err := vs.space.LockForRequest(ctx)
 	if err != nil {
 		return err
 	}
-	m := ls.membership
+	m := vs.membership
 	if m == nil || m.leaving { // the request would make a member that confirms no phase
-		slot.unlock()
+		slot.Unlock()
 		return errNoMember
 	}
-	answered := m.enter(ls, &stream.Request{HasSlot: slot.use()}, gulmv1.ViewFlag_VIEW_FLAG_RENEWS)
-	slot.unlock()
-	if _, err = awaitAnswer(ctx, answered); errors.Is(err, ErrInUse) { // the former process has withdrawn
+	answered := m.enter(vs, &stream.Request{HasSlot: slot.Use()}, gulmv1.ViewFlag_VIEW_FLAG_RENEWS)
+	slot.Unlock()
+	if _, err = core.AwaitAnswer(ctx, answered); errors.Is(err, gulmerr.ErrInUse) { // the former process has withdrawn
 		return errNoMember
 	}
 	return err
 }
 
-var errNoMember = gulmerr.New(ErrNoLockspace, "this process is no member")
+var errNoMember = gulmerr.New(gulmerr.ErrNoLockspace, "this process is no member")
 
 // LeaveViews ends the membership, and returns when all other members have stopped. The caller has stopped
 // and does not start again, even if onView was told so before; it gets nothing more but ViewLeft. With
 // withdrawn the others have to recover what this member leaves. Leave and Logout are refused
 // with ErrInUse before that. After an error the process may still be a member: repeat it. Errors: ctx's; what
 // ended the session.
-func (ls *KernelSpace) LeaveViews(ctx context.Context, withdrawn bool) error {
-	n := ls.node
-	n.mu.Lock()
-	m := ls.membership
+func (vs *Views) LeaveViews(ctx context.Context, withdrawn bool) error {
+	vs.core.Mu.Lock()
+	m := vs.membership
 	if m != nil {
 		m.leaving, m.newest = true, nil
 	}
-	n.mu.Unlock()
+	vs.core.Mu.Unlock()
 	if m == nil {
 		return nil
 	}
@@ -294,24 +302,24 @@ func (ls *KernelSpace) LeaveViews(ctx context.Context, withdrawn bool) error {
 	}
 	for {
 		msg := &gulmv1.Request{Op: gulmv1.Op_OP_LEAVE_VIEW, Flags: uint32(flags)}
-		reply, err := ls.ask(ctx, msg, gulmv1.Outcome_OUTCOME_NOTED, nil)
+		reply, err := vs.space.Ask(ctx, msg, gulmv1.Outcome_OUTCOME_NOTED, nil)
 		if err != nil {
-			return fmt.Errorf("leave the views of %q: %w", ls.name, err)
+			return fmt.Errorf("leave the views of %q: %w", vs.space.Name(), err)
 		}
 		if reply.GetNumber() == 0 {
-			n.mu.Lock()
-			ls.endMembership(View{Phase: ViewLeft})
-			n.mu.Unlock()
+			vs.core.Mu.Lock()
+			vs.endMembership(View{Phase: ViewLeft})
+			vs.core.Mu.Unlock()
 			return nil
 		}
 		select {
 		case <-m.left:
 			return nil
 		case <-m.resumed:
-		case <-n.ended:
-			return n.Err()
+		case <-vs.core.Ended():
+			return vs.core.Err()
 		case <-ctx.Done():
-			return fmt.Errorf("leave the views of %q: %w", ls.name, context.Cause(ctx))
+			return fmt.Errorf("leave the views of %q: %w", vs.space.Name(), context.Cause(ctx))
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package session
+package machine
 
 import (
 	"fmt"
@@ -10,30 +10,38 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
-// WaitKind says what a NodeWait is about.
+// WaitKind says what a NodeWait is about. The lock servers derive severity and remedy from it; they show a
+// kind that they do not know as a warning.
 type WaitKind string
 
 const (
 	// WaitKernelLockspace: a mount, unmount or recovery in a lockspace of the kernel's DLM does not continue.
 	WaitKernelLockspace WaitKind = "node_lockspace"
-	WaitRecovery        WaitKind = "node_recovery"
+	// WaitRecovery: the kernel is recovering a lockspace or file system.
+	WaitRecovery WaitKind = "node_recovery"
 	// WaitDLM: the kernel's DLM cannot be used, so no cluster file system can be mounted.
 	WaitDLM WaitKind = "node_dlm"
 	// WaitDLMFilter: no packet filter keeps local users from the port of the kernel's DLM.
 	WaitDLMFilter WaitKind = "node_dlm_filter"
-	WaitRestart   WaitKind = "node_restart"
+	// WaitRestart: the machine must be rebooted.
+	WaitRestart WaitKind = "node_restart"
+	// WaitWithdrawn: a file system has withdrawn after an error, and must be unmounted.
 	WaitWithdrawn WaitKind = "node_withdrawn"
 	// WaitCannotReplay: a GFS2 is blocked by a failed node's journal that its mount does not know.
 	WaitCannotReplay WaitKind = "node_cannot_replay"
 	// WaitFcntl: fcntl requests on cluster file systems are not answered.
 	WaitFcntl WaitKind = "node_fcntl"
 	// WaitLimit: the kernel waits for locks that the servers reject because of max_locks or max_resources.
-	WaitLimit    WaitKind = "node_limit"
+	WaitLimit WaitKind = "node_limit"
+	// WaitWatchdog: Config.Watchdog names something that would not reset the machine. The library reports it by itself.
 	WaitWatchdog WaitKind = "node_watchdog"
-	WaitLog      WaitKind = "node_log_dropped"
+	// WaitLog: lines for Config.Log are dropped. The library reports it by itself.
+	WaitLog WaitKind = "node_log_dropped"
 	// WaitSettings: the node daemon runs although its settings or certificates are faulty.
-	WaitSettings       WaitKind = "node_settings"
-	WaitStorage        WaitKind = "node_storage"
+	WaitSettings WaitKind = "node_settings"
+	// WaitStorage: reads from a device below the lockspace hang or fail.
+	WaitStorage WaitKind = "node_storage"
+	// WaitStorageUnknown: the node cannot test whether its shared storage answers.
 	WaitStorageUnknown WaitKind = "node_storage_unknown"
 	// WaitRunDirectory: the node daemon cannot write to its run directory, so applications cannot log in.
 	WaitRunDirectory WaitKind = "node_run_directory"
@@ -53,45 +61,42 @@ const (
 
 // NodeWait is something that a node waits for, and that the lock servers cannot see themselves.
 type NodeWait struct {
-	Kind      WaitKind
+	Kind WaitKind
+	// Lockspace may be empty.
 	Lockspace string
-	Text      string
-	Since     time.Time
+	// Text is one sentence for operators. It is cut to 256 bytes.
+	Text string
+	// Since is when the wait began; zero if that is not known.
+	Since time.Time
 }
 
-// CheckShowsWaits returns an error if the node sends no heartbeats that could carry its waits.
-func (n *Node) CheckShowsWaits() error {
-	if n.cfg.local {
-		return fmt.Errorf("client: ShowWaits has no effect behind the node daemon; use a direct login: %w", ErrInvalid)
-	}
-	return nil
-}
-
-// ShowWaits replaces the list of what this node waits for; only the first 16 count.
-func (n *Node) ShowWaits(waits []NodeWait) {
+// ShowWaits replaces the list of what this node waits for; only the first 16 count. The list is sent with
+// every heartbeat, so "gulm_tool status" shows it from the next one on, also after a failover. Call it
+// again without a wait when that has ended.
+func (l *Login) ShowWaits(waits []NodeWait) {
 	var shown []live.Wait
 	for _, w := range waits {
 		shown = append(shown, live.Wait{Kind: string(w.Kind), Lockspace: w.Lockspace, Text: w.Text, Since: w.Since})
 	}
-	n.machine.reports.ShowWaits(shown)
+	l.reports.ShowWaits(shown)
 }
 
 // addReports adds all that is shown to a heartbeat, and the waits that the library reports by itself.
-func (m *Machine) addReports(beat *gulmv1.SessionRequest, now time.Time) {
-	if ending := m.node.cfg.Ending; ending != nil {
+func (l *Login) addReports(beat *gulmv1.SessionRequest, now time.Time) {
+	if ending := l.cfg.Ending; ending != nil {
 		beat.EndsJobs, beat.Ending = true, ending()
 	}
 	var first live.Wait
-	if alarm := m.guard.Alarm(); alarm.Err != nil {
+	if alarm := l.guard.Alarm(); alarm.Err != nil {
 		first = live.Wait{Kind: string(WaitWatchdog), Text: alarm.Err.Error(), Since: alarm.Since}
 	}
-	dropped := live.Wait{Kind: string(WaitLog), Text: logqueue.Of(m.node.cfg.Log).Warning()}
-	m.reports.AddTo(beat, now, first, dropped, m.slowAnswers(), m.stalledAnswers(now), m.blockedConnection())
+	dropped := live.Wait{Kind: string(WaitLog), Text: logqueue.Of(l.core.Config().Log).Warning()}
+	l.reports.AddTo(beat, now, first, dropped, l.slowAnswers(), l.stalledAnswers(now), l.blockedConnection())
 }
 
 // stalledAnswers returns a wait without a text unless the master's answers keep stalling.
-func (m *Machine) stalledAnswers(now time.Time) live.Wait {
-	since, count := m.node.stream.Stalls(now)
+func (l *Login) stalledAnswers(now time.Time) live.Wait {
+	since, count := l.core.Stream.Stalls(now)
 	if count == 0 {
 		return live.Wait{}
 	}
@@ -100,8 +105,8 @@ func (m *Machine) stalledAnswers(now time.Time) live.Wait {
 }
 
 // blockedConnection returns a wait without a text unless a connection of Connect cannot be opened.
-func (m *Machine) blockedConnection() live.Wait {
-	b := m.node.stream.Blocked()
+func (l *Login) blockedConnection() live.Wait {
+	b := l.core.Stream.Blocked()
 	if b == nil {
 		return live.Wait{}
 	}
@@ -109,8 +114,8 @@ func (m *Machine) blockedConnection() live.Wait {
 }
 
 // slowAnswers returns a wait without a text unless the master answers too slowly for a harmless failover.
-func (m *Machine) slowAnswers() live.Wait {
-	latency, limit := m.node.servers.Latency(), timing.AckLimit(m.node.servers.Expiry())
+func (l *Login) slowAnswers() live.Wait {
+	latency, limit := l.core.Servers.Latency(), timing.AckLimit(l.core.Servers.Expiry())
 	if latency <= limit {
 		return live.Wait{}
 	}

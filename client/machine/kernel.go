@@ -1,57 +1,62 @@
-package session
+package machine
 
 import (
+	"fmt"
 	"sync/atomic"
 	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// Driver is a Node as the kernel's driver uses it. It answers the servers' questions about the kernel, and reports on its behalf.
-type Driver struct {
-	*Node
+// Kernel answers the servers' questions about the kernel of this machine, and reports on its behalf.
+type Kernel struct {
+	login     *Login
 	kernelDLM atomic.Int32
-	// kernelLocks are not sent yet. The node's lock protects them.
-	kernelLocks []*gulmv1.KernelLocks
+	// answers are not sent yet. The session's mutex protects them.
+	answers []*gulmv1.KernelLocks
 }
 
-// Driver returns the node for the kernel's driver.
-func (n *Node) Driver() *Driver { return &n.driver }
+// Kernel returns the part of the login that is for the kernel's driver.
+func (l *Login) Kernel() *Kernel { return &l.kernel }
 
-// KernelSpace is a Lockspace as the kernel's driver uses it: with views, locks that outlast the process, delegated inodes, and byte
-// ranges that need no goroutine.
-type KernelSpace struct {
-	*Lockspace
-	// membership is nil unless the process takes part in the views. The node's lock protects it.
-	membership *membership
-}
+// KernelDLM says how the DLM of a node's kernel shares its locks.
+type KernelDLM int32
 
-// Kernel returns the lockspace for the kernel's driver.
-func (ls *Lockspace) Kernel() *KernelSpace { return &ls.kernel }
+const (
+	// DLMOverTCP: with those of the other nodes, over one network.
+	DLMOverTCP = KernelDLM(gulmv1.KernelDLM_KERNEL_DLM_TCP)
+	// DLMOverSCTP: with those of the other nodes, over several networks.
+	DLMOverSCTP = KernelDLM(gulmv1.KernelDLM_KERNEL_DLM_SCTP)
+	// DLMOfServers: with the lock servers.
+	DLMOfServers = KernelDLM(gulmv1.KernelDLM_KERNEL_DLM_SERVERS)
+)
 
-// resume is called when a stream begins. The caller holds mu.
-func (d *Driver) resume() {
-	d.kernelLocks = nil // another stream has the question
-	for _, ls := range d.spaces {
-		if m := ls.kernel.membership; m != nil {
-			m.resume()
-		}
+// String returns the protocol, or "lock servers".
+func (d KernelDLM) String() string {
+	switch d {
+	case DLMOverTCP:
+		return "TCP"
+	case DLMOverSCTP:
+		return "SCTP"
+	case DLMOfServers:
+		return "lock servers"
 	}
+	return fmt.Sprintf("KernelDLM(%d)", int32(d))
 }
 
-// handle takes what a message says for the kernel. The caller does not hold mu.
-func (d *Driver) handle(message *gulmv1.SessionReply) {
+// handle takes what a message says for the kernel.
+func (k *Kernel) handle(message *gulmv1.SessionReply) {
 	if len(message.GetServers()) > 0 {
-		d.kernelDLM.Store(int32(message.GetKernelDlm()))
+		k.kernelDLM.Store(int32(message.GetKernelDlm()))
 	}
-	if q := message.GetKernelLocks(); q != nil && d.cfg.OnKernelLocks != nil {
-		d.cfg.OnKernelLocks(q)
+	if q := message.GetKernelLocks(); q != nil && k.login.cfg.OnKernelLocks != nil {
+		k.login.cfg.OnKernelLocks(q)
 	}
 }
 
 // KernelDLM returns how the kernels of the cluster share the locks of their file systems, 0 while that is not
 // known.
-func (d *Driver) KernelDLM() KernelDLM { return KernelDLM(d.kernelDLM.Load()) }
+func (k *Kernel) KernelDLM() KernelDLM { return KernelDLM(k.kernelDLM.Load()) }
 
 // SilentPeer is another member of a lockspace of the kernel that has answered this node while both were members, and
 // does not any more.
@@ -72,7 +77,7 @@ type SilentPeer struct {
 
 // ShowSilentPeers says which nodes do not answer this node daemon, up to 64. With the next heartbeat the servers
 // learn it. If the kernels of two nodes wait for each other for a full expiry time, they may fence one.
-func (d *Driver) ShowSilentPeers(peers []SilentPeer) {
+func (k *Kernel) ShowSilentPeers(peers []SilentPeer) {
 	var out []*gulmv1.SilentPeer
 	for _, p := range peers {
 		out = append(out, &gulmv1.SilentPeer{
@@ -80,37 +85,37 @@ func (d *Driver) ShowSilentPeers(peers []SilentPeer) {
 			SlotUnknown: p.SlotUnknown,
 		})
 	}
-	d.machine.reports.ShowSilentPeers(out)
+	k.login.reports.ShowSilentPeers(out)
 }
 
 // ShowKernelUses says for what this machine uses lockspaces of its kernel, by lockspace, up to 64. The servers show it
 // from the next heartbeat on. The caller does not change the map any more. oldGFS2 says that one of them is a GFS2
 // whose rename can crash the kernel.
-func (d *Driver) ShowKernelUses(uses map[string]string, oldGFS2 bool) {
-	d.machine.reports.ShowKernelUses(uses, oldGFS2)
+func (k *Kernel) ShowKernelUses(uses map[string]string, oldGFS2 bool) {
+	k.login.reports.ShowKernelUses(uses, oldGFS2)
 }
 
 // ShowKernelStorage says which journals and legs the kernel has, by lockspace, up to 64. The servers compare them with those of the
 // other members from the next heartbeat on. The caller does not change the map any more.
-func (d *Driver) ShowKernelStorage(storage map[string]*gulmv1.KernelStorage) {
-	d.machine.reports.ShowKernelStorage(storage)
+func (k *Kernel) ShowKernelStorage(storage map[string]*gulmv1.KernelStorage) {
+	k.login.reports.ShowKernelStorage(storage)
 }
 
 // SendKernelLocks sends a part of the answer to a question of the servers for locks of the kernel. If the stream to
 // the master ends before it is sent, it is dropped.
-func (d *Driver) SendKernelLocks(part *gulmv1.KernelLocks) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.kernelLocks = append(d.kernelLocks, part)
-	d.pipe.WakeWriter()
+func (k *Kernel) SendKernelLocks(part *gulmv1.KernelLocks) {
+	k.login.core.Mu.Lock()
+	defer k.login.core.Mu.Unlock()
+	k.answers = append(k.answers, part)
+	k.login.core.Pipe.WakeWriter()
 }
 
-// nextKernelLocks takes the next part of an answer, nil if there is none. The caller holds mu.
-func (d *Driver) nextKernelLocks() *gulmv1.KernelLocks {
-	if len(d.kernelLocks) == 0 {
+// nextAnswer takes the next part of an answer, nil if there is none. The mutex is held.
+func (k *Kernel) nextAnswer() *gulmv1.KernelLocks {
+	if len(k.answers) == 0 {
 		return nil
 	}
-	part := d.kernelLocks[0]
-	d.kernelLocks = d.kernelLocks[1:]
+	part := k.answers[0]
+	k.answers = k.answers[1:]
 	return part
 }

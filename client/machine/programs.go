@@ -1,4 +1,4 @@
-package session
+package machine
 
 import (
 	"fmt"
@@ -7,68 +7,67 @@ import (
 
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/gulmerr"
 )
 
 // ProgramLogin completes the login of a local program, for which this node daemon vouches.
-func (m *Machine) ProgramLogin(req *gulmv1.LoginRequest) *gulmv1.LoginRequest {
-	n := m.node
-	own := n.loginRequest()
+func (l *Login) ProgramLogin(req *gulmv1.LoginRequest) *gulmv1.LoginRequest {
+	own := l.request()
 	req.Cluster, req.Node, req.BootId, req.Hardware, req.Container = own.GetCluster(), own.GetNode(), own.GetBootId(), own.GetHardware(), own.GetContainer()
-	req.Program.Daemon, req.Program.DaemonLoginId = n.session, n.loginID
+	req.Program.Daemon, req.Program.DaemonLoginId = l.core.Number(), l.core.LoginID
 	return req
 }
 
 // WitnessProgram is for the node daemon, which calls the result with each message of one stream of a program's session
 // before it passes the message on. After an error it ends the stream instead. So the log position of the machine covers
 // the program, also after a restart of the daemon.
-func (m *Machine) WitnessProgram(uint64) func(*gulmv1.SessionReply) error {
-	if m.node.cfg.RunDir == "" {
+func (l *Login) WitnessProgram(uint64) func(*gulmv1.SessionReply) error {
+	if l.cfg.RunDir == "" {
 		return func(*gulmv1.SessionReply) error { return errNoDaemon }
 	}
-	return m.record.Stream().Note
+	return l.record.Stream().Note
 }
 
 // errNoDaemon rejects calls that only the node daemon makes.
-var errNoDaemon = fmt.Errorf("client: only the node daemon, which sets Config.RunDir, has applications: %w", ErrInvalid)
+var errNoDaemon = fmt.Errorf("client: only the node daemon, which sets Config.RunDir, has applications: %w", gulmerr.ErrInvalid)
 
 // ShowStopped says which programs of this node daemon are stopped, by their sessions, up to 1024. The
 // servers show them from the next heartbeat on.
-func (m *Machine) ShowStopped(sessions []uint64) {
-	m.reports.ShowStopped(sessions)
+func (l *Login) ShowStopped(sessions []uint64) {
+	l.reports.ShowStopped(sessions)
 }
 
 // ShowKeepers says which processes keep the locks of this node daemon's finished applications, for up to 1024 sessions. The
 // servers show them from the next heartbeat on. The caller does not change them any more.
-func (m *Machine) ShowKeepers(keepers []*gulmv1.Keepers) {
-	m.reports.ShowKeepers(keepers)
+func (l *Login) ShowKeepers(keepers []*gulmv1.Keepers) {
+	l.reports.ShowKeepers(keepers)
 }
 
 // WitnessLogout is for the node daemon, before it asks the servers to end the session of a program. It calls the result
 // with LogoutReply.no_orphans before Config.Holds omits the program. After an error it repeats the logout.
-func (m *Machine) WitnessLogout() func(noOrphans bool) error {
-	return m.guard.WitnessLogout()
+func (l *Login) WitnessLogout() func(noOrphans bool) error {
+	return l.guard.WitnessLogout()
 }
 
 // Connect returns a connection to a lock server, with the settings of the node's own one, for calls that
 // this package does not make. The server may forward them to the master. The caller closes the connection.
-func (m *Machine) Connect(addr string) (*grpc.ClientConn, error) {
-	n := m.node
-	conn, err := n.servers.Connect(route.Way{Addr: addr, Forwards: true}, n.stream.WatchRelayed())
+func (l *Login) Connect(addr string) (*grpc.ClientConn, error) {
+	conn, err := l.core.Servers.Connect(route.Way{Addr: addr, Forwards: true}, l.core.Stream.WatchRelayed())
 	if err == nil {
-		go n.stream.ReportBlocked(conn, addr)
+		go l.core.Stream.ReportBlocked(conn, addr)
 	}
 	return conn, err
 }
 
 // IsBlocked reports whether a connection of Connect cannot be opened to the server with the node's stream.
-func (m *Machine) IsBlocked() bool { return m.node.stream.Blocked() != nil }
+func (l *Login) IsBlocked() bool { return l.core.Stream.Blocked() != nil }
 
 // CallAttached makes a call on the connection of the node's stream. Request and reply must be small, or they could block the heartbeats.
-func (m *Machine) CallAttached(call func(*grpc.ClientConn) error) error {
-	return m.node.servers.CallAttached(call)
+func (l *Login) CallAttached(call func(*grpc.ClientConn) error) error {
+	return l.core.Servers.CallAttached(call)
 }
 
 // ConnectDirect is Connect for calls that the server itself is to answer, even if it is not the master.
-func (m *Machine) ConnectDirect(addr string) (*grpc.ClientConn, error) {
-	return m.node.servers.Connect(route.Way{Addr: addr, Forwards: false})
+func (l *Login) ConnectDirect(addr string) (*grpc.ClientConn, error) {
+	return l.core.Servers.Connect(route.Way{Addr: addr, Forwards: false})
 }

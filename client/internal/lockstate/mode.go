@@ -1,6 +1,11 @@
 package lockstate
 
-import gulmv1 "lock_gulmd/proto/gulm/v1"
+import (
+	"fmt"
+	"slices"
+
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+)
 
 // Mode is the mode of a lock, with the numbers of the protocol.
 type Mode uint8
@@ -33,3 +38,25 @@ func Join(a, b Mode) Mode {
 
 // Covers reports whether mode a allows all that b does.
 func Covers(a, b Mode) bool { return Join(a, b) == a }
+
+// modeNames is indexed by Mode.
+var modeNames = [...]string{"NL", "CR", "CW", "PR", "PW", "EX"}
+
+// String returns the mode's two letters.
+func (m Mode) String() string {
+	if int(m) < len(modeNames) {
+		return modeNames[m]
+	}
+	return fmt.Sprintf("Mode(%d)", uint8(m))
+}
+
+// Valid reports whether m is one of the six modes.
+func (m Mode) Valid() bool { return int(m) < len(modeNames) }
+
+// conflicting has, for each mode, the modes that others cannot hold at the same time.
+var conflicting = [...][]Mode{
+	CR: {EX}, CW: {PR, PW, EX}, PR: {CW, PW, EX}, PW: {CW, PR, PW, EX}, EX: {CR, CW, PR, PW, EX},
+}
+
+// Conflicts reports whether two locks on a resource cannot be held in these modes.
+func (m Mode) Conflicts(o Mode) bool { return m.Valid() && slices.Contains(conflicting[m], o) }

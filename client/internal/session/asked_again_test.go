@@ -43,7 +43,7 @@ func TestWithdrawnAtExpiry_LockAndRangeGoOnWaiting(t *testing.T) {
 			s.wantSent(again)
 			s.accept("replies {seq: 3 outcome: OUTCOME_UNLOCKED} replies {seq: 4 outcome: OUTCOME_QUEUED}")
 			wantOnlyAfter(t, taken, func() { s.eventFor(s.ls.node.core.Numbers.Last, grantedWithToken) })
-			wantEqual(t, "places in queues", len(s.ls.queued), 0)
+			wantEqual(t, "places in queues", fieldOf(s.ls.locks, "queued").Len(), 0)
 		})
 	}
 }

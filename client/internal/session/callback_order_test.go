@@ -6,7 +6,7 @@ import (
 	"errors"
 	"testing"
 
-	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/client/internal/locks"
 )
 
 func TestDoubt_UnlockIsReportedButOvertakesNoWeakening(t *testing.T) {
@@ -39,7 +39,7 @@ func TestWeaken_IsReportedAfterClose(t *testing.T) {
 
 func TestOnBlocking_OfAnUnlockedLockDelaysNoResult(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
-		s.ls.onBlocking = func(*Lock, Mode) { t.Error("OnBlocking is called after the unlock") }
+		*field[func(*locks.Lock, locks.Mode)](s.ls.locks, "onBlocking") = func(*locks.Lock, locks.Mode) { t.Error("OnBlocking is called after the unlock") }
 		l := s.hold(EX)
 		regain := loseLocks(t, s.ls.node)
 		s.accept("events {kind: EVENT_KIND_BLOCKING mode: MODE_EX}")
@@ -53,7 +53,7 @@ func TestOnBlocking_OfAnUnlockedLockDelaysNoResult(t *testing.T) {
 
 func TestOnBlocking_OfAClosedNodeDropsNoResult(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
-		s.ls.onBlocking = func(*Lock, Mode) { t.Error("OnBlocking is called after Close") }
+		*field[func(*locks.Lock, locks.Mode)](s.ls.locks, "onBlocking") = func(*locks.Lock, locks.Mode) { t.Error("OnBlocking is called after Close") }
 		closed := make(chan struct{})
 		wantErr(t, s.hold(EX).Weaken(PR, func() { <-closed }), nil)
 		s.accept("replies {seq: 3 outcome: OUTCOME_GRANTED}")
@@ -63,35 +63,4 @@ func TestOnBlocking_OfAClosedNodeDropsNoResult(t *testing.T) {
 		close(closed)
 		wantErr(t, <-s.results, ErrClosed)
 	})
-}
-
-func TestCallbackQueue_FailureOvertakesNoGrantInALaterDoubt(t *testing.T) {
-	q, l := newCallbackQueue(), &Lock{claim: &claim{}}
-	q.push(callback{lock: l})
-	wantEqual(t, "in the first doubt", q.popInDoubt().lock, nil)
-	wantEqual(t, "after it", q.pop().lock, l)
-	q.push(callback{lock: l, result: &call{op: gulmv1.Op_OP_CONVERT}})
-	q.push(callback{lock: l, result: &call{err: ErrTimedOut}})
-	wantEqual(t, "in the second doubt", q.popInDoubt().lock, nil)
-}
-
-func TestCallbackQueue_RevokesOnlyGrantsOfTheEndedLocks(t *testing.T) {
-	own, grant := &Lockspace{}, &call{op: gulmv1.Op_OP_LOCK}
-	for _, x := range []struct {
-		space  *Lockspace
-		name   string
-		result *call
-		want   error
-	}{
-		{own, "a", grant, ErrUnlocked},
-		{own, "b", grant, nil},
-		{&Lockspace{}, "a", grant, nil},
-		{own, "a", &call{op: gulmv1.Op_OP_LOCK, err: ErrDeadlock}, ErrDeadlock},
-	} {
-		q := newCallbackQueue()
-		q.push(callback{lock: &Lock{claim: &claim{space: x.space, name: x.name}}, result: x.result})
-		q.revoke(own, []byte("a"), ErrUnlocked)
-		c := q.pop()
-		wantErr(t, c.outcome(nil), x.want)
-	}
 }

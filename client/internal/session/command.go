@@ -46,17 +46,17 @@ func Exec(ctx context.Context, name string, args ...string) error {
 	if err != nil {
 		return err
 	}
-	l.space.node.drainForExec(ctx)
+	l.Lockspace().node.drainForExec(ctx)
 	undo, err := j.Become(ctx)
 	if err != nil {
 		return err
 	}
 	defer undo()
-	l.space.node.cfg.flushLog()
+	l.Lockspace().node.cfg.flushLog()
 	if err := l.Valid(); err != nil { // the node daemon may have taken long
 		return err
 	}
-	if err := l.space.node.checkWritten(); err != nil {
+	if err := l.Lockspace().node.checkWritten(); err != nil {
 		return err
 	}
 	env := jobEnviron(ctx, os.Environ())
@@ -75,7 +75,7 @@ func HoldForParent(ctx context.Context) error {
 		return errNoJob("HoldForParent")
 	}
 	if err := j.AddParent(ctx); err != nil {
-		return LockFrom(ctx).wrap("hold lock", err)
+		return LockFrom(ctx).use.Wrap("hold lock", err)
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func (n *Node) KeepOverExec() error {
 // drainForExec lets earlier calls take effect: the session outlives this program, but its stream does not.
 func (n *Node) drainForExec(ctx context.Context) {
 	n.shedCaches()
-	n.giveCacheBack()
+	n.locks.GiveCacheBack()
 	n.drain(ctx, core.LogoutMinimum, func() {})
 	n.core.Mu.Lock()
 	missing := n.unconfirmed()
@@ -112,7 +112,7 @@ func (n *Node) drainForExec(ctx context.Context) {
 func (n *Node) checkWritten() error {
 	n.core.Mu.Lock()
 	defer n.core.Mu.Unlock()
-	if !n.awaitsGiveBack() && !n.unconfirmed().writes {
+	if !n.locks.AwaitsGiveBack() && !n.unconfirmed().writes {
 		return nil
 	}
 	return gulmerr.New(ErrUnavailable, "command not executed, since a write could be lost; not confirmed: %s", n.unconfirmed().names)
@@ -121,17 +121,17 @@ func (n *Node) checkWritten() error {
 // jobLock is a lock as a job.Lock.
 type jobLock struct{ *Lock }
 
-func (l jobLock) Held() bool { return l.held.Load() }
+func (l jobLock) Held() bool { return l.use.Held() }
 
 func (l jobLock) IsUnlock(cause error) bool { return errors.Is(cause, ErrUnlocked) && !l.Held() }
 
-func (l jobLock) Wrap(operation string, err error) error { return l.wrap(operation, err) }
+func (l jobLock) Wrap(operation string, err error) error { return l.use.Wrap(operation, err) }
 
 // run calls job, and ends the session.
 func (a *admission) run(ctx context.Context, r *run, work func(context.Context) error) (err error) {
 	l, held, returned := a.lock, a.held, false
-	within, commands := job.Begin(ctx, l.space.node.jobs, jobLock{l}, job.Terms{
-		Lockspace: l.space.name, Lock: l.name, Token: l.Token(), Only: r.commandOnly, Lease: a.lease, MaxTime: r.maxTime,
+	within, commands := job.Begin(ctx, l.Lockspace().node.jobs, jobLock{l}, job.Terms{
+		Lockspace: l.Lockspace().name, Lock: l.Name(), Token: l.Token(), Only: r.commandOnly, Lease: a.lease, MaxTime: r.maxTime,
 		OnRegistered: r.tellRegistered,
 	})
 	running, cancel := context.WithCancelCause(withLock(r.withSlot(within, l), l))
@@ -150,10 +150,10 @@ func (a *admission) run(ctx context.Context, r *run, work func(context.Context) 
 			return
 		}
 		noteEnd(l, returned, err)
-		if !returned && l.space.node.leaveToOnEnd(ctx) {
+		if !returned && l.Lockspace().node.leaveToOnEnd(ctx) {
 			return
 		}
-		if logoutErr := l.space.node.logoutOfRun(ctx); err == nil {
+		if logoutErr := l.Lockspace().node.logoutOfRun(ctx); err == nil {
 			err = logoutErr
 		}
 	}()
@@ -163,7 +163,7 @@ func (a *admission) run(ctx context.Context, r *run, work func(context.Context) 
 		if err != nil {
 			returned = true
 			_ = l.Unlock() // the function has not begun, so a minimum hold must not keep other hosts from it
-			return l.wrap("run under lock", err)
+			return l.use.Wrap("run under lock", err)
 		}
 		defer end()
 		function := work
@@ -178,16 +178,16 @@ func (a *admission) run(ctx context.Context, r *run, work func(context.Context) 
 	case doubt == nil || errors.Is(doubt, ErrNotHeld): // job may have unlocked it
 		return err
 	case err == nil:
-		return l.wrap("run under lock", doubt)
+		return l.use.Wrap("run under lock", doubt)
 	default:
-		return l.wrap("run under lock", fmt.Errorf("%w; the job ended with: %w", doubt, err))
+		return l.use.Wrap("run under lock", fmt.Errorf("%w; the job ended with: %w", doubt, err))
 	}
 }
 
 // endsWithLease reports whether the node daemon must be able to end this process while the function of a run works. A supervised one
 // does no work, but makes another process the job.
 func (r *run) endsWithLease(a *admission) bool {
-	return a.lease != 0 && a.lock.space.node.cfg.local && r.supervisor == nil
+	return a.lease != 0 && a.lock.Lockspace().node.cfg.local && r.supervisor == nil
 }
 
 // logoutOfRun logs out. With a node daemon the session ends also if no answer comes now. Unconfirmed calls are an error only if a write

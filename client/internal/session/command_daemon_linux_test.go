@@ -152,7 +152,7 @@ func TestExec_OnlyAsAJobWithAValidLock(t *testing.T) {
 			}
 			wantErr(t, d.run(t.Context(), "a", func(ctx context.Context) error {
 				wantErr(t, Exec(context.WithoutCancel(ctx), path), x.want)
-				file := LockFrom(ctx).space.node.jobs.Family.File()
+				file := LockFrom(ctx).Lockspace().node.jobs.Family.File()
 				if x.end == nil {
 					flags, _, _ := syscall.Syscall(syscall.SYS_FCNTL, file.Fd(), syscall.F_GETFD, 0)
 					wantEqual(t, "close-on-exec of the lock descriptor", flags, 0)
@@ -172,7 +172,7 @@ func TestExec_NotWithoutADaemon(t *testing.T) {
 func TestFamily_IsLockedWhileTheProgramRuns(t *testing.T) {
 	withJobDaemon(t, func(t *testing.T, d *jobDaemon) {
 		wantErr(t, d.run(t.Context(), "a", func(ctx context.Context) error {
-			f, err := os.Open(LockFrom(ctx).space.node.jobs.Family.File().Name())
+			f, err := os.Open(LockFrom(ctx).Lockspace().node.jobs.Family.File().Name())
 			wantErr(t, err, nil)
 			wantErr(t, syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 			return f.Close()
@@ -197,7 +197,7 @@ func TestExec_LosesNoWrite(t *testing.T) {
 				given := make(chan string, 8)
 				cache := &Cache{OnGiveBack: func(name string, _, _ Mode) { time.Sleep(time.Second); given <- name }}
 				wantErr(t, d.run(t.Context(), "job", func(ctx context.Context) error {
-					plain, err := LockFrom(ctx).space.node.Join(ctx, "plain", JoinOptions{})
+					plain, err := LockFrom(ctx).Lockspace().node.Join(ctx, "plain", JoinOptions{})
 					wantErr(t, err, nil)
 					l := mustLock(t, plain, "version", EX)
 					if test.writes {

@@ -8,6 +8,8 @@ import (
 
 	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/job"
+	"lock_gulmd/client/internal/locks"
+	"lock_gulmd/client/internal/rangelock"
 	"lock_gulmd/client/internal/route"
 	"lock_gulmd/client/internal/stream"
 	"lock_gulmd/client/machine"
@@ -77,7 +79,7 @@ func dial(ctx context.Context, cfg *Config, newLogin func(*core.Session) (login,
 func attemptLogin(ctx context.Context, cfg *Config, newLogin func(*core.Session) (login, error)) (_ *Node, again bool, err error) {
 	n := &Node{cfg: *cfg, events: stream.NewEventQueue(func(e *Event) *int { return &e.Missed })}
 	n.core = core.New(cfg.core(), nodeOwner{n})
-	n.locks, n.ranges, n.callbacks = map[uint64]*claim{}, map[uint64]*rangeCall{}, newCallbackQueue()
+	n.locks, n.ranges = locks.NewTable(n.core, cfg.mistakes, n.cfg.announcement), rangelock.NewTable(n.core, n.makeRoom)
 	if n.login, err = newLogin(n.core); err != nil {
 		return nil, false, err
 	}
@@ -94,7 +96,7 @@ func attemptLogin(ctx context.Context, cfg *Config, newLogin func(*core.Session)
 
 // start waits for the first acknowledged heartbeat, and for the first attempt of each probe.
 func (n *Node) start(ctx context.Context) error {
-	go n.runCallbacks(n.core.Context(), &n.callbacks) // a callback may wait for all others in Logout
+	go n.locks.RunCallbacks() // a callback may wait for all others in Logout
 	awaitProbes := n.startProbes()
 
 	if err := n.core.AwaitHeartbeat(ctx); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/core"
+	"lock_gulmd/client/internal/locks"
 	"lock_gulmd/client/internal/route"
 	"lock_gulmd/client/internal/stream"
 )
@@ -42,7 +43,7 @@ func (u unconfirmed) addTo(err error) error {
 // unconfirmed returns what the end of the stream would lose. The node's lock is held.
 func (n *Node) unconfirmed() unconfirmed {
 	var names []string
-	count, writes := 0, n.callbacks.giveBacksDue > 0
+	count, writes := 0, n.locks.GivesBack()
 	if writes {
 		names = append(names, "unlocks that wait for OnGiveBack")
 	}
@@ -52,8 +53,8 @@ func (n *Node) unconfirmed() unconfirmed {
 			continue
 		}
 		name := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(r.Msg.GetOp().String(), "OP_"), "_", " "))
-		if l, ok := r.Of.(*claim); ok {
-			name = fmt.Sprintf("%s %q in lockspace %q", name, l.name, l.space.name)
+		if resource, lockspace, ok := locks.Subject(r); ok {
+			name = fmt.Sprintf("%s %q in lockspace %q", name, resource, lockspace)
 		}
 		names = append(names, name)
 	}
@@ -103,7 +104,7 @@ func (n *Node) drain(ctx context.Context, minimum time.Duration, beforeReplies f
 func (n *Node) outlastsLogout() bool {
 	n.core.Mu.Lock()
 	defer n.core.Mu.Unlock()
-	return n.usesPersistent || n.unconfirmed().writes
+	return n.locks.UsesPersistent() || n.unconfirmed().writes
 }
 
 // drainTime leaves half of the caller's time for the logout.
@@ -119,9 +120,9 @@ func drainTime(ctx context.Context) time.Duration {
 func (n *Node) drainState() (progress <-chan struct{}, bounded bool) {
 	n.core.Mu.Lock()
 	defer n.core.Mu.Unlock()
-	protects, abandoned := n.callbacks.giveBacksDue > 0, n.hasAbandoned()
+	protects, abandoned := n.locks.GivesBack(), n.hasAbandoned()
 	if protects {
-		n.bypassCallback()
+		n.locks.BypassCallback()
 	}
 	protects = protects || abandoned && n.cfg.OnEnd == KeepLocks && !n.core.IsLeaving()
 	waits := protects || abandoned || n.core.Pipe.HasUnconfirmed() || n.undoesRanges()
@@ -134,7 +135,17 @@ func (n *Node) drainState() (progress <-chan struct{}, bounded bool) {
 // hasAbandoned reports whether a lock or request that no caller has is still being given back. The node's lock is held.
 func (n *Node) hasAbandoned() bool {
 	for ls := range n.lockspaces {
-		if ls.abandoned > 0 {
+		if ls.locks.Abandoned() != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// undoesRanges reports whether a failed call may still have a range. The mutex is held.
+func (n *Node) undoesRanges() bool {
+	for ls := range n.lockspaces {
+		if ls.ranges.IsUndoing() {
 			return true
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"lock_gulmd/client/internal/core"
-	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -36,46 +35,9 @@ func (ls *Lockspace) startLeaveForce() (answered <-chan struct{}, ends []context
 	if ls.mount != nil {
 		return nil, nil, gulmerr.New(ErrInUse, "it is mounted: unmount it first, or withdraw")
 	}
-	ls.delegations.giveBack(true)
-	ends = ls.removeLocks(nil, ErrNoLockspace)
+	ls.ranges.GiveBack(true)
+	ends = ls.locks.RemoveLocks(nil, ErrNoLockspace)
 	return ls.core.PushLeave(gulmv1.LeaveFlag_LEAVE_FLAG_FORCE), ends, nil
-}
-
-// removeLocks removes the lockspace's locks on names that match a mask: the next request ends
-// them on the servers. Calls that wait for one fail with err. It returns what ends the contexts
-// of the locks, to be called without the node's lock.
-func (ls *Lockspace) removeLocks(mask []byte, err error) (ends []context.CancelCauseFunc) {
-	ls.node.callbacks.revoke(ls, mask, err)
-	for _, l := range ls.node.locks {
-		if l.space != ls || !matches(mask, l.name) {
-			continue
-		}
-		if l.in != nil && l.hasSurplus() && l.owed == NL && !l.returning {
-			ls.cache.giveBack(l, NL) // or the servers would invalidate its value block, or retain it
-		}
-		if l.isUnused() {
-			ls.cache.forget(l)
-		}
-		if l.state.Phase() == lockstate.Gone {
-			continue
-		}
-
-		abandoned := l.file != nil && l.returning || l.state.Phase() == lockstate.Requested && l.call.abandoned
-		if l.call != nil {
-			l.endCall(l.call, err)
-		}
-		l.remove()
-		if abandoned {
-			ls.removeAbandoned()
-		} else {
-			ls.locks--
-		}
-
-		if l.cancel != nil {
-			ends = append(ends, l.cancel)
-		}
-	}
-	return ends
 }
 
 // Purge releases the orphans that an earlier session has left to this node (see Persistent), in all lockspaces, or those of all sessions

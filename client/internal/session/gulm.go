@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"lock_gulmd/client/internal/core"
+	"lock_gulmd/client/internal/locks"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -28,15 +29,15 @@ const (
 var gulmFlags = [...]struct {
 	gulm GulmFlag
 	mode Mode
-	lock Flag
+	lock locks.Flag
 }{
-	{gulm: GulmTry, lock: noQueue},
-	{gulm: GulmDoCB, lock: NotifyHolders},
-	{gulm: GulmAny, mode: PR, lock: OrDeferred},
-	{gulm: GulmAny, mode: CW, lock: OrShared},
-	{gulm: GulmNoExp, lock: DuringRecovery},
-	{gulm: GulmPriority, lock: AtHead | AnyOrder},
-	{gulm: GulmNoCallBacks, lock: NoBlocking},
+	{gulm: GulmTry, lock: locks.NoQueue},
+	{gulm: GulmDoCB, lock: locks.Flag(NotifyHolders)},
+	{gulm: GulmAny, mode: PR, lock: locks.OrDeferred},
+	{gulm: GulmAny, mode: CW, lock: locks.OrShared},
+	{gulm: GulmNoExp, lock: locks.Flag(DuringRecovery)},
+	{gulm: GulmPriority, lock: locks.Flag(AtHead | AnyOrder)},
+	{gulm: GulmNoCallBacks, lock: locks.NoBlocking},
 }
 
 // Gulm offers a lockspace to programs that were written for GULM.
@@ -51,7 +52,7 @@ type Gulm struct {
 
 // gulmCall is a call of State or Hold in progress.
 type gulmCall struct {
-	unwanted <-chan struct{} // see call
+	unwanted <-chan struct{} // closed when the context of the call has ended
 }
 
 // gulmHolder is a sub-id on a key, or, with block, the node that holds the value block.
@@ -79,11 +80,11 @@ func (g *Gulm) State(ctx context.Context, key string, sub uint64, state Mode, fl
 			gulmerr.New(ErrInvalid, "%v is not a state; use PR, CW or EX", state))
 	}
 
-	ask := terms{flags: NoVictim, owner: sub}
+	ask := locks.Terms{Flags: locks.NoVictim, Owner: sub}
 	for _, f := range flags {
 		for _, row := range gulmFlags {
 			if f&row.gulm != 0 && (row.mode == NL || row.mode == state) {
-				ask.flags |= row.lock
+				ask.Flags |= row.lock
 			}
 		}
 	}
@@ -91,7 +92,7 @@ func (g *Gulm) State(ctx context.Context, key string, sub uint64, state Mode, fl
 }
 
 // lock converts the holder's lock to a mode, or takes one if the holder has none.
-func (g *Gulm) lock(ctx context.Context, holder gulmHolder, mode Mode, ask terms) (*Lock, error) {
+func (g *Gulm) lock(ctx context.Context, holder gulmHolder, mode Mode, ask locks.Terms) (*Lock, error) {
 	n, own := g.space.node, &gulmCall{ctx.Done()}
 	n.core.Mu.Lock()
 	if g.busy[holder] != nil {
@@ -100,7 +101,7 @@ func (g *Gulm) lock(ctx context.Context, holder gulmHolder, mode Mode, ask terms
 	}
 	g.busy[holder] = own
 	l := g.locks[holder]
-	held := l != nil && l.isHeld()
+	held := l != nil && l.use.IsHeld()
 	n.core.Mu.Unlock()
 	defer func() {
 		n.core.Mu.Lock()
@@ -110,32 +111,17 @@ func (g *Gulm) lock(ctx context.Context, holder gulmHolder, mode Mode, ask terms
 
 	if !held {
 		defer n.beginTaking()()
-		ask.holder = &holder
+		ask.Rules = &gulmRules{gulm: g, holder: holder}
 		return g.space.lock(ctx, holder.key, mode, ask)
 	}
-	ask.flags &^= NoBlocking | Expedite // for new locks only
-	if ask.flags&noQueue == 0 {
-		ask.flags |= DemoteOnDeadlock
+	ask.Flags &^= locks.NoBlocking | locks.Expedite // for new locks only
+	if ask.Flags&locks.NoQueue == 0 {
+		ask.Flags |= locks.DemoteOnDeadlock
 	}
 	if err := l.convert(ctx, mode, ask); err != nil {
 		return nil, err
 	}
 	return l, nil
-}
-
-// lockOf returns the lock of a holder, nil if it has none, or if holder is nil.
-func (g *Gulm) lockOf(holder *gulmHolder) *Lock {
-	if holder == nil {
-		return nil
-	}
-	return g.locks[*holder]
-}
-
-// dropHolder lets the holder of the lock, if it has one, take another. The node may keep this one until OnGiveBack has returned.
-func (l *claim) dropHolder() {
-	if l.space.gulm.lockOf(l.holder) == &l.first {
-		delete(l.space.gulm.locks, *l.holder)
-	}
 }
 
 // find returns the lock of a holder for an operation that needs one, ErrBusy while the holder
@@ -147,7 +133,7 @@ func (g *Gulm) find(operation string, holder gulmHolder) (*Lock, error) {
 	err := ErrNotHeld
 	if c := g.busy[holder]; c != nil && !core.IsClosed(c.unwanted) {
 		err = ErrBusy
-	} else if l := g.lockOf(&holder); l != nil {
+	} else if l := g.locks[holder]; l != nil {
 		return l, nil
 	}
 	return nil, fmt.Errorf("%s %q in lockspace %q: %w", operation, holder.key, g.space.name, err)
@@ -167,19 +153,19 @@ func (g *Gulm) Unlock(key string, sub uint64, value []byte) error {
 
 // Sub returns the sub-id of a lock that Gulm.State returned, 0 for other locks.
 func (l *Lock) Sub() uint64 {
-	n := l.space.node
+	n := l.Lockspace().node
 	n.core.Mu.Lock()
 	defer n.core.Mu.Unlock()
-	if l.holder == nil {
-		return 0
+	if rules, ok := l.use.Rules().(*gulmRules); ok {
+		return rules.holder.sub
 	}
-	return l.holder.sub
+	return 0
 }
 
 // Hold makes the node hold the value block of a key, and returns the block: zeros if it was never written, or if a node failed that could
 // have written it.
 func (g *Gulm) Hold(ctx context.Context, key string) ([]byte, error) {
-	l, err := g.lock(ctx, gulmHolder{key: key, block: true}, NL, terms{flags: Expedite | NoBlocking})
+	l, err := g.lock(ctx, gulmHolder{key: key, block: true}, NL, locks.Terms{Flags: locks.Expedite | locks.NoBlocking})
 	if err != nil {
 		return nil, err
 	}
@@ -203,7 +189,7 @@ func (g *Gulm) Sync(ctx context.Context, key string, sub uint64, value []byte) e
 	}
 	n := g.space.node
 	n.core.Mu.Lock()
-	writes := l.callerMode() == EX && g.holdsBlock(key)
+	writes := Mode(l.use.CallerMode()) == EX && g.holdsBlock(key)
 	n.core.Mu.Unlock()
 	if !writes {
 		return fmt.Errorf("sync %q in lockspace %q: %w", key, g.space.name, ErrNotHeld)
@@ -212,64 +198,10 @@ func (g *Gulm) Sync(ctx context.Context, key string, sub uint64, value []byte) e
 	return l.Convert(ctx, EX, Value)
 }
 
-// gulmValueFlag returns Value if a request that takes the lock to mode next, NL for an unlock, uses
-// the value block, and 0 for locks that no Gulm keeps. Every grant reads the block. A lock that
-// leaves EX writes what SetValue was given, if the node holds the block.
-func (l *claim) gulmValueFlag(next Mode) Flag {
-	switch {
-	case l.holder == nil:
-		return 0
-	case l.callerMode() != EX:
-		return Value
-	case next == EX:
-		return 0 // Sync sets the flag itself
-	case !l.space.gulm.holdsBlock(l.name):
-		l.state.DropUnwritten()
-	}
-	if !l.state.Unwritten() {
-		return 0
-	}
-	return Value
-}
-
-// noteGulmHold records, at a request of a holder, with which lock the node holds the value block.
-func (l *claim) noteGulmHold() {
-	if l.holder == nil {
-		return
-	}
-	l.hold = nil
-	if hold := l.space.gulm.locks[gulmHolder{key: l.name, block: true}]; hold != nil {
-		l.hold = hold.claim
-	}
-}
-
-// gulmHasValue reports whether a holder has a value block. The servers do not tell a block of zeros from none.
-func (l *claim) gulmHasValue() bool {
-	switch {
-	case l.space.gulm.holdsBlock(l.name):
-		return true
-	case l.hold != nil:
-		return false // Unhold has ended it
-	}
-	return Status(l.state.Status())&ValueNotValid != 0 && !l.blank || !isBlank(l.state.Value())
-}
-
-// noteGulmRead follows a grant that has read the value block.
-func (l *claim) noteGulmRead() {
-	if l.holder != nil {
-		l.blank = isBlank(l.state.Value())
-		l.state.ZeroInvalid()
-	}
-}
-
-func isBlank(value []byte) bool {
-	return !slices.ContainsFunc(value, func(b byte) bool { return b != 0 })
-}
-
 // holdsBlock reports whether the node holds the value block of a key.
 func (g *Gulm) holdsBlock(key string) bool {
 	l := g.locks[gulmHolder{key: key, block: true}]
-	return l != nil && l.isHeld()
+	return l != nil && l.use.IsHeld()
 }
 
 // GulmHolder is another holder of a key.
@@ -287,7 +219,7 @@ func (g *Gulm) Query(ctx context.Context, key string, sub uint64, state Mode) (f
 	n := g.space.node
 	n.core.Mu.Lock()
 	if own := g.locks[gulmHolder{key: key, sub: sub}]; own != nil {
-		msg.Lock = own.number
+		msg.Lock = own.use.Number()
 	}
 	n.core.Mu.Unlock()
 
@@ -349,27 +281,13 @@ func (g *Gulm) startWithdraw(mask []byte) (answered <-chan core.Answer, ends []c
 		return nil, nil, gulmerr.New(gulmerr.ErrInUse, "it is mounted: use Mount.Withdraw")
 	}
 
-	ls.delegations.giveBack(true)
-	ends = ls.removeLocks(mask, ErrUnlocked)
+	ls.ranges.GiveBack(true)
+	ends = ls.locks.RemoveLocks(mask, ErrUnlocked)
 	r := &stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_WITHDRAW, Lockspace: ls.core.Number(), Name: slices.Clone(mask)}}
 	answered = n.core.Submit(r, gulmv1.Outcome_OUTCOME_UNLOCKED, func(err error) {
 		if err == nil {
-			ls.book.Forget(func(name string) bool { return matches(mask, name) })
-			ls.endCallsBefore(r, func(c *rangeCall) bool { return matches(mask, c.name) })
+			ls.ranges.Withdrawn(r, func(name string) bool { return locks.Matches(mask, name) })
 		}
 	})
 	return answered, ends, nil
-}
-
-// matches reports whether a mask matches a name; see DropExpired.
-func matches(mask []byte, name string) bool {
-	if len(mask) > len(name) {
-		return false
-	}
-	for i, b := range mask {
-		if b != 0xff && b != name[i] {
-			return false
-		}
-	}
-	return true
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"lock_gulmd/client/internal/locks"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -19,7 +20,7 @@ func TestGulmState_Flags(t *testing.T) {
 			lock, convert Flag
 		}{
 			{PR, 0, 0, DemoteOnDeadlock},
-			{PR, GulmTry | GulmDoCB, noQueue | NotifyHolders, noQueue | NotifyHolders},
+			{PR, GulmTry | GulmDoCB, Flag(locks.NoQueue) | NotifyHolders, Flag(locks.NoQueue) | NotifyHolders},
 			{PR, GulmAny, OrDeferred, OrDeferred | DemoteOnDeadlock},
 			{CW, GulmAny, OrShared, OrShared | DemoteOnDeadlock},
 			{EX, GulmAny, 0, DemoteOnDeadlock},

@@ -16,13 +16,13 @@ const maxReason = 512
 
 // runOf describes the run that has got a lock.
 func runOf(l *Lock) *gulmv1.Run {
-	return &gulmv1.Run{Lockspace: []byte(l.space.name), Lock: []byte(l.name), Token: l.Token()}
+	return &gulmv1.Run{Lockspace: []byte(l.Lockspace().name), Lock: []byte(l.Name()), Token: l.Token()}
 }
 
 // noteGrant tells the node daemon of a grant. A supervised or leased run is about to add a job, which does that too.
 func (r *run) noteGrant(ctx context.Context, l *Lock) {
-	if r.supervisor == nil && l.space.core.Lease() == 0 {
-		l.space.node.jobs.NoteRun(ctx, runOf(l))
+	if r.supervisor == nil && l.Lockspace().core.Lease() == 0 {
+		l.Lockspace().node.jobs.NoteRun(ctx, runOf(l))
 	}
 }
 
@@ -62,7 +62,7 @@ func noteEnd(l *Lock, returned bool, err error) {
 	default:
 		result.Result = gulmv1.RunResult_RUN_RESULT_RELEASED
 	}
-	l.space.node.jobs.SetResult(result)
+	l.Lockspace().node.jobs.SetResult(result)
 }
 
 // AnnounceExec promises that this process does no work under its locks before it calls Exec. The node daemon kills it if it has a

@@ -14,7 +14,7 @@ func (r *run) held(ctx context.Context, l *Lock, job func(context.Context) error
 		return job
 	}
 	return func(running context.Context) error {
-		if l.space.node.cfg.local {
+		if l.Lockspace().node.cfg.local {
 			defer l.dropUnusedHold()
 		} else {
 			defer l.awaitHold(ctx, time.NewTimer(r.minHold))
@@ -30,27 +30,27 @@ func (r *run) setHold(ctx context.Context, l *Lock) error {
 	}
 	asking, cancel := r.answerContext(ctx)
 	defer cancel()
-	return l.space.node.jobs.SetHold(asking, r.minHold)
+	return l.Lockspace().node.jobs.SetHold(asking, r.minHold)
 }
 
-func (r *run) daemonHolds(l *Lock) bool { return r.minHold != 0 && l.space.node.cfg.local }
+func (r *run) daemonHolds(l *Lock) bool { return r.minHold != 0 && l.Lockspace().node.cfg.local }
 
 // awaitHold is the hold of a process without a node daemon.
 func (l *Lock) awaitHold(ctx context.Context, over *time.Timer) {
 	defer over.Stop()
-	if !l.held.Load() {
+	if !l.use.Held() {
 		return
 	}
 	select {
 	case <-over.C:
 	case <-ctx.Done():
-	case <-l.space.node.core.Ended():
+	case <-l.Lockspace().node.core.Ended():
 	}
 }
 
 // dropUnusedHold lets the logout end the session at once if the lock was unlocked: that request may not have been sent yet.
 func (l *Lock) dropUnusedHold() {
-	if !l.held.Load() {
-		l.space.node.jobs.CancelHold()
+	if !l.use.Held() {
+		l.Lockspace().node.jobs.CancelHold()
 	}
 }

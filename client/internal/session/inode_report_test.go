@@ -2,6 +2,8 @@ package session
 
 import (
 	"testing"
+
+	"lock_gulmd/client/internal/lockstate"
 )
 
 func TestReport_CarriesValueAndResult(t *testing.T) {
@@ -15,7 +17,7 @@ func TestReport_CarriesValueAndResult(t *testing.T) {
 	} {
 		withScript(t, func(t *testing.T, s *script) {
 			result := make(chan error, 1)
-			x.lock.Number, x.lock.Name, x.lock.Mode = FirstOwnNumber|1, "x", EX
+			x.lock.Number, x.lock.Name, x.lock.Mode = FirstOwnNumber|1, "x", lockstate.EX
 			s.ls.Kernel().Report(x.lock, func(err error) { result <- err })
 			s.wantSent(x.sent)
 			s.accept("replies {seq: 2 outcome: OUTCOME_" + x.outcome + "}")

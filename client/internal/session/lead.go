@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"lock_gulmd/client/internal/locks"
+	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 )
@@ -70,13 +72,13 @@ type election struct {
 
 // announcement returns Request.announce for a new lock of a session. A leader states nothing with its other locks: if the servers
 // could not store its value yet, they would take it for a job without one.
-func (c *Config) announcement(lockspace, name string, mode Mode) []byte {
+func (c *Config) announcement(lockspace, name string, mode locks.Mode) []byte {
 	e := &c.election
 	switch {
 	case c.job == gulmv1.JobWait_JOB_WAIT_UNSPECIFIED:
 	case e.value == nil:
 		return []byte{}
-	case lockspace == e.lockspace && name == e.name && mode == EX:
+	case lockspace == e.lockspace && name == e.name && mode == lockstate.EX:
 		return []byte(*e.value)
 	}
 	return nil

@@ -66,7 +66,7 @@ func TestDelegation_EndsOnlyWhenTheServersHaveItsRanges(t *testing.T) {
 	for reply, next := range map[string]string{"outcome: OUTCOME_GRANTED": "UNLOCK", `reason: "LIMIT"`: ""} {
 		withDelegatedFile(t, func(t *testing.T, s *script) {
 			s.ls.node.core.Mu.Lock()
-			s.ls.delegations.giveBack(true)
+			s.ls.ranges.GiveBack(true)
 			s.ls.node.core.Mu.Unlock()
 			s.wantSent("RANGE_LOCK EX")
 			wantEqual(t, "still served", s.ls.Kernel().RangeLockLocal("f", Range{Owner: 2, Kind: RangeRead}), false)
@@ -137,7 +137,7 @@ func TestCache_ReturnWaitsForGiveBackAndKeepsTheCallersMode(t *testing.T) {
 		wantErr(t, mustLock(t, s.ls, "a", EX).Unlock(), nil)
 		mustLock(t, s.ls, "a", PR)
 		c.with(func(f *faults) { f.deaf = true })
-		s.ls.node.giveCacheBack()
+		s.ls.node.locks.GiveCacheBack()
 		s.wantSent("")
 		write()
 		s.wantSent("CONVERT PR")

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"lock_gulmd/client/internal/locks"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -22,21 +23,21 @@ type SetEntry struct {
 // LockSet takes several locks, all or none, and returns them in the order of the entries.
 func (ls *Lockspace) LockSet(ctx context.Context, entries []SetEntry, options ...Option) ([]*Lock, error) {
 	ask := gather(options)
-	if ask.hasTimeout && ask.timeout >= time.Millisecond { // a shorter one is refused like that of Lock
+	if ask.HasTimeout && ask.Timeout >= time.Millisecond { // a shorter one is refused like that of Lock
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, ask.timeout, ErrTimedOut)
+		ctx, cancel = context.WithTimeoutCause(ctx, ask.Timeout, ErrTimedOut)
 		defer cancel()
-		ask.hasTimeout = false
+		ask.HasTimeout = false
 	}
 	return ls.lockSet(ctx, entries, ask)
 }
 
 // TryLockSet is LockSet without waiting for other holders: ErrTryFailed if one of the locks is not free.
 func (ls *Lockspace) TryLockSet(ctx context.Context, entries []SetEntry, options ...Option) ([]*Lock, error) {
-	return ls.lockSet(ctx, entries, gather(options).with(noQueue))
+	return ls.lockSet(ctx, entries, gather(options).With(locks.NoQueue))
 }
 
-func (ls *Lockspace) lockSet(ctx context.Context, entries []SetEntry, ask terms) ([]*Lock, error) {
+func (ls *Lockspace) lockSet(ctx context.Context, entries []SetEntry, ask locks.Terms) ([]*Lock, error) {
 	order, err := orderByName(entries)
 	if i := slices.IndexFunc(entries, func(e SetEntry) bool { return e.Mode == NL }); i >= 0 {
 		err = gulmerr.New(ErrInvalid, "%q would be in NL, which excludes nobody: set its Mode", entries[i].Name)
@@ -46,12 +47,12 @@ func (ls *Lockspace) lockSet(ctx context.Context, entries []SetEntry, ask terms)
 	}
 
 	defer ls.node.beginTaking()()
-	ask.set = true
-	locks, errs := make([]*Lock, len(entries)), make([]error, len(entries))
+	ask.InSet = true
+	set, errs := make([]*Lock, len(entries)), make([]error, len(entries))
 	take := func(i int) {
-		locks[i], errs[i] = ls.lock(ctx, entries[i].Name, entries[i].Mode, ask.with(entries[i].Flags))
+		set[i], errs[i] = ls.lock(ctx, entries[i].Name, entries[i].Mode, ask.With(locks.Flag(entries[i].Flags)))
 	}
-	if ask.flags&noQueue != 0 {
+	if ask.Flags&locks.NoQueue != 0 {
 		var all sync.WaitGroup
 		for i := range entries {
 			all.Go(func() { take(i) })
@@ -67,17 +68,21 @@ func (ls *Lockspace) lockSet(ctx context.Context, entries []SetEntry, ask terms)
 
 	err = cmp.Or(errs...)
 	if err == nil {
-		err = ls.completeSet(locks)
+		uses := make([]*locks.Lock, len(set))
+		for i, l := range set {
+			uses[i] = &l.use
+		}
+		err = ls.locks.CompleteSet(uses)
 	}
 	if err != nil {
-		for _, l := range locks {
+		for _, l := range set {
 			if l != nil {
-				l.giveUp()
+				l.use.GiveUp()
 			}
 		}
 		return nil, fmt.Errorf("lock set of %d: %w", len(entries), err)
 	}
-	return locks, nil
+	return set, nil
 }
 
 // orderByName returns the indexes of the entries in the order of their names, which must all
@@ -94,22 +99,4 @@ func orderByName(entries []SetEntry) ([]int, error) {
 		}
 	}
 	return order, nil
-}
-
-// completeSet passes the blocking callbacks that the locks of a set have kept until all were
-// granted. It returns an error if one has ended meanwhile, as by Gulm.Withdraw.
-func (ls *Lockspace) completeSet(locks []*Lock) error {
-	n := ls.node
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
-	for _, l := range locks {
-		if !l.isHeld() {
-			return l.wrap("lock", cmp.Or(n.core.Cause(), ErrUnlocked))
-		}
-	}
-	for _, l := range locks {
-		l.partial = false
-		l.passBlocked()
-	}
-	return nil
 }

@@ -70,8 +70,8 @@ func wantNothing(t *testing.T, c *fakeCluster, ls *Lockspace, others int) {
 	}
 	ls.node.core.Mu.Lock()
 	defer ls.node.core.Mu.Unlock()
-	if ls.locks != 0 || ls.abandoned != 0 {
-		t.Fatalf("library counts %d locks and %d withdrawn ones", ls.locks, ls.abandoned)
+	if abandoned := *field[int](ls.locks, "abandoned"); ls.locks.Count() != 0 || abandoned != 0 {
+		t.Fatalf("library counts %d locks and %d withdrawn ones", ls.locks.Count(), abandoned)
 	}
 }
 

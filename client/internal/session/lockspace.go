@@ -1,12 +1,15 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
 	"lock_gulmd/client/internal/core"
-	"lock_gulmd/client/internal/rangebook"
+	"lock_gulmd/client/internal/job"
+	"lock_gulmd/client/internal/locks"
+	"lock_gulmd/client/internal/rangelock"
 	"lock_gulmd/client/machine"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -14,27 +17,16 @@ import (
 
 // Lockspace is a set of resources that the node has joined.
 type Lockspace struct {
-	node       *Node
-	name       string
-	core       *core.Space
-	views      *machine.Views
-	onBlocking func(*Lock, Mode)
-	onResult   func(*Lock, error)
+	node   *Node
+	name   string
+	core   *core.Space
+	locks  *locks.Space
+	ranges *rangelock.Space
+	views  *machine.Views
 
-	// The node's lock protects the rest.
-	// valueLen is the length of value blocks, 0 while it is not known.
-	valueLen int
-	// locks counts the locks of callers, abandoned those whose requests are being withdrawn.
-	locks, abandoned int
-	// noneAbandoned, if not nil, is closed when abandoned becomes 0.
-	noneAbandoned chan struct{}
-	mount         *Mount // nil if the lockspace is not mounted
-	gulm          *Gulm  // nil until it is used
-	cache         *cache // nil without JoinOptions.Cache
-	delegations   delegations
-	book          rangebook.Book      // the byte ranges that the servers have
-	queued        map[string][]*claim // by resource, in the order of the servers' queue: see places.go
-	warnedOfBusy  bool
+	// The session's mutex protects the rest.
+	mount *Mount // nil if the lockspace is not mounted
+	gulm  *Gulm  // nil until it is used
 }
 
 // maxSpaceName is the greatest length of the name of a lockspace, bytes.
@@ -53,7 +45,7 @@ func (n *Node) Join(ctx context.Context, name string, opts JoinOptions) (*Locksp
 		Flags: opts.flags(), ValueLen: uint32(opts.ValueLen),
 		LeaseMs: uint32((opts.Lease + time.Millisecond - 1) / time.Millisecond),
 	}
-	sp, err := n.core.Join(ctx, msg, opts.Lease, func(sp *core.Space) core.SpaceOwner { return spaceOwner{n.newLockspace(sp, &opts)} })
+	sp, err := n.core.Join(ctx, msg, opts.Lease, func(sp *core.Space) core.SpaceOwner { return spaceOwner{n.newLockspace(sp, opts)} })
 	if err != nil {
 		return nil, fmt.Errorf("join lockspace %q: %w", name, err)
 	}
@@ -67,16 +59,22 @@ func (n *Node) Join(ctx context.Context, name string, opts JoinOptions) (*Locksp
 var errCacheKeeps = gulmerr.New(ErrInvalid, "an application with KeepLocks cannot have a Cache: locks that nothing uses would stay with the node after its end")
 
 // newLockspace makes the parts of a lockspace that is being joined. The mutex is held.
-func (n *Node) newLockspace(sp *core.Space, opts *JoinOptions) *Lockspace {
+func (n *Node) newLockspace(sp *core.Space, opts JoinOptions) *Lockspace {
 	ls := &Lockspace{node: n, name: sp.Name(), core: sp, views: machine.NewViews(sp)}
-	ls.onBlocking, ls.onResult, ls.valueLen, ls.queued = opts.OnBlocking, opts.OnResult, opts.ValueLen, map[string][]*claim{}
-	if ls.cache = newCache(ls, opts.Cache); ls.cache != nil {
-		ls.delegations = delegations{space: ls, files: map[string]*file{}, off: opts.FairRanges}
-		if !n.core.TookOver() { // else ReleaseEarlier comes first
-			ls.delegations.most = ls.cacheSize()
-		}
-		n.core.Running.Go(func() { ls.cache.run(n.core.Context()) })
+	o, maxFiles := locks.Options{Handles: &handles{}, ValueLen: opts.ValueLen}, 0
+	if opts.Cache != nil {
+		o.Cache = opts.Cache.settings()
+		o.Cache.OnRound = func(round uint32) { ls.ranges.Settle(round) }
+		maxFiles = o.Cache.Size
 	}
+	if opts.OnBlocking != nil {
+		o.OnBlocking = func(l *locks.Lock, wanted locks.Mode) { opts.OnBlocking(lockOf(l), Mode(wanted)) }
+	}
+	if opts.OnResult != nil {
+		o.OnResult = func(l *locks.Lock, err error) { opts.OnResult(lockOf(l), err) }
+	}
+	ls.locks = n.locks.NewSpace(sp, o)
+	ls.ranges = n.ranges.NewSpace(sp, ls.locks, maxFiles, opts.FairRanges)
 	return ls
 }
 
@@ -89,9 +87,9 @@ func (o *JoinOptions) check(name string) error {
 		return gulmerr.New(ErrInvalid, "name of lockspace %q has %d bytes, must be 1 to %d", name, len(name), maxSpaceName)
 	case o.Exclusive && o.Existing:
 		return gulmerr.New(ErrInvalid, "lockspace %q cannot be both new and existing: remove Exclusive or Existing", name)
-	case o.ValueLen < 0 || o.ValueLen > maxValueLen:
+	case o.ValueLen < 0 || o.ValueLen > locks.MaxValueLen:
 		return gulmerr.New(ErrInvalid, "value blocks of lockspace %q have %d bytes, must be 1 to %d, or 0 for the default",
-			name, o.ValueLen, maxValueLen)
+			name, o.ValueLen, locks.MaxValueLen)
 	case o.Lease < 0 || o.Lease > maxLease || o.Lease > 0 && o.Policy != PolicyLease:
 		return gulmerr.New(gulmerr.ErrLease, "a lease of %v for lockspace %q: only PolicyLease has one, of at most %v",
 			o.Lease, name, maxLease)
@@ -148,30 +146,15 @@ func (ls *Lockspace) startLeave() (answered, noneAbandoned <-chan struct{}, err 
 	switch {
 	case ls.mount != nil:
 		return nil, nil, gulmerr.New(ErrInUse, "it is mounted: unmount it first")
-	case ls.locks > 0:
-		return nil, nil, gulmerr.New(ErrInUse, "%d locks are held or requested: unlock them first", ls.locks)
+	case ls.locks.Count() > 0:
+		return nil, nil, gulmerr.New(ErrInUse, "%d locks are held or requested: unlock them first", ls.locks.Count())
 	}
-	ls.cache.giveAllBack()
-	ls.delegations.giveBack(true)
-	if ls.abandoned > 0 {
-		return nil, ls.awaitNone(), nil
-	}
-	for _, c := range n.ranges {
-		if c.space == ls && c.isAbandoned() {
-			return nil, c.ended, nil
-		}
+	ls.locks.GiveAllBack()
+	ls.ranges.GiveBack(true)
+	if withdrawn := cmp.Or(ls.locks.Abandoned(), ls.ranges.Abandoned()); withdrawn != nil {
+		return nil, withdrawn, nil
 	}
 	return ls.core.PushLeave(0), nil, nil
-}
-
-// removeAbandoned counts a lock whose request has been withdrawn.
-func (ls *Lockspace) removeAbandoned() {
-	ls.abandoned--
-	ls.node.core.NoteProgress()
-	if ls.abandoned == 0 && ls.noneAbandoned != nil {
-		close(ls.noneAbandoned)
-		ls.noneAbandoned = nil
-	}
 }
 
 // awaitNoneAbandoned returns when no request for a lock is being withdrawn any more, or when ctx has ended.
@@ -195,19 +178,11 @@ func (n *Node) firstAbandoned() <-chan struct{} {
 	n.core.Mu.Lock()
 	defer n.core.Mu.Unlock()
 	for ls := range n.lockspaces {
-		if ls.abandoned > 0 {
-			return ls.awaitNone()
+		if none := ls.locks.Abandoned(); none != nil {
+			return none
 		}
 	}
 	return nil
-}
-
-// awaitNone returns what is closed when no request is being withdrawn.
-func (ls *Lockspace) awaitNone() <-chan struct{} {
-	if ls.noneAbandoned == nil {
-		ls.noneAbandoned = make(chan struct{})
-	}
-	return ls.noneAbandoned
 }
 
 // Lockspace returns the lockspace of this name, false unless this Node has joined it.
@@ -227,12 +202,11 @@ func (ls *Lockspace) Name() string { return ls.name }
 // Node returns the node that joined.
 func (ls *Lockspace) Node() *Node { return ls.node }
 
-// Lock takes a lock on the resource of this name, 1 to 255 bytes, and waits as long as ctx allows.
-func (ls *Lockspace) Lock(ctx context.Context, name string, mode Mode, options ...Option) (*Lock, error) {
-	return ls.lockOrTake(ctx, name, mode, 0, options)
-}
-
-// TryLock is Lock without waiting for other holders: ErrTryFailed if the lock is not free.
-func (ls *Lockspace) TryLock(ctx context.Context, name string, mode Mode, options ...Option) (*Lock, error) {
-	return ls.lockOrTake(ctx, name, mode, noQueue, options)
+// learnLease asks for the lease of a lockspace that was joined without naming it.
+func (ls *Lockspace) learnLease(ctx context.Context) {
+	n := ls.node
+	ctx, cancel := context.WithTimeout(ctx, n.core.Servers.Allow(core.LogoutMinimum, 1))
+	defer cancel()
+	length := job.Lease(ls.core.AskMembers(ctx, "ask for the lease", n.Session()), ls.name, n.Expiry())
+	ls.core.SetLease(length)
 }

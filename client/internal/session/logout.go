@@ -45,7 +45,7 @@ func (n *Node) logout(ctx context.Context, minimum time.Duration, why core.Endin
 		return unconfirmed{}, err
 	}
 
-	n.giveCacheBack()
+	n.locks.GiveCacheBack()
 	if n.drainForLogout(ctx, minimum) {
 		defer close(done)
 		return n.finishLogout(ctx, minimum, why)
@@ -70,8 +70,8 @@ func (n *Node) drainForLogout(ctx context.Context, minimum time.Duration) bool {
 		late := ctx.Err() != nil && time.Since(began) >= core.LogoutMinimum
 		n.core.Mu.Lock()
 		newRequests := complete && n.core.Cause() == nil && n.core.Pipe.HasUnconfirmed()
-		again := n.awaitsGiveBack() || newRequests && !late
-		n.drained = !again && !n.mayInherit() // returnInherited still waits for calls
+		again := n.locks.AwaitsGiveBack() || newRequests && !late
+		n.locks.SetDrained(!again && !n.mayInherit()) // returnInherited still waits for calls
 		n.core.Mu.Unlock()
 		if !again || late {
 			return !again

@@ -132,10 +132,10 @@ func TestExec_AfterUnlock(t *testing.T) {
 	wantErr(t, os.WriteFile(path, []byte{0}, 0o700), nil)
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		wantErr(t, runOn(t.Context(), c, "n1", func(ctx context.Context) error {
-			cached, err := LockFrom(ctx).space.node.Join(ctx, "cached", JoinOptions{Cache: &Cache{}})
+			cached, err := LockFrom(ctx).Lockspace().node.Join(ctx, "cached", JoinOptions{Cache: &Cache{}})
 			wantErr(t, err, nil)
 			wantErr(t, mustLock(t, cached, "unused", EX).Unlock(), nil)
-			other := mustLock(t, LockFrom(ctx).space, "other", EX)
+			other := mustLock(t, LockFrom(ctx).Lockspace(), "other", EX)
 			c.cut(ErrUnavailable)
 			wantErr(t, other.Unlock(), nil)
 			if err := Exec(ctx, path); err == nil || c.left() != 1 {

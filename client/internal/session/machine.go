@@ -100,13 +100,3 @@ type Driver struct {
 
 // Driver returns the node for the kernel's driver.
 func (n *Node) Driver() *Driver { return &Driver{n, n.Machine().Kernel()} }
-
-// KernelSpace is a Lockspace as the kernel's driver uses it: with views, locks that outlast the process, delegated inodes, and byte
-// ranges that need no goroutine.
-type KernelSpace struct {
-	*Lockspace
-	*machine.Views
-}
-
-// Kernel returns the lockspace for the kernel's driver.
-func (ls *Lockspace) Kernel() *KernelSpace { return &KernelSpace{ls, ls.views} }

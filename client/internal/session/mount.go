@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"lock_gulmd/client/internal/core"
+	"lock_gulmd/client/internal/locks"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -286,7 +287,7 @@ func (m *Mount) replay(ctx context.Context, r Recovery) {
 func (m *Mount) RecoveryDone(ctx context.Context, jid int, failure error) error {
 	reason := ""
 	if failure != nil {
-		reason = cmp.Or(text.Clip(failure.Error(), maxValueLen), "failed without a reason")
+		reason = cmp.Or(text.Clip(failure.Error(), locks.MaxValueLen), "failed without a reason")
 	}
 	msg := &gulmv1.Request{Op: gulmv1.Op_OP_RECOVERED, Jid: uint32(jid), Value: []byte(reason)}
 	err := m.ask(ctx, msg, func(error) { delete(m.recovering, jid) })
@@ -323,8 +324,8 @@ func (m *Mount) flushAndUnmount(ctx context.Context) error {
 	n := m.space.node
 	var flushed <-chan struct{}
 	n.core.Mu.Lock()
-	if m.space.cache.writesBack() && m.phase == mountHeld && m.endsBy == 0 {
-		flushed = m.space.cache.flushAll()
+	if m.space.locks.WritesBack() && m.phase == mountHeld && m.endsBy == 0 {
+		flushed = m.space.locks.FlushAll()
 	}
 	n.core.Mu.Unlock()
 	if flushed == nil {
@@ -384,7 +385,7 @@ func (m *Mount) startWithdraw() (ends []context.CancelCauseFunc, err error) {
 	m.endsBy = gulmv1.Op_OP_WITHDRAW
 	m.cancel(ErrNotMounted) // before a replay can fail for the end of its locks, and report that
 	ls.core.BeginWithdrawal()
-	return ls.removeLocks(nil, ErrNoLockspace), nil
+	return ls.locks.RemoveLocks(nil, ErrNoLockspace), nil
 }
 
 // withdraw sends the request, and waits for its answer until ctx ends.

@@ -8,6 +8,8 @@ import (
 	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/live"
+	"lock_gulmd/client/internal/locks"
+	"lock_gulmd/client/internal/rangelock"
 	"lock_gulmd/client/internal/stream"
 )
 
@@ -17,6 +19,8 @@ type Node struct {
 	core   *core.Session
 	login  login
 	jobs   *job.Session
+	locks  *locks.Table
+	ranges *rangelock.Table
 	events *stream.EventQueue[Event]
 
 	// replays waits for calls of MountOptions.OnRecover.
@@ -28,20 +32,6 @@ type Node struct {
 	// dropped is set once, when the session ends.
 	dropped unconfirmed
 	taking  int // calls between beginTaking and its done
-
-	// drained: a logout has stopped waiting for earlier calls, so no lock may change any more.
-	drained bool
-	// usesPersistent: a request has had the flag Persistent.
-	usesPersistent bool
-	// owners counts the calls of NewRangeOwner.
-	owners    uint64
-	locks     map[uint64]*claim
-	ranges    map[uint64]*rangeCall
-	callbacks callbackQueue
-	// forgotten are locks whose contexts ended when the locks were in doubt for the time with the number
-	// forgottenAt.
-	forgotten   []*claim
-	forgottenAt uint64
 }
 
 // Name returns the node's name.
@@ -86,7 +76,7 @@ func (n *Node) Valid() error {
 func (n *Node) Lost() <-chan struct{} {
 	_, alive := n.core.Live.Current()
 	if err := n.core.CheckLeases(); err != nil {
-		alive = endedContext(alive, err)
+		alive = locks.EndedContext(alive, err)
 	}
 	return alive.Done()
 }
@@ -131,5 +121,14 @@ func (n *Node) stop() {
 func (n *Node) dropExpired() {
 	if n.State() == StateExpired {
 		n.login.DropExpired()
+	}
+}
+
+// warnOfClose is for a Close without Logout.
+func (n *Node) warnOfClose() {
+	n.core.Mu.Lock()
+	defer n.core.Mu.Unlock()
+	if warning := n.login.CloseWarning(); warning != "" && len(n.core.Spaces()) > 0 { // there are none after the end
+		n.cfg.mistakes.Warn(warning, "remedy", "call Logout instead of Close")
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"lock_gulmd/client/internal/locks"
+	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/route"
 	"lock_gulmd/client/machine"
 	"lock_gulmd/cmd/proctest"
@@ -336,6 +338,8 @@ func TestModes_MeetAndJoin(t *testing.T) {
 		}
 		return set
 	}
+	meet := func(a, b Mode) Mode { return Mode(lockstate.Meet(locks.Mode(a), locks.Mode(b))) }
+	join := func(a, b Mode) Mode { return Mode(lockstate.Join(locks.Mode(a), locks.Mode(b))) }
 	for a := NL; a <= EX; a++ {
 		for b := NL; b <= EX; b++ {
 			if got := conflicts(meet(a, b)); got&^conflicts(a) != 0 || got&^conflicts(b) != 0 {

@@ -6,7 +6,6 @@ import (
 	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/live"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/timing"
 )
 
 // This file passes what the core receives to the part that it is for.
@@ -14,30 +13,20 @@ import (
 // nodeOwner is a Node as a core.Owner.
 type nodeOwner struct{ *Node }
 
-func (n nodeOwner) Event(e *gulmv1.Event) bool {
-	if l := n.locks[e.GetLock()]; l != nil {
-		l.handleEvent(e)
-		return true
-	}
-	if c := n.ranges[e.GetLock()]; c != nil {
-		c.handleEvent(e)
-		return true
-	}
-	return false
-}
+func (n nodeOwner) Event(e *gulmv1.Event) bool { return n.locks.Event(e) || n.ranges.Event(e) }
 
-func (n nodeOwner) Unused() uint64 { return n.unusedLocks() }
+func (n nodeOwner) Unused() (all uint64) {
+	for ls := range n.lockspaces {
+		all += uint64(ls.locks.Unused())
+	}
+	return all
+}
 
 func (n nodeOwner) End(why error) {
 	n.dropped = n.unconfirmed() // first, while the requests are in the pipeline
 	n.core.Pipe.FailAll(why)
-	for _, l := range n.locks {
-		l.endWithSession(why)
-	}
-	clear(n.locks)
-	for _, c := range n.ranges {
-		c.end(0, why)
-	}
+	n.locks.End(why)
+	n.ranges.End(why)
 }
 
 // stateEvents has the event for each new state.
@@ -99,23 +88,23 @@ func (ls spaceOwner) View(e *gulmv1.ViewEvent) { ls.views.Handle(e) }
 
 func (ls spaceOwner) Resume() { ls.views.Resume() }
 
-func (ls spaceOwner) Lapse() bool { return ls.expireLease() }
+func (ls spaceOwner) Lapse() (untilLeft bool) {
+	hasRanges := ls.ranges.HasRanges()
+	mayBeDirty := ls.locks.Lapse()
+	ls.ranges.GiveBack(true)
+	return hasRanges || mayBeDirty
+}
 
-func (ls spaceOwner) Holds() bool { return ls.hasHeldLock() }
+func (ls spaceOwner) Holds() bool { return ls.locks.Holds() }
 
 func (ls spaceOwner) End(why error) {
 	if ls.mount != nil {
 		ls.mount.remove(why)
 	}
-	if ls.noneAbandoned != nil {
-		close(ls.noneAbandoned)
-		ls.noneAbandoned = nil
-	}
+	ls.locks.EndWaits()
 }
 
 func (ls spaceOwner) Left() {
-	if ls.cache != nil {
-		timing.WakeUp(ls.cache.wake)
-	}
-	ls.endRangeCalls()
+	ls.locks.Left()
+	ls.ranges.Left()
 }

@@ -128,7 +128,7 @@ func (r *run) releaseParent(ctx context.Context, commands *job.Jobs) (reusable b
 
 // returnToPool unlocks. After false the logout must follow, which completes the release even without lock servers.
 func (r *run) returnToPool(ctx context.Context, l *Lock) bool {
-	n := l.space.node
+	n := l.Lockspace().node
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), n.core.Servers.Allow(job.LogoutGrace, 1))
 	defer cancel()
 	if l.UnlockWait(ctx) != nil {

@@ -11,6 +11,7 @@ import (
 
 	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/rangebook"
+	"lock_gulmd/client/internal/rangelock"
 )
 
 // grantTooLate answers a request for the first byte of f after its caller has given up.
@@ -37,7 +38,7 @@ func TestRangeUndo_AfterEachKindOfRelease(t *testing.T) {
 			s.grantTooLate(4)
 			s.wantSent("RANGE_UNLOCK")
 			s.accept("replies {seq: 5 outcome: OUTCOME_UNLOCKED}")
-			time.Sleep(undoPause)
+			time.Sleep(rangelock.UndoPause)
 			s.wantSent("")
 		})
 	}
@@ -49,7 +50,7 @@ func TestRangeUndo_IsNotRepeatedAfterTheLeave(t *testing.T) {
 		s.accept(`replies {seq: 3 reason: "LIMIT"}`)
 		left := later(func() error { return s.ls.Leave(t.Context()) })
 		wantOnlyAfter(t, left, func() { s.accept("replies {seq: 4 outcome: OUTCOME_LEFT}") })
-		time.Sleep(undoPause)
+		time.Sleep(rangelock.UndoPause)
 		s.wantSent("")
 	})
 }
@@ -102,7 +103,7 @@ func TestDelegatedRange_WaitInDoubtEndsWithItsContext(t *testing.T) {
 
 func TestDelegatedRange_IsSplitOnlyWithinTheAllowance(t *testing.T) {
 	withDelegatedFile(t, func(t *testing.T, s *script) {
-		s.ls.delegations.room = 0
+		*field[int](s.ls.ranges, "delegations", "room") = 0
 		wantEqual(t, "extended", s.ls.Kernel().RangeLockLocal("f", Range{Owner: 1, End: 9, Kind: RangeWrite}), true)
 		wantEqual(t, "shortened", s.ls.Kernel().RangeUnlockLocal("f", Range{Owner: 1, Start: 9, End: 9}), true)
 		wantEqual(t, "split", s.ls.Kernel().RangeUnlockLocal("f", Range{Owner: 1, Start: 5, End: 5}), false)

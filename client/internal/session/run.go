@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/job"
+	"lock_gulmd/client/internal/locks"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -166,7 +167,7 @@ func LockFrom(ctx context.Context) *Lock {
 // runsUnder reports whether the job of ctx, or an enclosing one, holds a lock in a mode that conflicts with the given one.
 func runsUnder(ctx context.Context, lockspace, name string, mode Mode) bool {
 	return slices.ContainsFunc(locksFrom(ctx), func(l *Lock) bool {
-		return l.name == name && l.space.name == lockspace && l.Mode().conflicts(mode)
+		return l.Name() == name && l.Lockspace().name == lockspace && locks.Mode(l.Mode()).Conflicts(locks.Mode(mode))
 	})
 }
 
@@ -248,13 +249,13 @@ type admission struct {
 // admit does all that can take time between the grant and the job, and returns while the lock is valid. After an error the lock is
 // given up.
 func (r *run) admit(ctx context.Context, l *Lock) (*admission, error) {
-	lease := l.space.core.Lease()
+	lease := l.Lockspace().core.Lease()
 	r.noteGrant(ctx, l)
 	held, err := r.prepare(ctx, l)
 	if err == nil {
 		return &admission{lock: l, held: held, lease: lease}, nil
 	}
-	l.giveUp()
+	l.use.GiveUp()
 	if r.daemonHolds(l) {
 		l.dropUnusedHold() // the daemon may have recorded it without an answer
 	}
@@ -273,20 +274,20 @@ func (r *run) prepare(ctx context.Context, l *Lock) (context.Context, error) {
 func (r *run) awaitValid(ctx context.Context, l *Lock) (context.Context, error) {
 	for {
 		waiting, cancel := r.answerContext(ctx)
-		err := l.space.node.core.Live.Wait(waiting)
+		err := l.Lockspace().node.core.Live.Wait(waiting)
 		cancel()
 		if err != nil {
-			return nil, l.wrap("lock", err)
+			return nil, l.use.Wrap("lock", err)
 		}
 		held := l.Context()
 		if err := r.setHold(ctx, l); err != nil {
-			return nil, l.wrap("hold", err)
+			return nil, l.use.Wrap("hold", err)
 		}
 		switch err := l.Valid(); {
 		case err == nil && held.Err() == nil:
 			return held, nil
 		case err != nil && !errors.Is(err, ErrLost):
-			return nil, l.wrap("lock", err)
+			return nil, l.use.Wrap("lock", err)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 func withGrantedRun(t *testing.T, test func(t *testing.T, c *fakeCluster, n *Node, start func(ctx context.Context) error)) {
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		l := mustLock(t, joinSpace(t, dialNode(t, c, "n1")), "a", EX)
-		test(t, c, l.space.node, func(ctx context.Context) error {
+		test(t, c, l.Lockspace().node, func(ctx context.Context) error {
 			admitted, err := (&run{wait: -1}).admit(ctx, l)
 			if err != nil {
 				return err

@@ -22,10 +22,10 @@ func TestLead_ResignsByGivingItsLockUp(t *testing.T) {
 		terms int
 	}{
 		"unlock":  {func(_ context.Context, l *Lock, _ func()) { _ = l.Unlock() }, 1},
-		"logout":  {func(ctx context.Context, l *Lock, _ func()) { _ = l.space.node.Logout(ctx) }, 1},
-		"suspend": {func(_ context.Context, l *Lock, _ func()) { l.space.node.core.Live.AddSuspend(time.Hour) }, 2},
+		"logout":  {func(ctx context.Context, l *Lock, _ func()) { _ = l.Lockspace().node.Logout(ctx) }, 1},
+		"suspend": {func(_ context.Context, l *Lock, _ func()) { l.Lockspace().node.core.Live.AddSuspend(time.Hour) }, 2},
 		"shutdown": {func(_ context.Context, l *Lock, cancel func()) {
-			l.space.node.core.Live.AddSuspend(time.Hour)
+			l.Lockspace().node.core.Live.AddSuspend(time.Hour)
 			cancel()
 		}, 1},
 	} {

@@ -221,7 +221,7 @@ func TestRunLocked_WaitForAnUnlockAfterItsContext(t *testing.T) {
 			defer cancel()
 			began := time.Now()
 			_ = d.run(ctx, "a", func(ctx context.Context) error {
-				l, err := LockFrom(ctx).space.Lock(ctx, "b", EX, x.lock)
+				l, err := LockFrom(ctx).Lockspace().Lock(ctx, "b", EX, x.lock)
 				wantErr(t, err, nil)
 				d.cluster.with(func(f *faults) { f.deaf = true })
 				cancel()
@@ -241,7 +241,7 @@ func TestRunLocked_PostponedLogoutReportsOnlyALostWrite(t *testing.T) {
 			d.config.OnEnd = KeepLocks
 			wantErr(t, d.run(shortly(t, time.Second), "a", func(ctx context.Context) error {
 				d.cluster.with(func(f *faults) { f.deaf = true })
-				_, err := LockFrom(ctx).space.Lock(ctx, "b", EX)
+				_, err := LockFrom(ctx).Lockspace().Lock(ctx, "b", EX)
 				wantErr(t, err, context.DeadlineExceeded)
 				if writes {
 					LockFrom(ctx).SetValue([]byte("new"))
@@ -366,7 +366,7 @@ func TestGiveUp_OfAnEndedLockNeedsNoAnswer(t *testing.T) {
 	withScript(t, func(t *testing.T, s *script) {
 		l := s.hold(EX)
 		wantErr(t, l.Unlock(), nil)
-		wantEqual(t, "has ended", core.IsClosed(l.giveUp()), true)
+		wantEqual(t, "has ended", core.IsClosed(l.use.GiveUp()), true)
 	})
 }
 

@@ -32,8 +32,8 @@ func (r *run) withSlot(ctx context.Context, l *Lock) context.Context {
 	if !r.hasSlots {
 		return ctx
 	}
-	job, _ := names.SplitJob(l.name)
-	return context.WithValue(ctx, slotKey{}, 1+slices.Index(names.Slots(job, r.slots), l.name))
+	job, _ := names.SplitJob(l.Name())
+	return context.WithValue(ctx, slotKey{}, 1+slices.Index(names.Slots(job, r.slots), l.Name()))
 }
 
 // trySlots is tryLock for any one of a job's slots. It overtakes no waiter, since those are queued for every slot.
@@ -84,7 +84,7 @@ func awaitSlot(ctx context.Context, space *Lockspace, names []string) (*Lock, er
 	withdraw()
 	for range len(names) - 1 {
 		if other := <-results; other.lock != nil {
-			other.lock.giveUp()
+			other.lock.use.GiveUp()
 		}
 	}
 	return first.lock, first.err
@@ -98,9 +98,9 @@ func (r *run) awaitWithdrawal(ctx context.Context, l *Lock) error {
 	}
 	waiting, cancel := r.answerContext(ctx)
 	defer cancel()
-	l.space.node.awaitNoneAbandoned(waiting)
+	l.Lockspace().node.awaitNoneAbandoned(waiting)
 	if waiting.Err() != nil {
-		return l.wrap("lock", context.Cause(waiting))
+		return l.use.Wrap("lock", context.Cause(waiting))
 	}
 	return nil
 }

@@ -223,9 +223,9 @@ func TestStream_RepeatedAndForeignEvents(t *testing.T) {
 				Lock: lock, Kind: gulmv1.EventKind_EVENT_KIND_GRANTED, Mode: gulmv1.Mode(mode), Token: token,
 			})
 		}
-		granted(l.number, old, EX)         // the first grant again
-		granted(l.number, l.Token(), PR)   // the present one again
-		granted(l.number+77, old+1000, EX) // a lock that is gone
+		granted(l.use.Number(), old, EX)         // the first grant again
+		granted(l.use.Number(), l.Token(), PR)   // the present one again
+		granted(l.use.Number()+77, old+1000, EX) // a lock that is gone
 		pending(t, done)
 		if l.Mode() != PR {
 			t.Fatalf("relies on %v", l.Mode())
@@ -394,7 +394,7 @@ func (r *rooms) enter(l *Lock, mode Mode) {
 	}
 	for o, m := range r.inside[l.Name()] {
 		if !compatible[m][mode] {
-			r.t.Errorf("%s: lock %d enters in %v while %d is inside in %v", l.Name(), l.number, mode, o.number, m)
+			r.t.Errorf("%s: lock %d enters in %v while %d is inside in %v", l.Name(), l.use.Number(), mode, o.use.Number(), m)
 		}
 	}
 	r.inside[l.Name()][l] = mode

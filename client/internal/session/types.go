@@ -1,13 +1,12 @@
 package session
 
 import (
-	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/live"
+	"lock_gulmd/client/internal/locks"
 	"lock_gulmd/client/internal/lockstate"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -26,43 +25,18 @@ const (
 	EX = Mode(gulmv1.Mode_MODE_EX)
 )
 
-// modeNames is indexed by Mode.
-var modeNames = [...]string{"NL", "CR", "CW", "PR", "PW", "EX"}
-
 // String returns the mode's two letters.
-func (m Mode) String() string {
-	if int(m) < len(modeNames) {
-		return modeNames[m]
-	}
-	return fmt.Sprintf("Mode(%d)", uint8(m))
-}
+func (m Mode) String() string { return lockstate.Mode(m).String() }
 
 // ParseMode returns the mode with these two letters, or an error that wraps ErrInvalid.
 func ParseMode(s string) (Mode, error) {
-	for m, name := range modeNames {
-		if name == s {
-			return Mode(m), nil
+	for m := NL; m <= EX; m++ {
+		if m.String() == s {
+			return m, nil
 		}
 	}
 	return NL, gulmerr.New(ErrInvalid, "mode %q must be one of NL CR CW PR PW EX", s)
 }
-
-// valid reports whether m is one of the six modes.
-func (m Mode) valid() bool { return int(m) < len(modeNames) }
-
-// conflicting has, for each mode, the modes that others cannot hold at the same time.
-var conflicting = [...][]Mode{
-	CR: {EX}, CW: {PR, PW, EX}, PR: {CW, PW, EX}, PW: {CW, PR, PW, EX}, EX: {CR, CW, PR, PW, EX},
-}
-
-// conflicts reports whether two locks on a resource cannot be held in these modes.
-func (m Mode) conflicts(o Mode) bool { return m.valid() && slices.Contains(conflicting[m], o) }
-
-// meet returns the strongest mode that both a and b cover.
-func meet(a, b Mode) Mode { return Mode(lockstate.Meet(lockstate.Mode(a), lockstate.Mode(b))) }
-
-// join returns the weakest mode that covers both a and b.
-func join(a, b Mode) Mode { return Mode(lockstate.Join(lockstate.Mode(a), lockstate.Mode(b))) }
 
 // Flag modifies a request for a lock or a conversion.
 type Flag uint32
@@ -84,8 +58,6 @@ const (
 	DuringRecovery   = Flag(gulmv1.Flag_FLAG_RECOVERY)
 	OrShared         = Flag(gulmv1.Flag_FLAG_ALTPR)
 	OrDeferred       = Flag(gulmv1.Flag_FLAG_ALTCW)
-
-	noQueue = Flag(gulmv1.Flag_FLAG_NOQUEUE)
 )
 
 // Policy is what must happen before the locks of a failed node are released.
@@ -159,12 +131,12 @@ type Event struct {
 var (
 	ErrLost     = live.ErrLost
 	ErrClosed   = live.ErrClosed
-	ErrUnlocked = errors.New("lock was unlocked")
-	ErrDemoted  = errors.New("lock was demoted by a failed conversion")
+	ErrUnlocked = locks.ErrUnlocked
+	ErrDemoted  = locks.ErrDemoted
 )
 
 // ErrWaits is no result: a request waits for other holders.
-var ErrWaits = errors.New("request waits for other holders")
+var ErrWaits = locks.ErrWaits
 
 // Errors of the servers.
 var (

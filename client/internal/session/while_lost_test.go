@@ -10,6 +10,7 @@ import (
 
 	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/live"
+	"lock_gulmd/client/internal/locks"
 )
 
 // loseLocks acts like a long suspend of the machine. The result acknowledges a new heartbeat.
@@ -64,7 +65,7 @@ func TestLost_DelegatedWaiterWaits(t *testing.T) {
 		waiter := later(func() error { _, err := s.ls.RangeLock(t.Context(), "f", Range{Owner: 2, Kind: RangeRead}); return err })
 		regain := loseLocks(t, s.ls.node)
 		wantEqual(t, "unlocked", s.ls.Kernel().RangeUnlockLocal("f", Range{Owner: 1}), true)
-		time.Sleep(localLimit)
+		time.Sleep(locks.LocalLimit)
 		pending(t, waiter)
 		s.accept("replies {seq: 4 outcome: OUTCOME_GRANTED token: 2}")
 		wantOnlyAfter(t, waiter, regain)
@@ -88,7 +89,7 @@ func TestLost_ContextsEnd(t *testing.T) {
 		wantErr(t, runOn(t.Context(), c, "n1", func(ctx context.Context) error {
 			l := LockFrom(ctx)
 			wantErr(t, ctx.Err(), nil)
-			loseLocks(t, l.space.node)
+			loseLocks(t, l.Lockspace().node)
 			synctest.Wait()
 			wantErr(t, context.Cause(ctx), ErrLost)
 			_, err := job.From(ctx).Become(ctx)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"lock_gulmd/client/internal/locks"
 	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/proto/ranges"
@@ -57,7 +58,7 @@ func (s *Space) admits(d *delegation, reports int) bool {
 	round := s.round
 	d.admitted = 0
 	s.step(d, rangestate.RoomAsked)
-	d.lock.InodeTerms().Admit(reports, flags, func(room int, err error) {
+	d.lock.InodeTerms().Admit(reports, locks.Flag(flags), func(room int, err error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if !s.isOver() && s.round == round {

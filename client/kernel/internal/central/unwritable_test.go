@@ -150,7 +150,7 @@ func TestUnwritable_TakenLocksAreReportedAgain(t *testing.T) {
 		a.awaitPhase(rangestate.Settling)
 		reported := map[string]session.Mode{}
 		a.inSpace(func(s *Space) {
-			s.locks = watchedServers{Locks: s.locks, onReport: func(x session.InodeLock) { reported[x.Name] = x.Mode }}
+			s.locks = watchedServers{Locks: s.locks, onReport: func(x session.InodeLock) { reported[x.Name] = session.Mode(x.Mode) }}
 			s.failNextNote()
 		})
 		read.want(granted, session.EX)

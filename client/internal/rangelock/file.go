@@ -1,10 +1,11 @@
-package session
+package rangelock
 
 import (
 	"cmp"
 	"slices"
 	"time"
 
+	"lock_gulmd/client/internal/locks"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/ranges"
@@ -15,10 +16,10 @@ const maxSpans = 256
 
 // file is a file with byte ranges. The node's lock protects it.
 type file struct {
-	space *Lockspace
+	space *Space
 	name  string
 	// lock is held while the file is delegated to this node, else nil.
-	lock *claim
+	lock *locks.Lock
 	// asked is closed when it is known whether the file is delegated, nil if no caller asks for that and the file has not just
 	// overflowed. It is not asked before next.
 	asked chan struct{}
@@ -27,9 +28,9 @@ type file struct {
 	round uint32
 
 	// The rest is empty unless the file is delegated.
-	held    map[RangeOwner]ranges.List
+	held    map[Owner]ranges.List
 	spans   int // in held
-	waiting []*rangeCall
+	waiting []*call
 }
 
 func (f *file) isUnused() bool { return f.spans+len(f.waiting) == 0 }
@@ -46,7 +47,7 @@ func (f *file) hasRoomFor(msg *gulmv1.Request) bool {
 	if op := msg.GetOp(); op != gulmv1.Op_OP_RANGE_LOCK && op != gulmv1.Op_OP_RANGE_UNLOCK {
 		return true
 	}
-	before := f.held[RangeOwner(msg.GetRangeOwner())]
+	before := f.held[Owner(msg.GetRangeOwner())]
 	more := extraSpans(f.spans+len(before.Set(spanAfter(msg)))-len(before)) - extraSpans(f.spans)
 	return more <= 0 || d.extra+more <= d.room
 }
@@ -59,7 +60,7 @@ func spanAfter(msg *gulmv1.Request) ranges.Span {
 		return ranges.Everything
 	case msg.GetOp() == gulmv1.Op_OP_RANGE_UNLOCK:
 		to.Mode = ranges.Nothing
-	case msg.GetMode() == RangeRead.mode():
+	case msg.GetMode() == Read.mode():
 		to.Mode = ranges.Read
 	}
 	return to
@@ -71,42 +72,42 @@ func releasesRanges(msg *gulmv1.Request) bool {
 
 // spanOf and rangeOf convert ranges.
 func spanOf(r Range) ranges.Span {
-	if r.Kind == RangeRead {
+	if r.Kind == Read {
 		return ranges.NewSpan(r.Start, r.End, ranges.Read)
 	}
 	return ranges.NewSpan(r.Start, r.End, ranges.Write)
 }
 
-func rangeOf(owner RangeOwner, s ranges.Span) Range {
-	r := Range{Owner: owner, Start: s.Start, End: s.End, Kind: RangeRead}
+func rangeOf(owner Owner, s ranges.Span) Range {
+	r := Range{Owner: owner, Start: s.Start, End: s.End, Kind: Read}
 	if s.Mode == ranges.Write {
-		r.Kind = RangeWrite
+		r.Kind = Write
 	}
 	return r
 }
 
 // start grants a request, refuses it, or lets it wait.
-func (f *file) start(c *rangeCall) {
+func (f *file) start(c *call) {
 	switch {
 	case f.isFree(c.wanted):
 		f.grant(c)
 		f.changed()
-	case c.flags&noQueue != 0:
-		c.end(0, ErrTryFailed)
+	case c.flags&locks.NoQueue != 0:
+		c.end(0, gulmerr.ErrTryFailed)
 	default:
 		c.file, c.since = f, time.Now()
 		f.waiting = append(f.waiting, c)
 		// Then the search for deadlocks and gulm_tool see it.
-		c.timer = time.AfterFunc(localLimit, c.tellServers)
+		c.timer = time.AfterFunc(locks.LocalLimit, c.tellServers)
 	}
 }
 
-func (f *file) grant(c *rangeCall) {
+func (f *file) grant(c *call) {
 	f.set(c.wanted.Owner, spanOf(c.wanted))
-	c.end(f.lock.state.Token(), nil)
+	c.end(f.lock.Grant(), nil)
 }
 
-func (f *file) set(owner RangeOwner, to ranges.Span) {
+func (f *file) set(owner Owner, to ranges.Span) {
 	before := f.held[owner]
 	after := before.Set(to)
 	count := f.spans + len(after) - len(before)
@@ -132,7 +133,7 @@ func (f *file) isFree(r Range) bool {
 
 // changed grants what has become free. While the locks are in doubt the requests wait on, and so go to the servers.
 func (f *file) changed() {
-	for at := 0; at < len(f.waiting) && f.space.node.core.Live.Check() == nil; at++ {
+	for at := 0; at < len(f.waiting) && f.space.table.core.Live.Check() == nil; at++ {
 		if c := f.waiting[at]; f.isFree(c.wanted) {
 			f.waiting = slices.Delete(f.waiting, at, at+1)
 			c.leaveFile()
@@ -152,7 +153,7 @@ func (f *file) unlock(r Range) {
 }
 
 // closeOwner gives up all that an owner holds and waits for.
-func (f *file) closeOwner(owner RangeOwner) {
+func (f *file) closeOwner(owner Owner) {
 	for _, c := range slices.Clone(f.waiting) {
 		if c.wanted.Owner == owner {
 			f.withdraw(c)
@@ -163,31 +164,31 @@ func (f *file) closeOwner(owner RangeOwner) {
 }
 
 // withdraw ends a request that waits.
-func (f *file) withdraw(c *rangeCall) {
-	f.waiting = slices.DeleteFunc(f.waiting, func(w *rangeCall) bool { return w == c })
+func (f *file) withdraw(c *call) {
+	f.waiting = slices.DeleteFunc(f.waiting, func(w *call) bool { return w == c })
 	c.leaveFile()
 	c.end(0, gulmerr.ErrCanceled)
 }
 
 // conflicts returns the ranges of other owners that conflict, by start and owner.
-func (f *file) conflicts(r Range) (found []RangeConflict) {
-	n := f.space.node
+func (f *file) conflicts(r Range) (found []Conflict) {
+	t := f.space.table
 	want := spanOf(r)
 	for owner, held := range f.held {
 		for _, s := range held {
 			if owner != r.Owner && want.Conflicts(s) {
-				found = append(found, RangeConflict{Range: rangeOf(owner, s), Node: n.core.Config().Node, Session: n.core.Number()})
+				found = append(found, Conflict{Range: rangeOf(owner, s), Node: t.core.Config().Node, Session: t.core.Number()})
 			}
 		}
 	}
-	slices.SortFunc(found, func(a, b RangeConflict) int {
+	slices.SortFunc(found, func(a, b Conflict) int {
 		return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.Owner, b.Owner))
 	})
 	return found
 }
 
 // leaveFile is for a request that does not wait in a file any more. It keeps the rest of its timeout.
-func (c *rangeCall) leaveFile() {
+func (c *call) leaveFile() {
 	c.timer.Stop()
 	c.file = nil
 	if m := c.req.Msg; m.GetFlags()&uint32(gulmv1.Flag_FLAG_TIMEOUT) != 0 {
@@ -197,11 +198,11 @@ func (c *rangeCall) leaveFile() {
 }
 
 // tellServers leaves the file to the servers if the request still waits in it.
-func (c *rangeCall) tellServers() {
-	n := c.space.node
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
-	if n.core.Cause() == nil && c.file != nil {
+func (c *call) tellServers() {
+	t := c.space.table
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
+	if t.core.Cause() == nil && c.file != nil {
 		c.file.giveBack()
 	}
 }

@@ -1,10 +1,9 @@
-package session
+package locks
 
 import (
-	"cmp"
 	"context"
 
-	"lock_gulmd/client/internal/core"
+	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -17,39 +16,9 @@ const unlockFlags = Value | SpoilValue
 // forceUnlock changes no result. The master delays the unlock of an NL lock to share a log entry, unless it has a flag.
 const forceUnlock = Flag(gulmv1.Flag_FLAG_FORCEUNLOCK)
 
-// Unlock unlocks the lock.
-func (l *Lock) Unlock(flags ...Flag) error {
-	if err := l.unlock(union(flags), false, nil); err != nil {
-		return l.wrap("unlock", err)
-	}
-	return nil
-}
-
-// UnlockWait is Unlock, but returns when the servers have unlocked the lock.
-func (l *Lock) UnlockWait(ctx context.Context, flags ...Flag) error {
-	answered := make(chan error, 1)
-	err := l.unlock(union(flags), true, func(reply *gulmv1.Reply, err error) {
-		answered <- core.CheckOutcome(reply, err, gulmv1.Outcome_OUTCOME_UNLOCKED)
-	})
-	if err == nil {
-		select {
-		case err = <-answered:
-		case <-ctx.Done():
-			err = context.Cause(ctx)
-		}
-	}
-	if err != nil {
-		return l.wrap("unlock", err)
-	}
-	return nil
-}
-
-// unlock queues the request to unlock, for whose reply done is called unless it is nil, and ends
-// the lock's context. awaited says that a caller blocks until the reply.
-func (l *Lock) unlock(flags Flag, awaited bool, done func(*gulmv1.Reply, error)) error {
-	if err := l.space.node.jobs.CheckUnlock(jobLock{l}); err != nil {
-		return cmp.Or(l.space.node.Err(), err)
-	}
+// Unlock queues the request to unlock, for whose reply done is called unless it is nil, and ends the lock's context. awaited says that a
+// caller blocks until the reply.
+func (l *Lock) Unlock(flags Flag, awaited bool, done func(*gulmv1.Reply, error)) error {
 	endContext, err := l.startUnlock(flags, awaited, done)
 	if endContext != nil {
 		endContext(ErrUnlocked)
@@ -60,26 +29,26 @@ func (l *Lock) unlock(flags Flag, awaited bool, done func(*gulmv1.Reply, error))
 // startUnlock queues the request to unlock. It returns what ends the lock's context, to be
 // called without the node's lock, or nil if there is no context.
 func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, error)) (context.CancelCauseFunc, error) {
-	n := l.space.node
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
+	t := l.space.table
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
 	if l.call != nil {
 		l.abandonUnwanted()
 	}
 	switch {
-	case n.core.Cause() != nil:
-		return nil, n.core.Cause()
-	case n.drained:
-		return nil, ErrClosed
+	case t.core.Cause() != nil:
+		return nil, t.core.Cause()
+	case t.drained:
+		return nil, live.ErrClosed
 	case l.isKept():
-		return nil, ErrNotHeld
+		return nil, gulmerr.ErrNotHeld
 	case l.call != nil && !l.call.abandoned:
 		l.warnOfBusy()
-		return nil, ErrBusy
-	case !l.isHeld():
-		return nil, ErrNotHeld
+		return nil, gulmerr.ErrBusy
+	case !l.IsHeld():
+		return nil, gulmerr.ErrNotHeld
 	case flags&^unlockFlags != 0:
-		return nil, gulmerr.New(ErrInvalid, "flags %#x are not for unlock; use Value or SpoilValue", uint32(flags&^unlockFlags))
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "flags %#x are not for unlock; use Value or SpoilValue", uint32(flags&^unlockFlags))
 	}
 
 	var result error
@@ -97,14 +66,14 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 
 	write := l.state.Unlock(asked)
 	if l.call != nil { // the servers get its CANCEL before the UNLOCK
-		l.endCall(l.call, ErrCanceled)
+		l.endCall(l.call, gulmerr.ErrCanceled)
 		if l.in != nil {
 			l.final = true
 		}
 	}
 	endContext := l.cancel
 	l.space.locks--
-	if l.in != nil && l.space.cache.unlock(l.claim, flags, write, done) {
+	if l.in != nil && l.space.cache.unlock(l.Claim, flags, write, done) {
 		return endContext, result
 	}
 	if flags = Flag(write.Flags); awaited && l.mode() == NL {
@@ -115,7 +84,7 @@ func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, er
 }
 
 // release removes the lock and queues its UNLOCK.
-func (l *claim) release(flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
+func (l *Claim) release(flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
 	l.remove()
 	l.pushWrite(&gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK}, flags, value, done)
 }
@@ -123,7 +92,7 @@ func (l *claim) release(flags Flag, value []byte, done func(*gulmv1.Reply, error
 // pushWrite queues an UNLOCK or a weakening CONVERT, which may write the value block. The servers refuse a value that is too long
 // for the lockspace, whose length may not be known here. The lock must not stay held for that: the request is repeated without the
 // value, which is marked as not valid.
-func (l *claim) pushWrite(msg *gulmv1.Request, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
+func (l *Claim) pushWrite(msg *gulmv1.Request, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
 	msg.Lock, msg.Flags, msg.Value = l.number, uint32(flags), value
 	r := &stream.Request{Msg: msg, Of: l, Done: done}
 	if len(value) > 0 {
@@ -137,7 +106,7 @@ func (l *claim) pushWrite(msg *gulmv1.Request, flags Flag, value []byte, done fu
 			}
 		}
 	}
-	l.space.node.core.Pipe.Push(r)
+	l.space.table.core.Pipe.Push(r)
 }
 
 // reasonInvalid is the reason that refuses an UNLOCK for its value.

@@ -1,4 +1,4 @@
-package session
+package rangelock
 
 import (
 	"cmp"
@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/core"
+	"lock_gulmd/client/internal/locks"
+	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -28,7 +30,7 @@ const restartTime = 3 * time.Second
 
 // delegations has the files of a lockspace that this node has used lately, if it may keep locks. The node's lock protects it.
 type delegations struct {
-	space *Lockspace
+	space *Space
 	// files has at most so many.
 	files map[string]*file
 	most  int
@@ -41,13 +43,6 @@ type delegations struct {
 	round uint32
 }
 
-// delegationLock returns the lock for a file, which is not requested yet. It is of no interest to the caller's callbacks.
-func (ls *Lockspace) delegationLock(name string, f *file) *Lock {
-	l := ls.newClaim(ranges.Delegation(name))
-	l.lockExtras, l.cachedLock = &lockExtras{file: f}, &cachedLock{}
-	return l
-}
-
 // find returns the file of this name if it is delegated to this node, or a channel that is closed when that is known. With
 // ask the caller has to ask for the delegation. One that releases neither asks nor waits: its ctx might end meanwhile, and the
 // servers have all ranges of a file that is not delegated.
@@ -57,7 +52,7 @@ func (d *delegations) find(name string, releases bool) (f *file, asked <-chan st
 	case f == nil && (releases || d.off || len(d.files) >= d.most || len(ranges.Delegation(name)) > core.MaxName):
 		return nil, nil, false
 	case f == nil:
-		f = &file{space: d.space, name: name, held: map[RangeOwner]ranges.List{}}
+		f = &file{space: d.space, name: name, held: map[Owner]ranges.List{}}
 		d.files[name] = f
 	case f.lock != nil:
 		f.round = d.round
@@ -78,41 +73,33 @@ func (d *delegations) find(name string, releases bool) (f *file, asked <-chan st
 // after that, the files stay with the node, and no other one is delegated to it.
 //
 // Errors: ErrNoLockspace; ctx's, after which the request goes on; what ended the session.
-func (ls *KernelSpace) ReleaseEarlier(ctx context.Context) error {
-	msg := &gulmv1.Request{Op: gulmv1.Op_OP_PURGE, Flags: uint32(cached), Lock: ls.node.core.Numbers.First}
-	_, err := ls.core.Ask(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, func(*stream.Request) { ls.delegations.most = ls.cacheSize() })
+func (sp *Space) ReleaseEarlier(ctx context.Context) error {
+	msg := &gulmv1.Request{Op: gulmv1.Op_OP_PURGE, Flags: uint32(locks.Cached), Lock: sp.table.core.Numbers.First}
+	_, err := sp.core.Ask(ctx, msg, gulmv1.Outcome_OUTCOME_UNLOCKED, func(*stream.Request) { sp.delegations.most = sp.maxFiles })
 	if err != nil {
-		return fmt.Errorf("release what an earlier process had in lockspace %q: %w", ls.name, err)
+		return fmt.Errorf("release what an earlier process had in lockspace %q: %w", sp.core.Name(), err)
 	}
 	return nil
 }
 
-// cacheSize returns how many files may be delegated to this node.
-func (ls *Lockspace) cacheSize() int {
-	if ls.cache == nil {
-		return 0
-	}
-	return ls.cache.Size
-}
-
 // lockForRanges is lockForRequest for a request about the byte ranges of a file. If the file is delegated to this node it
 // returns that, and the request must not be sent.
-func (ls *Lockspace) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*core.Slot, *file, error) {
-	name, flags := string(msg.GetName()), Flag(msg.GetFlags())
+func (sp *Space) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*core.Slot, *file, error) {
+	name, flags := string(msg.GetName()), locks.Flag(msg.GetFlags())
 	releases := releasesRanges(msg)
-	lock := ls.core.LockForRequest
+	lock := sp.core.LockForRequest
 	if releases {
-		lock = ls.core.LockForRelease
+		lock = sp.core.LockForRelease
 	}
 	for {
 		slot, err := lock(ctx)
-		if err != nil || name == "" || flags&rangeFlock != 0 {
+		if err != nil || name == "" || flags&Flock != 0 {
 			return slot, nil, err
 		}
-		f, asked, ask := ls.delegations.find(name, releases)
+		f, asked, ask := sp.delegations.find(name, releases)
 		if asked == nil && f != nil && !f.hasRoomFor(msg) {
 			f.overflow()
-			f, asked, ask = ls.delegations.find(name, releases)
+			f, asked, ask = sp.delegations.find(name, releases)
 		}
 		if asked == nil {
 			return slot, f, nil
@@ -130,10 +117,10 @@ func (ls *Lockspace) lockForRanges(ctx context.Context, msg *gulmv1.Request) (*c
 	}
 }
 
-// RangeLockLocal takes a free range in a file that is delegated to this node (see Cache), and never blocks. If it returns false it has
-// changed nothing, and RangeLock or TryRangeLock decides. It is for a caller that would otherwise need a goroutine for each call.
-func (ls *KernelSpace) RangeLockLocal(name string, r Range) bool {
-	return ls.node.core.Live.Check() == nil && ls.core.CheckLease() == nil && ls.serveLocally(gulmv1.Op_OP_RANGE_LOCK, name, r, func(f *file) bool {
+// LockLocal takes a free range in a file that is delegated to this node (see Cache), and never blocks. If it returns false it has
+// changed nothing, and Lock decides. It is for a caller that would otherwise need a goroutine for each call.
+func (sp *Space) LockLocal(name string, r Range) bool {
+	return sp.table.core.Live.Check() == nil && sp.core.CheckLease() == nil && sp.serveLocally(gulmv1.Op_OP_RANGE_LOCK, name, r, func(f *file) bool {
 		if !f.isFree(r) {
 			return false
 		}
@@ -143,52 +130,54 @@ func (ls *KernelSpace) RangeLockLocal(name string, r Range) bool {
 	})
 }
 
-// RangeUnlockLocal is to RangeUnlock what RangeLockLocal is to RangeLock.
-func (ls *KernelSpace) RangeUnlockLocal(name string, r Range) bool {
-	return ls.serveLocally(gulmv1.Op_OP_RANGE_UNLOCK, name, r, func(f *file) bool {
+// UnlockLocal is to Unlock what LockLocal is to Lock.
+func (sp *Space) UnlockLocal(name string, r Range) bool {
+	return sp.serveLocally(gulmv1.Op_OP_RANGE_UNLOCK, name, r, func(f *file) bool {
 		f.unlock(r)
 		return true
 	})
 }
 
 // serveLocally returns the result of serve, or false if the request is not one that this node may serve at once.
-func (ls *KernelSpace) serveLocally(op gulmv1.Op, name string, r Range, serve func(*file) bool) bool {
+func (sp *Space) serveLocally(op gulmv1.Op, name string, r Range, serve func(*file) bool) bool {
 	msg, err := rangeMessage(op, name, r, 0)
-	ls.node.core.Mu.Lock()
-	defer ls.node.core.Mu.Unlock()
-	if err != nil || ls.core.CheckJoined() != nil {
+	sp.table.core.Mu.Lock()
+	defer sp.table.core.Mu.Unlock()
+	if err != nil || sp.core.CheckJoined() != nil {
 		return false
 	}
-	f, _, _ := ls.delegations.find(name, true)
+	f, _, _ := sp.delegations.find(name, true)
 	return f != nil && f.hasRoomFor(msg) && serve(f)
 }
 
 // request asks for the delegation of a file. No request about its ranges is sent meanwhile.
 func (f *file) request(ctx context.Context) {
-	ls := f.space
-	l := ls.delegationLock(f.name, f)
-	err := l.request(ctx, gulmv1.Op_OP_LOCK, EX, terms{flags: noQueue | cached})
+	sp := f.space
+	var l *locks.Lock
+	l = sp.locks.NewDelegation(ranges.Delegation(f.name), func() {
+		if f.lock == l {
+			f.giveBack()
+		}
+	})
+	err := l.Request(ctx, gulmv1.Op_OP_LOCK, lockstate.EX, locks.Terms{Flags: locks.NoQueue | locks.Cached})
 	held, room := err == nil, 0
 	if held { // the servers may still have ranges there, also of this node
-		room, err = ls.askAboutRange(ctx, f.name)
+		room, err = sp.askAboutRange(ctx, f.name)
 	}
 
-	n := ls.node
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
+	t := sp.table
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
 	close(f.asked)
 	f.asked = nil
 	switch {
-	case n.core.Cause() != nil || held && !l.isHeld():
-	case err == nil && !l.blocks:
-		f.lock, f.round = l.claim, ls.delegations.round
-		ls.delegations.room = room
-		ls.locks-- // it is not the caller's
+	case t.core.Cause() != nil || held && !l.IsHeld():
+	case err == nil && l.Keep():
+		f.lock, f.round = l, sp.delegations.round
+		sp.delegations.room = room
 		return
 	case held:
-		ls.locks--
-		ls.abandoned++
-		l.releaseUnused()
+		l.Reject()
 	}
 	if ctx.Err() == nil {
 		f.next = time.Now().Add(sharedTime)
@@ -196,12 +185,12 @@ func (f *file) request(ctx context.Context) {
 }
 
 // askAboutRange fails if an owner has a range of the file. It returns the new delegations.room.
-func (ls *Lockspace) askAboutRange(ctx context.Context, name string) (room int, err error) {
-	msg, err := rangeMessage(gulmv1.Op_OP_RANGE_TEST, name, Range{Owner: ofNode, End: MaxOffset, Kind: RangeWrite}, 0)
+func (sp *Space) askAboutRange(ctx context.Context, name string) (room int, err error) {
+	msg, err := rangeMessage(gulmv1.Op_OP_RANGE_TEST, name, Range{Owner: ofNode, End: ranges.Max, Kind: Write}, 0)
 	if err != nil {
 		return 0, err
 	}
-	reply, err := ls.core.Ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
+	reply, err := sp.core.Ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
 	return roomOf(reply.GetNumber()), err
 }
 
@@ -226,37 +215,36 @@ func (f *file) overflow() {
 
 // giveBackThen is giveBack, and calls done when all ranges are answered.
 func (f *file) giveBackThen(done func()) {
-	ls, l := f.space, f.lock
-	n := ls.node
+	sp, l := f.space, f.lock
+	t := sp.table
 	f.lock, f.next = nil, time.Now().Add(sharedTime)
-	l.returning = true
-	ls.abandoned++
+	l.BeginReturn()
 
 	left, refused := 1, false
 	told := func(reply *gulmv1.Reply, err error) {
 		if err = core.CheckOutcome(reply, err, gulmv1.Outcome_OUTCOME_GRANTED); err != nil {
-			if refused = true; n.core.Cause() == nil {
-				n.core.Log.Error("servers have not taken a byte range: the file stays with this node", "resource", f.name, "err", err)
+			if refused = true; t.core.Cause() == nil {
+				t.core.Log.Error("servers have not taken a byte range: the file stays with this node", "resource", f.name, "err", err)
 			}
 		}
 		if left--; left > 0 {
 			return
 		}
-		if !refused && l.isHeld() {
-			l.releaseUnused()
+		if !refused {
+			l.FinishReturn()
 		}
 		done()
 	}
 	for owner, held := range f.held {
 		for _, s := range held {
-			msg, _ := rangeMessage(gulmv1.Op_OP_RANGE_LOCK, f.name, rangeOf(owner, s), noQueue)
-			msg.Lockspace = ls.core.Number()
+			msg, _ := rangeMessage(gulmv1.Op_OP_RANGE_LOCK, f.name, rangeOf(owner, s), locks.NoQueue)
+			msg.Lockspace = sp.core.Number()
 			left++
-			entry := ls.beginRange(msg)
-			n.core.Pipe.Push(&stream.Request{Msg: msg, Done: func(reply *gulmv1.Reply, err error) {
-				ls.book.Applied(entry) // after a rejection the delegation protects the range
-				ls.book.Accept(entry)
-				ls.endRange(entry)
+			entry := sp.beginRange(msg)
+			t.core.Pipe.Push(&stream.Request{Msg: msg, Done: func(reply *gulmv1.Reply, err error) {
+				sp.book.Applied(entry) // after a rejection the delegation protects the range
+				sp.book.Accept(entry)
+				sp.endRange(entry)
 				told(reply, err)
 			}})
 		}
@@ -266,40 +254,40 @@ func (f *file) giveBackThen(done func()) {
 		c.send()
 	}
 	clear(f.held)
-	ls.delegations.extra -= extraSpans(f.spans)
-	ls.delegations.room -= extraSpans(f.spans) // the servers have that much less
+	sp.delegations.extra -= extraSpans(f.spans)
+	sp.delegations.room -= extraSpans(f.spans) // the servers have that much less
 	f.waiting, f.spans = nil, 0
 	told(&gulmv1.Reply{Outcome: gulmv1.Outcome_OUTCOME_GRANTED}, nil)
 }
 
 // recall gets a file that is delegated to another session, and returns a lock that keeps it with the servers. The error is
-// ErrTryFailed if noQueue is given and that session has failed, or does not answer within restartTime.
-func (ls *Lockspace) recall(ctx context.Context, name string, flags Flag) (*Lock, error) {
-	ls.shareFile(name)
-	l := ls.delegationLock(name, nil)
-	err := l.request(ctx, gulmv1.Op_OP_LOCK, CW, terms{flags: flags&noQueue | NoBlocking})
-	if !errors.Is(err, ErrTryFailed) {
+// ErrTryFailed if locks.NoQueue is given and that session has failed, or does not answer within restartTime.
+func (sp *Space) recall(ctx context.Context, name string, flags locks.Flag) (*locks.Lock, error) {
+	sp.shareFile(name)
+	l := sp.locks.NewDelegation(ranges.Delegation(name), nil)
+	err := l.Request(ctx, gulmv1.Op_OP_LOCK, lockstate.CW, locks.Terms{Flags: flags&locks.NoQueue | locks.NoBlocking})
+	if !errors.Is(err, gulmerr.ErrTryFailed) {
 		return l, err
 	}
 
-	holders, err := ls.delegates(ctx, name)
-	if err != nil || slices.ContainsFunc(holders, func(c RangeConflict) bool { return c.Retained }) {
-		return nil, cmp.Or(err, error(ErrTryFailed))
+	holders, err := sp.delegates(ctx, name)
+	if err != nil || slices.ContainsFunc(holders, func(c Conflict) bool { return c.Retained }) {
+		return nil, cmp.Or(err, error(gulmerr.ErrTryFailed))
 	}
-	l = ls.delegationLock(name, nil)
-	err = l.request(ctx, gulmv1.Op_OP_LOCK, CW, terms{flags: NoBlocking, timeout: restartTime, hasTimeout: true})
-	if errors.Is(err, ErrTimedOut) {
-		err = ErrTryFailed
+	l = sp.locks.NewDelegation(ranges.Delegation(name), nil)
+	err = l.Request(ctx, gulmv1.Op_OP_LOCK, lockstate.CW, locks.Terms{Flags: locks.NoBlocking, Timeout: restartTime, HasTimeout: true})
+	if errors.Is(err, gulmerr.ErrTimedOut) {
+		err = gulmerr.ErrTryFailed
 	}
 	return l, err
 }
 
 // shareFile notes that others use a file.
-func (ls *Lockspace) shareFile(name string) {
-	n := ls.node
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
-	if f := ls.delegations.files[name]; f != nil {
+func (sp *Space) shareFile(name string) {
+	t := sp.table
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
+	if f := sp.delegations.files[name]; f != nil {
 		f.next = time.Now().Add(sharedTime)
 	}
 }
@@ -308,16 +296,16 @@ func (ls *Lockspace) shareFile(name string) {
 func isDelegated(err error) bool { return errors.Is(err, gulmerr.ErrInUse) }
 
 // delegates returns the session to which a file is delegated as a conflict with all of its ranges.
-func (ls *Lockspace) delegates(ctx context.Context, name string) ([]RangeConflict, error) {
-	msg := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(ranges.Delegation(name)), Mode: gulmv1.Mode(CW)}
-	reply, err := ls.core.Ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
+func (sp *Space) delegates(ctx context.Context, name string) ([]Conflict, error) {
+	msg := &gulmv1.Request{Op: gulmv1.Op_OP_QUERY, Name: []byte(ranges.Delegation(name)), Mode: gulmv1.Mode(lockstate.CW)}
+	reply, err := sp.core.Ask(ctx, msg, gulmv1.Outcome_OUTCOME_GRANTED, nil)
 	if err != nil && reply.GetReason() != core.ReasonTryFailed {
 		return nil, err
 	}
-	var found []RangeConflict
+	var found []Conflict
 	for _, h := range reply.GetHolders() {
-		found = append(found, RangeConflict{
-			Range: Range{End: MaxOffset, Kind: RangeWrite}, Node: h.GetNode(), Session: h.GetSession(), Retained: h.GetRetained(),
+		found = append(found, Conflict{
+			Range: Range{End: ranges.Max, Kind: Write}, Node: h.GetNode(), Session: h.GetSession(), Retained: h.GetRetained(),
 		})
 	}
 	return found, nil
@@ -325,20 +313,20 @@ func (ls *Lockspace) delegates(ctx context.Context, name string) ([]RangeConflic
 
 // ServedRanges returns the byte ranges in those files that this node serves by itself, so that the servers do not know
 // them, if a name is wanted.
-func (ls *KernelSpace) ServedRanges(wanted func(name string) bool) (found []*gulmv1.RangeFile) {
-	n := ls.node
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
-	for name, f := range ls.delegations.files {
+func (sp *Space) ServedRanges(wanted func(name string) bool) (found []*gulmv1.RangeFile) {
+	t := sp.table
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
+	for name, f := range sp.delegations.files {
 		if f.lock == nil || f.spans == 0 || !wanted(name) {
 			continue
 		}
-		file := &gulmv1.RangeFile{Lockspace: ls.name, Name: []byte(name), Policy: gulmv1.Policy_POLICY_FENCE}
+		file := &gulmv1.RangeFile{Lockspace: sp.core.Name(), Name: []byte(name), Policy: gulmv1.Policy_POLICY_FENCE}
 		for owner, held := range f.held {
 			for _, s := range held {
 				file.Ranges = append(file.Ranges, &gulmv1.RangeLock{
-					Node: n.core.Config().Node, Session: n.core.Number(), Owner: uint64(owner), Start: s.Start, End: s.End,
-					Mode: rangeOf(owner, s).Kind.mode(), Token: f.lock.state.Token(), AgeMs: -1,
+					Node: t.core.Config().Node, Session: t.core.Number(), Owner: uint64(owner), Start: s.Start, End: s.End,
+					Mode: rangeOf(owner, s).Kind.mode(), Token: f.lock.Grant(), AgeMs: -1,
 				})
 			}
 		}
@@ -350,13 +338,14 @@ func (ls *KernelSpace) ServedRanges(wanted func(name string) bool) (found []*gul
 	return found
 }
 
-// settle begins a round of the cache. It gives back the files that were not used for long, and forgets those that the
-// servers serve.
-func (d *delegations) settle(round uint32) {
+// Settle begins a round of the cache. It gives back the files that were not used for long, and forgets those that the
+// servers serve. The mutex is held.
+func (sp *Space) Settle(round uint32) {
+	d := &sp.delegations
 	d.round = round
 	for name, f := range d.files {
 		switch {
-		case f.lock != nil && f.isUnused() && d.round-f.round > idleParts:
+		case f.lock != nil && f.isUnused() && d.round-f.round > locks.IdleParts:
 			f.giveBack()
 		case f.lock == nil && f.asked == nil && !time.Now().Before(f.next):
 			delete(d.files, name)
@@ -364,9 +353,9 @@ func (d *delegations) settle(round uint32) {
 	}
 }
 
-// giveBack gives back all files, or those without ranges.
-func (d *delegations) giveBack(all bool) {
-	for _, f := range d.files {
+// GiveBack gives back all files, or those without ranges. The mutex is held.
+func (sp *Space) GiveBack(all bool) {
+	for _, f := range sp.delegations.files {
 		if f.lock != nil && (all || f.isUnused()) {
 			f.giveBack()
 		}
@@ -375,11 +364,11 @@ func (d *delegations) giveBack(all bool) {
 
 // askForRanges is ask for a request about the byte ranges of a file, or of all. What is delegated to this node gets the
 // request by a call of local.
-func (ls *Lockspace) askForRanges(
+func (sp *Space) askForRanges(
 	ctx context.Context, msg *gulmv1.Request, want gulmv1.Outcome, local func(*file), onSuccess func(*stream.Request),
 ) (*gulmv1.Reply, error) {
 	name := string(msg.GetName())
-	slot, f, err := ls.lockForRanges(ctx, msg)
+	slot, f, err := sp.lockForRanges(ctx, msg)
 	switch {
 	case err != nil:
 		return nil, err
@@ -388,14 +377,14 @@ func (ls *Lockspace) askForRanges(
 		slot.Unlock()
 		return nil, nil
 	case name == "":
-		for _, f := range ls.delegations.files {
+		for _, f := range sp.delegations.files {
 			if f.lock != nil {
 				local(f)
 			}
 		}
 	}
 	if releasesRanges(msg) {
-		return core.AwaitAnswer(ctx, ls.submitRelease(slot, msg, onSuccess))
+		return core.AwaitAnswer(ctx, sp.submitRelease(slot, msg, onSuccess))
 	}
-	return core.AwaitAnswer(ctx, ls.core.Submit(slot, msg, want, onSuccess))
+	return core.AwaitAnswer(ctx, sp.core.Submit(slot, msg, want, onSuccess))
 }

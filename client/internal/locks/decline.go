@@ -1,4 +1,4 @@
-package session
+package locks
 
 import (
 	"google.golang.org/protobuf/proto"
@@ -7,7 +7,6 @@ import (
 	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
-	"lock_gulmd/proto/gulmerr"
 )
 
 // grantMessage is a reply or an event that grants a call.
@@ -20,8 +19,8 @@ type grantMessage interface {
 
 // declines undoes a grant from before a loss of entries, and reports whether it did. The entry with the grant may have been replaced by the lost
 // ones before it was committed. Then others have had the lock since, with greater tokens, and may have failed with it.
-func (l *claim) declines(grant grantMessage) bool {
-	pipe, c := &l.space.node.core.Pipe, l.call
+func (l *Claim) declines(grant grantMessage) bool {
+	pipe, c := &l.space.table.core.Pipe, l.call
 	if c == nil || pipe.LostTokens == 0 || grant.GetToken() > pipe.LostTokens {
 		return false
 	}
@@ -30,9 +29,9 @@ func (l *claim) declines(grant grantMessage) bool {
 		return false
 	}
 	if len(grant.GetValue()) > 0 && c.flags&Value != 0 { // also for the next grant: the block may end with this lock, and return as zeros
-		l.state.ValueStatus(lockstate.Status(ValueNotValid))
+		l.state.ValueStatus(lockstate.Status(gulmv1.Status_STATUS_VALNOTVALID))
 	}
-	out, declined := l.state.Decline(lockstate.Mode(grant.GetMode()), lockstate.Status(grant.GetStatus()))
+	out, declined := l.state.Decline(Mode(grant.GetMode()), lockstate.Status(grant.GetStatus()))
 	if !declined {
 		return false
 	}
@@ -46,16 +45,16 @@ func (l *claim) declines(grant grantMessage) bool {
 
 // raiseToken is for a grant from before a loss of entries that cannot be undone. It takes the token LostTokens, which is above
 // those of the lost entries and below all later ones.
-func (l *claim) raiseToken(out lockstate.Output) {
+func (l *Claim) raiseToken(out lockstate.Output) {
 	if out.Result == lockstate.Granted {
-		l.state.Confirm(l.space.node.core.Pipe.LostTokens)
+		l.state.Confirm(l.space.table.core.Pipe.LostTokens)
 	}
 }
 
 // undoRequest returns the request that undoes the grant of the call. A lock that an earlier process has left to this node stays with the node.
-func (l *claim) undoRequest() *stream.Request {
+func (l *Claim) undoRequest() *stream.Request {
 	if !l.call.isLock() {
-		kept := l.call.flags & (cached | Persistent | NoBlocking)
+		kept := l.call.flags & (Cached | Persistent | NoBlocking)
 		return &stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Lock: l.number, Mode: gulmv1.Mode(l.mode()), Flags: uint32(kept)}}
 	}
 	l.space.abandoned++
@@ -66,7 +65,7 @@ func (l *claim) undoRequest() *stream.Request {
 }
 
 // requestAgain replaces the answered request of the call with a new one.
-func (l *claim) requestAgain() *stream.Request {
+func (l *Claim) requestAgain() *stream.Request {
 	old := l.call.req
 	l.call.req = &stream.Request{Msg: proto.CloneOf(old.Msg), Done: old.Done, Of: l, Droppable: old.Droppable}
 	return l.call.req
@@ -75,18 +74,15 @@ func (l *claim) requestAgain() *stream.Request {
 // The servers withdraw the queued requests of a node that they expire. One with nothing but leases can return. Its callers then
 // go on waiting, at the end of the queue.
 
-// errWithdrawn ends a call for a range that has to be repeated.
-var errWithdrawn = gulmerr.New(ErrUnavailable, "the request was withdrawn while this node was cut off from the lock servers")
-
 // asksAgain repeats the request of the call if the event withdraws it, and reports whether it did.
-func (l *claim) asksAgain(e *gulmv1.Event) bool {
-	if !core.IsWithdrawal(e) || !l.state.Repeat(lockstate.Mode(e.GetMode())) {
+func (l *Claim) asksAgain(e *gulmv1.Event) bool {
+	if !core.IsWithdrawal(e) || !l.state.Repeat(Mode(e.GetMode())) {
 		return false
 	}
-	n := l.space.node
+	t := l.space.table
 	if l.call.isLock() {
-		n.core.AcknowledgeEnd(l.number)
+		t.core.AcknowledgeEnd(l.number)
 	}
-	n.core.Pipe.Push(l.requestAgain())
+	t.core.Pipe.Push(l.requestAgain())
 	return true
 }

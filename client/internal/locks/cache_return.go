@@ -1,7 +1,6 @@
-package session
+package locks
 
 import (
-	"context"
 	"time"
 
 	"lock_gulmd/client/internal/lockstate"
@@ -13,25 +12,22 @@ import (
 // The servers may hold a cached lock in a stronger mode than its caller uses, and an unused lock has no caller at all. This file gives the
 // surplus back before it can change a result: when another request needs it, before a conversion, and when the node leaves.
 
-// covers reports whether mode a allows all that b does.
-func covers(a, b Mode) bool { return join(a, b) == a }
-
-func (l *claim) hasSurplus() bool { return l.callerMode() != l.mode() }
+func (l *Claim) hasSurplus() bool { return l.CallerMode() != l.mode() }
 
 // owe makes OnGiveBack due for the caller's mode, before anything that may end that mode.
-func (c *cache) owe(l *claim) {
+func (c *cache) owe(l *Claim) {
 	if c.writesBack() && l.in != nil {
-		l.owed = join(l.owed, Mode(l.state.Relied()))
+		l.owed = lockstate.Join(l.owed, l.state.Relied())
 	}
 }
 
 // askFor notes that others want the lock in a mode, and reports whether its caller has to know that.
-func (c *cache) askFor(l *claim, mode Mode) bool {
-	if l.call == nil && !l.mode().conflicts(mode) {
+func (c *cache) askFor(l *Claim, mode Mode) bool {
+	if l.call == nil && !l.mode().Conflicts(mode) {
 		return false // it was weakened meanwhile
 	}
-	l.wanted = join(l.wanted, mode)
-	inTheWay := l.toldInUse || l.callerMode().conflicts(mode) || l.call != nil && l.call.mode.conflicts(mode)
+	l.wanted = lockstate.Join(l.wanted, mode)
+	inTheWay := l.toldInUse || l.CallerMode().Conflicts(mode) || l.call != nil && l.call.mode.Conflicts(mode)
 	switch {
 	case l.returning: // the servers ask again after the conversion
 	case inTheWay || l.call != nil || l.isUnused() && l.until != 0:
@@ -42,13 +38,13 @@ func (c *cache) askFor(l *claim, mode Mode) bool {
 	return inTheWay
 }
 
-func (c *cache) answerLater(l *claim, delay time.Duration) {
+func (c *cache) answerLater(l *Claim, delay time.Duration) {
 	c.asked = append(c.asked, askedLock{l, time.Now().Add(delay)})
 	timing.WakeUp(c.wake)
 }
 
 // answer gives back what no caller uses of a lock, or tells the servers that all of it is in use.
-func (c *cache) answer(l *claim) {
+func (c *cache) answer(l *Claim) {
 	switch {
 	case l.in == nil || l.returning || l.wanted == NL && !l.final:
 	case l.isUnused():
@@ -56,28 +52,28 @@ func (c *cache) answer(l *claim) {
 	case l.hasSurplus() && l.call != nil:
 		c.answerLater(l, answerDelay) // the conversion's grant would overwrite the weaker mode
 	case l.hasSurplus():
-		c.giveBack(l, l.callerMode())
+		c.giveBack(l, l.CallerMode())
 	case l.wanted != NL && !l.toldInUse:
 		l.toldInUse, l.final = true, true
-		c.space.node.core.Pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number}})
+		c.space.table.core.Pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number}})
 	}
 }
 
 // revokeInUse lets tries wait for the lock again, as they must while only OnGiveBack delays its return. It reports whether a request was
 // needed.
-func (c *cache) revokeInUse(l *claim, done func(*gulmv1.Reply, error)) bool {
+func (c *cache) revokeInUse(l *Claim, done func(*gulmv1.Reply, error)) bool {
 	if !l.toldInUse {
 		return false
 	}
 	l.toldInUse = false
-	c.space.node.core.Pipe.Push(&stream.Request{Done: done, Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number, Flags: uint32(cached)}})
+	c.space.table.core.Pipe.Push(&stream.Request{Done: done, Msg: &gulmv1.Request{Op: gulmv1.Op_OP_IN_USE, Lock: l.number, Flags: uint32(Cached)}})
 	return true
 }
 
 // leaves returns the strongest mode that the node can keep beside what others want.
-func (l *claim) leaves() Mode {
+func (l *Claim) leaves() Mode {
 	for m := l.mode(); m > NL; m-- {
-		if covers(l.mode(), m) && !m.conflicts(l.wanted) {
+		if lockstate.Covers(l.mode(), m) && !m.Conflicts(l.wanted) {
 			return m
 		}
 	}
@@ -85,29 +81,29 @@ func (l *claim) leaves() Mode {
 }
 
 // giveBack keeps a lock in the mode left only, or in that of its caller. The lock is not returning.
-func (c *cache) giveBack(l *claim, left Mode) {
+func (c *cache) giveBack(l *Claim, left Mode) {
 	if l.isUnused() {
 		c.unlist(l)
 		c.unlink(l)
 	}
 	c.space.abandoned++
-	if covers(left, l.owed) {
+	if lockstate.Covers(left, l.owed) {
 		c.finishGiveBack(l, left)
 		return
 	}
 	held := l.owed
-	l.owed, l.returning = meet(held, left), true
-	c.space.node.callbacks.giveBacksDue++
-	c.space.node.callbacks.push(callback{lock: l.user(), held: held, left: l.owed})
+	l.owed, l.returning = lockstate.Meet(held, left), true
+	c.space.table.callbacks.giveBacksDue++
+	c.space.table.callbacks.push(callback{kind: giveBackCallback, lock: l.user(), held: held, left: l.owed})
 }
 
 // afterGiveBack gives a lock back when its OnGiveBack has returned. If that was dropped, the lock is gone and nothing is sent.
-func (c *cache) afterGiveBack(l *claim, left Mode) {
-	n := c.space.node
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
-	n.callbacks.giveBacksDue--
-	n.core.NoteProgress()
+func (c *cache) afterGiveBack(l *Claim, left Mode) {
+	t := c.space.table
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
+	t.callbacks.giveBacksDue--
+	t.core.NoteProgress()
 	if l.awaitsWrite = l.writing; !l.awaitsWrite {
 		c.endReturning(l, left)
 	}
@@ -115,7 +111,7 @@ func (c *cache) afterGiveBack(l *claim, left Mode) {
 
 // writeAhead writes the value block for an unlock or a weakening that OnGiveBack delays. The lock stays with the node until the answer: if the servers
 // refuse the value, pushWrite needs it to invalidate the block.
-func (c *cache) writeAhead(l *claim, left Mode, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
+func (c *cache) writeAhead(l *Claim, left Mode, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
 	l.writing = len(value) > 0
 	l.weakenCached(left, flags, value, func(reply *gulmv1.Reply, err error) {
 		if l.writing = false; l.awaitsWrite {
@@ -129,21 +125,21 @@ func (c *cache) writeAhead(l *claim, left Mode, flags Flag, value []byte, done f
 }
 
 // endReturning goes on after OnGiveBack.
-func (c *cache) endReturning(l *claim, left Mode) {
+func (c *cache) endReturning(l *Claim, left Mode) {
 	l.returning = false
 	if l.returned != nil {
 		close(l.returned)
 		l.returned = nil
 	}
-	if c.space.node.core.Cause() == nil {
+	if c.space.table.core.Cause() == nil {
 		c.finishGiveBack(l, left)
 	}
 }
 
 // finishGiveBack tells the servers. During OnGiveBack the lock's caller may have converted or unlocked it.
-func (c *cache) finishGiveBack(l *claim, left Mode) {
+func (c *cache) finishGiveBack(l *Claim, left Mode) {
 	answered := func(*gulmv1.Reply, error) { c.space.removeAbandoned() }
-	left = join(join(left, l.owed), l.callerMode())
+	left = lockstate.Join(lockstate.Join(left, l.owed), l.CallerMode())
 	switch {
 	case l.in == nil: // it was forgotten meanwhile
 	case !l.isUnused() && l.flushes:
@@ -170,20 +166,20 @@ func (c *cache) finishGiveBack(l *claim, left Mode) {
 
 // weakenCached converts a lock to a mode that it covers, without a new token for its caller. The servers ask again for requests that
 // still wait.
-func (l *claim) weakenCached(left Mode, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
-	l.state.Lower(lockstate.Mode(left))
+func (l *Claim) weakenCached(left Mode, flags Flag, value []byte, done func(*gulmv1.Reply, error)) {
+	l.state.Lower(left)
 	l.wanted = NL
 	l.pushWrite(&gulmv1.Request{Op: gulmv1.Op_OP_CONVERT, Mode: gulmv1.Mode(left), Owner: l.owner}, flags|l.persistent, value, done)
 }
 
 // prepareConversion makes a conversion mean to the servers what it means to its caller. While OnGiveBack
 // has to return first, it returns what is closed then.
-func (c *cache) prepareConversion(l *claim, conversion *call, ask *lockstate.Ask) (busy <-chan struct{}) {
-	used := l.callerMode()
-	least := Mode(ask.Least(l.state.Used()))
+func (c *cache) prepareConversion(l *Claim, conversion *call, ask *lockstate.Ask) (busy <-chan struct{}) {
+	used := l.CallerMode()
+	least := ask.Least(l.state.Used())
 	onlyServersWrite := used < PW && l.mode() >= PW
 	reads := conversion.mode == used && Flag(ask.Flags)&Value != 0
-	if covers(used, conversion.mode) && (l.returning || !covers(least, l.owed)) && (!reads || !onlyServersWrite) {
+	if lockstate.Covers(used, conversion.mode) && (l.returning || !lockstate.Covers(least, l.owed)) && (!reads || !onlyServersWrite) {
 		// OnBlocking may weaken a lock, and must not wait for OnGiveBack, which its own goroutine calls. So the servers keep their mode.
 		if onlyServersWrite {
 			if ask.AwaitsStatus = Flag(ask.Flags)&Value != 0; ask.AwaitsStatus {
@@ -196,7 +192,7 @@ func (c *cache) prepareConversion(l *claim, conversion *call, ask *lockstate.Ask
 		return nil
 	}
 
-	if !l.returning && (l.hasSurplus() || !covers(least, l.owed)) {
+	if !l.returning && (l.hasSurplus() || !lockstate.Covers(least, l.owed)) {
 		c.giveBack(l, least)
 	}
 	if l.returning && l.returned == nil {
@@ -207,120 +203,93 @@ func (c *cache) prepareConversion(l *claim, conversion *call, ask *lockstate.Ask
 
 // prepareWeakening is for a lock that its caller has weakened with these flags, and returns the mode to request. As for a conversion, the servers
 // keep theirs until OnGiveBack.
-func (c *cache) prepareWeakening(l *claim, flags Flag) Mode {
+func (c *cache) prepareWeakening(l *Claim, flags Flag) Mode {
 	l.final, l.persistent = l.final || flags != 0, 0
-	if l.returning || !covers(l.callerMode(), l.owed) {
+	if l.returning || !lockstate.Covers(l.CallerMode(), l.owed) {
 		c.revokeInUse(l, nil)
 		c.answerLater(l, 0)
 		return l.mode()
 	}
-	if !l.callerMode().conflicts(l.wanted) {
+	if !l.CallerMode().Conflicts(l.wanted) {
 		l.wanted = NL
 	}
-	return l.callerMode()
+	return l.CallerMode()
 }
 
 // askValueStatus is for a conversion that cannot ask whether the value block is valid, since the servers would take that for a write. An NL
 // lock asks just before it. Without an answer the block counts as not valid.
-func (c *cache) askValueStatus(l *claim, conversion *call) {
-	n := c.space.node
-	number := n.core.Numbers.Next()
+func (c *cache) askValueStatus(l *Claim, conversion *call) {
+	t := c.space.table
+	number := t.core.Numbers.Next()
 	ask := &gulmv1.Request{Op: gulmv1.Op_OP_LOCK, Lock: number, Lockspace: c.space.core.Number(), Name: []byte(l.name), Flags: uint32(Value | Expedite)}
-	n.core.Pipe.Push(&stream.Request{Msg: ask, Done: func(reply *gulmv1.Reply, _ error) {
+	t.core.Pipe.Push(&stream.Request{Msg: ask, Done: func(reply *gulmv1.Reply, _ error) {
 		if reply.GetOutcome() == gulmv1.Outcome_OUTCOME_GRANTED && l.call == conversion {
 			l.state.ValueStatus(lockstate.Status(reply.GetStatus()))
 		}
 	}})
-	n.core.Pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: number, Flags: uint32(forceUnlock)}})
+	t.core.Pipe.Push(&stream.Request{Msg: &gulmv1.Request{Op: gulmv1.Op_OP_UNLOCK, Lock: number, Flags: uint32(forceUnlock)}})
 }
 
 // forget drops a lock that is not used, and that the servers end by themselves.
-func (c *cache) forget(l *claim) {
+func (c *cache) forget(l *Claim) {
 	if !l.returning {
 		c.unlist(l)
 	}
 	l.remove()
 }
 
-// giveAllBack gives back all locks that are not used.
-func (c *cache) giveAllBack() {
-	for c != nil && c.unused > 0 {
+// GiveAllBack gives back all locks that are not used. The mutex is held.
+func (sp *Space) GiveAllBack() {
+	for c := sp.cache; c != nil && c.unused > 0; {
 		c.giveBack(c.oldestUnused(), NL)
 	}
 }
 
 // flush calls OnGiveBack for a lock, also for the caller that has it, and gives back a surplus mode whose end would invalidate the
 // value block.
-func (c *cache) flush(l *claim) {
+func (c *cache) flush(l *Claim) {
 	c.owe(l)
 	l.final = true // its caller may unlock it meanwhile
 	switch {
 	case l.returning:
 		l.flushes = true
-	case l.owed != NL || l.mode() >= PW && l.callerMode() < PW:
+	case l.owed != NL || l.mode() >= PW && l.CallerMode() < PW:
 		c.giveBack(l, NL)
 	}
 }
 
-// flushAll is flush for the whole lockspace. It returns what is closed when that is done, nil if there is nothing to wait for.
-func (c *cache) flushAll() <-chan struct{} {
-	for _, l := range c.space.node.locks {
-		if l.space == c.space && l.in != nil {
-			c.flush(l)
+// FlushAll is flush for a whole lockspace with a cache. It returns what is closed when that is done, nil if there is nothing to wait for.
+// The mutex is held.
+func (sp *Space) FlushAll() <-chan struct{} {
+	for _, l := range sp.table.claims {
+		if l.space == sp && l.in != nil {
+			sp.cache.flush(l)
 		}
 	}
-	if c.space.abandoned == 0 {
-		return nil
-	}
-	return c.space.awaitNone()
+	return sp.Abandoned()
 }
 
-// giveCacheBack is for the end of the session.
-func (n *Node) giveCacheBack() {
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
-	if n.core.Cause() != nil {
+// GiveCacheBack is for the end of the session.
+func (t *Table) GiveCacheBack() {
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
+	if t.core.Cause() != nil {
 		return
 	}
-	for _, l := range n.locks {
+	for _, l := range t.claims {
 		if l.in != nil {
 			l.space.cache.flush(l)
 		}
 	}
 }
 
-// awaitsGiveBack flushes the locks that callers have unlocked or weakened since giveCacheBack, and reports whether any OnGiveBack has yet
+// AwaitsGiveBack flushes the locks that callers have unlocked or weakened since GiveCacheBack, and reports whether any OnGiveBack has yet
 // to return. The node's lock is held.
-func (n *Node) awaitsGiveBack() bool {
-	for _, l := range n.locks {
+func (t *Table) AwaitsGiveBack() bool {
+	for _, l := range t.claims {
 		if l.in != nil && l.owed != NL {
 			l.space.cache.flush(l)
 		}
 	}
-	return n.core.Cause() == nil && n.callbacks.giveBacksDue > 0
-}
-
-// shedCaches gives back all locks and files that are not used, since the servers hold too many, and reports whether the node has a cache.
-func (n *Node) shedCaches() (some bool) {
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
-	for ls := range n.lockspaces {
-		ls.cache.giveAllBack()
-		ls.delegations.giveBack(false)
-		some = some || ls.cache != nil
-	}
-	return some
-}
-
-// makeRoom is for a request that a limit has refused. It sheds the node's caches, and reports whether the request should be repeated.
-// Caches that are empty may have been shed just after the refusal.
-func (n *Node) makeRoom(ctx context.Context) bool {
-	if !n.shedCaches() {
-		return false
-	}
-	// The caller may be a callback, behind which OnGiveBack waits.
-	ctx, cancel := context.WithTimeout(ctx, roomLimit)
-	defer cancel()
-	n.awaitNoneAbandoned(ctx)
-	return true
+	return t.core.Cause() == nil && t.callbacks.giveBacksDue > 0
 }

@@ -1,4 +1,4 @@
-package session
+package locks
 
 import "slices"
 
@@ -8,19 +8,19 @@ import "slices"
 
 // sharesPlace reports whether the caller of a new lock may get the place of another one: their requests differ in nothing but when they
 // were made.
-func (l *claim) sharesPlace(ask terms) bool {
-	return l.in == nil && l.file == nil && ask.owner == 0 && !ask.hasTimeout && ask.number == 0 && ask.holder == nil && !ask.set && !ask.passesOn
+func (l *Claim) sharesPlace(ask Terms) bool {
+	return l.in == nil && l.onWanted == nil && ask.Owner == 0 && !ask.HasTimeout && ask.Number == 0 && ask.Rules == nil && !ask.InSet && !ask.PassesOn
 }
 
 // enterQueue records that the servers have queued the request for a new lock.
-func (l *claim) enterQueue() {
+func (l *Claim) enterQueue() {
 	if l.call.sharesPlace && !slices.Contains(l.space.queued[l.name], l) { // a declined grant repeats the request
 		l.space.queued[l.name] = append(l.space.queued[l.name], l)
 	}
 }
 
 // leaveQueue is called at the end of such a request.
-func (l *claim) leaveQueue(c *call) {
+func (l *Claim) leaveQueue(c *call) {
 	queue := l.space.queued[l.name]
 	i := slices.Index(queue, l)
 	switch {
@@ -33,7 +33,7 @@ func (l *claim) leaveQueue(c *call) {
 }
 
 // passPlace lets the next caller that waits for the same have the place of a call that is given up.
-func (l *claim) passPlace(c *call) {
+func (l *Claim) passPlace(c *call) {
 	queue := l.space.queued[l.name]
 	own := slices.Index(queue, l)
 	if !l.state.Queued() || own < 0 || l.blocks {
@@ -47,7 +47,7 @@ func (l *claim) passPlace(c *call) {
 		}
 		queue[own], queue[i] = o, l
 		l.number, o.number = o.number, l.number
-		l.space.node.locks[l.number], l.space.node.locks[o.number] = l, o
+		l.space.table.claims[l.number], l.space.table.claims[o.number] = l, o
 		c.req, d.req = d.req, c.req
 		c.req.Done, d.req.Done = d.req.Done, c.req.Done
 		return

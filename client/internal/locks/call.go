@@ -1,4 +1,4 @@
-package session
+package locks
 
 import (
 	"cmp"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/internal/core"
+	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/lockstate"
 	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -21,7 +22,7 @@ type call struct {
 	mode Mode
 	// from and wasDemoted are the caller's mode and the lock's demotion before the call.
 	wasDemoted bool
-	from       lockstate.Mode
+	from       Mode
 	// passesOn: OnResult gets the result, and with tellsWait also ErrWaits.
 	passesOn, tellsWait bool
 	flags               Flag
@@ -44,10 +45,10 @@ func newCall(op gulmv1.Op, mode Mode) *call {
 // isLock reports whether the call is for a new lock, and not for a conversion.
 func (c *call) isLock() bool { return c.op == gulmv1.Op_OP_LOCK }
 
-// request sends a LOCK or CONVERT request, and waits until it is granted or refused, or ctx
+// Request sends a LOCK or CONVERT request, and waits until it is granted or refused, or ctx
 // ends.
-func (l *Lock) request(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) error {
-	ctx, cancel := ask.limit(ctx)
+func (l *Lock) Request(ctx context.Context, op gulmv1.Op, mode Mode, ask Terms) error {
+	ctx, cancel := ask.Limit(ctx)
 	defer cancel()
 	c, err := l.begin(ctx, op, mode, ask)
 	if err != nil {
@@ -58,14 +59,14 @@ func (l *Lock) request(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) 
 
 // begin queues a LOCK or CONVERT request. It waits only if too many requests are without an answer, and
 // for the withdrawal of an earlier request for the lock.
-func (l *Lock) begin(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) (*call, error) {
-	if !mode.valid() {
-		return nil, gulmerr.New(ErrInvalid, "%v is not a mode", mode)
+func (l *Lock) begin(ctx context.Context, op gulmv1.Op, mode Mode, ask Terms) (*call, error) {
+	if !mode.Valid() {
+		return nil, gulmerr.New(gulmerr.ErrInvalid, "%v is not a mode", mode)
 	}
 	if c := l.space.cache; c.writesBack() && op == gulmv1.Op_OP_CONVERT { // only once: startCall may wait for that OnGiveBack
-		l.space.node.core.Mu.Lock()
-		c.owe(l.claim)
-		l.space.node.core.Mu.Unlock()
+		l.space.table.core.Mu.Lock()
+		c.owe(l.Claim)
+		l.space.table.core.Mu.Unlock()
 	}
 	for {
 		c, busy, err := l.startCall(ctx, op, mode, ask)
@@ -82,19 +83,19 @@ func (l *Lock) begin(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) (*
 
 // startCall queues a LOCK or CONVERT request. While an abandoned one is being withdrawn, or OnGiveBack comes first, it
 // returns nil and what is closed when that has ended.
-func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms) (c *call, busy <-chan struct{}, err error) {
-	n := l.space.node
-	slot, err := n.core.TakeSlot(ctx)
+func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask Terms) (c *call, busy <-chan struct{}, err error) {
+	t := l.space.table
+	slot, err := t.core.TakeSlot(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
 	defer slot.ReleaseUnused()
 	c = newCall(op, mode)
-	if c.passesOn, c.tellsWait = ask.passesOn, ask.tellsWait; !c.passesOn {
+	if c.passesOn, c.tellsWait = ask.PassesOn, ask.TellsWait; !c.passesOn {
 		c.unwanted = ctx.Done()
 	}
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
 
 	if busy, err := l.checkReady(c.isLock()); busy != nil || err != nil {
 		return nil, busy, err
@@ -102,32 +103,34 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 	if err := ask.check(op, mode); err != nil && !l.isKernels() {
 		return nil, nil, err
 	}
-	l.noteGulmHold()
-	ask.flags |= l.valueFlag(mode, ask.flags)
-	input := lockstate.Ask{Mode: lockstate.Mode(mode), Write: lockstate.Write{Flags: uint32(ask.flags)}}
+	if l.rules != nil {
+		l.rules.Request()
+	}
+	ask.Flags |= l.valueFlag(mode, ask.Flags)
+	input := lockstate.Ask{Mode: mode, Write: lockstate.Write{Flags: uint32(ask.Flags)}}
 	if l.in != nil {
-		if busy = l.space.cache.prepareConversion(l.claim, c, &input); busy != nil {
+		if busy = l.space.cache.prepareConversion(l.Claim, c, &input); busy != nil {
 			return nil, busy, nil
 		}
-		l.final = l.final || ask.flags&^noQueue != 0 || ask.owner != 0
-		l.owner, l.persistent = cmp.Or(ask.owner, l.owner), ask.flags&Persistent
-		ask.flags = Flag(input.Flags)
+		l.final = l.final || ask.Flags&^NoQueue != 0 || ask.Owner != 0
+		l.owner, l.persistent = cmp.Or(ask.Owner, l.owner), ask.Flags&Persistent
+		ask.Flags = Flag(input.Flags)
 	}
-	c.flags, c.from, c.wasDemoted = ask.flags, l.state.Used(), l.state.Demoted()
+	c.flags, c.from, c.wasDemoted = ask.Flags, l.state.Used(), l.state.Demoted()
 	msg := &gulmv1.Request{Op: op}
-	if err := ask.write(msg); err != nil {
+	if err := ask.Write(msg); err != nil {
 		return nil, nil, err
 	}
 	if c.isLock() {
 		l.add()
 		msg.Lockspace, msg.Name = l.space.core.Number(), []byte(l.name)
-		msg.Announce = n.cfg.announcement(l.space.name, l.name, mode)
+		msg.Announce = t.announce(l.space.name, l.name, mode)
 		if l.entersCache(ask) {
-			l.space.cache.begin(l.claim, ask)
+			l.space.cache.begin(l.Claim, ask)
 		}
 		c.sharesPlace = l.sharesPlace(ask)
 	} else {
-		if input.Write, err = l.toWrite(ask.flags, mode); err != nil {
+		if input.Write, err = l.toWrite(ask.Flags, mode); err != nil {
 			return nil, nil, err
 		}
 		c.flags = Flag(input.Flags)
@@ -135,12 +138,12 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 	}
 	msg.Lock, msg.Mode, msg.Value = l.number, gulmv1.Mode(l.state.Begin(input)), input.Value
 
-	if ask.flags&Persistent != 0 {
-		n.usesPersistent = true
+	if ask.Flags&Persistent != 0 {
+		t.usesPersistent = true
 	}
-	c.req = &stream.Request{Msg: msg, Of: l.claim, Droppable: !c.passesOn, HasSlot: slot.Use(), Done: l.handleReply}
+	c.req = &stream.Request{Msg: msg, Of: l.Claim, Droppable: !c.passesOn, HasSlot: slot.Use(), Done: l.handleReply}
 	l.call = c
-	n.core.Pipe.Push(c.req)
+	t.core.Pipe.Push(c.req)
 	return c, nil, nil
 }
 
@@ -148,21 +151,24 @@ func (l *Lock) startCall(ctx context.Context, op gulmv1.Op, mode Mode, ask terms
 // being withdrawn, or why the call cannot start.
 func (l *Lock) checkReady(isLock bool) (busy <-chan struct{}, err error) {
 	switch {
-	case l.space.node.core.Cause() != nil:
-		return nil, l.space.node.core.Cause()
-	case l.space.node.drained:
-		return nil, ErrClosed
+	case l.space.table.core.Cause() != nil:
+		return nil, l.space.table.core.Cause()
+	case l.space.table.drained:
+		return nil, live.ErrClosed
 	case isLock && !l.space.core.IsJoined():
-		return nil, ErrNoLockspace
-	case !isLock && (!l.isHeld() || l.isKept()):
-		return nil, ErrNotHeld
+		return nil, gulmerr.ErrNoLockspace
+	case !isLock && (!l.IsHeld() || l.isKept()):
+		return nil, gulmerr.ErrNotHeld
 	case l.space.core.LeaseError() != nil:
-		return nil, ErrLeaseExpired
+		return nil, core.ErrLeaseExpired
 	}
 
 	other := l // whose call must have ended
 	if isLock {
-		other = l.space.gulm.lockOf(l.holder)
+		if l.rules == nil {
+			return nil, nil
+		}
+		other = l.rules.Earlier()
 	}
 	if other == nil {
 		return nil, nil
@@ -174,21 +180,21 @@ func (l *Lock) checkReady(isLock bool) (busy <-chan struct{}, err error) {
 	case other.call != nil && other.call.abandoned:
 		return other.call.ended, nil
 	case other.call != nil || isLock:
-		return nil, ErrBusy
+		return nil, gulmerr.ErrBusy
 	}
 	return nil, nil
 }
 
 // add gives a new lock its number and puts it into the tables of the node.
 func (l *Lock) add() {
-	n := l.space.node
+	t := l.space.table
 	if l.number == 0 {
-		l.number = n.core.Numbers.Next()
+		l.number = t.core.Numbers.Next()
 	}
-	n.locks[l.number] = l.claim
+	t.claims[l.number] = l.Claim
 	l.space.locks++
-	if l.holder != nil {
-		l.space.gulm.locks[*l.holder] = l
+	if l.rules != nil {
+		l.rules.Add(l)
 	}
 }
 
@@ -200,8 +206,8 @@ func (l *Lock) awaitCall(ctx context.Context, c *call) error {
 		if err = c.err; c.abandoned { // see abandonUnwanted
 			err = l.leaveCall(c, context.Cause(ctx))
 		}
-	case <-l.space.node.core.Leaving():
-		err = l.leaveCall(c, ErrClosed)
+	case <-l.space.table.core.Leaving():
+		err = l.leaveCall(c, live.ErrClosed)
 	case <-ctx.Done():
 		err = l.leaveCall(c, context.Cause(ctx))
 	}
@@ -215,7 +221,7 @@ func (l *Lock) awaitCall(ctx context.Context, c *call) error {
 	switch {
 	case err == nil:
 	case c.isLock():
-		l.giveUp()
+		l.GiveUp()
 	default:
 		return l.withhold(c, err)
 	}
@@ -224,9 +230,9 @@ func (l *Lock) awaitCall(ctx context.Context, c *call) error {
 
 // withhold is for a conversion that was granted, but fails for its caller with err.
 func (l *Lock) withhold(c *call, err error) error {
-	n := l.space.node
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
+	t := l.space.table
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
 	if l.isKept() {
 		return err
 	}
@@ -235,13 +241,13 @@ func (l *Lock) withhold(c *call, err error) error {
 	return l.withDemotion(err)
 }
 
-// giveUp releases a lock that was granted for a call that fails. Every failure path uses it instead of Unlock, which would also release
+// GiveUp releases a lock that was granted for a call that fails. Every failure path uses it instead of Unlock, which would also release
 // an inherited lock. The channel is closed when the servers have answered.
-func (l *Lock) giveUp() <-chan struct{} {
-	n := l.space.node
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
-	if n.core.Cause() != nil || !l.isHeld() || l.call != nil || l.isKept() {
+func (l *Lock) GiveUp() <-chan struct{} {
+	t := l.space.table
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
+	if t.core.Cause() != nil || !l.IsHeld() || l.call != nil || l.isKept() {
 		gone := make(chan struct{})
 		close(gone)
 		return gone
@@ -253,7 +259,7 @@ func (l *Lock) giveUp() <-chan struct{} {
 
 // releaseUnused releases a lock that no caller has ever had. One that an earlier process has left to this node
 // stays with the node. The channel is closed when the servers have answered.
-func (l *claim) releaseUnused() <-chan struct{} {
+func (l *Claim) releaseUnused() <-chan struct{} {
 	answered := make(chan struct{})
 	l.release(AdoptOrphan, nil, func(*gulmv1.Reply, error) {
 		l.space.removeAbandoned()
@@ -264,14 +270,14 @@ func (l *claim) releaseUnused() <-chan struct{} {
 
 // awaitVerdict withdraws a queued conversion that may have cost the lock its mode, and waits briefly for the answer. Few have, but without the answer
 // the lock counts as demoted, which ends the work under its context.
-func (l *claim) awaitVerdict(c *call) {
-	n := l.space.node
-	n.core.Mu.Lock()
+func (l *Claim) awaitVerdict(c *call) {
+	t := l.space.table
+	t.core.Mu.Lock()
 	inDoubt := l.call == c && l.state.Queued() && l.state.Relied() != l.state.Used()
 	if inDoubt {
 		l.withdraw()
 	}
-	n.core.Mu.Unlock()
+	t.core.Mu.Unlock()
 	if inDoubt {
 		select {
 		case <-c.ended:
@@ -281,30 +287,30 @@ func (l *claim) awaitVerdict(c *call) {
 }
 
 // leaveCall is for a caller that stops waiting. It returns the call's result, which is why unless the call has ended by itself.
-func (l *claim) leaveCall(c *call, why error) error {
+func (l *Claim) leaveCall(c *call, why error) error {
 	l.awaitVerdict(c)
-	n := l.space.node
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
+	t := l.space.table
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
 	if l.call == c {
 		l.abandon()
 		l.publish()
 	}
-	if c.abandoned || errors.Is(c.err, ErrCanceled) {
+	if c.abandoned || errors.Is(c.err, gulmerr.ErrCanceled) {
 		return l.withDemotion(why)
 	}
 	return c.err
 }
 
 // abandonUnwanted abandons the call if its context has ended, so that what follows a cancel does not depend on when that caller wakes up.
-func (l *claim) abandonUnwanted() {
+func (l *Claim) abandonUnwanted() {
 	if core.IsClosed(l.call.unwanted) {
 		l.abandon()
 	}
 }
 
 // abandon starts to withdraw the call, whose caller gets no result.
-func (l *claim) abandon() {
+func (l *Claim) abandon() {
 	c := l.call
 	if c.abandoned {
 		return
@@ -319,14 +325,14 @@ func (l *claim) abandon() {
 }
 
 // withdraw cancels the call: it fails with ErrCanceled unless it is granted before.
-func (l *claim) withdraw() { l.follow(l.state.Cancel(l.retract()), nil) }
+func (l *Claim) withdraw() { l.follow(l.state.Cancel(l.retract()), nil) }
 
 // retract takes the call's request back if the servers cannot know it.
-func (l *claim) retract() bool {
-	return l.state.MayRetract() && l.space.node.core.Pipe.RemoveUnsent(l.call.req)
+func (l *Claim) retract() bool {
+	return l.state.MayRetract() && l.space.table.core.Pipe.RemoveUnsent(l.call.req)
 }
 
-func (l *claim) cancelRequest() *stream.Request {
+func (l *Claim) cancelRequest() *stream.Request {
 	return &stream.Request{
 		Msg:  &gulmv1.Request{Op: gulmv1.Op_OP_CANCEL, Lock: l.number},
 		Of:   l,
@@ -335,7 +341,7 @@ func (l *claim) cancelRequest() *stream.Request {
 }
 
 // handleReply takes the reply to the call's request.
-func (l *claim) handleReply(reply *gulmv1.Reply, err error) {
+func (l *Claim) handleReply(reply *gulmv1.Reply, err error) {
 	if reply.GetOutcome() == gulmv1.Outcome_OUTCOME_GRANTED && l.declines(reply) {
 		return
 	}
@@ -351,7 +357,7 @@ func (l *claim) handleReply(reply *gulmv1.Reply, err error) {
 }
 
 // handleEvent takes an event of the lock.
-func (l *claim) handleEvent(e *gulmv1.Event) {
+func (l *Claim) handleEvent(e *gulmv1.Event) {
 	if e.GetKind() == gulmv1.EventKind_EVENT_KIND_GRANTED && l.state.Queued() && l.declines(e) {
 		return
 	}
@@ -370,13 +376,13 @@ func (l *claim) handleEvent(e *gulmv1.Event) {
 }
 
 // follow does what the lock's state machine asks for. failure is the error for lockstate.Failed.
-func (l *claim) follow(out lockstate.Output, failure error) {
-	n, c := l.space.node, l.call
+func (l *Claim) follow(out lockstate.Output, failure error) {
+	t, c := l.space.table, l.call
 	switch out.Send {
 	case lockstate.SendCancel:
-		n.core.Pipe.Push(l.cancelRequest())
+		t.core.Pipe.Push(l.cancelRequest())
 	case lockstate.SendAcknowledge:
-		n.core.AcknowledgeEnd(l.number)
+		t.core.AcknowledgeEnd(l.number)
 	case lockstate.SendRelease:
 		l.space.abandoned++ // the call counts until failCall, and this until its reply
 		l.releaseUnused()
@@ -386,27 +392,29 @@ func (l *claim) follow(out lockstate.Output, failure error) {
 	case lockstate.Waits:
 		l.enterQueue()
 		if c.tellsWait {
-			n.callbacks.push(callback{lock: l.user(), result: &call{err: ErrWaits}})
+			t.callbacks.push(callback{kind: resultCallback, lock: l.user(), err: ErrWaits})
 		}
 		l.warnOfForgotten()
 	case lockstate.OldToken:
-		n.core.Log.Error("grant is ignored: its fencing token is not new", "lockspace", l.space.name, "resource", l.name)
+		t.core.Log.Error("grant is ignored: its fencing token is not new", "lockspace", l.space.name, "resource", l.name)
 	case lockstate.Granted:
 		l.grantCall(c, out)
 	case lockstate.Failed:
 		l.failCall(c, failure)
 	case lockstate.Canceled:
-		l.failCall(c, ErrCanceled)
+		l.failCall(c, gulmerr.ErrCanceled)
 	case lockstate.OtherMode:
-		l.failCall(c, gulmerr.New(ErrBusy, "an earlier process has requested %v", l.mode()))
+		l.failCall(c, gulmerr.New(gulmerr.ErrBusy, "an earlier process has requested %v", l.mode()))
 	}
 }
 
 // grantCall ends a call with success.
-func (l *claim) grantCall(c *call, out lockstate.Output) {
+func (l *Claim) grantCall(c *call, out lockstate.Output) {
 	if out.Read > 0 {
 		l.space.valueLen = out.Read
-		l.noteGulmRead()
+		if l.rules != nil {
+			l.rules.Read(&l.state)
+		}
 	}
 	if l.in != nil {
 		l.space.cache.granted(l, out.Surplus)
@@ -417,7 +425,7 @@ func (l *claim) grantCall(c *call, out lockstate.Output) {
 }
 
 // failCall ends a call without success. A new lock is gone, a converted one stays.
-func (l *claim) failCall(c *call, err error) {
+func (l *Claim) failCall(c *call, err error) {
 	l.publish()
 	l.endCall(c, l.withDemotion(err))
 	if !c.isLock() {
@@ -432,7 +440,7 @@ func (l *claim) failCall(c *call, err error) {
 }
 
 // withDemotion adds ErrDemoted to the error of a conversion, if Valid reports it.
-func (l *claim) withDemotion(err error) error {
+func (l *Claim) withDemotion(err error) error {
 	if l.state.Demoted() {
 		return fmt.Errorf("%w; %w", err, ErrDemoted)
 	}
@@ -440,12 +448,12 @@ func (l *claim) withDemotion(err error) error {
 }
 
 // endCall lets the caller return err.
-func (l *claim) endCall(c *call, err error) {
+func (l *Claim) endCall(c *call, err error) {
 	l.leaveQueue(c)
 	l.call = nil
 	c.err = err
 	close(c.ended)
 	if c.passesOn {
-		l.space.node.callbacks.push(callback{lock: l.user(), result: c})
+		l.space.table.callbacks.push(callback{kind: resultCallback, lock: l.user(), op: c.op, err: err})
 	}
 }

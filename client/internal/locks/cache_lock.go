@@ -1,4 +1,4 @@
-package session
+package locks
 
 import (
 	"slices"
@@ -10,34 +10,34 @@ import (
 
 // entersCache reports whether the cache follows a new lock. It leaves out delegations of files, which have their own cachedLock, and the
 // kernel's locks.
-func (l *claim) entersCache(ask terms) bool {
-	if l.cachedLock != &notCached || ask.number != 0 {
+func (l *Claim) entersCache(ask Terms) bool {
+	if l.cachedLock != &notCached || ask.Number != 0 {
 		return false
 	}
-	return l.space.cache.writesBack() || ask.flags&cached != 0 && !ask.passesOn
+	return l.space.cache.writesBack() || ask.Flags&Cached != 0 && !ask.PassesOn
 }
 
 // begin counts a lock that is requested. Without the flag cached, it only stays until OnGiveBack has returned.
-func (c *cache) begin(l *claim, ask terms) {
+func (c *cache) begin(l *Claim, ask Terms) {
 	in := c.names[l.name]
 	if in == nil {
 		in = &cachedName{}
 		c.names[l.name] = in
 	}
 	in.locks++
-	final := ask.flags&cached == 0
-	l.cachedLock = &cachedLock{in: in, final: final, toldInUse: final, owner: ask.owner, persistent: ask.flags & Persistent}
+	final := ask.Flags&Cached == 0
+	l.cachedLock = &cachedLock{in: in, final: final, toldInUse: final, owner: ask.Owner, persistent: ask.Flags & Persistent}
 	if in.first == nil && !final {
 		in.first = l
 	}
 }
 
 // granted notes a grant by the servers.
-func (c *cache) granted(l *claim, leavesSurplus bool) {
+func (c *cache) granted(l *Claim, leavesSurplus bool) {
 	if l.in.passed = 0; leavesSurplus {
 		c.answerLater(l, 0)
 	}
-	if !l.mode().conflicts(l.wanted) {
+	if !l.mode().Conflicts(l.wanted) {
 		l.wanted = NL
 	}
 	if c.Hold > 0 {
@@ -46,7 +46,7 @@ func (c *cache) granted(l *claim, leavesSurplus bool) {
 }
 
 // drop forgets a lock that the node does not hold any more. Who has waited for it asks the servers.
-func (c *cache) drop(l *claim) {
+func (c *cache) drop(l *Claim) {
 	in := l.in
 	l.in = nil
 	c.unlink(l)
@@ -64,7 +64,7 @@ func (c *cache) tidy(name string) {
 
 // end is for a lock that is not passed on. Of those who have waited for it, the first one asks the servers, and the others
 // wait for that one.
-func (in *cachedName) end(l *claim) {
+func (in *cachedName) end(l *Claim) {
 	if in.first != l {
 		return
 	}
@@ -81,20 +81,16 @@ func (in *cachedName) answer(at int, l *Lock) {
 }
 
 // pass gives a lock that the node holds to another caller.
-func (c *cache) pass(l *claim, mode Mode) *Lock {
-	if c.spares == 0 { // several at once are cheaper
-		c.spare, c.spares = new([spareLocks]Lock), spareLocks
-	}
-	c.spares--
-	to := &c.spare[c.spares]
-	to.claim, to.reused = l, true
+func (c *cache) pass(l *Claim, mode Mode) *Lock {
+	to := c.space.handles.Later()
+	to.Claim, to.reused = l, true
 	to.held.v.Store(heldAsGranted)
 
 	l.later = to
-	l.state.Pass(lockstate.Mode(mode))
+	l.state.Pass(mode)
 	c.space.locks++
 	l.in.first = l
-	if l.wanted != NL && mode.conflicts(l.wanted) {
+	if l.wanted != NL && mode.Conflicts(l.wanted) {
 		l.blockedMode, l.blocks = l.wanted, true
 		l.passBlocked()
 	}
@@ -102,7 +98,7 @@ func (c *cache) pass(l *claim, mode Mode) *Lock {
 }
 
 // endUse takes the lock from its caller, whose Lock stays unlocked.
-func (l *claim) endUse() {
+func (l *Claim) endUse() {
 	user := l.user()
 	user.held.v.Store(notHeld)
 	user.lastToken = l.state.Token()
@@ -115,7 +111,7 @@ func (l *claim) endUse() {
 
 // unlock takes a lock back from its caller, and reports false if it has to be released at once. done, unless nil, is called when other
 // nodes can rely on the unlock.
-func (c *cache) unlock(l *claim, flags Flag, write lockstate.Write, done func(*gulmv1.Reply, error)) bool {
+func (c *cache) unlock(l *Claim, flags Flag, write lockstate.Write, done func(*gulmv1.Reply, error)) bool {
 	c.owe(l)
 	l.final = l.final || flags != 0 || l.mode() == NL
 	if !l.final && !l.returning && c.passOn(l) {
@@ -158,9 +154,9 @@ func (c *cache) unlock(l *claim, flags Flag, write lockstate.Write, done func(*g
 }
 
 // passOn gives a lock to the next caller that waits for it, and reports false if there is none, or others come first.
-func (c *cache) passOn(l *claim) bool {
+func (c *cache) passOn(l *Claim) bool {
 	in := l.in
-	if in.first != l || len(in.waiters) == 0 || in.passed >= maxPassed || !covers(l.mode(), in.waiters[0].mode) {
+	if in.first != l || len(in.waiters) == 0 || in.passed >= maxPassed || !lockstate.Covers(l.mode(), in.waiters[0].mode) {
 		return false
 	}
 	if l.wanted != NL {
@@ -205,7 +201,7 @@ func (in *cachedName) sendOn() {
 }
 
 // list adds a lock to those that are not used.
-func (c *cache) list(l *claim) {
+func (c *cache) list(l *Claim) {
 	l.state.Keep()
 	l.round = c.round
 	l.in.unused = append(l.in.unused, l)
@@ -224,7 +220,7 @@ func (c *cache) list(l *claim) {
 
 // unlist takes a lock out of those that are not used. It keeps its place in the order: most locks that are taken again
 // are soon unlocked, and the newest one need not be moved then.
-func (c *cache) unlist(l *claim) {
+func (c *cache) unlist(l *Claim) {
 	in := l.in
 	last := len(in.unused) - 1
 	in.unused[slices.Index(in.unused, l)] = in.unused[last]
@@ -234,7 +230,7 @@ func (c *cache) unlist(l *claim) {
 }
 
 // unlink takes a lock out of the order, if it is there.
-func (c *cache) unlink(l *claim) {
+func (c *cache) unlink(l *Claim) {
 	switch {
 	case l.older != nil:
 		l.older.newer = l.newer
@@ -252,7 +248,7 @@ func (c *cache) unlink(l *claim) {
 }
 
 // oldestUnused returns the lock that was not used for the longest time, nil if all are in use.
-func (c *cache) oldestUnused() *claim {
+func (c *cache) oldestUnused() *Claim {
 	for c.oldest != nil && !c.oldest.isUnused() {
 		c.unlink(c.oldest)
 	}
@@ -274,11 +270,11 @@ func (c *cache) settle(now time.Time) time.Time {
 
 	if !now.Before(c.nextRound) {
 		c.round++
-		c.nextRound = now.Add(c.Idle / idleParts)
-		for l := c.oldestUnused(); l != nil && c.round-l.round > idleParts; l = c.oldestUnused() {
+		c.nextRound = now.Add(c.Idle / IdleParts)
+		for l := c.oldestUnused(); l != nil && c.round-l.round > IdleParts; l = c.oldestUnused() {
 			c.giveBack(l, NL)
 		}
-		c.space.delegations.settle(c.round)
+		c.OnRound(c.round)
 	}
 	next := c.nextRound
 	for _, a := range c.asked {

@@ -2,9 +2,11 @@ package machine
 
 import (
 	"fmt"
+	"time"
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/route"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -70,4 +72,18 @@ func (l *Login) CallAttached(call func(*grpc.ClientConn) error) error {
 // ConnectDirect is Connect for calls that the server itself is to answer, even if it is not the master.
 func (l *Login) ConnectDirect(addr string) (*grpc.ClientConn, error) {
 	return l.core.Servers.Connect(route.Way{Addr: addr, Forwards: false})
+}
+
+// Proven returns the present proof of life, for LongestSilence.
+func (l *Login) Proven() time.Duration { return live.Proven(l.cfg.RunDir) }
+
+// LongestSilence returns the longest silence in which the node has lost its locks since a result of Proven, also under an earlier
+// process. One that still lasts does not count.
+func (l *Login) LongestSilence(proven time.Duration) time.Duration {
+	return live.LongestSilence(l.cfg.RunDir, proven)
+}
+
+// Allow returns a timeout for so many answers of the master in a row: limit, or twice their measured time if that is longer.
+func (l *Login) Allow(limit time.Duration, answers int) time.Duration {
+	return l.core.Servers.Allow(limit, answers)
 }

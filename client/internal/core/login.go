@@ -87,6 +87,7 @@ func (s *Session) Accept(reply *gulmv1.LoginReply) error {
 		inFlight = min(inFlight, int(most))
 	}
 	s.Pipe = stream.NewPipeline(inFlight, s.cfg.BatchLimit)
+	s.firstUsed = s.Pipe.SetFirst(reply.GetFirst())
 	s.Live = live.New(d, s.owner.Changed)
 	return nil
 }
@@ -99,17 +100,23 @@ func (s *Session) SetNames(node, cluster string) {
 
 // Start starts the session's goroutines. It takes over the link.
 func (s *Session) Start(master route.Link, tap Tap) {
-	s.tap, s.first = tap, master.Addr
+	s.tap, s.loginPeer = tap, master.Addr
 	s.Health = live.NewHealth(s.Log, s.Live, func(why error) { s.Stream.Cut(why) })
 	s.Stream = stream.New(stream.Config{Session: streamSession{s}, Servers: s.Servers, Live: s.Live, Health: s.Health, Log: s.Log, Local: s.cfg.Local})
 	s.Running.Go(func() { s.Live.Run(s.ctx) })
-	s.Running.Go(func() { s.Stream.Run(s.ctx, master) })
+	s.Running.Go(func() {
+		select {
+		case <-s.firstUsed:
+		case <-s.ctx.Done():
+		}
+		s.Stream.Run(s.ctx, master)
+	})
 	s.Running.Go(func() { s.Servers.ShowRenewed(s.ctx) })
 	s.Running.Go(func() { s.Servers.WatchPaths(s.ctx) })
 }
 
-// FirstMaster returns the address of the server that has taken the login.
-func (s *Session) FirstMaster() string { return s.first }
+// LoginPeer returns the address of the server that has taken the login.
+func (s *Session) LoginPeer() string { return s.loginPeer }
 
 // quietFirstHeartbeat is how long a login waits for its first heartbeat before the log says so.
 const quietFirstHeartbeat = 5 * time.Second

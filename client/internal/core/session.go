@@ -40,8 +40,11 @@ type Session struct {
 	cfg   Config
 	owner Owner
 	tap   Tap
-	// first is the server that has taken the login.
-	first         string
+	// loginPeer is the server that has taken the login.
+	loginPeer string
+	// firstUsed is closed when the replies that came with the login have found their requests. The stream starts then.
+	firstUsed <-chan struct{}
+
 	number        uint64
 	incarnation   uint64
 	heartbeatRate time.Duration // as at the login

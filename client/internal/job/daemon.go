@@ -15,16 +15,13 @@ import (
 	"lock_gulmd/client/internal/live"
 	"lock_gulmd/client/internal/route"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/names"
 )
 
-// DefaultSocket is where the node daemon listens.
-const DefaultSocket = "/run/gulm/node.sock"
-
-// socketVariable is the environment variable with the path of another socket.
-const socketVariable = "GULM_SOCKET"
-
 // FindSocket returns the socket of the node daemon for an application that has set this one, or "".
-func FindSocket(set string) string { return cmp.Or(set, os.Getenv(socketVariable), DefaultSocket) }
+func FindSocket(set string) string {
+	return cmp.Or(set, os.Getenv(names.SocketVariable), names.DefaultSocket)
+}
 
 // DialUnix connects to the node daemon.
 func DialUnix(ctx context.Context, path string) (net.Conn, error) {

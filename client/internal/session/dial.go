@@ -114,6 +114,6 @@ func (n *Node) start(ctx context.Context) error {
 		lost, logoutErr := n.logout(ctx, core.LogoutMinimum, core.Unusable)
 		return errors.Join(err, lost.addTo(logoutErr))
 	}
-	n.core.Log.Info("node logged in", "peer", n.core.FirstMaster(), "incarnation", n.core.Incarnation())
+	n.core.Log.Info("node logged in", "peer", n.core.LoginPeer(), "incarnation", n.core.Incarnation())
 	return nil
 }

@@ -5,10 +5,11 @@ import (
 
 	"lock_gulmd/client/internal/job"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
 )
 
 // DefaultSocket is where the node daemon listens.
-const DefaultSocket = "/run/gulm/node.sock"
+const DefaultSocket = names.DefaultSocket
 
 // ProgramEnd says what the end of a program means for its locks, if it has not logged out.
 type ProgramEnd int

@@ -40,12 +40,7 @@ func (n *Node) Join(ctx context.Context, name string, opts JoinOptions) (*Locksp
 	if opts.Cache != nil && n.cfg.OnEnd == KeepLocks {
 		return nil, fmt.Errorf("join lockspace %q: %w", name, errCacheKeeps)
 	}
-	msg := &gulmv1.Request{
-		Op: gulmv1.Op_OP_JOIN, Name: []byte(name), Policy: gulmv1.Policy(opts.Policy),
-		Flags: opts.flags(), ValueLen: uint32(opts.ValueLen),
-		LeaseMs: uint32((opts.Lease + time.Millisecond - 1) / time.Millisecond),
-	}
-	sp, err := n.core.Join(ctx, msg, opts.Lease, func(sp *core.Space) core.SpaceOwner { return spaceOwner{n.newLockspace(sp, opts)} })
+	sp, err := n.core.Join(ctx, opts.request(name), opts.Lease, func(sp *core.Space) core.SpaceOwner { return spaceOwner{n.newLockspace(sp, opts)} })
 	if err != nil {
 		return nil, fmt.Errorf("join lockspace %q: %w", name, err)
 	}
@@ -95,6 +90,14 @@ func (o *JoinOptions) check(name string) error {
 			o.Lease, name, maxLease)
 	}
 	return nil
+}
+
+// request returns the request to join.
+func (o *JoinOptions) request(name string) *gulmv1.Request {
+	return &gulmv1.Request{
+		Op: gulmv1.Op_OP_JOIN, Name: []byte(name), Policy: gulmv1.Policy(o.Policy), Flags: o.flags(), ValueLen: uint32(o.ValueLen),
+		LeaseMs: uint32((o.Lease + time.Millisecond - 1) / time.Millisecond),
+	}
 }
 
 // flags returns the bits of JoinFlag.

@@ -9,6 +9,7 @@ import (
 // Names of package machine.
 type (
 	KernelDLM    = machine.KernelDLM
+	Machine      = machine.Login
 	NodeWait     = machine.NodeWait
 	SilentPeer   = machine.SilentPeer
 	View         = machine.View

@@ -112,6 +112,8 @@ type Config struct {
 	election election
 	// run names the lock of that session for the node daemon.
 	run *gulmv1.Run
+	// first is LoginRequest.first.
+	first []*gulmv1.Request
 
 	// armWatchdog is set by tests; see watchdog.Config.
 	armWatchdog func(path string, timeout time.Duration) (watchdog.Device, time.Duration, error)
@@ -200,7 +202,7 @@ func (c *Config) route() *route.Config { return new(c.core().Config) }
 // application returns the settings for a login through the node daemon.
 func (c *Config) application() job.Application {
 	return job.Application{SinceBoot: c.SinceBoot, AwaitsDaemon: c.stands, Request: &gulmv1.LoginRequest{
-		Process: c.Process, Locked: c.Locked, Job: c.job, Run: c.run,
+		Process: c.Process, Locked: c.Locked, Job: c.job, Run: c.run, First: c.first,
 		Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(c.OnEnd), LeaseMs: c.Lease.Milliseconds()},
 	}}
 }

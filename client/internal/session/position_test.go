@@ -16,6 +16,7 @@ import (
 	"lock_gulmd/client/internal/logpos"
 	"lock_gulmd/client/machine"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/names"
 )
 
 // unknownPosition is what LogPosition returns for that.
@@ -133,7 +134,7 @@ func TestLogPosition_IsThatOfOneNodeAndBoot(t *testing.T) {
 func TestDial_PrivateDirectoryIfTheRunDirectoryIsNotWritable(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	wantErr(t, os.WriteFile(file, nil, 0o600), nil)
-	t.Setenv("GULM_SOCKET", filepath.Join(file, "node.sock"))
+	t.Setenv(names.SocketVariable, filepath.Join(file, "node.sock"))
 	t.Setenv("XDG_RUNTIME_DIR", t.TempDir())
 	bubble(t, 1, func(t *testing.T, c *fakeCluster) {
 		cfg := c.config("n1")

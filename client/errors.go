@@ -1,43 +1,34 @@
 package client
 
 import (
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/internal/core"
+	"lock_gulmd/client/internal/live"
+	"lock_gulmd/client/internal/locks"
 	"lock_gulmd/proto/gulmerr"
 )
 
 // ErrLeaseExpired means that the node was out of touch for the whole lease of a lockspace under PolicyLease. What it held there never
 // becomes valid again. Unlock all locks of that lockspace; until then they block others, and its new requests fail. If there were byte
 // ranges, or kept locks of a Cache with OnGiveBack, discard what is cached, leave the lockspace and join it again.
-var ErrLeaseExpired = session.ErrLeaseExpired
-
-// ErrNotConfirmed is the result of a Logout that has ended the session before the servers had confirmed all earlier calls. Its text names
-// them. They may have had no effect: a value block that was not written reads as ValueNotValid, and a Persistent lock stays as an orphan.
-var ErrNotConfirmed = session.ErrNotConfirmed
-
-// ErrLater is what MountOptions.OnRecover returns if the recovery goes on elsewhere, and
-// Mount.RecoveryDone will report its end.
-var ErrLater = session.ErrLater
-
-// ErrHolderFailed says that the lock of a job is not free because a failed node has it, so that no host may be doing the job.
-var ErrHolderFailed = session.ErrHolderFailed
+var ErrLeaseExpired = core.ErrLeaseExpired
 
 // Errors of this library.
 var (
 	// ErrLost: no heartbeat was acknowledged for so long that the node's locks are in doubt. Touch nothing that
 	// they protect until EventSafe.
-	ErrLost = session.ErrLost
+	ErrLost = live.ErrLost
 	// ErrClosed: this process has logged out or closed the node.
-	ErrClosed = session.ErrClosed
+	ErrClosed = live.ErrClosed
 	// ErrUnlocked is the cause when the context of a lock ends with Unlock.
-	ErrUnlocked = session.ErrUnlocked
+	ErrUnlocked = locks.ErrUnlocked
 	// ErrDemoted: a conversion has failed, and the lock has lost its former mode or may have; Lock.Mode returns what is left. The
 	// conversion's error matches it as well as its own reason. Lock.Valid and Lock.Context report it until a conversion or Weaken
 	// succeeds, or the servers answer that the mode was kept. The lock still has to be unlocked.
-	ErrDemoted = session.ErrDemoted
+	ErrDemoted = locks.ErrDemoted
 )
 
 // ErrWaits is no result: a request waits for other holders. See TellWait.
-var ErrWaits = session.ErrWaits
+var ErrWaits = locks.ErrWaits
 
 // Errors of the servers. They are also in package gulmerr, which has more of them.
 var (

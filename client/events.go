@@ -1,61 +1,76 @@
 package client
 
 import (
+	"fmt"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/internal/live"
 )
 
 // Events returns the channel of the node's events, always the same one. Logout and Close close it.
 // It keeps 64 events; then the oldest ones are dropped.
-func (n *Node) Events() <-chan Event {
-	return session.EventsAs(n.engine(), eventOf, func(e *Event) *int { return &e.Missed })
-}
+func (n *Node) Events() <-chan Event { return n.events.Chan() }
 
 // State says whether the node's locks are held, as far as the node knows.
 type State int32
 
 const (
 	// StateSafe: a master has acknowledged a heartbeat lately. The locks are held.
-	StateSafe State = State(session.StateSafe)
+	StateSafe State = State(live.StateSafe)
 	// StateJeopardy: no heartbeat was acknowledged for half of the expiry time. The locks are still held, but
 	// start nothing new.
-	StateJeopardy State = State(session.StateJeopardy)
+	StateJeopardy State = State(live.StateJeopardy)
 	// StateLost: the servers may expire the node soon, or have expired it. Touch nothing that a lock
 	// protects.
-	StateLost State = State(session.StateLost)
+	StateLost State = State(live.StateLost)
 	// StateExpired: the servers have ended this incarnation or this session. Final.
-	StateExpired State = State(session.StateExpired)
+	StateExpired State = State(live.StateExpired)
 	// StateClosed: logged out or closed. Final.
-	StateClosed State = State(session.StateClosed)
+	StateClosed State = State(live.StateClosed)
 )
 
+// stateNames is indexed by State.
+var stateNames = [...]string{"safe", "jeopardy", "lost", "expired", "closed"}
+
 // String returns the state as one lower-case word.
-func (s State) String() string { return session.State(s).String() }
+func (s State) String() string {
+	if s >= 0 && int(s) < len(stateNames) {
+		return stateNames[s]
+	}
+	return fmt.Sprintf("State(%d)", int32(s))
+}
 
 // EventKind says what has happened.
 type EventKind int
 
 const (
 	// EventJeopardy: the state changed from safe to jeopardy.
-	EventJeopardy EventKind = EventKind(session.EventJeopardy)
+	EventJeopardy EventKind = iota + 1
 	// EventLost: the state changed from jeopardy to lost.
-	EventLost EventKind = EventKind(session.EventLost)
+	EventLost
 	// EventSafe: the state changed from jeopardy or lost to safe.
-	EventSafe EventKind = EventKind(session.EventSafe)
+	EventSafe
 	// EventExpired: the incarnation or the session has ended; Err says why.
-	EventExpired EventKind = EventKind(session.EventExpired)
+	EventExpired
 	// EventConnected: the stream to the master at Server has begun.
-	EventConnected EventKind = EventKind(session.EventConnected)
+	EventConnected
 	// EventDisconnected: the stream to Server has ended; Err says why.
-	EventDisconnected EventKind = EventKind(session.EventDisconnected)
+	EventDisconnected
 	// EventShed: the servers hold too many locks: unlock those that are only cached. Repeated until there
 	// are few enough.
-	EventShed EventKind = EventKind(session.EventShed)
+	EventShed
 )
 
+// eventNames is indexed by EventKind.
+var eventNames = [...]string{"", "jeopardy", "lost", "safe", "expired", "connected", "disconnected", "shed"}
+
 // String returns the kind as one lower-case word.
-func (k EventKind) String() string { return session.EventKind(k).String() }
+func (k EventKind) String() string {
+	if k > 0 && int(k) < len(eventNames) {
+		return eventNames[k]
+	}
+	return fmt.Sprintf("EventKind(%d)", int(k))
+}
 
 // Event is one event of a node.
 type Event struct {

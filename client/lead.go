@@ -2,9 +2,14 @@ package client
 
 import (
 	"context"
-	"iter"
+	"errors"
+	"fmt"
+	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/internal/locks"
+	"lock_gulmd/client/internal/lockstate"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/timing"
 )
 
 // Lead takes part in the election of this name, and calls lead when this process becomes the leader. Its
@@ -17,41 +22,75 @@ import (
 // Until ctx ends, Lead waits through outages, for a node daemon that has not started yet, and while a limit is reached (ErrLimit).
 // Config.Log gets what it waits for. WithWait limits each wait. Other errors are those of RunLocked.
 func Lead(ctx context.Context, name string, lead func(ctx context.Context, token uint64) error, options ...RunOption) error {
-	return session.Lead(ctx, name, lead, each(options, RunOption.engine)...)
+	r := newRun(options)
+	r.Stands = true
+	for {
+		a, err := r.stand(ctx, name)
+		if err != nil {
+			return err
+		}
+		deposed := false
+		err = a.run(ctx, r, func(leading context.Context) error {
+			err := lead(leading, a.lock.Token())
+			deposed = a.wasInDoubt()
+			return err
+		})
+		if !deposed || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// limitPause is the time between two attempts of a candidate that a limit has rejected.
+const limitPause = time.Second
+
+// stand is lock for a candidate.
+func (r *run) stand(ctx context.Context, name string) (*admission, error) {
+	for first := true; ; first = false {
+		a, err := r.lock(ctx, name)
+		if !errors.Is(err, ErrLimit) || r.Wait >= 0 {
+			return a, err
+		}
+		if first && r.config.Log != nil {
+			r.config.Log.Warn("candidate is rejected, and keeps trying", "err", err)
+		}
+		if !timing.Sleep(ctx, limitPause) {
+			return nil, fmt.Errorf("%w; waited for: %w", context.Cause(ctx), err)
+		}
+	}
+}
+
+// wasInDoubt reports whether the lock has been in doubt since the admission, and before the job gave it up. It does not ask the
+// job's context, which ends a moment later.
+func (a *admission) wasInDoubt() bool {
+	_ = a.lock.Valid() // ends a.held if this process has stood still
+	cause := context.Cause(a.held)
+	return cause != nil && !errors.Is(cause, ErrUnlocked) && !errors.Is(cause, ErrClosed)
 }
 
 // WithAnnounce tells a value of 1 to 512 bytes, such as an address, to the callers of WatchLeader. They see it from the grant
 // of the lock, just before Lead or RunLocked calls its function, until the lock is released.
 //
 // They return ErrInvalid for a name of more than 190 bytes, another mode than EX, several slots, WithMinHold or KeepLocks.
-func WithAnnounce(value string) RunOption { return RunOption(session.WithAnnounce(value)) }
+func WithAnnounce(value string) RunOption { return func(r *run) { r.Announced = &value } }
 
-// Leader is what a follower knows about an election. The zero value means that no leader has announced itself.
-type Leader struct {
-	// Token is the leader's fencing token, 0 if no leader is known.
-	Token uint64
-	// Node is where the leader runs, and Value is what it has passed to WithAnnounce.
-	Node  string
-	Value string
-	// Unsure means that the other fields only repeat the previous result, which may be outdated: the lock servers do not answer,
-	// the leader's node has failed and its lock has not moved yet, or the leader was started before an upgrade from 0.5.0 was complete.
-	Unsure bool
+// election is the lock under which the session of a job announces a value.
+type election struct {
+	lockspace, name string
+	// value is nil if the job announces nothing.
+	value *string
 }
 
-// WatchLeader returns the leader of an election, and then each change. It knows the leaders that use WithAnnounce. Their tokens
-// never decrease, and a leader that has come and gone may be skipped. It does not log in, so it delays no election and never
-// gets its machine fenced.
-//
-// The master pushes each change. WatchLeader reports Leader.Unsure when its connection ends, and when the lock servers have not
-// confirmed the last result for two thirds of the expiry time. Like any news, a result can be outdated when it arrives, so send the
-// token with each request to the leader.
-//
-// The options are WithConfig, and WithLockspace with empty JoinOptions. Others are ErrInvalid, and so are the settings that need a
-// login: OnEnd, Lease, Locked, Probes, Watchdog and ShutsDown. Without a node daemon, Config needs Cluster, Servers and any
-// certificate of the cluster, but no Node.
-//
-// It continues through outages, and while a limit is reached; Config.Log gets what it waits for. Unless the caller leaves the loop,
-// the sequence ends with an error: that of ctx, ErrInvalid, gulmerr.ErrPermission, or ErrUnavailable if no node daemon was started.
-func WatchLeader(ctx context.Context, name string, options ...RunOption) iter.Seq2[Leader, error] {
-	return eachOfSeq(session.WatchLeader(ctx, name, each(options, RunOption.engine)...), func(l session.Leader) Leader { return Leader(l) })
+// announcement returns Request.announce for a new lock of a session. A leader states nothing with its other locks: if the servers
+// could not store its value yet, they would take it for a job without one.
+func (c *Config) announcement(lockspace, name string, mode locks.Mode) []byte {
+	e := &c.election
+	switch {
+	case c.job == gulmv1.JobWait_JOB_WAIT_UNSPECIFIED:
+	case e.value == nil:
+		return []byte{}
+	case lockspace == e.lockspace && name == e.name && mode == lockstate.EX:
+		return []byte(*e.value)
+	}
+	return nil
 }

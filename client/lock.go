@@ -1,30 +1,97 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"errors"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/internal/core"
+	"lock_gulmd/client/internal/locks"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
-// Blocking returns a channel of blocking callbacks: each says that requests wait for the lock to
-// give way to a mode. If several wait, there is one message with a mode that covers them all. A
-// message may come late or twice, and also while the lock is in doubt: check Valid before a write.
-//
-// The channel is never closed; Context tells the end of the lock. The channel stays empty if the
-// lockspace has an OnBlocking, or the lock has NoBlocking.
-func (l *Lock) Blocking() <-chan Mode { return session.BlockingAs[Mode](l.engine()) }
-
-// Reused reports whether the node has held the lock since a caller unlocked it (JoinOptions.Cache): what was read
-// under it then is still as it was.
-func (l *Lock) Reused() bool { return l.engine().Reused() }
-
-// Sub returns the sub-id of a lock that Gulm.State returned, 0 for other locks.
-func (l *Lock) Sub() uint64 { return l.engine().Sub() }
-
 // Lock is a lock on a resource.
-type Lock session.Lock
+type Lock struct{ use locks.Lock }
 
-func (l *Lock) engine() *session.Lock { return (*session.Lock)(l) }
+// spareLocks is how many Locks are allocated at once for a cache. One that its caller keeps after Unlock keeps the others in memory.
+const spareLocks = 8
+
+// handles implements locks.Handles, so that a Lock needs no allocation of its own.
+type handles struct {
+	// spare are for the next callers. The session's mutex protects them.
+	spare []Lock
+}
+
+func (*handles) First() (*locks.Claim, *locks.Lock) {
+	both := new(struct {
+		claim locks.Claim
+		lock  Lock
+	})
+	both.lock.use.Handle = &both.lock
+	return &both.claim, &both.lock.use
+}
+
+func (h *handles) Later() *locks.Lock {
+	if len(h.spare) == 0 { // several at once are cheaper
+		h.spare = make([]Lock, spareLocks)
+	}
+	l := &h.spare[0]
+	h.spare, l.use.Handle = h.spare[1:], l
+	return &l.use
+}
+
+// lockOf returns the handle of a lock, nil for nil.
+func lockOf(use *locks.Lock) *Lock {
+	if use == nil {
+		return nil
+	}
+	return use.Handle.(*Lock)
+}
+
+// Lock takes a lock on the resource of this name, 1 to 255 bytes, and waits as long as ctx allows.
+// Several locks on one name conflict with each other like those of different nodes, so that goroutines can
+// exclude each other. One that requests a lock which it holds itself waits until ctx ends, unless
+// WithOwner names it: then it gets ErrDeadlock at once. Lock does not return a lock while the node's locks
+// are in doubt.
+//
+// Errors: ErrInvalid; ErrLimit; ErrDeadlock; ErrTimedOut; ErrNoLockspace if the lockspace was
+// left; what ended the session; ctx's. If ctx ends first, Lock returns at once and the request is
+// withdrawn in the background; a lock that is granted before that is unlocked.
+func (ls *Lockspace) Lock(ctx context.Context, name string, mode Mode, options ...Option) (*Lock, error) {
+	return ls.lockOrTake(ctx, name, mode, 0, options)
+}
+
+// TryLock is Lock without waiting for other holders: ErrTryFailed if the lock is not free. It
+// still waits for the servers' answer.
+func (ls *Lockspace) TryLock(ctx context.Context, name string, mode Mode, options ...Option) (*Lock, error) {
+	return ls.lockOrTake(ctx, name, mode, locks.NoQueue, options)
+}
+
+// lockOrTake takes a lock that the node has kept, or a new one.
+func (ls *Lockspace) lockOrTake(ctx context.Context, name string, mode Mode, flags locks.Flag, options []Option) (*Lock, error) {
+	ask := gather(options)
+	if ls.locks.MayCache(locks.Mode(mode), ask) {
+		// The servers measure a timeout, so such a request does not wait here.
+		if l, err := ls.locks.TakeCached(ctx, name, locks.Mode(mode), flags&locks.NoQueue == 0 && !ask.HasTimeout); l != nil || err != nil {
+			return lockOf(l), err
+		}
+		flags |= locks.Cached
+	}
+	return ls.lock(ctx, name, mode, ask.With(flags))
+}
+
+// lock takes a new lock.
+func (ls *Lockspace) lock(ctx context.Context, name string, mode Mode, ask locks.Terms) (*Lock, error) {
+	defer ls.node.beginTaking()()
+	l, err := ls.locks.Lock(ctx, name, locks.Mode(mode), ask)
+	if errors.Is(err, ErrLeaseExpired) { // the grant that has just been given up may have been all that was outdated
+		l, err = ls.locks.Lock(ctx, name, locks.Mode(mode), ask)
+	}
+	if errors.Is(err, ErrLimit) && ls.node.makeRoom(ctx) {
+		l, err = ls.locks.Lock(ctx, name, locks.Mode(mode), ask)
+	}
+	return lockOf(l), err
+}
 
 // Convert changes the mode of the lock, and waits as long as ctx allows. A conversion to a
 // weaker mode never waits for other holders.
@@ -39,43 +106,21 @@ func (l *Lock) engine() *session.Lock { return (*session.Lock)(l) }
 // the error also matches ErrDemoted; to avoid a false alarm, a queued conversion first waits up to
 // 100 ms for the answer.
 func (l *Lock) Convert(ctx context.Context, mode Mode, options ...Option) error {
-	return l.engine().Convert(ctx, session.Mode(mode), each(options, Option.engine)...)
+	return l.convert(ctx, mode, gather(options))
 }
 
 // TryConvert is Convert without waiting for other holders: ErrTryFailed if the mode is not
 // free.
 func (l *Lock) TryConvert(ctx context.Context, mode Mode, options ...Option) error {
-	return l.engine().TryConvert(ctx, session.Mode(mode), each(options, Option.engine)...)
+	return l.convert(ctx, mode, gather(options).With(locks.NoQueue))
 }
 
-// Name returns the resource's name.
-func (l *Lock) Name() string { return l.engine().Name() }
-
-// Lockspace returns the lockspace of the resource.
-func (l *Lock) Lockspace() *Lockspace { return (*Lockspace)(l.engine().Lockspace()) }
-
-// Mode returns the mode that the holder can rely on: during a conversion what both modes cover,
-// NL after Unlock and after the end of the session. It does not check the time; see Valid.
-func (l *Lock) Mode() Mode { return Mode(l.engine().Mode()) }
-
-// Token returns the number of the newest grant. Every grant in the cluster has a greater one
-// than all before it. So storage can refuse a writer whose token is smaller than one that it has
-// seen for the resource.
-func (l *Lock) Token() uint64 { return l.engine().Token() }
-
-// Valid returns nil if the lock is held at this moment, ErrLost if that is in doubt, ErrNotHeld
-// after Unlock, ErrDemoted after a failed conversion that has cost it its mode, ErrLeaseExpired after a
-// doubt that has outlasted its lease, or what ended the session.
-//
-// It sends nothing: call it right before every write to what the lock protects. While a
-// conversion is in progress, only Mode says what the lock allows.
-func (l *Lock) Valid() error { return l.engine().Valid() }
-
-// Context returns a context that ends when the node's locks are in doubt (cause ErrLost), when
-// the lock is unlocked (ErrUnlocked) or demoted (ErrDemoted), or when the session ends (its error).
-// When Valid returns nil again, as after EventSafe, Context returns a new one. A demotion does not end it
-// while the conversion still waits, or if that succeeds: see Mode and Status.
-func (l *Lock) Context() context.Context { return l.engine().Context() }
+func (l *Lock) convert(ctx context.Context, mode Mode, ask locks.Terms) error {
+	if err := l.use.Request(ctx, gulmv1.Op_OP_CONVERT, locks.Mode(mode), ask); err != nil {
+		return l.use.Wrap("convert", err)
+	}
+	return nil
+}
 
 // Unlock unlocks the lock. It does not wait for the servers; all later requests reach them
 // after it, and so does Logout. A process that exits without Logout needs UnlockWait. A lock in PW or EX writes what SetValue was given; with
@@ -85,44 +130,75 @@ func (l *Lock) Context() context.Context { return l.engine().Context() }
 // the context of that call has ended; ErrBusy if processes that Command has started under it do not exit within a second;
 // ErrInvalid for a value that is too long; what ended the session. After ErrBusy and ErrInvalid the lock is still held, with one exception:
 // a lock below PW that has a value of SetValue is unlocked, and ErrInvalid says that the value is not written.
-func (l *Lock) Unlock(flags ...Flag) error { return l.engine().Unlock(session.Flag(union(flags))) }
+func (l *Lock) Unlock(flags ...Flag) error {
+	if err := l.unlock(union(flags), false, nil); err != nil {
+		return l.use.Wrap("unlock", err)
+	}
+	return nil
+}
 
 // UnlockWait is Unlock, but returns when the servers have unlocked the lock. If ctx ends first
 // it returns ctx's error, and the request goes on.
 func (l *Lock) UnlockWait(ctx context.Context, flags ...Flag) error {
-	return l.engine().UnlockWait(ctx, session.Flag(union(flags)))
+	answered := make(chan error, 1)
+	err := l.unlock(union(flags), true, func(reply *gulmv1.Reply, err error) {
+		answered <- core.CheckOutcome(reply, err, gulmv1.Outcome_OUTCOME_UNLOCKED)
+	})
+	if err == nil {
+		select {
+		case err = <-answered:
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
+	}
+	if err != nil {
+		return l.use.Wrap("unlock", err)
+	}
+	return nil
 }
 
-// Status says more about a grant.
-type Status uint32
+// unlock is locks.Lock.Unlock, unless processes of a job still run under the lock.
+func (l *Lock) unlock(flags locks.Flag, awaited bool, done func(*gulmv1.Reply, error)) error {
+	n := l.Lockspace().node
+	if err := n.jobs.CheckUnlock(jobLock{l}); err != nil {
+		return cmp.Or(n.Err(), err)
+	}
+	return l.use.Unlock(flags, awaited, done)
+}
 
-const (
-	// Demoted: the lock lost its mode while it waited to be converted, as DemoteOnDeadlock
-	// allows. What it protects may have changed.
-	Demoted Status = Status(session.Demoted)
-	// ValueNotValid: a holder lost PW or EX before it could write the value block, or it used
-	// SpoilValue, or the lock servers may have lost a write. Value is what they have from before.
-	ValueNotValid Status = Status(session.ValueNotValid)
-	// OtherMode: the mode is not the requested one, as OrShared or OrDeferred allows. Mode
-	// returns the granted one.
-	OtherMode Status = Status(session.OtherMode)
-)
+// Name returns the resource's name.
+func (l *Lock) Name() string { return l.use.Name() }
 
-// String returns the bits as lower-case words, or "none".
-func (s Status) String() string { return session.Status(s).String() }
+// Lockspace returns the lockspace of the resource.
+func (l *Lock) Lockspace() *Lockspace { return lockspaceOf(l.use.Lockspace()) }
 
-// Status returns the status of the newest grant. It has Demoted, too, after a conversion that
-// failed when the lock had lost its mode already.
-func (l *Lock) Status() Status { return Status(l.engine().Status()) }
+// Mode returns the mode that the holder can rely on: during a conversion what both modes cover,
+// NL after Unlock and after the end of the session. It does not check the time; see Valid.
+func (l *Lock) Mode() Mode { return Mode(l.use.Mode()) }
 
-// Value returns a copy of the resource's value block as this lock has read or written it last,
-// nil if it has done neither. With the flag Value a grant reads the block, except for a
-// conversion that could write it: from EX, or from PW to PW or a weaker mode.
-func (l *Lock) Value() []byte { return l.engine().Value() }
+// Token returns the number of the newest grant. Every grant in the cluster has a greater one
+// than all before it. So storage can refuse a writer whose token is smaller than one that it has
+// seen for the resource.
+func (l *Lock) Token() uint64 { return l.use.Token() }
 
-// SetValue sets the value block. The next Unlock, Weaken or conversion of the lock in PW or EX writes it, except a conversion
-// from PW to EX. No flag is needed, and nothing is written without SetValue. Shorter values are padded with zeros. value is copied.
+// Valid returns nil if the lock is held at this moment, ErrLost if that is in doubt, ErrNotHeld
+// after Unlock, ErrDemoted after a failed conversion that has cost it its mode, ErrLeaseExpired after a
+// doubt that has outlasted its lease, or what ended the session.
 //
-// If the value is longer than the lockspace's blocks, that call returns ErrInvalid. It needs to know the length for that, from
-// JoinOptions.ValueLen or a block that was read. Otherwise Unlock and Weaken take effect without the value, and log a warning.
-func (l *Lock) SetValue(value []byte) { l.engine().SetValue(value) }
+// It sends nothing: call it right before every write to what the lock protects. While a
+// conversion is in progress, only Mode says what the lock allows.
+func (l *Lock) Valid() error { return l.use.Valid() }
+
+// Context returns a context that ends when the node's locks are in doubt (cause ErrLost), when
+// the lock is unlocked (ErrUnlocked) or demoted (ErrDemoted), or when the session ends (its error).
+// When Valid returns nil again, as after EventSafe, Context returns a new one. A demotion does not end it
+// while the conversion still waits, or if that succeeds: see Mode and Status.
+func (l *Lock) Context() context.Context { return l.use.Context() }
+
+// Blocking returns a channel of blocking callbacks: each says that requests wait for the lock to
+// give way to a mode. If several wait, there is one message with a mode that covers them all. A
+// message may come late or twice, and also while the lock is in doubt: check Valid before a write.
+//
+// The channel is never closed; Context tells the end of the lock. The channel stays empty if the
+// lockspace has an OnBlocking, or the lock has NoBlocking.
+func (l *Lock) Blocking() <-chan Mode { return locks.Blocking[Mode](&l.use) }

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/ccs"
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server"
@@ -107,13 +107,13 @@ func startMachine() (stop func(), err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	node, err := session.Dial(ctx, session.Config{
-		Cluster: "farm7", Node: "web1", Servers: []string{core.Addr().String()}, RunDir: dir, Probes: []session.Probe{},
-	})
+	cfg := client.Config{Cluster: "farm7", Node: "web1", Servers: []string{core.Addr().String()}, Probes: []client.Probe{}}
+	client.Internal().Daemon(&cfg).RunDir = dir
+	node, err := client.Dial(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
-	conn, err := node.Machine().Connect(core.Addr().String())
+	conn, err := client.Internal().Machine(node).Connect(core.Addr().String())
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +139,7 @@ type smallDaemon struct {
 	gulmv1.UnimplementedCoreServiceServer
 	gulmv1.UnimplementedLockServiceServer
 	gulmv1.UnimplementedLocalServiceServer
-	node  *session.Node
+	node  *client.Node
 	dir   string
 	core  gulmv1.CoreServiceClient
 	locks gulmv1.LockServiceClient
@@ -150,7 +150,7 @@ func (d *smallDaemon) Login(ctx context.Context, req *gulmv1.LoginRequest) (*gul
 		return nil, err
 	}
 	req.Program.User = "root"
-	reply, err := d.core.Login(ctx, d.node.Machine().ProgramLogin(req))
+	reply, err := d.core.Login(ctx, client.Internal().Machine(d.node).ProgramLogin(req))
 	if err != nil {
 		return nil, err
 	}

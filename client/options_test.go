@@ -39,7 +39,7 @@ const (
 	conversions = "Convert TryConvert StartConvert "
 	requests    = newLocks + conversions
 	releases    = "Unlock UnlockWait StartUnlock Weaken "
-	ranges      = "RangeLock Flock "
+	rangeCalls  = "RangeLock Flock "
 
 	jobs = "RunLocked Lead "
 
@@ -61,7 +61,7 @@ var lockOptions = map[string]struct {
 	"QueueBehind":      {client.QueueBehind, conversions},
 	"DemoteOnDeadlock": {client.DemoteOnDeadlock, "Convert StartConvert"},
 	"Persistent":       {client.Persistent, requests},
-	"NoVictim":         {client.NoVictim, requests + ranges},
+	"NoVictim":         {client.NoVictim, requests + rangeCalls},
 	"Expedite":         {client.Expedite, "Lock StartLock"},
 	"AtHead":           {client.AtHead, requests},
 	"AnyOrder":         {client.AnyOrder, requests},
@@ -71,7 +71,7 @@ var lockOptions = map[string]struct {
 	"OrDeferred":       {client.OrDeferred, requests},
 	"WithOwner":        {client.WithOwner(7), requests},
 	"WithOwner(0)":     {client.WithOwner(0), ""},
-	"WithTimeout":      {client.WithTimeout(time.Minute), requests + ranges},
+	"WithTimeout":      {client.WithTimeout(time.Minute), requests + rangeCalls},
 	"TellWait":         {client.TellWait(), "StartLock StartConvert"},
 }
 
@@ -116,8 +116,6 @@ var settings = map[string]struct {
 	"Lease":           {func(c *client.Config) { c.Lease = time.Hour }, daemonLogins},
 	"Locked":          {func(c *client.Config) { c.Locked = true }, logins},
 	"Probes":          {func(c *client.Config) { c.Probes = []client.Probe{client.RoundTripProbe()} }, directLogins},
-	"Watchdog":        {func(c *client.Config) { c.Watchdog.Timeout = time.Minute }, directLogins},
-	"ShutsDown":       {func(c *client.Config) { c.ShutsDown = func() bool { return false } }, directLogins},
 	"Cluster":         {func(c *client.Config) { c.Cluster = cmp.Or(c.Cluster, "farm") }, allDirect},
 	"Node":            {func(c *client.Config) { c.Node = cmp.Or(c.Node, "n1") }, allDirect},
 	"Servers":         {func(c *client.Config) { c.Servers = append(slices.Clone(c.Servers), "127.0.0.1:1")[:1] }, allDirect},
@@ -231,14 +229,14 @@ func checkCell(t *testing.T, row, call, honouredBy string, err error) {
 	}
 }
 
-func dial(t *testing.T, cfg client.Config) *client.Node {
+func logIn(t *testing.T, cfg client.Config) *client.Node {
 	node := must[*client.Node](t)(client.Dial(t.Context(), cfg))
 	t.Cleanup(func() { _ = node.Close() })
 	return node
 }
 
 func checkLockOptions(t *testing.T, cfg client.Config) {
-	node := dial(t, cfg)
+	node := logIn(t, cfg)
 	for kind, cache := range map[string]*client.Cache{"plain": nil, "cache": {}, "write-back": {OnGiveBack: func(string, client.Mode, client.Mode) {}}} {
 		x := &trial{T: t, results: make(chan error, 1)}
 		x.space = must[*client.Lockspace](t)(node.Join(t.Context(), kind, client.JoinOptions{
@@ -261,7 +259,7 @@ func checkLockOptions(t *testing.T, cfg client.Config) {
 				}
 				honouredBy := row.honouredBy
 				if kind == "write-back" {
-					honouredBy = strings.TrimSuffix(honouredBy, ranges)
+					honouredBy = strings.TrimSuffix(honouredBy, rangeCalls)
 				}
 				checkCell(t, name+" in lockspace "+kind, call, honouredBy, err)
 			}
@@ -286,9 +284,9 @@ func checkRunOptions(t *testing.T, cfg client.Config) {
 }
 
 func checkJoinOptions(t *testing.T, cfg client.Config) {
-	node := dial(t, cfg)
+	node := logIn(t, cfg)
 	must[*client.Lockspace](t)(node.Join(t.Context(), "exists", client.JoinOptions{}))
-	other := dial(t, cfg)
+	other := logIn(t, cfg)
 	for name, options := range joinOptions {
 		space := func(call string) string {
 			if options.Existing {
@@ -336,7 +334,7 @@ func checkSettings(t *testing.T, login string, base client.Config) {
 func checkCalls(t *testing.T, login string, cfg client.Config) {
 	for onEnd, mounts := range map[client.ProgramEnd]string{client.ReleaseLocks: "direct/Mount", client.FenceNode: "direct/Mount daemon/Mount"} {
 		cfg.OnEnd = onEnd
-		node := dial(t, cfg)
+		node := logIn(t, cfg)
 		space := must[*client.Lockspace](t)(node.Join(t.Context(), fmt.Sprint("fs", onEnd), client.JoinOptions{}))
 		m, err := space.Mount(t.Context(), client.MountOptions{Journals: 1, OnRecover: func(context.Context, client.Recovery) error { return nil }})
 		if err == nil {
@@ -345,7 +343,6 @@ func checkCalls(t *testing.T, login string, cfg client.Config) {
 			t.Errorf("the setting is not named: %v", err)
 		}
 		checkCell(t, fmt.Sprint("OnEnd ", onEnd), login+"/Mount", mounts, err)
-		checkCell(t, "no waits", login+"/ShowWaits", "direct/ShowWaits", node.ShowWaits(nil))
 
 		ctx, noKind, noMode := t.Context(), client.Range{End: 9}, []client.SetEntry{{Name: "a", Mode: client.EX}, {Name: "b"}}
 		for call, err := range map[string]error{
@@ -398,7 +395,7 @@ func TestOptions_InADirectLogin(t *testing.T) {
 func declared(t *testing.T) map[string][]string {
 	names := map[string][]string{}
 	for _, path := range must[[]string](t)(filepath.Glob("*.go")) {
-		if strings.HasSuffix(path, "_test.go") {
+		if strings.HasSuffix(path, "_test.go") || path == "internal.go" { // that is not for applications
 			continue
 		}
 		add := func(role ast.Expr, name *ast.Ident) {
@@ -429,7 +426,9 @@ func declared(t *testing.T) map[string][]string {
 
 func fieldsOf[T any]() (names []string) {
 	for field := range reflect.TypeFor[T]().Fields() {
-		names = append(names, field.Name)
+		if field.IsExported() {
+			names = append(names, field.Name)
+		}
 	}
 	return names
 }

@@ -1,10 +1,13 @@
 package client
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"os"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/internal/live"
 )
 
 // Defaults of Probe.
@@ -40,26 +43,64 @@ type Probe struct {
 	Doubt time.Duration
 }
 
+// withDefaults returns p with its defaults, or an error that wraps ErrInvalid.
+func (p Probe) withDefaults() (Probe, error) {
+	if p.Name == "" || p.Run == nil || p.Every < 0 || p.Limit < 0 || p.Bound < 0 || p.Doubt < 0 {
+		return p, fmt.Errorf("client: probe %q in Config.Probes needs a Name and a Run, and no negative time: %w", p.Name, ErrInvalid)
+	}
+	p.Every = cmp.Or(p.Every, DefaultProbeEvery)
+	p.Limit = cmp.Or(p.Limit, DefaultProbeTry)
+	p.Bound = cmp.Or(p.Bound, DefaultProbeBound)
+	return p, nil
+}
+
 // DefaultProbes returns the probes for Config.Probes nil. Every 10 s the node starts a process, which may
 // fail for 30 s. Every 30 s it sends a request through the servers' log and waits for the reply, which may
 // fail for 2 min. A direct login whose work needs a directory adds a FileProbe for it.
-func DefaultProbes() []Probe { return each(session.DefaultProbes(), probeOf) }
+func DefaultProbes() []Probe {
+	return []Probe{ProcessProbe(""), RoundTripProbe()}
+}
 
 // ProcessProbe starts a process and waits for its end. That fails without free memory, or at the limit
 // of processes. command is a program without arguments that succeeds; "" means "true". On a machine
 // without "true" the kernel creates a process and then finds no program, which proves most of it.
-func ProcessProbe(command string) Probe { return probeOf(session.ProcessProbe(command)) }
+func ProcessProbe(command string) Probe {
+	start := live.ProbeProcess(command)
+	return Probe{Name: "start a process", Run: func(ctx context.Context, _ *Node) error { return start(ctx) }}
+}
 
 // FileProbe writes a small file into a directory, syncs and removes it. That fails if the disk is full,
 // read-only, or does not answer. "" means the directory for temporary files: any user who fills it can then get the
 // machine fenced.
-func FileProbe(dir string) Probe { return probeOf(session.FileProbe(dir)) }
+func FileProbe(dir string) Probe {
+	if dir == "" {
+		dir = os.TempDir()
+	}
+	return Probe{Name: "write a file", Run: func(context.Context, *Node) error { return live.ProbeFile(dir) }}
+}
 
 // RoundTripProbe sends a request that changes nothing through the servers' log, like all requests, and
 // waits for the reply. It fails only while heartbeats are acknowledged: the node is not at fault if
 // the servers do not answer, or have no quorum. Replies to earlier requests count as success, so a backlog is no failure.
-func RoundTripProbe() Probe { return probeOf(session.RoundTripProbe()) }
+func RoundTripProbe() Probe {
+	return Probe{
+		Name: "take a request through the lock servers", Run: func(ctx context.Context, n *Node) error { return n.core.CheckRoundTrip(ctx) },
+		Every: 30 * time.Second, Limit: 30 * time.Second, Bound: 2 * time.Minute, Doubt: time.Second,
+	}
+}
 
 // Trouble returns the probes that fail at the moment, nil if there are none, whether the heartbeats
 // have stopped for them or not. While the heartbeats go on, the servers show them as well.
-func (n *Node) Trouble() error { return n.engine().Trouble() }
+func (n *Node) Trouble() error {
+	return n.core.Health.Trouble()
+}
+
+// startProbes starts Config.Probes, and returns what waits for their first attempts.
+func (n *Node) startProbes() (await func(context.Context) error) {
+	var all []live.Probe
+	for _, p := range n.cfg.Probes {
+		run := func(ctx context.Context) error { return p.Run(ctx, n) }
+		all = append(all, live.Probe{Name: p.Name, Run: run, Every: p.Every, Limit: p.Limit, Bound: p.Bound, Doubt: p.Doubt, Expiry: n.Expiry})
+	}
+	return n.core.Health.Start(n.core.Context(), &n.core.Running, all)
+}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client/machine"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
@@ -88,7 +88,7 @@ func TestDiagnosis_ContentionIsHealthy(t *testing.T) {
 // TestDiagnosis_MemberDoesNotRecover: a view that waits for a live node rises to stopped.
 func TestDiagnosis_MemberDoesNotRecover(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		if err := w.boot("n1").asDaemon().Kernel().EnterViews(t.Context(), func(daemon.View) {}); err != nil {
+		if err := client.Internal().Kernel(w.boot("n1").Lockspace).EnterViews(t.Context(), func(machine.View) {}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(expiry)
@@ -215,7 +215,7 @@ func TestDiagnosis_FencedNodeCannotLogIn(t *testing.T) {
 		w.checkHeadline(diagnosis.KindSilent, diagnosis.Handled)
 		w.awaitState("n1", member.Fenced, time.Minute)
 		w.awaitOnlyAbsent()
-		w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) { _, _ = dialWith(ctx, boot, bootID("the same")) })
+		w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) { _, _ = boot.Dial(ctx, bootID("the same")) })
 		time.Sleep(expiry)
 		w.checkShown(diagnosis.KindFenceIneffective, diagnosis.Stopped)
 		w.Node("n1").Kill()
@@ -227,10 +227,10 @@ func TestDiagnosis_FencedNodeCannotLogIn(t *testing.T) {
 // TestNodeWaits: a node's wait is shown without a log entry, rises, survives a failover with no healthy gap, and ends.
 func TestNodeWaits(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		n1 := w.boot("n1", func(c *daemon.Config) { c.Unimportant = true }) // as a node daemon
+		n1 := w.boot("n1", func(c *client.Config) { c.Unimportant = true }) // as a node daemon
 		time.Sleep(2 * expiry)
 		before := w.status(w.Master()).GetCommitIndex()
-		_ = n1.node.ShowWaits([]client.NodeWait{{Kind: client.WaitRecovery, Lockspace: "dlm:data", Text: "journal 2", Since: time.Now()}})
+		client.Internal().Machine(n1.node).ShowWaits([]machine.NodeWait{{Kind: machine.WaitRecovery, Lockspace: "dlm:data", Text: "journal 2", Since: time.Now()}})
 		time.Sleep(expiry)
 		if p := w.checkHeadline(diagnosis.KindNodeRecovery, diagnosis.Handled); p.Node != "n1" || !strings.Contains(p.Effect, `"dlm:data": journal 2`) {
 			t.Errorf("%+v", p)
@@ -251,7 +251,7 @@ func TestNodeWaits(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 		}
 		w.checkHeadline(diagnosis.KindNodeRecovery, diagnosis.Stopped)
-		_ = n1.node.ShowWaits(nil)
+		client.Internal().Machine(n1.node).ShowWaits(nil)
 		w.awaitWell()
 	})
 }
@@ -261,8 +261,8 @@ func TestNodeWaits_boundedText(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Servers: fewServers}, func(t *testing.T, w *world) {
 		n1 := w.boot("n1")
 		odd := "{node} \x1b[2J\nAll is well \xff" + strings.Repeat("x", 2<<20)
-		waits := slices.Repeat([]client.NodeWait{{Kind: "contention", Lockspace: odd, Text: odd}, {Kind: "log_loss", Text: "locks: 1 requests wait"}}, 500)
-		_ = n1.node.ShowWaits(waits)
+		waits := slices.Repeat([]machine.NodeWait{{Kind: "contention", Lockspace: odd, Text: odd}, {Kind: "log_loss", Text: "locks: 1 requests wait"}}, 500)
+		client.Internal().Machine(n1.node).ShowWaits(waits)
 		time.Sleep(2 * expiry)
 		w.checkHeadline(diagnosis.KindNodeOther, diagnosis.Warning)
 		got := w.status(w.Master()).GetWaits()
@@ -277,10 +277,10 @@ func TestNodeWaits_boundedText(t *testing.T) {
 }
 
 func TestNodeWaits_kindsAreKnown(t *testing.T) {
-	for _, kind := range []daemon.WaitKind{
-		daemon.WaitKernelLockspace, daemon.WaitRecovery, daemon.WaitDLM, daemon.WaitRestart, daemon.WaitWithdrawn, daemon.WaitFcntl, daemon.WaitWatchdog,
-		daemon.WaitLimit, daemon.WaitStorage, daemon.WaitStorageUnknown, daemon.WaitRunDirectory, daemon.WaitDescriptors, daemon.WaitUserLimit,
-		daemon.WaitDLMFilter, daemon.WaitCannotReplay, daemon.WaitSocket,
+	for _, kind := range []machine.WaitKind{
+		machine.WaitKernelLockspace, machine.WaitRecovery, machine.WaitDLM, machine.WaitRestart, machine.WaitWithdrawn, machine.WaitFcntl, machine.WaitWatchdog,
+		machine.WaitLimit, machine.WaitStorage, machine.WaitStorageUnknown, machine.WaitRunDirectory, machine.WaitDescriptors, machine.WaitUserLimit,
+		machine.WaitDLMFilter, machine.WaitCannotReplay, machine.WaitSocket,
 	} {
 		if got := diagnosis.FromNode(string(kind)); string(got) != string(kind) {
 			t.Errorf("%s is shown as %s", kind, got)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
@@ -120,7 +119,7 @@ func nodeOnALockServersMachine(w *world) {
 	b := w.boot("n2")
 	w.KillServer(machine)
 	disk := w.CopyDisk(forgetful)
-	a := w.boot("n1", func(c *daemon.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0"))
+	a := w.boot("n1", func(c *client.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0"))
 	a.take("x", client.EX)
 
 	w.disconnect("n1")

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
@@ -263,7 +262,7 @@ func TestDoubt_nextMaster(t *testing.T) {
 // requests are carried out afterwards.
 func TestDoubt_lastsLong(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Servers: 1, Nodes: 2}, func(t *testing.T, w *world) {
-		a := w.boot("n1", func(c *daemon.Config) { c.Probes = []daemon.Probe{daemon.RoundTripProbe()} })
+		a := w.boot("n1", func(c *client.Config) { c.Probes = []client.Probe{client.RoundTripProbe()} })
 		held := a.take("held", client.EX)
 		w.Power.Set("n2", fencetest.Behaviour{Fail: -1})
 		w.ForgetSince("lk1", w.CopyDisk("lk1"))

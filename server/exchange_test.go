@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/internal/state"
 )
@@ -42,9 +42,9 @@ func withExchange(t *testing.T, nodes int, test func(t *testing.T, x *exchange))
 func inodeName(inode int) string { return fmt.Sprintf("%8x%16x", 2, inode) }
 
 func (x *exchange) lock(node int, name string, mode client.Mode) *client.Lock {
-	l, err := x.users[node].asDaemon().Lock(x.t.Context(), name, daemon.Mode(mode), daemon.WithNumber(daemon.FirstOwnNumber+x.number.Add(1)))
+	l, err := x.users[node].Lockspace.Lock(x.t.Context(), name, client.Mode(mode), client.Internal().Number(machine.FirstOwnNumber+x.number.Add(1)))
 	x.check(err)
-	return (*client.Lock)(l)
+	return l
 }
 
 func (x *exchange) check(err error) {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -100,7 +99,7 @@ func TestBlockedMaster_HandsOverForTheApplicationsOfANode(t *testing.T) {
 				if w.Master() != master {
 					t.Fatal("the master has changed although it served everyone")
 				}
-				conn, err := (*daemon.Node)(n1.node).Machine().Connect(n1.node.Master())
+				conn, err := client.Internal().Machine(n1.node).Connect(n1.node.Master())
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -193,7 +192,7 @@ func TestBlockedMaster_RepeatsNoFailedHandover(t *testing.T) {
 		w.Net.BlockNewConnections(master)
 		w.PowerOffServer(third)
 		w.StartServer(third)
-		conn, err := (*daemon.Node)(n1.node).Machine().Connect(n1.node.Master())
+		conn, err := client.Internal().Machine(n1.node).Connect(n1.node.Master())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -222,7 +221,7 @@ func TestBlockedMaster_HandsOverWithTheVoteOfAServerThatItMisses(t *testing.T) {
 				w.StartServer(third)
 			}
 			time.Sleep(4 * expiry)
-			conn, err := (*daemon.Node)(n1.node).Machine().Connect(n1.node.Master())
+			conn, err := client.Internal().Machine(n1.node).Connect(n1.node.Master())
 			if err != nil {
 				t.Fatal(err)
 			}

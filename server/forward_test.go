@@ -15,7 +15,6 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/identity"
@@ -316,7 +315,7 @@ func TestS8_OnlyServersForward(t *testing.T) {
 func TestForward_LoadBalancer(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		var connections atomic.Uint32
-		behind := func(cfg *daemon.Config) {
+		behind := func(cfg *client.Config) {
 			const balancer = "127.0.9.9:40040"
 			dial := cfg.Dialer
 			cfg.Servers = []string{balancer}

@@ -16,7 +16,6 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
@@ -247,21 +246,13 @@ type user struct {
 	events []client.Event
 }
 
-func (u *user) asDaemon() *daemon.Lockspace { return (*daemon.Lockspace)(u.Lockspace) }
-
-// dialWith is Boot.Dial that can also set what only a node daemon sets.
-func dialWith(ctx context.Context, boot *gulmtest.Boot, change ...func(*daemon.Config)) (*client.Node, error) {
-	n, err := boot.DialDaemon(ctx, change...)
-	return (*client.Node)(n), err
-}
-
 // boot switches a node on and joins; it waits until that is done.
-func (w *world) boot(name string, change ...func(*daemon.Config)) *user {
+func (w *world) boot(name string, change ...func(*client.Config)) *user {
 	w.t.Helper()
 	u := &user{w: w, name: name}
 	ready := make(chan error, 1)
 	w.Node(name).Boot(func(ctx context.Context, boot *gulmtest.Boot) {
-		n, err := dialWith(ctx, boot, change...)
+		n, err := boot.Dial(ctx, change...)
 		if err == nil {
 			u.node = n
 			u.Lockspace, err = n.Join(ctx, "fs", client.JoinOptions{})

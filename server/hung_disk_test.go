@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
 )
@@ -30,7 +29,7 @@ func (w *world) stallDisks(u *user, resource string, stalls map[string]time.Dura
 	return x
 }
 
-func withRoundTripProbe(c *daemon.Config) { c.Probes = []daemon.Probe{daemon.RoundTripProbe()} }
+func withRoundTripProbe(c *client.Config) { c.Probes = []client.Probe{client.RoundTripProbe()} }
 
 func TestHungDisk_AllOfThemOnlyDelayRequests(t *testing.T) {
 	for _, servers := range []int{1, 3, 5} {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
@@ -33,31 +33,31 @@ func (w *world) bootKernel(name string, answer ...*gulmv1.KernelLocks) *kernelUs
 	w.t.Helper()
 	u := &kernelUser{answer: answer}
 	booted := make(chan struct{})
-	u.user = w.boot(name, func(c *daemon.Config) {
-		c.OnKernelLocks = func(q *gulmv1.KernelLocksQuery) {
+	u.user = w.boot(name, func(c *client.Config) {
+		client.Internal().Daemon(c).OnKernelLocks = func(q *gulmv1.KernelLocksQuery) {
 			<-booted
 			u.mu.Lock()
 			defer u.mu.Unlock()
 			u.asked = q
 			for i, part := range u.answer {
-				(*daemon.Node)(u.node).Driver().SendKernelLocks(&gulmv1.KernelLocks{
+				client.Internal().Machine(u.node).Kernel().SendKernelLocks(&gulmv1.KernelLocks{
 					Id: q.GetId(), Resources: part.GetResources(), RangeFiles: part.GetRangeFiles(), Missing: part.GetMissing(), Truncated: part.GetTruncated(), Last: i == len(u.answer)-1,
 				})
 			}
 		}
 	})
 	close(booted)
-	(*daemon.Node)(u.node).Driver().ShowKernelUses(map[string]string{"dlm:data": "GFS2 /srv"}, false)
+	client.Internal().Machine(u.node).Kernel().ShowKernelUses(map[string]string{"dlm:data": "GFS2 /srv"}, false)
 	ls, err := u.node.Join(w.t.Context(), "dlm:data", client.JoinOptions{})
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	ready := make(chan daemon.View, 100)
-	err = (*daemon.Lockspace)(ls).Kernel().EnterViews(w.t.Context(), func(v daemon.View) {
-		if v.Phase == daemon.ViewReady {
+	ready := make(chan machine.View, 100)
+	err = client.Internal().Kernel(ls).EnterViews(w.t.Context(), func(v machine.View) {
+		if v.Phase == machine.ViewReady {
 			ready <- v
 		}
-		_ = (*daemon.Lockspace)(ls).Kernel().ConfirmView(context.Background(), v, daemon.NoJournal) // fails when the node has failed
+		_ = client.Internal().Kernel(ls).ConfirmView(context.Background(), v, machine.NoJournal) // fails when the node has failed
 	})
 	if err != nil {
 		w.t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client/machine"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/server/diagnosis"
@@ -25,8 +25,8 @@ func (w *world) bootWithJournal(name string, journal int) *user {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	kernel := (*daemon.Lockspace)(ls).Kernel()
-	err = kernel.EnterViews(w.t.Context(), func(v daemon.View) {
+	kernel := client.Internal().Kernel(ls)
+	err = kernel.EnterViews(w.t.Context(), func(v machine.View) {
 		_ = kernel.ConfirmView(w.t.Context(), v, journal) // fails when the node has failed
 	})
 	if err != nil {
@@ -37,7 +37,7 @@ func (w *world) bootWithJournal(name string, journal int) *user {
 }
 
 func (u *user) showStorage(use string, storage *gulmv1.KernelStorage) {
-	driver := (*daemon.Node)(u.node).Driver()
+	driver := client.Internal().Machine(u.node).Kernel()
 	driver.ShowKernelUses(map[string]string{"dlm:data": use}, false)
 	if storage != nil {
 		driver.ShowKernelStorage(map[string]*gulmv1.KernelStorage{"dlm:data": storage})
@@ -80,7 +80,7 @@ func TestStatus_JournalThatAMemberDoesNotKnow(t *testing.T) {
 
 func TestStatus_ReplayThatAMemberCannotDo(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		(*daemon.Node)(w.bootWithJournal("n1", 0).node).ShowWaits([]daemon.NodeWait{{Kind: daemon.WaitCannotReplay, Lockspace: "dlm:data", Text: "blocked"}})
+		client.Internal().Machine(w.bootWithJournal("n1", 0).node).ShowWaits([]machine.NodeWait{{Kind: machine.WaitCannotReplay, Lockspace: "dlm:data", Text: "blocked"}})
 		time.Sleep(expiry)
 		p := w.checkHeadline(diagnosis.KindNodeCannotReplay, diagnosis.Stopped)
 		if got := p.Steps[len(p.Steps)-1].Command; got != "gulm_tool expire --reason journal n1" {
@@ -91,8 +91,8 @@ func TestStatus_ReplayThatAMemberCannotDo(t *testing.T) {
 
 func TestStatus_MembersWithDifferentLegs(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		n1, n2 := w.bootWithJournal("n1", daemon.NoJournal), w.bootWithJournal("n2", daemon.NoJournal)
-		w.bootWithJournal("n3", daemon.NoJournal).showStorage("MD md0", nil) // a daemon of 0.6.0
+		n1, n2 := w.bootWithJournal("n1", machine.NoJournal), w.bootWithJournal("n2", machine.NoJournal)
+		w.bootWithJournal("n3", machine.NoJournal).showStorage("MD md0", nil) // a daemon of 0.6.0
 		for _, c := range []struct {
 			name   string
 			n1, n2 [2]uint64 // in sync, written
@@ -131,9 +131,9 @@ func TestStatus_SplitOfManyNodesShowsBothSides(t *testing.T) {
 	const nodes = 7
 	bubble(t, gulmtest.ClusterOptions{Nodes: nodes}, func(t *testing.T, w *world) {
 		for n := 1; n < nodes; n++ {
-			w.bootWithJournal(fmt.Sprint("n", n), daemon.NoJournal).showLegs(0b01, 0b01)
+			w.bootWithJournal(fmt.Sprint("n", n), machine.NoJournal).showLegs(0b01, 0b01)
 		}
-		w.bootWithJournal("n7", daemon.NoJournal).showLegs(0b10, 0b10)
+		w.bootWithJournal("n7", machine.NoJournal).showLegs(0b10, 0b10)
 		time.Sleep(time.Minute)
 		p := w.checkHeadline(diagnosis.KindLegsDiffer, diagnosis.Stopped)
 		if !strings.Contains(p.Effect, "lacks leg 1 on n1, n2, n3, n4, n5, n6.") || !strings.Contains(p.Effect, "lacks leg 0 on n7.") {
@@ -145,7 +145,7 @@ func TestStatus_SplitOfManyNodesShowsBothSides(t *testing.T) {
 // The last report of a node that has failed with its site still has the leg of that site.
 func TestStatus_LegsOfASilentNodeAreNoAlarm(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		n1, n2 := w.bootWithJournal("n1", daemon.NoJournal), w.bootWithJournal("n2", daemon.NoJournal)
+		n1, n2 := w.bootWithJournal("n1", machine.NoJournal), w.bootWithJournal("n2", machine.NoJournal)
 		n1.showLegs(0b11, 0b11)
 		n2.showLegs(0b11, 0b11)
 		time.Sleep(time.Minute)
@@ -178,10 +178,10 @@ func TestStatus_NamesMembersWithUnknownLegs(t *testing.T) {
 				t.Errorf("%s: the notice names %q, want %q", when, named, want)
 			}
 		}
-		older := w.bootWithJournal("n1", daemon.NoJournal)
+		older := w.bootWithJournal("n1", machine.NoJournal)
 		older.showStorage("MD md0", nil) // a daemon of 0.6.0
 		check("only one member", time.Minute)
-		n2, n3 := w.bootWithJournal("n2", daemon.NoJournal), w.bootWithJournal("n3", daemon.NoJournal)
+		n2, n3 := w.bootWithJournal("n2", machine.NoJournal), w.bootWithJournal("n3", machine.NoJournal)
 		n2.showLegs(0b11, 0b11)
 		n3.showLegs(0, 0)
 		check("n3 starts the array", expiry, "n1")

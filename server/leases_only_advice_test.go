@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/member"
@@ -102,7 +101,7 @@ func TestLeasesOnly_NoTextAwaitsAFence(t *testing.T) {
 		w.Node("n1").Kill()
 		time.Sleep(time.Second)
 		w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
-			_, _ = dialWith(ctx, boot, withPrograms(), func(c *daemon.Config) { c.Machine = hardware }) // the test checks the node's state
+			_, _ = boot.Dial(ctx, withPrograms(), func(c *client.Config) { c.Machine = hardware }) // the test checks the node's state
 			<-ctx.Done()
 		})
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
@@ -24,19 +23,19 @@ func leasesOnly(servers, nodes int) gulmtest.ClusterOptions {
 }
 
 // withPrograms logs in like a node daemon that has these programs.
-func withPrograms(sessions ...uint64) func(*daemon.Config) {
-	return func(c *daemon.Config) { c.Unimportant, c.Programs = true, func() []uint64 { return sessions } }
+func withPrograms(sessions ...uint64) func(*client.Config) {
+	return func(c *client.Config) { c.Unimportant, client.Internal().Daemon(c).Programs = true, func() []uint64 { return sessions } }
 }
 
 // bootIdle boots a node that joins no lockspace.
-func (w *world) bootIdle(name string, change ...func(*daemon.Config)) *user {
+func (w *world) bootIdle(name string, change ...func(*client.Config)) *user {
 	w.t.Helper()
 	u, ready := &user{w: w, name: name}, make(chan error, 1)
 	program := func(ctx context.Context, boot *gulmtest.Boot) {
 		login, cancel := context.WithTimeout(ctx, 3*lease)
 		defer cancel()
 		var err error
-		u.node, err = dialWith(login, boot, change...)
+		u.node, err = boot.Dial(login, change...)
 		if ready <- err; err == nil {
 			u.listen(ctx)
 		}
@@ -191,7 +190,7 @@ func TestLeasesOnly_Recovery(t *testing.T) {
 	for machine, waits := range map[string]bool{"original": false, "replacement": true, "rebooting replacement": true, "": true} {
 		t.Run(fmt.Sprintf("reporting machine %q", machine), func(t *testing.T) {
 			bubble(t, leasesOnly(3, 1), func(t *testing.T, w *world) {
-				w.bootIdle("n1", withPrograms(), func(c *daemon.Config) { c.Machine = "original" }).leased().take("r", client.EX)
+				w.bootIdle("n1", withPrograms(), func(c *client.Config) { c.Machine = "original" }).leased().take("r", client.EX)
 				survivor, lost := w.wipeMajority()
 				w.Node("n1").Kill()
 				w.StartServer(lost[0])
@@ -202,11 +201,11 @@ func TestLeasesOnly_Recovery(t *testing.T) {
 				}
 				began := time.Now()
 				if machine != "" {
-					w.bootIdle("n1", withPrograms(), func(c *daemon.Config) { c.Machine = machine })
+					w.bootIdle("n1", withPrograms(), func(c *client.Config) { c.Machine = machine })
 				}
 				if machine == "rebooting replacement" {
 					w.Node("n1").Kill()
-					w.bootIdle("n1", withPrograms(), func(c *daemon.Config) { c.Machine = machine })
+					w.bootIdle("n1", withPrograms(), func(c *client.Config) { c.Machine = machine })
 				}
 				w.awaitGrants()
 				if took := time.Since(began); took >= lease != waits || w.counts().Locks != 0 {

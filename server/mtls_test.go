@@ -15,7 +15,6 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/identity"
 	"lock_gulmd/server"
@@ -201,7 +200,7 @@ func TestRenewedCertificateIsShown(t *testing.T) {
 		current.Store(c.ca.credentials("gulm://safe/node/n1")())
 		time.Sleep(2 * time.Minute)
 
-		conn, err := (*daemon.Node)(n).Machine().Connect(n.Master())
+		conn, err := client.Internal().Machine(n).Connect(n.Master())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
 )
@@ -28,12 +28,12 @@ func TestStatus_NamesAGFS2WhoseRenameCanCrash(t *testing.T) {
 		}
 		uses := map[string]string{"dlm:data": "GFS2 /srv"}
 		older, newer := w.bootKernel("n1").node, w.bootKernel("n2").node
-		(*daemon.Node)(older).Driver().ShowKernelUses(uses, true)
-		(*daemon.Node)(newer).Driver().ShowKernelUses(uses, false)
+		client.Internal().Machine(older).Kernel().ShowKernelUses(uses, true)
+		client.Internal().Machine(newer).Kernel().ShowKernelUses(uses, false)
 		if nodes := named(); !slices.Equal(nodes, []string{"n1"}) {
 			t.Errorf("the notice names %q", nodes)
 		}
-		(*daemon.Node)(older).Driver().ShowKernelUses(nil, false)
+		client.Internal().Machine(older).Kernel().ShowKernelUses(nil, false)
 		if nodes := named(); len(nodes) > 0 {
 			t.Errorf("after the unmount, the notice names %q", nodes)
 		}

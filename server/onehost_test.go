@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
@@ -39,14 +38,14 @@ func guests(device gulmtest.Device, isDeclared bool) (gulmtest.ClusterOptions, *
 }
 
 // besideServer lets the node daemon of a lock server's machine have connections of its own.
-func (w *world) besideServer(name string) func(*daemon.Config) {
-	return func(c *daemon.Config) { c.Dialer = w.Dialer(name + "-node") }
+func (w *world) besideServer(name string) func(*client.Config) {
+	return func(c *client.Config) { c.Dialer = w.Dialer(name + "-node") }
 }
 
 // bootAndLock boots a node, and counts the grant of a lock. It does not wait for the login.
 func (w *world) bootAndLock(name, resource string, granted *atomic.Int32) {
 	w.Node(name).Boot(func(ctx context.Context, boot *gulmtest.Boot) {
-		n, err := dialWith(ctx, boot, w.besideServer(name))
+		n, err := boot.Dial(ctx, w.besideServer(name))
 		if err != nil {
 			return
 		}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -46,7 +45,7 @@ func TestServers_MachineThatTheQuorumNeedsIsNotFenced(t *testing.T) {
 	bubble(t, fenced, func(t *testing.T, w *world) {
 		w.awaitServers()
 		machine, away := w.others(w.Master())[0], w.others(w.Master())[1]
-		node := w.boot("n1", func(c *daemon.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0"))
+		node := w.boot("n1", func(c *client.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0"))
 		n2 := w.boot("n2")
 		node.take("r", client.EX)
 		if err := w.ShutdownServer(t.Context(), away, true); err != nil {
@@ -87,7 +86,7 @@ func TestServers_QuorumLostDuringFence(t *testing.T) {
 	bubble(t, fenced, func(t *testing.T, w *world) {
 		w.awaitServers()
 		machine, other := w.others(w.Master())[0], w.others(w.Master())[1]
-		node := w.boot("n1", func(c *daemon.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0"))
+		node := w.boot("n1", func(c *client.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0"))
 		n2 := w.boot("n2")
 		node.take("r", client.EX)
 		x := n2.startLock("r", client.EX)
@@ -116,7 +115,7 @@ func TestServers_MasterDiesDuringFence(t *testing.T) {
 	bubble(t, fenced, func(t *testing.T, w *world) {
 		w.awaitServers()
 		master, machine := w.Master(), w.others(w.Master())[0]
-		w.boot("n1", func(c *daemon.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0")).take("r", client.EX)
+		w.boot("n1", func(c *client.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0")).take("r", client.EX)
 		w.Power.Set(machine, fencetest.Behaviour{Hang: true})
 		w.Node("n1").Kill()
 		w.awaitState(machine, member.Expired, time.Minute)
@@ -135,7 +134,7 @@ func TestServers_RestartOnAnExpiredMachineCountsForQuorum(t *testing.T) {
 	bubble(t, fenced, func(t *testing.T, w *world) {
 		w.awaitServers()
 		machine, dies := w.others(w.Master())[0], w.others(w.Master())[1]
-		w.boot("n1", func(c *daemon.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0")).take("r", client.EX)
+		w.boot("n1", func(c *client.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0")).take("r", client.EX)
 		w.Power.Set(machine, fencetest.Behaviour{Fail: -1})
 		w.Node("n1").Kill()
 		w.awaitState(machine, member.Expired, time.Minute)
@@ -254,7 +253,7 @@ func TestServers_twoMachinesAreNotCutOffTogether(t *testing.T) {
 		w.awaitServers()
 		master, machines := w.Master(), w.others(w.Master())
 		for i, m := range machines {
-			node := w.boot([]string{"n1", "n2"}[i], func(c *daemon.Config) { c.Node, c.Machine = m, m }, bootID("boot-"+m+"-0"))
+			node := w.boot([]string{"n1", "n2"}[i], func(c *client.Config) { c.Node, c.Machine = m, m }, bootID("boot-"+m+"-0"))
 			node.take("job of "+m, client.EX)
 			w.Power.Set(m, fencetest.Behaviour{Delay: 2 * time.Second})
 			defer w.rebooting(m, 20*time.Second)()

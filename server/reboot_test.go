@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -22,10 +21,10 @@ import (
 )
 
 // inContainer makes a client whose boot ID proves nothing.
-func inContainer(c *daemon.Config) { yes := true; c.Container = &yes }
+func inContainer(c *client.Config) { yes := true; c.Container = &yes }
 
 // bootID gives a client a boot ID.
-func bootID(id string) func(*daemon.Config) { return func(c *daemon.Config) { c.BootID = id } }
+func bootID(id string) func(*client.Config) { return func(c *client.Config) { c.BootID = id } }
 
 // kill ends all processes of a node and waits for that.
 func (w *world) kill(node string) {
@@ -78,11 +77,11 @@ func TestReboot_ReleasesLocksWithoutFence(t *testing.T) {
 func TestReboot_NotTrusted(t *testing.T) {
 	for name, c := range map[string]struct {
 		settings    string
-		first, then []func(*daemon.Config)
+		first, then []func(*client.Config)
 	}{
 		"trust_reboot = no": {settings: `trust_reboot = "no"`},
-		"was a container":   {first: []func(*daemon.Config){inContainer}},
-		"is a container":    {then: []func(*daemon.Config){inContainer}},
+		"was a container":   {first: []func(*client.Config){inContainer}},
+		"is a container":    {then: []func(*client.Config){inContainer}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, gulmtest.ClusterOptions{Servers: fewServers, Settings: c.settings}, func(t *testing.T, w *world) {
@@ -94,7 +93,7 @@ func TestReboot_NotTrusted(t *testing.T) {
 				began := time.Now()
 				dialled := make(chan error, 1)
 				w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
-					_, err := dialWith(ctx, boot, c.then...)
+					_, err := boot.Dial(ctx, c.then...)
 					dialled <- err
 				})
 				if at := x.granted(2 * time.Minute); at.Sub(began) < expiry+30*time.Second-expiry/2 {
@@ -119,7 +118,7 @@ func TestReboot_CloneOfALiveNodeIsRefused(t *testing.T) {
 		defer cancel()
 		dialled := make(chan error, 1)
 		w.Node("n2").Boot(func(_ context.Context, boot *gulmtest.Boot) {
-			_, err := dialWith(ctx, boot, bootID("clone"), func(c *daemon.Config) { c.Node = "n1" })
+			_, err := boot.Dial(ctx, bootID("clone"), func(c *client.Config) { c.Node = "n1" })
 			dialled <- err
 		})
 		if err := <-dialled; !errors.Is(err, client.ErrStaleIncarnation) {
@@ -145,7 +144,7 @@ func TestReboot_SameBootIDAfterAPowerFence(t *testing.T) {
 		}
 		dialled := make(chan error, 1)
 		w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
-			_, err := dialWith(ctx, boot, same)
+			_, err := boot.Dial(ctx, same)
 			dialled <- err
 		})
 		if err := <-dialled; !is(err, gulmerr.ErrFenceLied) || !strings.Contains(err.Error(), `proves = "access"`) {
@@ -215,7 +214,7 @@ func TestReboot_machineThatIsBackIsNotCutOffAgain(t *testing.T) {
 		bubble(t, fenced, func(t *testing.T, w *world) {
 			w.awaitServers()
 			machine := w.others(w.Master())[0]
-			w.boot("n1", func(c *daemon.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0")).take("r", client.EX)
+			w.boot("n1", func(c *client.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0")).take("r", client.EX)
 			w.Node("n1").Kill()
 			w.PowerOffServer(machine)
 			// The master needs up to a second to hear the server, whose login must come after the next attempt is due.
@@ -248,9 +247,9 @@ func TestReboot_UntrustedServerWithKeptLocksIsFenced(t *testing.T) {
 			bubble(t, gulmtest.ClusterOptions{Combined: true, FenceServers: true, Virtual: true}, func(t *testing.T, w *world) {
 				machine := w.others(w.Master())[0]
 				w.awaitState(machine, member.LoggedIn, time.Minute)
-				u := w.boot(machine, func(c *daemon.Config) {
+				u := w.boot(machine, func(c *client.Config) {
 					if c.Dialer = w.Dialer(machine + "-node"); !x.crashes {
-						c.RunDir = t.TempDir()
+						client.Internal().Daemon(c).RunDir = t.TempDir()
 					}
 				})
 				u.holdIn("vm", x.join, client.Persistent)

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/gulmtest"
@@ -284,7 +283,7 @@ func TestRecover_failoverExpiresNoNode(t *testing.T) {
 		w.recover(survivor, nil, lost...)
 		var n1 atomic.Pointer[client.Node]
 		w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
-			node, _ := dialWith(ctx, boot, func(cfg *daemon.Config) { cfg.PauseMin, cfg.PauseMax = 900*time.Millisecond, 900*time.Millisecond })
+			node, _ := boot.Dial(ctx, func(cfg *client.Config) { cfg.PauseMin, cfg.PauseMax = 900*time.Millisecond, 900*time.Millisecond })
 			n1.Store(node)
 			<-ctx.Done()
 		})

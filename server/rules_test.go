@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
 	"lock_gulmd/fence/fencetest"
@@ -250,12 +249,12 @@ func TestAlerts_fencing(t *testing.T) {
 	want := map[string]int{"GulmNodeCannotBeFenced": 1, "GulmFencingPaused": 1, "GulmFenceLied": 1}
 	alerts(t, gulmtest.ClusterOptions{}, want, func(p *prometheus) {
 		p.boot("n2")
-		same := func(c *daemon.Config) { c.BootID = "the same" }
+		same := func(c *client.Config) { c.BootID = "the same" }
 		p.boot("n1", same)
 		p.record(time.Minute)
 		p.Node("n1").Kill()
 		p.awaitState("n1", member.Fenced, time.Minute)
-		p.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) { _, _ = dialWith(ctx, boot, same) })
+		p.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) { _, _ = boot.Dial(ctx, same) })
 		p.Power.Set("n2", fencetest.Behaviour{Power: fence.PowerNone})
 		if _, err := p.admin(p.Master()).PauseFencing(p.t.Context(), &gulmv1.PauseFencingRequest{Operator: "anna", Reason: "new switch"}); err != nil {
 			p.t.Fatal(err)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
@@ -138,7 +137,7 @@ func TestServers_ExpiredServerThatBecomesMasterHandsOver(t *testing.T) {
 			w.awaitServers()
 			master := w.Master()
 			cut := w.others(master)[seed%2]
-			w.boot("n1", func(c *daemon.Config) { c.Node, c.Machine = cut, cut }, bootID("boot-"+cut+"-0")).take("r", client.EX)
+			w.boot("n1", func(c *client.Config) { c.Node, c.Machine = cut, cut }, bootID("boot-"+cut+"-0")).take("r", client.EX)
 			w.Power.Set(cut, behaviourHang)
 			w.Net.Partition([]string{cut, "n1"}, w.others(cut))
 			w.awaitState(cut, member.Expired, time.Minute)
@@ -164,8 +163,8 @@ func TestServers_ExpiredServerThatBecomesMasterHandsOver(t *testing.T) {
 
 // TestServers_OneMachineServerAndNode: only the silence of the node fails the machine.
 func TestServers_OneMachineServerAndNode(t *testing.T) {
-	both := func(server string) func(*daemon.Config) {
-		return func(c *daemon.Config) { c.Node, c.Machine = server, server }
+	both := func(server string) func(*client.Config) {
+		return func(c *client.Config) { c.Node, c.Machine = server, server }
 	}
 	for _, dies := range []string{"server", "node"} {
 		t.Run("the "+dies+" dies", func(t *testing.T) {
@@ -313,7 +312,7 @@ func TestServers_returnDoesNotReleaseLocks(t *testing.T) {
 	bubble(t, fenced, func(t *testing.T, w *world) {
 		w.awaitServers()
 		machine := w.others(w.Master())[0]
-		node := w.boot("n1", func(c *daemon.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0"))
+		node := w.boot("n1", func(c *client.Config) { c.Node, c.Machine = machine, machine }, bootID("boot-"+machine+"-0"))
 		node.take("r", client.EX)
 		x := w.boot("n2").enqueue("r", client.EX)
 		w.Power.Set(machine, fencetest.Behaviour{Fail: -1})

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -19,18 +18,18 @@ import (
 	"lock_gulmd/server/internal/state/member"
 )
 
-func unimportant(c *daemon.Config) { c.Unimportant, c.Process = true, "watcher" }
+func unimportant(c *client.Config) { c.Unimportant, c.Process = true, "watcher" }
 
-func locked(c *daemon.Config) { c.Locked, c.Process = true, "mount" }
+func locked(c *client.Config) { c.Locked, c.Process = true, "mount" }
 
 // pair boots n1 with two processes, the second changed.
-func (w *world) pair(change ...func(*daemon.Config)) (first, second *client.Node) {
+func (w *world) pair(change ...func(*client.Config)) (first, second *client.Node) {
 	w.t.Helper()
 	ready := make(chan error, 1)
 	w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
 		var err error
 		if first, err = boot.Dial(ctx); err == nil {
-			second, err = dialWith(ctx, boot, change...)
+			second, err = boot.Dial(ctx, change...)
 		}
 		ready <- err
 		<-ctx.Done()
@@ -59,7 +58,7 @@ func (w *world) sessions(node string) (n int) {
 func TestService_UnimportantEndsAlone(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Servers: fewServers}, func(t *testing.T, w *world) {
 		first, second := w.pair(unimportant)
-		only := w.boot("n2", unimportant, func(c *daemon.Config) { c.Process = "alone" })
+		only := w.boot("n2", unimportant, func(c *client.Config) { c.Process = "alone" })
 		if err := only.Leave(t.Context()); err != nil {
 			t.Fatal(err)
 		}
@@ -155,7 +154,7 @@ func TestService_LockedBlocksShutdown(t *testing.T) {
 
 // TestService_CleanLogoutReleasesEverythingWithoutAFence for every kind of service.
 func TestService_CleanLogoutReleasesEverythingWithoutAFence(t *testing.T) {
-	for _, kind := range []func(*daemon.Config){func(*daemon.Config) {}, unimportant, locked, inContainer} {
+	for _, kind := range []func(*client.Config){func(*client.Config) {}, unimportant, locked, inContainer} {
 		bubble(t, gulmtest.ClusterOptions{Servers: fewServers}, func(t *testing.T, w *world) {
 			n1, n2 := w.boot("n1", kind), w.boot("n2")
 			n1.take("r", client.EX)

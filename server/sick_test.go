@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/internal/state/member"
 )
@@ -22,8 +21,8 @@ func TestS5_NodeThatCannotWorkIsFenced(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{Servers: fewServers}, func(t *testing.T, w *world) {
 		broken := errors.New("no more processes")
 		var sick atomic.Bool
-		n1 := w.boot("n1", func(c *daemon.Config) {
-			c.Probes = []daemon.Probe{{Name: "work", Every: time.Second, Limit: time.Second, Bound: 5 * time.Second, Run: func(context.Context, *daemon.Node) error {
+		n1 := w.boot("n1", func(c *client.Config) {
+			c.Probes = []client.Probe{{Name: "work", Every: time.Second, Limit: time.Second, Bound: 5 * time.Second, Run: func(context.Context, *client.Node) error {
 				if sick.Load() {
 					return broken
 				}
@@ -60,7 +59,7 @@ func TestS5_NodeThatCannotWorkIsFenced(t *testing.T) {
 // than the probe's bound.
 func TestS6_ProbesPassWithoutQuorum(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		n1 := w.boot("n1", func(c *daemon.Config) { c.Probes = []daemon.Probe{daemon.RoundTripProbe()} })
+		n1 := w.boot("n1", func(c *client.Config) { c.Probes = []client.Probe{client.RoundTripProbe()} })
 		l := n1.take("r", client.EX)
 		time.Sleep(time.Minute)
 		w.Net.Partition(w.servers(), w.servers())

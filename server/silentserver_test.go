@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/internal/state/member"
 )
@@ -20,7 +20,7 @@ func besideServer(t *testing.T, isMaster bool, test func(w *world, machine strin
 			machine = w.others(machine)[0]
 		}
 		w.awaitState(machine, member.LoggedIn, time.Minute)
-		u := w.boot(machine, func(c *daemon.Config) { c.Dialer = w.Dialer(machine + "-node") })
+		u := w.boot(machine, func(c *client.Config) { c.Dialer = w.Dialer(machine + "-node") })
 		test(w, machine, func() {
 			if err := u.node.Logout(t.Context()); err != nil {
 				t.Fatal(err)

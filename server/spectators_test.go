@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
@@ -17,8 +17,8 @@ import (
 func TestStatus_OnlySpectatorsRemain(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		n1 := w.bootKernel("n1")
-		(*daemon.Node)(n1.node).Driver().ShowKernelUses(map[string]string{"dlm:data": names.SpectatorUse + "GFS2 /srv"}, false)
-		_ = n1.node.ShowWaits([]client.NodeWait{{Kind: client.WaitRecovery, Lockspace: "dlm:data", Text: "blocked", Since: time.Now()}})
+		client.Internal().Machine(n1.node).Kernel().ShowKernelUses(map[string]string{"dlm:data": names.SpectatorUse + "GFS2 /srv"}, false)
+		client.Internal().Machine(n1.node).ShowWaits([]machine.NodeWait{{Kind: machine.WaitRecovery, Lockspace: "dlm:data", Text: "blocked", Since: time.Now()}})
 		time.Sleep(expiry)
 		w.checkHeadline(diagnosis.KindOnlySpectators, diagnosis.Stopped)
 		if use := w.status(w.Master()).GetKernelLockspaces()[0].GetUsedFor(); use != "GFS2 /srv" {

@@ -158,7 +158,7 @@ func TestStart_expiredMachineThatRunsOnIsFenced(t *testing.T) {
 		w.StartAll()
 		w.AwaitMaster(time.Minute)
 
-		w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) { _, _ = dialWith(ctx, boot, bootID("same")) })
+		w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) { _, _ = boot.Dial(ctx, bootID("same")) })
 		w.awaitState("n1", member.Fenced, startDelay/4)
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
@@ -34,7 +34,7 @@ func TestStatus_AbsentNode(t *testing.T) {
 				w.boot("n1")
 			} else { // it joins no lockspace, so it needs no fence
 				w.Node("n1").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
-					_, _ = dialWith(ctx, boot, func(c *daemon.Config) { c.Unimportant = true })
+					_, _ = boot.Dial(ctx, func(c *client.Config) { c.Unimportant = true })
 					<-ctx.Done()
 				})
 			}

@@ -10,7 +10,6 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/fence/fencetest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/internal/state/member"
@@ -99,7 +98,7 @@ func TestFence_FailsIfTheMachineIsHeardAfterwards(t *testing.T) {
 // hangBesideServer lets the node on a standby's machine fall silent with a lock, and returns that machine.
 func (w *world) hangBesideServer() string {
 	machine := w.others(w.Master())[0]
-	w.boot(machine, func(c *daemon.Config) { c.Dialer = w.Dialer(machine + "-node") }).take("r", client.EX)
+	w.boot(machine, func(c *client.Config) { c.Dialer = w.Dialer(machine + "-node") }).take("r", client.EX)
 	w.Net.Partition([]string{machine + "-node"}, w.servers())
 	return machine
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
 )
@@ -15,7 +16,7 @@ func TestStatus_StorageOfOneNodeOrOfAll(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		report := func(node *client.Node, lockspace string, want diagnosis.Kind) {
 			t.Helper()
-			_ = node.ShowWaits([]client.NodeWait{{Kind: client.WaitStorage, Lockspace: lockspace, Text: "/dev/sdb does not answer", Since: time.Now()}})
+			client.Internal().Machine(node).ShowWaits([]machine.NodeWait{{Kind: machine.WaitStorage, Lockspace: lockspace, Text: "/dev/sdb does not answer", Since: time.Now()}})
 			time.Sleep(2 * expiry)
 			w.checkHeadline(want, diagnosis.Stopped)
 		}
@@ -24,7 +25,7 @@ func TestStatus_StorageOfOneNodeOrOfAll(t *testing.T) {
 		n2 := w.bootKernel("n2").node
 		report(n2, "dlm:other", diagnosis.KindStorageOutage)
 		report(n2, "dlm:data", diagnosis.KindStorageOutage)
-		_ = n1.ShowWaits(nil)
+		client.Internal().Machine(n1).ShowWaits(nil)
 		report(n2, "dlm:data", diagnosis.KindNodeStorage)
 		w.checkNoneExpired()
 	})

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
@@ -42,8 +41,8 @@ func TestS7_ProbeTroubleIsShown(t *testing.T) {
 	const bound = 60 * time.Second
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
 		var sick atomic.Bool
-		n1 := w.boot("n1", func(c *daemon.Config) {
-			c.Probes = []daemon.Probe{{Name: "write a file", Every: time.Second, Limit: time.Second, Bound: bound, Run: func(context.Context, *daemon.Node) error {
+		n1 := w.boot("n1", func(c *client.Config) {
+			c.Probes = []client.Probe{{Name: "write a file", Every: time.Second, Limit: time.Second, Bound: bound, Run: func(context.Context, *client.Node) error {
 				if sick.Load() {
 					return errors.New("/tmp: no space left on device " + strings.Repeat("x", 1000))
 				}

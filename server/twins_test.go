@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/gulmtest"
@@ -42,7 +41,7 @@ func TestTwins_SecondMachineWaitsForTheFence(t *testing.T) {
 				began := time.Now()
 				dialled := make(chan error, 1)
 				w.Node("n2").Boot(func(ctx context.Context, boot *gulmtest.Boot) {
-					_, err := dialWith(ctx, boot, bootID("twin"), func(cfg *daemon.Config) { cfg.Node, cfg.Machine = "n1", c.machine })
+					_, err := boot.Dial(ctx, bootID("twin"), func(cfg *client.Config) { cfg.Node, cfg.Machine = "n1", c.machine })
 					dialled <- err
 					<-ctx.Done()
 				})
@@ -81,7 +80,7 @@ func TestTwins_CopyOfAVirtualMachine(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		first := w.boot("n1").take("disk", client.EX)
 		w.disconnect("n1")
-		second := w.boot("n2", bootID("copy"), func(c *daemon.Config) { c.Node, c.Machine = "n1", "n1" })
+		second := w.boot("n2", bootID("copy"), func(c *client.Config) { c.Node, c.Machine = "n1", "n1" })
 		if first.Valid() == nil {
 			t.Error("the first machine still holds its lock")
 		}
@@ -101,7 +100,7 @@ func TestTwins_ForcedExpiryOfALiveNode(t *testing.T) {
 		if _, err := w.admin(w.Master()).ForceExpire(t.Context(), force); err != nil {
 			t.Fatal(err)
 		}
-		w.boot("n2", bootID("copy"), func(c *daemon.Config) { c.Node, c.Machine = "n1", "n1" })
+		w.boot("n2", bootID("copy"), func(c *client.Config) { c.Node, c.Machine = "n1", "n1" })
 		if first.Valid() == nil {
 			t.Error("the first machine still holds its lock")
 		}
@@ -141,7 +140,7 @@ func TestTwins_FirstMachineStaysCutOff(t *testing.T) {
 			time.Sleep(firstRehearse + 5*time.Second)
 			w.kill("n1")
 			w.awaitState("n1", member.Fenced, time.Minute)
-			w.boot("n2", bootID("twin"), func(cfg *daemon.Config) { cfg.Node, cfg.Machine = "n1", machine })
+			w.boot("n2", bootID("twin"), func(cfg *client.Config) { cfg.Node, cfg.Machine = "n1", machine })
 			time.Sleep(2 * time.Minute)
 			if o := w.member("n1").Ledger.Outlets; len(o) != 1 || o[0].Cut != cut {
 				t.Errorf("login from machine %s: %+v", machine, o)

@@ -9,7 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/internal/state/member"
 )
@@ -30,23 +31,23 @@ type kernels struct {
 
 	mu    sync.Mutex
 	since map[[2]string]time.Time // from which moment a node does not answer another one
-	ready map[string]daemon.View  // the newest view that became ready, by node
+	ready map[string]machine.View // the newest view that became ready, by node
 }
 
 // mountAll boots nodes that are members of one lockspace. Each says twice in a second which others are silent.
 func (w *world) mountAll(count int) *kernels {
-	k := &kernels{w: w, since: map[[2]string]time.Time{}, ready: map[string]daemon.View{}}
+	k := &kernels{w: w, since: map[[2]string]time.Time{}, ready: map[string]machine.View{}}
 	for _, u := range w.bootAll(count) {
 		k.space = u.Name()
-		err := u.asDaemon().Kernel().EnterViews(w.t.Context(), func(v daemon.View) {
+		err := client.Internal().Kernel(u.Lockspace).EnterViews(w.t.Context(), func(v machine.View) {
 			k.mu.Lock()
-			if v.Phase == daemon.ViewReady {
+			if v.Phase == machine.ViewReady {
 				k.ready[u.name] = v
 			}
-			confirms := v.Phase != daemon.ViewReady && (v.Phase != daemon.ViewListing || !k.listing)
+			confirms := v.Phase != machine.ViewReady && (v.Phase != machine.ViewListing || !k.listing)
 			k.mu.Unlock()
 			if confirms {
-				_ = u.asDaemon().Kernel().ConfirmView(w.t.Context(), v, daemon.NoJournal) // it may be expired
+				_ = client.Internal().Kernel(u.Lockspace).ConfirmView(w.t.Context(), v, machine.NoJournal) // it may be expired
 			}
 		})
 		if err != nil {
@@ -54,7 +55,7 @@ func (w *world) mountAll(count int) *kernels {
 		}
 		go func() {
 			for {
-				(*daemon.Node)(u.node).Driver().ShowSilentPeers(k.silent(u.name))
+				client.Internal().Machine(u.node).Kernel().ShowSilentPeers(k.silent(u.name))
 				select {
 				case <-time.After(500 * time.Millisecond):
 				case <-w.t.Context().Done():
@@ -67,7 +68,7 @@ func (w *world) mountAll(count int) *kernels {
 	return k
 }
 
-func (k *kernels) silent(from string) (peers []daemon.SilentPeer) {
+func (k *kernels) silent(from string) (peers []machine.SilentPeer) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, m := range k.ready[from].Members {
@@ -76,12 +77,12 @@ func (k *kernels) silent(from string) (peers []daemon.SilentPeer) {
 			if k.partly {
 				duration = 0
 			}
-			peers = append(peers, daemon.SilentPeer{
+			peers = append(peers, machine.SilentPeer{
 				Number: m.Number, Incarnation: m.Incarnation, Silent: duration, Addresses: []string{"addr-" + m.Node}, Awaited: !k.idle,
 				SlotUnknown: from == k.assigning,
 			})
 		} else if from == k.assigning && m.Node != from {
-			peers = append(peers, daemon.SilentPeer{Number: m.Number, Incarnation: m.Incarnation, SlotUnknown: true})
+			peers = append(peers, machine.SilentPeer{Number: m.Number, Incarnation: m.Incarnation, SlotUnknown: true})
 		}
 	}
 	return peers

@@ -11,7 +11,6 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/fence/fencetest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/diagnosis"
@@ -235,7 +234,7 @@ func TestReboot_UntrustedLockServersAreFencedInTurn(t *testing.T) {
 	bubble(t, opt, func(t *testing.T, w *world) {
 		w.awaitServers()
 		for _, s := range w.servers() {
-			w.boot(s, func(c *daemon.Config) { c.Dialer = w.Dialer(s + "-node") }).take(s, client.EX)
+			w.boot(s, func(c *client.Config) { c.Dialer = w.Dialer(s + "-node") }).take(s, client.EX)
 			w.Power.Set(s, fencetest.Behaviour{Delay: 2 * expiry, Late: true})
 		}
 		w.cutAllPower()

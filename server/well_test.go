@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/server/diagnosis"
@@ -188,7 +187,7 @@ func TestWell_LostLogin(t *testing.T) {
 // TestWell_LoginThatTheFenceHasOvertaken: only an answer to what the master says after the fence shows that the machine runs.
 func TestWell_LoginThatTheFenceHasOvertaken(t *testing.T) {
 	bubble(t, gulmtest.ClusterOptions{}, func(t *testing.T, w *world) {
-		w.boot("n1", func(c *daemon.Config) { c.BootID = "first" })
+		w.boot("n1", func(c *client.Config) { c.BootID = "first" })
 		w.kill("n1")
 		w.awaitState("n1", member.Fenced, time.Minute)
 		logIn := func(ctx context.Context, replaces uint64) error {

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/dlm"
 	"lock_gulmd/client/kernel/internal/fcntl"
 	"lock_gulmd/proto/names"
@@ -17,7 +17,7 @@ import (
 type fcntlLocks struct {
 	dlm     *dlm.Controller
 	system  System
-	node    atomic.Pointer[session.Node]
+	node    atomic.Pointer[client.Node]
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }
@@ -44,7 +44,7 @@ func (l *fcntlLocks) open() (fcntl.Device, error) {
 }
 
 // ByID implements fcntl.Spaces.
-func (l *fcntlLocks) ByID(id uint32) (*session.Lockspace, bool) {
+func (l *fcntlLocks) ByID(id uint32) (*client.Lockspace, bool) {
 	node := l.node.Load()
 	if node == nil {
 		return nil, false

@@ -10,11 +10,12 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/central"
 	"lock_gulmd/client/kernel/internal/dlm"
 	"lock_gulmd/client/kernel/internal/fcntl"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/machine"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -47,13 +48,13 @@ type DLM struct {
 	// nodeSocket is Config.NodeSocket.
 	nodeSocket string
 	// showWaits is nil unless ShowWaitsWith was called. It is a pointer because a DLM must stay comparable.
-	showWaits *func([]session.NodeWait)
+	showWaits *func([]machine.NodeWait)
 }
 
 // Open reads what the previous process has recorded of the kernel's lockspaces, and starts to answer fcntl locks.
 func Open(cfg Config) (*DLM, error) {
 	ports := newPorts(cfg)
-	var onProtocol func(session.KernelDLM)
+	var onProtocol func(machine.KernelDLM)
 	if cfg.System == nil {
 		cfg.System, onProtocol = linux{ports: ports}, ports.guard
 	}
@@ -70,19 +71,19 @@ func Open(cfg Config) (*DLM, error) {
 	return &DLM{control: control, limits: limits, ports: ports, fcntl: startFcntl(cfg, control), nodeSocket: cfg.NodeSocket}, nil
 }
 
-// ShowWaitsWith passes the DLM's waits to show instead of Node.ShowWaits, for a caller that has waits of its own. Call it before
+// ShowWaitsWith passes the DLM's waits to show instead of machine.Login.ShowWaits, for a caller that has waits of its own. Call it before
 // Start. show must not block.
-func (d *DLM) ShowWaitsWith(show func([]session.NodeWait)) { d.showWaits = &show }
+func (d *DLM) ShowWaitsWith(show func([]machine.NodeWait)) { d.showWaits = &show }
 
 // Start takes the DLM over. It returns when file systems can be mounted, or after Leave. Call it once.
-func (d *DLM) Start(node *session.Node) {
+func (d *DLM) Start(node *client.Node) {
 	d.fcntl.node.Store(node)
-	show := node.ShowWaits
+	show := client.Internal().Machine(node).ShowWaits
 	if d.showWaits != nil {
 		show = *d.showWaits
 	}
 	d.control.Waits.ShowWith(show)
-	d.control.Start(dlm.Session{Driver: node.Driver()})
+	d.control.Start(dlm.NewSession(node))
 	if d.nodeSocket != "" {
 		d.control.ServeQueries(dlm.QueryAddress, d.nodeSocket, func() bool { return hasMaster(node) })
 	}
@@ -90,8 +91,8 @@ func (d *DLM) Start(node *session.Node) {
 }
 
 // hasMaster reports whether a master answers the node. Heartbeats show an outage late, and the stream does not show a silent one.
-func hasMaster(node *session.Node) bool {
-	return node.State() == session.StateSafe && node.Master() != ""
+func hasMaster(node *client.Node) bool {
+	return node.State() == client.StateSafe && node.Master() != ""
 }
 
 // Lockspaces returns the kernel's lockspaces. While there are any, the node must not log out.
@@ -103,7 +104,7 @@ func (d *DLM) Holds() bool { return d.control.Holds() }
 // LeftHolding is Holds for a process that does not call Open: an earlier process may have left lockspaces in the kernel.
 func LeftHolding(runDir string) bool { return dlm.LeftHolding(runDir) }
 
-// ListLocks answers a query of the lock servers in the background; see session.Config.OnKernelLocks.
+// ListLocks answers a query of the lock servers in the background; see machine.Config.OnKernelLocks.
 func (d *DLM) ListLocks(q *gulmv1.KernelLocksQuery) { d.control.ListLocks(q) }
 
 // Err returns why the machine has to be fenced, or nil. After an error the node must stop its heartbeats.

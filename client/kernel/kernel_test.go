@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/dlm"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/server/gulmtest"
@@ -52,12 +52,12 @@ func TestFcntl_UsesTheLockspaceOfItsFileSystem(t *testing.T) {
 			boots <- boot
 			<-ctx.Done()
 		})
-		node, err := (<-boots).DialDaemon(t.Context())
+		node, err := (<-boots).Dial(t.Context())
 		must(t, err)
 		d := inheriting(t, `{"lockspaces": {"a": {}, "b": {}}}`)
 		d.fcntl.node.Store(node)
 		for _, name := range []string{"a", "b"} {
-			want, err := node.Join(t.Context(), names.KernelLockspace(name), session.JoinOptions{})
+			want, err := node.Join(t.Context(), names.KernelLockspace(name), client.JoinOptions{})
 			must(t, err)
 			if got, _ := d.fcntl.ByID(dlm.ID(name)); got != want {
 				t.Errorf("file system %s does not get its lockspace", name)

@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/central"
 	"lock_gulmd/client/kernel/internal/dlm"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/timing"
 )
 
@@ -48,15 +48,15 @@ func newPorts(cfg Config) *ports {
 		} else if raised {
 			cfg.Log.Info("vm.min_free_kbytes raised for the kernel's dlm")
 		}
-		p.guard(session.DLMOfServers)
+		p.guard(machine.DLMOfServers)
 		p.filter.Wait(p.ctx, briefWait)
 	})
 	return p
 }
 
 // guard starts the packet filter for a mode. It does not block.
-func (p *ports) guard(mode session.KernelDLM) {
-	if mode == session.DLMOfServers {
+func (p *ports) guard(mode machine.KernelDLM) {
+	if mode == machine.DLMOfServers {
 		p.filter.CoverMaster()
 	}
 	if !p.guarded.Swap(true) {
@@ -76,7 +76,7 @@ func (p *ports) watch(control *dlm.Controller) {
 			if err != nil && len(control.Lockspaces()) == 0 {
 				err = nil
 			}
-			control.Waits.Track(nodewait.Key{Kind: session.WaitDLMFilter}, "the packet filter is not in force", err)
+			control.Waits.Track(nodewait.Key{Kind: machine.WaitDLMFilter}, "the packet filter is not in force", err)
 		}
 	})
 	if p.guarded.Load() {

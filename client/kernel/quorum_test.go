@@ -21,7 +21,7 @@ func TestHasMaster_NotWithoutQuorum(t *testing.T) {
 			boots <- boot
 			<-ctx.Done()
 		})
-		node, err := (<-boots).DialDaemon(t.Context())
+		node, err := (<-boots).Dial(t.Context())
 		must(t, err)
 		c.Await(time.Minute, "the quorum", func() bool { return hasMaster(node) })
 

@@ -8,9 +8,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/dlm"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -38,22 +38,22 @@ func TestDLM_ShowsItsWaitsToTheCallerThatAsks(t *testing.T) {
 				boots <- boot
 				<-ctx.Done()
 			})
-			node, err := (<-boots).DialDaemon(t.Context())
+			node, err := (<-boots).Dial(t.Context())
 			must(t, err)
 			control, err := dlm.New(dlm.Config{
 				RunDir: t.TempDir(), Kernel: withoutModule{}, Log: slog.New(slog.DiscardHandler), Waits: &nodewait.List{},
 			})
 			must(t, err)
 
-			var shown []session.NodeWait
+			var shown []machine.NodeWait
 			d := &DLM{control: control, fcntl: &fcntlLocks{dlm: control}, ports: newPorts(Config{})}
 			if asks {
-				d.ShowWaitsWith(func(all []session.NodeWait) { shown = all })
+				d.ShowWaitsWith(func(all []machine.NodeWait) { shown = all })
 			}
 			d.Start(node)
 			d.ports.stop()
 			control.Close()
-			control.Waits.Set(nodewait.Key{Kind: session.WaitRecovery}, "a wait")
+			control.Waits.Set(nodewait.Key{Kind: machine.WaitRecovery}, "a wait")
 			if (len(shown) == 1) != asks {
 				t.Errorf("asks: %v, shown: %+v", asks, shown)
 			}

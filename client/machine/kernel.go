@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"lock_gulmd/client/internal/stream"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
@@ -119,3 +120,6 @@ func (k *Kernel) nextAnswer() *gulmv1.KernelLocks {
 	k.answers = k.answers[1:]
 	return part
 }
+
+// FirstOwnNumber is the least of the numbers that the node daemon gives the locks of its kernel, so that its next process finds them.
+const FirstOwnNumber = stream.FirstOwnNumber

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/testbed/tooltest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -93,7 +93,7 @@ func ofKernel() []*gulmv1.LocksReply {
 	failed := lock("fs03", granted, pr, pr)
 	failed.Retained = true
 	ofServers := lock("fs02", granted, pr, pr)
-	ofServers.Session, ofServers.Lock, ofServers.Pid = 7, daemon.FirstOwnNumber|0x1234<<32|0x20, 0
+	ofServers.Session, ofServers.Lock, ofServers.Pid = 7, machine.FirstOwnNumber|0x1234<<32|0x20, 0
 	return []*gulmv1.LocksReply{{
 		Resources: []*gulmv1.Resource{
 			{Lockspace: "dlm:data", Name: []byte("       2            1234"), StandsFor: "inode 4660", Locks: []*gulmv1.Lock{

@@ -18,6 +18,15 @@ const master = "server/internal/master"
 // users import the package above them, although they are no parts of it.
 var users = []string{"fence/agents", "fence/fencetest"}
 
+// importers has, for each part of the library that shares the session's mutex, the other parts that may import it.
+var importers = map[string][]string{
+	"client/internal/core":      {"client/internal/locks", "client/internal/rangelock", "client/internal/job", "client/machine"},
+	"client/internal/locks":     {"client/internal/rangelock"},
+	"client/internal/rangelock": {},
+	"client/internal/job":       {"client/machine"},
+	"client/machine":            {},
+}
+
 func TestLayers(t *testing.T) {
 	for _, file := range theModule(t).sources {
 		if layerOf(file.pkg) < 0 {
@@ -40,10 +49,16 @@ func TestLayers_planted(t *testing.T) {
 		{"fence", modulePath + "/server/internal/master", false},
 		{"client", modulePath + "/proto/timing", true},
 		{"client", modulePath + "/ccs", false},
-		{"client/kernel", modulePath + "/client/internal/session", true},
-		{"client/kernel", modulePath + "/client", false},
-		{"client/daemon", modulePath + "/client", false},
-		{"client/internal/route", modulePath + "/client/internal/session", false},
+		{"client/kernel", modulePath + "/client", true},
+		{"client/kernel/internal/dlm", modulePath + "/client", true},
+		{"client/kernel/internal/dlm", modulePath + "/client/kernel", false},
+		{"client/machine", modulePath + "/client", false},
+		{"client/machine", modulePath + "/client/internal/job", true},
+		{"client/machine", modulePath + "/client/internal/locks", false},
+		{"client/internal/rangelock", modulePath + "/client/internal/locks", true},
+		{"client/internal/locks", modulePath + "/client/internal/rangelock", false},
+		{"client/internal/core", modulePath + "/client/internal/locks", false},
+		{"client/internal/route", modulePath + "/client/internal/core", false},
 		{"client/internal/route", modulePath + "/client", false},
 		{simulator, modulePath + "/client", true},
 		{"server/internal/rpc", modulePath + "/client", false},
@@ -88,12 +103,14 @@ func refuseImport(pkg, imported string) string {
 	case within(pkg, master+"/fencing") && within(inner, master+"/expiry", master+"/logloss"),
 		within(pkg, master+"/expiry") && within(inner, master+"/fencing"):
 		return "expiry and fencing meet only in the state"
+	case within(pkg, "client/kernel") && inner == "client":
+		return "" // the kernel's driver is a user of the library
 	case strings.HasPrefix(pkg, inner+"/") && !slices.Contains(users, pkg):
 		return "a part names what it needs from its parent"
 	case within(pkg, "cmd/internal/service") && within(inner, "cmd/internal/lockserver", "cmd/internal/noded"):
 		return "both daemons use the service code"
-	case within(pkg, "client/internal") && inner == "client/internal/session":
-		return "the parts of the session name what they need from it"
+	case within(pkg, "client/internal", "client/machine") && importers[inner] != nil && !slices.Contains(importers[inner], pkg):
+		return "client/DESIGN.md says which parts of the library may call it"
 	case within(pkg, "client") && !within(inner, "client", "proto"), within(pkg, "server") && within(inner, "client"):
 		return "client and server share only proto"
 	}

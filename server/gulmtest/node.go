@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 )
 
 // Node is one simulated machine that uses locks. Boot switches it on, until its power is cut,
@@ -163,43 +162,26 @@ func (l *Boot) Node() *Node { return l.node }
 // Dial logs in with the real client library. The client is closed, without a
 // logout, when the boot ends. change may change its configuration before.
 func (l *Boot) Dial(ctx context.Context, change ...func(*client.Config)) (*client.Node, error) {
-	base := l.config()
-	cfg := client.Config{
-		Cluster: base.Cluster, Node: base.Node, Servers: base.Servers, BootID: base.BootID, Machine: base.Machine, Process: base.Process,
-		Container: base.Container, Probes: []client.Probe{}, Dialer: base.Dialer, Log: base.Log, Socket: base.Socket,
-	}
+	cfg := l.config()
 	for _, f := range change {
 		f(&cfg)
 	}
 	cl, err := client.Dial(ctx, cfg)
 	if err == nil {
-		l.noteLogin(cl, false)
+		l.noteLogin(cl, client.Internal().Daemon(&cfg).RunDir != "")
 	}
 	return cl, err
 }
 
-// DialDaemon is Dial with the settings and calls of the node daemon, for the tests of this module.
-func (l *Boot) DialDaemon(ctx context.Context, change ...func(*daemon.Config)) (*daemon.Node, error) {
-	cfg := l.config()
-	for _, f := range change {
-		f(&cfg)
-	}
-	n, err := daemon.Dial(ctx, cfg)
-	if err == nil {
-		l.noteLogin((*client.Node)(n), cfg.RunDir != "")
-	}
-	return n, err
-}
-
-func (l *Boot) config() daemon.Config {
+func (l *Boot) config() client.Config {
 	files := l.node.c.config()
 	var servers []string
 	for _, s := range files.Servers() {
 		servers = append(servers, s.CoreAddr)
 	}
-	return daemon.Config{
+	return client.Config{
 		Cluster: files.Name, Node: l.node.Name, Servers: servers, BootID: l.bootID, Machine: l.node.c.machineName(l.node.Name), Process: "sim", Container: new(bool),
-		Probes: []daemon.Probe{}, Dialer: l.node.c.dialer(l.node.Name), Log: l.node.c.opt.Log.With("host", l.node.Name),
+		Probes: []client.Probe{}, Dialer: l.node.c.dialer(l.node.Name), Log: l.node.c.opt.Log.With("host", l.node.Name),
 		Socket: filepath.Join(l.node.c.runDir, "node.sock"),
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
@@ -25,7 +25,7 @@ type kernelWorker struct {
 	*worker
 	ctx    context.Context // ends with the boot
 	number uint64
-	lock   *daemon.Lock // nil unless one is held
+	lock   *client.Lock // nil unless one is held
 	// want is what lock must show until the worker's next call.
 	want lockView
 	// token is that of the worker's newest grant.
@@ -36,12 +36,12 @@ type kernelWorker struct {
 
 // lockView is what only a call of the holder may change.
 type lockView struct {
-	Mode   daemon.Mode
-	Status daemon.Status
+	Mode   client.Mode
+	Status client.Status
 	Value  uint64
 }
 
-func viewOf(l *daemon.Lock) lockView {
+func viewOf(l *client.Lock) lockView {
 	return lockView{l.Mode(), l.Status(), binary.BigEndian.Uint64(append(l.Value(), make([]byte, 8)...))}
 }
 
@@ -52,7 +52,7 @@ func upTo(rnd *rand.Rand, limit time.Duration) time.Duration {
 
 // useKernelCalls runs the kernel workers of a node until the boot or the session ends.
 func (w *Workload) useKernelCalls(ctx context.Context, boot *Boot, n *client.Node) {
-	ls, err := (*daemon.Node)(n).Join(ctx, "kernel", daemon.JoinOptions{KeepValues: true, ValueLen: 8, OnResult: func(l *daemon.Lock, err error) {
+	ls, err := n.Join(ctx, "kernel", client.JoinOptions{KeepValues: true, ValueLen: 8, OnResult: func(l *client.Lock, err error) {
 		w.takeResult(l, false, err)
 	}})
 	if err != nil {
@@ -60,7 +60,7 @@ func (w *Workload) useKernelCalls(ctx context.Context, boot *Boot, n *client.Nod
 	}
 	var all sync.WaitGroup
 	for i := range kernelWorkers {
-		x := &kernelWorker{worker: w.worker(boot.process(), (*client.Lockspace)(ls), w.Workers+i, nil), ctx: ctx, number: daemon.FirstOwnNumber + uint64(i)}
+		x := &kernelWorker{worker: w.worker(boot.process(), ls, w.Workers+i, nil), ctx: ctx, number: machine.FirstOwnNumber + uint64(i)}
 		all.Go(func() {
 			for x.Host.Await(ctx) == nil && !x.ended() && !w.Cluster.t.Failed() {
 				x.step()
@@ -70,7 +70,7 @@ func (w *Workload) useKernelCalls(ctx context.Context, boot *Boot, n *client.Nod
 	all.Wait()
 }
 
-func (w *Workload) takeResult(l *daemon.Lock, weaken bool, err error) {
+func (w *Workload) takeResult(l *client.Lock, weaken bool, err error) {
 	switch call := w.kernel.end(l, weaken, err); {
 	case call == nil:
 		w.Cluster.t.Errorf("a lock on %s has a result without a call: %v", l.Name(), err)
@@ -98,21 +98,21 @@ func (x *kernelWorker) step() {
 	switch l := x.lock; {
 	case l == nil:
 		x.want = lockView{}
-		x.request("StartLock", mode, func(options []daemon.Option) (*daemon.Lock, error) {
-			return (*daemon.Lockspace)(x.ls).StartLock(x.ctx, x.plan.resource, mode, append(options, daemon.WithNumber(x.number))...)
+		x.request("StartLock", mode, func(options []client.Option) (*client.Lock, error) {
+			return x.ls.StartLock(x.ctx, x.plan.resource, mode, append(options, client.Internal().Number(x.number))...)
 		})
 	case x.plan.unlocks:
 		flags := x.writeValue()
-		x.start("StartUnlock", func() (*daemon.Lock, error) { return l, l.StartUnlock(flags) })
+		x.start("StartUnlock", func() (*client.Lock, error) { return l, l.StartUnlock(flags) })
 		x.lock = nil
 	case Mode(x.want.Mode).covers(Mode(mode)):
 		flags := x.writeValue()
-		x.start("Weaken", func() (*daemon.Lock, error) { return l, l.Weaken(mode, func() { x.w.takeResult(l, true, nil) }, flags) })
-		if x.want.Mode = mode; flags == daemon.Value {
+		x.start("Weaken", func() (*client.Lock, error) { return l, l.Weaken(mode, func() { x.w.takeResult(l, true, nil) }, flags) })
+		if x.want.Mode = mode; flags == client.Value {
 			x.w.hit("value written by Weaken")
 		}
 	default:
-		x.request("StartConvert", mode, func(options []daemon.Option) (*daemon.Lock, error) { return l, l.StartConvert(x.ctx, mode, options...) })
+		x.request("StartConvert", mode, func(options []client.Option) (*client.Lock, error) { return l, l.StartConvert(x.ctx, mode, options...) })
 	}
 	if x.lock == nil {
 		return
@@ -124,7 +124,7 @@ func (x *kernelWorker) step() {
 }
 
 // start returns nil if the call was rejected.
-func (x *kernelWorker) start(name string, do func() (*daemon.Lock, error)) *kernelCall {
+func (x *kernelWorker) start(name string, do func() (*client.Lock, error)) *kernelCall {
 	call, err := x.w.kernel.start(x, name, do)
 	if err != nil {
 		x.fail("%s: %v", name, err)
@@ -133,17 +133,17 @@ func (x *kernelWorker) start(name string, do func() (*daemon.Lock, error)) *kern
 }
 
 // request makes a call that may wait, and accepts only a result that this call can have.
-func (x *kernelWorker) request(name string, mode daemon.Mode, do func([]daemon.Option) (*daemon.Lock, error)) {
-	var options []daemon.Option
+func (x *kernelWorker) request(name string, mode client.Mode, do func([]client.Option) (*client.Lock, error)) {
+	var options []client.Option
 	reads := mode >= x.want.Mode && x.plan.reads
 	if reads {
-		options = append(options, daemon.Value)
+		options = append(options, client.Value)
 	}
 	timeout := x.plan.timeout
 	if timeout != 0 {
-		options = append(options, daemon.WithTimeout(timeout))
+		options = append(options, client.WithTimeout(timeout))
 	}
-	call := x.start(name, func() (*daemon.Lock, error) { return do(options) })
+	call := x.start(name, func() (*client.Lock, error) { return do(options) })
 	if call == nil {
 		return
 	}
@@ -152,9 +152,9 @@ func (x *kernelWorker) request(name string, mode daemon.Mode, do func([]daemon.O
 		x.granted(call.lock, mode, reads)
 	case errors.Is(err, gulmerr.ErrCanceled) && canceled:
 		x.w.hit(name + " canceled")
-	case errors.Is(err, daemon.ErrTimedOut) && timeout != 0 && time.Since(call.began) >= timeout:
+	case errors.Is(err, client.ErrTimedOut) && timeout != 0 && time.Since(call.began) >= timeout:
 		x.w.hit(name + " timed out")
-	case errors.Is(err, daemon.ErrDeadlock) && x.lock != nil:
+	case errors.Is(err, client.ErrDeadlock) && x.lock != nil:
 	default:
 		x.fail("%s of %s to %v (timeout %v, canceled %v) fails after %v: %v", name, call.lock.Name(), mode, timeout, canceled, time.Since(call.began), err)
 	}
@@ -175,10 +175,10 @@ func (x *kernelWorker) await(call *kernelCall) (canceled bool, err error) {
 		case <-time.After(time.Second): // a session that ends need not deliver its results
 		}
 	}
-	return canceled, daemon.ErrNoSession
+	return canceled, client.ErrNoSession
 }
 
-func (x *kernelWorker) granted(l *daemon.Lock, mode daemon.Mode, reads bool) {
+func (x *kernelWorker) granted(l *client.Lock, mode client.Mode, reads bool) {
 	if l.Token() <= x.token {
 		x.fail("false grant of %v on %s: token %d after %d", mode, l.Name(), l.Token(), x.token)
 	}
@@ -187,7 +187,7 @@ func (x *kernelWorker) granted(l *daemon.Lock, mode daemon.Mode, reads bool) {
 		return
 	}
 	got := viewOf(l)
-	x.want.Value, x.want.Status = got.Value, got.Status&daemon.ValueNotValid
+	x.want.Value, x.want.Status = got.Value, got.Status&client.ValueNotValid
 	// A block is 0 again after the last member of its lockspace has failed.
 	if got.Value == 0 || x.want.Status != 0 || Mode(mode).Compatible(PW) || l.Valid() != nil {
 		return
@@ -199,12 +199,12 @@ func (x *kernelWorker) granted(l *daemon.Lock, mode daemon.Mode, reads bool) {
 }
 
 // writeValue returns the flags for Weaken or StartUnlock. A holder in doubt writes nothing, so versions reach the servers in order.
-func (x *kernelWorker) writeValue() daemon.Flag {
+func (x *kernelWorker) writeValue() client.Flag {
 	flags := x.plan.writes
-	if x.want.Mode < daemon.PW || x.lock.Valid() != nil {
+	if x.want.Mode < client.PW || x.lock.Valid() != nil {
 		return 0
 	}
-	if flags == daemon.Value {
+	if flags == client.Value {
 		x.want.Value = x.w.kernel.nextVersion(x.lock.Name())
 		x.lock.SetValue(binary.BigEndian.AppendUint64(nil, x.want.Value))
 	}

@@ -5,14 +5,14 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 )
 
 // kernelCall is a call that returns before its result.
 type kernelCall struct {
 	name   string
 	by     *kernelWorker
-	lock   *daemon.Lock
+	lock   *client.Lock
 	began  time.Time
 	result chan error // has room for the one result
 }
@@ -27,7 +27,7 @@ type kernelLedger struct {
 }
 
 // start records the call that do makes. The mutex keeps its result from arriving before that, so do must not block.
-func (g *kernelLedger) start(by *kernelWorker, name string, do func() (*daemon.Lock, error)) (*kernelCall, error) {
+func (g *kernelLedger) start(by *kernelWorker, name string, do func() (*client.Lock, error)) (*kernelCall, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	l, err := do()
@@ -40,7 +40,7 @@ func (g *kernelLedger) start(by *kernelWorker, name string, do func() (*daemon.L
 }
 
 // end gives a result to the oldest open call of a lock, among its calls of Weaken or among the others. It returns nil if there is none.
-func (g *kernelLedger) end(l *daemon.Lock, weaken bool, result error) *kernelCall {
+func (g *kernelLedger) end(l *client.Lock, weaken bool, result error) *kernelCall {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	i := slices.IndexFunc(g.open, func(c *kernelCall) bool { return c.lock == l && (c.name == "Weaken") == weaken })

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 )
 
 // This file draws what workers do. An operation is drawn as a whole before it begins, so its result cannot change later ones.
@@ -60,9 +59,9 @@ func (x *worker) planRound() (p roundPlan) {
 // callPlan is one step of a kernel worker. The lock that it has by then decides which call leads to mode.
 type callPlan struct {
 	resource       string
-	mode           daemon.Mode
+	mode           client.Mode
 	unlocks, reads bool
-	writes         daemon.Flag
+	writes         client.Flag
 	// timeout and cancel are 0 for none.
 	timeout, cancel time.Duration
 	hold, idle      time.Duration
@@ -72,10 +71,10 @@ func (x *kernelWorker) planCall() callPlan {
 	rnd, pace := x.rnd, x.w.KernelPace
 	p := callPlan{
 		resource: fmt.Sprint("k", rnd.IntN(kernelResources)),
-		mode:     []daemon.Mode{daemon.NL, daemon.CR, daemon.CW, daemon.PR, daemon.PR, daemon.PW, daemon.EX, daemon.EX}[rnd.IntN(8)],
+		mode:     []client.Mode{client.NL, client.CR, client.CW, client.PR, client.PR, client.PW, client.EX, client.EX}[rnd.IntN(8)],
 		unlocks:  rnd.IntN(4) == 0,
 		reads:    rnd.IntN(3) != 0,
-		writes:   []daemon.Flag{0, daemon.SpoilValue, daemon.Value, daemon.Value, daemon.Value}[rnd.IntN(5)],
+		writes:   []client.Flag{0, client.SpoilValue, client.Value, client.Value, client.Value}[rnd.IntN(5)],
 		hold:     min(upTo(rnd, pace), 150*time.Millisecond), // no worker relies on Valid for longer
 		idle:     upTo(rnd, 8*pace),
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/timing"
 )
 
@@ -40,7 +40,7 @@ func (w *Workload) TakePart(ctx, ask context.Context, process Process, n *client
 			continue
 		}
 		p := &participant{w: w, host: process.Host, ls: ls, h: boot.holder(n)}
-		if err := (*daemon.Lockspace)(ls).Kernel().EnterViews(ctx, func(v daemon.View) { p.follow(ctx, v) }); err != nil {
+		if err := client.Internal().Kernel(ls).EnterViews(ctx, func(v machine.View) { p.follow(ctx, v) }); err != nil {
 			return
 		}
 		select {
@@ -57,11 +57,11 @@ func (w *Workload) TakePart(ctx, ask context.Context, process Process, n *client
 }
 
 // follow does what a phase asks for.
-func (p *participant) follow(ctx context.Context, v daemon.View) {
+func (p *participant) follow(ctx context.Context, v machine.View) {
 	if p.host.Await(ctx) != nil || !p.act(v) {
 		return
 	}
-	for ctx.Err() == nil && (*daemon.Lockspace)(p.ls).Kernel().ConfirmView(ctx, v, daemon.NoJournal) != nil {
+	for ctx.Err() == nil && client.Internal().Kernel(p.ls).ConfirmView(ctx, v, machine.NoJournal) != nil {
 		if sessionEnded(p.ls.Node().Err()) {
 			return
 		}
@@ -70,15 +70,15 @@ func (p *participant) follow(ctx context.Context, v daemon.View) {
 }
 
 // act stops or starts. It reports false if there is nothing to confirm.
-func (p *participant) act(v daemon.View) bool {
+func (p *participant) act(v machine.View) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
 	case p.leaving:
 		return false
-	case v.Phase == daemon.ViewStopping || v.Phase == daemon.ViewListing: // the first one may be skipped
+	case v.Phase == machine.ViewStopping || v.Phase == machine.ViewListing: // the first one may be skipped
 		p.stop()
-	case v.Phase == daemon.ViewStarting:
+	case v.Phase == machine.ViewStarting:
 		p.start(v)
 	default:
 		return false
@@ -94,7 +94,7 @@ func (p *participant) stop() {
 }
 
 // start goes on in a view.
-func (p *participant) start(v daemon.View) {
+func (p *participant) start(v machine.View) {
 	disk := p.w.Cluster.Disk
 	p.stop()
 	for number := max(v.Number, nearViews) - nearViews; number <= v.Number+nearViews; number++ {
@@ -121,7 +121,7 @@ func (p *participant) leave(ctx context.Context) {
 	p.stop()
 	p.mu.Unlock()
 	for ctx.Err() == nil && !sessionEnded(p.ls.Node().Err()) {
-		if (*daemon.Lockspace)(p.ls).Kernel().LeaveViews(ctx, false) == nil && p.ls.Leave(ctx) == nil {
+		if client.Internal().Kernel(p.ls).LeaveViews(ctx, false) == nil && p.ls.Leave(ctx) == nil {
 			p.w.hit("member left")
 			return
 		}

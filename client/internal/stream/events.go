@@ -14,9 +14,6 @@ type EventQueue[E any] struct {
 	ch     chan E
 	missed int
 	closed bool
-	// mirror is nil until Mirror is called. It is an EventQueue of another type, and putMirrored adds to it.
-	mirror      interface{ Close() }
-	putMirrored func(E)
 }
 
 // NewEventQueue returns an empty queue.
@@ -33,9 +30,6 @@ func (q *EventQueue[E]) Put(e E) {
 	defer q.mu.Unlock()
 	if q.closed {
 		return
-	}
-	if q.mirror != nil {
-		q.putMirrored(e)
 	}
 	for {
 		*q.missedIn(&e) = q.missed
@@ -62,32 +56,4 @@ func (q *EventQueue[E]) Close() {
 		q.closed = true
 		close(q.ch)
 	}
-	if q.mirror != nil {
-		q.mirror.Close()
-	}
-}
-
-// Mirror returns a channel that gets the events of q in another type, beginning with the unread ones. It needs no goroutine, so an
-// event is there when Put returns. Further calls must name the same type, and return the same channel.
-func Mirror[E, F any](q *EventQueue[E], convert func(E) F, missedIn func(*F) *int) <-chan F {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if m, ok := q.mirror.(*EventQueue[F]); ok {
-		return m.ch
-	}
-	m := NewEventQueue(missedIn)
-	q.mirror, q.putMirrored = m, func(e E) { m.Put(convert(e)) }
-	for range len(q.ch) {
-		select {
-		case e, ok := <-q.ch:
-			if ok {
-				m.ch <- convert(e)
-			}
-		default: // a reader of q has taken it
-		}
-	}
-	if q.closed {
-		m.Close()
-	}
-	return m.ch
 }

@@ -21,7 +21,7 @@ import (
 
 	"lock_gulmd/ccs"
 	"lock_gulmd/client"
-	nodelogin "lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/serverconf"
 	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/cmd/internal/settings"

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -165,7 +165,7 @@ func TestSession_OfAnEarlierDaemonIsNotForwarded(t *testing.T) {
 func TestLogPosition_HasTheLoginAndLogoutOfAProgram(t *testing.T) {
 	withDirect(t, func(d *direct) {
 		index := func() uint64 {
-			_, index := daemon.LogPosition(d.n1.runDir, "sim", "n1", "boot-n1-1")
+			_, index := nodelogin.LogPosition(d.n1.runDir, "sim", "n1", "boot-n1-1")
 			return index
 		}
 		before := index()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -97,7 +98,7 @@ func (f *forwarder) AskLogin(ctx context.Context, r *programs.Record, more *gulm
 	if err != nil {
 		return nil, err
 	}
-	req := f.node.Machine().ProgramLogin(&gulmv1.LoginRequest{
+	req := client.Internal().Machine(f.node).ProgramLogin(&gulmv1.LoginRequest{
 		LoginId: id, Process: r.Name, Job: r.Job, First: more.GetFirst(), TakesOver: more.GetTakesOver(),
 		Program: &gulmv1.Program{
 			Pid: uint32(r.PID), User: userName(r.UID), OnEnd: gulmv1.ProgramEnd(r.OnEnd), Lockspaces: r.Lockspaces,
@@ -117,7 +118,7 @@ func (f *forwarder) AskLogout(ctx context.Context, r *programs.Record, session u
 	if err != nil {
 		return err
 	}
-	noteOrphans := f.node.Machine().WitnessLogout()
+	noteOrphans := client.Internal().Machine(f.node).WitnessLogout()
 	return f.callSmall(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
 		reply, err := core.Logout(ctx, &gulmv1.LogoutRequest{
 			Session: session, LoginId: id, Ended: ended, Node: f.node.Name(), HoldMs: f.programs.HoldForServers(r), LoginUnanswered: r.LoginUnanswered(),

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/testbed"
@@ -89,7 +89,7 @@ func TestLease_EndsOnABusyHost(t *testing.T) {
 	server.Signal(syscall.SIGSTOP)
 	var alive []int
 	f.eventually("the end of the lease", func() bool {
-		_, silence, _ := daemon.Silence(f.runDir("n1"))
+		_, silence, _ := nodelogin.Silence(f.runDir("n1"))
 		if silence < timing.LeaseRelease(lease, expiry) {
 			return false
 		}

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
 )
@@ -95,7 +95,7 @@ func TestLead_StandsFromTheBoot(t *testing.T) {
 	results := make(chan error, 2)
 	go func() { results <- client.Lead(ctx, "a", func(context.Context, uint64) error { return nil }, on) }()
 	f.startNode("n1")
-	f.eventually("the daemon's first attempt", func() bool { return daemon.HasLogin(f.runDir("n1")) })
+	f.eventually("the daemon's first attempt", func() bool { return nodelogin.HasLogin(f.runDir("n1")) })
 	go func() { results <- client.RunLocked(ctx, "b", noWork, on) }()
 	time.Sleep(100 * time.Millisecond)
 	f.StartServer("lk1")

@@ -5,15 +5,16 @@ import (
 	"path/filepath"
 	"time"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // dlmControl is what the daemon needs of a kerneldlm.DLM.
 type dlmControl interface {
-	Start(node *daemon.Node)
+	Start(node *client.Node)
 	Lockspaces() []string
 	Holds() bool
 	ListLocks(q *gulmv1.KernelLocksQuery)
@@ -25,7 +26,7 @@ type dlmControl interface {
 }
 
 // openDLM returns nil if the daemon is to leave the DLM alone.
-func openDLM(s *Settings, showWaits func([]daemon.NodeWait), log *slog.Logger) (dlmControl, error) {
+func openDLM(s *Settings, showWaits func([]nodelogin.NodeWait), log *slog.Logger) (dlmControl, error) {
 	if !s.KernelDLM || s.Development {
 		return nil, nil
 	}
@@ -33,7 +34,7 @@ func openDLM(s *Settings, showWaits func([]daemon.NodeWait), log *slog.Logger) (
 }
 
 // openSystemDLM takes nil for the kernel of this machine.
-func openSystemDLM(s *Settings, system kerneldlm.System, showWaits func([]daemon.NodeWait), log *slog.Logger) (dlmControl, error) {
+func openSystemDLM(s *Settings, system kerneldlm.System, showWaits func([]nodelogin.NodeWait), log *slog.Logger) (dlmControl, error) {
 	cfg := kerneldlm.Config{
 		Cluster: s.Cluster, Node: s.Name, RunDir: s.RunDir, FcntlTimeout: s.FcntlTimeout, PanicOnOops: s.PanicOnOops, System: system, Log: log,
 	}
@@ -70,7 +71,7 @@ func (d *nodeDaemon) watchStorage() {
 
 // answersKernel reports whether the kernel's requests are being answered.
 func (d *nodeDaemon) answersKernel() bool {
-	return d.dlmStarted.Load() && d.forwarder.node.State() == daemon.StateSafe
+	return d.dlmStarted.Load() && d.forwarder.node.State() == client.StateSafe
 }
 
 // leaveDLM leaves the kernel's lockspaces to the next process.

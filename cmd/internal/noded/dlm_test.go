@@ -46,7 +46,7 @@ func TestEnd_LogsOutOnlyIfNothingIsLeft(t *testing.T) {
 		"restart": {nil, stopForRestart, true},
 	} {
 		withDirect(t, func(d *direct) {
-			node, err := d.n1.boot.DialDaemon(d.t.Context())
+			node, err := d.n1.boot.Dial(d.t.Context())
 			d.must(err)
 			ending := &nodeDaemon{programs: d.programs, forwarder: &forwarder{node: node}, dlm: stubDLM{lockspaces: c.lockspaces}, stop: c.stop}
 			if mounted := c.lockspaces != nil; ending.holds() != mounted || (ending.neededBy() != "") != mounted {

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/proctest"
 )
@@ -161,7 +161,7 @@ func TestSocket_Deleted(t *testing.T) {
 	if _, err := client.Dial(ctx, client.Config{Socket: f.socketPath("n1")}); err == nil || !strings.Contains(err.Error(), f.socketPath("n1")) {
 		t.Errorf("a new program learns: %v", err)
 	}
-	f.awaitProblem(daemon.WaitSocket, nodeSocket)
+	f.awaitProblem(nodelogin.WaitSocket, nodeSocket)
 	b.silent(t, time.Second)
 	a.End(syscall.SIGKILL)
 	b.reads(t, "held")
@@ -172,7 +172,7 @@ func TestSocket_Deleted(t *testing.T) {
 		_, err := os.Stat(f.socketPath("n1"))
 		return err == nil
 	})
-	f.awaitProblem(daemon.WaitSocket, "")
+	f.awaitProblem(nodelogin.WaitSocket, "")
 	f.noneFenced()
 }
 

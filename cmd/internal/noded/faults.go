@@ -5,23 +5,24 @@ import (
 	"slices"
 	"sync"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
+	nodelogin "lock_gulmd/client/machine"
 )
 
 // faultList has what status shows of the daemon. Node.ShowWaits takes it as one list.
 type faultList struct {
 	mu     sync.Mutex
-	kernel []daemon.NodeWait
+	kernel []nodelogin.NodeWait
 	// storage has the results of the storage probe.
-	storage []daemon.NodeWait
+	storage []nodelogin.NodeWait
 	// room is empty unless the run directory is full, a socket is gone, or the daemon is out of file descriptors.
-	room []daemon.NodeWait
+	room []nodelogin.NodeWait
 	// sockets are the paths of those that the daemon has created.
 	sockets []string
 	// refusals name the users who have reached a limit.
-	refusals []daemon.NodeWait
+	refusals []nodelogin.NodeWait
 	// lostRecord is empty unless the record of an application was damaged.
-	lostRecord []daemon.NodeWait
+	lostRecord []nodelogin.NodeWait
 	// byPart has what a daemon that has taken over runs without, by the part that has failed.
 	byPart map[string][]string
 }
@@ -38,21 +39,21 @@ func (d *nodeDaemon) showFaults(part string, texts ...string) {
 	f.publish(d.forwarder.node)
 }
 
-func (d *nodeDaemon) showKernelWaits(waits []daemon.NodeWait) { d.replace(&d.faults.kernel, waits) }
+func (d *nodeDaemon) showKernelWaits(waits []nodelogin.NodeWait) { d.replace(&d.faults.kernel, waits) }
 
-func (d *nodeDaemon) showStorage(waits []daemon.NodeWait) { d.replace(&d.faults.storage, waits) }
+func (d *nodeDaemon) showStorage(waits []nodelogin.NodeWait) { d.replace(&d.faults.storage, waits) }
 
-func (d *nodeDaemon) showRoom(waits []daemon.NodeWait) { d.replace(&d.faults.room, waits) }
+func (d *nodeDaemon) showRoom(waits []nodelogin.NodeWait) { d.replace(&d.faults.room, waits) }
 
 func (d *nodeDaemon) showLostRecord() {
 	if d.programs.HasLostRecord() {
 		const text = "the record of an application was damaged, so its locks stay held"
-		d.replace(&d.faults.lostRecord, []daemon.NodeWait{{Kind: daemon.WaitRestart, Text: text}})
+		d.replace(&d.faults.lostRecord, []nodelogin.NodeWait{{Kind: nodelogin.WaitRestart, Text: text}})
 	}
 }
 
 // replace sets one of the lists of d.faults.
-func (d *nodeDaemon) replace(list *[]daemon.NodeWait, waits []daemon.NodeWait) {
+func (d *nodeDaemon) replace(list *[]nodelogin.NodeWait, waits []nodelogin.NodeWait) {
 	f := &d.faults
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -61,15 +62,15 @@ func (d *nodeDaemon) replace(list *[]daemon.NodeWait, waits []daemon.NodeWait) {
 }
 
 // publish puts causes before the kernel's waits, and those before the rest, since a long list is cut. The caller holds mu.
-func (f *faultList) publish(node *daemon.Node) {
+func (f *faultList) publish(node *client.Node) {
 	if node == nil {
 		return
 	}
 	all := slices.Concat(f.storage, f.room, f.lostRecord, f.kernel, f.refusals)
 	for _, part := range slices.Sorted(maps.Keys(f.byPart)) {
 		for _, text := range f.byPart[part] {
-			all = append(all, daemon.NodeWait{Kind: daemon.WaitSettings, Text: text})
+			all = append(all, nodelogin.NodeWait{Kind: nodelogin.WaitSettings, Text: text})
 		}
 	}
-	node.ShowWaits(all)
+	client.Internal().Machine(node).ShowWaits(all)
 }

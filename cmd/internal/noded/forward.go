@@ -9,7 +9,7 @@ import (
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -33,7 +33,7 @@ const (
 // forwarder is the service on the socket: it answers what concerns this machine and forwards the rest to
 // the master, to which the daemon's own session has a stream.
 type forwarder struct {
-	node     *daemon.Node
+	node     *client.Node
 	programs *programs.Programs
 	// share is how many programs one user may have.
 	share int
@@ -58,8 +58,10 @@ func newForwarder(share int, log *slog.Logger) *forwarder {
 	f := &forwarder{share: share, quota: proc.NewQuota(share, proc.OpenFiles), log: log, besideHeartbeats: make(chan struct{}, 1)}
 	f.pacer.bucket = rate.NewLimiter(userCallRate, userCallBurst)
 	f.sessionPacer.bucket = rate.NewLimiter(userSessionRate, userCallBurst)
-	f.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.Machine().Connect(addr) })
-	f.relay.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return f.node.Machine().ConnectDirect(addr) })
+	f.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) { return client.Internal().Machine(f.node).Connect(addr) })
+	f.relay.calls = transport.NewForwarder(func(addr string) (*grpc.ClientConn, error) {
+		return client.Internal().Machine(f.node).ConnectDirect(addr)
+	})
 	return f
 }
 
@@ -86,9 +88,9 @@ func (f *forwarder) master(ctx context.Context) (string, error) {
 func (f *forwarder) followMaster() {
 	for e := range f.node.Events() {
 		switch e.Kind {
-		case daemon.EventDisconnected, daemon.EventExpired:
+		case client.EventDisconnected, client.EventExpired:
 			f.calls.Cut(errNoMaster, "")
-		case daemon.EventConnected:
+		case client.EventConnected:
 			f.connectAhead(e.Server)
 		}
 	}
@@ -108,7 +110,7 @@ func (f *forwarder) connectAhead(addr string) {
 func (f *forwarder) inspectPrograms(ctx context.Context) {
 	stalls := programs.Stalls{Programs: f.programs}
 	for pause := stoppedPeriod; timing.Sleep(ctx, pause); {
-		f.node.Machine().ShowStopped(f.programs.Inspect())
+		client.Internal().Machine(f.node).ShowStopped(f.programs.Inspect())
 		pause = max(stoppedPeriod, time.Duration(len(f.programs.List()))*pausePerProgram)
 		pause = min(pause, stalls.End())
 	}
@@ -136,7 +138,7 @@ func (f *forwarder) call(ctx context.Context, do func(context.Context, gulmv1.Co
 
 // callSmall is call for one that fits into a packet. While the connection for programs cannot be opened, it takes that of the heartbeats.
 func (f *forwarder) callSmall(ctx context.Context, do func(context.Context, gulmv1.CoreServiceClient) error) error {
-	if !f.node.Machine().IsBlocked() {
+	if !client.Internal().Machine(f.node).IsBlocked() {
 		return f.call(ctx, do)
 	}
 	select {
@@ -147,7 +149,7 @@ func (f *forwarder) callSmall(ctx context.Context, do func(context.Context, gulm
 	}
 	ctx, cancel := f.limitCall(ctx)
 	defer cancel()
-	return f.node.Machine().CallAttached(func(conn *grpc.ClientConn) error { return do(ctx, gulmv1.NewCoreServiceClient(conn)) })
+	return client.Internal().Machine(f.node).CallAttached(func(conn *grpc.ClientConn) error { return do(ctx, gulmv1.NewCoreServiceClient(conn)) })
 }
 
 func (f *forwarder) limitCall(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -170,11 +172,13 @@ func (f *forwarder) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gul
 func (f *forwarder) Expiry() time.Duration { return f.node.Expiry() }
 
 // ShowKeepers implements programs.Servers.
-func (f *forwarder) ShowKeepers(all []*gulmv1.Keepers) { f.node.Machine().ShowKeepers(all) }
+func (f *forwarder) ShowKeepers(all []*gulmv1.Keepers) {
+	client.Internal().Machine(f.node).ShowKeepers(all)
+}
 
 // sendKill is a programs.KillSender.
 func (f *forwarder) sendKill(ctx context.Context, req *gulmv1.ReportKillRequest) error {
-	own := f.node.Machine().ProgramLogin(&gulmv1.LoginRequest{Program: &gulmv1.Program{}}).GetProgram()
+	own := client.Internal().Machine(f.node).ProgramLogin(&gulmv1.LoginRequest{Program: &gulmv1.Program{}}).GetProgram()
 	req.Session, req.LoginId = own.GetDaemon(), own.GetDaemonLoginId()
 	return gulmerr.FromStatus(f.call(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
 		_, err := core.ReportKill(ctx, req)
@@ -279,7 +283,7 @@ func (f *forwarder) admitSession(program grpc.ServerStream, first *transport.Fra
 	if message.GetMachine() != nil {
 		return nil, gulmerr.New(gulmerr.ErrPermission, "only the node daemon reports the log position of this machine")
 	}
-	return witnessed{program, f.programs.WitnessGrants(program.Context(), r, f.node.Machine().WitnessProgram(session))}, nil
+	return witnessed{program, f.programs.WitnessGrants(program.Context(), r, client.Internal().Machine(f.node).WitnessProgram(session))}, nil
 }
 
 // witnessed is the stream of a program's session, whose replies are recorded before the program can act on them.

@@ -11,7 +11,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/noded/programs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
@@ -86,7 +86,7 @@ func (h *healthService) check(ctx context.Context) healthStatus {
 		return notServing
 	}
 	// The probe replaces the node's stream when its context ends, so it must not get that of a caller.
-	answered := h.trips.DoChan("", func() (any, error) { return nil, daemon.RoundTripProbe().Run(f.programs.Context(), f.node) })
+	answered := h.trips.DoChan("", func() (any, error) { return nil, client.RoundTripProbe().Run(f.programs.Context(), f.node) })
 	select {
 	case trip := <-answered:
 		if trip.Err == nil && h.admits(ctx) { // the end of the session also ends the request
@@ -119,6 +119,6 @@ func (h *healthService) admits(ctx context.Context) bool {
 		return false
 	}
 	f := h.daemon.forwarder
-	connected := f.node.State() == daemon.StateSafe && f.node.Master() != ""
+	connected := f.node.State() == client.StateSafe && f.node.Master() != ""
 	return connected && h.daemon.failure() == nil && f.programs.Count(c.User()) < f.share
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/identity"
@@ -61,8 +61,8 @@ func leftIn(runDir string) *predecessor {
 	if jobtree.IsTransient(err) {
 		p.unread = err
 	}
-	_, _, proven := daemon.Silence(runDir)
-	loggedIn := daemon.HasLogin(runDir) && (proven || p.record != nil) // the login file alone is only an attempt
+	_, _, proven := nodelogin.Silence(runDir)
+	loggedIn := nodelogin.HasLogin(runDir) && (proven || p.record != nil) // the login file alone is only an attempt
 	if !loggedIn && len(families) == 0 && p.unread == nil {
 		return nil
 	}

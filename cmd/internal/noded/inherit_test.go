@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
@@ -457,7 +457,7 @@ func TestStart_DeletesAStaleRecord(t *testing.T) {
 	h.Kill("lk1")
 	h.Must(os.RemoveAll(h.runDir("n1")))
 	h.startDaemon()
-	h.eventually("the attempt to log in", func() bool { return daemon.HasLogin(h.runDir("n1")) })
+	h.eventually("the attempt to log in", func() bool { return nodelogin.HasLogin(h.runDir("n1")) })
 	if _, err := os.Stat(h.record()); err == nil {
 		t.Error("the next process would take the record of an earlier boot for that of this attempt")
 	}
@@ -520,7 +520,7 @@ func TestStandIn_TakesOverWithFaultyFiles(t *testing.T) {
 	h.awaitFault("(line 5)")
 	h.job.End(syscall.SIGKILL)
 	h.daemon.Exits(ExitOK)
-	if daemon.HasLogin(h.runDir("n1")) {
+	if nodelogin.HasLogin(h.runDir("n1")) {
 		t.Errorf("the node has not logged out:\n%s", h.daemon.Log)
 	}
 }

@@ -9,9 +9,10 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	"lock_gulmd/client/jobtree"
 	kerneldlm "lock_gulmd/client/kernel"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
 	"lock_gulmd/cmd/internal/proc"
@@ -22,11 +23,11 @@ import (
 type kernel interface {
 	jobs.Kernel
 	// connect is daemon.Dial over the machine's network.
-	connect(ctx context.Context, cfg daemon.Config) (*daemon.Node, error)
+	connect(ctx context.Context, cfg client.Config) (*client.Node, error)
 	// listen creates a socket of a daemon. The credentials tell which process is at the other end of a connection.
 	listen(d *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error)
 	// openDLM is the function of that name.
-	openDLM(s *Settings, showWaits func([]daemon.NodeWait), log *slog.Logger) (dlmControl, error)
+	openDLM(s *Settings, showWaits func([]nodelogin.NodeWait), log *slog.Logger) (dlmControl, error)
 	// watchStorage is storageprobe.Watch.
 	watchStorage(ctx context.Context, cfg storageprobe.Config)
 	// restarts reports whether another process follows if the daemon fails.
@@ -51,8 +52,8 @@ func (linux) StartGuard(runDir string) (jobtree.Process, net.Conn, error) {
 	return jobs.StartGuard(runDir)
 }
 
-func (linux) connect(ctx context.Context, cfg daemon.Config) (*daemon.Node, error) {
-	return daemon.Dial(ctx, cfg)
+func (linux) connect(ctx context.Context, cfg client.Config) (*client.Node, error) {
+	return client.Dial(ctx, cfg)
 }
 
 func (linux) listen(d *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error) {
@@ -64,7 +65,7 @@ func (linux) listen(d *nodeDaemon, s *socket) (net.Listener, credentials.Transpo
 	return d.forwarder.quota.Listener(l, s.lockspaces.ConfinedTo()), peerCredentials{insecure.NewCredentials(), s}, nil
 }
 
-func (linux) openDLM(s *Settings, showWaits func([]daemon.NodeWait), log *slog.Logger) (dlmControl, error) {
+func (linux) openDLM(s *Settings, showWaits func([]nodelogin.NodeWait), log *slog.Logger) (dlmControl, error) {
 	return openDLM(s, showWaits, log)
 }
 

@@ -141,7 +141,7 @@ func TestShutdown_RepeatsADueLogoutUntilAMasterAnswers(t *testing.T) {
 func TestEnd_IsNoLogoutWithoutAMaster(t *testing.T) {
 	for _, answered := range []bool{true, false} {
 		withDirect(t, func(d *direct) {
-			node, err := d.n1.boot.DialDaemon(d.t.Context())
+			node, err := d.n1.boot.Dial(d.t.Context())
 			d.must(err)
 			if !answered {
 				d.cluster.KillServer("lk1")

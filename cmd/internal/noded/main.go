@@ -18,8 +18,9 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
@@ -295,20 +296,23 @@ func (s *Settings) cgroups() jobs.Cgroups {
 // config returns how the node logs in, without its certificate. Its probes test only what locks need: any user can
 // use up processes or temporary space. The last one stops the heartbeats when a program has ended whose end means
 // the failure of the node.
-func (d *nodeDaemon) config() daemon.Config {
+func (d *nodeDaemon) config() client.Config {
 	s := d.settings
-	cfg := daemon.Config{
-		Cluster: s.Cluster, Node: s.Name, Servers: s.Servers, Process: "gulm_noded", Unimportant: true, RunDir: s.RunDir, Log: d.log,
-		Programs: d.programs.Sessions, OnKernelLocks: d.listKernelLocks, OnShed: d.shedKernelLocks,
-		OnExpired: d.programs.KillAllJobs, OnEndJob: d.programs.EndJob, Ending: d.programs.Ending,
-		Probes: []daemon.Probe{daemon.RoundTripProbe(), {
+	cfg := client.Config{
+		Cluster: s.Cluster, Node: s.Name, Servers: s.Servers, Process: "gulm_noded", Unimportant: true, Log: d.log,
+		Probes: []client.Probe{client.RoundTripProbe(), {
 			Name: "work that needs a fence", Every: time.Second, Bound: time.Millisecond,
-			Run: func(context.Context, *daemon.Node) error { return d.failure() },
+			Run: func(context.Context, *client.Node) error { return d.failure() },
 		}},
+	}
+	own := client.Internal().Daemon(&cfg)
+	*own = nodelogin.Config{
+		RunDir: s.RunDir, Programs: d.programs.Sessions, OnKernelLocks: d.listKernelLocks, OnShed: d.shedKernelLocks,
+		OnExpired: d.programs.KillAllJobs, OnEndJob: d.programs.EndJob, Ending: d.programs.Ending,
 		Watchdog: s.watchdog(), ShutsDown: func() bool { return d.stop == stopForShutdown },
 	}
 	if d.forwarder.feedsIdle {
-		cfg.Holds = d.holds
+		own.Holds = d.holds
 	}
 	if s.simulatedBoot != "" {
 		cfg.BootID, cfg.Machine, cfg.Container = s.simulatedBoot, s.Name, new(bool)

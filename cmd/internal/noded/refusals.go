@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/grpc/tap"
 
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/gulmerr"
@@ -44,13 +44,13 @@ func (d *nodeDaemon) watchRefusals() {
 			}
 		}
 		all := ledger.Complaints()
-		var waits []daemon.NodeWait
+		var waits []nodelogin.NodeWait
 		for _, c := range all {
 			text := describeComplaint(c)
 			if !slices.ContainsFunc(shown, func(old proc.Complaint) bool { return describeUser(old.Largest) == describeUser(c.Largest) }) {
 				d.log.Warn("connections or calls refused", "reason", text)
 			}
-			waits = append(waits, daemon.NodeWait{Kind: daemon.WaitUserLimit, Text: text, Since: c.Since})
+			waits = append(waits, nodelogin.NodeWait{Kind: nodelogin.WaitUserLimit, Text: text, Since: c.Since})
 		}
 		shown = all
 		d.replace(&d.faults.refusals, waits[:min(len(waits), maxComplaints)])

@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/service"
 	"lock_gulmd/proto/gulmerr"
 )
@@ -41,7 +41,7 @@ func checkPlannedRestart(runDir string) error {
 	if err := checkRelease(runDir); err != nil {
 		return err
 	}
-	_, _, hasLoggedIn := daemon.Silence(runDir)
+	_, _, hasLoggedIn := nodelogin.Silence(runDir)
 	_, err := os.Lstat(filepath.Join(runDir, silencesFile))
 	if !hasLoggedIn || !errors.Is(err, fs.ErrNotExist) || leftIn(runDir) == nil {
 		return nil
@@ -59,7 +59,7 @@ func isOfOldRelease(runDir string) bool {
 	if record, err := service.ReadRecord(recordDirOf(runDir), struct{ PanicOnOops *bool }{}); err == nil {
 		return record.Settings.PanicOnOops == nil
 	}
-	_, _, hasLoggedIn := daemon.Silence(runDir)
+	_, _, hasLoggedIn := nodelogin.Silence(runDir)
 	_, err := os.Lstat(filepath.Join(runDir, positionsDir))
 	return hasLoggedIn && errors.Is(err, fs.ErrNotExist)
 }

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/timing"
@@ -31,7 +31,7 @@ func (d *nodeDaemon) watchRoom() {
 	for more := true; more; more = timing.Sleep(d.programs.Context(), roomPeriod) {
 		kind, err := findLack(d.settings.RunDir)
 		if err == nil {
-			kind, err = daemon.WaitSocket, d.checkSockets()
+			kind, err = nodelogin.WaitSocket, d.checkSockets()
 		}
 		if err == nil {
 			since = time.Time{}
@@ -43,7 +43,7 @@ func (d *nodeDaemon) watchRoom() {
 			since = time.Now()
 			d.log.Warn("no job or application can start", "err", text)
 		}
-		d.showRoom([]daemon.NodeWait{{Kind: kind, Text: text, Since: since}})
+		d.showRoom([]nodelogin.NodeWait{{Kind: kind, Text: text, Since: since}})
 	}
 }
 
@@ -71,14 +71,14 @@ func (d *nodeDaemon) checkSockets() error {
 }
 
 // findLack returns no error if a job could start.
-func findLack(runDir string) (daemon.WaitKind, error) {
+func findLack(runDir string) (nodelogin.WaitKind, error) {
 	switch fd, err := unix.Open("/", unix.O_PATH|unix.O_CLOEXEC, 0); {
 	case err == nil:
 		_ = unix.Close(fd)
 	case errors.Is(err, unix.EMFILE):
-		return daemon.WaitDescriptors, fmt.Errorf("it has reached its limit of %d open files", proc.OpenFiles())
+		return nodelogin.WaitDescriptors, fmt.Errorf("it has reached its limit of %d open files", proc.OpenFiles())
 	case errors.Is(err, unix.ENFILE):
-		return daemon.WaitDescriptors, errors.New("the machine has reached its limit of open files, fs.file-max")
+		return nodelogin.WaitDescriptors, errors.New("the machine has reached its limit of open files, fs.file-max")
 	}
 	var fs unix.Statfs_t
 	err := unix.Statfs(runDir, &fs)
@@ -86,7 +86,7 @@ func findLack(runDir string) (daemon.WaitKind, error) {
 		err = checkRoom(&fs)
 	}
 	if err != nil {
-		return daemon.WaitRunDirectory, fmt.Errorf("run directory %s: %w", runDir, err)
+		return nodelogin.WaitRunDirectory, fmt.Errorf("run directory %s: %w", runDir, err)
 	}
 	return "", nil
 }

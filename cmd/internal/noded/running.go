@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"lock_gulmd/client"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
 )
@@ -21,7 +22,7 @@ func (f *forwarder) callDuring(work func()) {
 	var calling sync.WaitGroup
 	defer calling.Wait()
 	defer cancel()
-	login := f.node.Machine().ProgramLogin(&gulmv1.LoginRequest{LoginId: make([]byte, 16), Program: &gulmv1.Program{}})
+	login := client.Internal().Machine(f.node).ProgramLogin(&gulmv1.LoginRequest{LoginId: make([]byte, 16), Program: &gulmv1.Program{}})
 	for _, address := range f.node.Servers() {
 		calling.Go(func() {
 			for timing.Sleep(ctx, runningPeriod) {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/dev/localcluster"
 	"lock_gulmd/cmd/internal/testbed"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -23,8 +23,8 @@ func TestCallDuring_RefutesAFenceThatHasMissedTheMachine(t *testing.T) {
 	expire := func(name string) *forwarder {
 		f := newForwarder(1, slog.New(slog.DiscardHandler))
 		t.Cleanup(f.calls.Close)
-		f.node = (*daemon.Node)(c.Login(name))
-		_, err := f.node.Join(t.Context(), "fs", daemon.JoinOptions{})
+		f.node = c.Login(name)
+		_, err := f.node.Join(t.Context(), "fs", client.JoinOptions{})
 		c.Must(err)
 		_, err = c.Admin("lk1").ForceExpire(t.Context(), &gulmv1.ForceExpireRequest{Node: name, Reason: "test"})
 		c.Must(err)

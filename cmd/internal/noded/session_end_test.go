@@ -27,7 +27,7 @@ func TestSession_LastsAsLongAsItsProgram(t *testing.T) {
 		d.wantSession("after the login", a, true)
 		d.restart()
 		d.wantSession("after a restart", a, true)
-		if got := d.config().Programs(); !slices.Equal(got, []uint64{a.session}) {
+		if got := client.Internal().Daemon(new(d.config())).Programs(); !slices.Equal(got, []uint64{a.session}) {
 			d.t.Errorf("the daemon reports the sessions %v, want %d", got, a.session)
 		}
 		d.n1.end(a.sim)
@@ -173,7 +173,7 @@ func TestJob_OfAnotherSessionIsKilled(t *testing.T) {
 
 func TestJob_IsKilledWithTheSessionOfTheNode(t *testing.T) {
 	for name, end := range map[string]func(*direct){
-		"expired": func(d *direct) { d.config().OnExpired() },
+		"expired": func(d *direct) { client.Internal().Daemon(new(d.config())).OnExpired() },
 		"closed":  func(d *direct) { d.must(d.forwarder.node.Close()) },
 	} {
 		withDirect(t, func(d *direct) {

@@ -10,8 +10,9 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	kerneldlm "lock_gulmd/client/kernel"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/settings"
 )
@@ -86,7 +87,7 @@ const defaultMode = 0o660
 // defaults returns the settings of a daemon for which nothing is set.
 func defaults() *Settings {
 	return &Settings{
-		RunDir: filepath.Dir(daemon.DefaultSocket), Group: "gulm", SessionsPerUser: 1024, WatchdogTimeout: daemon.DefaultWatchdogTimeout,
+		RunDir: filepath.Dir(client.DefaultSocket), Group: "gulm", SessionsPerUser: 1024, WatchdogTimeout: nodelogin.DefaultWatchdogTimeout,
 		KernelDLM: true, PanicOnOops: true, FcntlTimeout: kerneldlm.DefaultFcntlTimeout, LogLevel: "info", LogFormat: "text",
 		StateDir: settings.KnownServersDir,
 	}

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/server/gulmtest"
@@ -161,7 +161,7 @@ func (w *room) startApp(node string, l lockName, rnd *rand.Rand, run func(*room,
 		u.wants = make(chan lockName, 8)
 	}
 	u.name, u.leased = u.host.Name(), l.space == leasedSpace
-	u.session, _, _ = daemon.Silence(m.runDir)
+	u.session, _, _ = nodelogin.Silence(m.runDir)
 	u.ask, u.cancel = context.WithCancel(m.ctx)
 	w.handleSignals(u)
 	w.apps.mu.Lock()

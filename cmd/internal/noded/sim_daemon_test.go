@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/timing"
@@ -44,8 +44,8 @@ type processKernel struct {
 }
 
 // connect returns at once if its process is killed, since the next one must not wait for the end of an abandoned login.
-func (k processKernel) connect(ctx context.Context, own daemon.Config) (*daemon.Node, error) {
-	var node *daemon.Node
+func (k processKernel) connect(ctx context.Context, own client.Config) (*client.Node, error) {
+	var node *client.Node
 	var err error
 	done := make(chan struct{})
 	k.killed.Go(func() {
@@ -65,18 +65,18 @@ func (k processKernel) connect(ctx context.Context, own daemon.Config) (*daemon.
 	return nil, k.alive.Err()
 }
 
-func (k processKernel) logIn(ctx context.Context, own daemon.Config) (*daemon.Node, error) {
-	node, err := k.boot.DialDaemon(ctx, func(cfg *daemon.Config) {
+func (k processKernel) logIn(ctx context.Context, own client.Config) (*client.Node, error) {
+	node, err := k.boot.Dial(ctx, func(cfg *client.Config) {
 		own.BootID, own.Machine, own.Container = cfg.BootID, cfg.Machine, cfg.Container
 		*cfg = own
 		k.bootID.Store(&own.BootID)
 		if k.sim.fault == alwaysIdle {
-			cfg.Holds = func() bool { return false }
+			client.Internal().Daemon(cfg).Holds = func() bool { return false }
 		}
 		cfg.Probes = own.Probes[len(own.Probes)-1:] // the others look at the real machine
 		cfg.SinceBoot, cfg.Dialer = k.sinceBoot(0), k.dialer()
 		cfg.PauseMin, cfg.PauseMax = k.sim.retryPause, k.sim.retryPause
-		cfg.Socket, cfg.Watchdog.Path = k.socket(), k.process.given.Watchdog
+		cfg.Socket, client.Internal().Daemon(cfg).Watchdog.Path = k.socket(), k.process.given.Watchdog
 	})
 	if err == nil {
 		k.incarnation.Store(node.Incarnation())

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/fence"
 	"lock_gulmd/proto/timing"
@@ -80,7 +80,7 @@ func (d *simDog) expired() bool {
 	case n > 0:
 		d.fedAt = time.Now()
 	}
-	return !d.fedAt.IsZero() && time.Since(d.fedAt) > client.DefaultWatchdogTimeout
+	return !d.fedAt.IsZero() && time.Since(d.fedAt) > nodelogin.DefaultWatchdogTimeout
 }
 
 // start runs the watchdog until the result is called.

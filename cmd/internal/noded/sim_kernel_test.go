@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/proto/timing"
@@ -181,7 +181,7 @@ func (k daemonKernel) Uptime() time.Duration { return k.sinceBoot(0)() }
 // Silence reads the time in the file itself, since client.Silence subtracts it from the real clock. It does not pass the link, since
 // the real reader keeps that file open.
 func (k daemonKernel) Silence(string) (uint64, time.Duration, bool) {
-	session, _, known := daemon.Silence(k.runDir)
+	session, _, known := nodelogin.Silence(k.runDir)
 	proof, err := os.ReadFile(filepath.Join(k.runDir, "proof"))
 	if !known || err != nil {
 		return 0, 0, false

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/servertest"
 )
@@ -69,7 +69,7 @@ func (w *room) excuseWitnesses(kept uint64) {
 		if m == nil || m.bootID.Load() == nil {
 			continue
 		}
-		if _, index := daemon.LogPosition(m.runDir, "sim", name, *m.bootID.Load()); index > kept || w.defects.include("links delayed", "connections stall") {
+		if _, index := nodelogin.LogPosition(m.runDir, "sim", name, *m.bootID.Load()); index > kept || w.defects.include("links delayed", "connections stall") {
 			w.excuse(name, "has seen lost entries")
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/proto/timing"
 )
 
@@ -145,7 +145,7 @@ func (w *room) appliedIndex() uint64 {
 // index at the time of its request.
 func (w *room) checkPosition(u *app, before uint64) {
 	m := u.machine
-	_, index := daemon.LogPosition(m.runDir, "sim", m.name, *m.bootID.Load())
+	_, index := nodelogin.LogPosition(m.runDir, "sim", m.name, *m.bootID.Load())
 	if index <= before && !w.power.wasLost(u.began, time.Now()) && m.ctx.Err() == nil {
 		w.stuck("%s has a grant after index %d, and its machine has recorded %d", u.name, before, index)
 	}

@@ -17,8 +17,8 @@ import (
 	"syscall"
 	"time"
 
-	"lock_gulmd/client/daemon"
 	kerneldlm "lock_gulmd/client/kernel"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
 	"lock_gulmd/proto/timing"
 )
@@ -320,7 +320,7 @@ func (s system) Ping(ctx context.Context, addresses []netip.Addr, within time.Du
 	return answered, err
 }
 
-func (s system) CheckPort(ctx context.Context, _ daemon.KernelDLM, address netip.Addr, within time.Duration) error {
+func (s system) CheckPort(ctx context.Context, _ nodelogin.KernelDLM, address netip.Addr, within time.Duration) error {
 	answered, err := s.Ping(ctx, []netip.Addr{address}, within)
 	if err == nil && len(answered) == 0 {
 		return errors.New("no answer")
@@ -351,7 +351,7 @@ func (s system) DropCaches(string) <-chan error {
 }
 
 // openDLM implements kernel.
-func (k processKernel) openDLM(s *Settings, showWaits func([]daemon.NodeWait), log *slog.Logger) (dlmControl, error) {
+func (k processKernel) openDLM(s *Settings, showWaits func([]nodelogin.NodeWait), log *slog.Logger) (dlmControl, error) {
 	if k.kernel == nil {
 		return nil, nil
 	}

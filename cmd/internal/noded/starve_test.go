@@ -23,7 +23,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -40,7 +40,7 @@ func (f *farm) limitFiles(files uint64) (restore func()) {
 }
 
 // awaitProblem waits until the status has a problem of a kind with a text. With "" it waits until it has none of the kind.
-func (f *farm) awaitProblem(kind daemon.WaitKind, text string) {
+func (f *farm) awaitProblem(kind nodelogin.WaitKind, text string) {
 	f.t.Helper()
 	admin := gulmv1.NewAdminServiceClient(f.Dial("lk1"))
 	proctest.Eventually(f.t, func() string {
@@ -91,12 +91,12 @@ func TestLeak_OfConnectionsStopsNoJob(t *testing.T) {
 				return err
 			})
 			f.run("n1", "true", "--lock", "job").Exits(0)
-			f.awaitProblem(daemon.WaitUserLimit, fmt.Sprintf("user %s has %d connections, %[2]d of them in process %d", userName(os.Getuid()), count, os.Getpid()))
+			f.awaitProblem(nodelogin.WaitUserLimit, fmt.Sprintf("user %s has %d connections, %[2]d of them in process %d", userName(os.Getuid()), count, os.Getpid()))
 
 			for _, conn := range leaked {
 				f.Must(conn.Close())
 			}
-			f.awaitProblem(daemon.WaitUserLimit, "")
+			f.awaitProblem(nodelogin.WaitUserLimit, "")
 			_, health := f.dialHealth()
 			_, err := health.Check(t.Context(), &healthpb.HealthCheckRequest{})
 			f.Must(err)
@@ -120,7 +120,7 @@ func TestLeak_OfWatchesStopsNoJob(t *testing.T) {
 		t.Errorf("one process gets %d watches", count)
 	}
 	f.run("n1", "true", "--lock", "job").Exits(0)
-	f.awaitProblem(daemon.WaitUserLimit, "1024 watches")
+	f.awaitProblem(nodelogin.WaitUserLimit, "1024 watches")
 	cancel()
 	f.eventually("a new watch", func() bool { return watch(t.Context()) == nil })
 }
@@ -135,7 +135,7 @@ func TestLeak_OfLeasesStopsNoJobOfAnotherSocket(t *testing.T) {
 		_, err := core.Login(t.Context(), &gulmv1.LoginRequest{LoginId: fmt.Appendf(nil, "%16d", logins), Process: "leak", Program: program})
 		return err
 	})
-	f.awaitProblem(daemon.WaitUserLimit, fmt.Sprintf("has %d jobs and applications with a lease", count))
+	f.awaitProblem(nodelogin.WaitUserLimit, fmt.Sprintf("has %d jobs and applications with a lease", count))
 	f.run("n1", "true", "--lock", "job", "--lockspace", "leased", "--lease", "10m").Exits(0)
 }
 
@@ -166,7 +166,7 @@ func TestLeak_StopsNoTakeover(t *testing.T) {
 		f.Must(err)
 		defer conn.Close()
 	}
-	f.awaitProblem(daemon.WaitUserLimit, "connections")
+	f.awaitProblem(nodelogin.WaitUserLimit, "connections")
 	a.Signal(syscall.SIGCONT)
 	a.say(t, "logout")
 	a.reads(t, "out")
@@ -203,7 +203,7 @@ func (f *farm) failCalls(call string) (heal func()) {
 func shortages() map[string]func(*farm) (heal func()) {
 	all := map[string]func(*farm) func(){"descriptors": func(f *farm) func() {
 		restore := f.limitFiles(0)
-		f.awaitProblem(daemon.WaitDescriptors, "limit of 0")
+		f.awaitProblem(nodelogin.WaitDescriptors, "limit of 0")
 		return restore
 	}}
 	for _, call := range proctest.Size(nil, strings.Fields("openat pread64 getdents64 readlinkat %fstat flock ppoll pidfd_open pidfd_send_signal /^rename accept4")) {
@@ -260,7 +260,7 @@ func TestFailedCall_AffectsNoJob(t *testing.T) {
 			leased.say(t, "")
 			leased.Exits(0)
 			f.run("n1", "true", "--lock", "later").Exits(0)
-			f.awaitProblem(daemon.WaitDescriptors, "")
+			f.awaitProblem(nodelogin.WaitDescriptors, "")
 			f.noneFenced()
 		})
 	}

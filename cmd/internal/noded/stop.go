@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/noded/joblife"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/service"
@@ -250,7 +249,7 @@ func (d *nodeDaemon) end() error {
 		d.replaceStop()
 		return nil
 	}
-	if err != nil && !errors.Is(err, daemon.ErrNotConfirmed) { // that is logged, and no reason for a restart
+	if err != nil && !errors.Is(err, client.ErrNotConfirmed) { // that is logged, and no reason for a restart
 		return err
 	}
 	d.loggedOut = true

@@ -22,7 +22,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
@@ -237,7 +236,7 @@ func TestStart_GuardsLeasesAtOnceBesideAFIFO(t *testing.T) {
 // startedDLM takes over no lockspace.
 type startedDLM struct{ stubDLM }
 
-func (startedDLM) Start(*daemon.Node) {}
+func (startedDLM) Start(*client.Node) {}
 
 // The start of a process can wait for memory, and its reclaim for the daemon.
 func TestStorageProbe_StartsOnlyWhileTheKernelGetsAnswers(t *testing.T) {

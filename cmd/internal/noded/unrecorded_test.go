@@ -21,7 +21,7 @@ func (d *direct) wantListedWhileStuck(file string, exit func()) {
 	exit()
 	for _, want := range []int{1, 0} {
 		time.Sleep(10 * time.Second)
-		if got := d.config().Programs(); len(got) != want {
+		if got := client.Internal().Daemon(new(d.config())).Programs(); len(got) != want {
 			d.t.Fatalf("the daemon reports the sessions %v, want %d of them", got, want)
 		}
 		d.must(os.RemoveAll(path))

@@ -17,7 +17,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/serverconf"
 	"lock_gulmd/cmd/internal/settings"
@@ -95,11 +96,11 @@ func (s *Settings) validateWatchdog(l *settings.Loader) {
 	if slices.Contains([]string{"true", "false", "yes", "no", "on", "off", "none", "0", "1"}, strings.ToLower(s.Watchdog)) {
 		l.Blame(settings.Fatal, `watchdog = %q is not a device: write "/dev/watchdog", or "" for none`, s.Watchdog)
 	}
-	s.WatchdogTimeout = cmp.Or(s.WatchdogTimeout, daemon.DefaultWatchdogTimeout)
+	s.WatchdogTimeout = cmp.Or(s.WatchdogTimeout, nodelogin.DefaultWatchdogTimeout)
 	if s.Watchdog == "" {
 		return
 	}
-	if _, err := s.watchdog().Inspect(); errors.Is(err, daemon.ErrInvalid) {
+	if _, err := s.watchdog().Inspect(); errors.Is(err, client.ErrInvalid) {
 		l.Blame(settings.Fatal, `watchdog_timeout = %q: choose "1s" to "12h"`, s.WatchdogTimeout)
 	}
 }
@@ -123,7 +124,7 @@ func (s *Settings) validateRunDir(l *settings.Loader) {
 
 // validateCertificate takes cluster and name from the certificate, and checks it as the lock servers will.
 func (s *Settings) validateCertificate(l *settings.Loader) {
-	cluster, name, err := daemon.TLSIdentity(s.TLSCert)
+	cluster, name, err := client.TLSIdentity(s.TLSCert)
 	if err != nil {
 		l.Blame(settings.Fatal, "tls_cert: %v: issue one with gulm_tool cert issue node/NAME, or name its file in tls_cert", err)
 		return

@@ -7,15 +7,16 @@ import (
 	"io/fs"
 	"slices"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/noded/programs"
 	"lock_gulmd/cmd/internal/settings"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
 
-func (s *Settings) watchdog() daemon.Watchdog {
-	return daemon.Watchdog{Path: s.Watchdog, Timeout: s.WatchdogTimeout}
+func (s *Settings) watchdog() nodelogin.Watchdog {
+	return nodelogin.Watchdog{Path: s.Watchdog, Timeout: s.WatchdogTimeout}
 }
 
 // checkWatchdog notes the faults of the watchdog for --check, and writes its warnings. It does not open the device, which would arm it.
@@ -61,7 +62,7 @@ func (d *nodeDaemon) holds() bool {
 
 // checkAdmission holds the login of an application back that would get this idle machine reset.
 func (f *forwarder) checkAdmission() error {
-	if f.feedsIdle && f.node.State() != daemon.StateSafe {
+	if f.feedsIdle && f.node.State() != client.StateSafe {
 		return gulmerr.New(gulmerr.ErrUnavailable, "node daemon has no answer from the lock servers")
 	}
 	return nil

@@ -359,7 +359,7 @@ func TestPin_NoneForAProcessThatCannotHandleIt(t *testing.T) {
 	withPins(t, func(g *guard) {
 		g.logOut()
 		path := g.machine("n1").dog.plug(&Settings{}).Watchdog
-		if _, err := g.machine("n1").boot.Dial(g.t.Context(), func(cfg *client.Config) { cfg.Watchdog.Path = path }); err != nil {
+		if _, err := g.machine("n1").boot.Dial(g.t.Context(), func(cfg *client.Config) { client.Internal().Daemon(cfg).Watchdog.Path = path }); err != nil {
 			g.t.Fatal(err)
 		}
 		g.wantPin(false)

@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/jobtree"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/host"
 )
 
@@ -43,7 +43,7 @@ func (Linux) Uptime() time.Duration { return host.SinceBoot() }
 // Silence implements Kernel.
 func (l Linux) Silence(runDir string) (uint64, time.Duration, bool) {
 	if l.Proof == nil {
-		return daemon.Silence(runDir)
+		return machine.Silence(runDir)
 	}
 	return l.Proof.Silence(runDir)
 }

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"lock_gulmd/client"
 	"lock_gulmd/client/internal/locks"
-	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/proto/ranges"
 )
@@ -48,9 +48,9 @@ func (s *Space) admits(d *delegation, reports int) bool {
 		d.admitted, d.refusedSince = 0, time.Time{}
 		return true
 	}
-	var flags session.Flag
+	var flags client.Flag
 	if replays {
-		flags |= session.DuringRecovery
+		flags |= client.DuringRecovery
 	}
 	if len(d.parked) == 0 && !d.state.IsUnsettled() {
 		flags |= flagNoQueue
@@ -58,7 +58,7 @@ func (s *Space) admits(d *delegation, reports int) bool {
 	round := s.round
 	d.admitted = 0
 	s.step(d, rangestate.RoomAsked)
-	d.lock.InodeTerms().Admit(reports, locks.Flag(flags), func(room int, err error) {
+	client.Internal().Lock(d.lock).InodeTerms().Admit(reports, locks.Flag(flags), func(room int, err error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if !s.isOver() && s.round == round {
@@ -72,12 +72,12 @@ func (s *Space) admits(d *delegation, reports int) bool {
 func (s *Space) endAdmission(d *delegation, reports, room int, err error) {
 	goOn := func() { s.drive(d, rangestate.DelayOver) }
 	switch now := time.Now(); {
-	case errors.Is(err, session.ErrLimit):
+	case errors.Is(err, client.ErrLimit):
 		d.refusedSince, s.recallRefusedAt = cmp.Or(d.refusedSince, now), now
 		s.noteLimit()
 		s.showRefusal(Refused{Resource: ranges.InodeDelegation(d.number), Since: d.refusedSince, Err: err, Reports: reports})
 		s.after(time.Until(now.Truncate(repeatPause).Add(repeatPause)), goOn) // all repetitions share a log entry
-	case errors.Is(err, session.ErrTryFailed): // no request waits any more
+	case errors.Is(err, client.ErrTryFailed): // no request waits any more
 		d.refusedSince = time.Time{}
 		s.drive(d, rangestate.RecallEnded)
 	default: // the reports run into any other error, too

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
@@ -29,7 +29,7 @@ func spread(each int) func(int) string {
 func (k *kernel) wantRecalled(want bool) {
 	k.t.Helper()
 	time.Sleep(2 * refusalShown)
-	if u := k.space.master.Usage()[0]; u.Recalled != want || errors.Is(u.Refused.Err, session.ErrLimit) != want {
+	if u := k.space.master.Usage()[0]; u.Recalled != want || errors.Is(u.Refused.Err, client.ErrLimit) != want {
 		k.t.Errorf("member %d: %+v, want a recall without room: %v", k.node, u, want)
 	}
 }
@@ -38,18 +38,18 @@ func (k *kernel) wantRecalled(want bool) {
 func TestAdmission_BoundsTheTable(t *testing.T) {
 	for name, x := range map[string]struct {
 		setting      string
-		held, wanted session.Mode
+		held, wanted client.Mode
 	}{
-		"writer":    {"max_locks", session.EX, session.EX},
-		"reader":    {"max_locks", session.EX, session.PR},
-		"shared":    {"max_locks", session.PR, session.EX},
-		"resources": {"max_resources", session.EX, session.EX},
+		"writer":    {"max_locks", client.EX, client.EX},
+		"reader":    {"max_locks", client.EX, client.PR},
+		"shared":    {"max_locks", client.PR, client.EX},
+		"resources": {"max_resources", client.EX, client.EX},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runSmall(t, x.setting, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 				const ranges, each = 16, 100
 				cached := map[*kernel][]*lkb{a: a.fillCache(ranges*each, spread(each), x.held, 0)}
-				if a.wantLocal(ranges * each); x.held == session.PR {
+				if a.wantLocal(ranges * each); x.held == client.PR {
 					cached[b] = b.fillCache(ranges*each, spread(each), x.held, 0)
 				}
 				var wanted []*lkb
@@ -78,8 +78,8 @@ func TestAdmission_BoundsTheTable(t *testing.T) {
 // withoutRoom calls f while a request of b for a free inode waits, since a has more locks in that range than the servers take.
 func withoutRoom(t *testing.T, f func(a, b *kernel, cached []*lkb, waiting *lkb)) {
 	runSmall(t, "max_locks", func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		cached := a.fillCache(300, spread(300), session.EX, 0)
-		waiting := b.lock(nameOfInode(0, 400), session.EX, 0)
+		cached := a.fillCache(300, spread(300), client.EX, 0)
+		waiting := b.lock(nameOfInode(0, 400), client.EX, 0)
 		a.wantRecalled(true)
 		waiting.wantNoResult()
 		f(a, b, cached, waiting)
@@ -89,19 +89,19 @@ func withoutRoom(t *testing.T, f func(a, b *kernel, cached []*lkb, waiting *lkb)
 // TestAdmission_HolderGoesOn: it may need locks to shrink its cache, also after a restart. Those are reported with the rest.
 func TestAdmission_HolderGoesOn(t *testing.T) {
 	withoutRoom(t, func(a, _ *kernel, cached []*lkb, waiting *lkb) {
-		own := a.holdIn(waiting.name, session.EX)
+		own := a.holdIn(waiting.name, client.EX)
 		a.kill()
 		a.kill = a.daemon()
 		changeMembers(a, 2, map[int]int{1: 191, 2: 1, 3: 2}) // the same ones
 		a.wantRecalled(true)
-		a.holdIn(nameOfInode(0, 401), session.EX)
+		a.holdIn(nameOfInode(0, 401), client.EX)
 		a.wantLocal(302)
 		a.evictCache(cached[100:])
 		a.wantRecalled(false)
 		a.wantLocal(0)
 		waiting.wantNoResult()
 		own.release()
-		waiting.want(granted, session.EX)
+		waiting.want(granted, client.EX)
 	})
 }
 
@@ -112,24 +112,24 @@ func TestAdmission_RequesterGivesUp(t *testing.T) {
 		a.wantRecalled(false)
 		a.wantLocal(300)
 		a.evictCache(cached[100:])
-		b.holdIn(waiting.name, session.EX)
+		b.holdIn(waiting.name, client.EX)
 	})
 }
 
 func TestAdmission_SparesReplay(t *testing.T) {
 	for name, replay := range map[string]func(a, b *kernel){
 		"member lost": func(a, _ *kernel) { changeMembers(a, 2, map[int]int{1: 191, 2: 1}) },
-		"OCFS2, late": func(_, b *kernel) { b.lock(ocfs2Lock(4*500+2), session.EX, flagNoQueue).want(granted, session.EX) },
+		"OCFS2, late": func(_, b *kernel) { b.lock(ocfs2Lock(4*500+2), client.EX, flagNoQueue).want(granted, client.EX) },
 		"GFS2, without a recovery": func(_, b *kernel) {
-			b.lock(nameOfInode(1, 501), session.PR, 0).wantNoResult()
-			b.holdIn(fmt.Sprintf("%8x%16x", 9, 1), session.EX)
-			b.holdIn(nameOfInode(1, 500), session.PR)
+			b.lock(nameOfInode(1, 501), client.PR, 0).wantNoResult()
+			b.holdIn(fmt.Sprintf("%8x%16x", 9, 1), client.EX)
+			b.holdIn(nameOfInode(1, 500), client.PR)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withoutRoom(t, func(a, b *kernel, _ []*lkb, waiting *lkb) {
 				replay(a, b)
-				waiting.want(granted, session.EX)
+				waiting.want(granted, client.EX)
 			})
 		})
 	}
@@ -138,13 +138,13 @@ func TestAdmission_SparesReplay(t *testing.T) {
 // TestAdmission_EvictionNeedsWrite: the eviction that is to make room waits for the return of a shared delegation.
 func TestAdmission_EvictionNeedsWrite(t *testing.T) {
 	runSmall(t, "max_locks", func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		a.fillCache(300, spread(300), session.PR, 0)
-		b.fillCache(300, spread(300), session.PR, 0)
-		write := a.lock(nameOfInode(1, 1), session.EX, 0)
+		a.fillCache(300, spread(300), client.PR, 0)
+		b.fillCache(300, spread(300), client.PR, 0)
+		write := a.lock(nameOfInode(1, 1), client.EX, 0)
 		a.wantRecalled(true)
 		write.wantNoResult()
 		a.space.master.Unblock()
-		write.want(granted, session.EX)
+		write.want(granted, client.EX)
 	})
 }
 
@@ -153,17 +153,17 @@ func TestAdmission_EvictionNeedsWriteAtServers(t *testing.T) {
 	runSmall(t, "max_locks", func(_ *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
 		reported := make([]*lkb, 10)
 		for i := range reported {
-			reported[i] = a.holdIn(nameOfInode(1, uint64(400+i)), session.PR)
+			reported[i] = a.holdIn(nameOfInode(1, uint64(400+i)), client.PR)
 		}
 		a.reportCache()
 		for i := range uint64(300) {
-			a.holdIn(nameOfInode(0, i), session.PR)
+			a.holdIn(nameOfInode(0, i), client.PR)
 		}
-		reported[0].convert(session.EX, 0)
+		reported[0].convert(client.EX, 0)
 		a.wantRecalled(true)
 		reported[0].wantNoResult()
 		a.space.master.Unblock()
-		reported[0].want(granted, session.EX)
+		reported[0].want(granted, client.EX)
 	})
 }
 
@@ -185,7 +185,7 @@ func TestAdmission_ManyRanges(t *testing.T) {
 				t.Errorf("%d idle delegations, want %d", counts.Locks, want)
 			}
 		}
-		cached := a.fillCache(maxDelegations+2*portion, spread(1), session.EX, 0)
+		cached := a.fillCache(maxDelegations+2*portion, spread(1), client.EX, 0)
 		a.wantLocal(len(cached))
 		a.evictCache(cached)
 		wantKept(maxDelegations)

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/servertest"
@@ -38,8 +38,8 @@ func TestMaster_Agrees(t *testing.T) {
 
 // requester makes the requests of a user.
 type requester interface {
-	lock(mode session.Mode, flags uint32)
-	convert(mode session.Mode, flags uint32, value []byte)
+	lock(mode client.Mode, flags uint32)
+	convert(mode client.Mode, flags uint32, value []byte)
 	unlock(flags uint32, value []byte)
 	cancel()
 	// told returns the results since the last call, each with the value block if it was read.
@@ -104,7 +104,7 @@ func (s *sequence) step() bool {
 	case !u.has:
 		what = "lock"
 		u.has, u.held, u.flags = true, never, flags
-		u.lock(session.Mode(mode), uint32(flags))
+		u.lock(client.Mode(mode), uint32(flags))
 		reply = s.engine.Lock(u.session, servertest.LockLockRequest{ID: u.id, Lockspace: 1, Name: []byte("agree"), Mode: mode, Flags: flags})
 	case u.waits:
 		what = "cancel"
@@ -121,7 +121,7 @@ func (s *sequence) step() bool {
 			flags |= []servertest.LockFlags{0, servertest.LockQueCvt, servertest.LockConvDeadlk}[s.rnd.IntN(3)]
 		}
 		u.flags = flags
-		u.convert(session.Mode(mode), uint32(flags), value)
+		u.convert(client.Mode(mode), uint32(flags), value)
 		reply = s.engine.Convert(u.session, servertest.LockConvertRequest{ID: u.id, Mode: mode, Flags: flags, Value: value})
 	}
 	want, got := s.expect(u, what, &reply), make([]string, len(s.users))
@@ -187,10 +187,10 @@ type double struct {
 	l      *lkb
 }
 
-func (d *double) lock(mode session.Mode, flags uint32) { d.l = d.kernel.lock(d.name, mode, flags) }
-func (d *double) cancel()                              { d.l.cancel() }
+func (d *double) lock(mode client.Mode, flags uint32) { d.l = d.kernel.lock(d.name, mode, flags) }
+func (d *double) cancel()                             { d.l.cancel() }
 
-func (d *double) convert(mode session.Mode, flags uint32, value []byte) {
+func (d *double) convert(mode client.Mode, flags uint32, value []byte) {
 	d.l.value = value
 	d.l.convert(mode, flags)
 }

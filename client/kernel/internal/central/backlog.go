@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/ranges"
 )
 
@@ -141,8 +141,8 @@ func (b *backlog) sendInode(name string) {
 		return
 	}
 	for _, k := range b.take(inode.Range(), func(x ranges.Inode) bool { return x == inode }) {
-		if k.isEnding() && k.lock.Mode() != session.NL { // other nodes may be releasing the inode too; see weakenToNull
-			k.tasks = slices.Insert(k.tasks, 0, task{kind: weaken, mode: session.NL})
+		if k.isEnding() && k.lock.Mode() != client.NL { // other nodes may be releasing the inode too; see weakenToNull
+			k.tasks = slices.Insert(k.tasks, 0, task{kind: weaken, mode: client.NL})
 		}
 		b.send(k)
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/servertest"
 )
@@ -39,7 +39,7 @@ func (k *kernel) inOneWrite(f func()) {
 }
 
 // fillCache takes locks whose numbers no other lock gets.
-func (k *kernel) fillCache(count int, name func(int) string, mode session.Mode, flags uint32) []*lkb {
+func (k *kernel) fillCache(count int, name func(int) string, mode client.Mode, flags uint32) []*lkb {
 	cached := make([]*lkb, count)
 	for i := range cached {
 		cached[i] = &lkb{kernel: k, id: uint32(1000 + i), name: name(i), granted: none, held: none, requested: mode, flags: flags}
@@ -67,7 +67,7 @@ func (k *kernel) reportCache() {
 	all := k.space.sortedDelegations()
 	k.space.mu.Unlock()
 	for _, d := range all {
-		k.space.OnBlocking(d.lock, session.EX)
+		k.space.OnBlocking(d.lock, client.EX)
 		time.Sleep(50 * time.Millisecond)
 	}
 	time.Sleep(time.Second)
@@ -79,9 +79,9 @@ func (k *kernel) evictCache(cached []*lkb) {
 	for part := range slices.Chunk(cached, 1000) {
 		k.inOneWrite(func() {
 			for _, l := range part {
-				l.requested = session.NL
+				l.requested = client.NL
 				l.request(convert)
-				l.awaited, l.granted, l.requested = 0, session.NL, none
+				l.awaited, l.granted, l.requested = 0, client.NL, none
 				l.request(unlock)
 			}
 		})
@@ -106,7 +106,7 @@ func runCached(t *testing.T, name func(int) string, flags uint32, f func(t *test
 	for _, place := range []string{"local", "reported"} {
 		t.Run(place, func(t *testing.T) {
 			runWith(t, fmt.Sprint("max_locks = ", 4**cacheLocks), func(t *testing.T, c *gulmtest.Cluster, a, _ *kernel) {
-				cached := a.fillCache(*cacheLocks, name, session.EX, flags)
+				cached := a.fillCache(*cacheLocks, name, client.EX, flags)
 				if a.wantLocal(len(cached)); place == "reported" {
 					a.reportCache()
 				}
@@ -119,7 +119,7 @@ func runCached(t *testing.T, name func(int) string, flags uint32, f func(t *test
 // TestCache_EvictGFS2 measures in simulated time how long an unrelated lock waits, until the servers have all releases.
 func TestCache_EvictGFS2(t *testing.T) {
 	runCached(t, gfs2Lock, flagValue, func(t *testing.T, c *gulmtest.Cluster, a *kernel, cached []*lkb) {
-		other := a.holdIn("resource group", session.NL)
+		other := a.holdIn("resource group", client.NL)
 		for _, x := range c.Config.Lock.Servers {
 			for _, y := range c.Config.Lock.Servers {
 				c.Net.SetDelay(x, y, *cacheCommit/2, 0)
@@ -130,11 +130,11 @@ func TestCache_EvictGFS2(t *testing.T) {
 		for left := len(cached); (len(evicted) == 0 || left > len(cached)/256) && !t.Failed(); {
 			time.Sleep(100 * time.Millisecond)
 			asked := time.Now()
-			other.convert(session.EX, 0)
-			other.want(granted, session.EX)
+			other.convert(client.EX, 0)
+			other.want(granted, client.EX)
 			longest = max(longest, time.Since(asked))
-			other.convert(session.NL, 0)
-			other.want(granted, session.NL)
+			other.convert(client.NL, 0)
+			other.want(granted, client.NL)
 			counts, _ := tableOf(c)
 			if left = counts.Locks; longest > 6**cacheCommit || time.Since(began) > time.Hour {
 				t.Errorf("%d locks are left, and an unrelated one has waited for %v", left, longest)
@@ -169,10 +169,10 @@ func TestCache_EvictOCFS2(t *testing.T) {
 // in NL there.
 func withBacklog(t *testing.T, f func(t *testing.T, c *gulmtest.Cluster, x, y *lkb)) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
-		x := a.lock(nameOfInode(1, 1<<20), session.EX, flagValue)
-		x.want(granted, session.EX)
-		y := b.holdIn(x.name, session.NL)
-		cached := a.fillCache(3000, gfs2Lock, session.EX, 0)
+		x := a.lock(nameOfInode(1, 1<<20), client.EX, flagValue)
+		x.want(granted, client.EX)
+		y := b.holdIn(x.name, client.NL)
+		cached := a.fillCache(3000, gfs2Lock, client.EX, 0)
 		a.reportCache()
 		slowCommits(c)
 		a.evictCache(cached)
@@ -183,28 +183,28 @@ func withBacklog(t *testing.T, f func(t *testing.T, c *gulmtest.Cluster, x, y *l
 // TestBacklog_Passed: a release leaves the backlog as soon as anything depends on it.
 func TestBacklog_Passed(t *testing.T) {
 	weaken := func(x *lkb) {
-		x.convert(session.NL, flagValue)
-		x.want(granted, session.NL)
+		x.convert(client.NL, flagValue)
+		x.want(granted, client.NL)
 	}
 	take := func(l *lkb, flags uint32) {
-		l.convert(session.EX, flags|flagValue)
-		l.want(granted, session.EX)
+		l.convert(client.EX, flags|flagValue)
+		l.want(granted, client.EX)
 	}
 	// A try causes no callback.
 	isSent := func(y *lkb) { time.Sleep(3 * commit); take(y, flagNoQueue) }
 	for name, f := range map[string]func(x, y *lkb){
 		"wanted later":  func(x, y *lkb) { x.release(); take(y, 0); y.wantValue("") },
-		"wanted before": func(x, y *lkb) { y.convert(session.EX, 0); <-x.wanted; weaken(x); y.want(granted, session.EX) },
+		"wanted before": func(x, y *lkb) { y.convert(client.EX, 0); <-x.wanted; weaken(x); y.want(granted, client.EX) },
 		"converted again": func(x, y *lkb) {
 			weaken(x)
 			take(x, 0)
-			y.convert(session.PR, flagNoQueue)
-			y.want(notGranted, session.NL)
+			y.convert(client.PR, flagNoQueue)
+			y.want(notGranted, client.NL)
 		},
-		"name used again": func(x, _ *lkb) { weaken(x); x.lock(x.name, session.EX, flagNoQueue).want(granted, session.EX) },
+		"name used again": func(x, _ *lkb) { weaken(x); x.lock(x.name, client.EX, flagNoQueue).want(granted, client.EX) },
 		"number used again": func(x, y *lkb) {
 			x.release()
-			x.holdIn("other", session.EX)
+			x.holdIn("other", client.EX)
 			take(y, flagNoQueue)
 		},
 		"delegation requested": func(x, y *lkb) {
@@ -212,10 +212,10 @@ func TestBacklog_Passed(t *testing.T) {
 			x.space.mu.Lock()
 			clear(x.space.pauses)
 			x.space.mu.Unlock()
-			x.lock(nameOfInode(1, 1<<20+1), session.EX, 0)
+			x.lock(nameOfInode(1, 1<<20+1), client.EX, 0)
 			isSent(y)
 		},
-		"write":             func(x, y *lkb) { x.write("new", session.NL); isSent(y); y.wantValue("new") },
+		"write":             func(x, y *lkb) { x.write("new", client.NL); isSent(y); y.wantValue("new") },
 		"write with unlock": func(x, y *lkb) { x.fill("new"); x.release(); take(y, flagNoQueue); y.wantValue("new") },
 		"after a try":       func(x, y *lkb) { take(x, flagNoQueue); x.release(); take(y, flagNoQueue) },
 	} {
@@ -243,8 +243,8 @@ func TestBacklog_NotLost(t *testing.T) {
 				if counts, _ := tableOf(c); counts.Locks > 2 {
 					t.Errorf("%d locks are left", counts.Locks)
 				}
-				y.convert(session.EX, flagNoQueue|flagValue)
-				y.want(granted, session.EX)
+				y.convert(client.EX, flagNoQueue|flagValue)
+				y.want(granted, client.EX)
 				y.wantValue("")
 			})
 		})

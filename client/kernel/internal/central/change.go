@@ -3,7 +3,8 @@ package central
 import (
 	"errors"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
+	"lock_gulmd/client/internal/locks"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/proto/ranges"
 )
@@ -13,8 +14,8 @@ import (
 
 // Flags for the conversion of a delegation.
 const (
-	settles   = session.Flag(ranges.FlagsSettle)
-	takesBack = session.Flag(ranges.FlagsTakeBack)
+	settles   = client.Flag(ranges.FlagsSettle)
+	takesBack = client.Flag(ranges.FlagsTakeBack)
 )
 
 // step takes one event, and returns the actions that it has carried out.
@@ -67,7 +68,7 @@ func (s *Space) perform(d *delegation, action rangestate.Actions) {
 		delete(s.delegations, d.number)
 		delete(s.byDelegation, d.lock)
 	case rangestate.UseTerms:
-		terms := d.lock.InodeTerms()
+		terms := client.Internal().Lock(d.lock).InodeTerms()
 		d.excluded, s.knowsRoom = &terms.Excluded, true
 		s.takeRoom(terms.Room)
 	case rangestate.Prefetch:
@@ -96,14 +97,14 @@ func (s *Space) perform(d *delegation, action rangestate.Actions) {
 	case rangestate.RetryLater:
 		s.after(repeatPause, func() { s.drive(d, rangestate.DelayOver) })
 	case rangestate.SendUpgrade:
-		s.convertDelegation(d, session.EX, 0)
+		s.convertDelegation(d, client.EX, 0)
 	case rangestate.SendOffer:
-		s.convertDelegation(d, session.EX, takesBack)
+		s.convertDelegation(d, client.EX, takesBack)
 		d.takeBack.asked()
 	case rangestate.SettleShared:
-		s.convertDelegation(d, session.PR, settles)
+		s.convertDelegation(d, client.PR, settles)
 	case rangestate.SettleExclusive:
-		s.convertDelegation(d, session.EX, settles)
+		s.convertDelegation(d, client.EX, settles)
 	case rangestate.SendUnlock:
 		s.backlog.sendRange(d.number)
 		if err := d.lock.StartUnlock(); err != nil {
@@ -118,9 +119,9 @@ func (s *Space) perform(d *delegation, action rangestate.Actions) {
 	}
 }
 
-func (s *Space) convertDelegation(d *delegation, mode session.Mode, flags session.Flag) {
+func (s *Space) convertDelegation(d *delegation, mode client.Mode, flags client.Flag) {
 	s.backlog.sendRange(d.number)
-	if err := d.lock.StartConvert(s.master.ctx, mode, session.DelegateInodes|flags); err != nil {
+	if err := d.lock.StartConvert(s.master.ctx, mode, client.Flag(locks.DelegateInodes)|flags); err != nil {
 		s.endDelegating(d, err)
 	}
 }
@@ -136,7 +137,7 @@ func (s *Space) endDelegating(d *delegation, err error) {
 	lacksTerms := false
 	if err == nil {
 		d.admitted = 0
-		lacksTerms = !d.state.IsGivenUp() && d.lock.InodeTerms() == nil // a return needs none
+		lacksTerms = !d.state.IsGivenUp() && client.Internal().Lock(d.lock).InodeTerms() == nil // a return needs none
 	}
 	if lacksTerms || !isNoted {
 		s.failStep(d, e)
@@ -154,7 +155,7 @@ func (s *Space) endDelegating(d *delegation, err error) {
 
 // eventFor returns the event for the result of the request under way.
 func (d *delegation) eventFor(err error) rangestate.Event {
-	for _, refusal := range []error{session.ErrTryFailed, session.ErrLimit, session.ErrInvalid, session.ErrNotHeld} {
+	for _, refusal := range []error{client.ErrTryFailed, client.ErrLimit, client.ErrInvalid, client.ErrNotHeld} {
 		if errors.Is(err, refusal) {
 			return rangestate.Refused
 		}
@@ -162,18 +163,18 @@ func (d *delegation) eventFor(err error) rangestate.Event {
 	switch {
 	case err != nil:
 		return rangestate.ResultUnknown
-	case d.lock.Mode() != session.EX:
+	case d.lock.Mode() != client.EX:
 		return rangestate.GrantedShared
-	case d.state.Phase() == rangestate.Offering && len(d.lock.InodeTerms().Offer()) > 0:
+	case d.state.Phase() == rangestate.Offering && len(client.Internal().Lock(d.lock).InodeTerms().Offer()) > 0:
 		return rangestate.GrantedWithOffer
 	}
 	return rangestate.GrantedExclusive
 }
 
 // recalled takes a blocking callback for a delegation.
-func (s *Space) recalled(d *delegation, wanted session.Mode) {
+func (s *Space) recalled(d *delegation, wanted client.Mode) {
 	s.prefetcher.recalled(s, d)
-	if wanted == session.PR {
+	if wanted == client.PR {
 		s.drive(d, rangestate.RecalledByReaders)
 	} else {
 		s.drive(d, rangestate.Recalled)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
@@ -18,7 +18,7 @@ func delayRequests(c *gulmtest.Cluster, by time.Duration) { c.Net.SetDelay("n1",
 
 // answerDelegation ends the request for the first range in place of the servers.
 func (k *kernel) answerDelegation(err error) {
-	var l *session.Lock
+	var l *client.Lock
 	k.inSpace(func(s *Space) { l = s.delegations[0].lock })
 	k.space.OnResult(l, err)
 }
@@ -52,9 +52,9 @@ func TestDelegation_CountsFollowItsLife(t *testing.T) {
 // noDelegations cannot queue the request for a delegation.
 type noDelegations struct{ Locks }
 
-func (n noDelegations) StartLock(ctx context.Context, name string, mode session.Mode, options ...session.Option) (*session.Lock, error) {
+func (n noDelegations) StartLock(ctx context.Context, name string, mode client.Mode, options ...client.Option) (*client.Lock, error) {
 	if _, is := ranges.Delegated([]byte(name)); is {
-		return nil, session.ErrInvalid
+		return nil, client.ErrInvalid
 	}
 	return n.Locks.StartLock(ctx, name, mode, options...)
 }
@@ -78,7 +78,7 @@ func TestDelegation_NoneWithoutADirectory(t *testing.T) {
 func TestDelegation_GrantWithoutTermsServesNoLock(t *testing.T) {
 	runLight(t, func(_ *testing.T, c *gulmtest.Cluster, a, _ *kernel) {
 		delayRequests(c, commit)
-		a.lock(nameOfInode(1, 1), session.PR, 0)
+		a.lock(nameOfInode(1, 1), client.PR, 0)
 		a.awaitPhase(rangestate.Requested)
 		a.answerDelegation(nil)
 		a.wantLocal(0)
@@ -95,9 +95,9 @@ func TestDelegation_UnknownResultMakesNoLockLocal(t *testing.T) {
 	runLight(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		read, held := excludedInodes(a, b)
 		delayRequests(c, commit)
-		read.convert(session.EX, 0)
+		read.convert(client.EX, 0)
 		a.awaitPhase(rangestate.Settling)
-		a.answerDelegation(session.ErrClosed)
+		a.answerDelegation(client.ErrClosed)
 		a.wantLocal(0)
 		a.inSpace(func(s *Space) {
 			if k, state := s.byNumber[held.id], s.delegations[0].state; k.tasks == nil || !state.IsGivenUp() {
@@ -105,8 +105,8 @@ func TestDelegation_UnknownResultMakesNoLockLocal(t *testing.T) {
 			}
 		})
 		a.withoutDaemon(func() { delayRequests(c, 0) })
-		read.want(granted, session.EX)
-		b.lock(held.name, session.PR, flagNoQueue).want(notGranted, none)
+		read.want(granted, client.EX)
+		b.lock(held.name, client.PR, flagNoQueue).want(notGranted, none)
 	})
 }
 
@@ -120,7 +120,7 @@ func TestDelegation_LateAnswerToAReportIsIgnored(t *testing.T) {
 				a.hold(nameOfInode(1, 1))
 				done := make(chan func(error), 2)
 				a.inSpace(func(s *Space) { s.locks = heldReports{s.locks, done} })
-				y := b.lock(nameOfInode(1, 2), session.EX, 0)
+				y := b.lock(nameOfInode(1, 2), client.EX, 0)
 				answer := <-done
 				end(a)
 				answer(nil)
@@ -148,8 +148,8 @@ func TestAllowance_IsBounded(t *testing.T) {
 func TestAdmission_NotAskedWithoutAGrant(t *testing.T) {
 	runSmall(t, "max_locks", func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		a.hold(nameOfInode(1, ranges.RangeInodes)) // its grant tells the level
-		a.fillCache(smallTable/4, spread(smallTable), session.PR, 0)
-		b.holdIn(nameOfInode(1, 1), session.PR)
+		a.fillCache(smallTable/4, spread(smallTable), client.PR, 0)
+		b.holdIn(nameOfInode(1, 1), client.PR)
 		a.inSpace(func(s *Space) {
 			if err := s.present.set(firstDelegation, writes); err != nil {
 				t.Error(err)
@@ -163,7 +163,7 @@ func TestAdmission_NotAskedWithoutAGrant(t *testing.T) {
 // Its list of excluded inodes may be wrong, so it is returned although no request waits for it.
 func TestAdmission_UnsettledDelegationNeedsNoRecall(t *testing.T) {
 	runSmall(t, "max_locks", func(_ *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
-		cached := a.fillCache(300, spread(300), session.PR, 0)
+		cached := a.fillCache(300, spread(300), client.PR, 0)
 		a.inSpace(func(s *Space) {
 			s.step(s.delegations[0], rangestate.UpgradeAhead)
 			s.failNextNote() // that of the grant
@@ -178,11 +178,11 @@ func TestAdmission_UnsettledDelegationNeedsNoRecall(t *testing.T) {
 func TestUnblock_LeavesOtherRequestsWaiting(t *testing.T) {
 	runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		y := b.hold("no inode")
-		x := a.lock(y.name, session.EX, 0)
+		x := a.lock(y.name, client.EX, 0)
 		<-y.wanted
 		a.space.master.Unblock()
 		x.wantNoResult()
 		y.release()
-		x.want(granted, session.EX)
+		x.want(granted, client.EX)
 	})
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/server/gulmtest"
 )
@@ -19,7 +19,7 @@ func (k *kernel) beginBurst() {
 
 // reportedCache returns locks in EX that the servers have.
 func (k *kernel) reportedCache(count int) []*lkb {
-	cached := k.fillCache(count, gfs2Lock, session.EX, 0)
+	cached := k.fillCache(count, gfs2Lock, client.EX, 0)
 	k.reportCache()
 	return cached
 }
@@ -35,9 +35,9 @@ func (k *kernel) wantUnsent(want int) {
 func (k *kernel) weakenAll(cached []*lkb) {
 	k.inOneWrite(func() {
 		for _, l := range cached {
-			l.requested = session.NL
+			l.requested = client.NL
 			l.request(convert)
-			l.awaited, l.granted, l.requested = 0, session.NL, none
+			l.awaited, l.granted, l.requested = 0, client.NL, none
 		}
 	})
 }
@@ -119,13 +119,13 @@ func TestSendReleases_WaitsOnlyWhileTheyAreUnderWay(t *testing.T) {
 func TestDeferred_PrecedeOtherMessagesAboutTheirInode(t *testing.T) {
 	for name, next := range map[string]func(waiting, other *lkb){
 		"cancel":   func(waiting, _ *lkb) { waiting.cancel() },
-		"callback": func(_, other *lkb) { other.convert(session.EX, 0) },
+		"callback": func(_, other *lkb) { other.convert(client.EX, 0) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 				cached := a.reportedCache(1)
-				other := b.holdIn(cached[0].name, session.NL)
-				waiting := a.lock(b.hold(gfs2Lock(1)).name, session.EX, 0)
+				other := b.holdIn(cached[0].name, client.NL)
+				waiting := a.lock(b.hold(gfs2Lock(1)).name, client.EX, 0)
 				waiting.wantNoResult()
 				a.beginBurst()
 				a.unlockAll(cached)
@@ -157,7 +157,7 @@ func TestDeferred_PrecedeTheRequestForTheirDelegation(t *testing.T) {
 		a.beginBurst()
 		a.unlockAll(cached)
 		a.wantUnsent(1)
-		a.lock(nameOfInode(1, 9), session.EX, 0)
+		a.lock(nameOfInode(1, 9), client.EX, 0)
 		a.wantUnsent(0)
 	})
 }
@@ -182,11 +182,11 @@ func TestUnlock_PassesItsValueOnInABurst(t *testing.T) {
 	for _, name := range []string{nameOfInode(0, 1), nameOfInode(1, 1)} {
 		runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			x, y := withValue(a, b, name)
-			x.change(session.EX, flagValue)
+			x.change(client.EX, flagValue)
 			x.fill("new")
 			a.beginBurst()
 			x.release()
-			y.change(session.PR, flagValue)
+			y.change(client.PR, flagValue)
 			y.wantValue("new")
 		})
 	}
@@ -204,11 +204,11 @@ func TestRelease_WhichAreDeferredOrAnsweredLate(t *testing.T) {
 		"deferred to PR":   {change: func(k *kernelLock) { k.deferred = true }},
 		"after a try":      {change: func(k *kernelLock) { k.newest.flags = flagNoQueue }, isLateIfLong: true},
 		"of application":   {change: func(k *kernelLock) { k.newest.internal = isUserLock }, isLateIfLong: true},
-		"in NL after try":  {change: func(k *kernelLock) { k.newest.flags, k.mode = flagNoQueue, session.NL }, defers: true},
+		"in NL after try":  {change: func(k *kernelLock) { k.newest.flags, k.mode = flagNoQueue, client.NL }, defers: true},
 		"OCFS2's open":     {change: open, defers: true, isLateIfLong: true},
-		"the same, but NL": {change: func(k *kernelLock) { open(k); k.mode = session.NL }, defers: true},
+		"the same, but NL": {change: func(k *kernelLock) { open(k); k.mode = client.NL }, defers: true},
 	} {
-		k := &kernelLock{name: ocfs2Lock(2), mode: session.PR}
+		k := &kernelLock{name: ocfs2Lock(2), mode: client.PR}
 		c.change(k)
 		short := &Space{backlog: backlog{recent: promptReleases, recentAt: time.Now().Add(time.Hour)}}
 		long := &Space{backlog: backlog{count: 2 * portion}}

@@ -5,7 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
+	"lock_gulmd/client/internal/locks"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/proto/ranges"
 )
@@ -26,7 +27,7 @@ const (
 // delegation is that of one range, from its request until its unlock is answered.
 type delegation struct {
 	number uint32 // of the range
-	lock   *session.Lock
+	lock   *client.Lock
 	// state is changed only by Space.enter.
 	state rangestate.State
 	// noted is what the file has. It differs from the note of state only after a failed write.
@@ -56,7 +57,7 @@ type delegation struct {
 // delegating is what a Space knows of delegations. The Space's mu guards it.
 type delegating struct {
 	delegations  map[uint32]*delegation // by range
-	byDelegation map[*session.Lock]*delegation
+	byDelegation map[*client.Lock]*delegation
 	pauses       pauses
 	prefetcher   prefetcher
 	trimmer      trimmer
@@ -74,14 +75,14 @@ type delegating struct {
 
 func newDelegating() delegating {
 	return delegating{
-		delegations: map[uint32]*delegation{}, byDelegation: map[*session.Lock]*delegation{}, pauses: pauses{},
+		delegations: map[uint32]*delegation{}, byDelegation: map[*client.Lock]*delegation{}, pauses: pauses{},
 		unlocking: map[uint32]*kernelLock{},
 	}
 }
 
 // neededFor returns the mode of a delegation that allows a lock mode.
-func neededFor(mode session.Mode) rangestate.Mode {
-	if conflict(mode, session.PR) {
+func neededFor(mode client.Mode) rangestate.Mode {
+	if conflict(mode, client.PR) {
 		return rangestate.Exclusive
 	}
 	return rangestate.Shared
@@ -89,12 +90,12 @@ func neededFor(mode session.Mode) rangestate.Mode {
 
 // These say how the mode of a delegation is requested and noted.
 var (
-	lockModes = [...]session.Mode{rangestate.None: session.NL, rangestate.Shared: session.PR, rangestate.Exclusive: session.EX}
+	lockModes = [...]client.Mode{rangestate.None: client.NL, rangestate.Shared: client.PR, rangestate.Exclusive: client.EX}
 	presences = [...]presence{rangestate.None: gone, rangestate.Shared: there, rangestate.Exclusive: writes}
 )
 
 // mode returns the strongest mode that a local lock may have.
-func (d *delegation) mode() session.Mode { return lockModes[d.state.Mode()] }
+func (d *delegation) mode() client.Mode { return lockModes[d.state.Mode()] }
 
 // newDelegation returns one that is Absent.
 func newDelegation(number uint32) *delegation {
@@ -108,7 +109,7 @@ func (g *delegating) delegationAt(number uint32) *delegation { return g.delegati
 func (s *Space) hasDeferred(number uint32) bool { return s.backlog.hasRange(number) }
 
 // askForDelegation requests the delegation for a new lock. It returns nil if the lock is to go to the servers.
-func (s *Space) askForDelegation(number uint32, mode session.Mode) *delegation {
+func (s *Space) askForDelegation(number uint32, mode client.Mode) *delegation {
 	if s.pauses.skip(number) {
 		return nil
 	}
@@ -128,7 +129,7 @@ func (s *Space) requestDelegation(d *delegation, mode rangestate.Mode) {
 	}
 	s.backlog.sendRange(d.number)
 	l, err := s.locks.StartLock(s.master.ctx, ranges.InodeDelegation(d.number), lockModes[mode],
-		session.DelegateInodes, session.WithNumber(s.ofServers(firstDelegation+d.number)))
+		client.Flag(locks.DelegateInodes), client.Internal().Number(s.ofServers(firstDelegation+d.number)))
 	if err != nil {
 		return
 	}
@@ -138,9 +139,9 @@ func (s *Space) requestDelegation(d *delegation, mode rangestate.Mode) {
 }
 
 // tryFlags returns the flag that keeps a try from failing for a delegation alone.
-func (x *task) tryFlags() session.Flag {
+func (x *task) tryFlags() client.Flag {
 	if x.flags&flagNoQueue != 0 {
-		return session.AwaitReports
+		return client.Flag(locks.AwaitReports)
 	}
 	return 0
 }
@@ -198,7 +199,7 @@ func (d *delegation) store(file present, note rangestate.Note) error {
 func (s *Space) recallDelegations() {
 	for _, d := range s.sortedDelegations() {
 		d.lock = s.locks.Recall(s.ofServers(firstDelegation+d.number), ranges.InodeDelegation(d.number),
-			d.mode(), d.mode(), session.DelegateInodes)
+			d.mode(), d.mode(), client.Flag(locks.DelegateInodes))
 		s.byDelegation[d.lock] = d
 	}
 }

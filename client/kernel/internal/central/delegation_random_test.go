@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
@@ -73,7 +73,7 @@ func TestDelegation_rows(t *testing.T) {
 		seed := proctest.FirstSeed(t, 0) + i
 		t.Log("seed", seed)
 		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-			r := &registry{t: t, held: map[string]map[*lkb]session.Mode{}}
+			r := &registry{t: t, held: map[string]map[*lkb]client.Mode{}}
 			var users sync.WaitGroup
 			for i, k := range []*kernel{a, b} {
 				rnd := rand.New(rand.NewPCG(seed, uint64(i)))
@@ -98,7 +98,7 @@ func (r *registry) makeInodes(k *kernel, rnd *rand.Rand) {
 	first, step := rnd.Uint64N(40), 1+rnd.Uint64N(2)
 	var all []*lkb
 	for i := range rnd.Uint64N(30) {
-		for kind, mode := range []session.Mode{session.PR, session.Mode(rnd.IntN(6))} {
+		for kind, mode := range []client.Mode{client.PR, client.Mode(rnd.IntN(6))} {
 			l := k.lock(nameOfInode(kind, first+i*step), mode, []uint32{0, flagNoQueue}[rnd.IntN(2)])
 			if rnd.IntN(20) == 0 {
 				k.restart(100)
@@ -108,26 +108,26 @@ func (r *registry) makeInodes(k *kernel, rnd *rand.Rand) {
 			}
 			r.set(l, mode)
 			if kind == 1 { // else two kernels could wait for each other
-				r.set(l, session.NL)
-				l.convert(session.NL, 0)
+				r.set(l, client.NL)
+				l.convert(client.NL, 0)
 				l.result()
 			}
 			all = append(all, l)
 		}
 		if rnd.IntN(10) == 0 {
-			other := k.lock(fmt.Sprint("other ", k.node, i), session.EX, 0)
+			other := k.lock(fmt.Sprint("other ", k.node, i), client.EX, 0)
 			other.result()
 			all = append(all, other)
 		}
 		if len(all) > 0 && rnd.IntN(8) == 0 {
-			r.set(all[0], session.NL)
+			r.set(all[0], client.NL)
 			all[0].unlock(0)
 			all[0].result()
 			all = all[1:]
 		}
 	}
 	for _, l := range all {
-		r.set(l, session.NL)
+		r.set(l, client.NL)
 		l.unlock(0)
 		l.result()
 	}

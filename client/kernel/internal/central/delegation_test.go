@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
@@ -23,9 +23,9 @@ func nameOfInode(kind int, inode uint64) string {
 
 // makeInode locks an inode as GFS2 does when it makes one.
 func makeInode(k *kernel, inode uint64) [2]*lkb {
-	open := k.holdIn(nameOfInode(0, inode), session.PR)
-	own := k.lock(nameOfInode(1, inode), session.EX, flagValue)
-	own.want(granted, session.EX)
+	open := k.holdIn(nameOfInode(0, inode), client.PR)
+	own := k.lock(nameOfInode(1, inode), client.EX, flagValue)
+	own.want(granted, client.EX)
 	return [2]*lkb{open, own}
 }
 
@@ -50,7 +50,7 @@ func (k *kernel) wantLocal(want int) {
 }
 
 // write writes the value block of a lock in EX.
-func (l *lkb) write(text string, then session.Mode) {
+func (l *lkb) write(text string, then client.Mode) {
 	l.fill(text)
 	l.convert(then, flagValue)
 	l.want(granted, then)
@@ -60,7 +60,7 @@ func (l *lkb) write(text string, then session.Mode) {
 func (l *lkb) wantValue(want string) {
 	l.t.Helper()
 	got := string(bytes.TrimRight(l.value, "\x00 "))
-	if l.status&uint32(session.ValueNotValid) != 0 {
+	if l.status&uint32(client.ValueNotValid) != 0 {
 		got = "?"
 	}
 	if got != want {
@@ -87,11 +87,11 @@ func TestDelegation_NoCommits(t *testing.T) {
 			t.Errorf("200 inodes took %v, a commit takes %v", took, commit)
 		}
 
-		b.lock(all[0][1].name, session.EX, flagNoQueue).want(granted, session.EX)
-		b.lock(nameOfInode(1, inode+1), session.EX, flagNoQueue).want(granted, session.EX)
-		b.lock(all[199][0].name, session.PR, flagNoQueue).want(granted, session.PR)
+		b.lock(all[0][1].name, client.EX, flagNoQueue).want(granted, client.EX)
+		b.lock(nameOfInode(1, inode+1), client.EX, flagNoQueue).want(granted, client.EX)
+		b.lock(all[199][0].name, client.PR, flagNoQueue).want(granted, client.PR)
 		for _, l := range []*lkb{all[100][0], all[199][1]} {
-			if b.lock(l.name, session.EX, flagNoQueue).want(notGranted, none); len(l.wanted) > 0 {
+			if b.lock(l.name, client.EX, flagNoQueue).want(notGranted, none); len(l.wanted) > 0 {
 				t.Errorf("%q: a try has caused a callback", l.name)
 			}
 		}
@@ -103,32 +103,32 @@ func TestDelegation_NoCommits(t *testing.T) {
 func TestDelegation_Recall(t *testing.T) {
 	runOn(t, gulmtest.ClusterOptions{}, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		x, idle := makeInode(a, 1)[1], makeInode(a, 2)[1]
-		idle.write("idle", session.NL)
-		y := b.lock(x.name, session.PR, flagValue)
-		if y.wantNoResult(); <-x.wanted != session.PR {
+		idle.write("idle", client.NL)
+		y := b.lock(x.name, client.PR, flagValue)
+		if y.wantNoResult(); <-x.wanted != client.PR {
 			t.Error("PR is not wanted")
 		}
-		x.write("new", session.PR)
-		y.want(granted, session.PR)
+		x.write("new", client.PR)
+		y.want(granted, client.PR)
 		y.wantValue("new")
 
-		z := a.lock(idle.name, session.PR, flagValue)
-		z.want(granted, session.PR)
+		z := a.lock(idle.name, client.PR, flagValue)
+		z.want(granted, client.PR)
 		z.wantValue("idle")
 	})
 }
 
 // TestDelegation_Shared: readers need no commits side by side. No other mode is granted beside them, also not as the alternative.
 func TestDelegation_Shared(t *testing.T) {
-	for _, mode := range []session.Mode{session.CW, session.PW, session.EX} {
+	for _, mode := range []client.Mode{client.CW, client.PW, client.EX} {
 		run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			name := nameOfInode(1, 1)
-			x, y := a.holdIn(name, session.PR), b.holdIn(name, session.PR)
+			x, y := a.holdIn(name, client.PR), b.holdIn(name, client.PR)
 			a.wantLocal(1)
 			b.wantLocal(1)
 			x.convert(mode, flagNoQueue)
-			x.want(notGranted, session.PR)
-			a.lock(name, mode, flagNoQueue|uint32(session.OrDeferred)).want(notGranted, none)
+			x.want(notGranted, client.PR)
+			a.lock(name, mode, flagNoQueue|uint32(client.OrDeferred)).want(notGranted, none)
 			y.release()
 			x.convert(mode, flagNoQueue)
 			x.want(granted, mode)
@@ -140,21 +140,21 @@ func TestDelegation_Shared(t *testing.T) {
 func TestDelegation_TryWaits(t *testing.T) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		held := makeInode(a, 1)[1]
-		held.write("kept", session.PR)
+		held.write("kept", client.PR)
 		var free, taken *lkb
 		a.withoutDaemon(func() {
-			free, taken = b.lock(nameOfInode(1, 2), session.EX, flagNoQueue), b.lock(held.name, session.EX, flagNoQueue)
-			given := b.lock(nameOfInode(1, 3), session.EX, flagNoQueue)
+			free, taken = b.lock(nameOfInode(1, 2), client.EX, flagNoQueue), b.lock(held.name, client.EX, flagNoQueue)
+			given := b.lock(nameOfInode(1, 3), client.EX, flagNoQueue)
 			free.wantNoResult()
 			if n := statusOf(t, c).GetWaiters(); n != 3 {
 				t.Errorf("status shows %d waiting requests", n)
 			}
 			given.cancel()
 		})
-		free.want(granted, session.EX)
+		free.want(granted, client.EX)
 		taken.want(notGranted, none)
-		reader := b.lock(held.name, session.PR, flagValue)
-		reader.want(granted, session.PR)
+		reader := b.lock(held.name, client.PR, flagValue)
+		reader.want(granted, client.PR)
 		reader.wantValue("kept")
 	})
 }
@@ -163,19 +163,19 @@ func TestDelegation_TryWaits(t *testing.T) {
 func TestDelegation_Restart(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		x := makeInode(a, 1)[1]
-		reader := a.holdIn(nameOfInode(1, ranges.RangeInodes), session.PR)
+		reader := a.holdIn(nameOfInode(1, ranges.RangeInodes), client.PR)
 		for range 2 {
 			a.withoutDaemon(func() {})
 			a.restart(3)
 		}
 		makeInode(a, 2)
 		a.wantLocal(5)
-		x.write("valid", session.NL)
-		x.convert(session.PR, flagValue)
-		x.want(granted, session.PR)
+		x.write("valid", client.NL)
+		x.convert(client.PR, flagValue)
+		x.want(granted, client.PR)
 		x.wantValue("valid")
 		for _, l := range []*lkb{x, reader} {
-			b.lock(l.name, session.EX, flagNoQueue).want(notGranted, none)
+			b.lock(l.name, client.EX, flagNoQueue).want(notGranted, none)
 		}
 	})
 }
@@ -183,16 +183,16 @@ func TestDelegation_Restart(t *testing.T) {
 // TestDelegation_NumberUsedAgain: a local lock gets the number of one whose unlock never reaches the servers.
 func TestDelegation_NumberUsedAgain(t *testing.T) {
 	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
-		old := a.holdIn("old", session.NL)
+		old := a.holdIn("old", client.NL)
 		makeInode(a, 1)
 		c.Net.SetDelay("n1", c.Master(), time.Second, 0)
 		old.release()
-		x := a.lock(nameOfInode(1, 2), session.EX, 0)
+		x := a.lock(nameOfInode(1, 2), client.EX, 0)
 		time.Sleep(commit)
 		a.withoutDaemon(func() { c.Net.SetDelay("n1", c.Master(), 0, 0) })
-		x.want(granted, session.EX)
-		b.lock(x.name, session.EX, flagNoQueue).want(notGranted, none)
-		b.lock("old", session.EX, flagNoQueue).want(granted, session.EX)
+		x.want(granted, client.EX)
+		b.lock(x.name, client.EX, flagNoQueue).want(notGranted, none)
+		b.lock("old", client.EX, flagNoQueue).want(granted, client.EX)
 	})
 }
 
@@ -200,11 +200,11 @@ func TestDelegation_NumberUsedAgain(t *testing.T) {
 func TestDelegation_Failure(t *testing.T) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		x := makeInode(a, 1)[1]
-		x.write("lost", session.EX)
+		x.write("lost", client.EX)
 		a.kill()
 		a.kill = func() {}
-		b.holdIn(nameOfInode(1, ranges.RangeInodes), session.EX)
-		y := b.lock(x.name, session.NL, flagValue)
+		b.holdIn(nameOfInode(1, ranges.RangeInodes), client.EX)
+		y := b.lock(x.name, client.NL, flagValue)
 		select {
 		case <-y.results:
 		case <-time.After(10 * time.Minute):
@@ -237,7 +237,7 @@ func TestDelegation_LostEntries(t *testing.T) {
 func TestDelegation_LostTerms(t *testing.T) {
 	runThree(t, func(_ *testing.T, c *gulmtest.Cluster, a, b, third *kernel) {
 		name := nameOfInode(1, 1)
-		others := []*lkb{b.holdIn(name, session.NL), b.holdIn(name, session.NL)}
+		others := []*lkb{b.holdIn(name, client.NL), b.holdIn(name, client.NL)}
 		time.Sleep(time.Second)
 		a.hold(nameOfInode(1, 2)).release()
 		a.hold(nameOfInode(1, 3)).release()
@@ -246,8 +246,8 @@ func TestDelegation_LostTerms(t *testing.T) {
 				l.release()
 			}
 			time.Sleep(time.Second)
-			a.lock(nameOfInode(1, 4), session.EX, 0).result()
-			second := a.holdIn(nameOfInode(1, 4), session.NL)
+			a.lock(nameOfInode(1, 4), client.EX, 0).result()
+			second := a.holdIn(nameOfInode(1, 4), client.NL)
 			for _, l := range a.sorted() {
 				l.release()
 			}
@@ -282,12 +282,12 @@ func TestDelegation_LostReport(t *testing.T) {
 		a.hold(nameOfInode(1, 2))
 		c.LoseEntries(func() {
 			c.Net.SetDelay("n1", c.Master(), time.Hour, 0)
-			a.lock(nameOfInode(1, 2), session.NL, 0)
+			a.lock(nameOfInode(1, 2), client.NL, 0)
 			time.Sleep(time.Millisecond)
 			c.Net.SetDelay("n1", c.Master(), 0, 0)
 		})
 		b.wantAfterFence(c, "free")
-		b.lock(nameOfInode(1, 2), session.EX, flagNoQueue).want(notGranted, none)
+		b.lock(nameOfInode(1, 2), client.EX, flagNoQueue).want(notGranted, none)
 	})
 }
 
@@ -302,7 +302,7 @@ func TestDelegation_NotNoted(t *testing.T) {
 			return before
 		}
 		file := swap(nil)
-		y := b.lock(x.name, session.EX, flagNoQueue)
+		y := b.lock(x.name, client.EX, flagNoQueue)
 		y.wantNoResult()
 		a.wantLocal(2)
 		swap(file)
@@ -330,7 +330,7 @@ func BenchmarkLocalLocks(b *testing.B) {
 				s.delegations[d.number] = d
 			}
 			s.byNumber[k.number] = k
-			s.addLocal(d, k, session.EX)
+			s.addLocal(d, k, client.EX)
 		}
 		b.ReportMetric(float64(heap()-before)/locks, "B/lock")
 		runtime.KeepAlive(s)
@@ -342,13 +342,13 @@ func TestDelegation_NoGrantAfterRecall(t *testing.T) {
 	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		makeInode(a, 1)
 		c.Net.SetDelay("n1", c.Master(), 200*time.Millisecond, 0)
-		y := b.lock(nameOfInode(1, 2), session.EX, 0)
+		y := b.lock(nameOfInode(1, 2), client.EX, 0)
 		time.Sleep(100 * time.Millisecond)
-		x := a.lock(y.name, session.EX, 0)
-		y.want(granted, session.EX)
+		x := a.lock(y.name, client.EX, 0)
+		y.want(granted, client.EX)
 		x.wantNoResult()
 		y.release()
-		x.want(granted, session.EX)
+		x.want(granted, client.EX)
 	})
 }
 
@@ -356,8 +356,8 @@ func TestDelegation_NoGrantAfterRecall(t *testing.T) {
 func TestDelegation_ReturnWithoutGrantClearsNotes(t *testing.T) {
 	for _, first := range []uint32{firstDelegation, firstReturning} {
 		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-			a.holdIn(nameOfInode(1, 1), session.PR)
-			b.holdIn(nameOfInode(1, 1), session.PR)
+			a.holdIn(nameOfInode(1, 1), client.PR)
+			b.holdIn(nameOfInode(1, 1), client.PR)
 			a.inSpace(func(s *Space) {
 				for number := range uint32(2) { // the servers have the first one in PR, and do not have the second
 					if err := s.present.set(first+number, writes); err != nil {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -58,7 +58,7 @@ func (u *deviceUser) next() int32 {
 func checkTables(t *testing.T, nodes []*device) int {
 	t.Helper()
 	const flagsField, requestedField, masterCopy = 6, 9, 0x10000
-	var held []session.Mode
+	var held []client.Mode
 	var all string
 	for i, d := range nodes {
 		d.control(deviceTable)
@@ -84,15 +84,15 @@ func checkTables(t *testing.T, nodes []*device) int {
 			case flags&masterCopy != 0 || granted == noMode:
 			case status == isWaiting:
 				t.Fatalf("a waiting lock with a mode: %s", line)
-			case between(session.Mode(granted), session.Mode(requested)): // its grant may be on the way
-				held = append(held, session.CR)
+			case between(client.Mode(granted), client.Mode(requested)): // its grant may be on the way
+				held = append(held, client.CR)
 			default:
-				held = append(held, session.Mode(granted))
+				held = append(held, client.Mode(granted))
 			}
 		}
 	}
 	for i, mode := range held {
-		if slices.ContainsFunc(held[:i], func(other session.Mode) bool { return conflicts[mode][other] }) {
+		if slices.ContainsFunc(held[:i], func(other client.Mode) bool { return conflicts[mode][other] }) {
 			t.Fatalf("the kernels hold %v:\n%s", held, all)
 		}
 	}
@@ -104,23 +104,23 @@ func TestDevice_TryBetweenDaemons(t *testing.T) {
 	nodes := openDevices(t, "granted", 1)
 	x, y := nodes[0].users[1], nodes[1].users[1]
 	for _, u := range []*deviceUser{x, y} {
-		if u.lock(session.PR, 0); u.next() != granted {
+		if u.lock(client.PR, 0); u.next() != granted {
 			t.Fatal("PR is not granted")
 		}
 	}
 	x.control(deviceKill)
-	x.convert(session.CW, flagNoQueue, nil)
+	x.convert(client.CW, flagNoQueue, nil)
 	if r := x.next(); r != notGranted {
 		t.Errorf("CW beside PR: result %d", r)
 	}
 	x.await()
-	x.sure, y.sure = session.PR, session.PR
+	x.sure, y.sure = client.PR, client.PR
 	if n := checkTables(t, nodes); n != 2 {
 		t.Errorf("the tables have %d locks, want 2", n)
 	}
 	y.unlock(0, nil)
 	y.next()
-	x.convert(session.CW, flagNoQueue, nil)
+	x.convert(client.CW, flagNoQueue, nil)
 	if r := x.next(); r != granted {
 		t.Errorf("CW alone: result %d", r)
 	}
@@ -131,11 +131,11 @@ func TestDevice_TryBetweenDaemons(t *testing.T) {
 func TestDevice_CancelBetweenDaemons(t *testing.T) {
 	x := openDevices(t, "canceled", 1)[0].users[1]
 	x.control(deviceKill)
-	x.lock(session.PR, 0)
+	x.lock(client.PR, 0)
 	x.cancel()
 	r := x.next()
 	if r == canceled { // else the next daemon was quicker than the cancel
-		x.lock(session.PR, 0)
+		x.lock(client.PR, 0)
 		r = x.next()
 	}
 	if r != granted {
@@ -149,11 +149,11 @@ func TestDevice_CancelWithoutModeBetweenDaemons(t *testing.T) {
 	nodes := openDevices(t, "modeless", 1)
 	x, y := nodes[0].users[1], nodes[1].users[1]
 	for _, u := range []*deviceUser{x, y} {
-		if u.lock(session.PR, 0); u.next() != granted {
+		if u.lock(client.PR, 0); u.next() != granted {
 			t.Fatal("PR is not granted")
 		}
 	}
-	for _, request := range []func(){func() { x.convert(session.CW, 0, nil) }, x.cancel} {
+	for _, request := range []func(){func() { x.convert(client.CW, 0, nil) }, x.cancel} {
 		x.control(deviceHold)
 		x.control(deviceKill)
 		request()
@@ -166,7 +166,7 @@ func TestDevice_CancelWithoutModeBetweenDaemons(t *testing.T) {
 	if x.unlock(0, nil); t.Failed() || x.next() != unlocked {
 		t.Fatal("the program cannot unlock")
 	}
-	if y.lock(session.EX, 0); y.next() != granted {
+	if y.lock(client.EX, 0); y.next() != granted {
 		t.Error("EX is not granted")
 	}
 }
@@ -202,7 +202,7 @@ func (u *randomUser) collect() {
 }
 
 func (u *randomUser) release() {
-	u.waits, u.unlocks, u.sure = true, true, session.NL
+	u.waits, u.unlocks, u.sure = true, true, client.NL
 	u.unlock(0, nil)
 }
 
@@ -223,13 +223,13 @@ func (u *randomUser) act(rnd *rand.Rand, all []*randomUser) {
 		u.send(deviceUnlock, 0, flagCancel, nil) // it fails if the lock has just ended
 	case !u.has:
 		u.has, u.waits, u.leads = true, true, u.mayLead(all)
-		u.lock([]session.Mode{session.PR, session.PR, session.PR, session.CW, session.NL}[rnd.IntN(5)], flags)
+		u.lock([]client.Mode{client.PR, client.PR, client.PR, client.CW, client.NL}[rnd.IntN(5)], flags)
 	case rnd.IntN(8) == 0:
 		u.release()
 	default:
 		mode := randomMode(rnd)
 		if between(u.sure, mode) {
-			u.sure = session.CR
+			u.sure = client.CR
 		}
 		u.waits, u.sure = true, min(u.sure, mode)
 		u.convert(mode, flags, nil)
@@ -289,7 +289,7 @@ func TestDevice_Restarts(t *testing.T) {
 		for _, u := range users {
 			u.collect()
 			u.rests, u.leads = false, false
-			if u.device == victim && u.holds && u.waits && (u.requested == session.PR || u.requested == session.CW) {
+			if u.device == victim && u.holds && u.waits && (u.requested == client.PR || u.requested == client.CW) {
 				u.mayLackMode = true
 			}
 		}

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/ranges"
 )
@@ -121,8 +121,8 @@ type deviceUser struct {
 	*device
 	number             int
 	id                 uint32
-	granted, requested session.Mode
-	sure               session.Mode // what it holds at least, in the tests with restarts
+	granted, requested client.Mode
+	sure               client.Mode // what it holds at least, in the tests with restarts
 	flags              uint32
 	value              []byte // of the newest request
 	results            chan deviceResult
@@ -165,7 +165,7 @@ func (d *device) read() {
 			d.accepts <- int32(binary.LittleEndian.Uint32(b))
 			continue
 		}
-		r := deviceResult{status: int32(binary.LittleEndian.Uint32(b[40:])), invalid: session.Status(b[48])&session.ValueNotValid != 0}
+		r := deviceResult{status: int32(binary.LittleEndian.Uint32(b[40:])), invalid: client.Status(b[48])&client.ValueNotValid != 0}
 		if binary.LittleEndian.Uint32(b[68:]) != 0 {
 			r.value = append(r.value, b[72:]...)
 		}
@@ -179,7 +179,7 @@ func (d *device) read() {
 const deviceLimit = time.Minute
 
 // request is send for a request that the kernel must accept.
-func (u *deviceUser) request(what uint8, mode session.Mode, flags uint32, value []byte) uint32 {
+func (u *deviceUser) request(what uint8, mode client.Mode, flags uint32, value []byte) uint32 {
 	result := u.send(what, mode, flags, value)
 	if result < 0 {
 		u.t.Errorf("user %d: request %d for lock %x in %v with %x: error %d", u.number, what, u.id, mode, flags, -result)
@@ -188,7 +188,7 @@ func (u *deviceUser) request(what uint8, mode session.Mode, flags uint32, value 
 }
 
 // send sends a request, and returns the result of the system call.
-func (u *deviceUser) send(what uint8, mode session.Mode, flags uint32, value []byte) int32 {
+func (u *deviceUser) send(what uint8, mode client.Mode, flags uint32, value []byte) int32 {
 	b := make([]byte, deviceRequestBytes)
 	binary.LittleEndian.PutUint32(b, deviceVersion)
 	b[12], b[13], b[16], b[17] = what, 1, byte(mode), byte(len(u.name))
@@ -211,14 +211,14 @@ func (u *deviceUser) send(what uint8, mode session.Mode, flags uint32, value []b
 	}
 }
 
-func (u *deviceUser) lock(mode session.Mode, flags uint32) {
+func (u *deviceUser) lock(mode client.Mode, flags uint32) {
 	u.id, u.granted, u.requested, u.flags, u.value = 0, none, mode, flags, nil
 	u.id = u.request(deviceLock, mode, flags, nil)
 }
 
-func (u *deviceUser) convert(mode session.Mode, flags uint32, value []byte) {
+func (u *deviceUser) convert(mode client.Mode, flags uint32, value []byte) {
 	u.requested, u.flags, u.value = mode, flags, value
-	u.hasSecondStep = u.hasSecondStep || flags&uint32(session.DemoteOnDeadlock) != 0
+	u.hasSecondStep = u.hasSecondStep || flags&uint32(client.DemoteOnDeadlock) != 0
 	u.request(deviceLock, mode, flags|flagConvert, value)
 }
 
@@ -254,7 +254,7 @@ func (d *device) awaitOn(name string) {
 	u, before := d.users[0], d.name
 	d.name = name
 	defer func() { d.name = before }()
-	u.lock(session.NL, flagExpedite)
+	u.lock(client.NL, flagExpedite)
 	u.next()
 	u.unlock(0, nil)
 	u.next()

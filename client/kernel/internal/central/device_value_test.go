@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // nextValue returns the value block of the next grant as wantValue has it.
@@ -57,11 +57,11 @@ func TestDevice_Values(t *testing.T) {
 				}
 			}
 			each(func(c *valueCase, x, y *deviceUser) {
-				x.lock(session.NL, 0)
+				x.lock(client.NL, 0)
 				x.nextValue()
-				y.lock(session.EX, 0)
+				y.lock(client.EX, 0)
 				y.nextValue()
-				y.convert(session.NL, flagValue, []byte("old"))
+				y.convert(client.NL, flagValue, []byte("old"))
 				y.nextValue()
 				x.convert(c.grant.mode, c.grant.flags, nil)
 				x.nextValue()
@@ -84,13 +84,13 @@ func TestDevice_Values(t *testing.T) {
 				if len(c.away) > 0 {
 					x.nextValue()
 				}
-				x.convert(session.NL, 0, nil)
+				x.convert(client.NL, 0, nil)
 				x.nextValue()
 				want := c.exact
 				if o.isLost {
 					want = c.told
 				}
-				y.convert(session.PR, flagValue, nil)
+				y.convert(client.PR, flagValue, nil)
 				if got := y.nextValue(); got != want {
 					t.Errorf("%s: value %q, want %q", c.name, got, want)
 				}

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
 )
 
 // hold returns a lock in EX, once it is granted.
 func (k *kernel) hold(name string) *lkb {
-	l := k.lock(name, session.EX, 0)
+	l := k.lock(name, client.EX, 0)
 	if r := l.result(); r != granted {
 		k.t.Errorf("lock %q: %d", name, r)
 	}
@@ -30,7 +30,7 @@ func (l *lkb) release() {
 // isGrantedWithin requests a lock in EX.
 func (k *kernel) isGrantedWithin(name string, limit time.Duration) bool {
 	select {
-	case r := <-k.lock(name, session.EX, 0).results:
+	case r := <-k.lock(name, client.EX, 0).results:
 		return r == granted
 	case <-time.After(limit):
 		return false
@@ -97,11 +97,11 @@ func TestDoubt_NumberUsedAgain(t *testing.T) {
 // The servers still have n1's conversion queued behind n2's lock. They have lost the unlock and the grant.
 func TestDoubt_LostHandover(t *testing.T) {
 	runThree(t, func(_ *testing.T, c *gulmtest.Cluster, a, b, third *kernel) {
-		x, y := a.holdIn("c", session.NL), b.hold("c")
-		x.convert(session.EX, 0)
+		x, y := a.holdIn("c", client.NL), b.hold("c")
+		x.convert(client.EX, 0)
 		c.LoseEntries(func() {
 			y.release()
-			x.want(granted, session.EX)
+			x.want(granted, client.EX)
 		})
 		third.wantAfterFence(c, "c", "n1", "n2")
 	})
@@ -143,13 +143,13 @@ func TestDoubt_BeforeTheKernelHasToldItsLocks(t *testing.T) {
 		a.kill = a.daemon()
 		c.LoseEntries(func() { third.hold("other") })
 		b.wantAfterFence(c, "first", "n3")
-		waits := b.lock("y", session.EX, 0)
+		waits := b.lock("y", client.EX, 0)
 		if time.Sleep(10 * time.Second); len(waits.results) > 0 {
 			t.Fatal("both nodes hold the lock")
 		}
 		a.restart(2)
 		y.release()
-		waits.want(granted, session.EX)
+		waits.want(granted, client.EX)
 		wantFenced(t, c, "n3")
 	})
 }
@@ -157,7 +157,7 @@ func TestDoubt_BeforeTheKernelHasToldItsLocks(t *testing.T) {
 // keepsUntilUnlock checks that n1 still holds a lock, that n2 gets it next, and that only n3 was fenced.
 func keepsUntilUnlock(t *testing.T, c *gulmtest.Cluster, held *lkb, other *kernel) {
 	other.hold("free")
-	waits := other.lock(held.name, session.EX, 0)
+	waits := other.lock(held.name, client.EX, 0)
 	select {
 	case <-waits.results:
 		t.Error("both nodes hold the lock")

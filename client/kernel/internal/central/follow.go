@@ -3,7 +3,7 @@ package central
 import (
 	"strings"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // A program that locks a file with flock uses the file next. So a node that gets the lock of flock wants the one of the inode's content
@@ -56,8 +56,8 @@ func (s *Space) giveFollower(k *kernelLock) {
 	}
 	if f.left--; f.left == 0 || s.byNumber[f.lock.number] != f.lock {
 		delete(s.content, inode)
-	} else if f.lock.wanted == session.NL && f.lock.mode != session.NL {
-		f.lock.wanted = session.EX
+	} else if f.lock.wanted == client.NL && f.lock.mode != client.NL {
+		f.lock.wanted = client.EX
 		s.tell(f.lock, blocking, 0)
 	}
 }

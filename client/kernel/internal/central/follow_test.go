@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -19,22 +19,22 @@ func TestMaster_Follows(t *testing.T) {
 		const inode = 7
 		names := []string{fmt.Sprintf("%s%16x", typeOfFlock, inode), nameOfInode(1, inode)}
 		give := func(l *lkb) {
-			l.convert(session.NL, 0)
+			l.convert(client.NL, 0)
 			l.result()
 		}
 		take := func(l *lkb) {
-			l.convert(session.EX, 0)
+			l.convert(client.EX, 0)
 			if r := l.result(); r != granted {
 				t.Errorf("result %d", r)
 			}
 		}
-		flock, content := a.lock(names[0], session.EX, 0), a.lock(names[1], session.EX, 0)
-		otherFlock, otherContent := b.lock(names[0], session.NL, 0), b.lock(names[1], session.NL, 0)
+		flock, content := a.lock(names[0], client.EX, 0), a.lock(names[1], client.EX, 0)
+		otherFlock, otherContent := b.lock(names[0], client.NL, 0), b.lock(names[1], client.NL, 0)
 		for _, l := range []*lkb{flock, content, otherFlock, otherContent} {
 			l.result()
 		}
 
-		otherFlock.convert(session.EX, 0)
+		otherFlock.convert(client.EX, 0)
 		<-flock.wanted
 		give(flock)
 		otherFlock.result()
@@ -42,7 +42,7 @@ func TestMaster_Follows(t *testing.T) {
 		if len(content.wanted) > 0 {
 			t.Fatal("the content is wanted before another node wants it")
 		}
-		otherContent.convert(session.EX, 0)
+		otherContent.convert(client.EX, 0)
 		<-content.wanted
 		give(content)
 		otherContent.result()
@@ -53,7 +53,7 @@ func TestMaster_Follows(t *testing.T) {
 		for range 3 * maxFollows {
 			take(flock)
 			take(content)
-			otherFlock.convert(session.EX, 0)
+			otherFlock.convert(client.EX, 0)
 			<-flock.wanted
 			give(flock)
 			otherFlock.result()

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
@@ -24,7 +24,7 @@ func seedStreams() [][]byte {
 	step := func(what step, result int32, id uint64, extra []byte) []byte {
 		return packet(2, aboutRecovery, &recovery{step: what, result: result, id: id, turn: 9, extra: extra})
 	}
-	tell := func(id uint32, queue int8, granted, requested session.Mode, flags uint32) []byte {
+	tell := func(id uint32, queue int8, granted, requested client.Mode, flags uint32) []byte {
 		l := &lkb{id: id, name: "held", queue: queue, granted: granted, requested: requested, flags: flags}
 		return step(tellLock, 0, 0, l.told())
 	}
@@ -32,15 +32,15 @@ func seedStreams() [][]byte {
 	requests := slices.Concat(
 		about(request, 3, noMode, 5, flagValue, "a"), about(lookup, 4, noMode, 3, flagNoQueue|flagPersistent, ""), about(convert, 1, 3, 2, 0, ""),
 		about(cancel, 1, 3, 2, flagCancel, ""), about(convert, 3, 5, 0, flagValue, "value"), about(unlock, 3, 0, noMode, 0, ""),
-		about(convert, 2, 3, 5, uint32(session.DemoteOnDeadlock), ""), about(unlock, 2, 3, 5, flagForceUnlock, ""), about(cancelReply, 0, 0, 0, 0, ""),
+		about(convert, 2, 3, 5, uint32(client.DemoteOnDeadlock), ""), about(unlock, 2, 3, 5, flagForceUnlock, ""), about(cancelReply, 0, 0, 0, 0, ""),
 		about(purge, 0, 0, 0, 0, ""), about(unlock, 99, 0, 0, 0, ""),
 	)
 	begin := slices.Concat(step(askStatus, 0, 1, binary.LittleEndian.AppendUint32(nil, 1)), step(askNames, 0, 2, nil), step(askManager, 0, 3, []byte("held")))
 	end := slices.Concat(step(statusReply, listed|locksTold, 99, own), step(statusReply, ownBits, 99, own), requests)
 	return [][]byte{
 		requests, requests[:50], about(request, 5, noMode, 77, 0, "mode"),
-		slices.Concat(begin, tell(1, isConverting, none, session.CW, flagNoQueue), tell(2, isGranted, session.PR, none, 0), tell(3, isWaiting, none, session.EX, 0), end),
-		slices.Concat(begin, tell(1, isConverting, none, session.CW, flagCancel), tell(2, isConverting, session.PR, session.CW, flagForceUnlock), end),
+		slices.Concat(begin, tell(1, isConverting, none, client.CW, flagNoQueue), tell(2, isGranted, client.PR, none, 0), tell(3, isWaiting, none, client.EX, 0), end),
+		slices.Concat(begin, tell(1, isConverting, none, client.CW, flagCancel), tell(2, isConverting, client.PR, client.CW, flagForceUnlock), end),
 	}
 }
 
@@ -64,7 +64,7 @@ func FuzzDecode(f *testing.F) {
 			}
 			if m, err := parseMessage(body); err == nil {
 				again, err := parseMessage(m.append(nil))
-				if err != nil || !bytes.Equal(again.append(nil), m.append(nil)) || m.kind == convert && uint32(m.requested) > uint32(session.EX) {
+				if err != nil || !bytes.Equal(again.append(nil), m.append(nil)) || m.kind == convert && uint32(m.requested) > uint32(client.EX) {
 					t.Fatalf("%+v is read again as %+v: %v", m, again, err)
 				}
 			}
@@ -76,7 +76,7 @@ func FuzzDecode(f *testing.F) {
 				t.Fatalf("%x is written as %x", body, r.append(nil))
 			}
 			_, _ = parseSettings(r.extra)
-			if l, err := parseTold(r.extra); err == nil && (len(l.name) > maxName || l.heldMode(gone) > session.EX) {
+			if l, err := parseTold(r.extra); err == nil && (len(l.name) > maxName || l.heldMode(gone) > client.EX) {
 				t.Fatalf("told lock %+v", l)
 			}
 		}
@@ -90,9 +90,9 @@ func FuzzMaster(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, stream []byte, takesOver bool, pause uint8) {
 		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-			a.holdIn("held", session.PR)
-			a.holdIn("held", session.PR)
-			other := b.holdIn("held", session.PR)
+			a.holdIn("held", client.PR)
+			a.holdIn("held", client.PR)
+			other := b.holdIn("held", client.PR)
 			if takesOver {
 				a.kill()
 				a.kill = a.daemon()
@@ -112,7 +112,7 @@ func FuzzMaster(f *testing.F) {
 				}
 			}
 			time.Sleep(2 * repeatPause)
-			b.lock("held", session.EX, flagNoQueue).want(notGranted, none)
+			b.lock("held", client.EX, flagNoQueue).want(notGranted, none)
 			other.release()
 		})
 	})

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 const (
@@ -401,6 +401,6 @@ func (k *kernel) sorted() []*lkb {
 }
 
 // reads reports whether a grant reads the value block.
-func reads(granted, requested session.Mode, flags uint32) bool {
-	return flags&flagValue != 0 && (granted == none || granted < session.PW && granted <= requested || granted < requested)
+func reads(granted, requested client.Mode, flags uint32) bool {
+	return flags&flagValue != 0 && (granted == none || granted < client.PW && granted <= requested || granted < requested)
 }

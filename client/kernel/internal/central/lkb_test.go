@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // lkb is a lock of the kernel.
@@ -15,9 +15,9 @@ type lkb struct {
 	pid, internal      uint32
 	name               string
 	queue              int8 // 0 until a new lock has a reply
-	granted, requested session.Mode
+	granted, requested client.Mode
 	// held is the mode that the user of the lock was told. A recovery may forget granted.
-	held   session.Mode
+	held   client.Mode
 	flags  uint32
 	value  []byte
 	read   bool // the newest grant has read the value block
@@ -40,7 +40,7 @@ type lkb struct {
 	calledBack bool
 	// results gets what the user of the lock is told, wanted what others want.
 	results chan int32
-	wanted  chan session.Mode
+	wanted  chan client.Mode
 }
 
 const none = 0xff // the mode of a lock that was never granted
@@ -59,7 +59,7 @@ func (l *lkb) result() int32 {
 	}
 }
 
-func (l *lkb) mode() session.Mode {
+func (l *lkb) mode() client.Mode {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.held
@@ -94,12 +94,12 @@ func (l *lkb) enterIdle() {
 }
 
 // lock requests a new lock.
-func (k *kernel) lock(name string, mode session.Mode, flags uint32) *lkb {
+func (k *kernel) lock(name string, mode client.Mode, flags uint32) *lkb {
 	return k.lockFor(0, name, mode, flags)
 }
 
 // lockFor requests a new lock for a process, or for the kernel itself with 0.
-func (k *kernel) lockFor(pid uint32, name string, mode session.Mode, flags uint32) *lkb {
+func (k *kernel) lockFor(pid uint32, name string, mode client.Mode, flags uint32) *lkb {
 	k.enter()
 	defer k.mu.Unlock()
 	id := uint32(1)
@@ -108,7 +108,7 @@ func (k *kernel) lockFor(pid uint32, name string, mode session.Mode, flags uint3
 	}
 	l := &lkb{
 		kernel: k, id: id, pid: pid, name: name, granted: none, held: none, requested: mode, flags: flags, value: make([]byte, valueLen),
-		results: make(chan int32, 16), wanted: make(chan session.Mode, 64), deaf: name == "deaf", pending: true,
+		results: make(chan int32, 16), wanted: make(chan client.Mode, 64), deaf: name == "deaf", pending: true,
 	}
 	if pid != 0 {
 		l.internal = isUserLock
@@ -119,7 +119,7 @@ func (k *kernel) lockFor(pid uint32, name string, mode session.Mode, flags uint3
 }
 
 // convert requests another mode.
-func (l *lkb) convert(mode session.Mode, flags uint32) {
+func (l *lkb) convert(mode client.Mode, flags uint32) {
 	l.enterIdle()
 	defer l.mu.Unlock()
 	l.requested, l.flags, l.status, l.pending, l.madeUp = mode, flags, 0, true, false
@@ -160,7 +160,7 @@ func (l *lkb) forceUnlock() {
 	case l.awaited == request || l.awaited == lookup:
 		l.unlocks = true
 	default:
-		l.flags |= flagForceUnlock | uint32(session.SpoilValue)
+		l.flags |= flagForceUnlock | uint32(client.SpoilValue)
 		l.request(unlock)
 	}
 }
@@ -257,7 +257,7 @@ func (k *kernel) takeManager(m *message) {
 func (l *lkb) take(m *message) {
 	switch {
 	case m.kind == blocking:
-		l.takeBlocking(session.Mode(m.wanted))
+		l.takeBlocking(client.Mode(m.wanted))
 	case m.kind == grant:
 		if m.result != granted || l.queue != isWaiting && l.queue != isConverting {
 			l.t.Errorf("%q: a grant with result %d in queue %d", l.name, m.result, l.queue)
@@ -269,11 +269,11 @@ func (l *lkb) take(m *message) {
 	}
 }
 
-func (l *lkb) takeBlocking(wanted session.Mode) {
+func (l *lkb) takeBlocking(wanted client.Mode) {
 	if l.deaf {
 		l.t.Errorf("%q: a callback that its user does not take", l.name)
 	}
-	if wanted == session.PW {
+	if wanted == client.PW {
 		l.t.Errorf("%q: PW is wanted, which GFS2 takes for a fault of the kernel", l.name)
 	}
 	l.calledBack = true
@@ -305,9 +305,9 @@ func (l *lkb) isReply(m *message) bool {
 }
 
 func (l *lkb) takeReply(m *message) {
-	if m.kind == convertReply && m.status&uint32(session.Demoted) != 0 && (m.result == queued || m.result == granted) {
-		if l.held = session.NL; l.granted != none {
-			l.granted = session.NL
+	if m.kind == convertReply && m.status&uint32(client.Demoted) != 0 && (m.result == queued || m.result == granted) {
+		if l.held = client.NL; l.granted != none {
+			l.granted = client.NL
 		}
 	}
 	switch {
@@ -342,12 +342,12 @@ func (l *lkb) takeReply(m *message) {
 }
 
 func (l *lkb) grant(m *message) {
-	if m.status&uint32(session.Demoted) != 0 && l.internal == 0 && l.flags&uint32(session.DemoteOnDeadlock) == 0 {
+	if m.status&uint32(client.Demoted) != 0 && l.internal == 0 && l.flags&uint32(client.DemoteOnDeadlock) == 0 {
 		l.t.Errorf("%q: demoted, which GFS2 takes for a fault of the kernel", l.name)
 	}
-	if l.held = l.requested; m.status&uint32(session.OtherMode) != 0 {
-		if l.held = session.CW; l.flags&uint32(session.OrShared) != 0 {
-			l.held = session.PR
+	if l.held = l.requested; m.status&uint32(client.OtherMode) != 0 {
+		if l.held = client.CW; l.flags&uint32(client.OrShared) != 0 {
+			l.held = client.PR
 		}
 		if m.kind != convertReply {
 			l.requested = l.held

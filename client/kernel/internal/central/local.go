@@ -3,7 +3,7 @@ package central
 import (
 	"slices"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/ranges"
@@ -14,7 +14,7 @@ import (
 type local struct {
 	// in is nil unless the lock is local. Such a lock has no session.Lock, and is not noted.
 	in   *delegation
-	held session.Mode
+	held client.Mode
 	// invalid: the value block is not valid. toldInvalid: the newest grant says so.
 	invalid, toldInvalid bool
 	// parked: the first task waits for a delegation, for the unlock of an earlier lock with the number, or for the end of a write.
@@ -22,7 +22,7 @@ type local struct {
 }
 
 // grantedMode returns the mode that the servers or the delegation have granted.
-func (k *kernelLock) grantedMode() session.Mode {
+func (k *kernelLock) grantedMode() client.Mode {
 	if k.in != nil {
 		return k.held
 	}
@@ -30,12 +30,12 @@ func (k *kernelLock) grantedMode() session.Mode {
 }
 
 // grantStatus returns the status of the newest grant.
-func (k *kernelLock) grantStatus() session.Status {
+func (k *kernelLock) grantStatus() client.Status {
 	switch {
 	case k.in == nil:
 		return k.lock.Status()
 	case k.toldInvalid:
-		return session.ValueNotValid
+		return client.ValueNotValid
 	}
 	return 0
 }
@@ -114,7 +114,7 @@ func (s *Space) requestLocally(k *kernelLock, x *task) bool {
 		d.park(k)
 	case d.excluded.Has(inode):
 		return s.awaitOffer(d, k, x.mode)
-	case d.mode() == session.PR && k.needsCopy():
+	case d.mode() == client.PR && k.needsCopy():
 		return false
 	case d.locks[k.name] != nil:
 		s.giveBack(d)
@@ -145,14 +145,14 @@ func (s *Space) convertAtServers(k *kernelLock, x *task) bool {
 	if d := s.delegations[inode.Range()]; d != nil {
 		return s.awaitOffer(d, k, x.mode)
 	}
-	if conflict(x.mode, session.PR) { // so that the next write can take the range's inodes back
+	if conflict(x.mode, client.PR) { // so that the next write can take the range's inodes back
 		s.askForDelegation(inode.Range(), x.mode)
 	}
 	return false
 }
 
 // awaitOffer is for a request that only the servers can grant. It reports whether the request is parked.
-func (s *Space) awaitOffer(d *delegation, k *kernelLock, mode session.Mode) bool {
+func (s *Space) awaitOffer(d *delegation, k *kernelLock, mode client.Mode) bool {
 	isUnderWay := s.offered != nil && s.offered.state.Phase() == rangestate.Offering
 	mayAsk := d.state.IsSteady() && !isUnderWay
 	if mayAsk && d.takeBack.wantsOffer(d, k, mode) {
@@ -181,7 +181,7 @@ func (s *Space) dropAtServers(k *kernelLock) {
 }
 
 // mayGrant reports whether a lock gets a mode at once. If not it is parked, or the delegation is being returned.
-func (s *Space) mayGrant(d *delegation, k *kernelLock, mode session.Mode) bool {
+func (s *Space) mayGrant(d *delegation, k *kernelLock, mode client.Mode) bool {
 	switch {
 	case d.lock.Valid() != nil: // a grant counts only while the node is known to be alive
 		s.giveBack(d)
@@ -196,21 +196,21 @@ func (s *Space) mayGrant(d *delegation, k *kernelLock, mode session.Mode) bool {
 	return false
 }
 
-func (g *delegating) addLocal(d *delegation, k *kernelLock, mode session.Mode) {
+func (g *delegating) addLocal(d *delegation, k *kernelLock, mode client.Mode) {
 	k.in, k.held, d.locks[k.name] = d, mode, k
 }
 
 // convertLocally changes the mode, and uses the value block as the lock servers do.
 func (k *kernelLock) convertLocally(x *task) {
-	isWrite := k.held >= session.PW && x.mode <= k.held
+	isWrite := k.held >= client.PW && x.mode <= k.held
 	switch d := k.in; {
-	case isWrite && x.flags&session.SpoilValue != 0:
+	case isWrite && x.flags&client.SpoilValue != 0:
 		k.invalid = true
-	case isWrite && x.flags&session.Value != 0:
+	case isWrite && x.flags&client.Value != 0:
 		d.setValue(k, x.value)
 		k.invalid = false
 	}
-	k.held, k.toldInvalid = x.mode, k.invalid && !isWrite && x.flags&session.Value != 0
+	k.held, k.toldInvalid = x.mode, k.invalid && !isWrite && x.flags&client.Value != 0
 }
 
 // setValue keeps the value block of a local lock, unless it is nil.
@@ -260,7 +260,7 @@ func (s *Space) recallLocal(k *kernelLock, t *told) bool {
 		return false
 	}
 	value, isKnown := k.toldValue(t)
-	k.held, k.invalid = k.mode, d.mode() == session.EX && !isKnown
+	k.held, k.invalid = k.mode, d.mode() == client.EX && !isKnown
 	if neededFor(k.held) > d.state.Mode() { // the kernel has forgotten the mode, or the servers have the lock
 		k.held = d.mode()
 	}
@@ -282,7 +282,7 @@ func (s *Space) recallLocal(k *kernelLock, t *told) bool {
 type LocalLock struct {
 	Name        string
 	Number, PID uint32
-	Mode        session.Mode
+	Mode        client.Mode
 }
 
 // LocalLocks returns the locks of a lockspace that were granted under delegations and whose names are wanted, sorted by number.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -51,12 +51,12 @@ func TestLookup_Withdrawn(t *testing.T) {
 				run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 					var kept []*lkb
 					recoverAfter(c, a, func() { // the model begins every second lock with a lookup
-						kept = append(kept, a.lock("k1", session.EX, 0), a.lock("k2", session.EX, 0), a.lock("k3", session.EX, 0))
-						withdraw(a.lockFor(7, "withdrawn", session.EX, 0))
+						kept = append(kept, a.lock("k1", client.EX, 0), a.lock("k2", client.EX, 0), a.lock("k3", client.EX, 0))
+						withdraw(a.lockFor(7, "withdrawn", client.EX, 0))
 					})
 					for _, l := range kept {
-						l.want(granted, session.EX)
-						b.lock(l.name, session.EX, flagNoQueue).want(notGranted, none)
+						l.want(granted, client.EX)
+						b.lock(l.name, client.EX, flagNoQueue).want(notGranted, none)
 					}
 					b.hold("withdrawn")
 					a.mu.Lock()

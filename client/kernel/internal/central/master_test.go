@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
@@ -80,8 +80,8 @@ func startKernel(t *testing.T, c *gulmtest.Cluster, boot *gulmtest.Boot, ctx con
 		if err := m.Play(Number); err != nil {
 			t.Error(err)
 		}
-		node, err := boot.DialDaemon(ctx, func(cfg *session.Config) {
-			cfg.RunDir, cfg.SinceBoot = dir, func() time.Duration { return time.Since(began) + time.Minute }
+		node, err := boot.Dial(ctx, func(cfg *client.Config) {
+			client.Internal().Daemon(cfg).RunDir, cfg.SinceBoot = dir, func() time.Duration { return time.Since(began) + time.Minute }
 		})
 		if k.fenced = boot.IsFencedForLoss(err); k.fenced {
 			return m.Close
@@ -94,14 +94,14 @@ func startKernel(t *testing.T, c *gulmtest.Cluster, boot *gulmtest.Boot, ctx con
 		if err != nil {
 			t.Error(err)
 		}
-		locks, err := node.Join(ctx, "fs", session.JoinOptions{OnResult: s.OnResult, OnBlocking: s.OnBlocking})
+		locks, err := node.Join(ctx, "fs", client.JoinOptions{OnResult: s.OnResult, OnBlocking: s.OnBlocking})
 		if k.fenced = boot.IsFencedForLoss(err); k.fenced {
 			return func() { m.Close(); _ = node.Close() }
 		}
 		if err != nil {
 			t.Error(err)
 		}
-		s.Use(locks.Kernel())
+		s.Use(client.Internal().Kernel(locks))
 		s.Prepare(1, map[int]int{1: 191, 2: 1, 3: 2})
 		k.dial = func() net.Conn {
 			conn, err := host.Dial(ctx, host.Name()+":"+fmt.Sprint(Number))
@@ -128,17 +128,17 @@ func TestMaster_Exclusion(t *testing.T) {
 		var work sync.WaitGroup
 		for _, k := range []*kernel{a, b} {
 			work.Go(func() {
-				l := k.lock("counter", session.NL, 0)
+				l := k.lock("counter", client.NL, 0)
 				l.result()
 				for range 50 {
-					l.convert(session.EX, 0)
+					l.convert(client.EX, 0)
 					if r := l.result(); r != granted {
 						t.Errorf("EX: %d", r)
 					}
 					now := counter
 					time.Sleep(time.Millisecond)
 					counter = now + 1
-					l.convert(session.NL, 0)
+					l.convert(client.NL, 0)
 					l.result()
 				}
 				l.unlock(0)
@@ -168,17 +168,17 @@ func slowCommits(c *gulmtest.Cluster) {
 func TestMaster_AskedEarly(t *testing.T) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		slowCommits(c)
-		x, y := a.lock("h", session.NL, 0), b.lock("h", session.EX, 0)
+		x, y := a.lock("h", client.NL, 0), b.lock("h", client.EX, 0)
 		x.result()
 		y.result()
 		for range 20 {
 			began := time.Now()
-			x.convert(session.EX, 0)
+			x.convert(client.EX, 0)
 			<-y.wanted
 			if took := time.Since(began); took >= commit {
 				t.Errorf("asked after %v, a commit takes %v", took, commit)
 			}
-			y.convert(session.NL, 0)
+			y.convert(client.NL, 0)
 			y.result()
 			if r := x.result(); r != granted {
 				t.Errorf("result %d", r)
@@ -193,18 +193,18 @@ func TestMaster_AskedEarly(t *testing.T) {
 func TestMaster_GivenUp(t *testing.T) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		slowCommits(c)
-		x := a.lock("h", session.EX, 0)
+		x := a.lock("h", client.EX, 0)
 		x.result()
 		for range 20 {
 			began := time.Now()
-			x.convert(session.PR, 0)
+			x.convert(client.PR, 0)
 			x.result()
-			x.convert(session.NL, 0)
+			x.convert(client.NL, 0)
 			x.result()
 			x.unlock(0)
 			x.result()
 			id := x.id
-			if x = a.lock("h", session.EX, 0); x.id != id {
+			if x = a.lock("h", client.EX, 0); x.id != id {
 				t.Errorf("lock %d follows %d", x.id, id)
 			}
 			x.result()
@@ -218,15 +218,15 @@ func TestMaster_GivenUp(t *testing.T) {
 // TestMaster_TwoWanted: a holder for whose lock PR and CW wait is told of a mode that its file system knows, once.
 func TestMaster_TwoWanted(t *testing.T) {
 	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x := a.lock("w", session.EX, 0)
+		x := a.lock("w", client.EX, 0)
 		x.result()
 		a.kill() // its next process is told of both at the same time
-		b.lock("w", session.PR, 0)
-		b.lock("w", session.CW, 0)
+		b.lock("w", client.PR, 0)
+		b.lock("w", client.CW, 0)
 		synctest.Wait()
 		a.kill = a.daemon()
 		a.restart(2)
-		if wanted := <-x.wanted; wanted != session.EX {
+		if wanted := <-x.wanted; wanted != client.EX {
 			t.Errorf("%v is wanted", wanted)
 		}
 		synctest.Wait()
@@ -238,25 +238,25 @@ func TestMaster_TwoWanted(t *testing.T) {
 
 func TestMaster_ValueBlock(t *testing.T) {
 	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x := a.lock("v", session.EX, flagValue)
+		x := a.lock("v", client.EX, flagValue)
 		x.result()
 		copy(x.value, "first")
-		x.convert(session.PR, flagValue)
+		x.convert(client.PR, flagValue)
 		x.result()
-		y := b.lock("v", session.PR, flagValue)
+		y := b.lock("v", client.PR, flagValue)
 		if y.result(); string(y.value[:5]) != "first" || y.status != 0 {
 			t.Errorf("value %q, status %d", y.value, y.status)
 		}
 		y.unlock(0)
 		y.result()
-		x.convert(session.EX, flagValue)
+		x.convert(client.EX, flagValue)
 		x.result()
-		y = b.lock("v", session.NL, 0) // without a lock the block is forgotten
+		y = b.lock("v", client.NL, 0) // without a lock the block is forgotten
 		y.result()
-		x.unlock(flagValue | uint32(session.SpoilValue))
+		x.unlock(flagValue | uint32(client.SpoilValue))
 		x.result()
-		y.convert(session.PR, flagValue)
-		if y.result(); y.status != uint32(session.ValueNotValid) {
+		y.convert(client.PR, flagValue)
+		if y.result(); y.status != uint32(client.ValueNotValid) {
 			t.Errorf("status of a spoiled value: %d", y.status)
 		}
 	})
@@ -264,27 +264,27 @@ func TestMaster_ValueBlock(t *testing.T) {
 
 func TestMaster_Cancel(t *testing.T) {
 	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x, y := a.lock("c", session.PR, 0), b.lock("c", session.PR, 0)
+		x, y := a.lock("c", client.PR, 0), b.lock("c", client.PR, 0)
 		x.result()
 		y.result()
-		x.convert(session.EX, 0)
-		if wanted := <-y.wanted; wanted != session.EX {
+		x.convert(client.EX, 0)
+		if wanted := <-y.wanted; wanted != client.EX {
 			t.Errorf("%v is wanted", wanted)
 		}
 		x.cancel()
-		if r := x.result(); r != canceled || x.granted != session.PR {
+		if r := x.result(); r != canceled || x.granted != client.PR {
 			t.Errorf("result %d, %v", r, x.granted)
 		}
-		x.convert(session.EX, flagNoQueue)
+		x.convert(client.EX, flagNoQueue)
 		x.cancel()
 		if r := x.result(); r != notGranted && r != canceled {
 			t.Errorf("result %d", r)
 		}
-		y.convert(session.EX, flagNoQueue)
+		y.convert(client.EX, flagNoQueue)
 		if r := y.result(); r != notGranted {
 			t.Errorf("result %d", r)
 		}
-		z := b.lock("c", session.EX, 0)
+		z := b.lock("c", client.EX, 0)
 		time.Sleep(time.Second) // the kernel withdraws a new request only once it knows that it waits
 		z.cancel()
 		if r := z.result(); r != canceled {
@@ -296,16 +296,16 @@ func TestMaster_Cancel(t *testing.T) {
 // TestMaster_Deadlock: of two conversions that would wait for each other, one is refused. GFS2 relies on that.
 func TestMaster_Deadlock(t *testing.T) {
 	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x, y := a.lock("d", session.PR, 0), b.lock("d", session.PR, 0)
+		x, y := a.lock("d", client.PR, 0), b.lock("d", client.PR, 0)
 		x.result()
 		y.result()
-		x.convert(session.EX, 0)
+		x.convert(client.EX, 0)
 		<-y.wanted
-		y.convert(session.EX, 0)
-		if r := y.result(); r != deadlock || y.granted != session.PR {
+		y.convert(client.EX, 0)
+		if r := y.result(); r != deadlock || y.granted != client.PR {
 			t.Errorf("result %d, %v", r, y.granted)
 		}
-		y.convert(session.NL, 0)
+		y.convert(client.NL, 0)
 		y.result()
 		if r := x.result(); r != granted {
 			t.Errorf("result %d", r)
@@ -316,9 +316,9 @@ func TestMaster_Deadlock(t *testing.T) {
 // TestMaster_Recovery: what a kernel holds and waits for outlives the stop and start with which the members change.
 func TestMaster_Recovery(t *testing.T) {
 	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x := a.lock("r", session.EX, 0)
+		x := a.lock("r", client.EX, 0)
 		x.result()
-		y := b.lock("r", session.PR, 0)
+		y := b.lock("r", client.PR, 0)
 		<-x.wanted
 		a.restart(2)
 		b.space.Stop()
@@ -342,14 +342,14 @@ func TestMaster_Recovery(t *testing.T) {
 // TestMaster_Killed: the next process of the node daemon has all locks of the kernel, and no other ones.
 func TestMaster_Killed(t *testing.T) {
 	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		held, weakened, ended := a.lock("held", session.EX, 0), a.lock("weakened", session.EX, flagValue), a.lock("ended", session.EX, 0)
+		held, weakened, ended := a.lock("held", client.EX, 0), a.lock("weakened", client.EX, flagValue), a.lock("ended", client.EX, 0)
 		for _, l := range []*lkb{held, weakened, ended} {
 			l.result()
 		}
 		copy(weakened.value, "first")
-		weakened.convert(session.EX, flagValue)
+		weakened.convert(client.EX, flagValue)
 		weakened.result()
-		waits := b.lock("held", session.PR, 0)
+		waits := b.lock("held", client.PR, 0)
 		<-held.wanted
 		for turn := range uint32(2) {
 			a.kill()
@@ -359,18 +359,18 @@ func TestMaster_Killed(t *testing.T) {
 		}
 		a.kill()
 		copy(weakened.value, "newest")
-		weakened.convert(session.PR, flagValue)
+		weakened.convert(client.PR, flagValue)
 		ended.unlock(0)
 		a.kill = a.daemon()
 		a.restart(4)
 
-		if l := b.lock("weakened", session.PR, flagValue); l.result() != granted || l.status != 0 || string(l.value[:6]) != "newest" {
+		if l := b.lock("weakened", client.PR, flagValue); l.result() != granted || l.status != 0 || string(l.value[:6]) != "newest" {
 			t.Errorf("value %q, status %d", l.value, l.status)
 		}
-		if l := b.lock("ended", session.EX, flagNoQueue); l.result() != granted {
+		if l := b.lock("ended", client.EX, flagNoQueue); l.result() != granted {
 			t.Error("a lock that the kernel has given up is still held")
 		}
-		if l := b.lock("held", session.PR, flagNoQueue); l.result() != notGranted {
+		if l := b.lock("held", client.PR, flagNoQueue); l.result() != notGranted {
 			t.Error("a lock of the kernel is not held any more")
 		}
 		held.unlock(0)
@@ -384,10 +384,10 @@ func TestMaster_Killed(t *testing.T) {
 // between, and each would wait until the other one ends: the kernel cannot be refused what it has been told to wait for.
 func TestMaster_KilledConverting(t *testing.T) {
 	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x, y := a.lock("k", session.PR, 0), b.lock("k", session.PR, 0)
+		x, y := a.lock("k", client.PR, 0), b.lock("k", client.PR, 0)
 		x.result()
 		y.result()
-		x.convert(session.EX, uint32(session.NoVictim))
+		x.convert(client.EX, uint32(client.NoVictim))
 		<-y.wanted
 		time.Sleep(time.Second) // x is known to wait
 		tries := func(over <-chan struct{}) {
@@ -397,7 +397,7 @@ func TestMaster_KilledConverting(t *testing.T) {
 					return
 				case <-time.After(2 * time.Millisecond):
 				}
-				y.convert(session.EX, 0)
+				y.convert(client.EX, 0)
 				if r := y.result(); r != deadlock {
 					t.Errorf("result %d", r)
 					return
@@ -421,17 +421,17 @@ func TestMaster_KilledConverting(t *testing.T) {
 
 		// It is granted while there is no daemon.
 		a.kill()
-		y.convert(session.NL, 0)
+		y.convert(client.NL, 0)
 		y.result()
-		y.convert(session.PR, 0)
+		y.convert(client.PR, 0)
 		time.Sleep(time.Second)
 		a.kill = a.daemon()
 		a.restart(5)
-		if r := x.result(); r != granted || x.mode() != session.EX || len(y.results) > 0 {
+		if r := x.result(); r != granted || x.mode() != client.EX || len(y.results) > 0 {
 			t.Errorf("result %d, %v", r, x.mode())
 		}
 		<-x.wanted
-		x.convert(session.NL, 0)
+		x.convert(client.NL, 0)
 		if r := y.result(); r != granted {
 			t.Errorf("result %d", r)
 		}
@@ -446,7 +446,7 @@ func TestMaster_Random(t *testing.T) {
 		t.Log("seed", seed)
 		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			rnd := rand.New(rand.NewPCG(seed, 0))
-			r := &registry{t: t, held: map[string]map[*lkb]session.Mode{}}
+			r := &registry{t: t, held: map[string]map[*lkb]client.Mode{}}
 			var users, restarts sync.WaitGroup
 			over := make(chan struct{})
 			for _, k := range []*kernel{a, b} {
@@ -488,21 +488,21 @@ func (k *kernel) keepRestarting(over <-chan struct{}, rnd *rand.Rand, killed int
 type registry struct {
 	t    *testing.T
 	mu   sync.Mutex
-	held map[string]map[*lkb]session.Mode
+	held map[string]map[*lkb]client.Mode
 }
 
 var conflicts = [6][6]bool{
-	session.CR: {session.EX: true}, session.CW: {session.PR: true, session.PW: true, session.EX: true},
-	session.PR: {session.CW: true, session.PW: true, session.EX: true},
-	session.PW: {session.CW: true, session.PR: true, session.PW: true, session.EX: true},
-	session.EX: {session.CR: true, session.CW: true, session.PR: true, session.PW: true, session.EX: true},
+	client.CR: {client.EX: true}, client.CW: {client.PR: true, client.PW: true, client.EX: true},
+	client.PR: {client.CW: true, client.PW: true, client.EX: true},
+	client.PW: {client.CW: true, client.PR: true, client.PW: true, client.EX: true},
+	client.EX: {client.CR: true, client.CW: true, client.PR: true, client.PW: true, client.EX: true},
 }
 
-func (r *registry) set(l *lkb, mode session.Mode) {
+func (r *registry) set(l *lkb, mode client.Mode) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.held[l.name] == nil {
-		r.held[l.name] = map[*lkb]session.Mode{}
+		r.held[l.name] = map[*lkb]client.Mode{}
 	}
 	for other, held := range r.held[l.name] {
 		if other != l && conflicts[held][mode] {
@@ -515,17 +515,17 @@ func (r *registry) set(l *lkb, mode session.Mode) {
 // use takes a lock, converts it a few times, and unlocks it.
 func (r *registry) use(k *kernel, rnd *rand.Rand) {
 	flags := []uint32{0, 0, flagNoQueue}
-	l := k.lock([]string{"a", "b", "deaf"}[rnd.IntN(3)], session.Mode(rnd.IntN(6)), flags[rnd.IntN(3)])
+	l := k.lock([]string{"a", "b", "deaf"}[rnd.IntN(3)], client.Mode(rnd.IntN(6)), flags[rnd.IntN(3)])
 	if l.result() != granted {
 		return
 	}
 	r.set(l, l.mode())
 	for range rnd.IntN(4) {
 		time.Sleep(time.Duration(rnd.IntN(20)) * time.Millisecond)
-		mode := session.Mode(rnd.IntN(6))
-		if mode > l.mode() || l.mode() == session.PR && mode == session.CW {
-			r.set(l, session.NL) // two conversions could wait for each other
-			l.convert(session.NL, 0)
+		mode := client.Mode(rnd.IntN(6))
+		if mode > l.mode() || l.mode() == client.PR && mode == client.CW {
+			r.set(l, client.NL) // two conversions could wait for each other
+			l.convert(client.NL, 0)
 			l.result()
 		} else {
 			r.set(l, mode)
@@ -535,7 +535,7 @@ func (r *registry) use(k *kernel, rnd *rand.Rand) {
 			r.set(l, mode)
 		}
 	}
-	r.set(l, session.NL)
+	r.set(l, client.NL)
 	l.unlock(0)
 	l.result()
 }
@@ -560,10 +560,10 @@ func (g *glock) use() {
 	case held:
 		return
 	case g.l == nil:
-		g.l = g.kernel.lock(g.name, session.EX, 0)
+		g.l = g.kernel.lock(g.name, client.EX, 0)
 		go g.giveWay(g.l)
 	default:
-		g.l.convert(session.EX, 0)
+		g.l.convert(client.EX, 0)
 	}
 	g.l.result()
 }
@@ -572,7 +572,7 @@ func (g *glock) use() {
 func (g *glock) giveWay(l *lkb) {
 	for range l.wanted {
 		if <-g.free {
-			l.convert(session.NL, 0)
+			l.convert(client.NL, 0)
 			l.result()
 			if g.name == "flock" {
 				time.Sleep(100 * time.Microsecond)

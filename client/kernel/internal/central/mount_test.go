@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -48,7 +48,7 @@ func runMounted(t *testing.T, options gulmtest.ClusterOptions, f func(t *testing
 	for _, kind := range []string{"gfs2", "ocfs2"} {
 		t.Run(kind, func(t *testing.T) {
 			runNodes(t, options, func(t *testing.T, c *gulmtest.Cluster, kernels []*kernel) {
-				v := &volume{registry: registry{t: t, held: map[string]map[*lkb]session.Mode{}}, isOCFS2: kind == "ocfs2", written: map[string]writtenBlock{}}
+				v := &volume{registry: registry{t: t, held: map[string]map[*lkb]client.Mode{}}, isOCFS2: kind == "ocfs2", written: map[string]writtenBlock{}}
 				var all []*mount
 				for _, k := range kernels {
 					c.Net.SetDelay(fmt.Sprint("n", k.node-1), c.Master(), time.Millisecond, 0)
@@ -75,14 +75,14 @@ func (v *volume) names(inode uint64) (open, content string) {
 }
 
 // use locks an inode for reading or writing.
-func (m *mount) use(inode uint64, mode session.Mode) {
+func (m *mount) use(inode uint64, mode client.Mode) {
 	open, content := m.names(inode)
-	m.acquire(open, session.PR, false)
+	m.acquire(open, client.PR, false)
 	m.acquire(content, mode, m.isOCFS2)
 }
 
 // acquire gets at least a mode. With writes, EX changes the value block.
-func (m *mount) acquire(name string, mode session.Mode, writes bool) {
+func (m *mount) acquire(name string, mode client.Mode, writes bool) {
 	l := m.cached[name]
 	if l == nil {
 		l = &cachedLock{m.k.lock(name, mode, flagValue), make(chan struct{}, 1), make(chan struct{})}
@@ -95,12 +95,12 @@ func (m *mount) acquire(name string, mode session.Mode, writes bool) {
 	defer func() { <-l.turn }()
 	for l.mode() < mode && !m.t.Failed() {
 		if l.convert(mode, flagValue); l.result() == deadlock {
-			m.lower(l, session.NL)
+			m.lower(l, client.NL)
 		} else {
 			m.check(l)
 		}
 	}
-	if mode == session.EX && (writes || l.status&uint32(session.ValueNotValid) != 0) {
+	if mode == client.EX && (writes || l.status&uint32(client.ValueNotValid) != 0) {
 		m.mu.Lock()
 		m.writes++
 		text := fmt.Sprint(m.writes)
@@ -117,7 +117,7 @@ func (m *mount) check(l *cachedLock) {
 	defer m.mu.Unlock()
 	got, want := string(bytes.TrimRight(l.value, "\x00 ")), m.written[l.name]
 	switch {
-	case l.status&uint32(session.ValueNotValid) != 0:
+	case l.status&uint32(client.ValueNotValid) != 0:
 		if !m.mayInvalidate {
 			m.t.Errorf("member %d, %q: invalid value", l.node, l.name)
 		}
@@ -126,7 +126,7 @@ func (m *mount) check(l *cachedLock) {
 	}
 }
 
-func (m *mount) lower(l *cachedLock, mode session.Mode) {
+func (m *mount) lower(l *cachedLock, mode client.Mode) {
 	if mode < l.mode() {
 		m.set(l.lkb, mode)
 		l.change(mode, flagValue)
@@ -142,7 +142,7 @@ func (m *mount) serve(l *cachedLock) {
 		case wanted := <-l.wanted:
 			time.Sleep(time.Duration(l.id%4) * time.Millisecond)
 			l.turn <- struct{}{}
-			m.lower(l, map[session.Mode]session.Mode{session.PR: session.PR}[wanted])
+			m.lower(l, map[client.Mode]client.Mode{client.PR: client.PR}[wanted])
 			<-l.turn
 		}
 	}
@@ -156,7 +156,7 @@ func (m *mount) evict(inode uint64) {
 			continue
 		}
 		l.turn <- struct{}{}
-		m.lower(l, session.NL)
+		m.lower(l, client.NL)
 		m.mu.Lock()
 		if w := m.written[name]; w.by == l.lkb {
 			m.written[name] = writtenBlock{text: w.text}
@@ -172,7 +172,7 @@ func (m *mount) evict(inode uint64) {
 // tree is a number of inodes at a distance.
 type tree struct{ files, step uint64 }
 
-func (m *mount) useAll(x tree, mode session.Mode) {
+func (m *mount) useAll(x tree, mode client.Mode) {
 	for i := range x.files {
 		m.use(i*x.step, mode)
 	}

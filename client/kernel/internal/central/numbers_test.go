@@ -3,20 +3,20 @@ package central
 import (
 	"testing"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 func TestNextNumber_tellsWriters(t *testing.T) {
 	for _, tt := range []struct {
 		before uint32
-		mode   session.Mode
+		mode   client.Mode
 		want   uint32
 		writes bool
 	}{
-		{0, session.PR, 2, false},
-		{0, session.EX, 3, true},
-		{3, session.PW, 5, true},
-		{3, session.NL, 4, false},
+		{0, client.PR, 2, false},
+		{0, client.EX, 3, true},
+		{3, client.PW, 5, true},
+		{3, client.NL, 4, false},
 	} {
 		if got := nextNumber(tt.before, tt.mode); got != tt.want {
 			t.Errorf("%+v: got %d", tt, got)

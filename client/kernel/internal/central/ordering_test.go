@@ -8,7 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
+	"lock_gulmd/client/internal/locks"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -31,8 +32,8 @@ func (k *kernel) wantNoted(number uint32, want presence) {
 func TestNote_PrecedesTheRequest(t *testing.T) {
 	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, _ *kernel) {
 		c.Net.SetDelay("n1", c.Master(), time.Second, 0)
-		x := a.lock("x", session.PR, 0)
-		a.lock(nameOfInode(1, 1), session.PR, 0)
+		x := a.lock("x", client.PR, 0)
+		a.lock(nameOfInode(1, 1), client.PR, 0)
 		time.Sleep(100 * time.Millisecond)
 		a.wantNoted(x.id, there)
 		a.wantNoted(firstDelegation, there)
@@ -43,7 +44,7 @@ func TestNote_OfAWriterStaysUntilTheServersHaveTheWrite(t *testing.T) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, _ *kernel) {
 		x := a.hold("x")
 		c.Net.SetDelay("n1", c.Master(), time.Second, 0)
-		x.write("new", session.NL)
+		x.write("new", client.NL)
 		x.unlock(0)
 		time.Sleep(100 * time.Millisecond)
 		if a.wantNoted(x.id, writes); len(x.results) > 0 {
@@ -59,12 +60,12 @@ func TestNote_StaysUntilTheServersHaveTheUnlock(t *testing.T) {
 	for _, isKilled := range []bool{false, true} {
 		run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 			a.hold("first") // the model begins every second lock with a lookup
-			b.holdIn(nameOfInode(1, 1), session.NL)
+			b.holdIn(nameOfInode(1, 1), client.NL)
 			old := a.hold(nameOfInode(1, 1))
 			c.Net.Partition([]string{"n1"}, c.Config.Lock.Servers, gulmtest.Reset)
 			time.Sleep(time.Millisecond)
 			old.release()
-			a.lockFor(7, "withdrawn", session.EX, 0).forceUnlock()
+			a.lockFor(7, "withdrawn", client.EX, 0).forceUnlock()
 			time.Sleep(time.Millisecond)
 			a.restart(2)
 			a.wantNoted(old.id, there)
@@ -88,18 +89,18 @@ type heldReports struct {
 	done chan func(error)
 }
 
-func (h heldReports) Report(x session.InodeLock, done func(error)) *session.Lock {
+func (h heldReports) Report(x locks.InodeLock, done func(error)) *client.Lock {
 	h.done <- done
 	return h.Locks.Report(x, func(error) {})
 }
 
 func TestDelegation_StaysUntilItsReportsSucceed(t *testing.T) {
-	for _, result := range []error{nil, session.ErrInvalid} {
+	for _, result := range []error{nil, client.ErrInvalid} {
 		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			a.hold(nameOfInode(1, 1))
 			done := make(chan func(error), 1)
 			a.inSpace(func(s *Space) { s.locks = heldReports{s.locks, done} })
-			y := b.lock(nameOfInode(1, 2), session.EX, 0)
+			y := b.lock(nameOfInode(1, 2), client.EX, 0)
 			y.wantNoResult()
 			a.wantNoted(firstReturning, writes)
 			(<-done)(result)
@@ -114,14 +115,14 @@ func TestDelegation_NextProcessRepeatsLostReports(t *testing.T) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		x := a.hold(nameOfInode(1, 1))
 		c.Net.SetDelay("n1", c.Master(), time.Second, 0)
-		y := b.lock(x.name, session.EX, 0)
+		y := b.lock(x.name, client.EX, 0)
 		time.Sleep(100 * time.Millisecond)
 		a.withoutDaemon(func() { c.Net.SetDelay("n1", c.Master(), 0, 0) })
 		if y.wantNoResult(); t.Failed() {
 			return
 		}
 		x.release()
-		y.want(granted, session.EX)
+		y.want(granted, client.EX)
 	})
 }
 
@@ -130,12 +131,12 @@ func TestDelegation_NoGrantWhileLost(t *testing.T) {
 		a.hold(nameOfInode(1, 1))
 		a.wantLocal(1)
 		var lost <-chan struct{}
-		a.inSpace(func(s *Space) { lost = s.locks.(*session.KernelSpace).Node().Lost() })
+		a.inSpace(func(s *Space) { lost = s.locks.(interface{ Node() *client.Node }).Node().Lost() })
 		for _, server := range c.Config.Lock.Servers {
 			c.KillServer(server)
 		}
 		<-lost
-		a.lock(nameOfInode(1, 2), session.EX, 0).wantNoResult()
+		a.lock(nameOfInode(1, 2), client.EX, 0).wantNoResult()
 	})
 }
 
@@ -144,12 +145,12 @@ func TestTakeover_ReleasesNothingBeforeAllLocksAreTold(t *testing.T) {
 		run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			x := a.hold(name)
 			a.kill()
-			y := b.lock(name, session.EX, 0)
+			y := b.lock(name, client.EX, 0)
 			a.kill = a.daemon()
 			a.space.Stop()
 			a.space.Prepare(2, nil)
 			a.inSpace(func(s *Space) {
-				own, unknown := (&settings{valueLen: valueLen}).append(nil), &lkb{id: 99, name: "unknown", queue: isGranted, granted: session.EX}
+				own, unknown := (&settings{valueLen: valueLen}).append(nil), &lkb{id: 99, name: "unknown", queue: isGranted, granted: client.EX}
 				err := errors.Join(
 					s.answer(&recovery{id: s.first - 1, result: locksTold, extra: own}), // of an earlier recovery
 					s.answer(&recovery{id: s.first, result: listed, extra: own}),
@@ -164,7 +165,7 @@ func TestTakeover_ReleasesNothingBeforeAllLocksAreTold(t *testing.T) {
 			}
 			a.restart(3)
 			x.release()
-			y.want(granted, session.EX)
+			y.want(granted, client.EX)
 		})
 	}
 }
@@ -181,7 +182,7 @@ func TestTakeover_ResultsWaitForItsEnd(t *testing.T) {
 }
 
 // convertUnheard requests a conversion on node n1, and stops the kernel before it can act on a reply.
-func (l *lkb) convertUnheard(c *gulmtest.Cluster, mode session.Mode, flags session.Flag) {
+func (l *lkb) convertUnheard(c *gulmtest.Cluster, mode client.Mode, flags client.Flag) {
 	c.Net.SetDelay("n1", c.Master(), time.Millisecond, 0)
 	l.convert(mode, uint32(flags))
 	l.stop()
@@ -189,34 +190,34 @@ func (l *lkb) convertUnheard(c *gulmtest.Cluster, mode session.Mode, flags sessi
 
 func TestConvert_OldModeStaysUntilTheKernelKnowsTheNewOne(t *testing.T) {
 	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
-		x := a.holdIn("x", session.PR)
-		x.convertUnheard(c, session.CW, 0)
+		x := a.holdIn("x", client.PR)
+		x.convertUnheard(c, client.CW, 0)
 		time.Sleep(time.Second)
-		y := b.lock(x.name, session.CW, 0)
+		y := b.lock(x.name, client.CW, 0)
 		y.wantNoResult()
 		a.start()
-		x.want(granted, session.CW)
-		y.want(granted, session.CW)
+		x.want(granted, client.CW)
+		y.want(granted, client.CW)
 	})
 }
 
 func TestConvert_KernelKnowsOfADemotionFirst(t *testing.T) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
-		x, y := a.holdIn("x", session.PR), b.holdIn("x", session.PR)
-		y.convert(session.EX, 0)
+		x, y := a.holdIn("x", client.PR), b.holdIn("x", client.PR)
+		y.convert(client.EX, 0)
 		y.wantNoResult()
-		x.convertUnheard(c, session.EX, session.DemoteOnDeadlock)
+		x.convertUnheard(c, client.EX, client.DemoteOnDeadlock)
 		y.wantNoResult()
 		a.start()
-		if y.want(granted, session.EX); x.mode() != session.NL {
+		if y.want(granted, client.EX); x.mode() != client.NL {
 			t.Errorf("%v beside EX", x.mode())
 		}
 	})
 }
 
 func TestConvert_AlternativeMustCoverTheMode(t *testing.T) {
-	for mode, want := range map[session.Mode]session.Flag{session.CR: session.OrShared, session.CW: 0} {
-		k := &kernelLock{mode: mode, newest: asked{flags: uint32(session.OrShared), requested: int32(session.EX)}}
+	for mode, want := range map[client.Mode]client.Flag{client.CR: client.OrShared, client.CW: 0} {
+		k := &kernelLock{mode: mode, newest: asked{flags: uint32(client.OrShared), requested: int32(client.EX)}}
 		if got := k.waitTask(convert, convertReply, nil).flags; got != want {
 			t.Errorf("from %v: flags %#x, want %#x", mode, got, want)
 		}

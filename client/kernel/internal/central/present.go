@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // present says which locks of the kernel the lock servers may have, in a file that the next process reads. It has a byte for each
@@ -117,11 +117,11 @@ var errNoGrant = errors.New("no record")
 func (p present) grant(lock uint32) (writeGrant, error) {
 	var b [grantBytes]byte
 	_, err := p.grants.ReadAt(b[:], int64(lock)*grantBytes)
-	if err == nil && session.Mode(b[12]) < session.PW {
+	if err == nil && client.Mode(b[12]) < client.PW {
 		err = errNoGrant
 	}
 	return writeGrant{
-		sum: binary.LittleEndian.Uint64(b[:]), number: binary.LittleEndian.Uint32(b[8:]), mode: session.Mode(b[12]), current: b[13] != 0,
+		sum: binary.LittleEndian.Uint64(b[:]), number: binary.LittleEndian.Uint32(b[8:]), mode: client.Mode(b[12]), current: b[13] != 0,
 		invalid: b[14] != 0, term: binary.LittleEndian.Uint64(b[16:]),
 	}, err
 }

@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"testing"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 func TestPresent_ReachesTheNextProcess(t *testing.T) {
@@ -22,7 +22,7 @@ func TestPresent_ReachesTheNextProcess(t *testing.T) {
 		t.Cleanup(func() { _, _ = p.file.Close(), p.grants.Close() })
 		return p
 	}
-	p, want := open(nil), writeGrant{sum: 1, number: 2, mode: session.EX, current: true, invalid: true, term: 3}
+	p, want := open(nil), writeGrant{sum: 1, number: 2, mode: client.EX, current: true, invalid: true, term: 3}
 	if err := errors.Join(p.set(5, writes), p.set(1<<20, there), p.setGrant(5, want)); err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func TestOpen_KeepsLockspacesApart(t *testing.T) {
 	defer m.Close()
 	numbers := map[uint64]bool{}
 	for id := range uint32(2) {
-		m.keepMissed(id, message{kind: convert, sent: 7, granted: int32(session.EX)})
+		m.keepMissed(id, message{kind: convert, sent: 7, granted: int32(client.EX)})
 		s, err := m.Open("a", id)
 		if err != nil {
 			t.Fatal(err)

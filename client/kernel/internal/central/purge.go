@@ -9,7 +9,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // dlm_ls_purge asks the kernel of another node to unlock the orphans of a process. The kernels do not talk to each other, so the request
@@ -29,7 +29,7 @@ const (
 // purging is what a Space knows of purges. The Space's mu guards it.
 type purging struct {
 	// own has the daemon's own locks.
-	own map[*session.Lock]*ownLock
+	own map[*client.Lock]*ownLock
 	// outbox is nil until the kernel has sent a purge.
 	outbox chan purgeRequest
 	// mayOrphan: the kernel has had a persistent lock. hasInbox: the goroutine for the purges of other nodes was started.
@@ -40,7 +40,7 @@ type purgeRequest struct{ member, pid uint32 }
 
 // ownLock is a lock that the kernel does not know.
 type ownLock struct {
-	*session.Lock
+	*client.Lock
 	result chan error
 	wanted chan struct{}
 }
@@ -51,7 +51,7 @@ func inboxName(member uint32) string {
 }
 
 // lockOwn takes a lock for the daemon. The next process releases it, since the kernel does not tell it.
-func (s *Space) lockOwn(number uint32, name string, mode session.Mode) (*ownLock, error) {
+func (s *Space) lockOwn(number uint32, name string, mode client.Mode) (*ownLock, error) {
 	o := &ownLock{result: make(chan error, 1), wanted: make(chan struct{}, 1)}
 	s.mu.Lock()
 	err := context.Cause(s.ctx)
@@ -59,7 +59,7 @@ func (s *Space) lockOwn(number uint32, name string, mode session.Mode) (*ownLock
 		err = s.present.set(number, there)
 	}
 	if err == nil {
-		o.Lock, err = s.locks.StartLock(s.ctx, name, mode, session.WithNumber(s.ofServers(number)))
+		o.Lock, err = s.locks.StartLock(s.ctx, name, mode, client.Internal().Number(s.ofServers(number)))
 	}
 	if err != nil {
 		s.mu.Unlock()
@@ -111,25 +111,25 @@ func (s *Space) sendPurges() {
 }
 
 func (s *Space) sendPurge(p purgeRequest) error {
-	o, err := s.lockOwn(outboxNumber, inboxName(p.member), session.NL)
+	o, err := s.lockOwn(outboxNumber, inboxName(p.member), client.NL)
 	if err != nil {
 		return err
 	}
 	defer s.forgetOwn(o)
 	for waited := time.Duration(0); err == nil; waited += unreadPause {
-		if err = o.Convert(s.ctx, session.EX, session.Value); err == nil && (!o.hasPurge() || waited >= unreadLimit) {
+		if err = o.Convert(s.ctx, client.EX, client.Value); err == nil && (!o.hasPurge() || waited >= unreadLimit) {
 			// The random part tells it from an empty value block, and from the same request before.
 			o.SetValue(binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, p.pid), rand.Uint64()|1))
-			return o.UnlockWait(s.ctx, session.Value)
+			return o.UnlockWait(s.ctx, client.Value)
 		}
-		err = errors.Join(err, o.Weaken(session.NL, nil))
+		err = errors.Join(err, o.Weaken(client.NL, nil))
 		s.master.await(nil, unreadPause)
 	}
 	return errors.Join(err, o.Unlock())
 }
 
 func (o *ownLock) hasPurge() bool {
-	return o.Status()&session.ValueNotValid == 0 && len(bytes.Trim(o.Value(), "\x00")) > 0
+	return o.Status()&client.ValueNotValid == 0 && len(bytes.Trim(o.Value(), "\x00")) > 0
 }
 
 // openInbox starts to take the purges of other nodes once there can be orphans. member is the number of this kernel.
@@ -150,7 +150,7 @@ func (s *Space) openInbox(member uint32) {
 
 // takePurges returns only with an error.
 func (s *Space) takePurges(member uint32) error {
-	o, err := s.lockOwn(inboxNumber, inboxName(member), session.NL)
+	o, err := s.lockOwn(inboxNumber, inboxName(member), client.NL)
 	if err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func (s *Space) takePurges(member uint32) error {
 		case <-s.ctx.Done():
 			return context.Cause(s.ctx)
 		}
-		if err := o.Weaken(session.NL, nil); err != nil {
+		if err := o.Weaken(client.NL, nil); err != nil {
 			return err
 		}
 	}
@@ -179,12 +179,12 @@ func (s *Space) takePurges(member uint32) error {
 
 // takePurge empties the inbox, and keeps its lock in PR.
 func (s *Space) takePurge(o *ownLock) (pid uint32, ok bool, err error) {
-	if err := o.Convert(s.ctx, session.PW, session.Value); err != nil {
+	if err := o.Convert(s.ctx, client.PW, client.Value); err != nil {
 		return 0, false, err
 	}
 	if ok = o.hasPurge(); ok {
 		pid = binary.LittleEndian.Uint32(o.Value())
 	}
 	o.SetValue(make([]byte, len(o.Value())))
-	return pid, ok, o.Weaken(session.PR, nil, session.Value)
+	return pid, ok, o.Weaken(client.PR, nil, client.Value)
 }

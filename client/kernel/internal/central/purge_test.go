@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -30,7 +30,7 @@ func TestPurge_ReachesTheOtherKernel(t *testing.T) {
 		}
 		check([]uint32{7}, nil)
 		for _, k := range []*kernel{a, b} {
-			k.lockFor(7, "kept", session.PR, flagPersistent).want(granted, session.PR)
+			k.lockFor(7, "kept", client.PR, flagPersistent).want(granted, client.PR)
 		}
 		pids := []uint32{7, 7, 0, 8}
 		check(pids, pids)
@@ -44,7 +44,7 @@ func TestPurge_ReachesTheOtherKernel(t *testing.T) {
 // TestPurge_SlowReceiver: a purge that has not been read is not overwritten by the next one.
 func TestPurge_SlowReceiver(t *testing.T) {
 	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		inbox, err := b.space.lockOwn(inboxNumber, inboxName(b.node), session.NL)
+		inbox, err := b.space.lockOwn(inboxNumber, inboxName(b.node), client.NL)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -56,7 +56,7 @@ func TestPurge_SlowReceiver(t *testing.T) {
 			if pid, ok, err := b.space.takePurge(inbox); pid != want || !ok || err != nil {
 				t.Errorf("purge for %d, %v, %v; want %d", pid, ok, err, want)
 			}
-			if err := inbox.Weaken(session.NL, nil); err != nil {
+			if err := inbox.Weaken(client.NL, nil); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // The kernel takes no refusal, so a request that the lock servers reject is repeated. That must not happen to a journal replay: all
@@ -145,20 +145,20 @@ func (s *Space) exempt(k *kernelLock) {
 }
 
 // limitFlags returns the flags that the request for a new lock gets because of the limits.
-func (s *Space) limitFlags(k *kernelLock) session.Flag {
+func (s *Space) limitFlags(k *kernelLock) client.Flag {
 	s.exempt(k)
 	if k.exempt && k.refusedSince != 0 {
-		return session.DuringRecovery
+		return client.DuringRecovery
 	}
 	return s.replayFlags(k)
 }
 
 // replayFlags returns the flag with which the recall for a request needs no room. It cannot wait for a refusal, which only the holder gets.
 // A replay locks the content or metadata of inodes, whereas a scan begins with their open locks.
-func (s *Space) replayFlags(k *kernelLock) session.Flag {
+func (s *Space) replayFlags(k *kernelLock) client.Flag {
 	mayReplay := k.exempt || s.exemptions > 0 && !s.allUntil.IsZero() // conversions would use the exemptions up
 	if k.unblocks || strings.HasPrefix(k.name, typeOfMetadata) && mayReplay || strings.HasPrefix(k.name, typeOfContent) && time.Now().Before(s.inodesUntil) {
-		return session.DuringRecovery
+		return client.DuringRecovery
 	}
 	return 0
 }
@@ -169,7 +169,7 @@ func (s *Space) noteRefusal(k *kernelLock, err error) time.Duration {
 	if isFirst {
 		k.refusedSince = now.UnixNano()
 	}
-	isLimit := errors.Is(err, session.ErrLimit)
+	isLimit := errors.Is(err, client.ErrLimit)
 	if isLimit {
 		s.noteLimit()
 	}

@@ -9,14 +9,14 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
 )
 
 // fillTable takes locks until one is not granted, and returns that one and those before.
 func fillTable(k *kernel, prefix string) (held []*lkb, waiting *lkb) {
 	for i := 0; ; i++ {
-		l := k.lock(fmt.Sprint(prefix, i), session.EX, 0)
+		l := k.lock(fmt.Sprint(prefix, i), client.EX, 0)
 		select {
 		case <-l.results:
 			held = append(held, l)
@@ -43,7 +43,7 @@ func TestRefusal_IsReportedUntilThereIsRoom(t *testing.T) {
 		a.space.mu.Unlock()
 		held, waiting := fillTable(a, "inode")
 		u := a.space.master.Usage()[0]
-		if r := u.Refused; u.Name != "fs" || u.Locks != len(held)+1 || r.Resource != waiting.name || !errors.Is(r.Err, session.ErrLimit) ||
+		if r := u.Refused; u.Name != "fs" || u.Locks != len(held)+1 || r.Resource != waiting.name || !errors.Is(r.Err, client.ErrLimit) ||
 			time.Since(r.Since) < 4*time.Second || calls.Load() == 0 {
 			t.Errorf("with %d locks: %+v, %d calls of OnLimit", len(held), u, calls.Load())
 		}
@@ -69,7 +69,7 @@ func TestRefusal_SparesRecovery(t *testing.T) {
 		changeMembers(a, 3, map[int]int{1: 191, 2: 1, 4: 3})
 		began := time.Now()
 		for i := range 20 {
-			if r := a.lock(fmt.Sprint("journal", i), session.EX, 0).result(); r != granted {
+			if r := a.lock(fmt.Sprint("journal", i), client.EX, 0).result(); r != granted {
 				t.Errorf("lock %d of the replay: %d", i, r)
 				return
 			}
@@ -94,11 +94,11 @@ func TestRefusal_SparesReplayBehindUsers(t *testing.T) {
 		fillTable(a, "inode")
 		changeMembers(a, 3, map[int]int{1: 191, 2: 1, 4: 3})
 		for i := range 2 * recoveryLocks {
-			a.lock(fmt.Sprint("user", i), session.PR, 0)
+			a.lock(fmt.Sprint("user", i), client.PR, 0)
 		}
-		first := a.lock("first journal", session.EX, flagNoQueue)
+		first := a.lock("first journal", client.EX, flagNoQueue)
 		time.Sleep(time.Minute)
-		late := a.lock("late journal", session.EX, flagNoQueue)
+		late := a.lock("late journal", client.EX, flagNoQueue)
 		if time.Sleep(5 * time.Second); len(first.results) == 0 || len(late.results) == 0 {
 			t.Errorf("results: %d for the first replay, %d for a late one", len(first.results), len(late.results))
 		}
@@ -119,20 +119,20 @@ func TestRefusal_SparesReplayWithoutRecovery(t *testing.T) {
 			}
 			return l
 		}
-		glock := func(kind, number int, mode session.Mode) *lkb {
+		glock := func(kind, number int, mode client.Mode) *lkb {
 			return a.lock(fmt.Sprintf("%8x%16x", kind, number), mode, flagNoQueue)
 		}
-		journal := check("the journal's lock", glock(9, 1, session.EX), true)
-		check("the journal's inode", glock(2, 100, session.PR), true)
-		if check("a file that is opened", glock(5, 200, session.PR), false); t.Failed() {
+		journal := check("the journal's lock", glock(9, 1, client.EX), true)
+		check("the journal's inode", glock(2, 100, client.PR), true)
+		if check("a file that is opened", glock(5, 200, client.PR), false); t.Failed() {
 			return
 		}
-		journal.convert(session.NL, 0)
+		journal.convert(client.NL, 0)
 		journal.result()
 		time.Sleep(replayTime)
-		check("an inode after the replay", glock(2, 300, session.PR), false)
-		journal.convert(session.EX, flagNoQueue)
+		check("an inode after the replay", glock(2, 300, client.PR), false)
+		journal.convert(client.EX, flagNoQueue)
 		check("the cached lock of the journal", journal, true)
-		check("the journal's inode in the second replay", glock(2, 400, session.PR), true)
+		check("the journal's inode in the second replay", glock(2, 400, client.PR), true)
 	})
 }

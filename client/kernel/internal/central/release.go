@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/ranges"
 )
 
@@ -26,8 +26,8 @@ func (s *Space) mayDefer(k *kernelLock) bool {
 	case !k.isPlain():
 		return false
 	case k.deferred: // it would take the place of the earlier release, so it must not free anything more
-		return k.mode == session.NL
-	case k.wanted != session.NL, k.expectsTry():
+		return k.mode == client.NL
+	case k.wanted != client.NL, k.expectsTry():
 		return false
 	}
 	return s.backlog.countRelease()
@@ -39,7 +39,7 @@ func (k *kernelLock) isOfApplication() bool { return k.isFlock() || k.newest.int
 // expectsTry reports whether the release may decide a try of another node, which causes no callback. That is so for applications,
 // and after a try of this node: the nodes find out in that way which of them frees a deleted inode.
 func (k *kernelLock) expectsTry() bool {
-	if k.mode == session.NL {
+	if k.mode == client.NL {
 		return false
 	}
 	return k.isOfApplication() || k.newest.flags&flagNoQueue != 0
@@ -48,24 +48,24 @@ func (k *kernelLock) expectsTry() bool {
 // slowsKernel reports whether an unlock is answered late, because another node's try could overtake it behind a long backlog. OCFS2 waits
 // for each unlock, so that also keeps its backlog short.
 func (s *Space) slowsKernel(k *kernelLock) bool {
-	isOpen := k.name[0] == 'O' && k.mode != session.NL
+	isOpen := k.name[0] == 'O' && k.mode != client.NL
 	return s.backlog.isLong() && (isOpen || k.expectsTry())
 }
 
 // weakenToNull does what a file system could have done itself before an unlock, so that the kernel need not wait for the servers. They
 // know that no one waits for a down-conversion, and commit it together with the releases of other nodes.
 func (s *Space) weakenToNull(k *kernelLock) {
-	if k.mode == session.NL {
+	if k.mode == client.NL {
 		return
 	}
-	k.mode = session.NL
+	k.mode = client.NL
 	s.endWrite(k)
-	s.add(k, task{kind: weaken, mode: session.NL})
+	s.add(k, task{kind: weaken, mode: client.NL})
 }
 
 // deferUnlock answers an unlock, and frees its number. The note says first that the lock has written nothing.
 func (s *Space) deferUnlock(k *kernelLock) {
-	k.mode = session.NL
+	k.mode = client.NL
 	s.endWrite(k)
 	delete(s.byNumber, k.number)
 	s.unlocking[k.number] = k

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
@@ -23,7 +23,7 @@ type releaseOrder struct {
 // madeRelease has the other kernel's lock on the resource, and the mode that the release lets it have.
 type madeRelease struct {
 	other  *lkb
-	allows session.Mode
+	allows client.Mode
 }
 
 // TestRelease_KeepsTheOrderOfAnInode: a kernel gives up the locks of inodes in any way and order, while another one waits for one of them.
@@ -38,12 +38,12 @@ func TestRelease_KeepsTheOrderOfAnInode(t *testing.T) {
 				}
 				var held, others []*lkb
 				for i := inode * count; i < (inode+1)*count; i++ {
-					others = append(others, b.holdIn(name(i), session.NL))
-					held = append(held, a.holdIn(name(i), session.EX))
+					others = append(others, b.holdIn(name(i), client.NL))
+					held = append(held, a.holdIn(name(i), client.EX))
 				}
 				var order releaseOrder
 				var observer sync.WaitGroup
-				awaited := madeRelease{others[rnd.IntN(count)], []session.Mode{session.PR, session.EX}[rnd.IntN(2)]}
+				awaited := madeRelease{others[rnd.IntN(count)], []client.Mode{client.PR, client.EX}[rnd.IntN(2)]}
 				pause := randomPause(rnd)
 				observer.Go(func() {
 					time.Sleep(pause)
@@ -64,12 +64,12 @@ func (o *releaseOrder) releaseAll(held, others []*lkb, rnd *rand.Rand) {
 	for len(held) > 0 {
 		time.Sleep(randomPause(rnd))
 		i := rnd.IntN(len(held))
-		l, mode := held[i], []session.Mode{session.NL, session.PR, none}[rnd.IntN(3)]
+		l, mode := held[i], []client.Mode{client.NL, client.PR, none}[rnd.IntN(3)]
 		ends := mode >= l.mode()
 		o.mu.Lock()
-		o.made = append(o.made, madeRelease{others[i], session.PR})
-		if ends || mode == session.NL {
-			o.made = append(o.made, madeRelease{others[i], session.EX})
+		o.made = append(o.made, madeRelease{others[i], client.PR})
+		if ends || mode == client.NL {
+			o.made = append(o.made, madeRelease{others[i], client.EX})
 		}
 		o.mu.Unlock()
 		switch {

@@ -6,19 +6,19 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
 )
 
 func TestUnlock_NotHeldWhileItsNumberIsAwaited(t *testing.T) {
 	run(t, func(t *testing.T, c *gulmtest.Cluster, a, _ *kernel) {
-		old := a.holdIn("old", session.NL)
-		a.holdIn(nameOfInode(1, 1), session.PR)
+		old := a.holdIn("old", client.NL)
+		a.holdIn(nameOfInode(1, 1), client.PR)
 		slowCommits(c)
 		a.hold("the master learns how long a commit takes")
 		began := time.Now()
 		old.release()
-		a.holdIn(nameOfInode(1, 2), session.PR)
+		a.holdIn(nameOfInode(1, 2), client.PR)
 		if took := time.Since(began); took < commit || took > commit+5*time.Millisecond {
 			t.Errorf("granted after %v, a commit takes %v", took, commit)
 		}
@@ -40,9 +40,9 @@ func TestUnlock_AnsweredAtOnceUnlessItCanBeObserved(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T, cluster *gulmtest.Cluster, a, b *kernel) {
-				x := a.lockFor(c.pid, c.resource, session.EX, flagValue)
-				x.want(granted, session.EX)
-				y := b.holdIn(x.name, session.NL)
+				x := a.lockFor(c.pid, c.resource, client.EX, flagValue)
+				x.want(granted, client.EX)
+				y := b.holdIn(x.name, client.NL)
 				if c.value != "" {
 					x.fill(c.value)
 				}
@@ -52,8 +52,8 @@ func TestUnlock_AnsweredAtOnceUnlessItCanBeObserved(t *testing.T) {
 				if took := time.Since(began); (took >= commit) != c.waits {
 					t.Errorf("answered after %v, a commit takes %v", took, commit)
 				}
-				y.convert(session.EX, flagNoQueue|flagValue)
-				y.want(granted, session.EX)
+				y.convert(client.EX, flagNoQueue|flagValue)
+				y.want(granted, client.EX)
 				y.wantValue(c.value)
 			})
 		})
@@ -67,7 +67,7 @@ func TestUnlock_ReadersShareOneCommit(t *testing.T) {
 		var entries, opens [3][inodes]*lkb
 		for node, k := range all {
 			for i := range inodes {
-				entries[node][i], opens[node][i] = k.holdIn(ocfs2Lock(4*i), session.PR), k.holdIn(ocfs2Lock(4*i+1), session.PR)
+				entries[node][i], opens[node][i] = k.holdIn(ocfs2Lock(4*i), client.PR), k.holdIn(ocfs2Lock(4*i+1), client.PR)
 			}
 		}
 		all[0].hold(ocfs2Lock(2)) // recalls the range
@@ -76,16 +76,16 @@ func TestUnlock_ReadersShareOneCommit(t *testing.T) {
 		var slow []int
 		for i := range inodes {
 			began := time.Now()
-			entries[0][i].convert(session.EX, 0)
+			entries[0][i].convert(client.EX, 0)
 			for node := 1; node <= 2; node++ {
 				<-entries[node][i].wanted
 				opens[node][i].release()
 				entries[node][i].release()
 				time.Sleep(time.Millisecond)
 			}
-			entries[0][i].want(granted, session.EX)
-			opens[0][i].convert(session.EX, flagNoQueue)
-			opens[0][i].want(granted, session.EX)
+			entries[0][i].want(granted, client.EX)
+			opens[0][i].convert(client.EX, flagNoQueue)
+			opens[0][i].want(granted, client.EX)
 			if time.Since(began) >= 3*commit {
 				slow = append(slow, i)
 			}
@@ -103,21 +103,21 @@ func TestRelease_NotHeldBehindAWrite(t *testing.T) {
 		limit time.Duration
 	}{
 		"unlock":     {(*lkb).release, 2 * commit},
-		"conversion": {func(x *lkb) { x.change(session.EX, 0) }, 3 * commit},
-		"later":      {func(x *lkb) { time.Sleep(2 * time.Millisecond); x.change(session.EX, 0) }, 3 * commit},
+		"conversion": {func(x *lkb) { x.change(client.EX, 0) }, 3 * commit},
+		"later":      {func(x *lkb) { time.Sleep(2 * time.Millisecond); x.change(client.EX, 0) }, 3 * commit},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(t *testing.T, cluster *gulmtest.Cluster, a, b *kernel) {
-				x := a.lock(ocfs2Lock(2), session.EX, flagValue)
-				x.want(granted, session.EX)
-				b.holdIn(x.name, session.NL)
+				x := a.lock(ocfs2Lock(2), client.EX, flagValue)
+				x.want(granted, client.EX)
+				b.holdIn(x.name, client.NL)
 				slowCommits(cluster)
 				a.hold("the master learns how long a commit takes")
 				began := time.Now()
 				x.fill("new")
-				x.change(session.PR, flagValue)
+				x.change(client.PR, flagValue)
 				time.Sleep(commit - time.Millisecond)
-				x.change(session.NL, 0)
+				x.change(client.NL, 0)
 				c.then(x)
 				if took := time.Since(began); took > c.limit+5*time.Millisecond {
 					t.Errorf("answered after %v, a commit takes %v", took, commit)
@@ -133,15 +133,15 @@ func TestUnlock_OfDeletedInodeDelaysNoLocalLock(t *testing.T) {
 		a.hold(nameOfInode(1, 1<<20))
 		var deleted []*lkb
 		for inode := range uint64(promptReleases + 2) {
-			b.holdIn(nameOfInode(0, inode), session.NL)
-			x := a.holdIn(nameOfInode(0, inode), session.NL)
-			x.change(session.EX, 0)
+			b.holdIn(nameOfInode(0, inode), client.NL)
+			x := a.holdIn(nameOfInode(0, inode), client.NL)
+			x.change(client.EX, 0)
 			deleted = append(deleted, x)
 		}
 		slowCommits(c)
 		for i, x := range deleted {
 			if i%2 == 0 {
-				x.change(session.NL, 0)
+				x.change(client.NL, 0)
 			}
 			x.unlock(0)
 			time.Sleep(time.Millisecond)

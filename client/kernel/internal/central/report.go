@@ -2,7 +2,6 @@ package central
 
 import (
 	"lock_gulmd/client/internal/locks"
-	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/rangestate"
 )
 
@@ -42,7 +41,7 @@ func (s *Space) noteReport(k *kernelLock) {
 
 // report makes a local lock one of the servers.
 func (s *Space) report(d *delegation, k *kernelLock, value []byte) {
-	x := session.InodeLock{Number: s.ofServers(k.number), Name: k.name, Mode: locks.Mode(k.held), Value: value, ValueInvalid: k.invalid}
+	x := locks.InodeLock{Number: s.ofServers(k.number), Name: k.name, Mode: locks.Mode(k.held), Value: value, ValueInvalid: k.invalid}
 	if k.noted == gone {
 		s.failStep(d, rangestate.ReportSent)
 	} else {

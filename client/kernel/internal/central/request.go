@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"slices"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // kernelFlags are the flags that mean the same to the kernel and to the lock servers.
-const kernelFlags = session.Value | session.SpoilValue | session.QueueBehind | session.DemoteOnDeadlock | session.NotifyHolders | session.Expedite |
-	session.AtHead | session.AnyOrder | session.OrShared | session.OrDeferred | session.NoVictim | flagNoQueue
+const kernelFlags = client.Value | client.SpoilValue | client.QueueBehind | client.DemoteOnDeadlock | client.NotifyHolders | client.Expedite |
+	client.AtHead | client.AnyOrder | client.OrShared | client.OrDeferred | client.NoVictim | flagNoQueue
 
 // emptyName stands for the empty name, which the kernel takes and the lock servers do not. It is longer than any name of the kernel.
 var emptyName = fmt.Sprintf("%-*s", maxName+1, "(empty name)")
@@ -23,24 +23,24 @@ func resourceName(name []byte) string {
 }
 
 // between reports whether neither mode covers the other.
-func between(a, b session.Mode) bool {
-	return a == session.PR && b == session.CW || a == session.CW && b == session.PR
+func between(a, b client.Mode) bool {
+	return a == client.PR && b == client.CW || a == client.CW && b == client.PR
 }
 
 // cover returns the weakest mode that covers both.
-func cover(a, b session.Mode) session.Mode {
+func cover(a, b client.Mode) client.Mode {
 	if between(a, b) {
-		return session.PW
+		return client.PW
 	}
 	return max(a, b)
 }
 
 // conflict reports whether two locks cannot hold these modes at the same time.
-func conflict(a, b session.Mode) bool {
-	if min(a, b) <= session.CR {
-		return min(a, b) == session.CR && max(a, b) == session.EX
+func conflict(a, b client.Mode) bool {
+	if min(a, b) <= client.CR {
+		return min(a, b) == client.CR && max(a, b) == client.EX
 	}
-	return a != b || a >= session.PW
+	return a != b || a >= client.PW
 }
 
 // handle takes a message about a lock. It returns false if that was meant for an earlier process, or is a lookup just before a
@@ -121,25 +121,25 @@ func (s *Space) request(m *message) {
 
 // convert changes the mode. The kernel takes a weaker one at once and waits for no answer, unless it has forgotten the present one.
 func (s *Space) convert(k *kernelLock, m *message) {
-	after := session.Mode(m.requested)
-	if m.requested >= m.granted || between(session.Mode(m.granted), after) {
+	after := client.Mode(m.requested)
+	if m.requested >= m.granted || between(client.Mode(m.granted), after) {
 		k.remember(m)
-		k.freesInode = k.isOpenLock() && after == session.EX
+		k.freesInode = k.isOpenLock() && after == client.EX
 		s.wait(k, convert, convertReply, m.extra)
 		return
 	}
-	isWanted, flags := k.wanted != session.NL, session.Flag(m.flags)&writeFlags
+	isWanted, flags := k.wanted != client.NL, client.Flag(m.flags)&writeFlags
 	k.beginWrite(flags, m.extra)
 	defers := s.mayDefer(k)
 	k.remember(m)
-	k.mode, k.wanted = after, session.NL
+	k.mode, k.wanted = after, client.NL
 	if defers {
 		s.backlog.add(k, task{kind: weaken, mode: after})
 	} else {
 		s.add(k, task{kind: weaken, mode: after, flags: flags, value: m.extra})
 	}
 	s.endWrite(k)
-	if isWanted && after == session.NL {
+	if isWanted && after == client.NL {
 		s.giveFollower(k)
 	}
 }
@@ -151,25 +151,25 @@ func (s *Space) wait(k *kernelLock, kind, answer kind, value []byte) {
 
 // waitTask returns the task for the kernel's newest request. Between PR and CW that is a conversion to PW, which the same locks block.
 func (k *kernelLock) waitTask(kind, answer kind, value []byte) task {
-	flags := session.Flag(k.newest.flags) & kernelFlags
-	if k.mode > session.CR { // the alternative may not cover the mode, and the kernel mishandles a queued grant of the same one
-		flags &^= session.OrShared | session.OrDeferred
+	flags := client.Flag(k.newest.flags) & kernelFlags
+	if k.mode > client.CR { // the alternative may not cover the mode, and the kernel mishandles a queued grant of the same one
+		flags &^= client.OrShared | client.OrDeferred
 	}
-	if flags&session.DemoteOnDeadlock != 0 && k.mode != session.NL { // the kernel has to know first; see demote
-		flags &^= session.DemoteOnDeadlock | session.NoVictim
+	if flags&client.DemoteOnDeadlock != 0 && k.mode != client.NL { // the kernel has to know first; see demote
+		flags &^= client.DemoteOnDeadlock | client.NoVictim
 	}
 	if answer == grant {
 		flags = unrefusable(kind, flags)
 	}
-	return task{kind: kind, mode: cover(k.mode, session.Mode(k.newest.requested)), flags: flags, value: value, answer: answer}
+	return task{kind: kind, mode: cover(k.mode, client.Mode(k.newest.requested)), flags: flags, value: value, answer: answer}
 }
 
 // unrefusable returns the flags for a request that the kernel has queued: only a grant can end it. It must not wait behind one that
 // waits for this lock. A conversion must not stand before others either: it may wait for them.
-func unrefusable(kind kind, flags session.Flag) session.Flag {
-	flags = flags&^(session.QueueBehind|session.NotifyHolders|session.AtHead|flagNoQueue) | session.NoVictim | session.AnyOrder
+func unrefusable(kind kind, flags client.Flag) client.Flag {
+	flags = flags&^(client.QueueBehind|client.NotifyHolders|client.AtHead|flagNoQueue) | client.NoVictim | client.AnyOrder
 	if kind == request {
-		flags |= session.AtHead
+		flags |= client.AtHead
 	}
 	return flags
 }
@@ -179,7 +179,7 @@ func unrefusable(kind kind, flags session.Flag) session.Flag {
 func (s *Space) unlock(k *kernelLock, m *message) {
 	s.unlocks++
 	s.withdraw(k)
-	onlyReleases := k.isPlain() && !k.changesValue(session.Flag(m.flags)&writeFlags, m.extra)
+	onlyReleases := k.isPlain() && !k.changesValue(client.Flag(m.flags)&writeFlags, m.extra)
 	if onlyReleases && k.freesInode {
 		// An answer before the commit would only give the number to the next file's lock, which would then have to wait.
 		k.remember(m)
@@ -198,10 +198,10 @@ func (s *Space) unlock(k *kernelLock, m *message) {
 		s.weakenToNull(k)
 	}
 	x := task{kind: unlock, answer: unlockReply}
-	if k.mode >= session.PW { // the servers may have granted more than the kernel knows
-		x.flags, x.value = session.Flag(m.flags)&writeFlags, m.extra
+	if k.mode >= client.PW { // the servers may have granted more than the kernel knows
+		x.flags, x.value = client.Flag(m.flags)&writeFlags, m.extra
 	}
-	if k.mode != session.NL || len(k.tasks) > 0 || k.writing {
+	if k.mode != client.NL || len(k.tasks) > 0 || k.writing {
 		s.add(k, x)
 		return
 	}
@@ -245,7 +245,7 @@ func (s *Space) stopWaiting(k *kernelLock) {
 // needsGrant reports whether a recovery has erased the mode of a program's lock. The kernel would take any other result for the end of the
 // lock, and keep it where the program cannot unlock it.
 func (k *kernelLock) needsGrant() bool {
-	return k.newest.internal&isUserLock != 0 && k.newest.granted == noMode && k.mode != session.NL
+	return k.newest.internal&isUserLock != 0 && k.newest.granted == noMode && k.mode != client.NL
 }
 
 // cancel withdraws a request. The result granted says that it is too late for that. The kernel also sends it for a granted lock

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -25,14 +25,14 @@ func TestReset_BlockingCallback(t *testing.T) {
 			x := a.hold(name)
 			var y *lkb
 			a.withoutConnection(func() {
-				y = b.lock(name, session.PR, 0)
+				y = b.lock(name, client.PR, 0)
 				y.wantNoResult()
 			})
 			if y.wantNoResult(); len(x.wanted) == 0 {
 				t.Errorf("%q: no blocking callback", name)
 			}
 			x.release()
-			y.want(granted, session.PR)
+			y.want(granted, client.PR)
 		}
 	})
 }
@@ -41,16 +41,16 @@ func TestReset_BlockingCallback(t *testing.T) {
 func TestReset_HalfOpen(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		x, y := withValue(a, b, "v")
-		x.change(session.EX, flagValue)
+		x.change(client.EX, flagValue)
 		var old net.Conn
 		a.mu.Lock()
 		old, a.conn = a.conn, nil
 		a.mu.Unlock()
 		defer func() { _ = old.Close() }()
-		x.write("new", session.NL)
+		x.write("new", client.NL)
 		a.dropBacklog()
 		a.connect(a.dial(), a.space)
-		y.change(session.EX, flagValue)
+		y.change(client.EX, flagValue)
 		y.wantValue("new")
 	})
 }
@@ -79,7 +79,7 @@ func TestReset_AfterUnmount(t *testing.T) {
 func TestReset_WhileStopped(t *testing.T) {
 	run(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		for _, k := range []*kernel{a, b} {
-			k.holdIn("r", session.PR)
+			k.holdIn("r", client.PR)
 			k.space.Stop()
 			k.stop()
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
 	"lock_gulmd/server/servertest"
 )
@@ -30,8 +30,8 @@ func TestRestart_LogDoesNotGrowWithLocks(t *testing.T) {
 
 		var locks []*lkb
 		for i := range 1200 {
-			l, mode := a.holdIn(fmt.Sprint(i), session.CR), session.Mode(i%6)
-			l.convert(mode, uint32(session.Value))
+			l, mode := a.holdIn(fmt.Sprint(i), client.CR), client.Mode(i%6)
+			l.convert(mode, uint32(client.Value))
 			l.want(granted, mode)
 			locks = append(locks, l)
 		}
@@ -42,10 +42,10 @@ func TestRestart_LogDoesNotGrowWithLocks(t *testing.T) {
 			}
 		}
 
-		x, y := locks[session.EX], b.lock(fmt.Sprint(int(session.EX)), session.PR, 0)
+		x, y := locks[client.EX], b.lock(fmt.Sprint(int(client.EX)), client.PR, 0)
 		<-x.wanted
 		y.wantNoResult()
 		x.release()
-		y.want(granted, session.PR)
+		y.want(granted, client.PR)
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
@@ -42,8 +42,8 @@ func TestRestart_randomReuse(t *testing.T) {
 				var all []*lkb
 				for i := range uint64(4) {
 					name := nameOfInode(rnd.IntN(2), turn<<20+i)
-					b.holdIn(name, session.NL)
-					all = append(all, a.holdIn(name, []session.Mode{session.PR, session.EX}[rnd.IntN(2)]))
+					b.holdIn(name, client.NL)
+					all = append(all, a.holdIn(name, []client.Mode{client.PR, client.EX}[rnd.IntN(2)]))
 				}
 				private := turn<<20 + 1<<19
 				all = append(all, a.hold(nameOfInode(1, private)))
@@ -55,7 +55,7 @@ func TestRestart_randomReuse(t *testing.T) {
 					held[i] = a.hold(nameOfInode(1, private+1+step))
 					all = append(all, held[i])
 					if rnd.IntN(6) == 0 { // a recall
-						b.lock(held[i].name, session.NL, 0)
+						b.lock(held[i].name, client.NL, 0)
 					}
 					time.Sleep(30 * randomPause(rnd))
 				}
@@ -74,7 +74,7 @@ func TestRestart_randomReuse(t *testing.T) {
 					a.connect(a.dial(), a.space)
 				}
 				for _, l := range all {
-					isFree := b.lock(l.name, session.EX, flagNoQueue).result() == granted
+					isFree := b.lock(l.name, client.EX, flagNoQueue).result() == granted
 					if isHeld := slices.Contains(held, l); isFree == isHeld {
 						t.Fatalf("%q: held is %t, and so is free", l.name, isHeld)
 					}
@@ -111,7 +111,7 @@ func useWithoutServers(c *gulmtest.Cluster, k *kernel, held []*lkb, rnd *rand.Ra
 func failWhileUsed(t *testing.T, seed *gulmtest.Seed, c *gulmtest.Cluster, a, b *kernel, name func(*rand.Rand) string) {
 	rnd := seed.Rand("restart")
 	split := func() *rand.Rand { return rand.New(rand.NewPCG(rnd.Uint64(), 0)) }
-	r := &registry{t: t, held: map[string]map[*lkb]session.Mode{}}
+	r := &registry{t: t, held: map[string]map[*lkb]client.Mode{}}
 	var users, faults sync.WaitGroup
 	over := make(chan struct{})
 	for _, k := range []*kernel{a, b} {
@@ -156,13 +156,13 @@ func keepCutting(c *gulmtest.Cluster, over <-chan struct{}, rnd *rand.Rand) {
 // Unlike the users of failWhileUsed, these keep their locks, so a lost callback shows.
 func contendAcrossRestart(a, b *kernel, name string, rnd *rand.Rand) {
 	const rest = 200 * time.Millisecond
-	shared := []session.Mode{session.CR, session.CW, session.PR}[rnd.IntN(3)]
+	shared := []client.Mode{client.CR, client.CW, client.PR}[rnd.IntN(3)]
 	all := []*lkb{a.holdIn(name, shared), a.holdIn(name, shared), b.holdIn(name, shared)}
 	var steps []func()
 	for _, l := range all[:1+rnd.IntN(len(all))] {
-		steps = append(steps, func() { l.convert(randomMode(rnd), []uint32{0, uint32(session.NoVictim)}[rnd.IntN(2)]) })
+		steps = append(steps, func() { l.convert(randomMode(rnd), []uint32{0, uint32(client.NoVictim)}[rnd.IntN(2)]) })
 	}
-	for _, flags := range []session.Flag{0, 0, notifyingTry} {
+	for _, flags := range []client.Flag{0, 0, notifyingTry} {
 		steps = append(steps, func() { all = append(all, b.lock(name, randomMode(rnd), uint32(flags))) })
 	}
 	take := func(order []int) {
@@ -188,7 +188,7 @@ func contendAcrossRestart(a, b *kernel, name string, rnd *rand.Rand) {
 
 // wantCallbacks checks the locks of a resource at rest: one that is granted and blocks a request has had a callback.
 func wantCallbacks(all []*lkb) {
-	var wanted []session.Mode
+	var wanted []client.Mode
 	for _, l := range all {
 		l.mu.Lock()
 		if l.pending {
@@ -199,7 +199,7 @@ func wantCallbacks(all []*lkb) {
 	for _, l := range all {
 		l.mu.Lock()
 		isIdle := l.queue == isGranted && !l.pending
-		if isIdle && !l.calledBack && slices.ContainsFunc(wanted, func(m session.Mode) bool { return conflicts[l.held][m] }) {
+		if isIdle && !l.calledBack && slices.ContainsFunc(wanted, func(m client.Mode) bool { return conflicts[l.held][m] }) {
 			l.t.Errorf("member %d, %q: no callback for lock %d in %v, although requests for %v wait", l.node, l.name, l.id, l.held, wanted)
 		}
 		l.mu.Unlock()
@@ -270,8 +270,8 @@ func (k *kernel) reconnect(isKilled bool) {
 }
 
 // randomMode prefers the modes between which Linux converts in a special way.
-func randomMode(rnd *rand.Rand) session.Mode {
-	return []session.Mode{session.PR, session.CW, session.PR, session.CW, session.PR, session.CW, session.NL, session.CR, session.PW, session.EX}[rnd.IntN(10)]
+func randomMode(rnd *rand.Rand) client.Mode {
+	return []client.Mode{client.PR, client.CW, client.PR, client.CW, client.PR, client.CW, client.NL, client.CR, client.PW, client.EX}[rnd.IntN(10)]
 }
 
 // useAnyhow takes a lock, converts it a few times, and ends it.
@@ -289,20 +289,20 @@ func (r *registry) useAnyhow(k *kernel, name string, rnd *rand.Rand) {
 		r.set(l, before)
 		time.Sleep(time.Duration(rnd.IntN(10)) * time.Millisecond)
 		mode := randomMode(rnd)
-		flags := []session.Flag{0, 0, 0, flagNoQueue, session.NoVictim, session.DemoteOnDeadlock}[rnd.IntN(6)]
-		if before == session.NL && flags == 0 && mode != session.PR {
+		flags := []client.Flag{0, 0, 0, flagNoQueue, client.NoVictim, client.DemoteOnDeadlock}[rnd.IntN(6)]
+		if before == client.NL && flags == 0 && mode != client.PR {
 			flags = notifyingTry
 		}
 		switch {
-		case flags == session.DemoteOnDeadlock:
-			r.set(l, session.NL)
+		case flags == client.DemoteOnDeadlock:
+			r.set(l, client.NL)
 		case between(before, mode):
-			r.set(l, session.CR)
+			r.set(l, client.CR)
 		default:
 			r.set(l, min(before, mode))
 		}
 		l.convert(mode, uint32(flags))
-		if result, exited = r.awaitOrGiveUp(l, rnd, flags == session.NoVictim); exited {
+		if result, exited = r.awaitOrGiveUp(l, rnd, flags == client.NoVictim); exited {
 			return
 		}
 		if result == -1 || result == canceled && l.doubtful { // see "Restart of the process" in DESIGN.md
@@ -312,7 +312,7 @@ func (r *registry) useAnyhow(k *kernel, name string, rnd *rand.Rand) {
 			break
 		}
 	}
-	r.set(l, session.NL)
+	r.set(l, client.NL)
 	l.release()
 }
 
@@ -328,7 +328,7 @@ func (r *registry) awaitOrGiveUp(l *lkb, rnd *rand.Rand, mustGiveUp bool) (resul
 		case <-time.After(time.Duration(rnd.IntN(3)*rnd.IntN(8)) * time.Millisecond):
 		}
 		if !cancels {
-			r.set(l, session.NL)
+			r.set(l, client.NL)
 			l.forceUnlock()
 			return 0, true
 		}

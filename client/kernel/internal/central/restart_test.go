@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/server/gulmtest"
 )
 
@@ -36,7 +36,7 @@ func (k *kernel) losing(f func()) {
 	k.withoutDaemon(func() { f(); k.dropBacklog() })
 }
 
-func (l *lkb) want(result int32, mode session.Mode) {
+func (l *lkb) want(result int32, mode client.Mode) {
 	l.t.Helper()
 	if r := l.result(); r != result || result != unlocked && l.mode() != mode {
 		l.t.Errorf("member %d, %q: result %d in %v, want %d in %v", l.node, l.name, r, l.mode(), result, mode)
@@ -50,7 +50,7 @@ func (l *lkb) wantNoResult() {
 	}
 }
 
-func (k *kernel) holdIn(name string, mode session.Mode) *lkb {
+func (k *kernel) holdIn(name string, mode client.Mode) *lkb {
 	k.t.Helper()
 	l := k.lock(name, mode, 0)
 	l.want(granted, mode)
@@ -60,50 +60,50 @@ func (k *kernel) holdIn(name string, mode session.Mode) *lkb {
 // TestRestart_TryBetweenModes: a try from PR to CW is refused if the next process gets it, and else waits. It is never granted beside PR.
 func TestRestart_TryBetweenModes(t *testing.T) {
 	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x, y := a.holdIn("c", session.PR), b.holdIn("c", session.PR)
-		a.withoutDaemon(func() { x.convert(session.CW, flagNoQueue) })
-		x.want(notGranted, session.PR)
+		x, y := a.holdIn("c", client.PR), b.holdIn("c", client.PR)
+		a.withoutDaemon(func() { x.convert(client.CW, flagNoQueue) })
+		x.want(notGranted, client.PR)
 
-		a.losing(func() { x.convert(session.CW, flagNoQueue) })
+		a.losing(func() { x.convert(client.CW, flagNoQueue) })
 		if a.linux == linux70 {
-			x.want(notGranted, session.PR)
-			x.convert(session.CW, 0)
+			x.want(notGranted, client.PR)
+			x.convert(client.CW, 0)
 		}
 		x.wantNoResult()
 		y.release()
-		x.want(granted, session.CW)
-		b.holdIn("c", session.CW)
+		x.want(granted, client.CW)
+		b.holdIn("c", client.CW)
 	})
 }
 
 // TestRestart_DeadlockBetweenModes: two nodes leave PR at the same time, as GFS2 does for O_DIRECT and for a write.
 func TestRestart_DeadlockBetweenModes(t *testing.T) {
 	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		for _, other := range []session.Mode{session.CW, session.EX} {
-			x, y := a.holdIn("d", session.PR), b.holdIn("d", session.PR)
+		for _, other := range []client.Mode{client.CW, client.EX} {
+			x, y := a.holdIn("d", client.PR), b.holdIn("d", client.PR)
 			a.losing(func() {
-				x.convert(session.CW, uint32(session.QueueBehind))
-				y.convert(other, uint32(session.QueueBehind))
+				x.convert(client.CW, uint32(client.QueueBehind))
+				y.convert(other, uint32(client.QueueBehind))
 				time.Sleep(time.Second)
 			})
 			switch {
 			case a.linux == linux70:
-				x.want(deadlock, session.PR)
+				x.want(deadlock, client.PR)
 				x.release()
 				y.want(granted, other)
 				y.release()
 				continue
-			case other == session.EX: // it must not come between
-				y.want(deadlock, session.PR)
+			case other == client.EX: // it must not come between
+				y.want(deadlock, client.PR)
 				b.withoutDaemon(func() {}) // the servers repeat the denial
 				x.wantNoResult()
 				y.release()
-				x.want(granted, session.CW)
+				x.want(granted, client.CW)
 			default:
-				y.want(granted, session.CW)
+				y.want(granted, client.CW)
 				time.Sleep(time.Second)
 				y.release()
-				x.want(granted, session.CW)
+				x.want(granted, client.CW)
 			}
 			x.release()
 		}
@@ -113,38 +113,38 @@ func TestRestart_DeadlockBetweenModes(t *testing.T) {
 // TestRestart_DeadlockBesideAHolder: the conversion that waits in CR lets the other one go first, also if that has to wait for a third lock.
 func TestRestart_DeadlockBesideAHolder(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x, y, third := a.holdIn("d", session.PR), b.holdIn("d", session.PR), b.holdIn("d", session.PR)
-		y.convert(session.CW, 0)
+		x, y, third := a.holdIn("d", client.PR), b.holdIn("d", client.PR), b.holdIn("d", client.PR)
+		y.convert(client.CW, 0)
 		y.wantNoResult()
-		a.losing(func() { x.convert(session.CW, 0) })
+		a.losing(func() { x.convert(client.CW, 0) })
 		x.wantNoResult()
 		a.losing(func() {})
 		x.cancel() // it has no mode to go back to
 		x.wantNoResult()
 		third.release()
-		y.want(granted, session.CW)
+		y.want(granted, client.CW)
 		y.release()
-		x.want(granted, session.CW)
+		x.want(granted, client.CW)
 	})
 }
 
 // TestRestart_CanceledAfterUntoldGrant: the servers grant a conversion to CW, and the recovery cancels it. The lock is still in PR.
 func TestRestart_CanceledAfterUntoldGrant(t *testing.T) {
 	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x, y := a.holdIn("c", session.PR), b.holdIn("c", session.PR)
-		x.convert(session.CW, 0)
+		x, y := a.holdIn("c", client.PR), b.holdIn("c", client.PR)
+		x.convert(client.CW, 0)
 		x.wantNoResult()
 		var z *lkb
 		a.losing(func() {
 			x.cancel()
 			y.release()
-			z = b.lock("c", session.CW, 0)
+			z = b.lock("c", client.CW, 0)
 			time.Sleep(time.Second)
 		})
-		x.want(canceled, session.PR)
+		x.want(canceled, client.PR)
 		z.wantNoResult()
 		x.release()
-		z.want(granted, session.CW)
+		z.want(granted, client.CW)
 	})
 }
 
@@ -152,14 +152,14 @@ func TestRestart_CanceledAfterUntoldGrant(t *testing.T) {
 // callback is repeated when the conversion is canceled.
 func TestRestart_CallbackAfterCancel(t *testing.T) {
 	for name, x := range map[string]struct {
-		held, other, requested session.Mode
-		flags                  session.Flag
+		held, other, requested client.Mode
+		flags                  client.Flag
 		inOutage               bool
 	}{
-		"sent again":             {held: session.PR, other: session.PR, requested: session.EX},
-		"queued by the recovery": {held: session.PR, other: session.PR, requested: session.CW, inOutage: true},
-		"queued by the master":   {held: session.PR, other: session.PR, requested: session.EX, flags: session.NoVictim},
-		"writer":                 {held: session.PW, other: session.CR, requested: session.EX, flags: session.NoVictim | session.Value},
+		"sent again":             {held: client.PR, other: client.PR, requested: client.EX},
+		"queued by the recovery": {held: client.PR, other: client.PR, requested: client.CW, inOutage: true},
+		"queued by the master":   {held: client.PR, other: client.PR, requested: client.EX, flags: client.NoVictim},
+		"writer":                 {held: client.PW, other: client.CR, requested: client.EX, flags: client.NoVictim | client.Value},
 	} {
 		t.Run(name, func(t *testing.T) {
 			runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
@@ -174,9 +174,9 @@ func TestRestart_CallbackAfterCancel(t *testing.T) {
 					if x.inOutage {
 						holder.convert(x.requested, uint32(x.flags))
 					} else { // only a try calls a converting lock back
-						b.lock("c", session.EX, uint32(notifyingTry)).want(notGranted, none)
+						b.lock("c", client.EX, uint32(notifyingTry)).want(notGranted, none)
 					}
-					waiter = b.lock("c", session.EX, flagValue)
+					waiter = b.lock("c", client.EX, flagValue)
 					waiter.wantNoResult()
 				})
 				holder.wantNoResult()
@@ -186,8 +186,8 @@ func TestRestart_CallbackAfterCancel(t *testing.T) {
 				if waiter.wantNoResult(); len(holder.wanted) != 1 {
 					t.Errorf("the holder has got %d callbacks, want 1", len(holder.wanted))
 				}
-				holder.convert(session.NL, 0)
-				if waiter.want(granted, session.EX); waiter.status != 0 || waiter.value[0] != 0 {
+				holder.convert(client.NL, 0)
+				if waiter.want(granted, client.EX); waiter.status != 0 || waiter.value[0] != 0 {
 					t.Errorf("value block %q with status %#x, want it unchanged", waiter.value, waiter.status)
 				}
 			})
@@ -198,23 +198,23 @@ func TestRestart_CallbackAfterCancel(t *testing.T) {
 // TestRestart_Overlaps: a cancel or an exit follows a conversion that has no reply. The recovery sends neither again.
 func TestRestart_Overlaps(t *testing.T) {
 	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		for _, mode := range []session.Mode{session.CW, session.EX} {
+		for _, mode := range []client.Mode{client.CW, client.EX} {
 			name := fmt.Sprint(mode)
-			x, y := a.holdIn(name, session.PR), b.holdIn(name, session.PR)
+			x, y := a.holdIn(name, client.PR), b.holdIn(name, client.PR)
 			a.losing(func() { x.convert(mode, 0); x.cancel() })
-			x.want(canceled, session.PR)
+			x.want(canceled, client.PR)
 			a.losing(func() {})
-			b.holdIn(name, session.PR).release()
-			y.convert(session.CW, flagNoQueue)
-			y.want(notGranted, session.PR)
-			x.convert(session.NL, 0)
-			x.want(granted, session.NL)
-			y.convert(session.EX, 0)
-			y.want(granted, session.EX)
+			b.holdIn(name, client.PR).release()
+			y.convert(client.CW, flagNoQueue)
+			y.want(notGranted, client.PR)
+			x.convert(client.NL, 0)
+			x.want(granted, client.NL)
+			y.convert(client.EX, 0)
+			y.want(granted, client.EX)
 			y.release()
 
 			for _, cancels := range []bool{false, true} {
-				x = a.holdIn(name, session.PR)
+				x = a.holdIn(name, client.PR)
 				a.losing(func() {
 					if x.convert(mode, 0); cancels {
 						x.cancel()
@@ -231,11 +231,11 @@ func TestRestart_Overlaps(t *testing.T) {
 func TestRestart_ForgottenModeOfProgram(t *testing.T) {
 	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		for _, cancelIsLost := range []bool{false, true} {
-			x := a.lockFor(7, "c", session.PR, 0)
-			x.want(granted, session.PR)
-			y := b.holdIn("c", session.PR)
+			x := a.lockFor(7, "c", client.PR, 0)
+			x.want(granted, client.PR)
+			y := b.holdIn("c", client.PR)
 			a.losing(func() {
-				if x.convert(session.CW, 0); cancelIsLost {
+				if x.convert(client.CW, 0); cancelIsLost {
 					x.cancel()
 				}
 			})
@@ -243,9 +243,9 @@ func TestRestart_ForgottenModeOfProgram(t *testing.T) {
 			if a.linux == linux612 {
 				x.wantNoResult()
 				y.release()
-				x.want(granted, session.CW)
+				x.want(granted, client.CW)
 			} else {
-				x.want(canceled, session.PR)
+				x.want(canceled, client.PR)
 				y.release()
 			}
 			x.release()
@@ -257,18 +257,18 @@ func TestRestart_ForgottenModeOfProgram(t *testing.T) {
 // complete it, and so take the lock from a program whose mode is forgotten.
 func TestRestart_CancelOfProgramBetweenDaemons(t *testing.T) {
 	runReleases(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x := a.lockFor(7, "c", session.PR, 0)
-		x.want(granted, session.PR)
-		y := b.holdIn("c", session.PR)
-		a.losing(func() { x.convert(session.CW, 0) })
+		x := a.lockFor(7, "c", client.PR, 0)
+		x.want(granted, client.PR)
+		y := b.holdIn("c", client.PR)
+		a.losing(func() { x.convert(client.CW, 0) })
 		x.wantNoResult()
 		a.withoutDaemon(x.cancel)
 		if a.linux == linux612 {
 			x.wantNoResult()
 			y.release()
-			x.want(granted, session.CW)
+			x.want(granted, client.CW)
 		} else {
-			x.want(canceled, session.PR)
+			x.want(canceled, client.PR)
 			y.release()
 		}
 		x.release()
@@ -279,10 +279,10 @@ func TestRestart_CancelOfProgramBetweenDaemons(t *testing.T) {
 // TestRestart_ExitOfProgramBetweenDaemons: the program exits after that cancel. Neither the kernel nor the servers keep its lock.
 func TestRestart_ExitOfProgramBetweenDaemons(t *testing.T) {
 	runReleases(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x := a.lockFor(7, "c", session.PR, 0)
-		x.want(granted, session.PR)
-		y := b.holdIn("c", session.PR)
-		a.losing(func() { x.convert(session.CW, 0) })
+		x := a.lockFor(7, "c", client.PR, 0)
+		x.want(granted, client.PR)
+		y := b.holdIn("c", client.PR)
+		a.losing(func() { x.convert(client.CW, 0) })
 		x.wantNoResult()
 		a.withoutDaemon(func() { x.cancel(); x.forceUnlock() })
 		y.release()
@@ -299,25 +299,25 @@ func TestRestart_ExitOfProgramBetweenDaemons(t *testing.T) {
 // queued its conversion, but their answer is lost. If the kernel has forgotten the mode, the cancel is refused, so the daemon has to end the deadlock.
 func TestRestart_DeadlockOfProgramWithoutCancel(t *testing.T) {
 	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
-		x := a.lockFor(7, "c", session.PR, 0)
-		x.want(granted, session.PR)
-		y := b.holdIn("c", session.PR)
-		y.convert(session.CW, 0)
+		x := a.lockFor(7, "c", client.PR, 0)
+		x.want(granted, client.PR)
+		y := b.holdIn("c", client.PR)
+		y.convert(client.CW, 0)
 		y.wantNoResult()
 		c.Net.SetDelay(c.Master(), "n1", 500*time.Millisecond, 0)
-		x.convert(session.CW, uint32(session.NoVictim))
+		x.convert(client.CW, uint32(client.NoVictim))
 		time.Sleep(300 * time.Millisecond)
 		a.withoutDaemon(func() { c.Net.SetDelay(c.Master(), "n1", 0, 0) })
 		x.cancel()
-		y.want(granted, session.CW)
+		y.want(granted, client.CW)
 		a.withoutDaemon(func() {}) // it goes on waiting in the weaker mode
-		for _, mode := range []session.Mode{session.PR, session.CW} {
+		for _, mode := range []client.Mode{client.PR, client.CW} {
 			x.wantNoResult()
 			y.convert(mode, 0)
 			y.want(granted, mode)
 		}
 		y.release()
-		x.want(granted, session.CW)
+		x.want(granted, client.CW)
 		x.release()
 	})
 }
@@ -325,20 +325,20 @@ func TestRestart_DeadlockOfProgramWithoutCancel(t *testing.T) {
 // TestRestart_ConversionOfProgramKeepsItsMode: the deadlock is that of a later conversion, whose user ends it. The program is not demoted.
 func TestRestart_ConversionOfProgramKeepsItsMode(t *testing.T) {
 	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
-		x := a.lockFor(7, "c", session.PR, 0)
-		x.want(granted, session.PR)
-		y := b.holdIn("c", session.PR)
+		x := a.lockFor(7, "c", client.PR, 0)
+		x.want(granted, client.PR)
+		y := b.holdIn("c", client.PR)
 		c.Net.SetDelay(c.Master(), "n1", 500*time.Millisecond, 0)
-		x.convert(session.CW, 0)
+		x.convert(client.CW, 0)
 		time.Sleep(150 * time.Millisecond)
-		y.convert(session.CW, uint32(session.NoVictim))
+		y.convert(client.CW, uint32(client.NoVictim))
 		time.Sleep(150 * time.Millisecond)
 		a.withoutDaemon(func() { c.Net.SetDelay(c.Master(), "n1", 0, 0) })
 		y.wantNoResult()
 		y.cancel()
-		y.want(canceled, session.PR)
+		y.want(canceled, client.PR)
 		y.release()
-		x.want(granted, session.CW)
+		x.want(granted, client.CW)
 		x.release()
 	})
 }
@@ -346,12 +346,12 @@ func TestRestart_ConversionOfProgramKeepsItsMode(t *testing.T) {
 // TestRestart_OtherCancelsBetweenDaemons: a new lock has no mode either, and the kernel's own locks need none. Their cancels succeed.
 func TestRestart_OtherCancelsBetweenDaemons(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x, y := a.holdIn("c", session.PR), b.holdIn("c", session.PR)
-		a.losing(func() { x.convert(session.CW, 0) })
-		fresh := a.lockFor(7, "c", session.EX, 0)
+		x, y := a.holdIn("c", client.PR), b.holdIn("c", client.PR)
+		a.losing(func() { x.convert(client.CW, 0) })
+		fresh := a.lockFor(7, "c", client.EX, 0)
 		fresh.wantNoResult()
 		a.withoutDaemon(func() { x.cancel(); fresh.cancel() })
-		x.want(canceled, session.PR)
+		x.want(canceled, client.PR)
 		fresh.want(canceled, none)
 		x.release()
 		y.release()
@@ -361,19 +361,19 @@ func TestRestart_OtherCancelsBetweenDaemons(t *testing.T) {
 // TestRestart_ForgottenMode: a lock whose mode the kernel has forgotten can be canceled across a restart, and is not demoted.
 func TestRestart_ForgottenMode(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x, y := a.holdIn("f", session.PR), b.holdIn("f", session.PR)
-		a.losing(func() { x.convert(session.CW, 0); x.cancel() })
-		x.want(canceled, session.PR)
-		x.convert(session.CW, 0)
+		x, y := a.holdIn("f", client.PR), b.holdIn("f", client.PR)
+		a.losing(func() { x.convert(client.CW, 0); x.cancel() })
+		x.want(canceled, client.PR)
+		x.convert(client.CW, 0)
 		x.wantNoResult()
 		a.losing(x.cancel)
-		x.want(canceled, session.PR)
-		y.convert(session.CW, 0)
+		x.want(canceled, client.PR)
+		y.convert(client.CW, 0)
 		y.wantNoResult()
-		x.convert(session.EX, uint32(session.DemoteOnDeadlock))
-		x.want(deadlock, session.PR)
+		x.convert(client.EX, uint32(client.DemoteOnDeadlock))
+		x.want(deadlock, client.PR)
 		x.release()
-		y.want(granted, session.CW)
+		y.want(granted, client.CW)
 	})
 }
 
@@ -386,11 +386,11 @@ func TestRestart_DuringRecovery(t *testing.T) {
 		a.mu.Lock()
 		a.send(aboutRecovery, &recovery{step: askStatus, turn: a.turn})
 		a.mu.Unlock()
-		y := b.lock("x", session.EX, 0)
+		y := b.lock("x", client.EX, 0)
 		y.wantNoResult()
 		a.restart(2)
 		x.release()
-		y.want(granted, session.EX)
+		y.want(granted, client.EX)
 	})
 }
 
@@ -399,14 +399,14 @@ func TestRestart_AfterLocalLocks(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
 		var old []*lkb
 		for i := range 11 {
-			old = append(old, a.holdIn(fmt.Sprint(i), session.NL))
+			old = append(old, a.holdIn(fmt.Sprint(i), client.NL))
 		}
 		for _, l := range old[:10] {
 			l.release()
 		}
 		time.Sleep(time.Second)
 		for inode := range uint64(8) {
-			a.holdIn(nameOfInode(0, 0x100+inode), session.PR)
+			a.holdIn(nameOfInode(0, 0x100+inode), client.PR)
 			if inode == 3 {
 				old[10].release()
 			}
@@ -426,20 +426,20 @@ func TestMaster_TryForLocalLock(t *testing.T) {
 		for inode := range uint64(8) {
 			makeInode(a, 0x100+inode)
 		}
-		b.lock(nameOfInode(1, 0x107), session.EX, flagNoQueue).want(notGranted, none)
-		b.lock(nameOfInode(1, 0x108), session.EX, flagNoQueue).want(granted, session.EX)
+		b.lock(nameOfInode(1, 0x107), client.EX, flagNoQueue).want(notGranted, none)
+		b.lock(nameOfInode(1, 0x108), client.EX, flagNoQueue).want(granted, client.EX)
 	})
 }
 
 // TestMaster_OtherModeForConversion: the kernel takes an alternative mode only from a grant message, and tells it to the next process.
 func TestMaster_OtherModeForConversion(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x, y := a.holdIn("m", session.NL), b.holdIn("m", session.CW)
-		x.convert(session.PR, uint32(session.OrDeferred))
-		x.want(granted, session.CW)
+		x, y := a.holdIn("m", client.NL), b.holdIn("m", client.CW)
+		x.convert(client.PR, uint32(client.OrDeferred))
+		x.want(granted, client.CW)
 		y.release()
 		a.withoutDaemon(func() {})
-		b.lock("m", session.PR, flagNoQueue).want(notGranted, none)
+		b.lock("m", client.PR, flagNoQueue).want(notGranted, none)
 	})
 }
 
@@ -449,20 +449,20 @@ func TestMaster_TryFollowsRelease(t *testing.T) {
 		delay := func(d time.Duration) { c.Net.SetDelay("n1", c.Master(), d, 0) }
 		delay(time.Millisecond)
 		x := a.hold("t")
-		b.lock("t", session.EX, flagNoQueue).want(notGranted, none)
-		x.convert(session.NL, 0)
-		x.want(granted, session.NL)
-		b.lock("t", session.EX, flagNoQueue).want(granted, session.EX)
+		b.lock("t", client.EX, flagNoQueue).want(notGranted, none)
+		x.convert(client.NL, 0)
+		x.want(granted, client.NL)
+		b.lock("t", client.EX, flagNoQueue).want(granted, client.EX)
 
 		// GFS2 gives the lock of flock back only when it is asked to.
 		delay(20 * time.Millisecond)
-		const name, flags = typeOfFlock + "              17", flagNoQueue | uint32(session.NotifyHolders)
+		const name, flags = typeOfFlock + "              17", flagNoQueue | uint32(client.NotifyHolders)
 		x = a.hold(name)
-		y := b.lock(name, session.EX, flags)
+		y := b.lock(name, client.EX, flags)
 		<-x.wanted
-		x.convert(session.NL, 0)
-		y.want(granted, session.EX)
-		a.lock(name, session.EX, flags).want(notGranted, none)
+		x.convert(client.NL, 0)
+		y.want(granted, client.EX)
+		a.lock(name, client.EX, flags).want(notGranted, none)
 	})
 }
 
@@ -478,8 +478,8 @@ func (k *kernel) dropDirectory() {
 func TestMaster_NoDirectory(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		a.dropDirectory()
-		x, y, kept := a.holdIn("n", session.PR), b.holdIn("n", session.PR), a.hold("kept")
-		x.convert(session.EX, 0)
+		x, y, kept := a.holdIn("n", client.PR), b.holdIn("n", client.PR), a.hold("kept")
+		x.convert(client.EX, 0)
 		x.wantNoResult()
 		a.space.Stop()
 		a.stop()
@@ -487,8 +487,8 @@ func TestMaster_NoDirectory(t *testing.T) {
 		time.Sleep(time.Second)
 		a.space.Prepare(3, nil)
 		a.start()
-		x.want(granted, session.EX)
-		b.lock("kept", session.PR, flagNoQueue).want(notGranted, none)
+		x.want(granted, client.EX)
+		b.lock("kept", client.PR, flagNoQueue).want(notGranted, none)
 		for _, l := range []*lkb{x, kept} {
 			l.release()
 			b.hold(l.name)
@@ -499,10 +499,10 @@ func TestMaster_NoDirectory(t *testing.T) {
 // TestMaster_Orphan: the kernel cancels a granted lock whose process exits, and can unlock it only after the reply.
 func TestMaster_Orphan(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
-		x := a.lockFor(7, "o", session.NL, flagPersistent)
-		x.want(granted, session.NL)
-		x.convert(session.EX, flagPersistent)
-		x.want(granted, session.EX)
+		x := a.lockFor(7, "o", client.NL, flagPersistent)
+		x.want(granted, client.NL)
+		x.convert(client.EX, flagPersistent)
+		x.want(granted, client.EX)
 		a.mu.Lock()
 		x.request(cancel)
 		a.mu.Unlock()
@@ -514,9 +514,9 @@ func TestMaster_EmptyName(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		x := a.hold("")
 		a.withoutDaemon(func() {})
-		y := b.lock("", session.EX, 0)
+		y := b.lock("", client.EX, 0)
 		y.wantNoResult()
 		x.release()
-		y.want(granted, session.EX)
+		y.want(granted, client.EX)
 	})
 }

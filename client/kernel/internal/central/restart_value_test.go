@@ -11,17 +11,17 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
-const flagSpoil = uint32(session.SpoilValue)
+const flagSpoil = uint32(client.SpoilValue)
 
 // valueStep is a conversion. Unless text is empty, the user puts it into its buffer before.
 type valueStep struct {
 	text  string
-	mode  session.Mode
+	mode  client.Mode
 	flags uint32
 }
 
@@ -35,31 +35,31 @@ type valueCase struct {
 }
 
 var (
-	readEX, plainEX, readPW = valueStep{"", session.EX, flagValue}, valueStep{"", session.EX, 0}, valueStep{"", session.PW, flagValue}
-	writeNL, writePR        = valueStep{"new", session.NL, flagValue}, valueStep{"new", session.PR, flagValue}
+	readEX, plainEX, readPW = valueStep{"", client.EX, flagValue}, valueStep{"", client.EX, 0}, valueStep{"", client.PW, flagValue}
+	writeNL, writePR        = valueStep{"new", client.NL, flagValue}, valueStep{"new", client.PR, flagValue}
 )
 
 // valueCases hold for the model, and for real kernels in TestDevice_Values.
 var valueCases = []valueCase{
 	{"EX to NL", readEX, []valueStep{writeNL}, "new", "new"},
-	{"EX to CW", readEX, []valueStep{{"new", session.CW, flagValue}}, "new", "new"},
-	{"EX to PW", readEX, []valueStep{{"new", session.PW, flagValue}}, "new", "new"},
+	{"EX to CW", readEX, []valueStep{{"new", client.CW, flagValue}}, "new", "new"},
+	{"EX to PW", readEX, []valueStep{{"new", client.PW, flagValue}}, "new", "new"},
 	{"PW to NL", readPW, []valueStep{writeNL}, "new", "new"},
-	{"EX to EX", readEX, []valueStep{{"new", session.EX, flagValue}}, "new", "new"},
-	{"PW to PW", readPW, []valueStep{{"new", session.PW, flagValue}}, "new", "new"},
-	{"PW to EX", readPW, []valueStep{{"draft", session.EX, flagValue}}, "old", "old"},
-	{"same bytes", readEX, []valueStep{{"old", session.NL, flagValue}}, "old", "old"},
-	{"two writes", readEX, []valueStep{{"first", session.PW, flagValue}, writeNL}, "new", "new"},
-	{"down twice", readEX, []valueStep{writePR, {"", session.NL, flagValue}}, "new", "new"},
+	{"EX to EX", readEX, []valueStep{{"new", client.EX, flagValue}}, "new", "new"},
+	{"PW to PW", readPW, []valueStep{{"new", client.PW, flagValue}}, "new", "new"},
+	{"PW to EX", readPW, []valueStep{{"draft", client.EX, flagValue}}, "old", "old"},
+	{"same bytes", readEX, []valueStep{{"old", client.NL, flagValue}}, "old", "old"},
+	{"two writes", readEX, []valueStep{{"first", client.PW, flagValue}, writeNL}, "new", "new"},
+	{"down twice", readEX, []valueStep{writePR, {"", client.NL, flagValue}}, "new", "new"},
 	{"down and up", readEX, []valueStep{writeNL, readEX}, "new", "new"},
-	{"down and across", readEX, []valueStep{writePR, {"", session.CW, flagValue}}, "new", "new"},
+	{"down and across", readEX, []valueStep{writePR, {"", client.CW, flagValue}}, "new", "new"},
 	{"down, and up without the flag", readEX, []valueStep{writeNL, plainEX}, "new", "?"},
-	{"no write", readEX, []valueStep{{"draft", session.NL, 0}}, "old", "?"},
-	{"invalidated", readEX, []valueStep{{"new", session.NL, flagValue | flagSpoil}}, "?", "?"},
-	{"invalidated, and up", readEX, []valueStep{{"old", session.NL, flagSpoil}, readEX}, "?", "?"},
+	{"no write", readEX, []valueStep{{"draft", client.NL, 0}}, "old", "?"},
+	{"invalidated", readEX, []valueStep{{"new", client.NL, flagValue | flagSpoil}}, "?", "?"},
+	{"invalidated, and up", readEX, []valueStep{{"old", client.NL, flagSpoil}, readEX}, "?", "?"},
 	{"unread", plainEX, []valueStep{writeNL}, "new", "new"},
 	{"unread, down and up", plainEX, []valueStep{writeNL, readEX}, "new", "?"},
-	{"unread, no write, and up", plainEX, []valueStep{{"stale", session.NL, 0}, readEX}, "old", "?"},
+	{"unread, no write, and up", plainEX, []valueStep{{"stale", client.NL, 0}, readEX}, "old", "?"},
 	{"held", readEX, nil, "old", "old"},
 }
 
@@ -71,7 +71,7 @@ func (l *lkb) perform(s valueStep) {
 }
 
 // change converts a lock, and waits for the grant.
-func (l *lkb) change(mode session.Mode, flags uint32) {
+func (l *lkb) change(mode client.Mode, flags uint32) {
 	l.t.Helper()
 	l.convert(mode, flags)
 	l.want(granted, mode)
@@ -79,8 +79,8 @@ func (l *lkb) change(mode session.Mode, flags uint32) {
 
 // withValue returns a lock in NL of each kernel, of which the second has written "old".
 func withValue(a, b *kernel, name string) (x, y *lkb) {
-	x, y = a.holdIn(name, session.NL), b.hold(name)
-	y.write("old", session.NL)
+	x, y = a.holdIn(name, client.NL), b.hold(name)
+	y.write("old", client.NL)
 	return x, y
 }
 
@@ -108,7 +108,7 @@ func TestRestart_Values(t *testing.T) {
 				for _, c := range valueCases {
 					x, y := withValue(a, b, c.name)
 					x.change(c.grant.mode, c.grant.flags)
-					y = b.lock(y.name, session.CW, flagValue)
+					y = b.lock(y.name, client.CW, flagValue)
 					time.Sleep(time.Second)
 					outage(a, func() {
 						for _, s := range c.away {
@@ -120,9 +120,9 @@ func TestRestart_Values(t *testing.T) {
 						for range c.away {
 							x.result()
 						}
-						x.change(session.NL, 0)
+						x.change(client.NL, 0)
 					})
-					if y.want(granted, session.CW); strings.HasPrefix(how, "lost") {
+					if y.want(granted, client.CW); strings.HasPrefix(how, "lost") {
 						y.wantValue(c.told)
 					} else {
 						y.wantValue(c.exact)
@@ -139,30 +139,30 @@ func TestRestart_Values(t *testing.T) {
 func TestRestart_ValueOfLostGrant(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		x, y := withValue(a, b, "v")
-		x.change(session.EX, flagValue)
-		x.write("stale", session.NL)
-		for i, request := range []func(){func() { x.convert(session.EX, flagValue) }, func() { x = a.lock("v", session.EX, flagValue) }} {
-			y.change(session.EX, flagValue)
+		x.change(client.EX, flagValue)
+		x.write("stale", client.NL)
+		for i, request := range []func(){func() { x.convert(client.EX, flagValue) }, func() { x = a.lock("v", client.EX, flagValue) }} {
+			y.change(client.EX, flagValue)
 			request()
 			x.wantNoResult()
 			a.cutAt(1)
-			y.write(fmt.Sprint("new", i), session.NL)
+			y.write(fmt.Sprint("new", i), client.NL)
 			x.wantNoResult()
 			a.losing(func() {})
-			x.want(granted, session.EX)
+			x.want(granted, client.EX)
 			x.wantValue(fmt.Sprint("new", i))
-			x.change(session.NL, 0)
+			x.change(client.NL, 0)
 		}
 
 		// Without a wait the grant is in the reply, and the kernel tells the lock as granted in NL.
-		y.change(session.EX, flagValue)
-		y.write("newest", session.NL)
+		y.change(client.EX, flagValue)
+		y.write("newest", client.NL)
 		time.Sleep(time.Second)
 		a.cutAt(2)
-		x.convert(session.EX, flagValue)
+		x.convert(client.EX, flagValue)
 		x.wantNoResult()
 		a.losing(func() {})
-		x.want(granted, session.EX)
+		x.want(granted, client.EX)
 		x.wantValue("newest")
 	})
 }
@@ -182,17 +182,17 @@ func (k *kernel) cutAt(packet int) {
 func TestRestart_ValueOverwritten(t *testing.T) {
 	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		x, y := withValue(a, b, "v")
-		x.change(session.EX, flagValue)
-		y.convert(session.EX, flagValue)
+		x.change(client.EX, flagValue)
+		y.convert(client.EX, flagValue)
 		y.wantNoResult()
 		c.Net.SetDelay(c.Master(), "n1", time.Second, 0)
-		x.write("stale", session.NL)
-		x.convert(session.EX, flagValue)
-		y.want(granted, session.EX)
-		y.write("new", session.NL)
+		x.write("stale", client.NL)
+		x.convert(client.EX, flagValue)
+		y.want(granted, client.EX)
+		y.write("new", client.NL)
 		time.Sleep(100 * time.Millisecond)
 		a.losing(func() { c.Net.SetDelay(c.Master(), "n1", 0, 0) })
-		x.want(granted, session.EX)
+		x.want(granted, client.EX)
 		x.wantValue("new")
 	})
 }
@@ -213,24 +213,24 @@ func valueAfterLogLoss(t *testing.T, takeOver func(*kernel)) {
 	t.Helper()
 	run(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		x, y := withValue(a, b, "v")
-		x.change(session.EX, flagValue)
+		x.change(client.EX, flagValue)
 		master := c.Master()
 		c.LoseEntries(func() {
 			c.Net.SetDelay(master, "n1", time.Second, 0)
-			x.write("stale", session.NL)
-			y.change(session.EX, flagValue)
-			y.write("new", session.NL)
+			x.write("stale", client.NL)
+			y.change(client.EX, flagValue)
+			y.write("new", client.NL)
 			time.Sleep(100 * time.Millisecond)
 			a.kill()
 		})
 		c.Net.SetDelay(master, "n1", 0, 0)
 		a.kill = a.daemon()
 		takeOver(a)
-		x.change(session.EX, flagValue)
+		x.change(client.EX, flagValue)
 		x.wantValue("?")
 		for _, how := range []string{"lost in a reset", "lost in a restart"} {
-			outages[how](a, func() { x.write(how, session.NL) })
-			x.change(session.EX, flagValue)
+			outages[how](a, func() { x.write(how, client.NL) })
+			x.change(client.EX, flagValue)
 			x.wantValue(how)
 		}
 	})
@@ -239,17 +239,17 @@ func valueAfterLogLoss(t *testing.T, takeOver func(*kernel)) {
 // TestRestart_ValueOfUnlock: the kernel does not tell a lock that it has unlocked, so its write is lost.
 func TestRestart_ValueOfUnlock(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		for mode, want := range map[session.Mode]string{session.EX: "?", session.PR: "old"} {
+		for mode, want := range map[client.Mode]string{client.EX: "?", client.PR: "old"} {
 			for _, convertsFirst := range []bool{false, true} {
 				x, y := withValue(a, b, fmt.Sprint(mode, convertsFirst))
 				x.change(mode, 0)
 				a.losing(func() {
 					if x.fill("new"); convertsFirst {
-						x.change(session.NL, flagValue)
+						x.change(client.NL, flagValue)
 					}
 					x.unlock(flagValue)
 				})
-				y.change(session.EX, flagValue)
+				y.change(client.EX, flagValue)
 				y.wantValue(want)
 			}
 		}
@@ -263,18 +263,18 @@ func TestRestart_ValueOfOlderRelease(t *testing.T) {
 			grant valueStep
 			noted byte
 			want  string
-		}{{readEX, 2, "?"}, {plainEX, 1, "?"}, {valueStep{"", session.PR, flagValue}, 1, "old"}} {
+		}{{readEX, 2, "?"}, {plainEX, 1, "?"}, {valueStep{"", client.PR, flagValue}, 1, "old"}} {
 			x, y := withValue(a, b, fmt.Sprint(i))
 			x.change(c.grant.mode, c.grant.flags)
 			a.losing(func() {
 				x.valueNumber = 0
-				x.write("new", session.NL)
+				x.write("new", client.NL)
 				if _, err := a.space.present.file.WriteAt([]byte{c.noted}, int64(x.id)); err != nil {
 					t.Error(err)
 				}
 				_ = os.Remove(a.space.present.file.Name() + ".grants")
 			})
-			y.change(session.PR, flagValue)
+			y.change(client.PR, flagValue)
 			y.wantValue(c.want)
 		}
 	})
@@ -287,21 +287,21 @@ func TestRestart_ValueOfLocalLock(t *testing.T) {
 			run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 				var x [4]*lkb
 				for i := range x {
-					x[i] = a.lock(nameOfInode(1, uint64(i)), session.EX, flagValue)
-					x[i].want(granted, session.EX)
+					x[i] = a.lock(nameOfInode(1, uint64(i)), client.EX, flagValue)
+					x[i].want(granted, client.EX)
 				}
-				x[0].write("before", session.PR)
+				x[0].write("before", client.PR)
 				outage(a, func() {
-					x[1].write("away", session.NL)
-					x[2].change(session.NL, flagValue|flagSpoil)
+					x[1].write("away", client.NL)
+					x[2].change(client.NL, flagValue|flagSpoil)
 				})
 				a.wantLocal(len(x))
-				b.holdIn(x[3].name, session.NL)
+				b.holdIn(x[3].name, client.NL)
 				a.wantLocal(0)
-				outage(a, func() { x[3].write("reported", session.NL) })
+				outage(a, func() { x[3].write("reported", client.NL) })
 				for i, want := range []string{"before", "away", "?", "reported"} {
-					y := b.lock(x[i].name, session.PR, flagValue)
-					y.want(granted, session.PR)
+					y := b.lock(x[i].name, client.PR, flagValue)
+					y.want(granted, client.PR)
 					y.wantValue(want)
 				}
 			})
@@ -316,11 +316,11 @@ func TestRestart_valuesRandom(t *testing.T) {
 		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			x, y := withValue(a, b, "counter")
 			// That write follows no read, so a fault could leave it uncertain (see valueCases). This read waits for it.
-			x.change(session.PR, flagValue)
+			x.change(client.PR, flagValue)
 			x.wantValue("old")
-			x.change(session.NL, flagValue)
-			y.change(session.CR, flagValue)
-			y.change(session.NL, flagValue)
+			x.change(client.NL, flagValue)
+			y.change(client.CR, flagValue)
+			y.change(client.NL, flagValue)
 			newest, count := "old", 0 // the lock guards them
 			var users, faults sync.WaitGroup
 			over := make(chan struct{})
@@ -328,14 +328,14 @@ func TestRestart_valuesRandom(t *testing.T) {
 				rnd, own := seed.Rand(fmt.Sprint("user", i)), seed.Rand(fmt.Sprint("faults", i))
 				users.Go(func() {
 					for round := 0; round < 60 && !t.Failed(); round++ {
-						l.change(session.PW+session.Mode(rnd.IntN(2)), flagValue)
-						for l.wantValue(newest); l.mode() >= session.PW; {
+						l.change(client.PW+client.Mode(rnd.IntN(2)), flagValue)
+						for l.wantValue(newest); l.mode() >= client.PW; {
 							count++
 							newest = fmt.Sprint(count)
 							l.write(newest, weakerOrSame(l.mode(), rnd))
 						}
-						if l.mode() != session.NL {
-							l.change(session.NL, flagValue)
+						if l.mode() != client.NL {
+							l.change(client.NL, flagValue)
 						}
 					}
 				})
@@ -348,24 +348,24 @@ func TestRestart_valuesRandom(t *testing.T) {
 	}
 }
 
-func weakerOrSame(mode session.Mode, rnd *rand.Rand) session.Mode {
-	return session.Mode(rnd.IntN(int(mode) + 1))
+func weakerOrSame(mode client.Mode, rnd *rand.Rand) client.Mode {
+	return client.Mode(rnd.IntN(int(mode) + 1))
 }
 
 // TestRestart_InvalidValueStaysInvalid: the buffer of a pending conversion is no write if it has what the grant has read.
 func TestRestart_InvalidValueStaysInvalid(t *testing.T) {
 	run(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		for want, down := range map[string]valueStep{"?": {"", session.NL, 0}, "new": writeNL} {
+		for want, down := range map[string]valueStep{"?": {"", client.NL, 0}, "new": writeNL} {
 			x, y := withValue(a, b, want)
-			y.change(session.EX, flagValue)
-			y.change(session.NL, flagSpoil)
-			x.change(session.EX, flagValue)
+			y.change(client.EX, flagValue)
+			y.change(client.NL, flagSpoil)
+			x.change(client.EX, flagValue)
 			a.losing(func() {
 				x.perform(down)
-				x.want(granted, session.NL)
-				x.convert(session.EX, flagValue)
+				x.want(granted, client.NL)
+				x.convert(client.EX, flagValue)
 			})
-			x.want(granted, session.EX)
+			x.want(granted, client.EX)
 			x.wantValue(want)
 		}
 	})

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/proto/ranges"
 )
@@ -61,7 +61,7 @@ func sparseNeighbors(host yieldHost, d *delegation) (all []*delegation) {
 		if other == nil || !other.isSparse() {
 			continue
 		}
-		canYield := other.state.IsSteady() && other.mode() == session.EX
+		canYield := other.state.IsSteady() && other.mode() == client.EX
 		if canYield && len(other.locks) <= left {
 			all = append(all, other)
 			left -= len(other.locks)
@@ -108,11 +108,11 @@ func (y *yield) await(began time.Time) {
 
 // ask calls the kernel back for a cached lock that readers cannot share, unless it has a callback already.
 func (y *yield) ask(k *kernelLock) {
-	if !k.isCached() || k.wanted != session.NL {
+	if !k.isCached() || k.wanted != client.NL {
 		return
 	}
-	if conflict(k.held, session.PR) {
-		y.asked[k], k.wanted = true, session.PR
+	if conflict(k.held, client.PR) {
+		y.asked[k], k.wanted = true, client.PR
 		y.host.tell(k, blocking, 0)
 	}
 }
@@ -151,7 +151,7 @@ func (d *delegation) writtenLocks() (locks []*kernelLock) {
 		hasValue := k.invalid || !ranges.IsBlank(d.values[k])
 		valueCounts := !ranges.HasCopy(k.name) || k.needsCopy()
 		hasValueToShow := hasValue && valueCounts
-		if conflict(k.held, session.PR) || hasValueToShow {
+		if conflict(k.held, client.PR) || hasValueToShow {
 			written.Add(k.inode())
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/ranges"
@@ -22,7 +22,7 @@ var (
 )
 
 // wantCost uses all files of a tree, and checks the log entries for each.
-func (m *mount) wantCost(c *gulmtest.Cluster, what string, x tree, mode session.Mode, most float64) {
+func (m *mount) wantCost(c *gulmtest.Cluster, what string, x tree, mode client.Mode, most float64) {
 	m.t.Helper()
 	before := statusOf(m.t, c).GetCommitIndex()
 	m.useAll(x, mode)
@@ -35,41 +35,41 @@ func (m *mount) wantCost(c *gulmtest.Cluster, what string, x tree, mode session.
 
 func TestSharing_CostOfReaders(t *testing.T) {
 	runMounted(t, gulmtest.ClusterOptions{}, func(_ *testing.T, c *gulmtest.Cluster, m []*mount) {
-		m[0].wantCost(c, "create", smallFiles, session.EX, 0.06)
-		m[1].wantCost(c, "second reader", smallFiles, session.PR, 0.1)
-		m[2].wantCost(c, "third reader", smallFiles, session.PR, 0.1)
+		m[0].wantCost(c, "create", smallFiles, client.EX, 0.06)
+		m[1].wantCost(c, "second reader", smallFiles, client.PR, 0.1)
+		m[2].wantCost(c, "third reader", smallFiles, client.PR, 0.1)
 		m[1].leave(smallFiles)
 		m[2].leave(smallFiles)
-		m[0].wantCost(c, "owner afterwards", smallFiles, session.EX, 0.2)
+		m[0].wantCost(c, "owner afterwards", smallFiles, client.EX, 0.2)
 		m[0].mayInvalidate = m[0].isOCFS2
 		m[0].k.withoutDaemon(func() {})
-		m[1].wantCost(c, "reader after a restart", smallFiles, session.PR, 0.1)
-		m[0].wantCost(c, "owner beside a reader", smallFiles, session.EX, 1.2)
+		m[1].wantCost(c, "reader after a restart", smallFiles, client.PR, 0.1)
+		m[0].wantCost(c, "owner beside a reader", smallFiles, client.EX, 1.2)
 	})
 }
 
 // A reader that also writes some files, as git status does, has all locks of their ranges reported.
 func TestSharing_CostAfterAWrite(t *testing.T) {
 	runMounted(t, gulmtest.ClusterOptions{}, func(_ *testing.T, c *gulmtest.Cluster, m []*mount) {
-		m[0].useAll(smallFiles, session.EX)
-		m[1].useAll(smallFiles, session.PR)
-		m[1].useAll(tree{files: 6, step: 3}, session.EX)
-		m[1].use(600, session.EX)
-		m[2].wantCost(c, "third reader", smallFiles, session.PR, 0.1)
+		m[0].useAll(smallFiles, client.EX)
+		m[1].useAll(smallFiles, client.PR)
+		m[1].useAll(tree{files: 6, step: 3}, client.EX)
+		m[1].use(600, client.EX)
+		m[2].wantCost(c, "third reader", smallFiles, client.PR, 0.1)
 		m[1].leave(smallFiles)
 		m[2].leave(smallFiles)
-		m[0].wantCost(c, "owner afterwards", smallFiles, session.EX, 0.2)
+		m[0].wantCost(c, "owner afterwards", smallFiles, client.EX, 0.2)
 		m[0].k.wantLocal(2 * int(smallFiles.files))
 	})
 }
 
 func TestSharing_CostOfLargeFiles(t *testing.T) {
 	runMounted(t, gulmtest.ClusterOptions{}, func(_ *testing.T, c *gulmtest.Cluster, m []*mount) {
-		m[0].wantCost(c, "create", largeFiles, session.EX, 0.5)
-		m[1].wantCost(c, "stat elsewhere", largeFiles, session.PR, 0.5)
+		m[0].wantCost(c, "create", largeFiles, client.EX, 0.5)
+		m[1].wantCost(c, "stat elsewhere", largeFiles, client.PR, 0.5)
 		m[1].leave(largeFiles)
-		m[0].wantCost(c, "owner afterwards", largeFiles, session.EX, 0.5)
-		m[1].use((groupRanges-1)*ranges.RangeInodes, session.EX)
+		m[0].wantCost(c, "owner afterwards", largeFiles, client.EX, 0.5)
+		m[1].use((groupRanges-1)*ranges.RangeInodes, client.EX)
 		time.Sleep(time.Second)
 		m[0].k.wantDelegations(int(largeFiles.files))
 	})
@@ -112,29 +112,29 @@ func TestSharing_ContendedRangePrefetchesNothing(t *testing.T) {
 func TestSharing_ReportsOnlyWrittenInodes(t *testing.T) {
 	runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		busy, written, plain := makeInode(a, 1), makeInode(a, 2), makeInode(a, 3)
-		program := a.lockFor(7, fmt.Sprintf("M000000%016x00000000", 4), session.EX, flagValue)
-		program.want(granted, session.EX)
-		first := b.lock(plain[0].name, session.PR, 0)
-		if wanted := <-plain[1].wanted; wanted != session.PR {
+		program := a.lockFor(7, fmt.Sprintf("M000000%016x00000000", 4), client.EX, flagValue)
+		program.want(granted, client.EX)
+		first := b.lock(plain[0].name, client.PR, 0)
+		if wanted := <-plain[1].wanted; wanted != client.PR {
 			t.Errorf("%v is wanted", wanted)
 		}
-		plain[1].change(session.PR, flagValue)
-		written[1].write("new", session.PR)
-		program.write("copy", session.PR)
-		first.want(granted, session.PR)
+		plain[1].change(client.PR, flagValue)
+		written[1].write("new", client.PR)
+		program.write("copy", client.PR)
+		first.want(granted, client.PR)
 		if a.wantLocal(2); len(program.wanted) > 0 {
 			t.Error("a program has got a callback without a conflict")
 		}
 		for name, want := range map[string]string{written[1].name: "new", program.name: "copy", plain[1].name: ""} {
-			l := b.lock(name, session.PR, flagValue)
-			l.want(granted, session.PR)
+			l := b.lock(name, client.PR, flagValue)
+			l.want(granted, client.PR)
 			l.wantValue(want)
 		}
-		b.lock(busy[1].name, session.PR, flagNoQueue).want(notGranted, none)
-		b.lock(busy[0].name, session.EX, flagNoQueue).want(notGranted, none)
+		b.lock(busy[1].name, client.PR, flagNoQueue).want(notGranted, none)
+		b.lock(busy[0].name, client.EX, flagNoQueue).want(notGranted, none)
 		a.wantLocal(2)
-		plain[1].convert(session.EX, flagNoQueue)
-		plain[1].want(notGranted, session.PR)
+		plain[1].convert(client.EX, flagNoQueue)
+		plain[1].want(notGranted, client.PR)
 	})
 }
 
@@ -146,7 +146,7 @@ func TestSharing_WaitsInProportionToTheLocks(t *testing.T) {
 				a.hold(nameOfInode(1, inode))
 			}
 			began := time.Now()
-			b.holdIn(nameOfInode(1, locks), session.PR)
+			b.holdIn(nameOfInode(1, locks), client.PR)
 			if got := time.Since(began); got < want || got > want+100*time.Millisecond {
 				t.Errorf("a reader waits %v for %d locks that stay in EX, want about %v", got, locks, want)
 			}
@@ -158,15 +158,15 @@ func TestSharing_WaitsInProportionToTheLocks(t *testing.T) {
 func TestSharing_NoWriteDuringTheConversion(t *testing.T) {
 	runLight(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		x := a.hold(nameOfInode(1, 1))
-		x.change(session.PR, 0)
+		x.change(client.PR, 0)
 		c.Net.SetDelay("n1", c.Master(), 200*time.Millisecond, 0)
-		y := b.lock(x.name, session.PR, 0)
+		y := b.lock(x.name, client.PR, 0)
 		a.awaitPhase(rangestate.Settling)
-		x.convert(session.EX, 0)
-		y.want(granted, session.PR)
+		x.convert(client.EX, 0)
+		y.want(granted, client.PR)
 		x.wantNoResult()
 		y.release()
-		x.want(granted, session.EX)
+		x.want(granted, client.EX)
 	})
 }
 
@@ -175,10 +175,10 @@ func TestSharing_WaitsForItsReports(t *testing.T) {
 		a.hold(nameOfInode(1, 1))
 		done := make(chan func(error), 1)
 		a.inSpace(func(s *Space) { s.locks = heldReports{s.locks, done} })
-		y := b.lock(nameOfInode(1, 2), session.PR, 0)
+		y := b.lock(nameOfInode(1, 2), client.PR, 0)
 		y.wantNoResult()
 		(<-done)(nil)
-		y.want(granted, session.PR)
+		y.want(granted, client.PR)
 	})
 }
 
@@ -223,17 +223,17 @@ func eachInterruption(t *testing.T, phases []rangestate.Phase, f func(a, b *kern
 
 func TestSharing_Interrupted(t *testing.T) {
 	eachInterruption(t, []rangestate.Phase{rangestate.Yielding, rangestate.Reporting, rangestate.Settling}, func(a, b *kernel, interrupt func(func())) {
-		busy, written, read := makeInode(a, 1)[1], makeInode(a, 2)[1], a.holdIn(nameOfInode(1, 3), session.PR)
-		written.write("new", session.PR)
+		busy, written, read := makeInode(a, 1)[1], makeInode(a, 2)[1], a.holdIn(nameOfInode(1, 3), client.PR)
+		written.write("new", client.PR)
 		for inode := range uint64(yieldLimit / yieldPerLock) { // so that the yield lasts until the interruption
 			a.hold(nameOfInode(1, 10+inode))
 		}
 		var y *lkb
-		interrupt(func() { y = b.lock(written.name, session.PR, flagValue) })
-		y.want(granted, session.PR)
+		interrupt(func() { y = b.lock(written.name, client.PR, flagValue) })
+		y.want(granted, client.PR)
 		y.wantValue("new")
-		b.lock(busy.name, session.PR, flagNoQueue).want(notGranted, none)
-		b.lock(read.name, session.EX, flagNoQueue).want(notGranted, none)
+		b.lock(busy.name, client.PR, flagNoQueue).want(notGranted, none)
+		b.lock(read.name, client.EX, flagNoQueue).want(notGranted, none)
 		busy.release()
 		b.hold(busy.name)
 	})
@@ -242,8 +242,8 @@ func TestSharing_Interrupted(t *testing.T) {
 // excludedInodes leaves a with a delegation, and with two inodes at the servers: one in PR with the value "old", and one in EX.
 func excludedInodes(a, b *kernel) (read, held *lkb) {
 	read, held = makeInode(a, 1)[1], a.hold(fmt.Sprintf("M000000%016x00000000", 2))
-	a.holdIn(nameOfInode(0, 2), session.PR)
-	read.write("old", session.PR)
+	a.holdIn(nameOfInode(0, 2), client.PR)
+	read.write("old", client.PR)
 	b.hold(nameOfInode(1, 3)).release()
 	time.Sleep(time.Second) // requests count for the pause only when the return has been answered
 	for range pauseLength + 1 {
@@ -257,12 +257,12 @@ func excludedInodes(a, b *kernel) (read, held *lkb) {
 func TestTakeBack_KeepsModesAndValues(t *testing.T) {
 	runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		read, held := excludedInodes(a, b)
-		read.change(session.EX, flagValue)
+		read.change(client.EX, flagValue)
 		read.wantValue("old")
 		a.wantLocal(4)
 		a.withoutDaemon(func() {})
 		a.wantLocal(4)
-		b.lock(held.name, session.PR, flagNoQueue).want(notGranted, none)
+		b.lock(held.name, client.PR, flagNoQueue).want(notGranted, none)
 		held.release()
 		b.hold(held.name)
 	})
@@ -276,14 +276,14 @@ func TestTakeBack_AfterEachReader(t *testing.T) {
 			files = append(files, a.hold(nameOfInode(1, inode)))
 		}
 		for round := range 5 {
-			b.holdIn(nameOfInode(1, 100), session.PR).release()
+			b.holdIn(nameOfInode(1, 100), client.PR).release()
 			b.inSpace((*Space).shed)
 			time.Sleep(5 * time.Second)
 			a.wantLocal(0)
 			before := statusOf(t, c).GetCommitIndex()
 			for _, x := range files {
-				x.change(session.PR, 0)
-				x.change(session.EX, 0)
+				x.change(client.PR, 0)
+				x.change(client.EX, 0)
 			}
 			t.Logf("round %d: %d log entries", round, statusOf(t, c).GetCommitIndex()-before)
 			a.wantLocal(len(files))
@@ -307,13 +307,13 @@ func TestTakeBack_LeavesChangedInodes(t *testing.T) {
 	runLight(t, func(_ *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		read, held := excludedInodes(a, b)
 		c.Net.SetDelay("n1", c.Master(), 100*time.Millisecond, 0)
-		read.convert(session.EX, 0)
+		read.convert(client.EX, 0)
 		a.awaitPhase(rangestate.Offering)
-		held.write("new", session.NL)
-		read.want(granted, session.EX)
-		held.change(session.PR, flagValue)
+		held.write("new", client.NL)
+		read.want(granted, client.EX)
+		held.change(client.PR, flagValue)
 		held.wantValue("new")
-		b.lock(nameOfInode(0, 2), session.EX, flagNoQueue).want(notGranted, none)
+		b.lock(nameOfInode(0, 2), client.EX, flagNoQueue).want(notGranted, none)
 		a.wantLocal(2)
 	})
 }
@@ -322,17 +322,17 @@ func TestTakeBack_LeavesChangedInodes(t *testing.T) {
 func TestTakeBack_RestartRevivesNoOldValue(t *testing.T) {
 	for name, pid := range map[string]uint32{nameOfInode(1, 5): 0, nameOfInode(1, 6): 7, fmt.Sprintf("M000000%016x00000000", 7): 0} {
 		runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-			x := a.lockFor(pid, name, session.EX, flagValue)
-			x.want(granted, session.EX)
-			x.write("old", session.NL)
+			x := a.lockFor(pid, name, client.EX, flagValue)
+			x.want(granted, client.EX)
+			x.write("old", client.NL)
 			read, _ := excludedInodes(a, b)
 			y := b.hold(name)
-			y.write("new", session.NL)
+			y.write("new", client.NL)
 			y.release()
 			time.Sleep(time.Second)
-			read.change(session.EX, 0)
+			read.change(client.EX, 0)
 			a.withoutDaemon(func() {})
-			x.change(session.PR, flagValue)
+			x.change(client.PR, flagValue)
 			x.wantValue(map[bool]string{false: "new", true: "?"}[ranges.HasCopy(name)])
 		})
 	}
@@ -341,10 +341,10 @@ func TestTakeBack_RestartRevivesNoOldValue(t *testing.T) {
 func TestTakeBack_Interrupted(t *testing.T) {
 	eachInterruption(t, []rangestate.Phase{rangestate.Offering, rangestate.Settling}, func(a, b *kernel, interrupt func(func())) {
 		read, held := excludedInodes(a, b)
-		interrupt(func() { read.convert(session.EX, 0) })
-		read.want(granted, session.EX)
+		interrupt(func() { read.convert(client.EX, 0) })
+		read.want(granted, client.EX)
 		for _, l := range []*lkb{read, held} {
-			b.lock(l.name, session.PR, flagNoQueue).want(notGranted, none)
+			b.lock(l.name, client.PR, flagNoQueue).want(notGranted, none)
 			l.release()
 			b.hold(l.name)
 		}
@@ -357,9 +357,9 @@ func TestTakeBack_LostEntries(t *testing.T) {
 		run(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 			read, _ := excludedInodes(a, b)
 			if !isLost {
-				read.change(session.EX, 0)
+				read.change(client.EX, 0)
 			}
-			c.LoseEntries(func() { read.change(session.EX, 0) })
+			c.LoseEntries(func() { read.change(client.EX, 0) })
 			if !b.isGrantedWithin("free", 10*time.Minute) {
 				t.Error("the doubt does not end")
 			}
@@ -404,11 +404,11 @@ func (m *mount) work(first uint64, rnd *rand.Rand) {
 	for i := range []uint64{1, 6, inodes}[rnd.IntN(3)] {
 		switch inode := first + (from+i)%inodes; what {
 		case 0, 1:
-			m.use(inode, session.PR)
+			m.use(inode, client.PR)
 		case 2, 3:
-			if m.use(inode, session.EX); rnd.IntN(6) == 0 {
+			if m.use(inode, client.EX); rnd.IntN(6) == 0 {
 				_, content := m.names(inode)
-				m.acquire(content, session.EX, true)
+				m.acquire(content, client.EX, true)
 			}
 		case 4, 5:
 			m.evict(inode)
@@ -422,10 +422,10 @@ func TestSharing_OnlySparseRangeTakesNeighbors(t *testing.T) {
 	for _, isEmpty := range []bool{false, true} {
 		runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 			neighbor, x := makeInode(a, ranges.RangeInodes), a.hold(nameOfInode(1, 1))
-			if x.change(session.PR, 0); isEmpty {
+			if x.change(client.PR, 0); isEmpty {
 				x.release()
 			}
-			b.lock(x.name, session.PR, 0).want(granted, session.PR)
+			b.lock(x.name, client.PR, 0).want(granted, client.PR)
 			if asked := len(neighbor[1].wanted) > 0; asked == isEmpty {
 				t.Errorf("empty range: %v, callback for the neighbor: %v", isEmpty, asked)
 			}
@@ -436,12 +436,12 @@ func TestSharing_OnlySparseRangeTakesNeighbors(t *testing.T) {
 // Two nodes read an inode under shared delegations. Neither may write it until the other has released its lock.
 func TestSharing_WriteWaitsForLocalReader(t *testing.T) {
 	runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x, y := a.holdIn(nameOfInode(1, 1), session.PR), b.holdIn(nameOfInode(1, 1), session.PR)
+		x, y := a.holdIn(nameOfInode(1, 1), client.PR), b.holdIn(nameOfInode(1, 1), client.PR)
 		a.wantLocal(1)
 		b.wantLocal(1)
-		x.convert(session.EX, 0)
+		x.convert(client.EX, 0)
 		x.wantNoResult()
 		y.release()
-		x.want(granted, session.EX)
+		x.want(granted, client.EX)
 	})
 }

@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
@@ -41,19 +42,19 @@ func (s *Shrinker) Report(ctx context.Context, waits *nodewait.List) {
 }
 
 // describe returns the wait of a lockspace, without a text if there is none.
-func (s *Shrinker) describe(u *Usage) (session.WaitKind, string) {
+func (s *Shrinker) describe(u *Usage) (machine.WaitKind, string) {
 	switch r := u.Refused; {
 	case u.Recovering:
-		return session.WaitRecovery, fmt.Sprintf("the kernel reports its locks to the restarted node daemon, %d so far; its users wait", u.Locks)
+		return machine.WaitRecovery, fmt.Sprintf("the kernel reports its locks to the restarted node daemon, %d so far; its users wait", u.Locks)
 	case r.Err == nil || time.Since(r.Since) < reportAfter:
 		return "", ""
-	case !errors.Is(r.Err, session.ErrLimit):
-		return session.WaitKernelLockspace, fmt.Sprintf("a request of the kernel for %q is rejected: %v", r.Resource, r.Err)
+	case !errors.Is(r.Err, client.ErrLimit):
+		return machine.WaitKernelLockspace, fmt.Sprintf("a request of the kernel for %q is rejected: %v", r.Resource, r.Err)
 	case s.Err() != nil:
-		return session.WaitLimit, fmt.Sprintf("the kernel waits (%v), and its caches cannot be dropped: %v", r.Err, s.Err())
+		return machine.WaitLimit, fmt.Sprintf("the kernel waits (%v), and its caches cannot be dropped: %v", r.Err, s.Err())
 	case r.Reports > 0:
-		return session.WaitLimit, fmt.Sprintf("requests for its inodes wait until the lock servers have room for %d delegated locks (%v)", r.Reports, r.Err)
+		return machine.WaitLimit, fmt.Sprintf("requests for its inodes wait until the lock servers have room for %d delegated locks (%v)", r.Reports, r.Err)
 	default:
-		return session.WaitLimit, fmt.Sprintf("the kernel has %d locks and waits for more (%v)", u.Locks, r.Err)
+		return machine.WaitLimit, fmt.Sprintf("the kernel has %d locks and waits for more (%v)", u.Locks, r.Err)
 	}
 }

@@ -13,13 +13,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/gulmerr"
 )
 
-// machine is a kernel with one lockspace.
-type machine struct {
+// testMachine is a kernel with one lockspace.
+type testMachine struct {
 	*Shrinker
 	mu    sync.Mutex
 	usage Usage
@@ -29,16 +30,16 @@ type machine struct {
 	refills bool
 	err     error
 	started []string
-	waits   []session.NodeWait
+	waits   []machine.NodeWait
 }
 
-func (m *machine) with(f func()) {
+func (m *testMachine) with(f func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	f()
 }
 
-func (m *machine) spawn(step string) <-chan error {
+func (m *testMachine) spawn(step string) <-chan error {
 	result := make(chan error, 1)
 	m.with(func() {
 		m.started = append(m.started, step)
@@ -58,21 +59,21 @@ func (m *machine) spawn(step string) <-chan error {
 }
 
 // after waits, and returns the steps that were started since the last call.
-func (m *machine) after(d time.Duration) (started []string) {
+func (m *testMachine) after(d time.Duration) (started []string) {
 	time.Sleep(d)
 	m.with(func() { started, m.started = m.started, nil })
 	return started
 }
 
-func shrinkRun(t *testing.T, leaves map[string]int, f func(t *testing.T, m *machine)) {
+func shrinkRun(t *testing.T, leaves map[string]int, f func(t *testing.T, m *testMachine)) {
 	synctest.Test(t, func(t *testing.T) {
-		m := &machine{usage: Usage{Name: "fs", Locks: 1000}, leaves: leaves}
+		m := &testMachine{usage: Usage{Name: "fs", Locks: 1000}, leaves: leaves}
 		m.Shrinker = NewShrinker(ShrinkerConfig{Spawn: m.spawn, Log: slog.New(slog.DiscardHandler), Usage: func() (all []Usage) {
 			m.with(func() { all = append(all, m.usage) })
 			return all
 		}})
 		var waits nodewait.List
-		waits.ShowWith(func(all []session.NodeWait) { m.with(func() { m.waits = all }) })
+		waits.ShowWith(func(all []machine.NodeWait) { m.with(func() { m.waits = all }) })
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { m.Run(ctx) })
@@ -94,7 +95,7 @@ func TestShrinker_TakesTheMildestStep(t *testing.T) {
 		"write": {map[string]int{steps[2]: 10}, 3},
 		"hang":  {map[string]int{steps[0]: -1, steps[1]: 10}, 2},
 	} {
-		shrinkRun(t, c.leaves, func(t *testing.T, m *machine) {
+		shrinkRun(t, c.leaves, func(t *testing.T, m *testMachine) {
 			hangs := make(chan bool, len(steps))
 			m.cfg.OnHang = func() { hangs <- true }
 			m.Ask(500)
@@ -107,7 +108,7 @@ func TestShrinker_TakesTheMildestStep(t *testing.T) {
 
 // TestShrinker_BesideAScan: locks that are taken again at once count as released.
 func TestShrinker_BesideAScan(t *testing.T) {
-	shrinkRun(t, map[string]int{steps[0]: 10}, func(t *testing.T, m *machine) {
+	shrinkRun(t, map[string]int{steps[0]: 10}, func(t *testing.T, m *testMachine) {
 		m.with(func() { m.refills = true })
 		for range 10 {
 			m.Blocked()
@@ -120,7 +121,7 @@ func TestShrinker_BesideAScan(t *testing.T) {
 
 // TestShrinker_SparesSmallHolders: a node that is not the cause keeps its caches, unless its own requests are rejected.
 func TestShrinker_SparesSmallHolders(t *testing.T) {
-	shrinkRun(t, map[string]int{steps[0]: 0}, func(t *testing.T, m *machine) {
+	shrinkRun(t, map[string]int{steps[0]: 0}, func(t *testing.T, m *testMachine) {
 		m.Ask(1001)
 		if got := m.after(time.Minute); got != nil {
 			t.Errorf("asked: %q", got)
@@ -139,7 +140,7 @@ func TestShrinker_SparesSmallHolders(t *testing.T) {
 // TestShrinker_KeepsPageCacheOfSmallHolder: a node that is blocked by the locks of others only evicts its unused inodes.
 func TestShrinker_KeepsPageCacheOfSmallHolder(t *testing.T) {
 	for above, want := range map[uint64][]string{1001: steps[:1], 1000: steps[:]} {
-		shrinkRun(t, nil, func(t *testing.T, m *machine) {
+		shrinkRun(t, nil, func(t *testing.T, m *testMachine) {
 			m.Ask(above)
 			m.after(time.Minute)
 			m.Blocked()
@@ -152,7 +153,7 @@ func TestShrinker_KeepsPageCacheOfSmallHolder(t *testing.T) {
 
 // TestShrinker_BacksOff: locks that are in use do not cost the machine its caches every few seconds, and processes do not pile up.
 func TestShrinker_BacksOff(t *testing.T) {
-	shrinkRun(t, map[string]int{steps[2]: -1}, func(t *testing.T, m *machine) {
+	shrinkRun(t, map[string]int{steps[2]: -1}, func(t *testing.T, m *testMachine) {
 		count := func(step string, times int, call func()) (n int) {
 			for range times {
 				call()
@@ -182,8 +183,8 @@ func TestShrinker_BacksOff(t *testing.T) {
 
 // TestReport: each reason for which the kernel waits is shown while it lasts.
 func TestReport(t *testing.T) {
-	shrinkRun(t, nil, func(t *testing.T, m *machine) {
-		check := func(u Usage, after time.Duration, kind session.WaitKind, text string) {
+	shrinkRun(t, nil, func(t *testing.T, m *testMachine) {
+		check := func(u Usage, after time.Duration, kind machine.WaitKind, text string) {
 			t.Helper()
 			u.Name, u.Locks, u.Refused.Since = "fs", 7, time.Now()
 			m.with(func() { m.usage = u })
@@ -197,12 +198,12 @@ func TestReport(t *testing.T) {
 		}
 		full := Usage{Refused: Refused{Err: gulmerr.ErrMaxLocks}}
 		check(full, reportAfter/2, "", "")
-		check(full, time.Minute, session.WaitLimit, "max_locks")
+		check(full, time.Minute, machine.WaitLimit, "max_locks")
 		m.with(func() { m.err = errors.New("read-only file system") })
 		m.Blocked()
-		check(full, time.Minute, session.WaitLimit, "read-only file system")
-		check(Usage{Refused: Refused{Resource: "r", Err: session.ErrInvalid}}, time.Minute, session.WaitKernelLockspace, `"r"`)
-		check(Usage{Recovering: true}, time.Minute, session.WaitRecovery, "7 so far")
+		check(full, time.Minute, machine.WaitLimit, "read-only file system")
+		check(Usage{Refused: Refused{Resource: "r", Err: client.ErrInvalid}}, time.Minute, machine.WaitKernelLockspace, `"r"`)
+		check(Usage{Recovering: true}, time.Minute, machine.WaitRecovery, "7 so far")
 		check(Usage{}, time.Minute, "", "")
 	})
 }
@@ -227,7 +228,7 @@ func TestSpawn(t *testing.T) {
 
 // TestShrinker_LocalLocks: they cost the caches only when a recall has no room for them, and then all steps are taken.
 func TestShrinker_LocalLocks(t *testing.T) {
-	shrinkRun(t, map[string]int{steps[2]: 10}, func(t *testing.T, m *machine) {
+	shrinkRun(t, map[string]int{steps[2]: 10}, func(t *testing.T, m *testMachine) {
 		m.with(func() { m.usage.Local = 990 })
 		m.Ask(500)
 		if got := m.after(time.Minute); len(got) > 0 {

@@ -6,7 +6,9 @@ import (
 	"log/slog"
 	"sync"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
+	"lock_gulmd/client/internal/locks"
+	"lock_gulmd/client/machine"
 )
 
 // Space has the locks of one lockspace of the kernel. Its methods OnResult and OnBlocking are for the options with which the
@@ -26,7 +28,7 @@ type Space struct {
 	// byNumber has the locks that own a number of the kernel. byLock has those of the servers, also if they are being
 	// unlocked and have given their number up.
 	byNumber map[uint32]*kernelLock
-	byLock   map[*session.Lock]*kernelLock
+	byLock   map[*client.Lock]*kernelLock
 	present  present
 	backlog  backlog
 	delegating
@@ -42,7 +44,7 @@ type kernelLock struct {
 	number uint32
 	newest asked
 	name   string
-	lock   *session.Lock // nil until it is requested from the servers, or reported
+	lock   *client.Lock // nil until it is requested from the servers, or reported
 	// tasks are requests to the lock servers, of which the first is under way.
 	tasks  []task
 	writer writeGrant
@@ -50,9 +52,9 @@ type kernelLock struct {
 	writing bool
 	// mode is the one that the kernel was told or has taken. The servers have a mode that covers it, and keep doing so until the kernel
 	// has confirmed another one: a recovery may end a conversion without asking. The one exception is marked as lowered.
-	mode session.Mode
+	mode client.Mode
 	// wanted is what others have asked for since the newest grant, EX for different modes, NL for none.
-	wanted session.Mode
+	wanted client.Mode
 	// deferred: the only task is a release that waits in the backlog.
 	deferred bool
 	// freesInode: its newest up-conversion was that of an iopen lock to EX, which GFS2 does only for a deleted inode.
@@ -86,7 +88,7 @@ type asked struct {
 
 // Open returns the space for a lockspace of the kernel.
 func (m *Master) Open(name string, id uint32) (*Space, error) {
-	s := &Space{master: m, id: id, log: m.cfg.Log.With("lockspace", name), byNumber: map[uint32]*kernelLock{}, byLock: map[*session.Lock]*kernelLock{}}
+	s := &Space{master: m, id: id, log: m.cfg.Log.With("lockspace", name), byNumber: map[uint32]*kernelLock{}, byLock: map[*client.Lock]*kernelLock{}}
 	s.name, s.delegating, s.lost = name, newDelegating(), make(chan struct{}, 1)
 	s.backlog = newBacklog(s)
 	var err error
@@ -94,7 +96,7 @@ func (m *Master) Open(name string, id uint32) (*Space, error) {
 		return nil, fmt.Errorf("list of the kernel's locks: %w", err)
 	}
 	s.beginTakeover()
-	s.own = map[*session.Lock]*ownLock{}
+	s.own = map[*client.Lock]*ownLock{}
 	s.ctx, s.endCtx = context.WithCancel(m.ctx)
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -113,14 +115,14 @@ func (s *Space) HasFormer() bool {
 	return s.former != nil
 }
 
-// Locks is the lockspace of the lock servers; see session.KernelSpace.
+// Locks is the lockspace of the lock servers; see package locks.
 type Locks interface {
-	StartLock(ctx context.Context, name string, mode session.Mode, options ...session.Option) (*session.Lock, error)
-	Recall(number uint64, name string, held, wanted session.Mode, flags session.Flag) *session.Lock
+	StartLock(ctx context.Context, name string, mode client.Mode, options ...client.Option) (*client.Lock, error)
+	Recall(number uint64, name string, held, wanted client.Mode, flags client.Flag) *client.Lock
 	Recalled()
-	WriteBack(number uint64, mode session.Mode, flags session.Flag, value []byte, term uint64)
+	WriteBack(number uint64, mode client.Mode, flags client.Flag, value []byte, term uint64)
 	Term() uint64
-	Report(x session.InodeLock, done func(error)) *session.Lock
+	Report(x locks.InodeLock, done func(error)) *client.Lock
 	Release(number uint64) <-chan struct{}
 }
 
@@ -151,5 +153,5 @@ func (s *Space) Close() {
 
 // ofServers returns the number by which the lock servers know a lock of the kernel. gulm_tool shows its lower half.
 func (s *Space) ofServers(lock uint32) uint64 {
-	return session.FirstOwnNumber | uint64(s.id)<<32 | uint64(lock)
+	return machine.FirstOwnNumber | uint64(s.id)<<32 | uint64(lock)
 }

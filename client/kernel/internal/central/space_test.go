@@ -8,17 +8,17 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // fullServers refuse every lock, as with max_locks reached.
 type fullServers struct {
 	Locks
-	requested []*session.Lock
+	requested []*client.Lock
 }
 
-func (f *fullServers) StartLock(context.Context, string, session.Mode, ...session.Option) (*session.Lock, error) {
-	l := new(session.Lock)
+func (f *fullServers) StartLock(context.Context, string, client.Mode, ...client.Option) (*client.Lock, error) {
+	l := new(client.Lock)
 	f.requested = append(f.requested, l)
 	return l, nil
 }
@@ -43,7 +43,7 @@ func TestSpace_Refused(t *testing.T) {
 			time.Sleep(repeatPause)
 			synctest.Wait()
 		}
-		s.OnResult(servers.requested[5], session.ErrDeadlock)
+		s.OnResult(servers.requested[5], client.ErrDeadlock)
 		if len(s.byNumber) != 0 || len(s.byLock) != 0 || len(s.link.out) == 0 {
 			t.Errorf("after an answer: %d and %d locks kept, %d bytes sent; want a reply alone", len(s.byNumber), len(s.byLock), len(s.link.out))
 		}

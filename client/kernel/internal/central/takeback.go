@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/ranges"
 )
 
@@ -25,7 +25,7 @@ type takeBackHost interface {
 	lockAtServers(number uint64) *kernelLock
 	dropAtServers(k *kernelLock)
 	noteOrLog(k *kernelLock, now presence)
-	addLocal(d *delegation, k *kernelLock, mode session.Mode)
+	addLocal(d *delegation, k *kernelLock, mode client.Mode)
 }
 
 // takeBacks decides when a delegation asks for an offer, and moves the offered locks.
@@ -43,12 +43,12 @@ type takeBacks struct {
 
 // wantsOffer counts a request that only the servers can grant, and reports whether to ask for the inodes that no other
 // node uses any more.
-func (t *takeBacks) wantsOffer(d *delegation, k *kernelLock, mode session.Mode) bool {
+func (t *takeBacks) wantsOffer(d *delegation, k *kernelLock, mode client.Mode) bool {
 	if t.needsRefresh(d, k) {
 		t.refreshes++
 		return true
 	}
-	if !conflict(mode, session.PR) {
+	if !conflict(mode, client.PR) {
 		return false
 	}
 	t.misses++
@@ -63,7 +63,7 @@ func (t *takeBacks) wantsOffer(d *delegation, k *kernelLock, mode session.Mode) 
 // needsRefresh reports whether a new lock reuses an inode. If its exclusion has ended, the request would recall this
 // node's own delegation.
 func (t *takeBacks) needsRefresh(d *delegation, k *kernelLock) bool {
-	if k.lock != nil || d.mode() != session.EX {
+	if k.lock != nil || d.mode() != client.EX {
 		return false
 	}
 	isReused := t.released != nil && t.released.Has(k.inode())
@@ -117,12 +117,12 @@ func (k *kernelLock) canRecover(o ranges.Offered) bool {
 // toldValue returns the value block of a told local lock, and whether that is known.
 func (k *kernelLock) toldValue(t *told) (value []byte, isKnown bool) {
 	isKernels := t.internal&isUserLock == 0
-	if isKernels && ranges.HasCopy(k.name) && k.mode < session.PR { // it may have been taken back with a newer block
+	if isKernels && ranges.HasCopy(k.name) && k.mode < client.PR { // it may have been taken back with a newer block
 		return nil, false
 	}
 	value = t.localValue()
 	// A file system keeps one buffer for a lock. Without this case no inode could be shared after a restart.
-	isSpoiled := session.Flag(t.flags)&session.SpoilValue != 0
+	isSpoiled := client.Flag(t.flags)&client.SpoilValue != 0
 	isUnwritten := isKernels && ranges.IsBlank(t.value) && !isSpoiled
 	return value, value != nil || isUnwritten
 }
@@ -130,7 +130,7 @@ func (k *kernelLock) toldValue(t *told) (value []byte, isKnown bool) {
 // unlockOffered unlocks the inodes at the servers whose locks are all idle. They are covered, so the delegation
 // protects them.
 func (t *takeBacks) unlockOffered(host takeBackHost, d *delegation) {
-	offer := d.lock.InodeTerms().Offer()
+	offer := client.Internal().Lock(d.lock).InodeTerms().Offer()
 	var busy ranges.InodeSet
 	for _, o := range offer {
 		k := host.lockAtServers(o.Lock)

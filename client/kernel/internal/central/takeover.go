@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/rangestate"
 )
 
@@ -65,7 +65,7 @@ func (s *Space) forgetLocks() {
 			delete(former, own)
 		}
 	}
-	s.byNumber, s.byLock, s.delegating, s.followed = map[uint32]*kernelLock{}, map[*session.Lock]*kernelLock{}, newDelegating(), followed{}
+	s.byNumber, s.byLock, s.delegating, s.followed = map[uint32]*kernelLock{}, map[*client.Lock]*kernelLock{}, newDelegating(), followed{}
 	s.backlog = newBacklog(s)
 	s.takeover = takeover{former: former, round: s.round + 1}
 	s.beginTakeover()
@@ -92,7 +92,7 @@ func (l *link) settle(space uint32, m *message) {
 	case l.member != Number:
 	case m.kind == lookup:
 		l.refer(space, m.sent)
-	case m.kind == convert && m.flags&flagNoQueue != 0 && between(session.Mode(m.granted), session.Mode(m.requested)):
+	case m.kind == convert && m.flags&flagNoQueue != 0 && between(client.Mode(m.granted), client.Mode(m.requested)):
 		// The recovery would queue this try, and only a grant could end it then.
 		reply := m.answer(convertReply, notGranted)
 		l.send(space, aboutLock, &reply)
@@ -206,28 +206,28 @@ func (t *told) message() *message {
 }
 
 // markOf returns the mark for a conversion from PR or CW.
-func markOf(mode session.Mode) presence {
-	if mode == session.PR {
+func markOf(mode client.Mode) presence {
+	if mode == client.PR {
 		return wasPR
 	}
 	return wasCW
 }
 
 // heldMode returns the mode that the user of a told lock believes to hold. noted is what the process before has noted.
-func (t *told) heldMode(noted presence) session.Mode {
+func (t *told) heldMode(noted presence) client.Mode {
 	switch converts := t.queue == isConverting; {
 	case t.granted != noMode:
-		return session.Mode(t.granted)
-	case converts && session.Mode(t.requested) == session.CW:
-		return session.PR
-	case converts && session.Mode(t.requested) == session.PR:
-		return session.CW
+		return client.Mode(t.granted)
+	case converts && client.Mode(t.requested) == client.CW:
+		return client.PR
+	case converts && client.Mode(t.requested) == client.PR:
+		return client.CW
 	case noted&wasPR != 0:
-		return session.PR
+		return client.PR
 	case noted&wasCW != 0:
-		return session.CW
+		return client.CW
 	}
-	return session.PW // an older release has not noted which of the two it was
+	return client.PW // an older release has not noted which of the two it was
 }
 
 // recall takes over a lock from an earlier process. It returns nil if the takeover has ended meanwhile.
@@ -254,10 +254,10 @@ func (s *Space) recall(t *told) *kernelLock {
 		return k
 	}
 	marks := presence(0)
-	if t.granted == noMode && k.mode != session.PW {
+	if t.granted == noMode && k.mode != client.PW {
 		marks = markOf(k.mode)
 	}
-	if isSame := k.mode == session.PR || k.mode == session.CW; isSame && k.noted&(lowered|markOf(k.mode)) == lowered|markOf(k.mode) {
+	if isSame := k.mode == client.PR || k.mode == client.CW; isSame && k.noted&(lowered|markOf(k.mode)) == lowered|markOf(k.mode) {
 		marks, k.demoted = markOf(k.mode)|lowered, true
 	}
 	if t.queue == isConverting && t.flags&flagCancel != 0 && marks&lowered == 0 {
@@ -273,7 +273,7 @@ func (s *Space) recall(t *told) *kernelLock {
 	}
 	held := k.mode
 	if marks&lowered != 0 && x.answer != 0 {
-		held = session.CR
+		held = client.CR
 	}
 	k.lock = s.locks.Recall(s.ofServers(t.sent), k.name, held, x.mode, x.flags)
 	s.byLock[k.lock] = k
@@ -286,12 +286,12 @@ func (s *Space) recallTasks(k *kernelLock, t *told) []task {
 	switch {
 	case t.queue == isConverting && !isCanceled:
 		x := k.recalledTask()
-		if k.needsGrant() && k.marks&lowered == 0 && t.flags&uint32(session.NoVictim) != 0 {
+		if k.needsGrant() && k.marks&lowered == 0 && t.flags&uint32(client.NoVictim) != 0 {
 			// It may wait in a deadlock, which no cancel can end now. The servers check only a new request for that.
 			return []task{{kind: convert, mode: k.mode}, x}
 		}
 		// If the servers have granted it since, this must not write the value block.
-		x.flags, k.unread = x.flags&^session.Value, x.flags&session.Value != 0 && !k.isBetween()
+		x.flags, k.unread = x.flags&^client.Value, x.flags&client.Value != 0 && !k.isBetween()
 		return []task{x}
 	case k.marks&lowered != 0:
 		s.log.Error("kernel has canceled a conversion that had given up its mode, requesting the mode again", "resource", k.name)
@@ -306,7 +306,7 @@ func (k *kernelLock) recalledTask() task {
 	x := k.waitTask(convert, grant, nil)
 	x.recalled = true
 	if k.isBetween() {
-		x.flags &^= session.NoVictim
+		x.flags &^= client.NoVictim
 	}
 	return x
 }
@@ -317,10 +317,10 @@ func (s *Space) readValue(k *kernelLock) {
 	again := k.waitTask(convert, grant, nil)
 	k.tasks = []task{again}
 	switch again.mode {
-	case session.PW:
-		k.tasks = []task{{kind: convert, mode: max(k.mode, session.CR)}, again}
-	case session.EX:
-		k.tasks = []task{{kind: convert, mode: session.PW}, again}
+	case client.PW:
+		k.tasks = []task{{kind: convert, mode: max(k.mode, client.CR)}, again}
+	case client.EX:
+		k.tasks = []task{{kind: convert, mode: client.PW}, again}
 	}
 	s.start(k)
 }
@@ -358,7 +358,7 @@ func (s *Space) release(locks ...uint32) bool {
 	var released []<-chan struct{}
 	for _, lock := range locks {
 		if s.former[lock]&(writes|numbered) == numbered { // a grant that the kernel never got must not invalidate the value block
-			s.locks.WriteBack(s.ofServers(lock), session.NL, 0, nil, 0)
+			s.locks.WriteBack(s.ofServers(lock), client.NL, 0, nil, 0)
 		}
 		released = append(released, s.locks.Release(s.ofServers(lock)))
 	}

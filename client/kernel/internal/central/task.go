@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
 )
@@ -13,8 +13,8 @@ import (
 // task is a request to the lock servers.
 type task struct {
 	kind  kind // request, convert, weaken, unlock or confirm
-	mode  session.Mode
-	flags session.Flag
+	mode  client.Mode
+	flags client.Flag
 	value []byte
 	// waited: the servers have queued it, so it did not begin a deadlock.
 	waited bool
@@ -73,14 +73,14 @@ func (s *Space) start(k *kernelLock) {
 	case request:
 		if err = s.note(k, there|numbered); err == nil {
 			k.lock, err = s.locks.StartLock(s.master.ctx, k.name, x.mode, x.flags|s.limitFlags(k)|x.tryFlags(),
-				session.WithNumber(s.ofServers(k.number)), session.TellWait())
+				client.Internal().Number(s.ofServers(k.number)), client.TellWait())
 		}
 		if err == nil {
 			s.byLock[k.lock] = k
 		}
 	case convert:
 		s.endWrite(k)
-		if k.writing && x.mode >= session.PW {
+		if k.writing && x.mode >= client.PW {
 			// The next master would take this grant for the one before, and repeat the write over those of other nodes.
 			k.parked = true
 			return
@@ -91,7 +91,7 @@ func (s *Space) start(k *kernelLock) {
 		}
 		err = k.lock.StartConvert(s.master.ctx, x.mode, flags|s.replayFlags(k), s.waitOption(k))
 	default:
-		isNull := k.lock.Mode() == session.NL
+		isNull := k.lock.Mode() == client.NL
 		err = k.lock.StartUnlock(x.flags)
 		if isNull && x.answer != 0 && !x.inBackground {
 			s.commitNow()
@@ -105,12 +105,12 @@ func (s *Space) start(k *kernelLock) {
 // waitOption says whether the kernel learns that the first task, a conversion, waits. From then on it cannot be refused. But a recovery
 // of another kernel may queue a conversion between PR and CW that waits for this lock, and that cannot be refused either. So this one stays
 // without a reply, and gets an owner: the servers then end the deadlock by refusing it.
-func (s *Space) waitOption(k *kernelLock) session.Option {
+func (s *Space) waitOption(k *kernelLock) client.Option {
 	x := &k.tasks[0]
-	if k.mode == session.NL || x.flags&session.NoVictim != 0 || k.isBetween() && !k.hasForgotten(x) || x.answer == 0 {
-		return session.TellWait()
+	if k.mode == client.NL || x.flags&client.NoVictim != 0 || k.isBetween() && !k.hasForgotten(x) || x.answer == 0 {
+		return client.TellWait()
 	}
-	return session.WithOwner(s.ofServers(k.number))
+	return client.WithOwner(s.ofServers(k.number))
 }
 
 // hasForgotten reports whether the task is a conversion of a lock whose granted mode a recovery has erased. The kernel is not told that
@@ -127,7 +127,7 @@ func (s *Space) replyWithdrawn(k *kernelLock, x *task) {
 }
 
 // isBetween reports whether the newest request is a conversion between PR and CW.
-func (k *kernelLock) isBetween() bool { return between(k.mode, session.Mode(k.newest.requested)) }
+func (k *kernelLock) isBetween() bool { return between(k.mode, client.Mode(k.newest.requested)) }
 
 // next removes the first request, and starts the one after it.
 func (s *Space) next(k *kernelLock) {
@@ -184,7 +184,7 @@ func (s *Space) sharesNote(k *kernelLock) bool {
 }
 
 // OnResult takes the result of a request.
-func (s *Space) OnResult(l *session.Lock, err error) {
+func (s *Space) OnResult(l *client.Lock, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if k := s.byLock[l]; k != nil {
@@ -240,9 +240,9 @@ func (s *Space) end(k *kernelLock, err error) {
 // goesOn deals with a result that does not end the first request, and reports whether it was one.
 func (s *Space) goesOn(k *kernelLock, err error) bool {
 	x := &k.tasks[0]
-	isTry, isDeadlock := errors.Is(err, session.ErrTryFailed), errors.Is(err, session.ErrDeadlock)
+	isTry, isDeadlock := errors.Is(err, client.ErrTryFailed), errors.Is(err, client.ErrDeadlock)
 	switch {
-	case errors.Is(err, session.ErrWaits):
+	case errors.Is(err, client.ErrWaits):
 		s.noteQueued(k)
 		return true
 	case err != nil && !isTry && !isDeadlock && !errors.Is(err, gulmerr.ErrCanceled):
@@ -263,7 +263,7 @@ func (s *Space) goesOn(k *kernelLock, err error) bool {
 		return false
 	case x.answer == grant:
 		s.insist(k)
-	case isDeadlock && k.newest.flags&uint32(session.DemoteOnDeadlock) != 0 && !k.hasForgotten(x):
+	case isDeadlock && k.newest.flags&uint32(client.DemoteOnDeadlock) != 0 && !k.hasForgotten(x):
 		s.demote(k)
 	default:
 		return isTry && s.tryAgain(k)
@@ -285,9 +285,9 @@ func (s *Space) noteQueued(k *kernelLock) {
 
 // demote resolves a deadlock for a conversion with DemoteOnDeadlock. The lock loses its mode only when the kernel knows that.
 func (s *Space) demote(k *kernelLock) {
-	k.mode, k.demoted = session.NL, true
+	k.mode, k.demoted = client.NL, true
 	s.tell(k, convertReply, queued)
-	again := task{kind: convert, mode: session.Mode(k.newest.requested), flags: session.Flag(k.newest.flags) & kernelFlags, answer: grant}
+	again := task{kind: convert, mode: client.Mode(k.newest.requested), flags: client.Flag(k.newest.flags) & kernelFlags, answer: grant}
 	k.tasks = []task{{kind: confirm}, again}
 	s.start(k)
 }
@@ -304,8 +304,8 @@ func (s *Space) insist(k *kernelLock) {
 		s.log.Info("conversion of the kernel would deadlock after a restart, waiting in a weaker mode", "resource", k.name)
 		k.demoted = true
 		s.mark(k, markOf(k.mode)|lowered)
-		k.tasks[0].flags |= session.Flag(k.newest.flags) & session.Value
-		k.tasks = slices.Insert(k.tasks, 0, task{kind: weaken, mode: session.CR})
+		k.tasks[0].flags |= client.Flag(k.newest.flags) & client.Value
+		k.tasks = slices.Insert(k.tasks, 0, task{kind: weaken, mode: client.CR})
 	}
 	s.start(k)
 }
@@ -318,16 +318,16 @@ func (s *Space) answerKernel(k *kernelLock, x *task, err error) {
 	case x.kind == unlock:
 		s.tell(k, unlockReply, unlocked)
 	case err == nil:
-		if x.answer == convertReply && k.grantStatus()&session.OtherMode != 0 { // the kernel takes no other mode from this reply
+		if x.answer == convertReply && k.grantStatus()&client.OtherMode != 0 { // the kernel takes no other mode from this reply
 			s.tell(k, convertReply, queued)
 			x.answer = grant
 		}
-		k.wanted = session.NL
+		k.wanted = client.NL
 		s.noteGrant(k)
 		s.tell(k, x.answer, granted)
 	case isCanceled:
 		s.replyWithdrawn(k, x)
-	case errors.Is(err, session.ErrTryFailed):
+	case errors.Is(err, client.ErrTryFailed):
 		s.tell(k, x.answer, notGranted)
 	default: // of two conversions, one has to give way
 		s.tell(k, x.answer, deadlock)

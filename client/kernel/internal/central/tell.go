@@ -1,9 +1,9 @@
 package central
 
-import "lock_gulmd/client/internal/session"
+import "lock_gulmd/client"
 
 // OnBlocking tells the kernel that others want a lock.
-func (s *Space) OnBlocking(l *session.Lock, wanted session.Mode) {
+func (s *Space) OnBlocking(l *client.Lock, wanted client.Mode) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if o := s.own[l]; o != nil && len(o.wanted) == 0 {
@@ -21,13 +21,13 @@ func (s *Space) OnBlocking(l *session.Lock, wanted session.Mode) {
 		return
 	case k.unused:
 		k.unused = false
-		l.InUse()
+		client.Internal().Lock(l).InUse()
 	}
-	if wanted == k.wanted || !conflict(k.mode, wanted) || k.wanted == session.EX {
+	if wanted == k.wanted || !conflict(k.mode, wanted) || k.wanted == client.EX {
 		return // the servers ask again if the lock is still held
 	}
-	if wanted == session.PW || k.wanted != session.NL { // GFS2 knows no PW, which also stands for PR and CW
-		wanted = session.EX
+	if wanted == client.PW || k.wanted != client.NL { // GFS2 knows no PW, which also stands for PR and CW
+		wanted = client.EX
 	}
 	k.wanted = wanted
 	s.noteFollower(k)
@@ -51,8 +51,8 @@ func (s *Space) tell(k *kernelLock, what kind, result int32) {
 		}
 	}
 	// GFS2 takes the status for a fault of the kernel. It does not ask for a demotion, and CR keeps its cached metadata valid.
-	if k.demoted && (m.flags&uint32(session.DemoteOnDeadlock) != 0 || m.internal&isUserLock != 0) {
-		m.status |= uint32(session.Demoted)
+	if k.demoted && (m.flags&uint32(client.DemoteOnDeadlock) != 0 || m.internal&isUserLock != 0) {
+		m.status |= uint32(client.Demoted)
 	}
 	s.send(&m)
 }
@@ -68,15 +68,15 @@ func (m *message) answer(what kind, result int32) message {
 // fillGrant records the granted mode, and adds the status and the value block to the message.
 func (s *Space) fillGrant(k *kernelLock, m *message) {
 	before, status := k.mode, k.grantStatus()
-	if k.mode = session.Mode(k.newest.requested); status&session.OtherMode != 0 {
+	if k.mode = client.Mode(k.newest.requested); status&client.OtherMode != 0 {
 		k.mode = k.lock.Mode()
 	}
 	m.status = uint32(status)
 	if m.flags&flagValue != 0 {
 		m.extra = k.value()
 		m.extra = m.extra[:min(len(m.extra), int(s.valueLen))]
-		if before == session.CW && k.mode == session.PR && len(m.extra) == 0 { // an earlier process has got it
-			m.status |= uint32(session.ValueNotValid)
+		if before == client.CW && k.mode == client.PR && len(m.extra) == 0 { // an earlier process has got it
+			m.status |= uint32(client.ValueNotValid)
 		}
 	}
 	s.numberGrant(k, before, m)

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // The kernel completes a down-conversion without waiting for the master. A request that does not wait (a try) may follow it on another
@@ -38,11 +38,11 @@ func (k *kernelLock) waitsBeforeTry() bool {
 	}
 	x := &k.tasks[0]
 	isFirstTry := x.kind == convert && x.flags&notifyingTry == notifyingTry && x.tries == 0
-	return k.isOpenLock() && isFirstTry && k.mode == session.NL
+	return k.isOpenLock() && isFirstTry && k.mode == client.NL
 }
 
 // notifyingTry are the flags of a try that calls the holders back.
-const notifyingTry = flagNoQueue | session.NotifyHolders
+const notifyingTry = flagNoQueue | client.NotifyHolders
 
 // limitWaitBeforeTry is called when the servers have queued the first task.
 func (s *Space) limitWaitBeforeTry(k *kernelLock) {
@@ -63,7 +63,7 @@ func (k *kernelLock) isFirstFlock() bool {
 		return false
 	}
 	if strings.HasPrefix(k.name, typeOfFlock) {
-		return k.newest.flags&uint32(session.NotifyHolders) != 0
+		return k.newest.flags&uint32(client.NotifyHolders) != 0
 	}
 	return len(k.name) == ocfs2Length && strings.HasPrefix(k.name, ocfs2Type)
 }
@@ -77,7 +77,7 @@ func (s *Space) tryAgain(k *kernelLock) bool {
 	if int(x.tries) >= len(pauses) {
 		return false
 	}
-	x.flags &^= session.NotifyHolders
+	x.flags &^= client.NotifyHolders
 	x.tries++
 	s.repeat(k, pauses[x.tries-1])
 	return true

@@ -9,7 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
+	"lock_gulmd/client/internal/locks"
 	"lock_gulmd/client/kernel/internal/rangestate"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
@@ -57,12 +58,12 @@ func (s *Space) failNextNote() {
 // watchedServers calls functions, which may be nil, with the mu of the space.
 type watchedServers struct {
 	Locks
-	onReport func(session.InodeLock)
+	onReport func(locks.InodeLock)
 	// onTerm precedes the note of a lock in PW or EX.
 	onTerm func()
 }
 
-func (w watchedServers) Report(x session.InodeLock, done func(error)) *session.Lock {
+func (w watchedServers) Report(x locks.InodeLock, done func(error)) *client.Lock {
 	if w.onReport != nil {
 		w.onReport(x)
 	}
@@ -112,18 +113,18 @@ func TestUnwritable_NoDelegationWithoutItsNote(t *testing.T) {
 func TestUnwritable_NoReportBeforeItsLockCanBeNoted(t *testing.T) {
 	const number = firstDelegation + 1 // the file takes both notes of the delegation, but not that of this lock
 	runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x := &lkb{kernel: a, id: number, name: nameOfInode(1, 1), granted: none, held: none, requested: session.EX}
+		x := &lkb{kernel: a, id: number, name: nameOfInode(1, 1), granted: none, held: none, requested: client.EX}
 		a.inOneWrite(func() {
 			a.locks[x.id] = x
 			x.request(request)
 		})
 		a.wantCounts(1, 1)
 		restore := a.useFile(shortFile(t, number))
-		y := b.lock(nameOfInode(1, 2), session.EX, 0)
+		y := b.lock(nameOfInode(1, 2), client.EX, 0)
 		y.wantNoResult()
 		a.wantLocal(1)
 		restore()
-		y.want(granted, session.EX)
+		y.want(granted, client.EX)
 		a.wantLocal(0)
 	})
 }
@@ -133,11 +134,11 @@ func TestUnwritable_DelegationStaysForAnUnnotedReport(t *testing.T) {
 	runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
 		x := a.hold(nameOfInode(1, 1))
 		a.inSpace(func(s *Space) { s.locks = watchedServers{Locks: s.locks, onTerm: s.failNextNote} })
-		y := b.lock(nameOfInode(1, 2), session.EX, 0)
+		y := b.lock(nameOfInode(1, 2), client.EX, 0)
 		y.wantNoResult()
 		a.withoutDaemon(func() {})
-		y.want(granted, session.EX)
-		b.lock(x.name, session.PR, flagNoQueue).want(notGranted, none)
+		y.want(granted, client.EX)
+		b.lock(x.name, client.PR, flagNoQueue).want(notGranted, none)
 	})
 }
 
@@ -146,17 +147,17 @@ func TestUnwritable_TakenLocksAreReportedAgain(t *testing.T) {
 	runLight(t, func(t *testing.T, c *gulmtest.Cluster, a, b *kernel) {
 		read, _ := excludedInodes(a, b)
 		delayRequests(c, commit)
-		read.convert(session.EX, 0)
+		read.convert(client.EX, 0)
 		a.awaitPhase(rangestate.Settling)
-		reported := map[string]session.Mode{}
+		reported := map[string]client.Mode{}
 		a.inSpace(func(s *Space) {
-			s.locks = watchedServers{Locks: s.locks, onReport: func(x session.InodeLock) { reported[x.Name] = session.Mode(x.Mode) }}
+			s.locks = watchedServers{Locks: s.locks, onReport: func(x locks.InodeLock) { reported[x.Name] = client.Mode(x.Mode) }}
 			s.failNextNote()
 		})
-		read.want(granted, session.EX)
+		read.want(granted, client.EX)
 		a.wantLocal(0)
 		a.inSpace(func(*Space) {
-			if got := reported[read.name]; got != session.PR {
+			if got := reported[read.name]; got != client.PR {
 				t.Errorf("reported in %v, want the mode before the conversion", got)
 			}
 		})
@@ -168,10 +169,10 @@ func TestUnwritable_ManyRequestsWaitWhileLost(t *testing.T) {
 	runLight(t, func(_ *testing.T, c *gulmtest.Cluster, a, _ *kernel) {
 		a.hold(nameOfInode(1, 0))
 		var lost <-chan struct{}
-		a.inSpace(func(s *Space) { lost = s.locks.(*session.KernelSpace).Node().Lost() })
+		a.inSpace(func(s *Space) { lost = s.locks.(interface{ Node() *client.Node }).Node().Lost() })
 		var idle []*lkb
 		for inode := range uint64(40) {
-			idle = append(idle, a.holdIn(nameOfInode(1, 1+inode), session.NL))
+			idle = append(idle, a.holdIn(nameOfInode(1, 1+inode), client.NL))
 		}
 		for _, server := range c.Config.Lock.Servers {
 			c.KillServer(server)
@@ -179,7 +180,7 @@ func TestUnwritable_ManyRequestsWaitWhileLost(t *testing.T) {
 		<-lost
 		defer a.useFile(nil)()
 		for _, x := range idle {
-			x.convert(session.EX, 0)
+			x.convert(client.EX, 0)
 		}
 		idle[0].wantNoResult()
 		a.wantLocal(1 + len(idle))

@@ -4,7 +4,7 @@ import (
 	"hash/fnv"
 	"slices"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // The kernel completes a down-conversion without a reply, so the value block that it writes can be lost with a master. This file
@@ -17,7 +17,7 @@ import (
 // older than a lost log entry.
 
 // writeFlags say what a down-conversion from PW or EX does with the value block.
-const writeFlags = session.Value | session.SpoilValue
+const writeFlags = client.Value | client.SpoilValue
 
 // writeGrant describes the newest grant of PW or EX to a lock.
 type writeGrant struct {
@@ -28,7 +28,7 @@ type writeGrant struct {
 	// number is what the kernel reports once the grant has reached it. It takes a new one only from a grant that reads the block.
 	number uint32
 	// mode is PW or EX while a write may follow or be under way, and NL otherwise.
-	mode session.Mode
+	mode client.Mode
 	// current: the kernel's buffer has had the servers' block since the lock became a writer.
 	current bool
 	// invalid: the servers' block is not valid, so even a write of the same bytes changes it.
@@ -42,8 +42,8 @@ func checksum(value []byte) uint64 {
 }
 
 // nextNumber returns the number of the grant after another one. It is odd for PW and EX, since nothing is noted of a local lock.
-func nextNumber(before uint32, mode session.Mode) uint32 {
-	if mode >= session.PW {
+func nextNumber(before uint32, mode client.Mode) uint32 {
+	if mode >= client.PW {
 		return before&^1 + 3
 	}
 	return before&^1 + 2
@@ -53,20 +53,20 @@ func nextNumber(before uint32, mode session.Mode) uint32 {
 func isWriteNumber(number uint32) bool { return number&1 != 0 }
 
 // numberGrant numbers a grant to a lock that had the mode before, and notes one of PW or EX before the kernel can get it.
-func (s *Space) numberGrant(k *kernelLock, before session.Mode, m *message) {
-	flags := session.Flag(m.flags)
-	if flags&session.Value != 0 && (before < k.mode || before < session.PW) {
+func (s *Space) numberGrant(k *kernelLock, before client.Mode, m *message) {
+	flags := client.Flag(m.flags)
+	if flags&client.Value != 0 && (before < k.mode || before < client.PW) {
 		m.valueNumber = nextNumber(m.valueNumber, k.mode)
 	}
-	if k.mode < session.PW {
+	if k.mode < client.PW {
 		return
 	}
 	g := &k.writer
 	g.mode, g.number = k.mode, m.valueNumber
-	if flags&session.Value != 0 {
+	if flags&client.Value != 0 {
 		g.sum, g.current, g.invalid = checksum(m.extra), true, false
 	}
-	if flags&session.SpoilValue != 0 || session.Status(m.status)&session.ValueNotValid != 0 {
+	if flags&client.SpoilValue != 0 || client.Status(m.status)&client.ValueNotValid != 0 {
 		g.invalid = true
 	}
 	s.noteWriter(k)
@@ -78,7 +78,7 @@ func (s *Space) noteWriter(k *kernelLock) {
 		return
 	}
 	now := there | numbered
-	if k.writer.mode != session.NL {
+	if k.writer.mode != client.NL {
 		if now = writes | numbered; s.locks != nil {
 			k.writer.term = s.locks.Term()
 		}
@@ -91,16 +91,16 @@ func (s *Space) noteWriter(k *kernelLock) {
 }
 
 // changesValue reports whether a release changes the value block. GFS2 writes it with each down-conversion, mostly unchanged.
-func (k *kernelLock) changesValue(flags session.Flag, value []byte) bool {
+func (k *kernelLock) changesValue(flags client.Flag, value []byte) bool {
 	g := &k.writer
-	return k.mode >= session.PW && flags != 0 && (flags != session.Value || checksum(value) != g.sum || g.invalid)
+	return k.mode >= client.PW && flags != 0 && (flags != client.Value || checksum(value) != g.sum || g.invalid)
 }
 
 // beginWrite takes a down-conversion, before the mode changes.
-func (k *kernelLock) beginWrite(flags session.Flag, value []byte) {
+func (k *kernelLock) beginWrite(flags client.Flag, value []byte) {
 	switch g := &k.writer; {
 	case !k.changesValue(flags, value):
-	case flags != session.Value:
+	case flags != client.Value:
 		k.writing, g.invalid = true, true
 	default:
 		k.writing, g.sum, g.current, g.invalid = true, checksum(value), true, false
@@ -113,7 +113,7 @@ func (s *Space) endWrite(k *kernelLock) {
 	if k.writing || k.writer.mode <= k.mode {
 		return
 	}
-	if k.writer.mode = k.mode; k.mode < session.PW {
+	if k.writer.mode = k.mode; k.mode < client.PW {
 		k.writer = writeGrant{}
 	}
 	s.noteWriter(k)
@@ -121,7 +121,7 @@ func (s *Space) endWrite(k *kernelLock) {
 
 // lostWrite is what a down-conversion has done with the value block: nothing, session.Value or session.SpoilValue.
 type lostWrite struct {
-	flags session.Flag
+	flags client.Flag
 	value []byte
 	// term is that of the writeGrant.
 	term uint64
@@ -131,23 +131,23 @@ type lostWrite struct {
 func (s *Space) recoverWrite(k *kernelLock, t *told) (w lostWrite) {
 	g, isNoted := s.formerGrant(k.number)
 	switch {
-	case t.queue == isConverting && !k.isBetween(), k.noted&lowered != 0, k.mode == session.EX, k.noted == gone:
+	case t.queue == isConverting && !k.isBetween(), k.noted&lowered != 0, k.mode == client.EX, k.noted == gone:
 		// The servers have answered a later request, there was no down-conversion, or the lock is local.
 	case !isNoted:
-		if k.noted&writes != 0 || len(t.value) > 0 || session.Flag(t.flags)&writeFlags != 0 {
-			w.flags = session.SpoilValue
+		if k.noted&writes != 0 || len(t.value) > 0 || client.Flag(t.flags)&writeFlags != 0 {
+			w.flags = client.SpoilValue
 		}
 	case g.mode > k.mode && g.number == t.valueNumber:
 		w = g.writeOf(t, s.master.missedWrite(s.id, k.number))
 		w.term = g.term
 	}
 	k.writer = writeGrant{}
-	if k.mode >= session.PW {
+	if k.mode >= client.PW {
 		k.writer = writeGrant{mode: k.mode, number: t.valueNumber, current: g.current || t.flags&flagValue != 0 && t.requested == noMode}
 	}
 	switch {
 	case w.flags != 0: // the note stays until endWrite
-		k.writer.mode = session.EX
+		k.writer.mode = client.EX
 	case g.mode == k.mode:
 		k.writer.sum, k.writer.invalid = g.sum, g.invalid
 	}
@@ -169,21 +169,21 @@ func (s *Space) formerGrant(lock uint32) (g writeGrant, isNoted bool) {
 // writeOf returns what a lock has written that has left the mode of the grant. missed is its newest down-conversion from PW or EX if this
 // master has got that, or else nil. The told flags are only those of the newest request, and the told block is the user's buffer.
 func (g writeGrant) writeOf(t *told, missed *message) lostWrite {
-	if missed != nil && (missed.requested < int32(session.PW) || missed.requested == int32(t.granted)) {
-		if flags := session.Flag(missed.flags) & writeFlags; flags != 0 || session.Mode(missed.granted) == g.mode {
+	if missed != nil && (missed.requested < int32(client.PW) || missed.requested == int32(t.granted)) {
+		if flags := client.Flag(missed.flags) & writeFlags; flags != 0 || client.Mode(missed.granted) == g.mode {
 			return lostWrite{flags: flags, value: missed.extra}
 		}
 	}
-	flags, isSame := session.Flag(t.flags)&writeFlags, checksum(t.value) == g.sum
+	flags, isSame := client.Flag(t.flags)&writeFlags, checksum(t.value) == g.sum
 	switch {
-	case flags == session.Value && len(t.value) > 0 && (t.isIdle() || g.current && !isSame):
-		return lostWrite{flags: session.Value, value: t.value}
+	case flags == client.Value && len(t.value) > 0 && (t.isIdle() || g.current && !isSame):
+		return lostWrite{flags: client.Value, value: t.value}
 	case flags == 0 && len(t.value) == 0: // it has never used the block
 		return lostWrite{}
 	case flags == 0 && isSame && t.isIdle() && t.internal&isUserLock == 0: // each conversion replaces the buffer of a program
 		return lostWrite{}
 	}
-	return lostWrite{flags: session.SpoilValue}
+	return lostWrite{flags: client.SpoilValue}
 }
 
 // isIdle reports whether the newest request of a told lock is complete, and was not canceled.
@@ -191,8 +191,8 @@ func (t *told) isIdle() bool { return t.requested == noMode && t.flags&flagCance
 
 // localValue returns the block of a told lock that was the only one on its resource, or nil unless its newest request has written it.
 func (t *told) localValue() []byte {
-	wasWriter := isWriteNumber(t.valueNumber) && t.granted < int8(session.PW)
-	if !wasWriter || !t.isIdle() || session.Flag(t.flags)&writeFlags != session.Value || len(t.value) == 0 {
+	wasWriter := isWriteNumber(t.valueNumber) && t.granted < int8(client.PW)
+	if !wasWriter || !t.isIdle() || client.Flag(t.flags)&writeFlags != client.Value || len(t.value) == 0 {
 		return nil
 	}
 	return slices.Clone(t.value)
@@ -201,7 +201,7 @@ func (t *told) localValue() []byte {
 // keepMissed keeps a down-conversion from PW or EX that no Space has taken. The kernel sends those that it has made without a connection
 // to the next master, maybe before that has reached a lock server.
 func (m *Master) keepMissed(space uint32, msg message) {
-	if msg.kind != convert || msg.granted < int32(session.PW) || msg.requested >= msg.granted {
+	if msg.kind != convert || msg.granted < int32(client.PW) || msg.requested >= msg.granted {
 		return
 	}
 	m.mu.Lock()

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
@@ -28,29 +28,29 @@ func TestMaster_Writes(t *testing.T) {
 			for i, k := range []*kernel{a, b} {
 				rnd := rand.New(rand.NewPCG(seed, uint64(i)))
 				users.Go(func() {
-					l := k.lock(nameOfInode(1, 77), session.NL, 0)
+					l := k.lock(nameOfInode(1, 77), client.NL, 0)
 					l.result()
 					for range 100 {
-						for _, mode := range []session.Mode{session.PR, session.EX} {
+						for _, mode := range []client.Mode{client.PR, client.EX} {
 							l.convert(mode, flagValue)
-							if r := l.result(); r == deadlock && mode == session.EX {
+							if r := l.result(); r == deadlock && mode == client.EX {
 								break // the other one has read, too
 							} else if r != granted {
 								t.Errorf("result %d", r)
 							}
 							got := strings.TrimRight(string(l.value), "\x00 ")
-							if l.status&uint32(session.ValueNotValid) == 0 && newest > 0 && got != fmt.Sprint(newest) {
+							if l.status&uint32(client.ValueNotValid) == 0 && newest > 0 && got != fmt.Sprint(newest) {
 								t.Errorf("%v: the value is %q, want %d", mode, got, newest)
 							}
 							time.Sleep(time.Duration(rnd.IntN(3000)) * time.Microsecond)
-							if mode == session.EX {
+							if mode == client.EX {
 								newest++
 								l.fill(fmt.Sprint(newest))
 							} else if rnd.IntN(5) == 0 {
 								break // it only reads
 							}
 						}
-						l.convert(session.NL, flagValue)
+						l.convert(client.NL, flagValue)
 						l.result()
 						for len(l.wanted) > 0 {
 							<-l.wanted

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"io"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // The protocol of the kernel's DLM, in little endian. A packet is a header, and a message about a lock or one about a recovery.
@@ -104,7 +104,7 @@ const noMode = -1
 
 // checkModes rejects what is not a mode.
 func checkModes(granted, requested int32) error {
-	if min(granted, requested) < noMode || max(granted, requested) > int32(session.EX) {
+	if min(granted, requested) < noMode || max(granted, requested) > int32(client.EX) {
 		return fmt.Errorf("%w: modes %d and %d", errPacket, granted, requested)
 	}
 	return nil

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
@@ -35,16 +35,16 @@ func TestWithdrawal_EndsAConversionWhereverItWaits(t *testing.T) {
 		for how, withdraw := range map[string]func(*lkb){"cancel": (*lkb).cancel, "exit": (*lkb).forceUnlock} {
 			t.Run(where+", "+how, func(t *testing.T) {
 				runLight(t, func(t *testing.T, cluster *gulmtest.Cluster, a, b *kernel) {
-					x, y := a.holdIn(c.name, session.PR), b.holdIn(c.name, session.PR)
+					x, y := a.holdIn(c.name, client.PR), b.holdIn(c.name, client.PR)
 					if c.isDeadlock {
-						y.convert(session.EX, 0)
+						y.convert(client.EX, 0)
 						<-x.wanted
 					}
 					delayRequests(cluster, commit)
-					x.convert(session.EX, uint32(session.DemoteOnDeadlock))
+					x.convert(client.EX, uint32(client.DemoteOnDeadlock))
 					time.Sleep(commit / 2)
 					withdraw(x)
-					if x.wantIdle(); x.mode() != session.PR {
+					if x.wantIdle(); x.mode() != client.PR {
 						t.Errorf("it has changed to %v", x.mode())
 					}
 				})
@@ -60,7 +60,7 @@ func TestWithdrawal_OfALookupFreesItsNumber(t *testing.T) {
 			a.hold("first") // the model begins every second lock with a lookup
 			b.hold(name)
 			var x *lkb
-			withSlowServers(c, func() { x = a.lock(name, session.EX, 0) })
+			withSlowServers(c, func() { x = a.lock(name, client.EX, 0) })
 			x.cancel()
 			a.restart(2)
 			x.want(canceled, none)
@@ -72,9 +72,9 @@ func TestWithdrawal_OfALookupFreesItsNumber(t *testing.T) {
 // The next process has to find the lock, since the servers still have it.
 func TestUnlock_WithoutASessionIsNotAnswered(t *testing.T) {
 	runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
-		x := a.holdIn("x", session.PR)
-		var node *session.Node
-		a.inSpace(func(s *Space) { node = s.locks.(*session.KernelSpace).Node() })
+		x := a.holdIn("x", client.PR)
+		var node *client.Node
+		a.inSpace(func(s *Space) { node = s.locks.(interface{ Node() *client.Node }).Node() })
 		if err := node.Close(); err != nil {
 			t.Error(err)
 		}
@@ -87,7 +87,7 @@ func TestUnlock_WithoutASessionIsNotAnswered(t *testing.T) {
 func TestRestart_RepeatedWriteIsNoLongerNoted(t *testing.T) {
 	runLight(t, func(_ *testing.T, _ *gulmtest.Cluster, a, _ *kernel) {
 		x := a.hold("x")
-		a.losing(func() { x.write("new", session.NL) })
+		a.losing(func() { x.write("new", client.NL) })
 		time.Sleep(time.Second)
 		a.wantNoted(x.id, there)
 	})
@@ -95,7 +95,7 @@ func TestRestart_RepeatedWriteIsNoLongerNoted(t *testing.T) {
 
 // A recovery would drop the cancel of such a conversion if the kernel had queued it.
 func TestQueued_NotToldOfAForgottenMode(t *testing.T) {
-	for held, want := range map[int32]int{int32(session.PR): 1, noMode: 0} {
+	for held, want := range map[int32]int{int32(client.PR): 1, noMode: 0} {
 		s := &Space{}
 		s.noteQueued(&kernelLock{newest: asked{granted: held}, tasks: []task{{kind: convert, answer: convertReply}}})
 		if len(s.unsent) != want {
@@ -107,13 +107,13 @@ func TestQueued_NotToldOfAForgottenMode(t *testing.T) {
 // Only the conversion that has closed a cycle gives up its mode. One that was already waiting keeps it.
 func TestQueued_ConversionKeepsItsModeInADeadlock(t *testing.T) {
 	runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		x := a.holdIn("x", session.PR)
-		b.holdIn("x", session.PR)
-		x.convert(session.CW, 0)
+		x := a.holdIn("x", client.PR)
+		b.holdIn("x", client.PR)
+		x.convert(client.CW, 0)
 		x.wantNoResult()
 		a.inSpace(func(s *Space) {
 			k := s.byNumber[x.id]
-			if s.end(k, session.ErrDeadlock); k.marks&lowered != 0 {
+			if s.end(k, client.ErrDeadlock); k.marks&lowered != 0 {
 				t.Error("it is lowered to CR")
 			}
 		})
@@ -127,7 +127,7 @@ func TestOpenTry_OnlyTheFirstTryOfGFS2Waits(t *testing.T) {
 		"new lock":       func(k *kernelLock) { k.tasks[0].kind = request },
 		"silent try":     func(k *kernelLock) { k.tasks[0].flags = flagNoQueue },
 		"second try":     func(k *kernelLock) { k.tasks[0].tries = 1 },
-		"holds a mode":   func(k *kernelLock) { k.mode = session.PR },
+		"holds a mode":   func(k *kernelLock) { k.mode = client.PR },
 		"another lock":   func(k *kernelLock) { k.name = nameOfInode(1, 1) },
 		"of application": func(k *kernelLock) { k.newest.internal = isUserLock },
 	} {
@@ -140,21 +140,21 @@ func TestOpenTry_OnlyTheFirstTryOfGFS2Waits(t *testing.T) {
 
 func TestOpenTry_LimitCancelsNoLaterRequest(t *testing.T) {
 	runLight(t, func(t *testing.T, _ *gulmtest.Cluster, a, b *kernel) {
-		reader := b.holdIn(nameOfInode(0, ranges.InodeRanges*ranges.RangeInodes), session.PR) // beyond all delegations
-		deleter, began := a.holdIn(reader.name, session.NL), time.Now()
-		deleter.convert(session.EX, uint32(notifyingTry))
+		reader := b.holdIn(nameOfInode(0, ranges.InodeRanges*ranges.RangeInodes), client.PR) // beyond all delegations
+		deleter, began := a.holdIn(reader.name, client.NL), time.Now()
+		deleter.convert(client.EX, uint32(notifyingTry))
 		<-reader.wanted
 		time.Sleep(time.Millisecond)
-		reader.change(session.NL, 0)
-		deleter.want(granted, session.EX)
-		deleter.change(session.PR, 0)
-		reader.change(session.PR, 0)
-		deleter.convert(session.EX, 0)
+		reader.change(client.NL, 0)
+		deleter.want(granted, client.EX)
+		deleter.change(client.PR, 0)
+		reader.change(client.PR, 0)
+		deleter.convert(client.EX, 0)
 		if took := time.Since(began); took >= openTryWait {
 			t.Errorf("the second request comes too late for this test, after %v", took)
 		}
 		deleter.wantNoResult()
 		reader.release()
-		deleter.want(granted, session.EX)
+		deleter.want(granted, client.EX)
 	})
 }

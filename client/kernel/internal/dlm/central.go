@@ -8,8 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/central"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/timing"
 )
@@ -17,8 +18,8 @@ import (
 // cluster returns the lock servers as the kernel's DLM is to see them.
 func (c *Controller) cluster() Servers { return c.clusterFor(c.dlm()) }
 
-func (c *Controller) clusterFor(dlm session.KernelDLM) Servers {
-	if dlm == session.DLMOfServers {
+func (c *Controller) clusterFor(dlm machine.KernelDLM) Servers {
+	if dlm == machine.DLMOfServers {
 		return centralServers{c.servers, c}
 	}
 	return c.servers
@@ -32,9 +33,9 @@ type centralServers struct {
 }
 
 // Nodes implements Servers.
-func (c centralServers) Nodes(ctx context.Context) ([]session.NodeInfo, error) {
+func (c centralServers) Nodes(ctx context.Context) ([]client.NodeInfo, error) {
 	nodes, err := c.Servers.Nodes(ctx)
-	all := []session.NodeInfo{{Number: central.Number, Addresses: []string{central.Address(central.Number).String()}}}
+	all := []client.NodeInfo{{Number: central.Number, Addresses: []string{central.Address(central.Number).String()}}}
 	for _, n := range nodes {
 		n.Number += central.Number
 		n.Addresses = []string{central.Address(n.Number).String()}
@@ -44,7 +45,7 @@ func (c centralServers) Nodes(ctx context.Context) ([]session.NodeInfo, error) {
 }
 
 // JoinViews implements Servers.
-func (c centralServers) JoinViews(ctx context.Context, name string, how session.JoinOptions) (Views, error) {
+func (c centralServers) JoinViews(ctx context.Context, name string, how client.JoinOptions) (Views, error) {
 	const longestValue = 64 // OCFS2 and Cluster MD have them
 	space, err := c.controller.Master.Open(name, ID(name))
 	if err != nil {
@@ -65,7 +66,7 @@ func (c centralServers) JoinViews(ctx context.Context, name string, how session.
 // listen takes the kernel's connections to the members that an earlier process has played. Without them the kernel tries again
 // without a pause, and the machine is slow.
 func (c *Controller) listen() {
-	if c.notes.Own.DLM != session.DLMOfServers {
+	if c.notes.Own.DLM != machine.DLMOfServers {
 		return
 	}
 	for _, note := range c.notes.Lockspaces {
@@ -91,14 +92,14 @@ type centralViews struct {
 	space      *central.Space
 	controller *Controller
 	own        int
-	onView     func(session.View)
+	onView     func(machine.View)
 
 	// told has an element since the first view has come.
 	told chan struct{}
 
 	// mu guards the rest, and the order in which phases begin. A stop holds it while it waits for the kernel.
 	mu     timing.Turnstile
-	newest session.View
+	newest machine.View
 	// since is the Joined of the master. With each new value the kernel takes it for a new member, and tells its locks.
 	since uint64
 	slots map[int]int // of the newest view
@@ -114,16 +115,16 @@ const masterSlot = 191
 const startsPerView = 1 << 10
 
 // EnterViews implements Views.
-func (c *centralViews) EnterViews(ctx context.Context, onView func(session.View)) error {
+func (c *centralViews) EnterViews(ctx context.Context, onView func(machine.View)) error {
 	c.onView = onView
-	err := c.Views.EnterViews(ctx, func(v session.View) {
-		for _, members := range [][]session.ViewMember{v.Members, v.Gone} {
+	err := c.Views.EnterViews(ctx, func(v machine.View) {
+		for _, members := range [][]machine.ViewMember{v.Members, v.Gone} {
 			for i := range members {
 				members[i].Number += central.Number
 			}
 		}
 		slots := assignSlots(&v)
-		v.Members = slices.Insert(v.Members, 0, session.ViewMember{Number: central.Number, Incarnation: 1, Journal: session.NoJournal})
+		v.Members = slices.Insert(v.Members, 0, machine.ViewMember{Number: central.Number, Incarnation: 1, Journal: machine.NoJournal})
 		for number := range slots {
 			if number != c.own {
 				c.controller.play(number)
@@ -131,7 +132,7 @@ func (c *centralViews) EnterViews(ctx context.Context, onView func(session.View)
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.alone && v.Number == c.newest.Number && v.Phase == session.ViewReady { // the servers repeat it after a reconnect
+		if c.alone && v.Number == c.newest.Number && v.Phase == machine.ViewReady { // the servers repeat it after a reconnect
 			c.newest = v
 			return
 		}
@@ -147,20 +148,20 @@ func (c *centralViews) EnterViews(ctx context.Context, onView func(session.View)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	if err := c.RenewViews(ctx); !errors.Is(err, session.ErrNoLockspace) {
+	if err := c.RenewViews(ctx); !errors.Is(err, client.ErrNoLockspace) {
 		return err
 	}
 	return nil // the leave that the former process began has ended
 }
 
 // enterPhase lets the controller do what a phase asks for. generation is the number of the start. The caller holds mu.
-func (c *centralViews) enterPhase(v session.View, generation uint32) {
+func (c *centralViews) enterPhase(v machine.View, generation uint32) {
 	switch v.Phase {
-	case session.ViewStopping:
+	case machine.ViewStopping:
 		if c.space.Stop(); c.space.HasFormer() {
 			c.since++
 		}
-	case session.ViewStarting:
+	case machine.ViewStarting:
 		c.controller.noteGeneration(c.name, generation)
 		c.space.Prepare(generation, c.slots)
 	}
@@ -183,32 +184,32 @@ func (c *centralViews) restartAlone() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	v := c.newest
-	isMounting := slices.ContainsFunc(v.Members, func(m session.ViewMember) bool { return m.Number != central.Number && !m.Confirmed })
-	if v.Phase != session.ViewReady || isMounting || (c.controller.generation(c.name)+1)%startsPerView == 0 {
+	isMounting := slices.ContainsFunc(v.Members, func(m machine.ViewMember) bool { return m.Number != central.Number && !m.Confirmed })
+	if v.Phase != machine.ViewReady || isMounting || (c.controller.generation(c.name)+1)%startsPerView == 0 {
 		return false
 	}
 	c.alone = true
-	v.Phase = session.ViewStopping
+	v.Phase = machine.ViewStopping
 	c.enterPhase(v, 0)
 	return true
 }
 
 // ConfirmView implements Views. The others learn the journal before any kernel starts with it.
-func (c *centralViews) ConfirmView(ctx context.Context, v session.View, told int) error {
+func (c *centralViews) ConfirmView(ctx context.Context, v machine.View, told int) error {
 	if _, marked := names.UnmarkJournal(told); marked {
 		return c.Views.ConfirmView(ctx, v, told)
 	}
 	c.mu.Lock()
 	journal := c.slots[c.own] - 1
-	if !c.alone || v.Phase == session.ViewReady {
+	if !c.alone || v.Phase == machine.ViewReady {
 		c.mu.Unlock()
 		return c.Views.ConfirmView(ctx, v, journal)
 	}
 	defer c.mu.Unlock()
 	switch v.Phase {
-	case session.ViewStopping:
+	case machine.ViewStopping:
 		v = c.newest
-		v.Phase = session.ViewStarting
+		v.Phase = machine.ViewStarting
 		c.enterPhase(v, c.controller.generation(c.name)+1)
 	default:
 		c.alone = false
@@ -235,7 +236,7 @@ func (s *space) hideOwnEntry() error {
 	defer s.mu.Unlock()
 	own := s.notes.Own.Number
 	i := slices.IndexFunc(s.note.Members, func(m member) bool { return m.Number == own })
-	if s.notes.Own.DLM != session.DLMOfServers || !strings.HasPrefix(s.name, "lvm_") || len(s.note.Members) > 2 || i < 0 {
+	if s.notes.Own.DLM != machine.DLMOfServers || !strings.HasPrefix(s.name, "lvm_") || len(s.note.Members) > 2 || i < 0 {
 		return nil
 	}
 	s.note.Members = slices.Delete(s.note.Members, i, i+1)
@@ -270,17 +271,17 @@ func (c *Controller) noteGeneration(name string, generation uint32) {
 //
 // Nodes of two releases must agree, so the rule cannot change: a member gets either the slot that it would get if those were skipped, or one
 // that no member would get then.
-func assignSlots(v *session.View) map[int]int {
+func assignSlots(v *machine.View) map[int]int {
 	used := map[int]bool{masterSlot: true}
 	for _, m := range slices.Concat(v.Members, v.Gone) {
-		if journal := journalOf(m); journal != session.NoJournal {
+		if journal := journalOf(m); journal != machine.NoJournal {
 			used[journal+1] = true
 		}
 	}
 	slots := map[int]int{central.Number: masterSlot}
 	for _, m := range v.Members {
 		at := journalOf(m) + 1
-		if journalOf(m) == session.NoJournal {
+		if journalOf(m) == machine.NoJournal {
 			for at = 1; used[at]; at++ {
 			}
 			used[at] = true
@@ -293,17 +294,17 @@ func assignSlots(v *session.View) map[int]int {
 
 // reuseSlots pairs the last new members with the lowest slots of failed ones. A view that is repeated after some members have
 // told their journals gives the same pairs.
-func reuseSlots(v *session.View, slots map[int]int) {
+func reuseSlots(v *machine.View, slots map[int]int) {
 	listed := v.Number
-	if v.Phase == session.ViewStopping {
+	if v.Phase == machine.ViewStopping {
 		listed--
 	}
-	isNew := func(m session.ViewMember) bool { return m.Joined == listed || journalOf(m) == session.NoJournal }
+	isNew := func(m machine.ViewMember) bool { return m.Joined == listed || journalOf(m) == machine.NoJournal }
 	var free []int
 	for _, gone := range v.Gone {
 		journal := journalOf(gone)
-		isKept := slices.ContainsFunc(v.Members, func(m session.ViewMember) bool { return !isNew(m) && journalOf(m) == journal })
-		if journal != session.NoJournal && !isKept && !slices.Contains(free, journal+1) {
+		isKept := slices.ContainsFunc(v.Members, func(m machine.ViewMember) bool { return !isNew(m) && journalOf(m) == journal })
+		if journal != machine.NoJournal && !isKept && !slices.Contains(free, journal+1) {
 			free = append(free, journal+1)
 		}
 	}
@@ -312,7 +313,7 @@ func reuseSlots(v *session.View, slots map[int]int) {
 		if !isNew(m) || len(free) == 0 {
 			continue
 		}
-		if journalOf(m) == session.NoJournal && !slices.Contains(slices.Collect(maps.Values(slots)), free[0]) {
+		if journalOf(m) == machine.NoJournal && !slices.Contains(slices.Collect(maps.Values(slots)), free[0]) {
 			slots[m.Number] = min(slots[m.Number], free[0])
 		}
 		free = free[1:]

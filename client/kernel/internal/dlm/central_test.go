@@ -11,58 +11,59 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/central"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/names"
 )
 
 // TestCentral_Slots: a member keeps its journal, and a new one gets the lowest that no other has.
 func TestCentral_Slots(t *testing.T) {
-	member := func(number, journal int) session.ViewMember {
-		return session.ViewMember{Number: number, Journal: journal}
+	member := func(number, journal int) machine.ViewMember {
+		return machine.ViewMember{Number: number, Journal: journal}
 	}
 	for what, c := range map[string]struct {
-		view session.View
+		view machine.View
 		want map[int]int
 	}{
-		"first mount": {session.View{Members: []session.ViewMember{member(4, session.NoJournal)}}, map[int]int{1: masterSlot, 4: 1}},
+		"first mount": {machine.View{Members: []machine.ViewMember{member(4, machine.NoJournal)}}, map[int]int{1: masterSlot, 4: 1}},
 		"two at once": {
-			session.View{Members: []session.ViewMember{member(2, session.NoJournal), member(3, 0), member(5, session.NoJournal)}},
+			machine.View{Members: []machine.ViewMember{member(2, machine.NoJournal), member(3, 0), member(5, machine.NoJournal)}},
 			map[int]int{1: masterSlot, 2: 2, 3: 1, 5: 3},
 		},
 		"after a withdrawal": {
-			session.View{Members: []session.ViewMember{member(2, names.MarkJournal(2)), member(6, session.NoJournal)}, Gone: []session.ViewMember{member(3, names.MarkJournal(0))}},
+			machine.View{Members: []machine.ViewMember{member(2, names.MarkJournal(2)), member(6, machine.NoJournal)}, Gone: []machine.ViewMember{member(3, names.MarkJournal(0))}},
 			map[int]int{1: masterSlot, 2: 3, 6: 1},
 		},
 		"after a failure": {
-			session.View{Members: []session.ViewMember{member(2, 2), member(6, session.NoJournal)}, Gone: []session.ViewMember{member(3, 0)}},
+			machine.View{Members: []machine.ViewMember{member(2, 2), member(6, machine.NoJournal)}, Gone: []machine.ViewMember{member(3, 0)}},
 			map[int]int{1: masterSlot, 2: 3, 6: 1},
 		},
 		"two after a failure, which get 3 and 4 in release 0.2.0": {
-			session.View{Members: []session.ViewMember{member(2, 1), member(5, session.NoJournal), member(6, session.NoJournal)}, Gone: []session.ViewMember{member(3, 0)}},
+			machine.View{Members: []machine.ViewMember{member(2, 1), member(5, machine.NoJournal), member(6, machine.NoJournal)}, Gone: []machine.ViewMember{member(3, 0)}},
 			map[int]int{1: masterSlot, 2: 2, 5: 3, 6: 1},
 		},
 		"a daemon of release 0.2.0 has told its journal": {
-			session.View{
-				Number: 9, Gone: []session.ViewMember{member(2, 0), member(3, 1)},
-				Members: []session.ViewMember{member(4, session.NoJournal), member(5, session.NoJournal), {Number: 6, Journal: 4, Joined: 9}},
+			machine.View{
+				Number: 9, Gone: []machine.ViewMember{member(2, 0), member(3, 1)},
+				Members: []machine.ViewMember{member(4, machine.NoJournal), member(5, machine.NoJournal), {Number: 6, Journal: 4, Joined: 9}},
 			},
 			map[int]int{1: masterSlot, 4: 3, 5: 2, 6: 5},
 		},
 		"the same, and the view is superseded": {
-			session.View{
-				Number: 10, Phase: session.ViewStopping, Gone: []session.ViewMember{member(2, 0), member(3, 1)},
-				Members: []session.ViewMember{member(4, session.NoJournal), member(5, session.NoJournal), {Number: 6, Journal: 4, Joined: 9}},
+			machine.View{
+				Number: 10, Phase: machine.ViewStopping, Gone: []machine.ViewMember{member(2, 0), member(3, 1)},
+				Members: []machine.ViewMember{member(4, machine.NoJournal), member(5, machine.NoJournal), {Number: 6, Journal: 4, Joined: 9}},
 			},
 			map[int]int{1: masterSlot, 4: 3, 5: 2, 6: 5},
 		},
 		"the standby has the lowest number": {
-			session.View{Number: 9, Members: []session.ViewMember{member(2, session.NoJournal), member(4, 0)}, Gone: []session.ViewMember{member(3, 1)}},
+			machine.View{Number: 9, Members: []machine.ViewMember{member(2, machine.NoJournal), member(4, 0)}, Gone: []machine.ViewMember{member(3, 1)}},
 			map[int]int{1: masterSlot, 2: 2, 4: 1},
 		},
 		"the standby has told its journal": {
-			session.View{Members: []session.ViewMember{member(2, 1), member(5, session.NoJournal), member(6, 0)}, Gone: []session.ViewMember{member(3, 0)}},
+			machine.View{Members: []machine.ViewMember{member(2, 1), member(5, machine.NoJournal), member(6, 0)}, Gone: []machine.ViewMember{member(3, 0)}},
 			map[int]int{1: masterSlot, 2: 2, 5: 3, 6: 1},
 		},
 	} {
@@ -75,19 +76,19 @@ func TestCentral_Slots(t *testing.T) {
 // settledViews are the lock servers' views of a lockspace that does not change.
 type settledViews struct {
 	Views
-	view               session.View
+	view               machine.View
 	confirmed, renewed int
 	renewErr           error
-	onView             func(session.View)
+	onView             func(machine.View)
 }
 
-func (s *settledViews) EnterViews(_ context.Context, onView func(session.View)) error {
+func (s *settledViews) EnterViews(_ context.Context, onView func(machine.View)) error {
 	s.onView = onView
 	time.AfterFunc(10*time.Millisecond, func() { onView(s.view) }) // it does not wait for the call
 	return nil
 }
 
-func (s *settledViews) ConfirmView(context.Context, session.View, int) error {
+func (s *settledViews) ConfirmView(context.Context, machine.View, int) error {
 	s.confirmed++
 	return nil
 }
@@ -102,13 +103,13 @@ func (s *settledViews) RenewViews(context.Context) error {
 func TestCentral_NewMaster(t *testing.T) {
 	for what, c := range map[string]struct {
 		isMounted bool
-		want      []session.ViewPhase
+		want      []machine.ViewPhase
 		renewed   int
 		renewErr  error
 	}{
-		"mounted":        {true, []session.ViewPhase{session.ViewReady, session.ViewStopping, session.ViewStarting, session.ViewReady}, 0, nil},
-		"mounting":       {false, []session.ViewPhase{session.ViewReady}, 1, nil},
-		"left meanwhile": {false, []session.ViewPhase{session.ViewReady}, 1, session.ErrNoLockspace},
+		"mounted":        {true, []machine.ViewPhase{machine.ViewReady, machine.ViewStopping, machine.ViewStarting, machine.ViewReady}, 0, nil},
+		"mounting":       {false, []machine.ViewPhase{machine.ViewReady}, 1, nil},
+		"left meanwhile": {false, []machine.ViewPhase{machine.ViewReady}, 1, client.ErrNoLockspace},
 	} {
 		t.Run(what, func(t *testing.T) {
 			master := central.New(central.Config{
@@ -127,16 +128,16 @@ func TestCentral_NewMaster(t *testing.T) {
 				Config: Config{Master: master, Log: slog.New(slog.DiscardHandler)},
 				notes:  &notes{Lockspaces: map[string]*spaceNote{"data": {Generation: 3*startsPerView + 5}}},
 			}
-			servers := &settledViews{view: session.View{Number: 3, Phase: session.ViewReady, Members: []session.ViewMember{{Number: 1, Confirmed: true}, {Number: 2, Confirmed: c.isMounted}}}}
+			servers := &settledViews{view: machine.View{Number: 3, Phase: machine.ViewReady, Members: []machine.ViewMember{{Number: 1, Confirmed: true}, {Number: 2, Confirmed: c.isMounted}}}}
 			servers.renewErr = c.renewErr
 			views := &centralViews{Views: servers, name: "data", space: space, controller: controller, own: 2, since: 9, told: make(chan struct{}, 1)}
 
-			var phases []session.ViewPhase
-			if err := views.EnterViews(t.Context(), func(v session.View) { phases = append(phases, v.Phase) }); err != nil {
+			var phases []machine.ViewPhase
+			if err := views.EnterViews(t.Context(), func(v machine.View) { phases = append(phases, v.Phase) }); err != nil {
 				t.Fatal(err)
 			}
-			for i := 1; i < len(phases) && phases[i] != session.ViewReady; i++ {
-				if err := views.ConfirmView(t.Context(), session.View{Number: 3, Phase: phases[i]}, 0); err != nil {
+			for i := 1; i < len(phases) && phases[i] != machine.ViewReady; i++ {
+				if err := views.ConfirmView(t.Context(), machine.View{Number: 3, Phase: phases[i]}, 0); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -154,7 +155,7 @@ func TestCentral_NewMaster(t *testing.T) {
 func TestCentral_ListensAtOnce(t *testing.T) {
 	dir := t.TempDir()
 	before := &notes{
-		Own: own{Number: 2, DLM: session.DLMOfServers}, Lockspaces: map[string]*spaceNote{"data": {Members: []member{{Number: 1}, {Number: 2}, {Number: 4}}}},
+		Own: own{Number: 2, DLM: machine.DLMOfServers}, Lockspaces: map[string]*spaceNote{"data": {Members: []member{{Number: 1}, {Number: 2}, {Number: 4}}}},
 	}
 	if err := before.save(dir); err != nil {
 		t.Fatal(err)

@@ -13,9 +13,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/central"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/machine"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -40,13 +41,13 @@ type Servers interface {
 	// Expiry is the time after which the servers expire a silent node.
 	Expiry() time.Duration
 	// Nodes returns all nodes of the cluster.
-	Nodes(ctx context.Context) ([]session.NodeInfo, error)
+	Nodes(ctx context.Context) ([]client.NodeInfo, error)
 	// JoinViews joins the lockspace for one of the kernel, also if the process before has joined it.
-	JoinViews(ctx context.Context, name string, how session.JoinOptions) (Views, error)
+	JoinViews(ctx context.Context, name string, how client.JoinOptions) (Views, error)
 	// KernelDLM returns how the kernels share their locks, 0 while that is not known.
-	KernelDLM() session.KernelDLM
+	KernelDLM() machine.KernelDLM
 	// ShowSilentPeers tells which members do not answer.
-	ShowSilentPeers(peers []session.SilentPeer)
+	ShowSilentPeers(peers []machine.SilentPeer)
 	// ShowKernelUses says for what the machine uses lockspaces, by lockspace, and whether one is a GFS2 whose rename can crash.
 	ShowKernelUses(uses map[string]string, oldGFS2 bool)
 	// ShowKernelStorage says which journals and legs the kernel has, by lockspace.
@@ -59,8 +60,8 @@ type Servers interface {
 
 // Views is a lockspace of the lock servers; see session.Lockspace.
 type Views interface {
-	EnterViews(ctx context.Context, onView func(session.View)) error
-	ConfirmView(ctx context.Context, v session.View, journal int) error
+	EnterViews(ctx context.Context, onView func(machine.View)) error
+	ConfirmView(ctx context.Context, v machine.View, journal int) error
 	LeaveViews(ctx context.Context, withdrawn bool) error
 	Leave(ctx context.Context) error
 	RenewViews(ctx context.Context) error
@@ -79,7 +80,7 @@ type Config struct {
 	// Waits gets what operators should see in the status; it may be nil.
 	Waits *nodewait.List
 	// OnProtocol is called before the kernel's first mount with a protocol. It may be nil, and must not block.
-	OnProtocol func(session.KernelDLM)
+	OnProtocol func(machine.KernelDLM)
 	// PanicOnOops: kernel.panic_on_oops is set before a lockspace is joined or taken over.
 	PanicOnOops bool
 	Log         *slog.Logger
@@ -141,7 +142,7 @@ func (c *Controller) Start(servers Servers) {
 	c.takeOver()
 	c.tasks.Go(c.watchPeers)
 	c.tasks.Go(c.watchUses)
-	states := make(chan []session.NodeInfo)
+	states := make(chan []client.NodeInfo)
 	c.tasks.Go(func() { c.watchShutdown(states) })
 	c.tasks.Go(func() {
 		for {
@@ -476,7 +477,7 @@ func (c *Controller) leave(name string, withdrawn bool) {
 // follow starts what follows a lockspace until it is left. The caller holds mu.
 func (c *Controller) follow(name string) {
 	c.setPanicOnOops()
-	s := &space{Controller: c, name: name, note: c.notes.Lockspaces[name], news: make(chan struct{}, 1), ended: make(chan struct{}), toldJournal: session.NoJournal}
+	s := &space{Controller: c, name: name, note: c.notes.Lockspaces[name], news: make(chan struct{}, 1), ended: make(chan struct{}), toldJournal: machine.NoJournal}
 	c.spaces[name] = s
 	c.publish()
 	c.tasks.Go(s.run)

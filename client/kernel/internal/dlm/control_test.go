@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/names"
 )
@@ -103,7 +103,7 @@ func TestController_journalIsKnownLate(t *testing.T) {
 		m.files[dir+"/lock_module/jid"], m.files[dir+"/fsname"] = "0", "c:data"
 		w.startAll()
 		m.mount("data")
-		w.checkJournal("data", session.NoJournal)
+		w.checkJournal("data", machine.NoJournal)
 
 		w.mu.Lock()
 		m.files[dir+"/lock_module/jid"], m.files[dir+"/fsname"] = "2", "c:data.2"
@@ -117,7 +117,7 @@ func (w *world) checkJournal(name string, want int) {
 	time.Sleep(5 * time.Second)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if v := w.groups[names.KernelLockspace(name)].view; v.Phase != session.ViewReady || v.Members[0].Journal != want {
+	if v := w.groups[names.KernelLockspace(name)].view; v.Phase != machine.ViewReady || v.Members[0].Journal != want {
 		w.t.Errorf("view %+v, want it ready with journal %d", v, want)
 	}
 }

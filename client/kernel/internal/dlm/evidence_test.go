@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/timing"
 )
 
@@ -50,12 +50,12 @@ func (k cannedKernel) controller() *Controller {
 // silenceRecorder keeps the newest report.
 type silenceRecorder struct {
 	Servers
-	report []session.SilentPeer
+	report []machine.SilentPeer
 }
 
-func (*silenceRecorder) KernelDLM() session.KernelDLM { return 0 }
+func (*silenceRecorder) KernelDLM() machine.KernelDLM { return 0 }
 
-func (s *silenceRecorder) ShowSilentPeers(report []session.SilentPeer) { s.report = report }
+func (s *silenceRecorder) ShowSilentPeers(report []machine.SilentPeer) { s.report = report }
 
 func TestEvidence_OfASilentPeer(t *testing.T) {
 	for name, k := range map[string]cannedKernel{
@@ -70,7 +70,7 @@ func TestEvidence_OfASilentPeer(t *testing.T) {
 			defer c.cancel()
 			c.servers = recorder
 			c.watchPeers()
-			if slices.ContainsFunc(recorder.report, func(p session.SilentPeer) bool { return p.Silent > 0 }) != (name == "silent") {
+			if slices.ContainsFunc(recorder.report, func(p machine.SilentPeer) bool { return p.Silent > 0 }) != (name == "silent") {
 				t.Errorf("%s: reports %+v", name, recorder.report)
 			}
 		})

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/names"
 )
 
@@ -96,7 +96,7 @@ func TestPaths_RestartDuringCancel(t *testing.T) {
 		time.AfterFunc(time.Second, slow.daemon.Close)
 		time.AfterFunc(joiner.daemon.joinTimeout(), func() {
 			joiner.change(func() {
-				if g := w.groups[names.KernelLockspace("a")]; g.view.Phase != session.ViewStopping || g.leaving[3] == nil {
+				if g := w.groups[names.KernelLockspace("a")]; g.view.Phase != machine.ViewStopping || g.leaving[3] == nil {
 					t.Errorf("node 3 is not leaving view %+v", g.view)
 				}
 			})

@@ -8,18 +8,18 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // absentServers answer no join until back is closed.
 type absentServers struct {
-	*machine
+	*testMachine
 	back chan struct{}
 }
 
-func (s absentServers) JoinViews(ctx context.Context, name string, how session.JoinOptions) (Views, error) {
+func (s absentServers) JoinViews(ctx context.Context, name string, how client.JoinOptions) (Views, error) {
 	<-s.back
-	return s.machine.JoinViews(ctx, name, how)
+	return s.testMachine.JoinViews(ctx, name, how)
 }
 
 func TestHolds_FromTheAnswerToTheUnmount(t *testing.T) {

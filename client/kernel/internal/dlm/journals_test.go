@@ -28,7 +28,7 @@ func asksFor(journal int) string {
 }
 
 // bootWithLog returns a machine that has mounted c:data with journal 0, and logged these lines.
-func bootWithLog(t *testing.T, lines ...string) *machine {
+func bootWithLog(t *testing.T, lines ...string) *testMachine {
 	t.Helper()
 	w := newWorld(t, 1)
 	w.startAll()
@@ -44,7 +44,7 @@ func bootWithLog(t *testing.T, lines ...string) *machine {
 }
 
 // blockGFS2 sets the file block, logs lines, and gives the daemon a poll.
-func (m *machine) blockGFS2(value string, lines ...string) {
+func (m *testMachine) blockGFS2(value string, lines ...string) {
 	m.change(func() {
 		m.files[gfs2+"/c:data/lock_module/block"] = value
 		m.log = append(m.log, lines...)
@@ -53,7 +53,7 @@ func (m *machine) blockGFS2(value string, lines ...string) {
 }
 
 // restartWithoutLog starts the next daemon after the kernel's log has been overwritten.
-func (m *machine) restartWithoutLog() {
+func (m *testMachine) restartWithoutLog() {
 	m.daemon.Close()
 	m.change(func() { m.log, m.storage = nil, nil })
 	m.start()

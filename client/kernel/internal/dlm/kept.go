@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/names"
 )
@@ -33,7 +33,7 @@ func (s *space) awaitedPeers() (numbers []int) {
 }
 
 // hasFailedPeer reports whether the entry of a member in comms is still to be removed. The caller holds mu.
-func (c *Controller) hasFailedPeer(m session.ViewMember) bool {
+func (c *Controller) hasFailedPeer(m machine.ViewMember) bool {
 	p := c.notes.Peers[m.Number]
 	return p != nil && p.Failed && p.Incarnation == m.Incarnation
 }
@@ -73,7 +73,7 @@ func (c *Controller) entryWaits() map[nodewait.Key]string {
 	for _, s := range c.spaces {
 		for _, m := range s.blockedMembers() {
 			if keeper := c.keeperOf(m.Number); keeper != "" {
-				waits[spaceWait(session.WaitRecovery, s.name, causeEntry)] = fmt.Sprintf(
+				waits[spaceWait(machine.WaitRecovery, s.name, causeEntry)] = fmt.Sprintf(
 					"lockspace %s has to recover from the failure of node %s first", names.KernelLockspace(keeper), m.Node)
 			}
 		}
@@ -82,7 +82,7 @@ func (c *Controller) entryWaits() map[nodewait.Key]string {
 }
 
 // blockedMembers returns the former and new members whose entries in comms are still to be removed or replaced. The caller holds mu.
-func (s *space) blockedMembers() (blocked []session.ViewMember) {
+func (s *space) blockedMembers() (blocked []machine.ViewMember) {
 	v, awaited := s.view(), s.awaitedPeers()
 	for _, m := range v.Gone {
 		if s.note.Run == stopped && slices.Contains(awaited, m.Number) {

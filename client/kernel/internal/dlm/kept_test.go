@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 )
 
 // failWhileJoining crashes node 2 in its first recovery of lockspace a, and node 3 in its first one of b. The other kernels have
@@ -22,7 +22,7 @@ func (w *world) failWhileJoining() {
 func (w *world) stallJoins() {
 	m := w.machines[1]
 	time.Sleep(time.Second)
-	m.change(func() { w.lag = func(*machine) time.Duration { return time.Second } })
+	m.change(func() { w.lag = func(*testMachine) time.Duration { return time.Second } })
 	w.machines[2].ask("a", "online")
 	w.machines[3].ask("b", "online")
 	time.Sleep(enterPause)
@@ -86,12 +86,12 @@ func TestKept_LongCycle(t *testing.T) {
 		"older incarnation": func(s *space) { s.gone[0].Incarnation = 0 },
 		"cycle of others":   func(s *space) { s.gone[0].Number = 1 },
 	} {
-		c := &Controller{servers: &machine{}, notes: &notes{Peers: map[int]*peer{}}, spaces: map[string]*space{}} // without a session it saves nothing
+		c := &Controller{servers: &testMachine{}, notes: &notes{Peers: map[int]*peer{}}, spaces: map[string]*space{}} // without a session it saves nothing
 		for i, name := range []string{"a", "b", "c"} {
 			c.notes.Peers[i] = &peer{Incarnation: 1, Failed: true}
 			c.spaces[name] = &space{
 				Controller: c, name: name, note: &spaceNote{Run: stopped, Kept: []member{{Number: i}}},
-				gone: []session.ViewMember{{Number: (i + 1) % 3, Incarnation: 1}},
+				gone: []machine.ViewMember{{Number: (i + 1) % 3, Incarnation: 1}},
 			}
 		}
 		change(c.spaces["c"])
@@ -125,7 +125,7 @@ func TestKept_ListedButNeverStarted(t *testing.T) {
 // TestKept_UnobservedRecovery: the kernel may have removed the member while no daemon was running.
 func TestKept_UnobservedRecovery(t *testing.T) {
 	for _, status := range []uint64{0, membersDone} {
-		withSpace(t, func(t *testing.T, m *machine, s *space, _ session.View) {
+		withSpace(t, func(t *testing.T, m *testMachine, s *space, _ machine.View) {
 			t.Helper()
 			s.note.Kept, m.spaces["a"].status = []member{{Number: 3}}, status
 			noError(t, s.stopKernel())
@@ -167,7 +167,7 @@ func TestKept_WaitIsShown(t *testing.T) {
 func TestKept_AwaitsMembersOfTheLastStart(t *testing.T) {
 	c := &Controller{notes: &notes{Peers: map[int]*peer{2: {Failed: true}}}}
 	for joined, want := range map[uint64][]int{4: {2}, 5: {2}, 6: nil} {
-		s := &space{Controller: c, note: &spaceNote{Started: 5}, gone: []session.ViewMember{{Number: 2, Joined: joined}}}
+		s := &space{Controller: c, note: &spaceNote{Started: 5}, gone: []machine.ViewMember{{Number: 2, Joined: joined}}}
 		if got := s.awaitedPeers(); !slices.Equal(got, want) {
 			t.Errorf("joined in view %d: awaits %v, want %v", joined, got, want)
 		}

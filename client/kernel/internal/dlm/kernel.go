@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 )
 
 // Kernel is what the package uses of the operating system.
@@ -32,7 +32,7 @@ type Kernel interface {
 	Ping(ctx context.Context, addresses []netip.Addr, within time.Duration) ([]netip.Addr, error)
 	// CheckPort returns an error if the port of the DLM at an address does not answer within a time. The DLM there does
 	// not notice it.
-	CheckPort(ctx context.Context, p session.KernelDLM, address netip.Addr, within time.Duration) error
+	CheckPort(ctx context.Context, p machine.KernelDLM, address netip.Addr, within time.Duration) error
 	// LoadSCTP returns an error if the kernel has no SCTP.
 	LoadSCTP() error
 	// Log returns the kernel's log, oldest line first. It may have lost its beginning.

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/central"
+	"lock_gulmd/client/machine"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
 )
@@ -38,7 +38,7 @@ func (c *Controller) ListLocks(q *gulmv1.KernelLocksQuery) {
 		l := &lister{query: q, kernel: c.Kernel, own: c.Number(), send: c.servers.SendKernelLocks, until: time.Now().Add(time.Duration(q.GetTimeMs()) * time.Millisecond)}
 		for _, name := range c.Lockspaces() {
 			if wanted := q.GetRequest().GetLockspace(); wanted == "" || wanted == names.KernelLockspace(name) {
-				if c.dlm() != session.DLMOfServers {
+				if c.dlm() != machine.DLMOfServers {
 					l.list(name)
 				} else if !q.GetRequest().GetContended() { // the lock servers have all others
 					l.addLocal(name, c.Master)

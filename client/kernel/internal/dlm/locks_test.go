@@ -16,7 +16,7 @@ import (
 )
 
 // Open returns the content of a file, which may be endless.
-func (m *machine) Open(p string) (io.ReadCloser, error) {
+func (m *testMachine) Open(p string) (io.ReadCloser, error) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	text, ok := m.files[p]
@@ -29,10 +29,10 @@ func (m *machine) Open(p string) (io.ReadCloser, error) {
 	return io.NopCloser(strings.NewReader(text)), nil
 }
 
-func (m *machine) Monotonic() time.Duration { return 100 * time.Second }
+func (m *testMachine) Monotonic() time.Duration { return 100 * time.Second }
 
 // ServedRanges returns two files.
-func (m *machine) ServedRanges(lockspace string, wanted func(string) bool) (found []*gulmv1.RangeFile) {
+func (m *testMachine) ServedRanges(lockspace string, wanted func(string) bool) (found []*gulmv1.RangeFile) {
 	for _, name := range []string{"4660", "77"} {
 		if m.serves && wanted(name) {
 			found = append(found, &gulmv1.RangeFile{Lockspace: lockspace, Name: []byte(name)})
@@ -41,7 +41,7 @@ func (m *machine) ServedRanges(lockspace string, wanted func(string) bool) (foun
 	return found
 }
 
-func (m *machine) SendKernelLocks(part *gulmv1.KernelLocks) {
+func (m *testMachine) SendKernelLocks(part *gulmv1.KernelLocks) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	m.answers = append(m.answers, part)

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 )
 
 // TestCentral_LVMCountsHosts: lvmlockd takes all entries in nodes but one for other hosts. The kernel is still started with all members.
@@ -17,7 +17,7 @@ func TestCentral_LVMCountsHosts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.servers, c.notes.Own = m, own{Number: 2, DLM: session.DLMOfServers}
+		c.servers, c.notes.Own = m, own{Number: 2, DLM: machine.DLMOfServers}
 		if err := c.prepare(); err != nil {
 			t.Fatal(err)
 		}
@@ -29,9 +29,9 @@ func TestCentral_LVMCountsHosts(t *testing.T) {
 				members []int
 				entries int
 			}{{[]int{1, 2}, alone}, {[]int{1, 2}, alone}, {[]int{1, 2, 3}, 3}, {[]int{1, 2}, alone}} {
-				v := session.View{Number: uint64(i + 1), Phase: session.ViewStarting}
+				v := machine.View{Number: uint64(i + 1), Phase: machine.ViewStarting}
 				for _, n := range step.members {
-					v.Members = append(v.Members, session.ViewMember{Number: n, Incarnation: 1})
+					v.Members = append(v.Members, machine.ViewMember{Number: n, Incarnation: 1})
 				}
 				if _, err := s.restart(t.Context(), v); err != nil {
 					t.Fatal(err)

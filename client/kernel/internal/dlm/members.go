@@ -10,8 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/central"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -37,9 +38,9 @@ func (c *Controller) recoverStatus(name string) (uint64, error) {
 
 // list tells the kernel the members of a view. It returns false if an entry in comms cannot be replaced yet,
 // because another lockspace needs it.
-func (s *space) list(ctx context.Context, v session.View) (complete bool, err error) {
-	nodes := map[int]session.NodeInfo{}
-	if s.hasNew(v) || slices.ContainsFunc(v.Gone, func(m session.ViewMember) bool { return m.Withdrawn }) {
+func (s *space) list(ctx context.Context, v machine.View) (complete bool, err error) {
+	nodes := map[int]client.NodeInfo{}
+	if s.hasNew(v) || slices.ContainsFunc(v.Gone, func(m machine.ViewMember) bool { return m.Withdrawn }) {
 		all, err := s.cluster().Nodes(ctx)
 		if err != nil {
 			return false, err
@@ -111,10 +112,10 @@ func (s *space) removeUnknown() error {
 
 func (s *space) config() string { return cluster + "/spaces/" + s.name }
 
-func (s *space) hasNew(v session.View) bool {
+func (s *space) hasNew(v machine.View) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.ContainsFunc(v.Members, func(m session.ViewMember) bool {
+	return slices.ContainsFunc(v.Members, func(m machine.ViewMember) bool {
 		return !slices.ContainsFunc(s.note.Members, func(old member) bool { return old.is(m) })
 	})
 }
@@ -123,9 +124,9 @@ func (s *space) hasNew(v session.View) bool {
 func (s *space) entry(number int) string { return fmt.Sprint(s.config(), "/nodes/", number) }
 
 // removeMember removes a member that has left or failed. now is its node, if it has withdrawn. The caller holds mu.
-func (s *space) removeMember(m member, gone []session.ViewMember, now session.NodeInfo) error {
+func (s *space) removeMember(m member, gone []machine.ViewMember, now client.NodeInfo) error {
 	i, canReport := slices.IndexFunc(gone, m.is), s.canReport(s.name, s.note, m)
-	isUp := now.Incarnation == m.Incarnation && (now.State == session.NodeLoggedIn || now.State == session.NodeExpired)
+	isUp := now.Incarnation == m.Incarnation && (now.State == client.NodeLoggedIn || now.State == client.NodeExpired)
 	switch {
 	case i < 0: // it has left cleanly
 	case gone[i].Withdrawn && (!s.exists(s.fileSystem()) || !m.Known || !canReport && !m.Recovered): // it has no journal of GFS2
@@ -158,19 +159,19 @@ func (s *space) journal() (number int, known bool) {
 	table := s.table()
 	text, err := s.Kernel.ReadFile(gfs2 + "/" + table + "/fsname")
 	if err != nil {
-		return session.NoJournal, true // this is no GFS2
+		return machine.NoJournal, true // this is no GFS2
 	}
 	// The name has the journal at its end when the file system has it. The file jid says 0 before.
 	text, known = strings.CutPrefix(text, table+".")
 	if number, err = strconv.Atoi(text); err != nil {
-		number = session.NoJournal // also for a spectator, which has none
+		number = machine.NoJournal // also for a spectator, which has none
 	}
 	return number, known
 }
 
 // addMember adds a member after its entry in comms, from which the kernel takes what tells its incarnations
 // apart. The caller holds mu.
-func (s *space) addMember(m session.ViewMember, addresses []string) (bool, error) {
+func (s *space) addMember(m machine.ViewMember, addresses []string) (bool, error) {
 	if p := s.notes.Peers[m.Number]; m.Number != s.notes.Own.Number && (p == nil || p.Incarnation < m.Incarnation) {
 		if s.neededByKernel(m.Number) {
 			return false, nil
@@ -189,7 +190,7 @@ func (s *space) addMember(m session.ViewMember, addresses []string) (bool, error
 	if err := s.Kernel.Mkdir(dir); err != nil {
 		return false, err
 	}
-	if s.notes.Own.DLM == session.DLMOfServers && m.Number != central.Number {
+	if s.notes.Own.DLM == machine.DLMOfServers && m.Number != central.Number {
 		if err := s.Kernel.WriteFile(dir+"/weight", "0"); err != nil {
 			return false, err
 		}

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/timing"
 )
 
@@ -39,7 +39,7 @@ func (w *world) blocksJoin(node int, waited time.Duration) bool {
 	return false
 }
 
-func (m *machine) CheckPort(ctx context.Context, _ session.KernelDLM, address netip.Addr, within time.Duration) error {
+func (m *testMachine) CheckPort(ctx context.Context, _ machine.KernelDLM, address netip.Addr, within time.Duration) error {
 	network, n := int(address.As4()[1])+1, int(address.As4()[3])
 	m.w.mu.Lock()
 	answers := m.oldDaemon || !m.w.machines[n].dead && !m.w.isBroken(m.number, n) && !m.w.filtered[[2]int{m.number, n}] && network != m.pings.cut
@@ -52,7 +52,7 @@ func (m *machine) CheckPort(ctx context.Context, _ session.KernelDLM, address ne
 }
 
 // connections returns /proc/net/tcp: a lockspace that is not stopped sends to all its members. The caller holds mu.
-func (m *machine) connections() (table string) {
+func (m *testMachine) connections() (table string) {
 	for _, d := range m.spaces {
 		for _, n := range d.list {
 			repetitions := 0
@@ -68,18 +68,18 @@ func (m *machine) connections() (table string) {
 }
 
 // report returns what the daemon said last of another node. The caller holds mu.
-func (m *machine) report(other *machine) session.SilentPeer {
+func (m *testMachine) report(other *testMachine) machine.SilentPeer {
 	for _, p := range m.pings.silent {
 		if p.Number == other.number && p.Incarnation == other.incarnation {
 			return p
 		}
 	}
-	return session.SilentPeer{}
+	return machine.SilentPeer{}
 }
 
 // mustFence reports whether the master fences a node for a broken path, by the rules that the tests TestUnreachable of the package
 // server check. The caller holds mu.
-func (w *world) mustFence(m *machine) bool {
+func (w *world) mustFence(m *testMachine) bool {
 	cutOff := false
 	for _, g := range w.groups {
 		for _, other := range w.machines {
@@ -90,7 +90,7 @@ func (w *world) mustFence(m *machine) bool {
 			if there.SlotUnknown && !other.oldDaemon {
 				return false
 			}
-			holdsView := g.view.Phase != session.ViewReady && (there.Awaited && there.Silent >= expiry || back.Awaited && back.Silent >= expiry)
+			holdsView := g.view.Phase != machine.ViewReady && (there.Awaited && there.Silent >= expiry || back.Awaited && back.Silent >= expiry)
 			cutOff = cutOff || other.number < m.number && (holdsView || min(there.Silent, back.Silent) >= expiry && (there.Awaited || back.Awaited))
 		}
 	}

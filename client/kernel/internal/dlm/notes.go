@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/host"
 )
 
@@ -38,7 +38,7 @@ type own struct {
 	Number    int      `json:"number"`
 	Addresses []string `json:"addresses"`
 	// DLM says how the kernel shares its locks.
-	DLM session.KernelDLM `json:"dlm"`
+	DLM machine.KernelDLM `json:"dlm"`
 }
 
 // peer is an entry in comms.
@@ -120,7 +120,7 @@ type member struct {
 }
 
 // is reports whether a member of a view is this one.
-func (m *member) is(v session.ViewMember) bool {
+func (m *member) is(v machine.ViewMember) bool {
 	return m.Number == v.Number && m.Incarnation == v.Incarnation && m.Joined == v.Joined
 }
 

@@ -9,11 +9,11 @@ import (
 )
 
 // withSysctl gives the machine kernel.panic_on_oops with this value.
-func (m *machine) withSysctl(value string) {
+func (m *testMachine) withSysctl(value string) {
 	m.change(func() { m.dirs[path.Dir(panicOnOops)], m.files[panicOnOops] = true, value })
 }
 
-func (m *machine) wantSysctl(when, want string, logged int) {
+func (m *testMachine) wantSysctl(when, want string, logged int) {
 	m.w.t.Helper()
 	time.Sleep(time.Second) // the kernel's recovery ends
 	if got, err := m.ReadFile(panicOnOops); got != want {

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 )
 
 // errNoPath: this node does not reach the DLM of a member, so a recovery would never finish.
@@ -51,7 +51,7 @@ func (o outage) isCurrent() bool { return time.Since(o.last) <= retryPause+2*(po
 // confirmList tells the kernel the members of a view, and confirms the list while this node reaches them all. No kernel starts
 // before all members have confirmed. One that did start would forget the slots of the members, and could not replay the journal of
 // the node that is fenced for the broken path.
-func (s *space) confirmList(ctx context.Context, v session.View, joining bool) (time.Duration, error) {
+func (s *space) confirmList(ctx context.Context, v machine.View, joining bool) (time.Duration, error) {
 	if now := s.servers.KernelDLM(); joining && now != s.dlm() && now != 0 {
 		return s.cancelJoin(ctx, fmt.Errorf("%w: the DLM of the cluster uses %s since the configuration has changed, that of this node %s: mount again", errNoPath, now, s.dlm()))
 	}
@@ -99,18 +99,18 @@ func (c *Controller) keepsFailed() bool {
 }
 
 // hasConfirmed reports whether this process or the one before has confirmed the phase of a view.
-func (s *space) hasConfirmed(v session.View) bool {
+func (s *space) hasConfirmed(v machine.View) bool {
 	own := s.Number()
 	return s.confirmed.Number == v.Number && s.confirmed.Phase == v.Phase ||
-		slices.ContainsFunc(v.Members, func(m session.ViewMember) bool { return m.Number == own && m.Confirmed })
+		slices.ContainsFunc(v.Members, func(m machine.ViewMember) bool { return m.Number == own && m.Confirmed })
 }
 
 // errNews: a check was given up, since the lockspace has to be looked at again.
 var errNews = errors.New("interrupted")
 
 // checkPaths returns an error that wraps errNoPath if this node does not reach the DLM of another member.
-func (s *space) checkPaths(ctx context.Context, v session.View) error {
-	if s.dlm() == session.DLMOfServers {
+func (s *space) checkPaths(ctx context.Context, v machine.View) error {
+	if s.dlm() == machine.DLMOfServers {
 		return nil // the kernel talks to this process only
 	}
 	addresses, began, probes := s.addresses(v), time.Now(), map[node]*probe{}
@@ -144,7 +144,7 @@ func (s *space) checkPaths(ctx context.Context, v session.View) error {
 }
 
 // addresses returns those that the kernel was told for the other members.
-func (s *space) addresses(v session.View) map[node][]string {
+func (s *space) addresses(v machine.View) map[node][]string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := map[node][]string{}
@@ -240,7 +240,7 @@ func (c *Controller) isConnected(ctx context.Context, addresses []string) bool {
 }
 
 // watchRecovery checks the paths again if the kernel does not get its slots, or does not finish its recovery. It has sent something on each connection by now.
-func (s *space) watchRecovery(ctx context.Context, v session.View) (time.Duration, error) {
+func (s *space) watchRecovery(ctx context.Context, v machine.View) (time.Duration, error) {
 	if err := s.checkPaths(ctx, v); !errors.Is(err, errNews) {
 		return pingPeriod, err
 	}
@@ -266,7 +266,7 @@ func (s *space) noteOutages(now map[node]outage) (longest time.Duration) {
 
 // addOutages adds the members for which a view waits to a report. A stopped kernel sends nothing, so without this the servers would
 // think that it does not need the network, and fence no node.
-func (c *Controller) addOutages(report []session.SilentPeer) []session.SilentPeer {
+func (c *Controller) addOutages(report []machine.SilentPeer) []machine.SilentPeer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.spaces {
@@ -282,10 +282,10 @@ func (c *Controller) addOutages(report []session.SilentPeer) []session.SilentPee
 }
 
 // entry returns the entry of a node in a report, and adds it if there is none.
-func entry(report *[]session.SilentPeer, n node) *session.SilentPeer {
-	i := slices.IndexFunc(*report, func(p session.SilentPeer) bool { return p.Number == n.number && p.Incarnation == n.incarnation })
+func entry(report *[]machine.SilentPeer, n node) *machine.SilentPeer {
+	i := slices.IndexFunc(*report, func(p machine.SilentPeer) bool { return p.Number == n.number && p.Incarnation == n.incarnation })
 	if i < 0 {
-		i, *report = len(*report), append(*report, session.SilentPeer{Number: n.number, Incarnation: n.incarnation})
+		i, *report = len(*report), append(*report, machine.SilentPeer{Number: n.number, Incarnation: n.incarnation})
 	}
 	return &(*report)[i]
 }

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/names"
 )
 
@@ -26,7 +26,7 @@ func mounted(t *testing.T, members ...int) *world {
 	return w
 }
 
-func (m *machine) restartDaemon() {
+func (m *testMachine) restartDaemon() {
 	m.daemon.Close()
 	m.start()
 }
@@ -41,7 +41,7 @@ func (w *world) checkFenced(f *fencing, want ...int) {
 }
 
 // checkReplayed reports a kernel that has not told its file system of exactly these failures.
-func (m *machine) checkReplayed(name string, want ...int) {
+func (m *testMachine) checkReplayed(name string, want ...int) {
 	m.w.t.Helper()
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
@@ -94,7 +94,7 @@ func TestPaths_Repaired(t *testing.T) {
 		w := mounted(t, 1, 2, 3)
 		w.setPath(1, 3, true)
 		w.machines[2].umount("a")
-		w.machines[1].checkWaits(string(session.WaitKernelLockspace) + " dlm:a")
+		w.machines[1].checkWaits(string(machine.WaitKernelLockspace) + " dlm:a")
 		w.setPath(1, 3, false)
 		w.checkMembers("a", 1, 3)
 		w.machines[1].checkWaits()
@@ -166,7 +166,7 @@ func TestPaths_SlowMember(t *testing.T) {
 		time.Sleep(time.Second)
 		slow.daemon.Close()
 		slow.change(func() {
-			if g := w.groups[names.KernelLockspace("a")]; g.view.Phase != session.ViewListing || !g.confirmed[1] || !g.confirmed[3] {
+			if g := w.groups[names.KernelLockspace("a")]; g.view.Phase != machine.ViewListing || !g.confirmed[1] || !g.confirmed[3] {
 				t.Errorf("view %+v, confirmed by %v", g.view, g.confirmed)
 			}
 			slow.pings.cut = 0
@@ -334,7 +334,7 @@ func randomTime(random *rand.Rand) time.Duration {
 }
 
 // useAtRandom mounts, unmounts, and kills the daemon.
-func (m *machine) useAtRandom(random *rand.Rand) {
+func (m *testMachine) useAtRandom(random *rand.Rand) {
 	for range 3 {
 		time.Sleep(randomTime(random) / 2)
 		if random.IntN(3) == 0 {
@@ -358,7 +358,7 @@ func (m *machine) useAtRandom(random *rand.Rand) {
 
 // crashCounting crashes a node, and returns how many kernels are in slot assignment with it. Only then may
 // others have to follow it.
-func (m *machine) crashCounting() (forgetful int) {
+func (m *testMachine) crashCounting() (forgetful int) {
 	m.crash()
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
@@ -386,7 +386,7 @@ func (w *world) users(name string) (nodes []int) {
 
 // TestPeers_NoPingOnLoopback: the members that the daemon plays itself are not watched.
 func TestPeers_NoPingOnLoopback(t *testing.T) {
-	for dlm, want := range map[session.KernelDLM]int{session.DLMOverTCP: 1, session.DLMOfServers: 0} {
+	for dlm, want := range map[machine.KernelDLM]int{machine.DLMOverTCP: 1, machine.DLMOfServers: 0} {
 		c := &Controller{notes: &notes{
 			Own: own{Number: 2, DLM: dlm}, Peers: map[int]*peer{1: {Addresses: []string{"127.71.0.1"}}},
 			Lockspaces: map[string]*spaceNote{"data": {Members: []member{{Number: 1}}}},

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 )
 
 // turn separates the times at which joining nodes give up. It is longer than a failed check with its pause.
@@ -21,7 +21,7 @@ func (c *Controller) joinTimeout() time.Duration { return c.patience() + 2*turn 
 
 // joinLimit is how long this node waits, given its last check. The members stay stopped while any joining node lacks a path. So
 // those that reach the fewest members give up first, and do not fail the mounts of the others.
-func (s *space) joinLimit(v session.View) time.Duration {
+func (s *space) joinLimit(v machine.View) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch len(s.outages) {
@@ -50,7 +50,7 @@ func (c *Controller) awaitMaster(ctx context.Context) time.Duration {
 }
 
 // checkOverdue returns why the join has to be given up, nil if it continues. cause is why this node does not confirm the list, or nil.
-func (s *space) checkOverdue(ctx context.Context, v session.View, cause error) error {
+func (s *space) checkOverdue(ctx context.Context, v machine.View, cause error) error {
 	if time.Since(s.listing.first) < s.patience() {
 		return nil
 	}
@@ -73,6 +73,6 @@ func (s *space) delaysLeave() bool {
 		s.leaveAsked = time.Now()
 	}
 	v := s.view()
-	owesStart := v.Phase == session.ViewListing && s.hasConfirmed(v) || v.Phase == session.ViewStarting && !s.hasConfirmed(v)
+	owesStart := v.Phase == machine.ViewListing && s.hasConfirmed(v) || v.Phase == machine.ViewStarting && !s.hasConfirmed(v)
 	return owesStart && time.Since(s.leaveAsked) < s.patience()
 }

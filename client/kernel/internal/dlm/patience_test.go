@@ -10,11 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/names"
 )
 
-func (m *machine) checkLogged(text string, want bool) {
+func (m *testMachine) checkLogged(text string, want bool) {
 	m.w.t.Helper()
 	if got := strings.Contains(m.logged.String(), text); got != want {
 		m.w.t.Errorf("node %d has logged %q: %v, want %v", m.number, text, got, want)
@@ -111,7 +111,7 @@ func TestJoin_BlockedPortCostsOnlyItsMounts(t *testing.T) {
 
 // The members may check no list between two attempts of a node.
 func TestJoin_NextAttemptIsANewOutage(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, v session.View) {
+	withSpace(t, func(t *testing.T, m *testMachine, s *space, v machine.View) {
 		s.ctx, s.news = t.Context(), nil
 		m.w.setPath(1, 2, true)
 		first := func() time.Time {
@@ -137,7 +137,7 @@ func TestStart_IsNotInterruptedByMountsAndUnmounts(t *testing.T) {
 		changes.Go(func() { w.machines[5].mount("a") })
 		w.machines[2].checkWaits("node_recovery dlm:a")
 		w.machines[1].change(func() {
-			if v := w.groups[names.KernelLockspace("a")].view; v.Phase != session.ViewStarting {
+			if v := w.groups[names.KernelLockspace("a")].view; v.Phase != machine.ViewStarting {
 				t.Errorf("view %+v, want it still starting", v)
 			}
 		})

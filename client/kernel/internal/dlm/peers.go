@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/timing"
 )
 
@@ -51,7 +51,7 @@ func (c *Controller) watchPeers() {
 		if failing || round > maxRound {
 			round = 0
 		}
-		if c.dlm() != session.DLMOfServers {
+		if c.dlm() != machine.DLMOfServers {
 			c.servers.ShowSilentPeers(c.addUnknownSlots(c.addOutages(c.countSilence(addresses, answered, round))))
 		}
 	}
@@ -63,7 +63,7 @@ func (c *Controller) watched() (addresses []netip.Addr) {
 	defer c.mu.Unlock()
 	for number, p := range c.notes.Peers {
 		switch {
-		case number == c.notes.Own.Number, c.notes.Own.DLM == session.DLMOfServers: // this process plays all other members
+		case number == c.notes.Own.Number, c.notes.Own.DLM == machine.DLMOfServers: // this process plays all other members
 		case c.sharesLockspace(number, p):
 			for _, address := range p.Addresses {
 				addresses = append(addresses, parseAddr(address))
@@ -92,7 +92,7 @@ func (c *Controller) sharesLockspace(number int, p *peer) bool {
 }
 
 // countSilence takes the answers of a round, and returns the members that are silent on an address.
-func (c *Controller) countSilence(asked, answered []netip.Addr, round time.Duration) (silent []session.SilentPeer) {
+func (c *Controller) countSilence(asked, answered []netip.Addr, round time.Duration) (silent []machine.SilentPeer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var awaited []netip.Addr
@@ -100,7 +100,7 @@ func (c *Controller) countSilence(asked, answered []netip.Addr, round time.Durat
 		if number == c.notes.Own.Number {
 			continue
 		}
-		peer := session.SilentPeer{Number: number, Incarnation: p.Incarnation}
+		peer := machine.SilentPeer{Number: number, Incarnation: p.Incarnation}
 		for _, address := range p.Addresses {
 			if ip := parseAddr(address); slices.Contains(asked, ip) && c.isSilent(p, address, slices.Contains(answered, ip), round) {
 				peer.Addresses = append(peer.Addresses, address)
@@ -172,9 +172,9 @@ func (c *Controller) unacknowledged() (addresses []netip.Addr) {
 }
 
 // connections returns those of the kernel's DLM.
-func (c *Controller) connections(dlm session.KernelDLM) (all []connection) {
+func (c *Controller) connections(dlm machine.KernelDLM) (all []connection) {
 	tables, parse := []string{"/proc/net/tcp", "/proc/net/tcp6"}, parseConnection
-	if dlm == session.DLMOverSCTP {
+	if dlm == machine.DLMOverSCTP {
 		tables, parse = []string{"/proc/net/sctp/assocs"}, parseAssociation
 	}
 	for _, table := range tables {

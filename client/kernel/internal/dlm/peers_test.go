@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/timing"
@@ -28,10 +28,10 @@ type pings struct {
 	// held: the machine stands still during the next round for this time.
 	held time.Duration
 	// silent is what the daemon said last.
-	silent []session.SilentPeer
+	silent []machine.SilentPeer
 }
 
-func (m *machine) Ping(ctx context.Context, addresses []netip.Addr, within time.Duration) (answered []netip.Addr, err error) {
+func (m *testMachine) Ping(ctx context.Context, addresses []netip.Addr, within time.Duration) (answered []netip.Addr, err error) {
 	m.w.mu.Lock()
 	held := m.pings.held
 	m.pings.held = 0
@@ -54,31 +54,31 @@ func (m *machine) Ping(ctx context.Context, addresses []netip.Addr, within time.
 	return answered, nil
 }
 
-func (m *machine) ShowSilentPeers(peers []session.SilentPeer) {
+func (m *testMachine) ShowSilentPeers(peers []machine.SilentPeer) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	m.pings.silent = peers
 }
 
-func (m *machine) ShowKernelUses(uses map[string]string, oldGFS2 bool) {
+func (m *testMachine) ShowKernelUses(uses map[string]string, oldGFS2 bool) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	m.uses, m.oldGFS2 = uses, oldGFS2
 }
 
-func (m *machine) ShowKernelStorage(storage map[string]*gulmv1.KernelStorage) {
+func (m *testMachine) ShowKernelStorage(storage map[string]*gulmv1.KernelStorage) {
 	m.change(func() { m.storage = storage })
 }
 
 // block stops the answers of nodes, and of no others.
-func (m *machine) block(nodes ...int) {
+func (m *testMachine) block(nodes ...int) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	m.pings.blocked = nodes
 }
 
 // checkSilent reports a daemon that says something else than that these nodes are silent. It returns what that says.
-func (m *machine) checkSilent(want ...int) []session.SilentPeer {
+func (m *testMachine) checkSilent(want ...int) []machine.SilentPeer {
 	m.w.t.Helper()
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
@@ -178,14 +178,14 @@ func TestPeers_OneNetwork(t *testing.T) {
 }
 
 // cut stops the answers of one network.
-func (m *machine) cut(network int) {
+func (m *testMachine) cut(network int) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	m.pings.cut = network
 }
 
 // checkProtocol reports a kernel that was told another protocol, or other addresses of its node.
-func (m *machine) checkProtocol(want string) {
+func (m *testMachine) checkProtocol(want string) {
 	m.w.t.Helper()
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
@@ -309,7 +309,7 @@ func TestJoin_WithoutPath(t *testing.T) {
 func TestLinux_CheckPort(t *testing.T) {
 	for _, address := range []string{"127.0.0.1", "::1"} {
 		ip := netip.MustParseAddr(address)
-		err := Linux{}.CheckPort(t.Context(), session.DLMOverTCP, ip, 5*time.Second)
+		err := Linux{}.CheckPort(t.Context(), machine.DLMOverTCP, ip, 5*time.Second)
 		if errors.Is(err, os.ErrPermission) {
 			proctest.Missing(t, "raw sockets (CAP_NET_RAW) for IPv4 and IPv6: %v", err)
 		}
@@ -320,7 +320,7 @@ func TestLinux_CheckPort(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := (Linux{}).CheckPort(t.Context(), session.DLMOverTCP, ip, 5*time.Second); err != nil {
+		if err := (Linux{}).CheckPort(t.Context(), machine.DLMOverTCP, ip, 5*time.Second); err != nil {
 			t.Error(err)
 		}
 		_ = l.(*net.TCPListener).SetDeadline(time.Now().Add(100 * time.Millisecond))

@@ -11,7 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
+	"lock_gulmd/client/machine"
 )
 
 // confirmations calls a function in place of the lock servers.
@@ -20,11 +21,11 @@ type confirmations struct {
 	got func()
 }
 
-func (c confirmations) ConfirmView(context.Context, session.View, int) error { c.got(); return nil }
+func (c confirmations) ConfirmView(context.Context, machine.View, int) error { c.got(); return nil }
 
 // withSpace runs a test that takes the steps of lockspace a on node 1 itself. Nodes 1 and 2 have mounted a and b. The view is the
 // next one, with the same members.
-func withSpace(t *testing.T, test func(t *testing.T, m *machine, s *space, v session.View)) {
+func withSpace(t *testing.T, test func(t *testing.T, m *testMachine, s *space, v machine.View)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		m := mounted(t, 1, 2).machines[1]
@@ -46,8 +47,8 @@ func noError(t *testing.T, err error) {
 }
 
 func TestPhase_KernelStopsBeforeTheConfirmation(t *testing.T) {
-	for _, phase := range []session.ViewPhase{session.ViewStopping, session.ViewListing} {
-		withSpace(t, func(t *testing.T, m *machine, s *space, v session.View) {
+	for _, phase := range []machine.ViewPhase{machine.ViewStopping, machine.ViewListing} {
+		withSpace(t, func(t *testing.T, m *testMachine, s *space, v machine.View) {
 			wasStopped := false
 			s.views, v.Phase = confirmations{s.views, func() { wasStopped = !m.spaces["a"].running }}, phase
 			if _, err := s.doPhase(t.Context(), v, false); err != nil || !wasStopped {
@@ -59,11 +60,11 @@ func TestPhase_KernelStopsBeforeTheConfirmation(t *testing.T) {
 
 // While another lockspace needs the entry of a failed node, the kernel would take the failure for a clean unmount.
 func TestPhase_NoStartWhileAFailedPeerIsNeeded(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, v session.View) {
+	withSpace(t, func(t *testing.T, m *testMachine, s *space, v machine.View) {
 		noError(t, s.stop())
 		other := s.notes.Lockspaces["b"]
 		other.Kept = []member{{Number: 2}}
-		v.Phase, v.Gone = session.ViewStarting, slices.Clone(v.Members[1:])
+		v.Phase, v.Gone = machine.ViewStarting, slices.Clone(v.Members[1:])
 		v.Members[1].Incarnation++
 		if _, err := s.doPhase(t.Context(), v, false); err != nil || s.hasStarted(v) || s.notes.Peers[2].Incarnation != 1 {
 			t.Fatalf("started: %v, peer %+v, %v", s.hasStarted(v), s.notes.Peers[2], err)
@@ -76,7 +77,7 @@ func TestPhase_NoStartWhileAFailedPeerIsNeeded(t *testing.T) {
 }
 
 func TestList_MemberThatJoinedAgainIsNew(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, v session.View) {
+	withSpace(t, func(t *testing.T, m *testMachine, s *space, v machine.View) {
 		noError(t, s.stop())
 		clear(m.fresh)
 		v.Members[1].Joined = v.Number
@@ -88,8 +89,8 @@ func TestList_MemberThatJoinedAgainIsNew(t *testing.T) {
 
 // A kernel with weight would grant some locks by itself.
 func TestList_OnlyTheMasterHasWeight(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, v session.View) {
-		s.notes.Own.DLM = session.DLMOfServers
+	withSpace(t, func(t *testing.T, m *testMachine, s *space, v machine.View) {
+		s.notes.Own.DLM = machine.DLMOfServers
 		for i, want := range []string{"", "0"} {
 			_, err := s.addMember(v.Members[i], nil)
 			if got := m.files[s.entry(i+1)+"/weight"]; err != nil || got != want {
@@ -100,7 +101,7 @@ func TestList_OnlyTheMasterHasWeight(t *testing.T) {
 }
 
 func TestHide_WaitsForOtherLockspaces(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, _ session.View) {
+	withSpace(t, func(t *testing.T, m *testMachine, s *space, _ machine.View) {
 		s.note.Unreported, m.spaces["b"].status = []int{2}, 0
 		if err := s.hide(); !errors.Is(err, errNotYet) {
 			t.Errorf("while another one starts: %v", err)
@@ -114,9 +115,9 @@ func TestHide_WaitsForOtherLockspaces(t *testing.T) {
 }
 
 func TestShutdown_OnlyTheLastLockspaceRemovesPeers(t *testing.T) {
-	withSpace(t, func(t *testing.T, _ *machine, s *space, _ session.View) {
+	withSpace(t, func(t *testing.T, _ *testMachine, s *space, _ machine.View) {
 		for _, want := range []bool{true, false} {
-			noError(t, s.prepareShutdown([]session.NodeInfo{{Number: 2, Incarnation: 1, State: session.NodeFenced}}))
+			noError(t, s.prepareShutdown([]client.NodeInfo{{Number: 2, Incarnation: 1, State: client.NodeFenced}}))
 			if s.exists(peerDir(2)) != want {
 				t.Errorf("with %d lockspaces the peer stays: %v", len(s.notes.Lockspaces), !want)
 			}
@@ -126,7 +127,7 @@ func TestShutdown_OnlyTheLastLockspaceRemovesPeers(t *testing.T) {
 }
 
 func TestLeave_UeventTellsAWithdrawal(t *testing.T) {
-	withSpace(t, func(t *testing.T, _ *machine, s *space, _ session.View) {
+	withSpace(t, func(t *testing.T, _ *testMachine, s *space, _ machine.View) {
 		s.handle(Event{Action: "offline", Path: "/kernel/dlm/a", Env: []string{"RELEASE_RECOVER=1"}})
 		s.handle(Event{Action: "offline", Path: "/kernel/dlm/b", Env: []string{"RELEASE_RECOVER=0"}})
 		if other := s.notes.Lockspaces["b"]; !s.note.Withdrawn || other.Withdrawn {
@@ -147,7 +148,7 @@ func TestController_LockspaceOfAFailedIncarnation(t *testing.T) {
 			}
 			m.start()
 			defer m.daemon.Close()
-			if err := m.daemon.Err(); errors.Is(err, session.ErrNodeExpired) != isLeft || m.daemon.Holds() != isLeft {
+			if err := m.daemon.Err(); errors.Is(err, client.ErrNodeExpired) != isLeft || m.daemon.Holds() != isLeft {
 				t.Errorf("a lockspace is left: %v, holds: %v, %v", isLeft, m.daemon.Holds(), err)
 			}
 		})
@@ -160,7 +161,7 @@ func TestController_RequestForTheFenceEndsWithItsSession(t *testing.T) {
 			m := newWorld(t, 1).machines[1]
 			m.start()
 			m.daemon.Close()
-			_ = m.daemon.fail(session.ErrNodeExpired) // the result is its argument
+			_ = m.daemon.fail(client.ErrNodeExpired) // the result is its argument
 			m.logouts = logouts
 			m.start()
 			defer m.daemon.Close()
@@ -190,7 +191,7 @@ func TestController_MountDuringACleanStop(t *testing.T) {
 }
 
 // blockNotes lets each save of the notes fail, as a full run directory does.
-func (m *machine) blockNotes(t *testing.T) (repair func()) {
+func (m *testMachine) blockNotes(t *testing.T) (repair func()) {
 	obstacle := filepath.Join(m.runDir, notesFile+".new")
 	noError(t, os.MkdirAll(filepath.Join(obstacle, "x"), 0o700))
 	return func() { noError(t, os.RemoveAll(obstacle)) }
@@ -232,11 +233,11 @@ func TestLeftHolding(t *testing.T) {
 
 // Once the kernel has its answer, a retry would join the views without a lockspace.
 func TestRefuse_EndsTheLockspaceEvenIfThatIsNotNoted(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, _ session.View) {
+	withSpace(t, func(t *testing.T, m *testMachine, s *space, _ machine.View) {
 		s.ctx, s.note.Joining = t.Context(), true
 		m.spaces["a"].asked = "joining"
 		m.blockNotes(t)
-		if next, err := s.refuse(session.ErrInUse); next != done || err != nil {
+		if next, err := s.refuse(client.ErrInUse); next != done || err != nil {
 			t.Errorf("continues after %v with %v", next, err)
 		}
 	})

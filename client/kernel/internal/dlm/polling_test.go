@@ -14,7 +14,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
+	"lock_gulmd/client/machine"
 )
 
 // stuckKernel loads its module without end, and cannot open a socket for uevents.
@@ -36,9 +37,9 @@ func (stuckKernel) Events(context.Context, func(Event)) error {
 // muteServers never answer.
 type muteServers struct{ Servers }
 
-func (muteServers) KernelDLM() session.KernelDLM { return 0 }
+func (muteServers) KernelDLM() machine.KernelDLM { return 0 }
 
-func (muteServers) Nodes(ctx context.Context) ([]session.NodeInfo, error) { return nil, ctx.Err() }
+func (muteServers) Nodes(ctx context.Context) ([]client.NodeInfo, error) { return nil, ctx.Err() }
 
 func TestPolling_LastsUntilClose(t *testing.T) {
 	const lifetime = 5*retryPause + retryPause/2

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 )
 
 const (
@@ -37,7 +37,7 @@ const (
 
 // CheckPort implements Kernel. It begins a connection and does not complete it: this machine's kernel rejects
 // the answer, since it knows of no connection, and the other one never passes it on to the DLM.
-func (Linux) CheckPort(ctx context.Context, p session.KernelDLM, address netip.Addr, within time.Duration) error {
+func (Linux) CheckPort(ctx context.Context, p machine.KernelDLM, address netip.Addr, within time.Duration) error {
 	var dialer net.Dialer
 	route, err := dialer.DialContext(ctx, "udp", netip.AddrPortFrom(address, Port).String()) // sends nothing
 	if err != nil {
@@ -46,7 +46,7 @@ func (Linux) CheckPort(ctx context.Context, p session.KernelDLM, address netip.A
 	defer route.Close()
 	own := route.LocalAddr().(*net.UDPAddr).AddrPort()
 	network, first, judge := "tcp", synTo, judgeTCP
-	if p == session.DLMOverSCTP {
+	if p == machine.DLMOverSCTP {
 		network, first, judge = strconv.Itoa(unix.IPPROTO_SCTP), initTo, judgeSCTP
 	}
 	if address.Is6() {

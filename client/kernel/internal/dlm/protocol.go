@@ -6,19 +6,19 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 )
 
 // protocolOf returns the value of the kernel's file protocol.
-func protocolOf(dlm session.KernelDLM) string {
-	if dlm == session.DLMOverSCTP {
+func protocolOf(dlm machine.KernelDLM) string {
+	if dlm == machine.DLMOverSCTP {
 		return "1"
 	}
 	return "0"
 }
 
 // dlm returns how the kernel shares its locks.
-func (c *Controller) dlm() session.KernelDLM {
+func (c *Controller) dlm() machine.KernelDLM {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.notes.Own.DLM
@@ -71,7 +71,7 @@ func (c *Controller) prepareProtocol() {
 		c.OnProtocol(c.notes.Own.DLM)
 	}
 	c.Waits.Clear(waitSCTP)
-	if c.notes.Own.DLM != session.DLMOverSCTP {
+	if c.notes.Own.DLM != machine.DLMOverSCTP {
 		return
 	}
 	if err := c.Kernel.LoadSCTP(); err != nil {

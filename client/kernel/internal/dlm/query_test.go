@@ -16,14 +16,15 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/central"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/cmd/proctest"
 )
 
 // queried is node 1 of a world whose fences last until a test ends them.
 type queried struct {
-	*machine
+	*testMachine
 	// away: no master answers. failing: one does, but lists no nodes.
 	away, failing atomic.Bool
 	questions     atomic.Int32
@@ -34,14 +35,14 @@ func newQueried(t *testing.T, nodes int) *queried {
 	w := newWorld(t, nodes)
 	w.fenceTime = time.Hour
 	w.startAll()
-	q := &queried{machine: w.machines[1]}
+	q := &queried{testMachine: w.machines[1]}
 	q.restart()
 	return q
 }
 
 func (q *queried) restart() {
 	q.daemon.Close()
-	c, err := New(Config{Cluster: "c", Node: "n1", RunDir: q.runDir, Kernel: q.machine, Log: slog.New(slog.NewTextHandler(&q.logged, nil))})
+	c, err := New(Config{Cluster: "c", Node: "n1", RunDir: q.runDir, Kernel: q.testMachine, Log: slog.New(slog.NewTextHandler(&q.logged, nil))})
 	if err != nil {
 		q.w.t.Fatal(err)
 	}
@@ -51,17 +52,17 @@ func (q *queried) restart() {
 
 func (q *queried) connected() bool { return !q.away.Load() }
 
-func (q *queried) Nodes(ctx context.Context) ([]session.NodeInfo, error) {
+func (q *queried) Nodes(ctx context.Context) ([]client.NodeInfo, error) {
 	q.questions.Add(1)
 	if q.failing.Load() {
 		return nil, errors.New("no list")
 	}
-	nodes, err := q.machine.Nodes(ctx)
+	nodes, err := q.testMachine.Nodes(ctx)
 	q.change(func() {
 		for i, n := range nodes {
 			for _, g := range q.w.groups {
 				if g.unfenced[n.Number] {
-					nodes[i].State, nodes[i].Since = session.NodeExpired, time.Unix(1800000000, 0)
+					nodes[i].State, nodes[i].Since = client.NodeExpired, time.Unix(1800000000, 0)
 				}
 			}
 		}
@@ -153,12 +154,12 @@ func TestQueries_FollowALockspace(t *testing.T) {
 }
 
 // stateWith returns the state of a node that has these members in the lockspace "a".
-func stateWith(how session.KernelDLM, members int) queryState {
+func stateWith(how machine.KernelDLM, members int) queryState {
 	c := &Controller{notes: &notes{Own: own{Number: 2, DLM: how}, Lockspaces: map[string]*spaceNote{"a": {Run: running}}}}
 	c.spaces = map[string]*space{"a": {news: make(chan struct{}, 1)}}
-	v := session.View{Number: 7, Phase: session.ViewReady}
+	v := machine.View{Number: 7, Phase: machine.ViewReady}
 	for n := 1; n <= members; n++ {
-		v.Members = append(v.Members, session.ViewMember{Number: n, Joined: 1})
+		v.Members = append(v.Members, machine.ViewMember{Number: n, Joined: 1})
 	}
 	c.spaces["a"].onView(v)
 	c.publish()
@@ -168,9 +169,9 @@ func stateWith(how session.KernelDLM, members int) queryState {
 }
 
 func TestQueries_ShowTheNumbersOfNodesCCS(t *testing.T) {
-	for how, want := range map[session.KernelDLM]string{
-		session.DLMOverTCP:   "node 2 quorate true; a flags 0 members [1 2 3] +0 -0 failed 0",
-		session.DLMOfServers: "node 1 quorate true; a flags 0 members [1 2] +0 -0 failed 0",
+	for how, want := range map[machine.KernelDLM]string{
+		machine.DLMOverTCP:   "node 2 quorate true; a flags 0 members [1 2 3] +0 -0 failed 0",
+		machine.DLMOfServers: "node 1 quorate true; a flags 0 members [1 2] +0 -0 failed 0",
 	} {
 		if got := summary(stateWith(how, central.Number+2)); got != want {
 			t.Errorf("%v: got %s, want %s", how, got, want)
@@ -208,15 +209,15 @@ func TestQueries_RejectWhatTheyCannotAnswer(t *testing.T) {
 		{request(askNodes, listMembers, 3, ""), -int32(unix.ENOENT)},
 		{request(dump, 0, 0, ""), -int32(unix.EOPNOTSUPP)},
 	} {
-		if got := dataOf(t, stateWith(session.DLMOverTCP, 3).answer(c.req, 0)); got != c.want {
+		if got := dataOf(t, stateWith(machine.DLMOverTCP, 3).answer(c.req, 0)); got != c.want {
 			t.Errorf("command %d with room for %d: got %d, want %d", c.req.Command, c.req.Data, got, c.want)
 		}
 	}
 }
 
 func TestQueries_StatusFitsTheLibraryAndKeepsFailedNodes(t *testing.T) {
-	r := stateWith(session.DLMOverTCP, 100)
-	r.nodes = []session.NodeInfo{{Number: 100, State: session.NodeExpired}}
+	r := stateWith(machine.DLMOverTCP, 100)
+	r.nodes = []client.NodeInfo{{Number: 100, State: client.NodeExpired}}
 	status := string(r.status(0))
 	if up, failed := strings.Count(status, "member=1"), strings.Count(status, "need_fencing=1"); up != maxStatusNodes-1 || failed != 1 {
 		t.Errorf("%d members and %d failed nodes", up, failed)
@@ -225,9 +226,9 @@ func TestQueries_StatusFitsTheLibraryAndKeepsFailedNodes(t *testing.T) {
 
 // A stop lasts until all failed members are fenced, so one of them can have booted again while the view still lists it.
 func TestQueries_MemberThatHasBootedAgainHasFailed(t *testing.T) {
-	view := session.View{Number: 7, Phase: session.ViewStopping, Members: []session.ViewMember{{Number: 1, Incarnation: 5, Joined: 1}}}
+	view := machine.View{Number: 7, Phase: machine.ViewStopping, Members: []machine.ViewMember{{Number: 1, Incarnation: 5, Joined: 1}}}
 	for incarnation, wantMembers := range map[uint64]uint32{4: 1, 5: 1, 6: 0} { // 4: the list of nodes is older than the view
-		nodes := []session.NodeInfo{{Number: 1, Incarnation: incarnation, State: session.NodeLoggedIn}}
+		nodes := []client.NodeInfo{{Number: 1, Incarnation: incarnation, State: client.NodeLoggedIn}}
 		if got, _ := (queryState{}).compare(view, view, nodes); got.Members != wantMembers || got.Failed != 1-wantMembers {
 			t.Errorf("with incarnation %d logged in: %+v", incarnation, got)
 		}
@@ -246,7 +247,7 @@ func FuzzQueries(f *testing.F) {
 		if binary.Read(bytes.NewReader(data), binary.NativeEndian, &req) != nil {
 			return
 		}
-		reply := stateWith(session.DLMOverTCP, 3).answer(req, 0)
+		reply := stateWith(machine.DLMOverTCP, 3).answer(req, 0)
 		if req.Command != askStatus && dataOf(t, reply) > req.Data && req.Data > 0 {
 			t.Errorf("%d records, with room for %d", dataOf(t, reply), req.Data)
 		}

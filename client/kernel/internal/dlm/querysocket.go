@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/timing"
 )
 
@@ -37,7 +37,7 @@ type queries struct {
 	nodeSocket string
 	connected  func() bool
 	// nodes is nil if the lock servers have not answered the last question of watchNodes.
-	nodes atomic.Pointer[[]session.NodeInfo]
+	nodes atomic.Pointer[[]client.NodeInfo]
 	open  [callerRoot + 1]atomic.Int32
 }
 
@@ -45,7 +45,7 @@ type queries struct {
 // connect to nodeSocket. connected reports whether a master answers, and must not block. Call it after Start.
 func (c *Controller) ServeQueries(address, nodeSocket string, connected func() bool) {
 	q := &queries{Controller: c, nodeSocket: nodeSocket, connected: connected}
-	q.nodes.Store(new([]session.NodeInfo))
+	q.nodes.Store(new([]client.NodeInfo))
 	c.tasks.Go(q.watchNodes)
 	c.tasks.Go(func() {
 		for logged := false; c.ctx.Err() == nil; timing.Sleep(c.ctx, retryPause) {

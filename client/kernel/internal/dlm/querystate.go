@@ -5,8 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/central"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/timing"
 )
 
@@ -18,7 +19,7 @@ type queryState struct {
 	// quorate: a master answers, so the views and nodes are current.
 	quorate bool
 	// nodes is empty unless a lockspace changes: the failure of a member always begins a view.
-	nodes []session.NodeInfo
+	nodes []client.NodeInfo
 }
 
 // spaceState is a lockspace of a queryState. space is nil for one from before a failure of the machine.
@@ -31,7 +32,7 @@ type spaceState struct {
 // publish copies what queries need of the notes. The caller holds mu.
 func (c *Controller) publish() {
 	r := &queryState{}
-	if c.notes.Own.DLM == session.DLMOfServers {
+	if c.notes.Own.DLM == machine.DLMOfServers {
 		r.shift = central.Number
 	}
 	r.own = c.notes.Own.Number - r.shift
@@ -62,7 +63,7 @@ func (q *queries) state() queryState {
 // watchNodes asks for the states of the nodes while a lockspace changes, until Close. A view does not tell who fails during its stop.
 func (q *queries) watchNodes() {
 	for timing.Sleep(q.ctx, retryPause) {
-		nodes := new([]session.NodeInfo)
+		nodes := new([]client.NodeInfo)
 		if slices.ContainsFunc(q.published.Load().spaces, spaceState.changes) {
 			ctx, cancel := context.WithTimeout(q.ctx, queryTimeout)
 			var err error
@@ -76,7 +77,7 @@ func (q *queries) watchNodes() {
 }
 
 // views returns the last two views that were completed, and the newest one. Those that this process has not seen are empty.
-func (s spaceState) views() (before, completed, newest session.View) {
+func (s spaceState) views() (before, completed, newest machine.View) {
 	if s.space == nil {
 		return before, completed, newest
 	}
@@ -87,7 +88,7 @@ func (s spaceState) views() (before, completed, newest session.View) {
 
 func (s spaceState) changes() bool {
 	_, _, newest := s.views()
-	return s.flags != 0 || newest.Phase != session.ViewReady
+	return s.flags != 0 || newest.Phase != machine.ViewReady
 }
 
 // describe returns the record of a lockspace, and its lists of nodes by the option that asks for them.
@@ -101,7 +102,7 @@ func (r queryState) describe(s spaceState) (spaceRecord, map[uint32][]nodeRecord
 	if !r.quorate {
 		next.Wait = waitsForQuorum
 	}
-	if next.Wait != 0 || s.flags != 0 || newest.Phase != session.ViewReady {
+	if next.Wait != 0 || s.flags != 0 || newest.Phase != machine.ViewReady {
 		next.View = max(next.View, 1) // dlm_tool takes 0 for no change
 		record.Next = next
 		lists[listNext] = slices.DeleteFunc(slices.Clone(all), func(n nodeRecord) bool { return n.Flags&nodeIsMember == 0 })
@@ -110,26 +111,26 @@ func (r queryState) describe(s spaceState) (spaceRecord, map[uint32][]nodeRecord
 }
 
 // compare returns the change from one view to another, and the members of the latter. nodes says which of these have failed since.
-func (r queryState) compare(from, to session.View, nodes []session.NodeInfo) (c changeRecord, members []nodeRecord) {
+func (r queryState) compare(from, to machine.View, nodes []client.NodeInfo) (c changeRecord, members []nodeRecord) {
 	c.View, c.FirstView, c.Failed = uint32(to.Number), uint32(to.Number), uint32(len(to.Gone))
 	for _, old := range from.Members {
-		c.Removed += valueIf(!slices.ContainsFunc(to.Members, func(m session.ViewMember) bool { return m.Number == old.Number }), 1)
+		c.Removed += valueIf(!slices.ContainsFunc(to.Members, func(m machine.ViewMember) bool { return m.Number == old.Number }), 1)
 	}
 	for _, m := range to.Members {
 		n := nodeRecord{Number: uint32(m.Number - r.shift), Joined: uint32(m.Joined)}
-		i := slices.IndexFunc(nodes, func(info session.NodeInfo) bool {
+		i := slices.IndexFunc(nodes, func(info client.NodeInfo) bool {
 			hasBootedAgain := info.Incarnation > m.Incarnation
-			hasEnded := info.Incarnation == m.Incarnation && info.State != session.NodeLoggedIn
+			hasEnded := info.Incarnation == m.Incarnation && info.State != client.NodeLoggedIn
 			return info.Number == int(n.Number) && (hasBootedAgain || hasEnded)
 		})
 		switch {
 		case n.Number == 0: // the master that this process plays
 			continue
 		case i < 0:
-			n.Flags = nodeIsMember | valueIf(to.Phase == session.ViewReady, nodeHasStarted)
+			n.Flags = nodeIsMember | valueIf(to.Phase == machine.ViewReady, nodeHasStarted)
 			c.Members++
 			c.Joined += valueIf(m.Joined == 0 || (m.Joined == to.Number && to.Number != from.Number), 1)
-		case nodes[i].State == session.NodeExpired:
+		case nodes[i].State == client.NodeExpired:
 			n.Flags, n.FailedAt, c.Wait = nodeNeedsFence, nodes[i].Since.Unix(), waitsForFence
 			fallthrough
 		default:

@@ -9,14 +9,14 @@ import (
 )
 
 // say writes lines about a lockspace to the kernel's log. The caller holds mu.
-func (m *machine) say(name string, lines ...string) {
+func (m *testMachine) say(name string, lines ...string) {
 	for _, line := range lines {
 		m.log = append(m.log, "dlm: "+name+": "+line)
 	}
 }
 
 // tell is a write to sysfs. The caller holds mu.
-func (m *machine) tell(name, key, value string) {
+func (m *testMachine) tell(name, key, value string) {
 	t, d := m.w.t, m.spaces[name]
 	switch {
 	case key == "event_done":
@@ -66,14 +66,14 @@ type startArgs struct {
 }
 
 // startRecovery hands the members to the kernel's thread, in place of a start that it has not read. The caller holds mu.
-func (m *machine) startRecovery(name string, d *dlm) {
+func (m *testMachine) startRecovery(name string, d *dlm) {
 	d.starts++
 	args := &startArgs{number: d.starts, entries: map[int]*joined{}, fresh: map[int]bool{}, gone: d.gone, releaseRecover: d.releaseRecover}
 	for dir := range m.dirs {
 		if path.Dir(dir) == cluster+"/spaces/"+name+"/nodes" {
 			n, _ := strconv.Atoi(path.Base(dir))
 			args.list, args.fresh[n] = append(args.list, n), m.fresh[dir]
-			args.entries[n] = &joined{seq: m.peers[n], machine: m.w.machines[n], dlm: m.w.machines[n].spaces[name]}
+			args.entries[n] = &joined{seq: m.peers[n], testMachine: m.w.machines[n], dlm: m.w.machines[n].spaces[name]}
 			delete(m.fresh, dir)
 		}
 	}
@@ -96,7 +96,7 @@ func (m *machine) startRecovery(name string, d *dlm) {
 }
 
 // readStart is the kernel's thread when it wakes up. It changes the members even after a stop. The caller holds mu.
-func (m *machine) readStart(name string, d *dlm) {
+func (m *testMachine) readStart(name string, d *dlm) {
 	if m.dead || d.left {
 		return
 	}
@@ -120,7 +120,7 @@ func (m *machine) readStart(name string, d *dlm) {
 }
 
 // endRecovery logs why a recovery ends early, if there is one. The caller holds mu.
-func (m *machine) endRecovery(name string, d *dlm, why string) {
+func (m *testMachine) endRecovery(name string, d *dlm, why string) {
 	if d.recovery != 0 {
 		m.say(name, fmt.Sprint("do_ls_recovery ", d.recovery, " ", why))
 	}
@@ -128,7 +128,7 @@ func (m *machine) endRecovery(name string, d *dlm, why string) {
 }
 
 // checkStart reports members that run with another list. The caller holds mu.
-func (w *world) checkStart(m *machine, name string, d *dlm) {
+func (w *world) checkStart(m *testMachine, name string, d *dlm) {
 	for _, n := range d.list {
 		other := w.machines[n]
 		if o := other.spaces[name]; o != nil && !other.dead && o.running && !slices.Equal(o.list, d.list) {
@@ -138,13 +138,13 @@ func (w *world) checkStart(m *machine, name string, d *dlm) {
 }
 
 // changeMembers is the first step of a recovery, which no stop interrupts. The caller holds mu.
-func (m *machine) changeMembers(name string, d *dlm, args *startArgs) {
+func (m *testMachine) changeMembers(name string, d *dlm, args *startArgs) {
 	for n, old := range d.members {
 		if slices.Contains(args.list, n) && !args.fresh[n] {
 			continue
 		}
 		delete(d.members, n)
-		needsReport := old.dlm != nil && old.dlm.withdrawn && max(m.minor, old.machine.minor) >= 19 // else GFS2 has asked for the replay
+		needsReport := old.dlm != nil && old.dlm.withdrawn && max(m.minor, old.testMachine.minor) >= 19 // else GFS2 has asked for the replay
 		dirty := old.dlm != nil && old.dlm.used && (needsReport || !old.dlm.left && old.dlm.asked != "leaving")
 		if now, ok := m.peers[n]; ok && now == old.seq && !slices.Contains(args.releaseRecover, n) {
 			if dirty && d.used { // a new mount recovers what all others have left
@@ -155,7 +155,7 @@ func (m *machine) changeMembers(name string, d *dlm, args *startArgs) {
 		if hasSlot := d.slots && old.slot; !hasSlot && name != m.w.slotless {
 			m.w.t.Errorf("node %d: %s: failure of node %d reported without a valid slot", m.number, name, n)
 		}
-		if old.dlm != nil && old.dlm.left && !old.dlm.withdrawn && !old.machine.dead {
+		if old.dlm != nil && old.dlm.left && !old.dlm.withdrawn && !old.testMachine.dead {
 			m.w.t.Errorf("node %d: %s: node %d has left and is reported as failed", m.number, name, n)
 		}
 		d.failed = append(d.failed, n)
@@ -183,7 +183,7 @@ var (
 )
 
 // recover is the kernel's recovery after a start.
-func (m *machine) recover(name string, d *dlm, start int) {
+func (m *testMachine) recover(name string, d *dlm, start int) {
 	for _, s := range stages {
 		for wait := time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
 			m.w.mu.Lock()
@@ -207,7 +207,7 @@ func (m *machine) recover(name string, d *dlm, start int) {
 }
 
 // pass finishes a stage unless it has to wait. The caller holds mu.
-func (m *machine) pass(name string, d *dlm, s stage) bool {
+func (m *testMachine) pass(name string, d *dlm, s stage) bool {
 	low, asked := d.list[0] == m.number, d.list
 	if s.lowest {
 		asked = asked[:1]

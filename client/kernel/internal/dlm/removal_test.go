@@ -4,7 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/names"
 )
 
@@ -35,13 +36,13 @@ func TestRemoveMember_ReportsOnlyWhatCanBeReplayed(t *testing.T) {
 		"withdrawn before a start":    {member: member{}, withdrawn: true, hasSlots: true, want: unreported},
 		"withdrawn from another user": {member: used, withdrawn: true, hasSlots: true, notGFS2: true, want: unreported},
 	} {
-		withSpace(t, func(t *testing.T, m *machine, s *space, _ session.View) {
+		withSpace(t, func(t *testing.T, m *testMachine, s *space, _ machine.View) {
 			t.Helper()
 			noError(t, s.stop())
 			s.note.Slots, s.note.OldSlots, m.dirs[s.fileSystem()] = c.hasSlots, false, !c.notGFS2
 			c.member.Number, c.member.Incarnation = 2, 1
-			gone := session.ViewMember{Number: 2, Incarnation: 1, Withdrawn: c.withdrawn, Journal: names.MarkJournal(1)}
-			err := s.removeMember(c.member, []session.ViewMember{gone}, session.NodeInfo{Incarnation: 1, State: session.NodeLoggedIn})
+			gone := machine.ViewMember{Number: 2, Incarnation: 1, Withdrawn: c.withdrawn, Journal: names.MarkJournal(1)}
+			err := s.removeMember(c.member, []machine.ViewMember{gone}, client.NodeInfo{Incarnation: 1, State: client.NodeLoggedIn})
 
 			got := unreported
 			switch {
@@ -69,17 +70,17 @@ type journalWatch struct {
 	told int
 }
 
-func (w *journalWatch) ConfirmView(_ context.Context, _ session.View, journal int) error {
+func (w *journalWatch) ConfirmView(_ context.Context, _ machine.View, journal int) error {
 	w.told = journal
 	return nil
 }
 
 // Without the mark, the other members would not replay the journal of one that withdraws.
 func TestCentral_PassesTheMarkOfAWithdrawalOn(t *testing.T) {
-	for told, want := range map[int]int{session.NoJournal: 3, names.MarkJournal(3): names.MarkJournal(3)} {
+	for told, want := range map[int]int{machine.NoJournal: 3, names.MarkJournal(3): names.MarkJournal(3)} {
 		servers := &journalWatch{}
 		views := &centralViews{Views: servers, own: 2, slots: map[int]int{2: 4}}
-		if noError(t, views.ConfirmView(t.Context(), session.View{Phase: session.ViewReady}, told)); servers.told != want {
+		if noError(t, views.ConfirmView(t.Context(), machine.View{Phase: machine.ViewReady}, told)); servers.told != want {
 			t.Errorf("journal %d arrives as %d, want %d", told, servers.told, want)
 		}
 	}
@@ -97,7 +98,7 @@ func TestKept_OnlyForMembersThatTheKernelKnows(t *testing.T) {
 
 func TestKept_BlocksOnlyANewIncarnation(t *testing.T) {
 	s := &space{Controller: cannedKernel{}.controller(), note: &spaceNote{}}
-	s.newest.Members = []session.ViewMember{{Number: 2, Incarnation: 1}, {Number: 3, Incarnation: 1}} // the second has no entry in comms
+	s.newest.Members = []machine.ViewMember{{Number: 2, Incarnation: 1}, {Number: 3, Incarnation: 1}} // the second has no entry in comms
 	if got := s.blockedMembers(); len(got) != 1 || got[0].Number != 2 {
 		t.Errorf("blocked: %+v", got)
 	}

@@ -12,8 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/central"
+	"lock_gulmd/client/machine"
 )
 
 // controlWatch records the writes to control, and rejects those to one file.
@@ -51,7 +52,7 @@ func TestStart_ContinuesThatOfAKilledProcess(t *testing.T) {
 		"stop fails":        {run: starting, rejected: "control"},
 		"thread is awaited": {run: starting, unread: &unreadStart{After: "1"}, want: []string{"0"}}, // until the process ends
 	} {
-		withSpace(t, func(t *testing.T, m *machine, s *space, v session.View) {
+		withSpace(t, func(t *testing.T, m *testMachine, s *space, v machine.View) {
 			t.Helper()
 			k := &controlWatch{Kernel: s.Kernel, rejected: c.rejected, value: "0"}
 			s.Kernel, s.note.Run, s.note.Unread, m.spaces["a"].status, m.log = k, c.run, c.unread, c.status, nil
@@ -65,7 +66,7 @@ func TestStart_ContinuesThatOfAKilledProcess(t *testing.T) {
 
 // A process was killed after it had hidden a member, and before its start. No other lockspace starts until that is undone.
 func TestStop_ShowsWhatAKilledProcessHasHidden(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, _ session.View) {
+	withSpace(t, func(t *testing.T, m *testMachine, s *space, _ machine.View) {
 		t.Helper()
 		noError(t, s.stop())
 		s.note.Unreported, s.note.Slots, m.log = []int{2}, false, nil
@@ -85,7 +86,7 @@ func TestStop_ShowsWhatAKilledProcessHasHidden(t *testing.T) {
 
 func TestStop_NeedsNoLogIfTheStatusShowsProgress(t *testing.T) {
 	for status, want := range map[uint64]time.Duration{0: unknownLimit, membersDone: 0} {
-		withSpace(t, func(t *testing.T, m *machine, s *space, _ session.View) {
+		withSpace(t, func(t *testing.T, m *testMachine, s *space, _ machine.View) {
 			t.Helper()
 			s.ctx, s.note.Unread, m.spaces["a"].status = t.Context(), &unreadStart{Written: true}, status
 			m.files[cluster+"/log_info"] = "0"
@@ -106,10 +107,10 @@ func TestCentral_FailedRenewalIsReported(t *testing.T) {
 	noError(t, err)
 	space, err := master.Open("data", 7)
 	noError(t, err)
-	servers := &settledViews{view: session.View{Phase: session.ViewReady, Members: []session.ViewMember{{Number: 1}}}, renewErr: session.ErrLimit}
+	servers := &settledViews{view: machine.View{Phase: machine.ViewReady, Members: []machine.ViewMember{{Number: 1}}}, renewErr: client.ErrLimit}
 	controller := &Controller{Config: Config{Master: master, Log: slog.New(slog.DiscardHandler)}}
 	views := &centralViews{Views: servers, name: "data", space: space, controller: controller, own: 2, told: make(chan struct{}, 1)}
-	if err := views.EnterViews(t.Context(), func(session.View) {}); !errors.Is(err, session.ErrLimit) {
+	if err := views.EnterViews(t.Context(), func(machine.View) {}); !errors.Is(err, client.ErrLimit) {
 		t.Errorf("got %v, so nothing would make the kernel tell its locks", err)
 	}
 }

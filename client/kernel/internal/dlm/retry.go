@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 )
 
 // outcome is what the kernel's log says of the newest recovery of a lockspace.
@@ -42,13 +42,13 @@ func (s *space) retryRecovery(ctx context.Context) error {
 	if err := s.views.RenewViews(ctx); err != nil {
 		return err
 	}
-	s.mustRetry, s.confirmed = false, session.View{} // a kernel that restarts alone repeats the phases of its view
+	s.mustRetry, s.confirmed = false, machine.View{} // a kernel that restarts alone repeats the phases of its view
 	return nil
 }
 
 func (s *space) checkRecovery() {
 	v := s.view()
-	if s.checkAt = (time.Time{}); v.Phase != session.ViewStarting && v.Phase != session.ViewReady && v.Number != 0 {
+	if s.checkAt = (time.Time{}); v.Phase != machine.ViewStarting && v.Phase != machine.ViewReady && v.Number != 0 {
 		return // another start follows
 	}
 	lines, err := s.Kernel.Log()
@@ -56,7 +56,7 @@ func (s *space) checkRecovery() {
 	case err == nil && result == abandoned && s.hasStarted(v):
 		s.Log.Warn("kernel has abandoned a recovery, retrying", "lockspace", s.name)
 		s.mustRetry = true
-	case err != nil || result == underWay || v.Phase != session.ViewReady:
+	case err != nil || result == underWay || v.Phase != machine.ViewReady:
 		s.checkAt = time.Now().Add(retryPause)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/central"
+	"lock_gulmd/client/machine"
 )
 
 // TestController_AbandonedRecovery: a kernel runs out of memory in two recoveries in a row, also after its status has said that it is
@@ -82,18 +82,18 @@ func TestCentral_RestartIsInterrupted(t *testing.T) {
 		must(err)
 		space, err := master.Open("data", 7)
 		must(err)
-		ready := func() session.View {
-			return session.View{Number: 3, Phase: session.ViewReady, Members: []session.ViewMember{{Number: 1, Confirmed: true}}}
+		ready := func() machine.View {
+			return machine.View{Number: 3, Phase: machine.ViewReady, Members: []machine.ViewMember{{Number: 1, Confirmed: true}}}
 		}
 		controller := &Controller{Config: Config{Master: master, Log: log}, notes: &notes{Lockspaces: map[string]*spaceNote{"data": {}}}}
 		servers := &settledViews{view: ready()}
 		views := &centralViews{Views: servers, name: "data", space: space, controller: controller, own: 2, told: make(chan struct{}, 1)}
 
-		var newest session.View
-		var phases []session.ViewPhase
+		var newest machine.View
+		var phases []machine.ViewPhase
 		var masters []uint64
-		must(views.EnterViews(t.Context(), func(v session.View) {
-			if newest, phases = v, append(phases, v.Phase); v.Phase == session.ViewStarting {
+		must(views.EnterViews(t.Context(), func(v machine.View) {
+			if newest, phases = v, append(phases, v.Phase); v.Phase == machine.ViewStarting {
 				masters = append(masters, v.Members[0].Joined)
 			}
 		}))
@@ -103,7 +103,7 @@ func TestCentral_RestartIsInterrupted(t *testing.T) {
 		for range 2 {
 			must(views.ConfirmView(t.Context(), newest, 0))
 		}
-		want := []session.ViewPhase{session.ViewReady, session.ViewStopping, session.ViewStarting, session.ViewStopping, session.ViewStarting, session.ViewReady}
+		want := []machine.ViewPhase{machine.ViewReady, machine.ViewStopping, machine.ViewStarting, machine.ViewStopping, machine.ViewStarting, machine.ViewReady}
 		if !slices.Equal(phases, want) || masters[0] == masters[1] || servers.renewed != 0 {
 			t.Errorf("phases %v, want %v; masters %v; renewed %d times", phases, want, masters, servers.renewed)
 		}

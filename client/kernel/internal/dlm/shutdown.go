@@ -3,7 +3,8 @@ package dlm
 import (
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/timing"
 )
 
@@ -19,8 +20,8 @@ const (
 
 // nodeStates returns the states of all nodes, or none if the kernel has no connections to them. An error yields none too: the
 // kernel's wait also ends by itself.
-func (c *Controller) nodeStates() []session.NodeInfo {
-	if c.dlm() == session.DLMOfServers {
+func (c *Controller) nodeStates() []client.NodeInfo {
+	if c.dlm() == machine.DLMOfServers {
 		return nil
 	}
 	nodes, err := c.servers.Nodes(c.ctx)
@@ -32,8 +33,8 @@ func (c *Controller) nodeStates() []session.NodeInfo {
 
 // markEnded marks the peers whose incarnation has ended as failed, and returns their numbers. The caller holds mu, and no lockspace
 // will be started with its present members.
-func (c *Controller) markEnded(nodes []session.NodeInfo) (ended []int) {
-	if c.notes.Own.DLM == session.DLMOfServers || len(c.foreign) > 0 {
+func (c *Controller) markEnded(nodes []client.NodeInfo) (ended []int) {
+	if c.notes.Own.DLM == machine.DLMOfServers || len(c.foreign) > 0 {
 		return nil
 	}
 	for _, n := range nodes {
@@ -41,7 +42,7 @@ func (c *Controller) markEnded(nodes []session.NodeInfo) (ended []int) {
 		if p == nil || n.Number == c.notes.Own.Number {
 			continue
 		}
-		if n.Incarnation > p.Incarnation || n.Incarnation == p.Incarnation && n.State == session.NodeFenced {
+		if n.Incarnation > p.Incarnation || n.Incarnation == p.Incarnation && n.State == client.NodeFenced {
 			p.Failed = true
 			ended = append(ended, n.Number)
 		}
@@ -50,7 +51,7 @@ func (c *Controller) markEnded(nodes []session.NodeInfo) (ended []int) {
 }
 
 // prepareShutdown removes the peers that have ended before the last lockspace is released. The caller holds mu.
-func (c *Controller) prepareShutdown(nodes []session.NodeInfo) error {
+func (c *Controller) prepareShutdown(nodes []client.NodeInfo) error {
 	if len(c.notes.Lockspaces) > 1 || len(c.markEnded(nodes)) == 0 {
 		return nil
 	}
@@ -61,7 +62,7 @@ func (c *Controller) prepareShutdown(nodes []session.NodeInfo) error {
 }
 
 // watchShutdown sends the states of all nodes while the kernel may wait for one of them, until Close.
-func (c *Controller) watchShutdown(states chan<- []session.NodeInfo) {
+func (c *Controller) watchShutdown(states chan<- []client.NodeInfo) {
 	for timing.Sleep(c.ctx, shutdownPoll) {
 		c.mu.Lock()
 		waits := c.mayAwaitPeers()
@@ -82,7 +83,7 @@ func (c *Controller) mayAwaitPeers() bool {
 
 // removeFormerPeers removes the peers that have ended since. That blocks while the kernel waits for a further node, so mu is
 // released. The caller is the goroutine that handles uevents, so no lockspace adds an entry meanwhile.
-func (c *Controller) removeFormerPeers(nodes []session.NodeInfo) {
+func (c *Controller) removeFormerPeers(nodes []client.NodeInfo) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.mayAwaitPeers() {

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 )
 
 const (
@@ -24,7 +24,7 @@ type evidence struct {
 }
 
 // showOn makes a kernel show it. The caller holds mu.
-func (e evidence) showOn(m *machine) {
+func (e evidence) showOn(m *testMachine) {
 	m.dirs["/proc"], m.dirs["/proc/1"], m.dirs["/proc/77"], m.files["/proc/77/comm"] = true, true, true, e.thread
 	m.dirs[miscDevices+"/dlm_"+e.name] = e.device
 	if e.fileSystem {
@@ -98,7 +98,7 @@ func TestSlotless_BrokenPath(t *testing.T) {
 }
 
 func TestSlotless_NotNotedBeforeTheJoin(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, _ session.View) {
+	withSpace(t, func(t *testing.T, m *testMachine, s *space, _ machine.View) {
 		t.Helper()
 		evidence{name: "a", device: true}.showOn(m)
 		for _, joining := range []bool{true, false} {
@@ -124,7 +124,7 @@ func TestController_randomSlotless(t *testing.T) {
 }
 
 func TestSlotless_OneScanPerView(t *testing.T) {
-	withSpace(t, func(t *testing.T, m *machine, s *space, v session.View) {
+	withSpace(t, func(t *testing.T, m *testMachine, s *space, v machine.View) {
 		t.Helper()
 		s.name = someVolume
 		noError(t, s.noteSlotless())

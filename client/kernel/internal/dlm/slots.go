@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 )
 
 // canReport reports whether the user of a lockspace could recover a member that the kernel reports as failed. The caller holds mu.
@@ -70,7 +70,7 @@ func slotsInLog(lines []string, name string, before bool) bool {
 }
 
 // addUnknownSlots adds the members to a report whose failure would cost this machine, too.
-func (c *Controller) addUnknownSlots(report []session.SilentPeer) []session.SilentPeer {
+func (c *Controller) addUnknownSlots(report []machine.SilentPeer) []machine.SilentPeer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name, note := range c.notes.Lockspaces {

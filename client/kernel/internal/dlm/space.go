@@ -10,7 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/timing"
 )
 
@@ -35,14 +36,14 @@ type space struct {
 	// outages are the members that the last check of the paths did not reach. Guarded by mu.
 	outages map[node]outage
 	// gone are the failed members of the view that this process has listed last. Guarded by mu.
-	gone []session.ViewMember
+	gone []machine.ViewMember
 
 	// Only run uses these. leaveViews uses views, which do not change any more then.
 	views     Views
 	entered   bool         // EnterViews has succeeded
 	leaving   bool         // LeaveViews has been called
 	over      bool         // Leave has succeeded
-	confirmed session.View // the newest that this process has confirmed
+	confirmed machine.View // the newest that this process has confirmed
 	// toldJournal is what this process has told the servers last.
 	toldJournal int
 	// recovering is the view whose recovery has been awaited since began.
@@ -57,9 +58,9 @@ type space struct {
 	retrying
 
 	viewMu sync.Mutex
-	newest session.View
+	newest machine.View
 	// completed is the last view that became ready, with the members that it has recovered, and before the one before that.
-	before, completed session.View
+	before, completed machine.View
 }
 
 // wake makes run look at the lockspace again.
@@ -68,9 +69,9 @@ func (s *space) wake() {
 }
 
 // onView is called for each phase of a view.
-func (s *space) onView(v session.View) {
+func (s *space) onView(v machine.View) {
 	s.viewMu.Lock()
-	if v.Phase == session.ViewReady && v.Number != s.completed.Number {
+	if v.Phase == machine.ViewReady && v.Number != s.completed.Number {
 		s.before, s.completed = s.completed, v
 		s.completed.Gone = s.newest.Gone
 	}
@@ -79,7 +80,7 @@ func (s *space) onView(v session.View) {
 	s.wake()
 }
 
-func (s *space) view() session.View {
+func (s *space) view() machine.View {
 	s.viewMu.Lock()
 	defer s.viewMu.Unlock()
 	return s.newest
@@ -89,7 +90,7 @@ func (s *space) view() session.View {
 // repeated, also by the next process.
 func (s *space) run() {
 	defer close(s.ended)
-	wait := spaceWait(session.WaitKernelLockspace, s.name, causeStep)
+	wait := spaceWait(machine.WaitKernelLockspace, s.name, causeStep)
 	defer s.Waits.Clear(wait)
 	failing := false
 	for {
@@ -134,7 +135,7 @@ func (s *space) step(ctx context.Context) (time.Duration, error) {
 	note := *s.note
 	s.mu.Unlock()
 	if s.views == nil {
-		views, err := s.cluster().JoinViews(ctx, s.name, session.JoinOptions{Policy: session.PolicyFence})
+		views, err := s.cluster().JoinViews(ctx, s.name, client.JoinOptions{Policy: client.PolicyFence})
 		if err != nil {
 			return s.refuse(err)
 		}
@@ -151,9 +152,9 @@ func (s *space) step(ctx context.Context) (time.Duration, error) {
 		if err := s.saveJoining(); err != nil {
 			return 0, err
 		}
-		wait := spaceWait(session.WaitRecovery, s.name, causeStep)
+		wait := spaceWait(machine.WaitRecovery, s.name, causeStep)
 		err := s.views.EnterViews(ctx, s.onView)
-		if errors.Is(err, session.ErrInUse) {
+		if errors.Is(err, client.ErrInUse) {
 			s.Waits.Set(wait, "the mount waits until the other members have recovered what this node left before it booted")
 			return enterPause, nil
 		}
@@ -191,21 +192,21 @@ func (s *space) saveJoining() error {
 }
 
 // doPhase does what the phase of a view asks for.
-func (s *space) doPhase(ctx context.Context, v session.View, joining bool) (time.Duration, error) {
+func (s *space) doPhase(ctx context.Context, v machine.View, joining bool) (time.Duration, error) {
 	switch v.Phase {
-	case session.ViewStopping:
+	case machine.ViewStopping:
 		if err := s.stop(); err != nil {
 			return 0, err
 		}
 		return 0, s.confirm(ctx, v)
-	case session.ViewListing:
+	case machine.ViewListing:
 		if err := s.stop(); err != nil {
 			return 0, err
 		}
 		return s.confirmList(ctx, v, joining)
-	case session.ViewStarting:
+	case machine.ViewStarting:
 		return s.restart(ctx, v)
-	case session.ViewReady:
+	case machine.ViewReady:
 		if _, known := s.journal(); !known {
 			return journalPause, nil
 		}
@@ -216,7 +217,7 @@ func (s *space) doPhase(ctx context.Context, v session.View, joining bool) (time
 
 // confirm tells the servers once that a phase is done, and which journal this node has. The last phase is done when the file system
 // is mounted.
-func (s *space) confirm(ctx context.Context, v session.View) error {
+func (s *space) confirm(ctx context.Context, v machine.View) error {
 	journal, _ := s.journal()
 	isTold := s.confirmed.Number == v.Number && s.confirmed.Phase == v.Phase
 	if isTold && journal == s.toldJournal {
@@ -320,7 +321,7 @@ func (s *space) finishStop() error {
 }
 
 // restart starts the kernel once in a view, and confirms the view when the recovery has finished.
-func (s *space) restart(ctx context.Context, v session.View) (time.Duration, error) {
+func (s *space) restart(ctx context.Context, v machine.View) (time.Duration, error) {
 	if s.confirmed.Number == v.Number && s.confirmed.Phase == v.Phase {
 		return 0, nil
 	}
@@ -366,7 +367,7 @@ func (s *space) restart(ctx context.Context, v session.View) (time.Duration, err
 }
 
 // hasStarted reports whether the kernel was started in this view.
-func (s *space) hasStarted(v session.View) bool {
+func (s *space) hasStarted(v machine.View) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.note.Run == running && s.note.Started == v.Number
@@ -391,7 +392,7 @@ func (s *space) resumeStart() (isRunning bool, err error) {
 }
 
 // start starts the kernel with the members that it was told.
-func (s *space) start(v session.View) error {
+func (s *space) start(v machine.View) error {
 	if isRunning, err := s.resumeStart(); err != nil || isRunning {
 		return err
 	}
@@ -452,7 +453,7 @@ func (s *space) answerJoin() error {
 
 // beginLeave asks the servers once to end the membership. It returns false while that has to wait.
 func (s *space) beginLeave(withdrawn bool) bool {
-	wait := spaceWait(session.WaitRecovery, s.name, causeLeave)
+	wait := spaceWait(machine.WaitRecovery, s.name, causeLeave)
 	switch {
 	case s.leaving:
 	case !withdrawn && s.delaysLeave():
@@ -476,7 +477,7 @@ func (s *space) leaveViews(withdrawn bool) {
 	}
 	if err != nil {
 		s.Log.Error("kernel lockspace cannot be left", "lockspace", s.name, "err", err)
-		s.Waits.Track(spaceWait(session.WaitKernelLockspace, s.name, causeLeave), "the lockspace cannot be left; restart gulm_noded", err)
+		s.Waits.Track(spaceWait(machine.WaitKernelLockspace, s.name, causeLeave), "the lockspace cannot be left; restart gulm_noded", err)
 		return
 	}
 	s.mu.Lock()

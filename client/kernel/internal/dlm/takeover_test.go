@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // failingKernel fails from one call on, until it is repaired.
@@ -61,17 +61,17 @@ func (k *failingKernel) Rmdir(path string) error {
 }
 
 // beginMount returns when the kernel waits for the daemon.
-func (m *machine) beginMount(mounting *sync.WaitGroup, name string) {
+func (m *testMachine) beginMount(mounting *sync.WaitGroup, name string) {
 	mounting.Go(func() { m.mount(name) })
 	synctest.Wait()
 }
 
 // Whichever call of the kernel fails, the takeover continues afterwards, also in another process, and asks for no fence.
 func TestTakeover_IsRepeatedAfterAnyFailedCall(t *testing.T) {
-	for name, before := range map[string]func(m *machine){
-		"first start":        func(*machine) {},
-		"restart":            func(m *machine) { m.start(); m.mount("a"); m.daemon.Close() },
-		"after a clean stop": func(m *machine) { m.start(); m.daemon.Close(); m.incarnation++ },
+	for name, before := range map[string]func(m *testMachine){
+		"first start":        func(*testMachine) {},
+		"restart":            func(m *testMachine) { m.start(); m.mount("a"); m.daemon.Close() },
+		"after a clean stop": func(m *testMachine) { m.start(); m.daemon.Close(); m.incarnation++ },
 	} {
 		for _, restarts := range []bool{false, true} {
 			for calls, hasFailed := int64(0), true; hasFailed && !t.Failed(); calls++ {
@@ -84,7 +84,7 @@ func TestTakeover_IsRepeatedAfterAnyFailedCall(t *testing.T) {
 }
 
 // failTakeover reports whether the takeover has needed more calls than have succeeded.
-func failTakeover(t *testing.T, before func(*machine), calls int64, restarts bool) (hasFailed bool) {
+func failTakeover(t *testing.T, before func(*testMachine), calls int64, restarts bool) (hasFailed bool) {
 	t.Helper()
 	w := newWorld(t, 2)
 	m, other := w.machines[1], w.machines[2]
@@ -185,7 +185,7 @@ func TestTakeover_FailedMachineWithoutLog(t *testing.T) {
 		m.incarnation++
 		m.startOn(withoutLog{m})
 		defer m.daemon.Close()
-		if err := m.daemon.Err(); !errors.Is(err, session.ErrNodeExpired) {
+		if err := m.daemon.Err(); !errors.Is(err, client.ErrNodeExpired) {
 			t.Errorf("got %v", err)
 		}
 	})

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/ranges"
@@ -129,7 +129,7 @@ func checkGFS2Files(t *testing.T, text string) {
 	const table = "c:data"
 	files := map[string]string{path.Join(gfs2, table, "fsname"): text, path.Join(gfs2, table, "status"): text}
 	s := &space{Controller: &Controller{Config: Config{Cluster: "c", Kernel: someFiles{content: files}}}, name: "data"}
-	if number, known := s.journal(); known != strings.HasPrefix(text, table+".") || s.isSpectator(table) && number != session.NoJournal {
+	if number, known := s.journal(); known != strings.HasPrefix(text, table+".") || s.isSpectator(table) && number != machine.NoJournal {
 		t.Errorf("the journal is %d, %v", number, known)
 	}
 	files[path.Join(gfs2, table, "fsname")] = table

@@ -3,7 +3,7 @@ package dlm
 import (
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/timing"
 )
 
@@ -42,7 +42,7 @@ func (s *space) awaitRead() error {
 	if start == nil {
 		return nil
 	}
-	wait := spaceWait(session.WaitKernelLockspace, s.name, causeThread)
+	wait := spaceWait(machine.WaitKernelLockspace, s.name, causeThread)
 	defer s.Waits.Clear(wait)
 	for began := time.Now(); ; {
 		waited, newest := time.Since(began), s.newestRecovery()

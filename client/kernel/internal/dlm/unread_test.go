@@ -10,7 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
+	"lock_gulmd/client/machine"
 )
 
 // TestController_randomLateThreads: the kernels' threads often read a start only when the next view has begun.
@@ -19,15 +20,15 @@ func TestController_randomLateThreads(t *testing.T) {
 		t.Helper()
 		w, random := newWorld(t, 4), rand.New(rand.NewPCG(seed, 0))
 		w.machines[1].minor, w.machines[2].minor, w.machines[3].minor = 18, 19, 19
-		w.lag = func(*machine) time.Duration { return time.Millisecond << random.IntN(11) }
+		w.lag = func(*testMachine) time.Duration { return time.Millisecond << random.IntN(11) }
 		w.runRandom(seed)
 	})
 }
 
 // delayThread makes the kernel read its next start late.
-func (m *machine) delayThread(by time.Duration) {
+func (m *testMachine) delayThread(by time.Duration) {
 	m.change(func() {
-		m.w.lag = func(starting *machine) time.Duration {
+		m.w.lag = func(starting *testMachine) time.Duration {
 			if starting != m {
 				return 0
 			}
@@ -40,12 +41,12 @@ func (m *machine) delayThread(by time.Duration) {
 // TestUnreadStart_KeepsRemovedMember: node 3 fails while the kernel of node 1 has not read the start that removes node 2.
 func TestUnreadStart_KeepsRemovedMember(t *testing.T) {
 	for how, c := range map[string]struct {
-		remove   func(*machine)
+		remove   func(*testMachine)
 		replayed []int
 	}{
-		"unmount":    {func(m *machine) { m.umount("data") }, []int{3}},
-		"crash":      {(*machine).crash, []int{2, 3}},
-		"withdrawal": {(*machine).withdraw, []int{2, 3}},
+		"unmount":    {func(m *testMachine) { m.umount("data") }, []int{3}},
+		"crash":      {(*testMachine).crash, []int{2, 3}},
+		"withdrawal": {(*testMachine).withdraw, []int{2, 3}},
 	} {
 		for _, minor := range []int{12, 19} {
 			for _, restarts := range []bool{false, true} {
@@ -63,7 +64,7 @@ func TestUnreadStart_KeepsRemovedMember(t *testing.T) {
 						if restarts {
 							first.restartDaemon()
 						}
-						first.checkWaits(string(session.WaitKernelLockspace) + " dlm:data")
+						first.checkWaits(string(machine.WaitKernelLockspace) + " dlm:data")
 						time.Sleep(20 * time.Second)
 						w.checkMembers("data", 1)
 						first.checkReplayed("data", c.replayed...)
@@ -129,7 +130,7 @@ func TestLeave_WithoutASlotKeepsTheEntryUntilTheStart(t *testing.T) {
 			s := &space{Controller: m.daemon, name: "data", note: &spaceNote{Run: stopped, Slots: c.slots, Members: []member{left}}}
 			s.mu.Lock()
 			s.notes.Lockspaces["data"] = s.note
-			err := errors.Join(s.addPeer(2, 1, m.w.addresses(2)), s.removeMember(left, nil, session.NodeInfo{}))
+			err := errors.Join(s.addPeer(2, 1, m.w.addresses(2)), s.removeMember(left, nil, client.NodeInfo{}))
 			s.notes.Peers[2].Failed = true // as a later view would say
 			err = errors.Join(err, s.removePeers())
 			s.mu.Unlock()

@@ -12,13 +12,14 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/server/gulmtest"
 )
 
 // viewJoiner is the part of Servers that a machine of the simulated world shares with a real session.
 type viewJoiner interface {
-	JoinViews(ctx context.Context, name string, how session.JoinOptions) (Views, error)
+	JoinViews(ctx context.Context, name string, how client.JoinOptions) (Views, error)
 }
 
 func TestViewsContract_double(t *testing.T) {
@@ -45,11 +46,11 @@ func dialSession(t *testing.T, c *gulmtest.Cluster, name string) Session {
 		boots <- boot
 		<-ctx.Done()
 	})
-	node, err := (<-boots).DialDaemon(t.Context())
+	node, err := (<-boots).Dial(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Session{node.Driver()}
+	return NewSession(node)
 }
 
 // viewRecorder is a member that confirms every phase at once.
@@ -64,7 +65,7 @@ type viewRecorder struct {
 
 func newViewRecorder(t *testing.T, node viewJoiner) *viewRecorder {
 	t.Helper()
-	views, err := node.JoinViews(t.Context(), "data", session.JoinOptions{Policy: session.PolicyFence})
+	views, err := node.JoinViews(t.Context(), "data", client.JoinOptions{Policy: client.PolicyFence})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,18 +76,18 @@ func (r *viewRecorder) enter(ctx context.Context) error    { return r.EnterViews
 func (r *viewRecorder) unmount(ctx context.Context) error  { return r.LeaveViews(ctx, false) }
 func (r *viewRecorder) withdraw(ctx context.Context) error { return r.LeaveViews(ctx, true) }
 
-func (r *viewRecorder) onView(v session.View) {
+func (r *viewRecorder) onView(v machine.View) {
 	phase := [...]string{"", "stop", "list", "start", "ready", "left"}[v.Phase]
-	if v.Phase == session.ViewListing {
+	if v.Phase == machine.ViewListing {
 		phase += fmt.Sprintf(" %d, gone %d", len(v.Members), len(v.Gone))
 	}
 	r.mu.Lock()
 	r.phases = append(r.phases, phase)
 	r.mu.Unlock()
-	if v.Phase == session.ViewReady || v.Phase == session.ViewLeft {
+	if v.Phase == machine.ViewReady || v.Phase == machine.ViewLeft {
 		return
 	}
-	if err := r.ConfirmView(r.t.Context(), v, session.NoJournal); err != nil {
+	if err := r.ConfirmView(r.t.Context(), v, machine.NoJournal); err != nil {
 		r.t.Errorf("confirm %s: %v", phase, err)
 	}
 }
@@ -111,13 +112,13 @@ func checkViewsContract(t *testing.T, first, second viewJoiner) {
 		phases []string
 	}{
 		{"the first node enters", a.enter, nil, []string{"list 1, gone 0", "start", "ready"}},
-		{"the second renews before it enters", b.RenewViews, session.ErrNoLockspace, nil},
+		{"the second renews before it enters", b.RenewViews, client.ErrNoLockspace, nil},
 		{"it enters", b.enter, nil, change("list 2, gone 0")},
 		{"it renews", b.RenewViews, nil, change("list 2, gone 0")},
-		{"it leaves the lockspace as a member", b.Leave, session.ErrInUse, nil},
+		{"it leaves the lockspace as a member", b.Leave, client.ErrInUse, nil},
 		{"it unmounts", b.unmount, nil, change("list 1, gone 0")},
 		{"it unmounts again", b.unmount, nil, nil},
-		{"it renews after the unmount", b.RenewViews, session.ErrNoLockspace, nil},
+		{"it renews after the unmount", b.RenewViews, client.ErrNoLockspace, nil},
 		{"it enters again", b.enter, nil, change("list 2, gone 0")},
 		{"it withdraws", b.withdraw, nil, change("list 1, gone 1")},
 		{"it leaves the lockspace", b.Leave, nil, nil},

@@ -7,8 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/central"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/names"
 )
 
@@ -16,7 +17,7 @@ import (
 type group struct {
 	name      string
 	w         *world
-	view      session.View
+	view      machine.View
 	confirmed map[int]bool
 	unfenced  map[int]bool
 	joining   map[int]uint64 // incarnation by node
@@ -30,24 +31,24 @@ type group struct {
 // listener calls onView for the newest view, one call at a time.
 type listener struct {
 	group *group
-	views chan session.View
+	views chan machine.View
 }
 
 // membership is a lockspace as the daemon of a machine has joined it.
 type membership struct {
 	central.Locks // not used
-	m             *machine
+	m             *testMachine
 	g             *group
 }
 
-func (m *machine) JoinViews(_ context.Context, name string, _ session.JoinOptions) (Views, error) {
+func (m *testMachine) JoinViews(_ context.Context, name string, _ client.JoinOptions) (Views, error) {
 	name = names.KernelLockspace(name)
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	g := m.w.groups[name]
 	if g == nil {
 		g = &group{
-			name: name, w: m.w, view: session.View{Phase: session.ViewReady}, confirmed: map[int]bool{}, unfenced: map[int]bool{},
+			name: name, w: m.w, view: machine.View{Phase: machine.ViewReady}, confirmed: map[int]bool{}, unfenced: map[int]bool{},
 			joining: map[int]uint64{}, leaving: map[int]chan struct{}{}, withdrawn: map[int]bool{}, listeners: map[int]*listener{},
 		}
 		m.w.groups[name] = g
@@ -59,7 +60,7 @@ func (s *membership) RenewViews(context.Context) error {
 	s.m.w.mu.Lock()
 	defer s.m.w.mu.Unlock()
 	if !s.isMember() {
-		return session.ErrNoLockspace
+		return client.ErrNoLockspace
 	}
 	s.g.change()
 	return nil
@@ -70,18 +71,18 @@ func (s *membership) isMember() bool {
 	return s.g.has(s.m) || s.g.joining[s.m.number] == s.m.incarnation
 }
 
-func (s *membership) EnterViews(ctx context.Context, onView func(session.View)) error {
+func (s *membership) EnterViews(ctx context.Context, onView func(machine.View)) error {
 	g, n := s.g, s.m.number
 	s.m.w.mu.Lock()
 	defer s.m.w.mu.Unlock()
 	if s.m.dead { // a test has restarted its daemon at the moment of the crash
-		return session.ErrClosed
+		return client.ErrClosed
 	}
-	former := func(v session.ViewMember) bool { return v.Number == n && v.Incarnation < s.m.incarnation }
+	former := func(v machine.ViewMember) bool { return v.Number == n && v.Incarnation < s.m.incarnation }
 	if slices.ContainsFunc(g.view.Members, former) || slices.ContainsFunc(g.view.Gone, former) {
-		return session.ErrInUse
+		return client.ErrInUse
 	}
-	l := &listener{g, make(chan session.View, 1)}
+	l := &listener{g, make(chan machine.View, 1)}
 	g.listeners[n] = l
 	go func() {
 		for {
@@ -94,7 +95,7 @@ func (s *membership) EnterViews(ctx context.Context, onView func(session.View)) 
 		}
 	}()
 	if g.has(s.m) {
-		if g.leaving[n] == nil || g.view.Phase == session.ViewStarting {
+		if g.leaving[n] == nil || g.view.Phase == machine.ViewStarting {
 			l.show(g.view)
 		}
 		return nil
@@ -106,7 +107,7 @@ func (s *membership) EnterViews(ctx context.Context, onView func(session.View)) 
 	return nil
 }
 
-func (l *listener) show(v session.View) {
+func (l *listener) show(v machine.View) {
 	select {
 	case <-l.views:
 	default:
@@ -118,8 +119,8 @@ func (l *listener) show(v session.View) {
 	l.views <- v
 }
 
-func (g *group) has(m *machine) bool {
-	return slices.ContainsFunc(g.view.Members, func(v session.ViewMember) bool {
+func (g *group) has(m *testMachine) bool {
+	return slices.ContainsFunc(g.view.Members, func(v machine.ViewMember) bool {
 		return v.Number == m.number && v.Incarnation == m.incarnation
 	})
 }
@@ -127,17 +128,17 @@ func (g *group) has(m *machine) bool {
 // change begins a view.
 func (g *group) change() {
 	g.view.Number++
-	g.enter(session.ViewStopping)
+	g.enter(machine.ViewStopping)
 }
 
 // changeAfterStart is change for a join or a leave.
 func (g *group) changeAfterStart(canWait bool) {
-	if !canWait || g.w.level2 || g.view.Phase != session.ViewStarting {
+	if !canWait || g.w.level2 || g.view.Phase != machine.ViewStarting {
 		g.change()
 	}
 }
 
-func (g *group) enter(p session.ViewPhase) {
+func (g *group) enter(p machine.ViewPhase) {
 	g.view.Phase = p
 	g.w.t.Logf("%s %s: view %d phase %d: %v, gone %v", time.Now().Format("05.000"), g.name, g.view.Number, p, g.view.Members, g.view.Gone)
 	clear(g.confirmed)
@@ -152,7 +153,7 @@ func (g *group) enter(p session.ViewPhase) {
 // advance goes on when all present members have confirmed.
 func (g *group) advance() {
 	for _, m := range g.view.Members {
-		if dead := g.w.machines[m.Number].incarnation != m.Incarnation || g.w.machines[m.Number].dead; dead && g.view.Phase == session.ViewStopping {
+		if dead := g.w.machines[m.Number].incarnation != m.Incarnation || g.w.machines[m.Number].dead; dead && g.view.Phase == machine.ViewStopping {
 			if g.unfenced[m.Number] {
 				return
 			}
@@ -163,18 +164,18 @@ func (g *group) advance() {
 		}
 	}
 	switch g.view.Phase {
-	case session.ViewStopping:
+	case machine.ViewStopping:
 		g.list()
 		g.listedBroken = g.hasBrokenPath()
-		g.enter(session.ViewListing)
-	case session.ViewListing:
+		g.enter(machine.ViewListing)
+	case machine.ViewListing:
 		if g.listedBroken && g.hasBrokenPath() && !g.w.pingsPass {
 			g.w.t.Errorf("%s: view %d starts although a path was broken before the members checked it", g.name, g.view.Number)
 		}
-		g.enter(session.ViewStarting)
-	case session.ViewStarting:
+		g.enter(machine.ViewStarting)
+	case machine.ViewStarting:
 		g.view.Gone = nil
-		g.enter(session.ViewReady)
+		g.enter(machine.ViewReady)
 		if len(g.joining)+len(g.leaving) > 0 {
 			g.change()
 		}
@@ -183,20 +184,20 @@ func (g *group) advance() {
 
 // hasBrokenPath reports whether two members have no path.
 func (g *group) hasBrokenPath() bool {
-	return slices.ContainsFunc(g.view.Members, func(a session.ViewMember) bool {
-		return slices.ContainsFunc(g.view.Members, func(b session.ViewMember) bool { return g.w.isBroken(a.Number, b.Number) })
+	return slices.ContainsFunc(g.view.Members, func(a machine.ViewMember) bool {
+		return slices.ContainsFunc(g.view.Members, func(b machine.ViewMember) bool { return g.w.isBroken(a.Number, b.Number) })
 	})
 }
 
 // list makes the new list.
 func (g *group) list() {
-	var members []session.ViewMember
+	var members []machine.ViewMember
 	for _, m := range g.view.Members {
 		now := g.w.machines[m.Number]
 		if left := g.leaving[m.Number]; left != nil {
 			close(left)
 			delete(g.leaving, m.Number)
-			g.listeners[m.Number].show(session.View{Number: g.view.Number, Phase: session.ViewLeft})
+			g.listeners[m.Number].show(machine.View{Number: g.view.Number, Phase: machine.ViewLeft})
 			if m.Withdrawn = g.withdrawn[m.Number]; m.Withdrawn {
 				g.view.Gone = append(g.view.Gone, m)
 			}
@@ -209,15 +210,15 @@ func (g *group) list() {
 		members = append(members, m)
 	}
 	for _, n := range slices.Sorted(maps.Keys(g.joining)) {
-		members = append(members, session.ViewMember{Node: fmt.Sprint("n", n), Number: n, Incarnation: g.joining[n], Joined: g.view.Number, Journal: session.NoJournal})
+		members = append(members, machine.ViewMember{Node: fmt.Sprint("n", n), Number: n, Incarnation: g.joining[n], Joined: g.view.Number, Journal: machine.NoJournal})
 	}
 	clear(g.joining)
-	slices.SortFunc(members, func(a, b session.ViewMember) int { return a.Number - b.Number })
+	slices.SortFunc(members, func(a, b machine.ViewMember) int { return a.Number - b.Number })
 	g.view.Members = members
 }
 
 // fail is told of the end of a machine. The caller holds mu.
-func (g *group) fail(m *machine) {
+func (g *group) fail(m *testMachine) {
 	delete(g.joining, m.number)
 	delete(g.leaving, m.number)
 	if !g.has(m) {
@@ -229,13 +230,13 @@ func (g *group) fail(m *machine) {
 		g.w.mu.Lock()
 		defer g.w.mu.Unlock()
 		delete(g.unfenced, m.number)
-		if g.view.Phase == session.ViewStopping {
+		if g.view.Phase == machine.ViewStopping {
 			g.advance()
 		}
 	})
 }
 
-func (s *membership) ConfirmView(_ context.Context, v session.View, journal int) error {
+func (s *membership) ConfirmView(_ context.Context, v machine.View, journal int) error {
 	s.m.w.mu.Lock()
 	defer s.m.w.mu.Unlock()
 	g := s.g
@@ -244,7 +245,7 @@ func (s *membership) ConfirmView(_ context.Context, v session.View, journal int)
 			g.view.Members[i].Journal = journal
 		}
 	}
-	if g.view.Number == v.Number && g.view.Phase == v.Phase && v.Phase != session.ViewReady {
+	if g.view.Number == v.Number && g.view.Phase == v.Phase && v.Phase != machine.ViewReady {
 		g.confirmed[s.m.number] = true
 		g.advance()
 	}
@@ -274,7 +275,7 @@ func (s *membership) Leave(context.Context) error {
 	s.m.w.mu.Lock()
 	defer s.m.w.mu.Unlock()
 	if s.isMember() {
-		return session.ErrInUse
+		return client.ErrInUse
 	}
 	return nil
 }

@@ -7,18 +7,18 @@ import (
 	"path"
 	"strings"
 
-	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/names"
 )
 
 // Waits of the whole machine.
 var (
-	waitControl   = nodewait.Key{Kind: session.WaitDLM, Cause: "control"}
-	waitSCTP      = nodewait.Key{Kind: session.WaitDLM, Cause: "sctp"}
-	waitFailed    = nodewait.Key{Kind: session.WaitRestart, Cause: "failed"}
-	waitAddresses = nodewait.Key{Kind: session.WaitRestart, Cause: "addresses"}
-	waitUevents   = nodewait.Key{Kind: session.WaitKernelLockspace, Cause: "uevents"}
+	waitControl   = nodewait.Key{Kind: machine.WaitDLM, Cause: "control"}
+	waitSCTP      = nodewait.Key{Kind: machine.WaitDLM, Cause: "sctp"}
+	waitFailed    = nodewait.Key{Kind: machine.WaitRestart, Cause: "failed"}
+	waitAddresses = nodewait.Key{Kind: machine.WaitRestart, Cause: "addresses"}
+	waitUevents   = nodewait.Key{Kind: machine.WaitKernelLockspace, Cause: "uevents"}
 )
 
 // Causes of the waits of one lockspace.
@@ -31,7 +31,7 @@ const (
 	causeFileSystem   = "file system"
 )
 
-func spaceWait(kind session.WaitKind, name, cause string) nodewait.Key {
+func spaceWait(kind machine.WaitKind, name, cause string) nodewait.Key {
 	return nodewait.Key{Kind: kind, Lockspace: names.KernelLockspace(name), Cause: cause}
 }
 
@@ -49,16 +49,16 @@ func (c *Controller) pollWaits(before map[nodewait.Key]string) map[nodewait.Key]
 		unknown := c.followJournals(name, blocked)
 		switch {
 		case isSet("withdraw"):
-			now[spaceWait(session.WaitWithdrawn, name, causeFileSystem)] = "GFS2 has withdrawn after an error"
+			now[spaceWait(machine.WaitWithdrawn, name, causeFileSystem)] = "GFS2 has withdrawn after an error"
 		case unknown > 0:
-			now[spaceWait(session.WaitCannotReplay, name, causeFileSystem)] = fmt.Sprintf("GFS2 waits for the replay of journal %d, which did not exist when this node mounted", unknown)
+			now[spaceWait(machine.WaitCannotReplay, name, causeFileSystem)] = fmt.Sprintf("GFS2 waits for the replay of journal %d, which did not exist when this node mounted", unknown)
 		case blocked:
 			// The view is ready by then: the DLM has recovered, and only the file system knows of its journals.
-			now[spaceWait(session.WaitRecovery, name, causeFileSystem)] = "GFS2 blocks new locks until the journals of failed nodes are replayed"
+			now[spaceWait(machine.WaitRecovery, name, causeFileSystem)] = "GFS2 blocks new locks until the journals of failed nodes are replayed"
 		}
 	}
 	for _, name := range c.uncontrolled() {
-		now[spaceWait(session.WaitDLM, name, causeUncontrolled)] = "the lockspace is older than the node daemon, which does not control it"
+		now[spaceWait(machine.WaitDLM, name, causeUncontrolled)] = "the lockspace is older than the node daemon, which does not control it"
 	}
 	if _, err := c.Kernel.ReadDir(dlmConfig); errors.Is(err, fs.ErrNotExist) { // the module was unloaded
 		c.Waits.Clear(waitControl)

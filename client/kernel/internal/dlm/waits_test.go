@@ -7,15 +7,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 )
 
 // checkWaits fails the test unless the daemon shows these waits after a poll, each as "KIND LOCKSPACE".
-func (m *machine) checkWaits(want ...string) {
+func (m *testMachine) checkWaits(want ...string) {
 	m.w.t.Helper()
 	var mu sync.Mutex
 	var got []string
-	m.daemon.Waits.ShowWith(func(all []session.NodeWait) {
+	m.daemon.Waits.ShowWith(func(all []machine.NodeWait) {
 		mu.Lock()
 		defer mu.Unlock()
 		got = nil
@@ -31,7 +31,7 @@ func (m *machine) checkWaits(want ...string) {
 	}
 }
 
-func (m *machine) change(f func()) {
+func (m *testMachine) change(f func()) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	f()

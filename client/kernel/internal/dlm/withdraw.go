@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strconv"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
@@ -28,13 +28,13 @@ import (
 const noNode = "0"
 
 // journalOf returns the journal of a member without that mark.
-func journalOf(m session.ViewMember) int {
+func journalOf(m machine.ViewMember) int {
 	journal, _ := names.UnmarkJournal(m.Journal)
 	return journal
 }
 
 // asksForReport reports whether a member has marked its journal.
-func asksForReport(m session.ViewMember) bool {
+func asksForReport(m machine.ViewMember) bool {
 	_, marked := names.UnmarkJournal(m.Journal)
 	return marked
 }
@@ -55,7 +55,7 @@ func (s *space) askForReport() {
 	}
 	journal, _ := s.journal()
 	// No view has number 0, so this confirms nothing. It fails only if the membership or the session has ended, and LeaveViews follows.
-	_ = s.views.ConfirmView(s.ctx, session.View{Phase: session.ViewReady}, names.MarkJournal(journal))
+	_ = s.views.ConfirmView(s.ctx, machine.View{Phase: machine.ViewReady}, names.MarkJournal(journal))
 }
 
 // acknowledgeWithdrawal lets a GFS2 continue that has stopped using the disk after an error, and waits until that is known.
@@ -98,7 +98,7 @@ func setNodeID(k Kernel, dir, id string) bool {
 }
 
 // reportWithdrawal makes the kernel take a member that has withdrawn for a failed one at its next start. The caller holds mu.
-func (s *space) reportWithdrawal(m session.ViewMember) error {
+func (s *space) reportWithdrawal(m machine.ViewMember) error {
 	if hasReleaseRecover(s.Kernel, s.entry(s.notes.Own.Number)) {
 		// A killed process may have removed the entry after this write.
 		if err := s.Kernel.WriteFile(s.entry(m.Number)+"/release_recover", "1"); !errors.Is(err, fs.ErrNotExist) {

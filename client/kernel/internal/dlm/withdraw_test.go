@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 )
 
 // withGFS2 returns a world whose nodes run these versions of Linux 6. All have the GFS2 "data" and the lockspace "other".
@@ -35,7 +35,7 @@ func withGFS2(t *testing.T, minors ...int) *world {
 }
 
 // withdraw makes the GFS2 leave its lockspace after an error.
-func (m *machine) withdraw() {
+func (m *testMachine) withdraw() {
 	m.change(func() { m.files[gfs2+"/c:data/withdraw"], m.spaces["data"].withdrawn = "1", true })
 	m.umount("data")
 }
@@ -96,7 +96,7 @@ func TestWithdraw_WaitsForFence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := withGFS2(t, 19, 14, 19)
 		w.machines[1].withdraw()
-		w.machines[2].checkWaits(string(session.WaitKernelLockspace) + " dlm:data")
+		w.machines[2].checkWaits(string(machine.WaitKernelLockspace) + " dlm:data")
 		w.machines[3].checkReplayed("data")
 		w.machines[1].crash()
 		w.checkMembers("data", 2, 3)

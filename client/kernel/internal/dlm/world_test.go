@@ -19,8 +19,9 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/cmd/proctest"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
@@ -31,7 +32,7 @@ type world struct {
 	t  *testing.T
 	mu sync.Mutex
 	// machines by number of the node: the present boot of each.
-	machines map[int]*machine
+	machines map[int]*testMachine
 	groups   map[string]*group
 	// networks is how many addresses each node has.
 	networks int
@@ -52,15 +53,15 @@ type world struct {
 	// level2: every change of the members interrupts a view that is starting.
 	level2 bool
 	// lag returns how long a kernel's thread takes to read a start. It is called with mu held, and may be nil.
-	lag func(*machine) time.Duration
+	lag func(*testMachine) time.Duration
 	// slotless is the lockspace whose user recovers failed members by their node ID, if any.
 	slotless string
 	// onBoot is called with mu held for each further boot; it may be nil.
-	onBoot func(*machine)
+	onBoot func(*testMachine)
 }
 
 func newWorld(t *testing.T, nodes int) *world {
-	w := &world{t: t, machines: map[int]*machine{}, groups: map[string]*group{}, fenceTime: time.Second, networks: 1, broken: map[[2]int]bool{}}
+	w := &world{t: t, machines: map[int]*testMachine{}, groups: map[string]*group{}, fenceTime: time.Second, networks: 1, broken: map[[2]int]bool{}}
 	w.filtered = map[[2]int]bool{}
 	for n := 1; n <= nodes; n++ {
 		w.boot(n)
@@ -68,8 +69,8 @@ func newWorld(t *testing.T, nodes int) *world {
 	return w
 }
 
-// machine is one boot of a node.
-type machine struct {
+// testMachine is one boot of a node.
+type testMachine struct {
 	w           *world
 	number      int
 	incarnation uint64
@@ -136,20 +137,20 @@ type dlm struct {
 
 // joined is a member as another kernel has added it.
 type joined struct {
-	seq     int // of its entry in comms
-	machine *machine
-	dlm     *dlm
-	slot    bool // it has been given one
+	seq         int // of its entry in comms
+	testMachine *testMachine
+	dlm         *dlm
+	slot        bool // it has been given one
 }
 
-func (w *world) boot(number int) *machine {
+func (w *world) boot(number int) *testMachine {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	incarnation := uint64(1)
 	if old := w.machines[number]; old != nil {
 		incarnation = old.incarnation + 1
 	}
-	m := &machine{
+	m := &testMachine{
 		w: w, number: number, incarnation: incarnation, runDir: proctest.MemoryDir(w.t), files: map[string]string{}, dirs: map[string]bool{dlmConfig: true, lockspaces: true, path.Clean(sctp): true},
 		seqs: map[int]int{}, peers: map[int]int{}, fresh: map[string]bool{}, spaces: map[string]*dlm{}, arrive: make(chan struct{}, 1),
 	}
@@ -166,7 +167,7 @@ func (w *world) boot(number int) *machine {
 
 // process is a process of the node daemon, which may be killed at any write to the kernel.
 type process struct {
-	*machine
+	*testMachine
 	writes atomic.Int64 // until it is killed
 }
 
@@ -184,30 +185,30 @@ func (p *process) kill(write func() error) error {
 }
 
 func (p *process) WriteFile(path, value string) error {
-	return p.kill(func() error { return p.machine.WriteFile(path, value) })
+	return p.kill(func() error { return p.testMachine.WriteFile(path, value) })
 }
 
 func (p *process) Mkdir(path string) error {
-	return p.kill(func() error { return p.machine.Mkdir(path) })
+	return p.kill(func() error { return p.testMachine.Mkdir(path) })
 }
 
 func (p *process) Rmdir(path string) error {
-	return p.kill(func() error { return p.machine.Rmdir(path) })
+	return p.kill(func() error { return p.testMachine.Rmdir(path) })
 }
 
 // start starts the node daemon.
-func (m *machine) start() { m.startFor(math.MaxInt64) }
+func (m *testMachine) start() { m.startFor(math.MaxInt64) }
 
 // startFor starts a node daemon that is killed at a write to the kernel.
-func (m *machine) startFor(writes int64) {
+func (m *testMachine) startFor(writes int64) {
 	m.w.t.Helper()
-	p := &process{machine: m}
+	p := &process{testMachine: m}
 	p.writes.Store(writes)
 	m.startOn(p)
 }
 
 // startOn starts a node daemon that reaches the machine's kernel through k.
-func (m *machine) startOn(k Kernel) {
+func (m *testMachine) startOn(k Kernel) {
 	m.w.t.Helper()
 	c, err := New(Config{
 		Cluster: "c", Node: fmt.Sprint("n", m.number), RunDir: m.runDir, Kernel: k, Log: slog.New(slog.NewTextHandler(io.MultiWriter(m.w.t.Output(), &m.logged), nil)).With("node", m.number),
@@ -221,7 +222,7 @@ func (m *machine) startOn(k Kernel) {
 }
 
 // crash ends the machine. The views learn it, and its fence.
-func (m *machine) crash() {
+func (m *testMachine) crash() {
 	m.w.mu.Lock()
 	m.dead = true
 	for _, g := range m.w.groups {
@@ -236,7 +237,7 @@ func (m *machine) crash() {
 }
 
 // mount joins a lockspace, and returns when the kernel has recovered.
-func (m *machine) mount(name string) {
+func (m *testMachine) mount(name string) {
 	m.ask(name, "online")
 	for began := time.Now(); !m.mounted(name); {
 		if time.Since(began) > time.Minute {
@@ -247,23 +248,23 @@ func (m *machine) mount(name string) {
 	}
 }
 
-func (m *machine) mounted(name string) bool {
+func (m *testMachine) mounted(name string) bool {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	return m.dead || m.spaces[name] == nil || m.spaces[name].status&recovered != 0
 }
 
-func (m *machine) umount(name string) { m.ask(name, "offline") }
+func (m *testMachine) umount(name string) { m.ask(name, "offline") }
 
 // isDead reports whether the machine has crashed.
-func (m *machine) isDead() bool {
+func (m *testMachine) isDead() bool {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	return m.dead
 }
 
 // ask sends a uevent and waits for event_done.
-func (m *machine) ask(name, action string) {
+func (m *testMachine) ask(name, action string) {
 	what := map[string]string{"online": "joining", "offline": "leaving"}[action]
 	m.w.mu.Lock()
 	if what == "joining" {
@@ -289,7 +290,7 @@ func (m *machine) ask(name, action string) {
 }
 
 // awaitAnswer waits for event_done.
-func (m *machine) awaitAnswer(d *dlm, what, name string) {
+func (m *testMachine) awaitAnswer(d *dlm, what, name string) {
 	excused := false // the path may be repaired while the join is being canceled
 	for answered, began := false, time.Now(); !answered; {
 		excused = excused || m.w.blocksJoin(m.number, time.Since(began))
@@ -311,24 +312,24 @@ func (m *machine) awaitAnswer(d *dlm, what, name string) {
 	}
 }
 
-func (m *machine) Incarnation() uint64 { return m.incarnation }
+func (m *testMachine) Incarnation() uint64 { return m.incarnation }
 
-func (m *machine) Session() uint64 { return m.incarnation<<8 + m.logouts }
+func (m *testMachine) Session() uint64 { return m.incarnation<<8 + m.logouts }
 
-func (m *machine) Expiry() time.Duration { return expiry }
+func (m *testMachine) Expiry() time.Duration { return expiry }
 
-func (m *machine) Nodes(context.Context) (all []session.NodeInfo, err error) {
+func (m *testMachine) Nodes(context.Context) (all []client.NodeInfo, err error) {
 	var wait time.Duration
 	m.change(func() { wait = time.Until(m.w.masterAt) })
 	time.Sleep(wait)
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	for n, other := range m.w.machines {
-		state := session.NodeLoggedIn
+		state := client.NodeLoggedIn
 		if other.dead {
-			state = session.NodeFenced
+			state = client.NodeFenced
 		}
-		all = append(all, session.NodeInfo{Name: fmt.Sprint("n", n), Number: n, Addresses: m.w.addresses(n), Incarnation: other.incarnation, State: state})
+		all = append(all, client.NodeInfo{Name: fmt.Sprint("n", n), Number: n, Addresses: m.w.addresses(n), Incarnation: other.incarnation, State: state})
 	}
 	return all, nil
 }
@@ -341,18 +342,18 @@ func (w *world) addresses(node int) (all []string) {
 	return all
 }
 
-func (m *machine) KernelDLM() session.KernelDLM {
+func (m *testMachine) KernelDLM() machine.KernelDLM {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	if m.w.networks > 1 {
-		return session.DLMOverSCTP
+		return machine.DLMOverSCTP
 	}
-	return session.DLMOverTCP
+	return machine.DLMOverTCP
 }
 
-func (m *machine) LoadSCTP() error { return nil }
+func (m *testMachine) LoadSCTP() error { return nil }
 
-func (m *machine) ReadFile(p string) (string, error) {
+func (m *testMachine) ReadFile(p string) (string, error) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	if name, ok := strings.CutSuffix(strings.TrimPrefix(p, lockspaces+"/"), "/recover_status"); ok && m.spaces[name] != nil {
@@ -371,7 +372,7 @@ func (m *machine) ReadFile(p string) (string, error) {
 	return text, nil
 }
 
-func (m *machine) ReadDir(p string) (names []string, err error) {
+func (m *testMachine) ReadDir(p string) (names []string, err error) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	if !m.dirs[p] {
@@ -386,7 +387,7 @@ func (m *machine) ReadDir(p string) (names []string, err error) {
 	return names, nil
 }
 
-func (m *machine) Mkdir(p string) error {
+func (m *testMachine) Mkdir(p string) error {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	if m.dirs[p] {
@@ -409,7 +410,7 @@ func (m *machine) Mkdir(p string) error {
 	return nil
 }
 
-func (m *machine) Rmdir(p string) error {
+func (m *testMachine) Rmdir(p string) error {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	if !m.dirs[p] {
@@ -434,7 +435,7 @@ func (m *machine) Rmdir(p string) error {
 	return nil
 }
 
-func (m *machine) WriteFile(p, value string) error {
+func (m *testMachine) WriteFile(p, value string) error {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	dir, key := path.Split(p)
@@ -467,14 +468,14 @@ func (m *machine) WriteFile(p, value string) error {
 	return nil
 }
 
-func (m *machine) Log() ([]string, error) {
+func (m *testMachine) Log() ([]string, error) {
 	m.w.mu.Lock()
 	defer m.w.mu.Unlock()
 	return slices.Clone(m.log), nil
 }
 
 // Events implements Kernel. What comes while no daemon runs is lost.
-func (m *machine) Events(ctx context.Context, handle func(Event)) error {
+func (m *testMachine) Events(ctx context.Context, handle func(Event)) error {
 	m.w.mu.Lock()
 	m.queue = nil
 	m.w.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/machine"
 )
 
 // TestRun_deviceFailureIsShown: a device that cannot be opened is a wait; one that does not exist is none.
@@ -20,7 +20,7 @@ func TestRun_deviceFailureIsShown(t *testing.T) {
 		var missing atomic.Bool
 		var shown atomic.Int64
 		waits := &nodewait.List{}
-		waits.ShowWith(func(all []session.NodeWait) { shown.Store(int64(len(all))) })
+		waits.ShowWith(func(all []machine.NodeWait) { shown.Store(int64(len(all))) })
 		server := New(Config{Dir: t.TempDir(), Waits: waits, Log: slog.New(slog.DiscardHandler), Open: func() (Device, error) {
 			if missing.Load() {
 				return nil, fs.ErrNotExist

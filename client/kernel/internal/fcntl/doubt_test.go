@@ -15,7 +15,7 @@ import (
 func TestDoubt_NewDaemon(t *testing.T) {
 	for _, lost := range []bool{false, true} {
 		t.Run(fmt.Sprint("the range is lost: ", lost), func(t *testing.T) {
-			inCluster(t, []string{"n1", "n2"}, func(t *testing.T, c *gulmtest.Cluster, m []*machine) {
+			inCluster(t, []string{"n1", "n2"}, func(t *testing.T, c *gulmtest.Cluster, m []*testMachine) {
 				a, b, all := m[0].process(100), m[1].process(100), ranges.NewSpan(0, 99, ranges.Write)
 				if !lost {
 					a.want(t, 7, all, granted)

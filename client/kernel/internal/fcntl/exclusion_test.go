@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
@@ -19,7 +19,7 @@ func (p *process) wantStillWaiting(t *testing.T, c *call) {
 }
 
 func TestExclusion_EveryMissingPartIsTaken(t *testing.T) {
-	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b, all := m[0].process(100), m[0].process(101), ranges.NewSpan(0, 9, ranges.Read)
 		a.want(t, 7, byteAt(4, ranges.Write), granted)
 		b.want(t, 7, byteAt(8, ranges.Write), granted)
@@ -38,7 +38,7 @@ func TestExclusion_EveryMissingPartIsTaken(t *testing.T) {
 }
 
 func TestExclusion_OwnersOfOneProcess(t *testing.T) {
-	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[0].process(100)
 		b.owner++
 		a.want(t, 7, byteAt(0, ranges.Write), granted)
@@ -48,7 +48,7 @@ func TestExclusion_OwnersOfOneProcess(t *testing.T) {
 
 // The lock servers learn the ranges of a delegated file one by one from the next process.
 func TestExclusion_WhileTheNextDaemonTellsItsRanges(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		holder, near, far := m[0].process(100), m[0].process(101), m[1].process(100)
 		for at := range uint64(10) {
 			holder.want(t, 7, byteAt(2*at, ranges.Write), granted)
@@ -66,7 +66,7 @@ func TestExclusion_WhileTheNextDaemonTellsItsRanges(t *testing.T) {
 }
 
 func TestExclusion_NoLockThatCannotBeRecorded(t *testing.T) {
-	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, s := m[0].process(100), m[0].server
 		a.want(t, 7, byteAt(0, ranges.Write), granted)
 		s.step(func() { _ = s.held.close() })
@@ -76,7 +76,7 @@ func TestExclusion_NoLockThatCannotBeRecorded(t *testing.T) {
 }
 
 func TestResultOf(t *testing.T) {
-	for err, want := range map[error]int32{nil: granted, session.ErrLost: noLock, session.ErrLimit: noLock, session.ErrNodeExpired: noLock} {
+	for err, want := range map[error]int32{nil: granted, client.ErrLost: noLock, client.ErrLimit: noLock, client.ErrNodeExpired: noLock} {
 		if got := resultOf(err); got != want {
 			t.Errorf("%v: result %d, want %d", err, got, want)
 		}

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
@@ -59,9 +59,9 @@ func checkSpans(t *testing.T, held ranges.List) {
 // noSpaces is a node that has joined no lockspace.
 type noSpaces struct{}
 
-func (noSpaces) ByID(uint32) (*session.Lockspace, bool) { return nil, false }
-func (noSpaces) Mount(uint32) (uint64, bool)            { return unknownMount, true }
-func (noSpaces) Node() int32                            { return 1 }
+func (noSpaces) ByID(uint32) (*client.Lockspace, bool) { return nil, false }
+func (noSpaces) Mount(uint32) (uint64, bool)           { return unknownMount, true }
+func (noSpaces) Node() int32                           { return 1 }
 
 // answersIgnored is a device without requests.
 type answersIgnored struct{ *life }
@@ -164,7 +164,7 @@ func TestHeldFile_ManyRanges(t *testing.T) {
 }
 
 func TestServer_InvalidRecord(t *testing.T) {
-	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a := m[0].process(100)
 		a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
 		a.want(t, 7, ranges.NewSpan(5, 4, ranges.Nothing), noLock)

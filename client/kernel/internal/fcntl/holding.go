@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/ranges"
 )
 
@@ -48,7 +48,7 @@ func (n *ownerNumbers) unused(pid uint32) uint64 {
 }
 
 // pidOf returns the process ID in the number of an owner, which may be of another node.
-func pidOf(owner session.RangeOwner) uint32 { return uint32(owner) }
+func pidOf(owner client.RangeOwner) uint32 { return uint32(owner) }
 
 // add counts a holding of an owner and returns the owner's number, which is a new one if it is given as 0.
 func (n *ownerNumbers) add(owner, number uint64, pid uint32) uint64 {
@@ -173,7 +173,7 @@ func (s *Server) releaseEarlier(f *fileSystem) {
 	}
 	f.releasing = true
 	space := f.space
-	s.call(space.Kernel().ReleaseEarlier, func(err error) {
+	s.call(client.Internal().Kernel(space).ReleaseEarlier, func(err error) {
 		f.releasing = false
 		if err != nil {
 			s.lose(f)
@@ -251,7 +251,7 @@ func (s *Server) settle(h *holding) {
 		s.tell(f.space, h, ranges.Everything, func(err error) {
 			switch {
 			case err != nil:
-				if !f.refused && errors.Is(err, session.ErrLimit) {
+				if !f.refused && errors.Is(err, client.ErrLimit) {
 					s.cfg.Log.Warn("fcntl locks fail until the lock servers have room to split a range", "resource", h.name(), "err", err)
 				}
 				f.refused = f.doubtful > 0
@@ -265,24 +265,24 @@ func (s *Server) settle(h *holding) {
 }
 
 // tell tells the lock servers what an owner holds in a range, after some of it was given up.
-func (s *Server) tell(space *session.Lockspace, h *holding, in ranges.Span, then func(error)) {
+func (s *Server) tell(space *client.Lockspace, h *holding, in ranges.Span, then func(error)) {
 	h.disturb()
 	s.tellParts(space, h, h.spans.Parts(in), then)
 }
 
-func (s *Server) tellParts(space *session.Lockspace, h *holding, parts ranges.List, then func(error)) {
+func (s *Server) tellParts(space *client.Lockspace, h *holding, parts ranges.List, then func(error)) {
 	if len(parts) == 0 {
 		then(nil)
 		return
 	}
 	p, restored := parts[0], h.restored
-	var conflicts []session.RangeConflict
+	var conflicts []client.RangeConflict
 	s.call(func(ctx context.Context) error {
 		if p.Mode == ranges.Nothing {
 			return space.RangeUnlock(ctx, h.name(), h.rangeOf(p))
 		}
 		_, err := space.TryRangeLock(ctx, h.name(), h.rangeOf(p))
-		if restored && errors.Is(err, session.ErrTryFailed) {
+		if restored && errors.Is(err, client.ErrTryFailed) {
 			conflicts, _ = space.RangeTest(ctx, h.name(), h.rangeOf(p)) // after an error the owner is settled again
 		}
 		return err
@@ -292,7 +292,7 @@ func (s *Server) tellParts(space *session.Lockspace, h *holding, parts ranges.Li
 			s.tellParts(space, h, parts[1:], then)
 		case h.restored && s.dropRefused(h, p, conflicts, space.Node().Session()):
 			s.tellParts(space, h, parts[1:], then)
-		case errors.Is(err, session.ErrLimit): // a later part may make room for the next attempt
+		case errors.Is(err, client.ErrLimit): // a later part may make room for the next attempt
 			s.tellParts(space, h, parts[1:], func(error) { then(err) })
 		default:
 			then(err)
@@ -303,10 +303,10 @@ func (s *Server) tellParts(space *session.Lockspace, h *holding, parts ranges.Li
 // name returns the name of the file in the lockspace: its inode number.
 func (c *claim) name() string { return strconv.FormatUint(c.file, 10) }
 
-func (h *holding) rangeOf(p ranges.Span) session.Range {
-	r := session.Range{Owner: session.RangeOwner(h.number), Start: p.Start, End: p.End, Kind: session.RangeRead}
+func (h *holding) rangeOf(p ranges.Span) client.Range {
+	r := client.Range{Owner: client.RangeOwner(h.number), Start: p.Start, End: p.End, Kind: client.RangeRead}
 	if p.Mode == ranges.Write {
-		r.Kind = session.RangeWrite
+		r.Kind = client.RangeWrite
 	}
 	return r
 }
@@ -316,9 +316,9 @@ func resultOf(err error) int32 {
 	switch {
 	case err == nil:
 		return granted
-	case errors.Is(err, session.ErrTryFailed):
+	case errors.Is(err, client.ErrTryFailed):
 		return tryAgain
-	case errors.Is(err, session.ErrDeadlock):
+	case errors.Is(err, client.ErrDeadlock):
 		return deadlock
 	}
 	return noLock

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/ranges"
 )
 
@@ -316,7 +316,7 @@ func (p *process) test(file uint64, s ranges.Span) (ranges.Span, int32, error) {
 
 // spacesOf are the lockspaces of one client.
 type spacesOf struct {
-	client *session.Node
+	client *client.Node
 	*kernel
 }
 
@@ -326,7 +326,7 @@ func (s spacesOf) Mount(fs uint32) (uint64, bool) {
 	return s.mount, fs == fsID && !s.unmounted
 }
 
-func (s spacesOf) ByID(fs uint32) (*session.Lockspace, bool) {
+func (s spacesOf) ByID(fs uint32) (*client.Lockspace, bool) {
 	if fs != fsID {
 		return nil, false
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/ranges"
 )
 
@@ -129,7 +129,7 @@ func (s *Server) isDecided(r *request) bool {
 }
 
 // attempt sends a request to the lock servers.
-func (s *Server) attempt(space *session.Lockspace, h *holding, r *request, done func()) {
+func (s *Server) attempt(space *client.Lockspace, h *holding, r *request, done func()) {
 	if r.answered {
 		done()
 		return
@@ -138,10 +138,10 @@ func (s *Server) attempt(space *session.Lockspace, h *holding, r *request, done 
 	r.sent = true
 	parts := h.spans.Missing(r.span())
 	repeats := r.op == opLock && len(parts) == 0 && !h.spans.Weakens(r.span())
-	if repeats && !r.applied && space.Node().State() != session.StateSafe { // the node may have lost what it holds
+	if repeats && !r.applied && space.Node().State() != client.StateSafe { // the node may have lost what it holds
 		parts = ranges.List{r.span()}
 	}
-	if len(parts) == 1 && space.Kernel().RangeLockLocal(h.name(), h.rangeOf(parts[0])) {
+	if len(parts) == 1 && client.Internal().Kernel(space).RangeLockLocal(h.name(), h.rangeOf(parts[0])) {
 		s.taken(space, h, r, true, nil, done)
 		return
 	}
@@ -151,12 +151,12 @@ func (s *Server) attempt(space *session.Lockspace, h *holding, r *request, done 
 		return
 	}
 	s.take(space, h, parts, func(left int, err error) {
-		s.taken(space, h, r, left < len(parts) || errors.Is(err, session.ErrLost), err, done)
+		s.taken(space, h, r, left < len(parts) || errors.Is(err, client.ErrLost), err, done)
 	})
 }
 
 // take requests parts of a range, one after the other. left is how many of them were not granted.
-func (s *Server) take(space *session.Lockspace, h *holding, parts ranges.List, then func(left int, err error)) {
+func (s *Server) take(space *client.Lockspace, h *holding, parts ranges.List, then func(left int, err error)) {
 	if len(parts) == 0 {
 		then(0, nil)
 		return
@@ -175,7 +175,7 @@ func (s *Server) take(space *session.Lockspace, h *holding, parts ranges.List, t
 
 // taken ends a request when all that had to be taken was granted, or something was refused. partly: something was
 // granted, or may have been.
-func (s *Server) taken(space *session.Lockspace, h *holding, r *request, partly bool, err error, done func()) {
+func (s *Server) taken(space *client.Lockspace, h *holding, r *request, partly bool, err error, done func()) {
 	switch {
 	case err != nil || r.answered:
 		if partly {
@@ -188,7 +188,7 @@ func (s *Server) taken(space *session.Lockspace, h *holding, r *request, partly 
 		if r.waits() {
 			s.beginDowngrade(r)
 		}
-		if r.op == opUnlock && space.Kernel().RangeUnlockLocal(h.name(), h.rangeOf(r.span())) {
+		if r.op == opUnlock && client.Internal().Kernel(space).RangeUnlockLocal(h.name(), h.rangeOf(r.span())) {
 			s.answer(r, granted)
 			break
 		}
@@ -215,7 +215,7 @@ func (s *Server) test(f *fileSystem, r *request) {
 	if known := s.holdings[c]; known != nil {
 		h.number = known.number
 	}
-	var found []session.RangeConflict
+	var found []client.RangeConflict
 	space := f.space
 	s.call(func(ctx context.Context) (err error) {
 		found, err = s.refusals.test(ctx, space, c, h.rangeOf(r.span()))

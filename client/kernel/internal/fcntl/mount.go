@@ -8,7 +8,7 @@ import (
 	"maps"
 	"path/filepath"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/ranges"
 )
@@ -85,14 +85,14 @@ func (s *Server) recordMount(f *fileSystem) error {
 // dropRefused is for a restored range that the lock servers have refused. Where another node's range conflicts with it, the record
 // is wrong, since the servers give away no range of a present mount. The owner may rely on the rest, so that stays. It reports
 // whether it has dropped anything.
-func (s *Server) dropRefused(h *holding, refused ranges.Span, conflicts []session.RangeConflict, ownSession uint64) (dropped bool) {
+func (s *Server) dropRefused(h *holding, refused ranges.Span, conflicts []client.RangeConflict, ownSession uint64) (dropped bool) {
 	for _, c := range conflicts {
 		// A conflict without an owner is a delegate that does not answer. It may have no range: a node asks for a file before it knows of ours.
 		if c.Session == ownSession || c.Owner == 0 {
 			continue
 		}
 		allowed := ranges.Read
-		if c.Kind == session.RangeWrite {
+		if c.Kind == client.RangeWrite {
 			allowed = ranges.Nothing
 		}
 		for _, p := range h.spans.Parts(ranges.Span{Start: max(c.Start, refused.Start), End: min(c.End, refused.End)}) {
@@ -103,7 +103,7 @@ func (s *Server) dropRefused(h *holding, refused ranges.Span, conflicts []sessio
 		}
 	}
 	if dropped {
-		s.cfg.Log.Warn("recorded fcntl lock is dropped, another node holds it", "resource", h.name(), "pid", pidOf(session.RangeOwner(h.number)))
+		s.cfg.Log.Warn("recorded fcntl lock is dropped, another node holds it", "resource", h.name(), "pid", pidOf(client.RangeOwner(h.number)))
 	}
 	return dropped
 }

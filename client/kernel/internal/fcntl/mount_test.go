@@ -12,20 +12,20 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/server/gulmtest"
 )
 
 // makeRecordOld leaves the run directory as release 0.5.0 writes it.
-func (m *machine) makeRecordOld() {
+func (m *testMachine) makeRecordOld() {
 	if err := os.Remove(filepath.Join(m.dir, mountsFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		m.t.Fatal(err)
 	}
 }
 
 // restartUnjoined starts a daemon that does not have the lockspace until join, as if it could not reach the lock servers.
-func (m *machine) restartUnjoined() {
+func (m *testMachine) restartUnjoined() {
 	m.joinsLate = true
 	m.restarted(func() {})
 	m.joinsLate = false
@@ -33,14 +33,14 @@ func (m *machine) restartUnjoined() {
 
 // The locks of a former mount neither return nor make their owner a second holder, wherever the restart falls.
 func TestMount_FormerLocksEnd(t *testing.T) {
-	for name, mountAgain := range map[string]func(m *machine){
-		"no restart":               (*machine).remount,
-		"restart before the mount": func(m *machine) { m.restarted(func() { m.beginMount(2) }) },
-		"restart after the mount":  func(m *machine) { m.remount(); m.restarted(func() {}) },
-		"upgrade before the mount": func(m *machine) { m.restarted(func() { m.makeRecordOld(); m.beginMount(2) }) },
+	for name, mountAgain := range map[string]func(m *testMachine){
+		"no restart":               (*testMachine).remount,
+		"restart before the mount": func(m *testMachine) { m.restarted(func() { m.beginMount(2) }) },
+		"restart after the mount":  func(m *testMachine) { m.remount(); m.restarted(func() {}) },
+		"upgrade before the mount": func(m *testMachine) { m.restarted(func() { m.makeRecordOld(); m.beginMount(2) }) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+			inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 				a, b := m[0].process(100), m[1].process(100)
 				a.want(t, 7, firstByte, granted)
 				a.want(t, 8, firstByte, granted)
@@ -60,7 +60,7 @@ func TestMount_FormerLocksEnd(t *testing.T) {
 
 // The record changes its mount in several steps. Between any two the former lock stays gone, and a granted one stays held.
 func TestMount_KilledAtEachStep(t *testing.T) {
-	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[1].process(100)
 		for step, killed := 0, true; killed; step++ {
 			a.want(t, 7, firstByte, granted)
@@ -81,7 +81,7 @@ func TestMount_KilledAtEachStep(t *testing.T) {
 func TestMount_RecordOfFormerRelease(t *testing.T) {
 	for _, rolledBack := range []bool{false, true} {
 		t.Run(fmt.Sprint("rolled back: ", rolledBack), func(t *testing.T) {
-			inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+			inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 				a, b := m[0].process(100), m[1].process(100)
 				restart := func() {
 					m[0].restarted(func() {
@@ -111,12 +111,12 @@ func TestMount_RecordOfFormerRelease(t *testing.T) {
 
 // A node asks for the delegation of a file before it learns that others have ranges there. If it hangs then, it seems to hold the whole file.
 func TestMount_SilentDelegateTakesNoRange(t *testing.T) {
-	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[1].process(100)
 		share(t, m, 7)
 		a.want(t, 7, firstByte, granted)
 		space, _ := m[1].client.Lockspace("fs")
-		delegation, err := space.Lock(t.Context(), ranges.Delegation("7"), session.EX)
+		delegation, err := space.Lock(t.Context(), ranges.Delegation("7"), client.EX)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -134,7 +134,7 @@ func TestMount_SilentDelegateTakesNoRange(t *testing.T) {
 
 // In a full run directory the record can miss an unlock or a downgrade. The owner still relies on the rest of its range.
 func TestMount_OnlyTheConflictIsDropped(t *testing.T) {
-	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b, path := m[0].process(100), m[1].process(100), filepath.Join(m[0].dir, "fcntl-held")
 		a.want(t, 7, ranges.NewSpan(0, 2, ranges.Write), granted)
 		outdated, err := os.ReadFile(path)
@@ -160,7 +160,7 @@ func TestMount_OnlyTheConflictIsDropped(t *testing.T) {
 
 // Until the lock servers confirm a restored range, its owner can only unlock it. It stays held.
 func TestMount_RecordIsNoGrant(t *testing.T) {
-	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[1].process(100)
 		a.want(t, 7, firstByte, granted)
 		a.want(t, 8, firstByte, granted)
@@ -179,7 +179,7 @@ func TestMount_RecordIsNoGrant(t *testing.T) {
 
 // The caller of a downgrade that the killed process has recorded must not be told that it failed: it would continue to write.
 func TestMount_DowngradeOfKilledProcess(t *testing.T) {
-	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b, read := m[0].process(100), m[1].process(100), byteAt(0, ranges.Read)
 		share(t, m, 7)
 		for step := 0; ; step++ {
@@ -203,11 +203,11 @@ func TestMount_DowngradeOfKilledProcess(t *testing.T) {
 
 // A node that may have lost its locks does not tell an owner that it has its lock.
 func TestOutage_RepeatedLock(t *testing.T) {
-	inBothWays(t, func(t *testing.T, c *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, c *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[1].process(100)
 		a.want(t, 7, firstByte, granted)
 		start := stopServers(c)
-		for m[0].client.State() != session.StateLost {
+		for m[0].client.State() != client.StateLost {
 			time.Sleep(time.Second)
 		}
 		a.want(t, 7, firstByte, noLock)
@@ -220,7 +220,7 @@ func TestOutage_RepeatedLock(t *testing.T) {
 }
 
 func TestMount_NoLockBeforeItIsRecorded(t *testing.T) {
-	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, obstacle := m[0].process(100), filepath.Join(m[0].dir, mountsFile+".new")
 		if err := os.MkdirAll(filepath.Join(obstacle, "content"), 0o700); err != nil {
 			t.Fatal(err)

@@ -12,15 +12,15 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
 
 var simLog = flag.Bool("simlog", false, "show what the simulated servers and node daemons log")
 
-// machine is a node with a kernel and a node daemon that can be killed.
-type machine struct {
+// testMachine is a node with a kernel and a node daemon that can be killed.
+type testMachine struct {
 	*kernel
 	t      testing.TB
 	c      *gulmtest.Cluster
@@ -30,7 +30,7 @@ type machine struct {
 
 	life   *life
 	server *Server
-	client *session.Node
+	client *client.Node
 	ended  chan struct{}
 	stop   context.CancelFunc
 	kills  int
@@ -48,35 +48,35 @@ func logOf(t testing.TB) *slog.Logger {
 }
 
 // inCluster runs a test in a cluster with machines.
-func inCluster(t *testing.T, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*machine)) {
+func inCluster(t *testing.T, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*testMachine)) {
 	inClusterWith(t, "", names, test)
 }
 
 // inClusterWith is inCluster with settings of the lock servers.
-func inClusterWith(t *testing.T, settings string, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*machine)) {
+func inClusterWith(t *testing.T, settings string, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*testMachine)) {
 	onServers(t, 3, settings, names, test)
 }
 
 // inLightCluster is inClusterWith for a long test that leaves the servers alone. The default tier saves the cost of replication.
-func inLightCluster(t *testing.T, settings string, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*machine)) {
+func inLightCluster(t *testing.T, settings string, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*testMachine)) {
 	onServers(t, proctest.Size(1, 3), settings, names, test)
 }
 
-func onServers(t *testing.T, servers int, settings string, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*machine)) {
+func onServers(t *testing.T, servers int, settings string, names []string, test func(t *testing.T, c *gulmtest.Cluster, m []*testMachine)) {
 	dir := proctest.MemoryDir(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := gulmtest.NewCluster(t, 1, gulmtest.ClusterOptions{Servers: servers, Log: logOf(t), Settings: settings})
 		defer c.Close()
 		c.StartAll()
 		c.AwaitMaster(time.Minute)
-		var all []*machine
+		var all []*testMachine
 		for i, name := range names {
 			boots := make(chan *gulmtest.Boot)
 			c.Node(name).Boot(func(ctx context.Context, boot *gulmtest.Boot) {
 				boots <- boot
 				<-ctx.Done()
 			})
-			m := &machine{kernel: newKernel(t, int32(i+1)), t: t, c: c, boot: <-boots, dir: fmt.Sprint(dir, "/", name), booted: time.Now()}
+			m := &testMachine{kernel: newKernel(t, int32(i+1)), t: t, c: c, boot: <-boots, dir: fmt.Sprint(dir, "/", name), booted: time.Now()}
 			if err := os.MkdirAll(m.dir, 0o700); err != nil {
 				t.Fatal(err)
 			}
@@ -92,7 +92,7 @@ func onServers(t *testing.T, servers int, settings string, names []string, test 
 }
 
 // start starts a node daemon.
-func (m *machine) start() {
+func (m *testMachine) start() {
 	name := m.boot.Node().Name
 	m.c.Net.Host(name).Start()
 	m.life = &life{kernel: m.kernel, steps: -1}
@@ -103,8 +103,8 @@ func (m *machine) start() {
 
 	login, endLogin := context.WithTimeout(m.t.Context(), 10*time.Minute) // a machine that is switched off never logs in
 	defer endLogin()
-	node, err := m.boot.DialDaemon(login, func(cfg *session.Config) {
-		cfg.RunDir, cfg.SinceBoot = m.dir, func() time.Duration { return time.Since(m.booted) + time.Minute }
+	node, err := m.boot.Dial(login, func(cfg *client.Config) {
+		client.Internal().Daemon(cfg).RunDir, cfg.SinceBoot = m.dir, func() time.Duration { return time.Since(m.booted) + time.Minute }
 	})
 	if err != nil {
 		if m.fenced = m.boot.IsFencedForLoss(err); !m.fenced {
@@ -145,7 +145,7 @@ func (m *machine) start() {
 
 // keepKilling kills the node daemon again and again, after a number of steps or at any time, and starts it again. The
 // returned function ends that.
-func (m *machine) keepKilling(rnd *rand.Rand, steps int) (calm func()) {
+func (m *testMachine) keepKilling(rnd *rand.Rand, steps int) (calm func()) {
 	stop, over := make(chan struct{}), make(chan struct{})
 	limit := func() int {
 		life := m.life
@@ -188,7 +188,7 @@ func (m *machine) keepKilling(rnd *rand.Rand, steps int) (calm func()) {
 }
 
 // withdraw ends the mount as a GFS2 that has withdrawn does: the kernel reports no closes.
-func (m *machine) withdraw() {
+func (m *testMachine) withdraw() {
 	space, _ := m.client.Lockspace("fs")
 	if err := space.LeaveForce(m.t.Context()); err != nil {
 		m.t.Fatal(err)
@@ -206,19 +206,19 @@ func (k *kernel) beginMount(mount uint64) {
 }
 
 // remount mounts the file system after withdraw.
-func (m *machine) remount() {
+func (m *testMachine) remount() {
 	m.beginMount(m.mount + 1)
 	m.join()
 }
 
-func (m *machine) join() {
-	if _, err := m.client.Join(m.t.Context(), "fs", session.JoinOptions{Cache: &session.Cache{}}); err != nil {
+func (m *testMachine) join() {
+	if _, err := m.client.Join(m.t.Context(), "fs", client.JoinOptions{Cache: &client.Cache{}}); err != nil {
 		m.t.Error(err)
 	}
 }
 
 // end ends the node daemon in an orderly way.
-func (m *machine) end() {
+func (m *testMachine) end() {
 	m.stop()
 	_ = m.client.Close()
 	<-m.ended

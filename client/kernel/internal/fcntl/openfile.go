@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/ranges"
 	"lock_gulmd/proto/timing"
 )
@@ -140,14 +140,14 @@ const deadlockPause = time.Second
 
 // waitFor waits for a range. Linux detects no deadlocks of open files, since any thread may unlock them, but the lock
 // servers reject every request that closes a cycle. Such a request is therefore repeated until the cycle is gone.
-func (s *Server) waitFor(ctx context.Context, space *session.Lockspace, r *record, want session.Range) (err error) {
+func (s *Server) waitFor(ctx context.Context, space *client.Lockspace, r *record, want client.Range) (err error) {
 	c := r.claim()
 	ask := func() bool {
 		_, err = space.RangeLock(ctx, c.name(), want)
-		return errors.Is(err, session.ErrDeadlock)
+		return errors.Is(err, client.ErrDeadlock)
 	}
 	ask()
-	for pause := retryPeriod; errors.Is(err, session.ErrDeadlock); pause = min(2*pause, deadlockPause) {
+	for pause := retryPeriod; errors.Is(err, client.ErrDeadlock); pause = min(2*pause, deadlockPause) {
 		if !s.ofOpenFile(s.heldBy(c), r.pid) {
 			ask() // a close on another node may have ended the cycle
 			break

@@ -3,7 +3,7 @@ package fcntl
 import (
 	"slices"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 // followsRelease reports whether a request has to wait for an unlock or a close that the kernel handed out before it.
@@ -43,7 +43,7 @@ func (s *Server) advanceOrder() bool {
 // Before Linux 6.6 the same record also says that a process was killed while it waited. The kernel reports a real close
 // only for an owner that holds a lock, and it does so again when the killed process exits. So a close ends the owner's
 // waits if it holds nothing, and otherwise releases the locks and leaves the waits of other threads alone.
-func (s *Server) closeFile(space *session.Lockspace, h *holding, r *request, done func()) {
+func (s *Server) closeFile(space *client.Lockspace, h *holding, r *request, done func()) {
 	switch {
 	case r.answered:
 		done()

@@ -17,7 +17,7 @@ var (
 )
 
 // share keeps a file from being delegated: a process holds a distant byte, which another node has asked for.
-func share(t *testing.T, m []*machine, file uint64) {
+func share(t *testing.T, m []*testMachine, file uint64) {
 	t.Helper()
 	for _, x := range m {
 		x.process(99).want(t, file, ranges.NewSpan(99, 99, ranges.Read), granted)
@@ -25,10 +25,10 @@ func share(t *testing.T, m []*machine, file uint64) {
 }
 
 // inBothWays runs a test with the files 7 and 8 delegated to the first node that uses them, and served by the lock servers.
-func inBothWays(t *testing.T, test func(t *testing.T, c *gulmtest.Cluster, m []*machine)) {
+func inBothWays(t *testing.T, test func(t *testing.T, c *gulmtest.Cluster, m []*testMachine)) {
 	for _, shared := range []bool{false, true} {
 		t.Run(fmt.Sprint("shared=", shared), func(t *testing.T) {
-			inCluster(t, []string{"n1", "n2"}, func(t *testing.T, c *gulmtest.Cluster, m []*machine) {
+			inCluster(t, []string{"n1", "n2"}, func(t *testing.T, c *gulmtest.Cluster, m []*testMachine) {
 				if shared {
 					share(t, m, 7)
 					share(t, m, 8)
@@ -40,7 +40,7 @@ func inBothWays(t *testing.T, test func(t *testing.T, c *gulmtest.Cluster, m []*
 }
 
 // setDelay gives a machine a constant latency to the lock servers.
-func (m *machine) setDelay(d time.Duration) {
+func (m *testMachine) setDelay(d time.Duration) {
 	for _, server := range m.c.Config.Lock.Servers {
 		m.c.Net.SetDelay(m.boot.Node().Name, server, d, 0)
 		m.c.Net.SetDelay(server, m.boot.Node().Name, d, 0)
@@ -48,7 +48,7 @@ func (m *machine) setDelay(d time.Duration) {
 }
 
 // restarted calls do while the node daemon is down.
-func (m *machine) restarted(do func()) {
+func (m *testMachine) restarted(do func()) {
 	m.life.limit(0)
 	<-m.ended
 	do()
@@ -56,7 +56,7 @@ func (m *machine) restarted(do func()) {
 }
 
 // reviveAfter waits, and starts the node daemon if it was killed meanwhile. It reports whether it was.
-func (m *machine) reviveAfter(d time.Duration) bool {
+func (m *testMachine) reviveAfter(d time.Duration) bool {
 	time.Sleep(d)
 	if m.life.limit(-1) {
 		return false
@@ -100,7 +100,7 @@ func (p *process) wantNoConflict(t *testing.T, file uint64, s ranges.Span) {
 }
 
 func TestOrder_CloseThenTry(t *testing.T) {
-	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[0].process(101)
 		for range 10 {
 			a.want(t, 7, firstByte, granted)
@@ -114,7 +114,7 @@ func TestOrder_CloseThenTry(t *testing.T) {
 }
 
 func TestOrder_KilledAtEachStep(t *testing.T) {
-	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[0].process(101)
 		for step, killed := 0, true; killed; step++ {
 			a.want(t, 7, firstByte, granted)
@@ -131,7 +131,7 @@ func TestOrder_KilledAtEachStep(t *testing.T) {
 
 // A close ends no wait that the owner begins after it, also when a new daemon reads both at once.
 func TestOrder_CloseThenWait(t *testing.T) {
-	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a := m[0].process(100)
 		a.want(t, 7, firstByte, granted)
 		var wait *call
@@ -148,7 +148,7 @@ func TestOrder_CloseThenWait(t *testing.T) {
 func TestOrder_KilledWaiter(t *testing.T) {
 	for _, holds := range []bool{false, true} {
 		t.Run(fmt.Sprint("it holds another lock: ", holds), func(t *testing.T) {
-			inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+			inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 				a, b, waiter := m[0].process(100), m[0].process(101), m[0].process(102)
 				for step, killed := 0, true; killed; step += 2 {
 					a.want(t, 7, firstByte, granted)
@@ -175,7 +175,7 @@ func TestOrder_KilledWaiter(t *testing.T) {
 
 // The other node's request reaches the lock servers before the close does.
 func TestOrder_AcrossNodes(t *testing.T) {
-	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[1].process(100)
 		m[0].setDelay(20 * time.Millisecond)
 		m[1].setDelay(2 * time.Millisecond)
@@ -198,7 +198,7 @@ func TestOrder_AcrossNodes(t *testing.T) {
 
 // A close is not left in the kernel while the node waits for the answer to another request.
 func TestOrder_CloseBesideSlowRequest(t *testing.T) {
-	inCluster(t, []string{"n1", "n2", "n3"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1", "n2", "n3"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, slow, b := m[0].process(100), m[0].process(101), m[1].process(100)
 		share(t, m[:2], 7)
 		a.want(t, 7, firstByte, granted)
@@ -216,7 +216,7 @@ func TestOrder_CloseBesideSlowRequest(t *testing.T) {
 
 // When F_SETLKW has turned a write lock into a read lock, other nodes can read.
 func TestOrder_DowngradeByWait(t *testing.T) {
-	inBothWays(t, func(t *testing.T, c *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, c *gulmtest.Cluster, m []*testMachine) {
 		a, b, read := m[0].process(100), m[1].process(100), ranges.NewSpan(0, 0, ranges.Read)
 		m[0].setDelay(50 * time.Millisecond)
 		a.want(t, 7, ranges.NewSpan(0, 1, ranges.Write), granted)
@@ -237,7 +237,7 @@ func TestOrder_DowngradeByWait(t *testing.T) {
 
 // A lock that was closed is no part of a deadlock.
 func TestErrors_DeadlockAfterClose(t *testing.T) {
-	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[0].process(101)
 		for range 5 {
 			a.want(t, 7, firstByte, granted)
@@ -258,7 +258,7 @@ func TestErrors_DeadlockAfterClose(t *testing.T) {
 
 // Linux detects no deadlocks of locks that belong to open files: another thread may unlock.
 func TestErrors_NoDeadlockOfOpenFiles(t *testing.T) {
-	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		for _, other := range m {
 			a, b := other.process(100), m[0].process(101)
 			a.want(t, 7, firstByte, granted)
@@ -286,7 +286,7 @@ func TestErrors_NoDeadlockOfOpenFiles(t *testing.T) {
 
 // A thread keeps waiting when another one closes the file, wherever the daemon is killed.
 func TestErrors_CloseByAnotherThread(t *testing.T) {
-	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[0].process(101)
 		for step, killed := 0, true; killed; step++ {
 			a.want(t, 7, firstByte, granted)
@@ -308,7 +308,7 @@ func TestErrors_CloseByAnotherThread(t *testing.T) {
 // A process is killed while it waits with an open file that has a lock and stays open in another process, so that no
 // second close follows.
 func TestErrors_KilledWaiterOfSharedOpenFile(t *testing.T) {
-	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[0].process(101)
 		a.want(t, 7, firstByte, granted)
 		m[0].listLocks("1: OFDLCK ADVISORY  WRITE -1 fe:00:7 0 0\n")
@@ -323,7 +323,7 @@ func TestErrors_KilledWaiterOfSharedOpenFile(t *testing.T) {
 
 // A wait that was interrupted without quorum does not get the lock later.
 func TestOrder_WaiterGoneWithoutQuorum(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, c *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, c *gulmtest.Cluster, m []*testMachine) {
 		a, killed, interrupted, other := m[0].process(100), m[0].process(101), m[0].process(102), m[1].process(100)
 		share(t, m, 7)
 		other.want(t, 7, firstByte, granted)

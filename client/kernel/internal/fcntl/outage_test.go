@@ -23,7 +23,7 @@ func stopServers(c *gulmtest.Cluster) (start func()) {
 
 // The next daemon releases the locks of a close that has timed out.
 func TestOutage_CloseThenRestart(t *testing.T) {
-	inBothWays(t, func(t *testing.T, c *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, c *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[1].process(100)
 		a.want(t, 7, firstByte, granted)
 		start := stopServers(c)
@@ -37,7 +37,7 @@ func TestOutage_CloseThenRestart(t *testing.T) {
 
 // A close that times out does not end the wait of another thread.
 func TestOutage_CloseKeepsWait(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, c *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, c *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[1].process(100)
 		a.want(t, 7, firstByte, granted)
 		b.want(t, 7, secondByte, granted)
@@ -66,7 +66,7 @@ func TestLimit_RefusedSplit(t *testing.T) {
 	for name, split := range map[string]ranges.Span{"downgrade": ranges.NewSpan(4, 5, ranges.Read), "unlock": ranges.NewSpan(4, 5, ranges.Nothing)} {
 		for owner, pid := range map[string]uint32{"the same owner": 100, "another owner": 101} {
 			t.Run(name+", filled by "+owner, func(t *testing.T) {
-				inLightCluster(t, "max_locks = 31", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+				inLightCluster(t, "max_locks = 31", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 					a, filler, b := m[0].process(100), m[0].process(pid), m[1].process(100)
 					share(t, m, 7)
 					a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
@@ -97,7 +97,7 @@ func (k *kernel) hasEnded(c *call) bool {
 
 // A wait fails while its owner's turns are: the close that reports a kill, and a doubt. The owner is settled all the same.
 func TestDoubt_WaitFailsBehindKill(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b, s := m[0].process(100), m[1].process(100), m[0].server
 		b.want(t, 7, firstByte, granted)
 		w := a.beginWait(7, firstByte)

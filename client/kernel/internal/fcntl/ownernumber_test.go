@@ -3,7 +3,7 @@ package fcntl
 import (
 	"testing"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 func TestOwnerNumbers_carryThePID(t *testing.T) {
@@ -12,7 +12,7 @@ func TestOwnerNumbers_carryThePID(t *testing.T) {
 		if got := n.unused(pid); got != want {
 			t.Errorf("unused(%#x) = %#x, want %#x", pid, got, want)
 		}
-		if got := pidOf(session.RangeOwner(want)); got != pid {
+		if got := pidOf(client.RangeOwner(want)); got != pid {
 			t.Errorf("pidOf(%#x) = %#x, want %#x", want, got, pid)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/proctest"
 	"lock_gulmd/server/gulmtest"
 )
@@ -116,12 +116,12 @@ func BenchmarkPairs(b *testing.B) {
 		boots <- boot
 		<-ctx.Done()
 	})
-	node, err := (<-boots).DialDaemon(b.Context())
+	node, err := (<-boots).Dial(b.Context())
 	if err != nil {
 		b.Fatal(err)
 	}
 	defer node.Close()
-	if _, err := node.Join(b.Context(), "fs", session.JoinOptions{Cache: &session.Cache{}}); err != nil {
+	if _, err := node.Join(b.Context(), "fs", client.JoinOptions{Cache: &client.Cache{}}); err != nil {
 		b.Fatal(err)
 	}
 	requests, answers, stop := servePipes(b, spacesOf{node, newKernel(b, 1)})

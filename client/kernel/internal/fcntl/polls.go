@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 const (
@@ -27,8 +27,8 @@ type target struct {
 	exclusive, test  bool
 }
 
-func targetOf(by claim, r session.Range, test bool) target {
-	return target{by.fs, by.file, r.Start, r.End, r.Kind == session.RangeWrite, test}
+func targetOf(by claim, r client.Range, test bool) target {
+	return target{by.fs, by.file, r.Start, r.End, r.Kind == client.RangeWrite, test}
 }
 
 // series are the refusals of one target with no grant and no pollGap between them.

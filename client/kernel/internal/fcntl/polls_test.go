@@ -21,17 +21,17 @@ func (p *process) pairs(t *testing.T) (n int) {
 }
 
 func TestPoller_SlowsNoOtherFile(t *testing.T) {
-	for name, poll := range map[string]func(m *machine, round uint32) (refused bool){
-		"F_SETLK":     func(m *machine, _ uint32) bool { return m.process(100).try(7, firstByte) == tryAgain },
-		"new owners":  func(m *machine, i uint32) bool { return m.process(100+i).try(7, firstByte) == tryAgain },
-		"three files": func(m *machine, i uint32) bool { return m.process(100).try(7+uint64(i%3), firstByte) == tryAgain },
-		"F_GETLK": func(m *machine, _ uint32) bool {
+	for name, poll := range map[string]func(m *testMachine, round uint32) (refused bool){
+		"F_SETLK":     func(m *testMachine, _ uint32) bool { return m.process(100).try(7, firstByte) == tryAgain },
+		"new owners":  func(m *testMachine, i uint32) bool { return m.process(100+i).try(7, firstByte) == tryAgain },
+		"three files": func(m *testMachine, i uint32) bool { return m.process(100).try(7+uint64(i%3), firstByte) == tryAgain },
+		"F_GETLK": func(m *testMachine, _ uint32) bool {
 			found, _, err := m.process(100).test(7, firstByte)
 			return err == nil && found == firstByte
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+			inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 				for file := uint64(7); file < 10; file++ {
 					share(t, m, file)
 					m[0].process(100).want(t, file, firstByte, granted)
@@ -63,7 +63,7 @@ func TestPoller_SlowsNoOtherFile(t *testing.T) {
 
 // Polling costs only the poller its wait for a close, and only while it polls.
 func TestPoller_LeavesNoFalseConflicts(t *testing.T) {
-	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		holder, poller, unlock := m[0].process(100), m[1].process(100), ranges.NewSpan(0, 0, ranges.Nothing)
 		share(t, m, 7)
 		m[0].setDelay(50 * time.Millisecond)

@@ -72,7 +72,7 @@ func randomSpan(rnd *rand.Rand) (uint64, ranges.Span) {
 // node at once; it waits for one on the other node, whose daemon may be down.
 func TestServer_likeLinux(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, proctest.Size(1, 2)) {
-		inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+		inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 			calm := []func(){m[0].keepKilling(seed.Rand("n1"), 60), m[1].keepKilling(seed.Rand("n2"), 60)}
 			compareWithLinux(t, m, seed.Rand("requests"), *operations, 10*time.Second)
 			for _, f := range calm {
@@ -87,7 +87,7 @@ func TestServer_likeLinux(t *testing.T) {
 // it gets to the lock servers faster.
 func TestServer_likeLinuxAcrossNodes(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, 1) {
-		inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+		inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 			m[0].setDelay(3 * time.Millisecond)
 			m[1].setDelay(2 * time.Millisecond)
 			compareWithLinux(t, m, seed.Rand("requests"), 4**operations, 0)
@@ -96,7 +96,7 @@ func TestServer_likeLinuxAcrossNodes(t *testing.T) {
 }
 
 // compareWithLinux sends n requests. After a close it pauses before the other node's next request.
-func compareWithLinux(t *testing.T, m []*machine, rnd *rand.Rand, n int, pause time.Duration) {
+func compareWithLinux(t *testing.T, m []*testMachine, rnd *rand.Rand, n int, pause time.Duration) {
 	held := linux{}
 	var processes [2][]*process
 	for i := range 6 {
@@ -270,7 +270,7 @@ func (r *results) add(result int32) {
 // servers have no quorum for a while. No two processes may hold what conflicts, and in the end nothing may be left.
 func TestServer_storm(t *testing.T) {
 	for seed := range gulmtest.Seeds(t, 1) {
-		inCluster(t, []string{"n1", "n2", "n3"}, func(t *testing.T, c *gulmtest.Cluster, m []*machine) {
+		inCluster(t, []string{"n1", "n2", "n3"}, func(t *testing.T, c *gulmtest.Cluster, m []*testMachine) {
 			d := &disk{t: t, held: linux{}}
 			counts := &results{n: map[int32]int{}}
 			working, stop := context.WithCancel(t.Context())

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"syscall"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/ranges"
 )
 
@@ -110,9 +110,9 @@ func (r *record) cancels(w *record) bool {
 
 // setConflict makes the record the answer to opGet that names a conflicting lock. The kernel shows the pid of another
 // node as a negative number. -1, the pid of locks that belong to an open file, stays as it is.
-func (r *record) setConflict(c *session.RangeConflict, ownSession uint64, node int32) {
+func (r *record) setConflict(c *client.RangeConflict, ownSession uint64, node int32) {
 	r.result, r.node = 1, otherNode
-	r.pid, r.start, r.end, r.exclusive = pidOf(c.Owner), c.Start, c.End, c.Kind == session.RangeWrite
+	r.pid, r.start, r.end, r.exclusive = pidOf(c.Owner), c.Start, c.End, c.Kind == client.RangeWrite
 	if c.Session == ownSession || r.pid == noPID {
 		r.node = node
 	}

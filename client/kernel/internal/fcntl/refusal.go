@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 )
 
 const (
@@ -42,10 +42,10 @@ func newRefusals(timeout time.Duration) refusals {
 }
 
 // try is TryRangeLock, and returns ErrTryFailed after confirm.
-func (c *refusals) try(ctx context.Context, space *session.Lockspace, by claim, r session.Range) (err error) {
+func (c *refusals) try(ctx context.Context, space *client.Lockspace, by claim, r client.Range) (err error) {
 	c.confirm(by.owner, targetOf(by, r, false), func() bool {
 		_, err = space.TryRangeLock(ctx, by.name(), r)
-		return errors.Is(err, session.ErrTryFailed)
+		return errors.Is(err, client.ErrTryFailed)
 	}, func() bool {
 		found, err := space.RangeTest(ctx, by.name(), r)
 		return err != nil || isCertain(space, found)
@@ -54,7 +54,7 @@ func (c *refusals) try(ctx context.Context, space *session.Lockspace, by claim, 
 }
 
 // test is RangeTest, and returns conflicts after confirm.
-func (c *refusals) test(ctx context.Context, space *session.Lockspace, by claim, r session.Range) (found []session.RangeConflict, err error) {
+func (c *refusals) test(ctx context.Context, space *client.Lockspace, by claim, r client.Range) (found []client.RangeConflict, err error) {
 	c.confirm(by.owner, targetOf(by, r, true), func() bool {
 		found, err = space.RangeTest(ctx, by.name(), r)
 		return len(found) > 0 && !isCertain(space, found[:1]) // the kernel is told the first
@@ -63,8 +63,8 @@ func (c *refusals) test(ctx context.Context, space *session.Lockspace, by claim,
 }
 
 // isCertain reports whether there is a conflict that no close under way can end: the holder is on this node, or has failed.
-func isCertain(space *session.Lockspace, found []session.RangeConflict) bool {
-	return slices.ContainsFunc(found, func(c session.RangeConflict) bool { return c.Session == space.Node().Session() || c.Retained })
+func isCertain(space *client.Lockspace, found []client.RangeConflict) bool {
+	return slices.ContainsFunc(found, func(c client.RangeConflict) bool { return c.Session == space.Node().Session() || c.Retained })
 }
 
 // confirm calls conflicts until it reports false, or a close has had time to arrive. For a program that polls it calls it once.

@@ -13,7 +13,7 @@ import (
 
 // The closing node is a hundred times slower than the one that asks.
 func TestRefusal_SlowClose(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[1].process(100)
 		share(t, m, 7)
 		m[0].setDelay(150 * time.Millisecond)
@@ -44,7 +44,7 @@ func (p *process) refusal(t *testing.T) time.Duration {
 
 // A program that polls for a minute waits for a slow close five times at first, and then every ten seconds.
 func TestRefusal_Polling(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[1].process(100)
 		share(t, m, 7)
 		m[1].setDelay(time.Millisecond)
@@ -63,7 +63,7 @@ func TestRefusal_Polling(t *testing.T) {
 
 // The closes of the same node keep their order, so there is nothing to wait for.
 func TestRefusal_SameNode(t *testing.T) {
-	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inBothWays(t, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		m[0].setDelay(time.Millisecond)
 		m[0].process(100).want(t, 7, firstByte, granted)
 		if took := m[0].process(101).refusal(t); took >= slowClose {

@@ -10,9 +10,10 @@ import (
 	"sync"
 	"time"
 
+	"lock_gulmd/client"
 	"lock_gulmd/client/internal/rangebook"
-	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/proto/timing"
 )
 
@@ -20,7 +21,7 @@ import (
 type Spaces interface {
 	// ByID returns the lockspace with the locks of a file system, which the kernel names by the `id` in sysfs. It
 	// returns false while this process has not joined it.
-	ByID(fs uint32) (*session.Lockspace, bool)
+	ByID(fs uint32) (*client.Lockspace, bool)
 	// Mount returns a number that differs for each mount of a file system, and false if there is no mount. It needs no lock
 	// server. The number is 0 for a mount that began under release 0.5.0.
 	Mount(fs uint32) (uint64, bool)
@@ -125,7 +126,7 @@ func (r *record) claim() claim { return claim{r.fs, r.file, r.owner} }
 // fileSystem is one that has been used.
 type fileSystem struct {
 	id    uint32
-	space *session.Lockspace // nil while there is none
+	space *client.Lockspace // nil while there is none
 	// mount is the one to which its holdings belong. joined: this process has had the lockspace of that mount.
 	mount  uint64
 	joined bool
@@ -184,7 +185,7 @@ func (s *Server) trackDevice(err error) {
 	if errors.Is(err, fs.ErrNotExist) || s.ctx.Err() != nil {
 		err = nil
 	}
-	s.cfg.Waits.Track(nodewait.Key{Kind: session.WaitFcntl}, "the kernel's requests cannot be read", err)
+	s.cfg.Waits.Track(nodewait.Key{Kind: machine.WaitFcntl}, "the kernel's requests cannot be read", err)
 }
 
 func (s *Server) openAll() (err error) {

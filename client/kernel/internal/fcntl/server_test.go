@@ -20,7 +20,7 @@ func (p *process) want(t *testing.T, file uint64, s ranges.Span, want int32) {
 // TestServer_betweenNodes: locks conflict, F_GETLK names the process that has one, waiting requests are granted or
 // canceled.
 func TestServer_betweenNodes(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b, c := m[0].process(100), m[0].process(101), m[1].process(100)
 		a.want(t, 7, ranges.NewSpan(0, 99, ranges.Write), granted)
 		b.want(t, 7, ranges.NewSpan(50, 50, ranges.Read), tryAgain)
@@ -63,7 +63,7 @@ func TestServer_betweenNodes(t *testing.T) {
 
 // TestServer_CanceledWhileItWeakens: a process that waits for less than it holds is interrupted. It has got that then.
 func TestServer_CanceledWhileItWeakens(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[1].process(100)
 		a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
 		for interrupt := range 20 {
@@ -82,7 +82,7 @@ func TestServer_CanceledWhileItWeakens(t *testing.T) {
 
 // TestServer_WithoutQuorum: calls end, and what they have given up is free when the lock servers answer again.
 func TestServer_WithoutQuorum(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, c *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, c *gulmtest.Cluster, m []*testMachine) {
 		a, b, other := m[0].process(100), m[0].process(101), m[1].process(100)
 		for file := range uint64(3) {
 			a.want(t, file, ranges.NewSpan(0, 9, ranges.Write), granted)
@@ -125,7 +125,7 @@ func TestServer_WithoutQuorum(t *testing.T) {
 
 // TestServer_KilledWhileServing: what a node has served by itself outlives its daemon, also for others that ask meanwhile.
 func TestServer_KilledWhileServing(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b, other := m[0].process(100), m[0].process(101), m[1].process(100)
 		a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
 		b.want(t, 7, ranges.NewSpan(10, 19, ranges.Read), granted)
@@ -147,7 +147,7 @@ func TestServer_KilledWhileServing(t *testing.T) {
 
 // TestServer_RestartedSlowly: a lock that is free is granted, although the node daemon that serves the file is away for a while.
 func TestServer_RestartedSlowly(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, other := m[0].process(100), m[1].process(100)
 		a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
 		m[0].life.limit(0)
@@ -165,7 +165,7 @@ func TestServer_RestartedSlowly(t *testing.T) {
 // TestServer_MountedAgain: what the kernel had locked before an unmount does not count any more, even if it has not said
 // so.
 func TestServer_MountedAgain(t *testing.T) {
-	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inCluster(t, []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[1].process(100)
 		a.want(t, 7, ranges.NewSpan(0, 9, ranges.Write), granted)
 		m[0].withdraw()
@@ -178,7 +178,7 @@ func TestServer_MountedAgain(t *testing.T) {
 // TestServer_ThreadsOfOneProcess: one thread waits for a lock while another one unlocks a part of the range. The first
 // one has all of it in the end. The lock servers may hear of either first.
 func TestServer_ThreadsOfOneProcess(t *testing.T) {
-	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		a, b := m[0].process(100), m[1].process(100)
 		for try := range 40 {
 			a.want(t, 7, ranges.NewSpan(0, 4, ranges.Read), granted)
@@ -203,7 +203,7 @@ func TestServer_ThreadsOfOneProcess(t *testing.T) {
 // TestServer_KilledAtEachStep: several processes lock and unlock at once when the node daemon is killed. Each gets its own
 // answer, from this node daemon or the next one.
 func TestServer_KilledAtEachStep(t *testing.T) {
-	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*machine) {
+	inLightCluster(t, "", []string{"n1", "n2"}, func(t *testing.T, _ *gulmtest.Cluster, m []*testMachine) {
 		other := m[1].process(100)
 		for step := 0; m[0].kills == step; step++ {
 			m[0].life.limit(step)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client"
 	"lock_gulmd/proto/ranges"
 )
 
@@ -26,7 +26,7 @@ type waitState struct {
 }
 
 // await sends a request that waits to the lock servers. Of several parts, which are rare, each waits by itself.
-func (s *Server) await(space *session.Lockspace, h *holding, r *request, parts ranges.List) {
+func (s *Server) await(space *client.Lockspace, h *holding, r *request, parts ranges.List) {
 	var ctx context.Context
 	ctx, r.withdraw = context.WithCancel(s.ctx)
 	r.disturbed = false
@@ -38,10 +38,10 @@ func (s *Server) await(space *session.Lockspace, h *holding, r *request, parts r
 }
 
 // awaited takes the answer of the lock servers.
-func (s *Server) awaited(space *session.Lockspace, h *holding, r *request, left ranges.List, err error) {
+func (s *Server) awaited(space *client.Lockspace, h *holding, r *request, left ranges.List, err error) {
 	r.withdraw()
 	r.withdraw = nil
-	r.partly = r.partly || err == nil || errors.Is(err, session.ErrLost)
+	r.partly = r.partly || err == nil || errors.Is(err, client.ErrLost)
 	s.inTurn(h, func(done func()) {
 		h.waiting = without(h.waiting, r)
 		all := err == nil && !r.disturbed && len(left) == 0

@@ -8,12 +8,12 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client/internal/session"
+	"lock_gulmd/client/machine"
 )
 
 // Key identifies a wait. Each has one part of the daemon that sets it and clears it.
 type Key struct {
-	Kind session.WaitKind
+	Kind machine.WaitKind
 	// Lockspace is the name at the lock servers; it may be empty.
 	Lockspace string
 	// Cause tells waits of one kind and lockspace apart. It is not shown.
@@ -24,12 +24,12 @@ type Key struct {
 // for long, so they may be called with any mutex held.
 type List struct {
 	mu    sync.Mutex
-	waits map[Key]session.NodeWait
-	show  func([]session.NodeWait)
+	waits map[Key]machine.NodeWait
+	show  func([]machine.NodeWait)
 }
 
 // ShowWith makes the list call show with all waits, the oldest first: now, and after each change.
-func (l *List) ShowWith(show func([]session.NodeWait)) {
+func (l *List) ShowWith(show func([]machine.NodeWait)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.show = show
@@ -48,10 +48,10 @@ func (l *List) Set(key Key, text string) {
 		return
 	}
 	if !known {
-		w = session.NodeWait{Kind: key.Kind, Lockspace: key.Lockspace, Since: time.Now()}
+		w = machine.NodeWait{Kind: key.Kind, Lockspace: key.Lockspace, Since: time.Now()}
 	}
 	if l.waits == nil {
-		l.waits = map[Key]session.NodeWait{}
+		l.waits = map[Key]machine.NodeWait{}
 	}
 	w.Text = text
 	l.waits[key] = w
@@ -83,7 +83,7 @@ func (l *List) Track(key Key, what string, err error) {
 // publish passes the list on. The caller holds mu, so that an older list cannot overtake a newer one.
 func (l *List) publish() {
 	if l.show != nil {
-		l.show(slices.SortedFunc(maps.Values(l.waits), func(a, b session.NodeWait) int {
+		l.show(slices.SortedFunc(maps.Values(l.waits), func(a, b machine.NodeWait) int {
 			return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Lockspace, b.Lockspace), cmp.Compare(a.Text, b.Text))
 		}))
 	}

@@ -6,19 +6,19 @@ import (
 	"testing/synctest"
 	"time"
 
-	"lock_gulmd/client/internal/session"
 	"lock_gulmd/client/kernel/internal/nodewait"
+	"lock_gulmd/client/machine"
 )
 
 // TestList: a wait from before the login is shown, keeps its age when its text changes, and ends.
 func TestList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var list nodewait.List
-		var shown []session.NodeWait
-		first, second := nodewait.Key{Kind: session.WaitFcntl}, nodewait.Key{Kind: session.WaitRecovery, Lockspace: "a"}
+		var shown []machine.NodeWait
+		first, second := nodewait.Key{Kind: machine.WaitFcntl}, nodewait.Key{Kind: machine.WaitRecovery, Lockspace: "a"}
 		began := time.Now()
 		list.Track(first, "read", errors.New("one"))
-		list.ShowWith(func(all []session.NodeWait) { shown = all })
+		list.ShowWith(func(all []machine.NodeWait) { shown = all })
 		if len(shown) != 1 {
 			t.Fatalf("at first: %+v", shown)
 		}

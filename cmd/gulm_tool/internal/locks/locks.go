@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/tool"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/names"
@@ -269,7 +269,7 @@ func lockID(l lockNames) string {
 
 // kernelNumber returns the kernel's number of a lock, if it is one of the kernel's DLM; see gulm.v1.Lock.
 func kernelNumber(session, lock uint64) (number uint32, isKernel bool) {
-	if session != 0 && lock < daemon.FirstOwnNumber {
+	if session != 0 && lock < machine.FirstOwnNumber {
 		return 0, false
 	}
 	return uint32(lock), true

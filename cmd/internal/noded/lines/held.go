@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 
+	"lock_gulmd/client"
 	"lock_gulmd/client/joblock"
 	"lock_gulmd/cmd/internal/line"
 	"lock_gulmd/cmd/internal/noded/programs"
@@ -25,7 +26,7 @@ func (s *Server) validity(r *programs.Record, g programs.Grant) error {
 	if err := s.node.Valid(); err != nil { // first: a silence is recorded before this is nil again
 		return err
 	}
-	if g.Lease != 0 && s.node.Machine().LongestSilence(g.Proven) >= timing.LeaseEnd(g.Lease, s.node.Expiry()) {
+	if g.Lease != 0 && client.Internal().Machine(s.node).LongestSilence(g.Proven) >= timing.LeaseEnd(g.Lease, s.node.Expiry()) {
 		return joblock.ErrLeaseExpired
 	}
 	return nil

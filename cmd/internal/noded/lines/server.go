@@ -21,7 +21,7 @@ import (
 	"sync"
 	"time"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	"lock_gulmd/cmd/internal/line"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
@@ -56,7 +56,7 @@ type Servers interface {
 
 // Server serves the connections of all sockets. Use New.
 type Server struct {
-	node     *daemon.Node
+	node     *client.Node
 	servers  Servers
 	programs *programs.Programs
 
@@ -81,7 +81,7 @@ type turn struct {
 }
 
 // New returns the server of a node daemon that is logged in.
-func New(node *daemon.Node, servers Servers, p *programs.Programs) *Server {
+func New(node *client.Node, servers Servers, p *programs.Programs) *Server {
 	s := &Server{node: node, servers: servers, programs: p, active: map[requestKey]*turn{}}
 	s.ctx, s.stop = context.WithCancelCause(context.Background())
 	return s

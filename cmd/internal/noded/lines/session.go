@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/client"
 	"lock_gulmd/client/joblock"
 	"lock_gulmd/cmd/internal/noded/programs"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -105,7 +106,7 @@ func (s *session) noteGrant(number, token uint64) {
 	}
 	s.tokens[number] = token
 	if s.lease() != 0 && s.granted.Proven == 0 {
-		s.granted.Proven = s.node.Machine().Proven()
+		s.granted.Proven = client.Internal().Machine(s.node).Proven()
 	}
 }
 
@@ -209,7 +210,7 @@ func (s *session) IsWithin(_ context.Context, _ []string, _ gulmv1.Mode, holders
 
 // Allow implements joblock.Session.
 func (s *session) Allow(limit time.Duration, answers int) time.Duration {
-	return s.node.Machine().Allow(limit, answers)
+	return client.Internal().Machine(s.node).Allow(limit, answers)
 }
 
 // ClusterLease implements joblock.Session.

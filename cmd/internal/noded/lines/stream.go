@@ -9,8 +9,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	"lock_gulmd/client/joblock"
+	"lock_gulmd/client/machine"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/names"
@@ -27,7 +28,7 @@ type receiver interface {
 type stream struct {
 	life    context.Context
 	way     Servers
-	machine *daemon.Machine
+	machine *machine.Login
 	to      receiver
 	attach  *gulmv1.Attach
 	// window bounds the requests that are not confirmed.
@@ -51,7 +52,7 @@ type stream struct {
 func newStream(life context.Context, q *request, login *gulmv1.LoginReply, tookOver bool, to receiver) stream {
 	id, _ := hex.DecodeString(q.record.LoginID) // the daemon has encoded it
 	return stream{
-		life: life, way: q.servers, machine: q.node.Machine(), to: to, window: min(cmp.Or(int(login.GetMaxInFlight()), names.MaxSlots), names.MaxSlots),
+		life: life, way: q.servers, machine: client.Internal().Machine(q.node), to: to, window: min(cmp.Or(int(login.GetMaxInFlight()), names.MaxSlots), names.MaxSlots),
 		attach:    &gulmv1.Attach{Session: login.GetSession(), LoginId: id, Node: login.GetNode(), ExpiryMs: login.GetExpiryMs()},
 		confirmed: uint64(len(login.GetFirst())), skips: tookOver,
 	}

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/kernel"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/proto/timing"
 )
 
@@ -41,7 +41,7 @@ type Config struct {
 	// whose reclaim may be waiting for those answers.
 	Calm func() bool
 	// Show replaces the present faults.
-	Show func([]daemon.NodeWait)
+	Show func([]nodelogin.NodeWait)
 	Log  *slog.Logger
 }
 
@@ -152,7 +152,7 @@ func (w *watcher) dropProcess() {
 	}
 }
 
-func (w *watcher) log(waits []daemon.NodeWait) {
+func (w *watcher) log(waits []nodelogin.NodeWait) {
 	first := ""
 	if len(waits) > 0 {
 		first = waits[0].Text
@@ -168,7 +168,7 @@ func (w *watcher) log(waits []daemon.NodeWait) {
 }
 
 // summarize returns a wait for each of the first lockspaces with a failed disk, and one for all that is untested.
-func summarize(faults []fault) (waits []daemon.NodeWait) {
+func summarize(faults []fault) (waits []nodelogin.NodeWait) {
 	failed, untested := map[string][]fault{}, []fault{}
 	for _, f := range faults {
 		if f.Untested {
@@ -178,18 +178,18 @@ func summarize(faults []fault) (waits []daemon.NodeWait) {
 		}
 	}
 	for _, lockspace := range slices.Sorted(maps.Keys(failed))[:min(len(failed), maxLockspaces)] {
-		waits = append(waits, waitFor(daemon.WaitStorage, lockspace, failed[lockspace]))
+		waits = append(waits, waitFor(nodelogin.WaitStorage, lockspace, failed[lockspace]))
 	}
 	if len(failed) > len(waits) {
 		waits[0].Text += fmt.Sprintf(" (%d lockspaces are affected)", len(failed))
 	}
 	if len(untested) > 0 {
-		waits = append(waits, waitFor(daemon.WaitStorageUnknown, "", untested))
+		waits = append(waits, waitFor(nodelogin.WaitStorageUnknown, "", untested))
 	}
 	return waits
 }
 
-func waitFor(kind daemon.WaitKind, lockspace string, faults []fault) daemon.NodeWait {
+func waitFor(kind nodelogin.WaitKind, lockspace string, faults []fault) nodelogin.NodeWait {
 	var texts []string
 	var age time.Duration
 	for _, f := range faults {
@@ -200,5 +200,5 @@ func waitFor(kind daemon.WaitKind, lockspace string, faults []fault) daemon.Node
 	if more := len(texts) - maxDisks; more > 0 {
 		texts = append(texts[:maxDisks], fmt.Sprintf("and %d more", more))
 	}
-	return daemon.NodeWait{Kind: kind, Lockspace: lockspace, Text: strings.Join(texts, "; "), Since: time.Now().Add(-age)}
+	return nodelogin.NodeWait{Kind: kind, Lockspace: lockspace, Text: strings.Join(texts, "; "), Since: time.Now().Add(-age)}
 }

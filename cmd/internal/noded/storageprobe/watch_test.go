@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/kernel"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/proctest"
 )
 
@@ -40,7 +40,7 @@ type machine struct {
 
 	mu      sync.Mutex
 	devices []kernel.Device
-	shown   []daemon.NodeWait
+	shown   []nodelogin.NodeWait
 }
 
 func newMachine(t *testing.T) *machine {
@@ -117,7 +117,7 @@ func (m *machine) watch(limit time.Duration) (stop func()) {
 			defer m.mu.Unlock()
 			return m.devices
 		},
-		Show: func(waits []daemon.NodeWait) {
+		Show: func(waits []nodelogin.NodeWait) {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			m.shown = waits
@@ -126,7 +126,7 @@ func (m *machine) watch(limit time.Duration) (stop func()) {
 			}
 		},
 	}}
-	w.Show([]daemon.NodeWait{{Text: "no result yet"}})
+	w.Show([]nodelogin.NodeWait{{Text: "no result yet"}})
 	ctx, cancel := context.WithCancel(m.Context())
 	var running sync.WaitGroup
 	running.Go(func() { w.run(ctx) })

@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
 	"lock_gulmd/client/kernel"
 	"lock_gulmd/cmd/internal/noded/storageprobe"
 )
@@ -43,7 +42,7 @@ func storageFault(f *faults, farm *farm) {
 	watching.Go(func() {
 		storageprobe.Watch(ctx, storageprobe.Config{
 			Calm:   func() bool { return true },
-			RunDir: farm.Dir, Devices: func() []kernel.Device { return devices }, Show: (*daemon.Node)(node).ShowWaits, Log: slog.New(slog.DiscardHandler),
+			RunDir: farm.Dir, Devices: func() []kernel.Device { return devices }, Show: client.Internal().Machine(node).ShowWaits, Log: slog.New(slog.DiscardHandler),
 		})
 	})
 

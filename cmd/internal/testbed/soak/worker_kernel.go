@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"lock_gulmd/client"
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/proto/gulmerr"
 )
 
@@ -30,7 +30,7 @@ type kernelCaller struct {
 }
 
 type result struct {
-	lock *daemon.Lock
+	lock *client.Lock
 	err  error
 }
 
@@ -38,8 +38,8 @@ type result struct {
 func (w *worker) useKernelCalls(ctx context.Context, node *client.Node) (err error) {
 	k := &kernelCaller{worker: *w, results: make(chan result, 16)}
 	k.name = kernelPrefix + w.name
-	space, err := (*daemon.Node)(node).Join(ctx, "kernel", daemon.JoinOptions{ValueLen: 8, OnResult: func(l *daemon.Lock, err error) { k.results <- result{l, err} }})
-	k.space = (*client.Lockspace)(space)
+	space, err := node.Join(ctx, "kernel", client.JoinOptions{ValueLen: 8, OnResult: func(l *client.Lock, err error) { k.results <- result{l, err} }})
+	k.space = space
 	for turn := 0; err == nil; turn++ {
 		k.draws = k.source(fmt.Sprint("turn ", turn))
 		err = k.turn(ctx)
@@ -49,17 +49,17 @@ func (w *worker) useKernelCalls(ctx context.Context, node *client.Node) (err err
 
 // turn takes the lock with the number of the previous one, whose unlock is still under way.
 func (k *kernelCaller) turn(ctx context.Context) error {
-	mode := []daemon.Mode{daemon.NL, daemon.NL, daemon.EX}[k.draws.IntN(3)]
+	mode := []client.Mode{client.NL, client.NL, client.EX}[k.draws.IntN(3)]
 	hold, weakens, idle := below(k.draws, kernelPace), k.draws.IntN(3) != 0, below(k.draws, 10*kernelPace)
-	l, granted, err := k.request(func(timeout daemon.Option) (*daemon.Lock, error) {
-		return (*daemon.Lockspace)(k.space).StartLock(ctx, "kernel", mode, daemon.Value, timeout, daemon.WithNumber(daemon.FirstOwnNumber))
+	l, granted, err := k.request(func(timeout client.Option) (*client.Lock, error) {
+		return k.space.StartLock(ctx, "kernel", mode, client.Value, timeout, client.Internal().Number(nodelogin.FirstOwnNumber))
 	})
 	if !granted {
 		return err
 	}
-	for exclusive := mode == daemon.EX; !exclusive && err == nil; {
-		_, exclusive, err = k.request(func(timeout daemon.Option) (*daemon.Lock, error) {
-			return l, l.StartConvert(ctx, daemon.EX, daemon.Value, timeout)
+	for exclusive := mode == client.EX; !exclusive && err == nil; {
+		_, exclusive, err = k.request(func(timeout client.Option) (*client.Lock, error) {
+			return l, l.StartConvert(ctx, client.EX, client.Value, timeout)
 		})
 	}
 	if err != nil {
@@ -75,10 +75,10 @@ func (k *kernelCaller) turn(ctx context.Context) error {
 }
 
 // weaken writes the value block. The lock must still show that value after others have replaced it.
-func (k *kernelCaller) weaken(l *daemon.Lock, idle time.Duration) error {
+func (k *kernelCaller) weaken(l *client.Lock, idle time.Duration) error {
 	value, status := binary.BigEndian.AppendUint64(nil, l.Token()), l.Status()
 	l.SetValue(value)
-	if err := l.Weaken(daemon.NL, nil, daemon.Value); err != nil {
+	if err := l.Weaken(client.NL, nil, client.Value); err != nil {
 		return err
 	}
 	time.Sleep(idle)
@@ -89,12 +89,12 @@ func (k *kernelCaller) weaken(l *daemon.Lock, idle time.Duration) error {
 }
 
 // request starts a request that either times out or is canceled, unless it is granted before. It accepts no other denial.
-func (k *kernelCaller) request(start func(timeout daemon.Option) (*daemon.Lock, error)) (l *daemon.Lock, granted bool, err error) {
+func (k *kernelCaller) request(start func(timeout client.Option) (*client.Lock, error)) (l *client.Lock, granted bool, err error) {
 	patience := time.Millisecond + below(k.draws, kernelPace)
-	timeout, denial, event := daemon.WithTimeout(patience), daemon.ErrTimedOut, eventTimedOut
+	timeout, denial, event := client.WithTimeout(patience), client.ErrTimedOut, eventTimedOut
 	var giveUp <-chan time.Time
 	if k.draws.IntN(2) == 0 {
-		timeout, denial, giveUp = daemon.Flag(0), nil, time.After(patience)
+		timeout, denial, giveUp = client.Flag(0), nil, time.After(patience)
 	}
 	if l, err = start(timeout); err != nil {
 		return nil, false, err
@@ -114,7 +114,7 @@ func (k *kernelCaller) request(start func(timeout daemon.Option) (*daemon.Lock, 
 			return l, true, nil
 		case errors.Is(r.err, denial):
 			return l, false, k.note(event)
-		case errors.Is(r.err, daemon.ErrTimedOut), errors.Is(r.err, gulmerr.ErrCanceled), errors.Is(r.err, daemon.ErrBusy):
+		case errors.Is(r.err, client.ErrTimedOut), errors.Is(r.err, gulmerr.ErrCanceled), errors.Is(r.err, client.ErrBusy):
 			return l, false, k.violated("a request got the result of another: %v", r.err)
 		default:
 			return l, false, r.err

@@ -18,7 +18,7 @@ import (
 // A program with KeepLocks cannot use it: locks that nothing uses would stay with the node after its end.
 //
 // Only Lock and TryLock without flags or an owner use kept locks, and not for NL. Other requests go to the servers, and their locks are
-// given back at Unlock. So is a lock that writes its value block. The servers count a kept lock as held; DESIGN.md lists where that shows.
+// given back at Unlock. So is a lock that writes its value block. The servers count a kept lock as held; deploy/docs/client-cases.md lists where that shows.
 type Cache struct {
 	// Size is how many unused locks are kept, DefaultCacheSize by default. The one that was not used for the
 	// longest time is given back first.
@@ -42,9 +42,9 @@ type Cache struct {
 	// The lock leaves the node when the call returns. If a write fails, either repeat it, or call Mount.Withdraw within OnGiveBack: the locks
 	// are then retained until another node has replayed the journal. Without a mount, exit instead, so that the locks end as in a crash.
 	//
-	// A call starts only while Node.Valid returns nil. While the locks are in doubt it is delayed, and the node keeps the lock. There
-	// is no call after the end of the session or of its lease, or for LeaveForce and Withdraw: discard what is cached then. The locks can fall into
-	// doubt during a call, so a long one checks Node.Valid before each write. After ErrLost it waits until Valid returns something
+	// A call starts only while Node.Valid returns nil. While the locks are lost it is delayed, and the node keeps the lock. There
+	// is no call after the end of the session or of its lease, or for LeaveForce and Withdraw: discard what is cached then. The locks can be
+	// lost during a call, so a long one checks Node.Valid before each write. After ErrLost it waits until Valid returns something
 	// else, since the lock is given back when it returns.
 	OnGiveBack func(name string, held, left Mode)
 }

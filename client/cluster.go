@@ -188,7 +188,7 @@ func (n *Node) Servers() []string { return n.core.Servers.Known() }
 func (n *Node) Cluster() string { return n.core.Config().Cluster }
 
 // FenceStops reports whether every fence method of this node stops the machine. If so, no process here runs
-// on when a lock under PolicyFence has gone to another node, even while the lock is in doubt. The answer
+// on when a lock under PolicyFence has gone to another node, even while the lock is lost. The answer
 // changes with the configuration. It waits for a
 // master until ctx ends.
 func (n *Node) FenceStops(ctx context.Context) (stops bool, err error) {

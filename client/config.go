@@ -184,12 +184,12 @@ type JoinOptions struct {
 	//
 	// One goroutine makes the calls for all lockspaces of the node, after the lock is granted, but maybe
 	// before Lock has returned it. OnBlocking may call anything; what waits delays the calls for
-	// other locks. A call is delayed while the node's locks are in doubt, and dropped if its lock has ended.
+	// other locks. A call is delayed while the node's locks are lost, and dropped if its lock has ended.
 	OnBlocking func(l *Lock, wanted Mode)
 	// OnResult gets the results of StartLock, StartConvert and StartUnlock: nil, or the error that Lock,
 	// Convert or UnlockWait would have returned. The goroutine of OnBlocking calls it, so that there is one
-	// order of results and blocking callbacks: that of the servers for each lock. While the node's locks are in
-	// doubt, a grant is delayed together with the results after it. It becomes an error if the session ends
+	// order of results and blocking callbacks: that of the servers for each lock. While the node's locks are
+	// lost, a grant is delayed together with the results after it. It becomes an error if the session ends
 	// first, or LeaveForce or Withdraw ends the lock.
 	OnResult func(l *Lock, err error)
 }

@@ -41,7 +41,7 @@ func (c *Config) useDaemon() {
 }
 
 // DaemonListens reports whether the node daemon of a local program accepts connections. One whose session
-// has ended does not, until it has logged in again; until then the program only finds its locks in doubt.
+// has ended does not, until it has logged in again; until then the program only finds its locks lost.
 // It is false for a session without a node daemon.
 func (n *Node) DaemonListens(ctx context.Context) bool {
 	if !n.jobs.Local {

@@ -43,7 +43,7 @@
 // keeps a deadline for that, which passes before the servers may expire the node:
 //
 //	EventJeopardy  no heartbeat acknowledged lately: start nothing new
-//	EventLost      the locks are in doubt: stop writing to what they protect. Node.Lost
+//	EventLost      the locks are lost: stop writing to what they protect. Node.Lost
 //	               is closed and the context of every lock has ended
 //	EventSafe      a master has answered, and every lock is still held; get new contexts
 //	EventExpired   the session has ended for good; log in again with Dial

@@ -40,7 +40,7 @@ func (u unconfirmed) addTo(err error) error {
 	return fmt.Errorf("session has ended, but the %w: %s", ErrNotConfirmed, u.names)
 }
 
-// unconfirmed returns what the end of the stream would lose. The node's lock is held.
+// unconfirmed returns what the end of the stream would lose. The mutex is held.
 func (n *Node) unconfirmed() unconfirmed {
 	var names []string
 	count, writes := 0, n.locks.GivesBack()
@@ -132,7 +132,7 @@ func (n *Node) drainState() (progress <-chan struct{}, bounded bool) {
 	return n.core.NextProgress(), !protects
 }
 
-// hasAbandoned reports whether a lock or request that no caller has is still being given back. The node's lock is held.
+// hasAbandoned reports whether a lock or request that no caller has is still being given back. The mutex is held.
 func (n *Node) hasAbandoned() bool {
 	for ls := range n.lockspaces {
 		if ls.locks.Abandoned() != nil {
@@ -150,4 +150,9 @@ func (n *Node) undoesRanges() bool {
 		}
 	}
 	return false
+}
+
+// awaitNoneAbandoned returns when no request for a lock is being withdrawn any more, or when ctx has ended.
+func (n *Node) awaitNoneAbandoned(ctx context.Context) {
+	n.core.Await(ctx, func() bool { return !n.hasAbandoned() })
 }

@@ -14,7 +14,7 @@ var ErrLeaseExpired = core.ErrLeaseExpired
 
 // Errors of this library.
 var (
-	// ErrLost: no heartbeat was acknowledged for so long that the node's locks are in doubt. Touch nothing that
+	// ErrLost: no heartbeat was acknowledged for so long that the node's locks are lost. Touch nothing that
 	// they protect until EventSafe.
 	ErrLost = live.ErrLost
 	// ErrClosed: this process has logged out or closed the node.

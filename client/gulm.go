@@ -62,7 +62,7 @@ var gulmFlags = [...]struct {
 type Gulm struct {
 	space *Lockspace
 	// locks has the lock of each holder, from its first request until it is gone. The
-	// node's lock protects it and busy.
+	// session's mutex protects it and busy.
 	locks map[gulmHolder]*Lock
 	// busy has the holders that wait in State or Hold, also for what comes before their request.
 	busy map[gulmHolder]*gulmCall
@@ -329,7 +329,7 @@ func (g *Gulm) Withdraw(ctx context.Context, mask []byte) (int, error) {
 // startWithdraw removes the locks that match a mask and queues the request to withdraw them, with
 // no other request in between: a lock that this process does not know must not stay held. It
 // returns the channel of the answer, and what ends the contexts of the locks, to be called without
-// the node's lock.
+// the mutex.
 func (g *Gulm) startWithdraw(mask []byte) (answered <-chan core.Answer, ends []context.CancelCauseFunc, err error) {
 	ls, n := g.space, g.space.node
 	n.core.Mu.Lock()

@@ -27,11 +27,9 @@ func (internal) Machine(n *Node) *machine.Login {
 func (internal) Lock(l *Lock) *locks.Lock { return &l.use }
 
 // Number is the option for locks.Terms.Number.
-func (internal) Number(number uint64) Option { return numberOption(number) }
-
-type numberOption uint64
-
-func (o numberOption) apply(t *locks.Terms) { t.Number = uint64(o) }
+func (internal) Number(number uint64) Option {
+	return option(func(t *locks.Terms) { t.Number = number })
+}
 
 // Kernel returns a lockspace as the kernel's driver uses it.
 func (internal) Kernel(ls *Lockspace) *kernelSpace { return &kernelSpace{ls, ls.views} }

@@ -63,7 +63,7 @@ func WithOnWait(f func(why string)) RunOption { return func(r *run) { r.OnWait =
 // RunLocked takes the lock of this name, calls job, and unlocks. In the whole cluster one job of a name
 // runs at a time. Without options it needs nothing but the node daemon on this machine.
 //
-// The context of job ends when ctx ends, and when the lock is in doubt: job returns soon then. What it
+// The context of job ends when ctx ends, and when the lock is lost: job returns soon then. What it
 // writes until then is safe, since the lock goes to others only when this machine has been fenced. LockFrom
 // returns the lock. Commands that job starts with Command keep the lock should this program be killed.
 //
@@ -77,7 +77,7 @@ func WithOnWait(f func(why string)) RunOption { return func(r *run) { r.OnWait =
 // value block may be lost. ErrDeadlock: job, or one of its
 // processes, wants a lock that it or an enclosing job runs under.
 //
-// job does not start while the lock is in doubt. If job panics or calls runtime.Goexit, that continues and Config.OnEnd applies:
+// job does not start while the lock is lost. If job panics or calls runtime.Goexit, that continues and Config.OnEnd applies:
 // with ReleaseLocks the lock is released, and otherwise the session ends as by Node.Close, so that the lock stays until the process
 // exits. With KeepLocks, a failure before job has started leaves an inherited lock with the node.
 func RunLocked(ctx context.Context, name string, job func(ctx context.Context) error, options ...RunOption) error {
@@ -241,7 +241,7 @@ func (r *run) prepare(ctx context.Context, l *Lock) (context.Context, error) {
 	return r.awaitValid(ctx, l)
 }
 
-// awaitValid begins the minimum hold time and returns the lock's context. It begins again if the lock was in doubt meanwhile.
+// awaitValid begins the minimum hold time and returns the lock's context. It begins again if the lock was lost meanwhile.
 func (r *run) awaitValid(ctx context.Context, l *Lock) (context.Context, error) {
 	for {
 		waiting, cancel := r.AnswerContext(ctx)

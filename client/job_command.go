@@ -19,13 +19,13 @@ import (
 )
 
 // Command is exec.CommandContext for a job of RunLocked. The command and all its descendants are killed when ctx ends, and so when
-// the lock is in doubt. They keep the lock until they have exited, even if RunLocked returns or this process is killed;
+// the lock is lost. They keep the lock until they have exited, even if RunLocked returns or this process is killed;
 // deploy/docs/nodes.md has the details. The environment variable TokenVariable has the lock's token.
 // Until then, Unlock of the job's lock and Logout of its session fail with ErrBusy.
 //
 // A command has that protection, or does not start. Start fails with ErrInvalid unless ctx comes from that of the function of RunLocked or
 // Lead, and the login is through the node daemon. For a lock of your own Dial, use exec.Command with Node.Inherit. Start fails with
-// ErrUnavailable if the node daemon is away for five seconds. Whatever ctx says, it also fails while the lock is in doubt, and after it
+// ErrUnavailable if the node daemon is away for five seconds. Whatever ctx says, it also fails while the lock is lost, and after it
 // has been released or the servers have ended the session.
 //
 // If the caller replaces Cancel, the descendants are killed when the command has exited, and WaitDelay has passed or the job of
@@ -170,13 +170,13 @@ func (a *admission) run(ctx context.Context, r *run, work func(context.Context) 
 	}
 	err = r.held(ctx, l, work)(running)
 	returned = true
-	switch doubt := l.Valid(); {
-	case doubt == nil || errors.Is(doubt, ErrNotHeld): // job may have unlocked it
+	switch lost := l.Valid(); {
+	case lost == nil || errors.Is(lost, ErrNotHeld): // job may have unlocked it
 		return err
 	case err == nil:
-		return l.use.Wrap("run under lock", doubt)
+		return l.use.Wrap("run under lock", lost)
 	default:
-		return l.use.Wrap("run under lock", fmt.Errorf("%w; the job ended with: %w", doubt, err))
+		return l.use.Wrap("run under lock", fmt.Errorf("%w; the job ended with: %w", lost, err))
 	}
 }
 

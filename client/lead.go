@@ -16,7 +16,7 @@ import (
 // token is greater than those of all earlier leaders. A receiver should reject requests whose token is smaller than the largest
 // that it has seen. With WithAnnounce, others can find the leader by WatchLeader. A standby raises no alert by waiting.
 //
-// The context of lead ends when the leadership is in doubt. If it has been in doubt at any time, Lead takes part in the election again
+// The context of lead ends when the leadership is lost. If it has been lost at any time, Lead takes part in the election again
 // as soon as lead has returned, whatever lead returns. Otherwise lead has resigned, and Lead returns its error.
 //
 // Until ctx ends, Lead waits through outages, for a node daemon that has not started yet, and while a limit is reached (ErrLimit).
@@ -32,7 +32,7 @@ func Lead(ctx context.Context, name string, lead func(ctx context.Context, token
 		deposed := false
 		err = a.run(ctx, r, func(leading context.Context) error {
 			err := lead(leading, a.lock.Token())
-			deposed = a.wasInDoubt()
+			deposed = a.wasLost()
 			return err
 		})
 		if !deposed || ctx.Err() != nil {
@@ -60,9 +60,9 @@ func (r *run) stand(ctx context.Context, name string) (*admission, error) {
 	}
 }
 
-// wasInDoubt reports whether the lock has been in doubt since the admission, and before the job gave it up. It does not ask the
+// wasLost reports whether the lock has been lost since the admission, and before the job gave it up. It does not ask the
 // job's context, which ends a moment later.
-func (a *admission) wasInDoubt() bool {
+func (a *admission) wasLost() bool {
 	_ = a.lock.Valid() // ends a.held if this process has stood still
 	cause := context.Cause(a.held)
 	return cause != nil && !errors.Is(cause, ErrUnlocked) && !errors.Is(cause, ErrClosed)

@@ -72,7 +72,7 @@ func (ls *Lockspace) LeaveForce(ctx context.Context) error {
 
 // startLeaveForce removes all locks of the lockspace and queues the request to leave. It returns
 // what is closed with the answer, and what ends the contexts of the locks, to be called without
-// the node's lock.
+// the mutex.
 func (ls *Lockspace) startLeaveForce() (answered <-chan struct{}, ends []context.CancelCauseFunc, err error) {
 	n := ls.node
 	n.core.Mu.Lock()

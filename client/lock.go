@@ -52,7 +52,7 @@ func lockOf(use *locks.Lock) *Lock {
 // Several locks on one name conflict with each other like those of different nodes, so that goroutines can
 // exclude each other. One that requests a lock which it holds itself waits until ctx ends, unless
 // WithOwner names it: then it gets ErrDeadlock at once. Lock does not return a lock while the node's locks
-// are in doubt.
+// are lost.
 //
 // Errors: ErrInvalid; ErrLimit; ErrDeadlock; ErrTimedOut; ErrNoLockspace if the lockspace was
 // left; what ended the session; ctx's. If ctx ends first, Lock returns at once and the request is
@@ -181,15 +181,15 @@ func (l *Lock) Mode() Mode { return Mode(l.use.Mode()) }
 // seen for the resource.
 func (l *Lock) Token() uint64 { return l.use.Token() }
 
-// Valid returns nil if the lock is held at this moment, ErrLost if that is in doubt, ErrNotHeld
+// Valid returns nil if the lock is held at this moment, ErrLost if that is lost, ErrNotHeld
 // after Unlock, ErrDemoted after a failed conversion that has cost it its mode, ErrLeaseExpired after a
-// doubt that has outlasted its lease, or what ended the session.
+// silence that has outlasted its lease, or what ended the session.
 //
 // It sends nothing: call it right before every write to what the lock protects. While a
 // conversion is in progress, only Mode says what the lock allows.
 func (l *Lock) Valid() error { return l.use.Valid() }
 
-// Context returns a context that ends when the node's locks are in doubt (cause ErrLost), when
+// Context returns a context that ends when the node's locks are lost (cause ErrLost), when
 // the lock is unlocked (ErrUnlocked) or demoted (ErrDemoted), or when the session ends (its error).
 // When Valid returns nil again, as after EventSafe, Context returns a new one. A demotion does not end it
 // while the conversion still waits, or if that succeeds: see Mode and Status.
@@ -197,7 +197,7 @@ func (l *Lock) Context() context.Context { return l.use.Context() }
 
 // Blocking returns a channel of blocking callbacks: each says that requests wait for the lock to
 // give way to a mode. If several wait, there is one message with a mode that covers them all. A
-// message may come late or twice, and also while the lock is in doubt: check Valid before a write.
+// message may come late or twice, and also while the lock is lost: check Valid before a write.
 //
 // The channel is never closed; Context tells the end of the lock. The channel stays empty if the
 // lockspace has an OnBlocking, or the lock has NoBlocking.

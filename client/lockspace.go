@@ -123,34 +123,6 @@ func (o *JoinOptions) flags() uint32 {
 	return uint32(bits)
 }
 
-// awaitNoneAbandoned returns when no request for a lock is being withdrawn any more, or when ctx has ended.
-func (n *Node) awaitNoneAbandoned(ctx context.Context) {
-	for {
-		none := n.firstAbandoned()
-		if none == nil {
-			return
-		}
-		select {
-		case <-none:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// firstAbandoned returns what is closed when one of the lockspaces has no request that is being withdrawn, nil if
-// all are that far.
-func (n *Node) firstAbandoned() <-chan struct{} {
-	n.core.Mu.Lock()
-	defer n.core.Mu.Unlock()
-	for ls := range n.lockspaces {
-		if none := ls.locks.Abandoned(); none != nil {
-			return none
-		}
-	}
-	return nil
-}
-
 // Lockspace returns the lockspace of this name, false unless this Node has joined it.
 func (n *Node) Lockspace(name string) (*Lockspace, bool) {
 	n.core.Mu.Lock()

@@ -171,26 +171,11 @@ func (n *Node) returnInherited(ctx context.Context, minimum, limit time.Duration
 	n.beginLeaving()
 	ctx, cancel := route.WithMinimum(ctx, minimum)
 	defer cancel()
-	var timeout <-chan time.Time
 	if limit != 0 {
-		timeout = time.After(limit)
+		ctx, cancel = context.WithTimeout(ctx, limit)
+		defer cancel()
 	}
-	for {
-		n.core.Mu.Lock()
-		returned, progress := n.core.Cause() != nil || n.taking == 0 && !n.hasAbandoned(), n.core.NextProgress()
-		n.core.Mu.Unlock()
-		if returned {
-			return true
-		}
-		select {
-		case <-progress:
-		case <-n.core.Ended():
-		case <-timeout:
-			return false
-		case <-ctx.Done():
-			return false
-		}
-	}
+	return n.core.Await(ctx, func() bool { return n.taking == 0 && !n.hasAbandoned() })
 }
 
 // leaveToOnEnd is for a goroutine that has crashed. It ends the node without a logout, and reports true, unless the end of the process

@@ -45,7 +45,7 @@ type MountOptions struct {
 	// error another node replays the journal. After ErrLater, RecoveryDone reports the end.
 	//
 	// ctx ends when this node must stop writing: with Unmount, Withdraw and Logout, which wait until
-	// OnRecover has returned, and when the node's locks are in doubt (cause ErrLost). In that case
+	// OnRecover has returned, and when the node's locks are lost (cause ErrLost). In that case
 	// OnRecover is called again when the locks are safe. OnRecover may call these three itself, with ctx,
 	// when it has stopped writing.
 	OnRecover func(ctx context.Context, r Recovery) error
@@ -69,10 +69,10 @@ type Mount struct {
 	cancel  context.CancelCauseFunc
 	replays sync.WaitGroup
 	running atomic.Int32
-	// endsBy is UNMOUNT or WITHDRAW once one of them has begun, which excludes the other. The node's lock guards it.
+	// endsBy is UNMOUNT or WITHDRAW once one of them has begun, which excludes the other. The session's mutex guards it.
 	endsBy gulmv1.Op
 
-	// The node's lock protects the rest.
+	// The session's mutex protects the rest.
 	phase mountPhase
 	req   *stream.Request
 	// queued: the servers have answered that the request waits.
@@ -89,7 +89,7 @@ type Mount struct {
 // Mount mounts the file system of the lockspace, and waits as long as ctx allows: until the first
 // mounter has replayed all journals, and the nodes that had the file system mounted before are
 // fenced. The first mounter (Mount.First) replays all journals and then calls OthersMayMount. Mount does
-// not succeed while the node's locks are in doubt.
+// not succeed while the node's locks are lost.
 //
 // Behind a node daemon, Config.OnEnd must be FenceNode, since the exit of the process would otherwise release the locks of a dirty journal.
 //
@@ -120,8 +120,8 @@ func (ls *Lockspace) Mount(ctx context.Context, opts MountOptions) (*Mount, erro
 	return m, nil
 }
 
-// awaitValid returns the result of a mount that is answered. As for a lock, a grant counts only while the node's locks are not in
-// doubt: the first mounter replays journals at once.
+// awaitValid returns the result of a mount that is answered. As for a lock, a grant counts only while the node's locks are not
+// lost: the first mounter replays journals at once.
 func (m *Mount) awaitValid(ctx context.Context) error {
 	n := m.space.node
 	n.core.Mu.Lock()
@@ -277,7 +277,7 @@ func leaveReplay(ctx context.Context) bool {
 	return isReplay
 }
 
-// replay calls OnRecover and reports to the servers how it ended. If the node's locks were in doubt
+// replay calls OnRecover and reports to the servers how it ended. If the node's locks were lost
 // meanwhile, it calls OnRecover again.
 func (m *Mount) replay(ctx context.Context, r Recovery) {
 	n := m.space.node
@@ -488,7 +488,7 @@ func goOn(ctx context.Context, work func() error) error {
 }
 
 // ask sends a request about the mount and waits for its answer, until ctx ends. onAnswer gets the
-// error of the answer first, the node's lock held.
+// error of the answer first, the mutex held.
 func (m *Mount) ask(ctx context.Context, msg *gulmv1.Request, onAnswer func(error)) error {
 	n := m.space.node
 	n.core.Mu.Lock()

@@ -11,9 +11,10 @@ type Option interface{ apply(*locks.Terms) }
 
 func (f Flag) apply(t *locks.Terms) { t.Flags |= locks.Flag(f) }
 
-type ownerOption uint64
+// option is an Option other than a Flag.
+type option func(*locks.Terms)
 
-func (o ownerOption) apply(t *locks.Terms) { t.Owner, t.HasOwner = uint64(o), true }
+func (o option) apply(t *locks.Terms) { o(t) }
 
 // WithOwner names the owner of the lock within the process: a number of the caller's choice for a
 // thread, task or transaction, not 0 (the DLM's xid). An owner must not unlock what it holds
@@ -21,19 +22,13 @@ func (o ownerOption) apply(t *locks.Terms) { t.Owner, t.HasOwner = uint64(o), tr
 // are deadlocked: the youngest request of the cycle without NoVictim fails with ErrDeadlock, and
 // the error describes the cycle, except after a reconnection. Such deadlocks are not detected
 // between locks without owners. A conversion without this option does not change the lock's owner.
-func WithOwner(number uint64) Option { return ownerOption(number) }
-
-type tellWait struct{}
-
-func (tellWait) apply(t *locks.Terms) { t.TellsWait = true }
+func WithOwner(number uint64) Option {
+	return option(func(t *locks.Terms) { t.Owner, t.HasOwner = number, true })
+}
 
 // TellWait, with StartLock and StartConvert, lets JoinOptions.OnResult know that a request waits: it gets ErrWaits first, and
 // the result later. Other calls return ErrInvalid for it.
-func TellWait() Option { return tellWait{} }
-
-type timeoutOption time.Duration
-
-func (d timeoutOption) apply(t *locks.Terms) { t.Timeout, t.HasTimeout = time.Duration(d), true }
+func TellWait() Option { return option(func(t *locks.Terms) { t.TellsWait = true }) }
 
 // WithTimeout limits how long the request waits: after 1 ms to about 49 days it fails with
 // ErrTimedOut, and a conversion leaves the lock as it was, but see ErrDemoted. The servers measure the time from when
@@ -42,7 +37,9 @@ func (d timeoutOption) apply(t *locks.Terms) { t.Timeout, t.HasTimeout = time.Du
 //
 // The error also matches context.DeadlineExceeded. With less than 1 ms, such as the time until a deadline
 // that has passed, no request is made and the error matches that and ErrInvalid, but not ErrTimedOut.
-func WithTimeout(d time.Duration) Option { return timeoutOption(d) }
+func WithTimeout(d time.Duration) Option {
+	return option(func(t *locks.Terms) { t.Timeout, t.HasTimeout = d, true })
+}
 
 // gather combines options.
 func gather(options []Option) locks.Terms {

@@ -27,6 +27,12 @@ func (n nodeOwner) End(why error) {
 	n.core.Pipe.FailAll(why)
 	n.locks.End(why)
 	n.ranges.End(why)
+	for ls := range n.lockspaces {
+		if ls.mount != nil {
+			ls.mount.remove(why)
+		}
+		ls.locks.EndWaits()
+	}
 }
 
 // stateEvents has the event for each new state.
@@ -96,13 +102,6 @@ func (ls spaceOwner) Lapse() (untilLeft bool) {
 }
 
 func (ls spaceOwner) Holds() bool { return ls.locks.Holds() }
-
-func (ls spaceOwner) End(why error) {
-	if ls.mount != nil {
-		ls.mount.remove(why)
-	}
-	ls.locks.EndWaits()
-}
 
 func (ls spaceOwner) Left() {
 	ls.locks.Left()

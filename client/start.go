@@ -31,7 +31,7 @@ func (l *Lock) StartConvert(ctx context.Context, mode Mode, options ...Option) e
 // Weaken changes the lock to a mode that the present one covers. As Unlock it does not wait for the servers; all later
 // requests reach them after it. flags may be Value and SpoilValue, which mean the same as for Unlock. The goroutine of
 // OnResult calls done, unless it is nil, when the servers have the new mode. With a Cache they may keep the old one until OnGiveBack.
-// That call is delayed while the node's locks are in doubt, and dropped when the servers end the session. After Logout, Close, LeaveForce
+// That call is delayed while the node's locks are lost, and dropped when the servers end the session. After Logout, Close, LeaveForce
 // or Withdraw it may still come, so done checks Valid before it uses the lock.
 //
 // If the servers reject a value as too long (see SetValue) and the new mode is below PW, the block is marked as not valid.

@@ -24,7 +24,9 @@ func leasesOnly(servers, nodes int) gulmtest.ClusterOptions {
 
 // withPrograms logs in like a node daemon that has these programs.
 func withPrograms(sessions ...uint64) func(*client.Config) {
-	return func(c *client.Config) { c.Unimportant, client.Internal().Daemon(c).Programs = true, func() []uint64 { return sessions } }
+	return func(c *client.Config) {
+		c.Unimportant, client.Internal().Daemon(c).Programs = true, func() []uint64 { return sessions }
+	}
 }
 
 // bootIdle boots a node that joins no lockspace.

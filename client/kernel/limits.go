@@ -46,7 +46,7 @@ func (l *limits) start(master *central.Master, waits *nodewait.List) {
 }
 
 // Shed makes the kernel release unused locks in the background, if the lock servers manage at least so many for it; see
-// session.Config.OnShed.
+// machine.Config.OnShed.
 func (d *DLM) Shed(above uint64) {
 	d.limits.Ask(above)
 	timing.WakeUp(d.limits.shed)

@@ -9,8 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/live"
@@ -54,11 +52,7 @@ func (m *Machine) NewLogin(s *core.Session) (*Login, error) {
 	cfg := s.Config()
 
 	err := l.openRecord()
-	var intercept grpc.UnaryClientInterceptor
-	if l.record != nil {
-		intercept = l.record.Intercept
-	}
-	s.Locate(intercept)
+	s.Locate(l.record.Intercept)
 	if m.cfg.RunDir != "" && err == nil {
 		err = l.keepLogin()
 		if expiry := s.Servers.Recall(l.takesOver.Load()); l.takesOver.Load() {
@@ -173,8 +167,6 @@ func (l *Login) closeFiles() {
 	if l.closeProof != nil {
 		_ = l.closeProof()
 	}
-	if l.record != nil {
-		l.record.Close()
-	}
+	l.record.Close()
 	l.jobs.Family.Close()
 }

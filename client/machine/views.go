@@ -77,7 +77,7 @@ type Views struct {
 // NewViews returns the views of a lockspace, of which the process is no member yet.
 func NewViews(space *core.Space) *Views { return &Views{core: space.Session(), space: space} }
 
-// membership is a process's part in the views of a lockspace. The node's lock protects it.
+// membership is a process's part in the views of a lockspace. The session's mutex protects it.
 type membership struct {
 	onView func(View)
 	// leaving: onView gets nothing but ViewLeft.
@@ -134,7 +134,7 @@ func (vs *Views) EnterViews(ctx context.Context, onView func(View)) error {
 }
 
 // enter queues a request that makes the session a member unless it is one. A leave that the former process began can end at any
-// time, so the reply decides whether the membership continues. The node's lock is held.
+// time, so the reply decides whether the membership continues. The mutex is held.
 func (m *membership) enter(vs *Views, r *stream.Request, flags gulmv1.ViewFlag) <-chan core.Answer {
 	m.entering++
 	r.Msg = &gulmv1.Request{Op: gulmv1.Op_OP_ENTER_VIEW, Lockspace: vs.space.Number(), Flags: uint32(flags)}

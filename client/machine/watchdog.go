@@ -30,8 +30,8 @@ const DefaultWatchdogTimeout = 10 * time.Second
 // held. After Close, a crash, an expiry or a late Logout the machine is reset.
 //
 // If Path names something that would not reset the machine, such as /dev/null or a regular file, the node runs without a
-// watchdog: it withdraws what earlier processes of its incarnation have reported, "gulm_tool status" shows an alarm, and
-// Login.WatchdogAlarm returns it. So does a node daemon that takes a session over and cannot arm its watchdog; any other Dial fails then.
+// watchdog: it withdraws what earlier processes of its incarnation have reported, and "gulm_tool status" shows an alarm.
+// So does a node daemon that takes a session over and cannot arm its watchdog; any other Dial fails then.
 //
 // A watchdog stands still while its machine is paused, so the servers rely on that of a virtual machine only if
 // its fence device has never_paused = "yes".
@@ -46,24 +46,15 @@ type Watchdog struct {
 	Timeout time.Duration
 }
 
-// WatchdogInfo is what Watchdog.Inspect has found.
-type WatchdogInfo struct {
-	// ResetWithin is the longest time from the loss of the locks to the reset, unless the device has a fixed timeout.
-	ResetWithin time.Duration
-	// Warning says what cannot be verified, "" for nothing.
-	Warning string
-}
-
 func (w Watchdog) timeout() time.Duration { return cmp.Or(w.Timeout, DefaultWatchdogTimeout) }
 
 // Inspect looks at Path without opening it, which would arm the watchdog. The error says why Dial would fail or
 // run without a watchdog.
-func (w Watchdog) Inspect() (WatchdogInfo, error) {
+func (w Watchdog) Inspect() (watchdog.Info, error) {
 	if err := w.Check(); err != nil {
-		return WatchdogInfo{}, err
+		return watchdog.Info{}, err
 	}
-	info, err := watchdog.Inspect(w.Path, w.timeout())
-	return WatchdogInfo(info), err
+	return watchdog.Inspect(w.Path, w.timeout())
 }
 
 // Check returns what is wrong with the settings.
@@ -74,10 +65,6 @@ func (w Watchdog) Check() error {
 	return fmt.Errorf("client: Config.Watchdog.Timeout is %v, must be %v to %v: %w",
 		w.Timeout, watchdog.MinTimeout, watchdog.MaxTimeout, gulmerr.ErrInvalid)
 }
-
-// WatchdogAlarm returns why the servers cannot fence this node by the watchdog of Config.Watchdog. It is nil if that is
-// armed and reported, or none is configured.
-func (l *Login) WatchdogAlarm() error { return l.guard.Alarm().Err }
 
 // Ready gives a session whose locks are safe to the watchdog's guard.
 func (l *Login) Ready(ctx context.Context) error {

@@ -79,7 +79,7 @@ const (
 	KindConnectionLimit   Kind = "connection_limit"
 )
 
-// Kinds that nodes report; see client.WaitKind.
+// Kinds that nodes report; see WaitKind in client/machine.
 const (
 	KindNodeLockspace   Kind = "node_lockspace"
 	KindNodeRecovery    Kind = "node_recovery"

@@ -35,8 +35,6 @@ type SpaceOwner interface {
 	Lapse() (untilLeft bool)
 	// Holds reports whether a caller still has a lock.
 	Holds() bool
-	// End is called when the session ends, before Left.
-	End(why error)
 	// Left is called when the lockspace is gone.
 	Left()
 }

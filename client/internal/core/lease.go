@@ -14,7 +14,7 @@ import (
 // ErrLeaseExpired means that the node was out of touch for the whole lease of a lockspace under PolicyLease.
 var ErrLeaseExpired = errors.New("the lease has run out: no lock server has answered in time")
 
-// leaseState is the lease of a Space. The node's lock protects it.
+// leaseState is the lease of a Space. The session's mutex protects it.
 type leaseState struct {
 	// length is 0 unless the policy is PolicyLease.
 	length time.Duration
@@ -31,10 +31,10 @@ func (sp *Space) Lease() time.Duration {
 	return sp.lease.length
 }
 
-// leasesAreSettled reports, without the node's lock, that no lockspace has an expired lease.
+// leasesAreSettled reports, without the mutex, that no lockspace has an expired lease.
 func (s *Session) leasesAreSettled() bool { return s.Live.Silences() == s.settledSilences.Load() }
 
-// settleLeases brings the leases up to date, and returns ErrLeaseExpired if one is expired. The node's lock is held.
+// settleLeases brings the leases up to date, and returns ErrLeaseExpired if one is expired. The mutex is held.
 func (s *Session) settleLeases() (err error) {
 	if s.leasesAreSettled() {
 		return nil
@@ -58,7 +58,7 @@ func (s *Session) settleLeases() (err error) {
 	return err
 }
 
-// LeaseError returns ErrLeaseExpired if the lease of the lockspace is expired. The node's lock is held.
+// LeaseError returns ErrLeaseExpired if the lease of the lockspace is expired. The mutex is held.
 func (sp *Space) LeaseError() error {
 	if sp.session.settleLeases() != nil && sp.lease.expired {
 		return ErrLeaseExpired
@@ -66,7 +66,7 @@ func (sp *Space) LeaseError() error {
 	return nil
 }
 
-// CheckLease is LeaseError for a caller without the node's lock.
+// CheckLease is LeaseError for a caller without the mutex.
 func (sp *Space) CheckLease() error {
 	if sp.session.leasesAreSettled() {
 		return nil
@@ -84,7 +84,7 @@ func (sp *Space) AwaitValid(ctx context.Context) error {
 	return sp.CheckLease()
 }
 
-// CheckLeases is settleLeases for a caller without the node's lock.
+// CheckLeases is settleLeases for a caller without the mutex.
 func (s *Session) CheckLeases() error {
 	if s.leasesAreSettled() {
 		return nil

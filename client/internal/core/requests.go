@@ -74,7 +74,7 @@ type Answer struct {
 }
 
 // Submit queues a request and returns the channel of its answer. onAnswer, unless nil, gets the
-// error of the answer first. The node's lock is held here and there.
+// error of the answer first. The mutex is held here and there.
 func (s *Session) Submit(r *stream.Request, want gulmv1.Outcome, onAnswer func(error)) <-chan Answer {
 	out := make(chan Answer, 1)
 	r.Done = func(reply *gulmv1.Reply, err error) {

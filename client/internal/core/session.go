@@ -138,7 +138,7 @@ func (s *Session) Leaving() <-chan struct{} { return s.leaving }
 // IsLeaving reports whether BeginLeaving has been called.
 func (s *Session) IsLeaving() bool { return IsClosed(s.leaving) }
 
-// NextProgress returns what NoteProgress closes. The node's lock is held.
+// NextProgress returns what NoteProgress closes. The mutex is held.
 func (s *Session) NextProgress() <-chan struct{} {
 	if s.progress == nil {
 		s.progress = make(chan struct{})
@@ -146,11 +146,30 @@ func (s *Session) NextProgress() <-chan struct{} {
 	return s.progress
 }
 
-// NoteProgress wakes those who wait for NextProgress. The node's lock is held.
+// NoteProgress wakes those who wait for NextProgress. The mutex is held.
 func (s *Session) NoteProgress() {
 	if s.progress != nil {
 		close(s.progress)
 		s.progress = nil
+	}
+}
+
+// Await returns true when done does, or the session has ended, and false if ctx ends first. It calls done under the mutex, again after
+// each NoteProgress.
+func (s *Session) Await(ctx context.Context, done func() bool) bool {
+	for {
+		s.Mu.Lock()
+		over, progress := s.err != nil || done(), s.NextProgress()
+		s.Mu.Unlock()
+		if over {
+			return true
+		}
+		select {
+		case <-progress:
+		case <-s.ended:
+		case <-ctx.Done():
+			return false
+		}
 	}
 }
 
@@ -168,7 +187,6 @@ func (s *Session) End(state live.State, why error) error {
 	close(s.ended)
 	s.owner.End(why)
 	for _, sp := range s.spaces {
-		sp.owner.End(why)
 		sp.Remove(why)
 	}
 	clear(s.spaces)

@@ -253,7 +253,7 @@ func (sp *Space) lockWith(slot *Slot) (*Slot, error) {
 
 // Ask sends a request about the lockspace and waits for its answer, until ctx ends. The error is
 // nil if the reply has the wanted outcome. onSuccess, unless nil, is called with the request then,
-// the node's lock held.
+// the mutex held.
 func (sp *Space) Ask(
 	ctx context.Context, msg *gulmv1.Request, want gulmv1.Outcome, onSuccess func(*stream.Request),
 ) (*gulmv1.Reply, error) {

@@ -150,7 +150,7 @@ func (s *Session) handleReplies(message *gulmv1.SessionReply, addr string) error
 // reasonOutOfOrder is the only reason that does not answer a request.
 const reasonOutOfOrder = "OUT_OF_ORDER"
 
-// receiver is the session as a lockstate.Receiver. The node's lock is held.
+// receiver is the session as a lockstate.Receiver. The mutex is held.
 type receiver struct{ *Session }
 
 func (s receiver) Confirmed() uint64 { return s.Pipe.Confirmed() }

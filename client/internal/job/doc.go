@@ -1,4 +1,5 @@
-// Package job is the side of an application that faces the node daemon: its jobs, the processes that share its locks, and its logout.
+// Package job is the side of an application that faces the node daemon: its login, its jobs, the processes that share its locks, and its
+// logout. It calls package core and those below it, and knows a lock only through [Lock].
 //
 // caller.go tells a function how it was called.
 //
@@ -6,6 +7,7 @@
 //
 // The daemon watches only the process, so it must be told of every session that a living process no longer uses: after a logout, a
 // failed login, or the session's end at the servers.
+// The daemon never infers a logout from a closed connection or file, since Close and an exec look the same.
 //
 // # Jobs
 //
@@ -18,5 +20,5 @@
 //
 // # Leaders
 //
-// This part decides what a follower may say about the leader. It makes no requests itself.
+// This part asks the master for the leader, and decides what a follower may say about it.
 package job

@@ -24,10 +24,5 @@ func (s *Session) NoteRun(ctx context.Context, run *gulmv1.Run) {
 // SetResult gives the logout the result of the session's run, which saves a call.
 func (s *Session) SetResult(run *gulmv1.Run) { s.result.Store(run) }
 
-// Result returns that result. It is nil if there is none, or no session.
-func (s *Session) Result() *gulmv1.Run {
-	if s == nil {
-		return nil
-	}
-	return s.result.Load()
-}
+// Result returns that result. It is nil if there is none.
+func (s *Session) Result() *gulmv1.Run { return s.result.Load() }

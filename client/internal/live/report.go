@@ -18,13 +18,13 @@ const (
 	maxWaitText    = 256
 )
 
-// Wait is a client.NodeWait.
+// Wait is a machine.NodeWait.
 type Wait struct {
 	Kind, Lockspace, Text string
 	Since                 time.Time
 }
 
-// Board has the newest of each report; the Show methods of package session describe them. A caller does not change what it has passed.
+// Board has the newest of each report; the Show methods of package machine describe them. A caller does not change what it has passed.
 type Board struct {
 	mu          sync.Mutex
 	stopped     []uint64

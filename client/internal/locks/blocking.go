@@ -1,6 +1,10 @@
 package locks
 
-import "lock_gulmd/client/internal/lockstate"
+import (
+	"cmp"
+
+	"lock_gulmd/client/internal/lockstate"
+)
 
 // addBlocked records that a request waits for the lock to give way to a mode. The event may
 // come before that of the lock's grant.
@@ -59,7 +63,7 @@ func Blocking[M ~uint8](l *Lock) <-chan M {
 // blockingChannel is a modeChannel of any type.
 type blockingChannel interface{ put(wanted Mode) }
 
-// modeChannel has room for one blocking callback. The node's lock serializes its senders.
+// modeChannel has room for one blocking callback. The session's mutex serializes its senders.
 type modeChannel[M ~uint8] chan M
 
 // put joins a callback with one that is unread.
@@ -70,4 +74,22 @@ func (c modeChannel[M]) put(wanted Mode) {
 	default:
 	}
 	c <- M(wanted)
+}
+
+// CompleteSet passes the blocking callbacks that the locks of a set have kept until all were
+// granted. It returns an error if one has ended meanwhile, as by Gulm.Withdraw.
+func (sp *Space) CompleteSet(locks []*Lock) error {
+	t := sp.table
+	t.core.Mu.Lock()
+	defer t.core.Mu.Unlock()
+	for _, l := range locks {
+		if !l.IsHeld() {
+			return l.Wrap("lock", cmp.Or(t.core.Cause(), ErrUnlocked))
+		}
+	}
+	for _, l := range locks {
+		l.partial = false
+		l.passBlocked()
+	}
+	return nil
 }

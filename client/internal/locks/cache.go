@@ -35,7 +35,7 @@ const (
 	noOwner = uint64(1 << 63)
 )
 
-// cache has the locks of a lockspace that may be kept, and with an OnGiveBack all others too. The node's lock protects it.
+// cache has the locks of a lockspace that may be kept, and with an OnGiveBack all others too. The session's mutex protects it.
 type cache struct {
 	Cache
 	space *Space

@@ -284,7 +284,7 @@ func (t *Table) GiveCacheBack() {
 }
 
 // AwaitsGiveBack flushes the locks that callers have unlocked or weakened since GiveCacheBack, and reports whether any OnGiveBack has yet
-// to return. The node's lock is held.
+// to return. The mutex is held.
 func (t *Table) AwaitsGiveBack() bool {
 	for _, l := range t.claims {
 		if l.in != nil && l.owed != NL {

@@ -273,12 +273,12 @@ func (l *Claim) releaseUnused() <-chan struct{} {
 func (l *Claim) awaitVerdict(c *call) {
 	t := l.space.table
 	t.core.Mu.Lock()
-	inDoubt := l.call == c && l.state.Queued() && l.state.Relied() != l.state.Used()
-	if inDoubt {
+	mayBeDemoted := l.call == c && l.state.Queued() && l.state.Relied() != l.state.Used()
+	if mayBeDemoted {
 		l.withdraw()
 	}
 	t.core.Mu.Unlock()
-	if inDoubt {
+	if mayBeDemoted {
 		select {
 		case <-c.ended:
 		case <-time.After(core.VerdictLimit):
@@ -419,7 +419,7 @@ func (l *Claim) grantCall(c *call, out lockstate.Output) {
 	if l.in != nil {
 		l.space.cache.granted(l, out.Surplus)
 	}
-	l.publish() // before endCall: the caller continues without the node's lock
+	l.publish() // before endCall: the caller continues without the mutex
 	l.endCall(c, nil)
 	l.passBlocked()
 }

@@ -46,12 +46,12 @@ func (c *callback) confirms() bool {
 }
 
 // callbackQueue has the callbacks in the order of what they are about, OnBlocking at most once for each
-// lock, and after its results. The node's lock protects it.
+// lock, and after its results. The session's mutex protects it.
 type callbackQueue struct {
 	calls []callback
 	last  uint32 // number of a callback
 	wake  chan struct{}
-	// delayed is how many calls at the start of calls wait for the end of a doubt. It is at most len(calls).
+	// delayed is how many calls at the start of calls wait until the locks are safe again. It is at most len(calls).
 	delayed int
 	// inOther: a callback other than OnGiveBack runs.
 	inOther bool
@@ -99,9 +99,9 @@ func (q *callbackQueue) pop() callback {
 	return callback{}
 }
 
-// popInDoubt is pop for the callbacks that assume no lock: failures and unlocks. They overtake OnBlocking and OnGiveBack, but
+// popWhileLost is pop for the callbacks that assume no lock: failures and unlocks. They overtake OnBlocking and OnGiveBack, but
 // no other result.
-func (q *callbackQueue) popInDoubt() callback {
+func (q *callbackQueue) popWhileLost() callback {
 	for ; q.delayed < len(q.calls); q.delayed++ {
 		switch c := q.calls[q.delayed]; {
 		case c.confirms():
@@ -147,16 +147,16 @@ func (t *Table) RunCallbacks() { t.runCallbacks(t.core.Context(), &t.callbacks) 
 // runCallbacks makes the calls in a queue until ctx ends. The results are passed on also then.
 //
 // It is the gate for all of them: a callback that may use a lock starts only while the lock is valid. It is delayed while the node's
-// locks are in doubt, and dropped, or reported as a failure, once its lock is gone.
+// locks are lost, and dropped, or reported as a failure, once its lock is gone.
 func (t *Table) runCallbacks(ctx context.Context, q *callbackQueue) {
 	for {
 		stopped := ctx.Err() != nil
 		var c callback
-		var doubtEnds <-chan struct{}
+		var regained <-chan struct{}
 		t.core.Mu.Lock()
-		// The liveness learns of the session's end before the locks do. Until then that counts as a doubt.
+		// The liveness learns of the session's end before the locks do. Until then they count as lost.
 		if t.core.Cause() == nil && t.core.Live.Check() != nil {
-			c, doubtEnds = q.popInDoubt(), t.core.Live.DoubtEnds()
+			c, regained = q.popWhileLost(), t.core.Live.DoubtEnds()
 		} else {
 			c = q.pop()
 		}
@@ -196,7 +196,7 @@ func (t *Table) runCallbacks(ctx context.Context, q *callbackQueue) {
 		case l == nil:
 			select {
 			case <-q.wake:
-			case <-doubtEnds:
+			case <-regained:
 			case <-ctx.Done():
 			}
 		}

@@ -17,11 +17,11 @@ func TestCallbackQueue_FailureOvertakesNoGrantInALaterDoubt(t *testing.T) {
 	}
 	q, l := newCallbackQueue(), &Lock{Claim: &Claim{}}
 	q.push(callback{lock: l})
-	want("in the first doubt", q.popInDoubt(), nil)
+	want("in the first doubt", q.popWhileLost(), nil)
 	want("after it", q.pop(), l)
 	q.push(callback{kind: resultCallback, lock: l, op: gulmv1.Op_OP_CONVERT})
 	q.push(callback{kind: resultCallback, lock: l, err: gulmerr.ErrTimedOut})
-	want("in the second doubt", q.popInDoubt(), nil)
+	want("in the second doubt", q.popWhileLost(), nil)
 }
 
 func TestCallbackQueue_RevokesOnlyGrantsOfTheEndedLocks(t *testing.T) {

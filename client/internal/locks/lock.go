@@ -12,7 +12,7 @@ import (
 	"lock_gulmd/proto/names"
 )
 
-// standing is what Valid knows of a Lock without the node's lock.
+// standing is what Valid knows of a Lock without the mutex.
 type standing struct{ v atomic.Uint32 }
 
 const (
@@ -40,7 +40,7 @@ type Claim struct {
 	name   string
 	number uint64
 
-	// The node's lock protects the rest.
+	// The session's mutex protects the rest.
 	state lockstate.Lock
 	call  *call // nil unless state.Calling
 	*lockExtras
@@ -218,8 +218,8 @@ func (l *Lock) Token() uint64 {
 	return l.state.Token()
 }
 
-// Valid returns nil if the lock is held at this moment, ErrLost if that is in doubt, ErrNotHeld after Unlock, ErrDemoted after a failed
-// conversion that has cost it its mode, ErrLeaseExpired after a doubt that has outlasted its lease, or what ended the session.
+// Valid returns nil if the lock is held at this moment, ErrLost if that is lost, ErrNotHeld after Unlock, ErrDemoted after a failed
+// conversion that has cost it its mode, ErrLeaseExpired after a silence that has outlasted its lease, or what ended the session.
 func (l *Lock) Valid() error {
 	if err := l.space.table.core.Live.Check(); err != nil {
 		return err
@@ -234,7 +234,7 @@ func (l *Lock) Valid() error {
 	return expired
 }
 
-// Context returns a context that ends when the node's locks are in doubt (cause ErrLost), when the lock is unlocked (ErrUnlocked) or
+// Context returns a context that ends when the node's locks are lost (cause ErrLost), when the lock is unlocked (ErrUnlocked) or
 // demoted (ErrDemoted), or when the session ends (its error).
 func (l *Lock) Context() context.Context {
 	t := l.space.table

@@ -125,7 +125,7 @@ func (sp *Space) Holds() bool {
 
 // RemoveLocks removes the lockspace's locks on names that match a mask: the next request ends
 // them on the servers. Calls that wait for one fail with err. It returns what ends the contexts
-// of the locks, to be called without the node's lock.
+// of the locks, to be called without the mutex.
 func (sp *Space) RemoveLocks(mask []byte, err error) (ends []context.CancelCauseFunc) {
 	sp.table.callbacks.revoke(sp, mask, err)
 	for _, l := range sp.table.claims {

@@ -27,7 +27,7 @@ func (l *Lock) Unlock(flags Flag, awaited bool, done func(*gulmv1.Reply, error))
 }
 
 // startUnlock queues the request to unlock. It returns what ends the lock's context, to be
-// called without the node's lock, or nil if there is no context.
+// called without the mutex, or nil if there is no context.
 func (l *Lock) startUnlock(flags Flag, awaited bool, done func(*gulmv1.Reply, error)) (context.CancelCauseFunc, error) {
 	t := l.space.table
 	t.core.Mu.Lock()

@@ -28,7 +28,7 @@ const sharedTime = time.Second
 // daemon may be starting again.
 const restartTime = 3 * time.Second
 
-// delegations has the files of a lockspace that this node has used lately, if it may keep locks. The node's lock protects it.
+// delegations has the files of a lockspace that this node has used lately, if it may keep locks. The session's mutex protects it.
 type delegations struct {
 	space *Space
 	// files has at most so many.

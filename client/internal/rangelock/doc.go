@@ -3,4 +3,7 @@
 //
 // It calls packages core, rangebook and locks, the last for the lock that stands for a delegation, and works under the session's mutex.
 // Its exported calls are documented in full in package client.
+//
+// Ranges have no handle, and a grant replaces what its owner had there. So a grant whose caller has got an error is undone only when no open
+// request of that owner overlaps it.
 package rangelock

@@ -14,7 +14,7 @@ import (
 // maxSpans is how many ranges a file may have that this node serves. The servers are faster with more.
 const maxSpans = 256
 
-// file is a file with byte ranges. The node's lock protects it.
+// file is a file with byte ranges. The session's mutex protects it.
 type file struct {
 	space *Space
 	name  string
@@ -131,7 +131,7 @@ func (f *file) isFree(r Range) bool {
 	return true
 }
 
-// changed grants what has become free. While the locks are in doubt the requests wait on, and so go to the servers.
+// changed grants what has become free. While the locks are lost the requests wait on, and so go to the servers.
 func (f *file) changed() {
 	for at := 0; at < len(f.waiting) && f.space.table.core.Live.Check() == nil; at++ {
 		if c := f.waiting[at]; f.isFree(c.wanted) {

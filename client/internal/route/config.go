@@ -13,7 +13,7 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
-// Config says how to reach the servers. Fields without a comment are those of session.Config, with their defaults set.
+// Config says how to reach the servers. Fields without a comment are those of client.Config, with their defaults set.
 type Config struct {
 	Cluster, Node string
 	Servers       []string

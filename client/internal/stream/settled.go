@@ -13,7 +13,7 @@ const FirstOwnNumber = 1 << 63
 // SettledLifetime frees the list for lockspaces that never call Recalled. A later Recall only takes longer.
 const SettledLifetime = 10 * time.Minute
 
-// SettledLocks are the locks of an earlier process that Recall can take over without a request; see DESIGN.md. Removing an entry
+// SettledLocks are the locks of an earlier process that Recall can take over without a request. Removing an entry
 // is always safe. The node's lock protects it.
 type SettledLocks struct {
 	// spaces has the locks by the number of their lockspace, and by their own. The servers have each as it stands here, or an

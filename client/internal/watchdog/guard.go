@@ -1,4 +1,7 @@
 // Package watchdog resets a machine whose locks are lost, and tells the lock servers when they may rely on that.
+//
+// The device is armed after the first acknowledged heartbeat, and only then are the servers told: they must not rely on a watchdog that was
+// never armed. A process that is stopped between its check and a feed delays the reset by less than one timeout, so the servers wait for two.
 package watchdog
 
 import (
@@ -16,7 +19,7 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
-// Config has the settings of session.Config that concern the watchdog, with their defaults.
+// Config has the settings of machine.Config that concern the watchdog, with their defaults.
 type Config struct {
 	// Path is "" for no watchdog.
 	Path      string
@@ -28,10 +31,12 @@ type Config struct {
 	Arm func(path string, timeout time.Duration) (Device, time.Duration, error)
 }
 
-// Info is client.WatchdogInfo.
+// Info is what Inspect has found.
 type Info struct {
+	// ResetWithin is the longest time from the loss of the locks to the reset, unless the device has a fixed timeout.
 	ResetWithin time.Duration
-	Warning     string
+	// Warning says what cannot be verified, "" for nothing.
+	Warning string
 }
 
 // Inspect looks at a watchdog without opening it.
@@ -151,7 +156,7 @@ func (g *Guard) Close() {
 	}
 }
 
-// WitnessLogout implements session.Machine.WitnessLogout.
+// WitnessLogout implements machine.Login.WitnessLogout.
 func (g *Guard) WitnessLogout() func(noOrphans bool) error {
 	note := g.idle.expect()
 	return func(noOrphans bool) error { return note(false, noOrphans) }

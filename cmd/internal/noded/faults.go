@@ -9,7 +9,7 @@ import (
 	nodelogin "lock_gulmd/client/machine"
 )
 
-// faultList has what status shows of the daemon. Node.ShowWaits takes it as one list.
+// faultList has what status shows of the daemon. Login.ShowWaits takes it as one list.
 type faultList struct {
 	mu     sync.Mutex
 	kernel []nodelogin.NodeWait

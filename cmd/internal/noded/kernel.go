@@ -22,7 +22,7 @@ import (
 // kernel is what the daemon asks the operating system. A simulated machine has another one.
 type kernel interface {
 	jobs.Kernel
-	// connect is daemon.Dial over the machine's network.
+	// connect is client.Dial over the machine's network.
 	connect(ctx context.Context, cfg client.Config) (*client.Node, error)
 	// listen creates a socket of a daemon. The credentials tell which process is at the other end of a connection.
 	listen(d *nodeDaemon, s *socket) (net.Listener, credentials.TransportCredentials, error)

@@ -12,7 +12,7 @@ import (
 // local is what the lock servers would know of a lock that was granted under a delegation. It is the only one on its name in this
 // process, so it never waits for another one.
 type local struct {
-	// in is nil unless the lock is local. Such a lock has no session.Lock, and is not noted.
+	// in is nil unless the lock is local. Such a lock has no client.Lock, and is not noted.
 	in   *delegation
 	held client.Mode
 	// invalid: the value block is not valid. toldInvalid: the newest grant says so.

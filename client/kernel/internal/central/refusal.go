@@ -18,7 +18,7 @@ import (
 //   - GFS2's lock for a journal, and for replayTime after its grant those of inodes, since the journal is one. GFS2 also replays without
 //     a recovery, when a node withdraws. A scan cannot use this: it needs another lock for each inode first.
 //
-// They are repeated with session.DuringRecovery, which passes the limits. It passes no retained lock: in a lockspace with views these
+// They are repeated with client.DuringRecovery, which passes the limits. It passes no retained lock: in a lockspace with views these
 // wait for the fence and the view, never for a journal.
 
 const (

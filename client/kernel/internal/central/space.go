@@ -67,7 +67,7 @@ type kernelLock struct {
 	noted, marks presence
 	// weakening is how often the kernel has taken a weaker mode that the servers do not have yet.
 	weakening uint16
-	// unused: a process of release 22a83ccc may have requested the lock ahead, with session.Unused.
+	// unused: a process of release 22a83ccc may have requested the lock ahead, with locks.Cached.
 	unused bool
 	// unread: the kernel wants the value block of a grant for which an earlier process has waited.
 	unread bool

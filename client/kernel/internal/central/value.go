@@ -119,7 +119,7 @@ func (s *Space) endWrite(k *kernelLock) {
 	s.noteWriter(k)
 }
 
-// lostWrite is what a down-conversion has done with the value block: nothing, session.Value or session.SpoilValue.
+// lostWrite is what a down-conversion has done with the value block: nothing, client.Value or client.SpoilValue.
 type lostWrite struct {
 	flags client.Flag
 	value []byte

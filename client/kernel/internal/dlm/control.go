@@ -58,7 +58,7 @@ type Servers interface {
 	SendKernelLocks(part *gulmv1.KernelLocks)
 }
 
-// Views is a lockspace of the lock servers; see session.Lockspace.
+// Views is a lockspace of the lock servers; see client.Lockspace.
 type Views interface {
 	EnterViews(ctx context.Context, onView func(machine.View)) error
 	ConfirmView(ctx context.Context, v machine.View, journal int) error

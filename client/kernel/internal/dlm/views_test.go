@@ -13,7 +13,7 @@ import (
 	"lock_gulmd/proto/names"
 )
 
-// group is the views of a lockspace as the lock servers keep them; see session.ViewPhase.
+// group is the views of a lockspace as the lock servers keep them; see machine.ViewPhase.
 type group struct {
 	name      string
 	w         *world

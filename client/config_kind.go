@@ -10,7 +10,7 @@ import (
 	"lock_gulmd/proto/names"
 )
 
-// DefaultSocket is where the node daemon listens.
+// DefaultSocket is where the node daemon listens: /run/gulm/node.sock.
 const DefaultSocket = names.DefaultSocket
 
 // ProgramEnd says what the end of a program means for its locks, if it has not logged out.

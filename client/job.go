@@ -14,10 +14,10 @@ import (
 	"lock_gulmd/proto/names"
 )
 
-// DefaultLockspace is where RunLocked and Lead take their locks.
+// DefaultLockspace is where RunLocked and Lead take their locks: "jobs".
 const DefaultLockspace = names.JobsLockspace
 
-// TokenVariable is the environment variable in which a command under a lock finds Lock.Token.
+// TokenVariable is GULM_TOKEN, the environment variable in which a command under a lock finds Lock.Token.
 const TokenVariable = names.TokenVariable
 
 // ErrHolderFailed says that the lock of a job is not free because a failed node has it, so that no host may be doing the job.

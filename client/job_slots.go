@@ -7,7 +7,7 @@ import (
 	"lock_gulmd/proto/names"
 )
 
-// SlotVariable is the environment variable in which a command under a lock finds SlotFrom, unless that is 0.
+// SlotVariable is GULM_SLOT, the environment variable in which a command under a lock finds SlotFrom, unless that is 0.
 const SlotVariable = names.SlotVariable
 
 // WithSlots lets RunLocked run up to n jobs of one name at a time, 1 to 100. Each holds one of the slots 1 to n, which is a lock

@@ -69,8 +69,11 @@ func (ls *Lockspace) TryLock(ctx context.Context, name string, mode Mode, option
 
 // lockOrTake takes a lock that the node has kept, or a new one.
 func (ls *Lockspace) lockOrTake(ctx context.Context, name string, mode Mode, flags locks.Flag, options []Option) (*Lock, error) {
-	ask := gather(options)
-	if ls.locks.MayCache(locks.Mode(mode), ask) {
+	var ask locks.Terms
+	if len(options) > 0 { // a copy of empty terms would add a tenth to the time for a kept lock
+		ask = gather(options)
+	}
+	if ls.locks.MayCache(locks.Mode(mode), &ask) {
 		// The servers measure a timeout, so such a request does not wait here.
 		if l, err := ls.locks.TakeCached(ctx, name, locks.Mode(mode), flags&locks.NoQueue == 0 && !ask.HasTimeout); l != nil || err != nil {
 			return lockOf(l), err

@@ -120,7 +120,7 @@ func (sp *Space) WritesBack() bool { return sp.cache.writesBack() }
 func (sp *Space) HasCache() bool { return sp.cache != nil }
 
 // MayCache reports whether a request for a new lock can be answered from the cache.
-func (sp *Space) MayCache(mode Mode, ask Terms) bool {
+func (sp *Space) MayCache(mode Mode, ask *Terms) bool {
 	if sp.cache == nil {
 		return false
 	}

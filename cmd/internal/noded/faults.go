@@ -20,7 +20,7 @@ type faultList struct {
 	// sockets are the paths of those that the daemon has created.
 	sockets []string
 	// units are those that their locks do not protect.
-	units []daemon.NodeWait
+	units []nodelogin.NodeWait
 	// refusals name the users who have reached a limit.
 	refusals []nodelogin.NodeWait
 	// lostRecord is empty unless the record of an application was damaged.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"lock_gulmd/client/daemon"
+	nodelogin "lock_gulmd/client/machine"
 )
 
 const (
@@ -16,11 +16,11 @@ const (
 
 // watchUnits reports such units until the daemon ends. It stops none, since an operator may have started it on purpose.
 func (d *nodeDaemon) watchUnits() {
-	var shown []daemon.NodeWait
+	var shown []nodelogin.NodeWait
 	for d.programs.Pause(unitsPeriod) {
-		var waits []daemon.NodeWait
+		var waits []nodelogin.NodeWait
 		for _, fault := range d.programs.UnitFaults() {
-			wait := daemon.NodeWait{Kind: waitUnit, Text: fault.Error()}
+			wait := nodelogin.NodeWait{Kind: waitUnit, Text: fault.Error()}
 			if waits = append(waits, wait); !slices.Contains(shown, wait) {
 				d.log.Error("unit is not protected by its lock", "err", fault)
 			}

@@ -22,6 +22,7 @@ const statusTimeout = time.Second
 // addPages adds the pages of the HTTP port.
 func (s *Server) addPages() {
 	s.web.Handle("/metrics", web.Monitors, s.monitor.Metrics())
+	s.web.Handle("/metrics/jobs", web.Viewers, http.HandlerFunc(s.monitor.JobMetrics))
 	s.web.Handle("/healthz", web.Public, http.HandlerFunc(s.monitor.Health))
 	s.web.Handle("/readyz", web.Public, http.HandlerFunc(s.monitor.Ready))
 	console.New(s.consoleConfig()).Register(s.web)
@@ -37,7 +38,7 @@ func (s *Server) consoleConfig() console.Config {
 	return console.Config{
 		Server: s.opt.Name, Answers: s.statuses, Applied: func() uint64 { return s.replica.Status().AppliedIndex },
 		Contended: s.edge.Contended, JobLocks: s.edge.JobLocks, Named: s.edge.Named, Walk: s.edge.Walk,
-		Fences: s.edge.RecentFences, Events: s.edge.RecentEvents,
+		Fences: s.edge.RecentFences, Events: s.edge.RecentEvents, LastRuns: s.edge.LastRuns,
 	}
 }
 

@@ -82,6 +82,8 @@ type statusJSON struct {
 	DirtyJournals []journalSpaceJSON `json:"dirty_journals"`
 	// ClusterLeaseMs is 0 unless the cluster has leases only.
 	ClusterLeaseMs int64 `json:"cluster_lease_ms"`
+	// FailedJobs are the first jobs whose last run has failed within a day, each as words.
+	FailedJobs []string `json:"failed_jobs"`
 	// KilledJobNodes are those on which jobs were killed or lost in the last hour.
 	KilledJobNodes []string `json:"killed_job_nodes"`
 }
@@ -150,7 +152,7 @@ func (v *view) json() statusJSON {
 		Locks: b.GetLocks(), Unused: b.GetUnusedLocks(), Waiters: b.GetWaiters(), Resources: b.GetResources(), Lockspaces: b.GetLockspaces(), Sessions: b.GetSessions(),
 		Ranges: b.GetRanges(), RangeWaiters: b.GetRangeWaiters(), RangeFiles: b.GetRangeFiles(), Waits: wireList(v.Waits()),
 		InDoubt: b.GetInDoubt(), DirtyJournals: wireList(b.GetDirtyJournals()), ClusterLeaseMs: b.GetClusterLeaseMs(),
-		KilledJobNodes: b.GetKilledJobNodes(),
+		KilledJobNodes: b.GetKilledJobNodes(), FailedJobs: b.GetFailedJobs(),
 	}
 
 	for _, e := range v.EndingCertificates(time.Now()) {

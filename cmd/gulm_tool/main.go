@@ -66,7 +66,7 @@ func sections() []section {
 	return []section{
 		{"Setup", builders{config.InitCommand, join.Command}},
 		{"Monitoring", builders{
-			statusCommand, topCommand, eventsCommand, nodelistCommand, nodeinfoCommand, locks.Command, lockspacesCommand,
+			statusCommand, topCommand, eventsCommand, nodelistCommand, nodeinfoCommand, jobsCommand, locks.Command, lockspacesCommand,
 			journalsCommand, timeouts.Command, reportCommand,
 		}},
 		{"Fencing", builders{fenceCommand, expireCommand, ackCommand}},

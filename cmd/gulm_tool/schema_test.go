@@ -68,6 +68,7 @@ var outputs = []struct {
 	{"join", join.JSON{}, "join solo/lk1.bundle --root image --name lk1 --no-services"},
 	{"journals", journalsJSON{}, "journals"},
 	{"locks", locks.JSON{}, "locks"},
+	{"jobs", wireObject[*gulmv1.JobsReply]{}, "jobs"},
 	{"lockspaces", lockspacesJSON{}, "lockspaces"},
 	{"node add", config.NodeAddedJSON{}, "node add fs08 127.0.0.28 --fence people --yes"},
 	{"node rename", config.ChangesJSON{}, "node rename fs08 fs09 --yes"},

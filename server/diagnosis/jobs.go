@@ -41,6 +41,15 @@ func StateOfJob(l *gulmv1.Lock, s *gulmv1.Session) JobState {
 	return JobRunning
 }
 
+// ResultOf says how a run has ended, in one line, as in "failed (exit 3)".
+func ResultOf(r *gulmv1.LastRun) string {
+	word := strings.ToLower(strings.TrimPrefix(r.GetOutcome().String(), "JOB_OUTCOME_"))
+	if r.GetDetail() == "" {
+		return word
+	}
+	return word + " (" + text.EscapeLine(r.GetDetail()) + ")"
+}
+
 // NameKeepers names the first processes that keep the locks of a finished program, in one line; "" for none.
 func NameKeepers(k *gulmv1.Keepers) string {
 	const most = 3

@@ -17,6 +17,7 @@ const (
 	KindContention        Kind = "contention"
 	KindHolderStopped     Kind = "holder_stopped"
 	KindHolderLeftover    Kind = "holder_leftover"
+	KindServiceFailing    Kind = "service_failing"
 	KindQuorum            Kind = "quorum"
 	KindTakeover          Kind = "takeover"
 	KindElectionDelayed   Kind = "election_delayed"

@@ -44,6 +44,7 @@ var topics = []struct{ heading, link, kinds string }{
 	{"The DLM port", "networking.md#protect-the-dlm-port", "node_dlm_filter"},
 	{"Certificates", "certificates.md", "certificate revocations_differ"},
 	{"Faulty settings", "nodes.md#restart-with-faulty-files", "server_settings node_settings"},
+	{"Failing services", "jobs.md#find-out-what-has-run", "service_failing"},
 	{"Stopped and remaining processes", "jobs.md#end-a-job", "holder_stopped holder_leftover"},
 	{"Journals", "troubleshooting.md#gulmjournalnotreplayed", "journal_replay journal_not_replayed journal only_spectators"},
 	{"Added journals", "filesystems.md#add-a-journal", "journal_unknown node_cannot_replay"},
@@ -131,6 +132,7 @@ func describeNotices(t *testing.T) string {
 			{Name: "SERVER", Reachable: true, FenceDevices: []*gulmv1.DeviceAccess{device(DeviceUnreachable), device(DeviceUnknown)}},
 		},
 		KernelLockspaces:      []*gulmv1.LockspaceInfo{{UsedFor: "MD md0", LegsUnknown: []string{"NODES"}}},
+		FailedJobs:            []string{"JOBS"},
 		KilledJobNodes:        []string{"NODES"},
 		ConfigurationWarnings: []string{"TEXT"},
 	}

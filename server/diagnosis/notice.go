@@ -23,6 +23,7 @@ const (
 	noticeNeverLoggedIn = "node_never_logged_in"
 	noticeConfiguration = "configuration"
 	noticeJobKilled     = "job_killed"
+	noticeJobFailed     = "job_failed"
 	noticeOldGFS2       = "gfs2_rename_can_crash"
 	noticeUntested      = "connections_untested"
 	noticeNoDaemon      = "daemon_logged_out"
@@ -36,7 +37,7 @@ const (
 func NoticeKinds() []string {
 	return []string{
 		noticeLoggedOut, noticeNeverLoggedIn, noticeConfiguration, noticeDeviceUnreachable, noticeDeviceUnknown, noticeJobKilled, noticeOldGFS2,
-		noticeUntested, noticeNoDaemon, noticeUnknownLegs,
+		noticeUntested, noticeNoDaemon, noticeUnknownLegs, noticeJobFailed,
 	}
 }
 
@@ -60,6 +61,9 @@ func (c *Cluster) Notices() []Notice {
 	if names := c.Best.GetKilledJobNodes(); len(names) > 0 {
 		text := "In the last hour, jobs were killed or lost their locks on " + list(names, "and") + ": the console and gulm_tool events name them."
 		all = append(all, Notice{noticeJobKilled, text, names})
+	}
+	if jobs := c.Best.GetFailedJobs(); len(jobs) > 0 {
+		all = append(all, Notice{Kind: noticeJobFailed, Text: "Jobs whose last run has failed: " + list(jobs, "and") + "; gulm_tool jobs shows why."})
 	}
 	if names := c.oldGFS2Nodes(); len(names) > 0 {
 		text := "GFS2 is mounted on " + list(names, "and") + " with a kernel that a rename can crash: the manual's filesystems.md names one that passes."

@@ -188,6 +188,9 @@ func (c *Cluster) well() Problem {
 	if untested := len(c.untestedNodes()); untested > 0 {
 		p.What = "The cluster works, but new connections from " + Count(untested, "node", "nodes") + " are not tested"
 	}
+	if len(c.Best.GetFailedJobs()) > 0 {
+		p.What = "The cluster works, but jobs have failed"
+	}
 	if len(c.Best.GetKilledJobNodes()) > 0 {
 		p.What = "The cluster works, but jobs were interrupted"
 	}

@@ -21,7 +21,7 @@ const (
 	Check   = "check"
 	Release = "release"
 	Cancel  = "cancel"
-	// Await is for the parent of a command that has exited. It is answered when the lock is free for other nodes, or with Kept.
+	// Await is for the parent of a command that has exited, and has its wait status. It is answered when the lock is free for other nodes, or with Kept.
 	Await = "await"
 )
 

@@ -124,6 +124,7 @@ func (f *forwarder) AskLogout(ctx context.Context, r *programs.Record, session u
 	return f.callSmall(ctx, func(ctx context.Context, core gulmv1.CoreServiceClient) error {
 		reply, err := core.Logout(ctx, &gulmv1.LogoutRequest{
 			Session: session, LoginId: id, Ended: ended, Node: f.node.Name(), HoldMs: f.programs.HoldForServers(r), LoginUnanswered: r.LoginUnanswered(),
+			Finished: f.programs.FinishedRun(r),
 		})
 		if err != nil {
 			return err

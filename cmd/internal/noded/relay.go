@@ -44,6 +44,7 @@ var queries = map[string]proto.Message{
 	gulmv1.AdminService_Timeouts_FullMethodName:   (*gulmv1.TimeoutsRequest)(nil),
 	gulmv1.AdminService_Fences_FullMethodName:     (*gulmv1.FencesRequest)(nil),
 	gulmv1.AdminService_Upgrade_FullMethodName:    (*gulmv1.UpgradeRequest)(nil),
+	gulmv1.AdminService_Jobs_FullMethodName:       (*gulmv1.JobsRequest)(nil),
 	gulmv1.AdminService_Events_FullMethodName:     (*gulmv1.EventsRequest)(nil),
 }
 

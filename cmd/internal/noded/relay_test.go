@@ -72,7 +72,7 @@ func TestRelay_onlyQueries(t *testing.T) {
 		methods = append(methods, m.StreamName)
 	}
 	for socket, allowed := range map[string]string{
-		nodeSocket:            "Status Locks Lockspaces Journals Timeouts Fences Upgrade Events",
+		nodeSocket:            "Status Locks Lockspaces Journals Timeouts Fences Upgrade Events Jobs",
 		"lockspace-jobs.sock": "Locks Lockspaces Journals",
 	} {
 		conn := f.dialSocket("n1", socket)

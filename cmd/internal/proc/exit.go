@@ -14,7 +14,8 @@ import (
 // parent is sure to learn it.
 type Exit string
 
-func newExit(status unix.WaitStatus) Exit {
+// NewExit describes a wait status.
+func NewExit(status unix.WaitStatus) Exit {
 	if !status.Signaled() {
 		return Exit("exit " + strconv.Itoa(status.ExitStatus()))
 	}
@@ -34,7 +35,7 @@ func (p Process) exitOf(pidfd uintptr) Exit {
 	if errno != 0 || info.Mask&unix.PIDFD_INFO_EXIT == 0 {
 		return ""
 	}
-	return newExit(unix.WaitStatus(info.Exit_code))
+	return NewExit(unix.WaitStatus(info.Exit_code))
 }
 
 func (p Process) exitOfZombie() Exit {
@@ -53,5 +54,5 @@ func (p Process) exitOfZombie() Exit {
 	if err != nil || hidden {
 		return ""
 	}
-	return newExit(unix.WaitStatus(status))
+	return NewExit(unix.WaitStatus(status))
 }

@@ -6,6 +6,7 @@ import (
 	"os/signal"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -51,7 +52,7 @@ func (j *Job) runAsParent() error {
 	status := p.await()
 	id, killed := p.job()
 	if id != "" { // the next run must not find the lock still held
-		answer, _ := j.daemon.Ask(releasePatience, line.Await, id) // the release follows in any case
+		answer, _ := j.daemon.Ask(releasePatience, line.Await, id, strconv.Itoa(int(status))) // the release follows in any case
 		if advice, isKept := strings.CutPrefix(answer, line.Kept+" "); isKept {
 			j.say(advice)
 		}

@@ -114,6 +114,14 @@ groups:
         annotations:
           summary: "A job on {{ $labels.node }} was killed or lost its lock: {{ $labels.reason }}"
           action: "gulm_tool events names the job; check whether it must run again"
+      # This is for daily jobs: copy it with a matcher on "lock" for other periods. It needs a scrape of /metrics/jobs.
+      - alert: GulmJobHasNotSucceeded
+        expr: time() - max by (cluster, lockspace, lock) (gulm_job_last_success_timestamp_seconds) > 26 * 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Job {{ $labels.lock }} in {{ $labels.lockspace }} has had no success in 26 hours"
+          action: "gulm_tool jobs shows its last run"
       # Set this above the run time of your longest job. A run that is skipped does not wait, so only the holder's age shows a
       # hang. Leaders and services run long by design. The range bridges a failover; "for" lets a new master learn which jobs have finished.
       - alert: GulmJobRunsLong

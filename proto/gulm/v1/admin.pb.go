@@ -246,6 +246,8 @@ type StatusReply struct {
 	Revocations *RevocationStatus `protobuf:"bytes,190,opt,name=revocations,proto3" json:"revocations,omitempty"`
 	// Nodes with an event job_killed or job_lost in the last hour. Empty for a caller that may not read events.
 	KilledJobNodes []string `protobuf:"bytes,210,rep,name=killed_job_nodes,json=killedJobNodes,proto3" json:"killed_job_nodes,omitempty"`
+	// The first jobs whose last run has failed within a day, each as words. Empty for a caller that may not read events.
+	FailedJobs []string `protobuf:"bytes,280,rep,name=failed_jobs,json=failedJobs,proto3" json:"failed_jobs,omitempty"`
 	// The clock of this server, unix milliseconds. Display only: that of the master gives the ages of the stamps in the state.
 	NowMs int64 `protobuf:"varint,240,opt,name=now_ms,json=nowMs,proto3" json:"now_ms,omitempty"`
 	// By term: for how many milliseconds this server saw no master before the one of that term. It has only the newest terms
@@ -603,6 +605,13 @@ func (x *StatusReply) GetRevocations() *RevocationStatus {
 func (x *StatusReply) GetKilledJobNodes() []string {
 	if x != nil {
 		return x.KilledJobNodes
+	}
+	return nil
+}
+
+func (x *StatusReply) GetFailedJobs() []string {
+	if x != nil {
+		return x.FailedJobs
 	}
 	return nil
 }
@@ -5552,13 +5561,293 @@ func (x *TunnelFrame) GetData() []byte {
 	return nil
 }
 
+type JobsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only the jobs of this name, in any lockspace. Empty for all.
+	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobsRequest) Reset() {
+	*x = JobsRequest{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[75]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobsRequest) ProtoMessage() {}
+
+func (x *JobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[75]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobsRequest.ProtoReflect.Descriptor instead.
+func (*JobsRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{75}
+}
+
+func (x *JobsRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type JobsReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Jobs          []*JobInfo             `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobsReply) Reset() {
+	*x = JobsReply{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[76]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobsReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobsReply) ProtoMessage() {}
+
+func (x *JobsReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[76]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobsReply.ProtoReflect.Descriptor instead.
+func (*JobsReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{76}
+}
+
+func (x *JobsReply) GetJobs() []*JobInfo {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+// JobInfo is a job with all its slots.
+type JobInfo struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Lockspace string                 `protobuf:"bytes,1,opt,name=lockspace,proto3" json:"lockspace,omitempty"`
+	Name      string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// The nodes on which it runs, on which it may still run although they have failed, and on which it waits or stands by.
+	Running  []string `protobuf:"bytes,3,rep,name=running,proto3" json:"running,omitempty"`
+	Retained []string `protobuf:"bytes,4,rep,name=retained,proto3" json:"retained,omitempty"`
+	Waiting  []string `protobuf:"bytes,5,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	// A finished run keeps the lock for its minimum hold.
+	MinHold bool `protobuf:"varint,6,opt,name=min_hold,json=minHold,proto3" json:"min_hold,omitempty"`
+	// Absent if no result is kept.
+	LastRun       *LastRun `protobuf:"bytes,7,opt,name=last_run,json=lastRun,proto3" json:"last_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobInfo) Reset() {
+	*x = JobInfo{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[77]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobInfo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobInfo) ProtoMessage() {}
+
+func (x *JobInfo) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[77]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
+func (*JobInfo) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{77}
+}
+
+func (x *JobInfo) GetLockspace() string {
+	if x != nil {
+		return x.Lockspace
+	}
+	return ""
+}
+
+func (x *JobInfo) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *JobInfo) GetRunning() []string {
+	if x != nil {
+		return x.Running
+	}
+	return nil
+}
+
+func (x *JobInfo) GetRetained() []string {
+	if x != nil {
+		return x.Retained
+	}
+	return nil
+}
+
+func (x *JobInfo) GetWaiting() []string {
+	if x != nil {
+		return x.Waiting
+	}
+	return nil
+}
+
+func (x *JobInfo) GetMinHold() bool {
+	if x != nil {
+		return x.MinHold
+	}
+	return false
+}
+
+func (x *JobInfo) GetLastRun() *LastRun {
+	if x != nil {
+		return x.LastRun
+	}
+	return nil
+}
+
+// LastRun is the newest run of a job that has ended. Times are unix milliseconds.
+type LastRun struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Node      string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	StartedMs int64                  `protobuf:"varint,2,opt,name=started_ms,json=startedMs,proto3" json:"started_ms,omitempty"`
+	// 0 if its node has failed.
+	DurationMs int64      `protobuf:"varint,3,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
+	Outcome    JobOutcome `protobuf:"varint,4,opt,name=outcome,proto3,enum=gulm.v1.JobOutcome" json:"outcome,omitempty"`
+	Detail     string     `protobuf:"bytes,5,opt,name=detail,proto3" json:"detail,omitempty"`
+	// When the newest successful run ended, 0 for never, and how many have failed since.
+	LastSuccessMs int64  `protobuf:"varint,6,opt,name=last_success_ms,json=lastSuccessMs,proto3" json:"last_success_ms,omitempty"`
+	Failures      uint64 `protobuf:"varint,7,opt,name=failures,proto3" json:"failures,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LastRun) Reset() {
+	*x = LastRun{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[78]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LastRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LastRun) ProtoMessage() {}
+
+func (x *LastRun) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[78]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LastRun.ProtoReflect.Descriptor instead.
+func (*LastRun) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{78}
+}
+
+func (x *LastRun) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *LastRun) GetStartedMs() int64 {
+	if x != nil {
+		return x.StartedMs
+	}
+	return 0
+}
+
+func (x *LastRun) GetDurationMs() int64 {
+	if x != nil {
+		return x.DurationMs
+	}
+	return 0
+}
+
+func (x *LastRun) GetOutcome() JobOutcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return JobOutcome_JOB_OUTCOME_UNKNOWN
+}
+
+func (x *LastRun) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *LastRun) GetLastSuccessMs() int64 {
+	if x != nil {
+		return x.LastSuccessMs
+	}
+	return 0
+}
+
+func (x *LastRun) GetFailures() uint64 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
 var File_gulm_v1_admin_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\n" +
 	"\x13gulm/v1/admin.proto\x12\agulm.v1\x1a\x12gulm/v1/core.proto\x1a\x12gulm/v1/lock.proto\x1a\x13gulm/v1/types.proto\"%\n" +
 	"\rStatusRequest\x12\x14\n" +
-	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xc9\x0f\n" +
+	"\x05brief\x18\x01 \x01(\bR\x05brief\"\xeb\x0f\n" +
 	"\vStatusReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12'\n" +
@@ -5613,7 +5902,9 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\tdata_lost\x18\xa2\x01 \x01(\bR\bdataLost\x12)\n" +
 	"\x10cluster_lease_ms\x18\xb4\x01 \x01(\x03R\x0eclusterLeaseMs\x12<\n" +
 	"\vrevocations\x18\xbe\x01 \x01(\v2\x19.gulm.v1.RevocationStatusR\vrevocations\x12)\n" +
-	"\x10killed_job_nodes\x18\xd2\x01 \x03(\tR\x0ekilledJobNodes\x12\x16\n" +
+	"\x10killed_job_nodes\x18\xd2\x01 \x03(\tR\x0ekilledJobNodes\x12 \n" +
+	"\vfailed_jobs\x18\x98\x02 \x03(\tR\n" +
+	"failedJobs\x12\x16\n" +
 	"\x06now_ms\x18\xf0\x01 \x01(\x03R\x05nowMs\x12@\n" +
 	"\toutage_ms\x18\xf1\x01 \x03(\v2\".gulm.v1.StatusReply.OutageMsEntryR\boutageMs\x1a;\n" +
 	"\rCountersEntry\x12\x10\n" +
@@ -5989,7 +6280,29 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\vTunnelFrame\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x18\n" +
 	"\arefused\x18\x02 \x01(\bR\arefused\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data*x\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\"!\n" +
+	"\vJobsRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"1\n" +
+	"\tJobsReply\x12$\n" +
+	"\x04jobs\x18\x01 \x03(\v2\x10.gulm.v1.JobInfoR\x04jobs\"\xd3\x01\n" +
+	"\aJobInfo\x12\x1c\n" +
+	"\tlockspace\x18\x01 \x01(\tR\tlockspace\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
+	"\arunning\x18\x03 \x03(\tR\arunning\x12\x1a\n" +
+	"\bretained\x18\x04 \x03(\tR\bretained\x12\x18\n" +
+	"\awaiting\x18\x05 \x03(\tR\awaiting\x12\x19\n" +
+	"\bmin_hold\x18\x06 \x01(\bR\aminHold\x12+\n" +
+	"\blast_run\x18\a \x01(\v2\x10.gulm.v1.LastRunR\alastRun\"\xe8\x01\n" +
+	"\aLastRun\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
+	"\n" +
+	"started_ms\x18\x02 \x01(\x03R\tstartedMs\x12\x1f\n" +
+	"\vduration_ms\x18\x03 \x01(\x03R\n" +
+	"durationMs\x12-\n" +
+	"\aoutcome\x18\x04 \x01(\x0e2\x13.gulm.v1.JobOutcomeR\aoutcome\x12\x16\n" +
+	"\x06detail\x18\x05 \x01(\tR\x06detail\x12&\n" +
+	"\x0flast_success_ms\x18\x06 \x01(\x03R\rlastSuccessMs\x12\x1a\n" +
+	"\bfailures\x18\a \x01(\x04R\bfailures*x\n" +
 	"\fJournalState\x12\x16\n" +
 	"\x12JOURNAL_STATE_FREE\x10\x00\x12\x19\n" +
 	"\x15JOURNAL_STATE_MOUNTED\x10\x01\x12\x17\n" +
@@ -5999,7 +6312,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"MountState\x12\x17\n" +
 	"\x13MOUNT_STATE_WAITING\x10\x00\x12\x15\n" +
 	"\x11MOUNT_STATE_FIRST\x10\x01\x12\x17\n" +
-	"\x13MOUNT_STATE_MOUNTED\x10\x022\xf5\r\n" +
+	"\x13MOUNT_STATE_MOUNTED\x10\x022\xa7\x0e\n" +
 	"\fAdminService\x126\n" +
 	"\x06Status\x12\x16.gulm.v1.StatusRequest\x1a\x14.gulm.v1.StatusReply\x12<\n" +
 	"\bShutdown\x12\x18.gulm.v1.ShutdownRequest\x1a\x16.gulm.v1.ShutdownReply\x125\n" +
@@ -6028,7 +6341,8 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\rFinishUpgrade\x12\x1d.gulm.v1.FinishUpgradeRequest\x1a\x1b.gulm.v1.FinishUpgradeReply\x12B\n" +
 	"\n" +
 	"Lockspaces\x12\x1a.gulm.v1.LockspacesRequest\x1a\x18.gulm.v1.LockspacesReply\x128\n" +
-	"\x06Events\x12\x16.gulm.v1.EventsRequest\x1a\x14.gulm.v1.EventsReply0\x012I\n" +
+	"\x06Events\x12\x16.gulm.v1.EventsRequest\x1a\x14.gulm.v1.EventsReply0\x01\x120\n" +
+	"\x04Jobs\x12\x14.gulm.v1.JobsRequest\x1a\x12.gulm.v1.JobsReply2I\n" +
 	"\rTunnelService\x128\n" +
 	"\x06Tunnel\x12\x14.gulm.v1.TunnelFrame\x1a\x14.gulm.v1.TunnelFrame(\x010\x01B!Z\x1flock_gulmd/proto/gulm/v1;gulmv1b\x06proto3"
 
@@ -6045,7 +6359,7 @@ func file_gulm_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
+var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
 var file_gulm_v1_admin_proto_goTypes = []any{
 	(JournalState)(0),               // 0: gulm.v1.JournalState
 	(MountState)(0),                 // 1: gulm.v1.MountState
@@ -6124,55 +6438,60 @@ var file_gulm_v1_admin_proto_goTypes = []any{
 	(*EventsReply)(nil),             // 74: gulm.v1.EventsReply
 	(*ClusterEvent)(nil),            // 75: gulm.v1.ClusterEvent
 	(*TunnelFrame)(nil),             // 76: gulm.v1.TunnelFrame
-	nil,                             // 77: gulm.v1.StatusReply.CountersEntry
-	nil,                             // 78: gulm.v1.StatusReply.RefusalReasonsEntry
-	nil,                             // 79: gulm.v1.StatusReply.OutageMsEntry
-	(ServerRole)(0),                 // 80: gulm.v1.ServerRole
-	(*Node)(nil),                    // 81: gulm.v1.Node
-	(*Fence)(nil),                   // 82: gulm.v1.Fence
-	(*Wait)(nil),                    // 83: gulm.v1.Wait
-	(*Resource)(nil),                // 84: gulm.v1.Resource
-	(*RangeFile)(nil),               // 85: gulm.v1.RangeFile
-	(Policy)(0),                     // 86: gulm.v1.Policy
-	(NodeState)(0),                  // 87: gulm.v1.NodeState
-	(*FenceAttempt)(nil),            // 88: gulm.v1.FenceAttempt
-	(ViewPhase)(0),                  // 89: gulm.v1.ViewPhase
-	(*ViewMember)(nil),              // 90: gulm.v1.ViewMember
-	(*LocksRequest)(nil),            // 91: gulm.v1.LocksRequest
+	(*JobsRequest)(nil),             // 77: gulm.v1.JobsRequest
+	(*JobsReply)(nil),               // 78: gulm.v1.JobsReply
+	(*JobInfo)(nil),                 // 79: gulm.v1.JobInfo
+	(*LastRun)(nil),                 // 80: gulm.v1.LastRun
+	nil,                             // 81: gulm.v1.StatusReply.CountersEntry
+	nil,                             // 82: gulm.v1.StatusReply.RefusalReasonsEntry
+	nil,                             // 83: gulm.v1.StatusReply.OutageMsEntry
+	(ServerRole)(0),                 // 84: gulm.v1.ServerRole
+	(*Node)(nil),                    // 85: gulm.v1.Node
+	(*Fence)(nil),                   // 86: gulm.v1.Fence
+	(*Wait)(nil),                    // 87: gulm.v1.Wait
+	(*Resource)(nil),                // 88: gulm.v1.Resource
+	(*RangeFile)(nil),               // 89: gulm.v1.RangeFile
+	(Policy)(0),                     // 90: gulm.v1.Policy
+	(NodeState)(0),                  // 91: gulm.v1.NodeState
+	(*FenceAttempt)(nil),            // 92: gulm.v1.FenceAttempt
+	(ViewPhase)(0),                  // 93: gulm.v1.ViewPhase
+	(*ViewMember)(nil),              // 94: gulm.v1.ViewMember
+	(JobOutcome)(0),                 // 95: gulm.v1.JobOutcome
+	(*LocksRequest)(nil),            // 96: gulm.v1.LocksRequest
 }
 var file_gulm_v1_admin_proto_depIdxs = []int32{
-	80, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
+	84, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
 	5,  // 1: gulm.v1.StatusReply.servers:type_name -> gulm.v1.ServerStatus
-	81, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
-	82, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
-	83, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
+	85, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
+	86, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
+	87, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
 	26, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
-	77, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
-	78, // 7: gulm.v1.StatusReply.refusal_reasons:type_name -> gulm.v1.StatusReply.RefusalReasonsEntry
+	81, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
+	82, // 7: gulm.v1.StatusReply.refusal_reasons:type_name -> gulm.v1.StatusReply.RefusalReasonsEntry
 	19, // 8: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
 	71, // 9: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
 	4,  // 10: gulm.v1.StatusReply.revocations:type_name -> gulm.v1.RevocationStatus
-	79, // 11: gulm.v1.StatusReply.outage_ms:type_name -> gulm.v1.StatusReply.OutageMsEntry
+	83, // 11: gulm.v1.StatusReply.outage_ms:type_name -> gulm.v1.StatusReply.OutageMsEntry
 	6,  // 12: gulm.v1.ServerStatus.fence_devices:type_name -> gulm.v1.DeviceAccess
-	84, // 13: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
-	85, // 14: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
+	88, // 13: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
+	89, // 14: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
 	16, // 15: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
 	19, // 16: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
 	20, // 17: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
 	21, // 18: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
-	86, // 19: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
+	90, // 19: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
 	0,  // 20: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
 	1,  // 21: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
 	33, // 22: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
 	34, // 23: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
 	35, // 24: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
 	38, // 25: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
-	87, // 26: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
-	82, // 27: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
-	82, // 28: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
+	91, // 26: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
+	86, // 27: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
+	86, // 28: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
 	39, // 29: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
 	40, // 30: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
-	88, // 31: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
+	92, // 31: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
 	43, // 32: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
 	39, // 33: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
 	44, // 34: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
@@ -6186,71 +6505,76 @@ var file_gulm_v1_admin_proto_depIdxs = []int32{
 	61, // 42: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
 	64, // 43: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
 	71, // 44: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
-	86, // 45: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
+	90, // 45: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
 	72, // 46: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
-	89, // 47: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
-	90, // 48: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
-	90, // 49: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
+	93, // 47: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
+	94, // 48: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
+	94, // 49: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
 	75, // 50: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
-	2,  // 51: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
-	13, // 52: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
-	91, // 53: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
-	17, // 54: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
-	22, // 55: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
-	24, // 56: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
-	9,  // 57: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
-	11, // 58: gulm.v1.AdminService.EndJob:input_type -> gulm.v1.EndJobRequest
-	7,  // 59: gulm.v1.AdminService.DropValues:input_type -> gulm.v1.DropValuesRequest
-	27, // 60: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
-	29, // 61: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
-	31, // 62: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
-	36, // 63: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
-	41, // 64: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
-	45, // 65: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
-	47, // 66: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
-	49, // 67: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
-	57, // 68: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
-	59, // 69: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
-	51, // 70: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
-	53, // 71: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
-	62, // 72: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
-	65, // 73: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
-	67, // 74: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
-	69, // 75: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
-	73, // 76: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
-	76, // 77: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
-	3,  // 78: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
-	14, // 79: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
-	15, // 80: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
-	18, // 81: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
-	23, // 82: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
-	25, // 83: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
-	10, // 84: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
-	12, // 85: gulm.v1.AdminService.EndJob:output_type -> gulm.v1.EndJobReply
-	8,  // 86: gulm.v1.AdminService.DropValues:output_type -> gulm.v1.DropValuesReply
-	28, // 87: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
-	30, // 88: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
-	32, // 89: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
-	37, // 90: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
-	42, // 91: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
-	46, // 92: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
-	48, // 93: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
-	50, // 94: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
-	58, // 95: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
-	60, // 96: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
-	52, // 97: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
-	54, // 98: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
-	63, // 99: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
-	66, // 100: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
-	68, // 101: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
-	70, // 102: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
-	74, // 103: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
-	76, // 104: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
-	78, // [78:105] is the sub-list for method output_type
-	51, // [51:78] is the sub-list for method input_type
-	51, // [51:51] is the sub-list for extension type_name
-	51, // [51:51] is the sub-list for extension extendee
-	0,  // [0:51] is the sub-list for field type_name
+	79, // 51: gulm.v1.JobsReply.jobs:type_name -> gulm.v1.JobInfo
+	80, // 52: gulm.v1.JobInfo.last_run:type_name -> gulm.v1.LastRun
+	95, // 53: gulm.v1.LastRun.outcome:type_name -> gulm.v1.JobOutcome
+	2,  // 54: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
+	13, // 55: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
+	96, // 56: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
+	17, // 57: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
+	22, // 58: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
+	24, // 59: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
+	9,  // 60: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
+	11, // 61: gulm.v1.AdminService.EndJob:input_type -> gulm.v1.EndJobRequest
+	7,  // 62: gulm.v1.AdminService.DropValues:input_type -> gulm.v1.DropValuesRequest
+	27, // 63: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
+	29, // 64: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
+	31, // 65: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
+	36, // 66: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
+	41, // 67: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
+	45, // 68: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
+	47, // 69: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
+	49, // 70: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
+	57, // 71: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
+	59, // 72: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
+	51, // 73: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
+	53, // 74: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
+	62, // 75: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
+	65, // 76: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
+	67, // 77: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
+	69, // 78: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
+	73, // 79: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
+	77, // 80: gulm.v1.AdminService.Jobs:input_type -> gulm.v1.JobsRequest
+	76, // 81: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
+	3,  // 82: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
+	14, // 83: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
+	15, // 84: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
+	18, // 85: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
+	23, // 86: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
+	25, // 87: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
+	10, // 88: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
+	12, // 89: gulm.v1.AdminService.EndJob:output_type -> gulm.v1.EndJobReply
+	8,  // 90: gulm.v1.AdminService.DropValues:output_type -> gulm.v1.DropValuesReply
+	28, // 91: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
+	30, // 92: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
+	32, // 93: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
+	37, // 94: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
+	42, // 95: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
+	46, // 96: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
+	48, // 97: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
+	50, // 98: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
+	58, // 99: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
+	60, // 100: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
+	52, // 101: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
+	54, // 102: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
+	63, // 103: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
+	66, // 104: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
+	68, // 105: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
+	70, // 106: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
+	74, // 107: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
+	78, // 108: gulm.v1.AdminService.Jobs:output_type -> gulm.v1.JobsReply
+	76, // 109: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
+	82, // [82:110] is the sub-list for method output_type
+	54, // [54:82] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_admin_proto_init() }
@@ -6268,7 +6592,7 @@ func file_gulm_v1_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_admin_proto_rawDesc), len(file_gulm_v1_admin_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   78,
+			NumMessages:   82,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -47,6 +47,7 @@ const (
 	AdminService_FinishUpgrade_FullMethodName    = "/gulm.v1.AdminService/FinishUpgrade"
 	AdminService_Lockspaces_FullMethodName       = "/gulm.v1.AdminService/Lockspaces"
 	AdminService_Events_FullMethodName           = "/gulm.v1.AdminService/Events"
+	AdminService_Jobs_FullMethodName             = "/gulm.v1.AdminService/Jobs"
 )
 
 // AdminServiceClient is the client API for AdminService service.
@@ -135,6 +136,8 @@ type AdminServiceClient interface {
 	// Events returns what has happened in the cluster lately, the oldest event first. It needs no
 	// master: all lock servers keep the same events.
 	Events(ctx context.Context, in *EventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[EventsReply], error)
+	// Jobs returns the jobs that have a last result, hold their lock or wait for it, by lockspace and name. Errors: NOT_MASTER.
+	Jobs(ctx context.Context, in *JobsRequest, opts ...grpc.CallOption) (*JobsReply, error)
 }
 
 type adminServiceClient struct {
@@ -435,6 +438,16 @@ func (c *adminServiceClient) Events(ctx context.Context, in *EventsRequest, opts
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AdminService_EventsClient = grpc.ServerStreamingClient[EventsReply]
 
+func (c *adminServiceClient) Jobs(ctx context.Context, in *JobsRequest, opts ...grpc.CallOption) (*JobsReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(JobsReply)
+	err := c.cc.Invoke(ctx, AdminService_Jobs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AdminServiceServer is the server API for AdminService service.
 // All implementations must embed UnimplementedAdminServiceServer
 // for forward compatibility.
@@ -521,6 +534,8 @@ type AdminServiceServer interface {
 	// Events returns what has happened in the cluster lately, the oldest event first. It needs no
 	// master: all lock servers keep the same events.
 	Events(*EventsRequest, grpc.ServerStreamingServer[EventsReply]) error
+	// Jobs returns the jobs that have a last result, hold their lock or wait for it, by lockspace and name. Errors: NOT_MASTER.
+	Jobs(context.Context, *JobsRequest) (*JobsReply, error)
 	mustEmbedUnimplementedAdminServiceServer()
 }
 
@@ -608,6 +623,9 @@ func (UnimplementedAdminServiceServer) Lockspaces(context.Context, *LockspacesRe
 }
 func (UnimplementedAdminServiceServer) Events(*EventsRequest, grpc.ServerStreamingServer[EventsReply]) error {
 	return status.Error(codes.Unimplemented, "method Events not implemented")
+}
+func (UnimplementedAdminServiceServer) Jobs(context.Context, *JobsRequest) (*JobsReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Jobs not implemented")
 }
 func (UnimplementedAdminServiceServer) mustEmbedUnimplementedAdminServiceServer() {}
 func (UnimplementedAdminServiceServer) testEmbeddedByValue()                      {}
@@ -1066,6 +1084,24 @@ func _AdminService_Events_Handler(srv interface{}, stream grpc.ServerStream) err
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type AdminService_EventsServer = grpc.ServerStreamingServer[EventsReply]
 
+func _AdminService_Jobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(JobsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).Jobs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_Jobs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).Jobs(ctx, req.(*JobsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // AdminService_ServiceDesc is the grpc.ServiceDesc for AdminService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -1160,6 +1196,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Lockspaces",
 			Handler:    _AdminService_Lockspaces_Handler,
+		},
+		{
+			MethodName: "Jobs",
+			Handler:    _AdminService_Jobs_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

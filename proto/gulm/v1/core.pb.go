@@ -201,6 +201,60 @@ func (ProgramEnd) EnumDescriptor() ([]byte, []int) {
 	return file_gulm_v1_core_proto_rawDescGZIP(), []int{2}
 }
 
+// JobOutcome says how a run has ended.
+type JobOutcome int32
+
+const (
+	JobOutcome_JOB_OUTCOME_UNKNOWN   JobOutcome = 0
+	JobOutcome_JOB_OUTCOME_SUCCEEDED JobOutcome = 1
+	JobOutcome_JOB_OUTCOME_FAILED    JobOutcome = 2
+	// It was asked to end: by SIGTERM, an operator or a shutdown. That is a failure unless it is a service.
+	JobOutcome_JOB_OUTCOME_STOPPED JobOutcome = 3
+)
+
+// Enum value maps for JobOutcome.
+var (
+	JobOutcome_name = map[int32]string{
+		0: "JOB_OUTCOME_UNKNOWN",
+		1: "JOB_OUTCOME_SUCCEEDED",
+		2: "JOB_OUTCOME_FAILED",
+		3: "JOB_OUTCOME_STOPPED",
+	}
+	JobOutcome_value = map[string]int32{
+		"JOB_OUTCOME_UNKNOWN":   0,
+		"JOB_OUTCOME_SUCCEEDED": 1,
+		"JOB_OUTCOME_FAILED":    2,
+		"JOB_OUTCOME_STOPPED":   3,
+	}
+)
+
+func (x JobOutcome) Enum() *JobOutcome {
+	p := new(JobOutcome)
+	*p = x
+	return p
+}
+
+func (x JobOutcome) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (JobOutcome) Descriptor() protoreflect.EnumDescriptor {
+	return file_gulm_v1_core_proto_enumTypes[3].Descriptor()
+}
+
+func (JobOutcome) Type() protoreflect.EnumType {
+	return &file_gulm_v1_core_proto_enumTypes[3]
+}
+
+func (x JobOutcome) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use JobOutcome.Descriptor instead.
+func (JobOutcome) EnumDescriptor() ([]byte, []int) {
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{3}
+}
+
 // KillReason says why a job was killed.
 type KillReason int32
 
@@ -269,11 +323,11 @@ func (x KillReason) String() string {
 }
 
 func (KillReason) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[3].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[4].Descriptor()
 }
 
 func (KillReason) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[3]
+	return &file_gulm_v1_core_proto_enumTypes[4]
 }
 
 func (x KillReason) Number() protoreflect.EnumNumber {
@@ -282,7 +336,7 @@ func (x KillReason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use KillReason.Descriptor instead.
 func (KillReason) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{3}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{4}
 }
 
 // WatchdogState says what a node's watchdog does if the node is cut off.
@@ -326,11 +380,11 @@ func (x WatchdogState) String() string {
 }
 
 func (WatchdogState) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[4].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[5].Descriptor()
 }
 
 func (WatchdogState) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[4]
+	return &file_gulm_v1_core_proto_enumTypes[5]
 }
 
 func (x WatchdogState) Number() protoreflect.EnumNumber {
@@ -339,7 +393,7 @@ func (x WatchdogState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchdogState.Descriptor instead.
 func (WatchdogState) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{4}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{5}
 }
 
 // How a node daemon, or an application with its own login, last left a node. Recorded from level 3.
@@ -378,11 +432,11 @@ func (x Departure) String() string {
 }
 
 func (Departure) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[5].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[6].Descriptor()
 }
 
 func (Departure) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[5]
+	return &file_gulm_v1_core_proto_enumTypes[6]
 }
 
 func (x Departure) Number() protoreflect.EnumNumber {
@@ -391,7 +445,7 @@ func (x Departure) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Departure.Descriptor instead.
 func (Departure) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{5}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{6}
 }
 
 type FenceState int32
@@ -434,11 +488,11 @@ func (x FenceState) String() string {
 }
 
 func (FenceState) Descriptor() protoreflect.EnumDescriptor {
-	return file_gulm_v1_core_proto_enumTypes[6].Descriptor()
+	return file_gulm_v1_core_proto_enumTypes[7].Descriptor()
 }
 
 func (FenceState) Type() protoreflect.EnumType {
-	return &file_gulm_v1_core_proto_enumTypes[6]
+	return &file_gulm_v1_core_proto_enumTypes[7]
 }
 
 func (x FenceState) Number() protoreflect.EnumNumber {
@@ -447,7 +501,7 @@ func (x FenceState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use FenceState.Descriptor instead.
 func (FenceState) EnumDescriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{6}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{7}
 }
 
 type LocateRequest struct {
@@ -1232,7 +1286,9 @@ type LogoutRequest struct {
 	// locks on a machine whose watchdog the servers cannot unpin.
 	StaysArmed bool `protobuf:"varint,260,opt,name=stays_armed,json=staysArmed,proto3" json:"stays_armed,omitempty"`
 	// For the node daemon: the session's newest run, with its result.
-	Run           *Run `protobuf:"bytes,270,opt,name=run,proto3" json:"run,omitempty"`
+	Run *Run `protobuf:"bytes,270,opt,name=run,proto3" json:"run,omitempty"`
+	// From the node daemon: how the run under the session's lock has ended. Absent for one that was skipped.
+	Finished      *FinishedRun `protobuf:"bytes,280,opt,name=finished,proto3" json:"finished,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1344,6 +1400,93 @@ func (x *LogoutRequest) GetRun() *Run {
 	return nil
 }
 
+func (x *LogoutRequest) GetFinished() *FinishedRun {
+	if x != nil {
+		return x.Finished
+	}
+	return nil
+}
+
+// FinishedRun is kept as the last result of its job if it is timed or scheduled, or has announced a value.
+type FinishedRun struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Outcome JobOutcome             `protobuf:"varint,1,opt,name=outcome,proto3,enum=gulm.v1.JobOutcome" json:"outcome,omitempty"`
+	// As in "exit 3". It is cut if it is too long.
+	Detail     string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	DurationMs int64  `protobuf:"varint,3,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
+	// It had a maximum run time.
+	Timed bool `protobuf:"varint,4,opt,name=timed,proto3" json:"timed,omitempty"`
+	// It had a minimum hold time.
+	Scheduled     bool `protobuf:"varint,5,opt,name=scheduled,proto3" json:"scheduled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FinishedRun) Reset() {
+	*x = FinishedRun{}
+	mi := &file_gulm_v1_core_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FinishedRun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FinishedRun) ProtoMessage() {}
+
+func (x *FinishedRun) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_core_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FinishedRun.ProtoReflect.Descriptor instead.
+func (*FinishedRun) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *FinishedRun) GetOutcome() JobOutcome {
+	if x != nil {
+		return x.Outcome
+	}
+	return JobOutcome_JOB_OUTCOME_UNKNOWN
+}
+
+func (x *FinishedRun) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *FinishedRun) GetDurationMs() int64 {
+	if x != nil {
+		return x.DurationMs
+	}
+	return 0
+}
+
+func (x *FinishedRun) GetTimed() bool {
+	if x != nil {
+		return x.Timed
+	}
+	return false
+}
+
+func (x *FinishedRun) GetScheduled() bool {
+	if x != nil {
+		return x.Scheduled
+	}
+	return false
+}
+
 type LogoutReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// For the node daemon: no ended process has left locks to the node.
@@ -1356,7 +1499,7 @@ type LogoutReply struct {
 
 func (x *LogoutReply) Reset() {
 	*x = LogoutReply{}
-	mi := &file_gulm_v1_core_proto_msgTypes[7]
+	mi := &file_gulm_v1_core_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1368,7 +1511,7 @@ func (x *LogoutReply) String() string {
 func (*LogoutReply) ProtoMessage() {}
 
 func (x *LogoutReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[7]
+	mi := &file_gulm_v1_core_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1381,7 +1524,7 @@ func (x *LogoutReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogoutReply.ProtoReflect.Descriptor instead.
 func (*LogoutReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{7}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LogoutReply) GetNoOrphans() bool {
@@ -1418,7 +1561,7 @@ type ReportKillRequest struct {
 
 func (x *ReportKillRequest) Reset() {
 	*x = ReportKillRequest{}
-	mi := &file_gulm_v1_core_proto_msgTypes[8]
+	mi := &file_gulm_v1_core_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1430,7 +1573,7 @@ func (x *ReportKillRequest) String() string {
 func (*ReportKillRequest) ProtoMessage() {}
 
 func (x *ReportKillRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[8]
+	mi := &file_gulm_v1_core_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1443,7 +1586,7 @@ func (x *ReportKillRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportKillRequest.ProtoReflect.Descriptor instead.
 func (*ReportKillRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{8}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ReportKillRequest) GetSession() uint64 {
@@ -1510,7 +1653,7 @@ type ReportKillReply struct {
 
 func (x *ReportKillReply) Reset() {
 	*x = ReportKillReply{}
-	mi := &file_gulm_v1_core_proto_msgTypes[9]
+	mi := &file_gulm_v1_core_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1665,7 @@ func (x *ReportKillReply) String() string {
 func (*ReportKillReply) ProtoMessage() {}
 
 func (x *ReportKillReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[9]
+	mi := &file_gulm_v1_core_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1678,7 @@ func (x *ReportKillReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportKillReply.ProtoReflect.Descriptor instead.
 func (*ReportKillReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{9}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{10}
 }
 
 type NodesRequest struct {
@@ -1556,7 +1699,7 @@ type NodesRequest struct {
 
 func (x *NodesRequest) Reset() {
 	*x = NodesRequest{}
-	mi := &file_gulm_v1_core_proto_msgTypes[10]
+	mi := &file_gulm_v1_core_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1568,7 +1711,7 @@ func (x *NodesRequest) String() string {
 func (*NodesRequest) ProtoMessage() {}
 
 func (x *NodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[10]
+	mi := &file_gulm_v1_core_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1581,7 +1724,7 @@ func (x *NodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesRequest.ProtoReflect.Descriptor instead.
 func (*NodesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *NodesRequest) GetLockspace() []byte {
@@ -1634,7 +1777,7 @@ type NodesReply struct {
 
 func (x *NodesReply) Reset() {
 	*x = NodesReply{}
-	mi := &file_gulm_v1_core_proto_msgTypes[11]
+	mi := &file_gulm_v1_core_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1646,7 +1789,7 @@ func (x *NodesReply) String() string {
 func (*NodesReply) ProtoMessage() {}
 
 func (x *NodesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[11]
+	mi := &file_gulm_v1_core_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1659,7 +1802,7 @@ func (x *NodesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodesReply.ProtoReflect.Descriptor instead.
 func (*NodesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NodesReply) GetNodes() []*Node {
@@ -1771,7 +1914,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_gulm_v1_core_proto_msgTypes[12]
+	mi := &file_gulm_v1_core_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1783,7 +1926,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[12]
+	mi := &file_gulm_v1_core_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +1939,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Node) GetName() string {
@@ -2069,7 +2212,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_gulm_v1_core_proto_msgTypes[13]
+	mi := &file_gulm_v1_core_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2081,7 +2224,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[13]
+	mi := &file_gulm_v1_core_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2094,7 +2237,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Lease) GetLockspace() string {
@@ -2162,7 +2305,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_gulm_v1_core_proto_msgTypes[14]
+	mi := &file_gulm_v1_core_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2174,7 +2317,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[14]
+	mi := &file_gulm_v1_core_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2187,7 +2330,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Session) GetSession() uint64 {
@@ -2337,7 +2480,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_gulm_v1_core_proto_msgTypes[15]
+	mi := &file_gulm_v1_core_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2492,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[15]
+	mi := &file_gulm_v1_core_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2505,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Fence) GetNode() string {
@@ -2469,7 +2612,7 @@ type FenceAttempt struct {
 
 func (x *FenceAttempt) Reset() {
 	*x = FenceAttempt{}
-	mi := &file_gulm_v1_core_proto_msgTypes[16]
+	mi := &file_gulm_v1_core_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2481,7 +2624,7 @@ func (x *FenceAttempt) String() string {
 func (*FenceAttempt) ProtoMessage() {}
 
 func (x *FenceAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[16]
+	mi := &file_gulm_v1_core_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2494,7 +2637,7 @@ func (x *FenceAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceAttempt.ProtoReflect.Descriptor instead.
 func (*FenceAttempt) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FenceAttempt) GetMethod() string {
@@ -2568,7 +2711,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_gulm_v1_core_proto_msgTypes[17]
+	mi := &file_gulm_v1_core_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +2723,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[17]
+	mi := &file_gulm_v1_core_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +2736,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{17}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{18}
 }
 
 type WatchReply struct {
@@ -2610,7 +2753,7 @@ type WatchReply struct {
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_gulm_v1_core_proto_msgTypes[18]
+	mi := &file_gulm_v1_core_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2765,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_core_proto_msgTypes[18]
+	mi := &file_gulm_v1_core_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2778,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_core_proto_rawDescGZIP(), []int{18}
+	return file_gulm_v1_core_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchReply) GetNode() *Node {
@@ -2739,7 +2882,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"no_orphans\x18\v \x01(\bR\tnoOrphans\x12)\n" +
 	"\x10cluster_lease_ms\x18\xa0\x01 \x01(\x03R\x0eclusterLeaseMs\x121\n" +
 	"\bposition\x18\xaa\x01 \x01(\v2\x14.gulm.v1.LogPositionR\bposition\x12%\n" +
-	"\x05first\x18\x8f\x02 \x03(\v2\x0e.gulm.v1.ReplyR\x05first\"\xe2\x02\n" +
+	"\x05first\x18\x8f\x02 \x03(\v2\x0e.gulm.v1.ReplyR\x05first\"\x95\x03\n" +
 	"\rLogoutRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x19\n" +
 	"\blogin_id\x18\x02 \x01(\fR\aloginId\x12\x1a\n" +
@@ -2753,7 +2896,15 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\x12 \n" +
 	"\vstays_armed\x18\x84\x02 \x01(\bR\n" +
 	"staysArmed\x12\x1f\n" +
-	"\x03run\x18\x8e\x02 \x01(\v2\f.gulm.v1.RunR\x03run\"_\n" +
+	"\x03run\x18\x8e\x02 \x01(\v2\f.gulm.v1.RunR\x03run\x121\n" +
+	"\bfinished\x18\x98\x02 \x01(\v2\x14.gulm.v1.FinishedRunR\bfinished\"\xa9\x01\n" +
+	"\vFinishedRun\x12-\n" +
+	"\aoutcome\x18\x01 \x01(\x0e2\x13.gulm.v1.JobOutcomeR\aoutcome\x12\x16\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\x12\x1f\n" +
+	"\vduration_ms\x18\x03 \x01(\x03R\n" +
+	"durationMs\x12\x14\n" +
+	"\x05timed\x18\x04 \x01(\bR\x05timed\x12\x1c\n" +
+	"\tscheduled\x18\x05 \x01(\bR\tscheduled\"_\n" +
 	"\vLogoutReply\x12\x1d\n" +
 	"\n" +
 	"no_orphans\x18\x01 \x01(\bR\tnoOrphans\x121\n" +
@@ -2898,7 +3049,13 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"ProgramEnd\x12\x17\n" +
 	"\x13PROGRAM_END_RELEASE\x10\x00\x12\x14\n" +
 	"\x10PROGRAM_END_KEEP\x10\x01\x12\x15\n" +
-	"\x11PROGRAM_END_FENCE\x10\x02*\xbd\x02\n" +
+	"\x11PROGRAM_END_FENCE\x10\x02*q\n" +
+	"\n" +
+	"JobOutcome\x12\x17\n" +
+	"\x13JOB_OUTCOME_UNKNOWN\x10\x00\x12\x19\n" +
+	"\x15JOB_OUTCOME_SUCCEEDED\x10\x01\x12\x16\n" +
+	"\x12JOB_OUTCOME_FAILED\x10\x02\x12\x17\n" +
+	"\x13JOB_OUTCOME_STOPPED\x10\x03*\xbd\x02\n" +
 	"\n" +
 	"KillReason\x12\x1b\n" +
 	"\x17KILL_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -2950,101 +3107,105 @@ func file_gulm_v1_core_proto_rawDescGZIP() []byte {
 	return file_gulm_v1_core_proto_rawDescData
 }
 
-var file_gulm_v1_core_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-var file_gulm_v1_core_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_gulm_v1_core_proto_enumTypes = make([]protoimpl.EnumInfo, 8)
+var file_gulm_v1_core_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_gulm_v1_core_proto_goTypes = []any{
 	(JobWait)(0),              // 0: gulm.v1.JobWait
 	(WatchdogUse)(0),          // 1: gulm.v1.WatchdogUse
 	(ProgramEnd)(0),           // 2: gulm.v1.ProgramEnd
-	(KillReason)(0),           // 3: gulm.v1.KillReason
-	(WatchdogState)(0),        // 4: gulm.v1.WatchdogState
-	(Departure)(0),            // 5: gulm.v1.Departure
-	(FenceState)(0),           // 6: gulm.v1.FenceState
-	(*LocateRequest)(nil),     // 7: gulm.v1.LocateRequest
-	(*LocateReply)(nil),       // 8: gulm.v1.LocateReply
-	(*LoginRequest)(nil),      // 9: gulm.v1.LoginRequest
-	(*KnownWatchdog)(nil),     // 10: gulm.v1.KnownWatchdog
-	(*Program)(nil),           // 11: gulm.v1.Program
-	(*LoginReply)(nil),        // 12: gulm.v1.LoginReply
-	(*LogoutRequest)(nil),     // 13: gulm.v1.LogoutRequest
-	(*LogoutReply)(nil),       // 14: gulm.v1.LogoutReply
-	(*ReportKillRequest)(nil), // 15: gulm.v1.ReportKillRequest
-	(*ReportKillReply)(nil),   // 16: gulm.v1.ReportKillReply
-	(*NodesRequest)(nil),      // 17: gulm.v1.NodesRequest
-	(*NodesReply)(nil),        // 18: gulm.v1.NodesReply
-	(*Node)(nil),              // 19: gulm.v1.Node
-	(*Lease)(nil),             // 20: gulm.v1.Lease
-	(*Session)(nil),           // 21: gulm.v1.Session
-	(*Fence)(nil),             // 22: gulm.v1.Fence
-	(*FenceAttempt)(nil),      // 23: gulm.v1.FenceAttempt
-	(*WatchRequest)(nil),      // 24: gulm.v1.WatchRequest
-	(*WatchReply)(nil),        // 25: gulm.v1.WatchReply
-	nil,                       // 26: gulm.v1.NodesReply.TokensEntry
-	(ServerRole)(0),           // 27: gulm.v1.ServerRole
-	(*ServerAddress)(nil),     // 28: gulm.v1.ServerAddress
-	(*MachineSeen)(nil),       // 29: gulm.v1.MachineSeen
-	(*Run)(nil),               // 30: gulm.v1.Run
-	(*Request)(nil),           // 31: gulm.v1.Request
-	(*LogPosition)(nil),       // 32: gulm.v1.LogPosition
-	(*Reply)(nil),             // 33: gulm.v1.Reply
-	(NodeState)(0),            // 34: gulm.v1.NodeState
-	(*FailedConnection)(nil),  // 35: gulm.v1.FailedConnection
-	(*ProbeTrouble)(nil),      // 36: gulm.v1.ProbeTrouble
-	(*Keepers)(nil),           // 37: gulm.v1.Keepers
+	(JobOutcome)(0),           // 3: gulm.v1.JobOutcome
+	(KillReason)(0),           // 4: gulm.v1.KillReason
+	(WatchdogState)(0),        // 5: gulm.v1.WatchdogState
+	(Departure)(0),            // 6: gulm.v1.Departure
+	(FenceState)(0),           // 7: gulm.v1.FenceState
+	(*LocateRequest)(nil),     // 8: gulm.v1.LocateRequest
+	(*LocateReply)(nil),       // 9: gulm.v1.LocateReply
+	(*LoginRequest)(nil),      // 10: gulm.v1.LoginRequest
+	(*KnownWatchdog)(nil),     // 11: gulm.v1.KnownWatchdog
+	(*Program)(nil),           // 12: gulm.v1.Program
+	(*LoginReply)(nil),        // 13: gulm.v1.LoginReply
+	(*LogoutRequest)(nil),     // 14: gulm.v1.LogoutRequest
+	(*FinishedRun)(nil),       // 15: gulm.v1.FinishedRun
+	(*LogoutReply)(nil),       // 16: gulm.v1.LogoutReply
+	(*ReportKillRequest)(nil), // 17: gulm.v1.ReportKillRequest
+	(*ReportKillReply)(nil),   // 18: gulm.v1.ReportKillReply
+	(*NodesRequest)(nil),      // 19: gulm.v1.NodesRequest
+	(*NodesReply)(nil),        // 20: gulm.v1.NodesReply
+	(*Node)(nil),              // 21: gulm.v1.Node
+	(*Lease)(nil),             // 22: gulm.v1.Lease
+	(*Session)(nil),           // 23: gulm.v1.Session
+	(*Fence)(nil),             // 24: gulm.v1.Fence
+	(*FenceAttempt)(nil),      // 25: gulm.v1.FenceAttempt
+	(*WatchRequest)(nil),      // 26: gulm.v1.WatchRequest
+	(*WatchReply)(nil),        // 27: gulm.v1.WatchReply
+	nil,                       // 28: gulm.v1.NodesReply.TokensEntry
+	(ServerRole)(0),           // 29: gulm.v1.ServerRole
+	(*ServerAddress)(nil),     // 30: gulm.v1.ServerAddress
+	(*MachineSeen)(nil),       // 31: gulm.v1.MachineSeen
+	(*Run)(nil),               // 32: gulm.v1.Run
+	(*Request)(nil),           // 33: gulm.v1.Request
+	(*LogPosition)(nil),       // 34: gulm.v1.LogPosition
+	(*Reply)(nil),             // 35: gulm.v1.Reply
+	(NodeState)(0),            // 36: gulm.v1.NodeState
+	(*FailedConnection)(nil),  // 37: gulm.v1.FailedConnection
+	(*ProbeTrouble)(nil),      // 38: gulm.v1.ProbeTrouble
+	(*Keepers)(nil),           // 39: gulm.v1.Keepers
 }
 var file_gulm_v1_core_proto_depIdxs = []int32{
-	27, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
-	28, // 1: gulm.v1.LocateReply.master:type_name -> gulm.v1.ServerAddress
-	28, // 2: gulm.v1.LocateReply.servers:type_name -> gulm.v1.ServerAddress
+	29, // 0: gulm.v1.LocateReply.role:type_name -> gulm.v1.ServerRole
+	30, // 1: gulm.v1.LocateReply.master:type_name -> gulm.v1.ServerAddress
+	30, // 2: gulm.v1.LocateReply.servers:type_name -> gulm.v1.ServerAddress
 	1,  // 3: gulm.v1.LoginRequest.watchdog_use:type_name -> gulm.v1.WatchdogUse
-	11, // 4: gulm.v1.LoginRequest.program:type_name -> gulm.v1.Program
-	29, // 5: gulm.v1.LoginRequest.machine:type_name -> gulm.v1.MachineSeen
+	12, // 4: gulm.v1.LoginRequest.program:type_name -> gulm.v1.Program
+	31, // 5: gulm.v1.LoginRequest.machine:type_name -> gulm.v1.MachineSeen
 	0,  // 6: gulm.v1.LoginRequest.job:type_name -> gulm.v1.JobWait
-	30, // 7: gulm.v1.LoginRequest.run:type_name -> gulm.v1.Run
-	31, // 8: gulm.v1.LoginRequest.first:type_name -> gulm.v1.Request
+	32, // 7: gulm.v1.LoginRequest.run:type_name -> gulm.v1.Run
+	33, // 8: gulm.v1.LoginRequest.first:type_name -> gulm.v1.Request
 	1,  // 9: gulm.v1.KnownWatchdog.use:type_name -> gulm.v1.WatchdogUse
 	2,  // 10: gulm.v1.Program.on_end:type_name -> gulm.v1.ProgramEnd
-	28, // 11: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
-	10, // 12: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
-	32, // 13: gulm.v1.LoginReply.position:type_name -> gulm.v1.LogPosition
-	33, // 14: gulm.v1.LoginReply.first:type_name -> gulm.v1.Reply
-	29, // 15: gulm.v1.LogoutRequest.machine:type_name -> gulm.v1.MachineSeen
-	30, // 16: gulm.v1.LogoutRequest.run:type_name -> gulm.v1.Run
-	32, // 17: gulm.v1.LogoutReply.position:type_name -> gulm.v1.LogPosition
-	3,  // 18: gulm.v1.ReportKillRequest.reason:type_name -> gulm.v1.KillReason
-	19, // 19: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
-	26, // 20: gulm.v1.NodesReply.tokens:type_name -> gulm.v1.NodesReply.TokensEntry
-	34, // 21: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
-	21, // 22: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
-	22, // 23: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
-	20, // 24: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
-	5,  // 25: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
-	4,  // 26: gulm.v1.Node.watchdog:type_name -> gulm.v1.WatchdogState
-	35, // 27: gulm.v1.Node.failed_connections:type_name -> gulm.v1.FailedConnection
-	5,  // 28: gulm.v1.Node.daemon_departure:type_name -> gulm.v1.Departure
-	36, // 29: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
-	11, // 30: gulm.v1.Session.program:type_name -> gulm.v1.Program
-	37, // 31: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
-	6,  // 32: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
-	23, // 33: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
-	19, // 34: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
-	7,  // 35: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
-	9,  // 36: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
-	13, // 37: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
-	17, // 38: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
-	24, // 39: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
-	15, // 40: gulm.v1.CoreService.ReportKill:input_type -> gulm.v1.ReportKillRequest
-	8,  // 41: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
-	12, // 42: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
-	14, // 43: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
-	18, // 44: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
-	25, // 45: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
-	16, // 46: gulm.v1.CoreService.ReportKill:output_type -> gulm.v1.ReportKillReply
-	41, // [41:47] is the sub-list for method output_type
-	35, // [35:41] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	30, // 11: gulm.v1.LoginReply.servers:type_name -> gulm.v1.ServerAddress
+	11, // 12: gulm.v1.LoginReply.watchdog:type_name -> gulm.v1.KnownWatchdog
+	34, // 13: gulm.v1.LoginReply.position:type_name -> gulm.v1.LogPosition
+	35, // 14: gulm.v1.LoginReply.first:type_name -> gulm.v1.Reply
+	31, // 15: gulm.v1.LogoutRequest.machine:type_name -> gulm.v1.MachineSeen
+	32, // 16: gulm.v1.LogoutRequest.run:type_name -> gulm.v1.Run
+	15, // 17: gulm.v1.LogoutRequest.finished:type_name -> gulm.v1.FinishedRun
+	3,  // 18: gulm.v1.FinishedRun.outcome:type_name -> gulm.v1.JobOutcome
+	34, // 19: gulm.v1.LogoutReply.position:type_name -> gulm.v1.LogPosition
+	4,  // 20: gulm.v1.ReportKillRequest.reason:type_name -> gulm.v1.KillReason
+	21, // 21: gulm.v1.NodesReply.nodes:type_name -> gulm.v1.Node
+	28, // 22: gulm.v1.NodesReply.tokens:type_name -> gulm.v1.NodesReply.TokensEntry
+	36, // 23: gulm.v1.Node.state:type_name -> gulm.v1.NodeState
+	23, // 24: gulm.v1.Node.sessions:type_name -> gulm.v1.Session
+	24, // 25: gulm.v1.Node.fence:type_name -> gulm.v1.Fence
+	22, // 26: gulm.v1.Node.leases:type_name -> gulm.v1.Lease
+	6,  // 27: gulm.v1.Node.departure:type_name -> gulm.v1.Departure
+	5,  // 28: gulm.v1.Node.watchdog:type_name -> gulm.v1.WatchdogState
+	37, // 29: gulm.v1.Node.failed_connections:type_name -> gulm.v1.FailedConnection
+	6,  // 30: gulm.v1.Node.daemon_departure:type_name -> gulm.v1.Departure
+	38, // 31: gulm.v1.Session.troubles:type_name -> gulm.v1.ProbeTrouble
+	12, // 32: gulm.v1.Session.program:type_name -> gulm.v1.Program
+	39, // 33: gulm.v1.Session.keepers:type_name -> gulm.v1.Keepers
+	7,  // 34: gulm.v1.Fence.state:type_name -> gulm.v1.FenceState
+	25, // 35: gulm.v1.Fence.attempts:type_name -> gulm.v1.FenceAttempt
+	21, // 36: gulm.v1.WatchReply.node:type_name -> gulm.v1.Node
+	8,  // 37: gulm.v1.CoreService.Locate:input_type -> gulm.v1.LocateRequest
+	10, // 38: gulm.v1.CoreService.Login:input_type -> gulm.v1.LoginRequest
+	14, // 39: gulm.v1.CoreService.Logout:input_type -> gulm.v1.LogoutRequest
+	19, // 40: gulm.v1.CoreService.Nodes:input_type -> gulm.v1.NodesRequest
+	26, // 41: gulm.v1.CoreService.Watch:input_type -> gulm.v1.WatchRequest
+	17, // 42: gulm.v1.CoreService.ReportKill:input_type -> gulm.v1.ReportKillRequest
+	9,  // 43: gulm.v1.CoreService.Locate:output_type -> gulm.v1.LocateReply
+	13, // 44: gulm.v1.CoreService.Login:output_type -> gulm.v1.LoginReply
+	16, // 45: gulm.v1.CoreService.Logout:output_type -> gulm.v1.LogoutReply
+	20, // 46: gulm.v1.CoreService.Nodes:output_type -> gulm.v1.NodesReply
+	27, // 47: gulm.v1.CoreService.Watch:output_type -> gulm.v1.WatchReply
+	18, // 48: gulm.v1.CoreService.ReportKill:output_type -> gulm.v1.ReportKillReply
+	43, // [43:49] is the sub-list for method output_type
+	37, // [37:43] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_gulm_v1_core_proto_init() }
@@ -3059,8 +3220,8 @@ func file_gulm_v1_core_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_core_proto_rawDesc), len(file_gulm_v1_core_proto_rawDesc)),
-			NumEnums:      7,
-			NumMessages:   20,
+			NumEnums:      8,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -45,6 +45,7 @@ func (c *Config) answer(ctx context.Context, p *Picture, request url.Values) *An
 	a.Problems = slices.Concat(p.Problems[:1], others)
 	cut(a, "nodes", &a.Nodes, longList)
 	cut(a, "jobs", &a.Jobs.Locks, longList)
+	cut(a, "last_runs", &a.Jobs.LastRuns, shortList)
 	cut(a, "killed", &a.Jobs.Killed, shortList)
 	cut(a, "incidents", &a.Incidents, shortList)
 	cut(a, "causes", &a.Waits.Causes, shortList)

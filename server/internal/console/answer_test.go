@@ -26,6 +26,7 @@ func sources(status *gulmv1.StatusReply, resources ...*gulmv1.Resource) Config {
 		Answers:   func(context.Context) []diagnosis.Answer { return []diagnosis.Answer{{Name: "lk1", Status: status}} },
 		Applied:   func() uint64 { return 0 },
 		Contended: func(int, int64) ([]*gulmv1.Resource, []*gulmv1.RangeFile) { return resources, nil },
+		LastRuns:  func() []*gulmv1.JobInfo { return nil },
 		JobLocks:  func(int64) []*gulmv1.Resource { return only((*gulmv1.Resource).GetJob) },
 		Fences:    func(int64) []*gulmv1.Fence { return nil },
 		Events:    func() []*gulmv1.ClusterEvent { return nil },

@@ -28,6 +28,8 @@ type Jobs struct {
 	Stopped int `json:"stopped"`
 	Waiting int `json:"waiting"`
 	MayRun  int `json:"may_run"`
+	// LastRuns are those that have failed, and then the others, each the newest first.
+	LastRuns []LastRun `json:"last_runs"`
 	// Killed are the jobs that were killed or have lost their locks, the newest first.
 	Killed []Ending `json:"killed"`
 	// KilledFromMs is the time before which the events of jobs may have been dropped, 0 if none were.
@@ -60,6 +62,34 @@ type Ending struct {
 	Node string `json:"node"`
 	AtMs int64  `json:"at_ms"`
 	Text string `json:"text"`
+}
+
+// LastRun is the newest run of a job that has ended; see gulmv1.LastRun.
+type LastRun struct {
+	Name
+	Node          string `json:"node"`
+	StartedMs     int64  `json:"started_ms"`
+	DurationMs    int64  `json:"duration_ms"`
+	Result        string `json:"result"`
+	Failed        bool   `json:"failed"`
+	LastSuccessMs int64  `json:"last_success_ms"`
+	Failures      uint64 `json:"failures"`
+}
+
+func drawLastRuns(jobs []*gulmv1.JobInfo) []LastRun {
+	out := []LastRun{}
+	for _, j := range jobs {
+		r := j.GetLastRun()
+		out = append(out, LastRun{
+			Name: newName(j.GetLockspace(), j.GetName()), Node: r.GetNode(), StartedMs: r.GetStartedMs(), DurationMs: r.GetDurationMs(),
+			Result: diagnosis.ResultOf(r), Failed: r.GetOutcome() == gulmv1.JobOutcome_JOB_OUTCOME_FAILED,
+			LastSuccessMs: r.GetLastSuccessMs(), Failures: r.GetFailures(),
+		})
+	}
+	slices.SortStableFunc(out, func(a, b LastRun) int {
+		return cmp.Or(trueFirst(a.Failed, b.Failed), cmp.Compare(b.StartedMs, a.StartedMs))
+	})
+	return out
 }
 
 func (s *scene) drawJobs(resources []*gulmv1.Resource, events []*gulmv1.ClusterEvent) Jobs {

@@ -23,6 +23,8 @@ type LockPanel struct {
 	Chain []Link  `json:"chain"`
 	Held  []Claim `json:"held"`
 	Queue []Claim `json:"queue"`
+	// LastRun is nil if none is kept.
+	LastRun *LastRun `json:"last_run"`
 	// History has all runs of the job that were killed or lost, as far as the events go back.
 	History []Ending `json:"history"`
 	Command string   `json:"command"`
@@ -73,8 +75,13 @@ func (c *Config) lockPanel(p *Picture, name Name) *LockPanel {
 		out.Chain = s.chain(s.places[i])
 	}
 
+	if i := slices.IndexFunc(p.Jobs.LastRuns, func(r LastRun) bool { return r.Name == name }); i >= 0 {
+		out.LastRun = &p.Jobs.LastRuns[i]
+	}
+
 	folded, r, file := c.lookUp(p, name)
-	out.Job = diagnosis.IsJobLock(r) || r == nil && len(out.History) > 0
+	hasRun := len(out.History) > 0 || out.LastRun != nil
+	out.Job = diagnosis.IsJobLock(r) || r == nil && hasRun
 	for _, l := range r.GetLocks() {
 		claim := s.claim(l.GetNode(), l.GetSession(), l.GetLock(), l.GetAgeMs())
 		switch {

@@ -90,6 +90,8 @@ type Config struct {
 	Contended func(limit int, now int64) ([]*gulmv1.Resource, []*gulmv1.RangeFile)
 	// JobLocks returns the resources of all jobs.
 	JobLocks func(now int64) []*gulmv1.Resource
+	// LastRuns returns the jobs that have a last run.
+	LastRuns func() []*gulmv1.JobInfo
 	// Fences returns the fences that have not ended, or ended after a moment.
 	Fences func(after int64) []*gulmv1.Fence
 	// Events returns the latest events, the oldest first.
@@ -132,6 +134,7 @@ func (c *Config) Draw(ctx context.Context) *Picture {
 	p.Servers = servers(cluster, p)
 	p.Nodes, p.Census = nodes(p.scene)
 	p.Jobs = p.scene.drawJobs(c.JobLocks(p.NowMs), p.events)
+	p.Jobs.LastRuns = drawLastRuns(c.LastRuns())
 	p.Incidents = newestFirst(incidents(best, c.Fences(p.NowMs-hour.Milliseconds()), p.events), outages(cluster, p))
 	p.took = time.Since(began)
 	for i := range p.Problems {

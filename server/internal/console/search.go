@@ -79,6 +79,9 @@ func (c *Config) find(ctx context.Context, p *Picture, wanted string) *Found {
 	for _, f := range files {
 		hits = append(hits, Hit{Name: nameOf(nil, f)})
 	}
+	for _, r := range p.Jobs.LastRuns {
+		hits = append(hits, Hit{Name: r.Name})
+	}
 	for _, e := range p.Jobs.Killed {
 		hits = append(hits, Hit{Name: e.Name})
 	}

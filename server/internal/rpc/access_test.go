@@ -62,6 +62,7 @@ var mayCall = map[string]string{
 	"AdminService/Upgrade":                  "node/n1 server/lk1 admin/alice observer/bob",
 	"AdminService/HoldUpgrade":              "admin/alice",
 	"AdminService/FinishUpgrade":            "admin/alice",
+	"AdminService/Jobs":                     "node/n1 server/lk1 admin/alice observer/bob",
 	"AdminService/Events":                   "node/n1 server/lk1 admin/alice observer/bob",
 	"TunnelService/Tunnel":                  everyone,
 	"PeerService/Settings":                  "server/lk1",

@@ -53,6 +53,7 @@ var permissions = map[string]identity.Role{
 	gulmv1.AdminService_Upgrade_FullMethodName:          identity.Any,
 	gulmv1.AdminService_HoldUpgrade_FullMethodName:      identity.Admin,
 	gulmv1.AdminService_FinishUpgrade_FullMethodName:    identity.Admin,
+	gulmv1.AdminService_Jobs_FullMethodName:             identity.Any,
 	gulmv1.AdminService_Events_FullMethodName:           identity.Any,
 	gulmv1.TunnelService_Tunnel_FullMethodName:          identity.Any,
 	gulmv1.PeerService_Settings_FullMethodName:          identity.Server,

@@ -264,7 +264,7 @@ func (e *Edge) Logout(ctx context.Context, req *gulmv1.LogoutRequest) (*gulmv1.L
 	}
 
 	logout := state.Logout{Session: found.Number, Shutdown: req.GetShutdown(), Ended: req.GetEnded()}
-	logout.BarsLogin = req.GetLoginUnanswered()
+	logout.BarsLogin, logout.Run = req.GetLoginUnanswered(), e.runEnd(&found, req.GetFinished())
 	logout.StaysArmed = req.GetStaysArmed() && e.pinnedWatchdog(found.Node) > 0 // there is no pin below the level of the field
 	if req.GetHoldMs() > 0 {
 		if err := t.AddHold(&logout, req.GetHoldMs()); err != nil {

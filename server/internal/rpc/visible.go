@@ -14,6 +14,7 @@ var beyondLeases = map[string]bool{
 	gulmv1.AdminService_Journals_FullMethodName:      true,
 	gulmv1.AdminService_Fences_FullMethodName:        true,
 	gulmv1.AdminService_Upgrade_FullMethodName:       true,
+	gulmv1.AdminService_Jobs_FullMethodName:          true,
 	gulmv1.AdminService_Events_FullMethodName:        true,
 }
 

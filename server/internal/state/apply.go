@@ -302,6 +302,7 @@ func (s *State) logout(c Logout, stamp int64) Result {
 		s.locks.SetSuccessor(lock.Session(c.Session), "")
 	}
 	s.views.End(c.Session)
+	s.noteRun(&session, c.Run)
 	s.beginHold(c)
 	entriesBefore := s.locks.EntriesBefore(lock.Session(c.Session))
 	s.endSessionLocks(lock.Session(c.Session))

@@ -108,6 +108,8 @@ type Logout struct {
 	BarsLogin bool
 	// StaysArmed: the process has stopped feeding its watchdog, and does not disarm it.
 	StaysArmed bool
+	// Run becomes the last run of the session's job.
+	Run RunEnd
 }
 
 // Fields lists the command.
@@ -122,6 +124,8 @@ func (l *Logout) Fields(c *record.Coder) {
 	record.Bool(c, 6, &l.BarsLogin)
 	c.Since(6)
 	record.Bool(c, 10, &l.StaysArmed)
+	c.Since(LastRunLevel)
+	record.Nested(c, 20, &l.Run)
 }
 
 // Expire declares that a node has failed: its locks are retained and its fence is wanted.

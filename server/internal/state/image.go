@@ -54,6 +54,8 @@ type Image struct {
 	ClusterLease uint32
 	// Booted is never set below level 6.
 	Booted ClusterBoot
+	// LastRuns is empty below level 7.
+	LastRuns []LastRun
 }
 
 // UpgradeField is the number of the field Upgrade, which every version must find.
@@ -86,6 +88,8 @@ func (img *Image) Fields(c *record.Coder) {
 	record.Uint(c, 25, &img.ClusterLease)
 	c.Since(bootLevel)
 	record.Nested(c, 30, &img.Booted)
+	c.Since(LastRunLevel)
+	record.List(c, 40, &img.LastRuns)
 	record.Nested(c, 1000, &img.Next)
 }
 
@@ -120,6 +124,7 @@ func (s *State) Image() Image {
 		Upgrade: s.upgrade, Events: slices.Clone(s.Events()), Next: s.next, Migrated: s.members.Migrated(), ClusterLease: s.lease, Booted: s.booted,
 		Counters: s.locks.Counters(), LastSession: s.members.LastSession(), LastEntry: s.retained.Last(),
 		Nodes: s.members.Nodes(), Retained: s.retained.All(), Journals: s.journals.Spaces(), Views: s.views.All(), Ended: s.locks.Ended(),
+		LastRuns: s.LastRuns(),
 	}
 	for sp := range s.locks.Spaces(0) {
 		img.Spaces = append(img.Spaces, *sp)
@@ -164,6 +169,9 @@ func FromImage(img Image, resources iter.Seq[*lock.ResourceState]) (*State, erro
 		return nil, err
 	}
 
+	if err := s.runs.restore(img.LastRuns); err != nil {
+		return nil, err
+	}
 	if err := s.retained.Restore(img.Retained, img.LastEntry); err != nil {
 		return nil, err
 	}

@@ -134,6 +134,7 @@ func (s *State) noteLostJobs(sessions []uint64, by, why string) {
 	for _, number := range sessions {
 		x, _ := s.members.Session(number)
 		if j, ok := s.jobOf(&x); ok {
+			s.noteLostRun(&x, &j, why)
 			text := why + mayBeUnfinished + "; process " + j.Process
 			lost = append(lost, Event{Kind: JobLost, NodeID: j.NodeID, Lockspace: j.Lockspace, Lock: j.Lock, By: by, Text: text})
 		}

@@ -39,6 +39,7 @@ type State struct {
 	configs  []Configuration // see Configurations
 	upgrade  Upgrade
 	next     Next
+	runs     lastRuns
 	events   []Event // the newest, see Events
 	noted    []Event // of the command that is being applied
 	digest   uint64  // over everything that was ever answered, and the totals then
@@ -65,6 +66,7 @@ func (s *State) Clone() *State {
 	c.doubt.Originals = slices.Clone(s.doubt.Originals)
 	c.doubt.Ahead = slices.Clone(s.doubt.Ahead)
 	c.doubt.Gaps = slices.Clone(s.doubt.Gaps)
+	c.runs = s.runs.clone()
 	c.members = s.members.Clone()
 	entries := s.retained.Clone()
 	c.retained = &entries

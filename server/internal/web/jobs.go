@@ -1,6 +1,12 @@
 package web
 
 import (
+	"net/http"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
 	"lock_gulmd/server/internal/master"
 	"lock_gulmd/server/internal/state"
 	"lock_gulmd/server/internal/state/lock"
@@ -56,4 +62,24 @@ func (r *reader) readJobs(hasFinished func(*state.Job) bool) {
 // hasFinished reports whether only a minimum hold keeps the lock of a job. Node daemons tell only the master.
 func hasFinished(t *master.Term, j *state.Job) bool {
 	return t.Expiry.LastReport(j.Daemon).Keepers[j.Session].HoldUntilMs != 0
+}
+
+// retiredAge is after how long without a run a job has no metric, so that its alert ends. A monthly job keeps it.
+const retiredAge = 35 * 24 * time.Hour
+
+// JobMetrics serves the metric that names locks, which only Viewers may see.
+func (m *Monitor) JobMetrics(w http.ResponseWriter, request *http.Request) {
+	lastSuccess := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "gulm_job_last_success_timestamp_seconds", Help: "When a job with a minimum hold last succeeded, 0 for never.",
+	}, []string{"lockspace", "lock"})
+	var runs []state.LastRun
+	m.cfg.Machine.View(func(s *state.State) { runs = s.LastRuns() })
+	for _, r := range runs {
+		if r.Regular && !r.Service && time.Since(time.UnixMilli(r.Ended())) < retiredAge {
+			lastSuccess.WithLabelValues(r.Lockspace, r.Lock).Set(seconds(r.LastSuccess))
+		}
+	}
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(lastSuccess)
+	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(w, request)
 }

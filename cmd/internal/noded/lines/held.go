@@ -6,10 +6,14 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"strconv"
+
+	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client/joblock"
 	"lock_gulmd/cmd/internal/line"
 	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
 	"lock_gulmd/proto/timing"
@@ -88,8 +92,12 @@ func (c *connection) end(ctx context.Context, word, id, reason string) error {
 	return nil
 }
 
-func (c *connection) await(ctx context.Context, id string) string {
+// await serves the parent of a command. status is the command's wait status in decimal, or "".
+func (c *connection) await(ctx context.Context, id, status string) string {
 	if r := c.granted(id); r != nil && c.mayRead(r) {
+		if n, err := strconv.ParseUint(status, 10, 16); err == nil && !c.programs.IsAtWork(r) {
+			c.programs.NoteExit(r, proc.NewExit(unix.WaitStatus(n)))
+		}
 		if advice := c.programs.AwaitRelease(ctx, r); advice != "" {
 			return line.Answer(line.Kept, advice)
 		}

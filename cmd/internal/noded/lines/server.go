@@ -224,8 +224,8 @@ func (c *connection) answer(ctx context.Context, request received) error {
 		return c.say(c.check(id))
 	case (word == line.Release || word == line.Cancel) && id != "":
 		return c.say(line.Result(c.end(ctx, word, id, strings.Join(words[min(2, len(words)):], " "))))
-	case word == line.Await && len(words) == 2:
-		return c.say(c.await(ctx, id))
+	case word == line.Await && id != "" && len(words) <= 3:
+		return c.say(c.await(ctx, id, strings.Join(words[min(2, len(words)):], "")))
 	}
 	return c.say(line.Answer(line.Error, "unknown request: want lock FLAGS, check ID, release ID or cancel ID"))
 }

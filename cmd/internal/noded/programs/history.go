@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/joblock"
+	"lock_gulmd/cmd/internal/noded/joblife"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/proc"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -22,7 +23,12 @@ type history struct {
 	Run *run `json:"run,omitempty"`
 	// Closed: the session is about to end, and has had its line.
 	Closed bool `json:"closed,omitempty"`
+	// Finished is what the servers get of it from then on, nil for a run without a lock.
+	Finished *gulmv1.FinishedRun `json:"finished,omitempty"`
 }
+
+// parentPatience is how long a logout waits for the parent of a command to tell its exit status.
+const parentPatience = time.Second
 
 // run is a gulmv1.Run as it is stored. It is replaced, and never changed.
 type run struct {
@@ -91,10 +97,60 @@ func (p *Programs) noteResult(r *Record, told *gulmv1.Run) {
 	p.noteRun(r, told)
 }
 
-func (p *Programs) noteExit(r *Record, exit proc.Exit) {
+// NoteExit takes the end of a program from the kernel or from its parent, whichever knows it first.
+func (p *Programs) NoteExit(r *Record, exit proc.Exit) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	r.exit = exit
+	r.exit = cmp.Or(r.exit, exit)
+}
+
+// awaitParent waits for the exit status of a command whose parent is gulm_tool. Before Linux 6.15, only that is sure to learn it.
+func (p *Programs) awaitParent(r *Record) {
+	isDue := func() bool {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		hasParent := r.Request.ID != "" && r.Terms.Exec.Launcher != "" && (r.Terms.Until != 0 || r.Grant.Lease != 0)
+		return hasParent && r.exit == "" && r.Ending.Reason == 0 && !r.LoggedOut && !r.History.Closed
+	}
+	for began := time.Now(); isDue() && time.Since(began) < parentPatience; {
+		if !p.Pause(2 * time.Millisecond) {
+			return
+		}
+	}
+}
+
+// FinishedRun returns the result for the logout of a session, nil for none.
+func (p *Programs) FinishedRun(r *Record) *gulmv1.FinishedRun {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return r.History.Finished
+}
+
+// noteFinished sets history.Finished, given what resultOf has returned.
+func (p *Programs) noteFinished(r *Record, x run, result, reason string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f := &gulmv1.FinishedRun{
+		Outcome: gulmv1.JobOutcome_JOB_OUTCOME_FAILED, Detail: cmp.Or(reason, result), DurationMs: (p.kernel.Uptime() - x.Since).Milliseconds(),
+		Timed: r.Terms.Until != 0, Scheduled: r.Hold.For != 0,
+	}
+	switch result {
+	case "skipped":
+		return
+	case "unknown":
+		f.Outcome, f.Detail = gulmv1.JobOutcome_JOB_OUTCOME_UNKNOWN, ""
+	case "released", "exit 0":
+		f.Outcome, f.Detail = gulmv1.JobOutcome_JOB_OUTCOME_SUCCEEDED, ""
+	case "signal SIGTERM", "exit 143":
+		f.Outcome = gulmv1.JobOutcome_JOB_OUTCOME_STOPPED
+	case "killed":
+		if r.Ending.Reason == joblife.ByOperator || r.Ending.Reason == joblife.ShuttingDown {
+			f.Outcome = gulmv1.JobOutcome_JOB_OUTCOME_STOPPED
+		}
+	}
+	if x.Token != 0 {
+		r.History.Finished = f
+	}
 }
 
 // closeHistory logs the run of a session that is about to end. After save, the next process of the daemon does not log it again.
@@ -127,6 +183,7 @@ func (p *Programs) logRun(r *Record, x run) {
 		attrs = append(attrs, "dur", (p.kernel.Uptime() - x.Since).Round(time.Millisecond))
 	}
 	result, reason := p.resultOf(r, x)
+	p.noteFinished(r, x, result, reason)
 	attrs = append(attrs, "result", result)
 	if reason != "" {
 		attrs = append(attrs, "reason", reason)

@@ -70,7 +70,7 @@ func (p *Programs) awaitExit(ctx context.Context, r *Record) (note string, ended
 		exit, err := p.kernel.AwaitEnd(ctx, r.process())
 		release()
 		if err == nil {
-			p.noteExit(r, exit)
+			p.NoteExit(r, exit)
 			note, err = jobs.ReadNote(p.dir, r.LoginID)
 		}
 		if err == nil || ctx.Err() != nil {
@@ -91,6 +91,7 @@ func (p *Programs) end(r *Record) {
 	r.stderr = nil
 	p.mu.Unlock()
 	p.reportGuardsKill(r)
+	p.awaitParent(r)
 	r.due.Store(true)
 	r.finished.Store(p.hasHold(r))
 	// The record is saved only if it stays for a while, since the next holder waits for the logout.

@@ -416,3 +416,13 @@ func (c *Cluster) writeConfig(t testing.TB) string {
 	}
 	return dir
 }
+
+// Jobs implements gulmv1.AdminServiceServer, with one job whose last run has failed.
+func (s *Server) Jobs(context.Context, *gulmv1.JobsRequest) (*gulmv1.JobsReply, error) {
+	if _, err := s.answer("Jobs"); err != nil {
+		return nil, err
+	}
+	return &gulmv1.JobsReply{Jobs: []*gulmv1.JobInfo{{Lockspace: "jobs", Name: "report", MinHold: true, LastRun: &gulmv1.LastRun{
+		Node: "fs01", StartedMs: 1_700_000_000_000, DurationMs: 242_000, Outcome: gulmv1.JobOutcome_JOB_OUTCOME_FAILED, Detail: "exit 3", Failures: 1,
+	}}}}, nil
+}

@@ -2,7 +2,7 @@
 
 import {add} from './dom.js';
 import {claim, command, count, doing, joined, lasting, link, moment, nodeLink, paged, quiet, small, total} from './parts.js';
-import {droppedJobs, nodeState} from './tables.js';
+import {droppedJobs, lastRun, lastSuccess, nodeState} from './tables.js';
 
 export const title = (text, kind) => add('h2', {id: 'detail-title', class: kind}, text);
 
@@ -13,22 +13,21 @@ function list(name, items, heading, draw, tag = 'ul') {
 
 const hit = h => add('li', {'data-key': h.panel}, link(h), small([h.lockspace || 'node', h.note].filter(Boolean).join(', ')));
 
-const pastRuns = () => [
-  quiet('The console has no record of runs that have finished or were skipped. Each node logs its own:'),
-  command("journalctl -u gulm_noded -g 'run has ended'")];
+const keptRuns = () => quiet('The last run is kept only for a job with --min-hold, --max-time or --announce.');
 
 function lock(l, jobs) {
   const unit = l.job ? 'job' : 'request';
   const step = c => add('li', {'data-key': c.panel}, c.node ? [nodeLink(c.node), ' holds '] : null, link(c), ' ', joined(c.note, lasting(c.since_ms)));
   return [
     title(l.name, 'name'), quiet('in lockspace ', l.lockspace),
+    l.last_run ? [add('h3', {}, 'Last run'), add('p', {}, lastRun(l.last_run)), add('p', {}, 'Last success: ', lastSuccess(l.last_run))] : null,
     l.job && l.chain.length < 2 ? null : list('chain', l.chain, () => 'Why it is not released', step, 'ol'),
     list('panel.held', l.held, n => `Held by ${count(n, l.job ? 'job' : 'holder')}`, claim) ?? add('h3', {}, 'No known holder'),
     list('panel.queue', l.queue, n => count(n, unit + ' waits', unit + 's wait'), claim) ?? add('h3', {}, `No ${unit} waits`),
     list('panel.history', l.history, () => 'Killed, ended or lost', e => moment(e.at_ms, false, 'The job on ', nodeLink(e.node), ' ', e.text)),
     l.job ? droppedJobs(jobs, 0) : null,
     command(l.command),
-    l.job ? pastRuns() : null];
+    l.job && !l.last_run ? keptRuns() : null];
 }
 
 function node(n, server) {
@@ -51,6 +50,6 @@ export const panel = a => a.lock ? lock(a.lock, a.jobs) : a.node ? node(a.node, 
 
 export function found({found: {hits, partial}}) {
   return [
-    hits.length ? paged('found', add('ul', {}, hits.map(hit))) : partial ? null : [add('p', {}, 'No job, lock, node or process has that name now.'), pastRuns()],
+    hits.length ? paged('found', add('ul', {}, hits.map(hit))) : partial ? null : [add('p', {}, 'No job, lock, node or process has that name now.'), keptRuns()],
     partial ? quiet('The search has not looked at all locks. It always finds a whole name.') : null];
 }

@@ -17,6 +17,11 @@ function jobRow(j) {
     waiting.length ? link(j, waiting) : '–'];
 }
 
+export const lastRun = r => [add('span', {class: r.failed ? 'poor' : undefined}, r.result), ' on ', nodeLink(r.node),
+  small(`started ${clock(r.started_ms, true)}` + (r.duration_ms ? `, ran for ${span(r.duration_ms)}` : ''))];
+export const lastSuccess = r => [r.last_success_ms ? clock(r.last_success_ms, true) : 'none', small(r.failures && count(r.failures, 'failure') + ' in a row')];
+const runRow = r => [r.panel, [link(r), small(r.lockspace)], lastRun(r), lastSuccess(r)];
+
 export function jobs({jobs: j, now_ms: now}) {
   const counts = joined(count(j.running, 'job runs', 'jobs run'), j.stopped && count(j.stopped, 'is stopped', 'are stopped'),
     j.waiting && count(j.waiting, 'waits', 'wait'), j.may_run && `${number(j.may_run)} may still run`);
@@ -25,6 +30,7 @@ export function jobs({jobs: j, now_ms: now}) {
     j.locks.length ? quiet(counts, '. Open a job to see who waits for it, and how to end it.') : j.unknown ? null : quiet('No job is running.'),
     j.unknown ? add('p', {class: 'poor'}, `Jobs on ${j.unknown} may still be running.`) : null,
     j.locks.length ? paged('jobs', table(['Job', 'Held by', 'Waiting'], j.locks.map(jobRow))) : null,
+    j.last_runs.length ? [add('h3', {}, 'Last runs'), paged('last_runs', table(['Job', 'Last run', 'Last success'], j.last_runs.map(runRow)))] : null,
     j.killed.length ? [add('h3', {}, 'Killed, ended or lost in the last 24 hours'), paged('killed', add('ul', {}, j.killed.map(ending)))] : null,
     droppedJobs(j, now - DAY)];
 }

@@ -66,6 +66,11 @@ func (m *Model) Status(scope Scope) *gulmv1.StatusReply {
 	if !scope.Brief {
 		m.addCluster(t, reply)
 	}
+	if !scope.Brief && !scope.LeasesOnly {
+		var failing []*gulmv1.Wait
+		m.cfg.Machine.View(func(st *state.State) { reply.FailedJobs, failing = failedJobs(st) })
+		reply.Waits = append(reply.Waits, failing...)
+	}
 	for _, w := range m.serverWaits(s) {
 		if !scope.Brief || w.GetServer() == m.cfg.Server {
 			reply.Waits = append(reply.Waits, w)

@@ -31,7 +31,7 @@ With --json, prints one object with the keys
   cluster state problems notices quorate master view quorum disagreements servers nodes
   pending_fences waiting_for breaker faulty_fences ending_certificates kernel_lockspaces counters
   locks unused_locks waiters resources lockspaces sessions ranges range_waiters range_files
-  waits in_doubt dirty_journals cluster_lease_ms killed_job_nodes
+  waits in_doubt dirty_journals cluster_lease_ms killed_job_nodes failed_jobs
 Durations (..._ms) are in milliseconds; timestamps (since_ms, wanted_ms, settled_ms, start_ms) are
 milliseconds since the Unix epoch. "view" is the server that supplied everything except "servers".
 

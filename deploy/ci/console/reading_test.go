@@ -55,7 +55,7 @@ func TestConsole_FindsWhatThePageShows(t *testing.T) {
 		{`" lead"`, `^" lead" jobs`},
 		{`"new\nline"`, `^"new.nline" jobs`},
 		{"front", "^web front"},
-		{"yesterday", "has that name now.* journalctl -u gulm_noded -g 'run has ended'"},
+		{"yesterday", "has that name now.* The last run is kept only"},
 		{"10.0.0.1", "^web front, announces 10.0.0.1:80"},
 	} {
 		b.search(x[0])

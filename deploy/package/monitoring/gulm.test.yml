@@ -289,6 +289,19 @@ tests:
             exp_annotations: {summary: "A job on vm1 was killed or lost its lock: lease", action: "gulm_tool events names the job; check whether it must run again"}
       - {eval_time: 66m, alertname: GulmJobKilled}
 
+  - name: a job alerts 26 hours after its last success, until the next one
+    interval: 1m
+    input_series:
+      - {series: 'gulm_job_last_success_timestamp_seconds{cluster="c",lockspace="jobs",lock="backup",instance="lk1"}', values: '60x1640 98400x60'}
+    alert_rule_test:
+      - {eval_time: 26h, alertname: GulmJobHasNotSucceeded}
+      - eval_time: 27h
+        alertname: GulmJobHasNotSucceeded
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, lockspace: jobs, lock: backup}
+            exp_annotations: {summary: "Job backup in jobs has had no success in 26 hours", action: "gulm_tool jobs shows its last run"}
+      - {eval_time: 28h, alertname: GulmJobHasNotSucceeded}
+
   - name: a hung job alerts through a failover; leaders, services, their standbys and a finished job that the new master counts at first do not
     interval: 1m
     input_series:

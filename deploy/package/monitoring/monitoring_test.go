@@ -44,7 +44,7 @@ var metricUse = regexp.MustCompile(`\b(gulm_[a-z_]+)(\{[^}]*\})?`)
 // is selected by.
 func TestNames(t *testing.T) {
 	known := exported(t)
-	if len(known) != 56 {
+	if len(known) != 57 {
 		t.Errorf("%d metrics are exported", len(known))
 	}
 	used := map[string]bool{}

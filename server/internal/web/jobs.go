@@ -16,6 +16,7 @@ import (
 var (
 	jobsRunning = gauge("jobs_running", "Jobs that hold their lock and have not finished. Master only.", "lockspace", "wait")
 	jobOldest   = gauge("job_oldest_timestamp_seconds", "When the oldest running job got its lock. Master only.", "lockspace", "wait")
+	jobSuccess  = gauge("job_last_success_timestamp_seconds", "When a job with a minimum hold last succeeded, 0 for never.", "lockspace", "lock")
 	jobKilled   = gauge("job_killed_timestamp_seconds", "Time of the newest event job_killed or job_lost. Absent without one.", "node", "reason")
 )
 
@@ -69,17 +70,15 @@ const retiredAge = 35 * 24 * time.Hour
 
 // JobMetrics serves the metric that names locks, which only Viewers may see.
 func (m *Monitor) JobMetrics(w http.ResponseWriter, request *http.Request) {
-	lastSuccess := prometheus.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "gulm_job_last_success_timestamp_seconds", Help: "When a job with a minimum hold last succeeded, 0 for never.",
-	}, []string{"lockspace", "lock"})
 	var runs []state.LastRun
 	m.cfg.Machine.View(func(s *state.State) { runs = s.LastRuns() })
-	for _, r := range runs {
-		if r.Regular && !r.Service && time.Since(time.UnixMilli(r.Ended())) < retiredAge {
-			lastSuccess.WithLabelValues(r.Lockspace, r.Lock).Set(seconds(r.LastSuccess))
-		}
-	}
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(lastSuccess)
+	registry.MustRegister(prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {
+		for _, r := range runs {
+			if r.Regular && !r.Service && time.Since(time.UnixMilli(r.Ended())) < retiredAge {
+				out <- prometheus.MustNewConstMetric(jobSuccess, prometheus.GaugeValue, seconds(r.LastSuccess), r.Lockspace, r.Lock)
+			}
+		}
+	}))
 	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(w, request)
 }

@@ -53,7 +53,7 @@ var (
 	lockOldest  = gauge("lock_wait_oldest_timestamp_seconds", "When the oldest of these requests was made.", "lockspace", "blocked_by")
 	stateGauges = []*prometheus.Desc{
 		locks, locksLimit, locksLimitUsed, sessions, sessionsLimit, nodeState, nodeLocks, nodeProbes, fencePending, methodReady, fencingPaused, journals,
-		journalDirty, lockWaits, lockOldest, jobsRunning, jobOldest, jobKilled, resources, resourcesLimit, lockspaces, lockspacesLimit, holds,
+		journalDirty, lockWaits, lockOldest, jobsRunning, jobOldest, jobSuccess, jobKilled, resources, resourcesLimit, lockspaces, lockspacesLimit, holds,
 	}
 )
 

@@ -292,15 +292,15 @@ tests:
   - name: a job alerts 26 hours after its last success, until the next one
     interval: 1m
     input_series:
-      - {series: 'gulm_job_last_success_timestamp_seconds{cluster="c",lockspace="jobs",lock="backup",instance="lk1"}', values: '60x1640 98400x60'}
+      - {series: 'gulm_job_last_success_timestamp_seconds{cluster="c",lockspace="jobs",lock="backup",instance="lk1"}', values: '-93000x20 1200x10'}
     alert_rule_test:
-      - {eval_time: 26h, alertname: GulmJobHasNotSucceeded}
-      - eval_time: 27h
+      - {eval_time: 9m, alertname: GulmJobHasNotSucceeded}
+      - eval_time: 18m
         alertname: GulmJobHasNotSucceeded
         exp_alerts:
           - exp_labels: {severity: warning, cluster: c, lockspace: jobs, lock: backup}
             exp_annotations: {summary: "Job backup in jobs has had no success in 26 hours", action: "gulm_tool jobs shows its last run"}
-      - {eval_time: 28h, alertname: GulmJobHasNotSucceeded}
+      - {eval_time: 25m, alertname: GulmJobHasNotSucceeded}
 
   - name: a hung job alerts through a failover; leaders, services, their standbys and a finished job that the new master counts at first do not
     interval: 1m

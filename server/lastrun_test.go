@@ -5,6 +5,7 @@ package server_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/server/internal/state"
@@ -29,7 +30,7 @@ func TestLastRun_SurvivesAFailoverAndIsFoundByName(t *testing.T) {
 		run("plain", &gulmv1.FinishedRun{Outcome: gulmv1.JobOutcome_JOB_OUTCOME_FAILED})
 		w.KillServer(w.Master())
 
-		master := w.Master()
+		master := w.AwaitMaster(time.Minute)
 		w.view(master, func(s *state.State) {
 			if got := s.LastRuns(); len(got) != 1 || got[0].Detail != "exit 3" || got[0].Failures != 1 || got[0].LastSuccess == 0 {
 				t.Errorf("last runs: %+v", got)

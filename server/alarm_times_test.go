@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"lock_gulmd/client/daemon"
+	"lock_gulmd/client"
 	"lock_gulmd/server/diagnosis"
 	"lock_gulmd/server/gulmtest"
 )
@@ -76,7 +76,7 @@ func TestAlarmTime_NodeOfALargeCluster(t *testing.T) {
 	const machines, servers = 90, 3
 	bubble(t, gulmtest.ClusterOptions{Nodes: machines - servers}, func(t *testing.T, w *world) {
 		var dials atomic.Int32
-		w.boot("n1", func(c *daemon.Config) {
+		w.boot("n1", func(c *client.Config) {
 			dial := c.Dialer
 			c.Dialer = func(ctx context.Context, address string) (net.Conn, error) {
 				dials.Add(1)

@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"time"
 
+	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/route"
 	"lock_gulmd/client/internal/stream"
 	"lock_gulmd/proto/gulmerr"
 )
 
 // ErrLeaseExpired is client.ErrLeaseExpired.
-var ErrLeaseExpired = errors.New("the lease has run out: no lock server has answered in time")
+var ErrLeaseExpired = core.ErrLeaseExpired
 
 // StartsOver reports whether a job that has not begun should ask again in a new session, because its session or its lease is over.
 func StartsOver(err error) bool { return stream.EndsSession(err) || errors.Is(err, ErrLeaseExpired) }

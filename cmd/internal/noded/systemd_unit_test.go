@@ -120,6 +120,15 @@ func TestUnit_KeepsTheLockUntilItsLastHookHasEnded(t *testing.T) {
 	}
 }
 
+func TestUnit_StopOnRequestIsNoSuccess(t *testing.T) {
+	f, n := newUnitNode(t, "")
+	n.finishStop()
+	rival := n.startWithRival()
+	n.does("stop", template)
+	rival.reads(t, "held")
+	f.eventually("the line of the run", n.logged(n.daemonLog, "signal SIGTERM"))
+}
+
 func TestUnit_KeepsTheLockWhileSystemdDoesNotAnswer(t *testing.T) {
 	f, n := newUnitNode(t, "")
 	n.finishStop()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os/signal"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -49,7 +50,18 @@ func (j *Job) runUnit(ctx context.Context, args []string) error {
 	wanted, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP)
 	defer stop()
 	tell(fmt.Sprintf("running %s with token %d", u, g.Token))
-	return j.supervise(wanted, u)
+	err = j.supervise(wanted, u)
+
+	// Before Linux 6.15 the daemon cannot learn the exit status, and on any kernel a stop on request is no success.
+	const exitShift = 8
+	status := 0
+	if err != nil {
+		status = ExitUnitFailed << exitShift
+	} else if wanted.Err() != nil {
+		status = int(syscall.SIGTERM)
+	}
+	_, _ = j.daemon.Ask(releasePatience, line.Await, g.ID, strconv.Itoa(status)) // else the result may be unknown
+	return err
 }
 
 // supervise returns when the unit is down, with an error if it has failed.

@@ -93,11 +93,15 @@ func (c *connection) end(ctx context.Context, word, id, reason string) error {
 	return nil
 }
 
-// await serves the parent of a command. status is the command's wait status in decimal, or "".
+// await serves the parent of a command, and the process of a unit that is about to exit. status is a wait status in decimal, or "".
 func (c *connection) await(ctx context.Context, id, status string) string {
 	if r := c.granted(id); r != nil && c.mayRead(r) {
-		if n, err := strconv.ParseUint(status, 10, 16); err == nil && !c.programs.IsAtWork(r) {
+		isOwn := r.Caller().Process == c.caller.Process
+		if n, err := strconv.ParseUint(status, 10, 16); err == nil && (isOwn || !c.programs.IsAtWork(r)) {
 			c.programs.NoteExit(r, proc.NewExit(unix.WaitStatus(n)))
+		}
+		if isOwn {
+			return line.Released
 		}
 		if advice := c.programs.AwaitRelease(ctx, r); advice != "" {
 			return line.Answer(line.Kept, advice)

@@ -149,6 +149,8 @@ type Config struct {
 	run *gulmv1.Run
 	// first is LoginRequest.first.
 	first []*gulmv1.Request
+	// nested is LoginRequest.nested.
+	nested bool
 }
 
 // JoinOptions has the settings for Node.Join. The zero value joins or creates a lockspace with the
@@ -264,7 +266,7 @@ func (c *Config) route() *route.Config { return new(c.core().Config) }
 // application returns the settings for a login through the node daemon.
 func (c *Config) application() job.Application {
 	return job.Application{SinceBoot: c.SinceBoot, AwaitsDaemon: c.stands, Request: &gulmv1.LoginRequest{
-		Process: c.Process, Locked: c.Locked, Job: c.job, Run: c.run, First: c.first,
+		Process: c.Process, Locked: c.Locked, Job: c.job, Run: c.run, First: c.first, Nested: c.nested,
 		Program: &gulmv1.Program{OnEnd: gulmv1.ProgramEnd(c.OnEnd), LeaseMs: c.Lease.Milliseconds()},
 	}}
 }

@@ -7,10 +7,12 @@ import (
 	"slices"
 	"time"
 
+	"lock_gulmd/client/internal/job"
 	"lock_gulmd/client/internal/locks"
 	"lock_gulmd/client/joblock"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/names"
 )
 
@@ -144,10 +146,16 @@ func (r *run) lock(ctx context.Context, name string) (*admission, error) {
 	}
 	r.config.job, r.config.run, r.config.first = r.JobWait(), r.Run(), r.first(ctx)
 	r.config.stands, r.config.election = r.Stands, election{r.Lockspace, name, r.Announced}
+	r.config.nested = len(locksFrom(ctx)) > 0
 	login, cancel := r.AnswerContext(ctx)
 	defer cancel()
 	for {
 		n, err := Dial(login, r.config)
+		if r.isDrained(err) {
+			if err = r.AwaitResume(ctx); err == nil {
+				continue
+			}
+		}
 		if err != nil {
 			return nil, r.Wrap(err)
 		}
@@ -159,6 +167,12 @@ func (r *run) lock(ctx context.Context, name string) (*admission, error) {
 			return nil, fmt.Errorf("%w: %w", context.Cause(login), err)
 		}
 	}
+}
+
+// isDrained reports whether a login has failed for a drain of the node, whose daemon may be stopped.
+func (r *run) isDrained(login error) bool {
+	isAway := errors.Is(login, ErrUnavailable) && len(r.config.Servers) == 0
+	return errors.Is(login, ErrTryFailed) || isAway && host.IsDrained(job.FindSocket(r.config.Socket))
 }
 
 // first returns the requests that the login carries: those that Join and the first attempt for the lock are going to make.

@@ -236,6 +236,7 @@ var allowed = map[string][]role{
 	"/gulm.v1.AdminService/Shutdown":         {asAdmin},
 	"/gulm.v1.AdminService/ForceExpire":      {asAdmin},
 	"/gulm.v1.AdminService/DropValues":       {asAdmin},
+	"/gulm.v1.AdminService/DrainNode":        {asAdmin},
 	"/gulm.v1.AdminService/EndJob":           {asAdmin},
 	"/gulm.v1.AdminService/EndHold":          {asAdmin},
 	"/gulm.v1.AdminService/AcknowledgeFence": {asAdmin},

@@ -27,6 +27,8 @@ type Config struct {
 	// sessions for which the daemon has recorded that.
 	OnEndJob func(*gulmv1.EndOrder)
 	Ending   func() []uint64
+	// Drained reports whether the node starts no jobs. If it is set, OnEndJob also gets the orders that change that.
+	Drained func() bool
 	// OnShed is called with each client.EventShed, and does not wait. A kernel that has fewer locks than
 	// above may keep them.
 	OnShed func(above uint64)

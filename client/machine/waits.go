@@ -86,6 +86,9 @@ func (l *Login) addReports(beat *gulmv1.SessionRequest, now time.Time) {
 	if ending := l.cfg.Ending; ending != nil {
 		beat.EndsJobs, beat.Ending = true, ending()
 	}
+	if drained := l.cfg.Drained; drained != nil {
+		beat.Drained = new(drained())
+	}
 	var first live.Wait
 	if alarm := l.guard.Alarm(); alarm.Err != nil {
 		first = live.Wait{Kind: string(WaitWatchdog), Text: alarm.Err.Error(), Since: alarm.Since}

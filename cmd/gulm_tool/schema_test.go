@@ -70,6 +70,8 @@ var outputs = []struct {
 	{"locks", locks.JSON{}, "locks"},
 	{"lockspaces", lockspacesJSON{}, "lockspaces"},
 	{"node add", config.NodeAddedJSON{}, "node add fs08 127.0.0.28 --fence people --yes"},
+	{"node drain", config.DrainedJSON{}, "node drain fs01"},
+	{"node resume", config.DrainedJSON{}, "node resume fs01"},
 	{"node rename", config.ChangesJSON{}, "node rename fs08 fs09 --yes"},
 	{"node remove", config.ChangesJSON{}, "node remove fs09 --yes"},
 	{"node forget", config.ChangesJSON{}, "node forget web-17 --yes"},

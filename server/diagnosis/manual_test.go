@@ -124,7 +124,7 @@ func describeNotices(t *testing.T) string {
 	}
 	status := &gulmv1.StatusReply{
 		Nodes: []*gulmv1.Node{
-			{Name: "NODES", Address: "192.0.2.1", State: gulmv1.NodeState_NODE_STATE_LOGGED_OUT, Incarnation: 1, OldGfs2: true},
+			{Name: "NODES", Address: "192.0.2.1", State: gulmv1.NodeState_NODE_STATE_LOGGED_OUT, Incarnation: 1, OldGfs2: true, Drained: true},
 			{Name: "NODES", Address: "192.0.2.1", State: gulmv1.NodeState_NODE_STATE_LOGGED_OUT},
 			{Name: "NODES", State: gulmv1.NodeState_NODE_STATE_LOGGED_IN, ConnectionsUntested: true, DaemonDeparture: gulmv1.Departure_DEPARTURE_LOGGED_OUT},
 		},

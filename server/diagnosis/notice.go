@@ -26,6 +26,7 @@ const (
 	noticeOldGFS2       = "gfs2_rename_can_crash"
 	noticeUntested      = "connections_untested"
 	noticeNoDaemon      = "daemon_logged_out"
+	noticeDrained       = "node_drained"
 	noticeUnknownLegs   = "legs_unknown"
 
 	noticeDeviceUnreachable = "fence_device_unreachable"
@@ -36,7 +37,7 @@ const (
 func NoticeKinds() []string {
 	return []string{
 		noticeLoggedOut, noticeNeverLoggedIn, noticeConfiguration, noticeDeviceUnreachable, noticeDeviceUnknown, noticeJobKilled, noticeOldGFS2,
-		noticeUntested, noticeNoDaemon, noticeUnknownLegs,
+		noticeUntested, noticeNoDaemon, noticeUnknownLegs, noticeDrained,
 	}
 }
 
@@ -53,6 +54,9 @@ func (c *Cluster) Notices() []Notice {
 	if names := c.stoppedDaemons(); len(names) > 0 {
 		all = append(all, Notice{noticeNoDaemon, "Nodes whose daemon has logged out while applications stay logged in: " + list(names, "and") + ".", names})
 	}
+	if names := c.nodesWith((*gulmv1.Node).GetDrained); len(names) > 0 {
+		all = append(all, Notice{noticeDrained, "Nodes that are drained, and start no jobs until gulm_tool node resume: " + list(names, "and") + ".", names})
+	}
 	if names := c.untestedNodes(); len(names) > 0 {
 		text := "It is unknown whether " + list(names, "and") + " can open the new connections that a failover needs: upgrade the node daemons and applications."
 		all = append(all, Notice{noticeUntested, text, names})
@@ -61,7 +65,7 @@ func (c *Cluster) Notices() []Notice {
 		text := "In the last hour, jobs were killed or lost their locks on " + list(names, "and") + ": the console and gulm_tool events name them."
 		all = append(all, Notice{noticeJobKilled, text, names})
 	}
-	if names := c.oldGFS2Nodes(); len(names) > 0 {
+	if names := c.nodesWith((*gulmv1.Node).GetOldGfs2); len(names) > 0 {
 		text := "GFS2 is mounted on " + list(names, "and") + " with a kernel that a rename can crash: the manual's filesystems.md names one that passes."
 		all = append(all, Notice{noticeOldGFS2, text, names})
 	}
@@ -82,9 +86,9 @@ func (c *Cluster) stoppedDaemons() (names []string) {
 	return names
 }
 
-func (c *Cluster) oldGFS2Nodes() (names []string) {
+func (c *Cluster) nodesWith(has func(*gulmv1.Node) bool) (names []string) {
 	for _, n := range c.Best.GetNodes() {
-		if n.GetOldGfs2() {
+		if has(n) {
 			names = append(names, n.GetName())
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"strings"
 	"time"
 
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/names"
 	"lock_gulmd/proto/text"
 	"lock_gulmd/proto/timing"
@@ -88,6 +89,9 @@ func (c *Client) Take(ctx context.Context, o *Options, onWait func(why string), 
 		_, _ = c.Ask(timing.JobAnswer, Cancel, id)
 	}
 	f := AsFailure(err)
+	if ctx.Err() == nil && asking.Err() != nil && host.IsDrained(c.Socket) { // the daemon would have said the same
+		f = &Failure{Status: o.ConflictStatus, Reason: "this node is drained", Advice: DrainAdvice, IsSilent: o.Quiet}
+	}
 	f.Reason = fmt.Sprintf("lock %q in lockspace %q: %s", o.Lock, o.Lockspace, f.Reason)
 	return nil, f
 }
@@ -175,6 +179,9 @@ func (c *Client) ask(ctx context.Context, request string, onWait func(string)) (
 func (c *Client) explainDial(err error) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return &Failure{Status: StatusFailed, Reason: fmt.Sprintf("this user may not use %s: add it to the group of the socket", c.Socket), Advice: SocketAdvice}
+	}
+	if host.IsDrained(c.Socket) {
+		return err
 	}
 	for _, trace := range []string{"proof", "login", "ended"} {
 		if _, missing := os.Stat(c.Path(trace)); !errors.Is(missing, fs.ErrNotExist) {

@@ -40,6 +40,9 @@ func (f *forwarder) Admit(ctx context.Context, req *gulmv1.LoginRequest, asked p
 	if len(req.GetLoginId()) != programs.LoginIDBytes {
 		return nil, gulmerr.New(gulmerr.ErrInvalid, "login_id has %d bytes, want 16", len(req.GetLoginId()))
 	}
+	if err := f.admitDuringDrain(c, req, asked); err != nil {
+		return nil, err
+	}
 	if err := f.paceSession(ctx, 2); err != nil { // also for the logout, which must not wait
 		return nil, err
 	}

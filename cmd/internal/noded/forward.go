@@ -38,6 +38,7 @@ type forwarder struct {
 	// share is how many programs one user may have.
 	share int
 	quota *proc.Ledger
+	drain drain
 	// feedsIdle: see Settings.WatchdogFeedIdle.
 	feedsIdle bool
 	log       *slog.Logger

@@ -308,7 +308,7 @@ func (d *nodeDaemon) config() client.Config {
 	own := client.Internal().Daemon(&cfg)
 	*own = nodelogin.Config{
 		RunDir: s.RunDir, Programs: d.programs.Sessions, OnKernelLocks: d.listKernelLocks, OnShed: d.shedKernelLocks,
-		OnExpired: d.programs.KillAllJobs, OnEndJob: d.programs.EndJob, Ending: d.programs.Ending,
+		OnExpired: d.programs.KillAllJobs, OnEndJob: d.obey, Ending: d.programs.Ending, Drained: d.forwarder.drain.isOn.Load,
 		Watchdog: s.watchdog(), ShutsDown: func() bool { return d.stop == stopForShutdown },
 	}
 	if d.forwarder.feedsIdle {
@@ -331,8 +331,8 @@ func (d *nodeDaemon) login(certificates service.Certificates, signals chan os.Si
 
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	// The default directory belongs to the machine's real daemon.
-	if trial := s.Development || s.simulatedBoot != ""; s.StateDir != "" && (!trial || s.StateDir != settings.KnownServersDir) {
+	d.recallDrain()
+	if s.stateDir() != "" {
 		ctx = transport.WithMemory(ctx, settings.OpenKnownServers(d.programs.Context(), s.StateDir, s.Cluster, s.Servers, d.log))
 	}
 	untilShutdown, shutDown := context.WithCancel(ctx)

@@ -15,6 +15,7 @@ import (
 	nodelogin "lock_gulmd/client/machine"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/settings"
+	"lock_gulmd/proto/host"
 )
 
 // SettingsFile has the settings, in the folder of --config.
@@ -42,7 +43,7 @@ type Settings struct {
 	Name        string
 	// RunDir is a folder that is emptied by a boot. The sockets are there.
 	RunDir string
-	// StateDir keeps the lock servers' addresses across reboots; empty for none.
+	// StateDir keeps the lock servers' addresses and a drain across reboots; empty for none.
 	StateDir string
 	// Group may use the socket node.sock.
 	Group string
@@ -89,7 +90,7 @@ func defaults() *Settings {
 	return &Settings{
 		RunDir: filepath.Dir(client.DefaultSocket), Group: "gulm", SessionsPerUser: 1024, WatchdogTimeout: nodelogin.DefaultWatchdogTimeout,
 		KernelDLM: true, PanicOnOops: true, FcntlTimeout: kerneldlm.DefaultFcntlTimeout, LogLevel: "info", LogFormat: "text",
-		StateDir: settings.KnownServersDir,
+		StateDir: host.NodeStateDir,
 	}
 }
 
@@ -148,6 +149,14 @@ func readSettings(flags *pflag.FlagSet) (*Settings, *settings.Loader) {
 		s.validate(l)
 	}
 	return s, l
+}
+
+// stateDir returns StateDir if this daemon may use it, or "". The default one belongs to the machine's real daemon.
+func (s *Settings) stateDir() string {
+	if isTrial := s.Development || s.simulatedBoot != ""; isTrial && s.StateDir == host.NodeStateDir {
+		return ""
+	}
+	return s.StateDir
 }
 
 // socketName returns the file name of the socket for a lockspace.

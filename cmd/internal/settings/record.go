@@ -11,9 +11,6 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
-// KnownServersDir is not the lock server's data directory, which may be another disk, and is emptied when that is replaced.
-const KnownServersDir = "/var/lib/gulm-node"
-
 // The scripts get the directory, and the content.
 const (
 	readScript  = `[ ! -f "$1/servers.json" ] || exec head -c 65536 "$1/servers.json"`

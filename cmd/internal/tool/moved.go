@@ -9,6 +9,7 @@ import (
 	"lock_gulmd/ccs"
 	"lock_gulmd/cmd/internal/settings"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
+	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/timing"
 	"lock_gulmd/proto/transport"
 )
@@ -19,7 +20,7 @@ const acceptedLimit = time.Second
 // Remembered returns what the node daemon with its settings in dir has recorded about the lock servers of a cluster.
 func Remembered(dir, cluster string) settings.KnownServersRecord {
 	var servers []string
-	stateDir := settings.KnownServersDir
+	stateDir := host.NodeStateDir
 	// The search for the node's certificate reports a faulty file.
 	_ = settings.Peek(filepath.Join(dir, nodeSettings), []settings.Key{{Name: "servers", To: &servers}, {Name: "state_dir", To: &stateDir}})
 	if len(servers) == 0 {

@@ -112,6 +112,62 @@ story_reboot() { # the check between two reboots waits for a node that is no loc
 	check "fenced machines" "" "$(fenced)"
 }
 
+# maintain HOST N runs a block of the maintenance of a node.
+maintain() { eval "$(blocks "$source/deploy/docs/maintenance.md" 'Maintain a node' "$2" | sed "s/lk2/$1/g")"; }
+
+# one_period HOST... makes cron due on these hosts, of which exactly one must run the job.
+one_period() {
+	local host before runs=()
+	before=$(wc -l <"$dir/power/periods")
+	for host; do
+		run_cron "$host" &
+		runs+=($!)
+	done
+	for host in "${runs[@]}"; do wait "$host"; done
+	check "runs in this period" $((before + 1)) "$(wc -l <"$dir/power/periods")"
+	check "mail from cron" "" "$(cat "$dir"/power/*.mail)"
+	eventually gulm_tool end-hold report
+}
+
+story_drain() { # the maintenance of three hosts moves a service at most twice, and no cron run fails or is missed
+	local host others
+	job_cluster fencing
+	: >"$dir/power/periods"
+	for host in "${hosts[@]}"; do
+		# shellcheck disable=SC2016 # for the job
+		printf '#!/bin/bash\necho "$HOSTNAME" >>/power/periods\n' | ssh "$host" 'cat >/usr/local/bin/report'
+		ssh "$host" "sed -i 's|gulm_tool run .*|& \|\| echo failed|' /etc/cron.d/report"
+	done
+	start_worker
+	check "first host of the service" vm1 "$active"
+
+	for host in "${hosts[@]}"; do
+		step "$host is maintained"
+		read -ra others <<<"${hosts[*]/$host/}"
+		maintain "$host" 1
+		shows "drained.*$host" gulm_tool status
+		one_period "${hosts[@]}"
+		maintain "$host" 2
+		one_period "${hosts[@]}"
+		shut_down "$host"
+		power on "$host"
+		eventually maintain "$host" 3
+		one_period "${hosts[@]}"
+		writes_on worker "${others[0]}|${others[1]}"
+		check "runs on the drained host" 0 "$(count "$host" tail -n 3 "$dir/power/periods")"
+		eventually maintain "$host" 4
+		one_worker
+	done
+	(($(runs worker) <= 3)) || die "the service has run $(runs worker) times"
+
+	step "the service moves to the last host in the queue"
+	host=$(gulm_tool locks worker | awk '$1 == "waiting" { host = $2 } END { print host }')
+	gulm_tool end-job --lockspace services --to "$host" worker
+	eventually writes_on worker "$host"
+	no_overlap
+	check "fenced machines" "" "$(fenced)"
+}
+
 # sleeps HOST prints the kinds of sleep that systemd carries out. logind starts the same targets.
 sleeps() {
 	local kind

@@ -1098,7 +1098,9 @@ type EndJobRequest struct {
 	Session uint64 `protobuf:"varint,6,opt,name=session,proto3" json:"session,omitempty"`
 	// All processes get SIGTERM at once, and SIGKILL 10 s later. Without it the command gets SIGTERM, the other processes get it when the
 	// command has exited, and SIGKILL follows after 90 s.
-	Now           bool `protobuf:"varint,7,opt,name=now,proto3" json:"now,omitempty"`
+	Now bool `protobuf:"varint,7,opt,name=now,proto3" json:"now,omitempty"`
+	// The node that is to get the lock. The jobs that wait before it ask again. WRONG_STATE unless it waits for the lock and answers.
+	To            string `protobuf:"bytes,400,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1182,6 +1184,153 @@ func (x *EndJobRequest) GetNow() bool {
 	return false
 }
 
+func (x *EndJobRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+type DrainNodeRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Node     string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Operator string                 `protobuf:"bytes,2,opt,name=operator,proto3" json:"operator,omitempty"`
+	Resume   bool                   `protobuf:"varint,3,opt,name=resume,proto3" json:"resume,omitempty"`
+	// Take no step.
+	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainNodeRequest) Reset() {
+	*x = DrainNodeRequest{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainNodeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainNodeRequest) ProtoMessage() {}
+
+func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
+func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *DrainNodeRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *DrainNodeRequest) GetOperator() string {
+	if x != nil {
+		return x.Operator
+	}
+	return ""
+}
+
+func (x *DrainNodeRequest) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
+}
+
+func (x *DrainNodeRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type DrainNodeReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the node daemon has said last.
+	Drained bool `protobuf:"varint,1,opt,name=drained,proto3" json:"drained,omitempty"`
+	// A call without dry_run has a step to take.
+	Due bool `protobuf:"varint,2,opt,name=due,proto3" json:"due,omitempty"`
+	// The jobs that are left, and the services that this call has begun to move, for display.
+	Jobs          []string `protobuf:"bytes,3,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	Moves         []string `protobuf:"bytes,4,rep,name=moves,proto3" json:"moves,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainNodeReply) Reset() {
+	*x = DrainNodeReply{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainNodeReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainNodeReply) ProtoMessage() {}
+
+func (x *DrainNodeReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainNodeReply.ProtoReflect.Descriptor instead.
+func (*DrainNodeReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *DrainNodeReply) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
+}
+
+func (x *DrainNodeReply) GetDue() bool {
+	if x != nil {
+		return x.Due
+	}
+	return false
+}
+
+func (x *DrainNodeReply) GetJobs() []string {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *DrainNodeReply) GetMoves() []string {
+	if x != nil {
+		return x.Moves
+	}
+	return nil
+}
+
 type EndJobReply struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Node    string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1191,14 +1340,16 @@ type EndJobReply struct {
 	// The job has finished, and only its minimum hold keeps the lock.
 	Finished bool `protobuf:"varint,5,opt,name=finished,proto3" json:"finished,omitempty"`
 	// Its node daemon has recorded the order, and carries it out without further calls.
-	Ending        bool `protobuf:"varint,6,opt,name=ending,proto3" json:"ending,omitempty"`
+	Ending bool `protobuf:"varint,6,opt,name=ending,proto3" json:"ending,omitempty"`
+	// That of the request. Lock servers before 0.7.0 ignore it.
+	To            string `protobuf:"bytes,400,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EndJobReply) Reset() {
 	*x = EndJobReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	mi := &file_gulm_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1361,7 @@ func (x *EndJobReply) String() string {
 func (*EndJobReply) ProtoMessage() {}
 
 func (x *EndJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	mi := &file_gulm_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1374,7 @@ func (x *EndJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndJobReply.ProtoReflect.Descriptor instead.
 func (*EndJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *EndJobReply) GetNode() string {
@@ -1268,6 +1419,13 @@ func (x *EndJobReply) GetEnding() bool {
 	return false
 }
 
+func (x *EndJobReply) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
 type ShutdownRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Force         bool                   `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
@@ -1277,7 +1435,7 @@ type ShutdownRequest struct {
 
 func (x *ShutdownRequest) Reset() {
 	*x = ShutdownRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	mi := &file_gulm_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1447,7 @@ func (x *ShutdownRequest) String() string {
 func (*ShutdownRequest) ProtoMessage() {}
 
 func (x *ShutdownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	mi := &file_gulm_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1460,7 @@ func (x *ShutdownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownRequest.ProtoReflect.Descriptor instead.
 func (*ShutdownRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ShutdownRequest) GetForce() bool {
@@ -1322,7 +1480,7 @@ type ShutdownReply struct {
 
 func (x *ShutdownReply) Reset() {
 	*x = ShutdownReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[12]
+	mi := &file_gulm_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1334,7 +1492,7 @@ func (x *ShutdownReply) String() string {
 func (*ShutdownReply) ProtoMessage() {}
 
 func (x *ShutdownReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[12]
+	mi := &file_gulm_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1347,7 +1505,7 @@ func (x *ShutdownReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownReply.ProtoReflect.Descriptor instead.
 func (*ShutdownReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ShutdownReply) GetLogoutError() string {
@@ -1378,7 +1536,7 @@ type LocksReply struct {
 
 func (x *LocksReply) Reset() {
 	*x = LocksReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[13]
+	mi := &file_gulm_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1548,7 @@ func (x *LocksReply) String() string {
 func (*LocksReply) ProtoMessage() {}
 
 func (x *LocksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[13]
+	mi := &file_gulm_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1561,7 @@ func (x *LocksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocksReply.ProtoReflect.Descriptor instead.
 func (*LocksReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LocksReply) GetResources() []*Resource {
@@ -1471,7 +1629,7 @@ type Deadlock struct {
 
 func (x *Deadlock) Reset() {
 	*x = Deadlock{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[14]
+	mi := &file_gulm_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1641,7 @@ func (x *Deadlock) String() string {
 func (*Deadlock) ProtoMessage() {}
 
 func (x *Deadlock) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[14]
+	mi := &file_gulm_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +1654,7 @@ func (x *Deadlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadlock.ProtoReflect.Descriptor instead.
 func (*Deadlock) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Deadlock) GetText() string {
@@ -1537,7 +1695,7 @@ type JournalsRequest struct {
 
 func (x *JournalsRequest) Reset() {
 	*x = JournalsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[15]
+	mi := &file_gulm_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1549,7 +1707,7 @@ func (x *JournalsRequest) String() string {
 func (*JournalsRequest) ProtoMessage() {}
 
 func (x *JournalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[15]
+	mi := &file_gulm_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1562,7 +1720,7 @@ func (x *JournalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalsRequest.ProtoReflect.Descriptor instead.
 func (*JournalsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *JournalsRequest) GetLockspace() string {
@@ -1581,7 +1739,7 @@ type JournalsReply struct {
 
 func (x *JournalsReply) Reset() {
 	*x = JournalsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[16]
+	mi := &file_gulm_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1751,7 @@ func (x *JournalsReply) String() string {
 func (*JournalsReply) ProtoMessage() {}
 
 func (x *JournalsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[16]
+	mi := &file_gulm_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1764,7 @@ func (x *JournalsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalsReply.ProtoReflect.Descriptor instead.
 func (*JournalsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JournalsReply) GetLockspaces() []*JournalSpace {
@@ -1632,7 +1790,7 @@ type JournalSpace struct {
 
 func (x *JournalSpace) Reset() {
 	*x = JournalSpace{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[17]
+	mi := &file_gulm_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1644,7 +1802,7 @@ func (x *JournalSpace) String() string {
 func (*JournalSpace) ProtoMessage() {}
 
 func (x *JournalSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[17]
+	mi := &file_gulm_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1657,7 +1815,7 @@ func (x *JournalSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalSpace.ProtoReflect.Descriptor instead.
 func (*JournalSpace) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *JournalSpace) GetLockspace() string {
@@ -1710,7 +1868,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[18]
+	mi := &file_gulm_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1722,7 +1880,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[18]
+	mi := &file_gulm_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1735,7 +1893,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *JournalInfo) GetJid() uint32 {
@@ -1819,7 +1977,7 @@ type MountInfo struct {
 
 func (x *MountInfo) Reset() {
 	*x = MountInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[19]
+	mi := &file_gulm_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1989,7 @@ func (x *MountInfo) String() string {
 func (*MountInfo) ProtoMessage() {}
 
 func (x *MountInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[19]
+	mi := &file_gulm_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +2002,7 @@ func (x *MountInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountInfo.ProtoReflect.Descriptor instead.
 func (*MountInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MountInfo) GetNode() string {
@@ -1916,7 +2074,7 @@ type ForceExpireRequest struct {
 
 func (x *ForceExpireRequest) Reset() {
 	*x = ForceExpireRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[20]
+	mi := &file_gulm_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1928,7 +2086,7 @@ func (x *ForceExpireRequest) String() string {
 func (*ForceExpireRequest) ProtoMessage() {}
 
 func (x *ForceExpireRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[20]
+	mi := &file_gulm_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1941,7 +2099,7 @@ func (x *ForceExpireRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceExpireRequest.ProtoReflect.Descriptor instead.
 func (*ForceExpireRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ForceExpireRequest) GetNode() string {
@@ -1973,7 +2131,7 @@ type ForceExpireReply struct {
 
 func (x *ForceExpireReply) Reset() {
 	*x = ForceExpireReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[21]
+	mi := &file_gulm_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1985,7 +2143,7 @@ func (x *ForceExpireReply) String() string {
 func (*ForceExpireReply) ProtoMessage() {}
 
 func (x *ForceExpireReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[21]
+	mi := &file_gulm_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1998,7 +2156,7 @@ func (x *ForceExpireReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceExpireReply.ProtoReflect.Descriptor instead.
 func (*ForceExpireReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 type AcknowledgeFenceRequest struct {
@@ -2015,7 +2173,7 @@ type AcknowledgeFenceRequest struct {
 
 func (x *AcknowledgeFenceRequest) Reset() {
 	*x = AcknowledgeFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[22]
+	mi := &file_gulm_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2027,7 +2185,7 @@ func (x *AcknowledgeFenceRequest) String() string {
 func (*AcknowledgeFenceRequest) ProtoMessage() {}
 
 func (x *AcknowledgeFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[22]
+	mi := &file_gulm_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2040,7 +2198,7 @@ func (x *AcknowledgeFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeFenceRequest.ProtoReflect.Descriptor instead.
 func (*AcknowledgeFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AcknowledgeFenceRequest) GetNode() string {
@@ -2072,7 +2230,7 @@ type AcknowledgeFenceReply struct {
 
 func (x *AcknowledgeFenceReply) Reset() {
 	*x = AcknowledgeFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[23]
+	mi := &file_gulm_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2084,7 +2242,7 @@ func (x *AcknowledgeFenceReply) String() string {
 func (*AcknowledgeFenceReply) ProtoMessage() {}
 
 func (x *AcknowledgeFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[23]
+	mi := &file_gulm_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2097,7 +2255,7 @@ func (x *AcknowledgeFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeFenceReply.ProtoReflect.Descriptor instead.
 func (*AcknowledgeFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 // Breaker says whether automatic fencing is paused, and why.
@@ -2127,7 +2285,7 @@ type Breaker struct {
 
 func (x *Breaker) Reset() {
 	*x = Breaker{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[24]
+	mi := &file_gulm_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2139,7 +2297,7 @@ func (x *Breaker) String() string {
 func (*Breaker) ProtoMessage() {}
 
 func (x *Breaker) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[24]
+	mi := &file_gulm_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2152,7 +2310,7 @@ func (x *Breaker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Breaker.ProtoReflect.Descriptor instead.
 func (*Breaker) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Breaker) GetPaused() bool {
@@ -2236,7 +2394,7 @@ type PauseFencingRequest struct {
 
 func (x *PauseFencingRequest) Reset() {
 	*x = PauseFencingRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[25]
+	mi := &file_gulm_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2248,7 +2406,7 @@ func (x *PauseFencingRequest) String() string {
 func (*PauseFencingRequest) ProtoMessage() {}
 
 func (x *PauseFencingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[25]
+	mi := &file_gulm_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2261,7 +2419,7 @@ func (x *PauseFencingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFencingRequest.ProtoReflect.Descriptor instead.
 func (*PauseFencingRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PauseFencingRequest) GetReason() string {
@@ -2286,7 +2444,7 @@ type PauseFencingReply struct {
 
 func (x *PauseFencingReply) Reset() {
 	*x = PauseFencingReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[26]
+	mi := &file_gulm_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2298,7 +2456,7 @@ func (x *PauseFencingReply) String() string {
 func (*PauseFencingReply) ProtoMessage() {}
 
 func (x *PauseFencingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[26]
+	mi := &file_gulm_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2311,7 +2469,7 @@ func (x *PauseFencingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFencingReply.ProtoReflect.Descriptor instead.
 func (*PauseFencingReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 type ResumeFencingRequest struct {
@@ -2323,7 +2481,7 @@ type ResumeFencingRequest struct {
 
 func (x *ResumeFencingRequest) Reset() {
 	*x = ResumeFencingRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[27]
+	mi := &file_gulm_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2335,7 +2493,7 @@ func (x *ResumeFencingRequest) String() string {
 func (*ResumeFencingRequest) ProtoMessage() {}
 
 func (x *ResumeFencingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[27]
+	mi := &file_gulm_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2348,7 +2506,7 @@ func (x *ResumeFencingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFencingRequest.ProtoReflect.Descriptor instead.
 func (*ResumeFencingRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ResumeFencingRequest) GetOperator() string {
@@ -2366,7 +2524,7 @@ type ResumeFencingReply struct {
 
 func (x *ResumeFencingReply) Reset() {
 	*x = ResumeFencingReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[28]
+	mi := &file_gulm_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2378,7 +2536,7 @@ func (x *ResumeFencingReply) String() string {
 func (*ResumeFencingReply) ProtoMessage() {}
 
 func (x *ResumeFencingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[28]
+	mi := &file_gulm_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2391,7 +2549,7 @@ func (x *ResumeFencingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFencingReply.ProtoReflect.Descriptor instead.
 func (*ResumeFencingReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 type TimeoutsRequest struct {
@@ -2402,7 +2560,7 @@ type TimeoutsRequest struct {
 
 func (x *TimeoutsRequest) Reset() {
 	*x = TimeoutsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[29]
+	mi := &file_gulm_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2572,7 @@ func (x *TimeoutsRequest) String() string {
 func (*TimeoutsRequest) ProtoMessage() {}
 
 func (x *TimeoutsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[29]
+	mi := &file_gulm_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2585,7 @@ func (x *TimeoutsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutsRequest.ProtoReflect.Descriptor instead.
 func (*TimeoutsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 // TimeoutsReply has the settings of the answering server.
@@ -2464,7 +2622,7 @@ type TimeoutsReply struct {
 
 func (x *TimeoutsReply) Reset() {
 	*x = TimeoutsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[30]
+	mi := &file_gulm_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2476,7 +2634,7 @@ func (x *TimeoutsReply) String() string {
 func (*TimeoutsReply) ProtoMessage() {}
 
 func (x *TimeoutsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[30]
+	mi := &file_gulm_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2489,7 +2647,7 @@ func (x *TimeoutsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutsReply.ProtoReflect.Descriptor instead.
 func (*TimeoutsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TimeoutsReply) GetCluster() string {
@@ -2601,7 +2759,7 @@ type NodeTimeouts struct {
 
 func (x *NodeTimeouts) Reset() {
 	*x = NodeTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[31]
+	mi := &file_gulm_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2613,7 +2771,7 @@ func (x *NodeTimeouts) String() string {
 func (*NodeTimeouts) ProtoMessage() {}
 
 func (x *NodeTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[31]
+	mi := &file_gulm_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2626,7 +2784,7 @@ func (x *NodeTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeTimeouts.ProtoReflect.Descriptor instead.
 func (*NodeTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *NodeTimeouts) GetNode() string {
@@ -2653,7 +2811,7 @@ type MethodTimeouts struct {
 
 func (x *MethodTimeouts) Reset() {
 	*x = MethodTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[32]
+	mi := &file_gulm_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2665,7 +2823,7 @@ func (x *MethodTimeouts) String() string {
 func (*MethodTimeouts) ProtoMessage() {}
 
 func (x *MethodTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[32]
+	mi := &file_gulm_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2678,7 +2836,7 @@ func (x *MethodTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodTimeouts.ProtoReflect.Descriptor instead.
 func (*MethodTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MethodTimeouts) GetMethod() string {
@@ -2712,7 +2870,7 @@ type StepTimeouts struct {
 
 func (x *StepTimeouts) Reset() {
 	*x = StepTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[33]
+	mi := &file_gulm_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2724,7 +2882,7 @@ func (x *StepTimeouts) String() string {
 func (*StepTimeouts) ProtoMessage() {}
 
 func (x *StepTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[33]
+	mi := &file_gulm_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2737,7 +2895,7 @@ func (x *StepTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepTimeouts.ProtoReflect.Descriptor instead.
 func (*StepTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *StepTimeouts) GetDevice() string {
@@ -2792,7 +2950,7 @@ type FencesRequest struct {
 
 func (x *FencesRequest) Reset() {
 	*x = FencesRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[34]
+	mi := &file_gulm_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2804,7 +2962,7 @@ func (x *FencesRequest) String() string {
 func (*FencesRequest) ProtoMessage() {}
 
 func (x *FencesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[34]
+	mi := &file_gulm_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2817,7 +2975,7 @@ func (x *FencesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencesRequest.ProtoReflect.Descriptor instead.
 func (*FencesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FencesRequest) GetNode() string {
@@ -2836,7 +2994,7 @@ type FencesReply struct {
 
 func (x *FencesReply) Reset() {
 	*x = FencesReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[35]
+	mi := &file_gulm_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2848,7 +3006,7 @@ func (x *FencesReply) String() string {
 func (*FencesReply) ProtoMessage() {}
 
 func (x *FencesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[35]
+	mi := &file_gulm_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2861,7 +3019,7 @@ func (x *FencesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencesReply.ProtoReflect.Descriptor instead.
 func (*FencesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *FencesReply) GetNodes() []*FenceLedger {
@@ -2899,7 +3057,7 @@ type FenceLedger struct {
 
 func (x *FenceLedger) Reset() {
 	*x = FenceLedger{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[36]
+	mi := &file_gulm_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2911,7 +3069,7 @@ func (x *FenceLedger) String() string {
 func (*FenceLedger) ProtoMessage() {}
 
 func (x *FenceLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[36]
+	mi := &file_gulm_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2924,7 +3082,7 @@ func (x *FenceLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceLedger.ProtoReflect.Descriptor instead.
 func (*FenceLedger) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FenceLedger) GetNode() string {
@@ -3022,7 +3180,7 @@ type FenceOutlet struct {
 
 func (x *FenceOutlet) Reset() {
 	*x = FenceOutlet{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[37]
+	mi := &file_gulm_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3034,7 +3192,7 @@ func (x *FenceOutlet) String() string {
 func (*FenceOutlet) ProtoMessage() {}
 
 func (x *FenceOutlet) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[37]
+	mi := &file_gulm_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3047,7 +3205,7 @@ func (x *FenceOutlet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceOutlet.ProtoReflect.Descriptor instead.
 func (*FenceOutlet) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FenceOutlet) GetDevice() string {
@@ -3113,7 +3271,7 @@ type ManualFence struct {
 
 func (x *ManualFence) Reset() {
 	*x = ManualFence{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	mi := &file_gulm_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3125,7 +3283,7 @@ func (x *ManualFence) String() string {
 func (*ManualFence) ProtoMessage() {}
 
 func (x *ManualFence) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	mi := &file_gulm_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3138,7 +3296,7 @@ func (x *ManualFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManualFence.ProtoReflect.Descriptor instead.
 func (*ManualFence) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ManualFence) GetOperator() string {
@@ -3193,7 +3351,7 @@ type RehearseFenceRequest struct {
 
 func (x *RehearseFenceRequest) Reset() {
 	*x = RehearseFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[39]
+	mi := &file_gulm_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3205,7 +3363,7 @@ func (x *RehearseFenceRequest) String() string {
 func (*RehearseFenceRequest) ProtoMessage() {}
 
 func (x *RehearseFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[39]
+	mi := &file_gulm_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3218,7 +3376,7 @@ func (x *RehearseFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RehearseFenceRequest.ProtoReflect.Descriptor instead.
 func (*RehearseFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RehearseFenceRequest) GetNode() string {
@@ -3237,7 +3395,7 @@ type RehearseFenceReply struct {
 
 func (x *RehearseFenceReply) Reset() {
 	*x = RehearseFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[40]
+	mi := &file_gulm_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3249,7 +3407,7 @@ func (x *RehearseFenceReply) String() string {
 func (*RehearseFenceReply) ProtoMessage() {}
 
 func (x *RehearseFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[40]
+	mi := &file_gulm_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3262,7 +3420,7 @@ func (x *RehearseFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RehearseFenceReply.ProtoReflect.Descriptor instead.
 func (*RehearseFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RehearseFenceReply) GetOutlets() []*FenceRehearsal {
@@ -3293,7 +3451,7 @@ type FenceRehearsal struct {
 
 func (x *FenceRehearsal) Reset() {
 	*x = FenceRehearsal{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[41]
+	mi := &file_gulm_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3305,7 +3463,7 @@ func (x *FenceRehearsal) String() string {
 func (*FenceRehearsal) ProtoMessage() {}
 
 func (x *FenceRehearsal) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[41]
+	mi := &file_gulm_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3318,7 +3476,7 @@ func (x *FenceRehearsal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRehearsal.ProtoReflect.Descriptor instead.
 func (*FenceRehearsal) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *FenceRehearsal) GetNode() string {
@@ -3389,7 +3547,7 @@ type ServerRehearsal struct {
 
 func (x *ServerRehearsal) Reset() {
 	*x = ServerRehearsal{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[42]
+	mi := &file_gulm_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3401,7 +3559,7 @@ func (x *ServerRehearsal) String() string {
 func (*ServerRehearsal) ProtoMessage() {}
 
 func (x *ServerRehearsal) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[42]
+	mi := &file_gulm_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3414,7 +3572,7 @@ func (x *ServerRehearsal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerRehearsal.ProtoReflect.Descriptor instead.
 func (*ServerRehearsal) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ServerRehearsal) GetServer() string {
@@ -3450,7 +3608,7 @@ type RecordFenceRequest struct {
 
 func (x *RecordFenceRequest) Reset() {
 	*x = RecordFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[43]
+	mi := &file_gulm_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3462,7 +3620,7 @@ func (x *RecordFenceRequest) String() string {
 func (*RecordFenceRequest) ProtoMessage() {}
 
 func (x *RecordFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[43]
+	mi := &file_gulm_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3475,7 +3633,7 @@ func (x *RecordFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFenceRequest.ProtoReflect.Descriptor instead.
 func (*RecordFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RecordFenceRequest) GetNode() string {
@@ -3507,7 +3665,7 @@ type RecordFenceReply struct {
 
 func (x *RecordFenceReply) Reset() {
 	*x = RecordFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[44]
+	mi := &file_gulm_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3519,7 +3677,7 @@ func (x *RecordFenceReply) String() string {
 func (*RecordFenceReply) ProtoMessage() {}
 
 func (x *RecordFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[44]
+	mi := &file_gulm_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3532,7 +3690,7 @@ func (x *RecordFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFenceReply.ProtoReflect.Descriptor instead.
 func (*RecordFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 type ReplaceServerRequest struct {
@@ -3548,7 +3706,7 @@ type ReplaceServerRequest struct {
 
 func (x *ReplaceServerRequest) Reset() {
 	*x = ReplaceServerRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[45]
+	mi := &file_gulm_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3560,7 +3718,7 @@ func (x *ReplaceServerRequest) String() string {
 func (*ReplaceServerRequest) ProtoMessage() {}
 
 func (x *ReplaceServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[45]
+	mi := &file_gulm_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3573,7 +3731,7 @@ func (x *ReplaceServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceServerRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceServerRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReplaceServerRequest) GetServer() string {
@@ -3611,7 +3769,7 @@ type ReplaceServerReply struct {
 
 func (x *ReplaceServerReply) Reset() {
 	*x = ReplaceServerReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[46]
+	mi := &file_gulm_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3623,7 +3781,7 @@ func (x *ReplaceServerReply) String() string {
 func (*ReplaceServerReply) ProtoMessage() {}
 
 func (x *ReplaceServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[46]
+	mi := &file_gulm_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3636,7 +3794,7 @@ func (x *ReplaceServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceServerReply.ProtoReflect.Descriptor instead.
 func (*ReplaceServerReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReplaceServerReply) GetGeneration() string {
@@ -3674,7 +3832,7 @@ type FoundClusterRequest struct {
 
 func (x *FoundClusterRequest) Reset() {
 	*x = FoundClusterRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[47]
+	mi := &file_gulm_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3686,7 +3844,7 @@ func (x *FoundClusterRequest) String() string {
 func (*FoundClusterRequest) ProtoMessage() {}
 
 func (x *FoundClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[47]
+	mi := &file_gulm_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3699,7 +3857,7 @@ func (x *FoundClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundClusterRequest.ProtoReflect.Descriptor instead.
 func (*FoundClusterRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *FoundClusterRequest) GetWithout() []string {
@@ -3735,7 +3893,7 @@ type FoundClusterReply struct {
 
 func (x *FoundClusterReply) Reset() {
 	*x = FoundClusterReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[48]
+	mi := &file_gulm_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3747,7 +3905,7 @@ func (x *FoundClusterReply) String() string {
 func (*FoundClusterReply) ProtoMessage() {}
 
 func (x *FoundClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[48]
+	mi := &file_gulm_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3760,7 +3918,7 @@ func (x *FoundClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundClusterReply.ProtoReflect.Descriptor instead.
 func (*FoundClusterReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *FoundClusterReply) GetFormer() string {
@@ -3787,7 +3945,7 @@ type SaveStateRequest struct {
 
 func (x *SaveStateRequest) Reset() {
 	*x = SaveStateRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[49]
+	mi := &file_gulm_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3799,7 +3957,7 @@ func (x *SaveStateRequest) String() string {
 func (*SaveStateRequest) ProtoMessage() {}
 
 func (x *SaveStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[49]
+	mi := &file_gulm_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3812,7 +3970,7 @@ func (x *SaveStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveStateRequest.ProtoReflect.Descriptor instead.
 func (*SaveStateRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SaveStateRequest) GetKeyId() string {
@@ -3837,7 +3995,7 @@ type SaveStateReply struct {
 
 func (x *SaveStateReply) Reset() {
 	*x = SaveStateReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[50]
+	mi := &file_gulm_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3849,7 +4007,7 @@ func (x *SaveStateReply) String() string {
 func (*SaveStateReply) ProtoMessage() {}
 
 func (x *SaveStateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[50]
+	mi := &file_gulm_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3862,7 +4020,7 @@ func (x *SaveStateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveStateReply.ProtoReflect.Descriptor instead.
 func (*SaveStateReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SaveStateReply) GetData() []byte {
@@ -3923,7 +4081,7 @@ type RecoverClusterRequest struct {
 
 func (x *RecoverClusterRequest) Reset() {
 	*x = RecoverClusterRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[51]
+	mi := &file_gulm_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3935,7 +4093,7 @@ func (x *RecoverClusterRequest) String() string {
 func (*RecoverClusterRequest) ProtoMessage() {}
 
 func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[51]
+	mi := &file_gulm_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3948,7 +4106,7 @@ func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterRequest.ProtoReflect.Descriptor instead.
 func (*RecoverClusterRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RecoverClusterRequest) GetOff() []string {
@@ -4050,7 +4208,7 @@ type RecoverClusterReply struct {
 
 func (x *RecoverClusterReply) Reset() {
 	*x = RecoverClusterReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[52]
+	mi := &file_gulm_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4062,7 +4220,7 @@ func (x *RecoverClusterReply) String() string {
 func (*RecoverClusterReply) ProtoMessage() {}
 
 func (x *RecoverClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[52]
+	mi := &file_gulm_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4075,7 +4233,7 @@ func (x *RecoverClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterReply.ProtoReflect.Descriptor instead.
 func (*RecoverClusterReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RecoverClusterReply) GetUnconfirmed() []string {
@@ -4144,7 +4302,7 @@ type ConfigurationFiles struct {
 
 func (x *ConfigurationFiles) Reset() {
 	*x = ConfigurationFiles{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[53]
+	mi := &file_gulm_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4156,7 +4314,7 @@ func (x *ConfigurationFiles) String() string {
 func (*ConfigurationFiles) ProtoMessage() {}
 
 func (x *ConfigurationFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[53]
+	mi := &file_gulm_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4169,7 +4327,7 @@ func (x *ConfigurationFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationFiles.ProtoReflect.Descriptor instead.
 func (*ConfigurationFiles) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ConfigurationFiles) GetCluster() string {
@@ -4214,7 +4372,7 @@ type ConfigurationVersion struct {
 
 func (x *ConfigurationVersion) Reset() {
 	*x = ConfigurationVersion{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[54]
+	mi := &file_gulm_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4226,7 +4384,7 @@ func (x *ConfigurationVersion) String() string {
 func (*ConfigurationVersion) ProtoMessage() {}
 
 func (x *ConfigurationVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[54]
+	mi := &file_gulm_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4239,7 +4397,7 @@ func (x *ConfigurationVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationVersion.ProtoReflect.Descriptor instead.
 func (*ConfigurationVersion) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ConfigurationVersion) GetVersion() uint64 {
@@ -4280,7 +4438,7 @@ type ConfigurationRequest struct {
 
 func (x *ConfigurationRequest) Reset() {
 	*x = ConfigurationRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[55]
+	mi := &file_gulm_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4292,7 +4450,7 @@ func (x *ConfigurationRequest) String() string {
 func (*ConfigurationRequest) ProtoMessage() {}
 
 func (x *ConfigurationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[55]
+	mi := &file_gulm_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4305,7 +4463,7 @@ func (x *ConfigurationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationRequest.ProtoReflect.Descriptor instead.
 func (*ConfigurationRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ConfigurationRequest) GetVersion() uint64 {
@@ -4327,7 +4485,7 @@ type ConfigurationReply struct {
 
 func (x *ConfigurationReply) Reset() {
 	*x = ConfigurationReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[56]
+	mi := &file_gulm_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4339,7 +4497,7 @@ func (x *ConfigurationReply) String() string {
 func (*ConfigurationReply) ProtoMessage() {}
 
 func (x *ConfigurationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[56]
+	mi := &file_gulm_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4352,7 +4510,7 @@ func (x *ConfigurationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationReply.ProtoReflect.Descriptor instead.
 func (*ConfigurationReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ConfigurationReply) GetVersion() *ConfigurationVersion {
@@ -4395,7 +4553,7 @@ type ConfigureRequest struct {
 
 func (x *ConfigureRequest) Reset() {
 	*x = ConfigureRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[57]
+	mi := &file_gulm_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4407,7 +4565,7 @@ func (x *ConfigureRequest) String() string {
 func (*ConfigureRequest) ProtoMessage() {}
 
 func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[57]
+	mi := &file_gulm_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4420,7 +4578,7 @@ func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ConfigureRequest) GetBase() uint64 {
@@ -4478,7 +4636,7 @@ type ConfigureReply struct {
 
 func (x *ConfigureReply) Reset() {
 	*x = ConfigureReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[58]
+	mi := &file_gulm_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4490,7 +4648,7 @@ func (x *ConfigureReply) String() string {
 func (*ConfigureReply) ProtoMessage() {}
 
 func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[58]
+	mi := &file_gulm_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4503,7 +4661,7 @@ func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureReply.ProtoReflect.Descriptor instead.
 func (*ConfigureReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ConfigureReply) GetVersion() uint64 {
@@ -4545,7 +4703,7 @@ type ConfigurationChange struct {
 
 func (x *ConfigurationChange) Reset() {
 	*x = ConfigurationChange{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[59]
+	mi := &file_gulm_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4557,7 +4715,7 @@ func (x *ConfigurationChange) String() string {
 func (*ConfigurationChange) ProtoMessage() {}
 
 func (x *ConfigurationChange) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[59]
+	mi := &file_gulm_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4570,7 +4728,7 @@ func (x *ConfigurationChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationChange.ProtoReflect.Descriptor instead.
 func (*ConfigurationChange) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ConfigurationChange) GetKey() string {
@@ -4616,7 +4774,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[60]
+	mi := &file_gulm_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4628,7 +4786,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[60]
+	mi := &file_gulm_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4641,7 +4799,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 type UpgradeReply struct {
@@ -4667,7 +4825,7 @@ type UpgradeReply struct {
 
 func (x *UpgradeReply) Reset() {
 	*x = UpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[61]
+	mi := &file_gulm_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4679,7 +4837,7 @@ func (x *UpgradeReply) String() string {
 func (*UpgradeReply) ProtoMessage() {}
 
 func (x *UpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[61]
+	mi := &file_gulm_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4692,7 +4850,7 @@ func (x *UpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeReply.ProtoReflect.Descriptor instead.
 func (*UpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *UpgradeReply) GetLevel() uint32 {
@@ -4763,7 +4921,7 @@ type ServerProgram struct {
 
 func (x *ServerProgram) Reset() {
 	*x = ServerProgram{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[62]
+	mi := &file_gulm_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4775,7 +4933,7 @@ func (x *ServerProgram) String() string {
 func (*ServerProgram) ProtoMessage() {}
 
 func (x *ServerProgram) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[62]
+	mi := &file_gulm_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4788,7 +4946,7 @@ func (x *ServerProgram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerProgram.ProtoReflect.Descriptor instead.
 func (*ServerProgram) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ServerProgram) GetName() string {
@@ -4822,7 +4980,7 @@ type HoldUpgradeRequest struct {
 
 func (x *HoldUpgradeRequest) Reset() {
 	*x = HoldUpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[63]
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4834,7 +4992,7 @@ func (x *HoldUpgradeRequest) String() string {
 func (*HoldUpgradeRequest) ProtoMessage() {}
 
 func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[63]
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4847,7 +5005,7 @@ func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *HoldUpgradeRequest) GetOperator() string {
@@ -4865,7 +5023,7 @@ type HoldUpgradeReply struct {
 
 func (x *HoldUpgradeReply) Reset() {
 	*x = HoldUpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[64]
+	mi := &file_gulm_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4877,7 +5035,7 @@ func (x *HoldUpgradeReply) String() string {
 func (*HoldUpgradeReply) ProtoMessage() {}
 
 func (x *HoldUpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[64]
+	mi := &file_gulm_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4890,7 +5048,7 @@ func (x *HoldUpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeReply.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 type FinishUpgradeRequest struct {
@@ -4905,7 +5063,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	mi := &file_gulm_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4917,7 +5075,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	mi := &file_gulm_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4930,7 +5088,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *FinishUpgradeRequest) GetOperator() string {
@@ -4955,7 +5113,7 @@ type FinishUpgradeReply struct {
 
 func (x *FinishUpgradeReply) Reset() {
 	*x = FinishUpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[66]
+	mi := &file_gulm_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4967,7 +5125,7 @@ func (x *FinishUpgradeReply) String() string {
 func (*FinishUpgradeReply) ProtoMessage() {}
 
 func (x *FinishUpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[66]
+	mi := &file_gulm_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4980,7 +5138,7 @@ func (x *FinishUpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeReply.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 type LockspacesRequest struct {
@@ -4993,7 +5151,7 @@ type LockspacesRequest struct {
 
 func (x *LockspacesRequest) Reset() {
 	*x = LockspacesRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[67]
+	mi := &file_gulm_v1_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5005,7 +5163,7 @@ func (x *LockspacesRequest) String() string {
 func (*LockspacesRequest) ProtoMessage() {}
 
 func (x *LockspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[67]
+	mi := &file_gulm_v1_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5018,7 +5176,7 @@ func (x *LockspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspacesRequest.ProtoReflect.Descriptor instead.
 func (*LockspacesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *LockspacesRequest) GetLockspace() string {
@@ -5037,7 +5195,7 @@ type LockspacesReply struct {
 
 func (x *LockspacesReply) Reset() {
 	*x = LockspacesReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[68]
+	mi := &file_gulm_v1_admin_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5049,7 +5207,7 @@ func (x *LockspacesReply) String() string {
 func (*LockspacesReply) ProtoMessage() {}
 
 func (x *LockspacesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[68]
+	mi := &file_gulm_v1_admin_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5062,7 +5220,7 @@ func (x *LockspacesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspacesReply.ProtoReflect.Descriptor instead.
 func (*LockspacesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{68}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *LockspacesReply) GetLockspaces() []*LockspaceInfo {
@@ -5093,7 +5251,7 @@ type LockspaceInfo struct {
 
 func (x *LockspaceInfo) Reset() {
 	*x = LockspaceInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[69]
+	mi := &file_gulm_v1_admin_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5105,7 +5263,7 @@ func (x *LockspaceInfo) String() string {
 func (*LockspaceInfo) ProtoMessage() {}
 
 func (x *LockspaceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[69]
+	mi := &file_gulm_v1_admin_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5118,7 +5276,7 @@ func (x *LockspaceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspaceInfo.ProtoReflect.Descriptor instead.
 func (*LockspaceInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{69}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *LockspaceInfo) GetLockspace() string {
@@ -5187,7 +5345,7 @@ type ViewInfo struct {
 
 func (x *ViewInfo) Reset() {
 	*x = ViewInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[70]
+	mi := &file_gulm_v1_admin_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5199,7 +5357,7 @@ func (x *ViewInfo) String() string {
 func (*ViewInfo) ProtoMessage() {}
 
 func (x *ViewInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[70]
+	mi := &file_gulm_v1_admin_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5212,7 +5370,7 @@ func (x *ViewInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewInfo.ProtoReflect.Descriptor instead.
 func (*ViewInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{70}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ViewInfo) GetNumber() uint64 {
@@ -5269,7 +5427,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[71]
+	mi := &file_gulm_v1_admin_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5281,7 +5439,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[71]
+	mi := &file_gulm_v1_admin_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5294,7 +5452,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{71}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *EventsRequest) GetAfterIndex() uint64 {
@@ -5320,7 +5478,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[72]
+	mi := &file_gulm_v1_admin_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5332,7 +5490,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[72]
+	mi := &file_gulm_v1_admin_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5345,7 +5503,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{72}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *EventsReply) GetEvents() []*ClusterEvent {
@@ -5384,7 +5542,7 @@ type ClusterEvent struct {
 
 func (x *ClusterEvent) Reset() {
 	*x = ClusterEvent{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[73]
+	mi := &file_gulm_v1_admin_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5396,7 +5554,7 @@ func (x *ClusterEvent) String() string {
 func (*ClusterEvent) ProtoMessage() {}
 
 func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[73]
+	mi := &file_gulm_v1_admin_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5409,7 +5567,7 @@ func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterEvent.ProtoReflect.Descriptor instead.
 func (*ClusterEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{73}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ClusterEvent) GetIndex() uint64 {
@@ -5503,7 +5661,7 @@ type TunnelFrame struct {
 
 func (x *TunnelFrame) Reset() {
 	*x = TunnelFrame{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[74]
+	mi := &file_gulm_v1_admin_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5515,7 +5673,7 @@ func (x *TunnelFrame) String() string {
 func (*TunnelFrame) ProtoMessage() {}
 
 func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[74]
+	mi := &file_gulm_v1_admin_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5528,7 +5686,7 @@ func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelFrame.ProtoReflect.Descriptor instead.
 func (*TunnelFrame) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{74}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *TunnelFrame) GetServer() string {
@@ -5656,7 +5814,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\boperator\x18\x03 \x01(\tR\boperator\"8\n" +
 	"\fEndHoldReply\x12\x14\n" +
 	"\x05nodes\x18\x01 \x03(\tR\x05nodes\x12\x12\n" +
-	"\x04kept\x18\x02 \x03(\tR\x04kept\"\xb8\x01\n" +
+	"\x04kept\x18\x02 \x03(\tR\x04kept\"\xc9\x01\n" +
 	"\rEndJobRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\x12\x14\n" +
@@ -5664,14 +5822,26 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\boperator\x18\x04 \x01(\tR\boperator\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x18\n" +
 	"\asession\x18\x06 \x01(\x04R\asession\x12\x10\n" +
-	"\x03now\x18\a \x01(\bR\x03now\"\x9f\x01\n" +
+	"\x03now\x18\a \x01(\bR\x03now\x12\x0f\n" +
+	"\x02to\x18\x90\x03 \x01(\tR\x02to\"s\n" +
+	"\x10DrainNodeRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
+	"\boperator\x18\x02 \x01(\tR\boperator\x12\x16\n" +
+	"\x06resume\x18\x03 \x01(\bR\x06resume\x12\x17\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"f\n" +
+	"\x0eDrainNodeReply\x12\x18\n" +
+	"\adrained\x18\x01 \x01(\bR\adrained\x12\x10\n" +
+	"\x03due\x18\x02 \x01(\bR\x03due\x12\x12\n" +
+	"\x04jobs\x18\x03 \x03(\tR\x04jobs\x12\x14\n" +
+	"\x05moves\x18\x04 \x03(\tR\x05moves\"\xb0\x01\n" +
 	"\vEndJobReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aprocess\x18\x02 \x01(\tR\aprocess\x12\x18\n" +
 	"\asession\x18\x03 \x01(\x04R\asession\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x1a\n" +
 	"\bfinished\x18\x05 \x01(\bR\bfinished\x12\x16\n" +
-	"\x06ending\x18\x06 \x01(\bR\x06ending\"'\n" +
+	"\x06ending\x18\x06 \x01(\bR\x06ending\x12\x0f\n" +
+	"\x02to\x18\x90\x03 \x01(\tR\x02to\"'\n" +
 	"\x0fShutdownRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\"2\n" +
 	"\rShutdownReply\x12!\n" +
@@ -5999,7 +6169,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"MountState\x12\x17\n" +
 	"\x13MOUNT_STATE_WAITING\x10\x00\x12\x15\n" +
 	"\x11MOUNT_STATE_FIRST\x10\x01\x12\x17\n" +
-	"\x13MOUNT_STATE_MOUNTED\x10\x022\xf5\r\n" +
+	"\x13MOUNT_STATE_MOUNTED\x10\x022\xb6\x0e\n" +
 	"\fAdminService\x126\n" +
 	"\x06Status\x12\x16.gulm.v1.StatusRequest\x1a\x14.gulm.v1.StatusReply\x12<\n" +
 	"\bShutdown\x12\x18.gulm.v1.ShutdownRequest\x1a\x16.gulm.v1.ShutdownReply\x125\n" +
@@ -6008,7 +6178,8 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\vForceExpire\x12\x1b.gulm.v1.ForceExpireRequest\x1a\x19.gulm.v1.ForceExpireReply\x12T\n" +
 	"\x10AcknowledgeFence\x12 .gulm.v1.AcknowledgeFenceRequest\x1a\x1e.gulm.v1.AcknowledgeFenceReply\x129\n" +
 	"\aEndHold\x12\x17.gulm.v1.EndHoldRequest\x1a\x15.gulm.v1.EndHoldReply\x126\n" +
-	"\x06EndJob\x12\x16.gulm.v1.EndJobRequest\x1a\x14.gulm.v1.EndJobReply\x12B\n" +
+	"\x06EndJob\x12\x16.gulm.v1.EndJobRequest\x1a\x14.gulm.v1.EndJobReply\x12?\n" +
+	"\tDrainNode\x12\x19.gulm.v1.DrainNodeRequest\x1a\x17.gulm.v1.DrainNodeReply\x12B\n" +
 	"\n" +
 	"DropValues\x12\x1a.gulm.v1.DropValuesRequest\x1a\x18.gulm.v1.DropValuesReply\x12H\n" +
 	"\fPauseFencing\x12\x1c.gulm.v1.PauseFencingRequest\x1a\x1a.gulm.v1.PauseFencingReply\x12K\n" +
@@ -6045,7 +6216,7 @@ func file_gulm_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 78)
+var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
 var file_gulm_v1_admin_proto_goTypes = []any{
 	(JournalState)(0),               // 0: gulm.v1.JournalState
 	(MountState)(0),                 // 1: gulm.v1.MountState
@@ -6059,195 +6230,199 @@ var file_gulm_v1_admin_proto_goTypes = []any{
 	(*EndHoldRequest)(nil),          // 9: gulm.v1.EndHoldRequest
 	(*EndHoldReply)(nil),            // 10: gulm.v1.EndHoldReply
 	(*EndJobRequest)(nil),           // 11: gulm.v1.EndJobRequest
-	(*EndJobReply)(nil),             // 12: gulm.v1.EndJobReply
-	(*ShutdownRequest)(nil),         // 13: gulm.v1.ShutdownRequest
-	(*ShutdownReply)(nil),           // 14: gulm.v1.ShutdownReply
-	(*LocksReply)(nil),              // 15: gulm.v1.LocksReply
-	(*Deadlock)(nil),                // 16: gulm.v1.Deadlock
-	(*JournalsRequest)(nil),         // 17: gulm.v1.JournalsRequest
-	(*JournalsReply)(nil),           // 18: gulm.v1.JournalsReply
-	(*JournalSpace)(nil),            // 19: gulm.v1.JournalSpace
-	(*JournalInfo)(nil),             // 20: gulm.v1.JournalInfo
-	(*MountInfo)(nil),               // 21: gulm.v1.MountInfo
-	(*ForceExpireRequest)(nil),      // 22: gulm.v1.ForceExpireRequest
-	(*ForceExpireReply)(nil),        // 23: gulm.v1.ForceExpireReply
-	(*AcknowledgeFenceRequest)(nil), // 24: gulm.v1.AcknowledgeFenceRequest
-	(*AcknowledgeFenceReply)(nil),   // 25: gulm.v1.AcknowledgeFenceReply
-	(*Breaker)(nil),                 // 26: gulm.v1.Breaker
-	(*PauseFencingRequest)(nil),     // 27: gulm.v1.PauseFencingRequest
-	(*PauseFencingReply)(nil),       // 28: gulm.v1.PauseFencingReply
-	(*ResumeFencingRequest)(nil),    // 29: gulm.v1.ResumeFencingRequest
-	(*ResumeFencingReply)(nil),      // 30: gulm.v1.ResumeFencingReply
-	(*TimeoutsRequest)(nil),         // 31: gulm.v1.TimeoutsRequest
-	(*TimeoutsReply)(nil),           // 32: gulm.v1.TimeoutsReply
-	(*NodeTimeouts)(nil),            // 33: gulm.v1.NodeTimeouts
-	(*MethodTimeouts)(nil),          // 34: gulm.v1.MethodTimeouts
-	(*StepTimeouts)(nil),            // 35: gulm.v1.StepTimeouts
-	(*FencesRequest)(nil),           // 36: gulm.v1.FencesRequest
-	(*FencesReply)(nil),             // 37: gulm.v1.FencesReply
-	(*FenceLedger)(nil),             // 38: gulm.v1.FenceLedger
-	(*FenceOutlet)(nil),             // 39: gulm.v1.FenceOutlet
-	(*ManualFence)(nil),             // 40: gulm.v1.ManualFence
-	(*RehearseFenceRequest)(nil),    // 41: gulm.v1.RehearseFenceRequest
-	(*RehearseFenceReply)(nil),      // 42: gulm.v1.RehearseFenceReply
-	(*FenceRehearsal)(nil),          // 43: gulm.v1.FenceRehearsal
-	(*ServerRehearsal)(nil),         // 44: gulm.v1.ServerRehearsal
-	(*RecordFenceRequest)(nil),      // 45: gulm.v1.RecordFenceRequest
-	(*RecordFenceReply)(nil),        // 46: gulm.v1.RecordFenceReply
-	(*ReplaceServerRequest)(nil),    // 47: gulm.v1.ReplaceServerRequest
-	(*ReplaceServerReply)(nil),      // 48: gulm.v1.ReplaceServerReply
-	(*FoundClusterRequest)(nil),     // 49: gulm.v1.FoundClusterRequest
-	(*FoundClusterReply)(nil),       // 50: gulm.v1.FoundClusterReply
-	(*SaveStateRequest)(nil),        // 51: gulm.v1.SaveStateRequest
-	(*SaveStateReply)(nil),          // 52: gulm.v1.SaveStateReply
-	(*RecoverClusterRequest)(nil),   // 53: gulm.v1.RecoverClusterRequest
-	(*RecoverClusterReply)(nil),     // 54: gulm.v1.RecoverClusterReply
-	(*ConfigurationFiles)(nil),      // 55: gulm.v1.ConfigurationFiles
-	(*ConfigurationVersion)(nil),    // 56: gulm.v1.ConfigurationVersion
-	(*ConfigurationRequest)(nil),    // 57: gulm.v1.ConfigurationRequest
-	(*ConfigurationReply)(nil),      // 58: gulm.v1.ConfigurationReply
-	(*ConfigureRequest)(nil),        // 59: gulm.v1.ConfigureRequest
-	(*ConfigureReply)(nil),          // 60: gulm.v1.ConfigureReply
-	(*ConfigurationChange)(nil),     // 61: gulm.v1.ConfigurationChange
-	(*UpgradeRequest)(nil),          // 62: gulm.v1.UpgradeRequest
-	(*UpgradeReply)(nil),            // 63: gulm.v1.UpgradeReply
-	(*ServerProgram)(nil),           // 64: gulm.v1.ServerProgram
-	(*HoldUpgradeRequest)(nil),      // 65: gulm.v1.HoldUpgradeRequest
-	(*HoldUpgradeReply)(nil),        // 66: gulm.v1.HoldUpgradeReply
-	(*FinishUpgradeRequest)(nil),    // 67: gulm.v1.FinishUpgradeRequest
-	(*FinishUpgradeReply)(nil),      // 68: gulm.v1.FinishUpgradeReply
-	(*LockspacesRequest)(nil),       // 69: gulm.v1.LockspacesRequest
-	(*LockspacesReply)(nil),         // 70: gulm.v1.LockspacesReply
-	(*LockspaceInfo)(nil),           // 71: gulm.v1.LockspaceInfo
-	(*ViewInfo)(nil),                // 72: gulm.v1.ViewInfo
-	(*EventsRequest)(nil),           // 73: gulm.v1.EventsRequest
-	(*EventsReply)(nil),             // 74: gulm.v1.EventsReply
-	(*ClusterEvent)(nil),            // 75: gulm.v1.ClusterEvent
-	(*TunnelFrame)(nil),             // 76: gulm.v1.TunnelFrame
-	nil,                             // 77: gulm.v1.StatusReply.CountersEntry
-	nil,                             // 78: gulm.v1.StatusReply.RefusalReasonsEntry
-	nil,                             // 79: gulm.v1.StatusReply.OutageMsEntry
-	(ServerRole)(0),                 // 80: gulm.v1.ServerRole
-	(*Node)(nil),                    // 81: gulm.v1.Node
-	(*Fence)(nil),                   // 82: gulm.v1.Fence
-	(*Wait)(nil),                    // 83: gulm.v1.Wait
-	(*Resource)(nil),                // 84: gulm.v1.Resource
-	(*RangeFile)(nil),               // 85: gulm.v1.RangeFile
-	(Policy)(0),                     // 86: gulm.v1.Policy
-	(NodeState)(0),                  // 87: gulm.v1.NodeState
-	(*FenceAttempt)(nil),            // 88: gulm.v1.FenceAttempt
-	(ViewPhase)(0),                  // 89: gulm.v1.ViewPhase
-	(*ViewMember)(nil),              // 90: gulm.v1.ViewMember
-	(*LocksRequest)(nil),            // 91: gulm.v1.LocksRequest
+	(*DrainNodeRequest)(nil),        // 12: gulm.v1.DrainNodeRequest
+	(*DrainNodeReply)(nil),          // 13: gulm.v1.DrainNodeReply
+	(*EndJobReply)(nil),             // 14: gulm.v1.EndJobReply
+	(*ShutdownRequest)(nil),         // 15: gulm.v1.ShutdownRequest
+	(*ShutdownReply)(nil),           // 16: gulm.v1.ShutdownReply
+	(*LocksReply)(nil),              // 17: gulm.v1.LocksReply
+	(*Deadlock)(nil),                // 18: gulm.v1.Deadlock
+	(*JournalsRequest)(nil),         // 19: gulm.v1.JournalsRequest
+	(*JournalsReply)(nil),           // 20: gulm.v1.JournalsReply
+	(*JournalSpace)(nil),            // 21: gulm.v1.JournalSpace
+	(*JournalInfo)(nil),             // 22: gulm.v1.JournalInfo
+	(*MountInfo)(nil),               // 23: gulm.v1.MountInfo
+	(*ForceExpireRequest)(nil),      // 24: gulm.v1.ForceExpireRequest
+	(*ForceExpireReply)(nil),        // 25: gulm.v1.ForceExpireReply
+	(*AcknowledgeFenceRequest)(nil), // 26: gulm.v1.AcknowledgeFenceRequest
+	(*AcknowledgeFenceReply)(nil),   // 27: gulm.v1.AcknowledgeFenceReply
+	(*Breaker)(nil),                 // 28: gulm.v1.Breaker
+	(*PauseFencingRequest)(nil),     // 29: gulm.v1.PauseFencingRequest
+	(*PauseFencingReply)(nil),       // 30: gulm.v1.PauseFencingReply
+	(*ResumeFencingRequest)(nil),    // 31: gulm.v1.ResumeFencingRequest
+	(*ResumeFencingReply)(nil),      // 32: gulm.v1.ResumeFencingReply
+	(*TimeoutsRequest)(nil),         // 33: gulm.v1.TimeoutsRequest
+	(*TimeoutsReply)(nil),           // 34: gulm.v1.TimeoutsReply
+	(*NodeTimeouts)(nil),            // 35: gulm.v1.NodeTimeouts
+	(*MethodTimeouts)(nil),          // 36: gulm.v1.MethodTimeouts
+	(*StepTimeouts)(nil),            // 37: gulm.v1.StepTimeouts
+	(*FencesRequest)(nil),           // 38: gulm.v1.FencesRequest
+	(*FencesReply)(nil),             // 39: gulm.v1.FencesReply
+	(*FenceLedger)(nil),             // 40: gulm.v1.FenceLedger
+	(*FenceOutlet)(nil),             // 41: gulm.v1.FenceOutlet
+	(*ManualFence)(nil),             // 42: gulm.v1.ManualFence
+	(*RehearseFenceRequest)(nil),    // 43: gulm.v1.RehearseFenceRequest
+	(*RehearseFenceReply)(nil),      // 44: gulm.v1.RehearseFenceReply
+	(*FenceRehearsal)(nil),          // 45: gulm.v1.FenceRehearsal
+	(*ServerRehearsal)(nil),         // 46: gulm.v1.ServerRehearsal
+	(*RecordFenceRequest)(nil),      // 47: gulm.v1.RecordFenceRequest
+	(*RecordFenceReply)(nil),        // 48: gulm.v1.RecordFenceReply
+	(*ReplaceServerRequest)(nil),    // 49: gulm.v1.ReplaceServerRequest
+	(*ReplaceServerReply)(nil),      // 50: gulm.v1.ReplaceServerReply
+	(*FoundClusterRequest)(nil),     // 51: gulm.v1.FoundClusterRequest
+	(*FoundClusterReply)(nil),       // 52: gulm.v1.FoundClusterReply
+	(*SaveStateRequest)(nil),        // 53: gulm.v1.SaveStateRequest
+	(*SaveStateReply)(nil),          // 54: gulm.v1.SaveStateReply
+	(*RecoverClusterRequest)(nil),   // 55: gulm.v1.RecoverClusterRequest
+	(*RecoverClusterReply)(nil),     // 56: gulm.v1.RecoverClusterReply
+	(*ConfigurationFiles)(nil),      // 57: gulm.v1.ConfigurationFiles
+	(*ConfigurationVersion)(nil),    // 58: gulm.v1.ConfigurationVersion
+	(*ConfigurationRequest)(nil),    // 59: gulm.v1.ConfigurationRequest
+	(*ConfigurationReply)(nil),      // 60: gulm.v1.ConfigurationReply
+	(*ConfigureRequest)(nil),        // 61: gulm.v1.ConfigureRequest
+	(*ConfigureReply)(nil),          // 62: gulm.v1.ConfigureReply
+	(*ConfigurationChange)(nil),     // 63: gulm.v1.ConfigurationChange
+	(*UpgradeRequest)(nil),          // 64: gulm.v1.UpgradeRequest
+	(*UpgradeReply)(nil),            // 65: gulm.v1.UpgradeReply
+	(*ServerProgram)(nil),           // 66: gulm.v1.ServerProgram
+	(*HoldUpgradeRequest)(nil),      // 67: gulm.v1.HoldUpgradeRequest
+	(*HoldUpgradeReply)(nil),        // 68: gulm.v1.HoldUpgradeReply
+	(*FinishUpgradeRequest)(nil),    // 69: gulm.v1.FinishUpgradeRequest
+	(*FinishUpgradeReply)(nil),      // 70: gulm.v1.FinishUpgradeReply
+	(*LockspacesRequest)(nil),       // 71: gulm.v1.LockspacesRequest
+	(*LockspacesReply)(nil),         // 72: gulm.v1.LockspacesReply
+	(*LockspaceInfo)(nil),           // 73: gulm.v1.LockspaceInfo
+	(*ViewInfo)(nil),                // 74: gulm.v1.ViewInfo
+	(*EventsRequest)(nil),           // 75: gulm.v1.EventsRequest
+	(*EventsReply)(nil),             // 76: gulm.v1.EventsReply
+	(*ClusterEvent)(nil),            // 77: gulm.v1.ClusterEvent
+	(*TunnelFrame)(nil),             // 78: gulm.v1.TunnelFrame
+	nil,                             // 79: gulm.v1.StatusReply.CountersEntry
+	nil,                             // 80: gulm.v1.StatusReply.RefusalReasonsEntry
+	nil,                             // 81: gulm.v1.StatusReply.OutageMsEntry
+	(ServerRole)(0),                 // 82: gulm.v1.ServerRole
+	(*Node)(nil),                    // 83: gulm.v1.Node
+	(*Fence)(nil),                   // 84: gulm.v1.Fence
+	(*Wait)(nil),                    // 85: gulm.v1.Wait
+	(*Resource)(nil),                // 86: gulm.v1.Resource
+	(*RangeFile)(nil),               // 87: gulm.v1.RangeFile
+	(Policy)(0),                     // 88: gulm.v1.Policy
+	(NodeState)(0),                  // 89: gulm.v1.NodeState
+	(*FenceAttempt)(nil),            // 90: gulm.v1.FenceAttempt
+	(ViewPhase)(0),                  // 91: gulm.v1.ViewPhase
+	(*ViewMember)(nil),              // 92: gulm.v1.ViewMember
+	(*LocksRequest)(nil),            // 93: gulm.v1.LocksRequest
 }
 var file_gulm_v1_admin_proto_depIdxs = []int32{
-	80, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
+	82, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
 	5,  // 1: gulm.v1.StatusReply.servers:type_name -> gulm.v1.ServerStatus
-	81, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
-	82, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
-	83, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
-	26, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
-	77, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
-	78, // 7: gulm.v1.StatusReply.refusal_reasons:type_name -> gulm.v1.StatusReply.RefusalReasonsEntry
-	19, // 8: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
-	71, // 9: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
+	83, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
+	84, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
+	85, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
+	28, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
+	79, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
+	80, // 7: gulm.v1.StatusReply.refusal_reasons:type_name -> gulm.v1.StatusReply.RefusalReasonsEntry
+	21, // 8: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
+	73, // 9: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
 	4,  // 10: gulm.v1.StatusReply.revocations:type_name -> gulm.v1.RevocationStatus
-	79, // 11: gulm.v1.StatusReply.outage_ms:type_name -> gulm.v1.StatusReply.OutageMsEntry
+	81, // 11: gulm.v1.StatusReply.outage_ms:type_name -> gulm.v1.StatusReply.OutageMsEntry
 	6,  // 12: gulm.v1.ServerStatus.fence_devices:type_name -> gulm.v1.DeviceAccess
-	84, // 13: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
-	85, // 14: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
-	16, // 15: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
-	19, // 16: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
-	20, // 17: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
-	21, // 18: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
-	86, // 19: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
+	86, // 13: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
+	87, // 14: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
+	18, // 15: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
+	21, // 16: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
+	22, // 17: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
+	23, // 18: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
+	88, // 19: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
 	0,  // 20: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
 	1,  // 21: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
-	33, // 22: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
-	34, // 23: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
-	35, // 24: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
-	38, // 25: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
-	87, // 26: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
-	82, // 27: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
-	82, // 28: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
-	39, // 29: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
-	40, // 30: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
-	88, // 31: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
-	43, // 32: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
-	39, // 33: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
-	44, // 34: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
-	40, // 35: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
-	55, // 36: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	58, // 37: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
-	56, // 38: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
-	55, // 39: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
-	56, // 40: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
-	55, // 41: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	61, // 42: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
-	64, // 43: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
-	71, // 44: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
-	86, // 45: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
-	72, // 46: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
-	89, // 47: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
-	90, // 48: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
-	90, // 49: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
-	75, // 50: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
+	35, // 22: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
+	36, // 23: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
+	37, // 24: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
+	40, // 25: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
+	89, // 26: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
+	84, // 27: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
+	84, // 28: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
+	41, // 29: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
+	42, // 30: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
+	90, // 31: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
+	45, // 32: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
+	41, // 33: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
+	46, // 34: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
+	42, // 35: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
+	57, // 36: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	60, // 37: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
+	58, // 38: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
+	57, // 39: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
+	58, // 40: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
+	57, // 41: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	63, // 42: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
+	66, // 43: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
+	73, // 44: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
+	88, // 45: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
+	74, // 46: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
+	91, // 47: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
+	92, // 48: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
+	92, // 49: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
+	77, // 50: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
 	2,  // 51: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
-	13, // 52: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
-	91, // 53: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
-	17, // 54: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
-	22, // 55: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
-	24, // 56: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
+	15, // 52: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
+	93, // 53: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
+	19, // 54: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
+	24, // 55: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
+	26, // 56: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
 	9,  // 57: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
 	11, // 58: gulm.v1.AdminService.EndJob:input_type -> gulm.v1.EndJobRequest
-	7,  // 59: gulm.v1.AdminService.DropValues:input_type -> gulm.v1.DropValuesRequest
-	27, // 60: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
-	29, // 61: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
-	31, // 62: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
-	36, // 63: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
-	41, // 64: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
-	45, // 65: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
-	47, // 66: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
-	49, // 67: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
-	57, // 68: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
-	59, // 69: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
-	51, // 70: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
-	53, // 71: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
-	62, // 72: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
-	65, // 73: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
-	67, // 74: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
-	69, // 75: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
-	73, // 76: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
-	76, // 77: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
-	3,  // 78: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
-	14, // 79: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
-	15, // 80: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
-	18, // 81: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
-	23, // 82: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
-	25, // 83: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
-	10, // 84: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
-	12, // 85: gulm.v1.AdminService.EndJob:output_type -> gulm.v1.EndJobReply
-	8,  // 86: gulm.v1.AdminService.DropValues:output_type -> gulm.v1.DropValuesReply
-	28, // 87: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
-	30, // 88: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
-	32, // 89: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
-	37, // 90: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
-	42, // 91: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
-	46, // 92: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
-	48, // 93: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
-	50, // 94: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
-	58, // 95: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
-	60, // 96: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
-	52, // 97: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
-	54, // 98: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
-	63, // 99: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
-	66, // 100: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
-	68, // 101: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
-	70, // 102: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
-	74, // 103: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
-	76, // 104: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
-	78, // [78:105] is the sub-list for method output_type
-	51, // [51:78] is the sub-list for method input_type
+	12, // 59: gulm.v1.AdminService.DrainNode:input_type -> gulm.v1.DrainNodeRequest
+	7,  // 60: gulm.v1.AdminService.DropValues:input_type -> gulm.v1.DropValuesRequest
+	29, // 61: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
+	31, // 62: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
+	33, // 63: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
+	38, // 64: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
+	43, // 65: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
+	47, // 66: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
+	49, // 67: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
+	51, // 68: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
+	59, // 69: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
+	61, // 70: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
+	53, // 71: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
+	55, // 72: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
+	64, // 73: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
+	67, // 74: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
+	69, // 75: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
+	71, // 76: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
+	75, // 77: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
+	78, // 78: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
+	3,  // 79: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
+	16, // 80: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
+	17, // 81: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
+	20, // 82: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
+	25, // 83: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
+	27, // 84: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
+	10, // 85: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
+	14, // 86: gulm.v1.AdminService.EndJob:output_type -> gulm.v1.EndJobReply
+	13, // 87: gulm.v1.AdminService.DrainNode:output_type -> gulm.v1.DrainNodeReply
+	8,  // 88: gulm.v1.AdminService.DropValues:output_type -> gulm.v1.DropValuesReply
+	30, // 89: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
+	32, // 90: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
+	34, // 91: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
+	39, // 92: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
+	44, // 93: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
+	48, // 94: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
+	50, // 95: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
+	52, // 96: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
+	60, // 97: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
+	62, // 98: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
+	54, // 99: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
+	56, // 100: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
+	65, // 101: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
+	68, // 102: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
+	70, // 103: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
+	72, // 104: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
+	76, // 105: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
+	78, // 106: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
+	79, // [79:107] is the sub-list for method output_type
+	51, // [51:79] is the sub-list for method input_type
 	51, // [51:51] is the sub-list for extension type_name
 	51, // [51:51] is the sub-list for extension extendee
 	0,  // [0:51] is the sub-list for field type_name
@@ -6261,14 +6436,14 @@ func file_gulm_v1_admin_proto_init() {
 	file_gulm_v1_core_proto_init()
 	file_gulm_v1_lock_proto_init()
 	file_gulm_v1_types_proto_init()
-	file_gulm_v1_admin_proto_msgTypes[69].OneofWrappers = []any{}
+	file_gulm_v1_admin_proto_msgTypes[71].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_admin_proto_rawDesc), len(file_gulm_v1_admin_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   78,
+			NumMessages:   80,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -29,6 +29,7 @@ const (
 	AdminService_AcknowledgeFence_FullMethodName = "/gulm.v1.AdminService/AcknowledgeFence"
 	AdminService_EndHold_FullMethodName          = "/gulm.v1.AdminService/EndHold"
 	AdminService_EndJob_FullMethodName           = "/gulm.v1.AdminService/EndJob"
+	AdminService_DrainNode_FullMethodName        = "/gulm.v1.AdminService/DrainNode"
 	AdminService_DropValues_FullMethodName       = "/gulm.v1.AdminService/DropValues"
 	AdminService_PauseFencing_FullMethodName     = "/gulm.v1.AdminService/PauseFencing"
 	AdminService_ResumeFencing_FullMethodName    = "/gulm.v1.AdminService/ResumeFencing"
@@ -79,6 +80,10 @@ type AdminServiceClient interface {
 	// NOT_MASTER; NOT_PENDING if there is no such holder; IN_USE if there are several and the request has no token; WRONG_STATE if the
 	// holder is no job that a node daemon can end, or its node has failed.
 	EndJob(ctx context.Context, in *EndJobRequest, opts ...grpc.CallOption) (*EndJobReply, error)
+	// DrainNode takes the next steps to empty a node of jobs, or ends its drain. The caller repeats it until no step is due and no job is
+	// left. Errors: NOT_MASTER; UNKNOWN_NODE; WRONG_STATE if the node has no daemon that can do it; IN_USE if no other node would run one
+	// of its services, or any job.
+	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeReply, error)
 	// DropValues removes a lockspace without members, with its kept value blocks. Errors: NOT_MASTER, NO_LOCKSPACE, IN_USE.
 	DropValues(ctx context.Context, in *DropValuesRequest, opts ...grpc.CallOption) (*DropValuesReply, error)
 	// PauseFencing stops automatic expiry and fencing until ResumeFencing: locks
@@ -228,6 +233,16 @@ func (c *adminServiceClient) EndJob(ctx context.Context, in *EndJobRequest, opts
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(EndJobReply)
 	err := c.cc.Invoke(ctx, AdminService_EndJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *adminServiceClient) DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DrainNodeReply)
+	err := c.cc.Invoke(ctx, AdminService_DrainNode_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -465,6 +480,10 @@ type AdminServiceServer interface {
 	// NOT_MASTER; NOT_PENDING if there is no such holder; IN_USE if there are several and the request has no token; WRONG_STATE if the
 	// holder is no job that a node daemon can end, or its node has failed.
 	EndJob(context.Context, *EndJobRequest) (*EndJobReply, error)
+	// DrainNode takes the next steps to empty a node of jobs, or ends its drain. The caller repeats it until no step is due and no job is
+	// left. Errors: NOT_MASTER; UNKNOWN_NODE; WRONG_STATE if the node has no daemon that can do it; IN_USE if no other node would run one
+	// of its services, or any job.
+	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeReply, error)
 	// DropValues removes a lockspace without members, with its kept value blocks. Errors: NOT_MASTER, NO_LOCKSPACE, IN_USE.
 	DropValues(context.Context, *DropValuesRequest) (*DropValuesReply, error)
 	// PauseFencing stops automatic expiry and fencing until ResumeFencing: locks
@@ -554,6 +573,9 @@ func (UnimplementedAdminServiceServer) EndHold(context.Context, *EndHoldRequest)
 }
 func (UnimplementedAdminServiceServer) EndJob(context.Context, *EndJobRequest) (*EndJobReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method EndJob not implemented")
+}
+func (UnimplementedAdminServiceServer) DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method DrainNode not implemented")
 }
 func (UnimplementedAdminServiceServer) DropValues(context.Context, *DropValuesRequest) (*DropValuesReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method DropValues not implemented")
@@ -763,6 +785,24 @@ func _AdminService_EndJob_Handler(srv interface{}, ctx context.Context, dec func
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(AdminServiceServer).EndJob(ctx, req.(*EndJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _AdminService_DrainNode_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DrainNodeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServiceServer).DrainNode(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: AdminService_DrainNode_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServiceServer).DrainNode(ctx, req.(*DrainNodeRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1100,6 +1140,10 @@ var AdminService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "EndJob",
 			Handler:    _AdminService_EndJob_Handler,
+		},
+		{
+			MethodName: "DrainNode",
+			Handler:    _AdminService_DrainNode_Handler,
 		},
 		{
 			MethodName: "DropValues",

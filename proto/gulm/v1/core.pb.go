@@ -685,7 +685,9 @@ type LoginRequest struct {
 	Run *Run `protobuf:"bytes,270,opt,name=run,proto3" json:"run,omitempty"`
 	// The session's first requests: OP_JOIN, and perhaps OP_LOCK in that lockspace. Their seq and lockspace are implied. They share the
 	// log entry of the login if the servers can do that; see LoginReply.first. The node daemon may add FLAG_NOQUEUE.
-	First         []*Request `protobuf:"bytes,271,rep,name=first,proto3" json:"first,omitempty"`
+	First []*Request `protobuf:"bytes,271,rep,name=first,proto3" json:"first,omitempty"`
+	// With `job`, for the node daemon: a running job of the same process waits for this one, so a drain must let it start.
+	Nested        bool `protobuf:"varint,400,opt,name=nested,proto3" json:"nested,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -858,6 +860,13 @@ func (x *LoginRequest) GetFirst() []*Request {
 		return x.First
 	}
 	return nil
+}
+
+func (x *LoginRequest) GetNested() bool {
+	if x != nil {
+		return x.Nested
+	}
+	return false
 }
 
 // KnownWatchdog is what the servers have recorded of a session's watchdog.
@@ -1753,6 +1762,8 @@ type Node struct {
 	Physical bool `protobuf:"varint,190,opt,name=physical,proto3" json:"physical,omitempty"`
 	// It has mounted a GFS2 on a kernel in which a rename can crash.
 	OldGfs2 bool `protobuf:"varint,200,opt,name=old_gfs2,json=oldGfs2,proto3" json:"old_gfs2,omitempty"`
+	// Its node daemon starts no jobs.
+	Drained bool `protobuf:"varint,400,opt,name=drained,proto3" json:"drained,omitempty"`
 	// The running lock servers to which it cannot open a new connection. Only the master knows them.
 	FailedConnections []*FailedConnection `protobuf:"bytes,270,rep,name=failed_connections,json=failedConnections,proto3" json:"failed_connections,omitempty"`
 	// One of its processes sends heartbeats, but does not test new connections.
@@ -2005,6 +2016,13 @@ func (x *Node) GetPhysical() bool {
 func (x *Node) GetOldGfs2() bool {
 	if x != nil {
 		return x.OldGfs2
+	}
+	return false
+}
+
+func (x *Node) GetDrained() bool {
+	if x != nil {
+		return x.Drained
 	}
 	return false
 }
@@ -2679,7 +2697,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x0ecannot_forward\x18\a \x01(\bR\rcannotForward\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x14 \x01(\tR\tclusterId\x12\x15\n" +
-	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\xba\x05\n" +
+	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\xd3\x05\n" +
 	"\fLoginRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -2702,7 +2720,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\amachine\x18\xaa\x01 \x01(\v2\x14.gulm.v1.MachineSeenR\amachine\x12#\n" +
 	"\x03job\x18\xbe\x01 \x01(\x0e2\x10.gulm.v1.JobWaitR\x03job\x12\x1f\n" +
 	"\x03run\x18\x8e\x02 \x01(\v2\f.gulm.v1.RunR\x03run\x12'\n" +
-	"\x05first\x18\x8f\x02 \x03(\v2\x10.gulm.v1.RequestR\x05first\"\x95\x01\n" +
+	"\x05first\x18\x8f\x02 \x03(\v2\x10.gulm.v1.RequestR\x05first\x12\x17\n" +
+	"\x06nested\x18\x90\x03 \x01(\bR\x06nested\"\x95\x01\n" +
 	"\rKnownWatchdog\x12\x1f\n" +
 	"\vwatchdog_ms\x18\x01 \x01(\x03R\n" +
 	"watchdogMs\x12&\n" +
@@ -2783,7 +2802,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x06tokens\x18\x14 \x03(\v2\x1f.gulm.v1.NodesReply.TokensEntryR\x06tokens\x1a9\n" +
 	"\vTokensEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x04R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xb2\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xcd\n" +
 	"\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
@@ -2819,7 +2838,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\ronly_watchdog\x18\xb5\x01 \x01(\bR\fonlyWatchdog\x12\x1a\n" +
 	"\buses_sbd\x18\xb6\x01 \x01(\bR\ausesSbd\x12\x1b\n" +
 	"\bphysical\x18\xbe\x01 \x01(\bR\bphysical\x12\x1a\n" +
-	"\bold_gfs2\x18\xc8\x01 \x01(\bR\aoldGfs2\x12I\n" +
+	"\bold_gfs2\x18\xc8\x01 \x01(\bR\aoldGfs2\x12\x19\n" +
+	"\adrained\x18\x90\x03 \x01(\bR\adrained\x12I\n" +
 	"\x12failed_connections\x18\x8e\x02 \x03(\v2\x19.gulm.v1.FailedConnectionR\x11failedConnections\x122\n" +
 	"\x14connections_untested\x18\x8f\x02 \x01(\bR\x13connectionsUntested\x12\x1a\n" +
 	"\bmoved_to\x18\x90\x02 \x01(\tR\amovedTo\x12>\n" +

@@ -581,6 +581,8 @@ type SessionRequest struct {
 	Ending []uint64 `protobuf:"varint,281,rep,packed,name=ending,proto3" json:"ending,omitempty"`
 	// With a heartbeat of a node daemon: by lockspace, up to 64, for StatusReply.waits. It is only in the master's memory.
 	KernelStorage map[string]*KernelStorage `protobuf:"bytes,310,rep,name=kernel_storage,json=kernelStorage,proto3" json:"kernel_storage,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// With a heartbeat of a node daemon that obeys EndOrder.drain: whether it starts no jobs.
+	Drained       *bool `protobuf:"varint,400,opt,name=drained,proto3,oneof" json:"drained,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -748,6 +750,13 @@ func (x *SessionRequest) GetKernelStorage() map[string]*KernelStorage {
 	return nil
 }
 
+func (x *SessionRequest) GetDrained() bool {
+	if x != nil && x.Drained != nil {
+		return *x.Drained
+	}
+	return false
+}
+
 // KernelStorage is what one kernel knows of the file system or array of a lockspace. The master compares the members.
 type KernelStorage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -866,7 +875,9 @@ type EndOrder struct {
 	Token    uint64 `protobuf:"varint,2,opt,name=token,proto3" json:"token,omitempty"`
 	Operator string `protobuf:"bytes,3,opt,name=operator,proto3" json:"operator,omitempty"`
 	// See EndJobRequest. It shortens an earlier order without it.
-	Now           bool `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`
+	Now bool `protobuf:"varint,4,opt,name=now,proto3" json:"now,omitempty"`
+	// If set, the order names no job, but begins or ends the drain of the node. Only for a daemon that sends SessionRequest.drained.
+	Drain         *bool `protobuf:"varint,400,opt,name=drain,proto3,oneof" json:"drain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -925,6 +936,13 @@ func (x *EndOrder) GetOperator() string {
 func (x *EndOrder) GetNow() bool {
 	if x != nil {
 		return x.Now
+	}
+	return false
+}
+
+func (x *EndOrder) GetDrain() bool {
+	if x != nil && x.Drain != nil {
+		return *x.Drain
 	}
 	return false
 }
@@ -2588,7 +2606,7 @@ var File_gulm_v1_lock_proto protoreflect.FileDescriptor
 
 const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\n" +
-	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xad\b\n" +
+	"\x12gulm/v1/lock.proto\x12\agulm.v1\x1a\x13gulm/v1/types.proto\"\xd9\b\n" +
 	"\x0eSessionRequest\x12'\n" +
 	"\x06attach\x18\x01 \x01(\v2\x0f.gulm.v1.AttachR\x06attach\x12,\n" +
 	"\brequests\x18\x02 \x03(\v2\x10.gulm.v1.RequestR\brequests\x12\x1c\n" +
@@ -2609,26 +2627,31 @@ const file_gulm_v1_lock_proto_rawDesc = "" +
 	"\x0fconnection_test\x18\x8e\x02 \x01(\v2\x17.gulm.v1.ConnectionTestR\x0econnectionTest\x12\x1c\n" +
 	"\tends_jobs\x18\x98\x02 \x01(\bR\bendsJobs\x12\x17\n" +
 	"\x06ending\x18\x99\x02 \x03(\x04R\x06ending\x12R\n" +
-	"\x0ekernel_storage\x18\xb6\x02 \x03(\v2*.gulm.v1.SessionRequest.KernelStorageEntryR\rkernelStorage\x1a=\n" +
+	"\x0ekernel_storage\x18\xb6\x02 \x03(\v2*.gulm.v1.SessionRequest.KernelStorageEntryR\rkernelStorage\x12\x1e\n" +
+	"\adrained\x18\x90\x03 \x01(\bH\x01R\adrained\x88\x01\x01\x1a=\n" +
 	"\x0fKernelUsesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aX\n" +
 	"\x12KernelStorageEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12,\n" +
 	"\x05value\x18\x02 \x01(\v2\x16.gulm.v1.KernelStorageR\x05value:\x028\x01B\x0f\n" +
-	"\r_unused_locksJ\x04\bB\x10CJ\x04\bP\x10QR\bholdingsR\x05vouch\"p\n" +
+	"\r_unused_locksB\n" +
+	"\n" +
+	"\b_drainedJ\x04\bB\x10CJ\x04\bP\x10QR\bholdingsR\x05vouch\"p\n" +
 	"\rKernelStorage\x12\x1a\n" +
 	"\bjournals\x18\x01 \x01(\rR\bjournals\x12 \n" +
 	"\flegs_in_sync\x18\x02 \x01(\x04R\n" +
 	"legsInSync\x12!\n" +
 	"\flegs_written\x18\x03 \x01(\x04R\vlegsWritten\"C\n" +
 	"\x0eConnectionTest\x121\n" +
-	"\x06failed\x18\x01 \x03(\v2\x19.gulm.v1.FailedConnectionR\x06failed\"h\n" +
+	"\x06failed\x18\x01 \x03(\v2\x19.gulm.v1.FailedConnectionR\x06failed\"\x8e\x01\n" +
 	"\bEndOrder\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\x04R\x05token\x12\x1a\n" +
 	"\boperator\x18\x03 \x01(\tR\boperator\x12\x10\n" +
-	"\x03now\x18\x04 \x01(\bR\x03now\"\xbe\x01\n" +
+	"\x03now\x18\x04 \x01(\bR\x03now\x12\x1a\n" +
+	"\x05drain\x18\x90\x03 \x01(\bH\x00R\x05drain\x88\x01\x01B\b\n" +
+	"\x06_drain\"\xbe\x01\n" +
 	"\n" +
 	"SilentPeer\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12 \n" +
@@ -2975,6 +2998,7 @@ func file_gulm_v1_lock_proto_init() {
 	}
 	file_gulm_v1_types_proto_init()
 	file_gulm_v1_lock_proto_msgTypes[0].OneofWrappers = []any{}
+	file_gulm_v1_lock_proto_msgTypes[3].OneofWrappers = []any{}
 	file_gulm_v1_lock_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

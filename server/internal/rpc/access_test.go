@@ -45,6 +45,7 @@ var mayCall = map[string]string{
 	"AdminService/Shutdown":                 "admin/alice",
 	"AdminService/ForceExpire":              "admin/alice",
 	"AdminService/DropValues":               "admin/alice",
+	"AdminService/DrainNode":                "admin/alice",
 	"AdminService/EndJob":                   "admin/alice",
 	"AdminService/EndHold":                  "admin/alice",
 	"AdminService/AcknowledgeFence":         "admin/alice",

@@ -74,6 +74,9 @@ func detailsOf(req any) (d details) {
 	if r, ok := req.(*gulmv1.EndJobRequest); ok {
 		d.reason, d.force = fmt.Sprintf("%s, token %d", heldLock(r), r.GetToken()), r.GetNow()
 	}
+	if r, ok := req.(*gulmv1.DrainNodeRequest); ok && r.GetResume() {
+		d.reason = "resume"
+	}
 	if r, ok := req.(*gulmv1.DropValuesRequest); ok {
 		d.reason = fmt.Sprintf("lockspace %.64q", r.GetLockspace())
 	}

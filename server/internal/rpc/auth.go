@@ -38,6 +38,7 @@ var permissions = map[string]identity.Role{
 	gulmv1.AdminService_AcknowledgeFence_FullMethodName: identity.Admin,
 	gulmv1.AdminService_DropValues_FullMethodName:       identity.Admin,
 	gulmv1.AdminService_EndHold_FullMethodName:          identity.Admin,
+	gulmv1.AdminService_DrainNode_FullMethodName:        identity.Admin,
 	gulmv1.AdminService_EndJob_FullMethodName:           identity.Admin,
 	gulmv1.AdminService_Fences_FullMethodName:           identity.Any,
 	gulmv1.AdminService_RehearseFence_FullMethodName:    identity.Admin,

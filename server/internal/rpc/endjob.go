@@ -30,8 +30,9 @@ type jobHolder struct {
 	*gulmv1.EndJobReply
 	id member.NodeID
 	// lock is that of its slot.
-	lock   string
-	daemon uint64
+	lock      string
+	lockspace uint32
+	daemon    uint64
 	// endHold is nil unless the job has finished.
 	endHold []state.Command
 	// refusal is nil if it can be ended.
@@ -60,10 +61,15 @@ func (e *Edge) EndJob(ctx context.Context, req *gulmv1.EndJobRequest) (*gulmv1.E
 	if req.GetSession() != 0 && !h.GetEnding() {
 		e.cfg.Hub.AskForBeat(h.daemon) // the caller waits for the confirmation
 	}
-	if req.GetDryRun() || h.endHold == nil && !isReachable {
+	if h.To = req.GetTo(); req.GetDryRun() || h.endHold == nil && !isReachable {
 		return h.EndJobReply, nil
 	}
 
+	if req.GetTo() != "" && !h.GetEnding() {
+		if err := e.putFirst(ctx, t, h, req.GetTo()); err != nil {
+			return nil, err
+		}
+	}
 	if err := recordEnd(ctx, t, string(req.GetLockspace()), h, who); err != nil {
 		return nil, err
 	}
@@ -169,7 +175,7 @@ func holderOf(t *master.Term, s *state.State, held lock.Holding) *jobHolder {
 	report := t.Expiry.LastReport(x.Program.Daemon)
 	h := &jobHolder{
 		EndJobReply: &gulmv1.EndJobReply{Process: status.ProcessOf(&x), Session: session, Token: held.Token},
-		id:          member.NodeID{Node: x.Node, Incarnation: x.Incarnation}, lock: string(held.Name), daemon: x.Program.Daemon,
+		id:          member.NodeID{Node: x.Node, Incarnation: x.Incarnation}, lock: string(held.Name), lockspace: held.Lockspace, daemon: x.Program.Daemon,
 	}
 	if held.Entry != nil {
 		h.id = held.Entry.NodeID

@@ -34,6 +34,7 @@ func reportFromWire(m *gulmv1.SessionRequest) master.SessionReport {
 		Waits: nodeWaitsFromWire(m.GetWaits(), time.Now()), Keepers: keepersFromWire(m.GetKeepers()), OldGFS2: m.GetOldGfs2(),
 		Failed: failedFromWire(m.GetConnectionTest().GetFailed(), time.Now()), Untested: m.GetBeat() != 0 && m.GetConnectionTest() == nil,
 		EndsJobs: m.GetEndsJobs(), Ending: m.GetEnding()[:min(len(m.GetEnding()), maxStopped)],
+		Drains: m.Drained != nil, Drained: m.GetDrained(), At: time.Now(),
 		Storage: storageFromWire(m.GetKernelStorage(), uses, time.Now()),
 	}
 }

@@ -12,16 +12,18 @@ import (
 )
 
 // nodeSubcommands has a builder for each command below "node".
-var nodeSubcommands = []func(*tool.Env) *cobra.Command{nodeAddCommand, nodeRemoveCommand, nodeForgetCommand, nodeRenameCommand}
+var nodeSubcommands = []func(*tool.Env) *cobra.Command{
+	nodeAddCommand, nodeRemoveCommand, nodeForgetCommand, nodeRenameCommand, nodeDrainCommand, nodeResumeCommand,
+}
 
 // NodeCommand builds "gulm_tool node".
 func NodeCommand(env *tool.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "node",
 		Example: "  gulm_tool node add fs04 192.0.2.24 --fence rackpdu port=7",
-		Short:   "List, add, remove, forget or rename nodes",
-		Long: `Changes the nodes of the running cluster without affecting other nodes. Each change creates a new
-version of the configuration; see "gulm_tool config".`,
+		Short:   "List, add, remove, rename or drain nodes",
+		Long: `Changes the nodes of the running cluster without affecting other nodes. Each change but a drain
+creates a new version of the configuration; see "gulm_tool config".`,
 	}
 	return tool.Group(cmd, env, nodeSubcommands)
 }

@@ -31,7 +31,7 @@ const (
 
 // EndJobCommand builds "gulm_tool end-job".
 func EndJobCommand(env *tool.Env) *cobra.Command {
-	lockspace, token, now := "", uint64(0), false
+	lockspace, to, token, now := "", "", uint64(0), false
 	cmd := &cobra.Command{
 		Use:     "end-job LOCK",
 		Example: "  gulm_tool end-job --lockspace services db",
@@ -56,11 +56,14 @@ ended, and with 1 if the lock is still held at the end of the wait.`,
 			if cmd.Flags().Changed("token") && token == 0 { // as from a script that has found no holder
 				return tool.Usage("--token 0 is not the token of any holder")
 			}
+			if cmd.Flags().Changed("to") && to == "" {
+				return tool.Usage("--to needs the name of a node")
+			}
 			c, err := env.Cluster()
 			if err != nil {
 				return err
 			}
-			e := &jobEnd{env: env, cluster: c, lockspace: lockspace, name: args[0], now: now, holder: &gulmv1.EndJobReply{Token: token}}
+			e := &jobEnd{env: env, cluster: c, lockspace: lockspace, name: args[0], to: to, now: now, holder: &gulmv1.EndJobReply{Token: token}}
 			if err := e.run(cmd.Context()); err != nil {
 				return fmt.Errorf("end job: %w", adviseEndJob(err))
 			}
@@ -69,6 +72,7 @@ ended, and with 1 if the lock is still held at the end of the wait.`,
 	}
 	cmd.Flags().StringVar(&lockspace, "lockspace", client.DefaultLockspace, "lockspace `L` of the lock")
 	cmd.Flags().Uint64Var(&token, "token", 0, "end only the holder with the fencing token `N`")
+	cmd.Flags().StringVar(&to, "to", "", "move the lock to the job that waits on `NODE`; end nothing unless that node answers")
 	cmd.Flags().BoolVar(&now, "now", false, "send SIGTERM to all processes at once, and SIGKILL after 10 s instead of 90 s")
 	return cmd
 }
@@ -89,6 +93,7 @@ type jobEnd struct {
 	env             *tool.Env
 	cluster         *tool.Cluster
 	lockspace, name string
+	to              string
 	now             bool
 	// holder is the first answer. All later calls name its token, so they can be repeated on any master.
 	holder *gulmv1.EndJobReply
@@ -99,7 +104,7 @@ type jobEnd struct {
 func (e *jobEnd) call(ctx context.Context, dryRun bool) (reply *gulmv1.EndJobReply, err error) {
 	req := &gulmv1.EndJobRequest{
 		Lockspace: []byte(e.lockspace), Name: []byte(e.name), Token: e.holder.GetToken(), Session: e.holder.GetSession(),
-		Operator: tool.Operator(), DryRun: dryRun, Now: e.now,
+		Operator: tool.Operator(), DryRun: dryRun, Now: e.now, To: e.to,
 	}
 	err = e.cluster.Master(ctx, tool.Call{Again: true, Do: func(ctx context.Context, conn *grpc.ClientConn) (err error) {
 		reply, err = gulmv1.NewAdminServiceClient(conn).EndJob(ctx, req)
@@ -121,6 +126,9 @@ func (e *jobEnd) run(ctx context.Context) error {
 	}
 	if err != nil {
 		return err
+	}
+	if holder.GetTo() != e.to {
+		return gulmerr.New(gulmerr.ErrVersion, "--to needs lock servers of 0.7.0 or later")
 	}
 	e.holder = holder
 	grace, allowed := timing.StopGrace, "90 s, or 10 s with --now"

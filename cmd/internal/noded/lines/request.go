@@ -13,6 +13,7 @@ import (
 	"lock_gulmd/cmd/internal/line"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/noded/programs"
+	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/systemd"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -43,6 +44,8 @@ type request struct {
 	record *programs.Record
 	// isRepeated: it was granted before this connection asked, so the caller may be at work.
 	isRepeated bool
+	// knowsOfDrain: the caller has been told that it waits for that.
+	knowsOfDrain bool
 }
 
 func (c *connection) newRequest(sent string, flags []string) (*request, error) {
@@ -110,6 +113,11 @@ func (q *request) take(ctx context.Context) error {
 	}
 	for {
 		err := q.attempt(ctx)
+		if errors.Is(err, joblock.ErrDrained) {
+			if err = q.awaitResume(ctx); err == nil {
+				continue
+			}
+		}
 		if err == nil || q.ctx.Err() != nil {
 			return err
 		}
@@ -128,6 +136,20 @@ func (q *request) take(ctx context.Context) error {
 			return fmt.Errorf("%w: %v", why, err)
 		}
 	}
+}
+
+// awaitResume returns nil when a request on a drained node is to ask again. It has no record, which would log a skipped run.
+func (q *request) awaitResume(ctx context.Context) error {
+	if q.terms.OnWait != nil && q.terms.Wait != 0 && !q.knowsOfDrain {
+		q.terms.OnWait(joblock.ErrDrained.Error())
+	}
+	q.knowsOfDrain = true
+	err := q.terms.AwaitResume(ctx)
+	if err != nil && ctx.Err() == nil {
+		q.programs.Log.Info("run has ended", "lockspace", q.terms.Lockspace, "resource", q.terms.Name, "token", 0,
+			"user", proc.UserName(q.caller.UID), "result", "skipped", "reason", err.Error())
+	}
+	return err
 }
 
 // errStartOver is for whatever a session cannot continue from. Its caller knows of no lock yet, so that costs only its place.
@@ -239,6 +261,8 @@ func (q *request) explain(err error) error {
 		f.Advice = "gulm_tool status shows what the lock waits for"
 	case errors.Is(err, gulmerr.ErrUnavailable):
 		f.Advice = line.DaemonAdvice
+	case errors.Is(err, joblock.ErrDrained):
+		f.Status, f.Advice = q.options.ConflictStatus, line.DrainAdvice
 	case errors.Is(err, gulmerr.ErrTryFailed), errors.Is(err, gulmerr.ErrTimedOut):
 		f.Status, f.Advice = q.options.ConflictStatus, "gulm_tool locks --lockspace "+text.ShellWord(q.terms.Lockspace)+" shows the holder"
 	case errors.Is(err, gulmerr.ErrPolicy):

@@ -12,6 +12,11 @@ func (s *Server) EndHold(_ context.Context, req *gulmv1.EndHoldRequest) (*gulmv1
 	return &gulmv1.EndHoldReply{Nodes: []string{"fs01"}}, s.answerAsMaster("EndHold", req)
 }
 
+// DrainNode finds every node as the caller wants it.
+func (s *Server) DrainNode(_ context.Context, req *gulmv1.DrainNodeRequest) (*gulmv1.DrainNodeReply, error) {
+	return &gulmv1.DrainNodeReply{Drained: !req.GetResume()}, s.answerAsMaster("DrainNode", req)
+}
+
 // DropValues succeeds for any lockspace.
 func (s *Server) DropValues(_ context.Context, req *gulmv1.DropValuesRequest) (*gulmv1.DropValuesReply, error) {
 	return &gulmv1.DropValuesReply{}, s.answerAsMaster("DropValues", req)

@@ -30,6 +30,10 @@ type SessionReport struct {
 	// EndsJobs: it is a node daemon that obeys orders to end jobs. Ending are the programs for which it has recorded one.
 	EndsJobs bool
 	Ending   []uint64
+	// Drains: it also obeys orders to drain its node. Drained: it starts no jobs.
+	Drains, Drained bool
+	// At is when the report has arrived, by this server's clock.
+	At time.Time
 	// Keepers are the processes that keep the locks of a node daemon's finished programs, by their sessions.
 	Keepers map[uint64]Keepers
 	// Silent are the other members of kernel lockspaces that do not answer a node daemon.

@@ -139,6 +139,7 @@ func (m *Model) addReports(t *master.Term, n *gulmv1.Node, w *gulmv1.Session, is
 	}
 	w.Troubles = troublesToWire(own.Troubles, time.Now())
 	n.OldGfs2 = n.GetOldGfs2() || own.OldGFS2
+	n.Drained = n.GetDrained() || own.Drained
 	if w.GetProgram() == nil && loggedIn {
 		m.addConnectionTest(n, own)
 	}

@@ -41,7 +41,6 @@ func (f *farm) awaitQueue(length int) {
 }
 
 func TestDrain_RunsWaitOrAreSkippedAndTheDaemonStops(t *testing.T) {
-	t.Parallel()
 	f := newFarm(t, 1, "n1", "n2")
 	holder := f.run("n2", "echo held; read line")
 	holder.reads(t, "held")
@@ -79,7 +78,6 @@ func TestDrain_RunsWaitOrAreSkippedAndTheDaemonStops(t *testing.T) {
 }
 
 func TestDrain_CommandFinishesWithItsInnerLocks(t *testing.T) {
-	t.Parallel()
 	f := newFarm(t, 1, "n1", "n2")
 	job := f.run("n1", "echo held; read line; gulm_tool run --lock inner --wait 0 -- echo inner")
 	job.reads(t, "held")
@@ -93,7 +91,6 @@ func TestDrain_CommandFinishesWithItsInnerLocks(t *testing.T) {
 }
 
 func TestDrain_ServiceMovesOnlyToAStandbyThatAnswers(t *testing.T) {
-	t.Parallel()
 	f := newFarm(t, 1, "n1", "n2", "n3")
 	serve := func(node string) *command { return f.run(node, "echo held; read line", "--announce", node) }
 	first := serve("n1")
@@ -131,7 +128,7 @@ func TestDrain_ServiceMovesOnlyToAStandbyThatAnswers(t *testing.T) {
 	f.awaitQueue(1)
 	holder, err = f.askEndJob(0, true)
 	f.Must(err)
-	f.Kill("n1")
+	f.procs["n1"].End(syscall.SIGKILL)
 	if err := moveTo("n1"); !errors.Is(err, gulmerr.ErrWrongState) {
 		t.Errorf("move to a node that does not answer: %v", err)
 	}

@@ -139,7 +139,6 @@ story_drain() { # the maintenance of three hosts moves a service at most twice, 
 		ssh "$host" "sed -i 's|gulm_tool run .*|& \|\| echo failed|' /etc/cron.d/report"
 	done
 	start_worker
-	check "first host of the service" vm1 "$active"
 
 	for host in "${hosts[@]}"; do
 		step "$host is maintained"

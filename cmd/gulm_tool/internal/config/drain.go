@@ -114,7 +114,7 @@ func (d *drain) run(ctx context.Context) error {
 		d.isConfirmed = reply.GetDrained() == d.drains
 		left := tool.Line(strings.Join(reply.GetJobs(), ", "))
 		switch waited := time.Since(began); {
-		case d.isConfirmed && left == "":
+		case d.isConfirmed && len(reply.GetJobs()) == 0:
 			return nil
 		case !d.isConfirmed && waited > d.env.Timeout:
 			return gulmerr.New(gulmerr.ErrTimedOut, "the node daemon of %s has not confirmed the order", d.node)

@@ -27,6 +27,7 @@ const (
 	noticeOldGFS2       = "gfs2_rename_can_crash"
 	noticeUntested      = "connections_untested"
 	noticeNoDaemon      = "daemon_logged_out"
+	noticeDrained       = "node_drained"
 	noticeUnknownLegs   = "legs_unknown"
 
 	noticeDeviceUnreachable = "fence_device_unreachable"
@@ -37,7 +38,7 @@ const (
 func NoticeKinds() []string {
 	return []string{
 		noticeLoggedOut, noticeNeverLoggedIn, noticeConfiguration, noticeDeviceUnreachable, noticeDeviceUnknown, noticeJobKilled, noticeOldGFS2,
-		noticeUntested, noticeNoDaemon, noticeUnknownLegs, noticeJobFailed,
+		noticeUntested, noticeNoDaemon, noticeUnknownLegs, noticeJobFailed, noticeDrained,
 	}
 }
 
@@ -54,6 +55,9 @@ func (c *Cluster) Notices() []Notice {
 	if names := c.stoppedDaemons(); len(names) > 0 {
 		all = append(all, Notice{noticeNoDaemon, "Nodes whose daemon has logged out while applications stay logged in: " + list(names, "and") + ".", names})
 	}
+	if names := c.nodesWith((*gulmv1.Node).GetDrained); len(names) > 0 {
+		all = append(all, Notice{noticeDrained, "Nodes that are drained, and start no jobs until gulm_tool node resume: " + list(names, "and") + ".", names})
+	}
 	if names := c.untestedNodes(); len(names) > 0 {
 		text := "It is unknown whether " + list(names, "and") + " can open the new connections that a failover needs: upgrade the node daemons and applications."
 		all = append(all, Notice{noticeUntested, text, names})
@@ -65,7 +69,7 @@ func (c *Cluster) Notices() []Notice {
 	if jobs := c.Best.GetFailedJobs(); len(jobs) > 0 {
 		all = append(all, Notice{Kind: noticeJobFailed, Text: "Jobs whose last run has failed: " + list(jobs, "and") + "; gulm_tool jobs shows why."})
 	}
-	if names := c.oldGFS2Nodes(); len(names) > 0 {
+	if names := c.nodesWith((*gulmv1.Node).GetOldGfs2); len(names) > 0 {
 		text := "GFS2 is mounted on " + list(names, "and") + " with a kernel that a rename can crash: the manual's filesystems.md names one that passes."
 		all = append(all, Notice{noticeOldGFS2, text, names})
 	}
@@ -86,9 +90,9 @@ func (c *Cluster) stoppedDaemons() (names []string) {
 	return names
 }
 
-func (c *Cluster) oldGFS2Nodes() (names []string) {
+func (c *Cluster) nodesWith(has func(*gulmv1.Node) bool) (names []string) {
 	for _, n := range c.Best.GetNodes() {
-		if n.GetOldGfs2() {
+		if has(n) {
 			names = append(names, n.GetName())
 		}
 	}

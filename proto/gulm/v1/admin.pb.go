@@ -1107,7 +1107,9 @@ type EndJobRequest struct {
 	Session uint64 `protobuf:"varint,6,opt,name=session,proto3" json:"session,omitempty"`
 	// All processes get SIGTERM at once, and SIGKILL 10 s later. Without it the command gets SIGTERM, the other processes get it when the
 	// command has exited, and SIGKILL follows after 90 s.
-	Now           bool `protobuf:"varint,7,opt,name=now,proto3" json:"now,omitempty"`
+	Now bool `protobuf:"varint,7,opt,name=now,proto3" json:"now,omitempty"`
+	// The node that is to get the lock. The jobs that wait before it ask again. WRONG_STATE unless it waits for the lock and answers.
+	To            string `protobuf:"bytes,400,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1191,6 +1193,153 @@ func (x *EndJobRequest) GetNow() bool {
 	return false
 }
 
+func (x *EndJobRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+type DrainNodeRequest struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Node     string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	Operator string                 `protobuf:"bytes,2,opt,name=operator,proto3" json:"operator,omitempty"`
+	Resume   bool                   `protobuf:"varint,3,opt,name=resume,proto3" json:"resume,omitempty"`
+	// Take no step.
+	DryRun        bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainNodeRequest) Reset() {
+	*x = DrainNodeRequest{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainNodeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainNodeRequest) ProtoMessage() {}
+
+func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
+func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *DrainNodeRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *DrainNodeRequest) GetOperator() string {
+	if x != nil {
+		return x.Operator
+	}
+	return ""
+}
+
+func (x *DrainNodeRequest) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
+}
+
+func (x *DrainNodeRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type DrainNodeReply struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the node daemon has said last.
+	Drained bool `protobuf:"varint,1,opt,name=drained,proto3" json:"drained,omitempty"`
+	// A call without dry_run has a step to take.
+	Due bool `protobuf:"varint,2,opt,name=due,proto3" json:"due,omitempty"`
+	// The jobs that are left, and the services that this call has begun to move, for display.
+	Jobs          []string `protobuf:"bytes,3,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	Moves         []string `protobuf:"bytes,4,rep,name=moves,proto3" json:"moves,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainNodeReply) Reset() {
+	*x = DrainNodeReply{}
+	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainNodeReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainNodeReply) ProtoMessage() {}
+
+func (x *DrainNodeReply) ProtoReflect() protoreflect.Message {
+	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainNodeReply.ProtoReflect.Descriptor instead.
+func (*DrainNodeReply) Descriptor() ([]byte, []int) {
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *DrainNodeReply) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
+}
+
+func (x *DrainNodeReply) GetDue() bool {
+	if x != nil {
+		return x.Due
+	}
+	return false
+}
+
+func (x *DrainNodeReply) GetJobs() []string {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *DrainNodeReply) GetMoves() []string {
+	if x != nil {
+		return x.Moves
+	}
+	return nil
+}
+
 type EndJobReply struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Node    string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -1200,14 +1349,16 @@ type EndJobReply struct {
 	// The job has finished, and only its minimum hold keeps the lock.
 	Finished bool `protobuf:"varint,5,opt,name=finished,proto3" json:"finished,omitempty"`
 	// Its node daemon has recorded the order, and carries it out without further calls.
-	Ending        bool `protobuf:"varint,6,opt,name=ending,proto3" json:"ending,omitempty"`
+	Ending bool `protobuf:"varint,6,opt,name=ending,proto3" json:"ending,omitempty"`
+	// That of the request. Lock servers before 0.7.0 ignore it.
+	To            string `protobuf:"bytes,400,opt,name=to,proto3" json:"to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *EndJobReply) Reset() {
 	*x = EndJobReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	mi := &file_gulm_v1_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1219,7 +1370,7 @@ func (x *EndJobReply) String() string {
 func (*EndJobReply) ProtoMessage() {}
 
 func (x *EndJobReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[10]
+	mi := &file_gulm_v1_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1232,7 +1383,7 @@ func (x *EndJobReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndJobReply.ProtoReflect.Descriptor instead.
 func (*EndJobReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{10}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *EndJobReply) GetNode() string {
@@ -1277,6 +1428,13 @@ func (x *EndJobReply) GetEnding() bool {
 	return false
 }
 
+func (x *EndJobReply) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
 type ShutdownRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Force         bool                   `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
@@ -1286,7 +1444,7 @@ type ShutdownRequest struct {
 
 func (x *ShutdownRequest) Reset() {
 	*x = ShutdownRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	mi := &file_gulm_v1_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1298,7 +1456,7 @@ func (x *ShutdownRequest) String() string {
 func (*ShutdownRequest) ProtoMessage() {}
 
 func (x *ShutdownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[11]
+	mi := &file_gulm_v1_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1311,7 +1469,7 @@ func (x *ShutdownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownRequest.ProtoReflect.Descriptor instead.
 func (*ShutdownRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{11}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ShutdownRequest) GetForce() bool {
@@ -1331,7 +1489,7 @@ type ShutdownReply struct {
 
 func (x *ShutdownReply) Reset() {
 	*x = ShutdownReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[12]
+	mi := &file_gulm_v1_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1343,7 +1501,7 @@ func (x *ShutdownReply) String() string {
 func (*ShutdownReply) ProtoMessage() {}
 
 func (x *ShutdownReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[12]
+	mi := &file_gulm_v1_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1356,7 +1514,7 @@ func (x *ShutdownReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShutdownReply.ProtoReflect.Descriptor instead.
 func (*ShutdownReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{12}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ShutdownReply) GetLogoutError() string {
@@ -1387,7 +1545,7 @@ type LocksReply struct {
 
 func (x *LocksReply) Reset() {
 	*x = LocksReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[13]
+	mi := &file_gulm_v1_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1399,7 +1557,7 @@ func (x *LocksReply) String() string {
 func (*LocksReply) ProtoMessage() {}
 
 func (x *LocksReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[13]
+	mi := &file_gulm_v1_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1412,7 +1570,7 @@ func (x *LocksReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocksReply.ProtoReflect.Descriptor instead.
 func (*LocksReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{13}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LocksReply) GetResources() []*Resource {
@@ -1480,7 +1638,7 @@ type Deadlock struct {
 
 func (x *Deadlock) Reset() {
 	*x = Deadlock{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[14]
+	mi := &file_gulm_v1_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1492,7 +1650,7 @@ func (x *Deadlock) String() string {
 func (*Deadlock) ProtoMessage() {}
 
 func (x *Deadlock) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[14]
+	mi := &file_gulm_v1_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1505,7 +1663,7 @@ func (x *Deadlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deadlock.ProtoReflect.Descriptor instead.
 func (*Deadlock) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{14}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Deadlock) GetText() string {
@@ -1546,7 +1704,7 @@ type JournalsRequest struct {
 
 func (x *JournalsRequest) Reset() {
 	*x = JournalsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[15]
+	mi := &file_gulm_v1_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1716,7 @@ func (x *JournalsRequest) String() string {
 func (*JournalsRequest) ProtoMessage() {}
 
 func (x *JournalsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[15]
+	mi := &file_gulm_v1_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1729,7 @@ func (x *JournalsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalsRequest.ProtoReflect.Descriptor instead.
 func (*JournalsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{15}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *JournalsRequest) GetLockspace() string {
@@ -1590,7 +1748,7 @@ type JournalsReply struct {
 
 func (x *JournalsReply) Reset() {
 	*x = JournalsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[16]
+	mi := &file_gulm_v1_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1602,7 +1760,7 @@ func (x *JournalsReply) String() string {
 func (*JournalsReply) ProtoMessage() {}
 
 func (x *JournalsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[16]
+	mi := &file_gulm_v1_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1615,7 +1773,7 @@ func (x *JournalsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalsReply.ProtoReflect.Descriptor instead.
 func (*JournalsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{16}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JournalsReply) GetLockspaces() []*JournalSpace {
@@ -1641,7 +1799,7 @@ type JournalSpace struct {
 
 func (x *JournalSpace) Reset() {
 	*x = JournalSpace{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[17]
+	mi := &file_gulm_v1_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1653,7 +1811,7 @@ func (x *JournalSpace) String() string {
 func (*JournalSpace) ProtoMessage() {}
 
 func (x *JournalSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[17]
+	mi := &file_gulm_v1_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1666,7 +1824,7 @@ func (x *JournalSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalSpace.ProtoReflect.Descriptor instead.
 func (*JournalSpace) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{17}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *JournalSpace) GetLockspace() string {
@@ -1719,7 +1877,7 @@ type JournalInfo struct {
 
 func (x *JournalInfo) Reset() {
 	*x = JournalInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[18]
+	mi := &file_gulm_v1_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1731,7 +1889,7 @@ func (x *JournalInfo) String() string {
 func (*JournalInfo) ProtoMessage() {}
 
 func (x *JournalInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[18]
+	mi := &file_gulm_v1_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1744,7 +1902,7 @@ func (x *JournalInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JournalInfo.ProtoReflect.Descriptor instead.
 func (*JournalInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{18}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *JournalInfo) GetJid() uint32 {
@@ -1828,7 +1986,7 @@ type MountInfo struct {
 
 func (x *MountInfo) Reset() {
 	*x = MountInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[19]
+	mi := &file_gulm_v1_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1840,7 +1998,7 @@ func (x *MountInfo) String() string {
 func (*MountInfo) ProtoMessage() {}
 
 func (x *MountInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[19]
+	mi := &file_gulm_v1_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1853,7 +2011,7 @@ func (x *MountInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MountInfo.ProtoReflect.Descriptor instead.
 func (*MountInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{19}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *MountInfo) GetNode() string {
@@ -1925,7 +2083,7 @@ type ForceExpireRequest struct {
 
 func (x *ForceExpireRequest) Reset() {
 	*x = ForceExpireRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[20]
+	mi := &file_gulm_v1_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1937,7 +2095,7 @@ func (x *ForceExpireRequest) String() string {
 func (*ForceExpireRequest) ProtoMessage() {}
 
 func (x *ForceExpireRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[20]
+	mi := &file_gulm_v1_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1950,7 +2108,7 @@ func (x *ForceExpireRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceExpireRequest.ProtoReflect.Descriptor instead.
 func (*ForceExpireRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{20}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ForceExpireRequest) GetNode() string {
@@ -1982,7 +2140,7 @@ type ForceExpireReply struct {
 
 func (x *ForceExpireReply) Reset() {
 	*x = ForceExpireReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[21]
+	mi := &file_gulm_v1_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1994,7 +2152,7 @@ func (x *ForceExpireReply) String() string {
 func (*ForceExpireReply) ProtoMessage() {}
 
 func (x *ForceExpireReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[21]
+	mi := &file_gulm_v1_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2007,7 +2165,7 @@ func (x *ForceExpireReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceExpireReply.ProtoReflect.Descriptor instead.
 func (*ForceExpireReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{21}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{23}
 }
 
 type AcknowledgeFenceRequest struct {
@@ -2024,7 +2182,7 @@ type AcknowledgeFenceRequest struct {
 
 func (x *AcknowledgeFenceRequest) Reset() {
 	*x = AcknowledgeFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[22]
+	mi := &file_gulm_v1_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2036,7 +2194,7 @@ func (x *AcknowledgeFenceRequest) String() string {
 func (*AcknowledgeFenceRequest) ProtoMessage() {}
 
 func (x *AcknowledgeFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[22]
+	mi := &file_gulm_v1_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2049,7 +2207,7 @@ func (x *AcknowledgeFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeFenceRequest.ProtoReflect.Descriptor instead.
 func (*AcknowledgeFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{22}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AcknowledgeFenceRequest) GetNode() string {
@@ -2081,7 +2239,7 @@ type AcknowledgeFenceReply struct {
 
 func (x *AcknowledgeFenceReply) Reset() {
 	*x = AcknowledgeFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[23]
+	mi := &file_gulm_v1_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2093,7 +2251,7 @@ func (x *AcknowledgeFenceReply) String() string {
 func (*AcknowledgeFenceReply) ProtoMessage() {}
 
 func (x *AcknowledgeFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[23]
+	mi := &file_gulm_v1_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2106,7 +2264,7 @@ func (x *AcknowledgeFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgeFenceReply.ProtoReflect.Descriptor instead.
 func (*AcknowledgeFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{23}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{25}
 }
 
 // Breaker says whether automatic fencing is paused, and why.
@@ -2136,7 +2294,7 @@ type Breaker struct {
 
 func (x *Breaker) Reset() {
 	*x = Breaker{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[24]
+	mi := &file_gulm_v1_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2148,7 +2306,7 @@ func (x *Breaker) String() string {
 func (*Breaker) ProtoMessage() {}
 
 func (x *Breaker) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[24]
+	mi := &file_gulm_v1_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2161,7 +2319,7 @@ func (x *Breaker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Breaker.ProtoReflect.Descriptor instead.
 func (*Breaker) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{24}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Breaker) GetPaused() bool {
@@ -2245,7 +2403,7 @@ type PauseFencingRequest struct {
 
 func (x *PauseFencingRequest) Reset() {
 	*x = PauseFencingRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[25]
+	mi := &file_gulm_v1_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2257,7 +2415,7 @@ func (x *PauseFencingRequest) String() string {
 func (*PauseFencingRequest) ProtoMessage() {}
 
 func (x *PauseFencingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[25]
+	mi := &file_gulm_v1_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2270,7 +2428,7 @@ func (x *PauseFencingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFencingRequest.ProtoReflect.Descriptor instead.
 func (*PauseFencingRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{25}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PauseFencingRequest) GetReason() string {
@@ -2295,7 +2453,7 @@ type PauseFencingReply struct {
 
 func (x *PauseFencingReply) Reset() {
 	*x = PauseFencingReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[26]
+	mi := &file_gulm_v1_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2307,7 +2465,7 @@ func (x *PauseFencingReply) String() string {
 func (*PauseFencingReply) ProtoMessage() {}
 
 func (x *PauseFencingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[26]
+	mi := &file_gulm_v1_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2320,7 +2478,7 @@ func (x *PauseFencingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseFencingReply.ProtoReflect.Descriptor instead.
 func (*PauseFencingReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{26}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{28}
 }
 
 type ResumeFencingRequest struct {
@@ -2332,7 +2490,7 @@ type ResumeFencingRequest struct {
 
 func (x *ResumeFencingRequest) Reset() {
 	*x = ResumeFencingRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[27]
+	mi := &file_gulm_v1_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2344,7 +2502,7 @@ func (x *ResumeFencingRequest) String() string {
 func (*ResumeFencingRequest) ProtoMessage() {}
 
 func (x *ResumeFencingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[27]
+	mi := &file_gulm_v1_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2357,7 +2515,7 @@ func (x *ResumeFencingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFencingRequest.ProtoReflect.Descriptor instead.
 func (*ResumeFencingRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{27}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ResumeFencingRequest) GetOperator() string {
@@ -2375,7 +2533,7 @@ type ResumeFencingReply struct {
 
 func (x *ResumeFencingReply) Reset() {
 	*x = ResumeFencingReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[28]
+	mi := &file_gulm_v1_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2545,7 @@ func (x *ResumeFencingReply) String() string {
 func (*ResumeFencingReply) ProtoMessage() {}
 
 func (x *ResumeFencingReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[28]
+	mi := &file_gulm_v1_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2558,7 @@ func (x *ResumeFencingReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeFencingReply.ProtoReflect.Descriptor instead.
 func (*ResumeFencingReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{28}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{30}
 }
 
 type TimeoutsRequest struct {
@@ -2411,7 +2569,7 @@ type TimeoutsRequest struct {
 
 func (x *TimeoutsRequest) Reset() {
 	*x = TimeoutsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[29]
+	mi := &file_gulm_v1_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2423,7 +2581,7 @@ func (x *TimeoutsRequest) String() string {
 func (*TimeoutsRequest) ProtoMessage() {}
 
 func (x *TimeoutsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[29]
+	mi := &file_gulm_v1_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2436,7 +2594,7 @@ func (x *TimeoutsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutsRequest.ProtoReflect.Descriptor instead.
 func (*TimeoutsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{29}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{31}
 }
 
 // TimeoutsReply has the settings of the answering server.
@@ -2473,7 +2631,7 @@ type TimeoutsReply struct {
 
 func (x *TimeoutsReply) Reset() {
 	*x = TimeoutsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[30]
+	mi := &file_gulm_v1_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2485,7 +2643,7 @@ func (x *TimeoutsReply) String() string {
 func (*TimeoutsReply) ProtoMessage() {}
 
 func (x *TimeoutsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[30]
+	mi := &file_gulm_v1_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2498,7 +2656,7 @@ func (x *TimeoutsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeoutsReply.ProtoReflect.Descriptor instead.
 func (*TimeoutsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{30}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TimeoutsReply) GetCluster() string {
@@ -2610,7 +2768,7 @@ type NodeTimeouts struct {
 
 func (x *NodeTimeouts) Reset() {
 	*x = NodeTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[31]
+	mi := &file_gulm_v1_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2622,7 +2780,7 @@ func (x *NodeTimeouts) String() string {
 func (*NodeTimeouts) ProtoMessage() {}
 
 func (x *NodeTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[31]
+	mi := &file_gulm_v1_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2635,7 +2793,7 @@ func (x *NodeTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeTimeouts.ProtoReflect.Descriptor instead.
 func (*NodeTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{31}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *NodeTimeouts) GetNode() string {
@@ -2662,7 +2820,7 @@ type MethodTimeouts struct {
 
 func (x *MethodTimeouts) Reset() {
 	*x = MethodTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[32]
+	mi := &file_gulm_v1_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2674,7 +2832,7 @@ func (x *MethodTimeouts) String() string {
 func (*MethodTimeouts) ProtoMessage() {}
 
 func (x *MethodTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[32]
+	mi := &file_gulm_v1_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2687,7 +2845,7 @@ func (x *MethodTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MethodTimeouts.ProtoReflect.Descriptor instead.
 func (*MethodTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{32}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MethodTimeouts) GetMethod() string {
@@ -2721,7 +2879,7 @@ type StepTimeouts struct {
 
 func (x *StepTimeouts) Reset() {
 	*x = StepTimeouts{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[33]
+	mi := &file_gulm_v1_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2733,7 +2891,7 @@ func (x *StepTimeouts) String() string {
 func (*StepTimeouts) ProtoMessage() {}
 
 func (x *StepTimeouts) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[33]
+	mi := &file_gulm_v1_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2746,7 +2904,7 @@ func (x *StepTimeouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepTimeouts.ProtoReflect.Descriptor instead.
 func (*StepTimeouts) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{33}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *StepTimeouts) GetDevice() string {
@@ -2801,7 +2959,7 @@ type FencesRequest struct {
 
 func (x *FencesRequest) Reset() {
 	*x = FencesRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[34]
+	mi := &file_gulm_v1_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2813,7 +2971,7 @@ func (x *FencesRequest) String() string {
 func (*FencesRequest) ProtoMessage() {}
 
 func (x *FencesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[34]
+	mi := &file_gulm_v1_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2826,7 +2984,7 @@ func (x *FencesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencesRequest.ProtoReflect.Descriptor instead.
 func (*FencesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{34}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FencesRequest) GetNode() string {
@@ -2845,7 +3003,7 @@ type FencesReply struct {
 
 func (x *FencesReply) Reset() {
 	*x = FencesReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[35]
+	mi := &file_gulm_v1_admin_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2857,7 +3015,7 @@ func (x *FencesReply) String() string {
 func (*FencesReply) ProtoMessage() {}
 
 func (x *FencesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[35]
+	mi := &file_gulm_v1_admin_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2870,7 +3028,7 @@ func (x *FencesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FencesReply.ProtoReflect.Descriptor instead.
 func (*FencesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{35}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *FencesReply) GetNodes() []*FenceLedger {
@@ -2908,7 +3066,7 @@ type FenceLedger struct {
 
 func (x *FenceLedger) Reset() {
 	*x = FenceLedger{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[36]
+	mi := &file_gulm_v1_admin_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2920,7 +3078,7 @@ func (x *FenceLedger) String() string {
 func (*FenceLedger) ProtoMessage() {}
 
 func (x *FenceLedger) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[36]
+	mi := &file_gulm_v1_admin_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2933,7 +3091,7 @@ func (x *FenceLedger) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceLedger.ProtoReflect.Descriptor instead.
 func (*FenceLedger) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{36}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FenceLedger) GetNode() string {
@@ -3031,7 +3189,7 @@ type FenceOutlet struct {
 
 func (x *FenceOutlet) Reset() {
 	*x = FenceOutlet{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[37]
+	mi := &file_gulm_v1_admin_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3043,7 +3201,7 @@ func (x *FenceOutlet) String() string {
 func (*FenceOutlet) ProtoMessage() {}
 
 func (x *FenceOutlet) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[37]
+	mi := &file_gulm_v1_admin_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3056,7 +3214,7 @@ func (x *FenceOutlet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceOutlet.ProtoReflect.Descriptor instead.
 func (*FenceOutlet) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{37}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FenceOutlet) GetDevice() string {
@@ -3122,7 +3280,7 @@ type ManualFence struct {
 
 func (x *ManualFence) Reset() {
 	*x = ManualFence{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	mi := &file_gulm_v1_admin_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3134,7 +3292,7 @@ func (x *ManualFence) String() string {
 func (*ManualFence) ProtoMessage() {}
 
 func (x *ManualFence) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[38]
+	mi := &file_gulm_v1_admin_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3147,7 +3305,7 @@ func (x *ManualFence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ManualFence.ProtoReflect.Descriptor instead.
 func (*ManualFence) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{38}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ManualFence) GetOperator() string {
@@ -3202,7 +3360,7 @@ type RehearseFenceRequest struct {
 
 func (x *RehearseFenceRequest) Reset() {
 	*x = RehearseFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[39]
+	mi := &file_gulm_v1_admin_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3214,7 +3372,7 @@ func (x *RehearseFenceRequest) String() string {
 func (*RehearseFenceRequest) ProtoMessage() {}
 
 func (x *RehearseFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[39]
+	mi := &file_gulm_v1_admin_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3227,7 +3385,7 @@ func (x *RehearseFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RehearseFenceRequest.ProtoReflect.Descriptor instead.
 func (*RehearseFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{39}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RehearseFenceRequest) GetNode() string {
@@ -3246,7 +3404,7 @@ type RehearseFenceReply struct {
 
 func (x *RehearseFenceReply) Reset() {
 	*x = RehearseFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[40]
+	mi := &file_gulm_v1_admin_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3258,7 +3416,7 @@ func (x *RehearseFenceReply) String() string {
 func (*RehearseFenceReply) ProtoMessage() {}
 
 func (x *RehearseFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[40]
+	mi := &file_gulm_v1_admin_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3271,7 +3429,7 @@ func (x *RehearseFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RehearseFenceReply.ProtoReflect.Descriptor instead.
 func (*RehearseFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{40}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RehearseFenceReply) GetOutlets() []*FenceRehearsal {
@@ -3302,7 +3460,7 @@ type FenceRehearsal struct {
 
 func (x *FenceRehearsal) Reset() {
 	*x = FenceRehearsal{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[41]
+	mi := &file_gulm_v1_admin_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3314,7 +3472,7 @@ func (x *FenceRehearsal) String() string {
 func (*FenceRehearsal) ProtoMessage() {}
 
 func (x *FenceRehearsal) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[41]
+	mi := &file_gulm_v1_admin_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3327,7 +3485,7 @@ func (x *FenceRehearsal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRehearsal.ProtoReflect.Descriptor instead.
 func (*FenceRehearsal) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{41}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *FenceRehearsal) GetNode() string {
@@ -3398,7 +3556,7 @@ type ServerRehearsal struct {
 
 func (x *ServerRehearsal) Reset() {
 	*x = ServerRehearsal{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[42]
+	mi := &file_gulm_v1_admin_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3410,7 +3568,7 @@ func (x *ServerRehearsal) String() string {
 func (*ServerRehearsal) ProtoMessage() {}
 
 func (x *ServerRehearsal) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[42]
+	mi := &file_gulm_v1_admin_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3423,7 +3581,7 @@ func (x *ServerRehearsal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerRehearsal.ProtoReflect.Descriptor instead.
 func (*ServerRehearsal) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{42}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ServerRehearsal) GetServer() string {
@@ -3459,7 +3617,7 @@ type RecordFenceRequest struct {
 
 func (x *RecordFenceRequest) Reset() {
 	*x = RecordFenceRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[43]
+	mi := &file_gulm_v1_admin_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3471,7 +3629,7 @@ func (x *RecordFenceRequest) String() string {
 func (*RecordFenceRequest) ProtoMessage() {}
 
 func (x *RecordFenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[43]
+	mi := &file_gulm_v1_admin_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3484,7 +3642,7 @@ func (x *RecordFenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFenceRequest.ProtoReflect.Descriptor instead.
 func (*RecordFenceRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{43}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RecordFenceRequest) GetNode() string {
@@ -3516,7 +3674,7 @@ type RecordFenceReply struct {
 
 func (x *RecordFenceReply) Reset() {
 	*x = RecordFenceReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[44]
+	mi := &file_gulm_v1_admin_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3528,7 +3686,7 @@ func (x *RecordFenceReply) String() string {
 func (*RecordFenceReply) ProtoMessage() {}
 
 func (x *RecordFenceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[44]
+	mi := &file_gulm_v1_admin_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3541,7 +3699,7 @@ func (x *RecordFenceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordFenceReply.ProtoReflect.Descriptor instead.
 func (*RecordFenceReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{44}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{46}
 }
 
 type ReplaceServerRequest struct {
@@ -3557,7 +3715,7 @@ type ReplaceServerRequest struct {
 
 func (x *ReplaceServerRequest) Reset() {
 	*x = ReplaceServerRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[45]
+	mi := &file_gulm_v1_admin_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3569,7 +3727,7 @@ func (x *ReplaceServerRequest) String() string {
 func (*ReplaceServerRequest) ProtoMessage() {}
 
 func (x *ReplaceServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[45]
+	mi := &file_gulm_v1_admin_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3582,7 +3740,7 @@ func (x *ReplaceServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceServerRequest.ProtoReflect.Descriptor instead.
 func (*ReplaceServerRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{45}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReplaceServerRequest) GetServer() string {
@@ -3620,7 +3778,7 @@ type ReplaceServerReply struct {
 
 func (x *ReplaceServerReply) Reset() {
 	*x = ReplaceServerReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[46]
+	mi := &file_gulm_v1_admin_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3632,7 +3790,7 @@ func (x *ReplaceServerReply) String() string {
 func (*ReplaceServerReply) ProtoMessage() {}
 
 func (x *ReplaceServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[46]
+	mi := &file_gulm_v1_admin_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3645,7 +3803,7 @@ func (x *ReplaceServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceServerReply.ProtoReflect.Descriptor instead.
 func (*ReplaceServerReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{46}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReplaceServerReply) GetGeneration() string {
@@ -3683,7 +3841,7 @@ type FoundClusterRequest struct {
 
 func (x *FoundClusterRequest) Reset() {
 	*x = FoundClusterRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[47]
+	mi := &file_gulm_v1_admin_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3695,7 +3853,7 @@ func (x *FoundClusterRequest) String() string {
 func (*FoundClusterRequest) ProtoMessage() {}
 
 func (x *FoundClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[47]
+	mi := &file_gulm_v1_admin_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3708,7 +3866,7 @@ func (x *FoundClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundClusterRequest.ProtoReflect.Descriptor instead.
 func (*FoundClusterRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{47}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *FoundClusterRequest) GetWithout() []string {
@@ -3744,7 +3902,7 @@ type FoundClusterReply struct {
 
 func (x *FoundClusterReply) Reset() {
 	*x = FoundClusterReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[48]
+	mi := &file_gulm_v1_admin_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3756,7 +3914,7 @@ func (x *FoundClusterReply) String() string {
 func (*FoundClusterReply) ProtoMessage() {}
 
 func (x *FoundClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[48]
+	mi := &file_gulm_v1_admin_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3769,7 +3927,7 @@ func (x *FoundClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundClusterReply.ProtoReflect.Descriptor instead.
 func (*FoundClusterReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{48}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *FoundClusterReply) GetFormer() string {
@@ -3796,7 +3954,7 @@ type SaveStateRequest struct {
 
 func (x *SaveStateRequest) Reset() {
 	*x = SaveStateRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[49]
+	mi := &file_gulm_v1_admin_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3808,7 +3966,7 @@ func (x *SaveStateRequest) String() string {
 func (*SaveStateRequest) ProtoMessage() {}
 
 func (x *SaveStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[49]
+	mi := &file_gulm_v1_admin_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3821,7 +3979,7 @@ func (x *SaveStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveStateRequest.ProtoReflect.Descriptor instead.
 func (*SaveStateRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{49}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SaveStateRequest) GetKeyId() string {
@@ -3846,7 +4004,7 @@ type SaveStateReply struct {
 
 func (x *SaveStateReply) Reset() {
 	*x = SaveStateReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[50]
+	mi := &file_gulm_v1_admin_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3858,7 +4016,7 @@ func (x *SaveStateReply) String() string {
 func (*SaveStateReply) ProtoMessage() {}
 
 func (x *SaveStateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[50]
+	mi := &file_gulm_v1_admin_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3871,7 +4029,7 @@ func (x *SaveStateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveStateReply.ProtoReflect.Descriptor instead.
 func (*SaveStateReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{50}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SaveStateReply) GetData() []byte {
@@ -3932,7 +4090,7 @@ type RecoverClusterRequest struct {
 
 func (x *RecoverClusterRequest) Reset() {
 	*x = RecoverClusterRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[51]
+	mi := &file_gulm_v1_admin_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3944,7 +4102,7 @@ func (x *RecoverClusterRequest) String() string {
 func (*RecoverClusterRequest) ProtoMessage() {}
 
 func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[51]
+	mi := &file_gulm_v1_admin_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3957,7 +4115,7 @@ func (x *RecoverClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterRequest.ProtoReflect.Descriptor instead.
 func (*RecoverClusterRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{51}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *RecoverClusterRequest) GetOff() []string {
@@ -4059,7 +4217,7 @@ type RecoverClusterReply struct {
 
 func (x *RecoverClusterReply) Reset() {
 	*x = RecoverClusterReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[52]
+	mi := &file_gulm_v1_admin_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4071,7 +4229,7 @@ func (x *RecoverClusterReply) String() string {
 func (*RecoverClusterReply) ProtoMessage() {}
 
 func (x *RecoverClusterReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[52]
+	mi := &file_gulm_v1_admin_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4084,7 +4242,7 @@ func (x *RecoverClusterReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverClusterReply.ProtoReflect.Descriptor instead.
 func (*RecoverClusterReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{52}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *RecoverClusterReply) GetUnconfirmed() []string {
@@ -4153,7 +4311,7 @@ type ConfigurationFiles struct {
 
 func (x *ConfigurationFiles) Reset() {
 	*x = ConfigurationFiles{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[53]
+	mi := &file_gulm_v1_admin_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4165,7 +4323,7 @@ func (x *ConfigurationFiles) String() string {
 func (*ConfigurationFiles) ProtoMessage() {}
 
 func (x *ConfigurationFiles) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[53]
+	mi := &file_gulm_v1_admin_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4178,7 +4336,7 @@ func (x *ConfigurationFiles) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationFiles.ProtoReflect.Descriptor instead.
 func (*ConfigurationFiles) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{53}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ConfigurationFiles) GetCluster() string {
@@ -4223,7 +4381,7 @@ type ConfigurationVersion struct {
 
 func (x *ConfigurationVersion) Reset() {
 	*x = ConfigurationVersion{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[54]
+	mi := &file_gulm_v1_admin_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4235,7 +4393,7 @@ func (x *ConfigurationVersion) String() string {
 func (*ConfigurationVersion) ProtoMessage() {}
 
 func (x *ConfigurationVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[54]
+	mi := &file_gulm_v1_admin_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4248,7 +4406,7 @@ func (x *ConfigurationVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationVersion.ProtoReflect.Descriptor instead.
 func (*ConfigurationVersion) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{54}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ConfigurationVersion) GetVersion() uint64 {
@@ -4289,7 +4447,7 @@ type ConfigurationRequest struct {
 
 func (x *ConfigurationRequest) Reset() {
 	*x = ConfigurationRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[55]
+	mi := &file_gulm_v1_admin_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4301,7 +4459,7 @@ func (x *ConfigurationRequest) String() string {
 func (*ConfigurationRequest) ProtoMessage() {}
 
 func (x *ConfigurationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[55]
+	mi := &file_gulm_v1_admin_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4314,7 +4472,7 @@ func (x *ConfigurationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationRequest.ProtoReflect.Descriptor instead.
 func (*ConfigurationRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{55}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ConfigurationRequest) GetVersion() uint64 {
@@ -4336,7 +4494,7 @@ type ConfigurationReply struct {
 
 func (x *ConfigurationReply) Reset() {
 	*x = ConfigurationReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[56]
+	mi := &file_gulm_v1_admin_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4348,7 +4506,7 @@ func (x *ConfigurationReply) String() string {
 func (*ConfigurationReply) ProtoMessage() {}
 
 func (x *ConfigurationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[56]
+	mi := &file_gulm_v1_admin_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4361,7 +4519,7 @@ func (x *ConfigurationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationReply.ProtoReflect.Descriptor instead.
 func (*ConfigurationReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{56}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ConfigurationReply) GetVersion() *ConfigurationVersion {
@@ -4404,7 +4562,7 @@ type ConfigureRequest struct {
 
 func (x *ConfigureRequest) Reset() {
 	*x = ConfigureRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[57]
+	mi := &file_gulm_v1_admin_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4416,7 +4574,7 @@ func (x *ConfigureRequest) String() string {
 func (*ConfigureRequest) ProtoMessage() {}
 
 func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[57]
+	mi := &file_gulm_v1_admin_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4429,7 +4587,7 @@ func (x *ConfigureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureRequest.ProtoReflect.Descriptor instead.
 func (*ConfigureRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{57}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ConfigureRequest) GetBase() uint64 {
@@ -4487,7 +4645,7 @@ type ConfigureReply struct {
 
 func (x *ConfigureReply) Reset() {
 	*x = ConfigureReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[58]
+	mi := &file_gulm_v1_admin_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4499,7 +4657,7 @@ func (x *ConfigureReply) String() string {
 func (*ConfigureReply) ProtoMessage() {}
 
 func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[58]
+	mi := &file_gulm_v1_admin_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4512,7 +4670,7 @@ func (x *ConfigureReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigureReply.ProtoReflect.Descriptor instead.
 func (*ConfigureReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{58}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ConfigureReply) GetVersion() uint64 {
@@ -4554,7 +4712,7 @@ type ConfigurationChange struct {
 
 func (x *ConfigurationChange) Reset() {
 	*x = ConfigurationChange{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[59]
+	mi := &file_gulm_v1_admin_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4566,7 +4724,7 @@ func (x *ConfigurationChange) String() string {
 func (*ConfigurationChange) ProtoMessage() {}
 
 func (x *ConfigurationChange) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[59]
+	mi := &file_gulm_v1_admin_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4579,7 +4737,7 @@ func (x *ConfigurationChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationChange.ProtoReflect.Descriptor instead.
 func (*ConfigurationChange) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{59}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ConfigurationChange) GetKey() string {
@@ -4625,7 +4783,7 @@ type UpgradeRequest struct {
 
 func (x *UpgradeRequest) Reset() {
 	*x = UpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[60]
+	mi := &file_gulm_v1_admin_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4637,7 +4795,7 @@ func (x *UpgradeRequest) String() string {
 func (*UpgradeRequest) ProtoMessage() {}
 
 func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[60]
+	mi := &file_gulm_v1_admin_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4650,7 +4808,7 @@ func (x *UpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeRequest.ProtoReflect.Descriptor instead.
 func (*UpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{60}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{62}
 }
 
 type UpgradeReply struct {
@@ -4676,7 +4834,7 @@ type UpgradeReply struct {
 
 func (x *UpgradeReply) Reset() {
 	*x = UpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[61]
+	mi := &file_gulm_v1_admin_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4688,7 +4846,7 @@ func (x *UpgradeReply) String() string {
 func (*UpgradeReply) ProtoMessage() {}
 
 func (x *UpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[61]
+	mi := &file_gulm_v1_admin_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4701,7 +4859,7 @@ func (x *UpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpgradeReply.ProtoReflect.Descriptor instead.
 func (*UpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{61}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *UpgradeReply) GetLevel() uint32 {
@@ -4772,7 +4930,7 @@ type ServerProgram struct {
 
 func (x *ServerProgram) Reset() {
 	*x = ServerProgram{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[62]
+	mi := &file_gulm_v1_admin_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4784,7 +4942,7 @@ func (x *ServerProgram) String() string {
 func (*ServerProgram) ProtoMessage() {}
 
 func (x *ServerProgram) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[62]
+	mi := &file_gulm_v1_admin_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4797,7 +4955,7 @@ func (x *ServerProgram) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerProgram.ProtoReflect.Descriptor instead.
 func (*ServerProgram) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{62}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ServerProgram) GetName() string {
@@ -4831,7 +4989,7 @@ type HoldUpgradeRequest struct {
 
 func (x *HoldUpgradeRequest) Reset() {
 	*x = HoldUpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[63]
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4843,7 +5001,7 @@ func (x *HoldUpgradeRequest) String() string {
 func (*HoldUpgradeRequest) ProtoMessage() {}
 
 func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[63]
+	mi := &file_gulm_v1_admin_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4856,7 +5014,7 @@ func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{63}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *HoldUpgradeRequest) GetOperator() string {
@@ -4874,7 +5032,7 @@ type HoldUpgradeReply struct {
 
 func (x *HoldUpgradeReply) Reset() {
 	*x = HoldUpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[64]
+	mi := &file_gulm_v1_admin_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4886,7 +5044,7 @@ func (x *HoldUpgradeReply) String() string {
 func (*HoldUpgradeReply) ProtoMessage() {}
 
 func (x *HoldUpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[64]
+	mi := &file_gulm_v1_admin_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4899,7 +5057,7 @@ func (x *HoldUpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeReply.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{64}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{66}
 }
 
 type FinishUpgradeRequest struct {
@@ -4914,7 +5072,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	mi := &file_gulm_v1_admin_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4926,7 +5084,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[65]
+	mi := &file_gulm_v1_admin_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4939,7 +5097,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{65}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *FinishUpgradeRequest) GetOperator() string {
@@ -4964,7 +5122,7 @@ type FinishUpgradeReply struct {
 
 func (x *FinishUpgradeReply) Reset() {
 	*x = FinishUpgradeReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[66]
+	mi := &file_gulm_v1_admin_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4976,7 +5134,7 @@ func (x *FinishUpgradeReply) String() string {
 func (*FinishUpgradeReply) ProtoMessage() {}
 
 func (x *FinishUpgradeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[66]
+	mi := &file_gulm_v1_admin_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4989,7 +5147,7 @@ func (x *FinishUpgradeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeReply.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{66}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{68}
 }
 
 type LockspacesRequest struct {
@@ -5002,7 +5160,7 @@ type LockspacesRequest struct {
 
 func (x *LockspacesRequest) Reset() {
 	*x = LockspacesRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[67]
+	mi := &file_gulm_v1_admin_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5014,7 +5172,7 @@ func (x *LockspacesRequest) String() string {
 func (*LockspacesRequest) ProtoMessage() {}
 
 func (x *LockspacesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[67]
+	mi := &file_gulm_v1_admin_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5027,7 +5185,7 @@ func (x *LockspacesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspacesRequest.ProtoReflect.Descriptor instead.
 func (*LockspacesRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{67}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *LockspacesRequest) GetLockspace() string {
@@ -5046,7 +5204,7 @@ type LockspacesReply struct {
 
 func (x *LockspacesReply) Reset() {
 	*x = LockspacesReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[68]
+	mi := &file_gulm_v1_admin_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5058,7 +5216,7 @@ func (x *LockspacesReply) String() string {
 func (*LockspacesReply) ProtoMessage() {}
 
 func (x *LockspacesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[68]
+	mi := &file_gulm_v1_admin_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5071,7 +5229,7 @@ func (x *LockspacesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspacesReply.ProtoReflect.Descriptor instead.
 func (*LockspacesReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{68}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *LockspacesReply) GetLockspaces() []*LockspaceInfo {
@@ -5102,7 +5260,7 @@ type LockspaceInfo struct {
 
 func (x *LockspaceInfo) Reset() {
 	*x = LockspaceInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[69]
+	mi := &file_gulm_v1_admin_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5114,7 +5272,7 @@ func (x *LockspaceInfo) String() string {
 func (*LockspaceInfo) ProtoMessage() {}
 
 func (x *LockspaceInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[69]
+	mi := &file_gulm_v1_admin_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5127,7 +5285,7 @@ func (x *LockspaceInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LockspaceInfo.ProtoReflect.Descriptor instead.
 func (*LockspaceInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{69}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *LockspaceInfo) GetLockspace() string {
@@ -5196,7 +5354,7 @@ type ViewInfo struct {
 
 func (x *ViewInfo) Reset() {
 	*x = ViewInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[70]
+	mi := &file_gulm_v1_admin_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5208,7 +5366,7 @@ func (x *ViewInfo) String() string {
 func (*ViewInfo) ProtoMessage() {}
 
 func (x *ViewInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[70]
+	mi := &file_gulm_v1_admin_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5221,7 +5379,7 @@ func (x *ViewInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewInfo.ProtoReflect.Descriptor instead.
 func (*ViewInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{70}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ViewInfo) GetNumber() uint64 {
@@ -5278,7 +5436,7 @@ type EventsRequest struct {
 
 func (x *EventsRequest) Reset() {
 	*x = EventsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[71]
+	mi := &file_gulm_v1_admin_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5290,7 +5448,7 @@ func (x *EventsRequest) String() string {
 func (*EventsRequest) ProtoMessage() {}
 
 func (x *EventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[71]
+	mi := &file_gulm_v1_admin_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5303,7 +5461,7 @@ func (x *EventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsRequest.ProtoReflect.Descriptor instead.
 func (*EventsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{71}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *EventsRequest) GetAfterIndex() uint64 {
@@ -5329,7 +5487,7 @@ type EventsReply struct {
 
 func (x *EventsReply) Reset() {
 	*x = EventsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[72]
+	mi := &file_gulm_v1_admin_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5341,7 +5499,7 @@ func (x *EventsReply) String() string {
 func (*EventsReply) ProtoMessage() {}
 
 func (x *EventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[72]
+	mi := &file_gulm_v1_admin_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5354,7 +5512,7 @@ func (x *EventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventsReply.ProtoReflect.Descriptor instead.
 func (*EventsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{72}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *EventsReply) GetEvents() []*ClusterEvent {
@@ -5393,7 +5551,7 @@ type ClusterEvent struct {
 
 func (x *ClusterEvent) Reset() {
 	*x = ClusterEvent{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[73]
+	mi := &file_gulm_v1_admin_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5405,7 +5563,7 @@ func (x *ClusterEvent) String() string {
 func (*ClusterEvent) ProtoMessage() {}
 
 func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[73]
+	mi := &file_gulm_v1_admin_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5418,7 +5576,7 @@ func (x *ClusterEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterEvent.ProtoReflect.Descriptor instead.
 func (*ClusterEvent) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{73}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ClusterEvent) GetIndex() uint64 {
@@ -5512,7 +5670,7 @@ type TunnelFrame struct {
 
 func (x *TunnelFrame) Reset() {
 	*x = TunnelFrame{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[74]
+	mi := &file_gulm_v1_admin_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5524,7 +5682,7 @@ func (x *TunnelFrame) String() string {
 func (*TunnelFrame) ProtoMessage() {}
 
 func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[74]
+	mi := &file_gulm_v1_admin_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5537,7 +5695,7 @@ func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TunnelFrame.ProtoReflect.Descriptor instead.
 func (*TunnelFrame) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{74}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *TunnelFrame) GetServer() string {
@@ -5571,7 +5729,7 @@ type JobsRequest struct {
 
 func (x *JobsRequest) Reset() {
 	*x = JobsRequest{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[75]
+	mi := &file_gulm_v1_admin_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5583,7 +5741,7 @@ func (x *JobsRequest) String() string {
 func (*JobsRequest) ProtoMessage() {}
 
 func (x *JobsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[75]
+	mi := &file_gulm_v1_admin_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5596,7 +5754,7 @@ func (x *JobsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobsRequest.ProtoReflect.Descriptor instead.
 func (*JobsRequest) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{75}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *JobsRequest) GetName() string {
@@ -5615,7 +5773,7 @@ type JobsReply struct {
 
 func (x *JobsReply) Reset() {
 	*x = JobsReply{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[76]
+	mi := &file_gulm_v1_admin_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5627,7 +5785,7 @@ func (x *JobsReply) String() string {
 func (*JobsReply) ProtoMessage() {}
 
 func (x *JobsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[76]
+	mi := &file_gulm_v1_admin_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5640,7 +5798,7 @@ func (x *JobsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobsReply.ProtoReflect.Descriptor instead.
 func (*JobsReply) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{76}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *JobsReply) GetJobs() []*JobInfo {
@@ -5669,7 +5827,7 @@ type JobInfo struct {
 
 func (x *JobInfo) Reset() {
 	*x = JobInfo{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[77]
+	mi := &file_gulm_v1_admin_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5681,7 +5839,7 @@ func (x *JobInfo) String() string {
 func (*JobInfo) ProtoMessage() {}
 
 func (x *JobInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[77]
+	mi := &file_gulm_v1_admin_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5694,7 +5852,7 @@ func (x *JobInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JobInfo.ProtoReflect.Descriptor instead.
 func (*JobInfo) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{77}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *JobInfo) GetLockspace() string {
@@ -5764,7 +5922,7 @@ type LastRun struct {
 
 func (x *LastRun) Reset() {
 	*x = LastRun{}
-	mi := &file_gulm_v1_admin_proto_msgTypes[78]
+	mi := &file_gulm_v1_admin_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5776,7 +5934,7 @@ func (x *LastRun) String() string {
 func (*LastRun) ProtoMessage() {}
 
 func (x *LastRun) ProtoReflect() protoreflect.Message {
-	mi := &file_gulm_v1_admin_proto_msgTypes[78]
+	mi := &file_gulm_v1_admin_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5789,7 +5947,7 @@ func (x *LastRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LastRun.ProtoReflect.Descriptor instead.
 func (*LastRun) Descriptor() ([]byte, []int) {
-	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{78}
+	return file_gulm_v1_admin_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *LastRun) GetNode() string {
@@ -5947,7 +6105,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\boperator\x18\x03 \x01(\tR\boperator\"8\n" +
 	"\fEndHoldReply\x12\x14\n" +
 	"\x05nodes\x18\x01 \x03(\tR\x05nodes\x12\x12\n" +
-	"\x04kept\x18\x02 \x03(\tR\x04kept\"\xb8\x01\n" +
+	"\x04kept\x18\x02 \x03(\tR\x04kept\"\xc9\x01\n" +
 	"\rEndJobRequest\x12\x1c\n" +
 	"\tlockspace\x18\x01 \x01(\fR\tlockspace\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\x12\x14\n" +
@@ -5955,14 +6113,26 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\boperator\x18\x04 \x01(\tR\boperator\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x18\n" +
 	"\asession\x18\x06 \x01(\x04R\asession\x12\x10\n" +
-	"\x03now\x18\a \x01(\bR\x03now\"\x9f\x01\n" +
+	"\x03now\x18\a \x01(\bR\x03now\x12\x0f\n" +
+	"\x02to\x18\x90\x03 \x01(\tR\x02to\"s\n" +
+	"\x10DrainNodeRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1a\n" +
+	"\boperator\x18\x02 \x01(\tR\boperator\x12\x16\n" +
+	"\x06resume\x18\x03 \x01(\bR\x06resume\x12\x17\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"f\n" +
+	"\x0eDrainNodeReply\x12\x18\n" +
+	"\adrained\x18\x01 \x01(\bR\adrained\x12\x10\n" +
+	"\x03due\x18\x02 \x01(\bR\x03due\x12\x12\n" +
+	"\x04jobs\x18\x03 \x03(\tR\x04jobs\x12\x14\n" +
+	"\x05moves\x18\x04 \x03(\tR\x05moves\"\xb0\x01\n" +
 	"\vEndJobReply\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\aprocess\x18\x02 \x01(\tR\aprocess\x12\x18\n" +
 	"\asession\x18\x03 \x01(\x04R\asession\x12\x14\n" +
 	"\x05token\x18\x04 \x01(\x04R\x05token\x12\x1a\n" +
 	"\bfinished\x18\x05 \x01(\bR\bfinished\x12\x16\n" +
-	"\x06ending\x18\x06 \x01(\bR\x06ending\"'\n" +
+	"\x06ending\x18\x06 \x01(\bR\x06ending\x12\x0f\n" +
+	"\x02to\x18\x90\x03 \x01(\tR\x02to\"'\n" +
 	"\x0fShutdownRequest\x12\x14\n" +
 	"\x05force\x18\x01 \x01(\bR\x05force\"2\n" +
 	"\rShutdownReply\x12!\n" +
@@ -6312,7 +6482,7 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"MountState\x12\x17\n" +
 	"\x13MOUNT_STATE_WAITING\x10\x00\x12\x15\n" +
 	"\x11MOUNT_STATE_FIRST\x10\x01\x12\x17\n" +
-	"\x13MOUNT_STATE_MOUNTED\x10\x022\xa7\x0e\n" +
+	"\x13MOUNT_STATE_MOUNTED\x10\x022\xe8\x0e\n" +
 	"\fAdminService\x126\n" +
 	"\x06Status\x12\x16.gulm.v1.StatusRequest\x1a\x14.gulm.v1.StatusReply\x12<\n" +
 	"\bShutdown\x12\x18.gulm.v1.ShutdownRequest\x1a\x16.gulm.v1.ShutdownReply\x125\n" +
@@ -6321,7 +6491,8 @@ const file_gulm_v1_admin_proto_rawDesc = "" +
 	"\vForceExpire\x12\x1b.gulm.v1.ForceExpireRequest\x1a\x19.gulm.v1.ForceExpireReply\x12T\n" +
 	"\x10AcknowledgeFence\x12 .gulm.v1.AcknowledgeFenceRequest\x1a\x1e.gulm.v1.AcknowledgeFenceReply\x129\n" +
 	"\aEndHold\x12\x17.gulm.v1.EndHoldRequest\x1a\x15.gulm.v1.EndHoldReply\x126\n" +
-	"\x06EndJob\x12\x16.gulm.v1.EndJobRequest\x1a\x14.gulm.v1.EndJobReply\x12B\n" +
+	"\x06EndJob\x12\x16.gulm.v1.EndJobRequest\x1a\x14.gulm.v1.EndJobReply\x12?\n" +
+	"\tDrainNode\x12\x19.gulm.v1.DrainNodeRequest\x1a\x17.gulm.v1.DrainNodeReply\x12B\n" +
 	"\n" +
 	"DropValues\x12\x1a.gulm.v1.DropValuesRequest\x1a\x18.gulm.v1.DropValuesReply\x12H\n" +
 	"\fPauseFencing\x12\x1c.gulm.v1.PauseFencingRequest\x1a\x1a.gulm.v1.PauseFencingReply\x12K\n" +
@@ -6359,7 +6530,7 @@ func file_gulm_v1_admin_proto_rawDescGZIP() []byte {
 }
 
 var file_gulm_v1_admin_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
+var file_gulm_v1_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
 var file_gulm_v1_admin_proto_goTypes = []any{
 	(JournalState)(0),               // 0: gulm.v1.JournalState
 	(MountState)(0),                 // 1: gulm.v1.MountState
@@ -6373,205 +6544,209 @@ var file_gulm_v1_admin_proto_goTypes = []any{
 	(*EndHoldRequest)(nil),          // 9: gulm.v1.EndHoldRequest
 	(*EndHoldReply)(nil),            // 10: gulm.v1.EndHoldReply
 	(*EndJobRequest)(nil),           // 11: gulm.v1.EndJobRequest
-	(*EndJobReply)(nil),             // 12: gulm.v1.EndJobReply
-	(*ShutdownRequest)(nil),         // 13: gulm.v1.ShutdownRequest
-	(*ShutdownReply)(nil),           // 14: gulm.v1.ShutdownReply
-	(*LocksReply)(nil),              // 15: gulm.v1.LocksReply
-	(*Deadlock)(nil),                // 16: gulm.v1.Deadlock
-	(*JournalsRequest)(nil),         // 17: gulm.v1.JournalsRequest
-	(*JournalsReply)(nil),           // 18: gulm.v1.JournalsReply
-	(*JournalSpace)(nil),            // 19: gulm.v1.JournalSpace
-	(*JournalInfo)(nil),             // 20: gulm.v1.JournalInfo
-	(*MountInfo)(nil),               // 21: gulm.v1.MountInfo
-	(*ForceExpireRequest)(nil),      // 22: gulm.v1.ForceExpireRequest
-	(*ForceExpireReply)(nil),        // 23: gulm.v1.ForceExpireReply
-	(*AcknowledgeFenceRequest)(nil), // 24: gulm.v1.AcknowledgeFenceRequest
-	(*AcknowledgeFenceReply)(nil),   // 25: gulm.v1.AcknowledgeFenceReply
-	(*Breaker)(nil),                 // 26: gulm.v1.Breaker
-	(*PauseFencingRequest)(nil),     // 27: gulm.v1.PauseFencingRequest
-	(*PauseFencingReply)(nil),       // 28: gulm.v1.PauseFencingReply
-	(*ResumeFencingRequest)(nil),    // 29: gulm.v1.ResumeFencingRequest
-	(*ResumeFencingReply)(nil),      // 30: gulm.v1.ResumeFencingReply
-	(*TimeoutsRequest)(nil),         // 31: gulm.v1.TimeoutsRequest
-	(*TimeoutsReply)(nil),           // 32: gulm.v1.TimeoutsReply
-	(*NodeTimeouts)(nil),            // 33: gulm.v1.NodeTimeouts
-	(*MethodTimeouts)(nil),          // 34: gulm.v1.MethodTimeouts
-	(*StepTimeouts)(nil),            // 35: gulm.v1.StepTimeouts
-	(*FencesRequest)(nil),           // 36: gulm.v1.FencesRequest
-	(*FencesReply)(nil),             // 37: gulm.v1.FencesReply
-	(*FenceLedger)(nil),             // 38: gulm.v1.FenceLedger
-	(*FenceOutlet)(nil),             // 39: gulm.v1.FenceOutlet
-	(*ManualFence)(nil),             // 40: gulm.v1.ManualFence
-	(*RehearseFenceRequest)(nil),    // 41: gulm.v1.RehearseFenceRequest
-	(*RehearseFenceReply)(nil),      // 42: gulm.v1.RehearseFenceReply
-	(*FenceRehearsal)(nil),          // 43: gulm.v1.FenceRehearsal
-	(*ServerRehearsal)(nil),         // 44: gulm.v1.ServerRehearsal
-	(*RecordFenceRequest)(nil),      // 45: gulm.v1.RecordFenceRequest
-	(*RecordFenceReply)(nil),        // 46: gulm.v1.RecordFenceReply
-	(*ReplaceServerRequest)(nil),    // 47: gulm.v1.ReplaceServerRequest
-	(*ReplaceServerReply)(nil),      // 48: gulm.v1.ReplaceServerReply
-	(*FoundClusterRequest)(nil),     // 49: gulm.v1.FoundClusterRequest
-	(*FoundClusterReply)(nil),       // 50: gulm.v1.FoundClusterReply
-	(*SaveStateRequest)(nil),        // 51: gulm.v1.SaveStateRequest
-	(*SaveStateReply)(nil),          // 52: gulm.v1.SaveStateReply
-	(*RecoverClusterRequest)(nil),   // 53: gulm.v1.RecoverClusterRequest
-	(*RecoverClusterReply)(nil),     // 54: gulm.v1.RecoverClusterReply
-	(*ConfigurationFiles)(nil),      // 55: gulm.v1.ConfigurationFiles
-	(*ConfigurationVersion)(nil),    // 56: gulm.v1.ConfigurationVersion
-	(*ConfigurationRequest)(nil),    // 57: gulm.v1.ConfigurationRequest
-	(*ConfigurationReply)(nil),      // 58: gulm.v1.ConfigurationReply
-	(*ConfigureRequest)(nil),        // 59: gulm.v1.ConfigureRequest
-	(*ConfigureReply)(nil),          // 60: gulm.v1.ConfigureReply
-	(*ConfigurationChange)(nil),     // 61: gulm.v1.ConfigurationChange
-	(*UpgradeRequest)(nil),          // 62: gulm.v1.UpgradeRequest
-	(*UpgradeReply)(nil),            // 63: gulm.v1.UpgradeReply
-	(*ServerProgram)(nil),           // 64: gulm.v1.ServerProgram
-	(*HoldUpgradeRequest)(nil),      // 65: gulm.v1.HoldUpgradeRequest
-	(*HoldUpgradeReply)(nil),        // 66: gulm.v1.HoldUpgradeReply
-	(*FinishUpgradeRequest)(nil),    // 67: gulm.v1.FinishUpgradeRequest
-	(*FinishUpgradeReply)(nil),      // 68: gulm.v1.FinishUpgradeReply
-	(*LockspacesRequest)(nil),       // 69: gulm.v1.LockspacesRequest
-	(*LockspacesReply)(nil),         // 70: gulm.v1.LockspacesReply
-	(*LockspaceInfo)(nil),           // 71: gulm.v1.LockspaceInfo
-	(*ViewInfo)(nil),                // 72: gulm.v1.ViewInfo
-	(*EventsRequest)(nil),           // 73: gulm.v1.EventsRequest
-	(*EventsReply)(nil),             // 74: gulm.v1.EventsReply
-	(*ClusterEvent)(nil),            // 75: gulm.v1.ClusterEvent
-	(*TunnelFrame)(nil),             // 76: gulm.v1.TunnelFrame
-	(*JobsRequest)(nil),             // 77: gulm.v1.JobsRequest
-	(*JobsReply)(nil),               // 78: gulm.v1.JobsReply
-	(*JobInfo)(nil),                 // 79: gulm.v1.JobInfo
-	(*LastRun)(nil),                 // 80: gulm.v1.LastRun
-	nil,                             // 81: gulm.v1.StatusReply.CountersEntry
-	nil,                             // 82: gulm.v1.StatusReply.RefusalReasonsEntry
-	nil,                             // 83: gulm.v1.StatusReply.OutageMsEntry
-	(ServerRole)(0),                 // 84: gulm.v1.ServerRole
-	(*Node)(nil),                    // 85: gulm.v1.Node
-	(*Fence)(nil),                   // 86: gulm.v1.Fence
-	(*Wait)(nil),                    // 87: gulm.v1.Wait
-	(*Resource)(nil),                // 88: gulm.v1.Resource
-	(*RangeFile)(nil),               // 89: gulm.v1.RangeFile
-	(Policy)(0),                     // 90: gulm.v1.Policy
-	(NodeState)(0),                  // 91: gulm.v1.NodeState
-	(*FenceAttempt)(nil),            // 92: gulm.v1.FenceAttempt
-	(ViewPhase)(0),                  // 93: gulm.v1.ViewPhase
-	(*ViewMember)(nil),              // 94: gulm.v1.ViewMember
-	(JobOutcome)(0),                 // 95: gulm.v1.JobOutcome
-	(*LocksRequest)(nil),            // 96: gulm.v1.LocksRequest
+	(*DrainNodeRequest)(nil),        // 12: gulm.v1.DrainNodeRequest
+	(*DrainNodeReply)(nil),          // 13: gulm.v1.DrainNodeReply
+	(*EndJobReply)(nil),             // 14: gulm.v1.EndJobReply
+	(*ShutdownRequest)(nil),         // 15: gulm.v1.ShutdownRequest
+	(*ShutdownReply)(nil),           // 16: gulm.v1.ShutdownReply
+	(*LocksReply)(nil),              // 17: gulm.v1.LocksReply
+	(*Deadlock)(nil),                // 18: gulm.v1.Deadlock
+	(*JournalsRequest)(nil),         // 19: gulm.v1.JournalsRequest
+	(*JournalsReply)(nil),           // 20: gulm.v1.JournalsReply
+	(*JournalSpace)(nil),            // 21: gulm.v1.JournalSpace
+	(*JournalInfo)(nil),             // 22: gulm.v1.JournalInfo
+	(*MountInfo)(nil),               // 23: gulm.v1.MountInfo
+	(*ForceExpireRequest)(nil),      // 24: gulm.v1.ForceExpireRequest
+	(*ForceExpireReply)(nil),        // 25: gulm.v1.ForceExpireReply
+	(*AcknowledgeFenceRequest)(nil), // 26: gulm.v1.AcknowledgeFenceRequest
+	(*AcknowledgeFenceReply)(nil),   // 27: gulm.v1.AcknowledgeFenceReply
+	(*Breaker)(nil),                 // 28: gulm.v1.Breaker
+	(*PauseFencingRequest)(nil),     // 29: gulm.v1.PauseFencingRequest
+	(*PauseFencingReply)(nil),       // 30: gulm.v1.PauseFencingReply
+	(*ResumeFencingRequest)(nil),    // 31: gulm.v1.ResumeFencingRequest
+	(*ResumeFencingReply)(nil),      // 32: gulm.v1.ResumeFencingReply
+	(*TimeoutsRequest)(nil),         // 33: gulm.v1.TimeoutsRequest
+	(*TimeoutsReply)(nil),           // 34: gulm.v1.TimeoutsReply
+	(*NodeTimeouts)(nil),            // 35: gulm.v1.NodeTimeouts
+	(*MethodTimeouts)(nil),          // 36: gulm.v1.MethodTimeouts
+	(*StepTimeouts)(nil),            // 37: gulm.v1.StepTimeouts
+	(*FencesRequest)(nil),           // 38: gulm.v1.FencesRequest
+	(*FencesReply)(nil),             // 39: gulm.v1.FencesReply
+	(*FenceLedger)(nil),             // 40: gulm.v1.FenceLedger
+	(*FenceOutlet)(nil),             // 41: gulm.v1.FenceOutlet
+	(*ManualFence)(nil),             // 42: gulm.v1.ManualFence
+	(*RehearseFenceRequest)(nil),    // 43: gulm.v1.RehearseFenceRequest
+	(*RehearseFenceReply)(nil),      // 44: gulm.v1.RehearseFenceReply
+	(*FenceRehearsal)(nil),          // 45: gulm.v1.FenceRehearsal
+	(*ServerRehearsal)(nil),         // 46: gulm.v1.ServerRehearsal
+	(*RecordFenceRequest)(nil),      // 47: gulm.v1.RecordFenceRequest
+	(*RecordFenceReply)(nil),        // 48: gulm.v1.RecordFenceReply
+	(*ReplaceServerRequest)(nil),    // 49: gulm.v1.ReplaceServerRequest
+	(*ReplaceServerReply)(nil),      // 50: gulm.v1.ReplaceServerReply
+	(*FoundClusterRequest)(nil),     // 51: gulm.v1.FoundClusterRequest
+	(*FoundClusterReply)(nil),       // 52: gulm.v1.FoundClusterReply
+	(*SaveStateRequest)(nil),        // 53: gulm.v1.SaveStateRequest
+	(*SaveStateReply)(nil),          // 54: gulm.v1.SaveStateReply
+	(*RecoverClusterRequest)(nil),   // 55: gulm.v1.RecoverClusterRequest
+	(*RecoverClusterReply)(nil),     // 56: gulm.v1.RecoverClusterReply
+	(*ConfigurationFiles)(nil),      // 57: gulm.v1.ConfigurationFiles
+	(*ConfigurationVersion)(nil),    // 58: gulm.v1.ConfigurationVersion
+	(*ConfigurationRequest)(nil),    // 59: gulm.v1.ConfigurationRequest
+	(*ConfigurationReply)(nil),      // 60: gulm.v1.ConfigurationReply
+	(*ConfigureRequest)(nil),        // 61: gulm.v1.ConfigureRequest
+	(*ConfigureReply)(nil),          // 62: gulm.v1.ConfigureReply
+	(*ConfigurationChange)(nil),     // 63: gulm.v1.ConfigurationChange
+	(*UpgradeRequest)(nil),          // 64: gulm.v1.UpgradeRequest
+	(*UpgradeReply)(nil),            // 65: gulm.v1.UpgradeReply
+	(*ServerProgram)(nil),           // 66: gulm.v1.ServerProgram
+	(*HoldUpgradeRequest)(nil),      // 67: gulm.v1.HoldUpgradeRequest
+	(*HoldUpgradeReply)(nil),        // 68: gulm.v1.HoldUpgradeReply
+	(*FinishUpgradeRequest)(nil),    // 69: gulm.v1.FinishUpgradeRequest
+	(*FinishUpgradeReply)(nil),      // 70: gulm.v1.FinishUpgradeReply
+	(*LockspacesRequest)(nil),       // 71: gulm.v1.LockspacesRequest
+	(*LockspacesReply)(nil),         // 72: gulm.v1.LockspacesReply
+	(*LockspaceInfo)(nil),           // 73: gulm.v1.LockspaceInfo
+	(*ViewInfo)(nil),                // 74: gulm.v1.ViewInfo
+	(*EventsRequest)(nil),           // 75: gulm.v1.EventsRequest
+	(*EventsReply)(nil),             // 76: gulm.v1.EventsReply
+	(*ClusterEvent)(nil),            // 77: gulm.v1.ClusterEvent
+	(*TunnelFrame)(nil),             // 78: gulm.v1.TunnelFrame
+	(*JobsRequest)(nil),             // 79: gulm.v1.JobsRequest
+	(*JobsReply)(nil),               // 80: gulm.v1.JobsReply
+	(*JobInfo)(nil),                 // 81: gulm.v1.JobInfo
+	(*LastRun)(nil),                 // 82: gulm.v1.LastRun
+	nil,                             // 83: gulm.v1.StatusReply.CountersEntry
+	nil,                             // 84: gulm.v1.StatusReply.RefusalReasonsEntry
+	nil,                             // 85: gulm.v1.StatusReply.OutageMsEntry
+	(ServerRole)(0),                 // 86: gulm.v1.ServerRole
+	(*Node)(nil),                    // 87: gulm.v1.Node
+	(*Fence)(nil),                   // 88: gulm.v1.Fence
+	(*Wait)(nil),                    // 89: gulm.v1.Wait
+	(*Resource)(nil),                // 90: gulm.v1.Resource
+	(*RangeFile)(nil),               // 91: gulm.v1.RangeFile
+	(Policy)(0),                     // 92: gulm.v1.Policy
+	(NodeState)(0),                  // 93: gulm.v1.NodeState
+	(*FenceAttempt)(nil),            // 94: gulm.v1.FenceAttempt
+	(ViewPhase)(0),                  // 95: gulm.v1.ViewPhase
+	(*ViewMember)(nil),              // 96: gulm.v1.ViewMember
+	(JobOutcome)(0),                 // 97: gulm.v1.JobOutcome
+	(*LocksRequest)(nil),            // 98: gulm.v1.LocksRequest
 }
 var file_gulm_v1_admin_proto_depIdxs = []int32{
-	84, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
+	86, // 0: gulm.v1.StatusReply.role:type_name -> gulm.v1.ServerRole
 	5,  // 1: gulm.v1.StatusReply.servers:type_name -> gulm.v1.ServerStatus
-	85, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
-	86, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
-	87, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
-	26, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
-	81, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
-	82, // 7: gulm.v1.StatusReply.refusal_reasons:type_name -> gulm.v1.StatusReply.RefusalReasonsEntry
-	19, // 8: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
-	71, // 9: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
+	87, // 2: gulm.v1.StatusReply.nodes:type_name -> gulm.v1.Node
+	88, // 3: gulm.v1.StatusReply.pending_fences:type_name -> gulm.v1.Fence
+	89, // 4: gulm.v1.StatusReply.waits:type_name -> gulm.v1.Wait
+	28, // 5: gulm.v1.StatusReply.breaker:type_name -> gulm.v1.Breaker
+	83, // 6: gulm.v1.StatusReply.counters:type_name -> gulm.v1.StatusReply.CountersEntry
+	84, // 7: gulm.v1.StatusReply.refusal_reasons:type_name -> gulm.v1.StatusReply.RefusalReasonsEntry
+	21, // 8: gulm.v1.StatusReply.dirty_journals:type_name -> gulm.v1.JournalSpace
+	73, // 9: gulm.v1.StatusReply.kernel_lockspaces:type_name -> gulm.v1.LockspaceInfo
 	4,  // 10: gulm.v1.StatusReply.revocations:type_name -> gulm.v1.RevocationStatus
-	83, // 11: gulm.v1.StatusReply.outage_ms:type_name -> gulm.v1.StatusReply.OutageMsEntry
+	85, // 11: gulm.v1.StatusReply.outage_ms:type_name -> gulm.v1.StatusReply.OutageMsEntry
 	6,  // 12: gulm.v1.ServerStatus.fence_devices:type_name -> gulm.v1.DeviceAccess
-	88, // 13: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
-	89, // 14: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
-	16, // 15: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
-	19, // 16: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
-	20, // 17: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
-	21, // 18: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
-	90, // 19: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
+	90, // 13: gulm.v1.LocksReply.resources:type_name -> gulm.v1.Resource
+	91, // 14: gulm.v1.LocksReply.range_files:type_name -> gulm.v1.RangeFile
+	18, // 15: gulm.v1.LocksReply.deadlocks:type_name -> gulm.v1.Deadlock
+	21, // 16: gulm.v1.JournalsReply.lockspaces:type_name -> gulm.v1.JournalSpace
+	22, // 17: gulm.v1.JournalSpace.journals:type_name -> gulm.v1.JournalInfo
+	23, // 18: gulm.v1.JournalSpace.mounts:type_name -> gulm.v1.MountInfo
+	92, // 19: gulm.v1.JournalSpace.policy:type_name -> gulm.v1.Policy
 	0,  // 20: gulm.v1.JournalInfo.state:type_name -> gulm.v1.JournalState
 	1,  // 21: gulm.v1.MountInfo.state:type_name -> gulm.v1.MountState
-	33, // 22: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
-	34, // 23: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
-	35, // 24: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
-	38, // 25: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
-	91, // 26: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
-	86, // 27: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
-	86, // 28: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
-	39, // 29: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
-	40, // 30: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
-	92, // 31: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
-	43, // 32: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
-	39, // 33: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
-	44, // 34: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
-	40, // 35: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
-	55, // 36: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	58, // 37: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
-	56, // 38: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
-	55, // 39: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
-	56, // 40: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
-	55, // 41: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
-	61, // 42: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
-	64, // 43: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
-	71, // 44: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
-	90, // 45: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
-	72, // 46: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
-	93, // 47: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
-	94, // 48: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
-	94, // 49: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
-	75, // 50: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
-	79, // 51: gulm.v1.JobsReply.jobs:type_name -> gulm.v1.JobInfo
-	80, // 52: gulm.v1.JobInfo.last_run:type_name -> gulm.v1.LastRun
-	95, // 53: gulm.v1.LastRun.outcome:type_name -> gulm.v1.JobOutcome
+	35, // 22: gulm.v1.TimeoutsReply.nodes:type_name -> gulm.v1.NodeTimeouts
+	36, // 23: gulm.v1.NodeTimeouts.methods:type_name -> gulm.v1.MethodTimeouts
+	37, // 24: gulm.v1.MethodTimeouts.steps:type_name -> gulm.v1.StepTimeouts
+	40, // 25: gulm.v1.FencesReply.nodes:type_name -> gulm.v1.FenceLedger
+	93, // 26: gulm.v1.FenceLedger.state:type_name -> gulm.v1.NodeState
+	88, // 27: gulm.v1.FenceLedger.fence:type_name -> gulm.v1.Fence
+	88, // 28: gulm.v1.FenceLedger.past:type_name -> gulm.v1.Fence
+	41, // 29: gulm.v1.FenceLedger.outlets:type_name -> gulm.v1.FenceOutlet
+	42, // 30: gulm.v1.FenceLedger.manual:type_name -> gulm.v1.ManualFence
+	94, // 31: gulm.v1.ManualFence.attempts:type_name -> gulm.v1.FenceAttempt
+	45, // 32: gulm.v1.RehearseFenceReply.outlets:type_name -> gulm.v1.FenceRehearsal
+	41, // 33: gulm.v1.FenceRehearsal.outlet:type_name -> gulm.v1.FenceOutlet
+	46, // 34: gulm.v1.FenceRehearsal.servers:type_name -> gulm.v1.ServerRehearsal
+	42, // 35: gulm.v1.RecordFenceRequest.fence:type_name -> gulm.v1.ManualFence
+	57, // 36: gulm.v1.RecoverClusterRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	60, // 37: gulm.v1.RecoverClusterReply.configuration:type_name -> gulm.v1.ConfigurationReply
+	58, // 38: gulm.v1.ConfigurationReply.version:type_name -> gulm.v1.ConfigurationVersion
+	57, // 39: gulm.v1.ConfigurationReply.files:type_name -> gulm.v1.ConfigurationFiles
+	58, // 40: gulm.v1.ConfigurationReply.history:type_name -> gulm.v1.ConfigurationVersion
+	57, // 41: gulm.v1.ConfigureRequest.files:type_name -> gulm.v1.ConfigurationFiles
+	63, // 42: gulm.v1.ConfigureReply.changes:type_name -> gulm.v1.ConfigurationChange
+	66, // 43: gulm.v1.UpgradeReply.servers:type_name -> gulm.v1.ServerProgram
+	73, // 44: gulm.v1.LockspacesReply.lockspaces:type_name -> gulm.v1.LockspaceInfo
+	92, // 45: gulm.v1.LockspaceInfo.policy:type_name -> gulm.v1.Policy
+	74, // 46: gulm.v1.LockspaceInfo.view:type_name -> gulm.v1.ViewInfo
+	95, // 47: gulm.v1.ViewInfo.phase:type_name -> gulm.v1.ViewPhase
+	96, // 48: gulm.v1.ViewInfo.members:type_name -> gulm.v1.ViewMember
+	96, // 49: gulm.v1.ViewInfo.gone:type_name -> gulm.v1.ViewMember
+	77, // 50: gulm.v1.EventsReply.events:type_name -> gulm.v1.ClusterEvent
+	81, // 51: gulm.v1.JobsReply.jobs:type_name -> gulm.v1.JobInfo
+	82, // 52: gulm.v1.JobInfo.last_run:type_name -> gulm.v1.LastRun
+	97, // 53: gulm.v1.LastRun.outcome:type_name -> gulm.v1.JobOutcome
 	2,  // 54: gulm.v1.AdminService.Status:input_type -> gulm.v1.StatusRequest
-	13, // 55: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
-	96, // 56: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
-	17, // 57: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
-	22, // 58: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
-	24, // 59: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
+	15, // 55: gulm.v1.AdminService.Shutdown:input_type -> gulm.v1.ShutdownRequest
+	98, // 56: gulm.v1.AdminService.Locks:input_type -> gulm.v1.LocksRequest
+	19, // 57: gulm.v1.AdminService.Journals:input_type -> gulm.v1.JournalsRequest
+	24, // 58: gulm.v1.AdminService.ForceExpire:input_type -> gulm.v1.ForceExpireRequest
+	26, // 59: gulm.v1.AdminService.AcknowledgeFence:input_type -> gulm.v1.AcknowledgeFenceRequest
 	9,  // 60: gulm.v1.AdminService.EndHold:input_type -> gulm.v1.EndHoldRequest
 	11, // 61: gulm.v1.AdminService.EndJob:input_type -> gulm.v1.EndJobRequest
-	7,  // 62: gulm.v1.AdminService.DropValues:input_type -> gulm.v1.DropValuesRequest
-	27, // 63: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
-	29, // 64: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
-	31, // 65: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
-	36, // 66: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
-	41, // 67: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
-	45, // 68: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
-	47, // 69: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
-	49, // 70: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
-	57, // 71: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
-	59, // 72: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
-	51, // 73: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
-	53, // 74: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
-	62, // 75: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
-	65, // 76: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
-	67, // 77: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
-	69, // 78: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
-	73, // 79: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
-	77, // 80: gulm.v1.AdminService.Jobs:input_type -> gulm.v1.JobsRequest
-	76, // 81: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
-	3,  // 82: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
-	14, // 83: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
-	15, // 84: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
-	18, // 85: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
-	23, // 86: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
-	25, // 87: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
-	10, // 88: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
-	12, // 89: gulm.v1.AdminService.EndJob:output_type -> gulm.v1.EndJobReply
-	8,  // 90: gulm.v1.AdminService.DropValues:output_type -> gulm.v1.DropValuesReply
-	28, // 91: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
-	30, // 92: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
-	32, // 93: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
-	37, // 94: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
-	42, // 95: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
-	46, // 96: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
-	48, // 97: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
-	50, // 98: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
-	58, // 99: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
-	60, // 100: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
-	52, // 101: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
-	54, // 102: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
-	63, // 103: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
-	66, // 104: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
-	68, // 105: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
-	70, // 106: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
-	74, // 107: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
-	78, // 108: gulm.v1.AdminService.Jobs:output_type -> gulm.v1.JobsReply
-	76, // 109: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
-	82, // [82:110] is the sub-list for method output_type
-	54, // [54:82] is the sub-list for method input_type
+	12, // 62: gulm.v1.AdminService.DrainNode:input_type -> gulm.v1.DrainNodeRequest
+	7,  // 63: gulm.v1.AdminService.DropValues:input_type -> gulm.v1.DropValuesRequest
+	29, // 64: gulm.v1.AdminService.PauseFencing:input_type -> gulm.v1.PauseFencingRequest
+	31, // 65: gulm.v1.AdminService.ResumeFencing:input_type -> gulm.v1.ResumeFencingRequest
+	33, // 66: gulm.v1.AdminService.Timeouts:input_type -> gulm.v1.TimeoutsRequest
+	38, // 67: gulm.v1.AdminService.Fences:input_type -> gulm.v1.FencesRequest
+	43, // 68: gulm.v1.AdminService.RehearseFence:input_type -> gulm.v1.RehearseFenceRequest
+	47, // 69: gulm.v1.AdminService.RecordFence:input_type -> gulm.v1.RecordFenceRequest
+	49, // 70: gulm.v1.AdminService.ReplaceServer:input_type -> gulm.v1.ReplaceServerRequest
+	51, // 71: gulm.v1.AdminService.FoundCluster:input_type -> gulm.v1.FoundClusterRequest
+	59, // 72: gulm.v1.AdminService.Configuration:input_type -> gulm.v1.ConfigurationRequest
+	61, // 73: gulm.v1.AdminService.Configure:input_type -> gulm.v1.ConfigureRequest
+	53, // 74: gulm.v1.AdminService.SaveState:input_type -> gulm.v1.SaveStateRequest
+	55, // 75: gulm.v1.AdminService.RecoverCluster:input_type -> gulm.v1.RecoverClusterRequest
+	64, // 76: gulm.v1.AdminService.Upgrade:input_type -> gulm.v1.UpgradeRequest
+	67, // 77: gulm.v1.AdminService.HoldUpgrade:input_type -> gulm.v1.HoldUpgradeRequest
+	69, // 78: gulm.v1.AdminService.FinishUpgrade:input_type -> gulm.v1.FinishUpgradeRequest
+	71, // 79: gulm.v1.AdminService.Lockspaces:input_type -> gulm.v1.LockspacesRequest
+	75, // 80: gulm.v1.AdminService.Events:input_type -> gulm.v1.EventsRequest
+	79, // 81: gulm.v1.AdminService.Jobs:input_type -> gulm.v1.JobsRequest
+	78, // 82: gulm.v1.TunnelService.Tunnel:input_type -> gulm.v1.TunnelFrame
+	3,  // 83: gulm.v1.AdminService.Status:output_type -> gulm.v1.StatusReply
+	16, // 84: gulm.v1.AdminService.Shutdown:output_type -> gulm.v1.ShutdownReply
+	17, // 85: gulm.v1.AdminService.Locks:output_type -> gulm.v1.LocksReply
+	20, // 86: gulm.v1.AdminService.Journals:output_type -> gulm.v1.JournalsReply
+	25, // 87: gulm.v1.AdminService.ForceExpire:output_type -> gulm.v1.ForceExpireReply
+	27, // 88: gulm.v1.AdminService.AcknowledgeFence:output_type -> gulm.v1.AcknowledgeFenceReply
+	10, // 89: gulm.v1.AdminService.EndHold:output_type -> gulm.v1.EndHoldReply
+	14, // 90: gulm.v1.AdminService.EndJob:output_type -> gulm.v1.EndJobReply
+	13, // 91: gulm.v1.AdminService.DrainNode:output_type -> gulm.v1.DrainNodeReply
+	8,  // 92: gulm.v1.AdminService.DropValues:output_type -> gulm.v1.DropValuesReply
+	30, // 93: gulm.v1.AdminService.PauseFencing:output_type -> gulm.v1.PauseFencingReply
+	32, // 94: gulm.v1.AdminService.ResumeFencing:output_type -> gulm.v1.ResumeFencingReply
+	34, // 95: gulm.v1.AdminService.Timeouts:output_type -> gulm.v1.TimeoutsReply
+	39, // 96: gulm.v1.AdminService.Fences:output_type -> gulm.v1.FencesReply
+	44, // 97: gulm.v1.AdminService.RehearseFence:output_type -> gulm.v1.RehearseFenceReply
+	48, // 98: gulm.v1.AdminService.RecordFence:output_type -> gulm.v1.RecordFenceReply
+	50, // 99: gulm.v1.AdminService.ReplaceServer:output_type -> gulm.v1.ReplaceServerReply
+	52, // 100: gulm.v1.AdminService.FoundCluster:output_type -> gulm.v1.FoundClusterReply
+	60, // 101: gulm.v1.AdminService.Configuration:output_type -> gulm.v1.ConfigurationReply
+	62, // 102: gulm.v1.AdminService.Configure:output_type -> gulm.v1.ConfigureReply
+	54, // 103: gulm.v1.AdminService.SaveState:output_type -> gulm.v1.SaveStateReply
+	56, // 104: gulm.v1.AdminService.RecoverCluster:output_type -> gulm.v1.RecoverClusterReply
+	65, // 105: gulm.v1.AdminService.Upgrade:output_type -> gulm.v1.UpgradeReply
+	68, // 106: gulm.v1.AdminService.HoldUpgrade:output_type -> gulm.v1.HoldUpgradeReply
+	70, // 107: gulm.v1.AdminService.FinishUpgrade:output_type -> gulm.v1.FinishUpgradeReply
+	72, // 108: gulm.v1.AdminService.Lockspaces:output_type -> gulm.v1.LockspacesReply
+	76, // 109: gulm.v1.AdminService.Events:output_type -> gulm.v1.EventsReply
+	80, // 110: gulm.v1.AdminService.Jobs:output_type -> gulm.v1.JobsReply
+	78, // 111: gulm.v1.TunnelService.Tunnel:output_type -> gulm.v1.TunnelFrame
+	83, // [83:112] is the sub-list for method output_type
+	54, // [54:83] is the sub-list for method input_type
 	54, // [54:54] is the sub-list for extension type_name
 	54, // [54:54] is the sub-list for extension extendee
 	0,  // [0:54] is the sub-list for field type_name
@@ -6585,14 +6760,14 @@ func file_gulm_v1_admin_proto_init() {
 	file_gulm_v1_core_proto_init()
 	file_gulm_v1_lock_proto_init()
 	file_gulm_v1_types_proto_init()
-	file_gulm_v1_admin_proto_msgTypes[69].OneofWrappers = []any{}
+	file_gulm_v1_admin_proto_msgTypes[71].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gulm_v1_admin_proto_rawDesc), len(file_gulm_v1_admin_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   82,
+			NumMessages:   84,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -35,7 +35,7 @@ async function askOnce(path, request, signal) {
     }
   } catch (error) {
     if (/** @type {{code?: string}} */ (error).code === "EACCES") return `failed 125 this user may not use ${path}: add it to the group of the socket`;
-    if (!["proof", "login"].some((trace) => existsSync(join(dirname(path), trace)))) {
+    if (!["proof", "login", "drained"].some((trace) => existsSync(join(dirname(path), trace)))) {
       return `failed 125 no node daemon listens at ${path}, and none was started there (systemctl start gulm_noded)`;
     }
   }
@@ -84,6 +84,7 @@ export async function withLock(name, work, flags = []) {
 
   const granted = await ask(path, patienceOf(flags), "lock", "--id", id, "--lock", name, ...flags);
   if (granted === noAnswer) await ask(path, 250, "cancel", id); // the grant may be on its way
+  if (granted === noAnswer && existsSync(join(dirname(path), "drained"))) throw failure("failed 124 this node is drained"); // its daemon may be stopped
   const [word, token, slot, grant] = granted.split(" ");
   if (word !== "locked") throw failure(granted);
 

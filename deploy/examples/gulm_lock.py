@@ -128,6 +128,10 @@ def _close_idle() -> None:
         connection.close()
 
 
+def _beside(path: str, *names: str) -> str:
+    return os.path.join(os.path.dirname(path), *names)
+
+
 def _ask(path: str, patience: float, *words: str) -> _Steps[str]:
     """Sends a request on one connection after the other, until it is answered."""
     request = " ".join(urllib.parse.quote(os.fsencode(word)) for word in words).encode() + b"\n"
@@ -139,7 +143,7 @@ def _ask(path: str, patience: float, *words: str) -> _Steps[str]:
         except PermissionError:
             return f"failed 125 this user may not use {path}: add it to the group of the socket"
         except (ConnectionError, FileNotFoundError, BlockingIOError):
-            if not any(os.path.exists(os.path.join(os.path.dirname(path), trace)) for trace in ("proof", "login")):
+            if not any(os.path.exists(_beside(path, trace)) for trace in ("proof", "login", "drained")):
                 return f"failed 125 no node daemon listens at {path}, and none was started there (systemctl start gulm_noded)"
         if time.monotonic() >= deadline:
             return f"failed 125 {_NO_ANSWER}"
@@ -168,6 +172,8 @@ class _Request:
 
     def take(self) -> _Steps[Lock]:
         answer = yield from _ask(self.path, self.patience(), "lock", "--id", self.id, *self.flags)
+        if answer.endswith(_NO_ANSWER) and os.path.exists(_beside(self.path, "drained")):  # its daemon may be stopped
+            answer = f"failed 124 this node is drained; {_NO_ANSWER}"
         if not answer.startswith("locked "):
             raise self.failure(answer)
         _, token, slot, self.grant = answer.split()
@@ -185,7 +191,7 @@ class _Request:
         request = ["release", self.grant, repr(error)[:200].encode(errors="replace").decode() if failed else ""]
         answer = yield from _ask(self.path, 0.25, *request)
         if answer.endswith(_NO_ANSWER):  # the note releases the lock without the daemon, so that a lease does not end this program
-            with contextlib.suppress(OSError), open(os.path.join(os.path.dirname(self.path), "families", self.grant), "r+") as note:
+            with contextlib.suppress(OSError), open(_beside(self.path, "families", self.grant), "r+") as note:
                 note.write("logged out\n")
             answer = yield from _ask(self.path, ANSWER_TIMEOUT, *request)
         if error is None and answer != "released":

@@ -9,9 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
-
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/host"
 	"lock_gulmd/proto/text"
@@ -21,8 +18,6 @@ import (
 const (
 	// pathPeriod is the mean time between two tests of all addresses, unless a server of a large cluster asks for a longer one.
 	pathPeriod = 30 * time.Second
-	// periodKey names that time in the header of an answer to Locate.
-	periodKey = "gulm-test-period"
 	// pathRetry is the pause before an address that has failed is tested again. A short session ends before its first test.
 	pathRetry = 5 * time.Second
 	// testAnswers is how many round trips a new connection and its first answer take.
@@ -120,17 +115,10 @@ func (l *Locator) testPaths(ctx context.Context, before pathTests, all bool) pat
 
 func (l *Locator) testPath(ctx context.Context, path string, request *gulmv1.LocateRequest, before pathTest) pathTest {
 	began := time.Now()
-	var header metadata.MD
-	conn, err := l.Connect(Way{Addr: path}, grpc.WithDefaultCallOptions(grpc.Header(&header)))
-	a := located{err: err}
-	if err == nil {
-		defer conn.Close()
-		a = l.askOn(ctx, conn, path, request)
-	}
+	a := l.ask(ctx, path, request)
 	switch {
 	case a.err == nil:
-		period, _ := time.ParseDuration(strings.Join(header.Get(periodKey), "")) // 0 from an older server
-		return pathTest{server: a.reply.GetServer(), period: period}
+		return pathTest{server: a.reply.GetServer(), period: time.Duration(a.reply.GetTestPeriodMs()) * time.Millisecond}
 	case before.err == nil:
 		return pathTest{err: a.err, first: began, newest: began}
 	}

@@ -584,8 +584,10 @@ type LocateReply struct {
 	// This standby cannot connect to the master's client port, so another one is the better way to the master.
 	CannotForward bool `protobuf:"varint,7,opt,name=cannot_forward,json=cannotForward,proto3" json:"cannot_forward,omitempty"`
 	// As in StatusReply.
-	ClusterId     string `protobuf:"bytes,20,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	KeyId         string `protobuf:"bytes,21,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	ClusterId string `protobuf:"bytes,20,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	KeyId     string `protobuf:"bytes,21,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	// The mean time that a node is to leave between two tests of its connections. It grows with the cluster; 0 from older servers.
+	TestPeriodMs  int64 `protobuf:"varint,22,opt,name=test_period_ms,json=testPeriodMs,proto3" json:"test_period_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -681,6 +683,13 @@ func (x *LocateReply) GetKeyId() string {
 		return x.KeyId
 	}
 	return ""
+}
+
+func (x *LocateReply) GetTestPeriodMs() int64 {
+	if x != nil {
+		return x.TestPeriodMs
+	}
+	return 0
 }
 
 type LoginRequest struct {
@@ -2829,7 +2838,7 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x04lost\x18\x01 \x01(\bR\x04lost\x12#\n" +
 	"\rown_addresses\x18\x02 \x03(\fR\fownAddresses\x12\x1f\n" +
 	"\vhas_session\x18\x03 \x01(\bR\n" +
-	"hasSession\"\xbd\x02\n" +
+	"hasSession\"\xe3\x02\n" +
 	"\vLocateReply\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\tR\x06server\x12'\n" +
@@ -2840,7 +2849,8 @@ const file_gulm_v1_core_proto_rawDesc = "" +
 	"\x0ecannot_forward\x18\a \x01(\bR\rcannotForward\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x14 \x01(\tR\tclusterId\x12\x15\n" +
-	"\x06key_id\x18\x15 \x01(\tR\x05keyId\"\xd3\x05\n" +
+	"\x06key_id\x18\x15 \x01(\tR\x05keyId\x12$\n" +
+	"\x0etest_period_ms\x18\x16 \x01(\x03R\ftestPeriodMs\"\xd3\x05\n" +
 	"\fLoginRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
 	gulmv1 "lock_gulmd/proto/gulm/v1"
 	"lock_gulmd/proto/gulmerr"
@@ -23,9 +22,6 @@ import (
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/reason"
 )
-
-// periodKey names the time between a node's connection tests, in the header of an answer to Locate.
-const periodKey = "gulm-test-period"
 
 // Locate returns the name of this server, its role, and the master if it is known.
 func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.LocateReply, error) {
@@ -42,11 +38,10 @@ func (e *Edge) Locate(ctx context.Context, req *gulmv1.LocateRequest) (*gulmv1.L
 		e.cfg.OldSession(id.Name)
 	}
 	cluster := e.cfg.Cluster()
-	_ = grpc.SetHeader(ctx, metadata.Pairs(periodKey, status.ConnectionPeriod(cluster).String())) // fails only if the caller has gone
 	reply := &gulmv1.LocateReply{
 		Cluster: cluster.Name, Server: e.cfg.Server, Role: status.RoleToWire(e.cfg.Master.Role(s)), Servers: e.addressesOf(cluster.Servers()),
 		Level: e.cfg.Machine.ClusterLevel(), CannotForward: cannotForward(s.Leader),
-		ClusterId: s.Cluster, KeyId: e.keyID(),
+		ClusterId: s.Cluster, KeyId: e.keyID(), TestPeriodMs: status.ConnectionPeriod(cluster).Milliseconds(),
 	}
 	for _, server := range e.addressesOf(e.cfg.Addresses.Servers(cluster)) {
 		if server.GetName() == s.Leader && (!s.Leading || e.cfg.Master.Serving()) {

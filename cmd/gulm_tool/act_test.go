@@ -451,3 +451,10 @@ func TestExpire_asks(t *testing.T) {
 		t.Errorf("requests %q", got)
 	}
 }
+
+func TestJobs_AndDrains(t *testing.T) {
+	c := tooltest.Start(t, 1, nil)
+	golden(t, c, "jobs/failed.txt", 0, on(c, "jobs"))
+	golden(t, c, "node/drained.txt", 0, on(c, "node", "drain", "fs01"))
+	golden(t, c, "node/resumed.txt", 0, on(c, "node", "resume", "fs01"))
+}

@@ -122,6 +122,9 @@ func (in *installation) checkCommand(words []string, partial bool) error {
 			}
 		}
 	}
+	if template, _, isInstance := strings.Cut(strings.Trim(unit, "'"), "@"); isInstance {
+		unit = template + "@"
+	}
 	if unit != "" && unit != value && !slices.Contains(in.files, strings.TrimSuffix(unit, ".service")+".service") {
 		return fmt.Errorf("no package has the unit %s", unit)
 	}
@@ -198,6 +201,7 @@ func TestRemedies_checker(t *testing.T) {
 		"gulm_tool locks --waiting":                 "gulm_tool locks --blocked",
 		"gulm_tool lockspaces A1 B2":                "gulm_tool lockspaces A1",
 		"systemctl start gulm-noded":                "systemctl start gulm_noded",
+		"systemctl start gulm-locks@redis":          "systemctl start gulm-lock@redis",
 		"journalctl -u gulmd -n 50":                 "journalctl -u lock_gulmd -n 50",
 		"see it with lock_gulmd --check-everything": "see it with lock_gulmd --check",
 	} {

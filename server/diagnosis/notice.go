@@ -56,7 +56,7 @@ func (c *Cluster) Notices() []Notice {
 		all = append(all, Notice{noticeNoDaemon, "Nodes whose daemon has logged out while applications stay logged in: " + list(names, "and") + ".", names})
 	}
 	if names := c.nodesWith((*gulmv1.Node).GetDrained); len(names) > 0 {
-		all = append(all, Notice{noticeDrained, "Nodes that are drained, and start no jobs until gulm_tool node resume: " + list(names, "and") + ".", names})
+		all = append(all, Notice{noticeDrained, "Nodes that are drained, and start no jobs until gulm_tool node resume NODE: " + list(names, "and") + ".", names})
 	}
 	if names := c.untestedNodes(); len(names) > 0 {
 		text := "It is unknown whether " + list(names, "and") + " can open the new connections that a failover needs: upgrade the node daemons and applications."

@@ -162,7 +162,7 @@ func (c *Client) ask(ctx context.Context, request string, onWait func(string)) (
 				return answer, conn, nil
 			}
 			_ = conn.Close()
-		} else if ctx.Err() == nil {
+		} else {
 			err, away = c.explainDial(err), ": the node daemon is not running or cannot log in yet, for example without quorum"
 		}
 		if f, isFinal := errors.AsType[*Failure](err); isFinal {

@@ -48,7 +48,7 @@ const (
 // Remedies for callers of the node daemon. The general ones of gulm_tool are about lock servers and their certificates.
 const (
 	DaemonAdvice = "systemctl status gulm_noded shows whether the node daemon runs, and gulm_tool status whether the lock servers grant locks"
-	DrainAdvice  = "run it on another node, or end the drain with gulm_tool node resume"
+	DrainAdvice  = "run it on another node, or end the drain with gulm_tool node resume NODE"
 	SocketAdvice = "check in gulm_noded.toml which users may use this socket and lockspace"
 )
 

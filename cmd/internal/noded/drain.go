@@ -93,7 +93,7 @@ func (d *nodeDaemon) recallDrain() {
 	if d.forwarder.drain.isOn.Store(drained); !drained {
 		return
 	}
-	d.log.Info("node is drained, and starts no jobs until gulm_tool node resume")
+	d.log.Info("node is drained, and starts no jobs until it is resumed")
 	if err := d.markDrained(true); err != nil {
 		d.log.Warn("drain of the node is not recorded: a restart would end it", "err", err)
 	}

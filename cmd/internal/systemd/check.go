@@ -16,7 +16,7 @@ var starters = []string{"TriggeredBy", "WantedBy", "RequiredBy", "BoundBy", "Uph
 
 var (
 	commands  = []string{"ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost", "ExecStop", "ExecStopPost"}
-	takesLock = regexp.MustCompile(`\b(gulm_tool run|gulm_run)\b`)
+	takesLock = regexp.MustCompile(`\bgulm_(tool\s+)?run\b`)
 	// early matches what a shutdown stops only after the template, which waits for its service.
 	early = regexp.MustCompile(`(^| )((sysinit|basic|network(-pre|-online)?|(local|remote)-fs(-pre)?)\.target|gulm_noded\.service)( |$)`)
 )
@@ -40,7 +40,7 @@ func (s State) Check(isLocked bool) error {
 	case !isLocked && !isOver:
 		return reject("on all hosts without the lock, run systemctl disable --now "+name, "%s runs without its lock", u)
 	case p["LoadState"] != "loaded":
-		return reject("name a service that systemctl start accepts", "%s cannot be started: it is %s", u, p["LoadState"])
+		return reject("name a service that systemd can start", "%s cannot be started: it is %s", u, p["LoadState"])
 	case p["Id"] != string(u): // hosts that use two names would take two locks
 		return reject("use that name on all hosts", "%s is another name of %s", u, p["Id"])
 	case p["ConsistsOf"] != "":

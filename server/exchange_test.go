@@ -42,7 +42,7 @@ func withExchange(t *testing.T, nodes int, test func(t *testing.T, x *exchange))
 func inodeName(inode int) string { return fmt.Sprintf("%8x%16x", 2, inode) }
 
 func (x *exchange) lock(node int, name string, mode client.Mode) *client.Lock {
-	l, err := x.users[node].Lockspace.Lock(x.t.Context(), name, client.Mode(mode), client.Internal().Number(machine.FirstOwnNumber+x.number.Add(1)))
+	l, err := x.users[node].Lockspace.Lock(x.t.Context(), name, mode, client.Internal().Number(machine.FirstOwnNumber+x.number.Add(1)))
 	x.check(err)
 	return l
 }

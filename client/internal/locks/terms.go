@@ -105,7 +105,8 @@ func (t Terms) With(flags Flag) Terms {
 
 // check rejects options that a request for a new lock or a conversion would ignore, or that the servers would reject without a remedy.
 func (t Terms) check(op gulmv1.Op, mode Mode) error {
-	isLock, isTry, remedy := op == gulmv1.Op_OP_LOCK, t.Flags&NoQueue != 0, ""
+	isLock, isTry := op == gulmv1.Op_OP_LOCK, t.Flags&NoQueue != 0
+	var remedy string
 	switch {
 	case t.HasOwner && t.Owner == 0:
 		remedy = "owner 0 is no owner: give WithOwner another number"

@@ -192,7 +192,7 @@ func (c *call) leave(err error) error {
 		c.settle()
 	}
 	if err == nil && (sp.core.IsWithdrawing() || sp.core.IsLeft()) { // while the grant waited for a heartbeat
-		return cmp.Or(sp.table.core.Cause(), error(gulmerr.ErrNoLockspace))
+		return cmp.Or(sp.table.core.Cause(), gulmerr.ErrNoLockspace)
 	}
 	return err
 }

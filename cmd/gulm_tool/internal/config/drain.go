@@ -142,7 +142,8 @@ func (d *drain) say(progress string) {
 }
 
 func (d *drain) advise(err error) error {
-	node, advice := text.ShellWord(d.node), ""
+	node := text.ShellWord(d.node)
+	var advice string
 	switch {
 	case d.isConfirmed && errors.Is(err, gulmerr.ErrInUse):
 		advice = "the node stays drained; start or resume another host, and repeat this command"

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"lock_gulmd/proto/names"
-	"lock_gulmd/proto/text"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/record"
 	"lock_gulmd/server/internal/state/slab"
@@ -62,7 +62,7 @@ type JobName struct{ Lockspace, Lock string }
 // NameOfJob returns the name of the job that a lock belongs to.
 func NameOfJob(lockspace, lock string) JobName {
 	job, _ := names.SlotOf(lock)
-	return JobName{text.Valid(lockspace), text.Valid(job)}
+	return JobName{strings.ToValidUTF8(lockspace, "\uFFFD"), strings.ToValidUTF8(job, "\uFFFD")}
 }
 
 // runShare has the last runs that can displace each other. A program that takes many locks in a loop has another than the
@@ -120,8 +120,8 @@ type lastRuns struct {
 
 func (l *lastRuns) clone() lastRuns {
 	shares := maps.Clone(l.shares)
-	for share, runs := range shares {
-		shares[share] = new(runs.Clone())
+	for _, share := range slices.SortedFunc(maps.Keys(shares), compareShares) {
+		shares[share] = new(shares[share].Clone())
 	}
 	return lastRuns{shares: shares}
 }
@@ -201,7 +201,7 @@ func (s *State) noteRun(x *member.Session, end RunEnd) {
 	if r.Node == x.Node && r.Started == j.Since && r.Duration == 0 && r.Failures > 0 { // it was lost, but its node has returned
 		r.Failures--
 	}
-	end.Detail = text.Clip(end.Detail, MaxRunDetail)
+	end.Detail = strings.ToValidUTF8(end.Detail[:min(len(end.Detail), MaxRunDetail)], "")
 	if end.Outcome == OutcomeStopped && !r.Service {
 		end.Outcome = OutcomeFailed
 	}

@@ -13,7 +13,7 @@ import (
 var reading = strings.Fields(`SetLevel Begin Callbacks Changed Check Clone Counters Counts Deadlocks Digest EarlyCallbacks Ended Explain Full HasPersistent Held HeldByEntry Holders FirstHeld HeldIn IsNull
 	Joined Open Pressure Query Ranges DeadlocksWithin Resource ResourcesIn Sessions Settled SetLimits SetSuccessor Space SpaceOf Spaces TakeEvents TakeWaitEnds Unacknowledged Waits WaitsInLine Walk WalkBlockers
 	WalkHeld WalkInWay Named WalkNamed WalkQueued WalkWaits Watch Watched
-	Shown Granted UnshownIn WalkOwned Exclusive HoldingsOf FirstToken IsElected Awaited
+	Shown Granted UnshownIn WalkOwned Exclusive HoldingsOf FirstToken IsElected Awaited FirstRequests RequestsFor
 	OpenAs CountedSessions RoomForSession LockUsage ResourceUsage SpaceUsage SessionUsage RoomForHold Overdraft EntriesBefore`)
 
 // TestInvariants_everywhere: all other methods check the table with the build tag invariants.

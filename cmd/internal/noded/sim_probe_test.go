@@ -37,6 +37,7 @@ func (w *room) probe(m *machine) {
 		l.space = leasedSpace
 	}
 	began, explainedAt, done := time.Now(), time.Now(), make(chan struct{})
+	limit := w.wellLimit()
 	for w.live(m.name) == m && w.ctx.Err() == nil {
 		u := w.startApp(m.name, l, nil, func(_ *room, u *app) {
 			if u.runFreeJob() {
@@ -48,10 +49,11 @@ func (w *room) probe(m *machine) {
 		}
 		for !isClosed(u.over) && timing.Sleep(w.ctx, time.Second) && !isClosed(done) {
 			if !w.statusIsWell() {
-				explainedAt = time.Now()
+				explainedAt, limit = time.Now(), 0
 			}
-			if time.Since(explainedAt) > w.wellLimit() && !w.cannotKnow(m) {
-				w.stuck("the status has named no problem for %v, while %s could not run a job", w.wellLimit(), m.name)
+			// A repair does not shorten the time that the job has had during the defect.
+			if limit = max(limit, w.wellLimit()); time.Since(explainedAt) > limit && !w.cannotKnow(m) {
+				w.stuck("the status has named no problem for %v, while %s could not run a job", limit, m.name)
 			}
 			if time.Since(began) > harmlessJobLimit/2 && !w.harm.possible.Load() {
 				w.callOperator()

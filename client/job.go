@@ -150,6 +150,7 @@ func (r *run) lock(ctx context.Context, name string) (*admission, error) {
 	login, cancel := r.AnswerContext(ctx)
 	defer cancel()
 	for {
+		dialed := time.Now()
 		n, err := Dial(login, r.config)
 		if r.isDrained(err) {
 			if err = r.AwaitResume(ctx); err == nil {
@@ -159,7 +160,7 @@ func (r *run) lock(ctx context.Context, name string) (*admission, error) {
 		if err != nil {
 			return nil, r.Wrap(err)
 		}
-		a, err := r.lockOn(ctx, login, n)
+		a, err := r.lockOn(ctx, login, n, dialed)
 		if !joblock.StartsOver(err) {
 			return a, err
 		}
@@ -189,7 +190,7 @@ func (r *run) first(ctx context.Context) []*gulmv1.Request {
 func (r *run) queuesFirst(ctx context.Context) bool { return r.Wait < 0 && len(locksFrom(ctx)) == 0 }
 
 // lockOn takes the lock in a new session, and ends the session if it does not.
-func (r *run) lockOn(ctx, login context.Context, n *Node) (a *admission, err error) {
+func (r *run) lockOn(ctx, login context.Context, n *Node, dialed time.Time) (a *admission, err error) {
 	defer func() { // also after a panic of onWait
 		if a != nil {
 			return
@@ -213,6 +214,10 @@ func (r *run) lockOn(ctx, login context.Context, n *Node) (a *admission, err err
 	n.core.Mu.Lock()
 	first := n.core.Pipe.NextFirst()
 	n.core.Mu.Unlock()
+	// Dial waits out an outage. The lease of a grant that has come before it may have ended in log entries that are lost.
+	if lease := space.core.Lease(); lease != 0 && first.GetToken() != 0 && time.Since(dialed) >= lease {
+		return nil, ErrLeaseExpired
+	}
 	t := &taker{space: space, terms: &r.Terms}
 	if err := r.Take(ctx, asking, t, r.queuesFirst(ctx) && first.GetOutcome() == gulmv1.Outcome_OUTCOME_QUEUED); err != nil {
 		return nil, err

@@ -101,6 +101,16 @@ func (c census) summary() string {
 	return text
 }
 
+// allDrained finds what no drain can prevent: that the last other node leaves afterwards.
+func (c *Cluster) allDrained() []finding {
+	nodes := c.Serving.GetNodes()
+	startsJobs := func(n *gulmv1.Node) bool { return isLoggedIn(n) && !n.GetDrained() }
+	if slices.ContainsFunc(nodes, (*gulmv1.Node).GetDrained) && !slices.ContainsFunc(nodes, startsJobs) {
+		return []finding{{kind: KindAllDrained}}
+	}
+	return nil
+}
+
 // absentNodes names the nodes that have not returned from a failure, unless one of the other findings is about them.
 // Possible log loss is about all of them: it may keep a running daemon from logging in, and names the nodes that it waits for.
 func (c *Cluster) absentNodes(others []finding) (all []finding) {

@@ -44,6 +44,19 @@ func TestAbsentNodes(t *testing.T) {
 	}
 }
 
+func TestAllNodesDrained(t *testing.T) {
+	for _, otherIsDrained := range []bool{false, true} {
+		answers := healthy()
+		answers[0].Status.Nodes[0].Drained = true
+		answers[0].Status.Nodes = append(answers[0].Status.Nodes, &gulmv1.Node{
+			Name: "x", Address: "192.0.2.9", Incarnation: 1, State: gulmv1.NodeState_NODE_STATE_LOGGED_IN, Drained: otherIsDrained,
+		})
+		if p := headline(answers); (p.Kind == diagnosis.KindAllDrained) != otherIsDrained {
+			t.Errorf("the other node is drained: %v, and the status says: %s", otherIsDrained, p.Title)
+		}
+	}
+}
+
 func TestOnlyStandbyAnswers(t *testing.T) {
 	for _, c := range []struct {
 		quorate bool

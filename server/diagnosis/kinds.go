@@ -134,6 +134,7 @@ const (
 	KindReplay           Kind = "journal_replay"
 	KindNoReplay         Kind = "journal_not_replayed"
 	KindAbsent           Kind = "node_absent"
+	KindAllDrained       Kind = "all_drained"
 	KindSilent           Kind = "heartbeats_missing"
 	KindProbe            Kind = "probe"
 	KindCertificate      Kind = "certificate"

@@ -47,6 +47,7 @@ var topics = []struct{ heading, link, kinds string }{
 	{"Failing services", "jobs.md#find-out-what-has-run", "service_failing"},
 	{"Stopped and remaining processes", "jobs.md#end-a-job", "holder_stopped holder_leftover"},
 	{"Services", "jobs.md#run-a-service-on-one-host", "node_unit"},
+	{"Drained nodes", "maintenance.md#drain-a-node", "all_drained"},
 	{"Journals", "troubleshooting.md#gulmjournalnotreplayed", "journal_replay journal_not_replayed journal only_spectators"},
 	{"Added journals", "filesystems.md#add-a-journal", "journal_unknown node_cannot_replay"},
 	{"Mirrors", "volumes.md#nodes-that-use-different-legs", "legs_differ"},

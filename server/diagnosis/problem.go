@@ -114,7 +114,7 @@ func (c *Cluster) All(now time.Time) []Problem {
 	}
 	found = slices.Concat(found, c.storage(now), c.journals(now), c.silentNodes(now), c.unknownServers(), c.revocations(), c.warnings(now))
 	found = c.addWaits(found, now)
-	found = slices.Concat(found, c.failedConnections(now), c.absentNodes(found))
+	found = slices.Concat(found, c.failedConnections(now), c.absentNodes(found), c.allDrained())
 	c.chooseRemedies(found)
 
 	var all []Problem

@@ -22,6 +22,7 @@ func TestLastRun_SurvivesAFailoverAndIsFoundByName(t *testing.T) {
 			}
 		}
 		failed := &gulmv1.FinishedRun{Outcome: gulmv1.JobOutcome_JOB_OUTCOME_FAILED, Detail: "exit 3", Scheduled: true}
+		run("backup", &gulmv1.FinishedRun{Outcome: gulmv1.JobOutcome_JOB_OUTCOME_FAILED, Timed: true}) // a trial by hand
 		run("backup", failed)
 		run("backup", &gulmv1.FinishedRun{Outcome: gulmv1.JobOutcome_JOB_OUTCOME_SUCCEEDED, Scheduled: true})
 		run("backup", &gulmv1.FinishedRun{Scheduled: true})
@@ -46,5 +47,23 @@ func TestLastRun_SurvivesAFailoverAndIsFoundByName(t *testing.T) {
 		if _, named := w.get(master, "/metrics/jobs"); !strings.Contains(named, `lock="backup"`) || strings.Contains(open, `"backup"`) {
 			t.Errorf("want the lock only in /metrics/jobs, which has: %s", named)
 		}
+	})
+}
+
+func TestLastRun_AServiceNeedsNoAnnouncement(t *testing.T) {
+	bubble(t, patientCluster, func(t *testing.T, w *world) {
+		daemon := w.login("n1", w.Master())
+		for pid := range uint32(3) {
+			job := w.requestJob(daemon, pid+1, gulmv1.JobWait_JOB_WAIT_UNLIMITED, "services", "worker")
+			finished := &gulmv1.FinishedRun{Outcome: gulmv1.JobOutcome_JOB_OUTCOME_FAILED, Detail: "exit 1"}
+			if _, err := w.core(w.Master()).Logout(t.Context(), &gulmv1.LogoutRequest{Session: job.session, LoginId: job.loginID, Finished: finished}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		w.view(w.Master(), func(s *state.State) {
+			if got := s.LastRuns(); len(got) != 1 || got[0].FailedStarts != 3 {
+				t.Errorf("last runs: %+v", got)
+			}
+		})
 	})
 }

@@ -20,9 +20,6 @@ import (
 // The servers store nothing of a drain, and take no step unless an operator's call asks for it. The node daemon keeps new jobs out.
 // Once it has confirmed that, the waiting jobs are made to ask it again, and the services are ended as by EndJob.
 
-// servicesLockspace has the services that announce nothing, by the convention of the manual and the alert rules.
-const servicesLockspace = "services"
-
 // nodeJob is a job of the node that is being drained.
 type nodeJob struct {
 	// JobRequest is the lock that it has, or else the first one that it waits for.
@@ -138,8 +135,7 @@ func (e *Edge) jobsOf(daemon uint64, ending []uint64) (jobs []*nodeJob) {
 				j.waits = requests
 			}
 			j.lockspace = s.Locks().Space(j.Lockspace).Name
-			// An unlimited wait is no sign of a service: a backup may have one, and must finish.
-			if j.moves = s.Locks().IsElected(j.Session) || j.lockspace == servicesLockspace; j.moves {
+			if j.moves = s.IsService(session, j.lockspace); j.moves {
 				j.others = slices.DeleteFunc(contenders(s, j.Lockspace, j.Name), func(c contender) bool { return c.node == x.Node })
 			}
 		}

@@ -16,11 +16,12 @@ import (
 
 // runEnd returns what the log gets of a finished run. It is never a reason to reject a logout.
 func (e *Edge) runEnd(x *member.Session, run *gulmv1.FinishedRun) (end state.RunEnd) {
-	isWanted := run.GetTimed() || run.GetScheduled() || x.Announcement.Value != ""
-	if run == nil || !isWanted {
+	if run == nil {
 		return end
 	}
-	e.cfg.Machine.View(func(s *state.State) { end.Kept = s.Level() >= state.LastRunLevel })
+	e.cfg.Machine.View(func(s *state.State) {
+		end.Kept = s.Level() >= state.LastRunLevel && (run.GetTimed() || run.GetScheduled() || s.RunsService(x))
+	})
 	if !end.Kept {
 		return end
 	}

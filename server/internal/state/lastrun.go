@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"lock_gulmd/proto/names"
+	"lock_gulmd/server/internal/state/lock"
 	"lock_gulmd/server/internal/state/member"
 	"lock_gulmd/server/internal/state/record"
 	"lock_gulmd/server/internal/state/slab"
@@ -22,6 +23,8 @@ const (
 	MaxRunDetail = 200
 	// SettledRun is for how many milliseconds a service must run to count as started.
 	SettledRun = 60_000
+	// servicesLockspace has the services that announce nothing, by the convention of the manual and the alert rules.
+	servicesLockspace = "services"
 )
 
 // Outcome says how a run has ended. The numbers stand in the log.
@@ -60,8 +63,8 @@ func (e *RunEnd) Fields(c *record.Coder) {
 type JobName struct{ Lockspace, Lock string }
 
 // NameOfJob returns the name of the job that a lock belongs to.
-func NameOfJob(lockspace, lock string) JobName {
-	job, _ := names.SlotOf(lock)
+func NameOfJob(lockspace, name string) JobName {
+	job, _ := names.SlotOf(name)
 	return JobName{strings.ToValidUTF8(lockspace, "\uFFFD"), strings.ToValidUTF8(job, "\uFFFD")}
 }
 
@@ -80,7 +83,7 @@ type LastRun struct {
 	RunEnd
 	Node    string
 	Started int64
-	// Service: it has announced a value.
+	// Service is as for State.IsService.
 	Service bool
 	// LastSuccess is when the newest successful run ended, 0 for never. Failures have followed it, or a settled run of a service.
 	LastSuccess int64
@@ -183,6 +186,18 @@ func compareShares(a, b runShare) int {
 	return 1
 }
 
+// IsService reports whether a session's job is meant to run all the time. An unlimited wait is no sign of that: a backup may have one.
+// lockspace is that of its lock.
+func (s *State) IsService(session uint64, lockspace string) bool {
+	return s.locks.IsElected(lock.Session(session)) || lockspace == servicesLockspace
+}
+
+// RunsService is IsService for the job that a session has, if any.
+func (s *State) RunsService(x *member.Session) bool {
+	j, holds := s.jobOf(x)
+	return holds && s.IsService(x.Number, j.Lockspace)
+}
+
 // noteRun records the end of a session's run while that still has its lock, so no node can report a job that it has not run.
 func (s *State) noteRun(x *member.Session, end RunEnd) {
 	if !end.Kept || s.Level() < LastRunLevel {
@@ -194,7 +209,7 @@ func (s *State) noteRun(x *member.Session, end RunEnd) {
 	}
 	name := NameOfJob(j.Lockspace, j.Lock)
 	r, known := s.runs.get(name)
-	r.Service = j.Announced != ""
+	r.Service = s.IsService(x.Number, j.Lockspace)
 	if !known {
 		r.JobName, r.runShare = name, runShare{x.Program.User, end.Scheduled || r.Service}
 	}
@@ -231,5 +246,5 @@ func (r *LastRun) count() {
 // noteLostRun records a run that its node cannot report. The state does not know its terms, so it must be a service or have run before.
 func (s *State) noteLostRun(x *member.Session, j *Job, why string) {
 	last, known := s.runs.get(NameOfJob(j.Lockspace, j.Lock))
-	s.noteRun(x, RunEnd{Kept: known || j.Announced != "", Outcome: OutcomeFailed, Detail: why, Scheduled: last.Scheduled})
+	s.noteRun(x, RunEnd{Kept: known || s.IsService(x.Number, j.Lockspace), Outcome: OutcomeFailed, Detail: why, Scheduled: last.Scheduled})
 }

@@ -75,7 +75,7 @@ func (m *Monitor) JobMetrics(w http.ResponseWriter, request *http.Request) {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(prometheus.CollectorFunc(func(out chan<- prometheus.Metric) {
 		for _, r := range runs {
-			if r.Regular && !r.Service && time.Since(time.UnixMilli(r.Ended())) < retiredAge {
+			if (r.Regular || r.Scheduled) && !r.Service && time.Since(time.UnixMilli(r.Ended())) < retiredAge {
 				out <- prometheus.MustNewConstMetric(jobSuccess, prometheus.GaugeValue, seconds(r.LastSuccess), r.Lockspace, r.Lock)
 			}
 		}

@@ -218,14 +218,19 @@ func (p *Programs) setTerms(r *Record, id string, job jobs.Request, token uint64
 	})
 }
 
-// dropJob forgets a job whose command was not started. A program that has not become the command is not subject to its lease.
+// dropJob forgets a job whose command was not started. A program that has not become the command is not subject to its lease. So a grant
+// goes with its job, or the daemon's next process would repeat it.
 func (p *Programs) dropJob(job string, owner jobtree.Process) error {
 	if err := p.jobs.Drop(job, owner); err != nil {
 		return err
 	}
 	for _, r := range p.List() {
 		if p.termsOf(r).Exec.Job == job {
-			return p.update(r, func() { r.Terms.Exec = ExecTerms{} })
+			return p.update(r, func() {
+				if r.Terms.Exec = (ExecTerms{}); r.Grant.Token != 0 {
+					r.Grant, r.Hold = Grant{}, minHold{}
+				}
+			})
 		}
 	}
 	return nil

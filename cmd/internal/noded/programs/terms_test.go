@@ -250,3 +250,28 @@ func TestMinHold_countsFromTheStart(t *testing.T) {
 		}
 	}
 }
+
+func TestBegin_LeavesNoGrantWithoutItsJob(t *testing.T) {
+	withManualPasses(t, func(d *direct) {
+		a := d.newApplicant()
+		_, err := d.programs.Add(Caller{Process: a.ID}, &gulmv1.LoginRequest{LoginId: a.loginID}, Request{ID: "a"}, nodeSession)
+		d.must(err)
+		begin := func() error {
+			req := &gulmv1.AddJobRequest{CommandOnly: true, LeaseMs: shortLease.Milliseconds()}
+			return d.programs.Begin(a.ctx, d.recordOf(a), jobs.Exec, Grant{Token: 1, Slot: 1, Lease: shortLease}, time.Hour, req)
+		}
+		d.kernel.guardErr = context.Canceled // as when the daemon exits meanwhile
+		if begin() == nil {
+			d.t.Fatal("a leased job has begun without a guard")
+		}
+		d.kernel.guardErr = nil
+		d.restart()
+		if r := d.recordOf(a); !d.programs.IsWaiting(r) || d.programs.hasHold(r) {
+			d.t.Errorf("the next process would repeat a grant whose lease ends no job: %+v, hold %v", r.Grant, r.Hold)
+		}
+		d.must(begin())
+		if d.programs.IsWaiting(d.recordOf(a)) || !d.programs.HasLeases() {
+			d.t.Error("no leased job with a guard")
+		}
+	})
+}

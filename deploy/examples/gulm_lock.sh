@@ -23,12 +23,13 @@ gulm_check() {
 	[[ $gulm_answer == valid ]]
 }
 
-# gulm_unlock fails if the lock was not valid any more.
+# gulm_unlock [STATUS] fails if the lock was not valid any more. STATUS is the job's result, by default that of the last command.
 gulm_unlock() {
+	local result=${1-$?}
 	[[ -v GULM[1] ]] || return
 	local status=0 answers=${GULM[0]} requests=${GULM[1]}
 	gulm_check || status=125
-	echo release >&"$requests" || return
+	echo "release $result" >&"$requests" || return
 	while read -r -u "$answers" _ 2>/dev/null; do :; done # until it has exited
 	exec {answers}<&- {requests}>&-
 	unset GULM

@@ -87,6 +87,8 @@ func (c *Client) Take(ctx context.Context, o *Options, onWait func(why string), 
 	}
 	if ctx.Err() != nil { // the grant may have been on its way
 		_, _ = c.Ask(timing.JobAnswer, Cancel, id)
+	} else if asking.Err() != nil { // a daemon that is silent gets no more time
+		_, _ = c.Ask(notePatience, Cancel, id)
 	}
 	f := AsFailure(err)
 	if ctx.Err() == nil && asking.Err() != nil && host.IsDrained(c.Socket) { // the daemon would have said the same

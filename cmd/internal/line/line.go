@@ -52,6 +52,9 @@ const (
 	SocketAdvice = "check in gulm_noded.toml which users may use this socket and lockspace"
 )
 
+// NoResult is the reason of a release whose sender does not know whether the work has succeeded.
+const NoResult = "unknown"
+
 // NeedsParent is the reason of a failure; see Options.Alone.
 const NeedsParent = "a job with a lease needs a parent"
 
@@ -148,11 +151,15 @@ func Result(err error) string {
 		return Released
 	}
 	f := AsFailure(err)
-	about := strconv.Itoa(f.Status) + " " + f.Reason
-	if f.Advice != "" {
-		about += beforeAdvice + f.Advice
+	return Answer(Failed, strconv.Itoa(f.Status)+" "+f.WithAdvice())
+}
+
+// WithAdvice returns the reason and the advice in one text.
+func (f *Failure) WithAdvice() string {
+	if f.Advice == "" {
+		return f.Reason
 	}
-	return Answer(Failed, about)
+	return f.Reason + beforeAdvice + f.Advice
 }
 
 // parseResult is the reverse of Result. Any other answer is a failure too.

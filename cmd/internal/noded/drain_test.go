@@ -90,6 +90,25 @@ func TestDrain_CommandFinishesWithItsInnerLocks(t *testing.T) {
 	f.drain("n1", 0)
 }
 
+func TestDrain_ScriptFinishesWithItsInnerLocks(t *testing.T) {
+	f := newFarm(t, 1, "n1", "n2")
+	script := f.startHelper(`
+with gulm_lock("outer"):
+    say("held")
+    input()
+    with gulm_lock("inner", "--wait", "0"):
+        subprocess.run(["gulm_run", "--lock", "child", "--wait", "0", "echo", "inner"], check=True)
+with gulm_lock("next", "--wait", "0"):
+    pass`)
+	script.reads(t, "held")
+	f.drain("n1", 1)
+	script.say(t, "")
+	script.reads(t, "inner")
+	if script.ends(t) == 0 || !strings.Contains(script.Log.String(), "drained") {
+		t.Errorf("a new lock on a drained node: %s", script.Log.String())
+	}
+}
+
 func TestDrain_ServiceMovesOnlyToAStandbyThatAnswers(t *testing.T) {
 	f := newFarm(t, 1, "n1", "n2", "n3")
 	serve := func(node string) *command { return f.run(node, "echo held; read line", "--announce", node) }

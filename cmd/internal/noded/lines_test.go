@@ -20,6 +20,7 @@ import (
 	"lock_gulmd/cmd/internal/line"
 	"lock_gulmd/cmd/internal/runcmd"
 	"lock_gulmd/cmd/proctest"
+	gulmv1 "lock_gulmd/proto/gulm/v1"
 )
 
 // speaker is a script that speaks the line protocol itself. Its input goes to one connection, and the answers to its output.
@@ -291,6 +292,51 @@ func TestLines_AnOldDaemonIsNamed(t *testing.T) {
 		cmd.Env = append(os.Environ(), "GULM_SOCKET="+socket)
 		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "systemctl restart gulm_noded") {
 			t.Errorf("%s: %v: %s", argv[0], err, out)
+		}
+	}
+}
+
+func TestLines_ADeadWaiterDoesNotAskAgain(t *testing.T) {
+	f := newFarm(t, 1, "n1", "n2")
+	f.run("n2", "echo holds; read line").reads(t, "holds")
+	c := f.startHelper(`
+connection = socket.socket(socket.AF_UNIX)
+connection.connect(os.environ["GULM_SOCKET"])
+connection.sendall(b"lock --lock job\n")
+input()
+if os.fork() == 0:
+    say(connection.makefile().readline())
+os._exit(0)`)
+	f.awaitWaiters(1)
+	c.say(t, "")
+	c.reads(t, "failed 125")
+	f.awaitWaiters(0)
+}
+
+func TestLines_OnlyAScriptThatSaysSoHasSucceeded(t *testing.T) {
+	f := newFarm(t, 1, "n1")
+	const take = " --min-hold 1ms"
+	for i, c := range []struct {
+		argv []string
+		want gulmv1.JobOutcome
+	}{
+		{shellHelper(t, "gulm_lock 0"+take+"; true; gulm_unlock"), gulmv1.JobOutcome_JOB_OUTCOME_SUCCEEDED},
+		{shellHelper(t, "gulm_lock 1"+take+"; trap gulm_unlock EXIT; false"), gulmv1.JobOutcome_JOB_OUTCOME_FAILED},
+		{shellHelper(t, "gulm_lock 2"+take+"; gulm_unlock 3"), gulmv1.JobOutcome_JOB_OUTCOME_FAILED},
+		{oldHelperCommand(t, "with gulm_lock('3', '--min-hold', '1ms'): raise OSError"), gulmv1.JobOutcome_JOB_OUTCOME_UNKNOWN},
+	} {
+		f.startOnN1(c.argv).ends(t)
+		var last *gulmv1.LastRun
+		f.eventually("the last run", func() bool {
+			reply, err := f.Admin("lk1").Jobs(t.Context(), &gulmv1.JobsRequest{Name: fmt.Sprint(i)})
+			f.Must(err)
+			for _, job := range reply.GetJobs() {
+				last = job.GetLastRun()
+			}
+			return last != nil
+		})
+		if last.GetOutcome() != c.want {
+			t.Errorf("script %d: %v, want %v", i, last, c.want)
 		}
 	}
 }

@@ -3,6 +3,7 @@
 package noded
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -46,7 +47,8 @@ func newUnitNode(t *testing.T, settings string) (*farm, unitNode) {
 }
 
 func (n unitNode) install(name, text string) {
-	n.f.Must(os.WriteFile(filepath.Join(n.dir, "units", name), []byte(text), 0o600))
+	path := filepath.Join(n.dir, "units", name)
+	n.f.Must(errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))
 	n.does("daemon-reload")
 }
 
@@ -91,6 +93,12 @@ func (n unitNode) endJob() {
 	})
 }
 
+func (n unitNode) reports(text string) bool {
+	return slices.ContainsFunc(n.f.status().GetWaits(), func(w *gulmv1.Wait) bool {
+		return w.GetKind() == string(diagnosis.KindNodeUnit) && strings.Contains(w.GetText(), text)
+	})
+}
+
 func (n unitNode) kill(name string) { n.does("kill", "--kill-who=main", "--signal=KILL", name) }
 
 func TestUnit_KeepsTheLockUntilItsLastHookHasEnded(t *testing.T) {
@@ -118,6 +126,57 @@ func TestUnit_KeepsTheLockUntilItsLastHookHasEnded(t *testing.T) {
 			f.noneFenced()
 		})
 	}
+}
+
+func TestUnit_KeepsTheLockAfterAFailedHookUntilTheOperatorActs(t *testing.T) {
+	for name, c := range map[string]struct {
+		settings string
+		end      func(unitNode)
+	}{
+		"at a stop":        {"ExecStopPost=false\n", func(n unitNode) { n.does("stop", template) }},
+		"at a timeout":     {"ExecStopPost=sleep infinity\nTimeoutStopSec=1\n", unitNode.endJob},
+		"before a restart": {"ExecStopPost=false\nRestart=always\nRestartSec=1h\n", func(n unitNode) { n.kill("app"); n.await("app", "SubState", "auto-restart"); n.kill(template) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f, n := newUnitNode(t, c.settings)
+			n.finishStop()
+			rival := n.startWithRival()
+			c.end(n)
+			f.eventually("the problem", func() bool { return n.reports("systemctl reset-failed app.service") })
+			n.does("daemon-reload")
+			n.kill(unit)
+			rival.silent(t, unitPatience)
+			n.does("reset-failed", "app")
+			rival.reads(t, "held")
+			f.noneFenced()
+		})
+	}
+}
+
+func TestUnit_ThatKeepsCrashingMovesOn(t *testing.T) {
+	f, n := newUnitNode(t, "ExecStopPost=-false\nRestart=always\nRestartSec=1500ms\n[Unit]\nStartLimitIntervalSec=0\n")
+	n.finishStop()
+	rival := n.startWithRival()
+	n.install("app.service.d/crash.conf", "[Service]\nExecStart=\nExecStart=false\n")
+	n.kill("app")
+	rival.reads(t, "held")
+	f.eventually("the reason", n.logged(f.Path("template.log"), "keeps crashing"))
+}
+
+func TestUnit_OnADrainedNodeCanStopAndIsWatched(t *testing.T) {
+	f, n := newUnitNode(t, "")
+	n.finishStop()
+	f.Must(os.WriteFile(f.Path("save"), []byte(n.tool+" run --lock inner -- touch "+f.Path("saved")), 0o600))
+	n.install("app.service.d/save.conf", "[Service]\nExecStop=sh "+f.Path("save")+"\n")
+	rival := n.startWithRival()
+	f.drain("n1", 0)
+	rival.reads(t, "held")
+	if _, err := os.Stat(f.Path("saved")); err != nil {
+		t.Errorf("the stop has not got its own lock: %v", err)
+	}
+	time.Sleep(13 * time.Second) // the daemon forgets a unit 10 s after the last request for it, which follows the stop by 2 s
+	n.does("start", "app")
+	f.eventually("the problem", func() bool { return n.reports("app.service runs without its lock") })
 }
 
 func TestUnit_StopOnRequestIsNoSuccess(t *testing.T) {
@@ -197,11 +256,7 @@ func TestUnit_StartedByHandOnAStandbyIsAProblem(t *testing.T) {
 	holder.reads(t, "held")
 	n.does("start", template)
 	f.awaitWaiter()
-	isReported := func() bool {
-		return slices.ContainsFunc(f.status().GetWaits(), func(w *gulmv1.Wait) bool {
-			return w.GetKind() == string(diagnosis.KindNodeUnit) && strings.Contains(w.GetText(), "app.service runs without its lock")
-		})
-	}
+	isReported := func() bool { return n.reports("app.service runs without its lock") }
 	n.does("start", "app")
 	f.eventually("the problem", isReported)
 	holder.say(t, "")
@@ -234,6 +289,7 @@ func TestUnit_ExitStatusAndRejections(t *testing.T) {
 	n.does("start", "app", "timed.timer", "part", "wants.target")
 	for _, c := range []struct{ command, status, says string }{
 		{"works", "0", "running works.service"},
+		{"works --announce n1", "1", "works.service has ended within a minute"},
 		{"fails", "1", `fails.service has failed with result "exit-code"`},
 		{"unready", "1", "journalctl -u unready.service"},
 		{"needy", "1", "needy.service has not started"},

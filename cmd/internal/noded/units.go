@@ -5,6 +5,7 @@ import (
 	"time"
 
 	nodelogin "lock_gulmd/client/machine"
+	"lock_gulmd/cmd/internal/line"
 )
 
 const (
@@ -20,9 +21,9 @@ func (d *nodeDaemon) watchUnits() {
 	for d.programs.Pause(unitsPeriod) {
 		var waits []nodelogin.NodeWait
 		for _, fault := range d.programs.UnitFaults() {
-			wait := nodelogin.NodeWait{Kind: waitUnit, Text: fault.Error()}
+			wait := nodelogin.NodeWait{Kind: waitUnit, Text: line.AsFailure(fault).WithAdvice()}
 			if waits = append(waits, wait); !slices.Contains(shown, wait) {
-				d.log.Error("unit is not protected by its lock", "err", fault)
+				d.log.Error("unit under a lock needs an operator", "err", wait.Text)
 			}
 		}
 		if !slices.Equal(waits, shown) {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -68,6 +69,8 @@ type coprocess struct {
 	// granted is closed when the caller has been told of the lock, whose ID is set before.
 	granted chan struct{}
 	id      string
+	// result is the reason for the release, nil unless the caller has sent its exit status with that.
+	result atomic.Pointer[string]
 	// unanswered has the error of an answer that could not be written, nil for none.
 	unanswered atomic.Pointer[error]
 }
@@ -109,7 +112,7 @@ func (j *Job) serve(ctx context.Context, args []string) error {
 	if !c.isRelease(ctx, context.Cause(wanted)) { // the node daemon keeps the lock until the caller and its children have exited
 		return &line.Failure{Status: ExitFailed, Reason: errCallerExited.Error(), IsSilent: true}
 	}
-	if err := j.daemon.End(line.Release, c.id, ""); err != nil {
+	if err := j.daemon.End(line.Release, c.id, *cmp.Or(c.result.Load(), new(line.NoResult))); err != nil {
 		return err
 	}
 	if err := c.unanswered.Load(); err != nil {
@@ -136,7 +139,12 @@ func (c *coprocess) isRelease(ctx context.Context, why error) bool {
 func (c *coprocess) answerRequests(in io.Reader) error {
 	for lines := line.NewReader(in); ; {
 		request, err := lines.Next()
-		if request == line.Release {
+		if word, status, _ := strings.Cut(request, " "); request == line.Release || word == line.Release && err == nil {
+			if status == "0" {
+				c.result.Store(new(""))
+			} else if status != "" {
+				c.result.Store(new("exit " + status))
+			}
 			return errReleased
 		}
 		if err != nil && !errors.Is(err, line.ErrTooLong) {

@@ -126,7 +126,7 @@ func (l *listener) lend(ctx context.Context, conn *net.UnixConn, lines *line.Rea
 		}
 		l.relaying.RLock()
 		defer l.relaying.RUnlock()
-		if err = l.daemon.End(word, g.ID, ""); err == nil {
+		if err = l.daemon.End(word, g.ID, map[string]string{line.Release: line.NoResult}[word]); err == nil {
 			l.held.Add(-1)
 		}
 		if err == nil && word == line.Cancel {

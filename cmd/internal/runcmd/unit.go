@@ -21,6 +21,10 @@ import (
 // runningPeriod and stoppingPeriod are the pauses between two questions to systemd.
 const runningPeriod, stoppingPeriod = time.Second, 200 * time.Millisecond
 
+// A unit has failed after maxCrashes crashes that were each less than settledTime apart. systemd's own limit misses those with a long
+// RestartSec=, and the unit would keep its lock on a host where it cannot work.
+const maxCrashes, settledTime = 3, time.Minute
+
 // runUnit takes the lock, and runs the unit until that ends or this process is told to.
 func (j *Job) runUnit(ctx context.Context, args []string) error {
 	if len(args) > 0 {
@@ -66,7 +70,8 @@ func (j *Job) runUnit(ctx context.Context, args []string) error {
 
 // supervise returns when the unit is down, with an error if it has failed.
 func (j *Job) supervise(wanted context.Context, u systemd.Unit) error {
-	failure := ""
+	failure, began := "", time.Now()
+	crashes, lastCrash, crashedAt := 0, "", began
 	if err := u.Start(wanted); err != nil && wanted.Err() == nil {
 		failure = fmt.Sprintf("%s has not started: %v", u, err)
 	}
@@ -76,6 +81,17 @@ func (j *Job) supervise(wanted context.Context, u systemd.Unit) error {
 			j.say(fmt.Sprintf("will retry: %v", err))
 		}
 		isWarned = err != nil
+		if crash := state.Crash(); crash != "" && crash != lastCrash {
+			if time.Since(crashedAt) > settledTime {
+				crashes = 0
+			}
+			if crashes, lastCrash, crashedAt = crashes+1, crash, time.Now(); crashes >= maxCrashes {
+				failure = fmt.Sprintf("%s keeps crashing", u)
+			}
+		}
+		if state.IsDown() && wanted.Err() == nil && j.Has("announce") && time.Since(began) < settledTime { // as after a false Condition
+			failure = cmp.Or(failure, fmt.Sprintf("%s has ended within a minute", u))
+		}
 		switch {
 		case state.IsDown() && state.Failure() == "" && failure == "":
 			return nil

@@ -33,12 +33,15 @@ func CheckMachine(pid int) error {
 	return nil
 }
 
-// Check returns a *line.Failure if the unit could work without its lock. isLocked says that this machine has that.
+// Check returns a *line.Failure if the unit could work without its lock, or keeps it without working. isLocked says that this machine has that.
 func (s State) Check(isLocked bool) error {
 	u, name, p := s.unit, text.ShellWord(string(s.unit)), s.properties
 	switch _, isOver := s.Remains(); {
 	case !isLocked && !isOver:
 		return reject("on all hosts without the lock, run systemctl disable --now "+name, "%s runs without its lock", u)
+	case isLocked && isOver && !s.IsCleanedUp():
+		return reject("remove its mounts and addresses there; then systemctl reset-failed "+name+" releases the lock",
+			"%s keeps its lock, since its ExecStopPost= is not known to have succeeded", u)
 	case p["LoadState"] != "loaded":
 		return reject("name a service that systemd can start", "%s cannot be started: it is %s", u, p["LoadState"])
 	case p["Id"] != string(u): // hosts that use two names would take two locks

@@ -39,7 +39,18 @@ func (u Unit) systemctl(ctx context.Context, args ...string) *exec.Cmd {
 }
 
 // Start returns when the unit has started, or its start has failed. After any error the unit may run.
-func (u Unit) Start(ctx context.Context) error { return u.systemctl(ctx, "start").Run() }
+func (u Unit) Start(ctx context.Context) error {
+	reset := u.systemctl(ctx, "reset-failed") // IsCleanedUp must not see the result of an earlier lock
+	reset.Stderr = nil
+	_ = reset.Run() // it fails for a unit that is not loaded, which has no result
+	return u.systemctl(ctx, "start").Run()
+}
+
+// Has reports whether a process belongs to the unit.
+func (u Unit) Has(pid int) bool {
+	cgroups, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid)) // one that has exited belongs to none
+	return strings.Contains(strings.ReplaceAll(string(cgroups), "\n", "/"), "/"+string(u)+"/")
+}
 
 // Stop asks for the unit's stop, even if the caller exits at once. Only Show tells whether that has worked, so repeat both.
 func (u Unit) Stop() {
@@ -78,7 +89,7 @@ func (u Unit) parse(shown string) (State, error) {
 	properties := map[string]string{}
 	for line := range strings.Lines(shown) {
 		name, value, _ := strings.Cut(line, "=")
-		properties[name] = strings.TrimSpace(properties[name] + " " + value) // each command of a hook has a line
+		properties[name] = strings.TrimSpace(properties[name] + "\n" + value) // each command of a hook has a line
 	}
 	for _, name := range []string{"ActiveState", "Job", "ControlGroup"} {
 		if _, has := properties[name]; !has {
@@ -99,6 +110,26 @@ func (s State) Failure() string {
 		return ""
 	}
 	return fmt.Sprintf("%s has failed with result %q", s.unit, s.properties["Result"])
+}
+
+// IsCleanedUp reports whether a unit that is down has run all its ExecStopPost= commands with success, so that its mounts and addresses
+// are gone. Result has only the first failure. A reload of systemd erases the statuses of the commands, which then prove nothing.
+func (s State) IsCleanedUp() bool {
+	for command := range strings.Lines(s.properties["ExecStopPost"]) {
+		_, end, _ := strings.CutLast(command, " ; ignore_errors=")
+		if s.properties["Result"] != "success" && !strings.HasPrefix(end, "yes") && !strings.Contains(end, " ; code=exited ; status=0") {
+			return false
+		}
+	}
+	return true
+}
+
+// Crash names the failure after which systemd is about to restart the unit. It is "" if there is none.
+func (s State) Crash() string {
+	if !strings.HasPrefix(s.properties["SubState"], "auto-restart") || s.properties["Result"] == "success" {
+		return ""
+	}
+	return s.properties["InvocationID"]
 }
 
 // Remains returns the processes in the unit's cgroup. isOver proves that the unit is down, and has left none.

@@ -180,7 +180,7 @@ func (e *jobEnd) stillHeld(last *gulmv1.EndJobReply, failed error) error {
 	why, advice := "its node daemon has not confirmed the order", "gulm_tool status shows whether the node answers; then repeat: "+
 		diagnosis.EndJobCommand(e.lockspace, e.name, e.holder.GetToken())
 	if last.GetEnding() {
-		why = "its node daemon keeps killing it, but a process may hang in the kernel"
+		why = "its node daemon keeps ending it, but a process may hang in the kernel, or a unit may not stop"
 		advice = "gulm_tool locks --node " + text.ShellWord(e.holder.GetNode()) + " shows what keeps the lock"
 	}
 	if failed != nil {

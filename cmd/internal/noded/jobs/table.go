@@ -279,22 +279,28 @@ func (t *Table) MayBeStopped(login string) (all []jobtree.Process) {
 	return all
 }
 
-// Enclosing returns the sessions that cannot end before a process has exited. A program that can release its lock while its
-// children run does not enclose them.
-func (t *Table) Enclosing(p jobtree.Process) (logins []string, _ error) {
+// Enclosing returns the sessions that cannot end before a process has exited. A script can release its lock while its children run, so
+// its sessions count only with ofScripts.
+func (t *Table) Enclosing(p jobtree.Process, ofScripts bool) (logins []string, _ error) {
 	lineage := sync.OnceValues(func() (jobtree.Lineage, error) { return jobtree.LineageOf(p) }) // most often no command runs
 	for _, j := range t.all() {
+		var claimed []string
 		t.mu.Lock()
-		c, tree := j.claims[j.id], j.outline
+		for _, c := range j.claims {
+			if c.ID == j.id || ofScripts && c.OfParent {
+				claimed = append(claimed, c.Logins...)
+			}
+		}
+		tree := j.outline
 		tree.Known = j.last.Processes()
 		t.mu.Unlock()
-		if c == nil {
+		if claimed == nil {
 			continue
 		}
 		if lineage, err := lineage(); err != nil {
 			return nil, err
 		} else if tree.Includes(lineage) {
-			logins = append(logins, c.Logins...)
+			logins = append(logins, claimed...)
 		}
 	}
 	return logins, nil

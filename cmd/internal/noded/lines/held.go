@@ -84,8 +84,8 @@ func (c *connection) end(ctx context.Context, word, id, reason string) error {
 	invalid := c.validity(r, g)
 	if word == line.Cancel {
 		invalid, reason = nil, cmp.Or(reason, errCancelled.Error())
-	} else if invalid != nil {
-		reason = cmp.Or(reason, invalid.Error())
+	} else if invalid != nil && (reason == "" || reason == line.NoResult) {
+		reason = invalid.Error()
 	}
 	if err := cmp.Or(c.programs.Release(ctx, r, word == line.Cancel, reason), invalid); err != nil {
 		return fmt.Errorf("release %s: %w", c.programs.LockOf(r), err)

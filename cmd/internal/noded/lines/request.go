@@ -121,7 +121,7 @@ func (q *request) take(ctx context.Context) error {
 		if err == nil || q.ctx.Err() != nil {
 			return err
 		}
-		again := joblock.StartsOver(err) && ctx.Err() == nil
+		again := joblock.StartsOver(err) && ctx.Err() == nil && q.programs.IsAlive(q.caller) // its children may keep the connection open
 		if q.record != nil {
 			q.programs.Withdraw(q.record, q.terms.Skipped(err, again))
 			q.programs.AwaitLogout(context.WithoutCancel(ctx), q.record)
@@ -144,6 +144,7 @@ func (q *request) awaitResume(ctx context.Context) error {
 		q.terms.OnWait(joblock.ErrDrained.Error())
 	}
 	q.knowsOfDrain = true
+	q.programs.WatchUnit(q.asked.Unit)
 	err := q.terms.AwaitResume(ctx)
 	if err != nil && ctx.Err() == nil {
 		q.programs.Log.Info("run has ended", "lockspace", q.terms.Lockspace, "resource", q.terms.Name, "token", 0,

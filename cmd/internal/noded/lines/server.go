@@ -193,6 +193,10 @@ func (c *connection) say(answer string) error {
 	if c.ctx.Err() != nil { // the answer may be only about that
 		return errStopping
 	}
+	return c.write(answer)
+}
+
+func (c *connection) write(answer string) error {
 	_ = c.conn.SetWriteDeadline(time.Now().Add(answerPatience)) // the write fails too then
 	_, err := io.WriteString(c.conn, answer+"\n")
 	return err
@@ -234,6 +238,9 @@ func (c *connection) answer(ctx context.Context, request received) error {
 // lock serves a request for a lock, and meanwhile listens for its withdrawal.
 func (c *connection) lock(ctx context.Context, text string, flags []string) error {
 	q, err := c.newRequest(text, flags)
+	if err == nil && c.refusal != nil && c.programs.Requested(c.caller, q.asked.ID) != nil { // as in tell
+		return c.refusal
+	}
 	if err = cmp.Or(c.refusal, err); err != nil {
 		return c.say(line.Result(err))
 	}
@@ -266,12 +273,12 @@ func (c *connection) tell(ctx context.Context, q *request, err error) error {
 	if err != nil {
 		return c.say(line.Result(q.explain(err)))
 	}
-	if err = context.Cause(ctx); err == nil {
+	if err = context.Cause(ctx); err == nil || errors.Is(err, errStopping) { // no other process of the daemon may come in time
 		c.setHeld(q.record)
 		q.record.Unstarted.Store(q.kind == jobs.Exec)
-		err = c.say(q.grantLine())
+		err = c.write(q.grantLine())
 	}
-	if err == nil || q.isRepeated || c.ctx.Err() != nil && q.options.Has("id") {
+	if err == nil || q.isRepeated {
 		return err
 	}
 	_ = c.programs.Release(ctx, q.record, true, err.Error()) // if that is too late, the caller is being ended

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"lock_gulmd/client/joblock"
+	"lock_gulmd/cmd/internal/line"
 	"lock_gulmd/cmd/internal/noded/joblife"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/proc"
@@ -134,6 +135,9 @@ func (p *Programs) noteFinished(r *Record, x run, result, reason string) {
 		Outcome: gulmv1.JobOutcome_JOB_OUTCOME_FAILED, Detail: cmp.Or(reason, result), DurationMs: (p.kernel.Uptime() - x.Since).Milliseconds(),
 		Timed: r.Terms.Until != 0, Scheduled: r.Hold.For != 0,
 	}
+	if x.Reason == line.NoResult && result == "released" {
+		result = "unknown"
+	}
 	switch result {
 	case "skipped":
 		return
@@ -144,7 +148,9 @@ func (p *Programs) noteFinished(r *Record, x run, result, reason string) {
 	case "signal SIGTERM", "exit 143":
 		f.Outcome = gulmv1.JobOutcome_JOB_OUTCOME_STOPPED
 	case "killed":
-		if r.Ending.Reason == joblife.ByOperator || r.Ending.Reason == joblife.ShuttingDown {
+		if r.Request.Unit != "" && r.exit == "exit 1" { // the unit has failed while it stopped
+			f.Detail += ", and its stop has failed"
+		} else if r.Ending.Reason == joblife.ByOperator || r.Ending.Reason == joblife.ShuttingDown {
 			f.Outcome = gulmv1.JobOutcome_JOB_OUTCOME_STOPPED
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"lock_gulmd/cmd/internal/line"
 	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/systemd"
 	gulmv1 "lock_gulmd/proto/gulm/v1"
@@ -45,6 +46,9 @@ func (p *Programs) Requested(c Caller, id string) *Record {
 	}
 	return nil
 }
+
+// IsAlive reports whether a caller has not exited.
+func (p *Programs) IsAlive(c Caller) bool { return p.kernel.IsAlive(c.InJob()) }
 
 // IsWaiting reports whether a record is that of a request whose program cannot know of a grant.
 func (p *Programs) IsWaiting(r *Record) bool {
@@ -115,16 +119,16 @@ func (p *Programs) Withdraw(r *Record, result *gulmv1.Run) {
 }
 
 // Release ends the session of a grant, unless its job is being ended. With isUnused no work has begun, so a minimum hold must not keep
-// other hosts from it. failure says why the work has failed, and is "" if it has not.
+// other hosts from it. failure says why the work has failed. It is "" if it has not, or line.NoResult.
 func (p *Programs) Release(ctx context.Context, r *Record, isUnused bool, failure string) error {
 	result := &gulmv1.Run{Result: gulmv1.RunResult_RUN_RESULT_RELEASED, Token: p.GrantOf(r).Token, Reason: failure}
-	if failure != "" {
+	if failure != "" && failure != line.NoResult {
 		result.Result = gulmv1.RunResult_RUN_RESULT_FAILED
 	}
 	r.ordering.Lock() // an order comes either before this or too late
 	var err error
 	switch exec := p.termsOf(r).Exec; {
-	case p.hasLoggedOut(r) && p.jobs.Has(r.LoginID): // it has noted its release, but too late
+	case p.hasLoggedOut(r) && p.jobs.Covers(r.LoginID): // it has noted its release, but too late
 		err = errTooLate
 	case exec.Launcher != "" && !isUnused:
 		err = errors.New("the lock of a command is released when its processes have exited")

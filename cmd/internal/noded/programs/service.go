@@ -142,7 +142,7 @@ func (s Service) Enclosing(ctx context.Context, req *gulmv1.EnclosingRequest) (*
 
 // Enclosing returns the sessions of other programs that cannot end before this one has exited.
 func (p *Programs) Enclosing(own *Record) (sessions []uint64, _ error) {
-	logins, err := p.jobs.Enclosing(own.process().InJob())
+	logins, err := p.jobs.Enclosing(own.process().InJob(), false)
 	if err != nil {
 		return nil, jobError(err)
 	}

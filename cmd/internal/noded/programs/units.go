@@ -26,8 +26,9 @@ func (p *Programs) lockedUnit(r *Record) systemd.Unit {
 	return r.Request.Unit
 }
 
-// outwaitUnit stops the unit of a program, and waits for any time until that is proven. It returns false if the daemon ends first. The
-// processes of the job must have exited, since they could start the unit again.
+// outwaitUnit stops the unit of a program, and waits for any time until that is proven. After a failed hook only an operator, a reboot or
+// a fence ends the wait. It returns false if the daemon ends first. The processes of the job must have exited, since they could start
+// the unit again.
 func (p *Programs) outwaitUnit(r *Record) bool {
 	u := p.lockedUnit(r)
 	if u == "" {
@@ -37,7 +38,7 @@ func (p *Programs) outwaitUnit(r *Record) bool {
 	for pause, isWarned := stopPeriod, false; ; pause = min(2*pause, unitPeriod) {
 		state, err := u.Show(p.ctx)
 		keepers, isOver := state.Remains()
-		if isOver {
+		if isOver && state.IsCleanedUp() {
 			return true
 		}
 		if !state.IsDown() {
@@ -78,8 +79,15 @@ func (p *Programs) stopInheritedUnits() {
 
 // AdmitUnit returns why a lock would not cover a unit, nil if it would.
 func (p *Programs) AdmitUnit(ctx context.Context, u systemd.Unit) error {
-	p.askedUnits.Store(u, p.kernel.Uptime())
+	p.WatchUnit(u)
 	return p.checkUnit(ctx, u)
+}
+
+// WatchUnit includes a unit in UnitFaults for a while, although no record has it. It does nothing for "".
+func (p *Programs) WatchUnit(u systemd.Unit) {
+	if u != "" {
+		p.askedUnits.Store(u, p.kernel.Uptime())
+	}
 }
 
 func (p *Programs) checkUnit(ctx context.Context, u systemd.Unit) error {

@@ -39,6 +39,10 @@ type NoticeTarget struct {
 }
 
 // NoticeSender writes the lines for kills that happen together. It is safe for concurrent use.
+//
+// A line reaches pipes, terminals, Unix sockets and files on local file systems; the daemon must not wait for any other file system. It is
+// lost if a socket is full, or after writeTimeout. Without CAP_SYS_PTRACE it reaches only the jobs of the daemon's own user, and may not
+// reach sockets.
 type NoticeSender struct {
 	// mounts returns the types of this process's mounts by their IDs. A host may have thousands, so they are read once. Linux reuses
 	// the IDs, so a Sender must not be kept.

@@ -18,7 +18,17 @@ import (
 // A program with KeepLocks cannot use it: locks that nothing uses would stay with the node after its end.
 //
 // Only Lock and TryLock without flags or an owner use kept locks, and not for NL. Other requests go to the servers, and their locks are
-// given back at Unlock. So is a lock that writes its value block. The servers count a kept lock as held; deploy/docs/client-cases.md lists where that shows.
+// given back at Unlock. So is a lock that writes its value block.
+//
+// The servers count a kept lock as held, which shows in these ways:
+//
+//   - Local callers may overtake another node's request, for the time Hold or up to 64 times in a row.
+//   - Another node's TryLock waits up to a second for the cache's answer, and sends the lock's user a blocking callback. It fails if an
+//     ordinary request waits for that answer too. OrShared and OrDeferred take their other mode without asking the cache.
+//   - If the process exits without Logout, a kept PW or EX lock invalidates the value block. A kept lock also keeps the block.
+//   - Kept locks appear in "gulm_tool locks", and count towards max_locks until the servers ask for them. Byte ranges that are granted
+//     from caches may exceed max_locks by about 1/32 per lockspace.
+//   - With FairRanges, the ranges of a session that keeps a file's lock do not wait their turn.
 type Cache struct {
 	// Size is how many unused locks are kept, DefaultCacheSize by default. The one that was not used for the
 	// longest time is given back first.

@@ -63,6 +63,9 @@ type Config struct {
 	Socket string
 	// OnEnd is what the end of this process without Logout means for its locks. After a direct login the machine is fenced, as
 	// the package describes; there FenceNode keeps another program from reporting the end instead, and cannot be combined with Unimportant.
+	//
+	// It no longer applies after a failed Dial, a Logout or the return of RunLocked, apart from the exceptions that those list. During an
+	// outage the logout takes effect later, even after the exit. If the run directory is full or read-only then, OnEnd applies to the exit.
 	OnEnd ProgramEnd
 	// Lease is for a program that does not watch its locks, if it uses a lockspace under PolicyLease: that
 	// lockspace's time-to-live. Before others can get the locks, the node daemon ends the program and all
@@ -168,6 +171,8 @@ type JoinOptions struct {
 	// KeepValues keeps value blocks of resources without a lock. The session that creates the lockspace decides that, and Join fails
 	// with ErrPolicy if the lockspace exists without the option: so set it in every program.
 	// Once the lock servers may have lost log entries, blocks that were never written have ValueNotValid.
+	// Lost first writes can give other unwritten blocks that status too: about 1 in 100,000 after 1,000 lost names, and 4% after 10,000.
+	// After as many dropped lockspaces, the same share of new lockspaces begins with it.
 	KeepValues bool
 	// FairRanges grants byte ranges first come, first served: a free range is not granted either while an
 	// earlier request that conflicts waits. Without it only held ranges conflict, as on Linux, and readers

@@ -24,6 +24,9 @@ const (
 	// each of them when it requests it. A request that fails or is given up leaves the lock where it was,
 	// and so does a panic in RunLocked. Unlock releases it, also if a panic runs it as a deferred call.
 	// They are released when the machine has booted; under PolicyManual only if it was shut down in order.
+	//
+	// A request converts an inherited lock at once, also in a LockSet that then fails. So ask for the earlier mode, and weaken the lock when
+	// the data is consistent. Logout releases an inherited lock for which a StartLock still waits: call Cancel first, and await OnResult.
 	KeepLocks ProgramEnd = ProgramEnd(gulmv1.ProgramEnd_PROGRAM_END_KEEP)
 	// FenceNode fences the machine: for programs whose work goes on without them, such as the agent of
 	// a mounted file system.

@@ -55,6 +55,10 @@
 // when no event could be sent. Requests that wait do not fail in jeopardy or when the locks are lost:
 // they are sent again when a master answers. Each is applied once and keeps its place in the queue.
 //
+// Grants, the callbacks OnGiveBack, OnBlocking and OnRecover, and the function of RunLocked are delayed while the locks are lost, and no
+// Command starts. If the session ends meanwhile, the callbacks are dropped, the grants become errors, and RunLocked starts a new session.
+// OnResult is still called for a failure or an unlock, unless that follows a delayed result.
+//
 // A conversion that fails may cost the lock its former mode. Lock.Valid and Lock.Context then report [ErrDemoted].
 //
 // # Deadlocks

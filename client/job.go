@@ -82,6 +82,9 @@ func WithOnWait(f func(why string)) RunOption { return func(r *run) { r.OnWait =
 // job does not start while the lock is lost. If job panics or calls runtime.Goexit, that continues and Config.OnEnd applies:
 // with ReleaseLocks the lock is released, and otherwise the session ends as by Node.Close, so that the lock stays until the process
 // exits. With KeepLocks, a failure before job has started leaves an inherited lock with the node.
+//
+// With a node daemon, it returns within a second after ctx has ended and job has returned. Killing commands can add one second. Two are
+// added with FenceNode, and if the write of a value block or the release of a Persistent lock is unconfirmed.
 func RunLocked(ctx context.Context, name string, job func(ctx context.Context) error, options ...RunOption) error {
 	r := newRun(options)
 	a, err := r.lock(ctx, name)

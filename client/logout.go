@@ -24,6 +24,7 @@ var ErrNotConfirmed = errors.New("lock servers have not confirmed earlier calls"
 // Calls that have returned before their reply, such as Unlock and Weaken, take effect first. Logout waits for them up to ten
 // seconds or half of the time that ctx has left, and without a node daemon only until the locks are in jeopardy. Then it logs out in any case,
 // and returns ErrNotConfirmed if a reply is missing. With KeepLocks, only ctx bounds the wait for a request that was given up.
+// The undoing of a late range grant is awaited like an unlock. After that wait, the range lasts as long as the session's locks.
 //
 // Cache.OnGiveBack runs for all locks before that. If ctx ends first, the error wraps ErrUnavailable, and the session lasts until the
 // calls have returned; then it logs out in the background.

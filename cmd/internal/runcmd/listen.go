@@ -25,6 +25,9 @@ import (
 const answerPatience = 5 * time.Second
 
 // listener is a coprocess that relays many locks, each on a connection of its own.
+//
+// It serves the helpers of 0.6.0. It prints "listening @NAME", the abstract address of a Unix stream socket. Each connection sends "lock"
+// without --id, and later "release" or "cancel" without an argument; "check ID" needs another one. Its exit releases no lock.
 type listener struct {
 	*Job
 	caller caller

@@ -49,10 +49,10 @@ It needs root, and a lock without a lease. "systemctl enable --now gulm-lock@NAM
 With --coprocess there is no command: the lock belongs to the calling process, which gulm_noded
 treats as the job. Once it has the lock, this tool prints "locked TOKEN SLOT". It answers each input
 line "check" with "valid" or "invalid REASON". It releases the lock at the line "release", or at
-the end of its input, and exits with 0 if the lock was still valid, and otherwise with 125. If the
-caller exits first, the lock stays until its children have exited, as for any job. With --listen one
-coprocess serves any number of locks on a socket, each with its own flags. Examples are in
-/usr/share/doc/gulm-tools/examples.
+the end of its input, and exits with 0 if the lock was still valid, and otherwise with 125.
+"release STATUS" also records the job's result, where 0 is a success. If the caller exits first, the
+lock stays until its children have exited, as for any job. With --listen one coprocess serves any
+number of locks on a socket, each with its own flags. Examples are in /usr/share/doc/gulm-tools/examples.
 
 Equivalents of the options of flock(1):
   flock -n          --wait 0

@@ -112,9 +112,10 @@ story_unit() { # Debian's Redis with a mount and an address through planned move
 	ssh "$active" 'cd /var/lib/redis && systemd-run --quiet --unit busy --same-dir sleep infinity'
 	ssh "$active" systemctl kill --signal KILL gulm-lock@redis-server
 	eventually shows 'target is busy' journal "$active" --unit redis-server
+	eventually shows 'systemctl reset-failed redis-server' gulm_tool status
 	sleep 5
 	check "owners" "$active " "$(owners)"
-	ssh "$active" systemctl stop busy
+	ssh "$active" 'systemctl stop busy && umount /var/lib/redis && systemctl reset-failed redis-server'
 	has_moved_from "$active"
 	nothing_is_lost
 

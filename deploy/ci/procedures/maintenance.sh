@@ -65,8 +65,8 @@ story_node() { # a machine is logged out, stays off for a while, and returns
 	outlast_expiry
 	power on lk2
 	follow maintenance.md 'Maintain a node' 3
+	eventually follow maintenance.md 'Maintain a node' 4
 	healthy lk2
-	follow maintenance.md 'Maintain a node' 4
 	holder_undisturbed
 	nothing_was_reset
 }

@@ -38,6 +38,7 @@ story_upgrade() { # a cluster and a directory of the last release are upgraded, 
 	follow maintenance.md 'Upgrade the lock servers' 1
 	rm gulm_tool
 	cp --remove-destination "$bin"/* "$dir/power/bin/"
+	for name in lk1 lk2 lk3 fs4; do ssh $name systemctl restart gulm_noded; done # as the package does
 	for name in lk1 lk2 lk3; do
 		follow maintenance.md 'Upgrade the lock servers' 2 $name
 		eventually gulm_tool status --check

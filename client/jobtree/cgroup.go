@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"lock_gulmd/proto/host"
 )
 
@@ -65,6 +67,13 @@ func cgroupOf(p Process) (cgroup, error) {
 		}
 	}
 	return "", fmt.Errorf("process %d: %w", p.PID, ErrUnmounted)
+}
+
+// AreCgroupsReadOnly reports whether the caller's cgroup is mounted read-only, as in most containers.
+func AreCgroupsReadOnly() bool {
+	self, _ := Self() // cgroupOf fails too then
+	c, err := cgroupOf(self)
+	return err == nil && errors.Is(unix.Access(string(c), unix.W_OK), unix.EROFS)
 }
 
 // locate returns where a cgroup is mounted, from the texts of /proc/PID/cgroup and /proc/self/mountinfo.

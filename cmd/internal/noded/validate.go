@@ -18,7 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"lock_gulmd/client"
+	"lock_gulmd/client/jobtree"
 	nodelogin "lock_gulmd/client/machine"
+	"lock_gulmd/cmd/internal/noded/jobs"
 	"lock_gulmd/cmd/internal/proc"
 	"lock_gulmd/cmd/internal/serverconf"
 	"lock_gulmd/cmd/internal/settings"
@@ -37,6 +39,9 @@ func (s *Settings) check(l *settings.Loader, fails settings.Severity, stdout, st
 		s.print(stdout, l)
 		s.printAuthorities(stdout)
 		s.checkWatchdog(l, stderr)
+		if s.cgroups() == jobs.CgroupsRequired && jobtree.AreCgroupsReadOnly() {
+			l.Add(settings.Warning, "the cgroup2 file system is read-only, so the daemon rejects jobs: mount it writable, with the cgroups of the jobs")
+		}
 		m := serverconf.Locate("/", filepath.Dir(l.Path))
 		m.NodeKey = cmp.Or(s.TLSKey, m.NodeKey)
 		m.Check(&l.Problems)

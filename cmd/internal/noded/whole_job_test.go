@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -77,6 +79,20 @@ func TestJob_HasACgroupOrIsRejected(t *testing.T) {
 		t.Errorf("%v: %s", p.ProcessState, p.Log)
 	}
 	f.run("n2", "true", "--lock", "grep", "--wait", "0").Exits(0)
+}
+
+func TestCheck_FindsReadOnlyCgroups(t *testing.T) {
+	makeCgroup(t)
+	f := newInstalledFarm(t)
+	for mode, warns := range map[string]bool{"ro": true, "rw": false} {
+		script := `for dir in $(findmnt -n -t cgroup2 -o TARGET); do mount -o remount,bind,$0 "$dir"; done; exec "$@"`
+		check := f.Machine("n1").NodeCommand("--check")
+		cmd := exec.Command(proctest.Need(t, "unshare"), slices.Concat([]string{"--mount", "sh", "-ec", script, mode, check.Path}, check.Args[1:])...)
+		cmd.Env = check.Env
+		if out, _ := cmd.CombinedOutput(); strings.Contains(string(out), "read-only") != warns || !strings.Contains(string(out), "node n1") {
+			t.Errorf("%s: %s", mode, out)
+		}
+	}
 }
 
 func TestJob_HasACgroupWithoutAMountOfTheHost(t *testing.T) {

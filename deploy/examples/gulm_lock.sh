@@ -43,4 +43,4 @@ for ((step = 1; step <= ${1-3}; step++)); do
 	echo "step $step with token $GULM_TOKEN"
 	sleep 0.2
 done
-gulm_unlock
+gulm_unlock 0

@@ -142,7 +142,15 @@ func (a *actor) runJob(parent context.Context, outer []string) {
 	deadlocks := slices.Contains(outer, name) && ctx.Err() == nil
 	err := survive(func() error {
 		if what == "Lead" {
-			return client.Lead(ctx, name, func(ctx context.Context, _ uint64) error { return job(ctx) }, options...)
+			return client.Lead(ctx, name, func(ctx context.Context, _ uint64) (err error) {
+				err = errPlanned // stays if the job panics
+				defer func() {
+					if err != nil {
+						a.failedTerms.add(name)
+					}
+				}()
+				return job(ctx)
+			}, options...)
 		}
 		return client.RunLocked(ctx, name, job, options...)
 	})
@@ -386,7 +394,11 @@ func (a *actor) stand(ctx context.Context, election string, delay time.Duration)
 			defer context.AfterFunc(l.Context(), stop)()
 		}
 		<-work.Done()
-		return l.Valid()
+		err := l.Valid()
+		if err != nil {
+			a.failedTerms.add(election)
+		}
+		return err
 	}
 	a.goInside(a.host, func() {
 		time.Sleep(delay)

@@ -359,7 +359,8 @@ func (w *room) unequalReplica() string {
 func (w *room) falseStatus() string {
 	problems := slices.DeleteFunc(w.cluster.Diagnose().All(time.Now()), func(p diagnosis.Problem) bool {
 		lacksWatchdog := p.Kind == diagnosis.KindFenceDevice && w.watchdogs && (w.virtual || w.nodesOnServers() < w.lockServers)
-		return lacksWatchdog || p.Node == w.spare.Name && w.staysOff(p.Node)
+		leadersFail := p.Kind == diagnosis.KindServiceFailing && w.hasFailingLeaders()
+		return lacksWatchdog || leadersFail || p.Node == w.spare.Name && w.staysOff(p.Node)
 	})
 	asksForMount := func(p diagnosis.Problem) bool { return p.Kind == diagnosis.KindNoReplay }
 	isDown := func(name string) bool { return w.cluster.Server(name) == nil }

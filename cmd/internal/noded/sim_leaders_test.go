@@ -2,12 +2,14 @@ package noded
 
 import (
 	"context"
+	"maps"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"lock_gulmd/client"
+	"lock_gulmd/server/servertest"
 )
 
 // succession is what the checks of leaders and their followers know.
@@ -42,8 +44,39 @@ func (e *succession) lead(w *room, u *app) {
 		e.reigns[token] = reign{time.Now(), func() bool { return u.ask.Err() == nil && client.LockFrom(ctx).Valid() == nil }}
 		e.mu.Unlock()
 		w.writeAWhile(ctx, u)
+		if u.ask.Err() != nil { // its process may have crashed
+			w.failedTerms.add(u.lock.name)
+		}
 		return nil
 	}, u.runOptions(client.WithAnnounce(value))...)
+}
+
+// failedTerms counts, for each election, the terms that have not ended with a success.
+type failedTerms struct {
+	mu     sync.Mutex
+	counts map[string]uint64
+}
+
+func (f *failedTerms) add(election string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.counts == nil {
+		f.counts = map[string]uint64{}
+	}
+	f.counts[election]++
+}
+
+// hasFailingLeaders reports whether the master knows of three failed terms in a row, and the applications have really had them.
+func (w *room) hasFailingLeaders() (failing bool) {
+	counts := locked(&w.failedTerms.mu, func() map[string]uint64 { return maps.Clone(w.failedTerms.counts) })
+	if master := w.cluster.Server(w.cluster.Master()); master != nil {
+		master.View(func(st *servertest.State) {
+			for _, r := range st.LastRuns() {
+				failing = failing || r.FailedStarts >= 3 && r.FailedStarts <= counts[r.Lock]
+			}
+		})
+	}
+	return failing
 }
 
 // note checks that leaders and followers agree on what a token stands for.

@@ -43,16 +43,17 @@ type room struct {
 	backup   []byte
 	backupAt time.Time
 
-	power    power
-	defects  defects
-	excused  excuseBook
-	harm     harm
-	election election
-	bounds   bounds
-	apps     apps
-	callers  callers
-	operator operator
-	fences   fences
+	power       power
+	defects     defects
+	excused     excuseBook
+	harm        harm
+	election    election
+	bounds      bounds
+	apps        apps
+	callers     callers
+	failedTerms failedTerms
+	operator    operator
+	fences      fences
 }
 
 func newRoom(s *simulation, l layout) *room {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"unsafe"
 
 	"lock_gulmd/client/internal/core"
 	"lock_gulmd/client/internal/locks"
@@ -13,39 +14,11 @@ import (
 // Lock is a lock on a resource.
 type Lock struct{ use locks.Lock }
 
-// spareLocks is how many Locks are allocated at once for a cache. One that its caller keeps after Unlock keeps the others in memory.
-const spareLocks = 8
-
-// handles implements locks.Handles, so that a Lock needs no allocation of its own.
-type handles struct {
-	// spare are for the next callers. The session's mutex protects them.
-	spare []Lock
-}
-
-func (*handles) First() (*locks.Claim, *locks.Lock) {
-	both := new(struct {
-		claim locks.Claim
-		lock  Lock
-	})
-	both.lock.use.Handle = &both.lock
-	return &both.claim, &both.lock.use
-}
-
-func (h *handles) Later() *locks.Lock {
-	if len(h.spare) == 0 { // several at once are cheaper
-		h.spare = make([]Lock, spareLocks)
-	}
-	l := &h.spare[0]
-	h.spare, l.use.Handle = h.spare[1:], l
-	return &l.use
-}
-
-// lockOf returns the handle of a lock, nil for nil.
+// lockOf returns the handle of a lock, nil for nil. The two are the same memory, since a second allocation or a pointer back would slow a
+// cached lock by a tenth.
 func lockOf(use *locks.Lock) *Lock {
-	if use == nil {
-		return nil
-	}
-	return use.Handle.(*Lock)
+	_ = Lock(struct{ use locks.Lock }{}) // does not compile if Lock gets another field
+	return (*Lock)(unsafe.Pointer(use))
 }
 
 // Lock takes a lock on the resource of this name, 1 to 255 bytes, and waits as long as ctx allows.

@@ -61,7 +61,7 @@ var errCacheKeeps = gulmerr.New(ErrInvalid, "an application with KeepLocks canno
 // newLockspace makes the parts of a lockspace that is being joined. The mutex is held.
 func (n *Node) newLockspace(sp *core.Space, opts JoinOptions) *Lockspace {
 	ls := &Lockspace{node: n, name: sp.Name(), core: sp, views: machine.NewViews(sp)}
-	o, maxFiles := locks.Options{Handles: &handles{}, ValueLen: opts.ValueLen}, 0
+	o, maxFiles := locks.Options{ValueLen: opts.ValueLen}, 0
 	if opts.Cache != nil {
 		o.Cache = opts.Cache.settings()
 		o.Cache.OnRound = func(round uint32) { ls.ranges.Settle(round) }

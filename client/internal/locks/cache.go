@@ -30,6 +30,8 @@ const (
 	maxPassed = 64
 	// IdleParts is how many times the unused locks are looked at within Cache.Idle.
 	IdleParts = 8
+	// spareLocks is how many Locks are allocated at once. One that its caller keeps after Unlock keeps the others in memory.
+	spareLocks = 8
 
 	// noOwner is an owner that never waits, so its locks are in no deadlock.
 	noOwner = uint64(1 << 63)
@@ -45,6 +47,8 @@ type cache struct {
 	// since. unused counts the former.
 	oldest, newest *Claim
 	unused         int
+	// spare are for the next callers.
+	spare []Lock
 	// asked are locks that others want.
 	asked []askedLock
 	// round counts how often the unused locks were looked at; nextRound is when that is due.

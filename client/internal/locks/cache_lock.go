@@ -82,7 +82,11 @@ func (in *cachedName) answer(at int, l *Lock) {
 
 // pass gives a lock that the node holds to another caller.
 func (c *cache) pass(l *Claim, mode Mode) *Lock {
-	to := c.space.handles.Later()
+	if len(c.spare) == 0 { // several at once are cheaper
+		c.spare = make([]Lock, spareLocks)
+	}
+	to := &c.spare[0]
+	c.spare = c.spare[1:]
 	to.Claim, to.reused = l, true
 	to.held.v.Store(heldAsGranted)
 

@@ -24,8 +24,6 @@ const (
 // Lock is what one caller has of a claim.
 type Lock struct {
 	*Claim
-	// Handle is for Handles, which finds its own type by it.
-	Handle any
 	// lastToken is the token at Unlock, if the node has kept the lock.
 	lastToken uint64
 	// held is true from the grant until Unlock or the end of the session.
@@ -80,7 +78,11 @@ func (l *Claim) ownExtras() *lockExtras {
 
 // newClaim returns the Lock of the first caller of a new claim.
 func (sp *Space) newClaim(name string) *Lock {
-	c, l := sp.handles.First()
+	both := new(struct { // one allocation
+		claim Claim
+		lock  Lock
+	})
+	c, l := &both.claim, &both.lock
 	c.space, c.name, c.first, c.lockExtras, c.cachedLock = sp, name, l, &noExtras, &notCached
 	l.Claim = c
 	return l

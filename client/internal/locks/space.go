@@ -9,17 +9,8 @@ import (
 	"lock_gulmd/proto/timing"
 )
 
-// Handles allocates each Lock, so that it can be a part of what an application holds.
-type Handles interface {
-	// First returns an empty claim, and the Lock for its first caller.
-	First() (*Claim, *Lock)
-	// Later returns the Lock for a further caller of a claim that the node has kept. The mutex is held.
-	Later() *Lock
-}
-
 // Options are the settings of a Space. They are those of client.JoinOptions.
 type Options struct {
-	Handles  Handles
 	ValueLen int
 	// Cache, OnBlocking and OnResult may be nil.
 	Cache      *Cache
@@ -32,7 +23,6 @@ type Space struct {
 	table      *Table
 	core       *core.Space
 	name       string
-	handles    Handles
 	onBlocking func(*Lock, Mode)
 	onResult   func(*Lock, error)
 	cache      *cache // nil without Options.Cache
@@ -51,7 +41,7 @@ type Space struct {
 // NewSpace returns the locks of a lockspace that is being joined. The mutex is held.
 func (t *Table) NewSpace(joined *core.Space, o Options) *Space {
 	sp := &Space{
-		table: t, core: joined, name: joined.Name(), handles: o.Handles, onBlocking: o.OnBlocking, onResult: o.OnResult,
+		table: t, core: joined, name: joined.Name(), onBlocking: o.OnBlocking, onResult: o.OnResult,
 		valueLen: o.ValueLen, queued: map[string][]*Claim{},
 	}
 	if o.Cache != nil {

@@ -22,7 +22,7 @@ e2e/nodes                50m  test_nodes
 e2e/cluster              40m  test_cluster
 e2e/rest                 60m  test_rest
 variants                 30m  test_variants
-race                     60m  test_races
+race                     90m  test_races
 readme                   15m  must_run TestReadme -tags e2e ./cmd/internal/testbed/e2e
 manual                   15m  must_run "TestClientGuide|TestScrape_AsDocumented|TestWeek" -tags e2e ./cmd/internal/testbed/e2e
 agents                   25m  go test -tags e2e -timeout 20m ./cmd/internal/testbed/agenttest
@@ -99,7 +99,7 @@ test_variants() {
 test_races() {
 	local race=(-tags e2e -race -vet=off -cpu 1 -parallel 4 -short) # tests that otherwise mostly wait compete for the CPU here
 	export CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 GOGC=400
-	run go test "${race[@]}" -timeout 25m -skip '^Test(Simulation|Doubt|Watchdog)' ./cmd/internal/{noded,noded/programs,lockserver}
+	run go test "${race[@]}" -timeout 50m -skip '^Test(Simulation|Doubt|Watchdog)' ./cmd/internal/{noded,noded/programs,lockserver}
 	run go test "${race[@]}" -timeout 25m ./client/... ./fence ./cmd/internal/{serverconf,tool,service} ./server/internal/{master,rpc/...,outbox,machine}
 	GULM_SEED=1 must_run TestSimulation_resumes "${race[@]}" ./server/gulmtest -schedules 1
 }

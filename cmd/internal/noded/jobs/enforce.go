@@ -13,8 +13,10 @@ import (
 )
 
 const (
-	// daemonPatience is how long after SIGTERM is due the guard leaves it to the node daemon.
-	daemonPatience = 500 * time.Millisecond
+	// daemonPatience is how long after SIGTERM is due the guard leaves it to the node daemon, which may have hundreds of jobs to end.
+	daemonPatience = time.Second
+	// maxRestAfterWork bounds the pause that a slow look earns.
+	maxRestAfterWork = 500 * time.Millisecond
 	// blockedPatience is how long the end of a lease waits for an action that has begun earlier.
 	blockedPatience = time.Second
 )
@@ -289,7 +291,7 @@ func (j *job) planRest(left joblife.Left, took time.Duration) {
 		a.rest = 0
 	}
 	// A deadline must not wait for the rest of a large job.
-	a.restUntil = time.Now().Add(max(a.rest, min(restFactor*took, daemonPatience)) - period)
+	a.restUntil = time.Now().Add(max(a.rest, min(restFactor*took, maxRestAfterWork)) - period)
 }
 
 // condemn returns the claims for which a job's end is announced, if that has begun with this step. The caller holds mu.

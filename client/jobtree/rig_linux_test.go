@@ -55,7 +55,13 @@ func (r *rig) place(tree *Tree, p Placement) string {
 	err := tree.Place(p)
 	r.t.Cleanup(func() {
 		must(r.t, tree.KillAndWait())
-		must(r.t, tree.Unplace())
+		// The kernel does not move a process that is exiting, and keeps its cgroup meanwhile. The node daemon repeats this too.
+		proctest.Eventually(r.t, func() string {
+			if err := tree.Unplace(); err != nil {
+				return err.Error()
+			}
+			return ""
+		})
 	})
 	if err != nil {
 		tree.Cgroup = ""

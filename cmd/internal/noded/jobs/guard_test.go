@@ -91,6 +91,19 @@ func TestGuard_ActsOnlyAfterTheDaemonsPatience(t *testing.T) {
 	})
 }
 
+func TestGuard_LeavesAJobAtLeastHalfItsTimeToStop(t *testing.T) {
+	for toStop, patience := range map[time.Duration]time.Duration{daemonPatience: daemonPatience / 2, 6 * daemonPatience: daemonPatience} {
+		withRig(t, func(r *rig) {
+			command, terms := r.sleeper(), joblife.Terms{Term: lease.Term, Kill: lease.Term + toStop}
+			r.must(r.table.ConfirmGuard(r.t.Context(), r.add("s", Exec, command, terms)))
+			r.leaveToGuard(terms.Term + patience - 1)
+			r.wantSent(fmt.Sprint("with ", toStop, " to stop, at first the job"), command)
+			r.leaveToGuard(terms.Term + patience)
+			r.wantSent(fmt.Sprint("with ", toStop, " to stop, the job"), command, term, cont)
+		})
+	}
+}
+
 func TestGuard_SharesOneSIGTERMWithTheDaemon(t *testing.T) {
 	for name, steps := range map[string]func(*rig){
 		"the daemon first": func(r *rig) { r.enforce(lease.Term); r.leaveToGuard(lease.Term + daemonPatience) },

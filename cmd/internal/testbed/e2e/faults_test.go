@@ -29,6 +29,7 @@ var scaled = []struct{ alert, rule, test string }{
 	{"GulmFencePending", "> 180", "> 1"},
 	{"GulmStorageFailing", "> 60", "> 1"},
 	{"GulmLockWaitsLong", "> 300", "> 1"},
+	{"GulmJobHasNotSucceeded", "> 26 * 3600", "> 15"},
 	{"GulmJobRunsLong", "[2m])) > 6 * 3600", "[3s])) > 1"},
 	{"GulmJournalNotReplayed", "> 600", "> 1"},
 	{"GulmNodeUnsteady", "> 5", "> 0"},

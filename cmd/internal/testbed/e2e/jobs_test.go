@@ -38,6 +38,14 @@ func jobFaults(f *faults, farm *farm) {
 
 	startJob(farm.Cluster, "fs00", "--lock limited --max-time 3s", "exec sleep 1000")
 	f.after("GulmJobKilled")
+
+	// The hold is short, so that the next run can end the alert.
+	const daily = "--lock daily --min-hold 1s"
+	overdue := fmt.Sprintf(`ALERTS{alertname="GulmJobHasNotSucceeded", cluster=%q, scaled="yes", lock="daily"}`, f.cluster)
+	startJob(farm.Cluster, "fs00", daily, "true").Exits(0)
+	f.await(f.T, overdue, true)
+	startJob(farm.Cluster, "fs00", daily, "true").Exits(0)
+	f.await(f.T, overdue, false)
 }
 
 // TestKilledJob_IsReportedByALaterSession: the job is killed while no server runs, and the daemon that has killed it never

@@ -87,7 +87,8 @@ func startPrometheus(t testing.TB, rules string, farms ...*farm) *scraper {
 			fmt.Fprintf(&targets, "      - {targets: [%q], labels: {cluster: %q, server: %q}}\n", f.Machine(name).HTTP, f.Name, name)
 		}
 	}
-	return runPrometheus(t, rules, "scrape_configs:\n  - job_name: gulm\n    static_configs:\n"+targets.String())
+	return runPrometheus(t, rules, "scrape_configs:\n  - job_name: gulm\n    static_configs:\n"+targets.String()+
+		"  - job_name: gulm_jobs\n    metrics_path: /metrics/jobs\n    static_configs:\n"+targets.String())
 }
 
 // runPrometheus starts one with the given section scrape_configs.

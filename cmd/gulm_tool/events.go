@@ -27,7 +27,8 @@ func eventsCommand(env *tool.Env) *cobra.Command {
 		Short:   "Show recent cluster events",
 		Long: `Shows the last 1,000 events, oldest first: elections, lock server starts, node logins, failures and
 fences, journal recovery, fencing pauses, killed jobs and configuration changes. Every lock server
-stores the events, so no master is needed.
+stores the events, so no master is needed. A node counts as logged in while any of its processes
+is, including its lock server.
 
 With --json, prints one object with the keys server and events. Each event has index, stamp_ms,
 kind, description, node, incarnation, lockspace, jid, by, text and lock. With --follow, prints one

@@ -36,7 +36,7 @@ var advices = []struct {
 	{gulmerr.ErrLastQuorum, "unmount the file systems first, or repeat with --force: locks then stop until enough servers are back"},
 	{gulmerr.ErrWrongState, "gulm_tool nodeinfo NODE shows its state"},
 	{gulmerr.ErrPermission, "use a certificate with a gulm://CLUSTER/admin/NAME URI (--tls-cert, --tls-key, --tls-ca)"},
-	{gulmerr.ErrVersion, "use the gulm_tool of the version that the servers run"},
+	{gulmerr.ErrVersion, "use the gulm_tool of the version that the servers run, or upgrade them first"},
 	{gulmerr.ErrWrongCluster, "name the configuration or the servers of the right cluster (--config, --server)"},
 	{gulmerr.ErrCanceled, "run it again when you are sure"},
 	{gulmerr.ErrBadConfig, "correct it, or name another one"},

@@ -36,7 +36,7 @@ func TestConsole_TellsHoldsAndStoppedJobsFromRunningOnes(t *testing.T) {
 	b.has("#situation h2", "^A stopped process")
 	b.click("#jobs a", "backup")
 	b.says("#detail", "Held by 1 job")
-	b.has("#detail", `sleep\[\d+\]; user \w+`, "journalctl -u gulm_noded")
+	b.has("#detail", `sleep\[\d+\]; user \w+`, "The last run is kept only")
 	b.key("Escape", "")
 
 	c.run("gulm_tool end-job cron")

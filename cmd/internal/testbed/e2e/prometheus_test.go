@@ -88,7 +88,7 @@ func startPrometheus(t testing.TB, rules string, farms ...*farm) *scraper {
 		}
 	}
 	return runPrometheus(t, rules, "scrape_configs:\n  - job_name: gulm\n    static_configs:\n"+targets.String()+
-		"  - job_name: gulm_jobs\n    metrics_path: /metrics/jobs\n    static_configs:\n"+targets.String())
+		"  - job_name: gulm-jobs\n    metrics_path: /metrics/jobs\n    static_configs:\n"+targets.String())
 }
 
 // runPrometheus starts one with the given section scrape_configs.

@@ -39,6 +39,6 @@ func TestScrape_AsDocumented(t *testing.T) {
 
 	p := runPrometheus(t, "", block+otherName)
 	p.await(t, `sum(up{job="gulm"}) == 3 and sum(gulm_server_role{cluster="farm7", role="master"}) == 1`, true)
-	p.await(t, `sum(up{job="gulm_jobs"}) == 3 unless on () gulm_server_role{job="gulm_jobs"}`, true)
+	p.await(t, `sum(up{job="gulm-jobs"}) == 3 unless on () gulm_server_role{job="gulm-jobs"}`, true)
 	p.await(t, `count(max_over_time(up{job="other"}[1h]) == 0) == 3`, true)
 }

@@ -112,8 +112,9 @@ func requireSmallMap(t *testing.T, overlay string) {
 	}
 }
 
-// temporaryPart matches what differs between runs in the path of a run directory.
-var temporaryPart = regexp.MustCompile(`gulm-test-\d+/\w+-\d+`)
+// unseededPart matches what a seed does not fix: the path of a run directory, and the size of a snapshot. That has the compressed
+// configuration, with sealed passwords.
+var unseededPart = regexp.MustCompile(`gulm-test-\d+/\w+-\d+(\.link/\w+-\d+)?| (size|size-in-bytes|read-bytes|bytes)=\d+`)
 
 func requireOneRun(t *testing.T, overlay, pkg, test string) {
 	dir := filepath.Join("../../..", pkg)
@@ -126,7 +127,7 @@ func requireOneRun(t *testing.T, overlay, pkg, test string) {
 		if out, err := cmd.Output(); err != nil || !strings.Contains(log.String(), "msg=fault") {
 			t.Fatalf("seed %s: want success and a log with faults: %v\n%s", seed, err, out)
 		}
-		return temporaryPart.ReplaceAllString(log.String(), "")
+		return unseededPart.ReplaceAllString(log.String(), "")
 	}
 	previous := ""
 	for _, seed := range []string{"1", "2", "3", "4", "5", "6", "7", "8"} {

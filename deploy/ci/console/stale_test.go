@@ -91,6 +91,7 @@ func TestConsole_ShowsElectionsAndOutages(t *testing.T) {
 	b.visit(c.console(standbys[0]))
 	c.kill(master)
 	b.says("#hour", "lk. was elected master in place of "+master+`\. There was no master for about \d+ s`)
+	time.Sleep(7 * time.Second) // a master that lasts less than 5 s does not end an outage
 	c.kill(standbys[1])
 	b.says("#situation", "No locks are granted", `Nodes unknown`)
 	b.says("#hour li", "There is no master")
